@@ -13,103 +13,101 @@ import (
 )
 
 const (
-	// A coordinator that is elected, or loads its log, is there after some ten milliseconds, or
-	// after seconds.
-	firstRest   = 10 * time.Millisecond
-	longestRest = time.Second
-	// patience is how long one is looked for: an admin waits for the answer.
-	patience = 20 * time.Second
-	// oneTry bounds one request.
-	oneTry = 5 * time.Second
-	// atOnce is how many questions travel in one request. Each is a record, of which a megabyte has
-	// some ten thousand.
-	atOnce = 5000
+	// A coordinator that is being elected or is loading its log becomes available after anything from tens of milliseconds to several seconds.
+	initialBackoff = 10 * time.Millisecond
+	maxBackoff     = time.Second
+	// retryTimeout limits the total time spent retrying, because an admin client may be waiting for the response.
+	retryTimeout = 20 * time.Second
+	// requestTimeout limits one request.
+	requestTimeout = 5 * time.Second
+	// maxOpsPerRequest limits the operations in one request. Each operation writes one record, and a megabyte holds roughly ten thousand records.
+	maxOpsPerRequest = 5000
 )
 
-// Client asks the share coordinators of the cluster, wherever they are, for leaders of partitions,
-// group coordinators and admins. It is safe for concurrent use.
+// Client sends requests to the cluster's share coordinators on behalf of partition leaders, group coordinators and admin clients. It is safe for
+// concurrent use.
 type Client struct {
-	// find says which broker coordinates a partition, by sharestate.Part's ID.
-	find     func(ctx context.Context, id string) (kafka.BrokerID, bool)
-	couriers *courier.Couriers[*errand]
+	// find returns the coordinator of a share-partition, given the ID of its sharestate.Part.
+	find    func(ctx context.Context, id string) (kafka.BrokerID, bool)
+	batches *courier.Couriers[*call]
 }
 
-// errand are questions of one verb about one group, for the same broker.
-type errand struct {
-	questions []sharestate.Question
-	answers   []sharestate.Answer
+// call is a set of operations of one type and one share group, addressed to one broker.
+type call struct {
+	ops     []sharestate.Question
+	results []sharestate.Answer
 }
 
-// NewClient returns a Client, which the caller closes.
+// NewClient returns a Client. The caller must close it.
 func NewClient(dial courier.Dial, find func(ctx context.Context, id string) (kafka.BrokerID, bool)) *Client {
-	return &Client{find, courier.New(courier.Options[*errand]{
-		Dial: dial, Carry: carry, Key: func(e *errand) any { return e.key() }, AtOnce: 4, Timeout: oneTry,
+	return &Client{find, courier.New(courier.Options[*call]{
+		Dial: dial, Carry: sendCalls, Key: func(e *call) any { return e.key() }, AtOnce: 4, Timeout: requestTimeout,
 	})}
 }
 
-// Close ends all requests.
-func (c *Client) Close() { c.couriers.Close() }
+// Close cancels all requests.
+func (c *Client) Close() { c.batches.Close() }
 
-// Ask has questions of one verb about one group answered, each in its place. It tries for a while
-// where nobody coordinates a partition.
-func (c *Client) Ask(ctx context.Context, questions []sharestate.Question) []sharestate.Answer {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// Ask runs operations of one type for one share group and returns their results in the same order. If a share-partition has no coordinator, it
+// retries for up to retryTimeout.
+func (c *Client) Ask(ctx context.Context, ops []sharestate.Question) []sharestate.Answer {
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	answers, left := make([]sharestate.Answer, len(questions)), make([]int, len(questions))
+	results, left := make([]sharestate.Answer, len(ops)), make([]int, len(ops))
 	for i := range left {
 		left[i] = i
-		answers[i].Err = errors.CoordinatorNotAvailable.Err()
+		results[i].Err = errors.CoordinatorNotAvailable.Err()
 	}
-	for rest := firstRest; ; rest = min(2*rest, longestRest) {
-		left = c.try(ctx, questions, answers, left)
-		if len(left) == 0 || !clock.Rest(ctx, rest) {
-			return answers
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		left = c.try(ctx, ops, results, left)
+		if len(left) == 0 || !clock.Rest(ctx, backoff) {
+			return results
 		}
 	}
 }
 
-// try asks the questions at some places once, and returns those that are to be asked again.
-func (c *Client) try(ctx context.Context, questions []sharestate.Question, answers []sharestate.Answer, places []int) (again []int) {
+// try makes one attempt at the operations with the given indexes and returns the indexes to retry.
+func (c *Client) try(ctx context.Context, ops []sharestate.Question, results []sharestate.Answer, indexes []int) (again []int) {
 	byBroker := map[kafka.BrokerID][]int{}
-	for _, i := range places {
-		if to, ok := c.find(ctx, questions[i].ID()); ok {
+	for _, i := range indexes {
+		if to, ok := c.find(ctx, ops[i].ID()); ok {
 			byBroker[to] = append(byBroker[to], i)
 		}
 	}
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for to, mine := range byBroker {
 		for len(mine) > 0 {
-			some := mine[:min(len(mine), atOnce)]
+			some := mine[:min(len(mine), maxOpsPerRequest)]
 			mine = mine[len(some):]
-			asked.Go(func() { c.send(ctx, to, questions, answers, some) })
+			wg.Go(func() { c.send(ctx, to, ops, results, some) })
 		}
 	}
-	asked.Wait()
-	for _, i := range places {
-		if passing(questions[i].Verb, errors.CodeOf(answers[i].Err)) {
+	wg.Wait()
+	for _, i := range indexes {
+		if retriable(ops[i].Verb, errors.CodeOf(results[i].Err)) {
 			again = append(again, i)
 		}
 	}
 	return again
 }
 
-func (c *Client) send(ctx context.Context, to kafka.BrokerID, questions []sharestate.Question, answers []sharestate.Answer, places []int) {
-	e := &errand{answers: make([]sharestate.Answer, len(places))}
-	for n, i := range places {
-		e.questions = append(e.questions, questions[i])
-		e.answers[n].Err = errors.CoordinatorNotAvailable.Err()
+func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.Question, results []sharestate.Answer, indexes []int) {
+	e := &call{results: make([]sharestate.Answer, len(indexes))}
+	for n, i := range indexes {
+		e.ops = append(e.ops, ops[i])
+		e.results[n].Err = errors.CoordinatorNotAvailable.Err()
 	}
-	if c.couriers.Send(ctx, to, e) != nil {
-		return // what answers has says to try again
+	if c.batches.Send(ctx, to, e) != nil {
+		return // results still holds retriable errors
 	}
-	for n, i := range places {
-		answers[i] = e.answers[n]
+	for n, i := range indexes {
+		results[i] = e.results[n]
 	}
 }
 
-// passing reports whether another attempt may end better. Whoever is to know of a partition may
-// hear of its topic a moment later than who asks.
-func passing(verb sharestate.Verb, code errors.Code) bool {
+// retriable reports whether another attempt may succeed. Initialization is retried for an unknown partition because the coordinator may learn of a
+// new topic slightly later than the caller.
+func retriable(verb sharestate.Verb, code errors.Code) bool {
 	switch code {
 	case errors.NotCoordinator, errors.CoordinatorNotAvailable, errors.CoordinatorLoadInProgress:
 		return true
@@ -119,34 +117,34 @@ func passing(verb sharestate.Verb, code errors.Code) bool {
 	return false
 }
 
-// carry makes one request for all errands of the same verb about the same group.
-func carry(ctx context.Context, by courier.Link, errands []*errand) error {
+// sendCalls sends one request for each combination of operation type and share group in the batch.
+func sendCalls(ctx context.Context, conn courier.Link, calls []*call) error {
 	type kind struct {
 		verb  sharestate.Verb
 		group string
 	}
-	type place struct {
+	type partitionKey struct {
 		topic     kafka.TopicID
 		partition int32
 	}
-	questions, answers := map[kind][]sharestate.Question{}, map[kind]map[place]*sharestate.Answer{}
-	for _, e := range errands {
-		k := kind{e.questions[0].Verb, e.questions[0].Group}
-		if answers[k] == nil {
-			answers[k] = map[place]*sharestate.Answer{}
+	ops, results := map[kind][]sharestate.Question{}, map[kind]map[partitionKey]*sharestate.Answer{}
+	for _, e := range calls {
+		k := kind{e.ops[0].Verb, e.ops[0].Group}
+		if results[k] == nil {
+			results[k] = map[partitionKey]*sharestate.Answer{}
 		}
-		questions[k] = append(questions[k], e.questions...)
-		for i, q := range e.questions {
-			answers[k][place{q.Topic, q.Partition}] = &e.answers[i]
+		ops[k] = append(ops[k], e.ops...)
+		for i, q := range e.ops {
+			results[k][partitionKey{q.Topic, q.Partition}] = &e.results[i]
 		}
 	}
-	for k, some := range questions {
-		a, err := by.Do(ctx, sharestate.Request(some))
+	for k, some := range ops {
+		a, err := conn.Do(ctx, sharestate.Request(some))
 		if err != nil {
 			return err
 		}
 		sharestate.Answers(a, func(topic kafka.TopicID, partition int32, a sharestate.Answer) {
-			if to := answers[k][place{topic, partition}]; to != nil {
+			if to := results[k][partitionKey{topic, partition}]; to != nil {
 				*to = a
 			}
 		})
@@ -154,13 +152,13 @@ func carry(ctx context.Context, by courier.Link, errands []*errand) error {
 	return nil
 }
 
-// key tells errands apart that may not travel together: those about one partition, and, as nobody
-// looks into them, those about several.
-func (e *errand) key() any {
-	if len(e.questions) == 1 {
-		return e.questions[0].Part
+// key returns the batching key. Calls for the same share-partition must not share a request. Calls for multiple share-partitions all have the same
+// key, because their contents are not compared.
+func (e *call) key() any {
+	if len(e.ops) == 1 {
+		return e.ops[0].Part
 	}
-	return several{}
+	return multiPartitionKey{}
 }
 
-type several struct{}
+type multiPartitionKey struct{}

@@ -17,7 +17,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// wire brings requests to a coordinator as bytes.
+// wire delivers requests to a coordinator, encoding and decoding both the request and the response.
 type wire struct {
 	to       *Coordinator
 	requests *int
@@ -38,15 +38,15 @@ func (w wire) Do(ctx context.Context, q kmsg.Request) (kmsg.Response, error) {
 	}
 	a := w.to.Answer(ctx, read)
 	a.SetVersion(q.GetVersion())
-	heard := q.ResponseKind()
-	return heard, heard.ReadFrom(a.AppendTo(nil))
+	resp := q.ResponseKind()
+	return resp, resp.ReadFrom(a.AppendTo(nil))
 }
 
-// Whoever asks finds the coordinator of each partition, waits for one that is not there yet, and
-// gets the answers in the places of the questions; what many ask at a time travels together.
+// The client finds the coordinator of each share-partition, waits for a coordinator that is not elected yet, and returns results in the order of the
+// operations. Concurrent calls are batched.
 func TestClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		im, c := clusterWith(t, 40), &cuts{before: map[kafka.PartitionID]kafka.Offset{}}
+		im, c := clusterWith(t, 40), &pruneRecorder{before: map[kafka.PartitionID]kafka.Offset{}}
 		brokers := map[kafka.BrokerID]*Coordinator{}
 		for id := range kafka.BrokerID(2) {
 			brokers[id] = New(Config{World: sharestate.World{Image: im, Updates: 3, ColdMs: 1e6, PruneMs: 1e6}, Prune: c.prune})
@@ -68,21 +68,21 @@ func TestClient(t *testing.T) {
 			p, err := brokers[0].PartitionOf(id)
 			return kafka.BrokerID(p), err == nil
 		})
-		questions := func(verb sharestate.Verb) (all []sharestate.Question) {
+		ops := func(verb sharestate.Verb) (all []sharestate.Question) {
 			for p := range int32(40) {
 				all = append(all, sharestate.Question{Verb: verb, Part: sharestate.Part{Group: "g", Topic: orders, Partition: p}, LeaderEpoch: 1,
 					Start: kafka.Offset(p), Batches: []sharestate.Batch{{First: 50, Last: 50 + kafka.Offset(p), State: 2, Deliveries: 1}}})
 			}
 			return all
 		}
-		for _, a := range client.Ask(t.Context(), questions(sharestate.Initialize)) {
+		for _, a := range client.Ask(t.Context(), ops(sharestate.Initialize)) {
 			if a.Err != nil {
 				t.Fatal(a.Err)
 			}
 		}
 		requests = 0
 		var writes sync.WaitGroup
-		for _, q := range questions(sharestate.Write) {
+		for _, q := range ops(sharestate.Write) {
 			writes.Go(func() {
 				if a := client.Ask(t.Context(), []sharestate.Question{q})[0]; a.Err != nil {
 					t.Errorf("partition %d: %v", q.Partition, a.Err)
@@ -91,35 +91,35 @@ func TestClient(t *testing.T) {
 		}
 		writes.Wait()
 		if requests > 20 {
-			t.Errorf("40 writes at a time made %d requests", requests)
+			t.Errorf("40 concurrent writes took %d requests, want at most 20", requests)
 		}
-		for p, a := range client.Ask(t.Context(), questions(sharestate.Read)) {
+		for p, a := range client.Ask(t.Context(), ops(sharestate.Read)) {
 			want := []sharestate.Batch{{First: 50, Last: 50 + kafka.Offset(p), State: 2, Deliveries: 1}}
 			if a.Err != nil || a.Start != kafka.Offset(p) || !slices.Equal(a.Batches, want) {
-				t.Errorf("partition %d is read as %+v", p, a)
+				t.Errorf("partition %d: read returned %+v", p, a)
 			}
 		}
-		late := questions(sharestate.Write)[:1]
+		late := ops(sharestate.Write)[:1]
 		late[0].LeaderEpoch = 0
 		if a := client.Ask(t.Context(), late)[0]; errors.CodeOf(a.Err) != errors.FencedLeaderEpoch {
-			t.Errorf("a leader from before is told %v", a.Err)
+			t.Errorf("write with a stale leader epoch: got %v, want FENCED_LEADER_EPOCH", a.Err)
 		}
-		if a := client.Ask(t.Context(), questions(sharestate.Summarize))[7]; a.Err != nil || a.Start != 7 || a.LeaderEpoch != 1 {
-			t.Errorf("summarized as %+v", a)
+		if a := client.Ask(t.Context(), ops(sharestate.Summarize))[7]; a.Err != nil || a.Start != 7 || a.LeaderEpoch != 1 {
+			t.Errorf("got summary %+v, want start offset 7 and leader epoch 1", a)
 		}
-		client.Ask(t.Context(), questions(sharestate.Delete))
-		if a := client.Ask(t.Context(), questions(sharestate.Summarize))[7]; a.Err != nil || a.Start != -1 {
-			t.Errorf("after it was deleted: %+v", a)
+		client.Ask(t.Context(), ops(sharestate.Delete))
+		if a := client.Ask(t.Context(), ops(sharestate.Summarize))[7]; a.Err != nil || a.Start != -1 {
+			t.Errorf("summary after deletion: got %+v, want start offset -1", a)
 		}
 		brokers[1].Resign(1, 99)
-		begun, gone := time.Now(), 0
-		for _, a := range client.Ask(t.Context(), questions(sharestate.Summarize)) {
+		begun, failed := time.Now(), 0
+		for _, a := range client.Ask(t.Context(), ops(sharestate.Summarize)) {
 			if errors.CodeOf(a.Err) == errors.NotCoordinator {
-				gone++
+				failed++
 			}
 		}
-		if waited := time.Since(begun); gone == 0 || gone == 40 || waited != patience {
-			t.Errorf("without a coordinator %d partitions have none after %v", gone, waited)
+		if waited := time.Since(begun); failed == 0 || failed == 40 || waited != retryTimeout {
+			t.Errorf("after one coordinator resigned, %d partitions failed with NOT_COORDINATOR after %v", failed, waited)
 		}
 		client.Close()
 		for _, o := range brokers {

@@ -20,21 +20,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Topic is the name of the topic that the state of share groups is kept in
-// (Topic.SHARE_GROUP_STATE_TOPIC_NAME).
+// Topic is the name of the topic that stores share group state (Topic.SHARE_GROUP_STATE_TOPIC_NAME).
 const Topic = kafka.ShareStateTopic
 
-// Config is what a Coordinator works with.
+// Config configures a Coordinator.
 type Config struct {
-	// World are the rules; its image is that of the start.
+	// World holds the state machine's configs and the initial metadata image.
 	World sharestate.World
-	// Prune deletes the records of a partition of Topic before an offset.
+	// Prune deletes the records before an offset from a partition of Topic.
 	Prune func(ctx context.Context, p kafka.PartitionID, before kafka.Offset) error
-	// CommitTimeout is how long an answer waits for the high watermark; 0 is 5 s.
+	// CommitTimeout is how long a response waits for the high watermark. Zero means 5 s.
 	CommitTimeout time.Duration
 	Compression   batch.Compression
-	Clock         clock.Clock  // nil: clock.System
-	Logger        *slog.Logger // nil: none
+	Clock         clock.Clock  // nil means clock.System
+	Logger        *slog.Logger // nil disables logging
 }
 
 // Coordinator is the share coordinator of a broker. It is safe for concurrent use.
@@ -42,19 +41,18 @@ type Coordinator struct {
 	*statelog.Runtime
 	prune func(context.Context, kafka.PartitionID, kafka.Offset) error
 	world atomic.Pointer[sharestate.World]
-	tasks sync.WaitGroup // see do
+	tasks sync.WaitGroup // tasks started by do
 
 	writes     atomic.Int64
 	writeTimes histogram.Times
 }
 
-// Writes counts what leaders of partitions have said of them, and returns the times of the requests with that, until
-// they were answered.
+// Writes returns the number of share-partition writes received from partition leaders and the latency of the write requests.
 func (c *Coordinator) Writes() (partitions int64, requests *histogram.Times) {
 	return c.writes.Load(), &c.writeTimes
 }
 
-// New makes a coordinator without partitions. The caller closes it.
+// New returns a coordinator that owns no partitions. The caller must close it.
 func New(cfg Config) *Coordinator {
 	c := &Coordinator{prune: cfg.Prune}
 	c.world.Store(&cfg.World)
@@ -65,75 +63,75 @@ func New(cfg Config) *Coordinator {
 	return c
 }
 
-// Close resigns from all partitions, and waits for what was done for them.
+// Close resigns from all partitions and waits for their background tasks.
 func (c *Coordinator) Close() {
 	c.Runtime.Close()
 	c.tasks.Wait()
 }
 
-// Follow tells states of the topics as they are after a change of the metadata; there is one
-// caller. A partition that is loading misses the deletion of topics, and finds their state when it has loaded.
+// Follow applies a metadata change and notifies the state machines of deleted topics. It must not be called concurrently. A partition that is still
+// loading misses the notification and finds the state of deleted topics after it has loaded.
 func (c *Coordinator) Follow(changes *image.Changes) {
 	next := *c.world.Load()
 	next.Image = changes.New
 	c.world.Store(&next)
-	gone := sharestate.TopicsDeleted{}
+	deleted := sharestate.TopicsDeleted{}
 	for t := range changes.Topics() {
 		if t.New == nil {
-			gone[t.Old.ID] = true
+			deleted[t.Old.ID] = true
 		}
 	}
-	if len(gone) > 0 {
-		c.Send(gone)
+	if len(deleted) > 0 {
+		c.Send(deleted)
 	}
 }
 
-// do has records deleted that nobody needs. One that cannot be is tried again with the next.
+// do prunes redundant records in the background. If pruning fails, the next prune task covers the same records.
 func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoch, task any) {
 	c.tasks.Go(func() {
 		if err := c.prune(ctx, p, task.(sharestate.Prune).Before); err != nil && ctx.Err() == nil {
-			c.Logger.Warn("records of share groups that nobody needs could not be deleted", "partition", p, "error", err)
+			c.Logger.Warn("failed to prune redundant share group state records", "partition", p, "error", err)
 		}
 	})
 }
 
-// Answer answers one of the requests that sharestate.Questions knows.
+// Answer handles one of the request types that sharestate.Questions accepts.
 func (c *Coordinator) Answer(ctx context.Context, q kmsg.Request) kmsg.Response {
-	questions := sharestate.Questions(q)
-	if _, writes := q.(*kmsg.WriteShareGroupStateRequest); writes && len(questions) > 0 {
-		c.writes.Add(int64(len(questions)))
+	ops := sharestate.Questions(q)
+	if _, writes := q.(*kmsg.WriteShareGroupStateRequest); writes && len(ops) > 0 {
+		c.writes.Add(int64(len(ops)))
 		began := c.Clock.Now()
 		defer func() { c.writeTimes.Observe(c.Clock.Now().Sub(began)) }()
 	}
-	answers := make([]sharestate.Answer, len(questions))
+	results := make([]sharestate.Answer, len(ops))
 	byLog := map[kafka.PartitionID][]int{}
-	for i := range questions {
-		p, err := c.PartitionOf(questions[i].ID())
+	for i := range ops {
+		p, err := c.PartitionOf(ops[i].ID())
 		if err != nil {
-			answers[i].Err = err
+			results[i].Err = err
 			continue
 		}
 		byLog[p] = append(byLog[p], i)
 	}
-	var asked sync.WaitGroup
-	for p, places := range byLog {
-		asked.Go(func() { c.ask(ctx, p, questions, answers, places) })
+	var wg sync.WaitGroup
+	for p, indexes := range byLog {
+		wg.Go(func() { c.submit(ctx, p, ops, results, indexes) })
 	}
-	asked.Wait()
-	return sharestate.Response(q, questions, answers)
+	wg.Wait()
+	return sharestate.Response(q, ops, results)
 }
 
-// ask asks the questions at some places of one partition of the topic.
-func (c *Coordinator) ask(ctx context.Context, p kafka.PartitionID, questions []sharestate.Question, answers []sharestate.Answer, places []int) {
-	event := make(sharestate.Asked, len(places))
-	for i, at := range places {
-		event[i] = questions[at]
+// submit runs the operations with the given indexes on one partition of the state topic.
+func (c *Coordinator) submit(ctx context.Context, p kafka.PartitionID, ops []sharestate.Question, results []sharestate.Answer, indexes []int) {
+	event := make(sharestate.Asked, len(indexes))
+	for i, at := range indexes {
+		event[i] = ops[at]
 	}
 	answer, code := c.Ask(ctx, p, core.Request{Event: event})
 	found, _ := answer.([]sharestate.Answer)
-	for i, at := range places {
-		if answers[at] = (sharestate.Answer{Err: code.Err(), Complete: -1}); code == errors.None {
-			answers[at] = found[i]
+	for i, at := range indexes {
+		if results[at] = (sharestate.Answer{Err: code.Err(), Complete: -1}); code == errors.None {
+			results[at] = found[i]
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestMain(m *testing.M) { testleak.Main(m) }
 
 var orders = kafka.TopicID{1}
 
-// clusterWith is a cluster with a topic of some partitions, or without it.
+// clusterWith returns a metadata image with one topic that has the given number of partitions, or with no topic if the number is 0.
 func clusterWith(t *testing.T, partitions int) *image.Image {
 	d := image.NewDelta(image.Empty())
 	var records []record.Record
@@ -42,20 +42,20 @@ func clusterWith(t *testing.T, partitions int) *image.Image {
 	return d.Apply(image.Position{Offset: 1})
 }
 
-// cuts are what was asked to be deleted.
-type cuts struct {
+// pruneRecorder records the offsets that the coordinator asks to prune.
+type pruneRecorder struct {
 	sync.Mutex
 	before map[kafka.PartitionID]kafka.Offset
 }
 
-func (c *cuts) prune(_ context.Context, p kafka.PartitionID, before kafka.Offset) error {
+func (c *pruneRecorder) prune(_ context.Context, p kafka.PartitionID, before kafka.Offset) error {
 	c.Lock()
 	defer c.Unlock()
 	c.before[p] = before
 	return nil
 }
 
-func start(im *image.Image, c *cuts, logs ...*memlog.Log) *Coordinator {
+func start(im *image.Image, c *pruneRecorder, logs ...*memlog.Log) *Coordinator {
 	o := New(Config{World: sharestate.World{Image: im, Updates: 3, ColdMs: 1000, PruneMs: 1000}, Prune: c.prune})
 	o.SetPartitions(int32(len(logs)))
 	for p, log := range logs {
@@ -82,22 +82,22 @@ func summarize(ctx context.Context, o *Coordinator, partitions int32) []kmsg.Rea
 	return o.Answer(ctx, q).(*kmsg.ReadShareGroupStateSummaryResponse).Topics[0].Partitions
 }
 
-// A request may be about partitions with their states in many logs. What was answered is there
-// when somebody else coordinates them, and is gone with the topic.
-func TestRequestsOfManyPartitions(t *testing.T) {
+// One request can cover share-partitions whose state is in several logs. Acknowledged state survives a coordinator change and is deleted with the
+// topic.
+func TestRequestSpansStatePartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs := []*memlog.Log{memlog.New(t), memlog.New(t), memlog.New(t)}
-		c := &cuts{before: map[kafka.PartitionID]kafka.Offset{}}
+		c := &pruneRecorder{before: map[kafka.PartitionID]kafka.Offset{}}
 		o := start(clusterWith(t, 30), c, logs...)
 		for i, p := range o.Answer(t.Context(), initialize(31)).(*kmsg.InitializeShareGroupStateResponse).Topics[0].Partitions {
 			if missing := errors.Code(p.ErrorCode) == errors.UnknownTopicOrPartition; p.Partition != int32(i) || missing != (i == 30) {
-				t.Errorf("answer %d is %+v", i, p)
+				t.Errorf("result %d is %+v", i, p)
 			}
 		}
 		o.Answer(t.Context(), &kmsg.WriteShareGroupStateRequest{GroupID: "g", Topics: []kmsg.WriteShareGroupStateRequestTopic{
 			{TopicID: orders, Partitions: make([]kmsg.WriteShareGroupStateRequestTopicPartition, 2)}}})
 		if n, _ := o.Writes(); n != 2 {
-			t.Errorf("%d writes were counted, and not 2", n)
+			t.Errorf("counted %d writes, want 2", n)
 		}
 		logs[0].Hold(true)
 		begun := time.Now()
@@ -106,21 +106,21 @@ func TestRequestsOfManyPartitions(t *testing.T) {
 			codes[p.ErrorCode]++
 		}
 		if codes[0] == 0 || codes[int16(errors.CoordinatorNotAvailable)] == 0 || len(codes) != 2 || time.Since(begun) != 5*time.Second {
-			t.Errorf("with a log that does not commit the answers are %v after %v", codes, time.Since(begun))
+			t.Errorf("with one log not committing, got error codes %v after %v", codes, time.Since(begun))
 		}
 		logs[0].Hold(false)
 		o.Close()
 		o = start(clusterWith(t, 30), c, logs...)
 		for _, p := range summarize(t.Context(), o, 30) {
 			if p.ErrorCode != 0 || p.StartOffset != 7 {
-				t.Errorf("partition %d is forgotten: %+v", p.Partition, p)
+				t.Errorf("partition %d lost its state: %+v", p.Partition, p)
 			}
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()
 		for p, log := range logs {
 			if _, records := log.Count(); c.before[kafka.PartitionID(p)] == 0 || int(c.before[kafka.PartitionID(p)]) > records {
-				t.Errorf("of the %d records of log %d those before %d are not needed", records, p, c.before[kafka.PartitionID(p)])
+				t.Errorf("log %d has %d records and was pruned to offset %d", p, records, c.before[kafka.PartitionID(p)])
 			}
 		}
 		o.Follow(image.Diff(clusterWith(t, 30), clusterWith(t, 0)))
@@ -128,23 +128,23 @@ func TestRequestsOfManyPartitions(t *testing.T) {
 		synctest.Wait()
 		for _, p := range summarize(t.Context(), o, 30) {
 			if p.ErrorCode != 0 || p.StartOffset != -1 {
-				t.Errorf("partition %d outlives its topic: %+v", p.Partition, p)
+				t.Errorf("partition %d still has state after its topic was deleted: %+v", p.Partition, p)
 			}
 		}
 		o.Close()
 	})
 }
 
-// Whoever does not coordinate says so for each partition.
-func TestElsewhere(t *testing.T) {
+// A broker that is not the coordinator returns an error for each partition.
+func TestNotCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := New(Config{World: sharestate.Defaults})
 		if p := summarize(t.Context(), o, 1)[0]; errors.Code(p.ErrorCode) != errors.CoordinatorNotAvailable {
-			t.Errorf("without the topic: %+v", p)
+			t.Errorf("without the state topic: got %+v, want COORDINATOR_NOT_AVAILABLE", p)
 		}
 		o.SetPartitions(50)
 		if p := summarize(t.Context(), o, 1)[0]; errors.Code(p.ErrorCode) != errors.NotCoordinator || *p.ErrorMessage == "" {
-			t.Errorf("without a partition of it: %+v", p)
+			t.Errorf("without leading a state partition: got %+v, want NOT_COORDINATOR with a message", p)
 		}
 		o.Close()
 	})

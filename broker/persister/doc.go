@@ -1,8 +1,8 @@
-// Package persister is the share coordinator: it runs the states of broker/sharestate for the
-// partitions of __share_group_state that this broker leads, and answers the requests by which
-// leaders of partitions and group coordinators ask for them (Persister in Apache Kafka).
+// Package persister is the share coordinator. It runs the broker/sharestate state machine for each partition of __share_group_state that this broker
+// leads, and handles the share state requests of partition leaders and group coordinators. It also contains the client for those requests (Persister
+// in Apache Kafka).
 //
-//	handler → Coordinator → statelog.Runtime (one loop per partition) → the state
+//	handler → Coordinator → statelog.Runtime (one loop per partition) → state machine
 //	                                                                    │ sharestate.Prune
-//	                              records that nobody needs are deleted ◀┘
+//	                                     redundant records are deleted ◀┘
 package persister

@@ -7,21 +7,21 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Acknowledged is what a member says of the records of one partition.
+// Acknowledged holds a member's acknowledgements for one partition.
 type Acknowledged struct {
 	Part
 	Batches []core.Acknowledgement
 }
 
-// Outcomes are those of acknowledgements; they are there when the share coordinator has them.
+// Outcomes holds the results of acknowledgements. A result is available once the share coordinator has persisted the change.
 type Outcomes []outcome
 
 type outcome struct {
 	err  error
-	done chan error // nil: err says it
+	done chan error // nil if err is the result
 }
 
-// Wait returns an outcome. The error is a wire error.
+// Wait waits for result i and returns it. The error is a Kafka protocol error.
 func (o Outcomes) Wait(ctx context.Context, i int) error {
 	if o[i].done == nil {
 		return o[i].err
@@ -34,12 +34,12 @@ func (o Outcomes) Wait(ctx context.Context, i int) error {
 	}
 }
 
-// Acknowledge takes what a member says, and returns before it is stored. Either all of a partition's
-// acknowledgements count or none (SharePartitionManager.acknowledge).
+// Acknowledge applies a member's acknowledgements and returns before they are persisted. The acknowledgements for one partition succeed or fail
+// together (SharePartitionManager.acknowledge).
 func (s *Shares) Acknowledge(group string, member core.MemberID, all []Acknowledged) Outcomes {
 	out := make(Outcomes, len(all))
 	for i := range all {
-		out[i] = s.turn(Key{group, all[i].ID, all[i].Partition}, func(p *partition) (core.Ticket, error) {
+		out[i] = s.update(Key{group, all[i].ID, all[i].Partition}, func(p *partition) (core.Ticket, error) {
 			ticket, err := p.core.Acknowledge(s.nowMs(), p.settings.Rules, member, all[i].Batches)
 			if err == nil {
 				s.counts.acknowledged(all[i].Batches)
@@ -50,21 +50,21 @@ func (s *Shares) Acknowledge(group string, member core.MemberID, all []Acknowled
 	return out
 }
 
-// Release gives back what a member holds whose session has ended (SharePartitionManager.releaseSession).
+// Release releases the records acquired by a member whose session has ended (SharePartitionManager.releaseSession).
 func (s *Shares) Release(group string, member core.MemberID, parts []Part) Outcomes {
 	out := make(Outcomes, len(parts))
 	for i := range parts {
-		out[i] = s.turn(Key{group, parts[i].ID, parts[i].Partition}, func(p *partition) (core.Ticket, error) {
+		out[i] = s.update(Key{group, parts[i].ID, parts[i].Partition}, func(p *partition) (core.Ticket, error) {
 			return p.core.Release(p.settings.Rules, member), nil
 		})
 	}
 	return out
 }
 
-// turn has a loop change its partition, and the caller wait for the write.
-func (s *Shares) turn(k Key, change func(*partition) (core.Ticket, error)) (o outcome) {
+// update runs change on the share-partition's loop and returns an outcome that completes when the change is written.
+func (s *Shares) update(k Key, change func(*partition) (core.Ticket, error)) (o outcome) {
 	p := s.find(k)
-	if p == nil || p.ctx.Err() != nil { // one that was stopped may not have ended yet
+	if p == nil || p.ctx.Err() != nil { // a stopped loop may not have exited yet
 		return outcome{err: errors.UnknownTopicOrPartition.Err()}
 	}
 	err := p.do(func() {
@@ -75,7 +75,7 @@ func (s *Shares) turn(k Key, change func(*partition) (core.Ticket, error)) (o ou
 		}
 	})
 	if err == errLoading {
-		err = errors.New(errors.InvalidRecordState, "the partition is led anew, and nobody holds records of it yet")
+		err = errors.New(errors.InvalidRecordState, "share-partition is still loading after a leader change, so no member has acquired its records")
 	}
 	if err != nil {
 		o = outcome{err: err}
@@ -83,7 +83,7 @@ func (s *Shares) turn(k Key, change func(*partition) (core.Ticket, error)) (o ou
 	return o
 }
 
-// Leave gives back what the member of a session that has ended holds. Nobody waits for that.
+// Leave releases the records acquired by the member of a closed session. It does not wait for the write.
 func (s *Shares) Leave(l Lost) {
 	parts := make([]Part, len(l.Read))
 	for i, p := range l.Read {

@@ -18,62 +18,61 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Cemetery says where the dead letters of a group go (KIP-1191).
+// Cemetery configures a group's dead-letter topic (KIP-1191).
 type Cemetery struct {
-	Topic string // errors.deadletterqueue.topic.name of the group; empty: none
-	// Copies says that they have the key and the value of the record (errors.deadletterqueue.copy.record.enable).
+	Topic string // the group's errors.deadletterqueue.topic.name; empty if it has none
+	// Copies is true if dead letters include the key and value of the original record (errors.deadletterqueue.copy.record.enable).
 	Copies bool
-	// Prefix is how the topic's name has to begin (errors.deadletterqueue.topic.name.prefix), and Creates says that it
-	// is made if it is missing (errors.deadletterqueue.auto.create.topics.enable).
-	Prefix  string
+	// Prefix is the required prefix of the topic name (errors.deadletterqueue.topic.name.prefix).
+	Prefix string
+	// Creates is true if a missing topic is created automatically (errors.deadletterqueue.auto.create.topics.enable).
 	Creates bool
 }
 
-// DeadLettersConfig is what DeadLetters are made of.
+// DeadLettersConfig configures DeadLetters.
 type DeadLettersConfig struct {
 	Image    func() *image.Image
 	Replicas Replicas
 	Cemetery func(group string) Cemetery
-	// Takes reports whether a topic takes dead letters (errors.deadletterqueue.group.enable), and how large a batch
-	// may be.
+	// Takes reports whether a topic accepts dead letters (errors.deadletterqueue.group.enable) and returns its maximum batch size.
 	Takes func(topic string) (ok bool, maxBytes int)
-	// Create makes the topic, and returns when the image has it.
+	// Create creates the topic and returns once it is in the metadata image.
 	Create func(ctx context.Context, topic string) error
 	Dial   courier.Dial
 	Clock  clock.Clock
 	Logger *slog.Logger
 }
 
-// DeadLetters writes to the dead-letter topics of share groups, wherever they are led. It is an Undertaker.
+// DeadLetters produces to the dead-letter topics of share groups, on whichever broker leads them. It implements Undertaker.
 type DeadLetters struct {
 	DeadLettersConfig
-	couriers *courier.Couriers[*burial]
-	// Records, Requests and Failures are counted since the broker began.
-	Records, Requests, Failures counterOfGroups
+	batches *courier.Couriers[*dlqBatch]
+	// Records, Requests and Failures are totals since the broker started.
+	Records, Requests, Failures groupCounter
 }
 
 var _ Undertaker = (*DeadLetters)(nil)
 
-// NewDeadLetters returns DeadLetters, which the caller closes.
+// NewDeadLetters returns a DeadLetters. The caller must close it.
 func NewDeadLetters(c DeadLettersConfig) *DeadLetters {
-	return &DeadLetters{DeadLettersConfig: c, couriers: courier.New(courier.Options[*burial]{
-		Dial: c.Dial, Carry: produce, Key: func(b *burial) any { return place{b.topic.ID, b.partition} },
-		AtOnce: 2, Timeout: oneTry + produceTimeout,
+	return &DeadLetters{DeadLettersConfig: c, batches: courier.New(courier.Options[*dlqBatch]{
+		Dial: c.Dial, Carry: produce, Key: func(b *dlqBatch) any { return partitionKey{b.topic.ID, b.partition} },
+		AtOnce: 2, Timeout: connectTimeout + produceTimeout,
 	})}
 }
 
-// Close ends all requests.
-func (d *DeadLetters) Close() { d.couriers.Close() }
+// Close cancels all requests.
+func (d *DeadLetters) Close() { d.batches.Close() }
 
 const (
-	// oneTry bounds the way to a broker, and produceTimeout what it then takes to write to all replicas.
-	oneTry         = 5 * time.Second
+	// connectTimeout is the time allowed for reaching a broker, and produceTimeout is the time that the broker then has to replicate the write.
+	connectTimeout = 5 * time.Second
 	produceTimeout = 30 * time.Second
-	// A dead letter is tried so often, with these rests in between, and then given up: the record is not delivered
-	// any more in any case (ShareGroupDLQStateManager).
-	buryAttempts    = 5
-	buryRest        = time.Second
-	longestBuryRest = 30 * time.Second
+	// A dead-letter write is attempted dlqAttempts times with exponential backoff and then abandoned. The record is not redelivered in either case
+	// (ShareGroupDLQStateManager).
+	dlqAttempts       = 5
+	dlqInitialBackoff = time.Second
+	dlqMaxBackoff     = 30 * time.Second
 )
 
 // Bury implements Undertaker.
@@ -81,9 +80,9 @@ func (d *DeadLetters) Bury(ctx context.Context, k Key, from kafka.TopicPartition
 	for next := letter.First; next <= letter.Last; {
 		records, after := d.compose(k, from, letter, next)
 		if err := d.deliver(ctx, k, from.Partition, records); ctx.Err() != nil {
-			return // whoever leads the partition next does it
+			return // the partition's next leader writes them
 		} else if err != nil {
-			d.Logger.Error("records that a share group could not process are not in its dead-letter topic, and are not delivered again",
+			d.Logger.Error("failed to write records to the share group's dead-letter topic; they will not be redelivered",
 				"group", k.Group, "partition", from, "first_offset", next, "last_offset", letter.Last, "error", err)
 			return
 		}
@@ -92,14 +91,15 @@ func (d *DeadLetters) Bury(ctx context.Context, k Key, from kafka.TopicPartition
 	}
 }
 
-// topic finds the topic, and makes it if it may.
+// topic returns the group's dead-letter topic, creating it if automatic creation is enabled.
 func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, error) {
 	to := d.Cemetery(group)
 	switch {
 	case to.Topic == "":
-		return nil, errors.New(errors.InvalidConfig, "the group has no errors.deadletterqueue.topic.name any more")
+		return nil, errors.New(errors.InvalidConfig, "errors.deadletterqueue.topic.name is no longer set for the group")
 	case strings.HasPrefix(to.Topic, "__"), !strings.HasPrefix(to.Topic, to.Prefix):
-		return nil, errors.New(errors.InvalidConfig, "the name of topic %s does not begin with %q (errors.deadletterqueue.topic.name.prefix)",
+		return nil, errors.New(errors.InvalidConfig,
+			"dead-letter topic name %s must start with %q (errors.deadletterqueue.topic.name.prefix) and must not start with two underscores",
 			to.Topic, to.Prefix)
 	}
 	t := d.Image().TopicByName(to.Topic)
@@ -111,26 +111,26 @@ func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, er
 	}
 	if t == nil {
 		return nil, errors.New(errors.UnknownTopicOrPartition,
-			"there is no topic %s, and errors.deadletterqueue.auto.create.topics.enable is %t", to.Topic, to.Creates)
+			"dead-letter topic %s not found (errors.deadletterqueue.auto.create.topics.enable is %t)", to.Topic, to.Creates)
 	}
 	if ok, _ := d.Takes(t.Name); !ok {
-		return nil, errors.New(errors.InvalidConfig, "topic %s does not take dead letters (errors.deadletterqueue.group.enable)", t.Name)
+		return nil, errors.New(errors.InvalidConfig, "topic %s does not accept dead letters; set errors.deadletterqueue.group.enable=true on the topic", t.Name)
 	}
 	return t, nil
 }
 
-// deliver writes a batch to the partition of the dead-letter topic that belongs to the source.
+// deliver produces a batch to the dead-letter partition that corresponds to the source partition.
 func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.PartitionID, records []byte) (err error) {
-	pause := buryRest
+	pause := dlqInitialBackoff
 	for attempt := 1; ; attempt++ {
 		var t *image.Topic
 		if t, err = d.topic(ctx, k.Group); err == nil {
-			b := &burial{topic: t, partition: source % kafka.PartitionID(t.PartitionCount()), records: records}
+			b := &dlqBatch{topic: t, partition: source % kafka.PartitionID(t.PartitionCount()), records: records}
 			leader := t.Partition(b.partition).Leader
 			d.Requests.add(k.Group, 1)
 			if leader == kafka.NoLeader {
 				err = errors.NotLeaderOrFollower.Err()
-			} else if err = d.couriers.Send(ctx, leader, b); err == nil {
+			} else if err = d.batches.Send(ctx, leader, b); err == nil {
 				err = b.code.Err()
 			}
 		}
@@ -138,36 +138,36 @@ func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.Partition
 			return nil
 		}
 		code := errors.CodeOf(err)
-		if attempt == buryAttempts || code != errors.UnknownServerError && !code.Retriable() || !clock.Rest(ctx, pause) {
+		if attempt == dlqAttempts || code != errors.UnknownServerError && !code.Retriable() || !clock.Rest(ctx, pause) {
 			d.Failures.add(k.Group, 1)
 			return err
 		}
-		pause = min(2*pause, longestBuryRest)
+		pause = min(2*pause, dlqMaxBackoff)
 	}
 }
 
-// burial is a batch for one partition of a dead-letter topic.
-type burial struct {
+// dlqBatch is a record batch for one partition of a dead-letter topic.
+type dlqBatch struct {
 	topic     *image.Topic
 	partition kafka.PartitionID
 	records   []byte
 	code      errors.Code
 }
 
-func produce(ctx context.Context, by courier.Link, all []*burial) error {
+func produce(ctx context.Context, conn courier.Link, all []*dlqBatch) error {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout.Milliseconds())
-	at := map[place]*burial{}
+	at := map[partitionKey]*dlqBatch{}
 	byName := map[string]kafka.TopicID{}
 	for _, b := range all {
 		b.code = errors.UnknownServerError
-		at[place{b.topic.ID, b.partition}], byName[b.topic.Name] = b, b.topic.ID
+		at[partitionKey{b.topic.ID, b.partition}], byName[b.topic.Name] = b, b.topic.ID
 		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{
 			Topic: b.topic.Name, TopicID: b.topic.ID,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: int32(b.partition), Records: b.records}},
 		})
 	}
-	body, err := by.Do(ctx, req)
+	body, err := conn.Do(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func produce(ctx context.Context, by courier.Link, all []*burial) error {
 			id = byName[t.Topic]
 		}
 		for _, p := range t.Partitions {
-			if b := at[place{id, kafka.PartitionID(p.Partition)}]; b != nil {
+			if b := at[partitionKey{id, kafka.PartitionID(p.Partition)}]; b != nil {
 				b.code = errors.Code(p.ErrorCode)
 			}
 		}
@@ -185,28 +185,28 @@ func produce(ctx context.Context, by courier.Link, all []*burial) error {
 	return nil
 }
 
-// reasons are Apache's texts.
+// reasons holds the header values that Apache Kafka uses.
 var reasons = map[core.Cause]string{
 	core.Exhausted: "Offset delivery count exceeded the threshold.",
 	core.Rejected:  "Offset rejected by client.",
 }
 
-// compose makes a batch of as many letters as fit, from an offset on, and returns the offset after them.
+// compose builds a batch of as many dead letters as fit, starting at offset next. It also returns the first offset that is not in the batch.
 func (d *DeadLetters) compose(k Key, from kafka.TopicPartition, letter core.DeadLetter, next kafka.Offset) ([]byte, kafka.Offset) {
 	to := d.Cemetery(k.Group)
-	_, most := d.Takes(to.Topic)
+	_, maxBytes := d.Takes(to.Topic)
 	copies := map[kafka.Offset]batch.Record{}
 	if to.Copies {
-		letter.Last = d.copy(from, next, letter.Last, most, copies)
+		letter.Last = d.copy(from, next, letter.Last, maxBytes, copies)
 	}
-	return write(k.Group, from, letter, next, copies, most, d.Clock.Now().UnixMilli())
+	return write(k.Group, from, letter, next, copies, maxBytes, d.Clock.Now().UnixMilli())
 }
 
-// write makes a batch of at most so many bytes. A record that is too long for the topic leaves only its place, as with
-// Apache (ShareGroupDLQRecordFetcher).
+// write builds a batch of at most maxBytes. As in Apache Kafka, a record that is too large for the topic is written with only the headers that
+// identify it (ShareGroupDLQRecordFetcher).
 func write(
 	group string, from kafka.TopicPartition, letter core.DeadLetter, next kafka.Offset, copies map[kafka.Offset]batch.Record,
-	most int, nowMs int64,
+	maxBytes int, nowMs int64,
 ) ([]byte, kafka.Offset) {
 	var b batch.Builder
 	b.Reset()
@@ -220,8 +220,8 @@ func write(
 			{Key: "__dlq.errors.delivery.count", Value: strconv.AppendInt(nil, int64(letter.Deliveries), 10)},
 			{Key: "__dlq.errors.message", Value: []byte(reasons[letter.Cause])},
 		}
-		size := len(r.Key) + len(r.Value) + len(from.Topic) + len(group) + 320 // all else, at most
-		if b.Size()+size > most {
+		size := len(r.Key) + len(r.Value) + len(from.Topic) + len(group) + 320 // 320 is an upper bound for the remaining overhead
+		if b.Size()+size > maxBytes {
 			if b.Count() > 0 {
 				break
 			}
@@ -233,26 +233,26 @@ func write(
 }
 
 const (
-	// copyBytes is how much of the log is read for one batch of copies.
+	// copyBytes is the number of log bytes read to build one batch of copies.
 	copyBytes = 1 << 20
-	// copyInflated bounds what one batch of the log may grow to. Records of a larger one are not copied.
+	// copyInflated limits the decompressed size of a source batch. Records in a larger batch are not copied.
 	copyInflated = 32 << 20
 )
 
-// copy reads the records from an offset on, and returns the last offset that it has looked at. What cannot be read is
-// not copied, as with Apache: its place is in the headers.
-func (d *DeadLetters) copy(from kafka.TopicPartition, next, last kafka.Offset, most int, out map[kafka.Offset]batch.Record) kafka.Offset {
+// copy reads records starting at offset next and returns the last offset that it examined. As in Apache Kafka, a record that cannot be read is not
+// copied, and only the headers identify it.
+func (d *DeadLetters) copy(from kafka.TopicPartition, next, last kafka.Offset, maxBytes int, out map[kafka.Offset]batch.Record) kafka.Offset {
 	data, err := d.readLog(from, next)
 	if err != nil {
-		d.Logger.Warn("dead letters are written without the records", "partition", from, "offset", next, "error", err)
+		d.Logger.Warn("failed to read source records; writing dead letters without keys and values", "partition", from, "offset", next, "error", err)
 		return last
 	}
-	return extract(data, next, last, most, out)
+	return extract(data, next, last, maxBytes, out)
 }
 
-// extract goes on until it has as many bytes as one batch of letters may have: a megabyte of the log can inflate to
-// hundreds.
-func extract(data []byte, next, last kafka.Offset, most int, out map[kafka.Offset]batch.Record) kafka.Offset {
+// extract collects records until it has enough bytes for one dead-letter batch. The limit matters because one megabyte of log can decompress to
+// hundreds of megabytes.
+func extract(data []byte, next, last kafka.Offset, maxBytes int, out map[kafka.Offset]batch.Record) kafka.Offset {
 	looked, size := next-1, 0
 	for v, err := range batch.All(data) {
 		if err != nil {
@@ -261,7 +261,7 @@ func extract(data []byte, next, last kafka.Offset, most int, out map[kafka.Offse
 		if v.LastOffset() < next {
 			continue
 		}
-		if v.BaseOffset() > last || size >= most {
+		if v.BaseOffset() > last || size >= maxBytes {
 			break
 		}
 		looked = max(looked, v.LastOffset())
@@ -277,7 +277,7 @@ func extract(data []byte, next, last kafka.Offset, most int, out map[kafka.Offse
 		}
 	}
 	if looked < next {
-		return last // the log has nothing more
+		return last // the log has no more records
 	}
 	return min(last, looked)
 }

@@ -1,11 +1,11 @@
-// Package share gives the records of the partitions that this broker leads to share groups (KIP-932).
+// Package share serves share groups (KIP-932) from the partitions that this broker leads.
 //
-//	ShareFetch, ShareAcknowledge ──▶ Sessions: which partitions does the member read?
-//	                             ──▶ Shares ──▶ a loop for each share-partition, with its core.Partition
+//	ShareFetch, ShareAcknowledge ──▶ Sessions: the partitions in each member's share session
+//	                             ──▶ Shares ──▶ one loop per share-partition, which owns a core.Partition
 //	                                              │      ▲
-//	                             the replica's log ◀─┘      ╰─▶ the share coordinator, which keeps what was delivered
+//	                         the replica's log ◀──┘      ╰─▶ the share coordinator, which persists delivery state
 //
-// A loop begins with the first fetch of a group, reads what is known from the share coordinator, and ends when
-// this broker no longer leads the partition or no member of the group has a session here. Whoever was given
-// records then gets them again, or somebody else does.
+// A loop starts on the group's first fetch and loads its state from the share coordinator. It stops when this broker loses leadership of the
+// partition or when no member of the group has a session on this broker. Records that are still acquired at that point are redelivered, to the same
+// member or to another one.
 package share

@@ -12,38 +12,37 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Part is a partition that a member reads, by both its names.
+// Part identifies a partition that a member fetches, by both topic name and topic ID.
 type Part struct {
 	kafka.TopicPartition
 	ID kafka.TopicID
 }
 
-// Fetch is what a member wants.
+// Fetch holds the parameters of a member's fetch.
 type Fetch struct {
 	Group  string
 	Member core.MemberID
-	// MinBytes is what the fetch waits for, at most MaxWait long. MaxBytes is divided among the partitions, of which
-	// each gives at least one batch.
+	// The fetch waits up to MaxWait for MinBytes. MaxBytes is divided among the partitions, but each partition can return at least one batch.
 	MinBytes, MaxBytes int
 	MaxWait            time.Duration
-	// MaxRecords, Strict and BatchSize are core.Fetch's Max, Strict and Size.
+	// MaxRecords, Strict and BatchSize correspond to Max, Strict and Size in core.Fetch.
 	MaxRecords, BatchSize int64
 	Strict                bool
-	// Turn is the partition that comes first this time, modulo their number.
+	// Turn is the index of the partition to try first, modulo the number of partitions.
 	Turn int
-	// Waited is told of each time for which the fetch waited.
+	// Waited is called with the duration of each wait.
 	Waited func(time.Duration)
 }
 
-// Result are the records of one partition. Whoever gets it releases them.
+// Result holds the records fetched from one partition. The caller must release them.
 type Result struct {
-	Err error // a wire error
-	// Records are whole batches, and Given the offsets among them that are for the member.
+	Err error // a Kafka protocol error
+	// Records holds complete batches, and Given lists the offsets in them that the member has acquired.
 	Records storage.Slice
 	Given   []core.Delivery
 }
 
-// Fetch gives records to a member, with one result for each partition. If there are none it waits
+// Fetch acquires records for a member and returns one result per partition. It waits if no records are available
 // (SharePartitionManager.fetchMessages, DelayedShareFetch).
 func (s *Shares) Fetch(ctx context.Context, q Fetch, parts []Part) []Result {
 	out := make([]Result, len(parts))
@@ -52,39 +51,39 @@ func (s *Shares) Fetch(ctx context.Context, q Fetch, parts []Part) []Result {
 	}
 	ctx, cancel := context.WithTimeout(ctx, q.MaxWait)
 	defer cancel()
-	asked := s.Clock.Now()
-	defer func() { s.counts.fetched(q.Group, out, s.Clock.Now().Sub(asked)) }()
+	start := s.Clock.Now()
+	defer func() { s.counts.fetched(q.Group, out, s.Clock.Now().Sub(start)) }()
 	for attempt := 0; ; attempt++ {
 		if attempt > 0 || q.MinBytes <= 1 {
-			if s.take(&q, parts, out) || ctx.Err() != nil {
+			if s.tryFetch(&q, parts, out) || ctx.Err() != nil {
 				return out
 			}
 		}
-		if attempt > 2 { // somebody else was faster each time, or the log does not reach as far as the group
+		if attempt > 2 { // other members won the race each time, or the log ends before the group's position
 			clock.Rest(ctx, min(50, time.Duration(attempt))*time.Millisecond)
 		}
 		began := s.Clock.Now()
-		goesOn := s.await(ctx, &q, parts, out)
+		retry := s.await(ctx, &q, parts, out)
 		q.Waited(s.Clock.Now().Sub(began))
-		if !goesOn {
+		if !retry {
 			return out
 		}
 	}
 }
 
-// take goes through the partitions once. It reports whether there is something to tell the member: records, or that
-// all partitions have failed.
-func (s *Shares) take(q *Fetch, parts []Part, out []Result) bool {
-	records, room, failed := q.MaxRecords, q.MaxBytes, 0
+// tryFetch tries each partition once. It reports whether the fetch is complete, which is the case if it acquired records or if every
+// partition failed.
+func (s *Shares) tryFetch(q *Fetch, parts []Part, out []Result) bool {
+	records, bytesLeft, failed := q.MaxRecords, q.MaxBytes, 0
 	for i := range parts {
 		at := (i + q.Turn) % len(parts)
 		r := &out[at]
-		if r.Err == nil && records > 0 && room > 0 {
-			*r = s.takeFrom(q, &parts[at], records, max(1, room/(len(parts)-i)))
+		if r.Err == nil && records > 0 && bytesLeft > 0 {
+			*r = s.fetchPartition(q, &parts[at], records, max(1, bytesLeft/(len(parts)-i)))
 			for _, d := range r.Given {
 				records -= int64(d.Last - d.First + 1)
 			}
-			room -= r.Records.Len()
+			bytesLeft -= r.Records.Len()
 		}
 		if r.Err != nil {
 			failed++
@@ -93,42 +92,42 @@ func (s *Shares) take(q *Fetch, parts []Part, out []Result) bool {
 	return records < q.MaxRecords || failed == len(parts)
 }
 
-func (s *Shares) takeFrom(q *Fetch, part *Part, records int64, room int) (r Result) {
+func (s *Shares) fetchPartition(q *Fetch, part *Part, records int64, bytesLeft int) (r Result) {
 	k := Key{q.Group, part.ID, part.Partition}
-	for range 2 { // the first loop that is found may just be ending
-		p, err := s.begin(k, part.TopicPartition)
+	for range 2 { // the first loop found may be exiting
+		p, err := s.getOrStart(k, part.TopicPartition)
 		if err != nil {
 			return Result{Err: err}
 		}
 		p.retire.Store(false)
-		switch p.do(func() { r = p.give(q, records, room) }) {
+		switch p.do(func() { r = p.readAndAcquire(q, records, bytesLeft) }) {
 		case nil:
 			return r
 		case errLoading:
 			return Result{}
 		}
 	}
-	// What the loops have ended with is not for members: Java's throws IllegalStateException if it hears of coordinators.
+	// Do not expose the loop's exit error to members: the Java client throws IllegalStateException on coordinator error codes.
 	return Result{Err: errNotLeader}
 }
 
-// mostReads is how often give reads on where it finds nothing but markers and aborted transactions.
-const mostReads = 8
+// maxReads limits the reads that readAndAcquire makes while it finds only transaction markers and aborted transactions.
+const maxReads = 8
 
-// give is the turn of a member in the loop.
-func (p *partition) give(q *Fetch, records int64, room int) Result {
-	for range mostReads {
+// readAndAcquire reads the log and acquires records for one member. It runs on the loop.
+func (p *partition) readAndAcquire(q *Fetch, records int64, bytesLeft int) Result {
+	for range maxReads {
 		if !p.core.Open(p.settings.Rules) {
 			break
 		}
 		from := p.core.Next()
-		read := p.read(from, room)
+		read := p.read(from, bytesLeft)
 		if errors.CodeOf(read.Err) == errors.OffsetOutOfRange {
 			if start := p.replica.Log().LogStart(); start > from {
 				p.core.MoveLogStart(start)
 				continue
 			}
-			break // an unclean election has cut the log before what the group has read
+			break // an unclean leader election truncated the log below the group's position
 		}
 		if read.Err != nil || read.Records.Len() == 0 {
 			return Result{Err: read.Err}
@@ -141,23 +140,23 @@ func (p *partition) give(q *Fetch, records int64, room int) Result {
 	return Result{}
 }
 
-// read reads the log of the partition.
-func (p *partition) read(from kafka.Offset, room int) replica.FetchResult {
-	in := [1]replica.FetchPartition{p.reading(from, room)}
+// read reads the partition's log.
+func (p *partition) read(from kafka.Offset, bytesLeft int) replica.FetchResult {
+	in := [1]replica.FetchPartition{p.fetchSpec(from, bytesLeft)}
 	var out [1]replica.FetchResult
 	return p.s.Replicas.Fetch(p.ctx, replica.FetchOptions{
-		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: p.settings.Isolation, MaxBytes: room,
+		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: p.settings.Isolation, MaxBytes: bytesLeft,
 	}, in[:], out[:0])[0]
 }
 
-func (p *partition) reading(from kafka.Offset, room int) replica.FetchPartition {
+func (p *partition) fetchSpec(from kafka.Offset, bytesLeft int) replica.FetchPartition {
 	return replica.FetchPartition{
-		TopicPartition: p.name, TopicID: p.Topic, Offset: from, LogStart: kafka.NoOffset, MaxBytes: room,
+		TopicPartition: p.name, TopicID: p.Topic, Offset: from, LogStart: kafka.NoOffset, MaxBytes: bytesLeft,
 		LeaderEpoch: p.epoch, LastEpoch: kafka.NoEpoch,
 	}
 }
 
-// acquire gives what was read to the member, and cuts the records to that.
+// acquire acquires the records that were read for the member and trims the result to the batches that contain acquired records.
 func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *replica.FetchResult) (Result, error) {
 	batches, err := read.Records.Batches(p.core.Reach(records))
 	if len(batches) == 0 {
@@ -181,8 +180,8 @@ func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *re
 	return Result{Records: read.Records.Between(batches[first], batches[last]), Given: given}, nil
 }
 
-// Seen are the batches as the core sees them. There is nothing for members in markers, nor in transactions that were
-// aborted where only committed ones are read: then they are listed.
+// Seen converts log batches to the core's representation. It hides control batches and the batches of the listed aborted transactions. Aborted
+// transactions are listed only under read_committed isolation.
 func Seen(batches []storage.Batch, aborted []storage.AbortedTransaction) []core.LogBatch {
 	out := make([]core.LogBatch, len(batches))
 	for i, b := range batches {
@@ -196,14 +195,15 @@ func Seen(batches []storage.Batch, aborted []storage.AbortedTransaction) []core.
 	return out
 }
 
-// leastPatience is how long a fetch waits at least.
-const leastPatience = 5 * time.Millisecond
+// minWait is the minimum time that a fetch waits.
+const minWait = 5 * time.Millisecond
 
-// await waits until one of the partitions may have something for the member, out says which have failed. It returns false
-// if the member is to be answered with nothing: where it holds all records that may be in flight, its acknowledgements come
-// behind the fetch, on the same connection, and it waits for itself. franz-go fetches ahead in that way. So such a fetch waits
-// as long as the member has held them by then; a slow one asks ever more seldom.
-func (s *Shares) await(ctx context.Context, q *Fetch, parts []Part, out []Result) (goesOn bool) {
+// await waits until one of the partitions may have records for the member. It skips the partitions that have an error in out.
+//
+// It returns false if the member should receive an empty response. If the member has acquired all the records that may be in flight, its
+// acknowledgements are queued behind this fetch on the same connection, so the member would be blocking itself. franz-go prefetches in this way. Such
+// a fetch waits only for as long as the member has already held the records, so a slow member polls less and less often.
+func (s *Shares) await(ctx context.Context, q *Fetch, parts []Part, out []Result) (retry bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	w := &watcher{wake: cancel}
@@ -215,38 +215,38 @@ func (s *Shares) await(ctx context.Context, q *Fetch, parts []Part, out []Result
 			continue
 		}
 		if p == nil {
-			return true // it has ended, or this is the first fetch: take begins another one
+			return true // the loop has exited or has not started yet; tryFetch starts one
 		}
 		defer p.unwatch(w)
 		err := p.do(func() {
-			saw := p.look()
-			p.watch(w, saw)
-			if saw.open {
-				in = append(in, p.reading(saw.next, q.MaxBytes))
+			seen := p.snapshot()
+			p.watch(w, seen)
+			if seen.open {
+				in = append(in, p.fetchSpec(seen.next, q.MaxBytes))
 			} else if at, holds := p.core.HeldSince(q.Member, p.settings.Rules); holds {
 				heldSinceMs = max(heldSinceMs, at)
 			}
 		})
 		if err == errLoading {
-			p.watch(w, sight{})
+			p.watch(w, availability{})
 			if p.isLoaded() {
-				return true // meanwhile
+				return true // loading finished in the meantime
 			}
 		} else if err != nil {
 			return true
 		}
 	}
-	patient := ctx
+	waitCtx := ctx
 	if heldSinceMs > 0 {
 		var done context.CancelFunc
-		patient, done = context.WithTimeout(ctx, max(leastPatience, time.Duration(s.nowMs()-heldSinceMs)*time.Millisecond))
+		waitCtx, done = context.WithTimeout(ctx, max(minWait, time.Duration(s.nowMs()-heldSinceMs)*time.Millisecond))
 		defer done()
 	}
-	s.awaitRecords(patient, q, in)
-	return patient.Err() == nil || ctx.Err() != nil
+	s.awaitRecords(waitCtx, q, in)
+	return waitCtx.Err() == nil || ctx.Err() != nil
 }
 
-// awaitRecords waits until the log of a partition has records, or there is another reason to look.
+// awaitRecords waits until the log of one of the partitions has records or ctx is done.
 func (s *Shares) awaitRecords(ctx context.Context, q *Fetch, in []replica.FetchPartition) {
 	if len(in) == 0 {
 		<-ctx.Done()

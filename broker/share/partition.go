@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// partition is a share-partition in one leader epoch of this broker. One loop, run, owns it.
+// partition is a share-partition during one leader epoch of this broker. It is owned by the loop in run.
 type partition struct {
 	Key
 	s       *Shares
@@ -23,58 +23,57 @@ type partition struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 
-	asks   chan func()
-	loaded chan struct{} // closed when the loop listens
-	ended  chan struct{} // closed when it has ended; then err says why
+	calls  chan func()
+	loaded chan struct{} // closed when the loop starts accepting calls
+	ended  chan struct{} // closed when the loop has exited; err then holds the cause
 	err    error
-	// retire says that nobody needs the partition. nudged has room for one: the loop is to look at that.
-	retire atomic.Bool
-	nudged chan struct{}
+	// retire is set when the group no longer needs the partition. signaled has a buffer of one and makes the loop check retire.
+	retire   atomic.Bool
+	signaled chan struct{}
 
 	watching sync.Mutex
-	watchers map[*watcher]sight
+	watchers map[*watcher]availability
 
-	// The loop's own:
-	core       *core.Partition
-	stateEpoch int32
-	settings   Settings
-	waiting    map[core.Ticket][]chan<- error // who is answered when it is written
-	writing    core.Ticket
-	written    chan error // has room for the one write that is under way
-	restUntil  time.Time  // before the next write, after one that failed
-	buried     chan core.DeadLetter
-	burying    int
-	expired    int64 // locks
+	// The remaining fields are accessed only by the loop.
+	core        *core.Partition
+	stateEpoch  int32
+	settings    Settings
+	waiting     map[core.Ticket][]chan<- error // callers to notify when each write completes
+	writing     core.Ticket
+	written     chan error // buffered for the single in-flight write
+	retryAt     time.Time  // earliest time of the next write after a failed one
+	dlqDone     chan core.DeadLetter
+	dlqInFlight int
+	expired     int64 // number of expired acquisition locks
 }
 
-// restAfterFailure is the time before the next attempt to load or write after one that failed, for which the keeper has
-// done what it can.
-const restAfterFailure = time.Second
+// failureBackoff is the delay before the next load or write after a failure. The persister client has already retried by then.
+const failureBackoff = time.Second
 
 func newPartition(s *Shares, k Key, name kafka.TopicPartition, r *replica.Partition, epoch kafka.LeaderEpoch) *partition {
 	p := &partition{
 		Key: k, s: s, name: name, replica: r, epoch: epoch,
-		asks: make(chan func()), loaded: make(chan struct{}), ended: make(chan struct{}), nudged: make(chan struct{}, 1),
-		watchers: map[*watcher]sight{}, waiting: map[core.Ticket][]chan<- error{},
-		written: make(chan error, 1), buried: make(chan core.DeadLetter),
+		calls: make(chan func()), loaded: make(chan struct{}), ended: make(chan struct{}), signaled: make(chan struct{}, 1),
+		watchers: map[*watcher]availability{}, waiting: map[core.Ticket][]chan<- error{},
+		written: make(chan error, 1), dlqDone: make(chan core.DeadLetter),
 	}
 	p.ctx, p.cancel = context.WithCancelCause(s.ctx)
 	return p
 }
 
-// stop ends the loop; those who wait for it are told why.
+// stop stops the loop. Callers that are waiting for it receive the given cause.
 func (p *partition) stop(why error) { p.cancel(why) }
 
-// nudge has the loop look around.
-func (p *partition) nudge() {
+// signal wakes the loop so that it rechecks its state.
+func (p *partition) signal() {
 	select {
-	case p.nudged <- struct{}{}:
+	case p.signaled <- struct{}{}:
 	default:
 	}
 }
 
-// errLoading says that the loop does not listen yet.
-var errLoading = errors.New(errors.CoordinatorLoadInProgress, "the state of the share-partition is not loaded yet")
+// errLoading indicates that the loop is not accepting calls yet.
+var errLoading = errors.New(errors.CoordinatorLoadInProgress, "share-partition state is still loading")
 
 func (p *partition) isLoaded() bool {
 	select {
@@ -87,14 +86,14 @@ func (p *partition) isLoaded() bool {
 	}
 }
 
-// do has the loop call f, and returns when it has. Otherwise the error says why not.
+// do runs f on the loop and waits for it to return. It returns an error if the loop is still loading or has exited.
 func (p *partition) do(f func()) error {
 	if !p.isLoaded() {
 		return errLoading
 	}
 	done := make(chan struct{})
 	select {
-	case p.asks <- func() { defer close(done); f() }:
+	case p.calls <- func() { defer close(done); f() }:
 		<-done
 		return nil
 	case <-p.ended:
@@ -102,7 +101,7 @@ func (p *partition) do(f func()) error {
 	}
 }
 
-// run is the loop.
+// run loads the share-partition, runs its loop, and fails all waiters when the loop exits.
 func (p *partition) run() {
 	began := p.s.Clock.Now()
 	err := p.load()
@@ -112,17 +111,17 @@ func (p *partition) run() {
 		p.wake(true)
 		err = p.loop()
 	} else {
-		clock.Rest(p.ctx, restAfterFailure) // whoever waits for records begins the next attempt at once
+		clock.Rest(p.ctx, failureBackoff) // a waiting fetch starts the next attempt immediately
 	}
 	if cause := context.Cause(p.ctx); cause != nil {
 		err = cause
 	}
-	if errors.CodeOf(err) == errors.UnknownServerError { // as when the broker stops
+	if errors.CodeOf(err) == errors.UnknownServerError { // for example, during broker shutdown
 		err = errNotLeader
 	}
 	p.cancel(err)
 	p.err = err
-	p.s.forget(p) // before somebody looks for the next one
+	p.s.forget(p) // must happen before a waiter looks up the next loop
 	close(p.ended)
 	for _, all := range p.waiting {
 		for _, done := range all {
@@ -132,33 +131,33 @@ func (p *partition) run() {
 	p.wake(true)
 }
 
-// load reads what the share coordinator knows.
+// load reads the share-partition's state from the share coordinator.
 func (p *partition) load() error {
 	state, err := p.s.Keeper.Read(p.ctx, p.Key, p.epoch)
 	if err != nil {
 		return err
 	}
 	p.settings, p.stateEpoch = p.s.Settings(p.Group), state.Epoch
-	begins := state.Start < 0
-	if begins {
-		if state.Start, err = p.beginning(); err != nil {
+	isNew := state.Start < 0
+	if isNew {
+		if state.Start, err = p.initialOffset(); err != nil {
 			return err
 		}
 	}
 	if p.core, err = core.Load(state.Stored, p.settings.Rules); err != nil {
-		p.s.Logger.Error("a share group's state of a partition is refused, and nobody gets its records: set the group's offsets anew with "+
-			"kafka-share-groups --reset-offsets", "group", p.Group, "partition", p.name, "error", err)
+		p.s.Logger.Error("invalid share-partition state; no records are delivered until the group's offsets are reset with kafka-share-groups --reset-offsets",
+			"group", p.Group, "partition", p.name, "error", err)
 		return err
 	}
-	if begins {
+	if isNew {
 		p.core.Begin()
 	}
 	p.core.MoveLogStart(p.replica.Log().LogStart())
 	return nil
 }
 
-// beginning is where a new group begins (SharePartition.startOffsetDuringInitialization).
-func (p *partition) beginning() (kafka.Offset, error) {
+// initialOffset returns the start offset for a new group (SharePartition.startOffsetDuringInitialization).
+func (p *partition) initialOffset() (kafka.Offset, error) {
 	when := replica.Latest
 	switch reset := p.settings.Reset; {
 	case reset.Earliest:
@@ -168,13 +167,13 @@ func (p *partition) beginning() (kafka.Offset, error) {
 	}
 	for {
 		at, err := p.offsetOf(when)
-		if err == nil && at == kafka.NoOffset { // nothing is as young
+		if err == nil && at == kafka.NoOffset { // no record is that recent
 			at, err = p.offsetOf(replica.Latest)
 		}
 		if errors.CodeOf(err) != errors.OffsetNotAvailable {
 			return at, err
 		}
-		if !clock.Rest(p.ctx, 10*time.Millisecond) { // what is committed is known soon after an election
+		if !clock.Rest(p.ctx, 10*time.Millisecond) { // the high watermark is known shortly after an election
 			return at, err
 		}
 	}
@@ -185,7 +184,7 @@ func (p *partition) offsetOf(timestampMs int64) (kafka.Offset, error) {
 	return found.Offset, err
 }
 
-// loop serves until there is a reason to end.
+// loop processes events until the share-partition must stop.
 func (p *partition) loop() error {
 	timer := p.s.Clock.NewTimer(0)
 	defer timer.Stop()
@@ -194,45 +193,45 @@ func (p *partition) loop() error {
 		now := p.s.nowMs()
 		p.expired += p.core.Expire(now, p.settings.Rules)
 		p.write()
-		p.bury()
+		p.writeDeadLetters()
 		p.wake(false)
-		if p.retire.Load() && p.writing == 0 && p.burying == 0 && p.core.Settled() {
-			return errNotLeader // who comes now finds another loop
+		if p.retire.Load() && p.writing == 0 && p.dlqInFlight == 0 && p.core.Settled() {
+			return errNotLeader // the next fetch starts a new loop
 		}
-		p.wind(timer, now)
+		p.resetTimer(timer, now)
 		select {
 		case <-p.ctx.Done():
 			return p.ctx.Err()
-		case f := <-p.asks:
+		case f := <-p.calls:
 			f()
 		case <-timer.C():
-		case <-p.nudged:
-		case d := <-p.buried:
-			p.burying--
+		case <-p.signaled:
+		case d := <-p.dlqDone:
+			p.dlqInFlight--
 			p.core.Buried(d)
 		case err := <-p.written:
-			if p.confirm(err); fatal(err) || p.retire.Load() && refused(err) {
+			if p.finishWrite(err); fatal(err) || p.retire.Load() && permanent(err) {
 				return err
 			}
 		}
 	}
 }
 
-// wind sets the timer to when something has to be done though nobody asks.
-func (p *partition) wind(timer clock.Timer, nowMs int64) {
+// resetTimer sets the timer to the next lock expiry or write retry.
+func (p *partition) resetTimer(timer clock.Timer, nowMs int64) {
 	wait := time.Hour
 	if at, ok := p.core.NextExpiry(); ok {
 		wait = min(wait, time.Duration(at-nowMs)*time.Millisecond)
 	}
-	if left := p.restUntil.Sub(p.s.Clock.Now()); left > 0 {
+	if left := p.retryAt.Sub(p.s.Clock.Now()); left > 0 {
 		wait = min(wait, left)
 	}
 	timer.Reset(max(0, wait))
 }
 
-// write begins a write if there is something to write and none is under way.
+// write starts a write if there are unwritten changes and no write is in flight.
 func (p *partition) write() {
-	if p.writing != 0 || p.s.Clock.Now().Before(p.restUntil) {
+	if p.writing != 0 || p.s.Clock.Now().Before(p.retryAt) {
 		return
 	}
 	stored, ticket, ok := p.core.Write()
@@ -243,12 +242,12 @@ func (p *partition) write() {
 	p.s.tasks.Go(func() { p.written <- p.s.Keeper.Write(p.ctx, p.Key, p.epoch, State{stored, p.stateEpoch}) })
 }
 
-// confirm takes the end of a write, and answers those who have waited for it.
-func (p *partition) confirm(err error) {
+// finishWrite handles the result of a write and passes it to the waiting callers.
+func (p *partition) finishWrite(err error) {
 	p.core.Written(err == nil)
 	if err != nil {
-		p.restUntil = p.s.Clock.Now().Add(restAfterFailure)
-		p.s.Logger.Warn("what a share group has done with records is not stored: they will be delivered again", "group", p.Group,
+		p.retryAt = p.s.Clock.Now().Add(failureBackoff)
+		p.s.Logger.Warn("failed to write share-partition state; the affected records will be redelivered", "group", p.Group,
 			"partition", p.name, "error", err)
 	}
 	for _, done := range p.waiting[p.writing] {
@@ -258,8 +257,8 @@ func (p *partition) confirm(err error) {
 	p.writing = 0
 }
 
-// fatal reports whether a share coordinator does not take writes of this leader any more: there is another one,
-// or the group's offsets were set anew, or the group is gone.
+// fatal reports whether the share coordinator no longer accepts writes from this leader, because there is a new leader, the group's offsets were
+// reset, or the group was deleted.
 func fatal(err error) bool {
 	switch errors.CodeOf(err) {
 	case errors.NotLeaderOrFollower, errors.GroupIDNotFound, errors.UnknownTopicOrPartition:
@@ -268,24 +267,24 @@ func fatal(err error) bool {
 	return false
 }
 
-// mostBurials is how many dead letters of a share-partition are written at once. Each may have some megabytes of records
-// in memory, and a member can reject thousands, one by one.
-const mostBurials = 16
+// maxDLQWrites limits the concurrent dead-letter writes of one share-partition. Each write can hold several megabytes of records in memory, and a
+// member can reject thousands of records individually.
+const maxDLQWrites = 16
 
-// refused reports whether a share coordinator will not take a write at the next attempt either, as that of a group that
-// was deleted right after its last member had left.
-func refused(err error) bool {
+// permanent reports whether the share coordinator would also reject a retry of the write. This happens, for example, if the group was deleted right
+// after its last member left.
+func permanent(err error) bool {
 	return err != nil && errors.CodeOf(err) != errors.CoordinatorNotAvailable
 }
 
-// bury has dead letters written.
-func (p *partition) bury() {
-	for _, d := range p.core.DeadLetters(mostBurials - p.burying) {
-		p.burying++
+// writeDeadLetters starts writing pending dead letters.
+func (p *partition) writeDeadLetters() {
+	for _, d := range p.core.DeadLetters(maxDLQWrites - p.dlqInFlight) {
+		p.dlqInFlight++
 		p.s.tasks.Go(func() {
 			p.s.Undertaker.Bury(p.ctx, p.Key, p.name, d)
 			select {
-			case p.buried <- d:
+			case p.dlqDone <- d:
 			case <-p.ctx.Done():
 			}
 		})

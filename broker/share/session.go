@@ -9,28 +9,28 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Session epochs with a meaning of their own (ShareRequestMetadata).
+// Special share session epochs (ShareRequestMetadata).
 const (
 	InitialEpoch int32 = 0
 	FinalEpoch   int32 = -1
 )
 
-// Sessions remember which partitions members read here, so that these need not name them again. One ends with its
-// connection. They are safe for concurrent use.
+// Sessions is the share session cache. It tracks the partitions that each member fetches from this broker, so that requests need not repeat them. A
+// session ends when its connection closes. It is safe for concurrent use.
 type Sessions struct {
-	most int // group.share.max.share.sessions
+	limit int // group.share.max.share.sessions
 
 	mu         sync.Mutex
 	open       map[sessionKey]*session
 	byConn     map[uint64][]sessionKey
-	groups     map[string]int // sessions of each
+	groups     map[string]int // number of sessions per group
 	partitions int
 	lost       int64
 }
 
-// mostPartitions bounds the partitions of all sessions together, of some 100 bytes each: 500 for each of the
-// sessions that there are by default.
-const mostPartitions = 1_000_000
+// maxPartitions limits the total number of partitions in all sessions. Each takes about 100 bytes. The limit allows 500 partitions per session at the
+// default maximum number of sessions.
+const maxPartitions = 1_000_000
 
 type sessionKey struct {
 	group  string
@@ -38,106 +38,105 @@ type sessionKey struct {
 }
 
 type session struct {
-	epoch int32 // of the next request
+	epoch int32 // expected epoch of the next request
 	conn  uint64
-	parts []place
-	has   map[place]*told
+	parts []partitionKey
+	has   map[partitionKey]*cachedPartition
 }
 
-// place names a partition in a session. Its topic may have no name, or not any more.
-type place struct {
+// partitionKey identifies a partition in a session. It uses the topic ID, because the topic may be unknown or deleted.
+type partitionKey struct {
 	topic     kafka.TopicID
 	partition kafka.PartitionID
 }
 
-// told says whether the member has heard of a partition.
-type told struct{ yes bool }
+// cachedPartition records whether a response has already included the partition.
+type cachedPartition struct{ sent bool }
 
-// NewSessions returns Sessions for at most so many members.
-func NewSessions(most int) *Sessions {
-	return &Sessions{most: most, open: map[sessionKey]*session{}, byConn: map[uint64][]sessionKey{}, groups: map[string]int{}}
+// NewSessions returns a cache that holds at most limit sessions.
+func NewSessions(limit int) *Sessions {
+	return &Sessions{limit: limit, open: map[sessionKey]*session{}, byConn: map[uint64][]sessionKey{}, groups: map[string]int{}}
 }
 
-// Places are partitions by the ids of their topics, each with the partitions in order.
-type Places = []place
+// Places is an ordered list of partitions, identified by topic ID.
+type Places = []partitionKey
 
-// Place makes one.
-func Place(topic kafka.TopicID, partition int32) place {
-	return place{topic, kafka.PartitionID(partition)}
+// Place returns the key of a partition.
+func Place(topic kafka.TopicID, partition int32) partitionKey {
+	return partitionKey{topic, kafka.PartitionID(partition)}
 }
 
-// ID is the topic.
-func (p place) ID() kafka.TopicID { return p.topic }
+// ID returns the topic ID.
+func (p partitionKey) ID() kafka.TopicID { return p.topic }
 
-// Number is the partition.
-func (p place) Number() kafka.PartitionID { return p.partition }
+// Number returns the partition index.
+func (p partitionKey) Number() kafka.PartitionID { return p.partition }
 
-// Begin is the session's part of a ShareFetch: it returns the partitions that the member reads. At the epoch 0 there
-// is a new session, at -1 the present one is about to end, and nothing is read (SharePartitionManager.newContext).
+// Begin updates the session for a ShareFetch request and returns the partitions to fetch. Epoch 0 opens a new session. Epoch -1 means that the
+// current session is about to close, so nothing is fetched (SharePartitionManager.newContext).
 func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn uint64, add, forget Places) (Places, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := sessionKey{group, member}
-	now := s.open[k]
+	sess := s.open[k]
 	switch {
 	case epoch == InitialEpoch:
 		s.end(k)
-		if len(s.open) >= s.most {
+		if len(s.open) >= s.limit {
 			return nil, errors.ShareSessionLimitReached.Err()
 		}
-		now = &session{epoch: 1, conn: conn, has: map[place]*told{}}
-		s.open[k] = now
+		sess = &session{epoch: 1, conn: conn, has: map[partitionKey]*cachedPartition{}}
+		s.open[k] = sess
 		s.groups[group]++
 		s.byConn[conn] = append(s.byConn[conn], k)
-	case now == nil:
+	case sess == nil:
 		return nil, errors.ShareSessionNotFound.Err()
 	case epoch == FinalEpoch:
 		return nil, nil
-	case epoch != now.epoch:
+	case epoch != sess.epoch:
 		return nil, errors.InvalidShareSessionEpoch.Err()
 	default:
-		now.next()
+		sess.next()
 	}
-	if s.partitions+len(add) > mostPartitions {
-		return nil, errors.New(errors.InvalidRequest, "the share sessions of this broker have %d partitions already", s.partitions)
+	if s.partitions+len(add) > maxPartitions {
+		return nil, errors.New(errors.InvalidRequest, "too many partitions in share sessions: this broker already has %d", s.partitions)
 	}
-	s.partitions += now.change(add, forget)
-	return slices.Clone(now.parts), nil
+	s.partitions += sess.change(add, forget)
+	return slices.Clone(sess.parts), nil
 }
 
-// Acknowledge is the session's part of a ShareAcknowledge, which cannot begin one
-// (SharePartitionManager.acknowledgeSessionUpdate).
+// Acknowledge updates the session for a ShareAcknowledge request, which cannot open a session (SharePartitionManager.acknowledgeSessionUpdate).
 func (s *Sessions) Acknowledge(group string, member core.MemberID, epoch int32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.open[sessionKey{group, member}]
+	sess := s.open[sessionKey{group, member}]
 	switch {
 	case epoch == InitialEpoch:
 		return errors.InvalidShareSessionEpoch.Err()
-	case now == nil:
+	case sess == nil:
 		return errors.ShareSessionNotFound.Err()
 	case epoch == FinalEpoch:
 		return nil
-	case epoch != now.epoch:
+	case epoch != sess.epoch:
 		return errors.InvalidShareSessionEpoch.Err()
 	}
-	now.next()
+	sess.next()
 	return nil
 }
 
-// next moves the epoch; after the last one comes 1.
+// next increments the epoch, wrapping around to 1.
 func (s *session) next() {
 	if s.epoch++; s.epoch < 0 {
 		s.epoch = 1
 	}
 }
 
-// change returns how many partitions there are more than before.
+// change adds and removes partitions and returns the net change in their number.
 func (s *session) change(add, forget Places) int {
 	before := len(s.parts)
 	for _, p := range add {
 		if s.has[p] == nil {
-			s.has[p] = new(told)
+			s.has[p] = new(cachedPartition)
 			s.parts = append(s.parts, p)
 		}
 	}
@@ -145,27 +144,27 @@ func (s *session) change(add, forget Places) int {
 		for _, p := range forget {
 			delete(s.has, p)
 		}
-		s.parts = slices.DeleteFunc(s.parts, func(p place) bool { return s.has[p] == nil })
+		s.parts = slices.DeleteFunc(s.parts, func(p partitionKey) bool { return s.has[p] == nil })
 	}
 	return len(s.parts) - before
 }
 
-// News reports whether an answer has to name a partition: there are records or an error, or it is the first answer
-// with it, or the first after an error (CachedSharePartition.maybeUpdateResponseData).
-func (s *Sessions) News(group string, member core.MemberID, at place, failed, records bool) bool {
+// News reports whether the response must include a partition. It must if the partition has records or an error, if no response has included it yet,
+// or if the previous response had an error for it (CachedSharePartition.maybeUpdateResponseData).
+func (s *Sessions) News(group string, member core.MemberID, at partitionKey, failed, records bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.open[sessionKey{group, member}]
-	if now == nil || now.has[at] == nil {
+	sess := s.open[sessionKey{group, member}]
+	if sess == nil || sess.has[at] == nil {
 		return failed || records
 	}
-	t := now.has[at]
-	news := failed || records || !t.yes
-	t.yes = !failed
-	return news
+	t := sess.has[at]
+	include := failed || records || !t.sent
+	t.sent = !failed
+	return include
 }
 
-// End forgets a session, and returns what the member has read. last says that it was the last one of the group.
+// End removes a session and returns its partitions. last is true if it was the group's last session.
 func (s *Sessions) End(group string, member core.MemberID) (read Places, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,31 +172,31 @@ func (s *Sessions) End(group string, member core.MemberID) (read Places, last bo
 }
 
 func (s *Sessions) end(k sessionKey) (read Places, last bool) {
-	now := s.open[k]
-	if now == nil {
+	sess := s.open[k]
+	if sess == nil {
 		return nil, false
 	}
 	delete(s.open, k)
-	s.partitions -= len(now.parts)
-	if s.byConn[now.conn] = slices.DeleteFunc(s.byConn[now.conn], func(o sessionKey) bool { return o == k }); len(s.byConn[now.conn]) == 0 {
-		delete(s.byConn, now.conn)
+	s.partitions -= len(sess.parts)
+	if s.byConn[sess.conn] = slices.DeleteFunc(s.byConn[sess.conn], func(o sessionKey) bool { return o == k }); len(s.byConn[sess.conn]) == 0 {
+		delete(s.byConn, sess.conn)
 	}
 	if s.groups[k.group]--; s.groups[k.group] == 0 {
 		delete(s.groups, k.group)
 		last = true
 	}
-	return now.parts, last
+	return sess.parts, last
 }
 
-// Lost is a session that has ended with its connection.
+// Lost describes a session that ended because its connection closed.
 type Lost struct {
 	Group  string
 	Member core.MemberID
 	Read   Places
-	Last   bool // of the group
+	Last   bool // whether it was the group's last session
 }
 
-// Disconnected ends the sessions of a connection.
+// Disconnected removes and returns the sessions of a closed connection.
 func (s *Sessions) Disconnected(conn uint64) (lost []Lost) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -209,13 +208,13 @@ func (s *Sessions) Disconnected(conn uint64) (lost []Lost) {
 	return lost
 }
 
-// SessionCounts are how many there are.
+// SessionCounts holds the metrics of the share session cache.
 type SessionCounts struct {
 	Sessions, Partitions int
-	Lost                 int64 // with their connections, since the broker began
+	Lost                 int64 // sessions ended by a disconnect since the broker started
 }
 
-// Counts are those of now.
+// Counts returns the current metrics.
 func (s *Sessions) Counts() SessionCounts {
 	s.mu.Lock()
 	defer s.mu.Unlock()

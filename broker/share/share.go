@@ -14,23 +14,23 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Key names a share-partition.
+// Key identifies a share-partition.
 type Key struct {
 	Group     string
 	Topic     kafka.TopicID
 	Partition kafka.PartitionID
 }
 
-// Settings are the configs of a group, as they are now.
+// Settings holds the current configs of a group.
 type Settings struct {
 	core.Rules
-	// Isolation is what the group sees (share.isolation.level).
+	// Isolation is the group's isolation level (share.isolation.level).
 	Isolation replica.Isolation
-	// Reset is where a group begins that was never here (share.auto.offset.reset).
+	// Reset determines the start offset for a group that has no state for the partition (share.auto.offset.reset).
 	Reset config.OffsetReset
 }
 
-// Config is what Shares are made of.
+// Config configures Shares.
 type Config struct {
 	Replicas Replicas
 	Keeper   Keeper
@@ -41,40 +41,39 @@ type Config struct {
 	Logger     *slog.Logger
 }
 
-// Replicas are the partitions of this broker (replica.Partitions).
+// Replicas provides access to this broker's partitions (replica.Partitions).
 type Replicas interface {
 	Lookup(kafka.TopicPartition) (*replica.Partition, error)
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult
 }
 
-// State is what a share coordinator has of a share-partition.
+// State is the state of a share-partition as stored by the share coordinator.
 type State struct {
 	core.Stored
-	// Epoch grows when somebody sets the group's offsets. Who writes by an older one is refused.
+	// Epoch is the state epoch. It increases when the group's offsets are reset, and writes with an older epoch are rejected.
 	Epoch int32
 }
 
-// Keeper is the share coordinator. Its methods try until they have an answer or ctx ends; an error is a wire error
-// that says that there is no use in another attempt.
+// Keeper reads and writes state at the share coordinator. Its methods retry until they get a response or ctx is done. A returned error is a Kafka
+// protocol error and means that an immediate retry is pointless.
 type Keeper interface {
-	// Read returns the state for the leader of an epoch; leaders of earlier ones are refused from then on. Its start
-	// is negative if the group is to begin by its settings.
+	// Read returns the state to the leader with the given epoch and fences leaders with earlier epochs. A negative start offset means that the group's
+	// configs determine where it starts.
 	Read(context.Context, Key, kafka.LeaderEpoch) (State, error)
-	// Write adds to the state. The caller waits for one write before the next.
+	// Write merges an update into the state. The caller must wait for one write to finish before starting the next.
 	Write(context.Context, Key, kafka.LeaderEpoch, State) error
 }
 
-// Undertaker writes records that nobody could process to the group's dead-letter topic, for as long as that is of
-// any use.
+// Undertaker writes records that could not be processed to the group's dead-letter topic. It retries for as long as a retry may succeed.
 type Undertaker interface {
 	Bury(context.Context, Key, kafka.TopicPartition, core.DeadLetter)
 }
 
-// Shares are the share-partitions of this broker. They are safe for concurrent use.
+// Shares manages the share-partitions of this broker. It is safe for concurrent use.
 type Shares struct {
 	Config
 	steady clock.Steady
-	ctx    context.Context // of all loops
+	ctx    context.Context // parent context of all loops
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 	counts Counts
@@ -84,14 +83,14 @@ type Shares struct {
 	partitions map[Key]*partition
 }
 
-// New returns Shares without partitions. The caller closes them.
+// New returns a Shares with no partitions. The caller must close it.
 func New(c Config) *Shares {
 	s := &Shares{Config: c, steady: clock.SteadyFrom(c.Clock.Now()), partitions: map[Key]*partition{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// Close ends all loops and waits for them.
+// Close stops all loops and waits for them to exit.
 func (s *Shares) Close() {
 	s.mu.Lock()
 	s.closed = true
@@ -100,18 +99,18 @@ func (s *Shares) Close() {
 	s.tasks.Wait()
 }
 
-// nowMs is what locks end by. It does not jump with the wall clock.
+// nowMs returns the time used for acquisition lock expiry. It is not affected by wall clock jumps.
 func (s *Shares) nowMs() int64 { return s.steady.Ms(s.Clock.Now()) }
 
-// find returns the loop of a share-partition, nil if there is none.
+// find returns the loop of a share-partition, or nil if there is none.
 func (s *Shares) find(k Key) *partition {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.partitions[k]
 }
 
-// begin returns the loop of a share-partition, which may be new. The error says why there can be none.
-func (s *Shares) begin(k Key, name kafka.TopicPartition) (*partition, error) {
+// getOrStart returns the loop of a share-partition, starting one if necessary. It returns an error if this broker cannot serve the partition.
+func (s *Shares) getOrStart(k Key, name kafka.TopicPartition) (*partition, error) {
 	replica, err := s.Replicas.Lookup(name)
 	if err != nil {
 		return nil, err
@@ -121,7 +120,7 @@ func (s *Shares) begin(k Key, name kafka.TopicPartition) (*partition, error) {
 	case replica.TopicID() != k.Topic:
 		return nil, errors.UnknownTopicOrPartition.Err()
 	case !leads:
-		return nil, errors.New(errors.NotLeaderOrFollower, "this broker does not lead partition %s", name)
+		return nil, errors.New(errors.NotLeaderOrFollower, "this broker is not the leader of partition %s", name)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -139,7 +138,7 @@ func (s *Shares) begin(k Key, name kafka.TopicPartition) (*partition, error) {
 	return p, nil
 }
 
-// forget takes a loop off the list that has ended.
+// forget removes a loop that has exited.
 func (s *Shares) forget(p *partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,37 +147,37 @@ func (s *Shares) forget(p *partition) {
 	}
 }
 
-var errNotLeader = errors.New(errors.NotLeaderOrFollower, "this broker no longer leads the share-partition")
+var errNotLeader = errors.New(errors.NotLeaderOrFollower, "this broker is no longer the leader of the share-partition")
 
-// Follow ends the loops of partitions that others lead now, or that are gone.
+// Follow stops the loops of partitions that have a new leader epoch or have been deleted.
 func (s *Shares) Follow(c *image.Changes) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.partitions) == 0 {
 		return
 	}
-	type place struct {
+	type partitionKey struct {
 		topic     kafka.TopicID
 		partition kafka.PartitionID
 	}
-	led := map[place]kafka.LeaderEpoch{}
+	led := map[partitionKey]kafka.LeaderEpoch{}
 	for t := range c.Topics() {
 		for p := range t.Partitions() {
 			epoch := kafka.NoEpoch
 			if p.New != nil {
 				epoch = p.New.LeaderEpoch
 			}
-			led[place{t.Either().ID, p.ID}] = epoch
+			led[partitionKey{t.Either().ID, p.ID}] = epoch
 		}
 	}
 	for k, p := range s.partitions {
-		if epoch, changed := led[place{k.Topic, k.Partition}]; changed && epoch != p.epoch {
+		if epoch, changed := led[partitionKey{k.Topic, k.Partition}]; changed && epoch != p.epoch {
 			p.stop(errNotLeader)
 		}
 	}
 }
 
-// Retire ends the loops of a group that has no session here any more, once all is written.
+// Retire stops the loops of a group that has no sessions left on this broker, once their state is fully written.
 func (s *Shares) Retire(group string) {
 	s.counts.fetches.Delete(group)
 	s.mu.Lock()
@@ -186,7 +185,7 @@ func (s *Shares) Retire(group string) {
 	for k, p := range s.partitions {
 		if k.Group == group {
 			p.retire.Store(true)
-			p.nudge()
+			p.signal()
 		}
 	}
 }

@@ -14,58 +14,58 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// refusing has no partitions and no states.
-type refusing struct{}
+// failingBackend has no partitions and no stored state, and fails every call.
+type failingBackend struct{}
 
-func (*refusing) Lookup(kafka.TopicPartition) (*replica.Partition, error) {
+func (*failingBackend) Lookup(kafka.TopicPartition) (*replica.Partition, error) {
 	return nil, errors.NotLeaderOrFollower.Err()
 }
 
-func (*refusing) Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult {
+func (*failingBackend) Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult {
 	return nil
 }
 
-func (*refusing) Read(context.Context, Key, kafka.LeaderEpoch) (State, error) {
+func (*failingBackend) Read(context.Context, Key, kafka.LeaderEpoch) (State, error) {
 	return State{}, errors.GroupIDNotFound.Err()
 }
 
-func (*refusing) Write(context.Context, Key, kafka.LeaderEpoch, State) error {
-	return errors.New(errors.UnknownServerError, "there is no such state")
+func (*failingBackend) Write(context.Context, Key, kafka.LeaderEpoch, State) error {
+	return errors.New(errors.UnknownServerError, "state not found")
 }
 
 const lockTime = 30 * time.Second
 
-func refusingShares() *Shares { return sharesWith(100) }
+func failingShares() *Shares { return sharesWith(100) }
 
 func sharesWith(maxLocks int64) *Shares {
-	r := &refusing{}
+	r := &failingBackend{}
 	settings := Settings{Rules: core.Rules{MaxLocks: maxLocks, MaxDeliveries: 5, LockMs: lockTime.Milliseconds()}}
 	return New(Config{
 		Replicas: r, Keeper: r, Settings: func(string) Settings { return settings }, Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
-// TestErrorsDoNotWaitForBytes: who wants many bytes is told at once, too, that there will be none.
+// TestErrorsDoNotWaitForBytes checks that a fetch with a large MinBytes returns an error immediately.
 func TestErrorsDoNotWaitForBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := refusingShares()
+		s := failingShares()
 		defer s.Close()
 		began := time.Now()
 		q := Fetch{Group: "g", MinBytes: 1000, MaxBytes: 2000, MaxRecords: 1, MaxWait: time.Minute, Waited: func(time.Duration) {}}
 		out := s.Fetch(context.Background(), q, []Part{{ID: kafka.TopicID{1}}})
 		if took := time.Since(began); took > time.Second || errors.CodeOf(out[0].Err) != errors.NotLeaderOrFollower {
-			t.Errorf("after %v the member was told %v", took, out[0].Err)
+			t.Errorf("fetch took %v and returned %v, want an immediate NOT_LEADER_OR_FOLLOWER", took, out[0].Err)
 		}
 	})
 }
 
-// TestFailedLoadsRest: whoever waits for records would have the share coordinator asked again and again.
-func TestFailedLoadsRest(t *testing.T) {
+// TestFailedLoadBacksOff checks the backoff after a failed load. Without it, a waiting fetch would query the share coordinator in a tight loop.
+func TestFailedLoadBacksOff(t *testing.T) {
 	for _, stopped := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			s := refusingShares()
+			s := failingShares()
 			defer s.Close()
-			began, want := time.Now(), restAfterFailure
+			began, want := time.Now(), failureBackoff
 			p := newPartition(s, Key{Group: "g"}, kafka.TopicPartition{}, nil, 1)
 			s.tasks.Go(p.run)
 			if stopped {
@@ -74,14 +74,14 @@ func TestFailedLoadsRest(t *testing.T) {
 			}
 			<-p.ended
 			if took := time.Since(began); took != want {
-				t.Errorf("stopped %t: a load that failed has ended after %v, not %v", stopped, took, want)
+				t.Errorf("stopped=%t: failed load ended after %v, want %v", stopped, took, want)
 			}
 		})
 	}
 }
 
-// holds is a loop of which a member has offset 0, and that is to end as soon as it can.
-func holds(s *Shares, member core.MemberID) *partition {
+// retiringPartition returns a share-partition that is marked for retirement and in which member has acquired offset 0.
+func retiringPartition(s *Shares, member core.MemberID) *partition {
 	p := newPartition(s, Key{Group: "g"}, kafka.TopicPartition{}, nil, 1)
 	p.core, _ = core.Load(core.Stored{}, core.Rules{})
 	p.core.Acquire(s.nowMs(), s.Settings("").Rules, core.Fetch{Member: member, Max: 1, Size: 1, Log: make([]core.LogBatch, 1)})
@@ -91,56 +91,55 @@ func holds(s *Shares, member core.MemberID) *partition {
 	return p
 }
 
-// TestLoopsOfNobodyEnd: a group that was deleted has no state that could be written, and is not to be tried for ever. But
-// a member that comes as the last one leaves keeps what it was given.
-func TestLoopsOfNobodyEnd(t *testing.T) {
+// TestRetiredLoopExits checks that a loop does not retry forever when the state of a deleted group cannot be written. However, a member that joins
+// just as the last member leaves must keep the records that it acquired.
+func TestRetiredLoopExits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := refusingShares()
+		s := failingShares()
 		defer s.Close()
-		p := holds(s, "old")
+		p := retiringPartition(s, "old")
 		ended := make(chan error, 1)
 		s.tasks.Go(func() { ended <- p.loop(); close(p.ended) })
 		time.Sleep(lockTime / 2)
 		select {
 		case err := <-ended:
-			t.Fatalf("the loop has ended while a member holds a record: %v", err)
+			t.Fatalf("loop exited while a member held a record: %v", err)
 		default:
 		}
 		s.Leave(Lost{Group: "g", Member: "old", Read: Places{{}}, Last: true})
 		select {
 		case <-ended:
 		case <-time.After(lockTime / 4):
-			t.Error("the loop goes on, though nobody needs it")
+			t.Error("loop is still running after the last member left")
 		}
 	})
 }
 
-// TestNobodyWaitsForItself: a member that fetches ahead has its acknowledgements behind the fetch. While it holds all that may
-// be in flight, it is answered after as long as it has held that; others wait for it.
-func TestNobodyWaitsForItself(t *testing.T) {
-	const held, most = time.Second, 10 * time.Second
-	for member, want := range map[core.MemberID]time.Duration{"slow": held, "other": most} {
+// TestPrefetchDoesNotBlockOwnAcknowledgements covers a prefetching member, whose acknowledgements are queued behind its fetch. While it holds all the
+// records that may be in flight, its fetch waits only for as long as it has held them. Other members wait for the full time.
+func TestPrefetchDoesNotBlockOwnAcknowledgements(t *testing.T) {
+	const held, maxWait = time.Second, 10 * time.Second
+	for member, want := range map[core.MemberID]time.Duration{"slow": held, "other": maxWait} {
 		synctest.Test(t, func(t *testing.T) {
 			s := sharesWith(1)
 			defer s.Close()
-			p := holds(s, "slow")
+			p := retiringPartition(s, "slow")
 			p.retire.Store(false)
 			s.tasks.Go(func() { _ = p.loop(); close(p.ended) })
 			time.Sleep(held)
 			began := time.Now()
-			ctx, cancel := context.WithTimeout(t.Context(), most)
+			ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 			defer cancel()
-			goesOn := s.await(ctx, &Fetch{Group: "g", Member: member}, make([]Part, 1), make([]Result, 1))
-			if took := time.Since(began); took != want || goesOn != (want == most) {
-				t.Errorf("%s waits for %v, not %v, and then goes on: %t", member, took, want, goesOn)
+			retry := s.await(ctx, &Fetch{Group: "g", Member: member}, make([]Part, 1), make([]Result, 1))
+			if took := time.Since(began); took != want || retry != (want == maxWait) {
+				t.Errorf("%s waited %v, want %v; await returned %t", member, took, want, retry)
 			}
 		})
 	}
 }
 
-// TestOldConnectionEnds: a member that has come again is not taken for gone when its first connection ends
-// (KAFKA-19950).
-func TestOldConnectionEnds(t *testing.T) {
+// TestOldConnectionCloseKeepsNewSession checks that a member that has reconnected keeps its session when its first connection closes (KAFKA-19950).
+func TestOldConnectionCloseKeepsNewSession(t *testing.T) {
 	s := NewSessions(10)
 	for conn := range uint64(2) {
 		if _, err := s.Begin("g", core.MemberID("m"), InitialEpoch, conn, Places{Place(kafka.TopicID{1}, 0)}, nil); err != nil {
@@ -148,9 +147,9 @@ func TestOldConnectionEnds(t *testing.T) {
 		}
 	}
 	if lost := s.Disconnected(0); len(lost) != 0 {
-		t.Errorf("the first connection took %+v with it", lost)
+		t.Errorf("closing the first connection ended sessions %+v, want none", lost)
 	}
 	if lost := s.Disconnected(1); len(lost) != 1 || !lost[0].Last || len(lost[0].Read) != 1 {
-		t.Errorf("the second connection took %+v with it", lost)
+		t.Errorf("closing the second connection ended sessions %+v, want the group's last session", lost)
 	}
 }

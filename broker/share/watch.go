@@ -6,21 +6,21 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// watcher is a fetch that waits. It has looked at some partitions, and is woken when one of them has more for it
-// than it had then. Whether the log has more the replicas know.
+// watcher is a delayed fetch. It is woken when one of the share-partitions that it examined has more records available than it had at the time. New
+// records in the log are detected separately, by the replica fetch.
 type watcher struct{ wake context.CancelFunc }
 
-// sight is what a watcher has seen of a partition.
-type sight struct {
+// availability is a watcher's snapshot of a share-partition.
+type availability struct {
 	next kafka.Offset
 	open bool
 }
 
-// watch has the watcher woken; the loop calls it, or it sees nothing because the partition is loading.
-func (p *partition) watch(w *watcher, saw sight) {
+// watch registers a watcher. It is called on the loop or, while the partition is loading, with an empty snapshot.
+func (p *partition) watch(w *watcher, seen availability) {
 	p.watching.Lock()
 	defer p.watching.Unlock()
-	p.watchers[w] = saw
+	p.watchers[w] = seen
 }
 
 func (p *partition) unwatch(w *watcher) {
@@ -29,24 +29,26 @@ func (p *partition) unwatch(w *watcher) {
 	delete(p.watchers, w)
 }
 
-// wake wakes who would see more now, or everybody.
-func (p *partition) wake(everybody bool) {
+// wake wakes the watchers for which more records are now available, or every watcher if wakeAll is set.
+func (p *partition) wake(wakeAll bool) {
 	p.watching.Lock()
 	defer p.watching.Unlock()
 	if len(p.watchers) == 0 {
 		return
 	}
-	var now sight
-	if !everybody {
-		now = p.look()
+	var now availability
+	if !wakeAll {
+		now = p.snapshot()
 	}
-	for w, saw := range p.watchers {
-		if everybody || now.open && !saw.open || now.next < saw.next {
+	for w, seen := range p.watchers {
+		if wakeAll || now.open && !seen.open || now.next < seen.next {
 			w.wake()
 			delete(p.watchers, w)
 		}
 	}
 }
 
-// look is what there is to see; the loop calls it.
-func (p *partition) look() sight { return sight{p.core.Next(), p.core.Open(p.settings.Rules)} }
+// snapshot returns the current availability. It must be called on the loop.
+func (p *partition) snapshot() availability {
+	return availability{p.core.Next(), p.core.Open(p.settings.Rules)}
+}

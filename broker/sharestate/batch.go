@@ -9,51 +9,50 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Batch says what has become of the records of a partition from First to Last.
+// Batch is a state batch: the delivery state and delivery count of the records from First to Last.
 type Batch struct {
 	First, Last kafka.Offset
-	State       int8 // 0 available, 2 acknowledged, 3 about to be given up, 4 given up
+	State       int8 // 0 available, 2 acknowledged, 3 archiving, 4 archived
 	Deliveries  int16
 }
 
-// sound reports whether there can be such offsets.
-func (b Batch) sound() bool { return b.First >= 0 && b.First <= b.Last && b.Last < math.MaxInt64 }
+// valid reports whether the offset range is valid.
+func (b Batch) valid() bool { return b.First >= 0 && b.First <= b.Last && b.Last < math.MaxInt64 }
 
-// outranks reports whether b is later news than o of the same record: the number of deliveries
-// only grows, and so does the state between two of them.
-func (b Batch) outranks(o Batch) bool {
+// supersedes reports whether b describes a later stage of a record than o. The delivery count only increases, and so does the state within one
+// delivery attempt.
+func (b Batch) supersedes(o Batch) bool {
 	return cmp.Or(cmp.Compare(b.Deliveries, o.Deliveries), cmp.Compare(b.State, o.State)) > 0
 }
 
-// latest is a heap of batches that cover an offset, the latest news first.
-type latest []Batch
+// batchHeap is a heap of the batches that cover an offset, with the latest stage on top.
+type batchHeap []Batch
 
-func (l latest) Len() int           { return len(l) }
-func (l latest) Less(i, j int) bool { return l[i].outranks(l[j]) }
-func (l latest) Swap(i, j int)      { l[i], l[j] = l[j], l[i] }
-func (l *latest) Push(b any)        { *l = append(*l, b.(Batch)) }
-func (l *latest) Pop() any {
+func (l batchHeap) Len() int           { return len(l) }
+func (l batchHeap) Less(i, j int) bool { return l[i].supersedes(l[j]) }
+func (l batchHeap) Swap(i, j int)      { l[i], l[j] = l[j], l[i] }
+func (l *batchHeap) Push(b any)        { *l = append(*l, b.(Batch)) }
+func (l *batchHeap) Pop() any {
 	last := len(*l) - 1
 	b := (*l)[last]
 	*l = (*l)[:last]
 	return b
 }
 
-// merge unites what was known with what is new, without what lies before start. The result is
-// in the order of offsets, nothing overlaps, and neighbours of the same fate are one batch
-// (PersisterStateBatchCombiner).
-func merge(known, news []Batch, start kafka.Offset) []Batch {
-	rest := make([]Batch, 0, len(known)+len(news))
-	for _, list := range [][]Batch{known, news} {
+// merge combines stored batches with new ones and drops the offsets before start. The result is sorted by offset and has no overlaps, and adjacent
+// batches with the same state and delivery count are joined (PersisterStateBatchCombiner).
+func merge(stored, updates []Batch, start kafka.Offset) []Batch {
+	rest := make([]Batch, 0, len(stored)+len(updates))
+	for _, list := range [][]Batch{stored, updates} {
 		for _, b := range list {
-			if b.First = max(b.First, start); b.sound() {
+			if b.First = max(b.First, start); b.valid() {
 				rest = append(rest, b)
 			}
 		}
 	}
 	slices.SortStableFunc(rest, func(a, b Batch) int { return cmp.Compare(a.First, b.First) })
 	var merged []Batch
-	var open latest
+	var open batchHeap
 	at := kafka.Offset(0)
 	for len(rest) > 0 || len(open) > 0 {
 		if len(open) == 0 {
@@ -73,7 +72,7 @@ func merge(known, news []Batch, start kafka.Offset) []Batch {
 			if b.First > last {
 				break
 			}
-			if b.outranks(top) {
+			if b.supersedes(top) {
 				last = b.First - 1
 			}
 		}
@@ -83,7 +82,7 @@ func merge(known, news []Batch, start kafka.Offset) []Batch {
 	return merged
 }
 
-// join adds a batch that lies behind the others.
+// join appends a batch that follows all batches in list, merging it with the last one if possible.
 func join(list []Batch, b Batch) []Batch {
 	if n := len(list); n > 0 {
 		if before := &list[n-1]; before.Last+1 == b.First && before.State == b.State && before.Deliveries == b.Deliveries {

@@ -15,8 +15,9 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// drawQuestion draws a question that may have a stale epoch, an unknown partition, invalid state batches, or more of them than fit.
-func drawQuestion(rt *rapid.T, topic kafka.TopicID) Question {
+// drawOp generates an operation that may have a stale epoch, an unknown partition, invalid state batches, or more state batches than fit in a record
+// batch.
+func drawOp(rt *rapid.T, topic kafka.TopicID) Question {
 	q := Question{
 		Verb: rapid.SampledFrom([]Verb{Initialize, Write, Write, Write, Read, Delete, Summarize}).Draw(rt, "verb"),
 		Part: Part{
@@ -47,23 +48,23 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w, log, topic := newWorld(t), memlog.New(t), kafka.TopicID{1}
 		w.topic(topic, 2)
-		w.config.Updates, w.config.ColdMs, log.MaxBytes = 3, 10_000, 33_000 // the longest group ID fits with few state batches only
+		w.config.Updates, w.config.ColdMs, log.MaxBytes = 3, 10_000, 33_000 // the longest group ID fits only with a few state batches
 		d := memlog.NewDriver(rt, log, New, &w.config, rapid.SampledFrom([]batch.Codec{batch.None, batch.LZ4}).Draw(rt, "codec").Default())
 		var events []core.Event
-		ask := func(rt *rapid.T) {
+		submit := func(rt *rapid.T) {
 			for range rapid.IntRange(1, 4).Draw(rt, "requests") {
-				events = append(events, Asked{drawQuestion(rt, topic), drawQuestion(rt, topic)})
+				events = append(events, Asked{drawOp(rt, topic), drawOp(rt, topic)})
 			}
 		}
 		rt.Repeat(map[string]func(*rapid.T){
-			"ask": ask, "ask again": ask,
+			"ask": submit, "ask again": submit,
 			"wait":    func(rt *rapid.T) { d.Advance(rapid.Int64Range(1, 12_000).Draw(rt, "ms")) },
 			"disturb": func(rt *rapid.T) { d.Disturb(rapid.IntRange(0, memlog.Disturbances-1).Draw(rt, "fault")) },
 			"": func(rt *rapid.T) {
 				d.Turn(events...)
 				events = nil
-				if live, again := d.Live().(*state), d.Reloaded().(*state); !sameState(live, again) {
-					rt.Fatalf("in memory:\n%s\nreloaded:\n%s", live, again)
+				if live, reloaded := d.Live().(*state), d.Reloaded().(*state); !sameState(live, reloaded) {
+					rt.Fatalf("in memory:\n%s\nreloaded:\n%s", live, reloaded)
 				}
 			},
 		})
@@ -74,6 +75,6 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 		rollbacks += d.Notes[core.AppendFailed]
 	})
 	if rollbacks == 0 {
-		t.Error("no append failed, so the histories prove little")
+		t.Error("no append failed, so rollbacks were not tested")
 	}
 }

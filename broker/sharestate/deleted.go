@@ -8,7 +8,7 @@ import (
 // The state of a deleted topic is retained for World.RestoreWindowMs, because the topic can be restored with its ID. No record stores the
 // deadline: a new coordinator starts the window again, which can only retain the state for longer.
 
-// TopicsDeleted is the event that topics were deleted.
+// TopicsDeleted is an event that reports deleted topics.
 type TopicsDeleted map[kafka.TopicID]bool
 
 func (t *step) topicsDeleted(topics TopicsDeleted) {

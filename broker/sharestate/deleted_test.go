@@ -12,8 +12,8 @@ func TestStateOfADeletedTopicIsRetainedForTheRestoreWindow(t *testing.T) {
 	topic := kafka.TopicID{1}
 	part := Part{"g", topic, 0}
 	for name, c := range map[string]struct {
-		meanwhile func(*world)
-		retained  bool
+		duringWindow func(*world)
+		retained     bool
 	}{
 		"not restored":  {func(*world) {}, false},
 		"restored":      {func(w *world) { w.topic(topic, 1) }, true},
@@ -41,9 +41,9 @@ func TestStateOfADeletedTopicIsRetainedForTheRestoreWindow(t *testing.T) {
 			if w.advance(windowMs - 1); w.state.parts.Len() != 1 {
 				t.Fatal("the state was deleted within the window")
 			}
-			c.meanwhile(w)
+			c.duringWindow(w)
 			if w.advance(1); (w.replayed(0).parts.Len() == 1) != c.retained {
-				t.Errorf("after the window the log has:\n%s", w.replayed(0))
+				t.Errorf("log contents after the window:\n%s", w.replayed(0))
 			}
 		})
 	}

@@ -1,20 +1,19 @@
-// Package sharestate is the share coordinator as a pure core: it keeps how far share groups
-// are with the partitions that they read.
+// Package sharestate is the share coordinator's state machine. It tracks the progress of share groups in the partitions that they consume, and does
+// no I/O.
 //
-// Whoever leads a partition of a topic owns the deliveries of its records to share groups. What
-// has come of them it writes down here, in __share_group_state, and the next leader reads it:
-// from which offset on there is anything left to deliver (the start offset), and what has
-// happened to the records from there on, in batches of neighbours with the same fate.
+// The leader of a topic partition manages the delivery of its records to share groups. It persists the results in __share_group_state, where the next
+// leader reads them. The state consists of the start offset, before which nothing remains to be delivered, and state batches, which are ranges of
+// later records with the same delivery state and delivery count.
 //
 //	leader → WriteShareGroupState → State → ShareUpdate, ShareUpdate, ShareSnapshot, ...
 //
-// A write becomes a ShareUpdate with what is new. After some of them a ShareSnapshot has all
-// that is known, so that nobody needs what is before it: the log is cut off there (Prune).
-// Partitions that are quiet get a snapshot now and then, else they would hold up the cut.
+// A write produces a ShareUpdate record that contains only the changes. After a number of updates, a ShareSnapshot record stores the complete state,
+// which makes the earlier records redundant so that they can be deleted (Prune). Cold share-partitions get a new snapshot periodically, because their
+// old snapshots would otherwise block pruning.
 //
-// Two epochs fence: that of the leader, which only a Read raises, and that of the state, which
-// the group coordinator raises whenever deliveries begin anew (Initialize).
+// Two epochs provide fencing. The leader epoch is raised only by a Read. The state epoch is raised by the group coordinator whenever it reinitializes
+// the share-partition (Initialize).
 //
-// One State is one partition of __share_group_state, run by broker/statelog. Its behaviour and
-// its records are those of ShareCoordinatorShard in Apache Kafka 4.4.
+// One State corresponds to one partition of __share_group_state and is run by broker/statelog. Its behavior and record formats match
+// ShareCoordinatorShard in Apache Kafka 4.4.
 package sharestate

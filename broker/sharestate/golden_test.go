@@ -16,14 +16,14 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// exchange is a request and what Apache's coordinator has answered.
+// exchange is a request and the response of Apache Kafka's coordinator.
 type exchange struct {
 	request kmsg.Request
 	answer  []byte
 }
 
-// story reads requests and answers, as they were on the wire, and the topic that they are about.
-func story(t testing.TB) (topic [16]byte, partitions int, all []exchange) {
+// readExchanges returns the recorded requests and responses and the topic that they refer to.
+func readExchanges(t testing.TB) (topic [16]byte, partitions int, all []exchange) {
 	t.Helper()
 	f, err := os.Open("testdata/apache-4.4.0/requests.txt")
 	if err != nil {
@@ -52,7 +52,7 @@ func story(t testing.TB) (topic [16]byte, partitions int, all []exchange) {
 	return topic, partitions, all
 }
 
-// records are those that Apache's coordinator has written.
+// records returns the records that Apache Kafka's coordinator wrote.
 func records(t testing.TB) []core.Record {
 	t.Helper()
 	data, err := os.ReadFile("testdata/apache-4.4.0/state-0.log")
@@ -73,9 +73,9 @@ func records(t testing.TB) []core.Record {
 	return all
 }
 
-// The same requests lead to the answers and the records of Apache's coordinator, byte for byte.
-func TestApacheDecidesTheSame(t *testing.T) {
-	topic, partitions, all := story(t)
+// The same requests produce the same responses and records as in Apache Kafka, byte for byte.
+func TestMatchesApacheKafka(t *testing.T) {
+	topic, partitions, all := readExchanges(t)
 	w := newWorld(t)
 	w.topic(topic, partitions)
 	w.config.Updates = 2
@@ -87,19 +87,19 @@ func TestApacheDecidesTheSame(t *testing.T) {
 				w.nowMs = d.writtenMs
 			}
 		}
-		got := w.ask(x.request).AppendTo(nil)
+		got := w.handle(x.request).AppendTo(nil)
 		if !bytes.Equal(got, x.answer) {
-			t.Errorf("answer %d to %s %+v:\n%s, Apache's is\n%s", i, kmsg.NameForKey(x.request.Key()), x.request, hex.EncodeToString(got),
+			t.Errorf("response %d to %s %+v:\ngot %s, Apache Kafka sent\n%s", i, kmsg.NameForKey(x.request.Key()), x.request, hex.EncodeToString(got),
 				hex.EncodeToString(x.answer))
 		}
 		for _, r := range w.log[written:] {
 			if len(left) == 0 || !bytes.Equal(r.Key, left[0].Key) || !bytes.Equal(r.Value, left[0].Value) {
-				t.Fatalf("request %d %+v: the record is\n%x %x, Apache's is\n%x %x", i, x.request, r.Key, r.Value, left[0].Key, left[0].Value)
+				t.Fatalf("request %d %+v: got record\n%x %x, Apache Kafka wrote\n%x %x", i, x.request, r.Key, r.Value, left[0].Key, left[0].Value)
 			}
 			left = left[1:]
 		}
 	}
-	// After that, both partitions were quiet for a while.
+	// After the requests, both partitions were idle long enough to get cold snapshots.
 	written := len(w.log)
 	last, err := parse(typeSnapshot, left[0].Value)
 	if err != nil {
@@ -108,11 +108,11 @@ func TestApacheDecidesTheSame(t *testing.T) {
 	w.nowMs, w.config.ColdMs = last.writtenMs, 6000
 	w.step(core.Fired{Timer: core.Timer{Kind: coldTimer}})
 	cold := w.log[written:]
-	slices.SortFunc(left, func(a, b core.Record) int { return bytes.Compare(a.Key, b.Key) }) // Apache's are in the order of a hash table
+	slices.SortFunc(left, func(a, b core.Record) int { return bytes.Compare(a.Key, b.Key) }) // Apache Kafka writes them in hash table order
 	if len(cold) != 2 || !reflect.DeepEqual(cold, left) {
-		t.Errorf("quiet partitions have\n%x, Apache's\n%x", cold, left)
+		t.Errorf("got cold snapshots\n%x, Apache Kafka wrote\n%x", cold, left)
 	}
-	if live, again := w.state.String(), w.replayed(0).String(); live != again {
-		t.Errorf("live:\n%s\nreplayed:\n%s", live, again)
+	if live, reloaded := w.state.String(), w.replayed(0).String(); live != reloaded {
+		t.Errorf("live:\n%s\nreplayed:\n%s", live, reloaded)
 	}
 }

@@ -9,38 +9,38 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// state is what one partition of __share_group_state says: core.State.
+// state is the state of one partition of __share_group_state. It implements core.State.
 type state struct {
 	end   kafka.Offset
-	parts kind.Tree[*deliveries] // by Part.key
-	// cut is up to where the log was to be cut off last.
-	cut kafka.Offset
-	// lossy says that records are missing: of partitions that are not known there may have been some.
+	parts kind.Tree[*partitionState] // by Part.key
+	// prunedTo is the offset of the most recent prune task.
+	prunedTo kafka.Offset
+	// lossy is true if records are missing from the log, so an unknown share-partition may have had state.
 	lossy bool
 }
 
-// deliveries is how far a share group is with a partition. It is never changed, but replaced.
-type deliveries struct {
+// partitionState is the progress of a share group in one partition. It is immutable; a change replaces it.
+type partitionState struct {
 	snapshotEpoch, stateEpoch, leaderEpoch int32
 
-	start    kafka.Offset // what is before it is done with; -1: nobody has read yet
-	complete int32        // records from start on that are done with; -1: not known
+	start    kafka.Offset // all earlier records are in a terminal state; -1 if consumption has not started
+	complete int32        // terminal records at or after start; -1 if unknown
 	batches  []Batch
 
-	createdMs, writtenMs int64 // of the snapshot; createdMs stays where a quiet partition gets another
+	createdMs, writtenMs int64 // snapshot timestamps; a cold snapshot keeps createdMs
 
-	// What is not in the newest snapshot: the newest epochs that there were, how many updates came
-	// after it, and its offset.
-	newestLeader, newestState int32
-	updates                   int
-	at                        kafka.Offset
+	// These fields are not stored in the snapshot: the highest epochs seen, the number of updates since the latest snapshot, and the offset of that
+	// snapshot.
+	maxLeaderEpoch, maxStateEpoch int32
+	updates                       int
+	at                            kafka.Offset
 }
 
-// New makes the state of an empty partition.
-func New() core.State { return &state{parts: kind.NewTree[*deliveries]()} }
+// New returns the state of an empty partition.
+func New() core.State { return &state{parts: kind.NewTree[*partitionState]()} }
 
 // Clone implements core.State.
-func (s *state) Clone() core.State { return &state{s.end, s.parts.Copied(), s.cut, s.lossy} }
+func (s *state) Clone() core.State { return &state{s.end, s.parts.Copied(), s.prunedTo, s.lossy} }
 
 // End implements core.State.
 func (s *state) End() kafka.Offset { return s.end }
@@ -48,62 +48,62 @@ func (s *state) End() kafka.Offset { return s.end }
 // Advance implements core.Fold.
 func (s *state) Advance(end kafka.Offset) { s.end = max(s.end, end) }
 
-// LoadEnd implements core.Fold: nobody writes to this log in a transaction.
+// LoadEnd implements core.Fold. This log has no transactional writes.
 func (s *state) LoadEnd(at kafka.Offset, _ kafka.ProducerID, _ bool) { s.Advance(at + 1) }
 
-// Lose implements core.Incomplete. What is lost may have records delivered again, which consumers
-// of share groups have to be ready for; without the partition they would get none at all.
+// Lose implements core.Incomplete. Lost state can cause redelivery, which share consumers must tolerate anyway. If the partition were not loaded,
+// they would receive no records at all.
 func (s *state) Lose() { s.lossy = true }
 
 // Load implements core.Fold.
 func (s *state) Load(at kafka.Offset, _ kafka.ProducerID, key, value []byte) error {
 	if len(key) < 2 {
-		return fmt.Errorf("the record at offset %d has a key of %d bytes", at, len(key))
+		return fmt.Errorf("record at offset %d has an invalid key of %d bytes", at, len(key))
 	}
-	of, part := binary.BigEndian.Uint16(key), string(key[2:])
-	if of != typeSnapshot && of != typeUpdate {
-		s.Advance(at + 1) // of a later version that was taken back
+	recordType, part := binary.BigEndian.Uint16(key), string(key[2:])
+	if recordType != typeSnapshot && recordType != typeUpdate {
+		s.Advance(at + 1) // skip a record type written by a later release before a downgrade
 		return nil
 	}
 	if _, err := parseKey(part); err != nil {
-		return fmt.Errorf("the record at offset %d: %w", at, err)
+		return fmt.Errorf("record at offset %d: %w", at, err)
 	}
 	if value == nil {
 		s.parts.Delete(part)
 		s.Advance(at + 1)
 		return nil
 	}
-	d, err := parse(of, value)
+	d, err := parse(recordType, value)
 	if err != nil {
-		return fmt.Errorf("the record at offset %d: %w", at, err)
+		return fmt.Errorf("record at offset %d: %w", at, err)
 	}
-	s.fold(at, of, part, d)
+	s.fold(at, recordType, part, d)
 	return nil
 }
 
-// fold takes in what a record says.
-func (s *state) fold(at kafka.Offset, of uint16, part string, said *deliveries) {
-	d := *said
+// fold applies a decoded record to the state.
+func (s *state) fold(at kafka.Offset, recordType uint16, part string, rec *partitionState) {
+	d := *rec
 	old, _ := s.parts.Get(part)
-	d.batches, d.at, d.updates = merge(nil, said.batches, said.start), at, 0
-	d.newestLeader, d.newestState = said.leaderEpoch, said.stateEpoch
+	d.batches, d.at, d.updates = merge(nil, rec.batches, rec.start), at, 0
+	d.maxLeaderEpoch, d.maxStateEpoch = rec.leaderEpoch, rec.stateEpoch
 	switch {
-	case old == nil && of == typeUpdate: // its snapshot is lost
+	case old == nil && recordType == typeUpdate: // its snapshot was lost
 		d.updates = 1
 	case old == nil:
-	case of == typeUpdate:
+	case recordType == typeUpdate:
 		d = *old
-		d.complete, d.updates = said.complete, old.updates+1
-		if said.start != unset {
-			d.start = said.start
+		d.complete, d.updates = rec.complete, old.updates+1
+		if rec.start != unset {
+			d.start = rec.start
 		}
-		if said.leaderEpoch != unset {
-			d.leaderEpoch = said.leaderEpoch
+		if rec.leaderEpoch != unset {
+			d.leaderEpoch = rec.leaderEpoch
 		}
-		d.batches = merge(old.batches, said.batches, d.start)
-		d.newestLeader = max(old.newestLeader, said.leaderEpoch)
+		d.batches = merge(old.batches, rec.batches, d.start)
+		d.maxLeaderEpoch = max(old.maxLeaderEpoch, rec.leaderEpoch)
 	default:
-		d.newestLeader, d.newestState = max(old.newestLeader, said.leaderEpoch), max(old.newestState, said.stateEpoch)
+		d.maxLeaderEpoch, d.maxStateEpoch = max(old.maxLeaderEpoch, rec.leaderEpoch), max(old.maxStateEpoch, rec.stateEpoch)
 	}
 	s.parts.Set(part, &d)
 	s.Advance(at + 1)

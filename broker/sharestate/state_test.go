@@ -10,19 +10,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// fates is what a list of batches says of each offset below 100.
-func fates(list []Batch) (of [100]Batch) {
+// perOffset expands a list of batches to the state of each offset below 100.
+func perOffset(list []Batch) (states [100]Batch) {
 	for _, b := range list {
 		for o := max(b.First, 0); o <= b.Last && o < 100; o++ {
-			if of[o] == (Batch{}) || b.outranks(of[o]) {
-				of[o] = Batch{State: b.State, Deliveries: b.Deliveries}
+			if states[o] == (Batch{}) || b.supersedes(states[o]) {
+				states[o] = Batch{State: b.State, Deliveries: b.Deliveries}
 			}
 		}
 	}
-	return of
+	return states
 }
 
-// What is merged says the same of every record as its parts, in as few batches as there can be.
+// The merged list gives every record the same state as its inputs, using the fewest possible batches.
 func TestMerge(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 20_000 {
@@ -35,23 +35,22 @@ func TestMerge(t *testing.T) {
 		}
 		start := kafka.Offset(r.Int64N(30) - 1)
 		got := merge(parts[0], parts[1], start)
-		want := fates(slices.Concat(parts[0], parts[1]))
+		want := perOffset(slices.Concat(parts[0], parts[1]))
 		clear(want[:max(start, 0)])
-		if fates(got) != want {
-			t.Fatalf("%v and %v from %d on become %v", parts[0], parts[1], start, got)
+		if perOffset(got) != want {
+			t.Fatalf("merge(%v, %v, %d) = %v: wrong record states", parts[0], parts[1], start, got)
 		}
 		for i := 1; i < len(got); i++ {
 			a, b := got[i-1], got[i]
 			if a.Last >= b.First || a.Last+1 == b.First && a.State == b.State && a.Deliveries == b.Deliveries {
-				t.Fatalf("%v and %v from %d on become %v", parts[0], parts[1], start, got)
+				t.Fatalf("merge(%v, %v, %d) = %v: overlapping or unmerged batches", parts[0], parts[1], start, got)
 			}
 		}
 	}
 }
 
-// Whatever is asked, the log says what the state is, also without what was cut off; and a
-// question that is refused writes nothing.
-func TestRandomQuestions(t *testing.T) {
+// After any sequence of operations, replaying the log yields the live state, even after pruning. A rejected operation writes nothing.
+func TestRandomOperations(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 100 {
 		w := newWorld(t)
@@ -72,31 +71,31 @@ func TestRandomQuestions(t *testing.T) {
 				qs = append(qs, q)
 			}
 			before, written := w.state.String(), len(w.log)
-			answers := w.put(qs...)
-			if !slices.ContainsFunc(answers, func(a Answer) bool { return a.Err == nil }) && (len(w.log) != written || w.state.String() != before) {
-				t.Fatalf("%+v are refused and have changed something", qs)
+			results := w.put(qs...)
+			if !slices.ContainsFunc(results, func(a Answer) bool { return a.Err == nil }) && (len(w.log) != written || w.state.String() != before) {
+				t.Fatalf("rejected operations %+v changed the state or the log", qs)
 			}
 			w.advance(r.Int64N(100))
 		}
 		if len(w.log) == 0 || len(w.tasks) == 0 {
-			t.Fatalf("%d records and %d cuts", len(w.log), len(w.tasks))
+			t.Fatalf("got %d records and %d prune tasks, want at least one of each", len(w.log), len(w.tasks))
 		}
 		before := w.tasks[len(w.tasks)-1].(Prune).Before
 		for _, from := range []kafka.Offset{0, before} {
-			live, again := w.state.Clone().(*state), w.replayed(from)
-			if from > 0 { // leaders from before a new beginning are forgotten: by the epoch of the state they are late
+			live, reloaded := w.state.Clone().(*state), w.replayed(from)
+			if from > 0 { // pruning loses leader epochs from before a reinitialization; the state epoch still fences those leaders
 				live.forgetLeaders()
-				again.forgetLeaders()
+				reloaded.forgetLeaders()
 			}
-			if live.String() != again.String() {
-				t.Fatalf("live:\n%s\nreplayed from %d on:\n%s", live, from, again)
+			if live.String() != reloaded.String() {
+				t.Fatalf("live:\n%s\nreplayed from offset %d:\n%s", live, from, reloaded)
 			}
 		}
 	}
 }
 
-// The log of quiet partitions becomes short, and stays as it is then.
-func TestLogIsCutOff(t *testing.T) {
+// The log of idle share-partitions is pruned to a few records and then stops growing.
+func TestLogIsPruned(t *testing.T) {
 	w := newWorld(t)
 	topic := kafka.TopicID{1}
 	w.topic(topic, 2)
@@ -110,20 +109,20 @@ func TestLogIsCutOff(t *testing.T) {
 	w.advance(11 * 300_000)
 	last := w.tasks[len(w.tasks)-1].(Prune).Before
 	if left := w.state.End() - last; len(w.tasks) > 2 || left > 3 {
-		t.Errorf("after the cuts %v there are %d records", w.tasks, left)
+		t.Errorf("after prune tasks %v, %d records remain", w.tasks, left)
 	}
 	if w.step(TopicsDeleted{topic: true}); w.state.parts.Len() != 0 {
-		t.Error("the state of a topic outlives it")
+		t.Error("state remains after its topic was deleted")
 	}
 	w.config.Image = Defaults.Image
 	a := w.put(Question{Verb: Write, Part: Part{"g", topic, 0}}, Question{Verb: Summarize, Part: Part{"g", topic, 0}})
 	if errors.CodeOf(a[0].Err) != errors.InvalidRequest || errors.CodeOf(a[1].Err) != errors.UnknownTopicOrPartition {
-		t.Errorf("it is still asked about: %+v", a)
+		t.Errorf("operations on a deleted topic: got %+v, want INVALID_REQUEST and UNKNOWN_TOPIC_OR_PARTITION", a)
 	}
 }
 
-// Where many partitions are written at once, the records may go to the log in parts.
-func TestManyPartitions(t *testing.T) {
+// If one request writes many partitions, its records may be split across batches.
+func TestLargeRequestIsSplittable(t *testing.T) {
 	w := newWorld(t)
 	topic := kafka.TopicID{1}
 	w.topic(topic, 10_000)
@@ -133,12 +132,11 @@ func TestManyPartitions(t *testing.T) {
 	}
 	out := w.state.Step(core.Env{World: &w.config, MaxBatch: 1 << 20}, 1, qs)
 	if len(out.Records) != 10_000 || !out.Splittable {
-		t.Errorf("%d records, in parts: %v", len(out.Records), out.Splittable)
+		t.Errorf("got %d records, splittable=%v, want 10000 and true", len(out.Records), out.Splittable)
 	}
 }
 
-// Whatever stands in a record, it is refused and changes nothing, or is read again from what is
-// written for it; and work goes on.
+// Any record is either rejected without changing the state or survives a round trip through the encoder. The state machine keeps working afterward.
 func FuzzLoad(f *testing.F) {
 	for _, r := range records(f)[:40] {
 		f.Add(r.Key, r.Value, r.Value == nil)
@@ -150,33 +148,32 @@ func FuzzLoad(f *testing.F) {
 		w := newWorld(t)
 		if err := w.state.Load(0, -1, key, value); err != nil {
 			if w.state.End() != 0 || w.state.parts.Len() != 0 {
-				t.Fatalf("refused (%v), but changed:\n%s", err, w.state)
+				t.Fatalf("record was rejected (%v) but changed the state:\n%s", err, w.state)
 			}
 			return
 		}
 		w.log = append(w.log, core.Record{})
 		w.config.ColdMs = 0
 		w.step(core.Loaded{})
-		w.state.parts.Scan(func(part string, d *deliveries) bool {
+		w.state.parts.Scan(func(part string, d *partitionState) bool {
 			p, err := parseKey(part)
 			if err != nil || p.key() != part {
-				t.Fatalf("%q is read as %+v, %v", part, p, err)
+				t.Fatalf("key %q parses as %+v, %v", part, p, err)
 			}
 			w.put(Question{Verb: Read, Part: p, LeaderEpoch: 7}, Question{Verb: Initialize, Part: p, StateEpoch: 7})
-			again, err := parse(typeSnapshot, d.snapshot())
-			if err != nil || !slices.Equal(again.batches, d.batches) || again.start != d.start || again.complete != d.complete {
-				t.Fatalf("%+v is read as %+v, %v", d, again, err)
+			reloaded, err := parse(typeSnapshot, d.snapshot())
+			if err != nil || !slices.Equal(reloaded.batches, d.batches) || reloaded.start != d.start || reloaded.complete != d.complete {
+				t.Fatalf("%+v decodes as %+v, %v", d, reloaded, err)
 			}
 			return true
 		})
 	})
 }
 
-// Where records of the log are lost, leaders of partitions of which nothing is left deliver all again, and
-// go on with that.
+// If log records are lost, the leader of a share-partition that has no remaining state redelivers all records and continues from there.
 func TestLostRecordsAreDeliveredAgain(t *testing.T) {
 	topic := kafka.TopicID{1}
-	ask := func(w *world, verb Verb, q Question) Answer {
+	submit := func(w *world, verb Verb, q Question) Answer {
 		q.Verb, q.Part = verb, Part{"g", topic, 0}
 		return w.put(q)[0]
 	}
@@ -187,16 +184,16 @@ func TestLostRecordsAreDeliveredAgain(t *testing.T) {
 			w.state.Lose()
 			w.state = w.state.Clone().(*state)
 		}
-		read, written := ask(w, Read, Question{LeaderEpoch: 3}), ask(w, Write, Question{LeaderEpoch: 3, StateEpoch: 7, Start: 5})
+		read, written := submit(w, Read, Question{LeaderEpoch: 3}), submit(w, Write, Question{LeaderEpoch: 3, StateEpoch: 7, Start: 5})
 		if (read.Err == nil) != lossy || (written.Err == nil) != lossy || read.Start != 0 {
 			t.Errorf("lossy %v: %+v, %+v", lossy, read, written)
 		}
 		w.state = w.replayed(0)
-		if read = ask(w, Read, Question{LeaderEpoch: 4}); (read.Err == nil) != lossy || lossy && read.Start != 5 {
-			t.Errorf("lossy %v, and loaded anew: %+v", lossy, read)
+		if read = submit(w, Read, Question{LeaderEpoch: 4}); (read.Err == nil) != lossy || lossy && read.Start != 5 {
+			t.Errorf("lossy %v, after reload: %+v", lossy, read)
 		}
-		if begun := ask(w, Initialize, Question{StateEpoch: 1, Start: 9}); begun.Err != nil {
-			t.Errorf("lossy %v: the offsets cannot be set: %v", lossy, begun.Err)
+		if begun := submit(w, Initialize, Question{StateEpoch: 1, Start: 9}); begun.Err != nil {
+			t.Errorf("lossy %v: failed to reset offsets: %v", lossy, begun.Err)
 		}
 	}
 }

@@ -9,8 +9,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// World is what decisions need from the cluster and the configuration: core.Env.World is a
-// *World.
+// World holds the cluster metadata and configs that decisions depend on. core.Env.World must be a *World.
 type World struct {
 	Image *image.Image
 	// Updates is share.coordinator.snapshot.update.records.per.snapshot, ColdMs
@@ -22,38 +21,38 @@ type World struct {
 	RestoreWindowMs int64
 }
 
-// Defaults are Kafka's.
+// Defaults holds Apache Kafka's default values.
 var Defaults = World{Image: image.Empty(), Updates: 500, ColdMs: 300_000, PruneMs: 300_000}
 
-// Prune is a task: no record before an offset is needed any more.
+// Prune is a task that deletes the redundant records before an offset.
 type Prune struct{ Before kafka.Offset }
 
-// The timers of a state.
+// Timer kinds.
 const (
-	coldTimer core.TimerKind = iota // quiet partitions are to get snapshots
+	coldTimer core.TimerKind = iota // snapshot cold share-partitions
 	pruneTimer
 	retentionTimer // the restore window of a deleted topic ends; Of is the 16 bytes of its ID
 )
 
-// step is one decision under way.
+// step holds the context of one call to Step.
 type step struct {
 	*state
 	env   core.Env
 	world *World
 	out   core.Effects
-	bytes int // of the records
+	bytes int // total size of the records
 }
 
-// Step implements core.State. Events are Asked, TopicsDeleted, and those of package core.
+// Step implements core.State. It handles Asked, TopicsDeleted and the events of package core.
 func (s *state) Step(env core.Env, token core.Token, e core.Event) core.Effects {
 	t := &step{state: s, env: env, world: env.World.(*World)}
 	switch e := e.(type) {
 	case Asked:
-		answers := make([]Answer, len(e))
+		results := make([]Answer, len(e))
 		for i := range e {
-			answers[i] = t.ask(&e[i])
+			results[i] = t.execute(&e[i])
 		}
-		t.answer(token, answers)
+		t.answer(token, results)
 	case TopicsDeleted:
 		t.topicsDeleted(e)
 		t.answer(token, nil)
@@ -61,13 +60,13 @@ func (s *state) Step(env core.Env, token core.Token, e core.Event) core.Effects 
 		t.timer(coldTimer, t.world.ColdMs)
 		t.timer(pruneTimer, t.world.PruneMs)
 		t.resumeRetention()
-	case core.RolledBack: // no request waits in this state
+	case core.RolledBack: // this state machine never parks requests
 	case core.Fired:
 		t.fired(e.Timer)
 	default:
-		panic(fmt.Sprintf("sharestate: an event of type %T", e))
+		panic(fmt.Sprintf("sharestate: unexpected event type %T", e))
 	}
-	// Each record counts by itself, so that many of them need not be in one batch.
+	// The records are independent of each other, so a large set may be split across batches.
 	t.out.Splittable = t.bytes > env.MaxBatch/2
 	return t.out
 }
@@ -83,27 +82,27 @@ func (t *step) timer(k core.TimerKind, afterMs int64) {
 func (t *step) fired(timer core.Timer) {
 	switch timer.Kind {
 	case coldTimer:
-		t.refresh()
+		t.snapshotCold()
 		t.timer(coldTimer, t.world.ColdMs)
 	case retentionTimer:
 		t.endRetention(timer)
 	case pruneTimer:
-		if before := t.needed(); before > t.cut {
-			t.cut = before
+		if before := t.firstNeededOffset(); before > t.prunedTo {
+			t.prunedTo = before
 			t.out.Tasks = append(t.out.Tasks, Prune{before})
 		}
 		t.timer(pruneTimer, t.world.PruneMs)
 	}
 }
 
-// write writes a record of one of the types and folds it.
-func (t *step) write(of uint16, part string, d *deliveries) {
+// write emits a record of the given type and folds it into the state.
+func (t *step) write(recordType uint16, part string, d *partitionState) {
 	value := d.update
-	if of == typeSnapshot {
+	if recordType == typeSnapshot {
 		value = d.snapshot
 	}
-	t.append(entry(of, part, value()))
-	t.fold(t.end, of, part, d)
+	t.append(entry(recordType, part, value()))
+	t.fold(t.end, recordType, part, d)
 }
 
 func (t *step) delete(part string) {
@@ -117,36 +116,35 @@ func (t *step) append(r core.Record) {
 	t.bytes += len(r.Key) + len(r.Value)
 }
 
-// refresh gives partitions that have been quiet a new snapshot, so that what lies before it in
-// the log can go; not if all are quiet and have one, because then there is nothing to gain
-// (ShareCoordinatorShard.snapshotColdPartitions).
-func (t *step) refresh() {
-	quiet := true
-	t.parts.Scan(func(_ string, d *deliveries) bool {
-		quiet = d.createdMs != d.writtenMs
-		return quiet
+// snapshotCold writes a new snapshot for each cold share-partition, so that its earlier records can be pruned. It does nothing if every
+// share-partition already has a cold snapshot, because pruning would gain nothing (ShareCoordinatorShard.snapshotColdPartitions).
+func (t *step) snapshotCold() {
+	allCold := true
+	t.parts.Scan(func(_ string, d *partitionState) bool {
+		allCold = d.createdMs != d.writtenMs
+		return allCold
 	})
-	if quiet {
+	if allCold {
 		return
 	}
 	for _, part := range t.parts.Keys() {
 		if d, _ := t.parts.Get(part); t.env.WallMs-d.writtenMs >= t.world.ColdMs {
-			again := *d
-			again.snapshotEpoch, again.writtenMs = d.snapshotEpoch+1, t.env.WallMs
-			t.write(typeSnapshot, part, &again)
+			snap := *d
+			snap.snapshotEpoch, snap.writtenMs = d.snapshotEpoch+1, t.env.WallMs
+			t.write(typeSnapshot, part, &snap)
 		}
 	}
 }
 
-// needed is the first offset of a record that anything depends on.
-func (t *step) needed() kafka.Offset {
+// firstNeededOffset returns the offset of the oldest record that the state depends on.
+func (t *step) firstNeededOffset() kafka.Offset {
 	first := t.end
-	t.parts.Scan(func(_ string, d *deliveries) bool {
+	t.parts.Scan(func(_ string, d *partitionState) bool {
 		first = min(first, d.at)
 		return true
 	})
 	if planted.Is(planted.PruneToNewest) {
-		t.parts.Scan(func(_ string, d *deliveries) bool {
+		t.parts.Scan(func(_ string, d *partitionState) bool {
 			first = max(first, d.at)
 			return true
 		})

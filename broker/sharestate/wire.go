@@ -10,17 +10,16 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Questions are what a request of the persister asks, partition by partition: an
-// InitializeShareGroupState, ReadShareGroupState, WriteShareGroupState, DeleteShareGroupState or
-// ReadShareGroupStateSummary. As in Apache's coordinator there are none at all where the group has
-// no name or a topic no partitions.
+// Questions converts a persister request to one operation per partition. It accepts InitializeShareGroupState, ReadShareGroupState,
+// WriteShareGroupState, DeleteShareGroupState and ReadShareGroupStateSummary. As in Apache Kafka, it returns no operations if the group ID is empty
+// or a topic has no partitions.
 func Questions(r kmsg.Request) []Question {
 	var all []Question
 	group, empty := "", false
-	add := func(topic [16]byte, n int, ask func(i int) Question) {
+	add := func(topic [16]byte, n int, opAt func(i int) Question) {
 		empty = empty || n == 0
 		for i := range n {
-			q := ask(i)
+			q := opAt(i)
 			q.Group, q.Topic = group, topic
 			all = append(all, q)
 		}
@@ -79,18 +78,18 @@ func writeOf(p *kmsg.WriteShareGroupStateRequestTopicPartition) Question {
 	return q
 }
 
-// Response answers a request by the answers to its Questions, which are in their order.
-func Response(r kmsg.Request, qs []Question, answers []Answer) kmsg.Response {
+// Response builds the response to a request from its operations and their results, which must be in the same order.
+func Response(r kmsg.Request, qs []Question, results []Answer) kmsg.Response {
 	a := r.ResponseKind()
 	for i := range qs {
-		add(a, &qs[i], &answers[i])
+		add(a, &qs[i], &results[i])
 	}
 	return a
 }
 
-// add adds an answer to a response; questions about a topic come one after the other.
-func add(a kmsg.Response, q *Question, is *Answer) {
-	code, message := told(is.Err)
+// add adds one result to a response. Operations on the same topic must be consecutive.
+func add(a kmsg.Response, q *Question, result *Answer) {
+	code, message := encodeError(result.Err)
 	switch a := a.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
 		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
@@ -122,8 +121,8 @@ func add(a kmsg.Response, q *Question, is *Answer) {
 		}
 		t := &a.Topics[len(a.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateResponseTopicPartition{
-			Partition: q.Partition, ErrorCode: code, ErrorMessage: message, StateEpoch: is.StateEpoch, StartOffset: int64(is.Start),
-			StateBatches: stateBatches(is.Batches),
+			Partition: q.Partition, ErrorCode: code, ErrorMessage: message, StateEpoch: result.StateEpoch, StartOffset: int64(result.Start),
+			StateBatches: stateBatches(result.Batches),
 		})
 	case *kmsg.ReadShareGroupStateSummaryResponse:
 		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
@@ -131,8 +130,8 @@ func add(a kmsg.Response, q *Question, is *Answer) {
 		}
 		t := &a.Topics[len(a.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateSummaryResponseTopicPartition{
-			Partition: q.Partition, ErrorCode: code, ErrorMessage: message, StateEpoch: is.StateEpoch, LeaderEpoch: is.LeaderEpoch,
-			StartOffset: int64(is.Start), DeliveryCompleteCount: is.Complete,
+			Partition: q.Partition, ErrorCode: code, ErrorMessage: message, StateEpoch: result.StateEpoch, LeaderEpoch: result.LeaderEpoch,
+			StartOffset: int64(result.Start), DeliveryCompleteCount: result.Complete,
 		})
 	}
 }
@@ -147,8 +146,8 @@ func stateBatches(list []Batch) []kmsg.ReadShareGroupStateResponseTopicPartition
 	return all
 }
 
-// told is what a response says of an error: Apache's coordinator repeats the default text, too.
-func told(err error) (code int16, message *string) {
+// encodeError returns the error code and message for a response. Like Apache Kafka, it also sends the default message.
+func encodeError(err error) (code int16, message *string) {
 	var e *errors.Error
 	if stderrors.As(err, &e) {
 		return int16(e.Code), &e.Message
@@ -156,7 +155,7 @@ func told(err error) (code int16, message *string) {
 	return int16(errors.CodeOf(err)), nil
 }
 
-// Request asks questions of one verb about one group. Its answers are read by Answers.
+// Request builds a request from operations of one type for one group.
 func Request(qs []Question) kmsg.Request {
 	switch qs[0].Verb {
 	case Initialize:
@@ -189,7 +188,7 @@ func Request(qs []Question) kmsg.Request {
 	return leadersRequest(qs)
 }
 
-// leadersRequest asks what leaders of partitions ask.
+// leadersRequest builds the read or write request that partition leaders send.
 func leadersRequest(qs []Question) kmsg.Request {
 	if qs[0].Verb == Read {
 		r := kmsg.NewPtrReadShareGroupStateRequest()
@@ -219,31 +218,31 @@ func leadersRequest(qs []Question) kmsg.Request {
 	return r
 }
 
-// Answers gives f each answer in a response to a Request.
+// Answers calls f for each result in the response to a request built by Request.
 func Answers(r kmsg.Response, f func(topic kafka.TopicID, partition int32, a Answer)) {
 	switch r := r.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				f(t.TopicID, p.Partition, Answer{Err: heard(p.ErrorCode, p.ErrorMessage)})
+				f(t.TopicID, p.Partition, Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
 			}
 		}
 	case *kmsg.DeleteShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				f(t.TopicID, p.Partition, Answer{Err: heard(p.ErrorCode, p.ErrorMessage)})
+				f(t.TopicID, p.Partition, Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
 			}
 		}
 	case *kmsg.WriteShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				f(t.TopicID, p.Partition, Answer{Err: heard(p.ErrorCode, p.ErrorMessage)})
+				f(t.TopicID, p.Partition, Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
 			}
 		}
 	case *kmsg.ReadShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				a := Answer{Err: heard(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, Start: kafka.Offset(p.StartOffset), Complete: unset}
+				a := Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, Start: kafka.Offset(p.StartOffset), Complete: unset}
 				for _, b := range p.StateBatches {
 					a.Batches = append(a.Batches, Batch{kafka.Offset(b.FirstOffset), kafka.Offset(b.LastOffset), b.DeliveryState, b.DeliveryCount})
 				}
@@ -254,7 +253,7 @@ func Answers(r kmsg.Response, f func(topic kafka.TopicID, partition int32, a Ans
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
 				f(t.TopicID, p.Partition, Answer{
-					Err: heard(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch,
+					Err: decodeError(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch,
 					Start: kafka.Offset(p.StartOffset), Complete: p.DeliveryCompleteCount,
 				})
 			}
@@ -262,8 +261,8 @@ func Answers(r kmsg.Response, f func(topic kafka.TopicID, partition int32, a Ans
 	}
 }
 
-// heard is the error that a response tells of; nil: none.
-func heard(code int16, message *string) error {
+// decodeError returns the error in a response, or nil if there is none.
+func decodeError(code int16, message *string) error {
 	switch c := errors.Code(code); {
 	case c == errors.None:
 		return nil

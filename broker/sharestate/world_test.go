@@ -14,7 +14,7 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// world is a shell without a log: what is decided is committed at once.
+// world is a test shell with an in-memory log. Every decision is committed immediately.
 type world struct {
 	t      testing.TB
 	state  *state
@@ -30,7 +30,7 @@ func newWorld(t testing.TB) *world {
 	return w
 }
 
-// topic makes a topic.
+// topic creates a topic.
 func (w *world) topic(id kafka.TopicID, partitions int) {
 	w.t.Helper()
 	d, at := image.NewDelta(w.config.Image), w.config.Image.At().Offset+1
@@ -54,7 +54,7 @@ func (w *world) step(e core.Event) any {
 	out := w.state.Step(core.Env{NowMs: w.nowMs, WallMs: w.nowMs, World: &w.config, MaxBatch: 1 << 20}, 1, e)
 	w.log = append(w.log, out.Records...)
 	if w.state.End() != at+kafka.Offset(len(out.Records)) {
-		w.t.Fatalf("the state ends at %d after %d records from %d on", w.state.End(), len(out.Records), at)
+		w.t.Fatalf("state ends at offset %d after %d records starting at offset %d", w.state.End(), len(out.Records), at)
 	}
 	for _, c := range out.Timers {
 		w.timers[c.Timer] = c.AtMs
@@ -66,8 +66,8 @@ func (w *world) step(e core.Event) any {
 	return out.Answers[0].Response
 }
 
-// ask has a request answered.
-func (w *world) ask(r kmsg.Request) kmsg.Response {
+// handle runs a request and returns its response.
+func (w *world) handle(r kmsg.Request) kmsg.Response {
 	w.t.Helper()
 	qs := Questions(r)
 	return Response(r, qs, w.put(qs...))
@@ -75,11 +75,11 @@ func (w *world) ask(r kmsg.Request) kmsg.Response {
 
 func (w *world) put(qs ...Question) []Answer {
 	w.t.Helper()
-	answers, _ := w.step(Asked(qs)).([]Answer)
-	return answers
+	results, _ := w.step(Asked(qs)).([]Answer)
+	return results
 }
 
-// advance lets time pass, timer by timer.
+// advance moves the clock forward and fires timers in order.
 func (w *world) advance(ms int64) {
 	w.t.Helper()
 	for until := w.nowMs + ms; ; {
@@ -99,7 +99,7 @@ func (w *world) advance(ms int64) {
 	}
 }
 
-// replayed is what the log says from an offset on.
+// replayed returns the state that results from replaying the log from an offset.
 func (w *world) replayed(from kafka.Offset) *state {
 	w.t.Helper()
 	s := New().(*state)
@@ -113,11 +113,11 @@ func (w *world) replayed(from kafka.Offset) *state {
 	return s
 }
 
-// String is what records say of the state.
+// String formats the persisted part of the state.
 func (s *state) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "end %d\n", s.end)
-	s.parts.Scan(func(part string, d *deliveries) bool {
+	s.parts.Scan(func(part string, d *partitionState) bool {
 		fmt.Fprintf(&b, "%q %+v\n", part, *d)
 		return true
 	})
@@ -128,7 +128,7 @@ func (s *state) forgetLeaders() {
 	for _, part := range s.parts.Keys() {
 		d, _ := s.parts.Get(part)
 		c := *d
-		c.newestLeader = 0
+		c.maxLeaderEpoch = 0
 		s.parts.Set(part, &c)
 	}
 }

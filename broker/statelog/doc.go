@@ -1,29 +1,24 @@
-// Package statelog runs coordinators: whoever leads a partition of a topic like
-// __consumer_offsets keeps the state that its records say, and decides what comes next.
+// Package statelog is the coordinator runtime. The leader of a partition of an internal topic such as __consumer_offsets holds the state built from
+// the partition's records and processes requests against that state.
 //
-//	shell → Runtime.Ask → shard (one loop per partition) → core.Core → Log (a led partition)
+//	shell → Runtime.Ask → shard (one loop per partition) → core.Core → Log (leader replica)
 //	                                                           ↕
-//	                                                      core.State: what it is about
+//	                                                      core.State (the state machine)
 //
-// The Runtime waits for everything that has to be waited for: the log when a partition
-// was won, requests, timers, the high watermark. The State is dropped when the partition
-// is lost. Requests that come in while a loop is busy are decided together and appended
-// as one batch (group commit).
+// The Runtime does all the waiting: for the log to load after an election, for requests, for timers and for the high watermark. The State is dropped
+// when this broker loses leadership. Requests that arrive while a loop is busy are processed together and appended as one batch (group commit).
 //
-// # A new coordinator
+// # Adding a coordinator
 //
-//  1. A pure package has the State (core.State says what its methods owe): a fold of
-//     the records, and Step, which takes events of types of your own, core.Loaded, core.Fired and
-//     core.RolledBack. broker/group is one; jobs_test.go here is the smallest. List the
-//     package with the pure ones of internal/lint.
-//  2. What is to be done outside, once a record is committed, is a task (core.Effects):
-//     a transaction's markers, say. Options.Do gets it, does it on goroutines that end
-//     with the ctx, and tells the State by an event. Who waits for that is answered by
-//     the Step that hears of it. What a decision needs from outside before it is made,
-//     such as a producer id, the shell gets first and puts into the event.
-//  3. A shell turns requests into events and answers into responses: Runtime.Ask.
-//     Configuration and images that decisions need come by Options.World; what happened
-//     to all partitions, like the end of topics, by Runtime.Send.
-//  4. Package broker puts the Runtime into its stateLogs, by the name of the topic: from
-//     then on it is elected and resigns as this broker's leadership changes.
+//  1. Implement core.State in a pure package. It consists of a fold over the records and of Step, which handles your own event types as well as
+//     core.Loaded, core.Fired and core.RolledBack. broker/group is one example, and jobs_test.go in this package is the smallest. Add the package to
+//     the list of pure packages in internal/lint.
+//  2. Model external work that follows a committed record, such as writing transaction markers, as a task (core.Effects). Options.Do receives the
+//     task, runs it on goroutines that stop when ctx is done, and reports the result to the State as an event. The Step that handles this event
+//     responds to any waiting request. If a decision needs external input, such as a producer ID, the shell obtains it first and puts it in the
+//     event.
+//  3. Write a shell that converts requests to events and results to responses, using Runtime.Ask. Supply configs and metadata images through
+//     Options.World. Broadcast events that affect all partitions, such as topic deletion, with Runtime.Send.
+//  4. Register the Runtime in package broker's stateLogs under the topic name. It is then elected and resigns as this broker's partition leadership
+//     changes.
 package statelog

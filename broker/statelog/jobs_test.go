@@ -11,23 +11,22 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// jobs is a State as small as one can be that uses all there is: counters; jobs that are
-// written down, done outside and written down as done, as a transaction is by its markers;
-// and leases that end by themselves. It is built to the rules of this package's doc.
+// jobs is a minimal State that uses every feature of the runtime and follows the steps in the package comment. It has counters, leases that expire,
+// and jobs. A job is recorded, executed externally and then recorded as done, like a transaction and its markers.
 type jobs struct {
 	end     kafka.Offset
 	entries btree.Map[string, string]
-	// waiting are those who want to hear when a job is done: no record says so.
+	// waiting holds the requests that are waiting for a job to finish. It is not persisted.
 	waiting btree.Map[string, core.Token]
 }
 
-// What clients ask, by the name of a thing.
+// Client events. Each value is the name of a counter, job or lease.
 type (
-	add      string // answers what the counter is then
-	start    string // answers when the job is done
-	lease    string // answers at once; it ends after the leaseMs of the world
-	finished string // the job has been done outside
-	release  string // ends all leases, in as many batches as that takes
+	add      string // responds with the new counter value
+	start    string // responds when the job is done
+	lease    string // responds immediately; the lease expires after Env.World milliseconds
+	finished string // reports that the job was executed
+	release  string // ends all leases, using as many batches as necessary
 )
 
 const (
@@ -126,7 +125,7 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 			return true
 		})
 	default:
-		panic(fmt.Sprintf("an event of type %T", e))
+		panic(fmt.Sprintf("unexpected event type %T", e))
 	}
 	return out
 }

@@ -7,15 +7,12 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Log is a partition that this broker leads, in one leader epoch, whose high watermark
-// can be waited for. broker/replica has it.
+// Log is a partition that this broker leads, in one leader epoch. It adds blocking operations to core.Log and is backed by broker/replica.
 type Log interface {
 	core.Log
-	// WaitCommitted waits until the high watermark has reached an offset. It fails
-	// once this broker no longer leads in the epoch.
+	// WaitCommitted waits until the high watermark reaches an offset. It fails once this broker is no longer the leader in the epoch.
 	WaitCommitted(ctx context.Context, upTo kafka.Offset) error
-	// Yield has the partition led by another replica that can read all of it, as the
-	// record at an offset is damaged here; it waits for that. Where there is no such replica
-	// it returns from which offset on this one can be read again.
-	Yield(ctx context.Context, damaged kafka.Offset) (next kafka.Offset, err error)
+	// Yield transfers leadership to a replica that can read the entire log, because the local record at the given offset is corrupt, and waits for the
+	// transfer. If there is no such replica, it returns the next offset at which the local log is readable.
+	Yield(ctx context.Context, corrupt kafka.Offset) (next kafka.Offset, err error)
 }

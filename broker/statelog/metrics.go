@@ -6,18 +6,17 @@ import (
 	"kvorum/broker/statelog/core"
 )
 
-// Metrics are counters of a Runtime since its start (CoordinatorRuntimeMetrics in Apache
-// Kafka).
+// Metrics holds the counters of a Runtime since it started (CoordinatorRuntimeMetrics in Apache Kafka).
 type Metrics struct {
-	Requests       atomic.Int64 // that were decided
-	Appends        atomic.Int64 // batches of decisions, with records or without
+	Requests       atomic.Int64 // requests processed
+	Appends        atomic.Int64 // batches of decisions, including those without records
 	FailedAppends  atomic.Int64
-	Loads          atomic.Int64 // partitions
+	Loads          atomic.Int64 // partitions loaded
 	LoadFailures   atomic.Int64
-	CommitTimeouts atomic.Int64 // answers that did not wait for the high watermark any longer
+	CommitTimeouts atomic.Int64 // responses that timed out waiting for the high watermark
 }
 
-// Metrics are the runtime's counters.
+// Metrics returns the runtime's counters.
 func (r *Runtime) Metrics() *Metrics { return &r.metrics }
 
 func (m *Metrics) count(n core.Note) {

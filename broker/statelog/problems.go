@@ -9,7 +9,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Problems reports the partitions whose last attempt to load has failed, for `kvorum cluster health`.
+// Problems reports the partitions whose last load attempt failed, for `kvorum cluster health`.
 func (r *Runtime) Problems() []problem.Problem {
 	var problems []problem.Problem
 	for _, p := range r.Led() {
@@ -24,7 +24,7 @@ func (r *Runtime) Problems() []problem.Problem {
 	return problems
 }
 
-// clients names who is affected if a partition of an internal topic is not loaded.
+// clients describes, for each internal topic, the clients that are affected if a partition is not loaded.
 var clients = map[string]string{
 	kafka.OffsetsTopic:      "Groups of this partition cannot rebalance, or commit or fetch offsets",
 	kafka.TransactionsTopic: "Transactional producers of this partition cannot begin or end transactions",

@@ -12,21 +12,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// coordinated is a core of jobs whose shell is a property: it does anything, at any
-// moment.
-type coordinated struct {
-	rt    *rapid.T
-	log   *memlog.Log
-	core  *core.Core
-	env   core.Env
-	began kafka.Offset // how far all was committed when the core began
-	tasks []string     // that were given and are not done
-	asked int
-	told  map[errors.Code]int // answers
+// harness drives a core of jobs from a property test, which can take any action at any time.
+type harness struct {
+	rt        *rapid.T
+	log       *memlog.Log
+	core      *core.Core
+	env       core.Env
+	began     kafka.Offset // the committed end offset when the core started
+	tasks     []string     // tasks that were issued and are not done
+	sent      int
+	responses map[errors.Code]int // number of responses by error code
 }
 
-// committed is what the log says below an offset.
-func (c *coordinated) committed(end kafka.Offset) *jobs {
+// committed returns the state built from the committed records below an offset.
+func (c *harness) committed(end kafka.Offset) *jobs {
 	s := new(jobs)
 	for _, v := range c.log.Committed() {
 		if v.EndOffset() > end {
@@ -39,19 +38,19 @@ func (c *coordinated) committed(end kafka.Offset) *jobs {
 	return s
 }
 
-// asker checks an answer when it comes: it may say nothing that is not committed.
-type asker struct {
-	*coordinated
+// checkingCaller checks that a response reveals only committed state.
+type checkingCaller struct {
+	*harness
 	event    core.Event
 	answered bool
 }
 
-func (a *asker) Answer(response any, code errors.Code) {
+func (a *checkingCaller) Answer(response any, code errors.Code) {
 	if a.answered {
-		a.rt.Fatalf("%T %v is answered twice", a.event, a.event)
+		a.rt.Fatalf("%T %v received two responses", a.event, a.event)
 	}
 	a.answered = true
-	a.told[code]++
+	a.responses[code]++
 	if code != errors.None {
 		return
 	}
@@ -59,40 +58,40 @@ func (a *asker) Answer(response any, code errors.Code) {
 	switch e := a.event.(type) {
 	case add:
 		if is.counter(string(e)) < response.(int64) {
-			a.rt.Fatalf("counter %s was said to be %d, committed is %d", e, response, is.counter(string(e)))
+			a.rt.Fatalf("counter %s: response was %d but the committed value is %d", e, response, is.counter(string(e)))
 		}
 	case start:
 		if was, _ := is.entries.Get("job " + string(e)); was != response && was != done {
-			a.rt.Fatalf("job %s was said to be %v, committed is %q", e, response, was)
+			a.rt.Fatalf("job %s: response was %v but the committed value is %q", e, response, was)
 		}
 	}
 }
 
-func (c *coordinated) elect() {
+func (c *harness) elect() {
 	l := c.log.Lead()
 	c.began = c.committed(1 << 60).end
 	c.core = core.New(core.Options{
 		New: newJobs, Nothing: nothing, Log: l, Epoch: l.Epoch, Unproven: rapid.Bool().Draw(c.rt, "unproven"), CommitTimeoutMs: 1000,
 		Tell: func(n core.Note) {
 			if n.What == core.Overtaken {
-				c.rt.Fatalf("the core takes its own records for somebody else's: %+v", n)
+				c.rt.Fatalf("core mistook its own records for another writer's: %+v", n)
 			}
 		},
 		Do: func(task any) {
 			if _, ok := c.committed(1 << 60).entries.Get("job " + task.(string)); !ok {
-				c.rt.Fatalf("job %v is to be done, and is not committed", task)
+				c.rt.Fatalf("task for job %v was issued before the job was committed", task)
 			}
 			c.tasks = append(c.tasks, task.(string))
 		},
 	})
 }
 
-// turn asks for some things at once, and checks what reads see.
-func (c *coordinated) turn(events ...core.Event) {
+// turn submits several events in one turn and checks the state that reads see.
+func (c *harness) turn(events ...core.Event) {
 	var requests []*core.Request
 	for _, e := range events {
-		c.asked++
-		requests = append(requests, &core.Request{From: &asker{coordinated: c, event: e}, Event: e})
+		c.sent++
+		requests = append(requests, &core.Request{From: &checkingCaller{harness: c, event: e}, Event: e})
 	}
 	c.core.Turn(c.env, requests)
 	s, ok := c.core.State().(*jobs)
@@ -100,20 +99,19 @@ func (c *coordinated) turn(events ...core.Event) {
 		return
 	}
 	if want := c.committed(s.end); want.end != s.end || s.String() != want.String() {
-		c.rt.Fatalf("reads see, at %d,\n%sand the log says, at %d,\n%s", s.end, s, want.end, want)
+		c.rt.Fatalf("state visible to reads at offset %d:\n%sstate in the log at offset %d:\n%s", s.end, s, want.end, want)
 	}
 	if s.end < c.began {
-		c.rt.Fatalf("reads see what was committed at %d, and that was %d when the coordinator began", s.end, c.began)
+		c.rt.Fatalf("reads see offset %d, but offset %d was already committed when the coordinator started", s.end, c.began)
 	}
 }
 
-// Whatever fails, whoever leads and however far the high watermark is: answers, tasks and
-// reads are of what is committed, and once all is well again every request has its answer
-// and every job is done.
-func TestNothingUncommittedGetsOut(t *testing.T) {
+// Responses, tasks and reads reflect only committed state, regardless of failures, leader changes and the high watermark. After the faults are
+// healed, every request has a response and every job is done.
+func TestOnlyCommittedStateIsVisible(t *testing.T) {
 	succeeded := 0
 	rapid.Check(t, func(rt *rapid.T) {
-		c := &coordinated{rt: rt, log: memlog.New(t), env: core.Env{NowMs: 1, WallMs: 1, World: int64(500)}, told: map[errors.Code]int{}}
+		c := &harness{rt: rt, log: memlog.New(t), env: core.Env{NowMs: 1, WallMs: 1, World: int64(500)}, responses: map[errors.Code]int{}}
 		c.log.MaxBytes = rapid.SampledFrom([]int{170, 1000}).Draw(rt, "max batch")
 		c.elect()
 		names := rapid.SampledFrom([]string{"a", "b", "c"})
@@ -130,7 +128,7 @@ func TestNothingUncommittedGetsOut(t *testing.T) {
 			"finish": func(*rapid.T) {
 				if len(c.tasks) > 0 {
 					c.turn(finished(c.tasks[0]))
-					c.tasks = append(c.tasks[1:], c.tasks[0]) // it may not have been written
+					c.tasks = append(c.tasks[1:], c.tasks[0]) // the completion may not have been written
 				}
 			},
 			"wait": func(rt *rapid.T) { c.env.NowMs += rapid.Int64Range(1, 700).Draw(rt, "ms"); c.turn() },
@@ -145,20 +143,20 @@ func TestNothingUncommittedGetsOut(t *testing.T) {
 			"crash": func(rt *rapid.T) {
 				c.core.Resign()
 				c.log.Lose(rapid.IntRange(0, 3).Draw(rt, "lost"))
-				c.tasks = nil // with the broker that was to do them
+				c.tasks = nil // tasks are lost with the broker
 				c.elect()
 			},
 		})
 		c.heal()
-		succeeded += c.told[errors.None]
+		succeeded += c.responses[errors.None]
 	})
 	if succeeded == 0 {
-		t.Error("no request has succeeded")
+		t.Error("no request succeeded")
 	}
 }
 
-// heal lets all go well and checks that nothing is left.
-func (c *coordinated) heal() {
+// heal removes all faults and checks that no work remains.
+func (c *harness) heal() {
 	c.log.Fail(nil)
 	c.log.Hold(false)
 	for range 10 {
@@ -170,17 +168,17 @@ func (c *coordinated) heal() {
 	}
 	c.turn()
 	answers := 0
-	for _, n := range c.told {
+	for _, n := range c.responses {
 		answers += n
 	}
 	s := c.core.State().(*jobs)
 	s.entries.Scan(func(key, value string) bool {
 		if value == prepared || value == "" {
-			c.rt.Errorf("%s is left %s", key, fmt.Sprintf("%q", value))
+			c.rt.Errorf("%s remains with value %s", key, fmt.Sprintf("%q", value))
 		}
 		return true
 	})
-	if answers != c.asked {
-		c.rt.Errorf("%d requests have %d answers", c.asked, answers)
+	if answers != c.sent {
+		c.rt.Errorf("%d requests received %d responses", c.sent, answers)
 	}
 }

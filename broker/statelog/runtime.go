@@ -13,37 +13,34 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Options say what a Runtime runs. Fields that say so may be zero.
+// Options configures a Runtime. A field may be zero only if its comment allows that.
 type Options struct {
-	// Topic is where the logs are.
+	// Topic is the internal topic that stores the state.
 	Topic string
-	// New makes the State of an empty log.
+	// New returns the State of an empty log.
 	New func() core.State
 	// Nothing is core.Options.Nothing.
 	Nothing core.Record
-	// World gives core.Env.World, for each turn. Nil: there is none.
+	// World returns core.Env.World for each turn. It may be nil.
 	World func() any
-	// Do gets the tasks of States. It is called by the partition's loop, so it hands them
-	// to somebody else and returns. ctx ends when this broker no longer coordinates the
-	// partition in the epoch; Resign does not wait for tasks. Nil where no State gives any.
+	// Do receives the tasks of the state machines. It is called on the partition's loop, so it must hand the task to another goroutine and return. ctx
+	// is canceled when this broker stops coordinating the partition in the epoch; Resign does not wait for tasks. Do may be nil if the state machine has
+	// no tasks.
 	Do func(ctx context.Context, p kafka.PartitionID, epoch kafka.LeaderEpoch, task any)
-	// Tell hears what happens, after it is counted and logged; it is called by the
-	// partitions' loops, several at a time. Nil: nobody listens.
+	// Tell receives notifications after they are counted and logged. The partitions' loops call it concurrently. It may be nil.
 	Tell func(core.Note)
-	// CommitTimeout is how long an answer waits for the high watermark. 0 is 5 s.
+	// CommitTimeout is how long a response waits for the high watermark. Zero means 5 s.
 	CommitTimeout time.Duration
-	// Compression is that of the log's batches; the zero value is none.
+	// Compression is applied to appended batches. The zero value means no compression.
 	Compression batch.Compression
-	Clock       clock.Clock  // nil: clock.System
-	Logger      *slog.Logger // nil: none
+	Clock       clock.Clock  // nil means clock.System
+	Logger      *slog.Logger // nil disables logging
 }
 
-// loadsAtOnce bounds the partitions that are loaded at one time, each with a
-// buffer of 1 MiB (group.coordinator.background.threads).
-const loadsAtOnce = 4
+// maxConcurrentLoads limits the partitions that load at the same time, each with a 1 MiB buffer (group.coordinator.background.threads).
+const maxConcurrentLoads = 4
 
-// Runtime is the coordinator of those partitions of a topic that this broker leads. It
-// is safe for concurrent use.
+// Runtime is the coordinator for the partitions of a topic that this broker leads. It is safe for concurrent use.
 type Runtime struct {
 	Options
 	steady  clock.Steady
@@ -57,7 +54,7 @@ type Runtime struct {
 	closed bool
 }
 
-// New makes a runtime without partitions.
+// New returns a runtime that owns no partitions.
 func New(o Options) *Runtime {
 	if o.CommitTimeout == 0 {
 		o.CommitTimeout = 5 * time.Second
@@ -70,38 +67,35 @@ func New(o Options) *Runtime {
 	}
 	return &Runtime{
 		Options: o, steady: clock.SteadyFrom(o.Clock.Now()),
-		loads: make(chan struct{}, loadsAtOnce), shards: map[kafka.PartitionID]*shard{},
+		loads: make(chan struct{}, maxConcurrentLoads), shards: map[kafka.PartitionID]*shard{},
 	}
 }
 
-// Elect makes this broker the coordinator of a partition in a leader epoch: the State
-// is loaded from log in the background. An epoch that is not newer than the partition's
-// changes nothing.
+// Elect makes this broker the coordinator of a partition in a leader epoch and loads the State from log in the background. It does nothing unless the
+// epoch is higher than the partition's current epoch.
 func (r *Runtime) Elect(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log) {
 	r.coordinate(p, epoch, log, false)
 }
 
-// ElectUnconfirmed is Elect for a broker that has started anew and goes by an image
-// that no controller has confirmed: somebody else may lead the partition by now, in
-// a later epoch, and have decided otherwise. Clients are told to wait until a record of
-// this coordinator is committed, which the followers of another leader do not let
-// happen.
+// ElectUnconfirmed is Elect for a restarted broker whose metadata image no controller has confirmed. Another broker may have become the leader in a
+// later epoch and made different decisions. Clients therefore receive a retriable error until this coordinator commits a record of its own, which is
+// impossible if the followers replicate from another leader.
 func (r *Runtime) ElectUnconfirmed(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log) {
 	r.coordinate(p, epoch, log, true)
 }
 
-func (r *Runtime) coordinate(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log, unproven bool) {
+func (r *Runtime) coordinate(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log, unconfirmed bool) {
 	r.mu.Lock()
 	old := r.shards[p]
 	if r.closed || old != nil && old.epoch >= epoch {
 		r.mu.Unlock()
 		return
 	}
-	s := newShard(p, epoch, log, r, unproven)
+	s := newShard(p, epoch, log, r, unconfirmed)
 	s.done.Add(1)
 	r.shards[p] = s
 	r.mu.Unlock()
-	// The old loop ends first: there is never more than one that appends.
+	// Stop the old loop first, so that at most one loop appends to the partition.
 	go func() {
 		if old != nil {
 			old.stop()
@@ -110,9 +104,8 @@ func (r *Runtime) coordinate(p kafka.PartitionID, epoch kafka.LeaderEpoch, log L
 	}()
 }
 
-// Resign ends the work on a partition that this broker no longer leads, or does
-// not lead in this epoch any more; whoever waits is told NOT_COORDINATOR. It
-// returns when the partition's loop has ended.
+// Resign stops coordinating a partition that this broker no longer leads in the given epoch. Waiting requests fail with NOT_COORDINATOR. It returns
+// after the partition's loop has exited.
 func (r *Runtime) Resign(p kafka.PartitionID, epoch kafka.LeaderEpoch) {
 	r.mu.Lock()
 	s := r.shards[p]

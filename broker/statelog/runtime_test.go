@@ -19,17 +19,16 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// office is a broker that coordinates jobs and does them: the shell of a State that has
-// tasks.
-type office struct {
+// jobBroker coordinates and executes jobs. It is the shell for a State that has tasks.
+type jobBroker struct {
 	*Runtime
-	mu      sync.Mutex
-	did     map[string]int
-	workers sync.WaitGroup
+	mu       sync.Mutex
+	executed map[string]int
+	workers  sync.WaitGroup
 }
 
-func newOffice(m *memlog.Log, did map[string]int) *office {
-	o := &office{did: did}
+func newJobBroker(m *memlog.Log, executed map[string]int) *jobBroker {
+	o := &jobBroker{executed: executed}
 	o.Runtime = New(Options{Topic: "__jobs", New: newJobs, Nothing: nothing, World: func() any { return int64(5000) }, Do: o.do})
 	o.SetPartitions(1)
 	l := m.Lead()
@@ -37,12 +36,12 @@ func newOffice(m *memlog.Log, did map[string]int) *office {
 	return o
 }
 
-// do does a job, and has it written down until that succeeds, or somebody else has to.
-func (o *office) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoch, task any) {
+// do executes a job and retries recording its completion until that succeeds or leadership is lost.
+func (o *jobBroker) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoch, task any) {
 	name := task.(string)
 	o.workers.Go(func() {
 		o.mu.Lock()
-		o.did[name]++
+		o.executed[name]++
 		o.mu.Unlock()
 		for ctx.Err() == nil {
 			if _, code := o.Ask(ctx, p, core.Request{Event: finished(name)}); code == errors.None {
@@ -53,38 +52,36 @@ func (o *office) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoc
 	})
 }
 
-func (o *office) close() {
+func (o *jobBroker) close() {
 	o.Close()
 	o.workers.Wait()
 }
 
-func (o *office) ask(e core.Event) (any, errors.Code) {
+func (o *jobBroker) send(e core.Event) (any, errors.Code) {
 	return o.Ask(context.Background(), 0, core.Request{Event: e})
 }
 
-// A State that has nothing to do with groups is coordinated alike: brokers die in the
-// middle of appends that fail, and lose what was not committed; no counter that was
-// acknowledged goes back, every job that was acknowledged was done, and none was done
-// that the log does not know.
+// The runtime works for a State that is unrelated to groups. Brokers crash during failing appends and lose uncommitted records. No acknowledged
+// counter may decrease, every acknowledged job must have been executed, and no job may be executed without being in the log.
 func TestJobsSurviveCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, did := memlog.New(t), map[string]int{}
+		m, executed := memlog.New(t), map[string]int{}
 		var mu sync.Mutex
 		counted, finishedJobs := map[string]int64{}, map[string]bool{}
 		for round := range 25 {
-			o := newOffice(m, did)
+			o := newJobBroker(m, executed)
 			ctx, cancel := context.WithCancel(context.Background())
 			var clients sync.WaitGroup
 			for i := range 4 {
 				clients.Go(func() {
 					for n := 0; ctx.Err() == nil; n++ {
 						counter, job := fmt.Sprint(i), fmt.Sprint(round, "-", i, "-", n)
-						if is, code := o.ask(add(counter)); code == errors.None {
+						if is, code := o.send(add(counter)); code == errors.None {
 							mu.Lock()
 							counted[counter] = max(counted[counter], is.(int64))
 							mu.Unlock()
 						}
-						if is, code := o.ask(start(job)); code == errors.None && is == done {
+						if is, code := o.send(start(job)); code == errors.None && is == done {
 							mu.Lock()
 							finishedJobs[job] = true
 							mu.Unlock()
@@ -100,43 +97,43 @@ func TestJobsSurviveCrashes(t *testing.T) {
 					m.Fail(errors.NotEnoughReplicas.Err())
 				}
 			}
-			m.Lead() // from now on nothing of the old one gets in
+			m.Lead() // fence the old leader
 			cancel()
 			o.close()
 			clients.Wait()
 			m.Fail(nil)
 			m.Lose(rand.IntN(4))
-			jobsSurvived(t, m, did, counted, finishedJobs)
+			checkJobsSurvived(t, m, executed, counted, finishedJobs)
 		}
 		if len(finishedJobs) == 0 || len(counted) != 4 {
-			t.Errorf("the clients did too little: %v, %d jobs", counted, len(finishedJobs))
+			t.Errorf("clients made too little progress: %v, %d jobs", counted, len(finishedJobs))
 		}
 	})
 }
 
-func jobsSurvived(t *testing.T, m *memlog.Log, did map[string]int, counted map[string]int64, finishedJobs map[string]bool) {
+func checkJobsSurvived(t *testing.T, m *memlog.Log, executed map[string]int, counted map[string]int64, finishedJobs map[string]bool) {
 	t.Helper()
-	o := newOffice(m, did)
+	o := newJobBroker(m, executed)
 	defer o.close()
 	synctest.Wait()
-	time.Sleep(10 * time.Second) // jobs that were left are done now
+	time.Sleep(10 * time.Second) // let the leftover jobs finish
 	_, code := o.Ask(t.Context(), 0, core.Request{Settled: true, Read: func(s core.State) any {
 		is := s.(*jobs)
 		for name, n := range counted {
 			if is.counter(name) < n {
-				t.Errorf("counter %s was %d and is %d", name, n, is.counter(name))
+				t.Errorf("counter %s decreased from %d to %d", name, n, is.counter(name))
 			}
 		}
 		for name := range finishedJobs {
 			if was, _ := is.entries.Get("job " + name); was != done {
-				t.Errorf("job %s was done and is %q", name, was)
+				t.Errorf("job %s was acknowledged as done but is now %q", name, was)
 			}
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		for name := range did {
+		for name := range executed {
 			if was, _ := is.entries.Get("job " + name); was != done {
-				t.Errorf("job %s was done outside, and the log says %q", name, was)
+				t.Errorf("job %s was executed but its state in the log is %q", name, was)
 			}
 		}
 		return nil
@@ -146,10 +143,10 @@ func jobsSurvived(t *testing.T, m *memlog.Log, did map[string]int, counted map[s
 	}
 }
 
-// What a coordinator has left undone the next one does, though nobody asks it for anything.
-func TestJobsThatWereLeftAreDone(t *testing.T) {
+// A new coordinator finishes the tasks that its predecessor left undone, without waiting for a request.
+func TestNewCoordinatorFinishesPendingJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, did := memlog.New(t), map[string]int{}
+		m, executed := memlog.New(t), map[string]int{}
 		b := batch.NewBuilder(batch.Compression{})
 		b.SetProducer(-1, -1, 0, false)
 		b.Add(1, []byte("job left"), []byte(prepared))
@@ -157,28 +154,28 @@ func TestJobsThatWereLeftAreDone(t *testing.T) {
 		if _, err := l.Append(b.AppendTo(nil, 0, l.Epoch), core.AppendOptions{NowMs: 1}); err != nil {
 			t.Fatal(err)
 		}
-		o := newOffice(m, did)
+		o := newJobBroker(m, executed)
 		synctest.Wait()
 		o.mu.Lock()
-		if did["left"] != 1 {
-			t.Errorf("done were %v", did)
+		if executed["left"] != 1 {
+			t.Errorf("executed jobs: %v", executed)
 		}
 		o.mu.Unlock()
 		o.close()
 	})
 }
 
-// A lease ends although its end cannot be written at first, also at the next coordinator.
+// A lease expires even if the first attempts to write its expiry fail, including after a coordinator change.
 func TestTimersOutliveFailures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := memlog.New(t)
-		o := newOffice(m, map[string]int{})
+		o := newJobBroker(m, map[string]int{})
 		synctest.Wait()
 		leases := func() string {
 			is, code := o.Ask(t.Context(), 0, core.Request{Read: func(s core.State) any { return s.(*jobs).String() }})
 			return fmt.Sprint(is, code)
 		}
-		if _, code := o.ask(lease("x")); code != errors.None {
+		if _, code := o.send(lease("x")); code != errors.None {
 			t.Fatal(code)
 		}
 		m.Fail(errors.NotEnoughReplicas.Err())
@@ -187,11 +184,11 @@ func TestTimersOutliveFailures(t *testing.T) {
 			t.Error(s)
 		}
 		o.close()
-		o = newOffice(m, map[string]int{})
+		o = newJobBroker(m, map[string]int{})
 		m.Fail(nil)
 		time.Sleep(4 * time.Second)
 		if s := leases(); s != "lease x \"\"\nNONE" {
-			t.Errorf("begun anew with the coordinator: %s", s)
+			t.Errorf("lease should restart at the new coordinator, got: %s", s)
 		}
 		m.Fail(errors.NotEnoughReplicas.Err())
 		time.Sleep(2 * time.Second)

@@ -13,86 +13,85 @@ import (
 )
 
 const (
-	// maxUnanswered bounds the requests of one partition that wait to be decided
-	// or to be committed. Each holds a decoded request and a goroutine of its
-	// connection; more than this are a backlog that no timeout would let through.
-	maxUnanswered = 16_384
-	// longest is the longest sleep of a loop.
-	longest = time.Hour
+	// maxPending limits the requests of one partition that are waiting to be processed or committed. Each holds a decoded request and a connection
+	// goroutine. A larger backlog could not be cleared before the requests time out.
+	maxPending = 16_384
+	// maxSleep is the longest time that a loop sleeps.
+	maxSleep = time.Hour
 )
 
-// shard runs the core of one partition in one leader epoch: the loop (run) that
-// owns it, and all that waits.
+// shard runs the core of one partition in one leader epoch. It consists of the loop that owns the core (run) and the goroutines that wait on its
+// behalf.
 type shard struct {
-	partition kafka.PartitionID
-	epoch     kafka.LeaderEpoch
-	log       Log
-	owner     *Runtime
-	logger    *slog.Logger
-	core      *core.Core // the loop's
-	loads     bool       // the loop has one of owner.loads
-	loadedAt  time.Time  // since when it loads
-	waits     bool       // a goroutine waits for the high watermark
-	yields    bool       // a goroutine waits for another replica to lead
-	offers    bool       // one asks now and then, for as long as this one leads
+	partition      kafka.PartitionID
+	epoch          kafka.LeaderEpoch
+	log            Log
+	owner          *Runtime
+	logger         *slog.Logger
+	core           *core.Core // accessed only by the loop
+	hasLoadSlot    bool       // whether the loop holds a slot of owner.loads
+	loadStart      time.Time  // when the load started
+	awaitingCommit bool       // whether a goroutine is waiting for the high watermark
+	yielding       bool       // whether a goroutine is waiting for a leadership transfer
+	retryingYield  bool       // whether a goroutine periodically retries the leadership transfer
 
-	// loadFailure is why the last attempt to load failed; nil if none has, or the partition is loaded.
+	// loadFailure describes the last failed load attempt. It is nil if no attempt has failed or the partition is loaded.
 	loadFailure atomic.Pointer[core.Note]
 
-	mu         sync.Mutex
-	refused    errors.Code // what requests are told, None when they are taken
-	queue      []*core.Request
-	unanswered int   // in queue, and waiting in the core
-	waited     bool  // the wait for the high watermark has ended, so:
-	waitErr    error // or why it failed
-	yielded    *gap  // what came of Log.Yield
-	// wake has one slot: any number of changes wake the loop once.
+	mu        sync.Mutex
+	rejection errors.Code // the error for new requests; None if they are accepted
+	queue     []*core.Request
+	pending   int   // requests in queue or waiting in the core
+	waited    bool  // whether the wait for the high watermark has finished
+	waitErr   error // the result of that wait
+	yielded   *gap  // the result of Log.Yield
+	// wake has a buffer of one, so any number of changes wake the loop once.
 	wake chan struct{}
 
-	ctx    context.Context // of the loop
+	ctx    context.Context // canceled to stop the loop
 	cancel context.CancelFunc
-	done   sync.WaitGroup // the loop and its wait for the high watermark
+	done   sync.WaitGroup // the loop and its helper goroutines
 }
 
-func newShard(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log, owner *Runtime, unproven bool) *shard {
-	s := &shard{partition: p, epoch: epoch, log: log, owner: owner, wake: make(chan struct{}, 1), refused: errors.CoordinatorLoadInProgress}
+func newShard(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log, owner *Runtime, unconfirmed bool) *shard {
+	s := &shard{partition: p, epoch: epoch, log: log, owner: owner, wake: make(chan struct{}, 1), rejection: errors.CoordinatorLoadInProgress}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.logger = owner.Logger.With("partition", kafka.TopicPartition{Topic: owner.Topic, Partition: p}.String(), "epoch", int32(epoch))
 	s.core = core.New(core.Options{
-		New: owner.New, Nothing: owner.Nothing, Log: log, Epoch: epoch, Unproven: unproven,
-		CommitTimeoutMs: owner.CommitTimeout.Milliseconds(), Compression: owner.Compression, Tell: s.tell, Do: s.do,
+		New: owner.New, Nothing: owner.Nothing, Log: log, Epoch: epoch, Unproven: unconfirmed,
+		CommitTimeoutMs: owner.CommitTimeout.Milliseconds(), Compression: owner.Compression, Tell: s.notify, Do: s.do,
 	})
 	return s
 }
 
-// submit gives the shard a request.
+// submit queues a request for the loop.
 func (s *shard) submit(r *core.Request) {
 	s.mu.Lock()
-	code := s.refused
+	code := s.rejection
 	switch {
 	case code != errors.None:
-	case s.unanswered >= maxUnanswered:
-		code = errors.CoordinatorLoadInProgress // clients come again after a pause
+	case s.pending >= maxPending:
+		code = errors.CoordinatorLoadInProgress // clients retry after a backoff
 	default:
 		s.queue = append(s.queue, r)
-		s.unanswered++
+		s.pending++
 	}
 	s.mu.Unlock()
 	if code != errors.None {
 		r.From.Answer(nil, code)
 		return
 	}
-	s.poke()
+	s.signal()
 }
 
-func (s *shard) poke() {
+func (s *shard) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// env is what the decisions of a turn need.
+// env returns the inputs for the decisions of one turn.
 func (s *shard) env() core.Env {
 	now := s.owner.Clock.Now()
 	e := core.Env{NowMs: s.owner.steady.Ms(now), WallMs: now.UnixMilli()}
@@ -102,12 +101,12 @@ func (s *shard) env() core.Env {
 	return e
 }
 
-// run is the loop. It ends with ctx; every request has its answer then.
+// run is the shard's loop. It exits when ctx is done, after responding to every request.
 func (s *shard) run() {
 	defer s.done.Done()
-	timer := s.owner.Clock.NewTimer(longest)
+	timer := s.owner.Clock.NewTimer(maxSleep)
 	defer timer.Stop()
-	for s.ctx.Err() == nil && s.mayLoad() {
+	for s.ctx.Err() == nil && s.acquireLoadSlot() {
 		w := s.turn()
 		s.await(w.UpTo)
 		if w.AtMs == 0 {
@@ -121,38 +120,37 @@ func (s *shard) run() {
 		}
 	}
 	s.core.Resign()
-	s.show()
-	s.endLoad()
+	s.syncAdmission()
+	s.releaseLoadSlot()
 }
 
-// until is how long a loop sleeps that has nothing to do before atMs.
+// until returns how long the loop should sleep if it has no work before atMs.
 func (s *shard) until(atMs int64) time.Duration {
 	now := s.owner.steady.Ms(s.owner.Clock.Now())
-	return time.Duration(min(max(atMs-now, 0), longest.Milliseconds())) * time.Millisecond
+	return time.Duration(min(max(atMs-now, 0), maxSleep.Milliseconds())) * time.Millisecond
 }
 
-// mayLoad waits until not too many others load, where there is something to load.
-// False when ctx ends first.
-func (s *shard) mayLoad() bool {
-	if !s.core.Loading() || s.loads {
+// acquireLoadSlot waits for a free load slot if the core is loading. It returns false if ctx is done first.
+func (s *shard) acquireLoadSlot() bool {
+	if !s.core.Loading() || s.hasLoadSlot {
 		return true
 	}
 	select {
 	case s.owner.loads <- struct{}{}:
-		s.loads, s.loadedAt = true, s.owner.Clock.Now()
+		s.hasLoadSlot, s.loadStart = true, s.owner.Clock.Now()
 	case <-s.ctx.Done():
 	}
-	return s.loads
+	return s.hasLoadSlot
 }
 
-func (s *shard) endLoad() {
-	if s.loads {
-		s.loads = false
+func (s *shard) releaseLoadSlot() {
+	if s.hasLoadSlot {
+		s.hasLoadSlot = false
 		<-s.owner.loads
 	}
 }
 
-// turn gives the core all that has come.
+// turn passes all pending input to the core.
 func (s *shard) turn() core.Wait {
 	s.mu.Lock()
 	queue, waited, err, g := s.queue, s.waited, s.waitErr, s.yielded
@@ -160,53 +158,53 @@ func (s *shard) turn() core.Wait {
 	s.mu.Unlock()
 	env := s.env()
 	if g != nil {
-		s.kept(g)
+		s.onYieldResult(g)
 	}
 	if waited {
-		s.waits = false
+		s.awaitingCommit = false
 		if err != nil {
-			s.core.Lost(env, err) // whatever it is, asking again would not help
+			s.core.Lost(env, err) // whatever the error is, waiting again would not help
 		}
 	}
 	w := s.core.Turn(env, queue)
 	if !s.core.Loading() {
-		s.endLoad()
+		s.releaseLoadSlot()
 	}
-	s.show()
+	s.syncAdmission()
 	return w
 }
 
-// show lets requests be taken or refused as the core is now.
-func (s *shard) show() {
+// syncAdmission accepts or rejects new and queued requests according to the core's current phase.
+func (s *shard) syncAdmission() {
 	code := s.core.Refusal()
 	s.mu.Lock()
-	var refused []*core.Request
-	if s.refused = code; code != errors.None {
-		refused, s.queue = s.queue, nil
+	var rejected []*core.Request
+	if s.rejection = code; code != errors.None {
+		rejected, s.queue = s.queue, nil
 	}
-	s.unanswered = len(s.queue) + s.core.Waiting()
+	s.pending = len(s.queue) + s.core.Waiting()
 	s.mu.Unlock()
-	for _, r := range refused {
+	for _, r := range rejected {
 		r.From.Answer(nil, code)
 	}
 }
 
-// await has the loop woken up when the high watermark has come to an offset.
+// await arranges for the loop to be woken when the high watermark reaches an offset.
 func (s *shard) await(upTo kafka.Offset) {
-	if s.waits || upTo == 0 {
+	if s.awaitingCommit || upTo == 0 {
 		return
 	}
-	s.waits = true
+	s.awaitingCommit = true
 	s.done.Go(func() {
 		err := s.log.WaitCommitted(s.ctx, upTo)
 		s.mu.Lock()
 		s.waited, s.waitErr = true, err
 		s.mu.Unlock()
-		s.poke()
+		s.signal()
 	})
 }
 
-// stop ends the loop and waits for it.
+// stop stops the loop and waits for it to exit.
 func (s *shard) stop() {
 	s.cancel()
 	s.done.Wait()
@@ -214,32 +212,32 @@ func (s *shard) stop() {
 
 func (s *shard) do(task any) { s.owner.Do(s.ctx, s.partition, s.epoch, task) }
 
-// tell counts and logs what has happened to the core.
-func (s *shard) tell(n core.Note) {
+// notify counts and logs a notification from the core.
+func (s *shard) notify(n core.Note) {
 	s.owner.metrics.count(n)
 	switch n.What {
 	case core.Proven:
-		s.logger.Info("this broker still leads the partition: a record of its own is committed", "offset", int64(n.Offset))
+		s.logger.Info("confirmed coordinator partition leadership by committing a record", "offset", int64(n.Offset))
 	case core.LoadedAll:
 		s.loadFailure.Store(nil)
-		s.logger.Info("loaded the coordinator's partition", "end", int64(n.Offset), "took", s.owner.Clock.Now().Sub(s.loadedAt))
+		s.logger.Info("loaded coordinator partition", "end", int64(n.Offset), "took", s.owner.Clock.Now().Sub(s.loadStart))
 	case core.LoadFailed:
 		s.loadFailure.Store(new(n))
-		s.logger.Error("the coordinator's partition cannot be loaded; clients are told to wait, and it is tried again", "error", n.Err,
+		s.logger.Error("failed to load coordinator partition, retrying; clients receive COORDINATOR_LOAD_IN_PROGRESS", "error", n.Err,
 			"pause", core.ReloadAfterMs*time.Millisecond)
 		if n.Damaged {
 			s.yield(n.Offset)
 		}
 	case core.Passed:
-		s.logger.Error("records of the coordinator's partition are damaged in all replicas, and left out", "from", int64(n.Offset), "to", int64(n.Wanted))
+		s.logger.Error("skipping coordinator records that are corrupt on all replicas", "from", int64(n.Offset), "to", int64(n.Wanted))
 	case core.Repaired:
-		s.logger.Warn("repaired an unreadable record of an earlier release while loading", "offset", int64(n.Offset), "defect", n.Err)
+		s.logger.Warn("repaired an unreadable record from an earlier release while loading", "offset", int64(n.Offset), "defect", n.Err)
 	case core.AppendFailed:
-		s.logger.Warn("an append failed; its requests are answered with an error", "requests", n.Requests, "error", n.Err)
+		s.logger.Warn("failed to append to coordinator partition, failing the batch's requests", "requests", n.Requests, "error", n.Err)
 	case core.Overtaken:
-		s.logger.Error("somebody else has appended to the partition; it is loaded anew", "expected", int64(n.Wanted), "appended", int64(n.Offset))
+		s.logger.Error("unexpected append by another writer, reloading coordinator partition", "expected", int64(n.Wanted), "appended", int64(n.Offset))
 	case core.Deposed:
-		s.logger.Info("this broker no longer leads the partition", "error", n.Err)
+		s.logger.Info("lost leadership of coordinator partition", "error", n.Err)
 	}
 	if s.owner.Tell != nil {
 		s.owner.Tell(n)

@@ -8,20 +8,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// told keeps the code of an answer.
-type told struct{ code errors.Code }
+// codeRecorder records the error code of a response.
+type codeRecorder struct{ code errors.Code }
 
-func (a *told) Answer(_ any, code errors.Code) { a.code = code }
+func (a *codeRecorder) Answer(_ any, code errors.Code) { a.code = code }
 
-// A request that sets a timer anew does so also in the turn in which the timer is due. One
-// whose records are not appended has not, and the timer fires.
+// A request that resets a timer takes effect even in the turn in which the timer is due. If the request's records cannot be appended, the reset is
+// undone and the timer fires.
 func TestRequestsComeBeforeTimers(t *testing.T) {
 	const leaseMs = 100
 	for _, c := range []struct {
 		name   string
 		append error
 		answer errors.Code
-		left   string // when the first lease would have ended, and the second has not
+		left   string // the state after the first lease would have expired but before the second one does
 	}{
 		{"appended", nil, errors.None, "lease x \"\"\n"},
 		{"not appended", errors.NotEnoughReplicas.Err(), errors.CoordinatorNotAvailable, ""},
@@ -36,22 +36,22 @@ func TestRequestsComeBeforeTimers(t *testing.T) {
 			for o.State() == nil {
 				turn(1)
 			}
-			turn(1, &core.Request{From: &told{}, Event: lease("x")})
-			again := &told{}
+			turn(1, &core.Request{From: &codeRecorder{}, Event: lease("x")})
+			again := &codeRecorder{}
 			m.Fail(c.append)
 			turn(1+leaseMs, &core.Request{From: again, Event: lease("x")})
 			m.Fail(nil)
 			if turn(leaseMs + leaseMs); again.code != c.answer {
-				t.Errorf("the lease is asked for again when it ends: %v", again.code)
+				t.Errorf("renewing the lease at its deadline: got %v", again.code)
 			}
 			if c.append != nil {
-				turn(1 + leaseMs + 500) // timers come again after that
+				turn(1 + leaseMs + 500) // failed timers are retried after 500 ms
 			}
 			if s := o.State().(*jobs).String(); s != c.left {
-				t.Errorf("then there is %q, not %q", s, c.left)
+				t.Errorf("got state %q, want %q", s, c.left)
 			}
 			if turn(10_000); o.State().(*jobs).String() != "" {
-				t.Error("the lease does not end")
+				t.Error("lease did not expire")
 			}
 		})
 	}

@@ -18,7 +18,7 @@ func (s strictJobs) Clone() core.State { return strictJobs{s.State.Clone()} }
 
 func (s strictJobs) Load(at kafka.Offset, producer kafka.ProducerID, key, value []byte) error {
 	if string(key) == "counter unreadable" {
-		return fmt.Errorf("the record at offset %d is unreadable", at)
+		return fmt.Errorf("record at offset %d is unreadable", at)
 	}
 	return s.State.Load(at, producer, key, value)
 }
@@ -33,7 +33,7 @@ func TestUnreadableRecordFailsOnlyItsOwnRequest(t *testing.T) {
 	}
 	for _, s := range []core.State{d.Live(), d.Reloaded()} {
 		if j := s.(strictJobs).State.(*jobs); j.counter("a") != 2 || j.counter("unreadable") != 0 {
-			t.Errorf("the state is:\n%s", j)
+			t.Errorf("unexpected state:\n%s", j)
 		}
 	}
 }

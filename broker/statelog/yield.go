@@ -7,52 +7,52 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// offerEvery is how often others are asked again to lead a partition that was loaded without its
-// damaged records: one that has them may have been away.
-const offerEvery = 30 * time.Second
+// yieldRetryInterval is the interval between attempts to transfer leadership of a partition that was loaded without its corrupt records. A replica
+// with an intact copy may have been offline.
+const yieldRetryInterval = 30 * time.Second
 
-// gap are damaged records that no replica has, or err says that this is not known.
+// gap is a range of corrupt records that no replica has intact. If err is set, that could not be determined.
 type gap struct {
 	from, next kafka.Offset
 	err        error
 }
 
-// yield has another replica lead the partition, as this one cannot be loaded.
-func (s *shard) yield(damaged kafka.Offset) {
-	if s.yields {
+// yield transfers leadership to another replica, because the local log cannot be loaded.
+func (s *shard) yield(corrupt kafka.Offset) {
+	if s.yielding {
 		return
 	}
-	s.yields = true
+	s.yielding = true
 	s.done.Go(func() {
-		next, err := s.log.Yield(s.ctx, damaged)
+		next, err := s.log.Yield(s.ctx, corrupt)
 		s.mu.Lock()
-		s.yielded = &gap{damaged, next, err}
+		s.yielded = &gap{corrupt, next, err}
 		s.mu.Unlock()
-		s.poke()
+		s.signal()
 	})
 }
 
-// kept goes on with a partition that nobody else can lead. Who cannot tell is asked again when
-// the load has failed again.
-func (s *shard) kept(g *gap) {
-	s.yields = false
+// onYieldResult continues with a partition that no other replica could take over. If the result was inconclusive, the transfer is retried after the
+// next failed load.
+func (s *shard) onYieldResult(g *gap) {
+	s.yielding = false
 	if g.err == nil {
 		s.core.Missing(g.from, g.next)
-		s.offer(g.from)
+		s.retryYield(g.from)
 	} else if s.ctx.Err() == nil {
-		s.logger.Warn("no other replica leads the damaged partition yet", "error", g.err)
+		s.logger.Warn("no other replica has taken over the corrupt coordinator partition yet", "error", g.err)
 	}
 }
 
-// offer has another replica lead as soon as there is one that has everything.
-func (s *shard) offer(damaged kafka.Offset) {
-	if s.offers {
+// retryYield keeps trying to transfer leadership until a replica with an intact log is available.
+func (s *shard) retryYield(corrupt kafka.Offset) {
+	if s.retryingYield {
 		return
 	}
-	s.offers = true
+	s.retryingYield = true
 	s.done.Go(func() {
-		for clock.Rest(s.ctx, offerEvery) {
-			_, _ = s.log.Yield(s.ctx, damaged) // it ends with ctx when somebody does
+		for clock.Rest(s.ctx, yieldRetryInterval) {
+			_, _ = s.log.Yield(s.ctx, corrupt) // a successful transfer cancels ctx
 		}
 	})
 }

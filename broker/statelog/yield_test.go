@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// lossy are jobs that can do without some records, which it counts.
+// lossy is a jobs state that tolerates missing records and counts the gaps.
 type lossy struct {
 	*jobs
 	lost *int
@@ -22,49 +22,49 @@ type lossy struct {
 func (s lossy) Clone() core.State { return lossy{s.jobs.Clone().(*jobs), s.lost} }
 func (s lossy) Lose()             { *s.lost++ }
 
-// asked counts how often others are asked to lead.
-type asked struct {
+// yieldCounter counts leadership transfer attempts.
+type yieldCounter struct {
 	*memlog.Led
 	times atomic.Int32
 }
 
-func (l *asked) Yield(ctx context.Context, damaged kafka.Offset) (kafka.Offset, error) {
+func (l *yieldCounter) Yield(ctx context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
 	l.times.Add(1)
-	return l.Led.Yield(ctx, damaged)
+	return l.Led.Yield(ctx, corrupt)
 }
 
-// Records are damaged in all replicas: the partition is loaded without them where the State
-// can do so, and not at all where it cannot. A replica that was away may have them.
-func TestDamagedRecords(t *testing.T) {
-	for _, can := range []bool{false, true} {
+// If records are corrupt on all replicas, the partition is loaded without them if the State allows that, and otherwise not at all. Leadership
+// transfer is retried, because an offline replica may have the records.
+func TestCorruptRecords(t *testing.T) {
+	for _, tolerant := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			m, lost := memlog.New(t), 0
-			o := newOffice(m, map[string]int{})
+			o := newJobBroker(m, map[string]int{})
 			synctest.Wait()
 			for _, name := range []add{"a", "b", "c"} {
-				if _, code := o.ask(name); code != errors.None {
+				if _, code := o.send(name); code != errors.None {
 					t.Fatal(code)
 				}
 			}
 			o.close()
 			m.Damage(1)
 			r := New(Options{Topic: "__jobs", Nothing: nothing, New: func() core.State {
-				if can {
+				if tolerant {
 					return lossy{new(jobs), &lost}
 				}
 				return newJobs()
 			}})
 			defer r.Close()
-			l := &asked{Led: m.Lead()}
+			l := &yieldCounter{Led: m.Lead()}
 			r.Elect(0, l.Epoch, l)
-			time.Sleep(offerEvery + 10*time.Second)
-			if times := l.times.Load(); times < 2 || can && times != 2 {
-				t.Errorf("others were asked %d times to lead", times)
+			time.Sleep(yieldRetryInterval + 10*time.Second)
+			if times := l.times.Load(); times < 2 || tolerant && times != 2 {
+				t.Errorf("got %d leadership transfer attempts", times)
 			}
 			for name, want := range map[add]int64{"a": 2, "b": 1, "c": 2} {
 				n, code := r.Ask(t.Context(), 0, core.Request{Event: name})
-				if !can && code != errors.CoordinatorLoadInProgress || can && (code != errors.None || n != want || lost != 1) {
-					t.Errorf("%s is %v, %v; records were lost %d times", name, n, code, lost)
+				if !tolerant && code != errors.CoordinatorLoadInProgress || tolerant && (code != errors.None || n != want || lost != 1) {
+					t.Errorf("%s: got %v, %v; Lose was called %d times", name, n, code, lost)
 				}
 			}
 		})

@@ -22,32 +22,32 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// cluster are the leaders of partitions and the markers that they have written.
+// cluster simulates the partition leaders and records the markers that they write.
 type cluster struct {
 	t  testing.TB
 	mu sync.Mutex
-	// leaders are those of partition 0 of each topic; a topic that is not there was deleted.
+	// leaders holds the leader of partition 0 of each topic. A missing topic has been deleted.
 	leaders map[string]kafka.BrokerID
-	// trouble is how many of ten answers say that something is wrong.
-	trouble int
-	ended   map[end]bool // whether it is a commit
-	ids     kafka.ProducerID
-	// coordinates answers what brokers ask their coordinator.
-	coordinates *Coordinator
-	serves      bool // DescribeTransactions
+	// errorRate is the number of responses out of ten that report an error.
+	errorRate int
+	ended     map[markerKey]bool // true for a commit marker
+	ids       kafka.ProducerID
+	// txnCoordinator handles the brokers' AddPartitionsToTxn requests.
+	txnCoordinator *Coordinator
+	supported      bool // whether the brokers support DescribeTransactions
 }
 
-// end is a marker in a topic.
-type end struct {
+// markerKey identifies a marker in a topic.
+type markerKey struct {
 	topic string
 	of    txn.Producer
 }
 
 func newCluster(t testing.TB, leaders map[string]kafka.BrokerID) *cluster {
-	return &cluster{t: t, leaders: maps.Clone(leaders), ended: map[end]bool{}}
+	return &cluster{t: t, leaders: maps.Clone(leaders), ended: map[markerKey]bool{}}
 }
 
-// lead has a broker lead a topic, or nobody.
+// lead sets a topic's leader, which may be kafka.NoLeader.
 func (c *cluster) lead(topic string, by kafka.BrokerID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,10 +60,10 @@ func (c *cluster) remove(topic string) {
 	delete(c.leaders, topic)
 }
 
-func (c *cluster) disturb(trouble int) {
+func (c *cluster) disturb(errorRate int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.trouble = trouble
+	c.errorRate = errorRate
 }
 
 func (c *cluster) leader(p kafka.TopicPartition) (kafka.BrokerID, bool) {
@@ -80,7 +80,7 @@ func (c *cluster) newID(context.Context) (kafka.ProducerID, error) {
 	return c.ids, nil
 }
 
-// coordinator makes one for the only partition of a log.
+// coordinator returns a coordinator that leads the only state partition, stored in m.
 func (c *cluster) coordinator(m *memlog.Log) *Coordinator {
 	o := c.broker(1)
 	l := m.Lead()
@@ -89,7 +89,7 @@ func (c *cluster) coordinator(m *memlog.Log) *Coordinator {
 	return o
 }
 
-// broker makes the coordinator of a broker that leads no partition of the topic.
+// broker returns the coordinator of a broker that leads no state partition.
 func (c *cluster) broker(id kafka.BrokerID) *Coordinator {
 	o := New(Config{
 		Self: id, World: txn.World{Version: 2, ExpirationMs: 1 << 40, ExpiryCheckMs: 1 << 40}, NewID: c.newID, Leader: c.leader, RequestTimeout: time.Second,
@@ -99,7 +99,7 @@ func (c *cluster) broker(id kafka.BrokerID) *Coordinator {
 	return o
 }
 
-// broker is a connection to a broker that writes markers where it leads.
+// broker is a connection to a fake broker that writes markers to the partitions that it leads.
 type broker struct {
 	*cluster
 	id kafka.BrokerID
@@ -112,14 +112,14 @@ func (b broker) Do(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	case *kmsg.AddPartitionsToTxnRequest:
 		return b.join(ctx, req)
 	case *kmsg.DescribeTransactionsRequest:
-		if !b.serves {
+		if !b.supported {
 			return nil, io.EOF
 		}
 		return req.ResponseKind(), nil
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if rand.IntN(20) < b.trouble {
+	if rand.IntN(20) < b.errorRate {
 		return nil, io.ErrUnexpectedEOF
 	}
 	req := r.(*kmsg.WriteTxnMarkersRequest)
@@ -136,9 +136,9 @@ func (b broker) Do(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	return res, nil
 }
 
-// join answers as the handler of a broker does.
+// join handles AddPartitionsToTxn like a broker's request handler.
 func (b broker) join(ctx context.Context, req *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
-	if b.coordinates == nil {
+	if b.txnCoordinator == nil {
 		return nil, io.EOF
 	}
 	res := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
@@ -147,9 +147,9 @@ func (b broker) join(ctx context.Context, req *kmsg.AddPartitionsToTxnRequest) (
 		out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: x.TransactionalID}
 		for _, t := range x.Topics {
 			q.Partitions = []kafka.TopicPartition{{Topic: t.Topic}}
-			code := b.coordinates.VerifyPartitions(ctx, q)[0]
+			code := b.txnCoordinator.VerifyPartitions(ctx, q)[0]
 			if !x.VerifyOnly {
-				code = b.coordinates.AddPartitions(ctx, q)
+				code = b.txnCoordinator.AddPartitions(ctx, q)
 			}
 			out.Topics = append(out.Topics, kmsg.AddPartitionsToTxnResponseTransactionTopic{
 				Topic: t.Topic, Partitions: []kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{{ErrorCode: int16(code)}},
@@ -164,19 +164,19 @@ func (b broker) write(topic string, m *kmsg.WriteTxnMarkersRequestMarker) errors
 	switch {
 	case b.leaders[topic] != b.id:
 		return errors.NotLeaderOrFollower
-	case rand.IntN(10) < b.trouble:
+	case rand.IntN(10) < b.errorRate:
 		return errors.NotEnoughReplicas
 	}
-	e := end{topic, txn.Producer{ID: kafka.ProducerID(m.ProducerID), Epoch: m.ProducerEpoch}}
+	e := markerKey{topic, txn.Producer{ID: kafka.ProducerID(m.ProducerID), Epoch: m.ProducerEpoch}}
 	if before, twice := b.ended[e]; twice && before != m.Committed {
-		b.t.Errorf("%+v is committed and aborted", e)
+		b.t.Errorf("%+v has both a commit marker and an abort marker", e)
 	}
 	b.ended[e] = m.Committed
 	return errors.None
 }
 
-// begun is a producer of an id with a transaction in some topics.
-func begun(t testing.TB, o *Coordinator, id string, topics ...string) txn.Producer {
+// beginTxn initializes a producer and starts a transaction on the given topics.
+func beginTxn(t testing.TB, o *Coordinator, id string, topics ...string) txn.Producer {
 	t.Helper()
 	a := o.InitProducerID(t.Context(), txn.Init{TransactionalID: id, TimeoutMs: 60_000, Expected: txn.Nobody})
 	if a.Code != errors.None {

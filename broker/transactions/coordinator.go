@@ -19,65 +19,62 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Topic is the name of the topic that the state of transactions is kept in
-// (Topic.TRANSACTION_STATE_TOPIC_NAME).
+// Topic is the name of the topic that stores transaction state (Topic.TRANSACTION_STATE_TOPIC_NAME).
 const Topic = kafka.TransactionsTopic
 
-// Config is what a Coordinator works with.
+// Config configures a Coordinator.
 type Config struct {
 	Self kafka.BrokerID
-	// World are the rules of the start; Configure changes them.
+	// World holds the initial configs. Configure changes them.
 	World txn.World
-	// NewID returns a producer id that nobody has had.
+	// NewID allocates an unused producer ID.
 	NewID func(context.Context) (kafka.ProducerID, error)
-	// Leader is who leads a partition by the newest image, kafka.NoLeader if nobody does;
-	// false where there is no such partition.
+	// Leader returns a partition's leader in the latest metadata image, or kafka.NoLeader if it has none. It returns false if the partition does not
+	// exist.
 	Leader func(kafka.TopicPartition) (kafka.BrokerID, bool)
-	// Alone says that no controller answers, so that nobody fences brokers that are gone. Nil:
-	// one does.
+	// Alone reports whether no controller is reachable, in which case failed brokers are not fenced. If it is nil, a controller is assumed to be
+	// reachable.
 	Alone func() bool
-	// Dial connects to other brokers, and to this one.
+	// Dial connects to any broker, including this one.
 	Dial courier.Dial
-	// RequestTimeout bounds one request to another broker (request.timeout.ms).
+	// RequestTimeout limits one request to another broker (request.timeout.ms).
 	RequestTimeout time.Duration
-	Clock          clock.Clock  // nil: clock.System
-	Logger         *slog.Logger // nil: none
+	Clock          clock.Clock  // nil means clock.System
+	Logger         *slog.Logger // nil disables logging
 }
 
-// markersAtOnce are the WriteTxnMarkers under way to one broker. Each is answered when all of
-// its markers are replicated: with one alone a follower that hangs would hold up all
-// transactions for replica.lag.time.max.ms.
-const markersAtOnce = 4
+// maxMarkerRequests limits the in-flight WriteTxnMarkers requests per broker. A request completes only when all of its markers are replicated, so
+// with a limit of one, a stalled follower would block all transactions for replica.lag.time.max.ms.
+const maxMarkerRequests = 4
 
-// Coordinator is the transaction coordinator of a broker: the partitions of
-// __transaction_state that it leads. It is safe for concurrent use.
+// Coordinator is a broker's transaction coordinator for the partitions of __transaction_state that the broker leads. It is safe for concurrent use.
 type Coordinator struct {
 	*statelog.Runtime
-	cfg       Config
-	world     atomic.Pointer[txn.World]
-	markers   *courier.Couriers[*parcel]
-	questions *courier.Couriers[*question]
-	// tasks are the transactions that are to end, each with a goroutine.
+	cfg     Config
+	world   atomic.Pointer[txn.World]
+	markers *courier.Couriers[*markerWrite]
+	adds    *courier.Couriers[*addRequest]
+	// tasks tracks one goroutine for each transaction that is being completed.
 	tasks   sync.WaitGroup
-	served  courier.Everywhere
+	probe   courier.Everywhere
 	metrics Metrics
 }
 
-// New makes a coordinator without partitions. The caller closes it.
+// New returns a coordinator that owns no partitions. The caller must close it.
 func New(cfg Config) *Coordinator {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &Coordinator{cfg: cfg, served: courier.Everywhere{
+	c := &Coordinator{cfg: cfg, probe: courier.Everywhere{
 		Self: cfg.Self, Dial: cfg.Dial, What: "transactions", Question: kmsg.NewPtrDescribeTransactionsRequest(),
 		Alone: cfg.Alone, Logger: cfg.Logger,
 	}}
 	c.Configure(cfg.World)
-	c.markers = courier.New(courier.Options[*parcel]{
-		Dial: cfg.Dial, Carry: writeMarkers, Key: func(p *parcel) any { return p.marker.ProducerID }, AtOnce: markersAtOnce, Timeout: cfg.RequestTimeout,
+	c.markers = courier.New(courier.Options[*markerWrite]{
+		Dial: cfg.Dial, Carry: writeMarkers, Key: func(p *markerWrite) any { return p.marker.ProducerID }, AtOnce: maxMarkerRequests, Timeout: cfg.RequestTimeout,
 	})
-	c.questions = courier.New(courier.Options[*question]{
-		Dial: cfg.Dial, Carry: askCoordinator, Key: func(q *question) any { return q.TransactionalID }, AtOnce: 1, Timeout: cfg.RequestTimeout,
+	c.adds = courier.New(courier.Options[*addRequest]{
+		Dial: cfg.Dial, Carry: sendAddPartitions, Key: func(q *addRequest) any { return q.TransactionalID }, AtOnce: 1, Timeout: cfg.RequestTimeout,
 	})
 	c.Runtime = statelog.New(statelog.Options{
 		Topic: Topic, New: txn.New, Nothing: txn.Nothing(), World: func() any { return c.world.Load() }, Do: c.do, Clock: cfg.Clock, Logger: cfg.Logger,
@@ -86,33 +83,33 @@ func New(cfg Config) *Coordinator {
 	return c
 }
 
-// Everywhere reports whether all of some brokers, given with their epochs, serve transactions.
+// Everywhere reports whether all of the given brokers, listed with their epochs, support transactions.
 func (c *Coordinator) Everywhere(ctx context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
-	return c.served.Served(ctx, brokers)
+	return c.probe.Served(ctx, brokers)
 }
 
-// Configure changes the rules.
+// Configure replaces the coordinator's configs.
 func (c *Coordinator) Configure(w txn.World) { c.world.Store(&w) }
 
-// Close resigns from all partitions and ends what is under way for them.
+// Close resigns from all partitions and cancels their background work.
 func (c *Coordinator) Close() {
 	c.Runtime.Close()
 	c.tasks.Wait()
 	c.markers.Close()
-	c.questions.Close()
+	c.adds.Close()
 }
 
-// ask gives an event to the partition of a transactional id, again with a fresh producer id
-// where it needs one.
-func (c *Coordinator) ask(ctx context.Context, id string, event func(fresh kafka.ProducerID) core.Event) txn.Answer {
+// submit passes an event to the partition that owns a transactional ID. If the event needs a new producer ID, submit allocates one and resubmits the
+// event.
+func (c *Coordinator) submit(ctx context.Context, id string, event func(fresh kafka.ProducerID) core.Event) txn.Answer {
 	p, err := c.PartitionOf(id)
 	if err != nil {
 		return txn.Answer{Code: errors.CodeOf(err), Producer: txn.Nobody}
 	}
-	return c.askPartition(ctx, p, event)
+	return c.submitToPartition(ctx, p, event)
 }
 
-func (c *Coordinator) askPartition(ctx context.Context, p kafka.PartitionID, event func(fresh kafka.ProducerID) core.Event) txn.Answer {
+func (c *Coordinator) submitToPartition(ctx context.Context, p kafka.PartitionID, event func(fresh kafka.ProducerID) core.Event) txn.Answer {
 	var err error
 	for fresh := txn.Nobody.ID; err == nil; fresh, err = c.cfg.NewID(ctx) {
 		a, code := c.Ask(ctx, p, core.Request{Event: event(fresh)})
@@ -126,38 +123,37 @@ func (c *Coordinator) askPartition(ctx context.Context, p kafka.PartitionID, eve
 	return txn.Answer{Code: errors.CodeOf(err), Producer: txn.Nobody}
 }
 
-// InitProducerID gives a transactional id's producer its id and epoch; Fresh is not looked at.
+// InitProducerID assigns a producer ID and epoch to a transactional ID. It ignores q.Fresh.
 func (c *Coordinator) InitProducerID(ctx context.Context, q txn.Init) txn.Answer {
-	return c.ask(ctx, q.TransactionalID, func(fresh kafka.ProducerID) core.Event {
+	return c.submit(ctx, q.TransactionalID, func(fresh kafka.ProducerID) core.Event {
 		q.Fresh = fresh
 		return q
 	})
 }
 
-// AddPartitions adds partitions to a transaction, or begins it.
+// AddPartitions adds partitions to a transaction, starting the transaction if necessary.
 func (c *Coordinator) AddPartitions(ctx context.Context, q txn.Add) errors.Code {
-	return c.ask(ctx, q.TransactionalID, func(kafka.ProducerID) core.Event { return q }).Code
+	return c.submit(ctx, q.TransactionalID, func(kafka.ProducerID) core.Event { return q }).Code
 }
 
-// EndTransaction commits or aborts a transaction. It answers when that is decided, and says
-// who writes the next one; Fresh is not looked at.
+// EndTransaction commits or aborts a transaction. It returns once the decision is committed, with the producer ID and epoch for the next transaction.
+// It ignores q.Fresh.
 func (c *Coordinator) EndTransaction(ctx context.Context, q txn.End) txn.Answer {
-	return c.ask(ctx, q.TransactionalID, func(fresh kafka.ProducerID) core.Event {
+	return c.submit(ctx, q.TransactionalID, func(fresh kafka.ProducerID) core.Event {
 		q.Fresh = fresh
 		return q
 	})
 }
 
-// Resolve ends the last known transaction of a transactional id of which a partition has lost
-// records; Fresh is not looked at.
+// Resolve ends the last known transaction of a transactional ID whose state partition has lost records. It ignores q.Fresh.
 func (c *Coordinator) Resolve(ctx context.Context, p kafka.PartitionID, q txn.Resolve) errors.Code {
-	return c.askPartition(ctx, p, func(fresh kafka.ProducerID) core.Event {
+	return c.submitToPartition(ctx, p, func(fresh kafka.ProducerID) core.Event {
 		q.Fresh = fresh
 		return q
 	}).Code
 }
 
-// VerifyPartitions says of each partition whether it is in the producer's transaction.
+// VerifyPartitions reports, for each partition, whether it is part of the producer's transaction.
 func (c *Coordinator) VerifyPartitions(ctx context.Context, q txn.Add) []errors.Code {
 	codes, code := read(ctx, c, q.TransactionalID, func(s core.State) []errors.Code { return txn.Verify(s, q) })
 	if code != errors.None {
@@ -166,7 +162,7 @@ func (c *Coordinator) VerifyPartitions(ctx context.Context, q txn.Add) []errors.
 	return codes
 }
 
-// Describe tells of a transactional id.
+// Describe returns the state of a transactional ID.
 func (c *Coordinator) Describe(ctx context.Context, id string) kmsg.DescribeTransactionsResponseTransactionState {
 	d, code := read(ctx, c, id, func(s core.State) kmsg.DescribeTransactionsResponseTransactionState { return txn.Describe(s, id) })
 	if code != errors.None {
@@ -175,8 +171,7 @@ func (c *Coordinator) Describe(ctx context.Context, id string) kmsg.DescribeTran
 	return d
 }
 
-// read returns what f finds in the partition of a transactional id. All that the coordinator
-// before has acknowledged is there by then.
+// read runs f on the state of the partition that owns a transactional ID. The state includes every write that the previous coordinator acknowledged.
 func read[T any](ctx context.Context, c *Coordinator, id string, f func(core.State) T) (found T, _ errors.Code) {
 	p, err := c.PartitionOf(id)
 	if err != nil {
@@ -189,9 +184,8 @@ func read[T any](ctx context.Context, c *Coordinator, id string, f func(core.Sta
 	return found, code
 }
 
-// List lists the transactional ids of all partitions that this broker leads. One that is
-// still loading makes the whole list fail, so that nobody takes a part for the whole; one
-// that has just been lost is passed by.
+// List returns the transactional IDs of all partitions that this broker leads. If a partition is still loading, the whole call fails, so that a
+// partial list is not mistaken for a complete one. A partition whose leadership was just lost is skipped.
 func (c *Coordinator) List(ctx context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code) {
 	all, now := []kmsg.ListTransactionsResponseTransactionState{}, time.Now().UnixMilli()
 	for _, p := range c.Led() {

@@ -15,34 +15,33 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A transaction ends when all partitions have its marker, however long one has no leader.
-// What was deleted has nothing to end.
+// A transaction completes only when every partition has its marker, however long a partition has no leader. Deleted partitions need no marker.
 func TestMarkersWaitForLeaders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, map[string]kafka.BrokerID{"a": 1, "b": 2, "deleted": 2, "offline": kafka.NoLeader})
 		o := c.coordinator(memlog.New(t))
-		p := begun(t, o, "x", "a", "b", "deleted", "offline")
+		p := beginTxn(t, o, "x", "a", "b", "deleted", "offline")
 		c.remove("deleted")
 		next := o.EndTransaction(t.Context(), txn.End{TransactionalID: "x", Producer: p, Commit: true, Version: 2})
 		if next.Code != errors.None || next.Producer != (txn.Producer{ID: p.ID, Epoch: p.Epoch + 1}) {
-			t.Errorf("the commit of %v is answered %+v", p, next)
+			t.Errorf("commit by %v returned %+v", p, next)
 		}
 		time.Sleep(24 * time.Hour)
 		synctest.Wait()
 		if m := o.Metrics(); m.Ending.Load() != 1 || m.Stranded.Load() != 1 {
-			t.Errorf("%d transactions end, %d markers wait for a leader", m.Ending.Load(), m.Stranded.Load())
+			t.Errorf("got %d completing transactions and %d markers waiting for a leader, want 1 and 1", m.Ending.Load(), m.Stranded.Load())
 		}
 		if code := add(t.Context(), o, "x", next.Producer, "a"); code != errors.ConcurrentTransactions {
-			t.Errorf("the next transaction begins before that: %v", code)
+			t.Errorf("starting the next transaction early: got %v, want CONCURRENT_TRANSACTIONS", code)
 		}
 		c.lead("offline", 1)
-		time.Sleep(longestRest)
+		time.Sleep(maxBackoff)
 		synctest.Wait()
 		if d := o.Describe(t.Context(), "x"); d.State != "CompleteCommit" || o.Metrics().Ending.Load() != 0 {
-			t.Errorf("it does not end: %+v", d)
+			t.Errorf("transaction did not complete: %+v", d)
 		}
 		for _, topic := range []string{"a", "b", "offline"} {
-			if committed := c.ended[end{topic, next.Producer}]; !committed {
+			if committed := c.ended[markerKey{topic, next.Producer}]; !committed {
 				t.Errorf("%s has no marker", topic)
 			}
 		}
@@ -50,15 +49,15 @@ func TestMarkersWaitForLeaders(t *testing.T) {
 	})
 }
 
-// Whatever fails and whoever coordinates, a transaction is committed everywhere or aborted
-// everywhere, as its producer was told, and none is left.
+// Despite failures and coordinator changes, each transaction is either committed on all partitions or aborted on all partitions, matching the
+// response to its producer. No transaction is left incomplete.
 func TestTransactionsSurviveCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		topics := []string{"a", "b", "c"}
 		c := newCluster(t, map[string]kafka.BrokerID{"a": 1, "b": 2, "c": 3})
 		m := memlog.New(t)
 		var mu sync.Mutex
-		told := map[end]bool{}
+		acked := map[markerKey]bool{}
 		for round := range 20 {
 			o := c.coordinator(m)
 			ctx, cancel := context.WithCancel(t.Context())
@@ -68,7 +67,7 @@ func TestTransactionsSurviveCrashes(t *testing.T) {
 					for ctx.Err() == nil {
 						for e, commit := range produce(ctx, o, fmt.Sprint(i), topics) {
 							mu.Lock()
-							told[e] = commit
+							acked[e] = commit
 							mu.Unlock()
 						}
 						time.Sleep(time.Duration(rand.IntN(50)) * time.Millisecond)
@@ -84,25 +83,24 @@ func TestTransactionsSurviveCrashes(t *testing.T) {
 					m.Fail(errors.NotEnoughReplicas.Err())
 				}
 			}
-			m.Lead() // from now on nothing of the old one gets in
+			m.Lead() // fence the old leader
 			cancel()
 			o.Close()
 			producers.Wait()
 			m.Fail(nil)
 			m.Lose(rand.IntN(4))
 			if round%5 == 4 {
-				c.settle(m, told)
+				c.settle(m, acked)
 			}
 		}
-		if len(told) == 0 {
-			t.Error("no transaction has ended")
+		if len(acked) == 0 {
+			t.Error("no transaction ended")
 		}
 	})
 }
 
-// produce is one transaction. It returns the markers that there have to be, if the producer
-// was told that it has ended.
-func produce(ctx context.Context, o *Coordinator, id string, topics []string) map[end]bool {
+// produce runs one transaction. If EndTxn succeeds, it returns the markers that must eventually exist.
+func produce(ctx context.Context, o *Coordinator, id string, topics []string) map[markerKey]bool {
 	p := o.InitProducerID(ctx, txn.Init{TransactionalID: id, TimeoutMs: 2000, Expected: txn.Nobody})
 	if p.Code != errors.None {
 		return nil
@@ -116,20 +114,20 @@ func produce(ctx context.Context, o *Coordinator, id string, topics []string) ma
 	if next.Code != errors.None {
 		return nil
 	}
-	told := map[end]bool{}
+	acked := map[markerKey]bool{}
 	for _, topic := range some {
-		told[end{topic, next.Producer}] = commit
+		acked[markerKey{topic, next.Producer}] = commit
 	}
-	return told
+	return acked
 }
 
-// settle lets all go well, and compares what the leaders have with what producers were told.
-func (c *cluster) settle(m *memlog.Log, told map[end]bool) {
+// settle removes all faults and compares the leaders' markers with the responses that producers received.
+func (c *cluster) settle(m *memlog.Log, acked map[markerKey]bool) {
 	c.t.Helper()
 	c.disturb(0)
 	o := c.coordinator(m)
 	defer o.Close()
-	time.Sleep(10 * time.Second) // transactions that were left open are over
+	time.Sleep(10 * time.Second) // let open transactions time out
 	synctest.Wait()
 	all, code := o.List(c.t.Context(), txn.Filter{LongerThanMs: -1})
 	if code != errors.None {
@@ -137,36 +135,36 @@ func (c *cluster) settle(m *memlog.Log, told map[end]bool) {
 	}
 	for _, x := range all {
 		if x.TransactionState != "CompleteCommit" && x.TransactionState != "CompleteAbort" && x.TransactionState != "Empty" {
-			c.t.Errorf("%s is left %s", x.TransactionalID, x.TransactionState)
+			c.t.Errorf("%s remains in state %s", x.TransactionalID, x.TransactionState)
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for e, commit := range told {
+	for e, commit := range acked {
 		if got, ended := c.ended[e]; !ended || got != commit {
-			c.t.Errorf("the end of %+v: committed is %t, and there is a marker: %t; its producer was told %t", e, got, ended, commit)
+			c.t.Errorf("marker %+v: got commit=%t, exists=%t, want commit=%t", e, got, ended, commit)
 		}
 	}
 }
 
-// Who asks hears the codes of the log and of the ids.
-func TestWhatIsNotCoordinated(t *testing.T) {
+// Errors from the runtime and from producer ID allocation reach the caller.
+func TestCoordinatorErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, map[string]kafka.BrokerID{"a": 1})
 		o := c.coordinator(memlog.New(t))
 		o.cfg.NewID = func(context.Context) (kafka.ProducerID, error) { return -1, errors.CoordinatorLoadInProgress.Err() }
 		q := txn.Init{TransactionalID: "x", TimeoutMs: 1, Expected: txn.Nobody}
 		if a := o.InitProducerID(t.Context(), q); a.Code != errors.CoordinatorLoadInProgress || a.Producer != txn.Nobody {
-			t.Errorf("without producer ids: %+v", a)
+			t.Errorf("without producer IDs: got %+v, want COORDINATOR_LOAD_IN_PROGRESS", a)
 		}
 		o.Resign(0, 1)
 		some := txn.Add{TransactionalID: "x", Partitions: make([]kafka.TopicPartition, 2)}
 		if codes := o.VerifyPartitions(t.Context(), some); len(codes) != 2 || codes[1] != errors.NotCoordinator {
-			t.Errorf("elsewhere: %v", codes)
+			t.Errorf("after resigning: got %v, want NOT_COORDINATOR", codes)
 		}
 		o.SetPartitions(0)
 		if a := o.InitProducerID(t.Context(), q); a.Code != errors.CoordinatorNotAvailable {
-			t.Errorf("without the topic: %+v", a)
+			t.Errorf("without the state topic: got %+v, want COORDINATOR_NOT_AVAILABLE", a)
 		}
 		o.Close()
 	})

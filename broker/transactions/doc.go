@@ -1,11 +1,10 @@
-// Package transactions is the transaction coordinator: it runs the states of broker/txn for
-// the partitions of __transaction_state that this broker leads.
+// Package transactions is the transaction coordinator. It runs the broker/txn state machine for each partition of __transaction_state that this
+// broker leads.
 //
-//	handler → Coordinator → statelog.Runtime (one loop per partition) → the state
-//	                ↑                                                     │ txn.Markers, once decided
-//	                └── txn.Marked ◀── all partitions have them ◀── courier to their leaders
+//	handler → Coordinator → statelog.Runtime (one loop per partition) → state machine
+//	                ↑                                                     │ txn.Markers, once committed
+//	                └── txn.Marked ◀── all markers written ◀── WriteTxnMarkers to the partition leaders
 //
-// Markers are written until every partition has its own: while a partition has no leader,
-// its markers wait here. A coordinator that follows writes all of them again, which is no
-// harm: leaders know by the epochs what has ended already.
+// Marker writes are retried until every partition has its marker. Markers for a partition without a leader wait in the coordinator. After a failover,
+// the new coordinator writes all markers again. This is safe because leaders use the epochs to recognize transactions that have already ended.
 package transactions

@@ -14,31 +14,29 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// While a producer's last transaction ends the next one cannot begin. The broker asks again
-// for the producer, and for longer than Apache's do (100 ms, add.partitions.to.txn.retry.backoff.
-// max.ms): where brokers are busy ends take so long, and clients that are told to come again do
-// so after seconds.
+// A producer's next transaction cannot start while its previous one is completing. The broker retries on the producer's behalf, and for longer than
+// Apache Kafka's 100 ms (add.partitions.to.txn.retry.backoff.max.ms). Completion can take that long on busy brokers, and clients that receive a
+// retriable error back off for seconds.
 const (
-	firstAgain  = time.Millisecond // it takes some, with replicas on other brokers
-	restAgain   = 20 * time.Millisecond
-	againWithin = time.Second
+	joinInitialBackoff = time.Millisecond // completion takes a few milliseconds if replicas are on other brokers
+	joinMaxBackoff     = 20 * time.Millisecond
+	joinRetryTimeout   = time.Second
 )
 
-// question is what a coordinator is asked about one transaction.
-type question struct {
+// addRequest is the part of an AddPartitionsToTxn request that concerns one transaction.
+type addRequest struct {
 	txn.Add
-	codes []errors.Code // of the partitions, once it is answered
+	codes []errors.Code // one per partition, set from the response
 }
 
-// Join asks the coordinator of a transaction, which may be another broker, whether partitions
-// that this broker leads belong to it. Producers of version 2 leave it to the leaders to add
-// them; those before have done that themselves (AddPartitionsToTxnManager). There is a code
-// for each partition; NETWORK_EXCEPTION says that the coordinator did not answer.
+// Join checks with a transaction's coordinator, which may be another broker, that partitions led by this broker belong to the transaction. With
+// transaction version 2, the leader adds the partitions on the producer's behalf. Older producers have added them already, so they are only verified
+// (AddPartitionsToTxnManager). Join returns one code per partition. NETWORK_EXCEPTION means that the coordinator did not respond.
 func (c *Coordinator) Join(ctx context.Context, q txn.Add) []errors.Code {
 	began := time.Now()
-	for rest := firstAgain; ; rest = min(rest+rest/2, restAgain) {
+	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
 		codes := c.join(ctx, q)
-		if q.Version < 2 || !slices.Contains(codes, errors.ConcurrentTransactions) || time.Since(began) >= againWithin || !clock.Rest(ctx, rest) {
+		if q.Version < 2 || !slices.Contains(codes, errors.ConcurrentTransactions) || time.Since(began) >= joinRetryTimeout || !clock.Rest(ctx, backoff) {
 			return codes
 		}
 	}
@@ -59,20 +57,19 @@ func (c *Coordinator) join(ctx context.Context, q txn.Add) []errors.Code {
 		q.Patient = true
 		return all(c.AddPartitions(ctx, q))
 	default:
-		x := &question{Add: q}
-		if err := c.questions.Send(ctx, leader, x); err != nil {
-			c.cfg.Logger.Debug("the coordinator of a transaction does not answer", "transactional_id", q.TransactionalID, "broker", leader, "error", err)
+		x := &addRequest{Add: q}
+		if err := c.adds.Send(ctx, leader, x); err != nil {
+			c.cfg.Logger.Debug("transaction coordinator did not respond", "transactional_id", q.TransactionalID, "broker", leader, "error", err)
 			return all(errors.NetworkException)
 		}
 		return x.codes
 	}
 }
 
-// askCoordinator is one AddPartitionsToTxn; its answer is by transactional id, and each
-// question is about another one.
-func askCoordinator(ctx context.Context, by courier.Link, questions []*question) error {
+// sendAddPartitions sends one AddPartitionsToTxn request. The response is keyed by transactional ID, so each item must have a different ID.
+func sendAddPartitions(ctx context.Context, conn courier.Link, adds []*addRequest) error {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
-	for _, q := range questions {
+	for _, q := range adds {
 		t := kmsg.NewAddPartitionsToTxnRequestTransaction()
 		t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = q.TransactionalID, int64(q.Producer.ID), q.Producer.Epoch, q.Version < 2
 		for topic, partitions := range kafka.ByTopic(q.Partitions) {
@@ -80,27 +77,27 @@ func askCoordinator(ctx context.Context, by courier.Link, questions []*question)
 		}
 		req.Transactions = append(req.Transactions, t)
 	}
-	body, err := by.Do(ctx, req)
+	body, err := conn.Do(ctx, req)
 	if err != nil {
 		return err
 	}
 	res := body.(*kmsg.AddPartitionsToTxnResponse)
-	type place struct {
+	type resultKey struct {
 		id string
 		kafka.TopicPartition
 	}
-	told := map[place]errors.Code{}
+	results := map[resultKey]errors.Code{}
 	for _, x := range res.Transactions {
 		for _, t := range x.Topics {
 			for _, p := range t.Partitions {
-				told[place{x.TransactionalID, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}}] = errors.Code(p.ErrorCode)
+				results[resultKey{x.TransactionalID, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}}] = errors.Code(p.ErrorCode)
 			}
 		}
 	}
-	for _, q := range questions {
+	for _, q := range adds {
 		q.codes = make([]errors.Code, len(q.Partitions))
 		for i, p := range q.Partitions {
-			code, ok := told[place{q.TransactionalID, p}]
+			code, ok := results[resultKey{q.TransactionalID, p}]
 			switch {
 			case res.ErrorCode != 0:
 				code = errors.Code(res.ErrorCode)

@@ -15,14 +15,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Leaders ask the coordinator, wherever it is: whether a producer has added a partition, or to
-// add it.
+// A leader can verify or add partitions through a local or a remote coordinator.
 func TestJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, map[string]kafka.BrokerID{"a": 1, "b": 1, "c": 1, "d": 1, Topic: 1})
 		o, other := c.coordinator(memlog.New(t)), c.broker(2)
-		c.coordinates = o
-		p := begun(t, o, "x", "a")
+		c.txnCoordinator = o
+		p := beginTxn(t, o, "x", "a")
 		join := func(by *Coordinator, p txn.Producer, version int16, topics ...string) []errors.Code {
 			q := txn.Add{TransactionalID: "x", Producer: p, Version: version}
 			for _, topic := range topics {
@@ -33,94 +32,93 @@ func TestJoin(t *testing.T) {
 		added := map[*Coordinator]string{o: "b", other: "c"}
 		for _, by := range []*Coordinator{o, other} {
 			if got := join(by, p, 0, "a", "d"); !slices.Equal(got, []errors.Code{errors.None, errors.TransactionAbortable}) {
-				t.Errorf("broker %d asks: %v", by.cfg.Self, got)
+				t.Errorf("broker %d: verify returned %v", by.cfg.Self, got)
 			}
 			if got := join(by, p, 2, "a", added[by]); !slices.Equal(got, []errors.Code{errors.None, errors.None}) {
-				t.Errorf("broker %d adds: %v", by.cfg.Self, got)
+				t.Errorf("broker %d: add returned %v", by.cfg.Self, got)
 			}
 			if got := join(by, p, 0, added[by]); got[0] != errors.None {
-				t.Errorf("what broker %d has added is not there: %v", by.cfg.Self, got)
+				t.Errorf("broker %d: verifying the added partition returned %v", by.cfg.Self, got)
 			}
 			if got := join(by, txn.Producer{ID: p.ID, Epoch: p.Epoch + 1}, 2, "a"); got[0] != errors.ProducerFenced {
-				t.Errorf("broker %d asks for another epoch: %v", by.cfg.Self, got)
+				t.Errorf("broker %d: add with the wrong epoch returned %v, want PRODUCER_FENCED", by.cfg.Self, got)
 			}
 		}
-		// The next transaction begins when this one has ended, which takes a moment.
+		// The next transaction can start only after this one completes, which takes a moment.
 		c.lead("a", kafka.NoLeader)
 		next := o.EndTransaction(t.Context(), txn.End{TransactionalID: "x", Producer: p, Commit: true, Version: 2}).Producer
 		if got := join(other, next, 2, "d"); got[0] != errors.ConcurrentTransactions {
-			t.Errorf("while it cannot end: %v", got)
+			t.Errorf("while completion is blocked: got %v, want CONCURRENT_TRANSACTIONS", got)
 		}
 		time.AfterFunc(20*time.Millisecond, func() { c.lead("a", 1) })
-		time.Sleep(longestRest)
+		time.Sleep(maxBackoff)
 		if got := join(other, next, 2, "d"); got[0] != errors.None {
-			t.Errorf("the next transaction does not begin: %v", got)
+			t.Errorf("failed to start the next transaction: %v", got)
 		}
 		c.lead(Topic, kafka.NoLeader)
 		if got := join(other, next, 2, "d"); got[0] != errors.CoordinatorNotAvailable {
-			t.Errorf("nobody coordinates: %v", got)
+			t.Errorf("without a coordinator: got %v, want COORDINATOR_NOT_AVAILABLE", got)
 		}
 		c.lead(Topic, 1)
-		c.coordinates = nil
+		c.txnCoordinator = nil
 		if got := join(other, next, 2, "d"); got[0] != errors.NetworkException {
-			t.Errorf("the coordinator is gone: %v", got)
+			t.Errorf("with an unreachable coordinator: got %v, want NETWORK_EXCEPTION", got)
 		}
 		other.Close()
 		o.Close()
 	})
 }
 
-// Each broker is asked once in its life whether it serves transactions, and not by everybody
-// while it does not.
-func TestEverywhere(t *testing.T) {
+// A broker that supports transactions is probed once per broker epoch. Probes of a broker that does not support them are rate limited.
+func TestSupportProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nil)
 		o := c.broker(1)
 		defer o.Close()
 		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
 		if o.Everywhere(t.Context(), brokers) {
-			t.Error("broker 2 serves none")
+			t.Error("got true although broker 2 does not support transactions")
 		}
-		c.serves = true
+		c.supported = true
 		if o.Everywhere(t.Context(), brokers) {
-			t.Error("broker 2 is asked again at once")
+			t.Error("broker 2 was probed again without a backoff")
 		}
 		time.Sleep(courier.AskedWithin)
 		if !o.Everywhere(t.Context(), brokers) {
-			t.Error("all serve them")
+			t.Error("got false although all brokers support transactions")
 		}
-		c.serves = false
+		c.supported = false
 		if !o.Everywhere(t.Context(), brokers) {
-			t.Error("broker 2 is asked again")
+			t.Error("broker 2 was probed again in the same broker epoch")
 		}
 		if brokers[2] = 12; o.Everywhere(t.Context(), brokers) {
-			t.Error("broker 2 was started anew, and is not asked")
+			t.Error("broker 2 was not probed after a restart")
 		}
 	})
 }
 
-// Without controllers nobody fences a broker that is gone: transactions begin without it.
-func TestEverywhereWithoutControllers(t *testing.T) {
+// Without controllers, a failed broker is never fenced, so the probe ignores it and transactions can start.
+func TestSupportProbeWithoutControllers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		alone, dialled := false, 0
+		alone, dials := false, 0
 		o := New(Config{Self: 1, Alone: func() bool { return alone }, Dial: func(context.Context, kafka.BrokerID) (courier.Link, error) {
-			dialled++
+			dials++
 			return nil, io.EOF
 		}})
 		defer o.Close()
 		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
 		if o.Everywhere(t.Context(), brokers) {
-			t.Error("a controller has not fenced broker 2 yet")
+			t.Error("got true before the controller fenced unreachable broker 2")
 		}
 		alone = true
 		time.Sleep(courier.AskedWithin)
 		for range 3 {
 			if !o.Everywhere(t.Context(), brokers) {
-				t.Error("broker 2 is waited for")
+				t.Error("still waiting for broker 2 without controllers")
 			}
 		}
-		if dialled != 2 {
-			t.Errorf("broker 2 was asked %d times", dialled)
+		if dials != 2 {
+			t.Errorf("broker 2 was probed %d times, want 2", dials)
 		}
 	})
 }

@@ -15,24 +15,22 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The rest before something is tried again that has failed: an election takes some ten
-// milliseconds, and a broker that is down may be so for days.
+// Retry backoff limits. An election takes tens of milliseconds, but a broker can be down for days.
 const (
-	firstRest   = 10 * time.Millisecond
-	longestRest = time.Second
+	initialBackoff = 10 * time.Millisecond
+	maxBackoff     = time.Second
 )
 
-// parcel is a transaction's marker for the partitions that one broker leads.
-type parcel struct {
+// markerWrite is a transaction's marker for the partitions that one broker leads.
+type markerWrite struct {
 	marker     kmsg.WriteTxnMarkersRequestMarker
 	partitions []kafka.TopicPartition
-	// codes are what became of each partition, once it has arrived; err says that it has not.
+	// codes holds the result for each partition once the broker has responded. err is set if the request failed.
 	codes []errors.Code
 	err   error
 }
 
-// do begins a task of a state; the goroutine ends with ctx, which ends with the coordination
-// of the partition.
+// do starts a task of the state machine. The goroutine exits when ctx is done, which happens when this broker stops coordinating the partition.
 func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.LeaderEpoch, task any) {
 	c.tasks.Go(func() {
 		switch task := task.(type) {
@@ -40,51 +38,50 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.L
 			c.metrics.Ending.Add(1)
 			defer c.metrics.Ending.Add(-1)
 			if c.mark(ctx, task, epoch) {
-				c.tell(ctx, p, txn.Marked{Markers: task})
+				c.submitUntilWritten(ctx, p, txn.Marked{Markers: task})
 			}
 		case txn.Abort:
-			if id, err := c.cfg.NewID(ctx); err == nil { // else its timer fires again
+			if id, err := c.cfg.NewID(ctx); err == nil { // ok error, the timer fires again
 				task.Fresh = id
-				c.tell(ctx, p, task)
+				c.submitUntilWritten(ctx, p, task)
 			}
 		}
 	})
 }
 
-// tell gives an event to a state until it is written, or somebody else has to do that.
-func (c *Coordinator) tell(ctx context.Context, p kafka.PartitionID, e core.Event) {
-	for rest := firstRest; ; rest = min(2*rest, longestRest) {
+// submitUntilWritten retries an event until it is written or this broker is no longer the coordinator.
+func (c *Coordinator) submitUntilWritten(ctx context.Context, p kafka.PartitionID, e core.Event) {
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		_, code := c.Ask(ctx, p, core.Request{Event: e})
-		if code == errors.None || code == errors.NotCoordinator || !clock.Rest(ctx, rest) {
+		if code == errors.None || code == errors.NotCoordinator || !clock.Rest(ctx, backoff) {
 			return
 		}
 	}
 }
 
-// mark writes the markers of a transaction until all its partitions have them. False when
-// ctx ends first.
+// mark writes a transaction's markers, retrying until every partition has one. It returns false if ctx is done first.
 func (c *Coordinator) mark(ctx context.Context, m txn.Markers, epoch kafka.LeaderEpoch) bool {
 	left := m.Partitions
-	for rest := firstRest; ; rest = min(2*rest, longestRest) {
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		var stranded int
 		if left, stranded = c.markOnce(ctx, m, epoch, left); len(left) == 0 {
 			return true
 		}
 		c.metrics.Stranded.Add(int64(stranded))
-		on := clock.Rest(ctx, rest)
+		ok := clock.Rest(ctx, backoff)
 		c.metrics.Stranded.Add(-int64(stranded))
-		if !on {
+		if !ok {
 			return false
 		}
 	}
 }
 
-// markOnce sends the markers to who leads the partitions now. It returns those that have none
-// yet, and how many of them nobody leads. What has been deleted needs none.
+// markOnce sends the markers to the partitions' current leaders. It returns the partitions that still need a marker and the number of them that have
+// no leader. Deleted partitions need no marker.
 func (c *Coordinator) markOnce(ctx context.Context, m txn.Markers, epoch kafka.LeaderEpoch, partitions []kafka.TopicPartition) (
 	left []kafka.TopicPartition, stranded int,
 ) {
-	led := map[kafka.BrokerID]*parcel{}
+	led := map[kafka.BrokerID]*markerWrite{}
 	for _, p := range partitions {
 		leader, exists := c.cfg.Leader(p)
 		switch {
@@ -92,7 +89,7 @@ func (c *Coordinator) markOnce(ctx context.Context, m txn.Markers, epoch kafka.L
 		case leader == kafka.NoLeader:
 			left = append(left, p)
 		case led[leader] == nil:
-			led[leader] = &parcel{partitions: []kafka.TopicPartition{p}}
+			led[leader] = &markerWrite{partitions: []kafka.TopicPartition{p}}
 		default:
 			led[leader].partitions = append(led[leader].partitions, p)
 		}
@@ -110,18 +107,18 @@ func (c *Coordinator) markOnce(ctx context.Context, m txn.Markers, epoch kafka.L
 	return left, stranded
 }
 
-// unmarked are the partitions of a parcel that have no marker yet.
-func (c *Coordinator) unmarked(m txn.Markers, leader kafka.BrokerID, p *parcel) (left []kafka.TopicPartition) {
+// unmarked returns the partitions of a marker write that still need a marker.
+func (c *Coordinator) unmarked(m txn.Markers, leader kafka.BrokerID, p *markerWrite) (left []kafka.TopicPartition) {
 	if p.err != nil {
-		c.cfg.Logger.Debug("markers did not arrive", "transactional_id", m.TransactionalID, "broker", leader, "error", p.err)
+		c.cfg.Logger.Debug("failed to send transaction markers", "transactional_id", m.TransactionalID, "broker", leader, "error", p.err)
 		return p.partitions
 	}
 	for i, tp := range p.partitions {
 		switch code := p.codes[i]; {
 		case !txn.Ended(code):
 			left = append(left, tp)
-		case code == errors.InvalidProducerEpoch: // whoever has a later epoch has ended this transaction
-			c.cfg.Logger.Warn("a partition has seen a later epoch than that of the marker", "transactional_id", m.TransactionalID,
+		case code == errors.InvalidProducerEpoch: // the transaction was already ended with a later epoch
+			c.cfg.Logger.Warn("transaction marker rejected: partition has a later producer epoch", "transactional_id", m.TransactionalID,
 				"partition", tp.String(), "producer_id", int64(m.Producer.ID), "producer_epoch", m.Producer.Epoch, "error", code)
 		}
 	}
@@ -138,34 +135,33 @@ func markerOf(m txn.Markers, epoch kafka.LeaderEpoch, partitions []kafka.TopicPa
 	return out
 }
 
-// writeMarkers is one WriteTxnMarkers. Its answer is by producer id, and each parcel is of
-// another one.
-func writeMarkers(ctx context.Context, by courier.Link, parcels []*parcel) error {
+// writeMarkers sends one WriteTxnMarkers request. The response is keyed by producer ID, so each item must have a different ID.
+func writeMarkers(ctx context.Context, conn courier.Link, writes []*markerWrite) error {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
-	for _, p := range parcels {
+	for _, p := range writes {
 		req.Markers = append(req.Markers, p.marker)
 	}
-	body, err := by.Do(ctx, req)
+	body, err := conn.Do(ctx, req)
 	if err != nil {
 		return err
 	}
-	type place struct {
+	type resultKey struct {
 		producer  int64
 		topic     string
 		partition int32
 	}
-	told := map[place]errors.Code{}
+	results := map[resultKey]errors.Code{}
 	for _, m := range body.(*kmsg.WriteTxnMarkersResponse).Markers {
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
-				told[place{m.ProducerID, t.Topic, p.Partition}] = errors.Code(p.ErrorCode)
+				results[resultKey{m.ProducerID, t.Topic, p.Partition}] = errors.Code(p.ErrorCode)
 			}
 		}
 	}
-	for _, p := range parcels {
+	for _, p := range writes {
 		p.codes = make([]errors.Code, len(p.partitions))
 		for i, tp := range p.partitions {
-			code, ok := told[place{p.marker.ProducerID, tp.Topic, int32(tp.Partition)}]
+			code, ok := results[resultKey{p.marker.ProducerID, tp.Topic, int32(tp.Partition)}]
 			if !ok {
 				code = errors.UnknownServerError
 			}

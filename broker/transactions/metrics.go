@@ -6,16 +6,14 @@ import (
 	"kvorum/broker/statelog"
 )
 
-// Metrics are counters of the coordinator since its start, and what it is at
-// (TransactionMarkerChannelManager in Apache Kafka).
+// Metrics holds the coordinator's gauges and its counters since it started (TransactionMarkerChannelManager in Apache Kafka).
 type Metrics struct {
 	*statelog.Metrics
-	// Ending are the transactions that are decided and not complete.
+	// Ending is the number of transactions that are prepared but not complete.
 	Ending atomic.Int64
-	// Stranded are the markers that wait because nobody leads their partitions
-	// (UnknownDestinationQueueSize).
+	// Stranded is the number of markers that are waiting because their partitions have no leader (UnknownDestinationQueueSize).
 	Stranded atomic.Int64
 }
 
-// Metrics are the coordinator's counters.
+// Metrics returns the coordinator's metrics.
 func (c *Coordinator) Metrics() *Metrics { return &c.metrics }

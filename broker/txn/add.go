@@ -10,52 +10,51 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// add adds partitions to a transaction, which begins with the first of them
-// (TransactionCoordinator.handleAddPartitionsToTransaction). While the transaction before
-// ends the producer may have an id already that is the present one only after it, so that
-// this is looked at first.
+// add adds partitions to a transaction, and the first partition starts the transaction (TransactionCoordinator.handleAddPartitionsToTransaction). It
+// checks for a completing transaction before it checks the producer ID, because the producer may already have a new ID that becomes current only
+// after completion.
 func (t *step) add(token core.Token, q Add) {
 	e, known := t.entries.Get(q.TransactionalID)
 	switch {
-	case !known, planted.Is(planted.LookAtProducerFirst) && e.present.ID != q.Producer.ID:
-		t.refuse(token, errors.InvalidProducerIDMapping)
+	case !known, planted.Is(planted.LookAtProducerFirst) && e.current.ID != q.Producer.ID:
+		t.reject(token, errors.InvalidProducerIDMapping)
 	case e.ending() && q.Patient:
 		t.hold(token, e.id, q)
 	case e.ending():
-		t.refuse(token, errors.ConcurrentTransactions)
-	case e.present.ID != q.Producer.ID:
-		t.refuse(token, errors.InvalidProducerIDMapping)
-	case e.present.Epoch != q.Producer.Epoch:
-		t.refuse(token, errors.ProducerFenced)
+		t.reject(token, errors.ConcurrentTransactions)
+	case e.current.ID != q.Producer.ID:
+		t.reject(token, errors.InvalidProducerIDMapping)
+	case e.current.Epoch != q.Producer.Epoch:
+		t.reject(token, errors.ProducerFenced)
 	case e.open() && e.hasAll(q.Partitions):
-		t.repeat(token, e, q.Version)
+		t.confirmUnchanged(token, e, q.Version)
 	default:
 		next := e.changed()
 		if !e.open() {
 			next.state, next.startMs = kmsg.TransactionStateOngoing, t.env.WallMs
-			t.limit(next, int64(next.timeoutMs))
+			t.startTimeout(next, int64(next.timeoutMs))
 		}
 		next.partitions = ordered(slices.Concat(e.partitions, q.Partitions))
 		next.version, next.updateMs = q.Version, t.env.WallMs
 		t.save(next)
-		t.answer(token, Answer{Producer: next.present})
+		t.respond(token, Answer{Producer: next.current})
 	}
 }
 
-// Verify says of each partition whether it is in the producer's transaction, which is open
-// (TransactionCoordinator.handleVerifyPartitionsInTransaction). It reads a state of New.
+// Verify reports, for each partition, whether it is part of the producer's ongoing transaction
+// (TransactionCoordinator.handleVerifyPartitionsInTransaction). s must have been created by New.
 func Verify(s core.State, q Add) []errors.Code {
 	e, known := s.(*state).entries.Get(q.TransactionalID)
 	code := errors.None
 	switch {
-	case !known || e.present.ID != q.Producer.ID:
+	case !known || e.current.ID != q.Producer.ID:
 		code = errors.InvalidProducerIDMapping
-	case e.present.Epoch != q.Producer.Epoch:
+	case e.current.Epoch != q.Producer.Epoch:
 		code = errors.ProducerFenced
 	case e.ending():
 		code = errors.ConcurrentTransactions
 	}
-	if known && s.(*state).unsure(e) {
+	if known && s.(*state).inDoubt(e) {
 		code = errors.CoordinatorLoadInProgress
 	}
 	codes := make([]errors.Code, len(q.Partitions))

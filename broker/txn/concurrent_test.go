@@ -14,7 +14,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// drawRequest draws a request of the current producer of a transactional ID, or of a fenced one. Some need more than a batch.
+// drawRequest generates a request from the current or a fenced producer of a transactional ID. Some requests do not fit in a batch.
 func drawRequest(rt *rapid.T, s *state, level int16, fresh kafka.ProducerID) core.Event {
 	id := rapid.SampledFrom([]string{"x", "y", strings.Repeat("z", math.MaxInt16)}).Draw(rt, "transactional ID")
 	p, version := Nobody, min(level, rapid.SampledFrom(versions).Draw(rt, "client version"))
@@ -42,10 +42,10 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 	rollbacks := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		w, log := newWorld(t, rapid.SampledFrom(versions).Draw(rt, "version")), memlog.New(t)
-		log.MaxBytes = 33_000 // the longest ID fits with few partitions only
+		log.MaxBytes = 33_000 // the longest ID fits only with a few partitions
 		d := memlog.NewDriver(rt, log, New, &w.config, rapid.SampledFrom([]batch.Codec{batch.None, batch.LZ4}).Draw(rt, "codec").Default())
 		var events []core.Event
-		ask := func(rt *rapid.T) {
+		submit := func(rt *rapid.T) {
 			for range rapid.IntRange(1, 5).Draw(rt, "requests") {
 				w.fresh++
 				events = append(events, drawRequest(rt, d.Live().(*state), w.config.Version, w.fresh))
@@ -54,11 +54,11 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 				if m, ok := d.Tasks[0].(Markers); ok {
 					events = append(events, Marked{m})
 				}
-				d.Tasks = append(d.Tasks[1:], d.Tasks[0]) // the shell repeats it if the append fails
+				d.Tasks = append(d.Tasks[1:], d.Tasks[0]) // the shell retries it if the append fails
 			}
 		}
 		rt.Repeat(map[string]func(*rapid.T){
-			"ask": ask, "ask again": ask,
+			"ask": submit, "ask again": submit,
 			"wait":    func(rt *rapid.T) { d.Advance(rapid.Int64Range(1, 6000).Draw(rt, "ms")) },
 			"disturb": func(rt *rapid.T) { d.Disturb(rapid.IntRange(0, memlog.Disturbances-1).Draw(rt, "fault")) },
 			"": func(rt *rapid.T) {
@@ -77,7 +77,7 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 		rollbacks += d.Notes[core.AppendFailed]
 	})
 	if rollbacks == 0 {
-		t.Error("no append failed, so the histories prove little")
+		t.Error("no append failed, so rollbacks were not tested")
 	}
 }
 
@@ -88,11 +88,11 @@ func TestHeldRequestFailsWithTheWriteThatWouldReleaseIt(t *testing.T) {
 	held, marked := d.Turn(adding(p, 0, "b"))[0], Marked{d.Tasks[0].(Markers)}
 	d.Log.Fail(errors.NotEnoughReplicas.Err())
 	if d.Turn(marked); held.Code != errors.CoordinatorNotAvailable {
-		t.Fatalf("the held request: answered %t with %v", held.Answered, held.Code)
+		t.Fatalf("held request: got answered=%t with %v, want COORDINATOR_NOT_AVAILABLE", held.Answered, held.Code)
 	}
 	d.Heal()
 	d.Turn(marked)
 	if e, _ := d.Live().(*state).entries.Get("x"); !e.idle() {
-		t.Errorf("the failed request was carried out later: the transaction is %s", e.state)
+		t.Errorf("failed request was executed later: transaction is in state %s", e.state)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Describe tells of one transactional id. It reads a state of New.
+// Describe returns the state of one transactional ID. s must have been created by New.
 func Describe(s core.State, id string) kmsg.DescribeTransactionsResponseTransactionState {
 	d := kmsg.NewDescribeTransactionsResponseTransactionState()
 	d.TransactionalID = id
@@ -21,52 +21,51 @@ func Describe(s core.State, id string) kmsg.DescribeTransactionsResponseTransact
 		return d
 	}
 	d.State, d.TimeoutMillis, d.StartTimestamp = s.(*state).nameOf(e), e.timeoutMs, e.startMs
-	d.ProducerID, d.ProducerEpoch = int64(e.present.ID), e.present.Epoch
+	d.ProducerID, d.ProducerEpoch = int64(e.current.ID), e.current.Epoch
 	for topic, partitions := range kafka.ByTopic(e.partitions) {
 		d.Topics = append(d.Topics, kmsg.DescribeTransactionsResponseTransactionStateTopic{Topic: topic, Partitions: partitions})
 	}
 	return d
 }
 
-// Filter says which transactional ids are wanted; its zero value, with LongerThanMs -1,
-// lets all pass.
+// Filter selects transactional IDs. A Filter with LongerThanMs set to -1 and no other field set matches all IDs.
 type Filter struct {
-	States    []string // by the names of Known; others fit nobody
+	States    []string // state names accepted by Known; other names match nothing
 	Producers []int64
-	// LongerThanMs is how long ago a transaction has begun at least.
+	// LongerThanMs matches transactions that started more than this many milliseconds ago.
 	LongerThanMs int64
-	// IDs has to match the id; nil: any.
+	// IDs must match the transactional ID. Nil matches every ID.
 	IDs *regexp.Regexp
 }
 
-// Known reports whether there is a state of that name (TransactionState.fromName).
+// Known reports whether name is a valid transaction state (TransactionState.fromName).
 func Known(name string) bool { return slices.Contains(kmsg.TransactionStateStrings(), name) }
 
-// unknown is the state of an id of which records are missing, as Apache's clients have a name
-// for it (TransactionState.UNKNOWN).
+// unknown is the reported state of a transactional ID whose records may be missing. Apache Kafka's clients recognize the name
+// (TransactionState.UNKNOWN).
 const unknown = "Unknown"
 
 func (s *state) nameOf(e *entry) string {
-	if s.unsure(e) {
+	if s.inDoubt(e) {
 		return unknown
 	}
 	return e.state.String()
 }
 
-func (f *Filter) fits(e *entry, state string, wallMs int64) bool {
+func (f *Filter) matches(e *entry, state string, wallMs int64) bool {
 	return (len(f.States) == 0 || slices.Contains(f.States, state)) &&
-		(len(f.Producers) == 0 || slices.Contains(f.Producers, int64(e.present.ID))) &&
+		(len(f.Producers) == 0 || slices.Contains(f.Producers, int64(e.current.ID))) &&
 		(f.LongerThanMs < 0 || wallMs-e.startMs > f.LongerThanMs) &&
 		(f.IDs == nil || f.IDs.MatchString(e.id))
 }
 
-// List lists the ids that fit, in their order. It reads a state of New.
+// List returns the transactional IDs that match f, in sorted order. s must have been created by New.
 func List(s core.State, f Filter, wallMs int64) []kmsg.ListTransactionsResponseTransactionState {
 	var found []kmsg.ListTransactionsResponseTransactionState
 	s.(*state).entries.Scan(func(id string, e *entry) bool {
-		if state := s.(*state).nameOf(e); f.fits(e, state, wallMs) {
+		if state := s.(*state).nameOf(e); f.matches(e, state, wallMs) {
 			found = append(found, kmsg.ListTransactionsResponseTransactionState{
-				TransactionalID: id, ProducerID: int64(e.present.ID), TransactionState: state,
+				TransactionalID: id, ProducerID: int64(e.current.ID), TransactionState: state,
 			})
 		}
 		return true

@@ -1,24 +1,21 @@
-// Package txn is the coordinator of transactions as a pure core: events in, records,
-// answers, timers and tasks out, and the state is the fold of the records.
+// Package txn is the transaction coordinator's state machine. It takes events and produces records, responses, timers and tasks, without doing any
+// I/O. Its state is the fold of its records.
 //
-//	                 partitions              EndTxn, InitProducerId,
-//	InitProducerId   of topics and groups    or no time left         all have their markers
+//	                 add partitions          EndTxn, InitProducerId
+//	InitProducerId   or offsets              or timeout              all markers written
 //	───────▶ Empty ───────────▶ Ongoing ─────────────▶ PrepareCommit ─────────▶ CompleteCommit
 //	                                                   PrepareAbort             CompleteAbort
 //
-// One State holds the transactional ids of one partition of __transaction_state;
-// broker/statelog runs it, and broker/transactions is the shell around both. The record of
-// a Prepare state is the decision: once that is committed nothing changes it, and the task
-// that it comes with (Markers) is given again by each coordinator until all partitions of
-// the transaction have the marker.
+// One State holds the transactional IDs of one partition of __transaction_state. broker/statelog runs it, and broker/transactions is the shell around
+// both. The PrepareCommit or PrepareAbort record is the decision. Once that record is committed, the outcome cannot change, and each coordinator
+// reissues its Markers task until every partition of the transaction has the marker.
 //
-// The behaviour is that of TransactionCoordinator and TransactionMetadata of Apache Kafka
-// 4.3, for clients of the protocol before KIP-890 (version 0 here) and since (2), side by
-// side. What differs:
+// The behavior matches TransactionCoordinator and TransactionMetadata in Apache Kafka 4.3. Clients that use the protocol from before KIP-890 (version
+// 0 here) can coexist with clients that use version 2. The differences from Apache Kafka are:
 //
-//   - Who comes while a transaction ends is held for a moment, and not told at once to come
-//     again: some clients do not.
-//   - A producer that is fenced does not end the transaction of the one that has fenced it.
-//   - Who wants to commit what was aborted meanwhile is fenced; INVALID_TXN_STATE ends
-//     clients for good (KAFKA-20785).
+//   - A request that arrives while a transaction is completing is held briefly instead of failing immediately with CONCURRENT_TRANSACTIONS, because
+//     some clients do not retry.
+//   - A fenced producer cannot end the transaction of the producer that fenced it.
+//   - A producer that tries to commit a transaction that has already been aborted is fenced, because INVALID_TXN_STATE is fatal for clients
+//     (KAFKA-20785).
 package txn

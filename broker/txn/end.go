@@ -11,88 +11,87 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// finish is the end of a transaction as its producer wants it
-// (TransactionCoordinator.handleEndTransaction). It is answered once that is decided.
-func (t *step) finish(token core.Token, q End) {
+// endTxn commits or aborts a transaction at the producer's request (TransactionCoordinator.handleEndTransaction). The response is sent once the
+// decision is committed.
+func (t *step) endTxn(token core.Token, q End) {
 	e, known := t.entries.Get(q.TransactionalID)
 	switch {
 	case !known:
-		t.refuse(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errors.InvalidProducerIDMapping)
 	case q.Version < 2:
-		t.finishInEpoch(token, q, e)
+		t.endTxnV0(token, q, e)
 	default:
-		t.finishEpoch(token, q, e)
+		t.endTxnV2(token, q, e)
 	}
 }
 
-// finishInEpoch is for clients that keep their epoch: those that ask again cannot be told
-// from those that ask for the first time, and both are told the same.
-func (t *step) finishInEpoch(token core.Token, q End, e *entry) {
+// endTxnV0 handles clients that keep their epoch across transactions. A retry cannot be distinguished from a first attempt, so both get the same
+// response.
+func (t *step) endTxnV0(token core.Token, q End, e *entry) {
 	switch {
-	case e.present.ID != q.Producer.ID:
-		t.refuse(token, errors.InvalidProducerIDMapping)
-	case e.present.Epoch != q.Producer.Epoch:
-		t.refuse(token, errors.ProducerFenced)
+	case e.current.ID != q.Producer.ID:
+		t.reject(token, errors.InvalidProducerIDMapping)
+	case e.current.Epoch != q.Producer.Epoch:
+		t.reject(token, errors.ProducerFenced)
 	case e.ending():
 		t.hold(token, e.id, q)
 	case e.open():
 		t.decide(token, q, e)
 	case e.state == completed(q.Commit):
-		t.repeat(token, e, q.Version)
+		t.confirmUnchanged(token, e, q.Version)
 	default:
-		t.refuse(token, errors.InvalidTxnState)
+		t.reject(token, errors.InvalidTxnState)
 	}
 }
 
-// repeat says that what a client wants is so already. Before version 2 a producer keeps its epoch, and
-// a coordinator that has not heard of its successor would take the next transaction for the one that it
-// knows: its records could be added to that, or it could be told to be committed. So the entry is written
-// again, which only the present coordinator can have committed. Apache's answers from memory.
-func (t *step) repeat(token core.Token, e *entry, version int16) {
+// confirmUnchanged responds to a request that is already satisfied. Before version 2, a producer keeps its epoch, so a stale coordinator could
+// mistake the producer's next transaction for the one that it knows. It could then add the new partitions to the old transaction or report the new
+// one as committed. To prevent this, the entry is written again, because only the current coordinator can commit the write. Apache Kafka responds
+// from memory.
+func (t *step) confirmUnchanged(token core.Token, e *entry, version int16) {
 	if version < 2 {
 		same := *e
 		t.save(&same)
 	}
-	t.answer(token, Answer{Producer: e.present})
+	t.respond(token, Answer{Producer: e.current})
 }
 
-// finishEpoch is for clients that have an epoch for each transaction (KIP-890). The end of
-// one that has written nothing is an abort, and takes an epoch like any other.
-func (t *step) finishEpoch(token core.Token, q End, e *entry) {
-	again := e.follows(q.Producer)
+// endTxnV2 handles clients that use a new epoch for each transaction (KIP-890). Ending an empty transaction is an abort and bumps the epoch like any
+// other.
+func (t *step) endTxnV2(token core.Token, q End, e *entry) {
+	isRetry := e.follows(q.Producer)
 	switch {
 	case e.ending():
 		t.hold(token, e.id, q)
-	case e.present.ID != q.Producer.ID && !again:
-		t.refuse(token, errors.InvalidProducerIDMapping)
-	case e.present != q.Producer && !again:
-		t.refuse(token, errors.ProducerFenced)
-	case e.open(), !again && !q.Commit:
+	case e.current.ID != q.Producer.ID && !isRetry:
+		t.reject(token, errors.InvalidProducerIDMapping)
+	case e.current != q.Producer && !isRetry:
+		t.reject(token, errors.ProducerFenced)
+	case e.open(), !isRetry && !q.Commit:
 		t.decide(token, q, e)
-	case !again:
-		t.refuse(token, errors.InvalidTxnState)
+	case !isRetry:
+		t.reject(token, errors.InvalidTxnState)
 	case e.state == completed(q.Commit):
-		t.answer(token, Answer{Producer: e.present})
+		t.respond(token, Answer{Producer: e.current})
 	case q.Commit && !planted.Is(planted.ConfuseLateCommit):
-		t.refuse(token, errors.ProducerFenced) // the coordinator has aborted it meanwhile
+		t.reject(token, errors.ProducerFenced) // the coordinator has already aborted the transaction
 	default:
-		t.refuse(token, errors.InvalidTxnState)
+		t.reject(token, errors.InvalidTxnState)
 	}
 }
 
-// follows reports whether the present producer is the one after p because p's transaction
-// has ended: then p asks again for what it did not hear the answer of. Where the end took no
-// epoch the present producer has fenced p. One that was fenced down to the last epoch has no
-// successor that it could be told of.
+// follows reports whether the current producer epoch resulted from ending p's transaction, which means that p is retrying after a lost response. If
+// ending the transaction did not bump the epoch, the current producer has fenced p instead. A producer that was fenced with the maximum epoch has no
+// successor that could be returned to it.
 func (e *entry) follows(p Producer) bool {
 	ended := e.state == kmsg.TransactionStateCompleteCommit || e.state == kmsg.TransactionStateCompleteAbort
-	if !ended || e.version < 2 || e.present.Epoch == maxEpoch {
+	if !ended || e.version < 2 || e.current.Epoch == maxEpoch {
 		return false
 	}
-	if p.ID == e.present.ID {
-		return p.Epoch+1 == e.present.Epoch
+	if p.ID == e.current.ID {
+		return p.Epoch+1 == e.current.Epoch
 	}
-	return p == Producer{e.previous, maxEpoch - 1} && e.present.Epoch == 0
+	return p == Producer{e.previous, maxEpoch - 1} && e.current.Epoch == 0
 }
 
 func completed(commit bool) kmsg.TransactionState {
@@ -103,42 +102,41 @@ func completed(commit bool) kmsg.TransactionState {
 }
 
 func (t *step) decide(token core.Token, q End, e *entry) {
-	if next := t.conclude(e, q.Commit, q.Version, q.Fresh); next != nil {
-		t.answer(token, Answer{Producer: next.successor()})
+	if next := t.prepare(e, q.Commit, q.Version, q.Fresh); next != nil {
+		t.respond(token, Answer{Producer: next.successor()})
 	} else {
 		t.needID(token)
 	}
 }
 
-// conclude writes the decision over a transaction, and has its markers written once that is
-// committed. It returns what the entry is then, nil where a fresh id is needed first: by
-// version 2 the end takes an epoch, and the last one that a producer may have is used up.
-func (t *step) conclude(e *entry, commit bool, version int16, fresh kafka.ProducerID) *entry {
+// prepare writes the commit or abort decision and issues the task that writes the markers once the decision is committed. It returns the updated
+// entry, or nil if a new producer ID is needed first. That happens with version 2, which bumps the epoch, if the producer's epochs are exhausted.
+func (t *step) prepare(e *entry, commit bool, version int16, fresh kafka.ProducerID) *entry {
 	next := e.changed()
 	if version >= 2 {
-		if exhausted(e.present.Epoch) {
+		if exhausted(e.current.Epoch) {
 			if fresh == noProducer {
 				return nil
 			}
 			next.next = fresh
 		}
-		next.last, next.present.Epoch = e.present.Epoch, epochAfter(e.present.Epoch)
+		next.last, next.current.Epoch = e.current.Epoch, epochAfter(e.current.Epoch)
 	}
 	if next.state = kmsg.TransactionStatePrepareAbort; commit {
 		next.state = kmsg.TransactionStatePrepareCommit
 	}
-	if !e.open() { // nothing was written in it
+	if !e.open() { // the transaction is empty
 		next.startMs = t.env.WallMs
 	}
 	next.version, next.updateMs = version, t.env.WallMs
 	t.save(next)
 	t.stop(timeoutTimer, e.id)
-	t.carryOut(next)
+	t.requestMarkers(next)
 	return next
 }
 
-// carryOut has the markers of a decision written, where there are partitions that need them.
-func (t *step) carryOut(e *entry) {
+// requestMarkers issues the marker task for a prepared transaction, or completes the transaction if it has no partitions.
+func (t *step) requestMarkers(e *entry) {
 	if len(e.partitions) == 0 {
 		t.complete(e)
 	} else {
@@ -155,69 +153,68 @@ func epochAfter(epoch int16) int16 {
 
 func (e *entry) markers() Markers {
 	return Markers{
-		TransactionalID: e.id, Decision: e.at, Producer: e.present, Commit: e.state == kmsg.TransactionStatePrepareCommit,
+		TransactionalID: e.id, Decision: e.at, Producer: e.current, Commit: e.state == kmsg.TransactionStatePrepareCommit,
 		Version: e.version, Partitions: e.partitions,
 	}
 }
 
-// marked takes note that nothing of a transaction is left to do. Who has not heard in time that
-// this is written says it again, and may come when the producer's next one is decided: that
-// has to wait for its own markers (KAFKA-10080).
+// marked completes a transaction whose markers have all been written. If the response is late, the shell resubmits the event, possibly after the
+// producer's next transaction has been prepared. That transaction must wait for its own markers (KAFKA-10080).
 func (t *step) marked(token core.Token, q Marked) {
 	if e, known := t.entries.Get(q.TransactionalID); known && e.ending() && e.at == q.Decision {
 		t.complete(e)
 	}
-	t.answer(token, Answer{Producer: Nobody})
+	t.respond(token, Answer{Producer: Nobody})
 }
 
-// complete lets the next transaction begin.
+// complete writes the CompleteCommit or CompleteAbort record, which allows the next transaction to start.
 func (t *step) complete(e *entry) {
 	next := e.changed()
 	next.state = completed(e.state == kmsg.TransactionStatePrepareCommit)
-	next.present, next.next, next.partitions, next.updateMs = e.successor(), noProducer, nil, t.env.WallMs
+	next.current, next.next, next.partitions, next.updateMs = e.successor(), noProducer, nil, t.env.WallMs
 	t.save(next)
 	t.release(e.id)
 }
 
-// abort ends an open transaction that its producer does not end, and fences that: it takes
-// one epoch, by either version of the protocol. False: a fresh id is needed first.
+// abort aborts an ongoing transaction on the coordinator's initiative and fences its producer. It bumps the epoch once with either protocol version.
+// It returns false if a new producer ID is needed first.
 func (t *step) abort(e *entry, fresh kafka.ProducerID) bool {
 	switch {
 	case planted.Is(planted.FenceNobody):
-		return t.conclude(e, false, 0, noProducer) != nil
+		return t.prepare(e, false, 0, noProducer) != nil
 	case t.world.Version >= 2:
-		return t.conclude(e, false, 2, fresh) != nil
+		return t.prepare(e, false, 2, fresh) != nil
 	}
 	fenced := *e
-	fenced.present.Epoch, fenced.last = epochAfter(e.present.Epoch), noEpoch
-	return t.conclude(&fenced, false, 0, noProducer) != nil
+	fenced.current.Epoch, fenced.last = epochAfter(e.current.Epoch), noEpoch
+	return t.prepare(&fenced, false, 0, noProducer) != nil
 }
 
-// limit has a transaction aborted after a time; those of a two-phase commit have none.
-func (t *step) limit(e *entry, afterMs int64) {
+// startTimeout schedules the abort of a transaction. Two-phase commit transactions have no timeout.
+func (t *step) startTimeout(e *entry, afterMs int64) {
 	if e.timeoutMs != math.MaxInt32 {
 		t.timer(timeoutTimer, e.id, afterMs)
 	}
 }
 
-// retryAbortMs is when an abort is tried again that needs a fresh id and did not get one.
+// retryAbortMs is the delay before retrying an abort that failed to get a new producer ID.
 const retryAbortMs = 5_000
 
-// timedOut aborts a transaction that has had its time.
+// timedOut aborts a transaction that has timed out.
 func (t *step) timedOut(id string) {
 	e, known := t.entries.Get(id)
 	if !known || !e.open() || t.abort(e, noProducer) {
 		return
 	}
-	t.out.Tasks = append(t.out.Tasks, Abort{TransactionalID: id, Producer: e.present, Fresh: noProducer})
+	t.out.Tasks = append(t.out.Tasks, Abort{TransactionalID: id, Producer: e.current, Fresh: noProducer})
 	t.timer(timeoutTimer, id, retryAbortMs)
 }
 
-// overdue is timedOut with a fresh id.
-func (t *step) overdue(token core.Token, q Abort) {
-	if e, known := t.entries.Get(q.TransactionalID); known && e.open() && e.present == q.Producer && !t.abort(e, q.Fresh) {
+// abortWithNewID is like timedOut but has a new producer ID available.
+func (t *step) abortWithNewID(token core.Token, q Abort) {
+	if e, known := t.entries.Get(q.TransactionalID); known && e.open() && e.current == q.Producer && !t.abort(e, q.Fresh) {
 		t.needID(token)
 		return
 	}
-	t.answer(token, Answer{Producer: Nobody})
+	t.respond(token, Answer{Producer: Nobody})
 }

@@ -9,8 +9,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Producer is a producer's id and epoch, by which a partition's leader tells it from those
-// that it has fenced.
+// Producer is a producer ID and epoch. Partition leaders use it to distinguish the current producer from fenced ones.
 type Producer struct {
 	ID    kafka.ProducerID
 	Epoch int16
@@ -19,59 +18,57 @@ type Producer struct {
 const (
 	noProducer kafka.ProducerID = -1
 	noEpoch    int16            = -1
-	// maxEpoch is never given to a producer, so that one can always be fenced.
+	// maxEpoch is never assigned to a producer, so that a producer can always be fenced.
 	maxEpoch int16 = math.MaxInt16
 )
 
-// Nobody is the Producer of who does not say which one it is.
+// Nobody is the Producer value of a client that does not specify a producer ID and epoch.
 var Nobody = Producer{noProducer, noEpoch}
 
-// exhausted reports whether a producer with the epoch needs another id for its next one.
+// exhausted reports whether a producer with this epoch needs a new producer ID instead of an epoch bump.
 func exhausted(epoch int16) bool { return epoch >= maxEpoch-1 }
 
-// entry is what is known of one transactional id. One that is in a State is not changed.
+// entry is the metadata of one transactional ID. It is immutable once it is stored in a State.
 type entry struct {
 	id string
-	at kafka.Offset // of its newest record
-	// present writes now, and has the epoch of the markers while a transaction ends.
-	present Producer
-	// last is the epoch before, by which a producer goes on that has not heard of the
-	// present one (KIP-360). No record has it.
+	at kafka.Offset // offset of its latest record
+	// current is the current producer. While a transaction is completing, it has the epoch of the markers.
+	current Producer
+	// last is the previous epoch, which a producer may still use if it did not receive the current one (KIP-360). It is not persisted.
 	last int16
-	// previous is the producer id before the newest record. next is the one after a
-	// transaction that has used the epochs up, with epoch 0; noProducer for any other.
+	// previous is the producer ID before the latest record. next is the producer ID to use, with epoch 0, after a transaction that exhausted the epochs.
+	// Otherwise next is noProducer.
 	previous, next kafka.ProducerID
 
 	timeoutMs int32
 	state     kmsg.TransactionState
-	// partitions are those of the transaction, in their order.
+	// partitions holds the transaction's partitions, sorted.
 	partitions        []kafka.TopicPartition
-	startMs, updateMs int64 // startMs is -1 before a transaction
-	// version is that of the protocol by which the transaction was begun or ended: from 2
-	// on its end takes an epoch (KIP-890).
+	startMs, updateMs int64 // startMs is -1 before the first transaction
+	// version is the protocol version with which the transaction was started or ended. From version 2, ending a transaction bumps the epoch (KIP-890).
 	version int16
 }
 
-// changed is a copy for the next record.
+// changed returns a copy of e to modify for the next record.
 func (e *entry) changed() *entry {
 	c := *e
-	c.previous = e.present.ID
+	c.previous = e.current.ID
 	return &c
 }
 
-// ending reports whether the transaction is decided, and markers are missing.
+// ending reports whether the transaction is prepared and waiting for its markers.
 func (e *entry) ending() bool {
 	return e.state == kmsg.TransactionStatePrepareCommit || e.state == kmsg.TransactionStatePrepareAbort
 }
 
 func (e *entry) open() bool { return e.state == kmsg.TransactionStateOngoing }
 
-// successor is who writes after the transaction that ends.
+// successor returns the producer ID and epoch that follow the completing transaction.
 func (e *entry) successor() Producer {
 	if e.next != noProducer {
 		return Producer{e.next, 0}
 	}
-	return e.present
+	return e.current
 }
 
 func (e *entry) has(p kafka.TopicPartition) bool {
@@ -83,7 +80,7 @@ func (e *entry) hasAll(partitions []kafka.TopicPartition) bool {
 	return !slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool { return !e.has(p) })
 }
 
-// ordered sorts partitions and leaves out what is twice there.
+// ordered sorts partitions and removes duplicates.
 func ordered(partitions []kafka.TopicPartition) []kafka.TopicPartition {
 	slices.SortFunc(partitions, kafka.TopicPartition.Compare)
 	return slices.Compact(partitions)

@@ -6,25 +6,24 @@ import (
 	"kvorum/broker/statelog/core"
 )
 
-// One step of expiry looks at so many ids and removes so many, so that the requests of
-// clients come between them.
+// These limits bound the IDs that one expiration step scans and removes, so that client requests can run between steps.
 const (
-	lookedAtOnce  = 20_000
-	expiredAtOnce = 500
+	maxScannedPerStep = 20_000
+	maxExpiredPerStep = 500
 )
 
-// expire removes ids that nobody has used for long (removeExpiredTransactionalIds), from one
-// on; the rest is next, or all of it again after the interval.
+// expire removes idle transactional IDs that have expired, scanning from the given ID (removeExpiredTransactionalIds). It schedules the rest of the
+// scan immediately or, if the scan is finished, a new scan after the cleanup interval.
 func (t *step) expire(from string) {
 	var expired []string
-	looked, next := 0, ""
+	scanned, next := 0, ""
 	t.entries.Ascend(from, func(id string, e *entry) bool {
-		if looked == lookedAtOnce || len(expired) == expiredAtOnce {
+		if scanned == maxScannedPerStep || len(expired) == maxExpiredPerStep {
 			next = id
 			return false
 		}
-		looked++
-		if e.idle() && !t.unsure(e) && e.updateMs <= t.env.WallMs-t.world.ExpirationMs {
+		scanned++
+		if e.idle() && !t.inDoubt(e) && e.updateMs <= t.env.WallMs-t.world.ExpirationMs {
 			expired = append(expired, id)
 		}
 		return true

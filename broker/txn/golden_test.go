@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// golden are the records of a partition of __transaction_state that an Apache broker wrote.
+// golden returns the records of a __transaction_state partition that Apache Kafka wrote.
 func golden(t testing.TB, name string) []core.Record {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join("testdata", name))
@@ -35,13 +35,13 @@ func golden(t testing.TB, name string) []core.Record {
 		}
 	}
 	if len(all) != 19 {
-		t.Fatalf("%s has %d records", name, len(all))
+		t.Fatalf("%s has %d records, want 19", name, len(all))
 	}
 	return all
 }
 
-// same reports whether two values say the same in as many bytes: Apache's topics are in the
-// order of a hash table.
+// same reports whether two values are equivalent and have the same length. The bytes can differ because Apache Kafka writes topics in hash table
+// order.
 func same(t testing.TB, a, b []byte) bool {
 	t.Helper()
 	x, err := parse("", a)
@@ -55,9 +55,9 @@ func same(t testing.TB, a, b []byte) bool {
 	return len(a) == len(b) && reflect.DeepEqual(x, y) && (len(x.partitions) > 1 || bytes.Equal(a, b))
 }
 
-// The same requests lead to the records that Apache's coordinators wrote, byte for byte: of
-// 3.9.2, where the producer keeps its epoch, and of 4.3.1 at transaction.version 2.
-func TestApacheDecidesTheSame(t *testing.T) {
+// The same requests produce the same records as in Apache Kafka, byte for byte. The test covers 3.9.2, where the producer keeps its epoch, and 4.3.1
+// with transaction.version 2.
+func TestMatchesApacheKafka(t *testing.T) {
 	for name, level := range map[string]int16{"apache-3.9.2/transactions-0.log": 0, "apache-4.3.1/transactions-0.log": 2} {
 		w := newWorld(t, level)
 		var producer Producer
@@ -70,7 +70,7 @@ func TestApacheDecidesTheSame(t *testing.T) {
 			var event core.Event
 			switch e.state {
 			case kmsg.TransactionStateEmpty:
-				w.fresh = e.present.ID - 1
+				w.fresh = e.current.ID - 1
 				event = Init{TransactionalID: e.id, TimeoutMs: e.timeoutMs, Expected: Nobody, Fresh: noProducer}
 			case kmsg.TransactionStateOngoing:
 				event = Add{TransactionalID: e.id, Producer: producer, Partitions: e.partitions, Version: level}
@@ -79,23 +79,23 @@ func TestApacheDecidesTheSame(t *testing.T) {
 			default:
 				event = Marked{w.tasks[len(w.tasks)-1].(Markers)}
 			}
-			if a := w.ask(event); a.Code != 0 {
-				t.Fatalf("%s, record %d: %T is answered %v", name, i, event, a.Code)
+			if a := w.submit(event); a.Code != 0 {
+				t.Fatalf("%s, record %d: %T failed with %v", name, i, event, a.Code)
 			} else if a.Producer != Nobody {
 				producer = a.Producer
 			}
 			if len(w.log) != i+1 {
-				t.Fatalf("%s: %d records after %T, Apache has %d", name, len(w.log), event, i+1)
+				t.Fatalf("%s: got %d records after %T, Apache Kafka wrote %d", name, len(w.log), event, i+1)
 			}
 			if got := w.log[i]; !bytes.Equal(got.Key, want.Key) || !same(t, got.Value, want.Value) {
-				t.Errorf("%s, record %d: %x %x, Apache wrote %x %x", name, i, got.Key, got.Value, want.Key, want.Value)
+				t.Errorf("%s, record %d: got %x %x, Apache Kafka wrote %x %x", name, i, got.Key, got.Value, want.Key, want.Value)
 			}
 		}
 		w.check()
 	}
 }
 
-// Every value comes out of the encoder as Apache's wrote it.
+// Re-encoding a value reproduces what Apache Kafka wrote.
 func TestApacheRecordsRoundTrip(t *testing.T) {
 	for name, level := range map[string]int16{"apache-3.9.2/transactions-0.log": 0, "apache-4.3.1/transactions-0.log": 1} {
 		for i, r := range golden(t, name) {
@@ -104,22 +104,22 @@ func TestApacheRecordsRoundTrip(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := e.value(level); !same(t, got, r.Value) {
-				t.Errorf("%s, record %d: %x, Apache wrote %x", name, i, got, r.Value)
+				t.Errorf("%s, record %d: got %x, Apache Kafka wrote %x", name, i, got, r.Value)
 			}
 		}
 	}
 }
 
-func TestWhatCannotBeLoaded(t *testing.T) {
+func TestLoadRejectsInvalidRecords(t *testing.T) {
 	good := golden(t, "apache-4.3.1/transactions-0.log")[1]
 	later := bytes.Clone(good.Value)
-	later[1] = newestValue + 1
+	later[1] = maxValueVersion + 1
 	dead := bytes.Clone(good.Value)
 	dead[2+8+2+4] = byte(kmsg.TransactionStateDead)
 	for name, r := range map[string]core.Record{
-		"no key": {Value: good.Value}, "half a key": {Key: good.Key[:7], Value: good.Value}, "no value": {Key: good.Key, Value: []byte{}},
-		"half a value": {Key: good.Key, Value: good.Value[:20]}, "a later version": {Key: good.Key, Value: later},
-		"a state that is not written": {Key: good.Key, Value: dead},
+		"no key": {Value: good.Value}, "truncated key": {Key: good.Key[:7], Value: good.Value}, "empty value": {Key: good.Key, Value: []byte{}},
+		"truncated value": {Key: good.Key, Value: good.Value[:20]}, "unknown version": {Key: good.Key, Value: later},
+		"state that is never stored": {Key: good.Key, Value: dead},
 	} {
 		s := New().(*state)
 		if err := s.Load(3, -1, r.Key, r.Value); err == nil || s.end != 0 || s.entries.Len() != 0 {
@@ -128,10 +128,10 @@ func TestWhatCannotBeLoaded(t *testing.T) {
 	}
 	s := New().(*state)
 	if err := s.Load(3, -1, []byte{0, 1, 2}, good.Value); err != nil || s.end != 4 || s.entries.Len() != 0 {
-		t.Errorf("a later kind of key: %v, %s", err, s)
+		t.Errorf("unknown key type: got %v, %s", err, s)
 	}
 	if n := Nothing(); s.Load(4, -1, n.Key, n.Value) != nil || s.end != 5 {
-		t.Errorf("nothing is %s", s)
+		t.Errorf("state after the no-op record: %s", s)
 	}
 }
 
@@ -147,9 +147,9 @@ func FuzzLoad(f *testing.F) {
 			return
 		}
 		for _, e := range s.entries.Values() {
-			again, err := parse(e.id, e.value(newestValue))
+			again, err := parse(e.id, e.value(maxValueVersion))
 			if err != nil || !reflect.DeepEqual(again, e) {
-				t.Errorf("%+v is written as %+v, %v", e, again, err)
+				t.Errorf("%+v round-trips as %+v, %v", e, again, err)
 			}
 		}
 	})

@@ -8,19 +8,17 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// holdMs is how long a request is held for the end of a transaction: that takes a few
-// milliseconds where all leaders are well. Apache's brokers repeat a producer's request for
-// as long (add.partitions.to.txn.retry.backoff.max.ms).
+// holdMs is how long a request is held while a transaction completes, which takes a few milliseconds if all leaders are healthy. Apache Kafka's
+// brokers retry a producer's request for the same time (add.partitions.to.txn.retry.backoff.max.ms).
 //
-// A broker asks for all its producers together, so that who is held there holds up others:
-// that may take briefMs, which is as long as it takes where nothing else is to be done.
+// A broker batches the requests of all its producers, so holding one of them delays the others. Such a request is held only for briefMs, which is the
+// time that completion takes on an idle cluster.
 const (
 	holdMs  = 100
 	briefMs = 2
 )
 
-// queue are requests that are held, in the order in which they came. It is not changed once
-// it is in a State.
+// queue contains held requests in arrival order. It is immutable once it is stored in a State.
 type queue struct{ requests []held }
 
 type held struct {
@@ -29,7 +27,7 @@ type held struct {
 	untilMs int64
 }
 
-// hold keeps a request until the transaction of an id has ended.
+// hold parks a request until the transactional ID's transaction completes.
 func (t *step) hold(token core.Token, id string, e core.Event) {
 	after := int64(holdMs)
 	if add, ok := e.(Add); ok && add.Brief {
@@ -42,14 +40,14 @@ func (t *step) hold(token core.Token, id string, e core.Event) {
 	t.keep(id, append(slices.Clip(before), held{token, e, t.env.NowMs + after}))
 }
 
-// keep holds some requests until the first of them has waited for long enough.
+// keep stores the held requests and sets a timer for the earliest deadline.
 func (t *step) keep(id string, requests []held) {
 	first := slices.MinFunc(requests, func(a, b held) int { return cmp.Compare(a.untilMs, b.untilMs) })
 	t.held.Set(id, &queue{requests})
 	t.timer(heldTimer, id, first.untilMs-t.env.NowMs)
 }
 
-// release decides what was held: the transaction has ended.
+// release processes the held requests after the transaction has completed.
 func (t *step) release(id string) {
 	q, waits := t.held.Delete(id)
 	if !waits {
@@ -57,12 +55,12 @@ func (t *step) release(id string) {
 	}
 	t.stop(heldTimer, id)
 	for _, r := range q.requests {
-		t.take(r.token, r.event)
+		t.handle(r.token, r.event)
 	}
 }
 
-// dismiss tells those who have been held for long enough to come again.
-func (t *step) dismiss(id string) {
+// expireHeld fails the held requests whose deadline has passed with CONCURRENT_TRANSACTIONS.
+func (t *step) expireHeld(id string) {
 	q, waits := t.held.Delete(id)
 	if !waits {
 		return
@@ -72,7 +70,7 @@ func (t *step) dismiss(id string) {
 		if r.untilMs > t.env.NowMs {
 			stay = append(stay, r)
 		} else {
-			t.refuse(r.token, errors.ConcurrentTransactions)
+			t.reject(r.token, errors.ConcurrentTransactions)
 		}
 	}
 	if len(stay) > 0 {

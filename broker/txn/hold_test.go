@@ -8,30 +8,29 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// A broker that asks for a producer is held for a moment only, and whoever waits with it goes on
-// waiting.
+// A broker's request on behalf of a producer is held only briefly. Other requests held for the same transaction keep waiting.
 func TestBrieflyHeld(t *testing.T) {
 	w := newWorld(t, 2)
 	long := adding(w.at(kmsg.TransactionStatePrepareCommit, 2), 2, "c")
 	long.Patient = true
 	short := long
 	short.Brief = true
-	waits, asks := w.send(long), w.send(short)
+	longToken, briefToken := w.send(long), w.send(short)
 	w.advance(briefMs)
-	if a := w.answers[asks]; w.waiting[asks] || a.Code != errors.ConcurrentTransactions {
-		t.Errorf("after %d ms the broker is told %+v", briefMs, a)
+	if a := w.responses[briefToken]; w.waiting[briefToken] || a.Code != errors.ConcurrentTransactions {
+		t.Errorf("after %d ms, the broker got %+v, want CONCURRENT_TRANSACTIONS", briefMs, a)
 	}
-	if !w.waiting[waits] {
-		t.Errorf("the other one is told %+v", w.answers[waits])
+	if !w.waiting[longToken] {
+		t.Errorf("the other request got %+v, want it to keep waiting", w.responses[longToken])
 	}
 	w.advance(holdMs)
-	if a := w.answers[waits]; w.waiting[waits] || a.Code != errors.ConcurrentTransactions {
-		t.Errorf("after %d ms the other one is told %+v", holdMs, a)
+	if a := w.responses[longToken]; w.waiting[longToken] || a.Code != errors.ConcurrentTransactions {
+		t.Errorf("after %d ms, the other request got %+v, want CONCURRENT_TRANSACTIONS", holdMs, a)
 	}
-	asks = w.send(short)
+	briefToken = w.send(short)
 	w.work()
-	if a := w.answers[asks]; w.waiting[asks] || a.Code != errors.None {
-		t.Errorf("once the transaction has ended the broker is told %+v", a)
+	if a := w.responses[briefToken]; w.waiting[briefToken] || a.Code != errors.None {
+		t.Errorf("after the transaction completed, the broker got %+v, want success", a)
 	}
 	w.check()
 }

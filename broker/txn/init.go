@@ -8,8 +8,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// initialize gives a transactional id's producer its id and epoch, which fences whoever had
-// them before, and ends what that one has left open
+// initialize assigns a producer ID and epoch to a transactional ID. This fences the previous producer and aborts its ongoing transaction
 // (TransactionCoordinator.handleInitProducerId).
 func (t *step) initialize(token core.Token, q Init) {
 	e, known := t.entries.Get(q.TransactionalID)
@@ -17,65 +16,64 @@ func (t *step) initialize(token core.Token, q Init) {
 	case !known && q.Fresh == noProducer:
 		t.needID(token)
 	case !known:
-		t.admit(token, q, &entry{id: q.TransactionalID, present: Producer{q.Fresh, 0}, previous: q.Fresh, next: noProducer, last: noEpoch})
+		t.writeEmpty(token, q, &entry{id: q.TransactionalID, current: Producer{q.Fresh, 0}, previous: q.Fresh, next: noProducer, last: noEpoch})
 	case e.ending() && planted.Is(planted.RefuseAtOnce):
-		t.refuse(token, errors.ConcurrentTransactions)
+		t.reject(token, errors.ConcurrentTransactions)
 	case e.ending():
 		t.hold(token, e.id, q)
-	case q.Expected != Nobody && !e.knows(q.Expected):
-		t.refuse(token, errors.ProducerFenced)
+	case q.Expected != Nobody && !e.accepts(q.Expected):
+		t.reject(token, errors.ProducerFenced)
 	case e.open():
 		if !t.abort(e, q.Fresh) {
 			t.needID(token)
 			return
 		}
-		q.Fresh = noProducer // it may be the next producer's by now
+		q.Fresh = noProducer // the abort may have used it as the next producer ID
 		t.initialize(token, q)
 	default:
-		t.succeed(token, q, e)
+		t.bumpEpoch(token, q, e)
 	}
 }
 
-// knows reports whether a producer may go on that says who it is: it is the present one, or
-// has not heard yet of the epoch or the id that it has got since. Apache's coordinator lets
-// any epoch of the present id end an open transaction, also one that was fenced.
-func (e *entry) knows(p Producer) bool {
+// accepts reports whether a producer that specifies its ID and epoch may reinitialize. It must be the current producer, or have missed the response
+// that gave it its current epoch or ID. Apache Kafka lets any epoch of the current ID abort an ongoing transaction, even a fenced epoch.
+func (e *entry) accepts(p Producer) bool {
 	switch {
 	case e.open():
-		return p == e.present
-	case p.ID == e.present.ID:
-		return p.Epoch == e.present.Epoch || p.Epoch == e.last
+		return p == e.current
+	case p.ID == e.current.ID:
+		return p.Epoch == e.current.Epoch || p.Epoch == e.last
 	default:
 		return p.ID == e.previous && exhausted(p.Epoch) && p.Epoch == e.last
 	}
 }
 
-// succeed gives the next epoch, or another producer id where there is none left.
-func (t *step) succeed(token core.Token, q Init, e *entry) {
+// bumpEpoch assigns the next epoch, or a new producer ID if the epochs are exhausted.
+func (t *step) bumpEpoch(token core.Token, q Init, e *entry) {
 	next := e.changed()
 	switch {
-	case q.Expected != Nobody && q.Expected != e.present:
-		next.previous = e.previous // the answer before was lost: it is the same again
-		t.admit(token, q, next)
+	case q.Expected != Nobody && q.Expected != e.current:
+		next.previous = e.previous // the previous response was lost, so return the same result
+		t.writeEmpty(token, q, next)
 		return
-	case !exhausted(e.present.Epoch):
-		next.present.Epoch++
+	case !exhausted(e.current.Epoch):
+		next.current.Epoch++
 	case q.Fresh == noProducer:
 		t.needID(token)
 		return
 	default:
-		next.present = Producer{q.Fresh, 0}
+		next.current = Producer{q.Fresh, 0}
 	}
 	if next.last = noEpoch; q.Expected != Nobody {
-		next.last = e.present.Epoch
+		next.last = e.current.Epoch
 	}
-	t.admit(token, q, next)
+	t.writeEmpty(token, q, next)
 }
 
-// admit writes that a producer may begin transactions.
-func (t *step) admit(token core.Token, q Init, e *entry) {
+// writeEmpty writes the Empty state, which allows the producer to start transactions, and responds.
+func (t *step) writeEmpty(token core.Token, q Init, e *entry) {
 	e.state, e.partitions, e.startMs = kmsg.TransactionStateEmpty, nil, -1
 	e.timeoutMs, e.updateMs = q.TimeoutMs, t.env.WallMs
 	t.save(e)
-	t.answer(token, Answer{Producer: e.present})
+	t.respond(token, Answer{Producer: e.current})
 }

@@ -10,34 +10,34 @@ import (
 	"kvorum/protocol"
 )
 
-// keyTransaction is the only kind of key in __transaction_state, its first two bytes.
+// keyTransaction is the only key type in __transaction_state. It is stored in the first two bytes of a key.
 const keyTransaction = 0
 
-// newestValue is the newest version of a value. 0 has none of the fields that came with
-// KIP-890; nothing is lost by that as long as nobody uses it.
-const newestValue = 1
+// maxValueVersion is the latest record value version. Version 0 lacks the fields added by KIP-890, which loses nothing as long as no client uses that
+// protocol.
+const maxValueVersion = 1
 
 func key(id string) []byte {
 	k := kmsg.TxnMetadataKey{Version: keyTransaction, TransactionalID: id}
 	return k.AppendTo(make([]byte, 0, 4+len(id)))
 }
 
-// Nothing is a record that means nothing, to Apache's coordinators, too: it removes the
-// transactional id that nobody can have. A coordinator shows by it that it leads.
+// Nothing returns a no-op record: a tombstone for a transactional ID that cannot exist. Apache Kafka's coordinators also ignore it. A coordinator
+// writes it to confirm its leadership.
 func Nothing() core.Record { return core.Record{Key: key("")} }
 
-// record writes the entry down, where transaction.version is at a level.
+// record encodes the entry for the given level of transaction.version.
 func (e *entry) record(level int16) core.Record {
 	return core.Record{Key: key(e.id), Value: e.value(level)}
 }
 
-// value encodes the entry as Apache 4.3 does (TransactionLog.valueToBytes).
+// value encodes the entry as Apache Kafka 4.3 does (TransactionLog.valueToBytes).
 func (e *entry) value(level int16) []byte {
 	v := kmsg.NewTxnMetadataValue()
 	if level >= 1 || e.version > 0 || e.next != noProducer {
-		v.Version = newestValue
+		v.Version = maxValueVersion
 	}
-	v.ProducerID, v.ProducerEpoch = int64(e.present.ID), e.present.Epoch
+	v.ProducerID, v.ProducerEpoch = int64(e.current.ID), e.current.Epoch
 	v.PreviousProducerID, v.NextProducerID, v.ClientTransactionVersion = int64(e.previous), int64(e.next), e.version
 	v.TimeoutMillis, v.State, v.LastUpdateTimestamp, v.StartTimestamp = e.timeoutMs, e.state, e.updateMs, e.startMs
 	if e.state != kmsg.TransactionStateEmpty {
@@ -49,18 +49,18 @@ func (e *entry) value(level int16) []byte {
 	return v.AppendTo(nil)
 }
 
-// parse decodes a value. One that is newer than what is known is an error: an older state of
-// a transaction could turn its commit into an abort.
+// parse decodes a value. An unknown newer version is an error, because skipping the record would leave an older state that could turn a commit into
+// an abort.
 func parse(id string, value []byte) (*entry, error) {
 	v := kmsg.NewTxnMetadataValue()
-	if err := protocol.StoredTransaction.Read(value, newestValue, &v); err != nil {
+	if err := protocol.StoredTransaction.Read(value, maxValueVersion, &v); err != nil {
 		return nil, err
 	}
 	if v.State < kmsg.TransactionStateEmpty || v.State > kmsg.TransactionStateCompleteAbort {
-		return nil, fmt.Errorf("the transaction is in state %d, which no record has", v.State)
+		return nil, fmt.Errorf("invalid stored transaction state %d", v.State)
 	}
 	e := &entry{
-		id: id, present: Producer{kafka.ProducerID(v.ProducerID), v.ProducerEpoch}, last: noEpoch,
+		id: id, current: Producer{kafka.ProducerID(v.ProducerID), v.ProducerEpoch}, last: noEpoch,
 		previous: kafka.ProducerID(v.PreviousProducerID), next: kafka.ProducerID(v.NextProducerID),
 		timeoutMs: v.TimeoutMillis, state: v.State, startMs: v.StartTimestamp, updateMs: v.LastUpdateTimestamp, version: v.ClientTransactionVersion,
 	}

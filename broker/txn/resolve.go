@@ -7,34 +7,32 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Where records are damaged in all replicas, what is known of an id may be older than its last
-// decision: to go on from there would turn a commit into an abort. So nothing is done for
-// such an id, and nobody is served by it, until an operator says what is to become of it.
+// If records are corrupt on all replicas, the loaded state of a transactional ID may predate its last decision, and continuing from that state could
+// turn a commit into an abort. The coordinator therefore takes no action for such an ID and serves no requests for it until an operator resolves it.
 
 var _ core.Incomplete = (*state)(nil)
 
-// unsure reports whether records are missing after the newest one of an id.
-func (s *state) unsure(e *entry) bool { return e.at < s.lost }
+// inDoubt reports whether records are missing after the latest record of a transactional ID.
+func (s *state) inDoubt(e *entry) bool { return e.at < s.lost }
 
-// withheld tells who comes with such an id to come again.
-func (t *step) withheld(token core.Token, id string) bool {
+// rejectIfInDoubt fails a request for an in-doubt transactional ID with a retriable error, and reports whether it did.
+func (t *step) rejectIfInDoubt(token core.Token, id string) bool {
 	e, known := t.entries.Get(id)
-	if !known || !t.unsure(e) {
+	if !known || !t.inDoubt(e) {
 		return false
 	}
-	t.refuse(token, errors.CoordinatorLoadInProgress)
+	t.reject(token, errors.CoordinatorLoadInProgress)
 	return true
 }
 
-// resolve ends the last transaction that is known of an id: as it was decided, or else as the
-// operator says. Whatever the producer has begun since stays as it is where its epoch is later
-// than that of the markers. The next producer has another id, as nobody knows how far the epochs
-// of this one have come.
+// resolve ends the last known transaction of an in-doubt transactional ID. It keeps an existing decision, and otherwise applies the operator's
+// choice. Transactions that the producer has started since then are unaffected if their epoch is later than the markers' epoch. The next producer
+// gets a new producer ID, because the latest epoch of the old ID is unknown.
 func (t *step) resolve(token core.Token, q Resolve) {
-	e := t.unsureOf(q.Producer)
+	e := t.findInDoubt(q.Producer)
 	switch {
 	case e == nil:
-		t.refuse(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errors.InvalidProducerIDMapping)
 		return
 	case q.Fresh == noProducer:
 		t.needID(token)
@@ -43,7 +41,7 @@ func (t *step) resolve(token core.Token, q Resolve) {
 	next := e.changed()
 	next.next, next.last, next.updateMs = q.Fresh, noEpoch, t.env.WallMs
 	if !e.ending() {
-		next.present.Epoch, next.version = epochAfter(e.present.Epoch), 2
+		next.current.Epoch, next.version = epochAfter(e.current.Epoch), 2
 		if next.state = kmsg.TransactionStatePrepareAbort; q.Commit {
 			next.state = kmsg.TransactionStatePrepareCommit
 		}
@@ -52,14 +50,14 @@ func (t *step) resolve(token core.Token, q Resolve) {
 		}
 	}
 	t.save(next)
-	t.carryOut(next)
-	t.answer(token, Answer{Producer: next.successor()})
+	t.requestMarkers(next)
+	t.respond(token, Answer{Producer: next.successor()})
 }
 
-// unsureOf is the entry of a producer of which records are missing; nil: there is none.
-func (t *step) unsureOf(p Producer) (found *entry) {
+// findInDoubt returns the in-doubt entry of a producer, or nil if there is none.
+func (t *step) findInDoubt(p Producer) (found *entry) {
 	t.entries.Scan(func(_ string, e *entry) bool {
-		if e.present == p && t.unsure(e) {
+		if e.current == p && t.inDoubt(e) {
 			found = e
 		}
 		return found == nil

@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// lose makes another coordinator of the log so far, after which records are missing.
+// lose fails over to a coordinator that finds records missing after the current end of the log.
 func (w *world) lose() {
 	w.t.Helper()
 	w.fail()
@@ -21,8 +21,8 @@ func (w *world) lose() {
 	w.step(0, core.Loaded{})
 }
 
-// What was known of an id before records were lost leads to nothing: neither to markers nor to
-// an abort, and its producer waits. Then an operator decides what was not decided.
+// The state of a transactional ID from before a loss of records triggers neither markers nor an abort, and its producer must wait. An operator then
+// decides any transaction that was still undecided.
 func TestLostRecords(t *testing.T) {
 	for state := kmsg.TransactionStateEmpty; state <= kmsg.TransactionStateCompleteAbort; state++ {
 		for _, version := range versions {
@@ -32,49 +32,49 @@ func TestLostRecords(t *testing.T) {
 				w.lose()
 				w.advance(1_000_000)
 				if records := len(w.log); len(w.tasks) > 0 || w.state.End() != kafka.Offset(records) {
-					t.Fatalf("%s: something is done without an operator: %v", state, w.tasks)
+					t.Fatalf("%s: coordinator acted without an operator: %v", state, w.tasks)
 				}
 				for _, q := range []core.Event{initialized(Nobody), initialized(p), adding(p, version, "c"), ending(p, true, version)} {
-					if a := w.ask(q); a.Code != errors.CoordinatorLoadInProgress {
-						t.Errorf("%s: %T is told %v", state, q, a.Code)
+					if a := w.submit(q); a.Code != errors.CoordinatorLoadInProgress {
+						t.Errorf("%s: %T returned %v, want COORDINATOR_LOAD_IN_PROGRESS", state, q, a.Code)
 					}
 				}
 				if codes := Verify(w.state, adding(p, version, "a")); codes[0] != errors.CoordinatorLoadInProgress {
-					t.Errorf("%s: a leader is told %v", state, codes)
+					t.Errorf("%s: Verify returned %v, want COORDINATOR_LOAD_IN_PROGRESS", state, codes)
 				}
 				listed := List(w.state, Filter{States: []string{unknown}, LongerThanMs: -1}, w.nowMs)
 				if d := Describe(w.state, "x"); len(listed) != 1 || listed[0].TransactionState != unknown || d.State != unknown {
-					t.Errorf("%s: it is shown as %v, %v", state, listed, d)
+					t.Errorf("%s: listed as %v and described as %v, want state Unknown", state, listed, d)
 				}
-				if a := w.ask(Resolve{Producer: Producer{p.ID + 100, 0}, Fresh: noProducer}); a.Code != errors.InvalidProducerIDMapping {
-					t.Errorf("%s: a producer that nobody knows is resolved: %v", state, a.Code)
+				if a := w.submit(Resolve{Producer: Producer{p.ID + 100, 0}, Fresh: noProducer}); a.Code != errors.InvalidProducerIDMapping {
+					t.Errorf("%s: resolving an unknown producer returned %v, want INVALID_PRODUCER_ID_MAPPING", state, a.Code)
 				}
-				w.resolveAndGoOn(state, p, commit)
+				w.resolveAndContinue(state, p, commit)
 			}
 		}
 	}
 }
 
-func (w *world) resolveAndGoOn(state kmsg.TransactionState, p Producer, commit bool) {
+func (w *world) resolveAndContinue(state kmsg.TransactionState, p Producer, commit bool) {
 	w.t.Helper()
-	if a := w.ask(Resolve{Producer: p, Commit: commit, Fresh: noProducer}); a.Code != errors.None {
-		w.t.Fatalf("%s: it is not resolved: %v", state, a.Code)
+	if a := w.submit(Resolve{Producer: p, Commit: commit, Fresh: noProducer}); a.Code != errors.None {
+		w.t.Fatalf("%s: Resolve failed with %v", state, a.Code)
 	}
 	open := state == kmsg.TransactionStateOngoing
 	if open || state == kmsg.TransactionStatePrepareCommit || state == kmsg.TransactionStatePrepareAbort {
 		m, ok := w.tasks[0].(Markers)
 		if want := open && commit || state == kmsg.TransactionStatePrepareCommit; !ok || m.Commit != want || m.Producer.ID != p.ID ||
 			!slices.Equal(m.Partitions, parts("a", "b")) || open && m.Producer.Epoch != p.Epoch+1 {
-			w.t.Errorf("%s: the markers of %v are %+v", state, p, w.tasks)
+			w.t.Errorf("%s: unexpected markers for %v: %+v", state, p, w.tasks)
 		}
-		w.fail() // the next coordinator writes them, too
+		w.fail() // the next coordinator must also write them
 	}
 	w.work()
 	w.check()
-	if a := w.ask(initialized(p)); a.Code != errors.ProducerFenced {
-		w.t.Errorf("%s: the producer of before goes on: %+v", state, a)
+	if a := w.submit(initialized(p)); a.Code != errors.ProducerFenced {
+		w.t.Errorf("%s: old producer got %+v, want PRODUCER_FENCED", state, a)
 	}
-	if a := w.ask(initialized(Nobody)); a.Code != errors.None || a.Producer.ID == p.ID {
-		w.t.Errorf("%s: the next producer is %+v, and the last one was %v", state, a, p)
+	if a := w.submit(initialized(Nobody)); a.Code != errors.None || a.Producer.ID == p.ID {
+		w.t.Errorf("%s: next producer got %+v, want a different producer ID than %v", state, a, p)
 	}
 }

@@ -11,19 +11,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// state is what one partition of __transaction_state says: core.State. Other packages see
-// no more of it than that interface, so that btree is compiled here alone.
+// state is the state of one partition of __transaction_state. Other packages see only the core.State interface, so that btree is instantiated only in
+// this package.
 type state struct {
 	end     kafka.Offset
-	entries btree.Map[string, *entry] // by transactional id
-	// held are the requests that wait for the end of an id's transaction.
+	entries btree.Map[string, *entry] // by transactional ID
+	// held contains the requests that are waiting for a transactional ID's transaction to complete.
 	held btree.Map[string, *queue]
-	// lost is where records are missing: of an id whose newest one lies before that nobody
-	// knows what has become of its transaction (unsure).
+	// lost is the offset at which records are missing. If an ID's latest record is before it, the outcome of its transaction is unknown (see inDoubt).
 	lost kafka.Offset
 }
 
-// New makes the state of an empty partition.
+// New returns the state of an empty partition.
 func New() core.State { return new(state) }
 
 // Clone implements core.State.
@@ -38,7 +37,7 @@ func (s *state) Advance(end kafka.Offset) { s.end = max(s.end, end) }
 // Load implements core.Fold.
 func (s *state) Load(at kafka.Offset, _ kafka.ProducerID, key, value []byte) error {
 	if err := s.load(at, key, value); err != nil {
-		return fmt.Errorf("the record at offset %d: %w", at, err)
+		return fmt.Errorf("record at offset %d: %w", at, err)
 	}
 	s.Advance(at + 1)
 	return nil
@@ -46,14 +45,14 @@ func (s *state) Load(at kafka.Offset, _ kafka.ProducerID, key, value []byte) err
 
 func (s *state) load(at kafka.Offset, key, value []byte) error {
 	if len(key) < 2 {
-		return fmt.Errorf("a key has %d bytes", len(key))
+		return fmt.Errorf("invalid key of %d bytes", len(key))
 	}
 	if binary.BigEndian.Uint16(key) != keyTransaction {
-		return nil // of a later version that was taken back
+		return nil // skip a key type written by a later release before a downgrade
 	}
 	var k kmsg.TxnMetadataKey
 	if err := k.ReadFrom(key); err != nil {
-		return fmt.Errorf("read its key: %w", err)
+		return fmt.Errorf("invalid key: %w", err)
 	}
 	if value == nil {
 		s.entries.Delete(k.TransactionalID)
@@ -61,7 +60,7 @@ func (s *state) load(at kafka.Offset, key, value []byte) error {
 	}
 	e, err := parse(k.TransactionalID, value)
 	if err != nil {
-		return fmt.Errorf("transactional id %q: %w", k.TransactionalID, err)
+		return fmt.Errorf("transactional ID %q: %w", k.TransactionalID, err)
 	}
 	e.at = at
 	s.entries.Set(e.id, e)
@@ -71,5 +70,5 @@ func (s *state) load(at kafka.Offset, key, value []byte) error {
 // Lose implements core.Incomplete.
 func (s *state) Lose() { s.lost = s.end }
 
-// LoadEnd implements core.Fold: nobody writes to this log in a transaction.
+// LoadEnd implements core.Fold. This log has no transactional writes.
 func (s *state) LoadEnd(at kafka.Offset, _ kafka.ProducerID, _ bool) { s.Advance(at + 1) }

@@ -9,36 +9,35 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// World is what decisions need from the cluster and the configuration: core.Env.World is a
-// *World.
+// World holds the cluster metadata and configs that decisions depend on. core.Env.World must be a *World.
 type World struct {
 	// Version is the finalized level of transaction.version.
 	Version int16
-	// ExpirationMs is transactional.id.expiration.ms, and ExpiryCheckMs
-	// transaction.remove.expired.transaction.cleanup.interval.ms.
+	// ExpirationMs is transactional.id.expiration.ms, and ExpiryCheckMs is transaction.remove.expired.transaction.cleanup.interval.ms.
 	ExpirationMs, ExpiryCheckMs int64
 }
 
-// The events of a State beside those of package core. Each is answered with an Answer.
+// These are the State's events, in addition to the events of package core. Each produces one response.
 type (
-	// Init is an InitProducerId. Expected is which producer the client thinks to be.
+	// Init is an InitProducerId request. Expected is the producer ID and epoch that the client currently has.
 	Init struct {
 		TransactionalID string
 		TimeoutMs       int32
 		Expected        Producer
 		Fresh           kafka.ProducerID
 	}
-	// Add adds partitions to a transaction, or begins it. Version is that of the client's
-	// protocol. Patient says that it may be held while the transaction before ends, Brief that
-	// this is for a moment only.
+	// Add adds partitions to a transaction, starting it if necessary. Version is the client's protocol version.
 	Add struct {
 		TransactionalID string
 		Producer        Producer
 		Partitions      []kafka.TopicPartition
 		Version         int16
-		Patient, Brief  bool
+		// Patient allows the request to be held while the previous transaction completes.
+		Patient bool
+		// Brief limits the hold to briefMs.
+		Brief bool
 	}
-	// End is an EndTxn. Version is that of the client's protocol.
+	// End is an EndTxn request. Version is the client's protocol version.
 	End struct {
 		TransactionalID string
 		Producer        Producer
@@ -46,54 +45,51 @@ type (
 		Version         int16
 		Fresh           kafka.ProducerID
 	}
-	// Marked says that all partitions have their markers.
+	// Marked reports that all partitions have their markers.
 	Marked struct{ Markers }
-	// Abort ends a transaction that has had its time. It is also a task: what can only be
-	// done with a fresh id.
+	// Abort aborts a transaction that has timed out. It is also the task that is issued when the abort needs a new producer ID.
 	Abort struct {
 		TransactionalID string
 		Producer        Producer
 		Fresh           kafka.ProducerID
 	}
-	// Resolve is an operator's word on a transactional id of which records are missing.
+	// Resolve is an operator's decision for a transactional ID whose records may be missing.
 	Resolve struct {
-		Producer Producer // the last one that is known
+		Producer Producer // the last known producer
 		Commit   bool
 		Fresh    kafka.ProducerID
 	}
 )
 
-// Markers is a task: the end of a transaction is to be written to its partitions, until all
-// of them have it.
+// Markers is a task that writes a transaction's markers, retrying until all of its partitions have one.
 type Markers struct {
 	TransactionalID string
-	// Decision is the offset of its record. Before version 2 nothing else tells the
-	// transactions of a producer apart.
+	// Decision is the offset of the PrepareCommit or PrepareAbort record. Before version 2, nothing else distinguishes a producer's transactions.
 	Decision   kafka.Offset
 	Producer   Producer
 	Commit     bool
-	Version    int16 // of the protocol, which leaders go by (KIP-1228)
+	Version    int16 // protocol version, which leaders use to validate the marker (KIP-1228)
 	Partitions []kafka.TopicPartition
 }
 
-// Answer is what comes of an event.
+// Answer is the result of an event.
 type Answer struct {
 	Code errors.Code
-	// NeedsID says that nothing was done, and that the event is to come again with Fresh,
-	// a producer id that nobody has had. It is Nobody's at first: few events need one.
+	// NeedsID means that nothing was done and that the event must be resubmitted with an unused producer ID in Fresh. Fresh is initially -1, because few
+	// events need a new ID.
 	NeedsID bool
-	// Producer is who writes from now on; Nobody with an error.
+	// Producer is the producer ID and epoch to use from now on. After an error, both are -1.
 	Producer Producer
 }
 
-// The timers of a State: Of is the transactional id, or the one to begin with.
+// Timer kinds. Timer.Of is the transactional ID or, for expiryTimer, the ID at which the scan starts.
 const (
-	timeoutTimer core.TimerKind = iota // a transaction has had its time
-	heldTimer                          // those that are held are to come again
-	expiryTimer                        // look for ids that nobody uses
+	timeoutTimer core.TimerKind = iota // a transaction has timed out
+	heldTimer                          // held requests have reached their deadline
+	expiryTimer                        // scan for expired transactional IDs
 )
 
-// step is one decision under way.
+// step holds the context of one call to Step.
 type step struct {
 	*state
 	env   core.Env
@@ -104,30 +100,30 @@ type step struct {
 // Step implements core.State.
 func (s *state) Step(env core.Env, token core.Token, e core.Event) core.Effects {
 	t := &step{state: s, env: env, world: env.World.(*World)}
-	t.take(token, e)
+	t.handle(token, e)
 	return t.out
 }
 
-func (t *step) take(token core.Token, e core.Event) {
+func (t *step) handle(token core.Token, e core.Event) {
 	switch e := e.(type) {
 	case Init:
-		if !t.withheld(token, e.TransactionalID) {
+		if !t.rejectIfInDoubt(token, e.TransactionalID) {
 			t.initialize(token, e)
 		}
 	case Add:
-		if !t.withheld(token, e.TransactionalID) {
+		if !t.rejectIfInDoubt(token, e.TransactionalID) {
 			t.add(token, e)
 		}
 	case End:
-		if !t.withheld(token, e.TransactionalID) {
-			t.finish(token, e)
+		if !t.rejectIfInDoubt(token, e.TransactionalID) {
+			t.endTxn(token, e)
 		}
 	case Resolve:
 		t.resolve(token, e)
 	case Marked:
 		t.marked(token, e)
 	case Abort:
-		t.overdue(token, e)
+		t.abortWithNewID(token, e)
 	case core.Loaded:
 		t.resume()
 	case core.RolledBack:
@@ -135,21 +131,21 @@ func (t *step) take(token core.Token, e core.Event) {
 	case core.Fired:
 		t.fired(e.Timer)
 	default:
-		panic(fmt.Sprintf("txn: an event of type %T", e))
+		panic(fmt.Sprintf("txn: unexpected event type %T", e))
 	}
 }
 
-// resume goes on with what the coordinator before has begun.
+// resume continues the transactions that the previous coordinator left unfinished.
 func (t *step) resume() {
 	t.entries.Scan(func(_ string, e *entry) bool {
 		switch {
-		case t.unsure(e):
+		case t.inDoubt(e):
 		case e.ending() && !planted.Is(planted.ForgetDecisions):
 			t.out.Tasks = append(t.out.Tasks, e.markers())
 		case e.open():
-			// The wall clock may have been set: nobody waits longer than from the start.
+			// The wall clock may have been set back, so never wait longer than the full timeout.
 			left := e.startMs + int64(e.timeoutMs) - t.env.WallMs
-			t.limit(e, min(left, int64(e.timeoutMs)))
+			t.startTimeout(e, min(left, int64(e.timeoutMs)))
 		}
 		return true
 	})
@@ -161,13 +157,13 @@ func (t *step) fired(timer core.Timer) {
 	case timeoutTimer:
 		t.timedOut(timer.Of)
 	case heldTimer:
-		t.dismiss(timer.Of)
+		t.expireHeld(timer.Of)
 	case expiryTimer:
 		t.expire(timer.Of)
 	}
 }
 
-// save writes what an entry is now.
+// save stores an entry and emits its record.
 func (t *step) save(e *entry) {
 	e.at = t.end
 	t.entries.Set(e.id, e)
@@ -179,19 +175,19 @@ func (t *step) write(r core.Record) {
 	t.end++
 }
 
-func (t *step) answer(token core.Token, a Answer) {
+func (t *step) respond(token core.Token, a Answer) {
 	t.out.Answers = append(t.out.Answers, core.Answer{Token: token, Response: a})
 }
 
-func (t *step) refuse(token core.Token, code errors.Code) {
-	t.answer(token, Answer{Code: code, Producer: Nobody})
+func (t *step) reject(token core.Token, code errors.Code) {
+	t.respond(token, Answer{Code: code, Producer: Nobody})
 }
 
 func (t *step) needID(token core.Token) {
-	t.answer(token, Answer{NeedsID: true, Producer: Nobody})
+	t.respond(token, Answer{NeedsID: true, Producer: Nobody})
 }
 
-// timer sets a timer; it fires after at least a millisecond.
+// timer sets a timer with a delay of at least one millisecond.
 func (t *step) timer(kind core.TimerKind, of string, afterMs int64) {
 	t.out.Timers = append(t.out.Timers, core.TimerChange{Timer: core.Timer{Kind: kind, Of: of}, AtMs: t.env.NowMs + max(afterMs, 1)})
 }

@@ -13,32 +13,32 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// versions are those of the protocol: the broker's level and what its clients speak.
+// versions lists the protocol versions to test, used as both the feature level and the client version.
 var versions = []int16{0, 2}
 
-// at makes an id whose transaction is in a state, and returns its producer.
+// at creates a transactional ID whose transaction is in the given state, and returns its producer.
 func (w *world) at(state kmsg.TransactionState, version int16) Producer {
 	w.t.Helper()
-	p := w.ask(initialized(Nobody)).Producer
+	p := w.submit(initialized(Nobody)).Producer
 	if state == kmsg.TransactionStateEmpty {
 		return p
 	}
-	w.ask(adding(p, version, "b", "a"))
+	w.submit(adding(p, version, "b", "a"))
 	if state == kmsg.TransactionStateOngoing {
 		return p
 	}
 	commit := state == kmsg.TransactionStatePrepareCommit || state == kmsg.TransactionStateCompleteCommit
-	next := w.ask(ending(p, commit, version)).Producer
+	next := w.submit(ending(p, commit, version)).Producer
 	if state == completed(commit) {
 		w.work()
 	}
 	if e, _ := w.state.entries.Get("x"); e.state != state {
-		w.t.Fatalf("the transaction is in state %s, not %s", e.state, state)
+		w.t.Fatalf("transaction is in state %s, want %s", e.state, state)
 	}
 	return next
 }
 
-// before is the producer before the end of its transaction.
+// before returns the producer as it was before its transaction ended.
 func before(p Producer, version int16) Producer {
 	if version >= 2 {
 		p.Epoch--
@@ -49,61 +49,60 @@ func before(p Producer, version int16) Producer {
 func TestOneTransaction(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
-		p := w.ask(initialized(Nobody)).Producer
+		p := w.submit(initialized(Nobody)).Producer
 		if p != (Producer{8, 0}) {
-			t.Errorf("the first producer is %v", p)
+			t.Errorf("got first producer %v, want {8 0}", p)
 		}
 		for _, name := range []string{"b", "a", "b"} {
-			if a := w.ask(adding(p, version, name)); a.Code != errors.None {
-				t.Errorf("%s is added: %v", name, a.Code)
+			if a := w.submit(adding(p, version, name)); a.Code != errors.None {
+				t.Errorf("adding %s failed with %v", name, a.Code)
 			}
 		}
-		// A deposed coordinator must not say so from memory where the epoch does not tell transactions apart.
+		// If the epoch does not distinguish transactions, a duplicate add needs a record, so that a stale coordinator cannot respond from memory.
 		if want := map[int16]int{0: 4, 2: 3}[version]; len(w.log) != want {
-			t.Errorf("version %d: one of three partitions was there already, and there are %d records, want %d", version, len(w.log), want)
+			t.Errorf("version %d: got %d records after three adds with one duplicate, want %d", version, len(w.log), want)
 		}
-		next := w.ask(ending(p, true, version)).Producer
+		next := w.submit(ending(p, true, version)).Producer
 		if want := before(next, version); p != want || len(w.tasks) != 1 {
-			t.Fatalf("version %d: after %v comes %v, and there are the tasks %v", version, p, next, w.tasks)
+			t.Fatalf("version %d: %v is followed by %v with tasks %v", version, p, next, w.tasks)
 		}
 		m := w.tasks[0].(Markers)
 		if m.Producer != next || !m.Commit || m.Version != version || !slices.Equal(m.Partitions, parts("a", "b")) {
-			t.Errorf("version %d: the markers are %+v", version, m)
+			t.Errorf("version %d: unexpected markers %+v", version, m)
 		}
 		w.work()
 		w.check()
 		if len(w.timers) != 0 {
-			t.Errorf("timers are left: %v", w.timers)
+			t.Errorf("timers remain: %v", w.timers)
 		}
 	}
 }
 
-// Who asks again for an end is told the same. A client that keeps its epoch may mean its next transaction, of
-// which a deposed coordinator has not heard: the answer has to wait for a record, which that one cannot commit.
+// A retried EndTxn gets the same response. A client that keeps its epoch may be ending its next transaction, which a stale coordinator does not know.
+// The response must therefore wait for a record, which a stale coordinator cannot commit.
 func TestRepeatedEnds(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
 		p, had := before(w.at(kmsg.TransactionStateCompleteCommit, version), version), len(w.log)
-		if a := w.ask(ending(p, true, version)); a.Code != errors.None || len(w.log)-had != map[int16]int{0: 1, 2: 0}[version] {
-			t.Errorf("version %d: %+v, with %d more records", version, a, len(w.log)-had)
+		if a := w.submit(ending(p, true, version)); a.Code != errors.None || len(w.log)-had != map[int16]int{0: 1, 2: 0}[version] {
+			t.Errorf("version %d: got %+v and %d new records", version, a, len(w.log)-had)
 		}
 		w.check()
 	}
 }
 
-// What each request is told in each state, by who knows the present epoch, by who comes with
-// the one before, and by a stranger.
-func TestAnswers(t *testing.T) {
+// This test checks the response to each request in each state, for the current epoch, the previous epoch and a different producer ID.
+func TestResponseByStateAndProducer(t *testing.T) {
 	const (
 		none, fenced, mapping = errors.None, errors.ProducerFenced, errors.InvalidProducerIDMapping
 		state, wait           = errors.InvalidTxnState, errors.ConcurrentTransactions
 	)
 	for _, c := range []struct {
-		state                kmsg.TransactionState
-		version              int16
-		add, abort, commit   errors.Code // of the present producer
-		abortOld, commitOld  errors.Code // of the epoch before
-		abortElse, commitEls errors.Code // of another id
+		state                   kmsg.TransactionState
+		version                 int16
+		add, abort, commit      errors.Code // for the current producer
+		abortOld, commitOld     errors.Code // for the previous epoch
+		abortOther, commitOther errors.Code // for a different producer ID
 	}{
 		{kmsg.TransactionStateEmpty, 0, none, state, state, fenced, fenced, mapping, mapping},
 		{kmsg.TransactionStateOngoing, 0, none, none, none, fenced, fenced, mapping, mapping},
@@ -118,13 +117,13 @@ func TestAnswers(t *testing.T) {
 		{kmsg.TransactionStateCompleteCommit, 2, none, none, state, state, none, mapping, mapping},
 		{kmsg.TransactionStateCompleteAbort, 2, none, none, state, none, fenced, mapping, mapping},
 	} {
-		tell := func(who string, want errors.Code, event func(Producer) any) {
+		expect := func(name string, want errors.Code, event func(Producer) any) {
 			w := newWorld(t, c.version)
 			p := w.at(c.state, c.version)
 			token := w.send(event(p))
-			w.advance(holdMs) // nobody writes the markers
-			if got := w.answers[token]; got.Code != want || got.NeedsID || w.waiting[token] || (got.Code != none) != (got.Producer == Nobody) {
-				t.Errorf("%s, version %d: %s is told %+v, want %v", c.state, c.version, who, got, want)
+			w.advance(holdMs) // the markers are never written
+			if got := w.responses[token]; got.Code != want || got.NeedsID || w.waiting[token] || (got.Code != none) != (got.Producer == Nobody) {
+				t.Errorf("%s, version %d: %s returned %+v, want %v", c.state, c.version, name, got, want)
 			}
 			w.check()
 		}
@@ -135,80 +134,79 @@ func TestAnswers(t *testing.T) {
 			}
 		}
 		same, old, other := func(*Producer) {}, func(p *Producer) { p.Epoch-- }, func(p *Producer) { p.ID++ }
-		tell("who adds a partition", c.add, func(p Producer) any { return adding(p, c.version, "c") })
-		tell("who aborts", c.abort, ends(same, false))
-		tell("who commits", c.commit, ends(same, true))
-		tell("who aborts with the epoch before", c.abortOld, ends(old, false))
-		tell("who commits with the epoch before", c.commitOld, ends(old, true))
-		tell("a stranger who aborts", c.abortElse, ends(other, false))
-		tell("a stranger who commits", c.commitEls, ends(other, true))
+		expect("add partition", c.add, func(p Producer) any { return adding(p, c.version, "c") })
+		expect("abort", c.abort, ends(same, false))
+		expect("commit", c.commit, ends(same, true))
+		expect("abort with the previous epoch", c.abortOld, ends(old, false))
+		expect("commit with the previous epoch", c.commitOld, ends(old, true))
+		expect("abort with a different producer ID", c.abortOther, ends(other, false))
+		expect("commit with a different producer ID", c.commitOther, ends(other, true))
 	}
 	w := newWorld(t, 2)
 	for _, e := range []any{adding(Producer{1, 0}, 2, "a"), ending(Producer{1, 0}, true, 0), ending(Producer{1, 0}, true, 2)} {
-		if a := w.ask(e); a.Code != mapping {
-			t.Errorf("%T of an id that nobody knows: %v", e, a.Code)
+		if a := w.submit(e); a.Code != mapping {
+			t.Errorf("%T for an unknown transactional ID: got %v, want INVALID_PRODUCER_ID_MAPPING", e, a.Code)
 		}
 	}
 }
 
-// A producer of the newer protocol that one of the older has fenced is not told of that one's
-// commit as if it were its own.
+// If a version 0 producer fences a version 2 producer, the fenced producer must not see the other producer's commit as its own.
 func TestMixedProtocols(t *testing.T) {
 	w := newWorld(t, 2)
-	old := w.ask(initialized(Nobody)).Producer
-	p := w.ask(initialized(Nobody)).Producer
-	w.ask(adding(p, 0, "a"))
-	w.ask(ending(p, true, 0))
+	old := w.submit(initialized(Nobody)).Producer
+	p := w.submit(initialized(Nobody)).Producer
+	w.submit(adding(p, 0, "a"))
+	w.submit(ending(p, true, 0))
 	w.work()
 	for _, commit := range []bool{true, false} {
-		if a := w.ask(ending(old, commit, 2)); a.Code != errors.ProducerFenced {
-			t.Errorf("commit %t: the fenced producer is told %+v", commit, a)
+		if a := w.submit(ending(old, commit, 2)); a.Code != errors.ProducerFenced {
+			t.Errorf("commit=%t: fenced producer got %+v, want PRODUCER_FENCED", commit, a)
 		}
 	}
-	if next := w.ask(ending(p, false, 2)); before(next.Producer, 2) != p {
-		t.Errorf("the present one goes on by the newer protocol: after %v comes %+v", p, next)
+	if next := w.submit(ending(p, false, 2)); before(next.Producer, 2) != p {
+		t.Errorf("current producer switching to version 2: %v is followed by %+v", p, next)
 	}
 	w.check()
 }
 
-// An abort with nothing to abort takes an epoch as any other, and needs nobody else.
+// Aborting an empty transaction bumps the epoch like any other abort and needs no markers.
 func TestEmptyAbort(t *testing.T) {
 	w := newWorld(t, 2)
 	p := w.at(kmsg.TransactionStateCompleteCommit, 2)
-	next := w.ask(ending(p, false, 2)).Producer
+	next := w.submit(ending(p, false, 2)).Producer
 	if before(next, 2) != p || len(w.tasks) != 0 {
-		t.Errorf("after %v comes %v; there are the tasks %v", p, next, w.tasks)
+		t.Errorf("%v is followed by %v with tasks %v, want an epoch bump and no tasks", p, next, w.tasks)
 	}
-	if a := w.ask(adding(next, 2, "a")); a.Code != errors.None {
-		t.Errorf("the next transaction cannot begin: %v", a.Code)
+	if a := w.submit(adding(next, 2, "a")); a.Code != errors.None {
+		t.Errorf("failed to start the next transaction: %v", a.Code)
 	}
 	w.check()
 }
 
-// Requests that come while a transaction ends are answered when it has.
+// Requests that arrive while a transaction is completing get their responses once it has completed.
 func TestHeldRequests(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
 		next := w.at(kmsg.TransactionStatePrepareCommit, version)
-		patient := adding(next, version, "c")
-		patient.Patient = true
-		add, again := w.send(patient), w.send(ending(before(next, version), true, version))
+		holdable := adding(next, version, "c")
+		holdable.Patient = true
+		add, again := w.send(holdable), w.send(ending(before(next, version), true, version))
 		if !w.waiting[add] || !w.waiting[again] {
-			t.Errorf("version %d: somebody does not wait: %v", version, w.answers)
+			t.Errorf("version %d: a request was not held: %v", version, w.responses)
 		}
 		w.work()
-		if a := w.answers[add]; a.Code != errors.None || w.waiting[add] {
-			t.Errorf("version %d: the next transaction begins: %+v", version, a)
+		if a := w.responses[add]; a.Code != errors.None || w.waiting[add] {
+			t.Errorf("version %d: failed to start the next transaction: %+v", version, a)
 		}
 		if w.waiting[again] {
-			t.Errorf("version %d: who commits again waits for ever", version)
+			t.Errorf("version %d: retried commit never received a response", version)
 		}
 		w.advance(10 * holdMs)
 		w.check()
 	}
 }
 
-// Another producer of the id ends the transaction that is open, and fences who began it.
+// A new producer for the same transactional ID aborts the ongoing transaction and fences the producer that started it.
 func TestFencing(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
@@ -216,93 +214,91 @@ func TestFencing(t *testing.T) {
 		second := w.send(initialized(Nobody))
 		m := w.tasks[0].(Markers)
 		if m.Commit || m.Producer != (Producer{old.ID, old.Epoch + 1}) || m.Version != version {
-			t.Errorf("version %d: the markers are %+v", version, m)
+			t.Errorf("version %d: unexpected markers %+v", version, m)
 		}
 		w.work()
-		if got, want := w.answers[second].Producer, (Producer{old.ID, old.Epoch + 2}); got != want || w.waiting[second] {
-			t.Errorf("version %d: the second producer is %v, want %v", version, got, want)
+		if got, want := w.responses[second].Producer, (Producer{old.ID, old.Epoch + 2}); got != want || w.waiting[second] {
+			t.Errorf("version %d: second producer is %v, want %v", version, got, want)
 		}
 		for _, e := range []any{adding(old, version, "a"), ending(old, true, version), initialized(old)} {
-			if a := w.ask(e); a.Code != errors.ProducerFenced {
-				t.Errorf("version %d: %T of the first one: %v", version, e, a.Code)
+			if a := w.submit(e); a.Code != errors.ProducerFenced {
+				t.Errorf("version %d: %T from the first producer: got %v, want PRODUCER_FENCED", version, e, a.Code)
 			}
 		}
-		// It does not disturb the one that has fenced it.
-		p := w.answers[second].Producer
-		w.ask(adding(p, version, "a"))
-		if a := w.ask(initialized(old)); a.Code != errors.ProducerFenced {
-			t.Errorf("version %d: it may begin anew: %+v", version, a)
+		// The fenced producer cannot affect the producer that fenced it.
+		p := w.responses[second].Producer
+		w.submit(adding(p, version, "a"))
+		if a := w.submit(initialized(old)); a.Code != errors.ProducerFenced {
+			t.Errorf("version %d: fenced producer reinitialized: %+v", version, a)
 		}
-		if a := w.ask(ending(p, true, version)); a.Code != errors.None {
-			t.Errorf("version %d: the second one cannot commit any more: %v", version, a.Code)
+		if a := w.submit(ending(p, true, version)); a.Code != errors.None {
+			t.Errorf("version %d: second producer failed to commit: %v", version, a.Code)
 		}
 		w.check()
 	}
 }
 
-// A producer that goes on after an error gets its next epoch, and the same again when it did
-// not hear of it (KIP-360).
-func TestProducersThatGoOn(t *testing.T) {
+// A producer that recovers from an error gets its next epoch, and gets the same epoch again if the response was lost (KIP-360).
+func TestEpochBumpIsIdempotent(t *testing.T) {
 	w := newWorld(t, 0)
 	first := w.at(kmsg.TransactionStateEmpty, 0)
-	second := w.ask(initialized(first)).Producer
+	second := w.submit(initialized(first)).Producer
 	if second != (Producer{first.ID, 1}) {
-		t.Errorf("after %v comes %v", first, second)
+		t.Errorf("%v is followed by %v, want epoch 1", first, second)
 	}
 	for range 2 {
-		if a := w.ask(initialized(first)); a.Producer != second {
-			t.Errorf("after %v comes %+v at the second time", first, a)
+		if a := w.submit(initialized(first)); a.Producer != second {
+			t.Errorf("retry with %v returned %+v", first, a)
 		}
 	}
-	third := w.ask(initialized(second)).Producer
-	if a := w.ask(initialized(first)); a.Code != errors.ProducerFenced {
-		t.Errorf("the first epoch again: %+v", a)
+	third := w.submit(initialized(second)).Producer
+	if a := w.submit(initialized(first)); a.Code != errors.ProducerFenced {
+		t.Errorf("reusing the first epoch: got %+v, want PRODUCER_FENCED", a)
 	}
-	w.ask(initialized(Nobody))
-	if a := w.ask(initialized(third)); a.Code != errors.ProducerFenced {
-		t.Errorf("after another one has begun: %+v", a)
+	w.submit(initialized(Nobody))
+	if a := w.submit(initialized(third)); a.Code != errors.ProducerFenced {
+		t.Errorf("after another producer initialized: got %+v, want PRODUCER_FENCED", a)
 	}
-	if a := w.ask(initialized(Producer{first.ID + 5, 0})); a.Code != errors.ProducerFenced {
-		t.Errorf("an id of somebody else: %+v", a)
+	if a := w.submit(initialized(Producer{first.ID + 5, 0})); a.Code != errors.ProducerFenced {
+		t.Errorf("with a different producer ID: got %+v, want PRODUCER_FENCED", a)
 	}
 	w.check()
 }
 
-// near sets the present epoch, as if many transactions had been.
-func (w *world) near(epoch int16) Producer {
+// setEpoch sets the current epoch, as if many transactions had run.
+func (w *world) setEpoch(epoch int16) Producer {
 	e, _ := w.state.entries.Get("x")
 	next := e.changed()
-	next.at, next.present.Epoch, next.last = w.state.end, epoch, noEpoch
+	next.at, next.current.Epoch, next.last = w.state.end, epoch, noEpoch
 	w.state.entries.Set("x", next)
 	w.state.end++
 	w.log = append(w.log, next.record(w.config.Version))
-	return next.present
+	return next.current
 }
 
-// No producer is given the last epoch, none becomes negative, and each goes on with another
-// id when its epochs are used up.
-func TestUsedUpEpochs(t *testing.T) {
+// No producer receives the maximum epoch or a negative epoch. A producer continues with a new producer ID when its epochs are exhausted.
+func TestEpochExhaustion(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
 		w.at(kmsg.TransactionStateEmpty, version)
-		p := w.near(32763)
+		p := w.setEpoch(32763)
 		seen := map[Producer]bool{p: true}
 		for range 12 {
-			w.ask(adding(p, version, "a"))
-			next := w.ask(ending(p, true, version)).Producer
+			w.submit(adding(p, version, "a"))
+			next := w.submit(ending(p, true, version)).Producer
 			w.work()
 			if version >= 2 {
-				if a := w.ask(ending(p, true, version)); a.Producer != next {
-					t.Errorf("who commits again after %v is told %+v, and was told %v", p, a, next)
+				if a := w.submit(ending(p, true, version)); a.Producer != next {
+					t.Errorf("retried commit by %v returned %+v, want %v", p, a, next)
 				}
 			} else {
-				next = w.ask(initialized(p)).Producer
-				if a := w.ask(initialized(p)); a.Producer != next {
-					t.Errorf("who begins again after %v is told %+v, and was told %v", p, a, next)
+				next = w.submit(initialized(p)).Producer
+				if a := w.submit(initialized(p)); a.Producer != next {
+					t.Errorf("retried InitProducerId by %v returned %+v, want %v", p, a, next)
 				}
 			}
 			if next.Epoch < 0 || next.Epoch == maxEpoch || seen[next] {
-				t.Fatalf("version %d: after %v comes %v", version, p, next)
+				t.Fatalf("version %d: %v is followed by invalid or reused producer %v", version, p, next)
 			}
 			seen[next], p = true, next
 		}
@@ -310,28 +306,28 @@ func TestUsedUpEpochs(t *testing.T) {
 	}
 }
 
-// The same where the coordinator ends the transaction, because it has had its time or because
-// somebody else has come. Who asks late is not told of an epoch that nobody may have.
+// The same holds if the coordinator aborts the transaction because of a timeout or a new producer. A late request must not receive the reserved
+// maximum epoch.
 func TestFencingAtTheLastEpoch(t *testing.T) {
 	for _, version := range versions {
 		for _, epoch := range []int16{maxEpoch - 2, maxEpoch - 1} {
 			for _, timeout := range []bool{false, true} {
 				w := newWorld(t, version)
 				w.at(kmsg.TransactionStateEmpty, version)
-				p := w.near(epoch)
-				w.ask(adding(p, version, "a"))
+				p := w.setEpoch(epoch)
+				w.submit(adding(p, version, "a"))
 				if timeout {
 					w.advance(5000)
 				} else {
 					w.send(w.withID(initialized(Nobody)))
 				}
 				w.work()
-				if late := w.ask(ending(p, false, version)); late.Producer.Epoch == maxEpoch {
-					t.Errorf("version %d, epoch %d, timeout %t: the late one is told %+v", version, epoch, timeout, late)
+				if late := w.submit(ending(p, false, version)); late.Producer.Epoch == maxEpoch {
+					t.Errorf("version %d, epoch %d, timeout %t: late request got %+v", version, epoch, timeout, late)
 				}
-				next := w.ask(initialized(Nobody)).Producer
+				next := w.submit(initialized(Nobody)).Producer
 				if next.Epoch < 0 || next.Epoch == maxEpoch || next == p {
-					t.Errorf("version %d, epoch %d, timeout %t: after %v comes %v", version, epoch, timeout, p, next)
+					t.Errorf("version %d, epoch %d, timeout %t: %v is followed by invalid producer %v", version, epoch, timeout, p, next)
 				}
 				w.check()
 			}
@@ -339,22 +335,22 @@ func TestFencingAtTheLastEpoch(t *testing.T) {
 	}
 }
 
-// A transaction that its producer does not end is aborted in time, also after the clock was set.
+// A transaction that its producer does not end is aborted on time, even after a wall clock jump.
 func TestTimeouts(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
 		p := w.at(kmsg.TransactionStateOngoing, version)
 		w.advance(4999)
 		if len(w.tasks) != 0 {
-			t.Errorf("version %d: it is over too early", version)
+			t.Errorf("version %d: transaction timed out too early", version)
 		}
 		w.advance(1)
 		if len(w.tasks) != 1 {
-			t.Fatalf("version %d: it is not over", version)
+			t.Fatalf("version %d: transaction did not time out", version)
 		}
 		w.work()
-		if a := w.ask(ending(p, true, version)); a.Code != errors.ProducerFenced {
-			t.Errorf("version %d: who commits late is told %v", version, a.Code)
+		if a := w.submit(ending(p, true, version)); a.Code != errors.ProducerFenced {
+			t.Errorf("version %d: late commit returned %v, want PRODUCER_FENCED", version, a.Code)
 		}
 		w.check()
 	}
@@ -368,38 +364,37 @@ func TestTimeouts(t *testing.T) {
 		out := again.Step(env, 0, core.Loaded{})
 		after := out.Timers[0].AtMs - env.NowMs
 		if want := min(max(4000-jump, 1), 5000); after != want {
-			t.Errorf("a clock that was set by %d ms: the rest is %d ms, want %d", jump, after, want)
+			t.Errorf("after a clock jump of %d ms: %d ms remain, want %d", jump, after, want)
 		}
 	}
 	w := newWorld(t, 2)
 	forever := initialized(Nobody)
 	forever.TimeoutMs = math.MaxInt32
-	w.ask(adding(w.ask(forever).Producer, 2, "a"))
+	w.submit(adding(w.submit(forever).Producer, 2, "a"))
 	if w.advance(1 << 40); len(w.tasks) != 0 {
-		t.Error("a two-phase commit is over")
+		t.Error("two-phase commit transaction timed out")
 	}
 }
 
-// That a transaction is complete may be said again, when the answer was late. The producer's
-// next one waits for its own markers.
+// The completion event may be resubmitted if its response was late. The producer's next transaction must still wait for its own markers.
 func TestCompletedTwice(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
 		p := w.at(kmsg.TransactionStatePrepareCommit, version)
 		first := w.tasks[0].(Markers)
 		w.work()
-		w.ask(adding(p, version, "a"))
-		w.ask(ending(p, false, version))
-		w.ask(Marked{first})
+		w.submit(adding(p, version, "a"))
+		w.submit(ending(p, false, version))
+		w.submit(Marked{first})
 		if e, _ := w.state.entries.Get("x"); !e.ending() {
-			t.Errorf("version %d: the next transaction is in state %s without its markers", version, e.state)
+			t.Errorf("version %d: next transaction reached state %s without its markers", version, e.state)
 		}
 		w.work()
 		w.check()
 	}
 }
 
-// Another coordinator writes the markers again of what was decided, and ends what is left open.
+// A new coordinator rewrites the markers of prepared transactions and times out ongoing ones.
 func TestFailover(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
@@ -407,14 +402,14 @@ func TestFailover(t *testing.T) {
 		m := w.tasks[0]
 		w.fail()
 		if len(w.tasks) != 1 || fmt.Sprint(w.tasks[0]) != fmt.Sprint(m) {
-			t.Errorf("version %d: the tasks are %v, and were %v", version, w.tasks, m)
+			t.Errorf("version %d: got tasks %v after the failover, want %v", version, w.tasks, m)
 		}
 		w.work()
-		w.ask(adding(next, version, "a"))
+		w.submit(adding(next, version, "a"))
 		w.fail()
 		w.advance(5000)
 		if len(w.tasks) != 1 || w.tasks[0].(Markers).Commit {
-			t.Errorf("version %d: what is left open is not aborted: %v", version, w.tasks)
+			t.Errorf("version %d: ongoing transaction was not aborted: %v", version, w.tasks)
 		}
 		w.check()
 	}
@@ -422,26 +417,26 @@ func TestFailover(t *testing.T) {
 
 func TestExpiry(t *testing.T) {
 	w := newWorld(t, 2)
-	for i := range lookedAtOnce + expiredAtOnce + 10 {
+	for i := range maxScannedPerStep + maxExpiredPerStep + 10 {
 		q := initialized(Nobody)
 		q.TransactionalID, q.Fresh = fmt.Sprintf("%06d", i), 1
-		w.ask(q)
+		w.submit(q)
 	}
 	open := w.at(kmsg.TransactionStateOngoing, 2)
 	w.config.ExpirationMs = 1 << 50
 	w.fail()
 	w.advance(20_000)
-	if n := w.state.entries.Len(); n != lookedAtOnce+expiredAtOnce+11 {
-		t.Fatalf("%d ids are left before their time", n)
+	if n := w.state.entries.Len(); n != maxScannedPerStep+maxExpiredPerStep+11 {
+		t.Fatalf("transactional IDs expired early: %d remain", n)
 	}
 	w.config.ExpirationMs = 0
 	w.advance(20_000)
 	w.work()
 	if n := w.state.entries.Len(); n != 1 {
-		t.Errorf("%d ids are left", n)
+		t.Errorf("%d transactional IDs remain, want 1", n)
 	}
-	if a := w.ask(ending(open, true, 2)); a.Code != errors.ProducerFenced { // its transaction was over meanwhile
-		t.Errorf("it is told %v", a.Code)
+	if a := w.submit(ending(open, true, 2)); a.Code != errors.ProducerFenced { // its transaction has timed out by now
+		t.Errorf("got %v, want PRODUCER_FENCED", a.Code)
 	}
 	w.check()
 }
@@ -459,16 +454,16 @@ func TestVerify(t *testing.T) {
 			{Producer{p.ID + 1, p.Epoch}, []errors.Code{errors.InvalidProducerIDMapping, errors.InvalidProducerIDMapping}},
 		} {
 			if got := Verify(w.state, adding(c.p, version, "a", "c")); !slices.Equal(got, c.want) {
-				t.Errorf("%v is told %v, want %v", c.p, got, c.want)
+				t.Errorf("%v: got %v, want %v", c.p, got, c.want)
 			}
 		}
-		next := w.ask(ending(p, false, version)).Producer
+		next := w.submit(ending(p, false, version)).Producer
 		if got := Verify(w.state, adding(next, version, "a")); got[0] != errors.ConcurrentTransactions {
-			t.Errorf("while it ends: %v", got)
+			t.Errorf("while completing: got %v, want CONCURRENT_TRANSACTIONS", got)
 		}
 		w.work()
 		if got := Verify(w.state, adding(next, version, "a")); got[0] != errors.TransactionAbortable {
-			t.Errorf("when it has ended: %v", got)
+			t.Errorf("after completion: got %v, want TRANSACTION_ABORTABLE", got)
 		}
 	}
 }
@@ -478,7 +473,7 @@ func TestDescribeAndList(t *testing.T) {
 	w.at(kmsg.TransactionStateOngoing, 2)
 	other := initialized(Nobody)
 	other.TransactionalID = "y"
-	w.ask(other)
+	w.submit(other)
 	w.advance(100)
 	d := Describe(w.state, "x")
 	if d.State != "Ongoing" || d.StartTimestamp != 1000 || d.TimeoutMillis != 5000 || d.ProducerID != 8 || len(d.Topics) != 2 || d.Topics[0].Topic != "a" {
@@ -501,6 +496,6 @@ func TestDescribeAndList(t *testing.T) {
 		}
 	}
 	if !Known("CompleteAbort") || Known("completeabort") {
-		t.Error("states are known by their names")
+		t.Error("Known must match state names case-sensitively")
 	}
 }

@@ -11,26 +11,25 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// world is a shell without a log: what is decided is committed at once. It keeps every
-// record, so that the state can be folded again from them.
+// world is a test shell that commits every decision immediately. It keeps all records, so that the state can be rebuilt from them.
 type world struct {
-	t       testing.TB
-	state   *state
-	config  World
-	nowMs   int64
-	log     []core.Record
-	timers  map[core.Timer]int64
-	tasks   []any // that nobody has done yet
-	tokens  core.Token
-	waiting map[core.Token]bool
-	answers map[core.Token]Answer
-	fresh   kafka.ProducerID // the next id that nobody has
+	t         testing.TB
+	state     *state
+	config    World
+	nowMs     int64
+	log       []core.Record
+	timers    map[core.Timer]int64
+	tasks     []any // tasks that have not been run yet
+	tokens    core.Token
+	waiting   map[core.Token]bool
+	responses map[core.Token]Answer
+	fresh     kafka.ProducerID // the most recently allocated producer ID
 }
 
 func newWorld(t testing.TB, version int16) *world {
 	return &world{
 		t: t, state: New().(*state), config: World{Version: version, ExpirationMs: 100_000, ExpiryCheckMs: 10_000}, nowMs: 1000,
-		timers: map[core.Timer]int64{}, waiting: map[core.Token]bool{}, answers: map[core.Token]Answer{}, fresh: 7,
+		timers: map[core.Timer]int64{}, waiting: map[core.Token]bool{}, responses: map[core.Token]Answer{}, fresh: 7,
 	}
 }
 
@@ -38,14 +37,14 @@ func (w *world) env() core.Env {
 	return core.Env{NowMs: w.nowMs, WallMs: w.nowMs, World: &w.config, MaxBatch: 1 << 20}
 }
 
-// step takes an event and carries its effects out, but for the tasks.
+// step handles an event and applies its effects, but only queues its tasks.
 func (w *world) step(token core.Token, e core.Event) {
 	w.t.Helper()
 	at := w.state.End()
 	out := w.state.Step(w.env(), token, e)
 	w.log = append(w.log, out.Records...)
 	if w.state.End() != at+kafka.Offset(len(out.Records)) {
-		w.t.Fatalf("the state ends at %d after %d records from %d on", w.state.End(), len(out.Records), at)
+		w.t.Fatalf("state ends at offset %d after %d records starting at offset %d", w.state.End(), len(out.Records), at)
 	}
 	for _, c := range out.Timers {
 		if c.AtMs == 0 {
@@ -56,15 +55,15 @@ func (w *world) step(token core.Token, e core.Event) {
 	}
 	for _, a := range out.Answers {
 		if !w.waiting[a.Token] {
-			w.t.Fatalf("request %d is answered and does not wait: %+v", a.Token, a.Response)
+			w.t.Fatalf("response to request %d, which is not waiting: %+v", a.Token, a.Response)
 		}
 		delete(w.waiting, a.Token)
-		w.answers[a.Token] = a.Response.(Answer)
+		w.responses[a.Token] = a.Response.(Answer)
 	}
 	w.tasks = append(w.tasks, out.Tasks...)
 }
 
-// send sends a request; its answer, where there is one yet, is in answers.
+// send submits a request. Its response, once available, is in responses.
 func (w *world) send(e core.Event) core.Token {
 	w.t.Helper()
 	w.tokens++
@@ -73,16 +72,15 @@ func (w *world) send(e core.Event) core.Token {
 	return w.tokens
 }
 
-// ask sends a request as the shell does, with a fresh id where it needs one. It has to be
-// answered at once.
-func (w *world) ask(e core.Event) Answer {
+// submit sends a request as the shell does, with a new producer ID if it needs one. The request must get an immediate response.
+func (w *world) submit(e core.Event) Answer {
 	w.t.Helper()
-	a, ok := w.answers[w.send(e)]
+	a, ok := w.responses[w.send(e)]
 	if ok && a.NeedsID {
-		a, ok = w.answers[w.send(w.withID(e))]
+		a, ok = w.responses[w.send(w.withID(e))]
 	}
 	if !ok || a.NeedsID {
-		w.t.Fatalf("%T %+v has no answer, or wants another id: %+v", e, e, a)
+		w.t.Fatalf("%T %+v got no response or still needs a producer ID: %+v", e, e, a)
 	}
 	return a
 }
@@ -103,11 +101,11 @@ func (w *world) withID(e core.Event) core.Event {
 		e.Fresh = w.fresh
 		return e
 	}
-	w.t.Fatalf("%T wants an id", e)
+	w.t.Fatalf("%T unexpectedly needs a producer ID", e)
 	return nil
 }
 
-// work does all tasks.
+// work runs all queued tasks.
 func (w *world) work() {
 	w.t.Helper()
 	for len(w.tasks) > 0 {
@@ -115,14 +113,14 @@ func (w *world) work() {
 		w.tasks = w.tasks[1:]
 		switch task := task.(type) {
 		case Markers:
-			w.ask(Marked{task})
+			w.submit(Marked{task})
 		case Abort:
-			w.ask(task)
+			w.submit(task)
 		}
 	}
 }
 
-// advance lets time pass, timer by timer.
+// advance moves the clock forward and fires timers in order.
 func (w *world) advance(ms int64) {
 	w.t.Helper()
 	until := w.nowMs + ms
@@ -144,7 +142,7 @@ func (w *world) advance(ms int64) {
 	w.nowMs = until
 }
 
-// fail makes another coordinator of what the log says.
+// fail simulates a failover to a coordinator that loads the log.
 func (w *world) fail() {
 	w.t.Helper()
 	w.state = w.replayed()
@@ -165,18 +163,18 @@ func (w *world) replayed() *state {
 	return s
 }
 
-// String is what records say of the state. previous is not in those of version 0.
+// String formats the persisted part of the state. It omits previous, which version 0 records lack.
 func (s *state) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "end %d\n", s.end)
 	for _, e := range s.entries.Values() {
-		fmt.Fprintf(&b, "%d: %s %s of %v, then %d, by version %d: %v for %d from %d, written %d\n",
-			e.at, e.id, e.state, e.present, e.next, e.version, e.partitions, e.timeoutMs, e.startMs, e.updateMs)
+		fmt.Fprintf(&b, "%d: %s %s producer=%v next=%d version=%d partitions=%v timeout=%d start=%d updated=%d\n",
+			e.at, e.id, e.state, e.current, e.next, e.version, e.partitions, e.timeoutMs, e.startMs, e.updateMs)
 	}
 	return b.String()
 }
 
-// check compares the state with the one that its log makes.
+// check compares the live state with the state rebuilt from the log.
 func (w *world) check() {
 	w.t.Helper()
 	if live, again := w.state.String(), w.replayed().String(); live != again {
@@ -184,7 +182,7 @@ func (w *world) check() {
 	}
 }
 
-// Partitions of tests.
+// parts returns partition 0 of each named topic.
 func parts(names ...string) []kafka.TopicPartition {
 	var all []kafka.TopicPartition
 	for _, name := range names {
@@ -193,7 +191,7 @@ func parts(names ...string) []kafka.TopicPartition {
 	return slices.Clip(all)
 }
 
-// The requests of a producer with the transactional id x.
+// These functions build requests for transactional ID x.
 
 func initialized(expected Producer) Init {
 	return Init{TransactionalID: "x", TimeoutMs: 5000, Expected: expected, Fresh: noProducer}

@@ -6,48 +6,48 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Verdict is what a member says of a record, by its number in requests (AcknowledgeType).
+// Verdict is the type of an acknowledgement. Its values match the wire protocol (AcknowledgeType).
 type Verdict int8
 
-// The verdicts.
+// Acknowledgement types.
 const (
-	// Gap is an offset that has no record.
+	// Gap marks an offset that has no record.
 	Gap Verdict = iota
 	Accept
 	Release
 	Reject
-	// Renew keeps the record, for another share.record.lock.duration.ms.
+	// Renew extends the acquisition lock by share.record.lock.duration.ms.
 	Renew
 )
 
-// Acknowledgement is a verdict for all offsets of a range, or one for each.
+// Acknowledgement acknowledges a range of offsets, with either one type for the whole range or one type per offset.
 type Acknowledgement struct {
 	Range
 	Verdicts []Verdict
 }
 
-// Cause is why a record becomes a dead letter.
+// Cause is the reason for sending a record to the dead-letter topic.
 type Cause int8
 
-// The causes.
+// Dead-letter causes.
 const (
-	Exhausted Cause = iota // delivered as often as it may be
+	Exhausted Cause = iota // the delivery count limit was reached
 	Rejected
 )
 
-// Acknowledge takes a member's verdicts: all of them or, with an error, none. They count once the write of the
-// ticket is made; without one there is nothing to write (SharePartition.acknowledge).
+// Acknowledge applies all of a member's acknowledgements, or none if it returns an error. They take effect when the write with the returned ticket
+// completes. A zero ticket means that there is nothing to write (SharePartition.acknowledge).
 func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks []Acknowledgement) (Ticket, error) {
 	before, waits := kafka.NoOffset, false
 	for _, a := range acks {
 		if a.Last < p.start {
 			// The start offset has moved past these records. If an expired lock moved it and that is not stored yet, the
 			// next leader would deliver them again, so the response waits for a write.
-			waits = waits || p.owed || p.writing != 0
+			waits = waits || p.dirty || p.writing != 0
 			continue
 		}
 		if a.First <= before {
-			return 0, errors.New(errors.InvalidRecordState, "offset %d is acknowledged twice", a.First)
+			return 0, errors.New(errors.InvalidRecordState, "offset %d is acknowledged more than once", a.First)
 		}
 		if err := p.check(rules, member, a); err != nil {
 			return 0, err
@@ -55,13 +55,13 @@ func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks 
 		before = a.Last
 	}
 	for _, a := range acks {
-		for from, verdict := range a.verdicts() {
+		for from, ackType := range a.ackRanges() {
 			p.change(from, func(r *run) {
-				if verdict == Renew {
-					r.lockedToMs = nowMs + rules.LockMs
+				if ackType == Renew {
+					r.lockExpiryMs = nowMs + rules.LockMs
 					return
 				}
-				p.move(r, verdict, rules)
+				p.startTransition(r, ackType, rules)
 				waits = true
 			})
 		}
@@ -70,12 +70,12 @@ func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks 
 	if !waits {
 		return 0, nil
 	}
-	p.owed = true
+	p.dirty = true
 	return p.ticket, nil
 }
 
-// verdicts are the ranges that have one verdict.
-func (a Acknowledgement) verdicts() func(func(Range, Verdict) bool) {
+// ackRanges iterates over the subranges that have a single acknowledgement type.
+func (a Acknowledgement) ackRanges() func(func(Range, Verdict) bool) {
 	return func(yield func(Range, Verdict) bool) {
 		if len(a.Verdicts) == 1 {
 			yield(a.Range, a.Verdicts[0])
@@ -94,22 +94,22 @@ func (a Acknowledgement) verdicts() func(func(Range, Verdict) bool) {
 	}
 }
 
-// check reports whether a member may say that.
+// check returns an error if the member may not make the acknowledgement.
 func (p *Partition) check(rules Rules, member MemberID, a Acknowledgement) error {
 	switch {
 	case a.Last < a.First, len(a.Verdicts) != 1 && int64(len(a.Verdicts)) != a.len():
-		return errors.New(errors.InvalidRequest, "there are %d acknowledgements for offsets %d to %d", len(a.Verdicts), a.First, a.Last)
+		return errors.New(errors.InvalidRequest, "invalid number of acknowledgement types (%d) for offsets %d to %d", len(a.Verdicts), a.First, a.Last)
 	case len(p.runs) == 0:
-		return errors.New(errors.InvalidRecordState, "offsets %d to %d are not held by anybody", a.First, a.Last)
+		return errors.New(errors.InvalidRecordState, "offsets %d to %d are not acquired by any member", a.First, a.Last)
 	case a.Last >= p.end:
-		return errors.New(errors.InvalidRequest, "offset %d was not given to anybody yet", a.Last)
+		return errors.New(errors.InvalidRequest, "offset %d has not been delivered yet", a.Last)
 	}
 	for _, v := range a.Verdicts {
 		if v < Gap || v > Renew {
-			return errors.New(errors.InvalidRequest, "there is no acknowledgement of type %d", v)
+			return errors.New(errors.InvalidRequest, "invalid acknowledgement type %d", v)
 		}
 		if v == Renew && !rules.Renew {
-			return errors.New(errors.InvalidRecordState, "the group does not let its members renew (share.renew.acknowledge.enable)")
+			return errors.New(errors.InvalidRecordState, "renew acknowledgements are disabled for the group (share.renew.acknowledge.enable)")
 		}
 	}
 	held := p.overlapping(a.Range)
@@ -117,18 +117,18 @@ func (p *Partition) check(rules Rules, member MemberID, a Acknowledgement) error
 		r := &held[i]
 		switch {
 		case r.state != Acquired, r.member != member && !planted.Is(planted.AnybodyAcknowledges):
-			return errors.New(errors.InvalidRecordState, "offset %d is not held by member %s", r.within(a.Range).First, member)
-		case r.moving:
-			return errors.New(errors.InvalidRecordState, "offset %d is being acknowledged already", r.within(a.Range).First)
+			return errors.New(errors.InvalidRecordState, "offset %d is not acquired by member %s", r.within(a.Range).First, member)
+		case r.transitioning:
+			return errors.New(errors.InvalidRecordState, "an acknowledgement of offset %d is already in progress", r.within(a.Range).First)
 		}
 	}
 	return nil
 }
 
-// move has an acquired run become what the verdict says, with the next write.
-func (p *Partition) move(r *run, verdict Verdict, rules Rules) {
-	r.moving, r.write = true, p.ticket
-	switch verdict {
+// startTransition schedules the state change for an acknowledged run. The change takes effect with the next write.
+func (p *Partition) startTransition(r *run, ackType Verdict, rules Rules) {
+	r.transitioning, r.write = true, p.ticket
+	switch ackType {
 	case Accept:
 		r.next = Acknowledged
 	case Gap:
@@ -143,7 +143,7 @@ func (p *Partition) move(r *run, verdict Verdict, rules Rules) {
 	}
 }
 
-// released is what a record becomes that a member no longer has.
+// released returns the state that a record enters when its member releases it or its lock expires.
 func released(r *run, rules Rules) State {
 	switch {
 	case r.deliveries < rules.MaxDeliveries, planted.Is(planted.DeliverForEver):
@@ -155,13 +155,13 @@ func released(r *run, rules Rules) State {
 	}
 }
 
-// Release gives back what a member holds when its session ends (SharePartition.releaseAcquiredRecords).
-// The ticket is as that of Acknowledge.
+// Release releases the records that a member has acquired when its session ends (SharePartition.releaseAcquiredRecords). The ticket has the same
+// meaning as in Acknowledge.
 func (p *Partition) Release(rules Rules, member MemberID) Ticket {
 	moved := false
 	for i := range p.runs {
-		if r := &p.runs[i]; r.state == Acquired && !r.moving && r.member == member {
-			p.move(r, Release, rules)
+		if r := &p.runs[i]; r.state == Acquired && !r.transitioning && r.member == member {
+			p.startTransition(r, Release, rules)
 			moved = true
 		}
 	}
@@ -169,15 +169,15 @@ func (p *Partition) Release(rules Rules, member MemberID) Ticket {
 		return 0
 	}
 	p.settle()
-	p.owed = true
+	p.dirty = true
 	return p.ticket
 }
 
-// Expire takes back what was held for too long, at once, and returns how many records that were.
+// Expire releases the records whose acquisition locks have expired, without waiting for a write, and returns their number.
 func (p *Partition) Expire(nowMs int64, rules Rules) (n int64) {
 	for i := range p.runs {
-		if r := &p.runs[i]; r.state == Acquired && !r.moving && r.lockedToMs <= nowMs && !planted.Is(planted.KeepLocks) {
-			p.giveBack(r, rules)
+		if r := &p.runs[i]; r.state == Acquired && !r.transitioning && r.lockExpiryMs <= nowMs && !planted.Is(planted.KeepLocks) {
+			p.releaseNow(r, rules)
 			n += r.len()
 		}
 	}
@@ -187,27 +187,27 @@ func (p *Partition) Expire(nowMs int64, rules Rules) (n int64) {
 	return n
 }
 
-// giveBack has a run stand as nobody holds it. How often it was delivered has to be written.
-func (p *Partition) giveBack(r *run, rules Rules) {
-	r.state, r.member, r.lockedToMs, r.write = released(r, rules), "", 0, p.ticket
-	p.owed = true
+// releaseNow releases a run immediately and schedules a write of its delivery count.
+func (p *Partition) releaseNow(r *run, rules Rules) {
+	r.state, r.member, r.lockExpiryMs, r.write = released(r, rules), "", 0, p.ticket
+	p.dirty = true
 }
 
-// HeldSince is when the member was last given records that it still holds, false if it holds none.
+// HeldSince returns the latest time at which the member acquired records that it still holds. ok is false if it holds none.
 func (p *Partition) HeldSince(member MemberID, rules Rules) (atMs int64, ok bool) {
 	for i := range p.runs {
-		if r := &p.runs[i]; r.state == Acquired && !r.moving && r.member == member {
-			atMs, ok = max(atMs, r.lockedToMs-rules.LockMs), true
+		if r := &p.runs[i]; r.state == Acquired && !r.transitioning && r.member == member {
+			atMs, ok = max(atMs, r.lockExpiryMs-rules.LockMs), true
 		}
 	}
 	return atMs, ok
 }
 
-// NextExpiry is when Expire has to be called next, false if nobody holds anything.
+// NextExpiry returns the time at which Expire must next be called. ok is false if no records are acquired.
 func (p *Partition) NextExpiry() (atMs int64, ok bool) {
 	for i := range p.runs {
-		if r := &p.runs[i]; r.state == Acquired && !r.moving && (!ok || r.lockedToMs < atMs) {
-			atMs, ok = r.lockedToMs, true
+		if r := &p.runs[i]; r.state == Acquired && !r.transitioning && (!ok || r.lockExpiryMs < atMs) {
+			atMs, ok = r.lockExpiryMs, true
 		}
 	}
 	return atMs, ok

@@ -5,59 +5,59 @@ import (
 	"kvorum/internal/planted"
 )
 
-// Fetch is what a member wants, and what the log has for it.
+// Fetch describes a member's request and the log batches that were read for it.
 type Fetch struct {
 	Member MemberID
-	// Max is how many records it wants. Strict says that it gets no more (ShareAcquireMode record_limit);
-	// otherwise batches stay whole, and there may be more.
+	// Max is the number of records requested. If Strict is set, the member gets no more than Max (ShareAcquireMode record_limit). Otherwise batches are
+	// not split, so it may get more.
 	Max    int64
 	Strict bool
-	// Size is about how many records one range of new ones has at most.
+	// Size is the approximate maximum number of records in one newly acquired range.
 	Size int64
-	// From is where the log was read; Log are the batches found there, in order.
+	// From is the offset at which the log was read, and Log holds the batches found there, in order.
 	From kafka.Offset
 	Log  []LogBatch
 }
 
-// LogBatch is a batch of the log.
+// LogBatch is a record batch in the log.
 type LogBatch struct {
 	Range
-	// Hidden says that there is nothing for a member in it: it is a marker, or of an aborted transaction.
+	// Hidden is true if the batch must not be delivered, because it is a transaction marker or belongs to an aborted transaction.
 	Hidden bool
 }
 
-// Delivery are records that a member was given, for the Count-th time.
+// Delivery is a range of records acquired by a member. Count is their delivery count.
 type Delivery struct {
 	Range
 	Count int16
 }
 
-// Reach is the offset up to which Acquire looks at batches of the log.
-func (p *Partition) Reach(most int64) kafka.Offset { return p.end + kafka.Offset(max(0, most)) }
+// Reach returns the offset up to which Acquire examines log batches.
+func (p *Partition) Reach(limit int64) kafka.Offset { return p.end + kafka.Offset(max(0, limit)) }
 
-// Acquire gives records to a member: first what was given back, then new ones (SharePartition.acquire).
+// Acquire acquires records for a member: first released records, then new ones (SharePartition.acquire).
 func (p *Partition) Acquire(nowMs int64, rules Rules, q Fetch) []Delivery {
 	if q.Max <= 0 || len(q.Log) == 0 || q.Log[len(q.Log)-1].Last < p.start {
 		return nil
 	}
 	found := Range{q.Log[0].First, q.Log[len(q.Log)-1].Last}
-	p.change(Range{q.From, found.First - 1}, archiveFree) // compacted away
-	given, more := p.again(rules, q, found)
+	p.change(Range{q.From, found.First - 1}, archiveFree) // removed by compaction
+	acquired, more := p.selectInFlight(rules, q, found)
 	if more {
-		given = append(given, p.fresh(rules, q, found, taken(given))...)
+		acquired = append(acquired, p.selectNew(rules, q, found, taken(acquired))...)
 	}
-	for _, g := range given {
+	for _, g := range acquired {
 		p.change(g, func(r *run) {
-			r.state, r.member, r.lockedToMs = Acquired, q.Member, nowMs+rules.LockMs
+			r.state, r.member, r.lockExpiryMs = Acquired, q.Member, nowMs+rules.LockMs
 			r.deliveries++
 		})
 	}
 	for _, b := range q.Log {
 		if b.Hidden {
-			p.hide(b.Range, given)
+			p.hide(b.Range, acquired)
 		}
 	}
-	out := p.deliveries(given)
+	out := p.deliveries(acquired)
 	p.settle()
 	return out
 }
@@ -68,62 +68,62 @@ func archiveFree(r *run) {
 	}
 }
 
-func taken(given []Range) (n int64) {
-	for _, g := range given {
+func taken(acquired []Range) (n int64) {
+	for _, g := range acquired {
 		n += g.len()
 	}
 	return n
 }
 
-// again chooses from what is in flight. more says that there may be new records as well.
-func (p *Partition) again(rules Rules, q Fetch, found Range) (given []Range, more bool) {
+// selectInFlight selects available in-flight records for redelivery. more is true if new records may be added to the selection.
+func (p *Partition) selectInFlight(rules Rules, q Fetch, found Range) (acquired []Range, more bool) {
 	p.exhaust(rules, found)
 	var n int64
 	for i, j := 0, 0; i < len(p.runs) && n < q.Max; i = j {
 		for j = i; j < len(p.runs) && p.runs[j].unit == p.runs[i].unit; j++ {
 		}
 		unit := p.runs[i:j]
-		suspicious := mostDeliveries(unit, found) >= rules.suspicious()
-		if suspicious && n > 0 {
-			return given, false // it travels alone
+		throttled := highestDeliveryCount(unit, found) >= rules.throttleAt()
+		if throttled && n > 0 {
+			return acquired, false // a throttled unit is delivered on its own
 		}
-		most := int64(1) << 62
+		limit := int64(1) << 62
 		if q.Strict {
-			most = q.Max - n
+			limit = q.Max - n
 		}
-		some := choose(unit, found, rules, most)
-		given, n = append(given, some...), n+taken(some)
-		if suspicious && len(some) > 0 {
-			return given, false
+		some := choose(unit, found, rules, limit)
+		acquired, n = append(acquired, some...), n+taken(some)
+		if throttled && len(some) > 0 {
+			return acquired, false
 		}
 	}
-	return given, n < q.Max
+	return acquired, n < q.Max
 }
 
-// exhaust archives what was delivered as often as it may be; so the limit was lowered.
+// exhaust archives available records that have already reached the delivery count limit, which happens if the limit was lowered.
 func (p *Partition) exhaust(rules Rules, found Range) {
 	for i := range p.runs {
 		if r := &p.runs[i]; r.free() && r.deliveries >= rules.MaxDeliveries && r.within(found).len() > 0 {
-			p.giveBack(r, rules)
+			p.releaseNow(r, rules)
 		}
 	}
 }
 
-func mostDeliveries(unit []run, found Range) (most int16) {
+func highestDeliveryCount(unit []run, found Range) (highest int16) {
 	for i := range unit {
 		if unit[i].free() && unit[i].within(found).len() > 0 {
-			most = max(most, unit[i].deliveries)
+			highest = max(highest, unit[i].deliveries)
 		}
 	}
-	return most
+	return highest
 }
 
-// choose takes at most so many records of one unit. Of suspicious ones it takes half of the unit, then a
-// quarter, and so on, and the last attempt at a record is made with nothing else, so that one record that
-// breaks consumers does not use up the deliveries of its neighbours (SharePartition.acquireSubsetBatchRecords).
-func choose(unit []run, found Range, rules Rules, most int64) (given []Range) {
+// choose selects at most limit records of one unit. For throttled records, it selects half of the unit, then a quarter, and so on, and the last
+// delivery attempt of a record contains only that record. This prevents one poison record from using up the delivery attempts of its neighbors
+// (SharePartition.acquireSubsetBatchRecords).
+func choose(unit []run, found Range, rules Rules, limit int64) (acquired []Range) {
 	var n int64
-	suspicious := rules.suspicious()
+	throttleAt := rules.throttleAt()
 	for i := range unit {
 		r := &unit[i]
 		part := r.within(found)
@@ -131,34 +131,34 @@ func choose(unit []run, found Range, rules Rules, most int64) (given []Range) {
 			continue
 		}
 		lastTry := rules.MaxDeliveries > 2 && r.deliveries == rules.MaxDeliveries-1
-		if r.deliveries >= suspicious {
-			most = min(most, max(1, r.unit.len()>>(r.deliveries-suspicious+1)))
+		if r.deliveries >= throttleAt {
+			limit = min(limit, max(1, r.unit.len()>>(r.deliveries-throttleAt+1)))
 		}
 		if lastTry && n == 0 {
-			most = min(most, 1)
+			limit = min(limit, 1)
 		}
-		if n >= most || lastTry && n > 0 {
-			return given
+		if n >= limit || lastTry && n > 0 {
+			return acquired
 		}
-		part.Last = min(part.Last, part.First+kafka.Offset(most-n)-1)
+		part.Last = min(part.Last, part.First+kafka.Offset(limit-n)-1)
 		n += part.len()
-		if last := len(given) - 1; last >= 0 && given[last].Last+1 == part.First {
-			given[last].Last = part.Last
+		if last := len(acquired) - 1; last >= 0 && acquired[last].Last+1 == part.First {
+			acquired[last].Last = part.Last
 		} else {
-			given = append(given, part)
+			acquired = append(acquired, part)
 		}
 	}
-	return given
+	return acquired
 }
 
-// fresh puts new records in flight, n having been chosen already.
-func (p *Partition) fresh(rules Rules, q Fetch, found Range, n int64) []Range {
+// selectNew adds new records to the in-flight range. n is the number of records already selected.
+func (p *Partition) selectNew(rules Rules, q Fetch, found Range, n int64) []Range {
 	first := max(p.end, found.First)
-	want := min(q.Max-n, rules.MaxLocks-p.InFlight()) // what the log lacks before the first one takes no room
+	want := min(q.Max-n, rules.MaxLocks-p.InFlight()) // a gap before the first record does not count toward the limit
 	if want <= 0 || found.Last < first {
 		return nil
 	}
-	if first > p.end { // the log has nothing there
+	if first > p.end { // the log has a gap here
 		hole := Range{p.end, first - 1}
 		p.runs = append(p.runs, run{Range: hole, unit: hole, state: Archived})
 	}
@@ -166,7 +166,7 @@ func (p *Partition) fresh(rules Rules, q Fetch, found Range, n int64) []Range {
 	if want < all.len() {
 		all.Last = first + kafka.Offset(want) - 1
 		if !q.Strict {
-			all.Last = min(wholeBatch(q.Log, all.Last), all.Last+mostOver)
+			all.Last = min(batchEnd(q.Log, all.Last), all.Last+maxOvershoot)
 		}
 	}
 	units := divide(q, all)
@@ -177,12 +177,12 @@ func (p *Partition) fresh(rules Rules, q Fetch, found Range, n int64) []Range {
 	return units
 }
 
-// mostOver is how many more records a member may get than it wants so that a batch stays whole. There can be
-// hundreds of thousands in one, and each may come to stand for itself here, with some 150 bytes.
-const mostOver = 1 << 16
+// maxOvershoot limits the extra records that a member may receive to avoid splitting a batch. A batch can contain hundreds of thousands of records,
+// and each may end up as a separate run of about 150 bytes.
+const maxOvershoot = 1 << 16
 
-// wholeBatch is the last offset of the batch that has an offset, or the offset if none has it.
-func wholeBatch(log []LogBatch, at kafka.Offset) kafka.Offset {
+// batchEnd returns the last offset of the batch that contains the given offset, or the offset itself if no batch contains it.
+func batchEnd(log []LogBatch, at kafka.Offset) kafka.Offset {
 	for _, b := range log {
 		if b.First <= at && at <= b.Last {
 			return b.Last
@@ -191,7 +191,7 @@ func wholeBatch(log []LogBatch, at kafka.Offset) kafka.Offset {
 	return at
 }
 
-// divide cuts new records between batches of the log where there are q.Size of them.
+// divide splits new records at log batch boundaries into units of about q.Size records.
 func divide(q Fetch, all Range) (units []Range) {
 	if !q.Strict && all.len() > q.Size {
 		for _, b := range q.Log {
@@ -207,17 +207,17 @@ func divide(q Fetch, all Range) (units []Range) {
 	return append(units, all)
 }
 
-// hide archives what was just given and has nothing for a member.
-func (p *Partition) hide(hidden Range, given []Range) {
-	for _, g := range given {
-		p.change(hidden.within(g), func(r *run) { r.state, r.member, r.lockedToMs = Archived, "", 0 })
+// hide archives the records that were just acquired but must not be delivered.
+func (p *Partition) hide(hidden Range, acquired []Range) {
+	for _, g := range acquired {
+		p.change(hidden.within(g), func(r *run) { r.state, r.member, r.lockExpiryMs = Archived, "", 0 })
 	}
 }
 
-// deliveries are what the member is told of the ranges.
-func (p *Partition) deliveries(given []Range) (out []Delivery) {
-	for _, g := range given {
-		joined := false // with the one before, of the same range
+// deliveries converts the acquired ranges to the list that is returned to the member.
+func (p *Partition) deliveries(acquired []Range) (out []Delivery) {
+	for _, g := range acquired {
+		joined := false // whether this run can be merged with the previous run of the same range
 		runs := p.overlapping(g)
 		for i := range runs {
 			r := &runs[i]

@@ -1,17 +1,17 @@
-// Package core decides who gets which records of a share-partition: one partition of a topic, as one
-// share group sees it (Apache's SharePartition, KIP-932). It is pure: whoever owns a Partition gives it
-// the time, the batches of the log and what has become of writes.
+// Package core assigns the records of a share-partition to members. A share-partition is one topic partition as seen by one share group
+// (SharePartition in Apache Kafka, KIP-932). The package does no I/O: the owner of a Partition supplies the time, the log batches and the results of
+// writes.
 //
 //	          Acquire                Acknowledge, Release, Expire
 //	log ────▶ Available ──▶ Acquired ──▶ Acknowledged
-//	              ▲            │    ╰──▶ Archived          rejected, or delivered too often
-//	              ╰────────────╯    ╰──▶ Archiving ──▶ Archived    as before, by way of the dead letters
+//	              ▲            │    ╰──▶ Archived                  rejected, or delivery count limit reached
+//	              ╰────────────╯    ╰──▶ Archiving ──▶ Archived    the same, through the dead-letter topic
 //
-// In flight is what lies between the start, before which every record is done, and the end, from which on
-// nobody was given any. What members say of records counts once the group's share coordinator has written it:
+// The in-flight records are those between the start offset and the end offset. Every record before the start offset is in a terminal state, and no
+// record at or after the end offset has been delivered. An acknowledgement takes effect once the group's share coordinator has written it:
 //
-//	Acknowledge ─▶ Write ─▶ (the coordinator) ─▶ Written ─▶ the member is answered
+//	Acknowledge ─▶ Write ─▶ (share coordinator) ─▶ Written ─▶ response to the member
 //
-// One write is under way at a time, and the next one has everything that was said meanwhile. Who holds a record
-// is written nowhere: when the partition's leader changes, such records are given out anew.
+// Only one write is in flight at a time, and the next write includes all changes made in the meantime. Acquisitions are not persisted, so acquired
+// records are redelivered after a leader change.
 package core

@@ -7,136 +7,137 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// State is where a record stands, by the number under which share coordinators keep it.
+// State is the delivery state of a record. Its values are those that share coordinators store.
 type State int8
 
-// The states. All but Acquired are written.
+// Record states. All except Acquired are persisted.
 const (
 	Available State = iota
 	Acquired
 	Acknowledged
-	// Archiving is a record that has yet to be written to the dead-letter topic (KIP-1191).
+	// Archiving means that the record has yet to be written to the dead-letter topic (KIP-1191).
 	Archiving
 	Archived
 )
 
-// done reports whether nobody will be given the record any more, and nothing else is to be done with it.
+// done reports whether the state is terminal: the record will not be delivered again and needs no further action.
 func (s State) done() bool { return s == Acknowledged || s == Archived }
 
-// MemberID names a member of a share group.
+// MemberID identifies a member of a share group.
 type MemberID string
 
-// Ticket names a write. Zero is none.
+// Ticket identifies a write. Zero means no write.
 type Ticket uint64
 
-// Range are offsets with First and Last.
+// Range is an inclusive range of offsets.
 type Range struct{ First, Last kafka.Offset }
 
 func (r Range) len() int64 { return int64(r.Last - r.First + 1) }
 
-// within is what two ranges have in common; its length is not positive if there is nothing.
+// within returns the intersection of two ranges. Its length is not positive if they are disjoint.
 func (r Range) within(o Range) Range { return Range{max(r.First, o.First), min(r.Last, o.Last)} }
 
-// Rules are the configs of the group.
+// Rules holds the group's configs.
 type Rules struct {
-	// MaxLocks bounds what is in flight (share.partition.max.record.locks).
+	// MaxLocks limits the number of in-flight records (share.partition.max.record.locks).
 	MaxLocks int64
-	// MaxDeliveries is how often a record is given out (share.delivery.count.limit).
+	// MaxDeliveries limits the delivery attempts of a record (share.delivery.count.limit).
 	MaxDeliveries int16
-	// LockMs is for how long a member holds a record (share.record.lock.duration.ms).
+	// LockMs is the duration of an acquisition lock (share.record.lock.duration.ms).
 	LockMs int64
-	// Renew lets members extend that (share.renew.acknowledge.enable).
+	// Renew allows members to extend acquisition locks (share.renew.acknowledge.enable).
 	Renew bool
-	// DeadLetters says that the group has a dead-letter topic (errors.deadletterqueue.topic.name).
+	// DeadLetters is true if the group has a dead-letter topic (errors.deadletterqueue.topic.name).
 	DeadLetters bool
 }
 
-// suspicious is from how many deliveries on a record may be one that breaks consumers: it is then given out
-// with ever fewer others (SharePartition.throttleRecordsDeliveryLimit).
-func (r Rules) suspicious() int16 { return max(2, (r.MaxDeliveries+1)/2) }
+// throttleAt returns the delivery count at which a record is suspected of being a poison record. From then on, it is delivered with progressively
+// fewer other records (SharePartition.throttleRecordsDeliveryLimit).
+func (r Rules) throttleAt() int16 { return max(2, (r.MaxDeliveries+1)/2) }
 
-// run are neighbours in flight that stand alike.
+// run is a range of adjacent in-flight records that have the same state.
 type run struct {
 	Range
-	// unit is the batch as which they were acquired first. Suspicious records are halved by it.
-	unit       Range
-	state      State
-	deliveries int16
-	member     MemberID // of Acquired
-	lockedToMs int64    // of Acquired
+	// unit is the range in which the records were first acquired. Throttling delivers fractions of the unit.
+	unit         Range
+	state        State
+	deliveries   int16
+	member       MemberID // set in state Acquired
+	lockExpiryMs int64    // set in state Acquired
 
-	// next is what an acquired record becomes with the write, which is not zero then: moving.
-	moving bool
-	next   State
-	write  Ticket // the write that has the last change, zero once it is written
-	cause  Cause
-	sent   bool // to the dead letters, of Archiving
+	// transitioning is true if the acquired records enter state next when the pending write completes. write is nonzero in that case.
+	transitioning bool
+	next          State
+	write         Ticket // the write that contains the latest change; zero once it has completed
+	cause         Cause
+	sent          bool // in state Archiving, whether the dead-letter write has started
 }
 
-// alike reports whether two runs differ in their offsets only.
-func (r *run) alike(o *run) bool {
+// mergeable reports whether two runs differ only in their offsets.
+func (r *run) mergeable(o *run) bool {
 	a, b := *r, *o
 	a.Range, b.Range = Range{}, Range{}
 	return a == b
 }
 
-// free reports whether a member may be given the records.
-func (r *run) free() bool { return r.state == Available && !r.moving }
+// free reports whether the records can be acquired.
+func (r *run) free() bool { return r.state == Available && !r.transitioning }
 
-// becomes is the state with the write that is under way.
-func (r *run) becomes() State {
-	if r.moving {
+// pendingState returns the state that the run will have after the pending write.
+func (r *run) pendingState() State {
+	if r.transitioning {
 		return r.next
 	}
 	return r.state
 }
 
-// Partition is a share-partition. It has one owner, and is not safe for concurrent use.
+// Partition is a share-partition. It is not safe for concurrent use.
 type Partition struct {
-	// runs are what is in flight, without gaps, from start to end.
+	// runs covers the in-flight records from start to end, without gaps.
 	runs  []run
-	start kafka.Offset // all before it is done
+	start kafka.Offset // all earlier records are in a terminal state
 	end   kafka.Offset // exclusive
 
-	ticket  Ticket // of the next write
-	writing Ticket // the one under way
-	owed    bool   // there is something that must be written
-	// told is up to where all is done as the coordinator tells the group's lag, and telling with the write under way.
-	told, telling kafka.Offset
+	ticket  Ticket // the next write
+	writing Ticket // the in-flight write
+	dirty   bool   // whether there are unwritten changes
+	// storedDone is the stored start offset plus the stored delivery complete count, from which the coordinator computes the group's lag. pendingDone is
+	// the same value for the in-flight write.
+	storedDone, pendingDone kafka.Offset
 }
 
-// Stored is what the share coordinator keeps of a share-partition.
+// Stored is the state of a share-partition as persisted by the share coordinator.
 type Stored struct {
 	Start kafka.Offset
-	// Done counts the records from Start on that are done (DeliveryCompleteCount); coordinators tell the
-	// group's lag by it.
+	// Done is the number of records at or after Start that are in a terminal state (DeliveryCompleteCount). Coordinators use it to compute the group's
+	// lag.
 	Done    int32
 	Batches []Batch
 }
 
-// Batch are records that are stored alike.
+// Batch is a range of records with the same stored state and delivery count.
 type Batch struct {
 	Range
 	State      State
 	Deliveries int16
 }
 
-// Load returns a partition as it was stored. Records that somebody held when the last leader ended were not:
-// they are the gaps between the batches, and available.
+// Load rebuilds a partition from its stored state. Records that were acquired when the previous leader stopped were not stored. They appear as gaps
+// between the batches and become available.
 func Load(s Stored, rules Rules) (*Partition, error) {
-	p := &Partition{start: s.Start, end: s.Start, ticket: 1, told: s.Start + kafka.Offset(max(0, s.Done))}
+	p := &Partition{start: s.Start, end: s.Start, ticket: 1, storedDone: s.Start + kafka.Offset(max(0, s.Done))}
 	if s.Start < 0 {
-		return nil, errors.New(errors.UnknownServerError, "the stored state of the share-partition begins at offset %d", s.Start)
+		return nil, errors.New(errors.UnknownServerError, "invalid stored share-partition state: start offset is %d", s.Start)
 	}
 	batches := slices.Clone(s.Batches)
 	slices.SortStableFunc(batches, func(a, b Batch) int { return int(min(1, max(-1, a.First-b.First))) })
 	for _, b := range batches {
 		if b.First < 0 || b.Last < b.First || b.State < Available || b.State > Archived || b.Deliveries < 0 {
-			return nil, errors.New(errors.UnknownServerError, "the stored state of the share-partition has a batch of offsets %d to %d "+
-				"in state %d after %d deliveries", b.First, b.Last, b.State, b.Deliveries)
+			return nil, errors.New(errors.UnknownServerError, "invalid stored share-partition state: batch of offsets %d to %d has state %d and delivery count %d",
+				b.First, b.Last, b.State, b.Deliveries)
 		}
 		if b.First = max(b.First, p.end); b.Last < b.First {
-			continue // what was before the start, or twice
+			continue // before the start offset, or a duplicate
 		}
 		if b.First > p.end {
 			gap := Range{p.end, b.First - 1}
@@ -155,13 +156,13 @@ func Load(s Stored, rules Rules) (*Partition, error) {
 	return p, nil
 }
 
-// Start is the first offset that is not done.
+// Start returns the first offset that is not in a terminal state.
 func (p *Partition) Start() kafka.Offset { return p.start }
 
-// InFlight is the number of records between the start and the end.
+// InFlight returns the number of records between the start offset and the end offset.
 func (p *Partition) InFlight() int64 { return int64(p.end - p.start) }
 
-// Units is the number of batches in flight.
+// Units returns the number of in-flight batches.
 func (p *Partition) Units() int {
 	n := 0
 	for i := range p.runs {
@@ -172,7 +173,7 @@ func (p *Partition) Units() int {
 	return n
 }
 
-// Next is where to read the log for the next Acquire: at the first record that nobody holds.
+// Next returns the offset at which to read the log for the next Acquire, which is the first available record.
 func (p *Partition) Next() kafka.Offset {
 	for i := range p.runs {
 		if p.runs[i].free() {
@@ -182,11 +183,11 @@ func (p *Partition) Next() kafka.Offset {
 	return p.end
 }
 
-// Open reports whether a member can be given anything, if the log has it.
+// Open reports whether a member could acquire records, provided that the log has any.
 func (p *Partition) Open(rules Rules) bool { return p.InFlight() < rules.MaxLocks || p.Next() < p.end }
 
-// cut makes a run begin at an offset in flight, and returns its place; the end has the place after the last run.
-func (p *Partition) cut(at kafka.Offset) int {
+// split ensures that a run starts at the given in-flight offset and returns the index of that run. For the end offset, it returns len(p.runs).
+func (p *Partition) split(at kafka.Offset) int {
 	i, found := slices.BinarySearchFunc(p.runs, at, func(r run, at kafka.Offset) int { return int(min(1, max(-1, r.First-at))) })
 	if found || i == 0 || p.runs[i-1].Last < at {
 		return i
@@ -198,8 +199,8 @@ func (p *Partition) cut(at kafka.Offset) int {
 	return i
 }
 
-// overlapping are the runs that have something of a range. There can be tens of thousands in flight, and as many
-// ranges in a request: nothing may go through all runs for each range.
+// overlapping returns the runs that overlap a range. It uses binary search because there can be tens of thousands of runs and as many ranges in one
+// request, so a linear scan per range would be too slow.
 func (p *Partition) overlapping(r Range) []run {
 	from, _ := slices.BinarySearchFunc(p.runs, r.First, func(r run, at kafka.Offset) int { return int(min(1, max(-1, r.Last-at))) })
 	to := from
@@ -209,22 +210,22 @@ func (p *Partition) overlapping(r Range) []run {
 	return p.runs[from:to]
 }
 
-// change has do change the runs of a range, as far as it is in flight.
+// change calls do for each run in the in-flight part of a range, splitting runs at the range's boundaries.
 func (p *Partition) change(r Range, do func(*run)) {
 	if r = r.within(Range{p.start, p.end - 1}); r.len() <= 0 {
 		return
 	}
-	from := p.cut(r.First)
-	to := p.cut(r.Last + 1)
+	from := p.split(r.First)
+	to := p.split(r.Last + 1)
 	for i := from; i < to; i++ {
 		do(&p.runs[i])
 	}
 }
 
-// settle moves the start over what is done and joins runs that have become alike.
+// settle advances the start offset past terminal records and merges adjacent runs that have the same state.
 func (p *Partition) settle() {
 	n := 0
-	for n < len(p.runs) && p.runs[n].state.done() && !p.runs[n].moving {
+	for n < len(p.runs) && p.runs[n].state.done() && !p.runs[n].transitioning {
 		n++
 	}
 	p.runs = slices.Delete(p.runs, 0, n)
@@ -235,7 +236,7 @@ func (p *Partition) settle() {
 	p.start = p.runs[0].First
 	last := 0
 	for i := 1; i < len(p.runs); i++ {
-		if p.runs[last].alike(&p.runs[i]) {
+		if p.runs[last].mergeable(&p.runs[i]) {
 			p.runs[last].Last = p.runs[i].Last
 			continue
 		}
@@ -246,7 +247,7 @@ func (p *Partition) settle() {
 	p.runs = p.runs[:last+1]
 }
 
-// MoveLogStart forgets what the log no longer has. Acknowledgements for it are fine and change nothing.
+// MoveLogStart drops the records below the log start offset. Later acknowledgements of those records succeed and have no effect.
 func (p *Partition) MoveLogStart(to kafka.Offset) {
 	if to <= p.start {
 		return
@@ -255,6 +256,6 @@ func (p *Partition) MoveLogStart(to kafka.Offset) {
 		p.runs, p.start, p.end = nil, to, to
 		return
 	}
-	p.runs = slices.Delete(p.runs, 0, p.cut(to))
+	p.runs = slices.Delete(p.runs, 0, p.split(to))
 	p.settle()
 }

@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// TestPlantedBugs leaves out one rule after the other: the model finds each.
+// TestPlantedBugs enables each planted bug in turn and checks that the model detects it.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Asked(t, 0)
@@ -18,12 +18,12 @@ func TestPlantedBugs(t *testing.T) {
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
 			for seed := first; seed < first+n; seed++ {
-				if err := play(seed, map[string]int{}); err != nil {
+				if err := runModel(seed, map[string]int{}); err != nil {
 					t.Logf("found by seed %d: %.200s", seed, err)
 					return
 				}
 			}
-			t.Errorf("%d seeds did not find it", n)
+			t.Errorf("not detected in %d seeds", n)
 		})
 	}
 }

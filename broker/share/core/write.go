@@ -7,46 +7,46 @@ import (
 	"kvorum/internal/planted"
 )
 
-// owes reports whether there is something to write. Nobody acknowledges what nobody was given, such as a marker at the
-// end of the log, or records that were deleted: once nothing else is left, they would be lag for ever.
-func (p *Partition) owes() bool { return p.owed || len(p.runs) == 0 && p.told < p.start }
+// needsWrite reports whether there is anything to write. Offsets that are never delivered, such as a marker at the end of the log or deleted records,
+// are never acknowledged. Once nothing else is in flight, the start offset must be written, or those offsets would count as lag forever.
+func (p *Partition) needsWrite() bool { return p.dirty || len(p.runs) == 0 && p.storedDone < p.start }
 
-// Begin has the start written of a group that was never here. Another leader would choose it anew, and skip what has come
-// meanwhile if the group begins at the end of the log.
-func (p *Partition) Begin() { p.owed = true }
+// Begin schedules a write of the start offset for a new group. Otherwise the next leader would choose the start offset again and, if the group starts
+// at the latest offset, skip the records produced in between.
+func (p *Partition) Begin() { p.dirty = true }
 
-// Write is what the share coordinator is to store next. False if there is nothing, or if a write is under way:
-// every one is followed by a Written.
+// Write returns the next update for the share coordinator. It returns false if there is nothing to write or a write is in flight. Each returned write
+// must be followed by a call to Written.
 func (p *Partition) Write() (Stored, Ticket, bool) {
-	if !p.owes() || p.writing != 0 {
+	if !p.needsWrite() || p.writing != 0 {
 		return Stored{}, 0, false
 	}
-	p.owed, p.writing = false, p.ticket
+	p.dirty, p.writing = false, p.ticket
 	p.ticket++
 	s := Stored{Start: p.start}
 	for i := range p.runs {
 		r := &p.runs[i]
-		if r.becomes().done() {
+		if r.pendingState().done() {
 			s.Done += int32(r.len())
 		}
 		if r.write == p.writing {
 			s.add(r.stored())
 		}
 	}
-	p.telling = s.Start + kafka.Offset(s.Done)
+	p.pendingDone = s.Start + kafka.Offset(s.Done)
 	return s, p.writing, true
 }
 
-// stored is a run as it would stand if this leader ended now.
+// stored returns the state that the run should have if this leader stopped now.
 func (r *run) stored() Batch {
-	b := Batch{Range: r.Range, State: r.becomes(), Deliveries: r.deliveries}
-	if b.State == Acquired { // it was given out again since the change
+	b := Batch{Range: r.Range, State: r.pendingState(), Deliveries: r.deliveries}
+	if b.State == Acquired { // acquired again since the change
 		b.State, b.Deliveries = Available, r.deliveries-1
 	}
 	return b
 }
 
-// add joins a batch to the last one where it can.
+// add appends a batch, merging it with the last batch if possible.
 func (s *Stored) add(b Batch) {
 	if n := len(s.Batches); n > 0 {
 		last := &s.Batches[n-1]
@@ -58,44 +58,44 @@ func (s *Stored) add(b Batch) {
 	s.Batches = append(s.Batches, b)
 }
 
-// Written says what has become of the write that is under way. If it failed, whoever had acknowledged something
-// holds it as before, and there is another write; the caller rests before that.
+// Written reports the result of the in-flight write. If the write failed, members still hold the records that they acknowledged, and another write is
+// scheduled. The caller should back off before that write.
 func (p *Partition) Written(ok bool) {
 	for i := range p.runs {
 		r := &p.runs[i]
 		switch {
 		case r.write != p.writing:
-		case ok || r.moving && planted.Is(planted.BelieveFailedWrites):
-			if r.moving {
-				r.state, r.member, r.lockedToMs = r.next, "", 0
+		case ok || r.transitioning && planted.Is(planted.BelieveFailedWrites):
+			if r.transitioning {
+				r.state, r.member, r.lockExpiryMs = r.next, "", 0
 			}
-			r.moving, r.next, r.write = false, 0, 0
-		default: // the coordinator may have it nonetheless, so that the next write says how things are
-			if r.moving {
-				r.moving, r.next, r.cause = false, 0, 0
+			r.transitioning, r.next, r.write = false, 0, 0
+		default: // the coordinator may have stored the failed write, so the next write must restate this run
+			if r.transitioning {
+				r.transitioning, r.next, r.cause = false, 0, 0
 			}
 			r.write = p.ticket
 		}
 	}
 	if p.writing = 0; ok {
-		p.told = p.telling
+		p.storedDone = p.pendingDone
 	} else {
-		p.owed = true
+		p.dirty = true
 	}
 	p.settle()
 }
 
-// DeadLetter are records for the dead-letter topic.
+// DeadLetter is a range of records to write to the dead-letter topic.
 type DeadLetter struct {
 	Range
 	Deliveries int16
 	Cause      Cause
 }
 
-// DeadLetters are the next ones for the dead-letter topic, at most so many. Each is followed by a Buried.
-func (p *Partition) DeadLetters(most int) (out []DeadLetter) {
-	for i := 0; i < len(p.runs) && len(out) < most; i++ {
-		if r := &p.runs[i]; r.state == Archiving && !r.moving && r.write == 0 && !r.sent {
+// DeadLetters returns up to limit ranges to write to the dead-letter topic. Each must be followed by a call to Partition.Buried.
+func (p *Partition) DeadLetters(limit int) (out []DeadLetter) {
+	for i := 0; i < len(p.runs) && len(out) < limit; i++ {
+		if r := &p.runs[i]; r.state == Archiving && !r.transitioning && r.write == 0 && !r.sent {
 			r.sent = true
 			out = append(out, DeadLetter{r.Range, r.deliveries, r.cause})
 		}
@@ -103,18 +103,18 @@ func (p *Partition) DeadLetters(most int) (out []DeadLetter) {
 	return out
 }
 
-// Buried says that a dead letter was written, or that this was given up.
+// Buried reports that a dead letter was written or that the write was abandoned.
 func (p *Partition) Buried(d DeadLetter) {
 	p.change(d.Range, func(r *run) {
 		if r.state == Archiving && r.sent {
 			r.state, r.sent, r.write = Archived, false, p.ticket
-			p.owed = true
+			p.dirty = true
 		}
 	})
 	p.settle()
 }
 
-// Settled reports whether nobody holds anything, and nothing is left to be written, here or to the dead letters.
+// Settled reports whether no records are acquired and nothing remains to be written to the share coordinator or the dead-letter topic.
 func (p *Partition) Settled() bool {
-	return !p.owes() && p.writing == 0 && !slices.ContainsFunc(p.runs, func(r run) bool { return r.state == Acquired || r.state == Archiving })
+	return !p.needsWrite() && p.writing == 0 && !slices.ContainsFunc(p.runs, func(r run) bool { return r.state == Acquired || r.state == Archiving })
 }

@@ -6,17 +6,17 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// committing is what is appended and not yet below the high watermark.
+// committing tracks what has been appended but is not yet below the high watermark.
 type committing struct {
-	// committed is the state that reads see; nil while that is the newest.
+	// committed is the state that reads see. It is nil while the latest state is fully committed.
 	committed State
-	// snapshots are the states after each append, oldest first.
+	// snapshots holds the state after each append, oldest first.
 	snapshots []snapshot
-	// waiting are the answers, and tasks the tasks, in the order of what they wait for.
+	// waiting holds the deferred responses and tasks the deferred tasks, both ordered by the offset that they wait for.
 	waiting []waiting
 	tasks   []task
-	// inherited is the end of what was loaded.
-	inherited kafka.Offset
+	// loadedEnd is the log end offset at the time of the load.
+	loadedEnd kafka.Offset
 }
 
 type snapshot struct {
@@ -25,10 +25,10 @@ type snapshot struct {
 }
 
 type waiting struct {
-	end      kafka.Offset
-	byMs     int64 // offsets.commit.timeout.ms
-	request  *Request
-	response any // that of a read is made when it is given
+	end        kafka.Offset
+	deadlineMs int64 // derived from offsets.commit.timeout.ms
+	request    *Request
+	response   any // for a read, computed when the response is sent
 }
 
 type task struct {
@@ -36,11 +36,10 @@ type task struct {
 	task any
 }
 
-// maxSnapshots bounds the states that are kept while the high watermark stands
-// still; when there are more, the newest stands for those after it.
+// maxSnapshots limits the states that are kept while the high watermark is stalled. At the limit, each new snapshot replaces the latest one.
 const maxSnapshots = 64
 
-// view is the state that reads see: what is committed.
+// view returns the committed state, which is the state that reads see.
 func (c *Core) view() State {
 	switch {
 	case planted.Is(planted.ReadUncommitted):
@@ -54,9 +53,9 @@ func (c *Core) view() State {
 	}
 }
 
-// loaded begins with a state of which a part may not be committed.
+// loaded initializes commit tracking for a loaded state, part of which may be uncommitted.
 func (c *Core) loaded(hw kafka.Offset) {
-	c.inherited = c.state.End()
+	c.loadedEnd = c.state.End()
 	if c.state.End() <= hw {
 		c.committed = nil
 		return
@@ -67,33 +66,32 @@ func (c *Core) loaded(hw kafka.Offset) {
 	c.snapshots = append(c.snapshots, snapshot{c.state.End(), c.state.Clone()})
 }
 
-// show answers a read. A new leader does not know yet how much of its log is committed:
-// what the one before it has acknowledged may lie above its high watermark, and would
-// seem to go back. Until all of that is committed settled reads wait.
-func (c *Core) show(r *Request) {
-	if !r.Settled || c.committed == nil || c.committed.End() >= c.inherited || planted.Is(planted.ShowInherited) {
-		c.give(waiting{request: r})
+// read handles a read request. A new leader does not yet know how much of its log is committed. Writes that the previous leader acknowledged may be
+// above the new high watermark and would appear to be rolled back, so settled reads wait until the entire loaded log is committed.
+func (c *Core) read(r *Request) {
+	if !r.Settled || c.committed == nil || c.committed.End() >= c.loadedEnd || planted.Is(planted.ShowInherited) {
+		c.respond(waiting{request: r})
 		return
 	}
-	end := c.inherited
+	end := c.loadedEnd
 	if n := len(c.waiting); n > 0 {
 		end = max(end, c.waiting[n-1].end)
 	}
 	c.reply(r, nil, end)
 }
 
-// give gives an answer.
-func (c *Core) give(w waiting) {
+// respond sends a response.
+func (c *Core) respond(w waiting) {
 	if w.request.Read != nil {
 		w.response = w.request.Read(c.view())
 	}
 	w.request.From.Answer(w.response, errors.None)
 }
 
-// appended notes the state after an append.
+// appended records a snapshot of the state after an append.
 func (c *Core) appended(end kafka.Offset) {
 	if c.committed == nil {
-		c.committed = c.saved // it is not stepped any more
+		c.committed = c.saved // saved is not modified after this point
 	}
 	n := snapshot{end, c.state.Clone()}
 	if len(c.snapshots) == maxSnapshots {
@@ -103,12 +101,12 @@ func (c *Core) appended(end kafka.Offset) {
 	}
 }
 
-// reply gives an answer when all below end is committed.
+// reply defers a response until all records below end are committed.
 func (c *Core) reply(r *Request, response any, end kafka.Offset) {
 	c.waiting = append(c.waiting, waiting{end, c.env.NowMs + c.CommitTimeoutMs, r, response})
 }
 
-// settle gives the answers and tasks that the high watermark has reached.
+// settle releases the responses and tasks that the high watermark has reached.
 func (c *Core) settle() {
 	hw, err := c.Log.HighWatermark()
 	if err != nil {
@@ -124,12 +122,12 @@ func (c *Core) settle() {
 	if len(c.snapshots) == 0 {
 		c.committed = nil
 	}
-	seen := hw // by reads: nothing is answered that they do not see
+	seen := hw // the offset visible to reads; no response may get ahead of it
 	if c.committed != nil {
 		seen = min(hw, c.committed.End())
 	}
 	for n = 0; n < len(c.waiting) && (c.waiting[n].end <= seen || planted.Is(planted.AnswerUncommitted)); n++ {
-		c.give(c.waiting[n])
+		c.respond(c.waiting[n])
 	}
 	c.waiting = drop(c.waiting, n)
 	for n = 0; n < len(c.tasks) && (c.tasks[n].end <= seen || planted.Is(planted.MarkBeforeCommit)); n++ {
@@ -138,11 +136,10 @@ func (c *Core) settle() {
 	c.tasks = drop(c.tasks, n)
 }
 
-// giveUp answers those that have waited too long. What they asked for may still
-// be committed, as with any timeout.
-func (c *Core) giveUp() {
+// expireWaiting fails the requests that timed out waiting for the high watermark. As with any timeout, their writes may still be committed.
+func (c *Core) expireWaiting() {
 	n := 0
-	for n < len(c.waiting) && c.waiting[n].byMs <= c.env.NowMs {
+	for n < len(c.waiting) && c.waiting[n].deadlineMs <= c.env.NowMs {
 		c.waiting[n].request.fail(errors.CoordinatorNotAvailable)
 		n++
 	}
@@ -152,7 +149,7 @@ func (c *Core) giveUp() {
 	}
 }
 
-// drop removes the first n of a queue; the memory of an empty one is kept.
+// drop removes the first n elements of a queue and keeps its capacity.
 func drop[T any](q []T, n int) []T {
 	rest := copy(q, q[n:])
 	clear(q[rest:])

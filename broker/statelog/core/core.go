@@ -11,75 +11,74 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// phase is what a core is doing.
+// phase is the lifecycle state of a core.
 type phase uint8
 
 const (
-	proving phase = iota // see prove
+	confirming phase = iota // see confirmLeadership
 	loading
-	resting // it could not be loaded: it is tried again
+	backingOff // the load failed and will be retried
 	active
-	gone // somebody else leads
+	resigned // another broker is the leader
 )
 
-// Options is what a core needs. None of it may be nil.
+// Options configures a Core. No field may be nil.
 type Options struct {
-	// New makes the State of an empty log.
+	// New returns the State of an empty log.
 	New func() State
-	// Nothing is a record that changes no State, neither of kvorum's nor of Apache's
-	// coordinators: a tombstone of what cannot be there. A core shows by it that it leads.
+	// Nothing is a no-op record for both kvorum's and Apache Kafka's coordinators: a tombstone for a key that cannot exist. The core writes it to
+	// confirm its leadership.
 	Nothing Record
-	// Log is led in Epoch. Unproven says that this is not shown yet: see prove.
-	Log      Log
-	Epoch    kafka.LeaderEpoch
+	// Log is the partition, which this broker leads in Epoch.
+	Log   Log
+	Epoch kafka.LeaderEpoch
+	// Unproven is true if the leadership has not been confirmed yet. See confirmLeadership.
 	Unproven bool
-	// CommitTimeoutMs is how long an answer waits for the high watermark.
+	// CommitTimeoutMs is how long a response waits for the high watermark.
 	CommitTimeoutMs int64
 	Compression     batch.Compression
-	// Tell hears what happens, and Do gets the tasks of the State; both in the turn.
+	// Tell receives notifications, and Do receives the State's tasks. Both are called during a turn.
 	Tell func(Note)
 	Do   func(task any)
 }
 
-// Core coordinates one partition in one leader epoch: it loads the State, lets it
-// decide, appends, and answers when that is committed. It waits for nothing, and has no
-// goroutine, lock or clock: whoever owns it gives it a turn when something has happened
-// that a Wait named.
+// Core coordinates one partition in one leader epoch. It loads the State, passes events to it, appends the resulting records, and responds when they
+// are committed. It never blocks and has no goroutines, locks or clock. Its owner calls Turn when requests arrive or a condition in the last Wait is
+// met.
 type Core struct {
 	Options
 	phase  phase
-	env    Env // of this turn
+	env    Env // the current turn's environment
 	state  State
 	timers *timers
-	parked map[Token]*Request // requests that the State will answer
+	parked map[Token]*Request // requests that the State has yet to respond to
 	tokens Token
-	deciding
+	pendingBatch
 	committing
 	load
-	missing map[kafka.Offset]kafka.Offset // see Missing
-	broken  bool                          // the log is not as thought: load again
+	missing  map[kafka.Offset]kafka.Offset // see Missing
+	diverged bool                          // the log diverged from the state, which must be reloaded
 }
 
-// Wait is what a core waits for, beside requests.
+// Wait describes what a core is waiting for, in addition to requests.
 type Wait struct {
-	// AtMs is when it has something to do, by Env.NowMs: 0 at once, Never perhaps.
+	// AtMs is the time of the core's next work, on the Env.NowMs clock. 0 means immediately, and Never means that no work is scheduled.
 	AtMs int64
-	// UpTo is where the high watermark has to come; 0: nowhere.
+	// UpTo is the high watermark that the core is waiting for, or 0 if there is none.
 	UpTo kafka.Offset
 }
 
-// Never is the time of what will not happen.
+// Never is the time of an event that is not scheduled.
 const Never = math.MaxInt64
 
-// New makes a core that has not loaded anything yet.
+// New returns a core that has not loaded its log yet.
 func New(o Options) *Core {
 	c := &Core{Options: o}
-	c.enter(proving, errors.CoordinatorLoadInProgress)
+	c.enter(confirming, errors.CoordinatorLoadInProgress)
 	return c
 }
 
-// Turn does all that there is to do now: it takes requests, and what the high
-// watermark and the clock bring.
+// Turn does all pending work. It processes the requests, advances to the current high watermark and fires due timers.
 func (c *Core) Turn(env Env, requests []*Request) Wait {
 	c.env = env
 	c.env.MaxBatch = c.Log.MaxBatch()
@@ -87,32 +86,32 @@ func (c *Core) Turn(env Env, requests []*Request) Wait {
 		c.settle()
 	}
 	for _, r := range requests {
-		c.take(r)
+		c.handle(r)
 	}
 	switch c.phase {
 	case active:
 		c.work()
-	case gone:
+	case resigned:
 	default:
-		if c.begin(); c.phase == active {
-			c.settle() // the tasks that were found in the log: nothing else may happen for long
+		if c.advanceLoad(); c.phase == active {
+			c.settle() // release the tasks found in the log now, because the next turn may be far off
 		}
 	}
-	if c.broken {
+	if c.diverged {
 		c.enter(loading, errors.CoordinatorLoadInProgress)
 	}
 	return c.wait()
 }
 
-// work is a turn of a core that has loaded.
+// work runs one turn of an active core.
 func (c *Core) work() {
 	for c.usable() {
 		t, ok := c.timers.due(c.env.NowMs)
 		if !ok {
 			break
 		}
-		if c.moves(t.name) {
-			c.flush() // a heartbeat of this turn has its session go on
+		if c.changesTimer(t.name) {
+			c.flush() // a heartbeat in this turn extends its session instead of letting it expire
 			continue
 		}
 		c.timers.set(TimerChange{Timer: t.name})
@@ -122,11 +121,11 @@ func (c *Core) work() {
 	if c.phase == active {
 		c.settle()
 	}
-	c.giveUp()
+	c.expireWaiting()
 }
 
-// Lost ends the work of a core whose broker does not lead any more, or cannot tell,
-// before Resign says so. One that has nothing to lose yet tries again.
+// Lost stops a core whose broker has lost leadership, or cannot verify it, before Resign is called. A core that is still confirming its leadership
+// retries instead.
 func (c *Core) Lost(env Env, err error) {
 	c.env = env
 	c.lost(err)
@@ -137,16 +136,15 @@ func (c *Core) lost(err error) {
 	case active:
 		c.Tell(Note{What: Deposed, Err: err})
 		c.Resign()
-	case proving:
-		c.failed(unshown(err))
+	case confirming:
+		c.failed(confirmError(err))
 	}
 }
 
-// Resign fails everything that waits and forgets the state: somebody else leads.
-func (c *Core) Resign() { c.enter(gone, errors.NotCoordinator) }
+// Resign fails all waiting requests and drops the state, because another broker is now the leader.
+func (c *Core) Resign() { c.enter(resigned, errors.NotCoordinator) }
 
-// State is what reads see: what is committed. Nil while it is not loaded. It is the
-// core's: not to be changed, nor kept beyond the next turn.
+// State returns the committed state, or nil if it is not loaded. The caller must not modify it or keep it past the next turn.
 func (c *Core) State() State {
 	if !c.usable() {
 		return nil
@@ -154,16 +152,16 @@ func (c *Core) State() State {
 	return c.view()
 }
 
-// Waiting is how many answers wait for the high watermark.
+// Waiting returns the number of responses that are waiting for the high watermark.
 func (c *Core) Waiting() int { return len(c.waiting) }
 
-// Loading reports whether the core is reading the log, piece by piece.
+// Loading reports whether the core is reading the log, which it does in chunks.
 func (c *Core) Loading() bool { return c.phase == loading }
 
-// Refusal is what requests are told that come now, or None.
+// Refusal returns the error that a new request would receive, or None.
 func (c *Core) Refusal() errors.Code {
 	switch {
-	case c.phase == gone:
+	case c.phase == resigned:
 		return errors.NotCoordinator
 	case !c.usable() && planted.Is(planted.UnknownWhileLoading):
 		return errors.InvalidProducerIDMapping
@@ -173,30 +171,30 @@ func (c *Core) Refusal() errors.Code {
 	return errors.None
 }
 
-// enter begins a phase with an empty state; who waits is told code.
+// enter switches to a phase with an empty state and fails all waiting requests with code.
 func (c *Core) enter(p phase, code errors.Code) {
 	for _, w := range c.waiting {
 		w.request.fail(code)
 	}
-	for _, token := range slices.Sorted(maps.Keys(c.parked)) { // as they came, so that a simulation can be run again
+	for _, token := range slices.Sorted(maps.Keys(c.parked)) { // in arrival order, to keep simulations reproducible
 		c.parked[token].fail(code)
 	}
 	c.phase = p
 	c.state, c.timers, c.parked = c.New(), newTimers(), map[Token]*Request{}
-	c.deciding.reset()
+	c.pendingBatch.reset()
 	c.committing, c.load = committing{}, load{}
-	c.broken = false
+	c.diverged = false
 }
 
-// take handles one request.
-func (c *Core) take(r *Request) {
+// handle processes one request.
+func (c *Core) handle(r *Request) {
 	if code := c.Refusal(); code != errors.None {
 		r.fail(code)
 		return
 	}
 	switch {
 	case r.Read != nil:
-		c.show(r)
+		c.read(r)
 	case r.Marker != nil:
 		c.decide(decision{request: r})
 	default:
@@ -207,24 +205,24 @@ func (c *Core) take(r *Request) {
 	}
 }
 
-// usable reports whether the state may be gone on with.
-func (c *Core) usable() bool { return c.phase == active && !c.broken }
+// usable reports whether the state is loaded and consistent with the log.
+func (c *Core) usable() bool { return c.phase == active && !c.diverged }
 
-// wait says when the core has something to do next.
+// wait returns the conditions for the core's next turn.
 func (c *Core) wait() Wait {
 	switch c.phase {
 	case loading:
 		return Wait{}
-	case resting:
-		return Wait{AtMs: c.againMs}
-	case proving:
-		return Wait{AtMs: Never, UpTo: c.proof}
-	case gone:
+	case backingOff:
+		return Wait{AtMs: c.retryAtMs}
+	case confirming:
+		return Wait{AtMs: Never, UpTo: c.confirmEnd}
+	case resigned:
 		return Wait{AtMs: Never}
 	}
 	w := Wait{AtMs: c.timers.next()}
 	if len(c.waiting) > 0 {
-		w.AtMs = min(w.AtMs, c.waiting[0].byMs)
+		w.AtMs = min(w.AtMs, c.waiting[0].deadlineMs)
 	}
 	if len(c.snapshots) > 0 {
 		w.UpTo = c.snapshots[0].end

@@ -7,14 +7,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// decision is an event or a marker that the state has folded in, with what came of it.
-// Until it is appended it can be taken back.
+// decision is an event or marker that has been folded into the state, together with its effects. It can be rolled back until it is appended.
 type decision struct {
-	request *Request // nil of timers
-	event   Event    // nil of a marker
-	retryMs int64    // of a timer
+	request *Request // nil for a timer
+	event   Event    // nil for a marker
+	retryMs int64    // set for a timer
 	effects Effects
-	// unreadable is why the loader would reject one of the records, or nil.
+	// unreadable is the error with which the loader would reject one of the records, or nil.
 	unreadable error
 }
 
@@ -25,42 +24,42 @@ func (d *decision) marker() *Marker {
 	return d.request.Marker
 }
 
-// deciding is the batch in the making.
-type deciding struct {
-	// saved is the state before the first of the decisions.
+// pendingBatch is the batch being built.
+type pendingBatch struct {
+	// saved is the state before the first decision.
 	saved     State
 	decisions []decision
-	bytes     int // of their records, about
+	bytes     int // approximate size of the decisions' records
 	builder   *batch.Builder
 	buffer    []byte
-	// moved are the timers that the first of the decisions, as many as looked, set or stop.
-	moved  map[Timer]struct{}
-	looked int
+	// changedTimers holds the timers that decisions[:scanned] set or cancel.
+	changedTimers map[Timer]struct{}
+	scanned       int
 	// probe is a scratch state that loads the records of the batch before they are appended. It is created on first use.
 	probe State
 }
 
-func (d *deciding) reset() {
+func (d *pendingBatch) reset() {
 	clear(d.decisions)
-	clear(d.moved)
-	d.saved, d.probe, d.decisions, d.bytes, d.looked = nil, nil, d.decisions[:0], 0, 0
+	clear(d.changedTimers)
+	d.saved, d.probe, d.decisions, d.bytes, d.scanned = nil, nil, d.decisions[:0], 0, 0
 }
 
-// moves reports whether one of the decisions sets or stops a timer.
-func (d *deciding) moves(t Timer) bool {
-	if d.moved == nil {
-		d.moved = map[Timer]struct{}{}
+// changesTimer reports whether any decision in the batch sets or cancels a timer.
+func (d *pendingBatch) changesTimer(t Timer) bool {
+	if d.changedTimers == nil {
+		d.changedTimers = map[Timer]struct{}{}
 	}
-	for ; d.looked < len(d.decisions); d.looked++ {
-		for _, c := range d.decisions[d.looked].effects.Timers {
-			d.moved[c.Timer] = struct{}{}
+	for ; d.scanned < len(d.decisions); d.scanned++ {
+		for _, c := range d.decisions[d.scanned].effects.Timers {
+			d.changedTimers[c.Timer] = struct{}{}
 		}
 	}
-	_, yes := d.moved[t]
+	_, yes := d.changedTimers[t]
 	return yes
 }
 
-// recordOverhead is more than a record takes in a batch beside its key and value.
+// recordOverhead is an upper bound for the bytes that a record uses in a batch in addition to its key and value.
 const recordOverhead = 24
 
 func sizeOf(records []Record) int {
@@ -71,7 +70,7 @@ func sizeOf(records []Record) int {
 	return n
 }
 
-// step folds a decision in.
+// step folds a decision into the state.
 func (c *Core) step(d *decision) Effects {
 	if m := d.marker(); m != nil {
 		c.state.LoadEnd(c.state.End(), m.ProducerID, m.Commit)
@@ -84,7 +83,7 @@ func (c *Core) step(d *decision) Effects {
 	return c.state.Step(c.env, token, d.event)
 }
 
-// evaluate folds a new decision in and notes its effects.
+// evaluate folds a new decision into the state and records its effects.
 func (c *Core) evaluate(d *decision) {
 	d.effects = c.step(d)
 	if len(d.effects.Records) == 0 && !planted.Is(planted.LeakRejectedProducer) {
@@ -102,14 +101,13 @@ func (c *Core) checkReadable(records []Record) error {
 			c.probe = c.New()
 		}
 		if err := c.probe.Load(c.probe.End(), -1, r.Key, r.Value); err != nil {
-			return errors.New(errors.InvalidRecord, "the request needs a record that no coordinator could load: %v", err)
+			return errors.New(errors.InvalidRecord, "request would write a record that the coordinator cannot load: %v", err)
 		}
 	}
 	return nil
 }
 
-// decide folds an event in and adds what comes of it to the batch. What does not
-// fit goes into the next one.
+// decide folds an event into the state and adds its effects to the batch. If they do not fit, they start the next batch.
 func (c *Core) decide(d decision) {
 	if c.saved == nil {
 		c.saved = c.state.Clone()
@@ -117,15 +115,15 @@ func (c *Core) decide(d decision) {
 	c.evaluate(&d)
 	size := sizeOf(d.effects.Records)
 	alone := d.alone()
-	if len(c.decisions) > 0 && (alone || c.bytes+size > c.room()) {
-		// Take the state back to before this event: append the others first.
+	if len(c.decisions) > 0 && (alone || c.bytes+size > c.batchCapacity()) {
+		// Roll the state back to before this event and append the earlier decisions first.
 		c.state = c.saved.Clone()
 		for i := range c.decisions {
 			c.step(&c.decisions[i])
 		}
 		c.flush()
 		if !c.usable() {
-			// Who is parked has its answer by that, or will have.
+			// A parked request has already been failed, or soon will be. A marker request is not parked, so fail it here.
 			if d.marker() != nil {
 				d.request.fail(errors.NotCoordinator)
 			}
@@ -136,7 +134,7 @@ func (c *Core) decide(d decision) {
 		size, alone = sizeOf(d.effects.Records), d.alone()
 	}
 	c.decisions, c.bytes = append(c.decisions, d), c.bytes+size
-	if alone || c.bytes > c.room() {
+	if alone || c.bytes > c.batchCapacity() {
 		c.flush()
 	}
 }
@@ -151,10 +149,12 @@ func (d *decision) alone() bool {
 // batch, and they may lead the partition during a rolling upgrade.
 const maxCompressedRecords = batch.DefaultInflateLimit
 
-// room is how many bytes of records are collected in one batch. A single decision may exceed it if its records compress.
-func (c *Core) room() int { return min(c.Log.MaxBatch()-batch.HeaderSize, maxCompressedRecords) }
+// batchCapacity returns the number of record bytes to collect in one batch. A single decision may exceed it if its records compress.
+func (c *Core) batchCapacity() int {
+	return min(c.Log.MaxBatch()-batch.HeaderSize, maxCompressedRecords)
+}
 
-// maxUncompressed is the largest size of a batch before compression.
+// maxUncompressed returns the maximum size of a batch before compression.
 func (c *Core) maxUncompressed() int {
 	if c.Compression.Codec == batch.None {
 		return c.Log.MaxBatch()
@@ -162,8 +162,8 @@ func (c *Core) maxUncompressed() int {
 	return batch.HeaderSize + maxCompressedRecords
 }
 
-// flush appends the batch. Then its answers and tasks wait for the high watermark and
-// its timers are set; or the append fails, and nothing of it has happened.
+// flush appends the batch. On success, its timers are set and its responses and tasks wait for the high watermark. On failure, the batch is rolled
+// back.
 func (c *Core) flush() {
 	if len(c.decisions) == 0 {
 		return
@@ -176,7 +176,7 @@ func (c *Core) flush() {
 		}
 		return
 	}
-	end, asked := c.state.End(), 0
+	end, requests := c.state.End(), 0
 	if appended > 0 {
 		c.appended(end)
 	}
@@ -184,17 +184,17 @@ func (c *Core) flush() {
 		d := &c.decisions[i]
 		c.apply(d.effects, end)
 		if d.request != nil {
-			asked++
+			requests++
 		}
 		if d.marker() != nil {
 			c.reply(d.request, nil, end)
 		}
 	}
-	c.Tell(Note{What: Appended, Requests: asked, Before: c.saved, After: c.state})
-	c.deciding.reset()
+	c.Tell(Note{What: Appended, Requests: requests, Before: c.saved, After: c.state})
+	c.pendingBatch.reset()
 }
 
-// apply carries out the effects of a decision that is appended.
+// apply carries out the effects of an appended decision.
 func (c *Core) apply(e Effects, end kafka.Offset) {
 	for _, t := range e.Timers {
 		c.timers.set(t)
@@ -202,7 +202,7 @@ func (c *Core) apply(e Effects, end kafka.Offset) {
 	for _, a := range e.Answers {
 		r := c.parked[a.Token]
 		if r == nil {
-			panic("statelog: an answer for a request that does not wait")
+			panic("statelog: response to a request that is not waiting")
 		}
 		delete(c.parked, a.Token)
 		c.reply(r, a.Response, end)
@@ -212,8 +212,8 @@ func (c *Core) apply(e Effects, end kafka.Offset) {
 	}
 }
 
-// append writes the records of all decisions, as one batch unless one decision
-// has more than fits. It returns how many records, or markers, are in the log.
+// append writes the records of all decisions as one batch, unless a single splittable decision needs several. It returns the number of records or
+// markers that were appended.
 func (c *Core) append() (int, error) {
 	if m := c.decisions[0].marker(); m != nil {
 		return c.appendMarker(m)
@@ -228,7 +228,7 @@ func (c *Core) append() (int, error) {
 	b.Reset()
 	o, limit := AppendOptions{NowMs: now}, c.maxUncompressed()
 	begin := func() {
-		b.SetProducer(-1, -1, 0, false) // a sequence without a producer, as Apache's coordinators write it
+		b.SetProducer(-1, -1, 0, false) // sequence 0 without a producer ID, as Apache Kafka's coordinators write it
 		if t := c.decisions[0].effects.Transaction; t != nil {
 			b.SetProducer(t.Producer, t.Epoch, 0, true)
 			o.Guard = t.Guard
@@ -238,7 +238,7 @@ func (c *Core) append() (int, error) {
 	for i := range c.decisions {
 		e := &c.decisions[i].effects
 		for _, r := range e.Records {
-			if e.Splittable && b.Count() > 0 && b.Size()+recordOverhead+len(r.Key)+len(r.Value) > c.room() {
+			if e.Splittable && b.Count() > 0 && b.Size()+recordOverhead+len(r.Key)+len(r.Value) > c.batchCapacity() {
 				if err := c.write(at+kafka.Offset(n), o); err != nil {
 					return n, err
 				}
@@ -249,7 +249,7 @@ func (c *Core) append() (int, error) {
 			b.Add(now, r.Key, r.Value)
 			if b.Size() > limit {
 				c.builder = nil // releases its oversized buffers
-				return n, errors.New(errors.RecordListTooLarge, "the records of the request exceed the limit of %d bytes for a batch before compression", limit)
+				return n, errors.New(errors.RecordListTooLarge, "request's records exceed the limit of %d bytes for a batch before compression", limit)
 			}
 		}
 	}
@@ -266,38 +266,37 @@ func (c *Core) append() (int, error) {
 func (c *Core) write(at kafka.Offset, o AppendOptions) error {
 	c.buffer = c.builder.AppendTo(c.buffer[:0], at, c.Epoch)
 	if len(c.buffer) > c.Log.MaxBatch() {
-		return errors.New(errors.RecordListTooLarge, "the records of the request need a batch of %d bytes, max.message.bytes of the topic is %d",
+		return errors.New(errors.RecordListTooLarge, "request needs a batch of %d bytes, which exceeds the topic's max.message.bytes of %d",
 			len(c.buffer), c.Log.MaxBatch())
 	}
-	return c.put(at, o)
+	return c.appendBuffer(at, o)
 }
 
 func (c *Core) appendMarker(m *Marker) (int, error) {
 	at := c.saved.End()
 	c.buffer = batch.AppendEndTxn(c.buffer[:0], at, c.Epoch, c.env.WallMs, m.EndTxn)
-	if err := c.put(at, AppendOptions{NowMs: c.env.WallMs, TransactionVersion: m.TransactionVersion}); err != nil {
+	if err := c.appendBuffer(at, AppendOptions{NowMs: c.env.WallMs, TransactionVersion: m.TransactionVersion}); err != nil {
 		return 0, err
 	}
 	return 1, nil
 }
 
-// put appends the buffer, which the state thinks to be at an offset. Where the
-// log says otherwise somebody else has appended, and the state is built anew.
-func (c *Core) put(at kafka.Offset, o AppendOptions) error {
+// appendBuffer appends the buffer, which the state expects to land at offset at. If the log assigns a different offset, another writer has appended
+// and the state must be reloaded.
+func (c *Core) appendBuffer(at kafka.Offset, o AppendOptions) error {
 	first, err := c.Log.Append(c.buffer, o)
 	if err != nil {
 		return err
 	}
 	if first != at {
 		c.Tell(Note{What: Overtaken, Offset: first, Wanted: at})
-		c.broken = true
+		c.diverged = true
 	}
-	if cap(c.buffer) > keptBuffer {
+	if cap(c.buffer) > maxCachedBuffer {
 		c.buffer = nil
 	}
 	return nil
 }
 
-// keptBuffer is the largest buffer that is kept for the next batch, as
-// group.coordinator.cached.buffer.max.bytes is by default.
-const keptBuffer = 1 << 20
+// maxCachedBuffer is the largest buffer that is reused for the next batch. It matches the default of group.coordinator.cached.buffer.max.bytes.
+const maxCachedBuffer = 1 << 20

@@ -1,11 +1,9 @@
-// Package core is what a coordinator does with the log of one partition, whatever the
-// log is about: it folds the records into a State, lets that decide, appends what comes
-// of it as one batch, and answers when all that an answer has read is committed. When an
-// append fails, the State before it comes back and the requests fail. Reads see what is
-// committed.
+// Package core runs a coordinator state machine on the log of one partition, independently of what the records mean. It folds the records into a
+// State, passes events to the State, appends the resulting records as one batch, and responds once everything that a response depends on is
+// committed. If an append fails, it restores the previous State and fails the requests. Reads see only committed state.
 //
-//	Turn(env, requests) → appends to the Log, answers to the callers → Wait
+//	Turn(env, requests) → appends to the Log, responses to the callers → Wait
 //
-// It is deterministic: it has no goroutine, lock or clock, and the log is the only thing
-// that it asks. broker/statelog gives it turns, and so does the simulator.
+// The package is deterministic. It has no goroutines, locks or clock, and the log is its only external dependency. Both broker/statelog and the
+// simulator drive it by calling Turn.
 package core

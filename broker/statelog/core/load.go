@@ -10,61 +10,59 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// load is how far a core has come before it is active.
+// load tracks the progress of a core that is not active yet.
 type load struct {
-	proof     kafka.Offset // end of the record that shows who leads; 0 before
-	began     bool
-	from, end kafka.Offset // what is still to be read
-	hw        kafka.Offset // when it began
-	againMs   int64        // of a core that rests
-	data      []byte
-	scratch   []byte
+	confirmEnd kafka.Offset // end offset of the leadership confirmation record; 0 until it is appended
+	began      bool
+	from, end  kafka.Offset // the range that remains to be read
+	hw         kafka.Offset // the high watermark when the load started
+	retryAtMs  int64        // when to retry after a failed load
+	data       []byte
+	scratch    []byte
 	// undecodable is the end offset of a batch that has a valid checksum and could not be loaded; 0 if there is none.
 	undecodable kafka.Offset
 }
 
 const (
-	// loadBytes is how much of the log is read at a time (offsets.load.buffer.size).
+	// loadBytes is the number of log bytes read at a time (offsets.load.buffer.size).
 	loadBytes = 1 << 20
-	// ReloadAfterMs is the pause before a partition that could not be read is tried
-	// again.
+	// ReloadAfterMs is the backoff before a failed load is retried.
 	ReloadAfterMs = 5_000
 )
 
-// begin goes on with what comes before a core is active. A log that cannot be read
-// is tried again.
-func (c *Core) begin() {
-	if c.phase == resting {
-		if c.env.NowMs < c.againMs {
+// advanceLoad performs the next step toward the active phase. A failed load is retried.
+func (c *Core) advanceLoad() {
+	if c.phase == backingOff {
+		if c.env.NowMs < c.retryAtMs {
 			return
 		}
-		c.phase = proving
+		c.phase = confirming
 	}
-	if c.phase == proving {
-		switch shown, err := c.prove(); {
+	if c.phase == confirming {
+		switch confirmed, err := c.confirmLeadership(); {
 		case err != nil:
 			c.failed(err)
 			return
-		case !shown:
+		case !confirmed:
 			return
 		}
 		c.phase = loading
-		return // loading may have to wait for its turn
+		return // the owner may have to wait for a load slot
 	}
-	if err := c.loadSome(); err != nil {
+	if err := c.loadChunk(); err != nil {
 		c.failed(err)
 	}
 }
 
 func (c *Core) failed(err error) {
-	c.Tell(Note{What: LoadFailed, Err: err, Damaged: isDamage(err), Offset: c.load.from, Wanted: c.load.undecodable})
-	c.enter(resting, errors.CoordinatorLoadInProgress)
-	c.againMs = c.env.NowMs + ReloadAfterMs
+	c.Tell(Note{What: LoadFailed, Err: err, Damaged: isCorruption(err), Offset: c.load.from, Wanted: c.load.undecodable})
+	c.enter(backingOff, errors.CoordinatorLoadInProgress)
+	c.retryAtMs = c.env.NowMs + ReloadAfterMs
 }
 
-// loadSome folds a piece of the log into the state, and is active after the last
-// one. What lies above the high watermark of the begin is seen when it is committed.
-func (c *Core) loadSome() error {
+// loadChunk folds one chunk of the log into the state and activates the core after the last chunk. Records above the initial high watermark become
+// visible once they are committed.
+func (c *Core) loadChunk() error {
 	l := &c.load
 	if !l.began {
 		hw, err := c.Log.HighWatermark()
@@ -78,17 +76,17 @@ func (c *Core) loadSome() error {
 		if l.data, err = c.Log.Read(l.data[:0], l.from, loadBytes); err == nil {
 			err = c.fold(l.data)
 		}
-		if err != nil && !c.pass(err) {
+		if err != nil && !c.skipMissing(err) {
 			return err
 		}
 		if (err != nil || len(l.data) > 0) && l.from < l.end {
-			return nil // the last offsets may be gone by compaction
+			return nil // an empty read also ends the load, because compaction may have removed the last offsets
 		}
 	}
 	c.state.Advance(l.end)
 	c.loaded(l.hw)
 	begun := c.state.Step(c.env, 0, Loaded{})
-	invariant.Check(len(begun.Records)+len(begun.Answers) == 0, "a state that was loaded writes %d records, and answers %d requests",
+	invariant.Check(len(begun.Records)+len(begun.Answers) == 0, "the Loaded event produced %d records and %d responses, want none",
 		len(begun.Records), len(begun.Answers))
 	c.apply(begun, c.state.End())
 	c.Tell(Note{What: LoadedAll, Offset: l.end})
@@ -96,27 +94,27 @@ func (c *Core) loadSome() error {
 	return nil
 }
 
-// isDamage reports whether an error says that stored bytes are not what was written.
-func isDamage(err error) bool {
+// isCorruption reports whether an error indicates corrupt data.
+func isCorruption(err error) bool {
 	return errors.CodeOf(err) == errors.CorruptMessage || stderrors.Is(err, batch.ErrCorrupt) || stderrors.Is(err, batch.ErrShort)
 }
 
-// Missing says that no replica has the records from an offset on that were damaged here, up to
-// next: a State that can do without them is loaded without them.
+// Missing reports that the records from offset from up to next are corrupt and that no replica has an intact copy. A State that implements Incomplete
+// is then loaded without them.
 func (c *Core) Missing(from, next kafka.Offset) {
 	if _, can := c.state.(Incomplete); !can {
-		return // it would fail again at once
+		return // an immediate retry would fail again
 	}
 	if c.missing == nil {
 		c.missing = map[kafka.Offset]kafka.Offset{}
 	}
-	c.missing[from], c.againMs = next, 0
+	c.missing[from], c.retryAtMs = next, 0
 }
 
-// pass goes on after damaged records that are known to be missing.
-func (c *Core) pass(err error) bool {
+// skipMissing skips corrupt records that are known to be missing on all replicas.
+func (c *Core) skipMissing(err error) bool {
 	next, known := c.missing[c.load.from]
-	if !known || !isDamage(err) {
+	if !known || !isCorruption(err) {
 		return false
 	}
 	c.Tell(Note{What: Passed, Offset: c.load.from, Wanted: next})
@@ -126,7 +124,7 @@ func (c *Core) pass(err error) bool {
 	return true
 }
 
-// fold loads batches; what lies below from was loaded before.
+// fold loads batches, skipping those that are already loaded.
 func (c *Core) fold(data []byte) error {
 	l := &c.load
 	for v, err := range batch.All(data) {
@@ -154,7 +152,7 @@ func (c *Core) fold(data []byte) error {
 // repairing loads records into a State, and lets a Repairer replace the records that the State rejects.
 type repairing struct {
 	State
-	tell func(Note)
+	notify func(Note)
 }
 
 // Load implements Fold.
@@ -173,13 +171,12 @@ func (s repairing) Load(at kafka.Offset, producer kafka.ProducerID, key, value [
 			return err
 		}
 	}
-	s.tell(Note{What: Repaired, Offset: at, Err: defect})
+	s.notify(Note{What: Repaired, Offset: at, Err: defect})
 	return nil
 }
 
-// LoadBatch folds one batch of the log in. Batches come in the order of their offsets.
-// scratch is a buffer for compressed batches, which is given back, perhaps larger; nothing of
-// it or of the batch is kept. After an error all is as before the record that it names.
+// LoadBatch folds one log batch into s. Batches must be passed in offset order. scratch is a decompression buffer and is returned, possibly enlarged.
+// Neither scratch nor the batch is retained. After an error, s is as it was before the record that the error names.
 func LoadBatch(s Fold, v batch.View, scratch []byte) ([]byte, error) {
 	if v.Control() {
 		m, ok, err := v.EndTxn()
@@ -212,7 +209,7 @@ func LoadBatch(s Fold, v batch.View, scratch []byte) ([]byte, error) {
 		}
 	}
 	if err := it.Err(); err != nil {
-		return scratch, fmt.Errorf("the batch at offset %d: %w", v.BaseOffset(), err)
+		return scratch, fmt.Errorf("batch at offset %d: %w", v.BaseOffset(), err)
 	}
 	s.Advance(v.EndOffset())
 	return scratch, nil

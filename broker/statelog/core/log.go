@@ -5,42 +5,35 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Log is a partition that this broker leads, in one leader epoch. A core is the only
-// one that appends to it.
+// Log is a partition that this broker leads, in one leader epoch. The core is its only writer.
 type Log interface {
-	// Start and End are the log's offsets, End exclusive.
+	// Start and End return the log start offset and the log end offset.
 	Start() kafka.Offset
 	End() kafka.Offset
-	// HighWatermark is the offset below which all is committed. It fails once this
-	// broker no longer leads in the epoch: the log may have been cut since below what
-	// was appended in it, and another leader's records committed in its place.
+	// HighWatermark returns the offset below which all records are committed. It fails once this broker is no longer the leader in the epoch, because
+	// records appended in the epoch may since have been truncated and replaced by another leader's committed records.
 	HighWatermark() (kafka.Offset, error)
-	// MaxBatch is how long a batch may be, in bytes (max.message.bytes).
+	// MaxBatch returns the maximum batch size in bytes (max.message.bytes).
 	MaxBatch() int
-	// Append appends one batch, as acks=all does: it is refused while the ISR is
-	// too small, and with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH once this
-	// broker no longer leads in the epoch. It returns the offset of the first record.
-	// When it fails nothing was appended, or this broker leads no longer
-	// (KAFKA_STORAGE_ERROR: the log is offline). The batch is the caller's again
-	// afterwards.
+	// Append appends one batch, with the checks of acks=all, and returns the offset of its first record. It rejects the batch while the ISR is too
+	// small, and fails with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH once this broker is no longer the leader in the epoch. After an error, either
+	// nothing was appended or this broker is no longer the leader (KAFKA_STORAGE_ERROR means that the log is offline). Append does not retain records.
 	Append(records []byte, o AppendOptions) (first kafka.Offset, err error)
-	// Read appends whole batches to dst, from the one that holds from on: as many
-	// as maxBytes take, but at least one. None at the end of the log.
+	// Read appends complete batches to dst, starting with the batch that contains from. It reads as many as fit in maxBytes, but at least one. At the
+	// end of the log, it appends nothing.
 	Read(dst []byte, from kafka.Offset, maxBytes int) ([]byte, error)
 }
 
-// AppendOptions are what a log has to know of a batch beside its bytes.
+// AppendOptions holds the information that the log needs in addition to a batch's bytes.
 type AppendOptions struct {
 	NowMs int64
-	// TransactionVersion is that of the request that a marker comes from, 0 for everything
-	// else.
+	// TransactionVersion is the transaction version of the request that a marker came from. It is 0 for other batches.
 	TransactionVersion int16
-	// Guard is that of a Transaction, 0 for everything else.
+	// Guard is the verification guard of a transactional write. It is 0 for other batches.
 	Guard kafka.Guard
 }
 
-// lost reports whether an error of the log says that somebody else leads now, so
-// that the state is of no use any more.
+// lost reports whether a log error means that this broker has lost leadership, which makes the state obsolete.
 func lost(err error) bool {
 	switch errors.CodeOf(err) {
 	case errors.NotLeaderOrFollower, errors.FencedLeaderEpoch, errors.UnknownLeaderEpoch, errors.KafkaStorageError,
@@ -50,7 +43,7 @@ func lost(err error) bool {
 	return false
 }
 
-// appendError is what a client is told when the append for its request failed
+// appendError returns the error code that a client receives when the append for its request fails
 // (CoordinatorOperationExceptionHelper.handleOperationException).
 func appendError(err error) errors.Code {
 	switch code := errors.CodeOf(err); {
@@ -60,7 +53,7 @@ func appendError(err error) errors.Code {
 		return errors.UnknownServerError
 	case code == errors.InvalidProducerEpoch, code == errors.OutOfOrderSequenceNumber, code == errors.InvalidTxnState,
 		code == errors.ProducerFenced, code == errors.InvalidProducerIDMapping, code == errors.TransactionCoordinatorFenced:
-		return code // of a transactional write, or of a marker
+		return code // from a transactional write or a marker
 	default:
 		return errors.CoordinatorNotAvailable
 	}

@@ -2,30 +2,29 @@ package core
 
 import "kvorum/internal/kafka"
 
-// What is a thing that happens to a core.
+// What is the kind of a notification.
 type What uint8
 
-// What there is to tell of a core, for logs and metrics.
+// Notification kinds, used for logging and metrics.
 const (
-	Proven       What = iota // a record of its own is committed: Offset
-	LoadedAll                // the log has been read up to Offset
+	Proven       What = iota // the leadership confirmation record at Offset is committed
+	LoadedAll                // the log has been loaded up to Offset
 	LoadFailed               // loading failed with Err, and is retried after ReloadAfterMs; Wanted is the end of an undecodable batch, or 0
-	Passed                   // records that nobody has are left out, from Offset up to Wanted
+	Passed                   // records from Offset up to Wanted are corrupt on all replicas and were skipped
 	Repaired                 // the record at Offset, which an earlier release wrote, was repaired in memory: Err is its defect
-	Appended                 // Requests were decided, which has made After of Before
-	AppendFailed             // Requests were taken back: Err
-	Overtaken                // somebody else has appended: a batch is at Offset and not at Wanted
+	Appended                 // Requests were processed, changing the state from Before to After
+	AppendFailed             // Requests were rolled back because of Err
+	Overtaken                // another writer appended, so a batch landed at Offset instead of Wanted
 	GaveUp                   // Requests were not committed in time
-	Deposed                  // somebody else leads: Err
+	Deposed                  // leadership was lost because of Err
 )
 
-// Note tells of one thing that has happened. States are the core's: not to be changed,
-// nor kept.
+// Note is a notification from a core. The receiver must not modify or retain its states.
 type Note struct {
 	What           What
 	Err            error
 	Offset, Wanted kafka.Offset
 	Requests       int
-	Damaged        bool // the records at Offset are not what was written, which is why the load failed
+	Damaged        bool // the load failed because the records at Offset are corrupt
 	Before, After  State
 }

@@ -2,25 +2,22 @@ package core
 
 import "kvorum/protocol/errors"
 
-// Caller is who made a request.
+// Caller receives the response to a request.
 type Caller interface {
-	// Answer is called once, during a turn of the core: with what the State has answered,
-	// or with an error. It must not wait.
+	// Answer is called exactly once, during a turn of the core, with the State's response or an error code. It must not block.
 	Answer(response any, code errors.Code)
 }
 
-// Request is one thing that a core is asked to do.
+// Request is one operation submitted to a core.
 type Request struct {
 	From Caller
-	// One of these is set: an event for the State, which answers by its token; the end of
-	// a transaction, whose answer has no response; or a read of what is committed, whose
-	// answer is what it returns.
+	// Exactly one of these fields is set. Event is passed to the State, which responds using the request's token. Marker ends a transaction and has a
+	// nil response. Read runs on the committed state, and its return value is the response.
 	Event  Event
 	Marker *Marker
 	Read   func(State) any
-	// Settled has a Read wait, at a new coordinator, until all that it has found in the
-	// log is committed: what the one before has acknowledged would seem to go back
-	// otherwise.
+	// Settled makes a Read at a new coordinator wait until the entire loaded log is committed. Otherwise writes that the previous coordinator
+	// acknowledged could appear to be rolled back.
 	Settled bool
 
 	token Token

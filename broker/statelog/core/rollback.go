@@ -6,8 +6,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// rollBack undoes the decisions of a batch that could not be appended, and fails every request that waits on it. If the batch was split,
-// the first appended records are in the log and stay in the state.
+// rollBack undoes the decisions of a batch that could not be appended, and fails every request that waits on it. If the batch was split, the records
+// that were already appended remain in the log and in the state.
 func (c *Core) rollBack(err error, appended int) {
 	if !planted.Is(planted.KeepRolledBack) {
 		c.state = c.saved
@@ -32,10 +32,10 @@ func (c *Core) rollBack(err error, appended int) {
 			failed = c.failParked(failed, a.Token, code)
 		}
 	}
-	c.deciding.reset()
+	c.pendingBatch.reset()
 	if len(failed) > 0 {
 		effects := c.state.Step(c.env, 0, RolledBack{failed})
-		invariant.Check(len(effects.Records) == 0, "a rollback writes %d records", len(effects.Records))
+		invariant.Check(len(effects.Records) == 0, "the RolledBack event produced %d records, want none", len(effects.Records))
 		c.apply(effects, c.state.End())
 	}
 }
@@ -50,7 +50,7 @@ func (c *Core) keepAppended(n int) {
 	c.appended(c.state.End())
 }
 
-// failParked fails a request unless it has a response already, and adds it to failed.
+// failParked fails a request that has not received a response yet, and adds it to failed.
 func (c *Core) failParked(failed []Failed, token Token, code errors.Code) []Failed {
 	r := c.parked[token]
 	if r == nil {
@@ -62,7 +62,7 @@ func (c *Core) failParked(failed []Failed, token Token, code errors.Code) []Fail
 	return failed
 }
 
-// retryTimer sets a timer again whose decision was rolled back.
+// retryTimer reschedules a timer whose decision was rolled back.
 func (c *Core) retryTimer(d *decision) {
 	after := d.retryMs
 	if after == 0 {

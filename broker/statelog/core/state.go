@@ -5,44 +5,37 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// State is what the log of one partition says, and what its clients are doing: the
-// part of a coordinator that knows what it is about. It is a value in the hands of one
-// goroutine; it uses no clock, lock or log.
+// State is a coordinator's state machine for one partition. It holds the state built from the log and the transient state of its clients. It is owned
+// by one goroutine and does not use a clock, locks or the log.
 //
-// All that is written comes from Step, which folds in what it decides at once: what it
-// leaves must be what Load makes of the same records, but for what no record says (who
-// waits for an answer, say).
+// Every record originates in Step, which applies its decision to the state immediately. The result must equal the state that Load builds from the
+// same records, except for data that is not persisted, such as waiting requests.
 type State interface {
 	Fold
-	// Clone returns a copy that later steps of neither side change. It is taken for
-	// each batch, so it has to take constant time: btree.Map's Copy does.
+	// Clone returns a copy that is independent of the original. It is called for every batch, so it must take constant time, as btree.Map's Copy does.
 	Clone() State
-	// End is the offset after the last record that was folded in: where the records of
-	// the next Step go. Nobody but the core appends to the partition.
+	// End returns the offset after the last record that was folded in, which is where the records of the next Step are appended. The core is the
+	// partition's only writer.
 	End() kafka.Offset
-	// Step decides what an event leads to, and folds it in. It may be asked the same
-	// again, on a Clone from before, and has to decide the same.
+	// Step decides the effects of an event and applies them to the state. It must be deterministic, because the core may repeat the call on an earlier
+	// Clone.
 	Step(env Env, token Token, e Event) Effects
 }
 
-// Fold is what the records of a log are folded into, in the order of their offsets.
+// Fold builds state from the records of a log, in offset order.
 type Fold interface {
-	// Advance moves End on, where the log has offsets without records.
+	// Advance moves the end offset past offsets that have no records.
 	Advance(end kafka.Offset)
-	// Load folds in one record of the log, a tombstone with a nil value. producer is -1
-	// unless the record belongs to a transaction. Nothing of key and value is kept. An
-	// error says that the record is damaged or newer than what is known; the state is
-	// as before then, and the partition is not served.
+	// Load folds in one record. A nil value is a tombstone. producer is -1 unless the record is transactional. Load must not retain key or value. An
+	// error means that the record is corrupt or has an unknown newer format. The state is then unchanged, and the partition is not served.
 	Load(at kafka.Offset, producer kafka.ProducerID, key, value []byte) error
-	// LoadEnd folds in the marker that ends a producer's transaction. In a log that no
-	// transaction writes to it only advances.
+	// LoadEnd folds in the marker that ends a producer's transaction. For a log without transactional writes, it only advances the end offset.
 	LoadEnd(at kafka.Offset, producer kafka.ProducerID, commit bool)
 }
 
-// Incomplete is a State that can be loaded although some records are damaged in all replicas.
-// Without it such a partition is not served.
+// Incomplete is a State that can be loaded even if some records are corrupt on all replicas. For other states, such a partition is not served.
 type Incomplete interface {
-	// Lose says that records are missing between what was loaded and what comes next.
+	// Lose reports that records are missing between the last loaded record and the next one.
 	Lose()
 }
 
@@ -53,16 +46,14 @@ type Repairer interface {
 	Repair(r Record) (replacement []Record, ok bool)
 }
 
-// Event is something that happened: Loaded, Fired, RolledBack, or what the shell of this kind of
-// State has sent.
+// Event is an input to a State: Loaded, Fired, RolledBack, or an event defined by the State and sent by its shell.
 type Event any
 
-// Loaded is the first event: the log has been read to its end, and this broker
-// coordinates the partition from now on. Its effects are the timers and tasks that the
-// records ask for; what has to be written is left to a timer.
+// Loaded is the first event. The log has been read to its end, and this broker now coordinates the partition. The effects may contain only the timers
+// and tasks that follow from the records; any write must be deferred to a timer.
 type Loaded struct{}
 
-// Fired says that a timer has reached its time.
+// Fired reports that a timer has expired.
 type Fired struct{ Timer Timer }
 
 // RolledBack reports that an append failed, and that the state is again what it was before the batch. The requests have received an error:
@@ -76,84 +67,76 @@ type Failed struct {
 	Event Event
 }
 
-// Env is what decisions need from the world, the same for all of one turn.
+// Env holds the external inputs of decisions. It is constant during a turn.
 type Env struct {
-	// NowMs is what timers go by: it starts as the wall clock's time, and is steady.
+	// NowMs is the time used for timers. It starts at the wall clock time and is monotonic.
 	NowMs  int64
-	WallMs int64 // wall clock: what is written down, and aged by
-	// World is what else decisions need, as it is now: a configuration, an image. It is
-	// the same value for them all and must not change.
+	WallMs int64 // wall clock time, used for record timestamps and age-based expiration
+	// World holds the other current inputs, such as configs and the metadata image. All decisions of a turn share the value, and it must not be
+	// modified.
 	World any
-	// MaxBatch is that of the Log, which a record must fit. The core fills it in.
+	// MaxBatch is the Log's maximum batch size, which every record must fit in. The core sets it.
 	MaxBatch int
 }
 
-// Token stands for a request that waits for its answer; 0: nobody does.
+// Token identifies a request that is waiting for its response. 0 means no request.
 type Token uint64
 
-// Record is one record of the log: the encoded key and value. A nil value is a
-// tombstone.
+// Record is one log record, with an encoded key and value. A nil value is a tombstone.
 type Record struct {
 	Key, Value []byte
 }
 
-// Effects is what a Step wants done. The records go to the log as one batch, in their
-// order, before anything else; the timers are set when the append has succeeded; the
-// answers and tasks are given when everything up to End is committed. When the append
-// fails, the state before the Step is the right one, the effects are void, and the
-// request fails, as does every request in Answers (see RolledBack).
+// Effects is the output of a Step. First the records are appended, in order, as one batch. The timers are set once the append succeeds. The responses
+// and tasks are released once everything up to End is committed. If the append fails, the state is restored to what it was before the Step, the
+// effects are discarded, and the request fails, along with every request in Answers (see RolledBack).
 type Effects struct {
 	Records []Record
-	// Transaction is the open one that the records belong to; nil: none.
+	// Transaction is the open transaction that the records belong to, or nil.
 	Transaction *Transaction
-	// Splittable records may go to the log in more than one batch.
+	// Splittable allows the records to be appended in more than one batch.
 	Splittable bool
 	Timers     []TimerChange
-	// Answers are for this Step's token or for those of earlier ones. Each token gets
-	// one.
+	// Answers holds responses for the token of this Step or for earlier tokens. Each token gets exactly one response.
 	Answers []Answer
-	// Tasks are given to Options.Do, for what is to be done outside of the log. One that
-	// is given may be lost with this broker, so it has to follow from the records: when
-	// the next State is Loaded it gives the task again, unless a record says that it was
-	// done.
+	// Tasks are passed to Options.Do and describe work outside the log. A task can be lost if this broker fails, so it must be derivable from the
+	// records: on Loaded, the next State must issue the task again unless a record marks it as done.
 	Tasks []any
 }
 
-// Transaction is who writes in a transaction. Guard is the leave of the log to begin it there;
-// 0: the log asks for none.
+// Transaction identifies the producer of a transactional write. Guard is the verification guard that allows the transaction to start in the log, or 0
+// if the log does not require one.
 type Transaction struct {
 	Producer kafka.ProducerID
 	Epoch    int16
 	Guard    kafka.Guard
 }
 
-// Answer is what a request is answered with.
+// Answer is the response to a request.
 type Answer struct {
 	Token    Token
 	Response any
 }
 
-// TimerKind says what a timer is for; each kind of State numbers its own.
+// TimerKind identifies the purpose of a timer. Each State defines its own values.
 type TimerKind uint8
 
-// Timer names a timer. There is one of each name: setting it moves it.
+// Timer identifies a timer. Setting a timer that already exists reschedules it.
 type Timer struct {
 	Kind TimerKind
-	// Of and Part say whose it is: a group and its member, a transactional id.
+	// Of and Part identify the timer's owner, such as a group and a member, or a transactional ID.
 	Of, Part string
 }
 
-// TimerChange sets or stops a timer.
+// TimerChange sets or cancels a timer.
 type TimerChange struct {
 	Timer Timer
-	AtMs  int64 // when it fires, by Env.NowMs; 0: never
-	// RetryMs is after how long it fires again when what it has led to could not be
-	// appended; 0: half a second.
+	AtMs  int64 // deadline on the Env.NowMs clock; 0 cancels the timer
+	// RetryMs is the delay before the timer fires again if its records could not be appended. Zero means 500 ms.
 	RetryMs int64
 }
 
-// Marker is the end of a producer's transaction, which is to be written to the
-// partition. TransactionVersion is that of the request that it comes from.
+// Marker is a transaction marker to write to the partition. TransactionVersion comes from the request that carried the marker.
 type Marker struct {
 	batch.EndTxn
 	TransactionVersion int16

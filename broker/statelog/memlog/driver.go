@@ -7,18 +7,17 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Failer ends a test case. Both testing.TB and rapid.T implement it.
+// Failer fails a test case. Both testing.TB and rapid.T implement it.
 type Failer interface {
 	Fatalf(format string, args ...any)
 }
 
-// Driver runs a real core on a Log without goroutines, so that a test chooses which requests are concurrent: the requests of one Turn
-// share batches.
+// Driver runs a real core on a Log without goroutines, so that a test controls which requests are concurrent. The requests of one Turn share batches.
 type Driver struct {
 	Log *Log
-	// Tasks are the tasks that the State has given and the test has not removed.
+	// Tasks holds the tasks that the State has issued and the test has not removed.
 	Tasks []any
-	// Notes counts what the core has reported.
+	// Notes counts the core's notifications by kind.
 	Notes map[core.What]int
 
 	t       Failer
@@ -26,7 +25,7 @@ type Driver struct {
 	env     core.Env
 	core    *core.Core
 	calls   []*Call
-	// reloaded has loaded the committed batches that Reloaded has seen so far. Committed batches never change.
+	// reloaded is built from the committed batches that Reloaded has seen so far. Committed batches never change.
 	reloaded core.State
 }
 
@@ -60,7 +59,7 @@ func NewDriver(t Failer, log *Log, newState func() core.State, world any, compre
 func (d *Driver) note(n core.Note) {
 	d.Notes[n.What]++
 	if n.What == core.LoadFailed {
-		d.t.Fatalf("the log cannot be loaded: %v", n.Err)
+		d.t.Fatalf("failed to load the log: %v", n.Err)
 	}
 }
 
@@ -112,8 +111,8 @@ func (d *Driver) Waiting() []*Call {
 // Live returns the committed in-memory state.
 func (d *Driver) Live() core.State { return d.core.State() }
 
-// Reloaded returns the state that the log yields up to the end of Live; the caller must not change it. The test fails if a batch needs a
-// repair, or is larger than earlier releases can load.
+// Reloaded returns the state that results from loading the log up to the end offset of Live. The caller must not modify it. The test fails if a batch
+// needs a repair or is larger than earlier releases can load.
 func (d *Driver) Reloaded() core.State {
 	s, end := d.reloaded, d.Live().End()
 	for _, v := range d.Log.Committed() {
@@ -130,7 +129,7 @@ func (d *Driver) Reloaded() core.State {
 	return s
 }
 
-// Disturb applies one of Disturbances faults or recoveries, selected by n.
+// Disturb applies the fault or recovery selected by n, which must be less than Disturbances.
 func (d *Driver) Disturb(n int) {
 	switch n {
 	case 0:

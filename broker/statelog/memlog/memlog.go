@@ -1,5 +1,4 @@
-// Package memlog is a partition in memory, with faults: what the tests of coordinators
-// write to in place of broker/replica.
+// Package memlog provides an in-memory partition with fault injection. Coordinator tests use it in place of broker/replica.
 package memlog
 
 import (
@@ -14,36 +13,35 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Log is the partition, whoever leads it.
+// Log is a partition across all leader epochs.
 type Log struct {
-	// MaxBytes is how long a batch may be.
+	// MaxBytes is the maximum batch size.
 	MaxBytes int
-	// Entered gets a value when an append begins, and the append goes on when Gate gives
-	// one; nil: at once.
+	// If Gate is not nil, each append sends on Entered and then waits to receive from Gate.
 	Entered, Gate chan struct{}
-	// Loading is closed when reads may go on; nil: at once.
+	// If Loading is not nil, reads block until it is closed.
 	Loading chan struct{}
 
 	t  testing.TB
 	mu sync.Mutex
 	// changed is closed and replaced when the high watermark or the leader changes.
-	changed  chan struct{}
-	batches  []batch.View
-	versions []int16 // transaction versions of the appends
-	end, hw  kafka.Offset
-	epoch    kafka.LeaderEpoch
-	held     bool // the high watermark stays where it is
-	refuse   error
-	passes   int // appends that succeed before refuse counts
-	damaged  kafka.Offset
+	changed   chan struct{}
+	batches   []batch.View
+	versions  []int16 // transaction versions of the appends
+	end, hw   kafka.Offset
+	epoch     kafka.LeaderEpoch
+	held      bool // whether the high watermark is frozen
+	appendErr error
+	passes    int // appends that succeed before appendErr takes effect
+	corrupt   kafka.Offset
 }
 
-// New makes an empty one that takes batches of 1 MiB. What is appended is committed.
+// New returns an empty log that accepts batches of up to 1 MiB and commits appends immediately.
 func New(t testing.TB) *Log {
-	return &Log{t: t, changed: make(chan struct{}), MaxBytes: 1 << 20, damaged: kafka.NoOffset}
+	return &Log{t: t, changed: make(chan struct{}), MaxBytes: 1 << 20, corrupt: kafka.NoOffset}
 }
 
-// Lead begins a leader epoch and returns the log as its leader sees it.
+// Lead starts a new leader epoch and returns the leader's view of the log.
 func (m *Log) Lead() *Led {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,7 +55,7 @@ func (m *Log) wakeUp() {
 	m.changed = make(chan struct{})
 }
 
-// Hold stops the high watermark, or lets it go to the end.
+// Hold freezes the high watermark or, if held is false, advances it to the log end offset.
 func (m *Log) Hold(held bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -67,7 +65,7 @@ func (m *Log) Hold(held bool) {
 	}
 }
 
-// Reach moves a high watermark that is held.
+// Reach sets a frozen high watermark.
 func (m *Log) Reach(hw kafka.Offset) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -75,25 +73,24 @@ func (m *Log) Reach(hw kafka.Offset) {
 	m.wakeUp()
 }
 
-// Fail has appends fail with an error, until it is nil.
+// Fail makes appends fail with err. A nil error lets them succeed again.
 func (m *Log) Fail(err error) { m.FailAfter(0, err) }
 
-// FailAfter is Fail, but for the next n appends.
+// FailAfter is like Fail but lets the next n appends succeed.
 func (m *Log) FailAfter(n int, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.refuse, m.passes = err, n
+	m.appendErr, m.passes = err, n
 }
 
-// Damage makes the batch with an offset unreadable, in all replicas.
+// Damage corrupts the batch that contains an offset, on all replicas.
 func (m *Log) Damage(at kafka.Offset) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.damaged = at
+	m.corrupt = at
 }
 
-// Lose loses up to n batches from the tail, as a failover does to what is not committed.
-// The high watermark is not held any more.
+// Lose truncates up to n uncommitted batches from the end of the log, as a failover does. It also unfreezes the high watermark.
 func (m *Log) Lose(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,7 +105,7 @@ func (m *Log) Lose(n int) {
 	m.wakeUp()
 }
 
-// Count says how many batches and records there are.
+// Count returns the number of batches and records.
 func (m *Log) Count() (batches, records int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -118,7 +115,7 @@ func (m *Log) Count() (batches, records int) {
 	return len(m.batches), records
 }
 
-// Committed are the batches below the high watermark.
+// Committed returns the batches below the high watermark.
 func (m *Log) Committed() []batch.View {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -129,20 +126,20 @@ func (m *Log) Committed() []batch.View {
 	return slices.Clone(m.batches[:n])
 }
 
-// Last is the newest batch, with the transaction version of its append.
+// Last returns the latest batch and the transaction version of its append.
 func (m *Log) Last() (batch.View, int16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.batches[len(m.batches)-1], m.versions[len(m.versions)-1]
 }
 
-// Led is a Log in one leader epoch: statelog.Log.
+// Led is a Log in one leader epoch. It implements statelog.Log.
 type Led struct {
 	*Log
 	Epoch kafka.LeaderEpoch
 }
 
-// Start is 0.
+// Start always returns 0.
 func (l *Led) Start() kafka.Offset { return 0 }
 
 // End implements statelog.Log.
@@ -164,12 +161,12 @@ func (l *Led) MaxBatch() int { return l.MaxBytes }
 
 func (l *Led) check() error {
 	if l.epoch != l.Epoch {
-		return errors.New(errors.NotLeaderOrFollower, "epoch %d leads, not %d", l.epoch, l.Epoch)
+		return errors.New(errors.NotLeaderOrFollower, "current leader epoch is %d, not %d", l.epoch, l.Epoch)
 	}
 	return nil
 }
 
-// Append implements statelog.Log. It checks what it gets.
+// Append implements statelog.Log. It fails the test if the batch is malformed.
 func (l *Led) Append(records []byte, o core.AppendOptions) (kafka.Offset, error) {
 	if l.Gate != nil {
 		l.Entered <- struct{}{}
@@ -180,16 +177,16 @@ func (l *Led) Append(records []byte, o core.AppendOptions) (kafka.Offset, error)
 	if err := l.check(); err != nil {
 		return 0, err
 	}
-	if l.refuse != nil && l.passes == 0 {
-		return 0, l.refuse
+	if l.appendErr != nil && l.passes == 0 {
+		return 0, l.appendErr
 	}
 	l.passes = max(l.passes-1, 0)
 	v, rest, err := batch.Next(append([]byte(nil), records...))
 	if err != nil || len(rest) > 0 || v.CheckCRC() != nil || v.Size() > l.MaxBytes {
-		l.t.Errorf("append of %d bytes: %v, %d bytes after it", len(records), err, len(rest))
+		l.t.Errorf("invalid append of %d bytes: %v, %d trailing bytes", len(records), err, len(rest))
 	}
-	if !v.Control() && v.BaseSequence() != 0 { // as in Apache 4.3.1's logs
-		l.t.Errorf("a coordinator's batch of producer %d has sequence %d", v.ProducerID(), v.BaseSequence())
+	if !v.Control() && v.BaseSequence() != 0 { // as in logs written by Apache Kafka 4.3.1
+		l.t.Errorf("coordinator batch of producer %d has sequence %d, want 0", v.ProducerID(), v.BaseSequence())
 	}
 	first := l.end
 	batch.Restamp(v, first, l.Epoch)
@@ -217,9 +214,9 @@ func (l *Led) Read(dst []byte, from kafka.Offset, maxBytes int) ([]byte, error) 
 		if b.EndOffset() <= from {
 			continue
 		}
-		bad := b.BaseOffset() <= l.damaged && l.damaged < b.EndOffset()
+		bad := b.BaseOffset() <= l.corrupt && l.corrupt < b.EndOffset()
 		if bad && n == 0 {
-			return dst, errors.New(errors.CorruptMessage, "the batch at offset %d is damaged", b.BaseOffset())
+			return dst, errors.New(errors.CorruptMessage, "batch at offset %d is corrupt", b.BaseOffset())
 		}
 		if bad || n > 0 && n+len(b) > maxBytes {
 			break
@@ -229,12 +226,12 @@ func (l *Led) Read(dst []byte, from kafka.Offset, maxBytes int) ([]byte, error) 
 	return dst, nil
 }
 
-// Yield implements statelog.Log: there is nobody else.
-func (l *Led) Yield(_ context.Context, damaged kafka.Offset) (kafka.Offset, error) {
+// Yield implements statelog.Log. There is never another replica to transfer leadership to.
+func (l *Led) Yield(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, b := range l.batches {
-		if damaged < b.EndOffset() {
+		if corrupt < b.EndOffset() {
 			return b.EndOffset(), nil
 		}
 	}

@@ -11,29 +11,29 @@ import (
 	"kvorum/internal/histogram"
 )
 
-// Counts are what has happened since the broker began.
+// Counts holds the share group metrics accumulated since the broker started.
 type Counts struct {
-	// Acknowledged records, by core.Verdict; those of Gap are not counted.
+	// Acknowledged counts acknowledged records by core.Verdict. The entry for gaps is not reported.
 	Acknowledged [core.Renew + 1]atomic.Int64
-	// Loads are the times that the loads of share-partitions took.
+	// Loads records share-partition load times.
 	Loads histogram.Times
 
-	fetches sync.Map // *Fetches by group; an entry goes with the group's last session
+	fetches sync.Map // *Fetches by group; an entry is removed when the group's last session ends
 }
 
-// Counts are those of all groups.
+// Counts returns the metrics of all groups.
 func (s *Shares) Counts() *Counts { return &s.counts }
 
-// Fetches are those of the members of a group.
+// Fetches holds the fetch metrics of one group.
 type Fetches struct {
 	All atomic.Int64
-	// Percent sums up of how many of its partitions each fetch has got records.
+	// Percent is the sum, over all fetches, of the percentage of a fetch's partitions that returned records.
 	Percent atomic.Int64
-	// Given are the fetches that have got records at all, and Waited is how long these took together.
-	Given, Waited atomic.Int64 // Waited in nanoseconds
+	// Given counts the fetches that returned records, and Waited is their total duration.
+	Given, Waited atomic.Int64 // Waited is in nanoseconds
 }
 
-// fetched counts a fetch. Groups are known from their first records on: before that anybody may choose a name.
+// fetched records a fetch. A group is tracked only after it first receives records, because until then a client can supply any group name.
 func (c *Counts) fetched(group string, results []Result, took time.Duration) {
 	given := 0
 	for i := range results {
@@ -56,7 +56,7 @@ func (c *Counts) fetched(group string, results []Result, took time.Duration) {
 	}
 }
 
-// Fetches goes through the groups that have got records and have members here.
+// Fetches iterates over the groups that have received records and have members on this broker.
 func (c *Counts) Fetches(yield func(group string, f *Fetches) bool) {
 	c.fetches.Range(func(group, f any) bool { return yield(group.(string), f.(*Fetches)) })
 }
@@ -73,10 +73,10 @@ func (c *Counts) acknowledged(all []core.Acknowledgement) {
 	}
 }
 
-// counterOfGroups counts for each group apart. There are as many as have a dead-letter topic.
-type counterOfGroups struct{ byGroup sync.Map }
+// groupCounter is a counter per group. It has entries only for groups with a dead-letter topic.
+type groupCounter struct{ byGroup sync.Map }
 
-func (c *counterOfGroups) add(group string, n int64) {
+func (c *groupCounter) add(group string, n int64) {
 	count, ok := c.byGroup.Load(group)
 	if !ok {
 		count, _ = c.byGroup.LoadOrStore(group, new(atomic.Int64))
@@ -84,21 +84,21 @@ func (c *counterOfGroups) add(group string, n int64) {
 	count.(*atomic.Int64).Add(n)
 }
 
-// Each goes through the groups.
-func (c *counterOfGroups) Each(yield func(group string, n int64) bool) {
+// Each iterates over the groups and their counts.
+func (c *groupCounter) Each(yield func(group string, n int64) bool) {
 	c.byGroup.Range(func(group, n any) bool { return yield(group.(string), n.(*atomic.Int64).Load()) })
 }
 
-// Load is what a share-partition has in flight.
+// Load describes the in-flight records of a share-partition.
 type Load struct {
 	Key
 	Topic   string
 	Records int64
 	Batches int
-	Expired int64 // locks, since this broker leads it
+	Expired int64 // acquisition locks that have expired since this broker became the leader
 }
 
-// Loads are those of all share-partitions that are read here.
+// Loads returns the in-flight statistics of every active share-partition on this broker.
 func (s *Shares) Loads() (all []Load) {
 	s.mu.Lock()
 	partitions := slices.Collect(maps.Values(s.partitions))

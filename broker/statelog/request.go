@@ -9,10 +9,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// call is a request whose answer somebody waits for.
+// call is a request whose caller is waiting for the response.
 type call struct {
 	core.Request
-	// done has room for the answer, so that no loop waits for a caller that has gone.
+	// done is buffered, so that the loop never blocks on a caller that has stopped waiting.
 	done chan answer
 }
 
@@ -30,9 +30,8 @@ func newCall(r core.Request) *call {
 	return c
 }
 
-// Ask puts a request to the coordinator of a partition, and waits for the answer; the
-// request's From is Ask's. Without an answer the code says why. When ctx ends first, the
-// request may still be carried out.
+// Ask submits a request to the coordinator of a partition and waits for the response. It sets the request's From field. If there is no response, the
+// error code gives the reason. If ctx is done first, the request may still be executed.
 func (r *Runtime) Ask(ctx context.Context, p kafka.PartitionID, q core.Request) (any, errors.Code) {
 	s, code := r.shard(p)
 	if code != errors.None {
@@ -48,8 +47,7 @@ func (r *Runtime) Ask(ctx context.Context, p kafka.PartitionID, q core.Request) 
 	}
 }
 
-// Send gives an event to all partitions and does not wait. A partition that is loading,
-// or whose append fails, is not told again.
+// Send broadcasts an event to all partitions without waiting. The event is not redelivered to a partition that is loading or whose append fails.
 func (r *Runtime) Send(e core.Event) {
 	for _, p := range r.Led() {
 		if s, code := r.shard(p); code == errors.None {
@@ -58,7 +56,7 @@ func (r *Runtime) Send(e core.Event) {
 	}
 }
 
-// Led are the partitions that this broker coordinates, or is about to.
+// Led returns the partitions that this broker coordinates or is loading.
 func (r *Runtime) Led() []kafka.PartitionID {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -9,9 +9,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Coordinators are the share coordinators of the cluster as a Keeper.
+// Coordinators implements Keeper with the cluster's share coordinators.
 type Coordinators struct {
-	// Asker finds them, and tries for a while (persister.Client).
+	// Asker locates the coordinators and retries for a limited time (persister.Client).
 	Asker interface {
 		Ask(context.Context, []sharestate.Question) []sharestate.Answer
 	}
@@ -21,7 +21,7 @@ var _ Keeper = Coordinators{}
 
 // Read implements Keeper.
 func (c Coordinators) Read(ctx context.Context, k Key, leader kafka.LeaderEpoch) (State, error) {
-	a, err := c.ask(ctx, sharestate.Question{Verb: sharestate.Read, Part: k.part(), LeaderEpoch: int32(leader)})
+	a, err := c.call(ctx, sharestate.Question{Verb: sharestate.Read, Part: k.part(), LeaderEpoch: int32(leader)})
 	s := State{Epoch: a.StateEpoch, Stored: core.Stored{Start: a.Start, Done: a.Complete}}
 	for _, b := range a.Batches {
 		s.Batches = append(s.Batches, core.Batch{
@@ -40,7 +40,7 @@ func (c Coordinators) Write(ctx context.Context, k Key, leader kafka.LeaderEpoch
 	for i, b := range s.Batches {
 		q.Batches[i] = sharestate.Batch{First: b.First, Last: b.Last, State: int8(b.State), Deliveries: b.Deliveries}
 	}
-	_, err := c.ask(ctx, q)
+	_, err := c.call(ctx, q)
 	return err
 }
 
@@ -48,17 +48,17 @@ func (k Key) part() sharestate.Part {
 	return sharestate.Part{Group: k.Group, Topic: k.Topic, Partition: int32(k.Partition)}
 }
 
-// ask tells errors as members hear them (SharePartition.fetchPersisterError).
-func (c Coordinators) ask(ctx context.Context, q sharestate.Question) (sharestate.Answer, error) {
+// call runs one operation and converts its error to the error that members receive (SharePartition.fetchPersisterError).
+func (c Coordinators) call(ctx context.Context, q sharestate.Question) (sharestate.Answer, error) {
 	a := c.Asker.Ask(ctx, []sharestate.Question{q})[0]
 	switch code := errors.CodeOf(a.Err); code {
 	case errors.None, errors.GroupIDNotFound, errors.UnknownTopicOrPartition:
 		return a, a.Err
 	case errors.NotCoordinator, errors.CoordinatorNotAvailable, errors.CoordinatorLoadInProgress:
-		return a, errors.New(errors.CoordinatorNotAvailable, "the share coordinator does not answer")
+		return a, errors.New(errors.CoordinatorNotAvailable, "share coordinator is not available")
 	case errors.FencedLeaderEpoch, errors.FencedStateEpoch:
-		return a, errors.New(errors.NotLeaderOrFollower, "the share coordinator knows a later leader, or other offsets: %v", a.Err)
+		return a, errors.New(errors.NotLeaderOrFollower, "share coordinator has a later leader epoch or state epoch: %v", a.Err)
 	default:
-		return a, errors.New(errors.UnknownServerError, "the share coordinator refuses the state: %v", a.Err)
+		return a, errors.New(errors.UnknownServerError, "share coordinator rejected the request: %v", a.Err)
 	}
 }

@@ -1,0 +1,234 @@
+// Package courier is a request batcher for small inter-broker requests. Items that are queued for the same broker are sent in one request. The
+// transaction coordinator, its callers and the share group code use it.
+//
+//	Send(to, item) ─▶ the broker's queue ─▶ Options.Carry, one batch at a time ─▶ the item's result
+//
+// The batcher retries only one kind of failure: a request that fails on a reused idle connection is sent again on a new connection. Items must
+// therefore be idempotent.
+package courier
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+)
+
+// Link is a connection to another broker (link.Conn). It is not safe for concurrent use.
+type Link interface {
+	Do(context.Context, kmsg.Request) (kmsg.Response, error)
+	Close()
+}
+
+// Dial connects to a broker at its current address. The caller owns the connection.
+type Dial func(ctx context.Context, to kafka.BrokerID) (Link, error)
+
+// Options configures how items are batched and sent.
+type Options[T any] struct {
+	Dial Dial
+	// Carry sends one request for a non-empty batch of items and records each item's result in the item. A returned error applies to every item.
+	Carry func(ctx context.Context, conn Link, items []T) error
+	// Key returns the key of an item. Items with the same key are never sent in the same request.
+	Key func(T) any
+	// AtOnce is the maximum number of in-flight requests per broker. Slow requests do not count toward the limit.
+	AtOnce int
+	// Timeout limits one request, including the time to connect.
+	Timeout time.Duration
+}
+
+// maxItems limits the number of items in one request. A few thousand producers can end a transaction during one request to a busy broker, and an item
+// is about 100 bytes.
+const maxItems = 4096
+
+// slowThreshold is the duration after which a request no longer counts toward the in-flight limit. Whatever delays one item, such as a stalled
+// follower, must not block later items.
+const slowThreshold = time.Second
+
+// Couriers batches items of one type into requests. It is safe for concurrent use.
+type Couriers[T any] struct {
+	Options[T]
+	ctx     context.Context // parent context of all requests
+	cancel  context.CancelFunc
+	senders sync.WaitGroup
+
+	mu     sync.Mutex
+	queues map[kafka.BrokerID]*brokerQueue[T]
+	closed bool
+}
+
+// brokerQueue holds the queued items and idle connections of one broker.
+type brokerQueue[T any] struct {
+	waiting  []*queuedItem[T]
+	inFlight int    // in-flight requests, not counting slow ones
+	idle     []Link // idle connections, at most Options.AtOnce
+}
+
+type queuedItem[T any] struct {
+	ctx  context.Context // the context of the caller of Send
+	item T
+	done chan error // buffered for one result
+}
+
+// New returns an idle batcher. The caller must close it.
+func New[T any](o Options[T]) *Couriers[T] {
+	c := &Couriers[T]{Options: o, queues: map[kafka.BrokerID]*brokerQueue[T]{}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c
+}
+
+// Send queues an item for a broker and waits for the result. After an error, the caller must not access the item, because it may still be in flight.
+func (c *Couriers[T]) Send(ctx context.Context, to kafka.BrokerID, item T) error {
+	l := &queuedItem[T]{ctx, item, make(chan error, 1)}
+	if !c.enqueue(to, l) {
+		return context.Canceled
+	}
+	select {
+	case err := <-l.done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// enqueue adds an item to the broker's queue. It returns false if the batcher is closed.
+func (c *Couriers[T]) enqueue(to kafka.BrokerID, l *queuedItem[T]) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return false
+	}
+	p := c.queues[to]
+	if p == nil {
+		p = new(brokerQueue[T])
+		c.queues[to] = p
+	}
+	p.waiting = append(p.waiting, l)
+	c.startSender(to, p)
+	return true
+}
+
+// startSender starts a sender goroutine unless the in-flight limit is reached. c.mu must be held.
+func (c *Couriers[T]) startSender(to kafka.BrokerID, p *brokerQueue[T]) {
+	if p.inFlight < c.AtOnce {
+		p.inFlight++
+		c.senders.Go(func() {
+			runtime.Gosched() // let other goroutines add their items to the batch first
+			c.sendLoop(to, p)
+		})
+	}
+}
+
+// sendLoop sends batches until the queue is empty or a request is slow. In the second case, another sender has taken its slot.
+func (c *Couriers[T]) sendLoop(to kafka.BrokerID, p *brokerQueue[T]) {
+	for counted := true; counted; {
+		batch, conn := c.nextBatch(p)
+		if len(batch) == 0 {
+			return
+		}
+		slowTimer := time.AfterFunc(slowThreshold, func() { c.releaseSlot(to, p) })
+		conn, err := c.sendBatch(to, conn, batch)
+		counted = slowTimer.Stop()
+		if conn != nil {
+			c.putIdle(p, conn)
+		}
+		for _, l := range batch {
+			l.done <- err
+		}
+	}
+}
+
+// releaseSlot frees the in-flight slot of a slow request and starts another sender if items are queued.
+func (c *Couriers[T]) releaseSlot(to kafka.BrokerID, p *brokerQueue[T]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	p.inFlight--
+	if len(p.waiting) > 0 && !c.closed {
+		c.startSender(to, p)
+	}
+}
+
+// putIdle keeps a connection for the next request, or closes it if the idle pool is full.
+func (c *Couriers[T]) putIdle(p *brokerQueue[T], conn Link) {
+	c.mu.Lock()
+	full := len(p.idle) >= c.AtOnce
+	if !full {
+		p.idle = append(p.idle, conn)
+	}
+	c.mu.Unlock()
+	if full {
+		conn.Close()
+	}
+}
+
+// nextBatch dequeues the items for one request and takes an idle connection if one exists. If there are no items, it frees the sender's in-flight
+// slot.
+func (c *Couriers[T]) nextBatch(p *brokerQueue[T]) (batch []*queuedItem[T], conn Link) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	taken, left := map[any]bool{}, p.waiting[:0]
+	for _, l := range p.waiting {
+		key := c.Key(l.item)
+		switch {
+		case l.ctx.Err() != nil: // the caller is no longer waiting
+		case taken[key], len(batch) == maxItems:
+			left = append(left, l)
+		default:
+			taken[key] = true
+			batch = append(batch, l)
+		}
+	}
+	clear(p.waiting[len(left):])
+	p.waiting = left
+	if len(batch) == 0 {
+		p.inFlight--
+		return nil, nil
+	}
+	if n := len(p.idle); n > 0 {
+		conn, p.idle = p.idle[n-1], p.idle[:n-1]
+	}
+	return batch, conn
+}
+
+// sendBatch sends one request. It returns a connection that can be reused, or nil.
+func (c *Couriers[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedItem[T]) (Link, error) {
+	ctx, cancel := context.WithTimeout(c.ctx, c.Timeout)
+	defer cancel()
+	items := make([]T, len(batch))
+	for i, l := range batch {
+		items[i] = l.item
+	}
+	if conn != nil {
+		if c.Carry(ctx, conn, items) == nil {
+			return conn, nil
+		}
+		conn.Close() // the broker may have closed the idle connection
+	}
+	conn, err := c.Dial(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Carry(ctx, conn, items); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+// Close cancels all in-flight requests and waits for them to finish.
+func (c *Couriers[T]) Close() {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	c.cancel()
+	c.senders.Wait()
+	for _, p := range c.queues {
+		for _, conn := range p.idle {
+			conn.Close()
+		}
+		p.idle = nil
+	}
+}

@@ -1,0 +1,87 @@
+package courier
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+)
+
+// Everywhere checks whether all brokers support a feature that brokers of an older release lack. During a rolling upgrade, a client that starts using
+// the feature too early could reach a broker that rejects it with a fatal error. It is safe for concurrent use.
+type Everywhere struct {
+	Self kafka.BrokerID
+	Dial Dial
+	// What names the feature in log messages.
+	What string
+	// Question is an empty request that only a broker with the feature responds to.
+	Question kmsg.Request
+	// Alone reports whether this broker cannot reach any controller. If it is nil, controllers are assumed to be reachable.
+	Alone  func() bool
+	Logger *slog.Logger
+
+	mu sync.Mutex // held during a probe, so that other callers wait for the same result
+	// epochs holds the broker epochs of the brokers that passed the probe. A broker that has restarted may run a different release.
+	epochs map[kafka.BrokerID]kafka.BrokerEpoch
+	// retryAt is the earliest time of the next probe after a failed one. All clients wait for the same result, so one probe is enough.
+	retryAt time.Time
+	// unreachable maps each broker that could not be reached while no controller responded to the time until which it is skipped.
+	unreachable map[kafka.BrokerID]time.Time
+}
+
+// AskedWithin is the timeout for probing one broker and the backoff before the next probe. Callers that are waiting for the result retry.
+const AskedWithin = 500 * time.Millisecond
+
+// unreachableBackoff is how long an unreachable broker is skipped.
+const unreachableBackoff = 5 * time.Second
+
+// errUnreachable indicates that the probe could not connect to a broker.
+var errUnreachable = errors.New("broker is unreachable")
+
+// Served reports whether all of the given brokers, listed with their epochs, support the feature. An unreachable broker leads no partition that
+// clients could use, and the controller soon fences it. If no controller responds, such a broker is ignored.
+func (e *Everywhere) Served(ctx context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.epochs == nil {
+		e.epochs, e.unreachable = map[kafka.BrokerID]kafka.BrokerEpoch{}, map[kafka.BrokerID]time.Time{}
+	}
+	for id, epoch := range brokers {
+		known, ok := e.epochs[id]
+		if ok && known == epoch || id == e.Self || time.Now().Before(e.unreachable[id]) {
+			continue
+		}
+		if time.Now().Before(e.retryAt) {
+			return false
+		}
+		err := e.probe(ctx, id)
+		if errors.Is(err, errUnreachable) && e.Alone != nil && e.Alone() {
+			e.unreachable[id] = time.Now().Add(unreachableBackoff)
+			continue
+		}
+		if err != nil {
+			e.retryAt = time.Now().Add(AskedWithin)
+			e.Logger.Info(e.What+" are unavailable until all brokers support them", "broker", id, "error", err)
+			return false
+		}
+		e.epochs[id] = epoch
+	}
+	return true
+}
+
+func (e *Everywhere) probe(ctx context.Context, id kafka.BrokerID) error {
+	ctx, cancel := context.WithTimeout(ctx, AskedWithin)
+	defer cancel()
+	conn, err := e.Dial(ctx, id)
+	if err != nil {
+		return errors.Join(errUnreachable, err)
+	}
+	defer conn.Close()
+	_, err = conn.Do(ctx, e.Question)
+	return err
+}
