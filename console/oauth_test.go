@@ -141,7 +141,7 @@ func TestOAuthLogin(t *testing.T) {
 func TestOAuthLoginFailures(t *testing.T) {
 	p := testoauth.New(t, time.Hour)
 	s := startOAuth(t, p)
-	if status, page := newBrowser(t, s).logIn(""); status != http.StatusForbidden || !strings.Contains(page, "nobody is there") {
+	if status, page := newBrowser(t, s).logIn(""); status != http.StatusForbidden || !strings.Contains(page, "no username given") {
 		t.Errorf("user denied by the provider: %d %s", status, page)
 	}
 	v := newBrowser(t, s)

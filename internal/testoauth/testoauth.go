@@ -1,6 +1,5 @@
-// Package testoauth is an OAuth provider for tests, on loopback: it signs tokens, gives them to
-// clients who know a secret and to people who log in (OpenID Connect), and shows the keys that they
-// are checked with.
+// Package testoauth provides a loopback OAuth provider for tests. It signs tokens, issues them to clients with a secret and to users who log in with
+// OpenID Connect, and publishes the keys that verify them.
 package testoauth
 
 import (
@@ -20,47 +19,46 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// The one client that may ask for tokens, and what they say.
+// The credentials of the only confidential client, and the default claims of its tokens.
 const (
 	Client, Secret = "orders", "s:cret"
 	Issuer         = "https://provider.test"
 	Audience       = "kafka"
 )
 
-// Provider is such a provider.
+// Provider is an OAuth provider for tests.
 type Provider struct {
-	// Keys and Tokens are the addresses of its keys and of its tokens. URL is the issuer for people who
-	// log in.
+	// Keys and Tokens are the URLs of the JWKS and token endpoints. URL is the issuer for browser logins.
 	Keys, Tokens, URL string
 
-	t       testing.TB
-	life    time.Duration // of its tokens
-	mu      sync.Mutex
-	key     jose.JSONWebKey // private
-	rotated int
-	read    int
-	down    bool
-	codes   map[string]visit  // by code
-	refresh map[string]string // users, by their refresh tokens, each of which is taken once
+	t        testing.TB
+	lifetime time.Duration // token lifetime
+	mu       sync.Mutex
+	key      jose.JSONWebKey // private
+	rotated  int
+	read     int
+	down     bool
+	codes    map[string]authorization // by code
+	refresh  map[string]string        // users by single-use refresh token
 }
 
-// New starts a provider, whose tokens have such a life. It ends with the test.
-func New(t testing.TB, life time.Duration) *Provider {
+// New starts a provider that issues tokens with the given lifetime. It stops when the test ends.
+func New(t testing.TB, lifetime time.Duration) *Provider {
 	t.Helper()
-	return At(t, "127.0.0.1", life)
+	return At(t, "127.0.0.1", lifetime)
 }
 
-// At is New at another address of loopback: for browsers each is a site of its own.
-func At(t testing.TB, address string, life time.Duration) *Provider {
+// At is like New but listens on the given loopback address. Browsers treat each address as a separate site.
+func At(t testing.TB, address string, lifetime time.Duration) *Provider {
 	t.Helper()
-	p := &Provider{t: t, life: life, codes: map[string]visit{}, refresh: map[string]string{}}
+	p := &Provider{t: t, lifetime: lifetime, codes: map[string]authorization{}, refresh: map[string]string{}}
 	p.Rotate()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /keys", p.serveKeys)
 	mux.HandleFunc("POST /token", p.serveToken)
-	mux.HandleFunc("GET /.well-known/openid-configuration", p.serveAbout)
+	mux.HandleFunc("GET /.well-known/openid-configuration", p.serveDiscovery)
 	mux.HandleFunc("GET /authorize", p.serveForm)
-	mux.HandleFunc("POST /authorize", p.serveVisit)
+	mux.HandleFunc("POST /authorize", p.serveAuthorize)
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", net.JoinHostPort(address, "0"))
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +72,7 @@ func At(t testing.TB, address string, life time.Duration) *Provider {
 	return p
 }
 
-// Rotate has the provider sign with a new key; the one before is good for nothing.
+// Rotate switches to a new signing key. The previous key is no longer published.
 func (p *Provider) Rotate() {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -86,21 +84,21 @@ func (p *Provider) Rotate() {
 	p.key = jose.JSONWebKey{Key: private, KeyID: fmt.Sprint("key ", p.rotated), Algorithm: string(jose.ES256), Use: "sig"}
 }
 
-// Break has the provider answer nothing but errors to brokers and to people's programs, or no more.
+// Break turns a simulated outage on or off. During an outage, the JWKS, discovery and user token endpoints return errors.
 func (p *Provider) Break(down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.down = down
 }
 
-// Read is how often its keys were asked for.
+// Read returns how many times the keys have been requested.
 func (p *Provider) Read() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.read
 }
 
-// KeySet are the keys that it shows.
+// KeySet returns the published JSON Web Key Set.
 func (p *Provider) KeySet() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,10 +109,10 @@ func (p *Provider) KeySet() []byte {
 	return text
 }
 
-// Sign makes a token for a user, with other claims laid over the usual ones; a nil one is left out.
+// Sign returns a token for a user. The given claims override the default ones, and a nil value removes a claim.
 func (p *Provider) Sign(user string, claims map[string]any) string {
 	now := time.Now()
-	all := map[string]any{"sub": user, "iss": Issuer, "aud": Audience, "iat": now.Unix(), "exp": now.Add(p.life).Unix()}
+	all := map[string]any{"sub": user, "iss": Issuer, "aud": Audience, "iat": now.Unix(), "exp": now.Add(p.lifetime).Unix()}
 	maps.Copy(all, claims)
 	maps.DeleteFunc(all, func(_ string, claim any) bool { return claim == nil })
 	p.mu.Lock()
@@ -122,7 +120,7 @@ func (p *Provider) Sign(user string, claims map[string]any) string {
 	return Sign(p.t, jose.ES256, p.key, all)
 }
 
-// Sign makes a token of what it says, with any key.
+// Sign returns a token with the given claims, signed with the given key.
 func Sign(t testing.TB, algorithm jose.SignatureAlgorithm, key any, claims map[string]any) string {
 	t.Helper()
 	text, err := json.Marshal(claims)
@@ -153,24 +151,24 @@ func (p *Provider) serveKeys(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "down", http.StatusServiceUnavailable)
 		return
 	}
-	_, _ = w.Write(p.KeySet()) // the client may have gone
+	_, _ = w.Write(p.KeySet()) // the client may have disconnected
 }
 
 func (p *Provider) serveToken(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	if grant := r.PostFormValue("grant_type"); grant == "authorization_code" || grant == "refresh_token" {
-		p.servePeople(w, r)
+		p.serveUserTokens(w, r)
 		return
 	}
 	id, secret, _ := r.BasicAuth()
 	if id != Client || secret != Secret || r.PostFormValue("grant_type") != "client_credentials" {
 		w.WriteHeader(http.StatusUnauthorized)
-		_, _ = w.Write([]byte(`{"error": "invalid_client", "error_description": "nobody has this secret"}`))
+		_, _ = w.Write([]byte(`{"error": "invalid_client", "error_description": "wrong client secret"}`))
 		return
 	}
 	claims := map[string]any{"scope": nil}
 	if scope := r.PostFormValue("scope"); scope != "" {
 		claims["scope"] = scope
 	}
-	_ = json.NewEncoder(w).Encode(map[string]any{"access_token": p.Sign(id, claims), "token_type": "Bearer", "expires_in": p.life.Seconds()})
+	_ = json.NewEncoder(w).Encode(map[string]any{"access_token": p.Sign(id, claims), "token_type": "Bearer", "expires_in": p.lifetime.Seconds()})
 }

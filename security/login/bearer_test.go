@@ -64,7 +64,7 @@ func TestBearer(t *testing.T) {
 		{"sasl.oauthbearer.token.endpoint.url=ftp://x" + own + ";", "", "ftp://x is not an http or https URL"},
 		{"sasl.oauthbearer.token.endpoint.url=https://x:hunter2@host:port" + own + ";", "", "token.endpoint.url: malformed URL"},
 		{"sasl.oauthbearer.token.endpoint.url=" + p.Tokens + "|" + bearerLine + `clientId="x" clientSecret="hunter2";`, "",
-			"returned HTTP status 401 invalid_client nobody has this secret"},
+			"returned HTTP status 401 invalid_client wrong client secret"},
 		{"sasl.oauthbearer.token.endpoint.url=" + p.Keys + own + ";", "", "returned HTTP status 405"},
 		{"sasl.oauthbearer.token.endpoint.url=file:///gone", "", "get a token for OAUTHBEARER: open /gone"},
 	} {
