@@ -2,15 +2,14 @@ package protocol
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// ACLOperations are what can be done with the resources of a type (AclEntry.supportedOperations).
-// The slice is not to be changed.
+// ACLOperations returns the operations that a resource type supports (AclEntry.supportedOperations). The caller must not modify the slice.
 func ACLOperations(of kmsg.ACLResourceType) []kmsg.ACLOperation { return aclOperations[of] }
 
-// AuthorizedOperations is what somebody may do with a resource of a type, as answers say it: a bit for
-// the code of each operation (KIP-430).
-func AuthorizedOperations(of kmsg.ACLResourceType, may func(kmsg.ACLOperation) bool) (bits int32) {
+// AuthorizedOperations returns the authorized operations bitfield of a response (KIP-430). It sets the bit for each operation of the resource type
+// for which allowed returns true.
+func AuthorizedOperations(of kmsg.ACLResourceType, allowed func(kmsg.ACLOperation) bool) (bits int32) {
 	for _, o := range aclOperations[of] {
-		if may(o) {
+		if allowed(o) {
 			bits |= 1 << o
 		}
 	}

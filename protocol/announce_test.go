@@ -9,12 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// newer are the highest versions that Apache 4.4 has added.
+// newer holds the maximum versions that Apache Kafka 4.4 added.
 var newer = map[Key]int16{KeyAPIVersions: 5, Key(kmsg.UnregisterController): 0}
 
-// What a controller of Apache 4.3.1 announced on its listener (recorded) is what
-// ours announces once everything is bound, but for what is newer.
-func TestAnnouncesWhatApacheDoes(t *testing.T) {
+// With all APIs bound, a controller listener advertises the same versions as a recorded Apache Kafka 4.3.1 controller, except for those added since.
+func TestAdvertisedVersionsMatchApacheKafka(t *testing.T) {
 	data, err := os.ReadFile("testdata/frames.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +39,7 @@ func TestAnnouncesWhatApacheDoes(t *testing.T) {
 		h.Bind(k, 0)
 	}
 	if left := h.Unbound(); left != nil {
-		t.Errorf("bound everything but %v", left)
+		t.Errorf("still unbound: %v", left)
 	}
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 4, "a", "1"
@@ -50,17 +49,17 @@ func TestAnnouncesWhatApacheDoes(t *testing.T) {
 	}
 	for _, want := range apache.ApiKeys {
 		k := Key(want.ApiKey)
-		if highest, there := newer[k]; there {
+		if highest, added := newer[k]; added {
 			want.MaxVersion = highest
 		}
 		if got, ok := ours[k]; !ok || got.MinVersion != want.MinVersion || got.MaxVersion != want.MaxVersion {
-			t.Errorf("%s: ours is %+v, Apache's %+v", k, got, want)
+			t.Errorf("%s: got %+v, Apache Kafka advertises %+v", k, got, want)
 		}
 		delete(ours, k)
 	}
-	delete(ours, Key(kmsg.DescribeLogDirs)) // by which ours tell of their disks
+	delete(ours, Key(kmsg.DescribeLogDirs)) // kvorum controllers report their disk usage
 	delete(ours, Key(kmsg.UnregisterController))
 	for k := range ours {
-		t.Errorf("%s is announced, Apache does not", k)
+		t.Errorf("%s is advertised by kvorum but not by Apache Kafka", k)
 	}
 }

@@ -1,8 +1,7 @@
-// Package protocol is Kafka's wire edge over kmsg: frames and headers, the one
-// table of APIs, the Envelope, and what a listener announces. Bytes come in from
-// package listener, are checked against the shape of the request (so that a
-// hostile frame costs no more memory than Checked.Cost says), become a Request,
-// and are bound to handlers by Handlers. It does no I/O and keeps no state.
+// Package protocol implements the Kafka wire protocol on top of kmsg: frames and headers, the API table, the Envelope request, and the API versions
+// that a listener advertises. Package listener passes in a frame, which is validated against the shape of the request so that a malicious frame
+// cannot allocate more than Checked.Cost. The frame is then decoded into a Request and dispatched through Handlers. The package does no I/O of its
+// own and keeps no state.
 package protocol
 
 import (
@@ -15,10 +14,8 @@ import (
 // Key is Kafka's API key.
 type Key int16
 
-// FirstOwnKey begins the keys of kvorum's own requests (migration, maintenance,
-// peer copy). They are Kafka-framed, stand in the same table, are served on
-// controller and inter-broker listeners only, and are hidden from the
-// ApiVersions of everybody else.
+// FirstOwnKey is the first API key of kvorum-specific requests (migration, recovery, maintenance). These requests use Kafka's framing and have the
+// same kind of table entries. They are omitted from the API keys in ApiVersions responses; clients discover them with TagOwnRequests.
 const FirstOwnKey Key = 20000
 
 // String returns the API's name.
@@ -29,65 +26,61 @@ func (k Key) String() string {
 	return fmt.Sprintf("API(%d)", int16(k))
 }
 
-// ListenerSet says on which kinds of listener an API is served, or which kinds
-// one listener is: a broker's only listener is both Broker and InterBroker.
+// ListenerSet is a set of listener kinds. It describes either where an API is served or the roles of one listener. For example, a broker's only
+// listener is both Broker and InterBroker.
 type ListenerSet uint8
 
-// The kinds of listener. Apache's "broker" APIs are served on both kinds of
-// broker listener; what is for nodes only has no Broker bit.
+// The listener kinds. Apache Kafka's "broker" APIs are served on both kinds of broker listener. APIs that only nodes may use do not have the Broker
+// bit.
 const (
-	Broker      ListenerSet = 1 << iota // clients of a broker
+	Broker      ListenerSet = 1 << iota // a broker's client listener
 	Controller                          // a controller's listener (controller.listener.names)
 	InterBroker                         // inter.broker.listener.name
 )
 
-// Rule says who may send a request. A rule with an Operation is checked by the
-// listener's owner before the handler runs; one with a Reason leaves it to the
-// handler, and says why. Every API has one of the two on every listener it is
-// served on (a test proves it), so an API without authorization cannot exist.
+// Rule specifies how a request is authorized. If Operation is set, the owner of the listener checks it before the handler runs. If Reason is set,
+// authorization is left to the handler, and Reason explains why. A test verifies that every API has one of the two on every listener that serves it,
+// so no API can lack authorization.
 type Rule struct {
 	Resource  kmsg.ACLResourceType
 	Operation kmsg.ACLOperation
 	Reason    string
 }
 
-// API is one row of the table.
+// API is an entry in the API table.
 type API struct {
 	Key  Key
 	Name string
-	// Min and Max are the served versions; Max below Min means that no version
-	// is served (the ZooKeeper-mode control requests).
+	// Min and Max are the range of supported versions. If Max is less than Min, no version is supported, as for the ZooKeeper-mode control requests.
 	Min, Max int16
-	// AnnouncedMin is what ApiVersions says where it is not Min.
+	// AnnouncedMin is the minimum version advertised in ApiVersions, if it differs from Min.
 	AnnouncedMin int16
 	Listeners    ListenerSet
-	// OnBroker and OnController authorize the request by kind of listener.
+	// OnBroker and OnController are the authorization rules for each listener kind.
 	OnBroker, OnController Rule
-	// Forwardable requests may come inside an Envelope (ApiKeys.forwardable).
+	// Forwardable is true if the request may be sent in an Envelope (ApiKeys.forwardable).
 	Forwardable bool
 
 	firstFlexible int16
-	shapes        []shape // by version
-	structSize    int     // the largest struct that decoding puts into an array
-	lists         []list  // of the response
+	shapes        []shape // indexed by version
+	structSize    int     // size of the largest struct that decoding stores in an array
+	lists         []list  // top-level arrays of the response
 }
 
-// Frame limits in bytes, the same for every API: Kafka's own are the only ones that
-// its users know. Whatever an API may grow to (100,000 partitions of a Fetch have 4 MiB,
-// the assignments of 5,000 members of a group 20), it is the budget of package listener
-// that bounds the memory of all requests together.
+// Frame size limits in bytes. They are the same for every API, because users know only Kafka's limits. Some requests can be large: a Fetch for
+// 100,000 partitions takes 4 MiB, and the assignments of a group with 5,000 members take 20 MiB. The memory budget in package listener limits the
+// total size of all requests.
 const (
-	// MinFrame is the smallest request: key, version and correlation id.
+	// MinFrame is the size of the smallest request: API key, version and correlation ID.
 	MinFrame = 8
-	// DefaultMaxFrame is Kafka's default of socket.request.max.bytes.
+	// DefaultMaxFrame is Kafka's default for socket.request.max.bytes.
 	DefaultMaxFrame = 100 << 20
-	// MaxFrameBeforeLogin is Kafka's default of sasl.server.max.receive.size, for the
-	// tokens that some logins carry. It holds for requests that are not served, too:
-	// they are read only to be refused.
+	// MaxFrameBeforeLogin is Kafka's default for sasl.server.max.receive.size, which is large enough for the tokens of some SASL mechanisms. It also
+	// applies to unsupported requests, which are read only to be rejected.
 	MaxFrameBeforeLogin = 512 << 10
 )
 
-// Lookup finds the row of a key.
+// Lookup returns the table entry for an API key.
 func Lookup(k Key) (*API, bool) {
 	switch {
 	case k >= 0 && int(k) < len(table):
@@ -98,7 +91,7 @@ func Lookup(k Key) (*API, bool) {
 	return nil, false
 }
 
-// APIs calls yield with every row of Kafka's, by key. It is an iter.Seq.
+// APIs iterates over the entries for Kafka's APIs in key order. It is an iter.Seq.
 func APIs(yield func(*API) bool) {
 	for i := range table {
 		if !yield(&table[i]) {
@@ -110,7 +103,7 @@ func APIs(yield func(*API) bool) {
 // Served reports whether version can be decoded and is served.
 func (a *API) Served(version int16) bool { return version >= a.Min && version <= a.Max }
 
-// Rule returns who may send the request on a listener of this kind.
+// Rule returns the authorization rule for a listener of the given kind.
 func (a *API) Rule(kind ListenerSet) Rule {
 	if kind&Controller != 0 {
 		return a.OnController
@@ -121,10 +114,9 @@ func (a *API) Rule(kind ListenerSet) Rule {
 // flexible reports whether a version has tagged fields (KIP-482).
 func (a *API) flexible(version int16) bool { return version >= a.firstFlexible }
 
-// Amplification is how many bytes decoding may allocate for one byte of a
-// request, at most and without unknown tags: 20 to 113 by API, for a frame that
-// is nothing but the smallest elements. Checked.Cost is the bound of one frame,
-// and near 3 for honest ones; this one is for sizing budgets.
+// Amplification returns the maximum number of bytes that decoding may allocate per byte of a request, ignoring unknown tags. It ranges from 20 to 113
+// depending on the API, and is reached by a frame that consists only of the smallest elements. Use it to size memory budgets. Checked.Cost is the
+// bound for a specific frame, and is about 3 times the frame size for typical requests.
 func (a *API) Amplification() int {
 	worst := 1
 	for _, s := range a.shapes {
@@ -144,7 +136,7 @@ func (s shape) amplification(structSize int) int {
 			continue
 		}
 		elem := (&checker{structSize: structSize}).elementSize(f.inner)
-		for i := range f.inner { // what the empty strings and arrays of an element cost
+		for i := range f.inner { // add the cost of the element's empty strings and arrays
 			switch f.inner[i].kind {
 			case 's', 'c':
 				elem += costString
@@ -157,11 +149,11 @@ func (s shape) amplification(structSize int) int {
 	return worst
 }
 
-// bind fills what follows from the key: kmsg's type, the shapes and the sizes.
+// bind fills in the fields that derive from the key: the shapes, the sizes and the properties of kmsg's type.
 func (a *API) bind(shapes map[int16]shape) {
 	req := NewRequest(a.Key)
 	if req == nil {
-		panic(fmt.Sprintf("protocol: there is no request for key %d", a.Key))
+		panic(fmt.Sprintf("protocol: no request type for key %d", a.Key))
 	}
 	a.structSize = largestStruct(reflect.TypeOf(req).Elem())
 	a.lists = listsOf(reflect.TypeOf(req.ResponseKind()).Elem())
@@ -176,14 +168,13 @@ func (a *API) bind(shapes map[int16]shape) {
 	for v := a.Min; v <= a.Max; v++ {
 		s, ok := shapes[v]
 		if !ok || s.flexible() != a.flexible(v) {
-			panic(fmt.Sprintf("protocol: no fitting shape for %s version %d", a.Name, v))
+			panic(fmt.Sprintf("protocol: no matching shape for %s version %d", a.Name, v))
 		}
 		a.shapes[v] = s
 	}
 }
 
-// largestStruct is the size of the largest struct that t holds in a slice or
-// behind a pointer, at any depth.
+// largestStruct returns the size of the largest struct that t holds in a slice or through a pointer, at any depth.
 func largestStruct(t reflect.Type) int {
 	size := 0
 	for i := range t.NumField() {

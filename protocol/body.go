@@ -5,50 +5,49 @@ import (
 	"math"
 )
 
-// Source is bytes of a known length that are not in memory: a run of batches in
-// a log's file. They do not change as long as the source is held.
+// Source is a byte range of known length that is not in memory, such as consecutive batches in a log segment. The bytes must not change while the
+// source is in use.
 type Source interface {
-	// Len is the number of bytes.
+	// Len returns the number of bytes.
 	Len() int
-	// WriteTo writes all of them; into a *net.TCPConn without passing memory.
+	// WriteTo writes all bytes to w. If w is a *net.TCPConn, the write is zero-copy.
 	WriteTo(w io.Writer) (int64, error)
-	// AppendTo appends all of them to dst, where they are few.
+	// AppendTo appends all bytes to dst. It is intended for small sources.
 	AppendTo(dst []byte) ([]byte, error)
 }
 
-// Body is the body of a response that is encoded already: bytes, and the sources
-// that come in between.
+// Body is an encoded response body. It consists of in-memory bytes and the sources that are inserted between them.
 type Body struct {
 	Bytes   []byte
-	Inserts []Insert // in order of At
+	Inserts []Insert // sorted by At
 }
 
-// Insert is a source and the place in Bytes before which it comes.
+// Insert is a source that is inserted before offset At of Body.Bytes.
 type Insert struct {
 	At     int
 	Source Source
 }
 
-// Size is the number of bytes of the whole body.
+// Size returns the size of the whole body in bytes.
 func (b *Body) Size() int {
 	size := len(b.Bytes)
 	for i := range b.Inserts {
 		size += b.Inserts[i].Source.Len()
 	}
 	if size > math.MaxInt32 {
-		panic("protocol: a response body beyond 2 GiB") // whoever builds one bounds it far below
+		panic("protocol: response body exceeds 2 GiB") // callers enforce much lower limits
 	}
 	return size
 }
 
-// Reset empties the body and keeps its memory; it lets go of the sources.
+// Reset empties the body and drops its references to the sources. It keeps the buffers for reuse.
 func (b *Body) Reset() {
 	b.Bytes = b.Bytes[:0]
 	clear(b.Inserts)
 	b.Inserts = b.Inserts[:0]
 }
 
-// insert puts a source at the end of what is written.
+// insert adds a source after the bytes written so far.
 func (b *Body) insert(s Source) {
 	b.Inserts = append(b.Inserts, Insert{At: len(b.Bytes), Source: s})
 }

@@ -7,47 +7,46 @@ import (
 	"math"
 )
 
-// Costs of decoded values in bytes, as kmsg makes them; TestCostBoundsDecoding
-// measures that they are enough.
+// The memory that kmsg allocates for decoded values, in bytes. TestCostBoundsDecoding verifies that these are upper bounds.
 const (
-	costString   = 16  // the smallest string's allocation, and the slack of its size class
-	costPointer  = 16  // a nullable string is a pointer to a header
-	costArray    = 64  // slack of the size class of an array
-	costTags     = 512 // the map of the unknown tags of one struct
-	costTag      = 160 // each unknown tag in it, with the maps it outgrew
+	costString   = 16  // minimum allocation of a string, plus size class rounding
+	costPointer  = 16  // a nullable string is a pointer to a string header
+	costArray    = 64  // size class rounding of an array
+	costTags     = 512 // the map that holds one struct's unknown tags
+	costTag      = 160 // each entry of that map, including map growth
 	maxStringLen = math.MaxInt16
 )
 
-// What Apache's nodes and clients read at most since 4.4 (MessageUtil), in requests, answers and
-// records alike. Nobody comes near it.
+// The limits that Apache Kafka's nodes and clients enforce since 4.4 (MessageUtil) on requests, responses and records. Real workloads stay far below
+// them.
 const (
-	// MaxElements is the most elements of an array.
+	// MaxElements is the maximum number of elements in an array.
 	MaxElements = 1_000_000
-	maxTags     = 10_000 // of one struct
+	maxTags     = 10_000 // per struct
 )
 
 var (
-	errShort    = errors.New("the bytes run out")
-	errMarker   = errors.New("a nullable struct begins with neither -1 nor 1")
-	errNull     = errors.New("null where none is allowed")
+	errShort    = errors.New("unexpected end of data")
+	errMarker   = errors.New("invalid nullable struct marker, expected -1 or 1")
+	errNull     = errors.New("null value in a non-nullable field")
 	errVarint   = errors.New("malformed varint")
-	errCount    = errors.New("more elements than bytes")
+	errCount    = errors.New("element count exceeds the remaining bytes")
 	errLongText = errors.New("string longer than 32767 bytes")
-	errLongList = fmt.Errorf("an array of more than %d elements", MaxElements)
+	errLongList = fmt.Errorf("array has more than %d elements", MaxElements)
 	errManyTags = fmt.Errorf("more than %d tagged fields", maxTags)
 )
 
-// checker walks a body by its shape. It allocates nothing and looks at every
-// byte at most once per level of tags (two), so its time is linear in the body.
+// checker validates a body against its shape. It does not allocate, and it reads each byte at most once per level of tagged fields (there are two),
+// so it runs in linear time.
 type checker struct {
 	src        []byte
 	at         int
 	cost       int
-	structSize int // the largest Go struct of the request that an array can hold
+	structSize int // size of the request's largest Go struct that an array can hold
 }
 
-// check walks body and returns how many bytes kmsg will allocate for it at
-// most. Bytes after the last field are left alone, as Apache leaves them.
+// check validates body and returns an upper bound on the bytes that kmsg will allocate to decode it. Like Apache Kafka, it ignores bytes after the
+// last field.
 func check(s shape, structSize int, body []byte) (cost int, err error) {
 	c := checker{src: body, structSize: structSize, cost: costArray}
 	if err := c.walk(s); err != nil {
@@ -74,7 +73,7 @@ func (c *checker) field(f *field) error {
 		if err != nil || n < 0 {
 			return err
 		}
-		return c.skip(n) // kmsg aliases bytes, it does not copy them
+		return c.skip(n) // kmsg aliases byte fields instead of copying them
 	case '[', '<':
 		return c.array(f)
 	case '(':
@@ -86,7 +85,7 @@ func (c *checker) field(f *field) error {
 		switch {
 		case marker == -1:
 			return nil
-		case marker < 0: // null to Apache, a struct to kmsg; nobody writes it
+		case marker < 0: // Apache Kafka reads this as null and kmsg as a struct; no client writes it
 			return errMarker
 		}
 		c.cost += c.structSize + costArray
@@ -98,7 +97,7 @@ func (c *checker) field(f *field) error {
 	}
 }
 
-// text walks a string; Kafka's strings have at most 32767 bytes in either form.
+// text validates a string. Kafka limits both regular and compact strings to 32767 bytes.
 func (c *checker) text(f *field) (err error) {
 	n := 0
 	if f.kind == 's' {
@@ -125,8 +124,8 @@ func (c *checker) text(f *field) (err error) {
 	return c.skip(n)
 }
 
-// array walks an array; its elements must be backed by bytes before anyone
-// allocates for them.
+// array validates an array. The remaining bytes must be enough for the element count, so that the decoder never allocates for elements that do not
+// exist.
 func (c *checker) array(f *field) error {
 	n, err := c.length(f, f.kind == '[')
 	if err != nil || n < 0 {
@@ -151,7 +150,7 @@ func (c *checker) array(f *field) error {
 	return nil
 }
 
-// elementSize is the Go size of an element: a scalar's, or the largest struct's.
+// elementSize returns the Go size of an array element: the size of the scalar, or of the largest struct.
 func (c *checker) elementSize(s shape) int {
 	if len(s) != 1 {
 		return c.structSize
@@ -162,11 +161,10 @@ func (c *checker) elementSize(s shape) int {
 	case 'u', 'c':
 		return 16
 	}
-	return max(24, c.structSize) // before flexible versions a struct may have one field
+	return max(24, c.structSize) // in non-flexible versions, a single field may also be a struct
 }
 
-// tagged walks the tagged fields. A tag is two bytes or more, so the count is
-// bounded by the bytes that are left.
+// tagged validates the tagged fields. Each takes at least two bytes, so the remaining bytes limit the count.
 func (c *checker) tagged(f *field) error {
 	n, err := c.uvarint()
 	if err != nil {
@@ -208,7 +206,7 @@ func (c *checker) tagged(f *field) error {
 	return nil
 }
 
-// sub walks one known tagged field, which must stay inside its own bytes.
+// sub validates a known tagged field, which must not extend past its declared size.
 func (c *checker) sub(s shape, end int) error {
 	whole := c.src
 	c.src = c.src[:end]
@@ -217,7 +215,7 @@ func (c *checker) sub(s shape, end int) error {
 	return err
 }
 
-// length reads the count of an array or the size of bytes; -1 is null.
+// length reads the length of an array or a bytes field. It returns -1 for null.
 func (c *checker) length(f *field, wide bool) (n int, err error) {
 	if wide {
 		if err := c.need(4); err != nil {

@@ -13,9 +13,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestCostBoundsDecoding measures what kmsg allocates for frames that pass the
-// check: random ones, ones with unknown tags, and ones that are nothing but the
-// smallest elements of one array.
+// TestCostBoundsDecoding checks that the computed cost is an upper bound on what kmsg allocates. It uses random frames, frames with unknown tags, and
+// frames in which one array has many minimal elements.
 func TestCostBoundsDecoding(t *testing.T) {
 	if raceEnabled {
 		t.Skip("allocations are measured without the race detector")
@@ -40,7 +39,7 @@ func measure(t *testing.T, a *API, v int16, body []byte) {
 	if err != nil {
 		t.Fatalf("%s version %d: %v (%x)", a.Name, v, err, body[:min(len(body), 40)])
 	}
-	took := uint64(1 << 63) // of three runs the least: the runtime allocates too
+	allocated := uint64(1 << 63) // use the minimum of three runs, because the runtime also allocates
 	for range 3 {
 		req := kmsg.RequestForKey(int16(a.Key))
 		req.SetVersion(v)
@@ -49,17 +48,16 @@ func measure(t *testing.T, a *API, v int16, body []byte) {
 		err = req.ReadFrom(body)
 		runtime.ReadMemStats(&after)
 		if err != nil {
-			t.Fatalf("%s version %d passed the check: %v", a.Name, v, err)
+			t.Fatalf("%s version %d passed validation but failed to decode: %v", a.Name, v, err)
 		}
-		took = min(took, after.TotalAlloc-before.TotalAlloc)
+		allocated = min(allocated, after.TotalAlloc-before.TotalAlloc)
 	}
-	if took > uint64(cost) {
-		t.Errorf("%s version %d: %d bytes of frame cost %d, decoding took %d", a.Name, v, len(body), cost, took)
+	if allocated > uint64(cost) {
+		t.Errorf("%s version %d: frame of %d bytes has cost %d, but decoding allocated %d", a.Name, v, len(body), cost, allocated)
 	}
 }
 
-// smallest makes, for each array of a shape, a body in which that array has
-// 1,000 elements that are as small as they can be, with and without tags.
+// smallest returns bodies in which one array of the shape has 1,000 minimal elements, for each array, with and without tags.
 func smallest(s shape) (bodies [][]byte) {
 	for n, total := 0, countArrays(s); n < total; n++ {
 		for _, tags := range []int{0, 1, 9} {
@@ -83,7 +81,7 @@ func countArrays(s shape) (n int) {
 
 type writer struct {
 	out       []byte
-	big, tags int // index of the array with many elements; unknown tags per struct in it
+	big, tags int // index of the large array; unknown tags per struct in that array
 	inBig     bool
 }
 
@@ -136,7 +134,7 @@ func (w *writer) field(f *field) {
 	}
 }
 
-func TestHostileBodiesAreRefused(t *testing.T) {
+func TestMalformedRequestsAreRejected(t *testing.T) {
 	head := func(k Key, v int16, rest ...byte) []byte {
 		b := binary.BigEndian.AppendUint16(nil, uint16(k))
 		b = binary.BigEndian.AppendUint16(b, uint16(v))
@@ -151,22 +149,22 @@ func TestHostileBodiesAreRefused(t *testing.T) {
 		"long client id":           {append(head(18, 0)[:8], 0x7f, 0xff, 'a'), errors.InvalidRequest},
 		"unknown key":              {head(999, 0), errors.UnsupportedVersion},
 		"negative key":             {head(-5, 0), errors.UnsupportedVersion},
-		"own key":                  {head(29999, 0), errors.UnsupportedVersion},
-		"version above":            {head(18, 99), errors.UnsupportedVersion},
-		"version below":            {head(1, 3), errors.UnsupportedVersion},
+		"unknown kvorum key":       {head(29999, 0), errors.UnsupportedVersion},
+		"version too high":         {head(18, 99), errors.UnsupportedVersion},
+		"version too low":          {head(1, 3), errors.UnsupportedVersion},
 		"negative version":         {head(18, -1), errors.UnsupportedVersion},
-		"zookeeper's request":      {head(4, 0), errors.UnsupportedVersion},
+		"ZooKeeper-mode request":   {head(4, 0), errors.UnsupportedVersion},
 		"4 billion header tags":    {head(18, 3, 0xff, 0xff, 0xff, 0xff, 0x0f), errors.InvalidRequest},
 		"4 billion body tags":      {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0x0f), errors.InvalidRequest},
 		"varint of 33 bits":        {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0x1f), errors.InvalidRequest},
-		"varint without end":       {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errors.InvalidRequest},
+		"unterminated varint":      {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errors.InvalidRequest},
 		"null name":                {head(18, 3, 0, 0), errors.InvalidRequest},
 		"tag larger than the body": {head(18, 3, 0, 2, 'a', 2, 'b', 1, 9, 0x7f), errors.InvalidRequest},
 		"2 billion topics":         {head(19, 7, 0, 0xff, 0xff, 0xff, 0xff, 0x07), errors.InvalidRequest},
 		"2 billion topics, v2":     {head(19, 2, 0x7f, 0xff, 0xff, 0xff), errors.InvalidRequest},
 		"null topics":              {head(19, 2, 0xff, 0xff, 0xff, 0xff), errors.InvalidRequest},
-		"a tag of version 1":       {head(63, 0, append(make([]byte, 23), 1, 0, 1, 0xff)...), errors.InvalidRequest},
-		"cut short":                {head(63, 1, 0, 0, 0, 0, 1), errors.InvalidRequest},
+		"tag from version 1":       {head(63, 0, append(make([]byte, 23), 1, 0, 1, 0xff)...), errors.InvalidRequest},
+		"truncated":                {head(63, 1, 0, 0, 0, 0, 1), errors.InvalidRequest},
 	} {
 		_, err := Decode(tc.frame)
 		if errors.CodeOf(err) != tc.code {
@@ -175,7 +173,7 @@ func TestHostileBodiesAreRefused(t *testing.T) {
 	}
 }
 
-// FuzzDecode: no frame panics, and what passes the check decodes.
+// FuzzDecode checks that no frame causes a panic, and that every frame that passes validation decodes.
 func FuzzDecode(f *testing.F) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for a := range APIs {
@@ -193,25 +191,23 @@ func FuzzDecode(f *testing.F) {
 		c, err := Check(frame)
 		if err != nil {
 			if code := errors.CodeOf(err); code != errors.InvalidRequest && code != errors.UnsupportedVersion {
-				t.Fatalf("not a wire error: %v", err)
+				t.Fatalf("unexpected error code: %v", err)
 			}
 			return
 		}
 		req, err := c.Decode()
 		if err != nil {
-			t.Fatalf("passed the check: %v", err)
+			t.Fatalf("passed validation but failed to decode: %v", err)
 		}
 		if env, ok := req.Body.(*kmsg.EnvelopeRequest); ok {
 			if _, err := OpenEnvelope(env, func(Key, int16) error { return nil }); err != nil && errors.CodeOf(err) == errors.UnknownServerError {
-				t.Fatalf("not a wire error: %v", err)
+				t.Fatalf("unexpected error code: %v", err)
 			}
 		}
 	})
 }
 
-// FuzzBody: whatever the bytes of a body, for every API and version that is
-// served, they are refused or they decode, and the
-// request can be failed as a whole.
+// FuzzBody checks that any body of any served API version is either rejected or decodes, and that Failure can build an error response for it.
 func FuzzBody(f *testing.F) {
 	r := rand.New(rand.NewPCG(13, 14))
 	for a := range APIs {
@@ -235,15 +231,15 @@ func FuzzBody(f *testing.F) {
 		c := Checked{Header: Header{Key: Key(key), Version: version}, API: api, body: body}
 		req, err := c.Decode()
 		if err != nil {
-			t.Fatalf("%s version %d passed the check: %v", api.Name, version, err)
+			t.Fatalf("%s version %d passed validation but failed to decode: %v", api.Name, version, err)
 		}
 		if resp := Failure(req, errors.InvalidRequest.Err()); len(AppendResponse(nil, 1, resp)) < 8 {
-			t.Fatalf("%s version %d fails with nothing", api.Name, version)
+			t.Fatalf("%s version %d: the error response is empty", api.Name, version)
 		}
 	})
 }
 
-// FuzzPrincipal: no bytes panic, and what is read is written again.
+// FuzzPrincipal checks that no input causes a panic, and that a decoded principal survives a round trip.
 func FuzzPrincipal(f *testing.F) {
 	f.Add(AppendPrincipal(nil, Anonymous))
 	f.Add(AppendPrincipal(nil, Principal{"User", "alice", true}))
@@ -253,12 +249,12 @@ func FuzzPrincipal(f *testing.F) {
 			return
 		}
 		if again, err := decodePrincipal(AppendPrincipal(nil, p)); err != nil || again != p {
-			t.Fatalf("%v came back as %v: %v", p, again, err)
+			t.Fatalf("round trip of %v: got %v, %v", p, again, err)
 		}
 	})
 }
 
-// The check runs on every request, so it must not allocate.
+// Check runs on every request, so it must not allocate.
 func BenchmarkCheck(b *testing.B) {
 	for _, k := range []Key{1, 63, 19} {
 		r := rand.New(rand.NewPCG(7, 8))
@@ -286,6 +282,6 @@ func TestCheckDoesNotAllocate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("got %v allocations, want 0", n)
 	}
 }

@@ -2,21 +2,20 @@ package protocol
 
 import "reflect"
 
-// Codes says where the error codes of one type of message are: every field
-// ErrorCode of it and of the lists in it, at any depth, as Apache's
-// AbstractResponse.errorCounts has them. Safe for concurrent use.
+// Codes locates the error codes in a message type: all fields named ErrorCode in the message and in its arrays, at any depth. They match what Apache
+// Kafka's AbstractResponse.errorCounts counts. Codes is safe for concurrent use.
 type Codes struct {
 	fields []int
 	lists  []codesOfList
 }
 
-// codesOfList is a list whose elements have error codes.
+// codesOfList is an array field whose elements contain error codes.
 type codesOfList struct {
 	field int
 	of    *Codes
 }
 
-// CodesOf looks through a type of message, a struct, once. Messages are trees.
+// CodesOf analyzes a message type, which must be a non-recursive struct. Call it once per type.
 func CodesOf(t reflect.Type) *Codes {
 	c := &Codes{}
 	for i := range t.NumField() {
@@ -33,8 +32,7 @@ func CodesOf(t reflect.Type) *Codes {
 	return c
 }
 
-// Each calls each with every error code of a message of the type, 0 included. It
-// allocates nothing.
+// Each calls each with every error code in message, including 0. It does not allocate.
 func (c *Codes) Each(message reflect.Value, each func(code int64)) {
 	for _, i := range c.fields {
 		each(message.Field(i).Int())

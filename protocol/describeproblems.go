@@ -11,8 +11,8 @@ import (
 
 // ProblemsQuery is the document of a DescribeProblems request. The response's document is a list of problem.Problem.
 type ProblemsQuery struct {
-	// ActiveController requests the problems of the active controller instead of those of the receiving node. A broker
-	// forwards such a request, and any other controller responds with NOT_CONTROLLER.
+	// ActiveController requests the active controller's problems instead of the receiving node's. A broker forwards such a request, and a standby
+	// controller responds with NOT_CONTROLLER.
 	ActiveController bool `json:"active_controller,omitempty"`
 }
 
@@ -24,7 +24,7 @@ func ReadProblemsQuery(r *Request) (q ProblemsQuery, err error) {
 	return q, nil
 }
 
-// ProblemsResponse is the response to a DescribeProblems request, within the limits of problem.Report.
+// ProblemsResponse returns the response to a DescribeProblems request, within the limits of problem.Report.
 func ProblemsResponse(r *Request, problems []problem.Problem) kmsg.Response {
 	document, err := json.Marshal(problem.Report(problems))
 	if err != nil {

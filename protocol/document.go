@@ -5,17 +5,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DocumentRequest is each of kvorum's own requests that people make, and seldom. Its fields are
-// a JSON document that the two ends know.
+// DocumentRequest is the request type shared by the infrequent kvorum-specific APIs that operators invoke. Its parameters are a JSON document whose
+// schema depends on the API key.
 type DocumentRequest struct {
 	ownMessage
 	key Key
-	// Subject is what it changes, for the audit; empty where it only asks.
+	// Subject names the resource that the request changes, for the audit log. It is empty for a read-only request.
 	Subject  string
 	Document []byte
 }
 
-// NewDocumentRequest makes the request of a key.
+// NewDocumentRequest returns a DocumentRequest for an API key.
 func NewDocumentRequest(k Key, subject string, document []byte) *DocumentRequest {
 	return &DocumentRequest{key: k, Subject: subject, Document: document}
 }
@@ -41,13 +41,13 @@ func (r *DocumentRequest) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
-// DocumentResponse answers it.
+// DocumentResponse is the response to a DocumentRequest.
 type DocumentResponse struct {
 	ownMessage
 	key          Key
 	ErrorCode    int16
 	ErrorMessage *string
-	// Document is JSON, empty with an error. Data are bytes that were asked for.
+	// Document is JSON, and is empty on error. Data holds any raw bytes that were requested.
 	Document, Data []byte
 }
 

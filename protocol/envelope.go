@@ -10,33 +10,32 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Principal is who sends a request (KafkaPrincipal).
+// Principal identifies the sender of a request (KafkaPrincipal).
 type Principal struct {
 	Type, Name string
-	// TokenAuthenticated is set for a client that logged in with a delegation token.
+	// TokenAuthenticated is true if the client authenticated with a delegation token.
 	TokenAuthenticated bool
 }
 
-// Anonymous is everybody on a listener without authentication.
+// Anonymous is the principal of every client on a listener without authentication.
 var Anonymous = Principal{Type: "User", Name: "ANONYMOUS"}
 
-// String is the form of super.users and ACLs, User:alice.
+// String returns the form used in super.users and ACLs, such as User:alice.
 func (p Principal) String() string { return p.Type + ":" + p.Name }
 
-// Enveloped is what an Envelope carries: a client's request, who sent it to the
-// forwarding broker, and from where.
+// Enveloped is the content of an Envelope request: a client's request, and the principal and address of the client that sent it to the forwarding
+// broker.
 type Enveloped struct {
 	Request   *Request
 	Principal Principal
 	Client    netip.Addr
 }
 
-// OpenEnvelope decodes the request inside an Envelope (KIP-590). served says
-// whether the listener has the inner API and version bound. The error is what
-// the Envelope's response carries, as EnvelopeUtils has it:
-// PRINCIPAL_DESERIALIZATION_FAILURE, INVALID_REQUEST for the envelope's own
-// faults and APIs that are not forwardable, UNSUPPORTED_VERSION for an inner
-// request that does not parse.
+// OpenEnvelope decodes the request inside an Envelope (KIP-590). served must return an error if the listener has no handler for the inner API and
+// version. As in Apache Kafka's EnvelopeUtils, the returned error belongs in the Envelope response:
+//   - PRINCIPAL_DESERIALIZATION_FAILURE if the principal is malformed.
+//   - INVALID_REQUEST if the envelope is malformed or the API is not forwardable.
+//   - UNSUPPORTED_VERSION if the inner request is not served or cannot be parsed.
 func OpenEnvelope(env *kmsg.EnvelopeRequest, served func(Key, int16) error) (Enveloped, error) {
 	var e Enveloped
 	var err error
@@ -45,11 +44,11 @@ func OpenEnvelope(env *kmsg.EnvelopeRequest, served func(Key, int16) error) (Env
 	}
 	var ok bool
 	if e.Client, ok = netip.AddrFromSlice(env.ClientHostAddress); !ok {
-		return e, errors.New(errors.InvalidRequest, "a client address of %d bytes", len(env.ClientHostAddress))
+		return e, errors.New(errors.InvalidRequest, "invalid client address length of %d bytes", len(env.ClientHostAddress))
 	}
 	inner, err := Check(env.RequestData)
 	if inner.API == nil {
-		return e, errors.New(errors.InvalidRequest, "the header inside the envelope: %v", err)
+		return e, errors.New(errors.InvalidRequest, "invalid request header in the envelope: %v", err)
 	}
 	if !inner.API.Forwardable {
 		return e, errors.New(errors.InvalidRequest, "%s is not eligible for forwarding", inner.API.Name)
@@ -61,17 +60,16 @@ func OpenEnvelope(env *kmsg.EnvelopeRequest, served func(Key, int16) error) (Env
 		e.Request, err = inner.Decode()
 	}
 	if err != nil {
-		return e, errors.New(errors.UnsupportedVersion, "the request inside the envelope: %v", err)
+		return e, errors.New(errors.UnsupportedVersion, "cannot decode the request in the envelope: %v", err)
 	}
 	return e, nil
 }
 
-// innerCost bounds what decoding the request inside an Envelope allocates; body
-// is the Envelope's and has passed the check. Only what may be forwarded counts:
-// OpenEnvelope decodes nothing else, an Envelope in an Envelope least of all.
+// innerCost returns an upper bound on the memory needed to decode the request inside an Envelope. body is the Envelope's body and must have passed
+// check. Only forwardable APIs count, because OpenEnvelope decodes no others. In particular, it never decodes a nested Envelope.
 func innerCost(body []byte) int {
 	c := checker{src: body}
-	n, _ := c.compactLength() // checked
+	n, _ := c.compactLength() // already validated
 	frame := body[c.at : c.at+n]
 	h, err := FixedHeader(frame)
 	if err != nil {
@@ -87,9 +85,8 @@ func innerCost(body []byte) int {
 	return inner.Cost
 }
 
-// SealEnvelope puts the response to the inner request into an Envelope's. If it
-// says NOT_CONTROLLER anywhere, so does the envelope, which makes the broker
-// look for the controller again and repeat the request.
+// SealEnvelope wraps the response to the inner request in an Envelope response. If the inner response contains NOT_CONTROLLER at any depth, the
+// envelope returns that error instead, which makes the broker rediscover the controller and retry.
 func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	if SaysNotController(body) {
@@ -101,19 +98,19 @@ func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 	return resp
 }
 
-// SaysNotController reports whether a response has NOT_CONTROLLER anywhere.
+// SaysNotController reports whether a response contains NOT_CONTROLLER at any depth.
 func SaysNotController(body kmsg.Response) bool {
 	return hasError(reflect.ValueOf(body), errors.NotController)
 }
 
-// FailEnvelope is the answer to an Envelope that could not be opened.
+// FailEnvelope returns the error response for an Envelope that could not be opened.
 func FailEnvelope(err error) *kmsg.EnvelopeResponse {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	resp.ErrorCode = int16(errors.CodeOf(err))
 	return resp
 }
 
-// hasError looks for a field ErrorCode that is code, at any depth.
+// hasError reports whether v has an ErrorCode field equal to code, at any depth.
 func hasError(v reflect.Value, code errors.Code) bool {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -129,7 +126,7 @@ func hasError(v reflect.Value, code errors.Code) bool {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			// The name comes last: it is what takes time.
+			// Compare the field name last, because looking it up is slow.
 			if f := v.Field(i); f.Kind() != reflect.Int16 {
 				if hasError(f, code) {
 					return true
@@ -142,17 +139,17 @@ func hasError(v reflect.Value, code errors.Code) bool {
 	return false
 }
 
-// principalShape is DefaultPrincipalData v0: type, name, token authenticated.
+// principalShape is the shape of DefaultPrincipalData v0: type, name and token-authenticated flag.
 var principalShape = shape{{kind: 'c', min: 1}, {kind: 'c', min: 1}, {kind: '1', min: 1, fixed: true}, {kind: 'T', min: 1}}
 
 // decodePrincipal reads what DefaultKafkaPrincipalBuilder.serialize writes: an
 // int16 version and DefaultPrincipalData.
 func decodePrincipal(data []byte) (Principal, error) {
 	fail := func(why string) (Principal, error) {
-		return Principal{}, errors.New(errors.PrincipalDeserializationFailure, "the principal inside the envelope: %s", why)
+		return Principal{}, errors.New(errors.PrincipalDeserializationFailure, "invalid principal in the envelope: %s", why)
 	}
 	if len(data) < 2 {
-		return fail("no version")
+		return fail("missing version")
 	}
 	if version := binary.BigEndian.Uint16(data); version != 0 {
 		return fail("unknown version")
@@ -163,7 +160,7 @@ func decodePrincipal(data []byte) (Principal, error) {
 	c := checker{src: data[2:]}
 	var p Principal
 	for _, s := range []*string{&p.Type, &p.Name} {
-		n, _ := c.compactLength() // checked above
+		n, _ := c.compactLength() // validated above
 		*s = string(c.src[c.at : c.at+n])
 		c.at += n
 	}
@@ -171,7 +168,7 @@ func decodePrincipal(data []byte) (Principal, error) {
 	return p, nil
 }
 
-// AppendPrincipal writes a principal as decodePrincipal reads it.
+// AppendPrincipal appends a principal in the format that decodePrincipal reads.
 func AppendPrincipal(dst []byte, p Principal) []byte {
 	dst = append(dst, 0, 0)
 	for _, s := range []string{p.Type, p.Name} {

@@ -8,16 +8,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Failure makes the response that fails the whole request with err, as the
-// getErrorResponse of Apache's request classes does: the error at the top where
-// the response has a place for it, and on every item where it has not (or where
-// Apache does both). Every API has one; only the
-// answer to DescribeLogDirs before version 3 has no place for an error and is
-// empty, as Apache's.
+// Failure returns a response that fails the whole request with err, like getErrorResponse in Apache Kafka's request classes. It sets the top-level
+// error if the response has one, and the error of every item if it does not or if Apache Kafka sets both. It supports every API. The only response
+// without any error field is DescribeLogDirs before version 3, which is empty, as in Apache Kafka.
 func Failure(r *Request, err error) kmsg.Response {
 	code, message := errors.From(err)
 	resp := r.Response()
-	mark(reflect.ValueOf(resp).Elem(), code, message)
+	setError(reflect.ValueOf(resp).Elem(), code, message)
 	switch req := r.Body.(type) {
 	case *kmsg.DeleteTopicsRequest:
 		failDeleteTopics(req, resp.(*kmsg.DeleteTopicsResponse), int16(code), message)
@@ -32,14 +29,13 @@ func Failure(r *Request, err error) kmsg.Response {
 	case *kmsg.FetchRequest:
 		failFetch(req, resp.(*kmsg.FetchResponse), int16(code))
 	default:
-		mirror(reflect.ValueOf(r.Body).Elem(), reflect.ValueOf(resp).Elem(), code, message)
+		failItems(reflect.ValueOf(r.Body).Elem(), reflect.ValueOf(resp).Elem(), code, message)
 	}
 	return resp
 }
 
-// mark sets ErrorCode and ErrorMessage of a struct that has them, and gives its
-// other fields the values that stand for nothing.
-func mark(v reflect.Value, code errors.Code, message *string) {
+// setError sets the ErrorCode and ErrorMessage fields of a struct, if it has them, and sets the fields in unknownOnError to -1.
+func setError(v reflect.Value, code errors.Code, message *string) {
 	for i := range v.NumField() {
 		f := v.Field(i)
 		switch name := v.Type().Field(i).Name; {
@@ -51,67 +47,64 @@ func mark(v reflect.Value, code errors.Code, message *string) {
 			} else {
 				f.Set(reflect.ValueOf(message))
 			}
-		case nothing[name] && f.CanInt():
+		case unknownOnError[name] && f.CanInt():
 			f.SetInt(-1)
 		}
 	}
 }
 
-// nothing are the fields that are -1 where there is an error, whatever the
-// schema's default says.
-var nothing = map[string]bool{
+// unknownOnError is the set of fields that are -1 in an error response, regardless of their schema defaults.
+var unknownOnError = map[string]bool{
 	"BaseOffset": true, "Offset": true, "EndOffset": true, "LowWatermark": true, "StartOffset": true,
 	"NodeID": true, "Port": true, "ProducerID": true, "ProducerEpoch": true,
 }
 
-// asked names the list of a request whose items a list of the response answers,
-// where the two have not the same name.
-var asked = map[string]string{"Coordinators": "CoordinatorKeys", "TransactionStates": "TransactionalIDs"}
+// requestListNames maps the name of a response array to the name of the corresponding request array, if the names differ.
+var requestListNames = map[string]string{"Coordinators": "CoordinatorKeys", "TransactionStates": "TransactionalIDs"}
 
-// mirror fails every item of a request: where a list of the response answers a
-// list of the request, it gets an element for each one there, with its identity
-// and with the error, at every depth. Other lists (a group's members) stay empty.
-func mirror(req, resp reflect.Value, code errors.Code, message *string) {
+// failItems fails every item of a request. For each response array that corresponds to a request array, it adds one element per request item, with
+// the item's identity and the error, recursively. Other arrays, such as a group's members, stay empty.
+func failItems(req, resp reflect.Value, code errors.Code, message *string) {
 	for i := range resp.NumField() {
 		field := resp.Type().Field(i)
 		if field.Type.Kind() != reflect.Slice || field.Type.Elem().Kind() != reflect.Struct {
 			continue
 		}
 		name := field.Name
-		if other, ok := asked[name]; ok {
+		if other, ok := requestListNames[name]; ok {
 			name = other
 		}
 		items := req.FieldByName(name)
 		if !items.IsValid() && name == "Groups" {
-			items = req.FieldByName("GroupIDs") // of share groups
+			items = req.FieldByName("GroupIDs") // share group requests
 		}
 		if !items.IsValid() || items.Kind() != reflect.Slice {
 			continue
 		}
-		answers := reflect.MakeSlice(field.Type, items.Len(), items.Len())
+		results := reflect.MakeSlice(field.Type, items.Len(), items.Len())
 		for j := range items.Len() {
-			answer := answers.Index(j)
-			answer.Addr().MethodByName("Default").Call(nil)
-			mark(answer, code, message)
+			result := results.Index(j)
+			result.Addr().MethodByName("Default").Call(nil)
+			setError(result, code, message)
 			if item := items.Index(j); item.Kind() == reflect.Struct {
-				copyIdentity(item, answer)
-				mirror(item, answer, code, message)
+				copyIdentity(item, result)
+				failItems(item, result, code, message)
 			} else {
-				identify(answer, item)
+				identify(result, item)
 			}
 		}
-		resp.Field(i).Set(answers)
+		resp.Field(i).Set(results)
 	}
 }
 
-// identity are the fields that say which item it is.
+// identity lists the fields that identify an item.
 var identity = []string{"Topic", "TopicID", "Partition", "Group", "GroupID", "MemberID", "InstanceID", "TransactionalID", "ProducerID",
 	"ResourceType", "ResourceName", "Type", "Name"}
 
-// copyIdentity copies what says which item it is.
-func copyIdentity(item, answer reflect.Value) {
+// copyIdentity copies the identifying fields from a request item to a response item.
+func copyIdentity(item, result reflect.Value) {
 	for _, name := range identity {
-		from, to := item.FieldByName(name), answer.FieldByName(name)
+		from, to := item.FieldByName(name), result.FieldByName(name)
 		switch {
 		case !from.IsValid() || !to.IsValid():
 		case to.Type() == from.Type():
@@ -122,17 +115,17 @@ func copyIdentity(item, answer reflect.Value) {
 	}
 }
 
-// identify puts a name or a partition into the first field that fits it.
-func identify(answer, item reflect.Value) {
-	for i := range answer.NumField() {
-		if f := answer.Field(i); f.Type() == item.Type() && answer.Type().Field(i).Name != "ErrorMessage" {
+// identify stores a scalar request item, such as a name or a partition, in the first field of the same type.
+func identify(result, item reflect.Value) {
+	for i := range result.NumField() {
+		if f := result.Field(i); f.Type() == item.Type() && result.Type().Field(i).Name != "ErrorMessage" {
 			f.Set(item)
 			return
 		}
 	}
 }
 
-// failDeleteTopics: before version 6 the request has names only.
+// failDeleteTopics fails each topic. Before version 6, the request has only topic names.
 func failDeleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResponse, code int16, message *string) {
 	for i := range req.TopicNames {
 		t := kmsg.NewDeleteTopicsResponseTopic()
@@ -146,7 +139,7 @@ func failDeleteTopics(req *kmsg.DeleteTopicsRequest, resp *kmsg.DeleteTopicsResp
 	}
 }
 
-// failCreateACLs: results are told apart by their order.
+// failCreateACLs fails each creation. Results are matched to creations by position.
 func failCreateACLs(req *kmsg.CreateACLsRequest, resp *kmsg.CreateACLsResponse, code int16, message *string) {
 	for range req.Creations {
 		r := kmsg.NewCreateACLsResponseResult()
@@ -163,7 +156,7 @@ func failDeleteACLs(req *kmsg.DeleteACLsRequest, resp *kmsg.DeleteACLsResponse, 
 	}
 }
 
-// failAlterUserSCRAM: one result for each user, however many changes it has.
+// failAlterUserSCRAM adds one result per user, regardless of the number of changes for that user.
 func failAlterUserSCRAM(req *kmsg.AlterUserSCRAMCredentialsRequest, resp *kmsg.AlterUserSCRAMCredentialsResponse, code int16, message *string) {
 	seen := make(map[string]bool)
 	add := func(user string) {
@@ -183,7 +176,7 @@ func failAlterUserSCRAM(req *kmsg.AlterUserSCRAMCredentialsRequest, resp *kmsg.A
 	}
 }
 
-// failAlterReplicaLogDirs: the request is by directory, the answer by topic.
+// failAlterReplicaLogDirs fails each partition. The request is grouped by directory, but the response by topic.
 func failAlterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.AlterReplicaLogDirsResponse, code int16) {
 	for i := range req.Dirs {
 		for j := range req.Dirs[i].Topics {
@@ -200,8 +193,7 @@ func failAlterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest, resp *kmsg.Al
 	}
 }
 
-// failFetch: before version 13 the error stands on every partition too, for
-// clients that do not look at the top.
+// failFetch also sets the error on every partition before version 13, for clients that ignore the top-level error.
 func failFetch(req *kmsg.FetchRequest, resp *kmsg.FetchResponse, code int16) {
 	resp.SessionID = 0
 	if req.Version >= 13 {

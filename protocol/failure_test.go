@@ -10,11 +10,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// noError are the versions whose responses have no place for an error.
+// noError reports whether the response of an API version has no error field.
 func noError(a *API, version int16) bool { return a.Name == "DescribeLogDirs" && version < 3 }
 
-// Every API can be failed as a whole in every version: the client finds the code
-// in what it decodes.
+// For every API version, the client must find the error code in the decoded Failure response.
 func TestFailureReachesTheClient(t *testing.T) {
 	r := rand.New(rand.NewPCG(9, 10))
 	fail := errors.New(errors.NotController, "node 3 leads")

@@ -8,14 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AppendFetch appends the body of a Fetch response, of resp's version (4 to 18),
-// to body. records has one source for each partition of resp, in order, nil
-// where there are no records; a partition's own RecordBatches are sent where its
-// source is nil. Records that are missing are sent as empty, never as null, as
-// Apache does. Unknown tags are not sent.
+// AppendFetch appends a Fetch response to body, encoded at resp's version (4 to 18). records holds one source per partition of resp, in order. If a
+// source is nil, the partition's RecordBatches field is sent instead. As in Apache Kafka, missing records are encoded as empty, never as null.
+// Unknown tags are not sent.
 //
-// It is kmsg's encoding without its price: that copies every record, and
-// compares each partition by reflection (2 µs and 6 allocations for each).
+// The encoding is the same as kmsg's but cheaper: kmsg copies every record and compares each partition by reflection, which takes 2 µs and 6
+// allocations per partition.
 func AppendFetch(body *Body, resp *kmsg.FetchResponse, records []Source) {
 	body.Bytes = slices.Grow(body.Bytes, fetchSize(resp))
 	e := fetchEncoder{body: body, version: resp.Version, flexible: resp.Version >= 12, records: records}
@@ -29,14 +27,14 @@ func AppendFetch(body *Body, resp *kmsg.FetchResponse, records []Source) {
 		e.topic(&resp.Topics[i])
 	}
 	if len(e.records) > 0 {
-		panic(fmt.Sprintf("protocol: %d sources too many for a Fetch response", len(e.records)))
+		panic(fmt.Sprintf("protocol: %d more sources than partitions in a Fetch response", len(e.records)))
 	}
 	if e.flexible {
 		e.nodes(resp.Brokers)
 	}
 }
 
-// fetchSize is about how many bytes a response has without its records, so that there is memory for all of it at once.
+// fetchSize estimates the size of a response without its records, so that the buffer is allocated only once.
 func fetchSize(resp *kmsg.FetchResponse) int {
 	size := 32
 	for i := range resp.Topics {
@@ -50,7 +48,7 @@ type fetchEncoder struct {
 	body     *Body
 	version  int16
 	flexible bool
-	records  []Source // of the partitions that are still to come
+	records  []Source // sources of the remaining partitions
 }
 
 func (e *fetchEncoder) i16(x int16) {
@@ -66,7 +64,7 @@ func (e *fetchEncoder) uvarint(x int) {
 	e.body.Bytes = binary.AppendUvarint(e.body.Bytes, uint64(x))
 }
 
-// count writes the length of an array, or of bytes; -1 is null.
+// count writes the length of an array or a bytes field. -1 means null.
 func (e *fetchEncoder) count(n int) {
 	if e.flexible {
 		e.uvarint(n + 1)
@@ -128,7 +126,7 @@ func (e *fetchEncoder) partition(p *kmsg.FetchResponseTopicPartition) {
 	}
 }
 
-// batches writes the partition's records: its source, or what is in memory.
+// batches writes a partition's records from its source, or from memory if the source is nil.
 func (e *fetchEncoder) batches(memory []byte) {
 	var source Source
 	if len(e.records) > 0 {
@@ -146,8 +144,8 @@ func (e *fetchEncoder) batches(memory []byte) {
 	}
 }
 
-// tags writes what of the tagged fields is not the default. Each is a tag, the
-// size of the struct, its two fields and its own empty tags.
+// tags writes the partition's tagged fields that differ from their defaults. Each consists of the tag, the size of the struct, the struct's two
+// fields and its empty tag section.
 func (e *fetchEncoder) tags(p *kmsg.FetchResponseTopicPartition) {
 	d, l, s := &p.DivergingEpoch, &p.CurrentLeader, &p.SnapshotID
 	diverging := d.Epoch != -1 || d.EndOffset != -1
@@ -181,8 +179,8 @@ func bit(set bool) int {
 	return 0
 }
 
-// nodes writes the one tagged field of the response, where leaders are. It is
-// for version 16 and later, but may be sent from 12 on, as it is a tag.
+// nodes writes the response's only tagged field, the endpoints of the leaders. The field is defined for version 16 and later, but as a tagged field
+// it may be sent from version 12.
 func (e *fetchEncoder) nodes(nodes []kmsg.FetchResponseBroker) {
 	if len(nodes) == 0 {
 		e.uvarint(0)
@@ -202,7 +200,7 @@ func (e *fetchEncoder) nodes(nodes []kmsg.FetchResponseBroker) {
 		}
 		inner.uvarint(0)
 	}
-	e.uvarint(1) // tags
+	e.uvarint(1) // number of tagged fields
 	e.uvarint(0)
 	e.uvarint(len(inner.body.Bytes))
 	e.body.Bytes = append(e.body.Bytes, inner.body.Bytes...)

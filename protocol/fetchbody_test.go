@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// memory is a source in memory.
+// memory is an in-memory Source.
 type memory []byte
 
 func (m memory) Len() int                            { return len(m) }
@@ -20,7 +20,7 @@ func (m memory) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// flat is the body with its sources in place.
+// flat returns the bytes of a body with its sources inserted.
 func flat(b *Body) (out []byte) {
 	at := 0
 	for _, in := range b.Inserts {
@@ -31,7 +31,7 @@ func flat(b *Body) (out []byte) {
 	return append(out, b.Bytes[at:]...)
 }
 
-// randomFetch is a response and its records as sources.
+// randomFetch returns a random response and its records as sources.
 func randomFetch(r *rand.Rand, version int16) (*kmsg.FetchResponse, []Source) {
 	resp := kmsg.NewPtrFetchResponse()
 	fill(r, reflect.ValueOf(resp), 0)
@@ -40,7 +40,7 @@ func randomFetch(r *rand.Rand, version int16) (*kmsg.FetchResponse, []Source) {
 	for i := range resp.Topics {
 		for j := range resp.Topics[i].Partitions {
 			p := &resp.Topics[i].Partitions[j]
-			if r.IntN(2) == 0 { // most partitions have no tags
+			if r.IntN(2) == 0 { // limit partitions have no tags
 				p.DivergingEpoch.Default()
 				p.CurrentLeader.Default()
 			}
@@ -60,7 +60,7 @@ func randomFetch(r *rand.Rand, version int16) (*kmsg.FetchResponse, []Source) {
 	return resp, sources
 }
 
-// kmsg is the oracle, over every version that is served.
+// AppendFetch must produce the same bytes as kmsg for every served version.
 func TestAppendFetchAgreesWithKmsg(t *testing.T) {
 	r := rand.New(rand.NewPCG(11, 12))
 	api, _ := Lookup(1)
@@ -79,11 +79,11 @@ func TestAppendFetchAgreesWithKmsg(t *testing.T) {
 		}
 	}
 	if inserts == 0 {
-		t.Error("nothing was inserted")
+		t.Error("no source was inserted")
 	}
 }
 
-// Where there are no records a client gets an empty field, not a null one.
+// Missing records must be encoded as an empty field, not as null.
 func TestAppendFetchEmptyRecords(t *testing.T) {
 	for _, version := range []int16{4, 12, 18} {
 		resp := kmsg.NewPtrFetchResponse()

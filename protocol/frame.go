@@ -18,29 +18,27 @@ type Header struct {
 	ClientID      *string
 }
 
-// Request is one decoded request. Body holds pieces of the frame (record
-// batches and other bytes are not copied), so the frame lives as long as Body.
+// Request is a decoded request. Body aliases the frame, because record batches and other byte fields are not copied, so the frame must stay valid
+// while Body is in use.
 type Request struct {
 	Header
 	API  *API
 	Body kmsg.Request
 }
 
-// Checked is a request whose header is read and whose body was found to be
-// backed by bytes, but is not decoded yet.
+// Checked is a request whose header has been parsed and whose body has been validated but not yet decoded.
 type Checked struct {
 	Header
 	API *API
-	// Cost bounds what Decode allocates, in bytes, and OpenEnvelope after it.
-	// Charge it first.
+	// Cost is an upper bound on the bytes that Decode and a subsequent OpenEnvelope allocate. Charge it to the memory budget before decoding.
 	Cost int
 	body []byte
 }
 
-// FixedHeader reads what every request begins with, at least MinFrame bytes.
+// FixedHeader parses the first MinFrame bytes, which are common to all requests.
 func FixedHeader(frame []byte) (Header, error) {
 	if len(frame) < MinFrame {
-		return Header{}, errors.New(errors.InvalidRequest, "a request of %d bytes has no header", len(frame))
+		return Header{}, errors.New(errors.InvalidRequest, "request of %d bytes is too short for a header", len(frame))
 	}
 	return Header{
 		Key:           Key(binary.BigEndian.Uint16(frame)),
@@ -49,10 +47,9 @@ func FixedHeader(frame []byte) (Header, error) {
 	}, nil
 }
 
-// Check reads the header of a request (without its length prefix) and walks the
-// body. The error is a wire error: UNSUPPORTED_VERSION for an API or version
-// that is not in the table, INVALID_REQUEST for anything that does not parse.
-// Check allocates nothing that the frame could make grow but the client id.
+// Check parses the header of a request frame (without its length prefix) and validates the body. The error carries a Kafka error code:
+// UNSUPPORTED_VERSION if the API or version is not in the table, and INVALID_REQUEST if the request is malformed. The client ID is the only
+// allocation whose size depends on the frame.
 func Check(frame []byte) (Checked, error) {
 	h, err := FixedHeader(frame)
 	if err != nil {
@@ -64,7 +61,7 @@ func Check(frame []byte) (Checked, error) {
 	}
 	if !api.Served(h.Version) {
 		return Checked{Header: h, API: api}, errors.New(errors.UnsupportedVersion,
-			"%s version %d is not served, only %d to %d", api.Name, h.Version, api.Min, api.Max)
+			"%s version %d is not supported, only versions %d to %d", api.Name, h.Version, api.Min, api.Max)
 	}
 	body, err := h.readRest(api, frame)
 	if err != nil {
@@ -81,21 +78,21 @@ func Check(frame []byte) (Checked, error) {
 	return Checked{Header: h, API: api, Cost: cost, body: body}, nil
 }
 
-// headerTags is the end of a flexible header: no tag is defined for it.
+// headerTags is the shape of the end of a flexible header, which has no known tags.
 var headerTags = shape{{kind: 'T', min: 1}}
 
-// readRest reads the client id and the header's tags, and returns the body.
+// readRest parses the client ID and the header's tagged fields, and returns the body.
 func (h *Header) readRest(api *API, frame []byte) ([]byte, error) {
 	rest := frame[MinFrame:]
 	if api.Key == keyControlledShutdown && h.Version == 0 {
-		return rest, nil // the one request with header v0
+		return rest, nil // the only request with header v0
 	}
 	if len(rest) < 2 {
-		return nil, errors.New(errors.InvalidRequest, "the header of %s ends before its client id", api.Name)
+		return nil, errors.New(errors.InvalidRequest, "%s request header ends before the client ID", api.Name)
 	}
 	n := int(int16(binary.BigEndian.Uint16(rest)))
 	if rest = rest[2:]; n > len(rest) {
-		return nil, errors.New(errors.InvalidRequest, "the client id of %s has %d bytes, only %d are there", api.Name, n, len(rest))
+		return nil, errors.New(errors.InvalidRequest, "client ID in the %s request has length %d, but only %d bytes remain", api.Name, n, len(rest))
 	}
 	if n >= 0 {
 		id := string(rest[:n])
@@ -106,7 +103,7 @@ func (h *Header) readRest(api *API, frame []byte) ([]byte, error) {
 	}
 	c := checker{src: rest}
 	if err := c.walk(headerTags); err != nil {
-		return nil, errors.New(errors.InvalidRequest, "the tags in the header of %s: %v", api.Name, err)
+		return nil, errors.New(errors.InvalidRequest, "invalid tagged fields in the %s request header: %v", api.Name, err)
 	}
 	return rest[c.at:], nil
 }
@@ -116,8 +113,7 @@ const (
 	keyEnvelope           Key = 58
 )
 
-// Decode decodes the body. It fails only where kmsg and the shape disagree,
-// which would be a mistake of ours; it never panics on what a peer sent.
+// Decode decodes the body. It fails only if kmsg and the shape disagree, which would be a bug in kvorum. It never panics on input from a peer.
 func (c Checked) Decode() (*Request, error) {
 	body := NewRequest(c.Key)
 	body.SetVersion(c.Version)
@@ -127,8 +123,7 @@ func (c Checked) Decode() (*Request, error) {
 	return &Request{Header: c.Header, API: c.API, Body: body}, nil
 }
 
-// Decode checks and decodes a request without its length prefix, for callers
-// that charge no budget.
+// Decode validates and decodes a request frame without its length prefix. It is for callers that have no memory budget.
 func Decode(frame []byte) (*Request, error) {
 	c, err := Check(frame)
 	if err != nil {
@@ -137,11 +132,10 @@ func Decode(frame []byte) (*Request, error) {
 	return c.Decode()
 }
 
-// Response makes the empty response that fits r; its version is r's.
+// Response returns an empty response with the same API and version as r.
 func (r *Request) Response() kmsg.Response { return r.Body.ResponseKind() }
 
-// AppendRequest appends a whole request frame with its length prefix. The
-// version is body's.
+// AppendRequest appends a complete request frame, including the length prefix, at body's version.
 func AppendRequest(dst []byte, correlationID int32, clientID *string, body kmsg.Request) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -162,29 +156,27 @@ func AppendRequest(dst []byte, correlationID int32, clientID *string, body kmsg.
 	return putLength(body.AppendTo(dst), start)
 }
 
-// AppendResponse appends a whole response frame with its length prefix. The
-// version is body's, which must be the request's.
+// AppendResponse appends a complete response frame, including the length prefix, at body's version. That version must match the request's.
 func AppendResponse(dst []byte, correlationID int32, body kmsg.Response) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
 	return putLength(appendResponse(dst, correlationID, body), start)
 }
 
-// appendResponse appends header and body without a length prefix.
+// appendResponse appends the header and body without a length prefix.
 func appendResponse(dst []byte, correlationID int32, body kmsg.Response) []byte {
 	start := len(dst)
 	dst = body.AppendTo(appendResponseHeader(dst, correlationID, Key(body.Key()), body.IsFlexible()))
-	if len(dst)-start > MaxElements { // else no list can be too long
-		if refused := refusal(body); refused != nil {
-			return appendResponse(dst[:start], correlationID, refused)
+	if len(dst)-start > MaxElements { // a smaller response cannot contain an oversized array
+		if rejection := oversizeResponse(body); rejection != nil {
+			return appendResponse(dst[:start], correlationID, rejection)
 		}
 	}
 	return dst
 }
 
-// AppendResponseHead appends the length prefix and the header of a response to
-// r whose body of bodyBytes is encoded already (a Fetch that sends the store's
-// own bytes).
+// AppendResponseHead appends the length prefix and header of a response to r. The caller has already encoded the body, which has bodyBytes bytes,
+// such as a Fetch response that sends bytes directly from the log.
 func AppendResponseHead(dst []byte, r *Request, bodyBytes int) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -193,8 +185,8 @@ func AppendResponseHead(dst []byte, r *Request, bodyBytes int) []byte {
 	return dst
 }
 
-// appendResponseHeader writes header v1 for flexible versions, else v0. The
-// answer to ApiVersions always has v0: its sender cannot know better yet.
+// appendResponseHeader appends header v1 for flexible versions and v0 otherwise. ApiVersions responses always use v0, because the client does not yet
+// know which versions the server supports.
 func appendResponseHeader(dst []byte, correlationID int32, key Key, flexible bool) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(correlationID))
 	if flexible && key != KeyAPIVersions {
@@ -208,33 +200,31 @@ func putLength(frame []byte, start int) []byte {
 	return frame
 }
 
-// frameLength is the length prefix; a frame of 2 GiB cannot be said in it, and
-// whoever builds a response has bounded it far below.
+// frameLength returns the length prefix for n bytes. The prefix cannot represent 2 GiB or more, and callers limit responses to far less.
 func frameLength(n int) uint32 {
 	if n > math.MaxInt32 {
-		panic(fmt.Sprintf("protocol: a frame of %d bytes", n))
+		panic(fmt.Sprintf("protocol: frame of %d bytes is too large", n))
 	}
 	return uint32(n)
 }
 
-// ReadResponse splits a response frame (without its length prefix) and decodes
-// its body into resp, whose version is the request's. It is for clients inside
-// the cluster: kmsg trusts the counts of a response, so the peer must be trusted.
+// ReadResponse parses a response frame (without its length prefix) and decodes the body into resp, which must have the request's version. It is for
+// clients inside the cluster: kmsg trusts the counts in a response, so the peer must be trusted.
 func ReadResponse(frame []byte, resp kmsg.Response) (correlationID int32, err error) {
 	if len(frame) < 4 {
-		return 0, fmt.Errorf("response of %d bytes to %s has no header", len(frame), Key(resp.Key()))
+		return 0, fmt.Errorf("response of %d bytes to %s is too short for a header", len(frame), Key(resp.Key()))
 	}
 	correlationID = int32(binary.BigEndian.Uint32(frame))
 	body := frame[4:]
 	if resp.IsFlexible() && Key(resp.Key()) != KeyAPIVersions {
 		c := checker{src: body}
 		if err := c.walk(headerTags); err != nil {
-			return correlationID, fmt.Errorf("header of the response to %s: %w", Key(resp.Key()), err)
+			return correlationID, fmt.Errorf("decode %s response header: %w", Key(resp.Key()), err)
 		}
 		body = body[c.at:]
 	}
 	if err := resp.ReadFrom(body); err != nil {
-		return correlationID, fmt.Errorf("response to %s version %d: %w", Key(resp.Key()), resp.GetVersion(), err)
+		return correlationID, fmt.Errorf("decode %s response version %d: %w", Key(resp.Key()), resp.GetVersion(), err)
 	}
 	return correlationID, nil
 }

@@ -12,8 +12,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The keys that a listener answers itself, and that of the requests whose frames
-// it uses again.
+// The API keys that a listener treats specially. It handles ApiVersions and SASL itself, and reuses the frame buffers of Produce requests.
 const (
 	KeyProduce          Key = 0
 	KeySASLHandshake    Key = 17
@@ -21,14 +20,13 @@ const (
 	KeySASLAuthenticate Key = 36
 )
 
-// listenersOwn are the APIs that a listener answers itself: no handler is bound to them, and all
-// listeners announce them. As with Apache, SASL is among them where nobody can log in: clients that
-// want to are told so (ILLEGAL_SASL_STATE), and do not conclude that the server is too old.
-var listenersOwn = []Key{KeySASLHandshake, KeyAPIVersions, KeySASLAuthenticate}
+// builtinAPIs lists the APIs that a listener handles itself. They have no bound handler, and every listener advertises them. As in Apache Kafka, this
+// includes SASL on listeners without SASL, so that a client that tries to authenticate receives ILLEGAL_SASL_STATE instead of concluding that the
+// server is too old.
+var builtinAPIs = []Key{KeySASLHandshake, KeyAPIVersions, KeySASLAuthenticate}
 
-// Handlers binds the APIs of one listener to handlers of type H. What is
-// announced is what is bound, so a listener cannot promise what it does not do.
-// Bind everything first; afterwards Handlers is only read and needs no lock.
+// Handlers binds the APIs of one listener to handlers of type H. ApiVersions advertises the bound APIs, so a listener cannot advertise an API that it
+// does not serve. Bind all handlers before use. After that, Handlers is read-only and needs no lock.
 type Handlers[H any] struct {
 	kind  ListenerSet
 	bound map[Key]binding[H]
@@ -39,16 +37,16 @@ type binding[H any] struct {
 	handler  H
 }
 
-// NewHandlers makes the bindings of a listener of this kind.
+// NewHandlers returns an empty Handlers for a listener of the given kind.
 func NewHandlers[H any](kind ListenerSet) *Handlers[H] {
 	return &Handlers[H]{kind: kind, bound: make(map[Key]binding[H])}
 }
 
-// Kind is what the listener is.
+// Kind returns the kind of the listener.
 func (h *Handlers[H]) Kind() ListenerSet { return h.kind }
 
-// Bind binds every version of the table to handler. It panics on an API that the
-// table does not serve on this kind of listener, and on a second handler.
+// Bind binds all supported versions of an API to handler. It panics if the table does not allow the API on this kind of listener, or if the API is
+// already bound.
 func (h *Handlers[H]) Bind(k Key, handler H) {
 	api, ok := Lookup(k)
 	if !ok {
@@ -57,15 +55,14 @@ func (h *Handlers[H]) Bind(k Key, handler H) {
 	h.BindVersions(k, api.Min, api.Max, handler)
 }
 
-// BindVersions binds versions minVersion to maxVersion only; no others are
-// announced or served.
+// BindVersions binds only the versions from minVersion to maxVersion. Other versions are neither advertised nor served.
 func (h *Handlers[H]) BindVersions(k Key, minVersion, maxVersion int16, handler H) {
 	api, ok := Lookup(k)
-	if !ok || api.Listeners&h.kind == 0 || slices.Contains(listenersOwn, k) {
-		panic(fmt.Sprintf("protocol: %s is not for a handler on this listener (kind %b)", k, h.kind))
+	if !ok || api.Listeners&h.kind == 0 || slices.Contains(builtinAPIs, k) {
+		panic(fmt.Sprintf("protocol: %s cannot be bound on this listener (kind %b)", k, h.kind))
 	}
 	if minVersion > maxVersion || !api.Served(minVersion) || !api.Served(maxVersion) {
-		panic(fmt.Sprintf("protocol: %s versions %d-%d are outside of %d-%d", k, minVersion, maxVersion, api.Min, api.Max))
+		panic(fmt.Sprintf("protocol: %s versions %d-%d are outside the supported range %d-%d", k, minVersion, maxVersion, api.Min, api.Max))
 	}
 	if _, twice := h.bound[k]; twice {
 		panic(fmt.Sprintf("protocol: %s is bound twice", k))
@@ -73,15 +70,14 @@ func (h *Handlers[H]) BindVersions(k Key, minVersion, maxVersion int16, handler 
 	h.bound[k] = binding[H]{min: minVersion, max: maxVersion, handler: handler}
 }
 
-// Lookup finds the handler. The error is UNSUPPORTED_VERSION where the API or
-// this version of it is not bound.
+// Lookup returns the handler for an API version, or UNSUPPORTED_VERSION if the API or version is not bound.
 func (h *Handlers[H]) Lookup(k Key, version int16) (handler H, err error) {
 	b, ok := h.bound[k]
 	if !ok {
 		return handler, errors.New(errors.UnsupportedVersion, "%s is not served on this listener", k)
 	}
 	if version < b.min || version > b.max {
-		return handler, errors.New(errors.UnsupportedVersion, "%s version %d is not served, only %d to %d", k, version, b.min, b.max)
+		return handler, errors.New(errors.UnsupportedVersion, "%s version %d is not supported, only versions %d to %d", k, version, b.min, b.max)
 	}
 	return b.handler, nil
 }
@@ -92,63 +88,62 @@ func (h *Handlers[H]) Serves(k Key, version int16) bool {
 	return ok && version >= b.min && version <= b.max
 }
 
-// Unbound returns the APIs that Apache serves on this kind of listener and that
-// have no handler: with it, a test of the listener's owner proves that nothing
-// was forgotten. ApiVersions and SASL are the listener's own.
+// Unbound returns the APIs that Apache Kafka serves on this kind of listener but that have no handler, so that tests can verify that none is missing.
+// It excludes ApiVersions and SASL, which the listener handles itself.
 func (h *Handlers[H]) Unbound() (missing []Key) {
 	for i := range table {
 		api := &table[i]
 		_, ok := h.bound[api.Key]
-		if !ok && !slices.Contains(listenersOwn, api.Key) && api.Listeners&h.kind != 0 && api.Max >= api.Min {
+		if !ok && !slices.Contains(builtinAPIs, api.Key) && api.Listeners&h.kind != 0 && api.Max >= api.Min {
 			missing = append(missing, api.Key)
 		}
 	}
 	return missing
 }
 
-// Features is what ApiVersions says about feature levels, given by the owner of
-// the image. Epoch is the metadata offset of Finalized, -1 where unknown.
+// Features holds the feature levels that ApiVersions reports. The owner of the metadata image provides it. Epoch is the metadata offset of Finalized,
+// or -1 if unknown.
 type Features struct {
 	Supported []SupportedFeature
 	Finalized []FinalizedFeature
 	Epoch     int64
-	// ZkMigrationReady is asked for by ZooKeeper-mode controllers of 3.x.
+	// ZkMigrationReady is read by 3.x controllers in ZooKeeper mode.
 	ZkMigrationReady bool
-	// ClusterID and NodeID are who answers. Clients may say whom they mean (KIP-1242), and
-	// where ClusterID is set they are told if that is another one.
+	// ClusterID and NodeID identify the responding node. A client may specify the node that it expects (KIP-1242). If ClusterID is set, a mismatch is
+	// reported to the client.
 	ClusterID string
 	NodeID    int32
 }
 
-// MeantForAnother reports whether an ApiVersions request has reached another node than its
-// client means: by a proxy, or by an address that has gone to another cluster.
+// MeantForAnother reports whether an ApiVersions request was intended for a different node. This can happen if a proxy misroutes it or an address now
+// belongs to another cluster.
 func (f *Features) MeantForAnother(req *kmsg.ApiVersionsRequest) bool {
 	return f.ClusterID != "" && req.Version >= 5 && req.ClusterID != nil && (*req.ClusterID != f.ClusterID || req.NodeID != f.NodeID)
 }
 
-// SupportedFeature is the range of levels that this node can run.
+// SupportedFeature is the range of levels of a feature that this node supports.
 type SupportedFeature struct {
 	Name     string
 	Min, Max int16
 }
 
-// FinalizedFeature is the level that the cluster runs.
+// FinalizedFeature is the cluster's finalized level of a feature.
 type FinalizedFeature struct {
 	Name  string
 	Level int16
 }
 
-// software is what a client may call itself (ApiVersionsRequest.isValid).
+// software matches a valid client software name or version (ApiVersionsRequest.isValid).
 var software = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
-// wellFormed is ApiVersionsRequest.isValid: from version 3 on the request names its
-// software, and from version 5 on a cluster and a node, or neither.
+// wellFormed implements ApiVersionsRequest.isValid. From version 3, the request must have a valid software name and version. From version 5, it must
+// specify both a cluster ID and a node ID, or neither.
 func wellFormed(req *kmsg.ApiVersionsRequest) bool {
 	return req.Version < 3 || software.MatchString(req.ClientSoftwareName) && software.MatchString(req.ClientSoftwareVersion) &&
 		(req.Version < 5 || (req.ClusterID == nil) == (req.NodeID == -1))
 }
 
-// APIVersions answers ApiVersions for this listener.
+// APIVersions returns this listener's response to an ApiVersions request.
 func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kmsg.ApiVersionsResponse {
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
 	switch {
@@ -166,7 +161,7 @@ func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kms
 	ListOwnRequests(&req.UnknownTags, &resp.UnknownTags, maps.Keys(h.bound))
 	for _, s := range f.Supported {
 		if s.Min == 0 && req.Version <= 3 {
-			continue // old clients die of a minimum of 0 (KAFKA-17011)
+			continue // old clients fail on a minimum version of 0 (KAFKA-17011)
 		}
 		k := kmsg.NewApiVersionsResponseSupportedFeature()
 		k.Name, k.MinVersion, k.MaxVersion = s.Name, s.Min, s.Max
@@ -182,10 +177,9 @@ func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kms
 	return resp
 }
 
-// announced lists what is bound, and what the listener answers itself, by key. kvorum's
-// own requests are for nodes, which know them without being told.
+// announced returns the bound and built-in APIs, sorted by key. It omits kvorum-specific requests, which are listed in TagOwnRequests instead.
 func (h *Handlers[H]) announced() []kmsg.ApiVersionsResponseApiKey {
-	keys := make([]kmsg.ApiVersionsResponseApiKey, 0, len(h.bound)+len(listenersOwn))
+	keys := make([]kmsg.ApiVersionsResponseApiKey, 0, len(h.bound)+len(builtinAPIs))
 	for k, b := range h.bound {
 		if k >= FirstOwnKey {
 			continue
@@ -198,7 +192,7 @@ func (h *Handlers[H]) announced() []kmsg.ApiVersionsResponseApiKey {
 		}
 		keys = append(keys, a)
 	}
-	for _, k := range listenersOwn {
+	for _, k := range builtinAPIs {
 		keys = append(keys, versionsOf(k))
 	}
 	sort.Slice(keys, func(i, j int) bool { return keys[i].ApiKey < keys[j].ApiKey })
@@ -212,9 +206,8 @@ func versionsOf(k Key) kmsg.ApiVersionsResponseApiKey {
 	return a
 }
 
-// APIVersionsFallback answers an ApiVersions request of a version we do not
-// know: in version 0, UNSUPPORTED_VERSION and the range of ApiVersions, so that
-// the client can ask again (KIP-511).
+// APIVersionsFallback returns the response to an ApiVersions request of an unsupported version. It is a version 0 response with UNSUPPORTED_VERSION
+// and the supported range of ApiVersions, so that the client can retry (KIP-511).
 func APIVersionsFallback() *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = 0

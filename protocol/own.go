@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The keys of kvorum's own requests.
+// The API keys of kvorum-specific requests.
 const (
 	KeyDescribeMigration = FirstOwnKey + iota
 	KeyAlterMigration
@@ -21,22 +21,20 @@ const (
 	KeySetAsideRecords
 )
 
-// TagQuorumChanges is a tagged field of DescribeQuorum's response that only kvorum's controllers
-// have: a byte, 1 when the quorum has been changed, and controllers of releases that cannot follow do
-// not start in it. Apache's clients pass over it.
+// TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
+// been changed. Controllers of releases that do not support voter changes cannot start in such a quorum. Apache Kafka clients ignore the field.
 const TagQuorumChanges = 20000
 
-// TagRegisteredControllers is another one of theirs, from metadata.version 4.4-IV2 on: the ids of the
-// controllers that UnregisterController can make the cluster forget, with 4 bytes each.
+// TagRegisteredControllers is a tagged field of the DescribeQuorum response that kvorum controllers set from metadata.version 4.4-IV2. It holds the
+// IDs of the controllers that UnregisterController can remove, as 4 bytes each.
 const TagRegisteredControllers = 20001
 
-// TagRebalances is a tagged field that only kvorum's brokers know; others pass over it. A
-// DescribeGroups request that has it asks why groups have rebalanced: each group of the answer has
-// it, too, with a list in JSON (package broker/group/past). A ListGroups request that has it asks
-// which groups rebalance in circles, and the answer names them.
+// TagRebalances is a tagged field that only kvorum brokers recognize; other brokers ignore it. In a DescribeGroups request, it requests the rebalance
+// history, which each group in the response carries as a JSON list under the same tag (package broker/group/past). In a ListGroups request, it
+// requests the names of the groups that are in a rebalance loop.
 const TagRebalances = 20002
 
-// Tagged is the value of a tagged field.
+// Tagged returns the value of a tagged field and whether it is present.
 func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 	tags.Each(func(t uint32, v []byte) {
 		if t == tag {
@@ -46,8 +44,8 @@ func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 	return value, ok
 }
 
-// own are the rows of kvorum's own requests, by key from FirstOwnKey on. They are
-// shaped and checked as Kafka's are.
+// own holds the table entries of kvorum-specific requests, indexed by key minus FirstOwnKey. These requests have shapes and are validated like
+// Kafka's.
 var own = [...]API{
 	{Key: KeyDescribeMigration, Name: "DescribeMigration", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
 	{Key: KeyAlterMigration, Name: "AlterMigration", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
@@ -59,10 +57,10 @@ var own = [...]API{
 	{Key: KeyDescribeProblems, Name: "DescribeProblems", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
 	{Key: KeyReadMetadataLog, Name: "ReadMetadataLog", Listeners: everywhere, OnBroker: clusterAction, OnController: clusterAction, Forwardable: true},
 	{Key: KeySetAsideRecords, Name: "SetAsideRecords", Listeners: brokers,
-		OnBroker: in("DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
+		OnBroker: byHandler("DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
 }
 
-// ownShapes are their shapes, as in shapes.txt.
+// ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
 const ownShapes = `20000 0-0 T
 20001 0-0 14T
 20002 0-0 <u<4>T>T
@@ -75,7 +73,7 @@ const ownShapes = `20000 0-0 T
 20009 0-0 cdT
 `
 
-// NewRequest makes the request of a key, Kafka's or our own; nil if there is none.
+// NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
 func NewRequest(k Key) kmsg.Request {
 	switch k {
 	case KeyDescribeMigration:
@@ -90,8 +88,7 @@ func NewRequest(k Key) kmsg.Request {
 	return kmsg.RequestForKey(int16(k))
 }
 
-// ownMessage is what every one of our own requests and responses is: flexible from
-// its first version on, of which there is one.
+// ownMessage is embedded in all kvorum-specific requests and responses. They have a single version, which is flexible.
 type ownMessage struct{ Version int16 }
 
 // MaxVersion implements kmsg.Request and kmsg.Response.
@@ -106,8 +103,8 @@ func (m *ownMessage) GetVersion() int16 { return m.Version }
 // IsFlexible implements kmsg.Request and kmsg.Response.
 func (*ownMessage) IsFlexible() bool { return true }
 
-// DescribeMigrationRequest asks a controller where its part of the migration from
-// ZooKeeper stands. Any controller answers; only the active one has a part.
+// DescribeMigrationRequest requests the progress of the ZooKeeper migration from a controller. Any controller responds, but only the active
+// controller runs the migration.
 type DescribeMigrationRequest struct{ ownMessage }
 
 // Key implements kmsg.Request.
@@ -128,12 +125,12 @@ func (*DescribeMigrationRequest) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
-// DescribeMigrationResponse answers it.
+// DescribeMigrationResponse is the response to a DescribeMigrationRequest.
 type DescribeMigrationResponse struct {
 	ownMessage
 	ErrorCode    int16
 	ErrorMessage *string
-	// Progress is a JSON document (package migration, Progress), empty with an error.
+	// Progress is a JSON document (Progress in package migration). It is empty on error.
 	Progress []byte
 }
 
@@ -159,15 +156,15 @@ func (r *DescribeMigrationResponse) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
-// MigrationAction is what AlterMigration asks for.
+// MigrationAction is the operation of an AlterMigration request.
 type MigrationAction int8
 
-// The actions.
+// The migration actions.
 const (
-	ResumeMigration   MigrationAction = iota // look again where a stopped migration stands
-	FinalizeMigration                        // end it; there is no way back
-	RollBackMigration                        // give ZooKeeper back to its brokers
-	StartMigration                           // begin it, where that waits for a person
+	ResumeMigration   MigrationAction = iota // re-evaluate a stopped migration and continue it
+	FinalizeMigration                        // complete the migration; this is irreversible
+	RollBackMigration                        // return control of ZooKeeper to the ZooKeeper-mode brokers
+	StartMigration                           // start a migration that is waiting for the operator
 )
 
 // String returns the name of the action's subcommand.
@@ -179,11 +176,11 @@ func (a MigrationAction) String() string {
 	return names[a]
 }
 
-// AlterMigrationRequest asks the active controller to do something with the migration.
+// AlterMigrationRequest requests that the active controller perform a MigrationAction.
 type AlterMigrationRequest struct {
 	ownMessage
 	Action MigrationAction
-	// TimeoutMillis is how long the answer may take. What has begun goes on.
+	// TimeoutMillis limits the wait for the response. An action that has started continues after the timeout.
 	TimeoutMillis int32
 }
 
@@ -211,7 +208,7 @@ func (r *AlterMigrationRequest) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
-// AlterMigrationResponse answers it, when it is done.
+// AlterMigrationResponse is the response to an AlterMigrationRequest. It is sent when the action has completed.
 type AlterMigrationResponse struct {
 	ownMessage
 	ErrorCode    int16
@@ -239,8 +236,8 @@ func (r *AlterMigrationResponse) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
-// skipTags passes over the tagged fields of a later version. A request's were checked
-// to be there (checker); the count of a response's is not believed.
+// skipTags skips tagged fields, which a later version may add. In a request, checker has already validated the count. In a response, the count is
+// untrusted, so the loop stops at the end of the data.
 func skipTags(b *kbin.Reader) {
 	for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
 		b.Uvarint()

@@ -12,7 +12,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ownRequests has one of each, all fields set.
+// ownRequests returns one request for each kvorum-specific API, with all fields set.
 func ownRequests() []kmsg.Request {
 	return []kmsg.Request{
 		&DescribeMigrationRequest{},
@@ -32,7 +32,7 @@ func ownRequests() []kmsg.Request {
 func TestOwnRequests(t *testing.T) {
 	requests := ownRequests()
 	if len(requests) != len(own) {
-		t.Fatalf("%d requests are tried of %d", len(requests), len(own))
+		t.Fatalf("the test covers %d of %d requests", len(requests), len(own))
 	}
 	client := "c"
 	for i, req := range requests {
@@ -42,18 +42,18 @@ func TestOwnRequests(t *testing.T) {
 			t.Fatalf("%T: %v", req, err)
 		}
 		if got.API != &own[i] || got.CorrelationID != 7 || !reflect.DeepEqual(got.Body, req) {
-			t.Errorf("%T is read as %+v of %s", req, got.Body, got.API.Name)
+			t.Errorf("%T decoded as %+v of API %s", req, got.Body, got.API.Name)
 		}
 		for n := range len(frame) - 1 {
 			if _, err := Decode(frame[:n]); err == nil && n < MinFrame+3 {
-				t.Errorf("%T cut to %d bytes is read", req, n)
+				t.Errorf("%T truncated to %d bytes decoded without an error", req, n)
 			}
 		}
 		failed := Failure(got, errors.New(errors.ClusterAuthorizationFailed, "no"))
 		answer := AppendResponse(nil, 7, failed)
 		back := got.Response()
 		if id, err := ReadResponse(answer[4:], back); err != nil || id != 7 || !bytes.Equal(back.AppendTo(nil), failed.AppendTo(nil)) {
-			t.Errorf("%T fails with %+v, read as %+v: %v", req, failed, back, err)
+			t.Errorf("%T: error response %+v decoded as %+v: %v", req, failed, back, err)
 		}
 	}
 	progress := &DescribeMigrationResponse{Progress: []byte(`{"state":"x"}`)}
@@ -63,9 +63,9 @@ func TestOwnRequests(t *testing.T) {
 		t.Errorf("%+v: %v", back, err)
 	}
 	text := &DocumentResponse{key: KeyRecoverQuorum, Document: []byte(`{}`), Data: []byte{1, 2}}
-	told := &DocumentResponse{key: KeyRecoverQuorum}
-	if _, err := ReadResponse(AppendResponse(nil, 1, text)[4:], told); err != nil || !reflect.DeepEqual(told, text) {
-		t.Errorf("%+v: %v", told, err)
+	decoded := &DocumentResponse{key: KeyRecoverQuorum}
+	if _, err := ReadResponse(AppendResponse(nil, 1, text)[4:], decoded); err != nil || !reflect.DeepEqual(decoded, text) {
+		t.Errorf("%+v: %v", decoded, err)
 	}
 	logs := &GetReplicaLogInfoResponse{BrokerEpoch: 1 << 40,
 		Topics: []GetReplicaLogInfoResponseTopic{{TopicID: [16]byte{15: 1}, Partitions: []GetReplicaLogInfoResponseTopicPartition{
@@ -78,28 +78,28 @@ func TestOwnRequests(t *testing.T) {
 	}
 }
 
-// TestOwnRequestsAreNotAnnounced: no client of Kafka's is told of them.
+// TestOwnRequestsAreNotAnnounced checks that ApiVersions does not advertise kvorum-specific requests to Kafka clients.
 func TestOwnRequestsAreNotAnnounced(t *testing.T) {
 	h := NewHandlers[int](Controller)
 	h.Bind(KeyDescribeMigration, 1)
-	if keys := h.announced(); len(keys) != len(listenersOwn) {
-		t.Errorf("%v are announced", keys)
+	if keys := h.announced(); len(keys) != len(builtinAPIs) {
+		t.Errorf("got advertised keys %v, want only the built-in APIs", keys)
 	}
 	if _, err := h.Lookup(KeyDescribeMigration, 0); err != nil {
 		t.Error(err)
 	}
 	if _, ok := Lookup(FirstOwnKey + Key(len(own))); ok {
-		t.Error("a key beyond the last is known")
+		t.Error("Lookup found a key past the end of the table")
 	}
 	defer func() {
 		if r := recover(); r == nil || !strings.Contains(r.(string), "RecoverQuorum") {
-			t.Errorf("bound to a controller listener: %v", r)
+			t.Errorf("binding RecoverQuorum on a controller listener: got %v, want a panic", r)
 		}
 	}()
 	NewHandlers[int](Controller).Bind(KeyRecoverQuorum, 1)
 }
 
-// FuzzOwnAnswer: whatever a peer answers to our own requests is read or refused.
+// FuzzOwnAnswer checks that any response to a kvorum-specific request is either rejected or survives a round trip.
 func FuzzOwnAnswer(f *testing.F) {
 	message := "no"
 	f.Add((&DescribeMigrationResponse{ErrorCode: 1, ErrorMessage: &message, Progress: []byte("{}")}).AppendTo(nil))
@@ -114,7 +114,7 @@ func FuzzOwnAnswer(f *testing.F) {
 			}
 			again := req.ResponseKind()
 			if err := again.ReadFrom(resp.AppendTo(nil)); err != nil || !bytes.Equal(again.AppendTo(nil), resp.AppendTo(nil)) {
-				t.Errorf("%+v is read again as %+v: %v", resp, again, err)
+				t.Errorf("round trip of %+v: got %+v, %v", resp, again, err)
 			}
 		}
 	})

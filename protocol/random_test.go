@@ -5,15 +5,15 @@ import (
 	"reflect"
 )
 
-// fill puts random values into every field of a kmsg message; lists may be empty.
+// fill sets every field of a kmsg message to a random value. Arrays may be empty.
 func fill(r *rand.Rand, v reflect.Value, depth int) { fillLists(r, v, depth, 0) }
 
-// fillLists is fill with at least so many elements in every list.
-func fillLists(r *rand.Rand, v reflect.Value, depth, least int) {
+// fillLists is like fill, but gives every array at least minLen elements.
+func fillLists(r *rand.Rand, v reflect.Value, depth, minLen int) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if v.Type().Elem().Kind() == reflect.Struct && depth == 0 {
-			fillLists(r, v.Elem(), depth+1, least)
+			fillLists(r, v.Elem(), depth+1, minLen)
 			return
 		}
 		if r.IntN(2) == 0 {
@@ -21,17 +21,17 @@ func fillLists(r *rand.Rand, v reflect.Value, depth, least int) {
 			return
 		}
 		v.Set(reflect.New(v.Type().Elem()))
-		fillLists(r, v.Elem(), depth+1, least)
+		fillLists(r, v.Elem(), depth+1, minLen)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Type().Field(i); f.IsExported() && f.Name != "Version" && f.Name != "UnknownTags" {
-				fillLists(r, v.Field(i), depth+1, least)
+				fillLists(r, v.Field(i), depth+1, minLen)
 			}
 		}
 	case reflect.Slice:
-		s := reflect.MakeSlice(v.Type(), least+r.IntN(4), least+4)
+		s := reflect.MakeSlice(v.Type(), minLen+r.IntN(4), minLen+4)
 		for i := range s.Len() {
-			fillLists(r, s.Index(i), depth+1, least)
+			fillLists(r, s.Index(i), depth+1, minLen)
 		}
 		v.Set(s)
 	case reflect.Array:

@@ -6,21 +6,20 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// MetadataLogQuery is the document of a ReadMetadataLog request, which a broker forwards to the active controller. It
-// stands for one Fetch or FetchSnapshot request, because Kafka's protocol does not forward those. The response's Data is
-// the encoded response to that request.
+// MetadataLogQuery is the document of a ReadMetadataLog request, which a broker forwards to the active controller. It represents one Fetch or
+// FetchSnapshot request, because the Kafka protocol cannot forward those APIs. The response's Data is the encoded response to that request.
 type MetadataLogQuery struct {
-	// LeaderEpoch is the epoch of the active controller, as far as the client knows it.
+	// LeaderEpoch is the latest epoch of the active controller that the client knows.
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
-	// Offset and Epoch are the end of what the client has already read, or the id of the snapshot.
+	// Offset and Epoch are the end of what the client has already read, or the snapshot ID.
 	Offset kafka.Offset      `json:"offset"`
 	Epoch  kafka.LeaderEpoch `json:"epoch"`
-	// Snapshot requests the bytes of a snapshot from Position on, instead of records.
+	// Snapshot requests the bytes of a snapshot, starting at Position, instead of records.
 	Snapshot bool  `json:"snapshot,omitempty"`
 	Position int64 `json:"position,omitempty"`
 }
 
-// metadataLogBytes is how much one query requests. A controller may return less.
+// metadataLogBytes is the number of bytes that one query requests. A controller may return fewer.
 const metadataLogBytes = 4 << 20
 
 // The versions in which the Data of a ReadMetadataLog response is encoded. Both ends assume them, so they must not change.
@@ -29,8 +28,8 @@ const (
 	metadataSnapshotVersion = 1
 )
 
-// Request is the Fetch or FetchSnapshot request that q stands for. It has no replica id, so that the controller does
-// not track the client as an observer.
+// Request returns the Fetch or FetchSnapshot request that q represents. It has no replica ID, so that the controller does not track the client as an
+// observer.
 func (q MetadataLogQuery) Request() kmsg.Request {
 	if q.Snapshot {
 		part := kmsg.NewFetchSnapshotRequestTopicPartition()

@@ -7,15 +7,14 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// GetReplicaLogInfoRequest asks a broker where the logs of its replicas end. The
-// fields are KIP-966's. Kafka's own request of that name had key 93 for a while and is
-// gone; the key means something else now, so that this one is kvorum's.
+// GetReplicaLogInfoRequest requests the log end offsets of a broker's replicas. Its fields follow KIP-966. Apache Kafka briefly had this request
+// under key 93 but removed it and reused the key, so kvorum serves it under a key of its own.
 type GetReplicaLogInfoRequest struct {
 	ownMessage
 	Topics []GetReplicaLogInfoRequestTopic
 }
 
-// GetReplicaLogInfoRequestTopic names partitions of one topic.
+// GetReplicaLogInfoRequestTopic lists the requested partitions of one topic.
 type GetReplicaLogInfoRequestTopic struct {
 	TopicID    [16]byte
 	Partitions []int32
@@ -55,42 +54,40 @@ func (r *GetReplicaLogInfoRequest) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
-// GetReplicaLogInfoResponse answers it.
+// GetReplicaLogInfoResponse is the response to a GetReplicaLogInfoRequest.
 type GetReplicaLogInfoResponse struct {
 	ownMessage
-	// BrokerEpoch is that of the process that answers.
+	// BrokerEpoch is the epoch of the responding broker.
 	BrokerEpoch int64
 	Topics      []GetReplicaLogInfoResponseTopic
 }
 
-// GetReplicaLogInfoResponseTopic has the replicas of one topic.
+// GetReplicaLogInfoResponseTopic holds the replicas of one topic.
 type GetReplicaLogInfoResponseTopic struct {
 	TopicID    [16]byte
 	Partitions []GetReplicaLogInfoResponseTopicPartition
 }
 
-// GetReplicaLogInfoResponseTopicPartition is one replica.
+// GetReplicaLogInfoResponseTopicPartition describes one replica.
 type GetReplicaLogInfoResponseTopicPartition struct {
 	Partition int32
-	// LastWrittenLeaderEpoch is the leader epoch of the log's last record, -1 if there
-	// is none.
+	// LastWrittenLeaderEpoch is the leader epoch of the last record in the log, or -1 if the log is empty.
 	LastWrittenLeaderEpoch int32
-	// CurrentLeaderEpoch is the newest one that the broker knows. No record of an older
-	// one will come into the log any more.
+	// CurrentLeaderEpoch is the latest leader epoch that the broker knows. The broker will not append any more records from an older epoch.
 	CurrentLeaderEpoch int32
 	LogEndOffset       int64
 	ErrorCode          int16
-	// Epochs are where the newest leader epochs of the log begin, ascending. The field is tagged, and not the
-	// KIP's: brokers of earlier releases leave it out.
+	// Epochs holds the start offsets of the log's latest leader epochs, in ascending order. It is a tagged field that is not part of the KIP. Brokers of
+	// earlier releases omit it.
 	Epochs []kafka.EpochStart
-	// HighWatermark is the replica's own high watermark. It is tagged too, and 0 if the broker leaves it out.
+	// HighWatermark is the replica's local high watermark. It is also a tagged field, and is 0 if the broker omits it.
 	HighWatermark int64
 }
 
-// Default implements what protocol.Failure asks of elements.
+// Default does nothing. Failure calls it by reflection on every response element.
 func (*GetReplicaLogInfoResponseTopic) Default() {}
 
-// Default implements what protocol.Failure asks of elements.
+// Default does nothing. Failure calls it by reflection on every response element.
 func (*GetReplicaLogInfoResponseTopicPartition) Default() {}
 
 // Key implements kmsg.Response.
@@ -149,7 +146,7 @@ func (p *GetReplicaLogInfoResponseTopicPartition) appendTags(dst []byte) []byte 
 	return kbin.AppendInt64(append(dst, tagHighWatermark, 8), p.HighWatermark)
 }
 
-// readTags skips the tags that it does not know.
+// readTags reads the replica's tagged fields and skips unknown tags.
 func (p *GetReplicaLogInfoResponseTopicPartition) readTags(b *kbin.Reader) {
 	for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
 		tag := b.Uvarint()
@@ -165,8 +162,7 @@ func (p *GetReplicaLogInfoResponseTopicPartition) readTags(b *kbin.Reader) {
 	}
 }
 
-// readList reads a compact array. It grows with what is there: the count of a response
-// was checked by nobody.
+// readList reads a compact array. It grows the slice as elements are read, because the count in a response has not been validated.
 func readList[T any](b *kbin.Reader, read func(*T)) (list []T) {
 	for n := b.CompactArrayLen(); n > 0 && b.Ok(); n-- {
 		var element T

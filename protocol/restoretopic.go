@@ -2,38 +2,38 @@ package protocol
 
 import "kvorum/internal/kafka"
 
-// RestoredTopic is the document of RestoreTopic: a topic that was deleted, as it is to be again.
+// RestoredTopic is the document of a RestoreTopic request. It describes the deleted topic as it should be recreated.
 type RestoredTopic struct {
 	Name string `json:"name"`
-	// Replace is the topic that has the name now, and is deleted in the same moment; zero where there is none.
+	// Replace is the ID of the topic that currently has the name, which is deleted atomically with the restore. It is zero if there is no such topic.
 	Replace    kafka.TopicID       `json:"replace,omitzero"`
 	TopicID    kafka.TopicID       `json:"topic_id"`
 	Configs    map[string]string   `json:"configs,omitempty"`
-	Partitions []RestoredPartition `json:"partitions"` // from 0 on
+	Partitions []RestoredPartition `json:"partitions"` // indexed by partition
 }
 
-// RestoredPartition is one of its partitions. ISR are the replicas that have a log with all that was
-// committed; others begin with nothing. Epochs are those of before the deletion.
+// RestoredPartition is a partition of a RestoredTopic. ISR lists the replicas whose logs hold all committed records; the other replicas start empty.
+// The epochs are the values from before the deletion.
 type RestoredPartition struct {
 	Replicas       []kafka.BrokerID     `json:"replicas"`
 	ISR            []kafka.BrokerID     `json:"isr"`
-	Directories    []kafka.DirectoryID  `json:"directories"` // of Replicas; zero where nobody knows
+	Directories    []kafka.DirectoryID  `json:"directories"` // parallel to Replicas; zero if unknown
 	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
 	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
 }
 
-// DeletedQuestion is the document of DeletedTopics. Broker answers with a list of storage.Kept.
+// DeletedQuestion is the document of a DeletedTopics request. The broker responds with a list of storage.Kept.
 type DeletedQuestion struct {
 	Do      DeletedDeed   `json:"do"`
 	TopicID kafka.TopicID `json:"topic_id,omitzero"`
 }
 
-// DeletedDeed is what a broker is to do with the logs of deleted topics.
+// DeletedDeed is the action that a broker performs on the logs of retained topics.
 type DeletedDeed string
 
-// The deeds.
+// The actions of a DeletedTopics request.
 const (
 	ListDeleted  DeletedDeed = "list"
-	HoldDeleted  DeletedDeed = "hold" // do not remove those of a topic within the next minutes
+	HoldDeleted  DeletedDeed = "hold" // postpone the removal of a topic's logs for several minutes
 	PurgeDeleted DeletedDeed = "purge"
 )

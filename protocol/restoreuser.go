@@ -1,7 +1,7 @@
 package protocol
 
-// RestoredCredential is one in the document of RestoreUser, which is a list of a user's: what a cluster has
-// kept of a password, for one mechanism of SCRAM. Kafka's own request wants the password.
+// RestoredCredential is a user's stored SCRAM credential for one mechanism. The document of a RestoreUser request is a list of them. Kafka's
+// AlterUserScramCredentials cannot restore a credential, because it needs the password.
 type RestoredCredential struct {
 	Mechanism  int8   `json:"mechanism"`
 	Salt       []byte `json:"salt"`

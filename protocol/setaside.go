@@ -1,6 +1,6 @@
 package protocol
 
-// SetAsideAction is what a SetAsideRecords request asks a broker to do.
+// SetAsideAction is the operation of a SetAsideRecords request.
 type SetAsideAction string
 
 // The actions of a SetAsideRecords request.
@@ -18,6 +18,6 @@ type SetAsideQuery struct {
 	Action SetAsideAction `json:"action"`
 	// ID identifies the copy to read or delete.
 	ID string `json:"id,omitempty"`
-	// Position is the byte of the copy's record batches at which a read starts.
+	// Position is the byte offset in the copy's record batches at which a read starts.
 	Position int64 `json:"position,omitempty"`
 }

@@ -7,32 +7,29 @@ import (
 	"strings"
 )
 
-// A shape says how the body of one request version is laid out. kmsg is the
-// codec, but it believes what a frame declares: it allocates an array before it
-// looks for its elements (80 times a hostile frame's size), and it counts down
-// a tag count of 4 billion after the bytes have run out (half a minute of CPU
-// from 20 bytes). So every body is walked by its shape first (check.go), which
-// costs no memory, and only a body whose counts are backed by bytes is decoded.
+// A shape describes the layout of the body of one request version. kmsg does the decoding, but it trusts the counts in a frame. It allocates an array
+// before reading the elements, which can take 80 times the size of a malicious frame. It also keeps iterating over a tag count of 4 billion after the
+// data has ended, which takes 30 seconds of CPU time for a 20-byte frame. Every body is therefore validated against its shape first (check.go),
+// without allocating, and is decoded only if its counts are consistent with its size.
 type shape []field
 
-// field is one step of a shape.
+// field is one element of a shape.
 type field struct {
-	kind     byte // as in shapes.txt; '(' is a struct that may be null
+	kind     byte // as in shapes.txt; '(' is a nullable struct
 	nullable bool
 	inner    shape   // array element or struct
-	tags     []shape // of 'T', by tag
-	min      int     // fewest bytes on the wire
+	tags     []shape // known tagged fields of a 'T', indexed by tag
+	min      int     // minimum size on the wire
 	fixed    bool    // always exactly min bytes
 }
 
 //go:embed shapes.txt
 var shapesText string
 
-// widths has the fewest bytes of each kind.
+// widths holds the minimum size in bytes of each field kind.
 var widths = map[byte]int{'1': 1, '2': 2, '4': 4, '8': 8, 'u': 16, 's': 2, 'c': 1, 'b': 4, 'd': 1, '[': 4, '<': 1, '(': 1, 'T': 1}
 
-// parseShapes reads shapes.txt into key → version → shape. The text is ours, so
-// a mistake in it panics at start.
+// parseShapes parses the format of shapes.txt into a map by API key and version. The text is compiled in, so a syntax error panics at startup.
 func parseShapes(text string) map[Key]map[int16]shape {
 	shapes := make(map[Key]map[int16]shape)
 	for line := range strings.Lines(text) {
@@ -40,7 +37,7 @@ func parseShapes(text string) map[Key]map[int16]shape {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
-		key, rest, _ := strings.Cut(line, " ") // not by fmt: every start of the program waits for this
+		key, rest, _ := strings.Cut(line, " ") // avoids fmt, because this runs at every program start
 		versions, fields, _ := strings.Cut(rest, " ")
 		from, to, _ := strings.Cut(versions, "-")
 		s, rest := parseShape(fields)
@@ -66,7 +63,7 @@ func number(line, text string) int16 {
 	return int16(n)
 }
 
-// parseShape reads fields up to the end or to a closing bracket, which it leaves.
+// parseShape parses fields up to the end of text or a closing delimiter, which it does not consume.
 func parseShape(text string) (s shape, rest string) {
 	for text != "" && !strings.ContainsRune("]>);}", rune(text[0])) {
 		var f field
@@ -76,7 +73,7 @@ func parseShape(text string) (s shape, rest string) {
 		f.kind, text = text[0], text[1:]
 		width, known := widths[f.kind]
 		if !known {
-			panic("protocol: shape of kind " + strconv.QuoteRune(rune(f.kind)))
+			panic("protocol: unknown shape kind " + strconv.QuoteRune(rune(f.kind)))
 		}
 		f.min = width
 		f.fixed = strings.IndexByte("1248u", f.kind) >= 0
@@ -97,7 +94,7 @@ func parseShape(text string) (s shape, rest string) {
 	return s, text
 }
 
-// minBytes is the fewest bytes that s takes on the wire.
+// minBytes returns the minimum size of s on the wire.
 func (s shape) minBytes() (n int) {
 	for i := range s {
 		n += s[i].min
@@ -105,7 +102,7 @@ func (s shape) minBytes() (n int) {
 	return n
 }
 
-// fixedBytes is the exact size of s, or 0 where that depends on the values.
+// fixedBytes returns the exact size of s, or 0 if the size is variable.
 func (s shape) fixedBytes() int {
 	for i := range s {
 		if !s[i].fixed {
@@ -115,5 +112,5 @@ func (s shape) fixedBytes() int {
 	return s.minBytes()
 }
 
-// flexible reports whether s is a flexible version (KIP-482): it ends with tags.
+// flexible reports whether s is a flexible version (KIP-482), which ends with tagged fields.
 func (s shape) flexible() bool { return len(s) > 0 && s[len(s)-1].kind == 'T' }

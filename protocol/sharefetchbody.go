@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AppendShareFetch is AppendFetch for a ShareFetch response, of versions 1 and 2.
+// AppendShareFetch is like AppendFetch, for ShareFetch responses of versions 1 and 2.
 func AppendShareFetch(body *Body, resp *kmsg.ShareFetchResponse, records []Source) {
 	e := fetchEncoder{body: body, version: resp.Version, flexible: true, records: records}
 	e.i32(resp.ThrottleMillis)
@@ -24,7 +24,7 @@ func AppendShareFetch(body *Body, resp *kmsg.ShareFetchResponse, records []Sourc
 		e.uvarint(0)
 	}
 	if len(e.records) > 0 {
-		panic(fmt.Sprintf("protocol: %d sources too many for a ShareFetch response", len(e.records)))
+		panic(fmt.Sprintf("protocol: %d more sources than partitions in a ShareFetch response", len(e.records)))
 	}
 	e.count(len(resp.NodeEndpoints))
 	for i := range resp.NodeEndpoints {
@@ -58,7 +58,7 @@ func (e *fetchEncoder) shared(p *kmsg.ShareFetchResponseTopicPartition) {
 	e.uvarint(0)
 }
 
-// optional writes a text that may be null, in a flexible version.
+// optional writes a compact nullable string.
 func (e *fetchEncoder) optional(s *string) {
 	if s == nil {
 		e.uvarint(0)

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// kmsg is the oracle again.
+// AppendShareFetch must produce the same bytes as kmsg for every served version.
 func TestAppendShareFetchAgreesWithKmsg(t *testing.T) {
 	r := rand.New(rand.NewPCG(78, 932))
 	api, _ := Lookup(78)

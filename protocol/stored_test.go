@@ -6,12 +6,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// taken is a decoder that is content with everything.
-type taken struct{}
+// nopDecoder is a decoder that accepts any input.
+type nopDecoder struct{}
 
-func (taken) ReadFrom([]byte) error { return nil }
+func (nopDecoder) ReadFrom([]byte) error { return nil }
 
-// TestStored: whole values pass, and each that is cut off or declares too many tagged fields is found.
+// TestStored checks that complete values are accepted, and that values that are truncated or declare too many tagged fields are rejected.
 func TestStored(t *testing.T) {
 	text := "x"
 	for _, c := range []struct {
@@ -30,20 +30,20 @@ func TestStored(t *testing.T) {
 		}},
 	} {
 		whole := c.value.AppendTo(nil)
-		if err := c.of.Read(whole, 4, taken{}); err != nil {
+		if err := c.of.Read(whole, 4, nopDecoder{}); err != nil {
 			t.Errorf("%+v: %v", c.value, err)
 		}
 		for n := 2; n < len(whole); n++ {
-			if c.of.Read(whole[:n], 4, taken{}) == nil {
-				t.Errorf("%s: %d of %d bytes are taken", c.of.name, n, len(whole))
+			if c.of.Read(whole[:n], 4, nopDecoder{}) == nil {
+				t.Errorf("%s truncated to %d of %d bytes was accepted", c.of.name, n, len(whole))
 			}
 		}
 	}
 	offset := (&kmsg.OffsetCommitValue{Version: 4}).AppendTo(nil)
-	if StoredOffset.Read(append(offset[:len(offset)-1], 0xff, 0xff, 0xff, 0xff, 0x0f), 4, taken{}) == nil {
-		t.Error("four billion tagged fields are taken")
+	if StoredOffset.Read(append(offset[:len(offset)-1], 0xff, 0xff, 0xff, 0xff, 0x0f), 4, nopDecoder{}) == nil {
+		t.Error("a value with four billion tagged fields was accepted")
 	}
-	if err := StoredOffset.Read([]byte{0, 3, 1}, 4, taken{}); err != nil {
-		t.Errorf("a version without tagged fields: %v", err)
+	if err := StoredOffset.Read([]byte{0, 3, 1}, 4, nopDecoder{}); err != nil {
+		t.Errorf("non-flexible version: %v", err)
 	}
 }

@@ -13,9 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// testdata/apis-*.tsv were printed by ApiMessageType.values() and ApiKeys of
-// Apache's own jars: key, name, lowest, highest stable and highest version,
-// forwardable, clusterAction, listeners.
+// apacheAPI is a row of testdata/apis-*.tsv, which were generated from ApiMessageType.values() and ApiKeys in Apache Kafka's jars. The columns are
+// key, name, lowest version, highest stable version, highest version, forwardable, clusterAction and listeners.
 type apacheAPI struct {
 	key, low, high int
 	name           string
@@ -41,21 +40,21 @@ func apacheAPIs(t *testing.T, version string) (apis []apacheAPI) {
 	return apis
 }
 
-// unserved are the newest versions that Apache has and nobody serves here.
+// unserved holds the latest Apache Kafka API versions that kvorum does not serve.
 var unserved = map[string]int{
 	"StreamsGroupHeartbeat":                 1,
 	"StreamsGroupDescribe":                  1,
-	"StreamsGroupTopologyDescriptionUpdate": 0, // Apache serves it with a plug-in that keeps descriptions
+	"StreamsGroupTopologyDescriptionUpdate": 0, // Apache Kafka serves it with a plugin that stores descriptions
 }
 
-func TestTableIsApaches(t *testing.T) {
+func TestTableMatchesApacheKafka(t *testing.T) {
 	apis := apacheAPIs(t, "4.4.0")
 	if len(apis) != len(table) {
-		t.Fatalf("%d rows, Apache has %d", len(table), len(apis))
+		t.Fatalf("got %d entries, Apache Kafka has %d", len(table), len(apis))
 	}
 	for _, want := range apis {
 		a := &table[want.key]
-		if high, there := unserved[want.name]; there && high == want.high {
+		if high, ok := unserved[want.name]; ok && high == want.high {
 			if want.high--; want.high < want.low {
 				want.listeners = ""
 			}
@@ -68,26 +67,26 @@ func TestTableIsApaches(t *testing.T) {
 			l |= Controller
 		}
 		if want.name == "DescribeLogDirs" {
-			l |= Controller // ours say how full their disks are; Apache's clients take any list
+			l |= Controller // kvorum controllers report their disk usage; Apache Kafka clients accept the additional API
 		}
 		if a.Name != want.name || int(a.Min) != want.low || int(a.Max) != want.high || a.Forwardable != want.forwardable || a.Listeners != l {
-			t.Errorf("row %+v, Apache has %+v", a, want)
+			t.Errorf("got entry %+v, Apache Kafka has %+v", a, want)
 		}
 		if a.AnnouncedMin != a.Min && (a.Key != 0 || a.AnnouncedMin != 0) { // KAFKA-18659
-			t.Errorf("%s announces a minimum of %d", a.Name, a.AnnouncedMin)
+			t.Errorf("%s advertises an unexpected minimum version %d", a.Name, a.AnnouncedMin)
 		}
 	}
 }
 
-// A 3.9 node must find a version that both speak of every API that it may send.
+// For every API that a 3.9 node may send, there must be a version that both sides support.
 func TestOldNodesFindAVersion(t *testing.T) {
 	for _, old := range apacheAPIs(t, "3.9.2") {
 		a := &table[old.key]
 		if a.Max < a.Min || old.high < old.low || old.high < 0 {
-			continue // ZooKeeper's requests, or not stable in 3.9
+			continue // ZooKeeper-mode request, or not stable in 3.9
 		}
 		if old.high < int(a.Min) || old.low > int(a.Max) {
-			t.Errorf("%s: 3.9 speaks %d-%d, we %d-%d", a.Name, old.low, old.high, a.Min, a.Max)
+			t.Errorf("%s: 3.9 supports versions %d-%d, kvorum supports %d-%d", a.Name, old.low, old.high, a.Min, a.Max)
 		}
 	}
 }
@@ -95,13 +94,13 @@ func TestOldNodesFindAVersion(t *testing.T) {
 func TestEveryRowIsComplete(t *testing.T) {
 	for a := range APIs {
 		if a.Max > kmsg.RequestForKey(int16(a.Key)).MaxVersion() {
-			t.Errorf("%s version %d is beyond kmsg", a.Name, a.Max)
+			t.Errorf("%s version %d is not supported by kmsg", a.Name, a.Max)
 		}
 		for kind, set := range map[ListenerSet]ListenerSet{Broker: Broker | InterBroker, Controller: Controller} {
 			r := a.Rule(kind)
-			byRule, byHandler := r.Operation != 0 && r.Resource != 0, r.Reason != ""
-			if served := a.Listeners&set != 0; served != (byRule || byHandler) || byRule && byHandler {
-				t.Errorf("%s on %b has the rule %+v", a.Name, kind, r)
+			hasOperation, hasReason := r.Operation != 0 && r.Resource != 0, r.Reason != ""
+			if served := a.Listeners&set != 0; served != (hasOperation || hasReason) || hasOperation && hasReason {
+				t.Errorf("%s on listener kind %b has an invalid rule %+v", a.Name, kind, r)
 			}
 		}
 		if n := a.Amplification(); n > 128 {
@@ -121,8 +120,7 @@ func TestEveryRowIsComplete(t *testing.T) {
 	}
 }
 
-// Whatever kmsg writes passes the check to its last byte, decodes, and is
-// written again to the same bytes: the shapes and kmsg agree on each version.
+// For every version, a request encoded by kmsg must match its shape up to the last byte, decode, and encode to the same bytes again.
 func TestShapesAgreeWithKmsg(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for a := range APIs {
@@ -143,7 +141,7 @@ func TestShapesAgreeWithKmsg(t *testing.T) {
 					t.Fatal(err)
 				}
 				if got.CorrelationID != 7 || *got.ClientID != id || got.API != a || !bytes.Equal(got.Body.AppendTo(nil), body) {
-					t.Fatalf("%s version %d: %+v came back as %+v", a.Name, v, req, got.Body)
+					t.Fatalf("%s version %d: round trip of %+v returned %+v", a.Name, v, req, got.Body)
 				}
 			}
 		}

@@ -16,9 +16,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestApachesFrames: what Apache 3.9.2 and 4.3.1 brokers and controllers said
-// to each other decodes and is written again byte for byte.
-func TestApachesFrames(t *testing.T) {
+// TestRecordedFramesRoundTrip checks that frames recorded between Apache Kafka 3.9.2 and 4.3.1 brokers and controllers decode and encode to the same
+// bytes.
+func TestRecordedFramesRoundTrip(t *testing.T) {
 	data, err := os.ReadFile("testdata/frames.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -38,21 +38,21 @@ func TestApachesFrames(t *testing.T) {
 		}
 		name := fmt.Sprintf("%s %s %s v%d", kafka, dir, Key(key), version)
 		if dir == "response" {
-			responseAgain(t, name, key, version, frame)
+			checkResponseRoundTrip(t, name, key, version, frame)
 		} else {
-			requestAgain(t, name, frame)
+			checkRequestRoundTrip(t, name, frame)
 		}
 	}
 }
 
-func requestAgain(t *testing.T, name string, frame []byte) {
+func checkRequestRoundTrip(t *testing.T, name string, frame []byte) {
 	req, err := Decode(frame)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
 	again := AppendRequest(nil, req.CorrelationID, req.ClientID, req.Body)[4:]
 	if !bytes.Equal(again, frame) {
-		t.Errorf("%s:\n%x became\n%x", name, frame, again)
+		t.Errorf("%s:\n%x was re-encoded as\n%x", name, frame, again)
 	}
 	env, ok := req.Body.(*kmsg.EnvelopeRequest)
 	if !ok {
@@ -70,7 +70,7 @@ func requestAgain(t *testing.T, name string, frame []byte) {
 	}
 }
 
-func responseAgain(t *testing.T, name string, key, version int16, frame []byte) {
+func checkResponseRoundTrip(t *testing.T, name string, key, version int16, frame []byte) {
 	resp := kmsg.ResponseForKey(key)
 	resp.SetVersion(version)
 	id, err := ReadResponse(frame, resp)
@@ -78,7 +78,7 @@ func responseAgain(t *testing.T, name string, key, version int16, frame []byte) 
 		t.Fatalf("%s: %v", name, err)
 	}
 	if again := AppendResponse(nil, id, resp)[4:]; !bytes.Equal(again, frame) {
-		t.Errorf("%s:\n%x became\n%x", name, frame, again)
+		t.Errorf("%s:\n%x was re-encoded as\n%x", name, frame, again)
 	}
 }
 
@@ -127,13 +127,13 @@ func TestEnvelope(t *testing.T) {
 		"ipv6":                {whole(create), alice, make([]byte, 16), serve, errors.None},
 		"no principal":        {whole(create), nil, home, serve, errors.PrincipalDeserializationFailure},
 		"principal version 1": {whole(create), append([]byte{0, 1}, alice[2:]...), home, serve, errors.PrincipalDeserializationFailure},
-		"cut principal":       {whole(create), alice[:5], home, serve, errors.PrincipalDeserializationFailure},
+		"truncated principal": {whole(create), alice[:5], home, serve, errors.PrincipalDeserializationFailure},
 		"bad address":         {whole(create), alice, home[:3], serve, errors.InvalidRequest},
 		"no header":           {nil, alice, home, serve, errors.InvalidRequest},
 		"unknown key":         {[]byte{9, 9, 0, 0, 0, 0, 0, 0}, alice, home, serve, errors.InvalidRequest},
 		"not forwardable":     {whole(heartbeat), alice, home, serve, errors.InvalidRequest},
 		"unknown version":     {old, alice, home, serve, errors.UnsupportedVersion},
-		"cut body":            {whole(create)[:14], alice, home, serve, errors.UnsupportedVersion},
+		"truncated body":      {whole(create)[:14], alice, home, serve, errors.UnsupportedVersion},
 		"not bound":           {whole(create), alice, home, func(Key, int16) error { return errors.UnsupportedVersion.Err() }, errors.UnsupportedVersion},
 	} {
 		env := kmsg.NewPtrEnvelopeRequest()
@@ -147,13 +147,12 @@ func TestEnvelope(t *testing.T) {
 			t.Errorf("%s: %+v", name, e)
 		}
 		if FailEnvelope(err).ErrorCode != int16(tc.code) {
-			t.Errorf("%s: the answer does not carry %s", name, tc.code)
+			t.Errorf("%s: the response does not have error %s", name, tc.code)
 		}
 	}
 }
 
-// The cost of an Envelope has the cost of its inside in it; envelopes inside
-// envelopes are never opened, so they cost nothing, at any depth.
+// The cost of an Envelope includes the cost of its inner request. Nested envelopes are never opened, so they add no cost at any depth.
 func TestEnvelopeCost(t *testing.T) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version = 7
@@ -170,14 +169,14 @@ func TestEnvelopeCost(t *testing.T) {
 	}
 	once, err := Check(wrap(inner))
 	if err != nil || once.Cost <= alone.Cost {
-		t.Errorf("%d for the envelope, %d for its inside, %v", once.Cost, alone.Cost, err)
+		t.Errorf("got cost %d for the envelope and %d for the inner request, %v", once.Cost, alone.Cost, err)
 	}
 	deep := inner
 	for range 1000 {
 		deep = wrap(deep)
 	}
 	if c, err := Check(deep); err != nil || c.Cost >= alone.Cost {
-		t.Errorf("a thousand envelopes cost %d, %v", c.Cost, err)
+		t.Errorf("1,000 nested envelopes have cost %d, %v", c.Cost, err)
 	}
 }
 
@@ -194,7 +193,7 @@ func TestSealEnvelope(t *testing.T) {
 	}
 	resp.Topics[1].ErrorCode = int16(errors.NotController)
 	if sealed := SealEnvelope(inner, resp); sealed.ErrorCode != int16(errors.NotController) || sealed.ResponseData != nil {
-		t.Errorf("NOT_CONTROLLER inside is %+v outside", sealed)
+		t.Errorf("inner NOT_CONTROLLER: got envelope %+v", sealed)
 	}
 }
 
@@ -217,12 +216,12 @@ func TestHandlers(t *testing.T) {
 		t.Error(missing)
 	}
 	for name, bind := range map[string]func(){
-		"twice":          func() { h.Bind(63, "") },
-		"broker's API":   func() { h.Bind(0, "") },
-		"unknown":        func() { h.Bind(999, "") },
-		"unknown to us":  func() { h.BindVersions(62, 0, 99, "") },
-		"the listener's": func() { h.Bind(KeySASLHandshake, "") },
-		"no version":     func() { NewHandlers[string](Broker).Bind(4, "") },
+		"twice":                func() { h.Bind(63, "") },
+		"a broker API":         func() { h.Bind(0, "") },
+		"unknown":              func() { h.Bind(999, "") },
+		"unsupported versions": func() { h.BindVersions(62, 0, 99, "") },
+		"a built-in API":       func() { h.Bind(KeySASLHandshake, "") },
+		"a removed API":        func() { NewHandlers[string](Broker).Bind(4, "") },
 	} {
 		func() {
 			defer func() {
@@ -270,7 +269,7 @@ func TestAPIVersions(t *testing.T) {
 	b := NewHandlers[int](Broker)
 	b.Bind(0, 0)
 	if k := b.APIVersions(kmsg.NewPtrApiVersionsRequest(), f).ApiKeys[0]; k.MinVersion != 0 || k.MaxVersion != 13 {
-		t.Errorf("Produce is announced as %+v", k)
+		t.Errorf("Produce is advertised as %+v", k)
 	}
 	if fb := APIVersionsFallback(); fb.Version != 0 || fb.ErrorCode != int16(errors.UnsupportedVersion) || len(fb.ApiKeys) != 1 ||
 		fb.ApiKeys[0].MaxVersion != 5 {
@@ -278,16 +277,16 @@ func TestAPIVersions(t *testing.T) {
 	}
 }
 
-// TestWhomClientsMean: from version 5 on a client may name the cluster and the node that it means, both or
-// neither, and is told where it has reached another one.
-func TestWhomClientsMean(t *testing.T) {
+// TestAPIVersionsDetectsMisrouting checks that, from version 5, a client may specify both the expected cluster ID and node ID, or neither, and
+// receives an error if it has reached a different node.
+func TestAPIVersionsDetectsMisrouting(t *testing.T) {
 	h := NewHandlers[int](Broker)
 	for _, c := range []struct {
-		version       int16
-		cluster       string // "" is null
-		node          int32
-		want          errors.Code
-		ofControllers errors.Code // who say not who they are
+		version          int16
+		cluster          string // "" means null
+		node             int32
+		want             errors.Code
+		wantOnController errors.Code // controllers do not set Features.ClusterID
 	}{
 		{5, "", -1, errors.None, errors.None},
 		{5, "here", 3, errors.None, errors.None},
@@ -306,8 +305,8 @@ func TestWhomClientsMean(t *testing.T) {
 		if errors.Code(resp.ErrorCode) != c.want || (len(resp.ApiKeys) == 0) != (c.want != errors.None) {
 			t.Errorf("%+v: %+v", c, resp)
 		}
-		if code := h.APIVersions(req, Features{}).ErrorCode; errors.Code(code) != c.ofControllers {
-			t.Errorf("%+v: a controller answers %d", c, code)
+		if code := h.APIVersions(req, Features{}).ErrorCode; errors.Code(code) != c.wantOnController {
+			t.Errorf("%+v: got error code %d from a controller", c, code)
 		}
 	}
 }

@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// apacheBuilder holds the records of testdata/codecs.bin: kind 0 are 100 that
-// compress well and fill more than one block of snappy and lz4, kind 1 are 3 of
-// noise, in a transaction.
+// apacheBuilder returns a builder with the records of testdata/codecs.bin. Kind 0 is 100 compressible records that fill more than one snappy or lz4
+// block. Kind 1 is 3 records of random bytes in a transaction.
 func apacheBuilder(c Compression, kind int) *Builder {
 	b := NewBuilder(c)
 	n, size := 100, 900
@@ -46,10 +45,9 @@ func apacheValue(i, size, kind int) []byte {
 	return v
 }
 
-// TestApachesBuilder: what Apache's own builder made with every codec and level
-// passes validation and inflates to the bytes that ours makes of the same records;
-// without compression the two make the same batch.
-func TestApachesBuilder(t *testing.T) {
+// TestReadsApacheKafkaBatches checks that batches built by Apache Kafka with every codec and level pass validation, and decompress to the bytes that
+// Builder produces for the same records. Uncompressed batches must be identical.
+func TestReadsApacheKafkaBatches(t *testing.T) {
 	data, err := os.ReadFile("testdata/codecs.bin")
 	if err != nil {
 		t.Fatal(err)
@@ -61,7 +59,7 @@ func TestApachesBuilder(t *testing.T) {
 		}
 		want := apacheBuilder(Compression{}, n%2).AppendTo(nil, 0, 5)
 		if n < 2 && !bytes.Equal(v, want) {
-			t.Errorf("batch %d is\n%x, we make\n%x", n, v[:200], want[:200])
+			t.Errorf("batch %d: Apache Kafka built\n%x, Builder built\n%x", n, v[:200], want[:200])
 		}
 		got, err := v.AppendInflated(nil, 1<<20)
 		if err != nil || !bytes.Equal(got, want[HeaderSize:]) {
@@ -73,6 +71,6 @@ func TestApachesBuilder(t *testing.T) {
 		n++
 	}
 	if n != 20 {
-		t.Errorf("%d batches", n)
+		t.Errorf("got %d batches, want 20", n)
 	}
 }

@@ -1,31 +1,27 @@
-// Package batch reads and builds Kafka record batches of format v2 (magic 2,
-// DefaultRecordBatch in Apache Kafka).
+// Package batch reads and builds Kafka record batches of format v2 (magic 2, DefaultRecordBatch in Apache Kafka).
 //
-// Everything that is stored or sent as "records" is a string of such batches:
-// the metadata log, its snapshots, partition logs, and the record fields of
-// Produce and Fetch. The package is a leaf: it works on bytes that its caller
-// owns, never copies them to read them, and never trusts them. It has no state
-// but pools of the codecs' tables.
+// All records that are stored or sent are a sequence of such batches: the metadata log, its snapshots, partition logs, and the record fields of
+// Produce and Fetch. This is a leaf package. It reads bytes that the caller owns, without copying them, and treats them as untrusted. Its only state
+// is the pools of codec tables.
 //
-// Header, big endian, 61 bytes:
+// The header is 61 bytes, big endian:
 //
 //	 0 baseOffset            int64
 //	 8 batchLength           int32   bytes after this field
 //	12 partitionLeaderEpoch  int32
 //	16 magic                 int8    2
-//	17 crc                   uint32  CRC-32C of byte 21 to the end
+//	17 crc                   uint32  CRC-32C from byte 21 to the end
 //	21 attributes            int16
 //	23 lastOffsetDelta       int32
-//	27 baseTimestamp         int64   ms since the epoch
+//	27 baseTimestamp         int64   ms since the Unix epoch
 //	35 maxTimestamp          int64
-//	43 producerId            int64   -1 where unused, as the two that follow
+//	43 producerId            int64   -1 if unused, as are the next two fields
 //	51 producerEpoch         int16
 //	53 baseSequence          int32
 //	57 recordsCount          int32
 //	61 records
 //
-// baseOffset and partitionLeaderEpoch lie before the CRC's range, so that a
-// leader may stamp a batch without touching its checksum (Restamp).
+// The CRC does not cover baseOffset and partitionLeaderEpoch, so a leader can set them without recomputing the checksum (Restamp).
 package batch
 
 import (
@@ -39,19 +35,17 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Sizes of the format, in bytes.
+// Size constants, in bytes.
 const (
-	// HeaderSize is the size of a batch without records, and so of the smallest
-	// batch.
+	// HeaderSize is the size of the batch header, which is also the size of an empty batch.
 	HeaderSize = 61
-	// LogOverhead is what precedes the bytes that batchLength counts.
+	// LogOverhead is the size of the baseOffset and batchLength fields, which batchLength does not count.
 	LogOverhead = 12
-	// MaxMetadataSize bounds one batch of the metadata log
-	// (KafkaRaftClient.MAX_BATCH_SIZE_BYTES); a broker refuses a longer one.
+	// MaxMetadataSize is the maximum size of a metadata log batch (KafkaRaftClient.MAX_BATCH_SIZE_BYTES). Brokers reject larger batches.
 	MaxMetadataSize = 8 << 20
 )
 
-// Places of the header's fields.
+// Byte offsets of the header fields.
 const (
 	offBaseOffset    = 0
 	offLength        = 8
@@ -79,32 +73,27 @@ const (
 )
 
 var (
-	// ErrShort marks bytes that end before the batch does: the torn tail of a
-	// file, or the cut end of a fetch response.
-	ErrShort = errors.New("batch is cut short")
-	// ErrCorrupt marks bytes that no writer of the format produces, or whose
-	// checksum does not match.
+	// ErrShort means that the data ends in the middle of a batch, as after a torn write or at the end of a fetch response.
+	ErrShort = errors.New("batch is truncated")
+	// ErrCorrupt means that a batch is malformed or its checksum does not match.
 	ErrCorrupt = errors.New("batch is corrupt")
-	// ErrMagic marks a batch of the formats before v2, which is not read here.
-	ErrMagic = errors.New("batch is not of format v2")
-	// ErrCompressed is what Records of a compressed batch gives: RecordsIn walks
-	// what AppendInflated made of it.
+	// ErrMagic means that a batch has a format other than v2, which this package does not read.
+	ErrMagic = errors.New("batch format is not v2")
+	// ErrCompressed is returned by Records for a compressed batch. Decompress the batch with AppendInflated and iterate with RecordsIn instead.
 	ErrCompressed = errors.New("batch is compressed")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// View is the bytes of exactly one batch. It does not own them: it is valid as
-// long as they are not changed. Only Next and All make one; its header has been
-// validated there, so the accessors cannot fail. Its CRC has not been checked.
+// View is the bytes of exactly one batch. It does not own them and is valid only while they are unchanged. Only Next and All create a View. They
+// validate its header, so the accessors cannot fail, but they do not verify its CRC.
 type View []byte
 
-// Next returns the first batch of data and the bytes after it. It reads only
-// the header. It fails with ErrShort, ErrMagic or ErrCorrupt, and never looks
-// further than data reaches, whatever the header declares.
+// Next returns the first batch in data and the remaining bytes. It reads only the header, and fails with ErrShort, ErrMagic or ErrCorrupt. It never
+// reads past the end of data, regardless of the declared length.
 func Next(data []byte) (v View, rest []byte, err error) {
 	if len(data) < LogOverhead {
-		return nil, data, fmt.Errorf("%w: %d bytes instead of a %d byte header", ErrShort, len(data), HeaderSize)
+		return nil, data, fmt.Errorf("%w: got %d bytes, but the header needs %d", ErrShort, len(data), HeaderSize)
 	}
 	base := int64(binary.BigEndian.Uint64(data[offBaseOffset:]))
 	length := int64(int32(binary.BigEndian.Uint32(data[offLength:])))
@@ -112,7 +101,7 @@ func Next(data []byte) (v View, rest []byte, err error) {
 		return nil, data, fmt.Errorf("%w: magic %d at offset %d", ErrMagic, data[offMagic], base)
 	}
 	if length < HeaderSize-LogOverhead {
-		return nil, data, fmt.Errorf("%w: declared length %d at offset %d is below the smallest batch", ErrCorrupt, length, base)
+		return nil, data, fmt.Errorf("%w: declared length %d at offset %d is less than the minimum batch length", ErrCorrupt, length, base)
 	}
 	if int64(len(data)) < LogOverhead+length {
 		return nil, data, fmt.Errorf("%w: %d of %d bytes at offset %d", ErrShort, len(data), LogOverhead+length, base)
@@ -125,9 +114,8 @@ func Next(data []byte) (v View, rest []byte, err error) {
 	return v, data[end:], nil
 }
 
-// All iterates over a string of whole batches. At the first bytes that are no
-// batch it yields their error and stops; a batch before them has been yielded.
-// The walk takes at most len(data)/HeaderSize steps.
+// All iterates over a sequence of batches. If it reaches bytes that are not a valid batch, it yields the error and stops. It takes at most
+// len(data)/HeaderSize steps.
 func All(data []byte) iter.Seq2[View, error] {
 	return func(yield func(View, error) bool) {
 		for len(data) > 0 {
@@ -148,11 +136,10 @@ func (v View) validateHeader() error {
 	if base < 0 || delta < 0 || int64(base) > math.MaxInt64-1-int64(delta) {
 		return fmt.Errorf("%w: base offset %d with last offset delta %d", ErrCorrupt, base, delta)
 	}
-	// A compacted batch may hold fewer records than offsets, never more. The
-	// smallest record is 7 bytes, but 1 is bound enough here and holds for
-	// compressed batches, too, once they are inflated.
+	// A compacted batch may have fewer records than offsets, but never more. The count is not checked against the batch size here, because the records
+	// may be compressed.
 	if count := v.Count(); count < 0 || int64(count) > int64(delta)+1 {
-		return fmt.Errorf("%w: %d records over %d offsets at offset %d", ErrCorrupt, count, int64(delta)+1, base)
+		return fmt.Errorf("%w: %d records for a range of %d offsets at offset %d", ErrCorrupt, count, int64(delta)+1, base)
 	}
 	return nil
 }
@@ -161,29 +148,29 @@ func (v View) i32(at int) int32 { return int32(binary.BigEndian.Uint32(v[at:])) 
 func (v View) i64(at int) int64 { return int64(binary.BigEndian.Uint64(v[at:])) }
 func (v View) i16(at int) int16 { return int16(binary.BigEndian.Uint16(v[at:])) }
 
-// Size is the batch's whole length in bytes.
+// Size returns the total size of the batch in bytes.
 func (v View) Size() int { return len(v) }
 
-// BaseOffset is the offset of the first record.
+// BaseOffset returns the offset of the first record.
 func (v View) BaseOffset() kafka.Offset { return kafka.Offset(v.i64(offBaseOffset)) }
 
 func (v View) lastOffsetDelta() int32 { return v.i32(offLastDelta) }
 
-// LastOffset is the offset of the last record (inclusive).
+// LastOffset returns the offset of the last record (inclusive).
 func (v View) LastOffset() kafka.Offset {
 	return v.BaseOffset() + kafka.Offset(v.lastOffsetDelta())
 }
 
-// EndOffset is the offset after the last record (exclusive).
+// EndOffset returns the offset after the last record (exclusive).
 func (v View) EndOffset() kafka.Offset { return v.LastOffset() + 1 }
 
-// Epoch is the epoch of the leader that appended the batch.
+// Epoch returns the epoch of the leader that appended the batch.
 func (v View) Epoch() kafka.LeaderEpoch { return kafka.LeaderEpoch(v.i32(offEpoch)) }
 
-// Attributes is the raw attributes field.
+// Attributes returns the raw attributes field.
 func (v View) Attributes() int16 { return v.i16(offAttributes) }
 
-// Compression is the number of the codec of the records.
+// Compression returns the ID of the batch's compression codec.
 func (v View) Compression() int8 { return int8(v.Attributes() & attrCompression) }
 
 // Control reports whether the batch holds control records.
@@ -195,33 +182,32 @@ func (v View) Transactional() bool { return v.Attributes()&attrTransactional != 
 // LogAppendTime reports whether MaxTimestamp is the broker's append time.
 func (v View) LogAppendTime() bool { return v.Attributes()&attrLogAppendTime != 0 }
 
-// BaseTimestamp is what the records' timestamp deltas are added to, in ms.
+// BaseTimestamp returns the timestamp, in milliseconds, to which the records' timestamp deltas are added.
 func (v View) BaseTimestamp() int64 { return v.i64(offBaseTimestamp) }
 
-// MaxTimestamp is the largest timestamp of the records, in ms.
+// MaxTimestamp returns the largest record timestamp, in milliseconds.
 func (v View) MaxTimestamp() int64 { return v.i64(offMaxTimestamp) }
 
-// ProducerID is the idempotent producer's id, or -1.
+// ProducerID returns the idempotent producer's ID, or -1.
 func (v View) ProducerID() kafka.ProducerID { return kafka.ProducerID(v.i64(offProducerID)) }
 
-// ProducerEpoch is the idempotent producer's epoch, or -1.
+// ProducerEpoch returns the idempotent producer's epoch, or -1.
 func (v View) ProducerEpoch() int16 { return v.i16(offProducerEpoch) }
 
-// BaseSequence is the producer's sequence number of the first record, or -1.
+// BaseSequence returns the producer's sequence number for the first record, or -1.
 func (v View) BaseSequence() int32 { return v.i32(offBaseSequence) }
 
-// Count is the declared number of records.
+// Count returns the declared number of records.
 func (v View) Count() int32 { return v.i32(offCount) }
 
-// CRC is the stored checksum.
+// CRC returns the stored checksum.
 func (v View) CRC() uint32 { return binary.BigEndian.Uint32(v[offCRC:]) }
 
-// CheckCRC compares the stored checksum with that of the bytes; it fails with
-// ErrCorrupt. It covers everything but baseOffset, batchLength,
+// CheckCRC verifies the stored checksum and returns ErrCorrupt on a mismatch. The checksum covers everything except baseOffset, batchLength,
 // partitionLeaderEpoch and magic.
 func (v View) CheckCRC() error {
 	if sum := crc32.Checksum(v[offAttributes:], castagnoli); sum != v.CRC() {
-		return fmt.Errorf("%w: checksum of the batch at offset %d is %08x, stored is %08x",
+		return fmt.Errorf("%w: checksum of the batch at offset %d is %08x, but the stored checksum is %08x",
 			ErrCorrupt, v.BaseOffset(), sum, v.CRC())
 	}
 	return nil

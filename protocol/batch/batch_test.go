@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// goldenFiles are segment files that Apache Kafka wrote.
+// goldenFiles returns segment files written by Apache Kafka, keyed by path.
 func goldenFiles(t testing.TB, pattern string) map[string][]byte {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join("testdata/golden", pattern, "*.log"))
@@ -48,7 +48,7 @@ func TestGoldenWalk(t *testing.T) {
 				t.Fatalf("%s: %v", name, err)
 			}
 			if v.BaseOffset() != next {
-				t.Fatalf("%s: batch at %d instead of %d", name, v.BaseOffset(), next)
+				t.Fatalf("%s: got a batch at offset %d, want %d", name, v.BaseOffset(), next)
 			}
 			next = v.EndOffset()
 			size += v.Size()
@@ -63,20 +63,19 @@ func TestGoldenWalk(t *testing.T) {
 					t.Fatalf("%s: compressed batch at %d: %v", name, v.BaseOffset(), it.Err())
 				}
 			case it.Err() != nil || n != v.Count():
-				t.Fatalf("%s: %d of %d records: %v", name, n, v.Count(), it.Err())
+				t.Fatalf("%s: read %d of %d records: %v", name, n, v.Count(), it.Err())
 			}
 		}
 		if size != len(data) {
-			t.Fatalf("%s: walked %d of %d bytes", name, size, len(data))
+			t.Fatalf("%s: read %d of %d bytes", name, size, len(data))
 		}
 		if topic := strings.Contains(name, "-topic") && next < 50; topic && compressed == 0 {
-			t.Fatalf("%s: has no compressed batch", name)
+			t.Fatalf("%s has no compressed batch", name)
 		}
 	}
 }
 
-// TestGoldenRebuild builds every metadata batch of Apache's again from its
-// parts and wants the same bytes.
+// TestGoldenRebuild rebuilds every metadata batch written by Apache Kafka from its records, and checks that the bytes are identical.
 func TestGoldenRebuild(t *testing.T) {
 	for _, dirs := range []string{"*-main", "*-old", "*-small"} {
 		for name, data := range goldenFiles(t, dirs) {
@@ -113,7 +112,7 @@ func rebuild(t testing.TB, dst []byte, v View) []byte {
 		return AppendControl(dst, v.BaseOffset(), v.Epoch(), v.BaseTimestamp(), controls)
 	}
 	if got := DataSize(values); got != v.Size() {
-		t.Fatalf("DataSize %d, batch at %d has %d", got, v.BaseOffset(), v.Size())
+		t.Fatalf("DataSize returned %d, but the batch at offset %d has %d bytes", got, v.BaseOffset(), v.Size())
 	}
 	return AppendData(dst, v.BaseOffset(), v.Epoch(), v.BaseTimestamp(), values)
 }
@@ -140,7 +139,7 @@ func TestGoldenTopicRecords(t *testing.T) {
 		}
 	}
 	if headers == 0 || nullValues == 0 || nullKeys == 0 {
-		t.Fatalf("headers %d, null values %d, null keys %d", headers, nullValues, nullKeys)
+		t.Fatalf("got %d headers, %d null values and %d null keys, want at least one of each", headers, nullValues, nullKeys)
 	}
 }
 
@@ -153,7 +152,7 @@ func TestRestampKeepsChecksum(t *testing.T) {
 	}
 	Restamp(v, 77, 9)
 	if !bytes.Equal(b, want) {
-		t.Fatalf("restamped\n%x, built\n%x", b, want)
+		t.Fatalf("got restamped batch\n%x, want\n%x", b, want)
 	}
 	if err := v.CheckCRC(); err != nil {
 		t.Fatal(err)
@@ -172,9 +171,9 @@ func TestNextErrors(t *testing.T) {
 		want error
 	}{
 		{"empty", nil, ErrShort},
-		{"half a length", good[:11], ErrShort},
+		{"truncated length", good[:11], ErrShort},
 		{"header only", good[:HeaderSize], ErrShort},
-		{"last byte gone", good[:len(good)-1], ErrShort},
+		{"last byte missing", good[:len(good)-1], ErrShort},
 		{"zeroes", make([]byte, 200), ErrMagic},
 		{"magic 1", edit(func(b []byte) { b[offMagic] = 1 }), ErrMagic},
 		{"magic 3", edit(func(b []byte) { b[offMagic] = 3 }), ErrMagic},
@@ -185,12 +184,12 @@ func TestNextErrors(t *testing.T) {
 		{"negative count", put32(offCount, -1), ErrCorrupt},
 		{"count above delta", put32(offCount, 2), ErrCorrupt},
 		{"negative base", edit(func(b []byte) { b[0] = 0x80 }), ErrCorrupt},
-		{"base at the end", edit(func(b []byte) {
+		{"base offset overflow", edit(func(b []byte) {
 			binary.BigEndian.PutUint64(b, 1<<63-1)
 		}), ErrCorrupt},
 	} {
 		if _, _, err := Next(tc.data); !errors.Is(err, tc.want) {
-			t.Errorf("%s: %v, want %v", tc.name, err, tc.want)
+			t.Errorf("%s: got %v, want %v", tc.name, err, tc.want)
 		}
 	}
 	for i := offAttributes; i < len(good); i++ {
@@ -201,8 +200,7 @@ func TestNextErrors(t *testing.T) {
 	}
 }
 
-// TestMetadataRules breaks one rule at a time. The raw record bodies here are
-// written out by hand on purpose: no builder makes them.
+// TestMetadataRules violates one rule at a time. The records are written as raw bytes because no builder produces them.
 func TestMetadataRules(t *testing.T) {
 	raw := func(control bool, count int, records ...byte) View {
 		attributes := uint16(0)
@@ -224,27 +222,27 @@ func TestMetadataRules(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		view View
-		want string // a part of the error
+		want string // substring of the error
 	}{
 		{"good", raw(false, 1, 14, 0, 0, 0, 1, 2, 7, 0), ""},
 		{"good control", raw(true, 1, 16, 0, 0, 0, 2, 7, 2, 7, 0), ""},
-		{"key in data", raw(false, 1, 16, 0, 0, 0, 2, 7, 2, 7, 0), "a key in a data record"},
-		{"empty key in data", raw(false, 1, 14, 0, 0, 0, 0, 2, 7, 0), "a key in a data record"},
+		{"key in data", raw(false, 1, 16, 0, 0, 0, 2, 7, 2, 7, 0), "data record has a key"},
+		{"empty key in data", raw(false, 1, 14, 0, 0, 0, 0, 2, 7, 0), "data record has a key"},
 		{"null value", raw(false, 1, 12, 0, 0, 0, 1, 1, 0), "no value"},
 		{"empty value", raw(false, 1, 12, 0, 0, 0, 1, 0, 0), "no value"},
 		{"no key in control", raw(true, 1, 14, 0, 0, 0, 1, 2, 7, 0), "no key"},
-		{"timestamp delta", raw(false, 1, 14, 0, 2, 0, 1, 2, 7, 0), "timestamp delta 1"},
+		{"timestamp delta", raw(false, 1, 14, 0, 2, 0, 1, 2, 7, 0), "timestamp delta is 1"},
 		{"headers", raw(false, 1, 18, 0, 0, 0, 1, 2, 7, 2, 0, 1), "1 headers"},
 		{"length 0", raw(false, 1, 0), "record length 0"},
-		{"length over the end", raw(false, 1, 100, 0, 0), "record length 50"},
-		{"value over the end", raw(false, 1, 14, 0, 0, 0, 1, 100, 7, 0), "over the record's end"},
-		{"value length -2", raw(false, 1, 14, 0, 0, 0, 1, 3, 7, 0), "over the record's end"},
+		{"length past the end", raw(false, 1, 100, 0, 0), "record length 50"},
+		{"value past the end", raw(false, 1, 14, 0, 0, 0, 1, 100, 7, 0), "past the end of the record"},
+		{"value length -2", raw(false, 1, 14, 0, 0, 0, 1, 3, 7, 0), "past the end of the record"},
 		{"byte after headers", raw(false, 1, 16, 0, 0, 0, 1, 2, 7, 0, 0), "1 bytes after the record's headers"},
 		{"byte after records", raw(false, 1, 14, 0, 0, 0, 1, 2, 7, 0, 0), "1 bytes after the last record"},
 		{"missing record", raw(false, 2, 14, 0, 0, 0, 1, 2, 7, 0), "record length 0"},
 		{"offset delta", raw(false, 1, 14, 0, 0, 2, 1, 2, 7, 0), "offset delta 1"},
 		{"compressed", compressed, "compressed"},
-		{"gap", gap, "1 records over 2 offsets"},
+		{"gap", gap, "1 records for a range of 2 offsets"},
 	} {
 		it := tc.view.MetadataRecords()
 		for it.Next() {
@@ -253,14 +251,14 @@ func TestMetadataRules(t *testing.T) {
 		case tc.want == "" && err != nil:
 			t.Errorf("%s: %v", tc.name, err)
 		case tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)):
-			t.Errorf("%s: %v, want %q", tc.name, err, tc.want)
+			t.Errorf("%s: got %v, want %q", tc.name, err, tc.want)
 		case err != nil && !strings.Contains(err.Error(), "offset 100"):
-			t.Errorf("%s: %v does not name the offset", tc.name, err)
+			t.Errorf("%s: error %v does not include the offset", tc.name, err)
 		}
 	}
 }
 
-func TestBuildersRefuseEmpty(t *testing.T) {
+func TestBuildersPanicOnEmptyInput(t *testing.T) {
 	for name, build := range map[string]func(){
 		"no values":     func() { AppendData(nil, 0, 0, 0, nil) },
 		"empty value":   func() { AppendData(nil, 0, 0, 0, [][]byte{{}}) },
@@ -270,7 +268,7 @@ func TestBuildersRefuseEmpty(t *testing.T) {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Errorf("%s: no panic", name)
+					t.Errorf("%s did not panic", name)
 				}
 			}()
 			build()
@@ -286,7 +284,7 @@ func TestBuildThenRead(t *testing.T) {
 		prefix := []byte("before")
 		b := AppendData(prefix, base, epoch, 42, values)
 		if !bytes.HasPrefix(b, prefix) || len(b)-len(prefix) != DataSize(values) {
-			t.Fatalf("size %d, DataSize %d", len(b)-len(prefix), DataSize(values))
+			t.Fatalf("got size %d, but DataSize returned %d", len(b)-len(prefix), DataSize(values))
 		}
 		v, rest, err := Next(b[len(prefix):])
 		if err != nil || len(rest) != 0 || v.CheckCRC() != nil {
@@ -302,7 +300,7 @@ func TestBuildThenRead(t *testing.T) {
 			}
 		}
 		if it.Next() || it.Err() != nil {
-			t.Fatalf("end: %v", it.Err())
+			t.Fatalf("after the last record: %v", it.Err())
 		}
 	})
 }
@@ -329,14 +327,13 @@ func FuzzWalk(f *testing.F) {
 			checkMetadataRebuild(t, v)
 		}
 		if walked > len(data) {
-			t.Fatalf("walked %d bytes of %d", walked, len(data))
+			t.Fatalf("read %d bytes from %d bytes of input", walked, len(data))
 		}
 	})
 }
 
-// checkMetadataRebuild rebuilds a batch that reads as a metadata batch; where
-// its header is of the form that Apache writes and its varints are the
-// shortest, the bytes are the same.
+// checkMetadataRebuild rebuilds a valid metadata batch that has default attributes and minimal varints, and checks that the result is a valid batch
+// with the same record count.
 func checkMetadataRebuild(t *testing.T, v View) {
 	var values [][]byte
 	it := v.MetadataRecords()
@@ -348,7 +345,7 @@ func checkMetadataRebuild(t *testing.T, v View) {
 	}
 	b := AppendData(nil, v.BaseOffset(), v.Epoch(), v.BaseTimestamp(), values)
 	if got, _, err := Next(b); err != nil || got.CheckCRC() != nil || got.Count() != v.Count() {
-		t.Fatalf("rebuilt batch does not read: %v", err)
+		t.Fatalf("rebuilt batch is invalid: %v", err)
 	}
 }
 
@@ -381,7 +378,7 @@ func walkAll(data []byte) (records int) {
 func TestWalkDoesNotAllocate(t *testing.T) {
 	data := goldenFiles(t, "4.3.1-main")["testdata/golden/4.3.1-main/00000000000000000000.log"]
 	if n := testing.AllocsPerRun(10, func() { walkAll(data) }); n != 0 {
-		t.Fatalf("%v allocations per walk", n)
+		t.Fatalf("got %v allocations per iteration, want 0", n)
 	}
 	byRange := func() {
 		for v, err := range All(data) {
@@ -391,7 +388,7 @@ func TestWalkDoesNotAllocate(t *testing.T) {
 		}
 	}
 	if n := testing.AllocsPerRun(10, byRange); n != 0 {
-		t.Fatalf("%v allocations per range", n)
+		t.Fatalf("got %v allocations per range over All, want 0", n)
 	}
 }
 
@@ -407,6 +404,6 @@ func BenchmarkAppendData(b *testing.B) {
 		dst = AppendData(dst[:0], 1, 1, 1, values)
 	}
 	if crc32.Checksum(dst[offAttributes:], castagnoli) != View(dst).CRC() {
-		b.Fatal("bad batch")
+		b.Fatal("checksum mismatch")
 	}
 }

@@ -9,19 +9,16 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// ControlRecord is the key and value of one control record, both encoded and
-// not empty.
+// ControlRecord holds the encoded key and value of a control record. Neither may be empty.
 type ControlRecord struct {
 	Key, Value []byte
 }
 
-// AppendData appends one batch of metadata records to dst and returns the
-// longer slice. The bytes are those of Apache's BatchBuilder: no compression,
-// create time, no producer, one timestamp for all records, null keys.
+// AppendData appends one batch of metadata records to dst and returns the extended slice. The encoding matches Apache Kafka's BatchBuilder: no
+// compression, CreateTime, no producer, one timestamp for all records, and null keys.
 //
-// It panics when there are no values or one is empty: no reader accepts that,
-// and a value that is encoded has at least its frame. Whoever groups records
-// keeps DataSize within MaxMetadataSize.
+// AppendData panics if values is empty or contains an empty value. Readers reject such batches, and an encoded record always contains at least its
+// framing. The caller must keep DataSize within MaxMetadataSize.
 func AppendData(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, timestampMs int64, values [][]byte) []byte {
 	if len(values) == 0 {
 		panic(fmt.Sprintf("batch: no records for the batch at offset %d", base))
@@ -37,9 +34,8 @@ func AppendData(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, timestam
 	return seal(dst, start)
 }
 
-// AppendControl appends one batch of control records to dst, with the bytes of
-// Apache's MemoryRecordsBuilder: attributes 0x20, otherwise as AppendData. It
-// panics when there are no records or a key or value is empty.
+// AppendControl is like AppendData, but appends a batch of control records (attributes 0x20) as Apache Kafka's MemoryRecordsBuilder encodes it. It
+// panics if there are no records or if a key or value is empty.
 func AppendControl(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, timestampMs int64, records []ControlRecord) []byte {
 	if len(records) == 0 {
 		panic(fmt.Sprintf("batch: no control records for the batch at offset %d", base))
@@ -55,7 +51,7 @@ func AppendControl(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, times
 	return seal(dst, start)
 }
 
-// DataSize is the size in bytes of the batch that AppendData makes of values.
+// DataSize returns the size in bytes of the batch that AppendData builds from values.
 func DataSize(values [][]byte) int {
 	size := HeaderSize
 	for i, value := range values {
@@ -64,15 +60,13 @@ func DataSize(values [][]byte) int {
 	return size
 }
 
-// RecordSize is the size in bytes of the index-th data record of a batch, with
-// a value of valueLen bytes.
+// RecordSize returns the size in bytes of the data record at the given index of a batch, with a value of valueLen bytes.
 func RecordSize(index, valueLen int) int {
 	body := recordBodySize(index, -1, valueLen)
 	return varintSize(int64(body)) + body
 }
 
-// Restamp writes another base offset and leader epoch into the one batch that
-// b holds, in place; the checksum stays right because it does not cover them.
+// Restamp overwrites the base offset and leader epoch of b in place. The checksum remains valid because it does not cover these fields.
 func Restamp(b View, base kafka.Offset, epoch kafka.LeaderEpoch) {
 	binary.BigEndian.PutUint64(b[offBaseOffset:], uint64(base))
 	binary.BigEndian.PutUint32(b[offEpoch:], uint32(epoch))
@@ -81,15 +75,15 @@ func Restamp(b View, base kafka.Offset, epoch kafka.LeaderEpoch) {
 func appendHeader(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, attributes uint16, count int, timestampMs int64) []byte {
 	be := binary.BigEndian
 	dst = be.AppendUint64(dst, uint64(base))
-	dst = be.AppendUint32(dst, 0) // length: seal
+	dst = be.AppendUint32(dst, 0) // length, set by seal
 	dst = be.AppendUint32(dst, uint32(epoch))
 	dst = append(dst, magicV2)
-	dst = be.AppendUint32(dst, 0) // CRC: seal
+	dst = be.AppendUint32(dst, 0) // CRC, set by seal
 	dst = be.AppendUint16(dst, attributes)
 	dst = be.AppendUint32(dst, uint32(count-1))
 	dst = be.AppendUint64(dst, uint64(timestampMs))
 	dst = be.AppendUint64(dst, uint64(timestampMs))
-	dst = be.AppendUint64(dst, math.MaxUint64) // no producer id
+	dst = be.AppendUint64(dst, math.MaxUint64) // no producer ID
 	dst = be.AppendUint16(dst, math.MaxUint16) // no producer epoch
 	dst = be.AppendUint32(dst, math.MaxUint32) // no sequence
 	return be.AppendUint32(dst, uint32(count))
@@ -99,7 +93,7 @@ func appendHeader(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, attrib
 func seal(dst []byte, start int) []byte {
 	b := dst[start:]
 	if len(b)-LogOverhead > math.MaxInt32 {
-		panic(fmt.Sprintf("batch: %d bytes do not fit a batch", len(b)))
+		panic(fmt.Sprintf("batch: %d bytes exceed the maximum batch size", len(b)))
 	}
 	binary.BigEndian.PutUint32(b[offLength:], uint32(len(b)-LogOverhead))
 	binary.BigEndian.PutUint32(b[offCRC:], crc32.Checksum(b[offAttributes:], castagnoli))
@@ -126,7 +120,7 @@ func recordBodySize(index, keyLen, valueLen int) int {
 		varintSize(int64(valueLen)) + valueLen + 1
 }
 
-// varintSize is the number of bytes of the zig-zag varint of x.
+// varintSize returns the size of x as a zig-zag varint.
 func varintSize(x int64) int {
 	u := uint64(x)<<1 ^ uint64(x>>63)
 	n := 1

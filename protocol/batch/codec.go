@@ -5,11 +5,10 @@ import (
 	"math"
 )
 
-// Codec is the compression of a batch's records, bits 0 to 2 of its attributes
-// (CompressionType in Apache Kafka).
+// Codec is the compression codec of a batch, stored in bits 0 to 2 of its attributes (CompressionType in Apache Kafka).
 type Codec int8
 
-// The codecs. 5 to 7 are undefined.
+// The codecs. The values 5 to 7 are undefined.
 const (
 	None Codec = iota
 	Gzip
@@ -18,8 +17,7 @@ const (
 	Zstd
 )
 
-// codecNames are the names of CompressionType.forName, as clients configure them
-// and tools print them.
+// codecNames holds the codec names that clients configure and tools print (CompressionType.forName).
 var codecNames = [...]string{"none", "gzip", "snappy", "lz4", "zstd"}
 
 // String returns the name that clients and tools use; None is "none".
@@ -33,29 +31,26 @@ func (c Codec) String() string {
 // Valid reports whether the codec is defined.
 func (c Codec) Valid() bool { return c >= None && int(c) < len(codecNames) }
 
-// Codec is the codec of v's records.
+// Codec returns the compression codec of v.
 func (v View) Codec() Codec { return Codec(v.Compression()) }
 
-// DefaultLevel stands for the level that Apache Kafka takes where none is
-// configured: -1 for gzip, 9 for lz4 (which means its fast compressor, not the
-// ninth level) and 3 for zstd.
+// DefaultLevel selects Apache Kafka's default level for a codec: -1 for gzip, 9 for lz4 and 3 for zstd. For lz4, 9 selects the fast compressor rather
+// than the ninth level.
 const DefaultLevel = math.MinInt32
 
-// Compression is how to compress: a codec and its level. The zero value is no
-// compression. Levels are those of compression.gzip.level (-1, 1 to 9),
-// compression.lz4.level (1 to 17) and compression.zstd.level (-131072 to 22);
-// others are taken as the nearest one. None and Snappy have no level.
+// Compression is a codec and a compression level. The zero value means no compression. The valid levels are the same as for compression.gzip.level
+// (-1, 1 to 9), compression.lz4.level (1 to 17) and compression.zstd.level (-131072 to 22). Other values are mapped to the nearest valid level. None
+// and Snappy have no level.
 type Compression struct {
 	Codec Codec
 	Level int
 }
 
-// Default returns the compression of a codec at DefaultLevel.
+// Default returns the Compression for c at DefaultLevel.
 func (c Codec) Default() Compression { return Compression{Codec: c, Level: DefaultLevel} }
 
-// ParseCompressionType reads a value of the topic key compression.type
-// (BrokerCompressionType): a codec's name, "uncompressed", or "producer", for
-// which keep is true: batches stay as their producer compressed them.
+// ParseCompressionType parses the topic config compression.type (BrokerCompressionType), which is a codec name, "uncompressed" or "producer". For
+// "producer", keep is true, which means that batches keep the producer's compression.
 func ParseCompressionType(name string) (c Codec, keep bool, err error) {
 	switch name {
 	case "producer":
@@ -68,5 +63,5 @@ func ParseCompressionType(name string) (c Codec, keep bool, err error) {
 			return Codec(i), false, nil
 		}
 	}
-	return None, false, fmt.Errorf("unknown compression.type %q: uncompressed, gzip, snappy, lz4, zstd or producer", name)
+	return None, false, fmt.Errorf("unknown compression.type %q: must be uncompressed, gzip, snappy, lz4, zstd or producer", name)
 }

@@ -18,7 +18,7 @@ import (
 
 var codecs = []Codec{None, Gzip, Snappy, LZ4, Zstd}
 
-// kgoCodec is the codec as franz-go numbers it.
+// kgoCodec converts a codec to franz-go's type.
 func kgoCodec(c Codec) kgo.CompressionCodecType { return kgo.CompressionCodecType(c) }
 
 func TestCompressionTypes(t *testing.T) {
@@ -32,7 +32,7 @@ func TestCompressionTypes(t *testing.T) {
 	}
 	for _, bad := range []string{"", "none", "GZIP", "lz5"} {
 		if _, _, err := ParseCompressionType(bad); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted", bad)
 		}
 	}
 	if s := fmt.Sprint(None, Zstd, Codec(5), Codec(-1)); s != "none zstd codec(5) codec(-1)" {
@@ -40,8 +40,8 @@ func TestCompressionTypes(t *testing.T) {
 	}
 }
 
-// Every batch of Apache's segment inflates to as many records as it declares,
-// and the same records compressed by us inflate to themselves again.
+// Every batch in Apache Kafka's segment decompresses to the declared number of records, and those records survive a round trip through this package's
+// compressor.
 func TestGoldenInflates(t *testing.T) {
 	seen := map[Codec]int{}
 	for name, data := range goldenFiles(t, "*-topic") {
@@ -58,14 +58,14 @@ func TestGoldenInflates(t *testing.T) {
 			}
 			again, err := inflate(v.Codec(), nil, v.Codec().Default().AppendCompressed(nil, inflated), len(inflated))
 			if err != nil || !bytes.Equal(again, inflated) {
-				t.Fatalf("%s: batch at %d does not come back: %v", name, v.BaseOffset(), err)
+				t.Fatalf("%s: round trip of the batch at offset %d failed: %v", name, v.BaseOffset(), err)
 			}
 			seen[v.Codec()]++
 		}
 	}
 	for _, c := range codecs {
 		if seen[c] == 0 {
-			t.Errorf("no batch of Apache's is compressed with %s", c)
+			t.Errorf("no golden batch is compressed with %s", c)
 		}
 	}
 }
@@ -82,7 +82,7 @@ func countRecords(t testing.TB, v View, inflated []byte) (n int32) {
 	return n
 }
 
-// payloads are of the sizes at which the framings begin another block.
+// payloads returns test inputs, including sizes at the block boundaries of the snappy and lz4 framings.
 func payloads() map[string][]byte {
 	random := make([]byte, 200<<10)
 	r := rand.NewChaCha8([32]byte{1})
@@ -90,27 +90,27 @@ func payloads() map[string][]byte {
 	text := []byte(strings.Repeat("a record of a topic, much like the one before it; ", 6<<10))
 	return map[string][]byte{
 		"empty": {}, "one byte": {7}, "noise": random, "text": text, "zeroes": make([]byte, 5<<20),
-		"a block of snappy": text[:xerialBlock], "a byte more": text[:xerialBlock+1],
-		"a block of lz4": text[:lz4BlockSize], "and a byte more": text[:lz4BlockSize+1],
+		"one snappy block": text[:xerialBlock], "one snappy block plus a byte": text[:xerialBlock+1],
+		"one lz4 block": text[:lz4BlockSize], "one lz4 block plus a byte": text[:lz4BlockSize+1],
 	}
 }
 
-// What we compress, franz-go decompresses, and the other way round: an oracle
-// with another snappy framing, another lz4 reader and other gzip streams.
+// franz-go decompresses what this package compresses, and vice versa. It is an independent implementation, with different snappy framing, a different
+// lz4 reader and different gzip streams.
 func TestCodecsAgreeWithFranzGo(t *testing.T) {
 	un := kgo.DefaultDecompressor()
 	for name, data := range payloads() {
 		if len(data) == 0 {
-			continue // a batch has records
+			continue // a batch is never empty
 		}
 		for _, c := range codecs[1:] {
 			ours := c.Default().AppendCompressed([]byte("head"), data)
 			if !bytes.HasPrefix(ours, []byte("head")) {
-				t.Fatalf("%s of %s lost what dst had", c, name)
+				t.Fatalf("%s of %s overwrote the existing contents of dst", c, name)
 			}
 			theirs, err := un.Decompress(ours[4:], kgoCodec(c))
 			if err != nil || !bytes.Equal(theirs, data) {
-				t.Errorf("franz-go reads our %s of %s: %v", c, name, err)
+				t.Errorf("franz-go cannot decompress our %s of %s: %v", c, name, err)
 			}
 			cc, err := kgo.DefaultCompressor(map[Codec]kgo.CompressionCodec{Gzip: kgo.GzipCompression(), Snappy: kgo.SnappyCompression(),
 				LZ4: kgo.Lz4Compression(), Zstd: kgo.ZstdCompression()}[c])
@@ -123,7 +123,7 @@ func TestCodecsAgreeWithFranzGo(t *testing.T) {
 			}
 			back, err := inflate(c, []byte("head"), out, len(data))
 			if err != nil || !bytes.Equal(back[4:], data) || string(back[:4]) != "head" {
-				t.Errorf("we read franz-go's %s of %s: %v", c, name, err)
+				t.Errorf("cannot decompress franz-go's %s of %s: %v", c, name, err)
 			}
 		}
 	}
@@ -139,19 +139,19 @@ func TestEachCompressionLevelCanBeInflated(t *testing.T) {
 				t.Errorf("%s at level %d: %v", c, level, err)
 			}
 			if c != None && len(out) > len(data)/5 {
-				t.Errorf("%s at level %d makes %d of %d bytes", c, level, len(out), len(data))
+				t.Errorf("%s at level %d produced %d bytes from %d, want at most a fifth", c, level, len(out), len(data))
 			}
 		}
 	}
 }
 
-// The limit holds to the byte, for streams of one part and of many.
+// The limit is exact, for both single-block and multi-block streams.
 func TestInflateLimit(t *testing.T) {
 	for name, data := range payloads() {
 		for _, c := range codecs {
 			out := c.Default().AppendCompressed(nil, data)
 			if _, err := inflate(c, nil, out, len(data)); err != nil {
-				t.Errorf("%s of %s at its own size: %v", c, name, err)
+				t.Errorf("%s of %s with a limit equal to its size: %v", c, name, err)
 			}
 			if len(data) == 0 {
 				continue
@@ -165,7 +165,7 @@ func TestInflateLimit(t *testing.T) {
 	}
 }
 
-// Parts that are concatenated inflate as one, up to the limit.
+// Concatenated streams decompress as one, and the limit applies to their total size.
 func TestConcatenated(t *testing.T) {
 	data := payloads()["text"]
 	for _, c := range []Codec{Gzip, Snappy, Zstd} {
@@ -175,7 +175,7 @@ func TestConcatenated(t *testing.T) {
 			t.Errorf("%s: %v", c, err)
 		}
 		if _, err := inflate(c, nil, two, 2*len(data)-1); !errors.Is(err, ErrTooLarge) {
-			t.Errorf("%s beyond the limit: %v", c, err)
+			t.Errorf("%s over the limit: got %v, want ErrTooLarge", c, err)
 		}
 	}
 }
@@ -185,7 +185,7 @@ func TestSnappyRawBlock(t *testing.T) {
 	framed := Snappy.Default().AppendCompressed(nil, data)
 	raw := framed[xerialHeader+4:]
 	if back, err := inflate(Snappy, nil, raw, len(data)); err != nil || !bytes.Equal(back, data) {
-		t.Errorf("a raw block: %v", err)
+		t.Errorf("raw block: %v", err)
 	}
 }
 
@@ -206,8 +206,8 @@ func TestLZ4Frames(t *testing.T) {
 	every := []lz4.Option{lz4.ChecksumOption(true), lz4.BlockChecksumOption(true), lz4.SizeOption(uint64(len(data))), lz4.BlockSizeOption(lz4.Block256Kb)}
 	good := frame(every...)
 	for name, f := range map[string][]byte{
-		"plain": frame(lz4.ChecksumOption(false)), "with everything": good, "large blocks": frame(lz4.BlockSizeOption(lz4.Block4Mb)),
-		"bytes after the end": append(frame(lz4.ChecksumOption(false)), 1, 2, 3), // Apache ignores them
+		"plain": frame(lz4.ChecksumOption(false)), "all options": good, "large blocks": frame(lz4.BlockSizeOption(lz4.Block4Mb)),
+		"trailing bytes": append(frame(lz4.ChecksumOption(false)), 1, 2, 3), // Apache Kafka ignores them
 	} {
 		if back, err := inflate(LZ4, nil, f, len(data)); err != nil || !bytes.Equal(back, data) {
 			t.Errorf("%s: %v", name, err)
@@ -216,7 +216,7 @@ func TestLZ4Frames(t *testing.T) {
 	edit := func(at int, x byte) []byte {
 		b := bytes.Clone(good)
 		b[at] = x
-		// A header of which only the flags are wrong.
+		// Recompute the header checksum, so that only the edited byte is invalid.
 		b[14] = byte(xxh32(b[4:14]) >> 8)
 		return b
 	}
@@ -225,7 +225,7 @@ func TestLZ4Frames(t *testing.T) {
 		"dictionary": edit(4, good[4]|1), "reserved flag": edit(4, good[4]|2), "block size 3": edit(5, 3<<4), "reserved size": edit(5, good[5]|1),
 		"header checksum": func() []byte { b := bytes.Clone(good); b[14]++; return b }(),
 		"block length":    edit(18, 0x7f), "block checksum": edit(30, good[30]+1), "content checksum": edit(len(good)-1, good[len(good)-1]+1),
-		"no end": good[:len(good)-8], "no content checksum": good[:len(good)-4], "cut": good[:40],
+		"no end mark": good[:len(good)-8], "no content checksum": good[:len(good)-4], "truncated": good[:40],
 	} {
 		if _, err := inflate(LZ4, nil, f, len(data)); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
@@ -233,15 +233,14 @@ func TestLZ4Frames(t *testing.T) {
 	}
 }
 
-// Bytes that are cut or turned are an error or other bytes, never a panic; and
-// a cut is always an error.
-func TestDamagedStreams(t *testing.T) {
+// Truncated or bit-flipped input never causes a panic. Truncation always causes an error, and a bit flip causes an error or different output.
+func TestCorruptStreams(t *testing.T) {
 	data := payloads()["text"][:3000]
 	for _, c := range codecs[1:] {
 		out := c.Default().AppendCompressed(nil, data)
 		for n := 1; n < len(out); n++ {
 			if _, err := inflate(c, nil, out[:n], 1<<20); err == nil && !(c == Snappy && n == xerialHeader) && !(c == Zstd && n < 4) {
-				t.Errorf("%s cut at %d of %d is taken", c, n, len(out))
+				t.Errorf("%s truncated to %d of %d bytes was accepted", c, n, len(out))
 			}
 		}
 		for i := range out {
@@ -255,16 +254,16 @@ func TestDamagedStreams(t *testing.T) {
 	}
 }
 
-func TestXXH32(t *testing.T) { // vectors of the reference implementation
+func TestXXH32(t *testing.T) { // test vectors from the reference implementation
 	for text, want := range map[string]uint32{"": 0x02cc5d05, "a": 0x550d7456, "abc": 0x32d153ff,
 		"Nobody inspects the spammish repetition": 0xe2293b2f} {
 		if got := xxh32([]byte(text)); got != want {
-			t.Errorf("%q: %08x, want %08x", text, got, want)
+			t.Errorf("%q: got %08x, want %08x", text, got, want)
 		}
 	}
 }
 
-// FuzzInflate: no bytes panic, hang or exceed the limit, whatever the codec.
+// FuzzInflate checks that no input panics, hangs or exceeds the limit, for any codec.
 func FuzzInflate(f *testing.F) {
 	data := payloads()["text"][:40<<10]
 	for _, c := range codecs {
@@ -276,10 +275,10 @@ func FuzzInflate(f *testing.F) {
 		const limit = 1 << 20
 		out, err := inflate(Codec(codec), make([]byte, 3, 100), src, limit)
 		if err != nil && !errors.Is(err, ErrCorrupt) && !errors.Is(err, ErrTooLarge) {
-			t.Fatalf("an error of no kind: %v", err)
+			t.Fatalf("got %v, want ErrCorrupt or ErrTooLarge", err)
 		}
 		if err == nil && len(out)-3 > limit {
-			t.Fatalf("%d bytes beyond the limit", len(out)-3)
+			t.Fatalf("output of %d bytes exceeds the limit", len(out)-3)
 		}
 		if cap(out) > 4*limit+8<<20 {
 			t.Fatalf("%d bytes were allocated", cap(out))
@@ -287,7 +286,7 @@ func FuzzInflate(f *testing.F) {
 	})
 }
 
-// build draws a batch and returns what was put in.
+// drawBatch generates a random batch and returns its builder, records and timestamps.
 func drawBatch(t *rapid.T, c Compression) (b *Builder, want []Record, times []int64) {
 	b = NewBuilder(c)
 	first := rapid.Int64Range(-1, 1<<41).Draw(t, "first")
@@ -311,7 +310,7 @@ func drawBatch(t *rapid.T, c Compression) (b *Builder, want []Record, times []in
 	return b, want, times
 }
 
-// What is built comes back: records, timestamps, producer and flags.
+// Records, timestamps, producer fields and flags survive a round trip through Builder.
 func TestBuilderRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := rapid.SampledFrom(codecs).Draw(t, "codec").Default()
@@ -325,7 +324,7 @@ func TestBuilderRoundTrip(t *testing.T) {
 		if err := v.CheckCRC(); err != nil {
 			t.Fatal(err)
 		}
-		newest := times[0]
+		maxTimestamp := times[0]
 		inflated, err := v.AppendInflated(nil, b.Size())
 		if err != nil {
 			t.Fatal(err)
@@ -333,19 +332,19 @@ func TestBuilderRoundTrip(t *testing.T) {
 		it := v.RecordsIn(inflated)
 		for i := 0; it.Next(); i++ {
 			r := it.Record()
-			newest = max(newest, times[i])
+			maxTimestamp = max(maxTimestamp, times[i])
 			if r.OffsetDelta != want[i].OffsetDelta || !same(r.Key, want[i].Key) || !same(r.Value, want[i].Value) ||
 				r.HeaderCount != want[i].HeaderCount || v.BaseTimestamp()+r.TimestampDelta != times[i] {
-				t.Fatalf("record %d is %+v, was %+v", i, r, want[i])
+				t.Fatalf("record %d: got %+v, want %+v", i, r, want[i])
 			}
 		}
-		if it.Err() != nil || v.Count() != int32(len(want)) || v.Codec() != c.Codec || v.MaxTimestamp() != newest ||
+		if it.Err() != nil || v.Count() != int32(len(want)) || v.Codec() != c.Codec || v.MaxTimestamp() != maxTimestamp ||
 			v.ProducerID() != 77 || v.ProducerEpoch() != 3 || v.BaseSequence() != 12 || !v.Transactional() || v.Control() ||
 			v.LogAppendTime() || v.BaseOffset() != 1000 || v.Epoch() != 9 {
 			t.Fatalf("%v: %+v", it.Err(), v[:HeaderSize])
 		}
 		if c.Codec == None && b.Size() != len(data) {
-			t.Fatalf("Size %d, %d bytes", b.Size(), len(data))
+			t.Fatalf("Size returned %d, but the batch has %d bytes", b.Size(), len(data))
 		}
 		b.Reset()
 		b.Add(5, nil, nil)
@@ -355,10 +354,10 @@ func TestBuilderRoundTrip(t *testing.T) {
 	})
 }
 
-// same tells null from empty.
+// same is like bytes.Equal, but distinguishes nil from empty.
 func same(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }
 
-// The markers in Apache's segment are read and rebuilt byte for byte.
+// The transaction markers in Apache Kafka's segment parse and rebuild to identical bytes.
 func TestGoldenEndTxn(t *testing.T) {
 	commits, aborts := 0, 0
 	for name, data := range goldenFiles(t, "*-topic") {
@@ -381,11 +380,11 @@ func TestGoldenEndTxn(t *testing.T) {
 		}
 	}
 	if commits == 0 || aborts == 0 {
-		t.Errorf("%d commits, %d aborts", commits, aborts)
+		t.Errorf("got %d commits and %d aborts, want at least one of each", commits, aborts)
 	}
 }
 
-func TestEndTxnOfOthers(t *testing.T) {
+func TestEndTxnOnOtherControlRecords(t *testing.T) {
 	one := func(key, value []byte) View {
 		v, _, err := Next(AppendControl(nil, 5, 0, 0, []ControlRecord{{key, value}}))
 		if err != nil {
@@ -394,7 +393,7 @@ func TestEndTxnOfOthers(t *testing.T) {
 		return v
 	}
 	if _, ok, err := one([]byte{0, 0, 0, 2}, []byte{0, 0}).EndTxn(); ok || err != nil {
-		t.Error("a leader change:", ok, err)
+		t.Error("leader change record:", ok, err)
 	}
 	for name, v := range map[string]View{
 		"short key":        one([]byte{0, 0, 0}, []byte{0, 0, 0, 0, 0, 1}),

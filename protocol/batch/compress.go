@@ -8,7 +8,7 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// AppendCompressed appends src, the records of one batch, compressed to dst.
+// AppendCompressed compresses src, the records of one batch, and appends the result to dst.
 func (c Compression) AppendCompressed(dst, src []byte) []byte {
 	switch c.Codec {
 	case None:
@@ -22,11 +22,10 @@ func (c Compression) AppendCompressed(dst, src []byte) []byte {
 	case Zstd:
 		return appendZstd(dst, src, c.Level)
 	}
-	panic(fmt.Sprintf("batch: compression with %s", c.Codec))
+	panic(fmt.Sprintf("batch: cannot compress with invalid %s", c.Codec))
 }
 
-// gzips are writers by level, from 0 for -1 on. A writer has some 800 KiB of
-// tables, so it is worth keeping.
+// gzips pools gzip writers, indexed by level+1. Each writer has about 800 KiB of tables, so reuse is worthwhile.
 var gzips [11]sync.Pool
 
 func appendGzip(dst, src []byte, level int) []byte {
@@ -41,10 +40,10 @@ func appendGzip(dst, src []byte, level int) []byte {
 	} else {
 		var err error
 		if w, err = gzip.NewWriterLevel(out, level); err != nil {
-			panic(fmt.Sprintf("batch: gzip writer of level %d: %v", level, err)) // the level is in range
+			panic(fmt.Sprintf("batch: gzip writer of level %d: %v", level, err)) // unreachable, because the level is in range
 		}
 	}
-	_, _ = w.Write(src) // a bytes.Buffer does not fail
+	_, _ = w.Write(src) // writes to a bytes.Buffer cannot fail
 	_ = w.Close()
 	w.Reset(nil)
 	pool.Put(w)

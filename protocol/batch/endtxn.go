@@ -7,17 +7,15 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Types of control records, the second int16 of their key after its version
-// (ControlRecordType).
+// Control record types (ControlRecordType). The type is the second int16 of the key, after the version.
 const (
 	controlAbort  = 0
 	controlCommit = 1
 )
 
-// EndTxn is the marker that ends a producer's transaction in one partition
-// (EndTransactionMarker): a control batch of one record, whose key is version 0
-// and type 0 (abort) or 1 (commit), and whose value is version 0 and the epoch
-// of the transaction coordinator that wrote it.
+// EndTxn is the marker that ends a producer's transaction in one partition (EndTransactionMarker). It is stored as a control batch with one record.
+// The key holds version 0 and type 0 (abort) or 1 (commit). The value holds version 0 and the epoch of the transaction coordinator that wrote the
+// marker.
 type EndTxn struct {
 	ProducerID       kafka.ProducerID
 	ProducerEpoch    int16
@@ -25,8 +23,7 @@ type EndTxn struct {
 	CoordinatorEpoch int32
 }
 
-// AppendEndTxn appends the batch of a marker to dst, with the bytes of Apache's
-// MemoryRecords.withEndTransactionMarker.
+// AppendEndTxn appends a marker batch to dst, encoded as by Apache Kafka's MemoryRecords.withEndTransactionMarker.
 func AppendEndTxn(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, timestampMs int64, m EndTxn) []byte {
 	kind := byte(controlAbort)
 	if m.Commit {
@@ -40,10 +37,8 @@ func AppendEndTxn(dst []byte, base kafka.Offset, epoch kafka.LeaderEpoch, timest
 	return b.AppendTo(dst, base, epoch)
 }
 
-// EndTxn reads the marker that v is. ok is false for a batch that is no control
-// batch, or whose control record is of another type (leader changes, and types
-// that a later version of Kafka may define); err is for one that does not parse.
-// It allocates nothing unless it fails.
+// EndTxn parses v as a transaction marker. ok is false if v is not a control batch or holds another type of control record, such as a leader change
+// or a type from a later Kafka version. It returns an error if the record is malformed, and allocates only in that case.
 func (v View) EndTxn() (m EndTxn, ok bool, err error) {
 	if !v.Control() {
 		return EndTxn{}, false, nil
@@ -51,7 +46,7 @@ func (v View) EndTxn() (m EndTxn, ok bool, err error) {
 	it := v.Records()
 	if !it.Next() {
 		if it.Err() == nil {
-			return EndTxn{}, false, nil // compaction leaves empty batches behind
+			return EndTxn{}, false, nil // compaction can leave empty batches
 		}
 		return EndTxn{}, false, it.Err()
 	}
@@ -64,7 +59,7 @@ func (v View) EndTxn() (m EndTxn, ok bool, err error) {
 		return EndTxn{}, false, nil
 	}
 	if len(value) < 6 || int16(binary.BigEndian.Uint16(value)) < 0 {
-		return EndTxn{}, false, fmt.Errorf("read end of transaction at offset %d: %w: value %x", it.Offset(), ErrCorrupt, value)
+		return EndTxn{}, false, fmt.Errorf("read transaction marker at offset %d: %w: value %x", it.Offset(), ErrCorrupt, value)
 	}
 	return EndTxn{
 		ProducerID: v.ProducerID(), ProducerEpoch: v.ProducerEpoch(),

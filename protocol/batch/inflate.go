@@ -11,28 +11,23 @@ import (
 	"github.com/klauspost/compress/gzip"
 )
 
-// ErrTooLarge is what inflating gives when the records are larger than the
-// limit that the caller set.
-var ErrTooLarge = errors.New("batch inflates beyond the limit")
+// ErrTooLarge means that the decompressed records exceed the caller's limit.
+var ErrTooLarge = errors.New("decompressed batch exceeds the limit")
 
-// AppendInflated appends the uncompressed records of v to dst, at most limit
-// bytes of them, and returns the longer slice. An uncompressed batch is copied.
+// AppendInflated appends the decompressed records of v to dst and returns the extended slice. If v is uncompressed, its records are copied.
 //
-// It fails with ErrTooLarge above limit and with ErrCorrupt for bytes that are
-// not of the codec; what it returns then is dst, perhaps moved, so that a caller
-// that pools its buffer may keep it. It never allocates beyond 4 times what the
-// records have, nor beyond limit and one block of the codec (4 MiB at most),
-// whatever the compressed bytes declare.
+// It fails with ErrTooLarge if the records exceed limit bytes, and with ErrCorrupt if the data is invalid for the codec. On failure it returns dst,
+// possibly reallocated, so that a caller can return the buffer to its pool. Regardless of the sizes that the compressed data declares, it allocates
+// no more than 4 times the size of the records, and no more than limit plus one codec block (at most 4 MiB).
 func (v View) AppendInflated(dst []byte, limit int) ([]byte, error) {
 	out, err := inflate(v.Codec(), dst, v[HeaderSize:], limit)
 	if err != nil {
-		return out[:len(dst)], fmt.Errorf("inflate batch at offset %d (%s, %d bytes): %w", v.BaseOffset(), v.Codec(), v.Size(), err)
+		return out[:len(dst)], fmt.Errorf("decompress batch at offset %d (%s, %d bytes): %w", v.BaseOffset(), v.Codec(), v.Size(), err)
 	}
 	return out, nil
 }
 
-// RecordsIn starts a walk over the records of v in inflated, which AppendInflated
-// made of v. Records point into inflated.
+// RecordsIn returns an iterator over the records in inflated, which must be the result of v.AppendInflated. The records alias inflated.
 func (v View) RecordsIn(inflated []byte) RecordIter {
 	return RecordIter{view: v, c: cursor{b: inflated}}
 }
@@ -53,15 +48,15 @@ func inflate(codec Codec, dst, src []byte, limit int) ([]byte, error) {
 	case Zstd:
 		return inflateZstd(dst, src, limit)
 	}
-	return dst, fmt.Errorf("%w: undefined compression", ErrCorrupt)
+	return dst, fmt.Errorf("%w: unknown compression codec", ErrCorrupt)
 }
 
 func tooLarge(limit int) error { return fmt.Errorf("%w of %d bytes", ErrTooLarge, limit) }
 
-// corrupt wraps what a codec of somebody else says.
+// corrupt wraps an error from a compression library in ErrCorrupt.
 func corrupt(err error) error { return fmt.Errorf("%w: %v", ErrCorrupt, err) }
 
-// gunzip is a reader and its source, reused together.
+// gunzip is a gzip reader and its source, which are pooled together.
 type gunzip struct {
 	src bytes.Reader
 	r   gzip.Reader
@@ -74,7 +69,7 @@ func inflateGzip(dst, src []byte, limit int) ([]byte, error) {
 	g := gunzips.Get().(*gunzip)
 	defer gunzips.Put(g)
 	g.src.Reset(src)
-	defer g.src.Reset(nil) // the pool keeps no batch alive
+	defer g.src.Reset(nil) // do not let the pool retain the batch
 	if err := g.r.Reset(&g.src); err != nil {
 		return dst, corrupt(err)
 	}

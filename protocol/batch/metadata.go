@@ -6,33 +6,29 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// MetadataIter walks the records of one batch of the metadata log or of a
-// snapshot, by the rules of Apache's RecordsIterator: no timestamp deltas, no
-// headers, data records without key and with a value, control records with
-// both. A record's offset is the batch's base plus its place; like Apache it
-// does not look at the offset deltas themselves.
+// MetadataIter iterates over the records of a metadata log or snapshot batch. It enforces the rules of Apache Kafka's RecordsIterator: no timestamp
+// deltas, no headers, a value but no key in data records, and both in control records. As in Apache Kafka, a record's offset is the base offset plus
+// the record's index, regardless of its offset delta.
 type MetadataIter struct {
 	it    RecordIter
 	index int32
 	err   error
 }
 
-// MetadataRecords starts a walk over a batch of the metadata log. On top of
-// Apache's rules the batch must have as many records as offsets (a gap would
-// give the following records offsets that other nodes do not agree with) and
-// be no longer than MaxMetadataSize.
+// MetadataRecords returns an iterator over a metadata log batch. In addition to Apache Kafka's rules, the batch must not exceed MaxMetadataSize and
+// must have one record per offset. A gap would give later records offsets that other nodes do not agree on.
 func (v View) MetadataRecords() MetadataIter {
 	m := MetadataIter{it: v.Records(), index: -1}
 	switch {
 	case v.Size() > MaxMetadataSize:
-		m.fail("size %d is above the %d bytes that a metadata batch may have", v.Size(), MaxMetadataSize)
+		m.fail("size %d exceeds the metadata batch limit of %d bytes", v.Size(), MaxMetadataSize)
 	case int64(v.Count()) != int64(v.lastOffsetDelta())+1:
-		m.fail("%d records over %d offsets", v.Count(), int64(v.lastOffsetDelta())+1)
+		m.fail("%d records for a range of %d offsets", v.Count(), int64(v.lastOffsetDelta())+1)
 	}
 	return m
 }
 
-// Next moves to the next record; false after the last one and at an error.
+// Next advances to the next record. It returns false after the last record or on an error.
 func (m *MetadataIter) Next() bool {
 	if m.err != nil || !m.it.Next() {
 		return false
@@ -42,31 +38,31 @@ func (m *MetadataIter) Next() bool {
 	control := m.it.view.Control()
 	switch {
 	case r.TimestampDelta != 0:
-		return m.fail("timestamp delta %d instead of 0", r.TimestampDelta)
+		return m.fail("timestamp delta is %d, expected 0", r.TimestampDelta)
 	case r.HeaderCount != 0:
-		return m.fail("%d headers instead of none", r.HeaderCount)
+		return m.fail("record has %d headers, expected none", r.HeaderCount)
 	case !control && r.Key != nil:
-		return m.fail("a key in a data record")
+		return m.fail("data record has a key")
 	case control && len(r.Key) == 0:
-		return m.fail("no key in a control record")
+		return m.fail("control record has no key")
 	case len(r.Value) == 0:
-		return m.fail("no value")
+		return m.fail("record has no value")
 	}
 	return true
 }
 
-// Key is the current control record's key; nil in a data batch.
+// Key returns the key of the current control record, or nil in a data batch.
 func (m *MetadataIter) Key() []byte { return m.it.rec.Key }
 
-// Value is the current record's value. It points into the batch.
+// Value returns the value of the current record. It aliases the batch.
 func (m *MetadataIter) Value() []byte { return m.it.rec.Value }
 
-// Offset is the current record's offset.
+// Offset returns the offset of the current record.
 func (m *MetadataIter) Offset() kafka.Offset {
 	return m.it.view.BaseOffset() + kafka.Offset(m.index)
 }
 
-// Err is the error that ended the walk, or nil.
+// Err returns the error that stopped the iteration, or nil.
 func (m *MetadataIter) Err() error {
 	if m.err != nil {
 		return m.err

@@ -6,30 +6,28 @@ import (
 	"io"
 )
 
-// Outline is a record without its contents.
+// Outline describes a record without its key and value bytes.
 type Outline struct {
 	// TimestampDelta (ms) and OffsetDelta are relative to the batch's base timestamp and
 	// base offset.
 	TimestampDelta int64
 	OffsetDelta    int32
-	// KeySize and ValueSize are in bytes, -1 for a null.
+	// KeySize and ValueSize are in bytes, or -1 for null.
 	KeySize, ValueSize int
 }
 
-// Outlines passes over the records of a stored batch, compressed or not, until visit
-// returns false: for who looks for one or counts them. It takes every batch that Validate
-// takes: one that inflates to more than DefaultInflateLimit is read as it comes out of the
-// codec. The error is ErrTooLarge for one that inflates to more than MaxInflated, and
-// ErrCorrupt for what are no records, after those that are. The CRC is not checked here.
+// Outlines calls visit for each record of a stored batch, compressed or not, until visit returns false. It is for callers that search or count
+// records. It accepts every batch that Validate accepts, and streams a batch that decompresses to more than DefaultInflateLimit. It returns
+// ErrTooLarge if the batch decompresses to more than MaxInflated. It returns ErrCorrupt for a malformed record, after visiting the records before it.
+// It does not verify the CRC.
 //
-// visit must not wait for anything: as many batches as there are processors are
-// inflated at once, those of producers among them.
+// visit must not block. It holds one of the GOMAXPROCS decompression slots, which are shared with Produce requests.
 func (v View) Outlines(visit func(Outline) bool) error {
 	if v.Codec() == None {
 		return v.outlinesIn(v[HeaderSize:], visit)
 	}
 	s := borrowScratch()
-	defer s.giveBack()
+	defer s.release()
 	var err error
 	s.buf, err = inflate(v.Codec(), s.buf[:0], v[HeaderSize:], DefaultInflateLimit)
 	if err == nil {
@@ -64,9 +62,9 @@ func sizeOf(b []byte) int {
 }
 
 func (v View) streamOutlines(visit func(Outline) bool) error {
-	if v.Codec() == Snappy { // all of it may be one block
-		remaking <- struct{}{}
-		defer func() { <-remaking }()
+	if v.Codec() == Snappy { // the whole batch may be a single block
+		largeBatchSlot <- struct{}{}
+		defer func() { <-largeBatchSlot }()
 	}
 	in, err := newInflater(v.Codec(), v[HeaderSize:])
 	if err != nil {
@@ -77,10 +75,10 @@ func (v View) streamOutlines(visit func(Outline) bool) error {
 	for i := range v.Count() {
 		o, err := s.next()
 		if err != nil {
-			return fmt.Errorf("record %d: %w", i, s.fault(err))
+			return fmt.Errorf("record %d: %w", i, s.classify(err))
 		}
 		if o.OffsetDelta < 0 || o.OffsetDelta > v.lastOffsetDelta() {
-			return fmt.Errorf("%w: record %d has offset delta %d, outside of the batch", ErrCorrupt, i, o.OffsetDelta)
+			return fmt.Errorf("%w: record %d has offset delta %d, which is outside the batch", ErrCorrupt, i, o.OffsetDelta)
 		}
 		if !visit(o) {
 			return nil
@@ -88,9 +86,9 @@ func (v View) streamOutlines(visit func(Outline) bool) error {
 	}
 	switch _, err := s.r.ReadByte(); {
 	case err == nil:
-		return fmt.Errorf("%w: bytes after the last record", ErrCorrupt)
+		return fmt.Errorf("%w: trailing bytes after the last record", ErrCorrupt)
 	case !errors.Is(err, io.EOF):
-		return s.fault(err)
+		return s.classify(err)
 	}
 	return nil
 }

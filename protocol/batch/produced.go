@@ -10,93 +10,81 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Rules is what a topic's configuration asks of the batches that clients send.
-// Validate does not change it, so one value serves a partition for as long as
-// its configuration stays.
+// Rules holds the topic configs that apply to produced batches. Validate does not modify it, so a partition can reuse one value until its
+// configuration changes.
 type Rules struct {
-	// Compression is compression.type with the level of its codec. Where
-	// KeepCodec is set (compression.type=producer) it is not looked at.
+	// Compression is compression.type and the level of its codec. It is ignored if KeepCodec is set (compression.type=producer).
 	Compression Compression
 	KeepCodec   bool
-	// MaxSize is max.message.bytes: of a whole batch, as it is stored.
+	// MaxSize is max.message.bytes, which limits the stored size of a whole batch.
 	MaxSize int
-	// Compacted is set where cleanup.policy has compact: every record needs a key.
+	// Compacted is true if cleanup.policy includes compact. Every record must then have a key.
 	Compacted bool
 	// LogAppendTime is message.timestamp.type=LogAppendTime.
 	LogAppendTime bool
-	// MaxBeforeMs and MaxAfterMs are message.timestamp.before.max.ms and
-	// message.timestamp.after.max.ms. They hold for CreateTime only.
+	// MaxBeforeMs and MaxAfterMs are message.timestamp.before.max.ms and message.timestamp.after.max.ms. They apply only to CreateTime.
 	MaxBeforeMs, MaxAfterMs int64
-	// InflateLimit bounds the records of one batch once inflated, in bytes; 0 is
-	// MaxInflated.
+	// InflateLimit limits the decompressed size of a batch's records, in bytes. 0 means MaxInflated.
 	InflateLimit int
 }
 
 const (
-	// DefaultInflateLimit is 64 times what max.message.bytes is by default: few batches
-	// inflate to more. Those are looked at as a stream.
+	// DefaultInflateLimit is the largest decompressed size that is validated in memory. It is 64 times the default max.message.bytes, which few batches
+	// exceed. Larger batches are validated as a stream.
 	DefaultInflateLimit = 64 << 20
-	// MaxInflated bounds the records of a batch that a client sends, inflated. Apache has
-	// no such limit, and whoever reads the batch pays for what it inflates to. It is above
-	// what producers make: Java's ends a batch at batch.size, compressed, and never has a
-	// record above max.request.size in it, uncompressed; librdkafka's batches are at most
-	// message.max.bytes, uncompressed. A batch within the default of max.message.bytes
-	// comes here with 500 bytes of records for each of its own, which LZ4 and Snappy cannot
-	// do at all. Validation needs little memory for it, but who compresses a batch anew or
-	// compacts a log holds all of it. A larger one is answered with MESSAGE_TOO_LARGE, upon
-	// which clients split it.
+	// MaxInflated limits the decompressed size of a produced batch. Apache Kafka has no such limit, and every reader of a batch bears the cost of
+	// decompressing it.
+	//
+	// The limit is above what producers send. The Java producer closes a batch at batch.size (compressed) and never includes a record larger than
+	// max.request.size (uncompressed). librdkafka's batches are at most message.max.bytes (uncompressed). A batch within the default max.message.bytes
+	// needs a compression ratio of 500 to reach the limit, which LZ4 and Snappy cannot achieve.
+	//
+	// Validation needs little memory for such a batch, but recompression and log compaction hold all of it in memory. A larger batch is rejected with
+	// MESSAGE_TOO_LARGE, which makes clients split it.
 	MaxInflated = 512 << 20
 )
 
-// Produced is a batch that Validate has found good.
+// Produced is a batch that has passed Validate.
 type Produced struct {
-	// Batch is what to append. It is the very bytes that were validated, unless
-	// Rebuilt is set: then it was compressed anew and is the caller's.
+	// Batch is the batch to append. It aliases the validated input, unless Rebuilt is true. A rebuilt batch is newly allocated and owned by the caller.
 	Batch   View
 	Rebuilt bool
-	// MaxTimestampMs is the largest timestamp of the records, or the append time;
-	// -1 where no record has one. MaxTimestampDelta is the offset delta of the
-	// first record that has it.
+	// MaxTimestampMs is the largest record timestamp or the log append time. It is -1 if no record has a timestamp. MaxTimestampDelta is the offset
+	// delta of the first record with that timestamp.
 	MaxTimestampMs    int64
 	MaxTimestampDelta int32
-	// LogAppendTimeMs is what a produce response says: nowMs for LogAppendTime,
-	// else -1.
+	// LogAppendTimeMs is the value for the Produce response: nowMs for LogAppendTime, and -1 otherwise.
 	LogAppendTimeMs int64
 }
 
-// Validate decides whether records, the record field of one partition in a
-// Produce request, may be appended, by the rules of Apache's ProduceRequest
-// .validateRecords, UnifiedLog.analyzeAndValidateRecords and LogValidator for
-// appends of clients: exactly one whole batch of format v2 with base offset 0,
-// within the size limit, its checksum right, as many records as it declares, no
-// control records, a sequence where there is a producer id, keys and timestamps as
-// the rules want them. nowMs is the broker's clock.
+// Validate checks whether records, the records field of one partition in a Produce request, may be appended. nowMs is the broker's current time. It
+// applies the rules for client appends from Apache Kafka's ProduceRequest.validateRecords, UnifiedLog.analyzeAndValidateRecords and LogValidator:
+//   - There is exactly one complete batch of format v2, with base offset 0.
+//   - The batch is within the size limit and has a valid checksum.
+//   - It has the declared number of records, and no control records.
+//   - It has a sequence number if it has a producer ID.
+//   - Keys and timestamps satisfy r.
 //
-// Records whose offset deltas are not 0 to n-1 are numbered anew, as some clients
-// never got them right (Apache does so with compressed batches, and stores the
-// wrong offsets of others). Batches that carry another log's append time are taken
-// where the topic's time is the producers', and become ordinary ones.
+// If the offset deltas are not 0 to n-1, the records are renumbered, because some clients set them incorrectly. Apache Kafka does the same for
+// compressed batches, but stores the wrong offsets of uncompressed ones. If the topic uses CreateTime, a batch that carries the append time of
+// another log is accepted and converted to CreateTime.
 //
-// The caller lends records for the call and owns them again afterwards. Validate
-// changes bytes in place only in a batch that it accepts, and of that only the
-// attributes, the max timestamp and the checksum: where the topic's time is the
-// log's, or where the declared max timestamp is not that of the records. Base
-// offset and leader epoch are the caller's to stamp (Restamp), also of a rebuilt
-// batch.
+// Validate does not retain records. It modifies the bytes in place only if it accepts the batch, and only if the topic uses LogAppendTime or the
+// declared max timestamp does not match the records. It then updates only the attributes, the max timestamp and the checksum. The caller must set the
+// base offset and leader epoch (Restamp), including for a rebuilt batch.
 //
-// The error is a *Refusal. Accepting allocates nothing unless the batch must be
-// compressed otherwise. At most as many batches as there are processors are
-// inflated at once; others wait for them, never for anything else.
+// The error is a *Refusal. Accepting a batch does not allocate unless the batch must be rebuilt. At most GOMAXPROCS batches are decompressed
+// concurrently. Other calls wait for a free slot and never block on anything else.
 func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
-	v, refusal := r.envelope(records)
-	if refusal != nil {
-		return Produced{}, refusal
+	v, rejection := r.checkHeader(records)
+	if rejection != nil {
+		return Produced{}, rejection
 	}
 	codec := v.Codec()
 	w := recordCheck{rules: r, view: v, nowMs: nowMs}
 	if codec == None && (r.KeepCodec || r.Compression.Codec == None) {
-		if refusal := w.check(v[HeaderSize:]); refusal != nil {
-			return Produced{}, refusal
+		if rejection := w.check(v[HeaderSize:]); rejection != nil {
+			return Produced{}, rejection
 		}
 		if w.misnumbered {
 			return r.rewrite(&w, v[HeaderSize:])
@@ -104,7 +92,7 @@ func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
 		return w.stamp(v, false), nil
 	}
 	s := borrowScratch()
-	defer s.giveBack()
+	defer s.release()
 	limit := r.InflateLimit
 	if limit == 0 {
 		limit = MaxInflated
@@ -117,12 +105,12 @@ func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
 			return r.validateLarge(&w, limit)
 		}
 		if err != nil {
-			return Produced{}, refuseInflate(err)
+			return Produced{}, rejectInflate(err)
 		}
 		inflated = s.buf
 	}
-	if refusal := w.check(inflated); refusal != nil {
-		return Produced{}, refusal
+	if rejection := w.check(inflated); rejection != nil {
+		return Produced{}, rejection
 	}
 	keep := r.KeepCodec || r.Compression.Codec == codec
 	switch {
@@ -134,7 +122,7 @@ func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
 	return r.rebuild(&w, inflated)
 }
 
-// rebuild compresses the records of a good batch as the topic wants it.
+// rebuild recompresses the records of a valid batch with the topic's codec.
 func (r *Rules) rebuild(w *recordCheck, inflated []byte) (Produced, error) {
 	size := HeaderSize + len(inflated)
 	if r.Compression.Codec != None {
@@ -144,14 +132,13 @@ func (r *Rules) rebuild(w *recordCheck, inflated []byte) (Produced, error) {
 	b[offAttributes+1] = b[offAttributes+1]&^attrCompression | byte(r.Compression.Codec)
 	b = seal(r.Compression.AppendCompressed(b, inflated), 0)
 	if len(b) > r.MaxSize {
-		return Produced{}, refuseSize(len(b), r.MaxSize)
+		return Produced{}, rejectSize(len(b), r.MaxSize)
 	}
 	return w.stamp(View(b), true), nil
 }
 
-// rewrite makes a batch of the records of a good one, one by one
-// (LogValidator.buildRecordsAndAssignOffsets): with offset deltas in order, and with
-// the time that readers of the batch would have seen.
+// rewrite rebuilds a valid batch record by record (LogValidator.buildRecordsAndAssignOffsets). It assigns consecutive offset deltas, and gives each
+// record the timestamp that a consumer of the original batch would have seen.
 func (r *Rules) rewrite(w *recordCheck, inflated []byte) (Produced, error) {
 	v, compression := w.view, r.Compression
 	if r.KeepCodec {
@@ -159,7 +146,7 @@ func (r *Rules) rewrite(w *recordCheck, inflated []byte) (Produced, error) {
 	}
 	b := NewBuilder(compression)
 	b.SetProducer(v.ProducerID(), v.ProducerEpoch(), v.BaseSequence(), v.Transactional())
-	w.newest = noTimestamp
+	w.maxTimestamp = noTimestamp
 	it := v.RecordsIn(inflated)
 	it.anyOffset = true
 	for i := int32(0); it.Next(); i++ {
@@ -167,8 +154,8 @@ func (r *Rules) rewrite(w *recordCheck, inflated []byte) (Produced, error) {
 		if !v.LogAppendTime() {
 			timestamp = v.BaseTimestamp() + record.TimestampDelta
 		}
-		if timestamp > w.newest {
-			w.newest, w.newestDelta = timestamp, i
+		if timestamp > w.maxTimestamp {
+			w.maxTimestamp, w.maxTimestampDelta = timestamp, i
 		}
 		var headers []Header
 		for key, value := range record.Headers() {
@@ -177,18 +164,18 @@ func (r *Rules) rewrite(w *recordCheck, inflated []byte) (Produced, error) {
 		b.Add(timestamp, record.Key, record.Value, headers...)
 	}
 	if it.Err() != nil {
-		return Produced{}, refuse(errors.InvalidRecord, "%v", it.Err())
+		return Produced{}, reject(errors.InvalidRecord, "%v", it.Err())
 	}
 	made := View(b.AppendTo(nil, 0, v.Epoch()))
 	if len(made) > r.MaxSize {
-		return Produced{}, refuseSize(len(made), r.MaxSize)
+		return Produced{}, rejectSize(len(made), r.MaxSize)
 	}
 	return w.stamp(made, true), nil
 }
 
-// stamp writes what the log decides about the timestamps into a good batch.
+// stamp writes the timestamp type and max timestamp that the log requires into a valid batch.
 func (w *recordCheck) stamp(v View, rebuilt bool) Produced {
-	p := Produced{Batch: v, Rebuilt: rebuilt, MaxTimestampMs: w.newest, MaxTimestampDelta: w.newestDelta, LogAppendTimeMs: -1}
+	p := Produced{Batch: v, Rebuilt: rebuilt, MaxTimestampMs: w.maxTimestamp, MaxTimestampDelta: w.maxTimestampDelta, LogAppendTimeMs: -1}
 	attributes := v.Attributes() &^ attrLogAppendTime
 	if w.rules.LogAppendTime {
 		attributes |= attrLogAppendTime
@@ -203,75 +190,73 @@ func (w *recordCheck) stamp(v View, rebuilt bool) Produced {
 	return p
 }
 
-// SingleBatch returns the one batch that a partition of a Produce request of
-// this version must have; its checksum and records are not looked at. The error
-// is a *Refusal (ProduceRequest.validateRecords).
+// SingleBatch returns the single batch that a partition in a Produce request of this version must contain (ProduceRequest.validateRecords). It does
+// not verify the checksum or the records. The error is a *Refusal.
 func SingleBatch(records []byte, version int16) (View, error) {
-	v, refusal := single(records)
-	if refusal != nil {
-		return nil, refusal
+	v, rejection := single(records)
+	if rejection != nil {
+		return nil, rejection
 	}
 	if v.Codec() == Zstd && version < 7 {
-		return nil, refuse(errors.UnsupportedCompressionType, "zstd needs version 7 of Produce, this is version %d", version)
+		return nil, reject(errors.UnsupportedCompressionType, "zstd requires Produce version 7 or later, but the request has version %d", version)
 	}
 	return v, nil
 }
 
 func single(records []byte) (View, *Refusal) {
 	if len(records) < LogOverhead {
-		return nil, refuse(errors.InvalidRecord, "no record batch: every partition of a Produce request needs one")
+		return nil, reject(errors.InvalidRecord, "no record batch: each partition in a Produce request must have one")
 	}
 	size := int64(int32(binary.BigEndian.Uint32(records[offLength:]))) + LogOverhead
 	switch {
 	case len(records) > offMagic && int8(records[offMagic]) != magicV2:
-		return nil, refuse(errors.InvalidRecord, "records of format %d: only record batches of format 2 are taken", int8(records[offMagic]))
+		return nil, reject(errors.InvalidRecord, "unsupported record format %d: only record batches of format 2 are accepted", int8(records[offMagic]))
 	case size < HeaderSize:
-		return nil, refuse(errors.CorruptMessage, "a record batch that declares %d bytes is below the smallest one", size)
+		return nil, reject(errors.CorruptMessage, "record batch declares %d bytes, which is less than the minimum batch size", size)
 	case size > int64(len(records)):
-		return nil, refuse(errors.InvalidRecord, "a record batch declares %d bytes, %d are there", size, len(records))
+		return nil, reject(errors.InvalidRecord, "record batch declares %d bytes, but only %d are present", size, len(records))
 	case size < int64(len(records)):
-		return nil, refuse(errors.InvalidRecord, "%d bytes after the record batch: every partition may have one only", int64(len(records))-size)
+		return nil, reject(errors.InvalidRecord, "%d bytes after the record batch: each partition must have exactly one batch", int64(len(records))-size)
 	}
 	return View(records), nil
 }
 
-// envelope checks everything of a batch but its records.
-func (r *Rules) envelope(records []byte) (View, *Refusal) {
-	v, refusal := single(records)
-	if refusal != nil {
-		return nil, refusal
+// checkHeader validates everything in a batch except its records.
+func (r *Rules) checkHeader(records []byte) (View, *Refusal) {
+	v, rejection := single(records)
+	if rejection != nil {
+		return nil, rejection
 	}
 	switch {
 	case v.BaseOffset() != 0:
-		return nil, refuse(errors.InvalidRecord, "base offset %d instead of 0", v.BaseOffset())
+		return nil, reject(errors.InvalidRecord, "base offset is %d, expected 0", v.BaseOffset())
 	case v.Size() > r.MaxSize:
-		return nil, refuseSize(v.Size(), r.MaxSize)
+		return nil, rejectSize(v.Size(), r.MaxSize)
 	}
 	if sum := crc32.Checksum(v[offAttributes:], castagnoli); sum != v.CRC() {
-		return nil, refuse(errors.CorruptMessage, "checksum of the batch is %08x, it declares %08x", sum, v.CRC())
+		return nil, reject(errors.CorruptMessage, "batch checksum is %08x, but the header declares %08x", sum, v.CRC())
 	}
 	switch count := v.Count(); {
 	case v.lastOffsetDelta() < 0 || count <= 0 || int64(count) != int64(v.lastOffsetDelta())+1:
-		return nil, refuse(errors.InvalidRecord, "%d records with a last offset delta of %d", count, v.lastOffsetDelta())
+		return nil, reject(errors.InvalidRecord, "record count %d does not match last offset delta %d", count, v.lastOffsetDelta())
 	case v.Control():
-		return nil, refuse(errors.InvalidRecord, "clients may not write control records")
+		return nil, reject(errors.InvalidRecord, "clients may not write control records")
 	case v.ProducerID() >= 0 && v.BaseSequence() < 0:
-		return nil, refuse(errors.InvalidRecord, "sequence %d with producer id %d", v.BaseSequence(), v.ProducerID())
+		return nil, reject(errors.InvalidRecord, "invalid sequence %d for producer ID %d", v.BaseSequence(), v.ProducerID())
 	case !v.Codec().Valid():
-		return nil, refuse(errors.UnsupportedCompressionType, "undefined %s", v.Codec())
+		return nil, reject(errors.UnsupportedCompressionType, "unknown compression %s", v.Codec())
 	}
 	return v, nil
 }
 
-// scratch is where batches are inflated to be looked at.
+// scratch is a buffer for decompressing a batch during validation.
 type scratch struct{ buf []byte }
 
-// maxScratch is the largest buffer that is kept; beyond it are rare batches.
+// maxScratch is the capacity of the largest buffer that is returned to the pool. Larger batches are rare.
 const maxScratch = 8 << 20
 
-// inflating bounds the buffers that hold inflated batches at once: a hostile
-// batch of a few KiB may take the whole limit. It is the processor that the work
-// waits for anyway.
+// inflating limits the number of buffers that hold decompressed batches concurrently, because a malicious batch of a few KiB can expand to the full
+// limit. Decompression is CPU-bound, so more than GOMAXPROCS would not be faster.
 var (
 	inflating = make(chan struct{}, runtime.GOMAXPROCS(0))
 	scratches = sync.Pool{New: func() any { return new(scratch) }}
@@ -282,7 +267,7 @@ func borrowScratch() *scratch {
 	return scratches.Get().(*scratch)
 }
 
-func (s *scratch) giveBack() {
+func (s *scratch) release() {
 	if cap(s.buf) > maxScratch {
 		s.buf = nil
 	}

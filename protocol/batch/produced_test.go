@@ -17,13 +17,13 @@ import (
 
 const testNow = 1_700_000_000_000
 
-// lenient is a topic's rules as Kafka's defaults make them.
+// lenient returns the Rules for a topic with Kafka's default configs.
 func lenient() *Rules {
 	return &Rules{KeepCodec: true, MaxSize: 1 << 20, MaxBeforeMs: math.MaxInt64, MaxAfterMs: 3_600_000}
 }
 
-// three is a batch of three records with keys, a second apart.
-func three(c Codec) []byte {
+// threeRecords returns a batch of three keyed records with timestamps one second apart.
+func threeRecords(c Codec) []byte {
 	b := NewBuilder(c.Default())
 	for i := range int64(3) {
 		b.Add(testNow+1000*i, []byte("key"), []byte(strings.Repeat("value ", 20)), Header{"h", nil})
@@ -31,7 +31,7 @@ func three(c Codec) []byte {
 	return b.AppendTo(nil, 0, -1)
 }
 
-// resealed changes a batch and makes its length and checksum right again.
+// resealed returns a modified copy of a batch, with a recomputed length and checksum.
 func resealed(b []byte, change func([]byte)) []byte {
 	b = bytes.Clone(b)
 	change(b)
@@ -42,21 +42,21 @@ func put32(at int, x int32) func([]byte) {
 	return func(b []byte) { binary.BigEndian.PutUint32(b[at:], uint32(x)) }
 }
 
-// records makes an uncompressed batch of raw records.
+// rawRecords builds an uncompressed batch from encoded records.
 func rawRecords(count int, records ...byte) []byte {
 	return seal(append(appendHeader(nil, 0, -1, 0, count, testNow), records...), 0)
 }
 
 func TestValidateAcceptsInPlace(t *testing.T) {
 	for _, c := range codecs {
-		sent := three(c)
-		was := bytes.Clone(sent)
+		sent := threeRecords(c)
+		original := bytes.Clone(sent)
 		p, err := lenient().Validate(sent, testNow)
 		if err != nil {
 			t.Fatalf("%s: %v", c, err)
 		}
-		if p.Rebuilt || &p.Batch[0] != &sent[0] || !bytes.Equal(sent, was) {
-			t.Errorf("%s: a good batch was changed", c)
+		if p.Rebuilt || &p.Batch[0] != &sent[0] || !bytes.Equal(sent, original) {
+			t.Errorf("%s: a valid batch was modified", c)
 		}
 		if p.MaxTimestampMs != testNow+2000 || p.MaxTimestampDelta != 2 || p.LogAppendTimeMs != -1 {
 			t.Errorf("%s: %+v", c, p)
@@ -68,7 +68,7 @@ func TestValidateLogAppendTime(t *testing.T) {
 	r := lenient()
 	r.LogAppendTime = true
 	for _, c := range codecs {
-		p, err := r.Validate(three(c), 42)
+		p, err := r.Validate(threeRecords(c), 42)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,31 +82,30 @@ func TestValidateLogAppendTime(t *testing.T) {
 	}
 }
 
-// A producer may lie about the largest timestamp; the log may not.
+// Validate corrects a wrong max timestamp in the batch header.
 func TestValidateCorrectsMaxTimestamp(t *testing.T) {
 	for _, c := range codecs {
-		p, err := lenient().Validate(resealed(three(c), func(b []byte) { binary.BigEndian.PutUint64(b[offMaxTimestamp:], 7) }), testNow)
+		p, err := lenient().Validate(resealed(threeRecords(c), func(b []byte) { binary.BigEndian.PutUint64(b[offMaxTimestamp:], 7) }), testNow)
 		if err != nil || p.Batch.MaxTimestamp() != testNow+2000 || p.Batch.CheckCRC() != nil {
 			t.Errorf("%s: %v, %+v", c, err, p)
 		}
 	}
 }
 
-// Whatever a producer compresses with, what is stored is as the topic wants it
-// and holds the same records.
+// Regardless of the producer's codec, the stored batch uses the topic's codec and holds the same records.
 func TestValidateRecompresses(t *testing.T) {
-	plain := three(None)[HeaderSize:]
+	plain := threeRecords(None)[HeaderSize:]
 	for _, from := range codecs {
 		for _, to := range codecs {
 			r := lenient()
 			r.KeepCodec, r.Compression = false, to.Default()
-			sent := three(from)
-			was := bytes.Clone(sent)
+			sent := threeRecords(from)
+			original := bytes.Clone(sent)
 			p, err := r.Validate(sent, testNow)
 			if err != nil {
 				t.Fatalf("%s to %s: %v", from, to, err)
 			}
-			if p.Rebuilt != (from != to) || p.Rebuilt && !bytes.Equal(sent, was) {
+			if p.Rebuilt != (from != to) || p.Rebuilt && !bytes.Equal(sent, original) {
 				t.Errorf("%s to %s: rebuilt %v", from, to, p.Rebuilt)
 			}
 			v, rest, err := Next(p.Batch)
@@ -114,26 +113,26 @@ func TestValidateRecompresses(t *testing.T) {
 				t.Fatalf("%s to %s: %v %v", from, to, err, v.CheckCRC())
 			}
 			if got, err := v.AppendInflated(nil, 1<<20); err != nil || !bytes.Equal(got, plain) {
-				t.Errorf("%s to %s: other records, %v", from, to, err)
+				t.Errorf("%s to %s: records differ, %v", from, to, err)
 			}
 		}
 	}
 	r := lenient()
 	r.KeepCodec, r.MaxSize = false, 400
-	if _, err := r.Validate(three(Zstd), testNow); errors.CodeOf(err) != errors.MessageTooLarge {
-		t.Error("a batch that outgrows the limit when it is rebuilt:", err)
+	if _, err := r.Validate(threeRecords(Zstd), testNow); errors.CodeOf(err) != errors.MessageTooLarge {
+		t.Error("want MESSAGE_TOO_LARGE for a batch that exceeds the limit after it is rebuilt, got", err)
 	}
 }
 
-// Some clients number records wrongly; what is stored is in order.
-func TestValidateNumbersAnew(t *testing.T) {
+// Some clients send wrong offset deltas. The stored batch must have consecutive ones.
+func TestValidateRenumbersRecords(t *testing.T) {
 	for _, from := range codecs {
 		for _, to := range codecs {
 			b := NewBuilder(from.Default())
 			b.SetProducer(7, 1, 40, true)
 			for range 3 {
 				b.Add(testNow, []byte("key"), nil, Header{"h", []byte("x")}, Header{"n", nil})
-				b.count = 0 // all have delta 0
+				b.count = 0 // give every record offset delta 0
 			}
 			b.count = 3
 			want := NewBuilder(to.Default())
@@ -151,40 +150,39 @@ func TestValidateNumbersAnew(t *testing.T) {
 	}
 }
 
-// A batch that another log has stamped: where the time is the producers' it becomes
-// an ordinary one, if its time is within the limits; a log with a time of its own
-// takes none.
-func TestValidateTakesStampedBatches(t *testing.T) {
+// A batch may carry the append time of another log. A CreateTime topic converts it to CreateTime if the timestamp is within the limits. A
+// LogAppendTime topic rejects it.
+func TestValidateLogAppendTimeBatches(t *testing.T) {
 	const stamp = testNow + 5000
 	stamped := func() []byte {
-		return resealed(three(LZ4), func(b []byte) {
+		return resealed(threeRecords(LZ4), func(b []byte) {
 			b[offAttributes+1] |= attrLogAppendTime
 			binary.BigEndian.PutUint64(b[offMaxTimestamp:], stamp)
 		})
 	}
 	p, err := lenient().Validate(stamped(), testNow)
-	// The stamp stays the batch's largest timestamp, by which retention goes.
-	want := resealed(three(LZ4), func(b []byte) { binary.BigEndian.PutUint64(b[offMaxTimestamp:], stamp) })
+	// The original append time remains the batch's max timestamp, which retention uses.
+	want := resealed(threeRecords(LZ4), func(b []byte) { binary.BigEndian.PutUint64(b[offMaxTimestamp:], stamp) })
 	if err != nil || p.Rebuilt || p.MaxTimestampMs != stamp || !bytes.Equal(p.Batch, want) {
 		t.Errorf("%v, %+v", err, p)
 	}
 	r := lenient()
 	r.KeepCodec, r.Compression = false, Gzip.Default()
 	if p, err = r.Validate(stamped(), testNow); err != nil || p.Batch.LogAppendTime() || p.Batch.BaseTimestamp() != stamp || p.Batch.MaxTimestamp() != stamp {
-		t.Errorf("compressed anew: %v, %+v", err, p) // with the time that readers saw, as Apache
+		t.Errorf("recompressed: %v, %+v", err, p) // as in Apache Kafka, records keep the timestamp that consumers saw
 	}
 	r.MaxAfterMs = 4999
 	if _, err := r.Validate(stamped(), testNow); errors.CodeOf(err) != errors.InvalidTimestamp {
-		t.Errorf("a stamp too far ahead: %v", err)
+		t.Errorf("timestamp too far in the future: got %v, want INVALID_TIMESTAMP", err)
 	}
 	r.LogAppendTime = true
 	if _, err := r.Validate(stamped(), testNow); errors.CodeOf(err) != errors.InvalidTimestamp {
-		t.Errorf("where the log has the time: %v", err)
+		t.Errorf("LogAppendTime topic: got %v, want INVALID_TIMESTAMP", err)
 	}
 }
 
-func TestValidateRefuses(t *testing.T) {
-	good := three(None)
+func TestValidateRejectsInvalidBatches(t *testing.T) {
+	good := threeRecords(None)
 	control := NewBuilder(Compression{})
 	control.SetControl()
 	control.Add(testNow, []byte{0, 0, 0, 0}, []byte{0})
@@ -195,7 +193,7 @@ func TestValidateRefuses(t *testing.T) {
 	stamped.SetLogAppendTime()
 	stamped.Add(-1, nil, nil)
 	flip := func(b []byte) []byte { b = bytes.Clone(b); b[len(b)-1] ^= 1; return b }
-	one := []byte{14, 0, 0, 0, 1, 2, 7, 0} // a record with a null key and one byte
+	one := []byte{14, 0, 0, 0, 1, 2, 7, 0} // a record with a null key and a one-byte value
 	for _, tc := range []struct {
 		name    string
 		records []byte
@@ -203,13 +201,13 @@ func TestValidateRefuses(t *testing.T) {
 	}{
 		{"nothing", nil, errors.InvalidRecord},
 		{"a few bytes", good[:5], errors.InvalidRecord},
-		{"a cut batch", good[:len(good)-1], errors.InvalidRecord},
+		{"truncated batch", good[:len(good)-1], errors.InvalidRecord},
 		{"two batches", append(bytes.Clone(good), good...), errors.InvalidRecord},
-		{"bytes behind it", append(bytes.Clone(good), 0), errors.InvalidRecord},
+		{"trailing bytes", append(bytes.Clone(good), 0), errors.InvalidRecord},
 		{"format 0", append(make([]byte, 16), make([]byte, 50)...), errors.InvalidRecord},
 		{"format 1", resealed(good, func(b []byte) { b[offMagic] = 1 }), errors.InvalidRecord},
 		{"format 3", resealed(good, func(b []byte) { b[offMagic] = 3 }), errors.InvalidRecord},
-		{"too short a length", func() []byte { b := bytes.Clone(good); put32(offLength, 5)(b); return b }(), errors.CorruptMessage},
+		{"length too small", func() []byte { b := bytes.Clone(good); put32(offLength, 5)(b); return b }(), errors.CorruptMessage},
 		{"negative length", func() []byte { b := bytes.Clone(good); put32(offLength, -5)(b); return b }(), errors.CorruptMessage},
 		{"checksum", flip(good), errors.CorruptMessage},
 		{"base offset 1", resealed(good, func(b []byte) { b[7] = 1 }), errors.InvalidRecord},
@@ -220,34 +218,35 @@ func TestValidateRefuses(t *testing.T) {
 		{"count 2 and delta 1 of 3", resealed(good, func(b []byte) { put32(offCount, 2)(b); put32(offLastDelta, 1)(b) }), errors.InvalidRecord},
 		{"count 2 billion", resealed(good, func(b []byte) { put32(offCount, math.MaxInt32)(b); put32(offLastDelta, math.MaxInt32-1)(b) }),
 			errors.InvalidRecord},
-		{"delta at the end", resealed(good, func(b []byte) { put32(offCount, math.MinInt32)(b); put32(offLastDelta, math.MaxInt32)(b) }), errors.InvalidRecord},
+		{"last offset delta overflow", resealed(good, func(b []byte) { put32(offCount, math.MinInt32)(b); put32(offLastDelta, math.MaxInt32)(b) }),
+			errors.InvalidRecord},
 		{"control batch", control.AppendTo(nil, 0, -1), errors.InvalidRecord},
 		{"producer without sequence", producer.AppendTo(nil, 0, -1), errors.InvalidRecord},
-		{"LogAppendTime without a time", stamped.AppendTo(nil, 0, -1), errors.InvalidTimestamp},
+		{"LogAppendTime without a timestamp", stamped.AppendTo(nil, 0, -1), errors.InvalidTimestamp},
 		{"codec 5", resealed(good, func(b []byte) { b[offAttributes+1] = 5 }), errors.UnsupportedCompressionType},
 		{"not gzip", resealed(good, func(b []byte) { b[offAttributes+1] = 1 }), errors.CorruptMessage},
 		{"not zstd", resealed(good, func(b []byte) { b[offAttributes+1] = 4 }), errors.CorruptMessage},
-		{"one good record", rawRecords(1, one...), errors.None},
+		{"one valid record", rawRecords(1, one...), errors.None},
 		{"offset delta 1 first", rawRecords(1, 14, 0, 0, 2, 1, 2, 7, 0), errors.None},
 		{"record length 0", rawRecords(1, 0), errors.InvalidRecord},
 		{"record length -1", rawRecords(1, 1), errors.InvalidRecord},
-		{"record length beyond", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0), errors.InvalidRecord},
+		{"record length past the end", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0), errors.InvalidRecord},
 		{"null value", rawRecords(1, 12, 0, 0, 0, 1, 1, 0), errors.None},
 		{"short record", rawRecords(1, 10, 0, 0, 0, 1, 1), errors.InvalidRecord},
 		{"key length -2", rawRecords(1, 14, 0, 0, 0, 3, 2, 7, 0), errors.InvalidRecord},
-		{"key length beyond", rawRecords(1, 14, 0, 0, 0, 100, 2, 7, 0), errors.InvalidRecord},
-		{"value length beyond", rawRecords(1, 14, 0, 0, 0, 1, 100, 7, 0), errors.InvalidRecord},
+		{"key length past the end", rawRecords(1, 14, 0, 0, 0, 100, 2, 7, 0), errors.InvalidRecord},
+		{"value length past the end", rawRecords(1, 14, 0, 0, 0, 1, 100, 7, 0), errors.InvalidRecord},
 		{"header count -1", rawRecords(1, 14, 0, 0, 0, 1, 2, 7, 1), errors.InvalidRecord},
-		{"header count beyond", rawRecords(1, 14, 0, 0, 0, 1, 2, 7, 2), errors.InvalidRecord},
+		{"header count past the end", rawRecords(1, 14, 0, 0, 0, 1, 2, 7, 2), errors.InvalidRecord},
 		{"null header key", rawRecords(1, 18, 0, 0, 0, 1, 2, 7, 2, 1, 1), errors.InvalidRecord},
 		{"a header", rawRecords(1, 18, 0, 0, 0, 1, 2, 7, 2, 0, 1), errors.None},
 		{"a byte after the headers", rawRecords(1, 20, 0, 0, 0, 1, 2, 7, 2, 0, 1, 0), errors.InvalidRecord},
-		{"a byte after no headers", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0, 0), errors.InvalidRecord},
-		{"varint without end", rawRecords(1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errors.InvalidRecord},
+		{"a byte after a header count of 0", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0, 0), errors.InvalidRecord},
+		{"unterminated varint", rawRecords(1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errors.InvalidRecord},
 	} {
 		_, err := lenient().Validate(tc.records, testNow)
 		if errors.CodeOf(err) != tc.want {
-			t.Errorf("%s: %v, want %s", tc.name, err, tc.want)
+			t.Errorf("%s: got %v, want %s", tc.name, err, tc.want)
 		}
 		var r *Refusal
 		if err != nil && !stderrors.As(err, &r) {
@@ -257,7 +256,7 @@ func TestValidateRefuses(t *testing.T) {
 }
 
 func TestValidateSize(t *testing.T) {
-	b := three(LZ4)
+	b := threeRecords(LZ4)
 	r := lenient()
 	r.MaxSize = len(b)
 	if _, err := r.Validate(b, testNow); err != nil {
@@ -267,7 +266,7 @@ func TestValidateSize(t *testing.T) {
 	if _, err := r.Validate(b, testNow); errors.CodeOf(err) != errors.MessageTooLarge {
 		t.Error(err)
 	}
-	// A bomb is refused as too large, so that an honest client would split it.
+	// A decompression bomb is rejected as too large, so that a legitimate client would split the batch.
 	bomb := NewBuilder(Zstd.Default())
 	bomb.Add(testNow, nil, make([]byte, 3<<20))
 	r = lenient()
@@ -289,9 +288,9 @@ func TestRecordErrors(t *testing.T) {
 	r := lenient()
 	r.Compacted = true
 	_, err := r.Validate(b.AppendTo(nil, 0, -1), testNow)
-	var refusal *Refusal
-	if !stderrors.As(err, &refusal) || refusal.Wire.Code != errors.InvalidRecord || len(refusal.Records) != maxRecordErrors ||
-		refusal.Records[1].Index != 3 || !strings.Contains(refusal.Wire.Message, "1250 of 2500") {
+	var rejection *Refusal
+	if !stderrors.As(err, &rejection) || rejection.Wire.Code != errors.InvalidRecord || len(rejection.Records) != maxRecordErrors ||
+		rejection.Records[1].Index != 3 || !strings.Contains(rejection.Wire.Message, "1250 of 2500") {
 		t.Fatalf("%v", err)
 	}
 
@@ -303,28 +302,28 @@ func TestRecordErrors(t *testing.T) {
 	r.MaxBeforeMs, r.MaxAfterMs = 1000, 500
 	_, err = r.Validate(bytes.Clone(data), testNow)
 	if errors.CodeOf(err) != errors.InvalidRecord {
-		t.Fatal(err) // of one record the key comes first
+		t.Fatal(err) // within a record, a missing key takes precedence
 	}
 	mixed := NewBuilder(Compression{})
 	mixed.Add(testNow, nil, nil)
 	mixed.Add(testNow+501, []byte("key"), nil)
 	mixed.Add(testNow, nil, nil)
 	if _, err := r.Validate(mixed.AppendTo(nil, 0, -1), testNow); errors.CodeOf(err) != errors.InvalidTimestamp {
-		t.Fatal(err) // of all records the timestamp decides
+		t.Fatal(err) // across records, an invalid timestamp takes precedence
 	}
 	r.Compacted = false
 	_, err = r.Validate(bytes.Clone(data), testNow)
-	if !stderrors.As(err, &refusal) || refusal.Wire.Code != errors.InvalidTimestamp || len(refusal.Records) != 2 ||
-		refusal.Records[0].Index != 0 || refusal.Records[1].Index != 4 {
-		t.Fatalf("%+v", refusal)
+	if !stderrors.As(err, &rejection) || rejection.Wire.Code != errors.InvalidTimestamp || len(rejection.Records) != 2 ||
+		rejection.Records[0].Index != 0 || rejection.Records[1].Index != 4 {
+		t.Fatalf("%+v", rejection)
 	}
 	r.LogAppendTime = true
 	if _, err := r.Validate(bytes.Clone(data), testNow); err != nil {
-		t.Error("the log's own time takes any:", err)
+		t.Error("a LogAppendTime topic must accept any timestamp, got", err)
 	}
 }
 
-// Without a timestamp a record has -1, and so has its batch.
+// If no record has a timestamp, the batch's max timestamp is -1.
 func TestNoTimestamps(t *testing.T) {
 	b := NewBuilder(Compression{})
 	b.Add(-1, nil, nil)
@@ -337,10 +336,10 @@ func TestNoTimestamps(t *testing.T) {
 }
 
 func TestSingleBatch(t *testing.T) {
-	if v, err := SingleBatch(three(Zstd), 7); err != nil || v.Codec() != Zstd {
+	if v, err := SingleBatch(threeRecords(Zstd), 7); err != nil || v.Codec() != Zstd {
 		t.Error(err)
 	}
-	if _, err := SingleBatch(three(Zstd), 6); errors.CodeOf(err) != errors.UnsupportedCompressionType {
+	if _, err := SingleBatch(threeRecords(Zstd), 6); errors.CodeOf(err) != errors.UnsupportedCompressionType {
 		t.Error(err)
 	}
 	if _, err := SingleBatch(nil, 7); errors.CodeOf(err) != errors.InvalidRecord {
@@ -348,8 +347,7 @@ func TestSingleBatch(t *testing.T) {
 	}
 }
 
-// RecordIter is the oracle: what it takes, whatever their deltas, and at least one
-// record, Validate takes, and nothing else.
+// Validate accepts exactly the non-empty batches that RecordIter accepts when it ignores offset deltas.
 func TestValidateAgreesWithRecordIter(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		b, _, times := drawBatch(t, Compression{})
@@ -366,15 +364,15 @@ func TestValidateAgreesWithRecordIter(t *testing.T) {
 	})
 }
 
-// agree compares Validate with RecordIter on a batch with a good header.
+// agree compares Validate with RecordIter on a batch with a valid header.
 func agree(t interface{ Fatalf(string, ...any) }, data []byte) {
 	r := lenient()
-	r.LogAppendTime = true // takes every timestamp
+	r.LogAppendTime = true // accepts any timestamp
 	p, err := r.Validate(bytes.Clone(data), testNow)
-	it, want, newest := View(data).Records(), int32(0), int64(-1)
+	it, want, maxTimestamp := View(data).Records(), int32(0), int64(-1)
 	it.anyOffset = true
 	for it.Next() {
-		newest = max(newest, View(data).BaseTimestamp()+it.Record().TimestampDelta)
+		maxTimestamp = max(maxTimestamp, View(data).BaseTimestamp()+it.Record().TimestampDelta)
 		want++
 	}
 	ok := it.Err() == nil && want == View(data).Count()
@@ -385,29 +383,29 @@ func agree(t interface{ Fatalf(string, ...any) }, data []byte) {
 		return
 	}
 	if p, err = (&Rules{KeepCodec: true, MaxSize: 1 << 30, MaxBeforeMs: math.MaxInt64, MaxAfterMs: math.MaxInt64}).Validate(data, testNow); err != nil ||
-		p.MaxTimestampMs != newest {
-		t.Fatalf("%+v, %v, newest is %d", p, err, newest)
+		p.MaxTimestampMs != maxTimestamp {
+		t.Fatalf("got %+v, %v, want max timestamp %d", p, err, maxTimestamp)
 	}
 }
 
-// FuzzValidate: no bytes panic; what is refused is not changed, what is accepted
-// is a batch with the records that it declares.
+// FuzzValidate checks that no input causes a panic, that a rejected batch is not modified, and that an accepted batch has the declared number of
+// records.
 func FuzzValidate(f *testing.F) {
 	for _, c := range codecs {
-		f.Add(three(c), false)
-		f.Add(three(c), true)
+		f.Add(threeRecords(c), false)
+		f.Add(threeRecords(c), true)
 	}
 	f.Fuzz(func(t *testing.T, data []byte, seal1 bool) {
 		if seal1 && len(data) >= HeaderSize {
 			data = seal(bytes.Clone(data), 0)
 		}
-		was := bytes.Clone(data)
+		original := bytes.Clone(data)
 		r := lenient()
 		r.InflateLimit = 1 << 20
 		p, err := r.Validate(data, testNow)
 		if err != nil {
-			if errors.CodeOf(err) == errors.UnknownServerError || !bytes.Equal(data, was) {
-				t.Fatalf("%v; changed %v", err, !bytes.Equal(data, was))
+			if errors.CodeOf(err) == errors.UnknownServerError || !bytes.Equal(data, original) {
+				t.Fatalf("got error %v, input modified: %v", err, !bytes.Equal(data, original))
 			}
 			return
 		}
@@ -422,8 +420,7 @@ func FuzzValidate(f *testing.F) {
 	})
 }
 
-// The quick walk takes nothing that the full one refuses, and says the same of what
-// it takes.
+// FuzzPlainRecord checks that the fast path accepts no record that anyRecord rejects, and that both return the same results.
 func FuzzPlainRecord(f *testing.F) {
 	for _, index := range []int32{0, 1, 63, 64, 8191, 8192, 1<<20 - 1} {
 		b := NewBuilder(None.Default())
@@ -442,12 +439,13 @@ func FuzzPlainRecord(f *testing.F) {
 		}
 		size1, delta1, offset, hasKey1 := anyRecord(data)
 		if int64(index) != offset || size != size1 || delta != delta1 || hasKey != hasKey1 {
-			t.Fatalf("%x at %d: %d bytes, timestamp %d, key %v; the full walk says %d, %d, %v", data, index, size, delta, hasKey, size1, delta1, hasKey1)
+			t.Fatalf("%x at index %d: plainRecord returned size %d, timestamp delta %d, key %v; anyRecord returned %d, %d, %v", data, index, size, delta, hasKey, size1,
+				delta1, hasKey1)
 		}
 	})
 }
 
-// What producers send is for the quick walk, up to the last record but one.
+// The fast path handles all records of a typical batch, except possibly the last.
 func TestPlainRecords(t *testing.T) {
 	b := NewBuilder(None.Default())
 	for i := range 10_000 {
@@ -458,7 +456,7 @@ func TestPlainRecords(t *testing.T) {
 	for i := range data.Count() {
 		size, _, _ := plainRecord(rest, i)
 		if size == 0 && i < data.Count()-1 {
-			t.Fatalf("record %d is not walked quickly", i)
+			t.Fatalf("record %d did not use the fast path", i)
 		}
 		if size == 0 {
 			size, _, _, _ = anyRecord(rest)
@@ -466,7 +464,7 @@ func TestPlainRecords(t *testing.T) {
 		rest = rest[size:]
 	}
 	if len(rest) > 0 {
-		t.Errorf("%d bytes are left", len(rest))
+		t.Errorf("%d bytes remain", len(rest))
 	}
 }
 
@@ -502,10 +500,10 @@ func BenchmarkValidate(b *testing.B) {
 	}
 }
 
-// The path of an honest batch allocates nothing, compressed or not.
+// Validating a typical batch does not allocate, whether or not it is compressed.
 func TestValidateDoesNotAllocate(t *testing.T) {
 	if raceEnabled {
-		t.Skip("pools drop what they hold under the race detector")
+		t.Skip("sync.Pool drops items under the race detector")
 	}
 	for _, c := range codecs {
 		data, r := benchmarkBatch(c, 100, 100), lenient()
@@ -514,7 +512,7 @@ func TestValidateDoesNotAllocate(t *testing.T) {
 				t.Fatal(err)
 			}
 		}); n >= 1 {
-			t.Errorf("%s: %v allocations", c, n)
+			t.Errorf("%s: got %v allocations, want 0", c, n)
 		}
 	}
 }

@@ -2,6 +2,5 @@
 
 package batch
 
-// raceEnabled is set under the race detector, which makes append(s, make(...)...)
-// allocate twice.
+// raceEnabled is true under the race detector, which makes append(s, make(...)...) allocate twice.
 const raceEnabled = true

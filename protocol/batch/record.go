@@ -9,14 +9,13 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Record is one record of a batch. Its slices point into the batch.
+// Record is one record of a batch. Its slices alias the batch.
 type Record struct {
 	// OffsetDelta and TimestampDelta are relative to the batch's base offset and
 	// base timestamp (ms).
 	OffsetDelta    int32
 	TimestampDelta int64
-	// Key and Value are nil where the record has a null, and empty but not nil
-	// where it has an empty one.
+	// Key and Value are nil if the field is null, and non-nil if it is empty.
 	Key, Value []byte
 	// HeaderCount is the number of headers.
 	HeaderCount int32
@@ -36,8 +35,7 @@ func (r Record) Headers() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// RecordIter walks the records of one uncompressed batch. It allocates nothing
-// unless it fails.
+// RecordIter iterates over the records of an uncompressed batch. It allocates only on failure.
 //
 //	it := view.Records()
 //	for it.Next() {
@@ -51,11 +49,10 @@ type RecordIter struct {
 	rec   Record
 	err   error
 
-	anyOffset bool // offset deltas are not looked at
+	anyOffset bool // skip the validation of offset deltas
 }
 
-// Records starts a walk over the records of v. Walking a compressed batch fails
-// with ErrCompressed. The CRC is not checked here.
+// Records returns an iterator over the records of v. For a compressed batch, the iterator fails with ErrCompressed. It does not verify the CRC.
 func (v View) Records() RecordIter {
 	it := RecordIter{view: v, c: cursor{b: v[HeaderSize:]}}
 	if codec := v.Compression(); codec != 0 {
@@ -64,8 +61,8 @@ func (v View) Records() RecordIter {
 	return it
 }
 
-// Next moves to the next record. It returns false after the last one and at the
-// first error; every length has been checked against the batch before it is used.
+// Next advances to the next record. It returns false after the last record or on the first error. It checks every length against the batch before
+// using it.
 func (it *RecordIter) Next() bool {
 	if it.err != nil {
 		return false
@@ -78,7 +75,7 @@ func (it *RecordIter) Next() bool {
 	}
 	length := it.c.varint32()
 	if it.c.bad || length <= 0 || int(length) > len(it.c.b) {
-		it.fail("record length %d with %d bytes left", length, len(it.c.b))
+		it.fail("invalid record length %d with %d bytes remaining", length, len(it.c.b))
 		return false
 	}
 	body := cursor{b: it.c.b[:length:length]}
@@ -91,27 +88,26 @@ func (it *RecordIter) Next() bool {
 }
 
 func (it *RecordIter) decode(c *cursor) bool {
-	c.byte() // attributes: no bit of them is defined
+	c.byte() // attributes, which have no defined bits
 	it.rec.TimestampDelta = c.varint64()
 	it.rec.OffsetDelta = c.varint32()
 	it.rec.Key = c.bytes()
 	it.rec.Value = c.bytes()
 	it.rec.HeaderCount = c.varint32()
 	if c.bad || it.rec.HeaderCount < 0 {
-		return it.fail("fields reach over the record's end")
+		return it.fail("fields extend past the end of the record")
 	}
 	if d := it.rec.OffsetDelta; !it.anyOffset && (d < 0 || d > it.view.lastOffsetDelta()) {
-		return it.fail("offset delta %d outside of the batch", d)
+		return it.fail("offset delta %d is outside the batch", d)
 	}
 	it.rec.headers = c.b
-	// A header takes at least 2 bytes, so a hostile count ends at the record's
-	// end.
+	// A header takes at least 2 bytes, so the loop stops at the end of the record even if the count is malicious.
 	for range it.rec.HeaderCount {
 		if key := c.bytes(); c.bad || key == nil {
-			return it.fail("bad header key")
+			return it.fail("invalid header key")
 		}
 		if c.bytes(); c.bad {
-			return it.fail("bad header value")
+			return it.fail("invalid header value")
 		}
 	}
 	if len(c.b) > 0 {
@@ -120,15 +116,15 @@ func (it *RecordIter) decode(c *cursor) bool {
 	return true
 }
 
-// Record is the record that Next moved to.
+// Record returns the current record.
 func (it *RecordIter) Record() Record { return it.rec }
 
-// Offset is the absolute offset of the current record.
+// Offset returns the absolute offset of the current record.
 func (it *RecordIter) Offset() kafka.Offset {
 	return it.view.BaseOffset() + kafka.Offset(it.rec.OffsetDelta)
 }
 
-// Err is the error that ended the walk, or nil.
+// Err returns the error that stopped the iteration, or nil.
 func (it *RecordIter) Err() error { return it.err }
 
 func (it *RecordIter) fail(format string, args ...any) bool {
@@ -137,8 +133,7 @@ func (it *RecordIter) fail(format string, args ...any) bool {
 	return false
 }
 
-// cursor reads the primitives of a record. After the first failure bad is set
-// and everything it returns is zero.
+// cursor reads the primitive fields of a record. After the first failure, bad is set and all reads return zero values.
 type cursor struct {
 	b   []byte
 	bad bool
@@ -177,7 +172,7 @@ func (c *cursor) varint32() int32 {
 	return int32(x)
 }
 
-// bytes reads a nullable byte string: nil for length -1, otherwise not nil.
+// bytes reads a nullable byte field. The result is nil only if the length is -1 or the read fails.
 func (c *cursor) bytes() []byte {
 	n := c.varint32()
 	if c.bad || n == -1 {

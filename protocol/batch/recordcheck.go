@@ -7,28 +7,27 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// recordCheck walks the records of a batch that a client sent. It is RecordIter
-// once more, without its results and its generality, because every record that
-// a cluster stores goes through it: some 15 ns each.
+// recordCheck validates the records of a produced batch. It is a specialized version of RecordIter that does not return the records, because it runs
+// for every record that a cluster stores. It takes about 15 ns per record.
 type recordCheck struct {
 	rules *Rules
 	view  View
 	nowMs int64
 
-	newest      int64 // largest timestamp, -1 where there is none
-	newestDelta int32
-	misnumbered bool        // an offset delta is not its record's place
-	code        errors.Code // of the errors
-	bad         int         // records at fault
-	errors      []RecordError
+	maxTimestamp      int64 // -1 if no record has a timestamp
+	maxTimestampDelta int32
+	misnumbered       bool        // some offset delta differs from its record's index
+	code              errors.Code // error code for the whole batch
+	bad               int         // number of invalid records
+	errors            []RecordError
 }
 
-// noTimestamp is the timestamp of a record that has none.
+// noTimestamp is the timestamp value of a record without a timestamp.
 const noTimestamp = -1
 
-// check walks all records, so that a client hears of every one that is at fault.
+// check validates all records, so that the response can report every invalid one.
 func (w *recordCheck) check(b []byte) *Refusal {
-	w.newest = noTimestamp
+	w.maxTimestamp = noTimestamp
 	base, count := w.view.BaseTimestamp(), w.view.Count()
 	stamped := w.view.LogAppendTime()
 	oldest, latest := w.timeLimits()
@@ -44,42 +43,42 @@ func (w *recordCheck) check(b []byte) *Refusal {
 		b = b[size:]
 		timestamp := base + delta
 		if stamped {
-			timestamp = w.view.MaxTimestamp() // for readers all records have the batch's
+			timestamp = w.view.MaxTimestamp() // consumers see the batch's timestamp on all records
 		}
-		if timestamp > w.newest {
-			w.newest, w.newestDelta = timestamp, i
+		if timestamp > w.maxTimestamp {
+			w.maxTimestamp, w.maxTimestampDelta = timestamp, i
 		}
 		if stamped || timestamp < oldest || timestamp > latest || !hasKey && w.rules.Compacted {
-			w.judge(i, timestamp, hasKey)
+			w.checkRules(i, timestamp, hasKey)
 		}
 	}
 	if len(b) > 0 {
-		return refuse(errors.InvalidRecord, "%d bytes after the %d records that the batch declares", len(b), count)
+		return reject(errors.InvalidRecord, "%d bytes after the %d records that the batch declares", len(b), count)
 	}
-	return w.refusal()
+	return w.rejection()
 }
 
-// judge notes what the topic does not take of a record with this timestamp.
-func (w *recordCheck) judge(i int32, timestamp int64, hasKey bool) {
+// checkRules records an error if the record's key or timestamp violates the topic's rules.
+func (w *recordCheck) checkRules(i int32, timestamp int64, hasKey bool) {
 	oldest, latest := w.timeLimits()
 	switch {
 	case !hasKey && w.rules.Compacted:
-		w.fault(errors.InvalidRecord, i, "a record without a key in a compacted topic")
+		w.addError(errors.InvalidRecord, i, "a compacted topic does not accept records without a key")
 	case timestamp != noTimestamp && (timestamp < oldest || timestamp > latest):
-		w.fault(errors.InvalidTimestamp, i, fmt.Sprintf("timestamp %d is not within %d and %d", timestamp, oldest, latest))
+		w.addError(errors.InvalidTimestamp, i, fmt.Sprintf("timestamp %d is outside the allowed range of %d to %d", timestamp, oldest, latest))
 	case w.view.LogAppendTime() && (w.rules.LogAppendTime || timestamp == noTimestamp):
-		w.fault(errors.InvalidTimestamp, i, "a producer may not set the timestamp type to LogAppendTime")
+		w.addError(errors.InvalidTimestamp, i, "a producer may not set the timestamp type to LogAppendTime")
 	}
 }
 
-// timeLimits are the least and the largest timestamp that the topic takes.
+// timeLimits returns the earliest and latest timestamps that the topic accepts.
 func (w *recordCheck) timeLimits() (oldest, latest int64) {
 	const least, most = -1 << 63, 1<<63 - 1
 	if w.rules.LogAppendTime {
 		return least, most
 	}
 	if oldest = w.nowMs - w.rules.MaxBeforeMs; w.rules.MaxBeforeMs > w.nowMs {
-		oldest = least // nothing that a clock shows is as old
+		oldest = least // the limit would be before the Unix epoch
 	}
 	if latest = w.nowMs + w.rules.MaxAfterMs; latest < w.nowMs {
 		latest = most
@@ -87,20 +86,19 @@ func (w *recordCheck) timeLimits() (oldest, latest int64) {
 	return oldest, latest
 }
 
-// plainRecord is anyRecord for what nearly every record is: lengths below 8 KiB, a
-// timestamp near the first one's, no headers. Its size is 0 for any other, also for a
-// good one. It must not take what anyRecord refuses.
+// plainRecord is a fast path for anyRecord that handles the common case: lengths below 8 KiB, a small timestamp delta and no headers. It returns size
+// 0 for any other record, even a valid one. It must never accept a record that anyRecord rejects.
 func plainRecord(b []byte, index int32) (size int, timestampDelta int64, hasKey bool) {
 	length, at := shortVarint(b, 0)
 	if at == 0 {
 		return 0, 0, false
 	}
 	end := at + int(length)
-	timestampDelta, at = shortVarint(b, at+1) // after the attributes
+	timestampDelta, at = shortVarint(b, at+1) // skip the attributes
 	if at == 0 || index >= 1<<20 || len(b)-at < 4 {
 		return 0, 0, false
 	}
-	// The offset delta has to be index: its bytes are compared, not decoded.
+	// The offset delta must equal index, so compare its encoded bytes instead of decoding it.
 	want, mask, n := shortZigzag(uint32(index))
 	if (binary.LittleEndian.Uint32(b[at:])^want)&mask != 0 {
 		return 0, 0, false
@@ -114,14 +112,14 @@ func plainRecord(b []byte, index int32) (size int, timestampDelta int64, hasKey 
 		return 0, 0, false
 	}
 	at += int(max(valueLen, 0))
-	if at >= len(b) || b[at] != 0 || at+1 != end { // the count of headers ends it
+	if at >= len(b) || b[at] != 0 || at+1 != end { // the record must end with a header count of 0
 		return 0, 0, false
 	}
 	return end, timestampDelta, keyLen >= 0
 }
 
-// shortVarint reads a varint of one or two bytes and returns the place after it, 0
-// where it is longer or closer than four bytes to the end.
+// shortVarint reads a one-byte or two-byte varint and returns the position after it. The position is 0 if the varint is longer or fewer than four
+// bytes remain.
 func shortVarint(b []byte, at int) (x int64, next int) {
 	if len(b)-at < 4 {
 		return 0, 0
@@ -138,8 +136,8 @@ func shortVarint(b []byte, at int) (x int64, next int) {
 	return int64(u>>1) ^ -int64(u&1), at + 2
 }
 
-// shortZigzag is the varint of an x below 1<<20, as the low bytes of a little-endian
-// word, the mask of those bytes, and their number.
+// shortZigzag encodes x, which must be below 1<<20, as a zig-zag varint in the low bytes of a little-endian word. It also returns the mask and the
+// number of those bytes.
 func shortZigzag(x uint32) (word, mask uint32, n int) {
 	switch {
 	case x < 1<<6:
@@ -150,8 +148,7 @@ func shortZigzag(x uint32) (word, mask uint32, n int) {
 	return x<<1&0x7f | 0x80 | (x>>6&0x7f|0x80)<<8 | x>>13<<16, 0xffffff, 3
 }
 
-// anyRecord checks the record that b begins with and returns its size with its
-// length prefix, 0 where it is malformed.
+// anyRecord validates the record at the start of b and returns its size including the length prefix, or 0 if it is malformed.
 func anyRecord(b []byte) (size int, timestampDelta, offsetDelta int64, hasKey bool) {
 	length, n := varint(b)
 	if n <= 0 || length <= 0 || length > int64(len(b)-n) {
@@ -165,9 +162,9 @@ func anyRecord(b []byte) (size int, timestampDelta, offsetDelta int64, hasKey bo
 	return size, timestampDelta, offsetDelta, hasKey
 }
 
-// checkBody walks one record, from its attributes to its last header.
+// checkBody validates one record, from its attributes to its last header.
 func checkBody(b []byte) (timestampDelta, offsetDelta int64, hasKey, ok bool) {
-	at := 1 // attributes: no bit of them is defined
+	at := 1 // skip the attributes, which have no defined bits
 	if len(b) < 6 {
 		return 0, 0, false, false
 	}
@@ -199,10 +196,10 @@ func checkBody(b []byte) (timestampDelta, offsetDelta int64, hasKey, ok bool) {
 	return timestampDelta, offsetDelta, keyLen >= 0, true
 }
 
-// checkHeaders walks n headers that must fill b. Each takes two bytes or more.
+// checkHeaders reports whether b consists of exactly n valid headers. Each takes at least two bytes.
 func checkHeaders(b []byte, n int64) bool {
 	for range n {
-		for least := range int64(2) { // a key is never null, a value may be
+		for least := range int64(2) { // the key must not be null, but the value may be
 			size, k := varint(b)
 			if k <= 0 || size < -least || size > int64(len(b)-k) {
 				return false
@@ -213,7 +210,7 @@ func checkHeaders(b []byte, n int64) bool {
 	return len(b) == 0
 }
 
-// varint is binary.Varint with the lengths of one and two bytes first.
+// varint is binary.Varint with fast paths for one and two bytes.
 func varint(b []byte) (int64, int) {
 	if len(b) > 0 && b[0] < 0x80 {
 		return int64(b[0]>>1) ^ -int64(b[0]&1), 1
@@ -226,12 +223,12 @@ func varint(b []byte) (int64, int) {
 }
 
 func (w *recordCheck) malformed(i int32) *Refusal {
-	return refuse(errors.InvalidRecord, "record %d of %d is malformed: its lengths do not fit its bytes", i, w.view.Count())
+	return reject(errors.InvalidRecord, "record %d of %d is malformed: its declared lengths do not match its size", i, w.view.Count())
 }
 
-// fault notes a record that the topic does not take. An invalid timestamp anywhere
-// decides the code of the whole, as in LogValidator.processRecordErrors.
-func (w *recordCheck) fault(code errors.Code, i int32, message string) {
+// addError records an invalid record. As in LogValidator.processRecordErrors, any invalid timestamp makes INVALID_TIMESTAMP the error code of the
+// whole batch.
+func (w *recordCheck) addError(code errors.Code, i int32, message string) {
 	w.bad++
 	if w.code != errors.InvalidTimestamp {
 		w.code = code
@@ -241,12 +238,12 @@ func (w *recordCheck) fault(code errors.Code, i int32, message string) {
 	}
 }
 
-func (w *recordCheck) refusal() *Refusal {
+func (w *recordCheck) rejection() *Refusal {
 	if w.bad == 0 {
 		return nil
 	}
 	first := w.errors[0]
-	r := refuse(w.code, "%d of %d records are refused; the first is record %d: %s", w.bad, w.view.Count(), first.Index, first.Message)
+	r := reject(w.code, "%d of %d records were rejected; the first is record %d: %s", w.bad, w.view.Count(), first.Index, first.Message)
 	r.Records = w.errors
 	return r
 }

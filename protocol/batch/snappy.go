@@ -10,22 +10,18 @@ import (
 	"github.com/golang/snappy"
 )
 
-// The records of a snappy batch are either in the framing of snappy-java (the
-// "xerial" format of SnappyOutputStream: Apache's clients and most others) or
-// one raw block (some versions of librdkafka and of other clients, which
-// SnappyInputStream takes, too).
+// The records of a snappy batch use one of two formats. Apache Kafka's clients and most others use the framing of snappy-java (the "xerial" format of
+// SnappyOutputStream). Some versions of librdkafka and other clients send a single raw block, which SnappyInputStream also accepts.
 //
-// The framing is a header of 16 bytes, magic and two int32 versions, then blocks,
-// each an int32 length before a raw block. A header may come again between
-// blocks, where streams were concatenated.
+// The framing starts with a 16-byte header: the magic number and two int32 versions. Each block that follows is an int32 length and a raw block. If
+// streams were concatenated, the header may appear again between blocks.
 var xerialMagic = []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
 const (
 	xerialHeader = 16
-	// xerialBlock is how much SnappyOutputStream puts into one block.
+	// xerialBlock is the block size of SnappyOutputStream.
 	xerialBlock = 32 << 10
-	// snappyRatio is more than the format can inflate: an element of 3 bytes
-	// makes 64 at most.
+	// snappyRatio is an upper bound on the compression ratio, because a 3-byte element expands to at most 64 bytes.
 	snappyRatio = 22
 )
 
@@ -45,24 +41,24 @@ func inflateSnappy(dst, src []byte, limit int) ([]byte, error) {
 	}
 }
 
-// snappyBlocks are the raw blocks of either kind of batch.
+// snappyBlocks iterates over the raw blocks of either format.
 type snappyBlocks struct {
 	src    []byte
 	framed bool
-	over   bool
+	done   bool
 }
 
 func newSnappyBlocks(src []byte) *snappyBlocks {
 	return &snappyBlocks{src: src, framed: len(src) >= xerialHeader && bytes.HasPrefix(src, xerialMagic)}
 }
 
-// next returns the next block, and io.EOF after the last.
+// next returns the next block, or io.EOF after the last one.
 func (s *snappyBlocks) next() ([]byte, error) {
 	if !s.framed {
-		if s.over {
+		if s.done {
 			return nil, io.EOF
 		}
-		s.over = true
+		s.done = true
 		return s.src, nil
 	}
 	for len(s.src) >= xerialHeader && bytes.HasPrefix(s.src, xerialMagic) {
@@ -77,7 +73,7 @@ func (s *snappyBlocks) next() ([]byte, error) {
 	n := int64(int32(binary.BigEndian.Uint32(s.src)))
 	rest := s.src[4:]
 	if n < 0 || n > int64(len(rest)) {
-		return nil, fmt.Errorf("%w: a snappy block of %d bytes, %d are left", ErrCorrupt, n, len(rest))
+		return nil, fmt.Errorf("%w: invalid snappy block size %d with %d bytes remaining", ErrCorrupt, n, len(rest))
 	}
 	s.src = rest[n:]
 	return rest[:n], nil
@@ -89,7 +85,7 @@ func inflateSnappyBlock(dst, src []byte, limit int) ([]byte, error) {
 	case err != nil:
 		return dst, corrupt(err)
 	case n > snappyRatio*len(src):
-		return dst, fmt.Errorf("%w: a snappy block of %d bytes declares %d", ErrCorrupt, len(src), n)
+		return dst, fmt.Errorf("%w: snappy block of %d bytes declares an impossible decompressed size of %d", ErrCorrupt, len(src), n)
 	case n > limit:
 		return dst, tooLarge(limit)
 	}
@@ -101,17 +97,17 @@ func inflateSnappyBlock(dst, src []byte, limit int) ([]byte, error) {
 	return dst[:start+n], nil
 }
 
-// appendSnappy writes what SnappyOutputStream writes.
+// appendSnappy writes the same format as SnappyOutputStream.
 func appendSnappy(dst, src []byte) []byte {
 	dst = append(dst, xerialMagic...)
 	dst = append(dst, 0, 0, 0, 1, 0, 0, 0, 1)
 	for len(src) > 0 {
 		block := src[:min(len(src), xerialBlock)]
 		src = src[len(block):]
-		most := snappy.MaxEncodedLen(len(block))
-		dst = slices.Grow(dst, 4+most)
+		bound := snappy.MaxEncodedLen(len(block))
+		dst = slices.Grow(dst, 4+bound)
 		start := len(dst)
-		n := len(snappy.Encode(dst[start+4:start+4+most], block))
+		n := len(snappy.Encode(dst[start+4:start+4+bound], block))
 		dst = binary.BigEndian.AppendUint32(dst, uint32(n))[:start+4+n]
 	}
 	return dst

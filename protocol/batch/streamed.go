@@ -14,30 +14,29 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// remaking has one place: a batch that inflates beyond DefaultInflateLimit and must be
-// compressed anew is held in memory, one at a time.
-var remaking = make(chan struct{}, 1)
+// largeBatchSlot is a semaphore with one slot. It ensures that only one batch that decompresses to more than DefaultInflateLimit is held in memory at
+// a time, for example to recompress it.
+var largeBatchSlot = make(chan struct{}, 1)
 
-// validateLarge is Validate for records that are too many to be held in memory: they are
-// looked at as they come out of the codec.
+// validateLarge is the part of Validate for batches that are too large to decompress in memory. It validates the records as a stream.
 func (r *Rules) validateLarge(w *recordCheck, limit int) (Produced, error) {
 	v := w.view
 	in, err := newInflater(v.Codec(), v[HeaderSize:])
 	if err != nil {
-		return Produced{}, refuseInflate(err)
+		return Produced{}, rejectInflate(err)
 	}
 	defer in.Close()
-	if refusal := w.checkStreamed(in, limit); refusal != nil {
-		return Produced{}, refusal
+	if rejection := w.checkStreamed(in, limit); rejection != nil {
+		return Produced{}, rejection
 	}
 	if !w.misnumbered && (r.KeepCodec || r.Compression.Codec == v.Codec()) {
 		return w.stamp(v, false), nil
 	}
-	remaking <- struct{}{}
-	defer func() { <-remaking }()
+	largeBatchSlot <- struct{}{}
+	defer func() { <-largeBatchSlot }()
 	inflated, err := inflate(v.Codec(), nil, v[HeaderSize:], limit)
 	if err != nil {
-		return Produced{}, refuseInflate(err)
+		return Produced{}, rejectInflate(err)
 	}
 	if w.misnumbered || v.LogAppendTime() {
 		return r.rewrite(w, inflated)
@@ -45,60 +44,60 @@ func (r *Rules) validateLarge(w *recordCheck, limit int) (Produced, error) {
 	return r.rebuild(w, inflated)
 }
 
-// checkStreamed is check for a stream of at most limit bytes.
+// checkStreamed is like check, for a stream of at most limit bytes.
 func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Refusal {
-	w.newest = noTimestamp
+	w.maxTimestamp = noTimestamp
 	s := newRecordStream(in, limit)
 	for i := range w.view.Count() {
 		o, err := s.next()
 		switch {
-		case s.beyond():
-			return refuseInflate(tooLarge(limit))
+		case s.overLimit():
+			return rejectInflate(tooLarge(limit))
 		case stderrors.Is(err, errMalformed), stderrors.Is(err, io.EOF):
 			return w.malformed(i)
 		case err != nil:
-			return refuseInflate(s.fault(err))
+			return rejectInflate(s.classify(err))
 		}
 		w.misnumbered = w.misnumbered || o.OffsetDelta != i
 		timestamp := w.view.BaseTimestamp() + o.TimestampDelta
-		if timestamp > w.newest {
-			w.newest, w.newestDelta = timestamp, i
+		if timestamp > w.maxTimestamp {
+			w.maxTimestamp, w.maxTimestampDelta = timestamp, i
 		}
 		if w.view.LogAppendTime() {
 			timestamp = w.view.MaxTimestamp()
 		}
-		w.judge(i, timestamp, o.KeySize >= 0)
+		w.checkRules(i, timestamp, o.KeySize >= 0)
 	}
 	switch _, err := s.r.ReadByte(); {
 	case err == nil:
-		return refuse(errors.InvalidRecord, "bytes after the %d records that the batch declares", w.view.Count())
+		return reject(errors.InvalidRecord, "trailing bytes after the %d records that the batch declares", w.view.Count())
 	case !stderrors.Is(err, io.EOF):
-		return refuseInflate(s.fault(err))
+		return rejectInflate(s.classify(err))
 	}
-	return w.refusal()
+	return w.rejection()
 }
 
-// recordStream reads records without holding them.
+// recordStream reads records without keeping them in memory.
 type recordStream struct {
 	r       *bufio.Reader
-	limited *io.LimitedReader // what r reads
+	limited *io.LimitedReader // the source of r
 	limit   int
-	left    int64 // of the record that is read
+	left    int64 // unread bytes of the current record
 }
 
-// newRecordStream reads at most limit bytes of records.
+// newRecordStream returns a stream that reads at most limit bytes of records.
 func newRecordStream(in io.Reader, limit int) *recordStream {
 	limited := &io.LimitedReader{R: in, N: int64(limit) + 1}
 	return &recordStream{r: bufio.NewReaderSize(limited, 64<<10), limited: limited, limit: limit}
 }
 
-// beyond reports whether there is more than the limit.
-func (s *recordStream) beyond() bool { return s.limited.N <= 0 }
+// overLimit reports whether the stream has exceeded its limit.
+func (s *recordStream) overLimit() bool { return s.limited.N <= 0 }
 
-// fault is an error of the stream as ErrTooLarge or ErrCorrupt.
-func (s *recordStream) fault(err error) error {
+// classify converts a stream error to ErrTooLarge or ErrCorrupt.
+func (s *recordStream) classify(err error) error {
 	switch {
-	case s.beyond():
+	case s.overLimit():
 		return tooLarge(s.limit)
 	case stderrors.Is(err, ErrTooLarge), stderrors.Is(err, ErrCorrupt):
 		return err
@@ -106,16 +105,16 @@ func (s *recordStream) fault(err error) error {
 	return corrupt(err)
 }
 
-// errMalformed is a record whose lengths do not fit.
+// errMalformed means that the lengths in a record are inconsistent.
 var errMalformed = stderrors.New("malformed record")
 
-// next passes over one record: anyRecord as a stream.
+// next validates and skips one record. It is the streaming version of anyRecord.
 func (s *recordStream) next() (o Outline, err error) {
 	if s.left, err = binary.ReadVarint(s.r); err == nil && s.left <= 0 {
 		err = errMalformed
 	}
 	if err == nil {
-		_, err = s.ReadByte() // attributes: no bit of them is defined
+		_, err = s.ReadByte() // attributes, which have no defined bits
 	}
 	if err == nil {
 		o.TimestampDelta, err = binary.ReadVarint(s)
@@ -152,7 +151,7 @@ func (s *recordStream) headers() error {
 		return errMalformed
 	}
 	for range n {
-		if _, err := s.skip(0); err != nil { // a key is never null
+		if _, err := s.skip(0); err != nil { // the key must not be null
 			return err
 		}
 		if _, err := s.skip(-1); err != nil {
@@ -162,7 +161,7 @@ func (s *recordStream) headers() error {
 	return nil
 }
 
-// ReadByte reads a byte of the record, for binary.ReadVarint.
+// ReadByte reads a byte of the current record. It lets binary.ReadVarint read from s.
 func (s *recordStream) ReadByte() (byte, error) {
 	if s.left == 0 {
 		return 0, errMalformed
@@ -171,23 +170,23 @@ func (s *recordStream) ReadByte() (byte, error) {
 	return s.r.ReadByte()
 }
 
-// skip passes over a length and as many bytes. least is -1 where null is allowed.
-func (s *recordStream) skip(least int64) (length int64, err error) {
+// skip reads a length and skips that many bytes. minLength is -1 if the field is nullable.
+func (s *recordStream) skip(minLength int64) (length int64, err error) {
 	length, err = binary.ReadVarint(s)
 	if err != nil {
 		return 0, err
 	}
-	if length < least || length > s.left {
+	if length < minLength || length > s.left {
 		return 0, errMalformed
 	}
 	n := max(length, 0)
 	s.left -= n
-	_, err = s.r.Discard(int(n)) // less than 2 GiB, as MaxInflated comes first
+	_, err = s.r.Discard(int(n)) // n is less than 2 GiB, because MaxInflated is reached first
 	return length, err
 }
 
-// newInflater reads what a batch's records inflate to, in little memory but for zstd,
-// whose frames say how far back they reach, and for snappy in one block.
+// newInflater returns a reader for the decompressed records of a batch. It needs little memory, except for zstd, whose frames declare their window
+// size, and for snappy with a single block.
 func newInflater(codec Codec, src []byte) (io.ReadCloser, error) {
 	switch codec {
 	case Gzip:
@@ -218,11 +217,10 @@ func newInflater(codec Codec, src []byte) (io.ReadCloser, error) {
 			return inflateSnappyBlock(dst, block, MaxInflated)
 		}}), nil
 	}
-	return nil, fmt.Errorf("%w: %s is no compression", ErrCorrupt, codec)
+	return nil, fmt.Errorf("%w: cannot decompress %s", ErrCorrupt, codec)
 }
 
-// blocks is a stream that comes in blocks; next appends one to dst, and returns io.EOF
-// after the last.
+// blocks adapts a block decoder to an io.Reader. next appends one block to dst, or returns io.EOF after the last one.
 type blocks struct {
 	next      func(dst []byte) ([]byte, error)
 	buf, rest []byte
@@ -241,8 +239,7 @@ func (b *blocks) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// next inflates one block. The checksum of the whole content, which Apache does not
-// look at, is left alone.
+// next decompresses one block. It does not verify the content checksum, which Apache Kafka also ignores.
 func (f *lz4Frame) next(dst []byte) ([]byte, error) {
 	block, stored, err := f.block()
 	if err != nil {

@@ -11,10 +11,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Records that compress well may be far larger than the batch: what counts is
-// max.message.bytes, which is of the batch.
+// max.message.bytes limits the compressed batch, so highly compressible records may be much larger.
 func TestValidateLargeRecords(t *testing.T) {
-	const records, size = 70, 1 << 20 // beyond DefaultInflateLimit together
+	const records, size = 70, 1 << 20 // the total exceeds DefaultInflateLimit
 	value := bytes.Repeat([]byte("a document that repeats itself. "), size/32)
 	for _, c := range codecs[1:] {
 		b := NewBuilder(c.Default())
@@ -30,24 +29,24 @@ func TestValidateLargeRecords(t *testing.T) {
 		}
 		r.InflateLimit = 66 << 20
 		if _, err := r.Validate(sent, testNow); errors.CodeOf(err) != errors.MessageTooLarge ||
-			!strings.Contains(err.Error(), "limit of 69206016 bytes, which holds whatever max.message.bytes is") {
-			t.Errorf("%s beyond the limit: %v", c, err)
+			!strings.Contains(err.Error(), "limit of 69206016 bytes, which applies regardless of max.message.bytes") {
+			t.Errorf("%s over the limit: %v", c, err)
 		}
 		if c != LZ4 {
 			continue
 		}
 		r.InflateLimit, r.KeepCodec, r.Compression = 0, false, Zstd.Default()
 		if p, err := r.Validate(sent, testNow); err != nil || !p.Rebuilt || p.Batch.Codec() != Zstd || p.Batch.Count() != records {
-			t.Errorf("compressed anew: %v", err)
+			t.Errorf("recompressed: %v", err)
 		}
 	}
 }
 
-// Clients split a batch that is too large, and not one that is damaged.
+// An oversized block must be reported as too large rather than corrupt, because clients split only batches that are too large.
 func TestValidateLargeBlock(t *testing.T) {
 	block := make([]byte, 30<<20)
 	binary.PutUvarint(block, 600<<20)
-	v := seal(append(bytes.Clone(three(Snappy)[:HeaderSize]), block...), 0)
+	v := seal(append(bytes.Clone(threeRecords(Snappy)[:HeaderSize]), block...), 0)
 	r := lenient()
 	r.MaxSize = 32 << 20
 	if _, err := r.Validate(v, testNow); errors.CodeOf(err) != errors.MessageTooLarge {
@@ -55,11 +54,11 @@ func TestValidateLargeBlock(t *testing.T) {
 	}
 }
 
-// The check of a stream says what the one of bytes in memory says, whatever the bytes.
-func TestStreamedAgrees(t *testing.T) {
+// Streaming and in-memory validation return the same result for any input.
+func TestStreamedValidationMatchesInMemory(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for _, c := range codecs[1:] {
-		good := View(three(c))
+		good := View(threeRecords(c))
 		plain, err := good.AppendInflated(nil, 1<<20)
 		if err != nil {
 			t.Fatal(err)
@@ -83,15 +82,15 @@ func TestStreamedAgrees(t *testing.T) {
 			}
 			a, b := whole.check(records), streamed.checkStreamed(in, 1<<20)
 			_ = in.Close()
-			if (a == nil) != (b == nil) || a == nil && (whole.newest != streamed.newest || whole.newestDelta != streamed.newestDelta ||
+			if (a == nil) != (b == nil) || a == nil && (whole.maxTimestamp != streamed.maxTimestamp || whole.maxTimestampDelta != streamed.maxTimestampDelta ||
 				whole.misnumbered != streamed.misnumbered) {
-				t.Fatalf("%s of %x: %v and %v", c, records, a, b)
+				t.Fatalf("%s of %x: got %v in memory and %v streamed", c, records, a, b)
 			}
 			var inMemory, read []Outline
 			err = v.outlinesIn(records, func(o Outline) bool { inMemory = append(inMemory, o); return true })
 			streamErr := v.streamOutlines(func(o Outline) bool { read = append(read, o); return true })
 			if (err == nil) != (streamErr == nil) || !slices.Equal(inMemory, read) {
-				t.Fatalf("outlines of %s of %x: %v, %v and %v, %v", c, records, inMemory, err, read, streamErr)
+				t.Fatalf("outlines of %s of %x: got %v, %v in memory and %v, %v streamed", c, records, inMemory, err, read, streamErr)
 			}
 		}
 	}

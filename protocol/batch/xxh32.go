@@ -14,12 +14,12 @@ const (
 	xxPrime5 uint32 = 374761393
 )
 
-// xxh32 is xxHash32 with seed 0, the checksum of LZ4 frames.
+// xxh32 computes xxHash32 with seed 0, the checksum of LZ4 frames.
 func xxh32(b []byte) uint32 {
 	h := xxPrime5
 	size := uint32(len(b))
 	if len(b) >= 16 {
-		// Variables, not constants: the sums wrap.
+		// Use variables instead of constants, so that the sums may overflow.
 		one, two := xxPrime1, xxPrime2
 		v1, v2, v3, v4 := one+two, two, uint32(0), -one
 		for ; len(b) >= 16; b = b[16:] {

@@ -9,59 +9,56 @@ import (
 )
 
 const (
-	// maxZstdWindow is the largest window that zstd-jni, and so every Java client,
-	// opens without being told to (ZSTD_WINDOWLOG_LIMIT_DEFAULT, 27). No memory is
-	// allocated for it: whole batches are decoded into dst, which is the window.
+	// maxZstdWindow is the largest window that zstd-jni, and therefore every Java client, accepts by default (ZSTD_WINDOWLOG_LIMIT_DEFAULT, 27). No
+	// memory is allocated for it, because whole batches are decoded into dst, which serves as the window.
 	maxZstdWindow = 128 << 20
-	// maxZstdBlock is the most that one compressed block makes.
+	// maxZstdBlock is the maximum decompressed size of one block.
 	maxZstdBlock = 128 << 10
-	// zstdSlack is the room beyond the output that the library asks for.
+	// zstdSlack is the spare capacity that the library needs beyond the output.
 	zstdSlack = maxZstdBlock + 64
-	// zstdWindow is how far back a match may lie in what we compress: as far as a
-	// batch of Kafka's default size reaches. A wider one costs memory on both sides.
+	// zstdWindow is the window size for compression. It covers a batch of Kafka's default maximum size. A larger window would cost memory in both the
+	// encoder and the decoder.
 	zstdWindow = 1 << 20
 )
 
-// unzstd decodes whole batches, on as many goroutines at once as there are
-// processors; others wait. Its memory is a few hundred KiB for each.
+// unzstd returns the shared decoder for whole batches. It serves up to GOMAXPROCS goroutines concurrently, with a few hundred KiB of memory for each.
+// Other callers wait.
 var unzstd = sync.OnceValue(func() *zstd.Decoder {
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderLowmem(true),
 		zstd.WithDecoderMaxWindow(maxZstdWindow), zstd.WithDecodeAllCapLimit(true))
 	if err != nil {
-		panic(fmt.Sprintf("batch: zstd decoder: %v", err)) // the options are constants
+		panic(fmt.Sprintf("batch: zstd decoder: %v", err)) // unreachable, because the options are constants
 	}
 	return d
 })
 
-// inflateZstd decodes into the room that dst has, as the library cannot be told
-// a limit for one call but that. Most frames do not say how large they are (a
-// streaming writer cannot), so the room is guessed, and quadrupled on any error
-// as long as the blocks could make more than it: with a reused dst that is rare.
+// inflateZstd decodes into the spare capacity of dst, which is the only per-call limit that the library supports. Most frames do not declare their
+// size, because a streaming writer cannot know it. inflateZstd therefore guesses a capacity, and quadruples it after any error while the blocks could
+// still decompress to more. Retries are rare if dst is reused.
 func inflateZstd(dst, src []byte, limit int) ([]byte, error) {
 	bound, err := zstdBound(src)
 	if err != nil {
 		return dst, err
 	}
 	start := len(dst)
-	most := int(min(bound, int64(limit))) + zstdSlack
-	room := min(most, max(4*len(src), 4*maxZstdBlock, cap(dst)-start))
+	maxCapacity := int(min(bound, int64(limit))) + zstdSlack
+	capacity := min(maxCapacity, max(4*len(src), 4*maxZstdBlock, cap(dst)-start))
 	for {
-		dst = slices.Grow(dst, room)
-		out, err := unzstd().DecodeAll(src, dst[:start:start+room])
+		dst = slices.Grow(dst, capacity)
+		out, err := unzstd().DecodeAll(src, dst[:start:start+capacity])
 		switch {
 		case err == nil && len(out)-start <= limit:
 			return out, nil
-		case err == nil || room == most && bound > int64(limit):
-			return dst, tooLarge(limit) // or corrupt: the library does not always tell
-		case room == most:
+		case err == nil || capacity == maxCapacity && bound > int64(limit):
+			return dst, tooLarge(limit) // may also be corrupt; the library does not always distinguish the two
+		case capacity == maxCapacity:
 			return dst, corrupt(err)
 		}
-		room = min(4*room, most)
+		capacity = min(4*capacity, maxCapacity)
 	}
 }
 
-// zstdBound is the most that the frames of src can inflate to, from the headers
-// of their blocks alone.
+// zstdBound returns an upper bound on the decompressed size of the frames in src, computed only from their headers.
 func zstdBound(src []byte) (bound int64, err error) {
 	for len(src) > 0 {
 		var h zstd.Header
@@ -69,56 +66,55 @@ func zstdBound(src []byte) (bound int64, err error) {
 			return 0, corrupt(err)
 		}
 		size := int64(h.HeaderSize)
-		var made int64
+		var inflated int64
 		if h.Skippable {
 			size += int64(h.SkippableSize)
-		} else if size, made, err = zstdBlocks(src, size); err != nil {
+		} else if size, inflated, err = zstdBlocks(src, size); err != nil {
 			return 0, err
 		}
 		if h.HasCheckSum {
 			size += 4
 		}
-		if h.HasFCS && !h.Skippable && h.FrameContentSize < uint64(made) {
-			made = int64(h.FrameContentSize)
+		if h.HasFCS && !h.Skippable && h.FrameContentSize < uint64(inflated) {
+			inflated = int64(h.FrameContentSize)
 		}
 		if size > int64(len(src)) {
-			return 0, fmt.Errorf("%w: zstd frame is cut short", ErrCorrupt)
+			return 0, fmt.Errorf("%w: zstd frame is truncated", ErrCorrupt)
 		}
-		bound += made
+		bound += inflated
 		src = src[size:]
 	}
 	return bound, nil
 }
 
-// zstdBlocks walks the blocks of a frame from at to the last; it returns where
-// they end and what they make at most. A block's header has 3 bytes: 1 bit of
-// "last", 2 of its kind (raw, one byte repeated, compressed) and 21 of its size.
-func zstdBlocks(src []byte, at int64) (end, made int64, err error) {
+// zstdBlocks scans the blocks of a frame, starting at position at. It returns the position after the last block and an upper bound on their
+// decompressed size. A block header has 3 bytes: 1 bit that marks the last block, 2 bits for the type (raw, RLE or compressed) and 21 bits for the
+// size.
+func zstdBlocks(src []byte, at int64) (end, inflated int64, err error) {
 	for {
 		if at+3 > int64(len(src)) {
-			return 0, 0, fmt.Errorf("%w: zstd frame is cut short", ErrCorrupt)
+			return 0, 0, fmt.Errorf("%w: zstd frame is truncated", ErrCorrupt)
 		}
 		head := int64(src[at]) | int64(src[at+1])<<8 | int64(src[at+2])<<16
 		at += 3
 		size := head >> 3
 		switch head >> 1 & 3 {
 		case 0:
-			at, made = at+size, made+size
+			at, inflated = at+size, inflated+size
 		case 1:
-			at, made = at+1, made+size
+			at, inflated = at+1, inflated+size
 		case 2:
-			at, made = at+size, made+maxZstdBlock
+			at, inflated = at+size, inflated+maxZstdBlock
 		default:
-			return 0, 0, fmt.Errorf("%w: reserved kind of zstd block", ErrCorrupt)
+			return 0, 0, fmt.Errorf("%w: reserved zstd block type", ErrCorrupt)
 		}
 		if head&1 != 0 {
-			return at, made, nil
+			return at, inflated, nil
 		}
 	}
 }
 
-// zstdEncoders has an encoder for each level of the library; each works on as
-// many goroutines at once as there are processors, others wait.
+// zstdEncoders holds one encoder for each level of the library. Each serves up to GOMAXPROCS goroutines concurrently. Other callers wait.
 var zstdEncoders = [...]func() *zstd.Encoder{
 	zstd.SpeedFastest:           newZstdEncoder(zstd.SpeedFastest),
 	zstd.SpeedDefault:           newZstdEncoder(zstd.SpeedDefault),
@@ -131,7 +127,7 @@ func newZstdEncoder(level zstd.EncoderLevel) func() *zstd.Encoder {
 		e, err := zstd.NewWriter(nil, zstd.WithEncoderLevel(level), zstd.WithWindowSize(zstdWindow),
 			zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false))
 		if err != nil {
-			panic(fmt.Sprintf("batch: zstd encoder of level %v: %v", level, err)) // the options are constants
+			panic(fmt.Sprintf("batch: zstd encoder of level %v: %v", level, err)) // unreachable, because the options are constants
 		}
 		return e
 	})

@@ -1,11 +1,9 @@
-// Package errors is the one table of Kafka's wire errors: every error code that
-// kvorum puts into a response comes from here. It is a leaf of the wire edge:
-// decisions in quorum/controller and handlers return an *Error, and whoever
-// builds the response turns it into a code and a message with From.
+// Package errors defines the error codes of the Kafka protocol. Every error code that kvorum puts in a response comes from this package, which is a
+// leaf package. The controller (quorum/controller) and the request handlers return an *Error, and the code that builds the response converts it to a
+// code and a message with From.
 //
-// Operating errors (a full disk, a closed connection) are no wire errors: they
-// stay ordinary wrapped errors, and From reports them to a client as
-// UNKNOWN_SERVER_ERROR without their text, as Apache does.
+// Operational errors, such as a full disk or a closed connection, remain ordinary wrapped errors. Like Apache Kafka, From reports them to clients as
+// UNKNOWN_SERVER_ERROR without their text.
 package errors
 
 import (
@@ -14,13 +12,13 @@ import (
 	"strconv"
 )
 
-// Code is a Kafka error code as it stands in responses, -1 to 136. 0 is NONE.
+// Code is a Kafka error code, from -1 to 136. 0 is NONE.
 type Code int16
 
 // Known reports whether c is in the table.
 func (c Code) Known() bool { return c >= firstCode && c <= lastCode }
 
-// String returns Kafka's name, for example NOT_CONTROLLER.
+// String returns Kafka's name for the code, for example NOT_CONTROLLER.
 func (c Code) String() string {
 	if !c.Known() {
 		return "ERROR_CODE_" + strconv.Itoa(int(c))
@@ -28,7 +26,7 @@ func (c Code) String() string {
 	return table[c-firstCode].name
 }
 
-// Message returns Apache's default text; it is empty for NONE.
+// Message returns Apache Kafka's default message for the code.
 func (c Code) Message() string {
 	if !c.Known() {
 		return table[0].message
@@ -36,11 +34,10 @@ func (c Code) Message() string {
 	return table[c-firstCode].message
 }
 
-// Retriable reports whether a client may send the same request again and hope
-// for better (RetriableException of the Java client).
+// Retriable reports whether the same request may succeed if it is retried (RetriableException in the Java client).
 func (c Code) Retriable() bool { return c.Known() && table[c-firstCode].retriable }
 
-// Err returns c with its default text as an error; nil for NONE.
+// Err returns an error with code c and its default message, or nil for NONE.
 func (c Code) Err() error {
 	if c == None {
 		return nil
@@ -48,14 +45,13 @@ func (c Code) Err() error {
 	return &Error{Code: c, Message: c.Message()}
 }
 
-// Error is a wire error: what a client is told.
+// Error is a Kafka protocol error, as reported to a client.
 type Error struct {
 	Code    Code
-	Message string // goes to the client as it is; never a secret
+	Message string // sent to the client verbatim; must not contain secrets
 }
 
-// New makes a wire error with a text of its own. NONE is no error, so asking
-// for one is a programmer's mistake and panics.
+// New returns an Error with a custom message. It panics if code is NONE, which is not an error.
 func New(code Code, format string, args ...any) *Error {
 	if code == None {
 		panic(fmt.Sprintf("protocol/errors: New(NONE, %q)", format))
@@ -71,14 +67,13 @@ func (e *Error) Error() string {
 	return e.Code.String() + ": " + e.Message
 }
 
-// Is makes errors.Is match wire errors by code alone.
+// Is makes errors.Is match protocol errors by code only.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
 	return ok && t.Code == e.Code
 }
 
-// CodeOf returns the code of err: NONE for nil, the code of the wire error that
-// err is or wraps, else UNKNOWN_SERVER_ERROR.
+// CodeOf returns the code of the *Error that err is or wraps. It returns NONE for nil and UNKNOWN_SERVER_ERROR for any other error.
 func CodeOf(err error) Code {
 	if err == nil {
 		return None
@@ -90,10 +85,8 @@ func CodeOf(err error) Code {
 	return UnknownServerError
 }
 
-// From returns what a response says about err: the code, and the text for a
-// nullable ErrorMessage field. The text is nil where it would only repeat the
-// code's default or could leak the server's insides (ApiError.fromThrowable:
-// UNKNOWN_SERVER_ERROR never carries a text).
+// From returns the error code and the nullable ErrorMessage that a response reports for err. The message is nil if it would only repeat the code's
+// default or could leak server internals. As in ApiError.fromThrowable, UNKNOWN_SERVER_ERROR never has a message.
 func From(err error) (Code, *string) {
 	if err == nil {
 		return None, nil

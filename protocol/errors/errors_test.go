@@ -11,16 +11,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// testdata/apache-4.4.0.tsv was printed by Errors.values() of Apache's own jar:
-// code, name, instanceof RetriableException, message.
-func TestTableIsApaches(t *testing.T) {
+// testdata/apache-4.4.0.tsv was generated from Errors.values() in Apache Kafka's jar. The columns are code, name, instanceof RetriableException, and
+// message.
+func TestTableMatchesApacheKafka(t *testing.T) {
 	data, err := os.ReadFile("testdata/apache-4.4.0.tsv")
 	if err != nil {
 		t.Fatal(err)
 	}
 	lines := strings.Split(strings.TrimRight(string(data), "\n"), "\n")
 	if len(lines) != len(table) {
-		t.Fatalf("table has %d codes, Apache %d", len(table), len(lines))
+		t.Fatalf("the table has %d codes, Apache Kafka has %d", len(table), len(lines))
 	}
 	for _, line := range lines {
 		f := strings.Split(line, "\t")
@@ -30,12 +30,12 @@ func TestTableIsApaches(t *testing.T) {
 		}
 		c := Code(n)
 		if c.String() != f[1] || strconv.FormatBool(c.Retriable()) != f[2] || c.Message() != f[3] {
-			t.Errorf("code %d: %s %v %q, Apache has %v", n, c, c.Retriable(), c.Message(), f[1:])
+			t.Errorf("code %d: got %s %v %q, Apache Kafka has %v", n, c, c.Retriable(), c.Message(), f[1:])
 		}
 	}
 }
 
-// franz-go's table is a second opinion. Where it differs, Apache wins.
+// TestTableAgainstKerr cross-checks the table with franz-go's. If they differ, Apache Kafka is authoritative.
 func TestTableAgainstKerr(t *testing.T) {
 	renamed := map[Code]string{NotLeaderOrFollower: "NOT_LEADER_FOR_PARTITION"}
 	otherRetry := map[Code]bool{
@@ -48,13 +48,13 @@ func TestTableAgainstKerr(t *testing.T) {
 		}
 		e := kerr.TypedErrorForCode(int16(c))
 		if e == nil || e.Code != int16(c) {
-			t.Fatalf("kerr does not know %d %s", c, c)
+			t.Fatalf("kerr has no code %d %s", c, c)
 		}
 		if e.Message != c.String() && e.Message != renamed[c] {
 			t.Errorf("%d is %s, kerr has %s", c, c, e.Message)
 		}
 		if (e.Retriable != c.Retriable()) != otherRetry[c] {
-			t.Errorf("%s retriable %v, kerr %v", c, c.Retriable(), e.Retriable)
+			t.Errorf("%s: retriable is %v, kerr has %v", c, c.Retriable(), e.Retriable)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func TestErrorsBecomeCodesWithoutSecrets(t *testing.T) {
 	for _, tc := range []struct {
 		err     error
 		code    Code
-		message string // "" is nil
+		message string // "" means nil
 	}{
 		{nil, None, ""},
 		{NotController.Err(), NotController, ""},
@@ -82,10 +82,10 @@ func TestErrorsBecomeCodesWithoutSecrets(t *testing.T) {
 		}
 	}
 	if None.Err() != nil {
-		t.Error("NONE is an error")
+		t.Error("None.Err() is not nil")
 	}
 	if !errors.Is(New(NotController, "x"), NotController.Err()) || errors.Is(New(NotController, "x"), StaleBrokerEpoch.Err()) {
-		t.Error("errors.Is does not go by the code")
+		t.Error("errors.Is does not match by code")
 	}
 	if s := Code(9999).String(); s != "ERROR_CODE_9999" || Code(9999).Known() || Code(9999).Retriable() {
 		t.Error("unknown code:", s)

@@ -1,7 +1,7 @@
 package errors
 
-// The codes of Apache Kafka 4.4.0 (org.apache.kafka.common.protocol.Errors).
-// A code never changes its meaning; new ones are added at the end.
+// The error codes of Apache Kafka 4.4.0 (org.apache.kafka.common.protocol.Errors). The meaning of a code never changes, and new codes are added at
+// the end.
 const (
 	UnknownServerError                 Code = -1
 	None                               Code = 0
@@ -143,7 +143,7 @@ const (
 	ControllerIDNotRegistered          Code = 136
 )
 
-// firstCode and lastCode bound the table; there are no gaps between them.
+// firstCode and lastCode are the bounds of the table, which has no gaps.
 const (
 	firstCode = UnknownServerError
 	lastCode  = ControllerIDNotRegistered
@@ -152,12 +152,11 @@ const (
 type entry struct {
 	name      string
 	retriable bool
-	message   string // Apache's text; empty for NONE
+	message   string // Apache Kafka's default message
 }
 
-// table holds the codes in order, beginning with firstCode. retriable is
-// Apache's: the Java exception of the code is a RetriableException, which is
-// what a Java client decides by.
+// table holds the codes in order, starting at firstCode. retriable is true if the code's Java exception is a RetriableException, which is how the
+// Java client decides whether to retry.
 var table = [...]entry{
 	UnknownServerError - firstCode: {"UNKNOWN_SERVER_ERROR", false, "The server experienced an unexpected error when processing the request."},
 	None - firstCode:               {"NONE", false, "NONE"},

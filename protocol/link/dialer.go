@@ -16,49 +16,47 @@ import (
 	"kvorum/security/login"
 )
 
-// Dialer connects to other nodes, also where they want TLS or a login. Make it with NewDialer;
-// it is safe for concurrent use.
-type Dialer struct{ doors map[string]*door }
+// Dialer connects to other nodes, using TLS and SASL if their listeners require them. Create it with NewDialer. It is safe for concurrent use.
+type Dialer struct{ listeners map[string]*clientSecurity }
 
-// NewDialer reads how this node gets into listeners, by their names (config.Node.Peers).
+// NewDialer loads the client security config for each listener name in peers (config.Node.Peers).
 func NewDialer(peers map[string]map[string]string, log *slog.Logger) (*Dialer, error) {
-	d := &Dialer{doors: map[string]*door{}}
+	d := &Dialer{listeners: map[string]*clientSecurity{}}
 	for name, properties := range peers {
-		opened, err := newDoor(name, properties, log)
+		loaded, err := newClientSecurity(name, properties, log)
 		if err != nil {
-			return nil, fmt.Errorf("listeners %s of other nodes: %w", name, err)
+			return nil, fmt.Errorf("client security config for listener %s: %w", name, err)
 		}
-		d.doors[name] = opened
+		d.listeners[name] = loaded
 	}
 	return d, nil
 }
 
-// Renew gives the listeners other properties, where they have changed; the connections that there are
-// stay. Those that are of no use are errors, and the ones before stay in use.
+// Renew applies changed properties to new connections. Existing connections are not affected. If the new properties of a listener are invalid, Renew
+// returns an error and keeps the previous ones.
 func (d *Dialer) Renew(peers map[string]map[string]string) error {
 	var errs []error
-	for name, by := range d.doors {
+	for name, sec := range d.listeners {
 		if next := peers[name]; next != nil {
-			if err := by.renew(next); err != nil {
-				errs = append(errs, fmt.Errorf("listeners %s of other nodes: %w", name, err))
+			if err := sec.renew(next); err != nil {
+				errs = append(errs, fmt.Errorf("client security config for listener %s: %w", name, err))
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// Dial is a Dial for all listeners. As with Apache's nodes this one's own file says what is
-// spoken at a listener, where it knows that: nobody can have it speak in clear by registering
-// as one who does.
+// Dial connects to a listener of any security protocol. As in Apache Kafka, the local configuration determines the protocol of each listener name
+// that it defines, so a peer cannot force a plaintext connection by registering its listener as PLAINTEXT.
 func (d *Dialer) Dial(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
-	by := d.doors[to.Listener]
-	if by == nil {
+	sec := d.listeners[to.Listener]
+	if sec == nil {
 		return Plaintext(ctx, to)
 	}
-	return dial(ctx, to, by.current(), by.outcome)
+	return dial(ctx, to, sec.current(), sec.outcome)
 }
 
-// Through is the Dial of a client with settings of its own; nil are those of PLAINTEXT.
+// Through returns a Dial that uses the given client settings. Nil settings mean PLAINTEXT.
 func Through(s *login.Settings) Dial {
 	if s.TLS("") == nil && s.SASL() == nil {
 		return Plaintext
@@ -68,17 +66,17 @@ func Through(s *login.Settings) Dial {
 	}
 }
 
-func dial(ctx context.Context, to kafka.Endpoint, settings *login.Settings, tell func(kafka.Endpoint, error)) (net.Conn, error) {
+func dial(ctx context.Context, to kafka.Endpoint, settings *login.Settings, report func(kafka.Endpoint, error)) (net.Conn, error) {
 	socket, err := new(net.Dialer).DialContext(ctx, "tcp", to.String())
 	if err != nil {
 		return nil, err
 	}
-	in := &closed{Conn: socket, to: to, tell: tell, mechanism: settings.SASL()}
+	in := &securedConn{Conn: socket, to: to, report: report, mechanism: settings.SASL()}
 	if own := settings.TLS(to.Host); own != nil {
-		over := tls.Client(socket, showing(own))
+		over := tls.Client(socket, alwaysPresentCertificate(own))
 		if err := over.HandshakeContext(ctx); err != nil {
 			socket.Close()
-			err = noTLS(err)
+			err = explainHandshakeError(err)
 			in.outcome(ctx, err)
 			return nil, err
 		}
@@ -87,25 +85,24 @@ func dial(ctx context.Context, to kafka.Endpoint, settings *login.Settings, tell
 	return in, nil
 }
 
-// closed is a connection to a listener that wants TLS or a login. Open does what is left: the
-// login, which is made of Kafka's requests.
-type closed struct {
+// securedConn is a connection to a listener that requires TLS or SASL. Open completes the setup with SASL authentication, which uses Kafka requests.
+type securedConn struct {
 	net.Conn
 	to        kafka.Endpoint
-	tell      func(kafka.Endpoint, error) // whether this node got in; nil if it did
-	mechanism sasl.Mechanism              // nil: no login
+	report    func(kafka.Endpoint, error) // receives the result of the setup; nil on success
+	mechanism sasl.Mechanism              // nil without SASL
 }
 
-// outcome tells how it went, unless nobody wanted it any more.
-func (c *closed) outcome(ctx context.Context, err error) {
+// outcome reports the result of the connection setup, unless the caller canceled the attempt.
+func (c *securedConn) outcome(ctx context.Context, err error) {
 	if !errors.Is(context.Cause(ctx), context.Canceled) {
-		c.tell(c.to, err)
+		c.report(c.to, err)
 	}
 }
 
-// showing has a certificate shown also where none is of an authority that the server has
-// named: then its log says whose it does not trust, and not that there is none.
-func showing(c *tls.Config) *tls.Config {
+// alwaysPresentCertificate makes the client present a certificate even if none was issued by a CA that the server listed. The server then logs which
+// certificate it does not trust, instead of a missing certificate.
+func alwaysPresentCertificate(c *tls.Config) *tls.Config {
 	if own := c.Certificates; len(own) > 0 {
 		c.GetClientCertificate = func(wanted *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			for i := range own {
@@ -119,32 +116,32 @@ func showing(c *tls.Config) *tls.Config {
 	return c
 }
 
-// noTLS says what is most often behind a handshake that failed.
-func noTLS(err error) error {
+// explainHandshakeError adds the most likely cause to a TLS handshake error.
+func explainHandshakeError(err error) error {
 	var other tls.RecordHeaderError
 	switch {
 	case errors.As(err, &other):
-		return fmt.Errorf("what listens there speaks no TLS: %w", err)
-	case hungUp(err):
-		return fmt.Errorf("it hung up, as what speaks no TLS does: %w", err)
+		return fmt.Errorf("the listener does not use TLS: %w", err)
+	case peerClosed(err):
+		return fmt.Errorf("the peer closed the connection, so the listener may not use TLS: %w", err)
 	}
-	return refused(err)
+	return explainAlert(err)
 }
 
-// refused says whose certificate it is that a peer's alert is about.
-func refused(err error) error {
+// explainAlert clarifies that a TLS alert from the peer concerns this node's certificate or TLS settings.
+func explainAlert(err error) error {
 	if isAlert(err) {
-		return fmt.Errorf("it does not take this node's certificate, or its TLS: %w", err)
+		return fmt.Errorf("the peer rejected this node's certificate or TLS settings: %w", err)
 	}
 	return err
 }
 
-// hungUp reports whether a peer has ended the connection.
-func hungUp(err error) bool {
+// peerClosed reports whether err means that the peer closed the connection.
+func peerClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// isAlert reports whether an error is what the other side of TLS has said.
+// isAlert reports whether err is a TLS alert sent by the peer.
 func isAlert(err error) bool {
 	var alert *net.OpError
 	return errors.As(err, &alert) && alert.Op == "remote error"

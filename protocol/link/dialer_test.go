@@ -27,23 +27,23 @@ import (
 	"kvorum/security/sasl"
 )
 
-// guarded is a peer that wants TLS, a login, or both.
-type guarded struct {
-	tls       *tls.Config   // nil: none
-	mechanism string        // empty: no login; the user is node, the password secret
-	life      time.Duration // of a login; 0: as long as the connection
+// securedPeer is a test server that requires TLS, SASL or both.
+type securedPeer struct {
+	tls       *tls.Config   // nil disables TLS
+	mechanism string        // empty disables SASL; the user is "node" and the password is "secret"
+	lifetime  time.Duration // session lifetime; 0 means unlimited
 	logins    atomic.Int32
-	shown     atomic.Value // whose certificate the last client has shown
+	presented atomic.Value // common name of the last client certificate
 }
 
-func (g *guarded) serve(conn net.Conn) {
+func (g *securedPeer) serve(conn net.Conn) {
 	if g.tls != nil {
 		over := tls.Server(conn, g.tls)
 		if over.Handshake() != nil {
 			return
 		}
-		if shown := over.ConnectionState().PeerCertificates; len(shown) > 0 {
-			g.shown.Store(shown[0].Subject.CommonName)
+		if presented := over.ConnectionState().PeerCertificates; len(presented) > 0 {
+			g.presented.Store(presented[0].Subject.CommonName)
 		}
 		conn = over
 	}
@@ -62,15 +62,15 @@ func (g *guarded) serve(conn net.Conn) {
 			}
 		case *kmsg.SASLAuthenticateRequest:
 			resp := resp.(*kmsg.SASLAuthenticateResponse)
-			token, who, err := login.Next(req.SASLAuthBytes)
+			token, identity, err := login.Next(req.SASLAuthBytes)
 			if err != nil {
 				text := "Authentication failed"
 				resp.ErrorCode, resp.ErrorMessage = 58, &text
 			}
-			if who != nil {
+			if identity != nil {
 				in = true
 				g.logins.Add(1)
-				resp.SessionLifetimeMillis = g.life.Milliseconds()
+				resp.SessionLifetimeMillis = g.lifetime.Milliseconds()
 			}
 			resp.SASLAuthBytes = token
 		case *kmsg.DescribeClusterRequest:
@@ -85,7 +85,7 @@ func (g *guarded) serve(conn net.Conn) {
 	}
 }
 
-func (g *guarded) begin() sasl.Exchange {
+func (g *securedPeer) begin() sasl.Exchange {
 	if g.mechanism == config.Plain {
 		return sasl.Plain{Passwords: map[string]string{"node": "secret"}}
 	}
@@ -98,22 +98,22 @@ func (g *guarded) begin() sasl.Exchange {
 	}}
 }
 
-// node is one that gets into the listeners INSIDE of others.
+// node holds the client security config for connecting to the INSIDE listeners of other nodes.
 type node struct {
-	authority  *testcert.Authority
+	ca         *testcert.Authority
 	properties map[string]string
 	log        bytes.Buffer
 }
 
 func newNode(t *testing.T, protocol kafka.SecurityProtocol, mechanism string) *node {
 	t.Helper()
-	n, dir := &node{authority: testcert.New(t, "authority")}, t.TempDir()
+	n, dir := &node{ca: testcert.New(t, "authority")}, t.TempDir()
 	n.properties = map[string]string{
 		"security.protocol": protocol.String(), "sasl.mechanism": mechanism, "sasl.jaas.config": `M required username="node" password="secret";`,
 		"ssl.keystore.location": filepath.Join(dir, "node.pem"), "ssl.truststore.location": filepath.Join(dir, "ca.pem"),
 	}
-	n.write(t, "ssl.truststore.location", n.authority.PEM())
-	n.write(t, "ssl.keystore.location", testcert.PEM(t, n.authority.Issue(t, pkix.Name{CommonName: "node"}, time.Hour)))
+	n.write(t, "ssl.truststore.location", n.ca.PEM())
+	n.write(t, "ssl.keystore.location", testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "node"}, time.Hour)))
 	return n
 }
 
@@ -124,9 +124,9 @@ func (n *node) write(t *testing.T, key string, content []byte) {
 	}
 }
 
-// server is the TLS of a peer that wants a certificate.
+// server returns the TLS config of a peer that requires a client certificate.
 func (n *node) server(certificate tls.Certificate) *tls.Config {
-	return &tls.Config{Certificates: []tls.Certificate{certificate}, ClientCAs: n.authority.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
+	return &tls.Config{Certificates: []tls.Certificate{certificate}, ClientCAs: n.ca.Pool(), ClientAuth: tls.RequireAndVerifyClientCert}
 }
 
 func (n *node) options(t *testing.T) Options {
@@ -140,78 +140,78 @@ func (n *node) options(t *testing.T) Options {
 	return o
 }
 
-func TestClosedListeners(t *testing.T) {
+func TestSecuredListeners(t *testing.T) {
 	for protocol, mechanism := range map[kafka.SecurityProtocol]string{
 		kafka.SSL: "", kafka.SASLPlaintext: config.Plain, kafka.SASLSSL: config.ScramSHA256,
 	} {
-		n, peer := newNode(t, protocol, mechanism), &guarded{mechanism: mechanism}
+		n, peer := newNode(t, protocol, mechanism), &securedPeer{mechanism: mechanism}
 		if protocol.TLS() {
-			peer.tls = n.server(n.authority.Issue(t, pkix.Name{}, time.Hour))
+			peer.tls = n.server(n.ca.Issue(t, pkix.Name{}, time.Hour))
 		}
 		for _, negotiate := range []bool{false, true} {
 			o := n.options(t)
 			o.Negotiate = negotiate
 			conn := open(t, serve(t, peer.serve), o)
 			if conn.versions != nil != negotiate {
-				t.Errorf("%s: asked for versions: %t, want %t", protocol, conn.versions != nil, negotiate)
+				t.Errorf("%s: versions negotiated: got %t, want %t", protocol, conn.versions != nil, negotiate)
 			}
-			conn.versions = nil // the peer has none to tell
+			conn.versions = nil // the test peer advertises no versions
 			if got, err := cluster(t.Context(), conn); err != nil || got != "me" {
 				t.Errorf("%s: %q, %v", protocol, got, err)
 			}
 		}
-		if protocol.TLS() && peer.shown.Load() != "node" {
-			t.Errorf("%s: %v is shown", protocol, peer.shown.Load())
+		if protocol.TLS() && peer.presented.Load() != "node" {
+			t.Errorf("%s: got client certificate %v, want node", protocol, peer.presented.Load())
 		}
 	}
 }
 
-// TestLoginsThatEnd: a connection outlives the sessions that its peer gives.
-func TestLoginsThatEnd(t *testing.T) {
-	for life, want := range map[time.Duration]bool{0: false, 20 * time.Millisecond: true} {
-		n, peer := newNode(t, kafka.SASLPlaintext, config.Plain), &guarded{mechanism: config.Plain, life: life}
+// TestReauthentication checks that a connection outlives its SASL sessions.
+func TestReauthentication(t *testing.T) {
+	for lifetime, want := range map[time.Duration]bool{0: false, 20 * time.Millisecond: true} {
+		n, peer := newNode(t, kafka.SASLPlaintext, config.Plain), &securedPeer{mechanism: config.Plain, lifetime: lifetime}
 		conn := open(t, serve(t, peer.serve), n.options(t))
-		time.Sleep(2 * life)
+		time.Sleep(2 * lifetime)
 		if _, err := cluster(t.Context(), conn); err != nil {
 			t.Error(err)
 		}
 		if again := peer.logins.Load() > 1; again != want {
-			t.Errorf("a session of %v: logged in again: %t", life, again)
+			t.Errorf("session lifetime %v: reauthenticated is %t", lifetime, again)
 		}
 	}
 }
 
-// TestWhoDoesNotGetIn hears why, and its log says so once, without a secret.
-func TestWhoDoesNotGetIn(t *testing.T) {
-	stranger := testcert.New(t, "stranger")
+// TestSetupFailuresAreExplained checks that a TLS or SASL failure returns its cause, and is logged once without secrets.
+func TestSetupFailuresAreExplained(t *testing.T) {
+	unknownCA := testcert.New(t, "unknown")
 	for _, c := range []struct {
 		name      string
 		protocol  kafka.SecurityProtocol
 		mechanism string
-		peer      func(n *node) *guarded
+		peer      func(n *node) *securedPeer
 		want      string
 	}{
-		{"no TLS on the other side", kafka.SSL, "", func(*node) *guarded { return &guarded{} }, "it hung up, as what speaks no TLS does"},
-		{"another host's certificate", kafka.SSL, "", func(n *node) *guarded {
-			return &guarded{tls: n.server(n.authority.IssueNameless(t, "elsewhere"))}
-		}, "the certificate of 127.0.0.1 is another host's"},
-		{"an authority that nobody knows", kafka.SSL, "", func(n *node) *guarded {
-			return &guarded{tls: n.server(stranger.Issue(t, pkix.Name{}, time.Hour))}
+		{"peer without TLS", kafka.SSL, "", func(*node) *securedPeer { return &securedPeer{} }, "the peer closed the connection, so the listener may not use TLS"},
+		{"another host's certificate", kafka.SSL, "", func(n *node) *securedPeer {
+			return &securedPeer{tls: n.server(n.ca.IssueNameless(t, "elsewhere"))}
+		}, "the certificate of 127.0.0.1 does not match the host name"},
+		{"unknown CA", kafka.SSL, "", func(n *node) *securedPeer {
+			return &securedPeer{tls: n.server(unknownCA.Issue(t, pkix.Name{}, time.Hour))}
 		}, "the certificate of 127.0.0.1 is not trusted (ssl.truststore.location)"},
-		{"a certificate that has ended", kafka.SSL, "", func(n *node) *guarded {
-			return &guarded{tls: n.server(n.authority.Issue(t, pkix.Name{}, -time.Hour))}
+		{"expired certificate", kafka.SSL, "", func(n *node) *securedPeer {
+			return &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, -time.Hour))}
 		}, "certificate has expired"},
-		{"a certificate of ours that they do not trust", kafka.SSL, "", func(n *node) *guarded {
-			n.write(t, "ssl.keystore.location", testcert.PEM(t, stranger.Issue(t, pkix.Name{}, time.Hour)))
-			return &guarded{tls: n.server(n.authority.Issue(t, pkix.Name{}, time.Hour))}
-		}, "it does not take this node's certificate, or its TLS"},
-		{"a wrong password", kafka.SASLPlaintext, config.Plain, func(n *node) *guarded {
+		{"untrusted client certificate", kafka.SSL, "", func(n *node) *securedPeer {
+			n.write(t, "ssl.keystore.location", testcert.PEM(t, unknownCA.Issue(t, pkix.Name{}, time.Hour)))
+			return &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, time.Hour))}
+		}, "the peer rejected this node's certificate or TLS settings"},
+		{"wrong password", kafka.SASLPlaintext, config.Plain, func(n *node) *securedPeer {
 			n.properties["sasl.jaas.config"] = `M required username="node" password="hunter2";`
-			return &guarded{mechanism: config.Plain}
-		}, "by PLAIN: Authentication failed"},
-		{"a mechanism that they do not have", kafka.SASLPlaintext, config.Plain, func(*node) *guarded {
-			return &guarded{mechanism: config.ScramSHA256}
-		}, "it has [SCRAM-SHA-256]"},
+			return &securedPeer{mechanism: config.Plain}
+		}, "with PLAIN: Authentication failed"},
+		{"unsupported mechanism", kafka.SASLPlaintext, config.Plain, func(*node) *securedPeer {
+			return &securedPeer{mechanism: config.ScramSHA256}
+		}, "the peer supports [SCRAM-SHA-256]"},
 	} {
 		n := newNode(t, c.protocol, c.mechanism)
 		to := serve(t, c.peer(n).serve)
@@ -222,22 +222,22 @@ func TestWhoDoesNotGetIn(t *testing.T) {
 				conn.Close()
 			}
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
-				t.Fatalf("%s: the error is %v, want %q in it", c.name, err, c.want)
+				t.Fatalf("%s: got error %v, want it to contain %q", c.name, err, c.want)
 			}
 		}
 		if log := n.log.String(); strings.Count(log, "\n") != 1 || !strings.Contains(log, c.want) || strings.Contains(log, "hunter2") {
-			t.Errorf("%s: the log has not one line with %q:\n%s", c.name, c.want, log)
+			t.Errorf("%s: want exactly one log line with %q, got:\n%s", c.name, c.want, log)
 		}
 	}
 }
 
-// TestNewCertificatesAreShown as soon as their file has them, and what is of no use is not.
-func TestNewCertificatesAreShown(t *testing.T) {
+// TestCertificateReload checks that a new certificate is used as soon as its file changes, and that an invalid or expired one is ignored.
+func TestCertificateReload(t *testing.T) {
 	n := newNode(t, kafka.SSL, "")
-	peer := &guarded{tls: n.server(n.authority.Issue(t, pkix.Name{}, time.Hour))}
+	peer := &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, time.Hour))}
 	to, o := serve(t, peer.serve), n.options(t)
-	next := testcert.PEM(t, n.authority.Issue(t, pkix.Name{CommonName: "the next one"}, time.Hour))
-	over := testcert.PEM(t, n.authority.Issue(t, pkix.Name{CommonName: "one that is over"}, -time.Hour))
+	next := testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "the next one"}, time.Hour))
+	over := testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "one that is over"}, -time.Hour))
 	for _, c := range []struct {
 		content []byte
 		want    string
@@ -246,19 +246,19 @@ func TestNewCertificatesAreShown(t *testing.T) {
 		for range 2 {
 			open(t, to, o)
 		}
-		if got := peer.shown.Load(); got != c.want {
-			t.Errorf("%v is shown, want %s", got, c.want)
+		if got := peer.presented.Load(); got != c.want {
+			t.Errorf("got client certificate %v, want %s", got, c.want)
 		}
 	}
-	if log := n.log.String(); strings.Count(log, "\n") != 2 || strings.Count(log, "the ones before stay in use") != 2 {
-		t.Errorf("the log does not tell of each file once:\n%s", log)
+	if log := n.log.String(); strings.Count(log, "\n") != 2 || strings.Count(log, "keeping the previous ones") != 2 {
+		t.Errorf("want one log line for each invalid file, got:\n%s", log)
 	}
 }
 
-// TestOtherSettings for a listener are in use for new connections, unless they are of no use.
-func TestOtherSettings(t *testing.T) {
+// TestRenewAppliesValidSettings checks that new connections use a listener's new settings, unless the settings are invalid.
+func TestRenewAppliesValidSettings(t *testing.T) {
 	n := newNode(t, kafka.SSL, "")
-	peer := &guarded{tls: n.server(n.authority.Issue(t, pkix.Name{}, time.Hour))}
+	peer := &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, time.Hour))}
 	d, err := NewDialer(map[string]map[string]string{"INSIDE": n.properties}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -269,35 +269,35 @@ func TestOtherSettings(t *testing.T) {
 	next["ssl.keystore.location"] += ".next"
 	renewed := func() error { return d.Renew(map[string]map[string]string{"INSIDE": next, "OTHER": {}}) }
 	if err := renewed(); err == nil {
-		t.Error("a file that is not there is taken")
+		t.Error("Renew accepted a missing keystore file")
 	}
-	if open(t, to, o); peer.shown.Load() != "node" {
-		t.Errorf("%v is shown", peer.shown.Load())
+	if open(t, to, o); peer.presented.Load() != "node" {
+		t.Errorf("got client certificate %v, want the previous one", peer.presented.Load())
 	}
-	pair := testcert.PEM(t, n.authority.Issue(t, pkix.Name{CommonName: "the next one"}, time.Hour))
+	pair := testcert.PEM(t, n.ca.Issue(t, pkix.Name{CommonName: "the next one"}, time.Hour))
 	if err := os.WriteFile(next["ssl.keystore.location"], pair, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := renewed(); err != nil {
 		t.Error(err)
 	}
-	if open(t, to, o); peer.shown.Load() != "the next one" {
-		t.Errorf("%v is shown", peer.shown.Load())
+	if open(t, to, o); peer.presented.Load() != "the next one" {
+		t.Errorf("got client certificate %v, want the renewed one", peer.presented.Load())
 	}
 }
 
-// TestSettingsGoBeforeRegistrations: a node that registers a closed listener as PLAINTEXT is not
-// spoken to in clear, and where this node has no settings it says so.
-func TestSettingsGoBeforeRegistrations(t *testing.T) {
+// TestLocalConfigOverridesRegistration checks that a peer cannot force a plaintext connection by registering a secured listener as PLAINTEXT. It also
+// checks the error for a listener without a local config.
+func TestLocalConfigOverridesRegistration(t *testing.T) {
 	n := newNode(t, kafka.SASLPlaintext, config.Plain)
-	peer, o := &guarded{mechanism: config.Plain}, n.options(t)
-	to := serve(t, peer.serve) // PLAINTEXT, as endpoint has it
+	peer, o := &securedPeer{mechanism: config.Plain}, n.options(t)
+	to := serve(t, peer.serve) // endpoint leaves the protocol as PLAINTEXT
 	open(t, to, o)
 	if peer.logins.Load() != 1 {
-		t.Error("this node has not logged in")
+		t.Error("the node did not authenticate")
 	}
 	to.Listener, to.Security = "OTHER", kafka.SSL
-	if _, err := Open(t.Context(), to, o); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("its listener OTHER speaks %s", kafka.SSL)) {
-		t.Errorf("a listener that this node knows nothing of: %v", err)
+	if _, err := Open(t.Context(), to, o); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("listener OTHER uses %s", kafka.SSL)) {
+		t.Errorf("listener without a local config: got %v", err)
 	}
 }

@@ -1,6 +1,5 @@
-// Package link is the connection from one node to another: a socket that is ready for
-// Kafka's requests, one request on it at a time, and its answer or an error in the time
-// that a context gives.
+// Package link implements connections from one node to another. A connection carries one Kafka request at a time, and returns the response or an
+// error within the deadline of the caller's context.
 package link
 
 import (
@@ -20,75 +19,71 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Dial connects to an endpoint. ctx bounds it, and no more than it. The connection is the
-// caller's.
+// Dial connects to an endpoint. ctx applies only to establishing the connection. The caller owns the connection.
 type Dial func(ctx context.Context, to kafka.Endpoint) (net.Conn, error)
 
-// Plaintext is the Dial for listeners that want neither TLS nor a login; Dialer.Dial is the one
-// for all. It refuses others: they would wait for a handshake until the time is over.
+// Plaintext is the Dial for listeners without TLS or SASL. It rejects other listeners, which would wait for a handshake until the timeout. Use
+// Dialer.Dial for listeners of any protocol.
 func Plaintext(ctx context.Context, to kafka.Endpoint) (net.Conn, error) {
 	if to.Security != kafka.Plaintext {
-		return nil, fmt.Errorf("its listener %s speaks %s, and this node has no settings for it", to.Listener, to.Security)
+		return nil, fmt.Errorf("listener %s uses %s, but this node has no security config for it", to.Listener, to.Security)
 	}
 	return new(net.Dialer).DialContext(ctx, "tcp", to.String())
 }
 
-// Options are how a node speaks to one kind of peer.
+// Options configures the connections to one kind of peer.
 type Options struct {
 	Dial Dial
-	// ClientID is what this node calls itself in requests.
+	// ClientID is the client ID in this node's requests.
 	ClientID string
-	// Peer is what the other side is, for errors: "controller" or "broker".
+	// Peer describes the remote node in errors: "controller" or "broker".
 	Peer string
-	// MaxAnswer bounds an answer, in bytes. Of a larger one nothing is read.
+	// MaxAnswer is the maximum response size in bytes. A larger response is rejected without being read.
 	MaxAnswer int
-	// Negotiate asks the peer first which versions it serves, as Apache's brokers do on
-	// each connection. Each request then goes at the newest that both sides know, and
-	// else at the version that it has.
+	// Negotiate sends ApiVersions when the connection is opened, as Apache Kafka brokers do. Each request then uses the highest version that both sides
+	// support. Without Negotiate, a request is sent at the version set on it.
 	Negotiate bool
-	// Reuse says that each answer is done with before the next request: its byte slices
-	// lie in memory that is used again.
+	// Reuse lets the connection reuse its buffers. The byte slices in a response are then valid only until the next request.
 	Reuse bool
 }
 
-// ErrNoVersion says that the peer serves no version of a request that this node speaks.
-// The connection goes on.
-var ErrNoVersion = stderrors.New("the peer serves no version of it that this node speaks")
+// ErrNoVersion means that the peer and this node have no version of a request in common. The connection remains usable.
+var ErrNoVersion = stderrors.New("the peer and this node have no version of this request in common")
 
-// Conn is a connection to another node. It is for one goroutine at a time.
+// Conn is a connection to another node. It is not safe for concurrent use.
 type Conn struct {
 	options     Options
 	to          kafka.Endpoint
 	socket      net.Conn
 	versions    map[int16]versionRange // nil without Options.Negotiate
 	correlation int32
-	out, frame  []byte    // of the last request and answer, where they are used again
-	closed      *closed   // nil where the listener wants neither TLS nor a login
-	loginEnds   time.Time // when it is time to log in again; zero: never
-	// interrupts waits for the end of a context that ends an exchange.
+	out, frame  []byte       // request and response buffers, kept only with Options.Reuse
+	securedConn *securedConn // nil if the listener requires neither TLS nor SASL
+	reauthAt    time.Time    // when to reauthenticate; zero means never
+	// interrupts tracks the callback that interrupts an exchange when its context is done.
 	interrupts sync.WaitGroup
 }
 
-// versionRange is what a peer serves of one API.
+// versionRange is the range of versions of one API that a peer supports.
 type versionRange struct{ min, max int16 }
 
-// Open connects to an endpoint. ctx bounds that alone. Who opens a connection closes it.
+// Open connects to an endpoint. ctx applies only to opening the connection. The caller must close the connection.
 func Open(ctx context.Context, to kafka.Endpoint, o Options) (*Conn, error) {
 	socket, err := o.Dial(ctx, to)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s %s: %w", o.Peer, to, err)
 	}
 	c := &Conn{options: o, to: to, socket: socket}
-	c.closed, _ = socket.(*closed)
-	if c.closed != nil {
-		err = c.enter(ctx)
+	c.securedConn, _ = socket.(*securedConn)
+	if c.securedConn != nil {
+		err = c.setUpSecured(ctx)
 	} else if o.Negotiate {
-		if err = c.negotiate(ctx); hungUp(err) {
-			err = fmt.Errorf("%w (it hung up, as a listener does that wants TLS)", err)
+		if err = c.negotiate(ctx); peerClosed(err) {
+			err = fmt.Errorf("%w (the peer closed the connection, so the listener may require TLS)", err)
 		}
 	}
 	if err != nil {
-		_ = socket.Close() // what it may say of TLS is of less use than err
+		_ = socket.Close() // err is more useful than a TLS error from Close
 		return nil, err
 	}
 	return c, nil
@@ -103,7 +98,7 @@ func (c *Conn) negotiate(ctx context.Context) error {
 	}
 	resp := body.(*kmsg.ApiVersionsResponse)
 	if resp.ErrorCode != 0 {
-		return fmt.Errorf("%s %s refuses ApiVersions: %w", c.options.Peer, c.to, errors.Code(resp.ErrorCode).Err())
+		return fmt.Errorf("%s %s rejected ApiVersions: %w", c.options.Peer, c.to, errors.Code(resp.ErrorCode).Err())
 	}
 	if !c.options.Negotiate {
 		return nil
@@ -115,24 +110,22 @@ func (c *Conn) negotiate(ctx context.Context) error {
 	return nil
 }
 
-// To is the endpoint that the connection was opened to.
+// To returns the remote endpoint of the connection.
 func (c *Conn) To() kafka.Endpoint { return c.to }
 
-// Close ends the connection. Nothing is lost by it: no request is buffered.
+// Close closes the connection. Requests are not buffered, so none is lost.
 func (c *Conn) Close() { c.socket.Close() }
 
-// Do sends a request and reads its answer, which is of the kind and version that the
-// request names. The end of ctx interrupts it, and is its error then; what may be large
-// comes with clock.WithPatience. After an error but ErrNoVersion the connection is of no
-// more use.
+// Do sends a request and returns its response, which has the request's API and version. If ctx is done, Do is interrupted and returns the cause. For
+// a response that may be large, use a context from clock.WithPatience. After any error other than ErrNoVersion, the connection is unusable.
 func (c *Conn) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	if !c.loginEnds.IsZero() && !time.Now().Before(c.loginEnds) {
-		if err := c.logIn(ctx); err != nil {
+	if !c.reauthAt.IsZero() && !time.Now().Before(c.reauthAt) {
+		if err := c.startSession(ctx); err != nil {
 			return nil, err
 		}
 	}
 	if c.versions != nil {
-		version, ok := c.newest(req)
+		version, ok := c.highestVersion(req)
 		if !ok {
 			return nil, c.failed(req, ErrNoVersion)
 		}
@@ -141,8 +134,8 @@ func (c *Conn) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) 
 	return c.exchange(ctx, req)
 }
 
-// newest is the version of a request that both sides know and none after it.
-func (c *Conn) newest(req kmsg.Request) (version int16, ok bool) {
+// highestVersion returns the highest version of a request that both sides support.
+func (c *Conn) highestVersion(req kmsg.Request) (version int16, ok bool) {
 	served, ok := c.versions[req.Key()]
 	version = min(served.max, req.MaxVersion())
 	if api, known := protocol.Lookup(protocol.Key(req.Key())); known {
@@ -151,7 +144,7 @@ func (c *Conn) newest(req kmsg.Request) (version int16, ok bool) {
 	return version, ok && version >= served.min
 }
 
-// failed says what failed, and at whom.
+// failed wraps err with the name of the request and the peer.
 func (c *Conn) failed(req kmsg.Request, err error) error {
 	name := kmsg.NameForKey(req.Key())
 	if key := protocol.Key(req.Key()); key >= protocol.FirstOwnKey {
@@ -160,7 +153,7 @@ func (c *Conn) failed(req kmsg.Request, err error) error {
 	return fmt.Errorf("%s to %s %s: %w", name, c.options.Peer, c.to, err)
 }
 
-// longAgo is a deadline that ends what a socket is at.
+// longAgo is a deadline in the past, which interrupts pending I/O on a socket.
 var longAgo = time.Unix(1, 0)
 
 func (c *Conn) exchange(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
@@ -170,14 +163,13 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 	c.interrupts.Add(1)
 	unhook := context.AfterFunc(ctx, func() {
 		defer c.interrupts.Done()
-		c.socket.SetDeadline(longAgo) // fails on a closed socket, which waits for nothing
+		c.socket.SetDeadline(longAgo) // fails only on a closed socket, which has no pending I/O
 	})
 	resp, err := c.roundTrip(clock.Moving(ctx, c.socket), req)
 	if unhook() {
 		c.interrupts.Done()
 	} else {
-		// The answer may have come at the same moment. The next request is not to be
-		// interrupted for this one.
+		// The response may have arrived just as ctx ended. Clear the deadline so that it does not interrupt the next request.
 		c.interrupts.Wait()
 		if err == nil {
 			err = c.socket.SetDeadline(time.Time{})

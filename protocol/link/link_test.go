@@ -24,11 +24,10 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// patience is how long a test waits for what must come.
-const patience = time.Minute
+// testTimeout limits the wait for an expected event.
+const testTimeout = time.Minute
 
-// serve gives each connection to a peer in a goroutine of its own, and hangs up when that
-// returns.
+// serve runs peer in a new goroutine for each connection, and closes the connection when peer returns.
 func serve(t *testing.T, peer func(net.Conn)) kafka.Endpoint {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -61,7 +60,7 @@ func endpoint(t *testing.T, address string) kafka.Endpoint {
 	return kafka.Endpoint{Listener: "INSIDE", Host: at.IP.String(), Port: uint16(at.Port)}
 }
 
-// receive reads a request; nil after the last one.
+// receive reads a request. It returns nil if there are no more.
 func receive(conn net.Conn) *protocol.Request {
 	frame, err := protocol.ReadFrame(conn, 1<<20, nil)
 	if err != nil {
@@ -74,7 +73,7 @@ func receive(conn net.Conn) *protocol.Request {
 	return r
 }
 
-// describe answers a DescribeCluster with its client's name.
+// describe returns a DescribeCluster response whose cluster ID is the request's client ID.
 func describe(r *protocol.Request) []byte {
 	resp := r.Response().(*kmsg.DescribeClusterResponse)
 	resp.ClusterID = *r.ClientID
@@ -103,7 +102,7 @@ func open(t *testing.T, to kafka.Endpoint, o Options) *Conn {
 	return c
 }
 
-// cluster asks for the name that describe gives.
+// cluster sends DescribeCluster and returns the cluster ID from the response.
 func cluster(ctx context.Context, c *Conn) (string, error) {
 	resp, err := c.Do(ctx, kmsg.NewPtrDescribeClusterRequest())
 	if err != nil {
@@ -112,41 +111,41 @@ func cluster(ctx context.Context, c *Conn) (string, error) {
 	return resp.(*kmsg.DescribeClusterResponse).ClusterID, nil
 }
 
-// TestBadAnswersAreErrors: a good answer is taken however it comes, one after the other; a bad one is
-// an error that says what came, soon and without the memory that it announces.
-func TestBadAnswersAreErrors(t *testing.T) {
-	const within = 300 * time.Millisecond
+// TestBadResponsesAreErrors checks that consecutive valid responses are accepted however they are fragmented. An invalid response must promptly cause
+// a descriptive error, without allocating its declared size.
+func TestBadResponsesAreErrors(t *testing.T) {
+	const shortTimeout = 300 * time.Millisecond
 	for _, c := range []struct {
 		name   string
 		answer func(conn net.Conn, r *protocol.Request)
-		want   string // in the error, empty for none
+		want   string // substring of the error; empty for success
 	}{
-		{"at once", func(conn net.Conn, r *protocol.Request) { conn.Write(describe(r)) }, ""},
-		{"in pieces", func(conn net.Conn, r *protocol.Request) {
+		{"single write", func(conn net.Conn, r *protocol.Request) { conn.Write(describe(r)) }, ""},
+		{"byte by byte", func(conn net.Conn, r *protocol.Request) {
 			for _, b := range describe(r) {
 				conn.Write([]byte{b})
 			}
 		}, ""},
-		{"nothing, and the peer hangs up", func(conn net.Conn, _ *protocol.Request) { conn.Close() }, "EOF"},
-		{"half, and the peer hangs up", func(conn net.Conn, r *protocol.Request) {
+		{"closed without a response", func(conn net.Conn, _ *protocol.Request) { conn.Close() }, "EOF"},
+		{"closed after a partial response", func(conn net.Conn, r *protocol.Request) {
 			conn.Write(describe(r)[:10])
 			conn.Close()
 		}, "unexpected EOF"},
-		{"none in time", func(net.Conn, *protocol.Request) {}, "context deadline exceeded"},
-		{"half in time", func(conn net.Conn, r *protocol.Request) { conn.Write(describe(r)[:10]) }, "context deadline exceeded"},
-		{"that of another request", func(conn net.Conn, r *protocol.Request) {
+		{"timeout without a response", func(net.Conn, *protocol.Request) {}, "context deadline exceeded"},
+		{"timeout after a partial response", func(conn net.Conn, r *protocol.Request) { conn.Write(describe(r)[:10]) }, "context deadline exceeded"},
+		{"wrong correlation ID", func(conn net.Conn, r *protocol.Request) {
 			r.CorrelationID += 7
 			conn.Write(describe(r))
-		}, "the answer belongs to request 8, not to 1"},
-		{"an enormous one", func(conn net.Conn, _ *protocol.Request) { conn.Write([]byte{0x7f, 0xff, 0xff, 0xff}) },
-			"announces 2147483647 bytes, of which at most 1048576"},
-		{"no Kafka", func(conn net.Conn, _ *protocol.Request) { io.WriteString(conn, "HTTP/1.1 400 Bad Request\r\n\r\n") }, "announces 1213486160 bytes"},
-		{"less than a header", func(conn net.Conn, _ *protocol.Request) { conn.Write([]byte{0, 0, 0, 1, 0}) }, "has no header"},
-		{"one that ends within a field", func(conn net.Conn, r *protocol.Request) {
+		}, "response has correlation ID 8, expected 1"},
+		{"oversized response", func(conn net.Conn, _ *protocol.Request) { conn.Write([]byte{0x7f, 0xff, 0xff, 0xff}) },
+			"size of 2147483647 bytes exceeds the limit of 1048576"},
+		{"not the Kafka protocol", func(conn net.Conn, _ *protocol.Request) { io.WriteString(conn, "HTTP/1.1 400 Bad Request\r\n\r\n") }, "size of 1213486160 bytes"},
+		{"shorter than a header", func(conn net.Conn, _ *protocol.Request) { conn.Write([]byte{0, 0, 0, 1, 0}) }, "is too short for a header"},
+		{"truncated inside a field", func(conn net.Conn, r *protocol.Request) {
 			whole := describe(r)[4:]
 			cut := whole[:len(whole)-6]
 			conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(cut))), cut...))
-		}, "response to DescribeCluster version 0"},
+		}, "decode DescribeCluster response version 0"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			to := serve(t, func(conn net.Conn) {
@@ -155,10 +154,10 @@ func TestBadAnswersAreErrors(t *testing.T) {
 				}
 			})
 			conn := open(t, to, options())
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			if strings.Contains(c.want, "deadline") {
 				cancel()
-				ctx, cancel = context.WithTimeout(t.Context(), within)
+				ctx, cancel = context.WithTimeout(t.Context(), shortTimeout)
 			}
 			defer cancel()
 			for range 2 {
@@ -171,7 +170,7 @@ func TestBadAnswersAreErrors(t *testing.T) {
 				}
 				if prefix := "DescribeCluster to broker " + to.String() + ": "; err == nil || !strings.HasPrefix(err.Error(), prefix) ||
 					!strings.Contains(err.Error(), c.want) {
-					t.Fatalf("the error is %v, want %s...%s", err, prefix, c.want)
+					t.Fatalf("got error %v, want %s...%s", err, prefix, c.want)
 				}
 				return
 			}
@@ -179,9 +178,9 @@ func TestBadAnswersAreErrors(t *testing.T) {
 	}
 }
 
-// TestInterruptedWhileAnswered: a context that ends just as the answer comes does not end
-// the next request of the connection.
-func TestInterruptedWhileAnswered(t *testing.T) {
+// TestCancelDoesNotAffectNextRequest checks that a context that is canceled just as the response arrives does not interrupt the next request on the
+// connection.
+func TestCancelDoesNotAffectNextRequest(t *testing.T) {
 	ends, answered := make(chan context.CancelFunc, 1), make(chan struct{}, 1)
 	to := serve(t, func(conn net.Conn) {
 		for r := receive(conn); r != nil; r = receive(conn) {
@@ -213,7 +212,7 @@ func TestInterruptedWhileAnswered(t *testing.T) {
 	}
 }
 
-// versions answers ApiVersions with ranges, and everything else as describe.
+// versions returns a peer that responds to ApiVersions with ranges, and to other requests with describe.
 func versions(code int16, ranges ...kmsg.ApiVersionsResponseApiKey) func(net.Conn) {
 	return func(conn net.Conn) {
 		for r := receive(conn); r != nil; r = receive(conn) {
@@ -237,8 +236,8 @@ func versions(code int16, ranges ...kmsg.ApiVersionsResponseApiKey) func(net.Con
 func TestNegotiatedVersion(t *testing.T) {
 	o := options()
 	o.Negotiate = true
-	key := func(least, most int16) kmsg.ApiVersionsResponseApiKey {
-		return kmsg.ApiVersionsResponseApiKey{ApiKey: int16(kmsg.DescribeCluster), MinVersion: least, MaxVersion: most}
+	key := func(minVersion, maxVersion int16) kmsg.ApiVersionsResponseApiKey {
+		return kmsg.ApiVersionsResponseApiKey{ApiKey: int16(kmsg.DescribeCluster), MinVersion: minVersion, MaxVersion: maxVersion}
 	}
 	for _, c := range []struct {
 		name   string
@@ -246,49 +245,47 @@ func TestNegotiatedVersion(t *testing.T) {
 		want   string
 		err    error
 	}{
-		{"an older peer", []kmsg.ApiVersionsResponseApiKey{key(0, 1)}, "1", nil},
-		{"a peer of a later time", []kmsg.ApiVersionsResponseApiKey{key(1, 99)}, "2", nil},
-		{"a peer that has forgotten ours", []kmsg.ApiVersionsResponseApiKey{key(90, 99)}, "", ErrNoVersion},
-		{"a peer that does not know the request", nil, "", ErrNoVersion},
+		{"older peer", []kmsg.ApiVersionsResponseApiKey{key(0, 1)}, "1", nil},
+		{"newer peer", []kmsg.ApiVersionsResponseApiKey{key(1, 99)}, "2", nil},
+		{"peer that removed our versions", []kmsg.ApiVersionsResponseApiKey{key(90, 99)}, "", ErrNoVersion},
+		{"peer without the API", nil, "", ErrNoVersion},
 	} {
 		conn := open(t, serve(t, versions(0, c.ranges...)), o)
-		for range 2 { // an error of that kind leaves the connection as it was
+		for range 2 { // ErrNoVersion leaves the connection usable
 			if got, err := cluster(t.Context(), conn); got != c.want || !errors.Is(err, c.err) {
-				t.Errorf("%s: version %q, %v", c.name, got, err)
+				t.Errorf("%s: got version %q, %v", c.name, got, err)
 			}
 		}
 	}
-	if _, err := Open(t.Context(), serve(t, versions(35)), o); err == nil || !strings.Contains(err.Error(), "refuses ApiVersions: UNSUPPORTED_VERSION") {
-		t.Errorf("a peer that refuses the question: %v", err)
+	if _, err := Open(t.Context(), serve(t, versions(35)), o); err == nil || !strings.Contains(err.Error(), "rejected ApiVersions: UNSUPPORTED_VERSION") {
+		t.Errorf("peer that rejects ApiVersions: got %v", err)
 	}
 }
 
-// TestNobodyThere: who cannot be reached is named, and so is a listener that wants more
-// than there is.
-func TestNobodyThere(t *testing.T) {
+// TestOpenErrorsNameTheEndpoint checks that the error names an unreachable peer, and a listener that requires a security config that the node lacks.
+func TestOpenErrorsNameTheEndpoint(t *testing.T) {
 	other, err := net.Dial("tcp", serve(t, func(net.Conn) {}).String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer other.Close()
-	to := endpoint(t, other.LocalAddr().String()) // nobody listens on it, nor can anybody while it is a connection's
+	to := endpoint(t, other.LocalAddr().String()) // no process can listen on this port while the connection uses it
 	if _, err := Open(t.Context(), to, options()); err == nil || !strings.HasPrefix(err.Error(), "connect to broker "+to.String()+": ") ||
 		!strings.Contains(err.Error(), "refused") {
-		t.Errorf("a port that nobody listens on: %v", err)
+		t.Errorf("closed port: got %v", err)
 	}
 	to.Security = kafka.SASLSSL
-	if _, err := Open(t.Context(), to, options()); err == nil || !strings.Contains(err.Error(), "its listener INSIDE speaks SASL_SSL") {
-		t.Errorf("a listener that wants TLS and a login: %v", err)
+	if _, err := Open(t.Context(), to, options()); err == nil || !strings.Contains(err.Error(), "listener INSIDE uses SASL_SSL") {
+		t.Errorf("SASL_SSL listener: got %v", err)
 	}
 }
 
-// TestHandshake: a Dial may say what it likes before the first request, and the
-// connection that it returns is the one that is spoken on.
+// TestHandshake checks that a Dial may write its own handshake before the first request, and that requests use the connection that it returns.
 func TestHandshake(t *testing.T) {
 	const greeting = "open"
 	to := serve(t, func(conn net.Conn) {
-		heard := make([]byte, len(greeting))
-		if _, err := io.ReadFull(conn, heard); err == nil && string(heard) == greeting {
+		received := make([]byte, len(greeting))
+		if _, err := io.ReadFull(conn, received); err == nil && string(received) == greeting {
 			describeAll(conn)
 		}
 	})
@@ -305,9 +302,8 @@ func TestHandshake(t *testing.T) {
 	}
 }
 
-// TestBytesOfAnAnswerAreItsOwn: the bytes of an answer are its own, or those of the next one where that was
-// asked for.
-func TestBytesOfAnAnswerAreItsOwn(t *testing.T) {
+// TestResponseBufferReuse checks that the next response overwrites the bytes of a response only if Options.Reuse is set.
+func TestResponseBufferReuse(t *testing.T) {
 	to := serve(t, func(conn net.Conn) {
 		for n := byte('a'); ; n++ {
 			r := receive(conn)
@@ -336,18 +332,18 @@ func TestBytesOfAnAnswerAreItsOwn(t *testing.T) {
 			}
 		}
 		if first[0] != want {
-			t.Errorf("with Reuse %t the first answer has %c after the second", reuse, first[0])
+			t.Errorf("with Reuse %t, the first response contains %c after the second request", reuse, first[0])
 		}
 	}
 }
 
-// TestLargeAnswerOverSlowNetwork: a large answer over a slow network takes longer than a
-// peer may say nothing; one that says nothing ends the request all the same.
-func TestLargeAnswerOverSlowNetwork(t *testing.T) {
-	synctest.Test(t, testLargeAnswerOverSlowNetwork)
+// TestLargeResponseOverSlowNetwork checks that a large response may take longer than the idle timeout while data keeps arriving, and that a silent
+// peer still times out.
+func TestLargeResponseOverSlowNetwork(t *testing.T) {
+	synctest.Test(t, testLargeResponseOverSlowNetwork)
 }
 
-func testLargeAnswerOverSlowNetwork(t *testing.T) {
+func testLargeResponseOverSlowNetwork(t *testing.T) {
 	const limit, size = time.Minute, 4 << 20
 	near, far := net.Pipe()
 	var peer sync.WaitGroup
@@ -370,7 +366,7 @@ func testLargeAnswerOverSlowNetwork(t *testing.T) {
 	o.MaxAnswer = 2 * size
 	o.Dial = func(context.Context, kafka.Endpoint) (net.Conn, error) { return near, nil }
 	conn := open(t, kafka.Endpoint{}, o)
-	ask := func(maxBytes int32) (kmsg.Response, error) {
+	fetch := func(maxBytes int32) (kmsg.Response, error) {
 		ctx, cancel := clock.WithPatience(t.Context(), limit)
 		defer cancel()
 		req := kmsg.NewPtrFetchRequest()
@@ -378,12 +374,12 @@ func testLargeAnswerOverSlowNetwork(t *testing.T) {
 		return conn.Do(ctx, req)
 	}
 	began := time.Now()
-	resp, err := ask(1)
+	resp, err := fetch(1)
 	if took := time.Since(began); err != nil || len(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) != size || took < 2*limit {
 		t.Errorf("after %v: %v", took, err)
 	}
 	began = time.Now()
-	if _, err := ask(0); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != limit {
-		t.Errorf("a peer that says nothing: %v after %v", err, time.Since(began))
+	if _, err := fetch(0); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != limit {
+		t.Errorf("silent peer: got %v after %v", err, time.Since(began))
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// prefixed is a frame with its length.
+// prefixed returns frame with a length prefix.
 func prefixed(frame []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...)
 }
@@ -22,27 +22,28 @@ func TestReadFrame(t *testing.T) {
 		name  string
 		bytes []byte
 		into  []byte
-		same  bool // it lies in into
+		same  bool // the result reuses into
 	}{
-		{"new bytes", prefixed([]byte("frame")), nil, false},
+		{"nil buffer", prefixed([]byte("frame")), nil, false},
 		{"empty", prefixed(nil), nil, false},
-		{"in the room there is", prefixed([]byte("frame")), into, true},
-		{"as much as is taken", prefixed(bytes.Repeat([]byte{'f'}, 20)), into, false},
+		{"buffer is large enough", prefixed([]byte("frame")), into, true},
+		{"frame at the limit", prefixed(bytes.Repeat([]byte{'f'}, 20)), into, false},
 	} {
 		got, err := ReadFrame(bytes.NewReader(c.bytes), 20, c.into)
 		if err != nil || !bytes.Equal(got, c.bytes[4:]) {
 			t.Errorf("%s: %q, %v", c.name, got, err)
 		}
 		if same := len(got) > 0 && c.into != nil && &got[0] == &c.into[0]; same != c.same {
-			t.Errorf("%s: in into: %v", c.name, same)
+			t.Errorf("%s: buffer reused is %v", c.name, same)
 		}
 	}
-	if _, err := ReadFrame(bytes.NewReader(prefixed(make([]byte, 21))), 20, nil); err == nil || !strings.Contains(err.Error(), "announces 21 bytes") {
-		t.Errorf("one byte too many: %v", err)
+	if _, err := ReadFrame(bytes.NewReader(prefixed(make([]byte, 21))), 20, nil); err == nil ||
+		!strings.Contains(err.Error(), "size of 21 bytes exceeds the limit") {
+		t.Errorf("one byte over the limit: %v", err)
 	}
 	for n := range 9 {
 		if _, err := ReadFrame(bytes.NewReader(prefixed([]byte("frame"))[:n]), 20, nil); !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Errorf("cut to %d bytes: %v", n, err)
+			t.Errorf("truncated to %d bytes: %v", n, err)
 		}
 	}
 }
@@ -55,7 +56,7 @@ func TestReadAnswer(t *testing.T) {
 	if _, err := ReadAnswer(bytes.NewReader(frame), 100, nil, 7, got); err != nil || got.ErrorCode != 25 {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if _, err := ReadAnswer(bytes.NewReader(frame), 100, nil, 8, got); err == nil || !strings.Contains(err.Error(), "belongs to request 7, not to 8") {
-		t.Errorf("another request's: %v", err)
+	if _, err := ReadAnswer(bytes.NewReader(frame), 100, nil, 8, got); err == nil || !strings.Contains(err.Error(), "correlation ID 7, expected 8") {
+		t.Errorf("wrong correlation ID: %v", err)
 	}
 }

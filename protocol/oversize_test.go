@@ -9,19 +9,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestLongLists: what Apache's decoders take since 4.4 is taken, and one more is refused.
-func TestLongLists(t *testing.T) {
-	names := func(n int) []byte { // of Metadata, version 1: empty ones
+// TestElementLimits checks that the limits of Apache Kafka 4.4's decoders are accepted, and that one more element is rejected.
+func TestElementLimits(t *testing.T) {
+	names := func(n int) []byte { // Metadata v1 with n empty topic names
 		return append(binary.BigEndian.AppendUint32(nil, uint32(n)), make([]byte, 2*n)...)
 	}
-	compact := func(n int) []byte { // of Metadata, version 9: an empty name and no tags each
+	compact := func(n int) []byte { // Metadata v9 with n topics, each with an empty name and no tags
 		body := binary.AppendUvarint(nil, uint64(n)+1)
 		for range n {
 			body = append(body, 1, 0)
 		}
 		return append(body, 0, 0, 0, 0)
 	}
-	tags := func(n int) []byte { // of ApiVersions, version 3: empty ones that nobody knows
+	tags := func(n int) []byte { // ApiVersions v3 with n empty unknown tags
 		body := binary.AppendUvarint([]byte{1, 1}, uint64(n))
 		for range n {
 			body = append(body, 100, 0)
@@ -33,23 +33,23 @@ func TestLongLists(t *testing.T) {
 		key     Key
 		version int16
 		body    func(int) []byte
-		most    int
+		limit   int
 	}{
-		{"an array", 3, 1, names, MaxElements},
-		{"a compact array", 3, 9, compact, MaxElements},
+		{"array", 3, 1, names, MaxElements},
+		{"compact array", 3, 9, compact, MaxElements},
 		{"tagged fields", 18, 3, tags, maxTags},
 	} {
 		api, _ := Lookup(tc.key)
 		for more, ok := range []bool{true, false} {
-			if _, err := check(api.shapes[tc.version], api.structSize, tc.body(tc.most+more)); (err == nil) != ok {
-				t.Errorf("%s of %d: %v", tc.name, tc.most+more, err)
+			if _, err := check(api.shapes[tc.version], api.structSize, tc.body(tc.limit+more)); (err == nil) != ok {
+				t.Errorf("%s with %d elements: got error %v", tc.name, tc.limit+more, err)
 			}
 		}
 	}
 }
 
-// TestLongAnswers: an answer that its reader would refuse says so itself, whatever list is too long.
-func TestLongAnswers(t *testing.T) {
+// TestOversizeResponseBecomesError checks that a response with an oversized array, at any depth, is replaced with an error response.
+func TestOversizeResponseBecomesError(t *testing.T) {
 	groups := kmsg.NewPtrListGroupsResponse()
 	groups.Groups = make([]kmsg.ListGroupsResponseGroup, MaxElements+1)
 	acls := kmsg.NewPtrDescribeACLsResponse()
@@ -63,16 +63,16 @@ func TestLongAnswers(t *testing.T) {
 		switch got := got.(type) {
 		case *kmsg.ListGroupsResponse:
 			if errors.Code(got.ErrorCode) != errors.InvalidRequest || len(got.Groups) > 0 {
-				t.Errorf("%d groups, %s", len(got.Groups), errors.Code(got.ErrorCode))
+				t.Errorf("got %d groups and %s, want no groups and INVALID_REQUEST", len(got.Groups), errors.Code(got.ErrorCode))
 			}
 		case *kmsg.DescribeACLsResponse:
 			if errors.Code(got.ErrorCode) != errors.InvalidRequest || len(got.Resources) > 0 || got.ErrorMessage == nil {
-				t.Errorf("%d resources, %s", len(got.Resources), errors.Code(got.ErrorCode))
+				t.Errorf("got %d resources and %s, want no resources and INVALID_REQUEST with a message", len(got.Resources), errors.Code(got.ErrorCode))
 			}
 		}
 	}
 	groups.Groups = groups.Groups[1:]
-	if refusal(groups) != nil {
-		t.Errorf("%d groups are refused", len(groups.Groups))
+	if oversizeResponse(groups) != nil {
+		t.Errorf("a response with %d groups was rejected", len(groups.Groups))
 	}
 }

@@ -8,10 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ReadFrame reads the next frame and returns it without its length prefix: in into
-// where that has room for it, which then grows ahead, and in new bytes where into is
-// nil. A frame of more than limit bytes is an error before any of it is read. After
-// an error the bytes mean nothing, and serve as into again.
+// ReadFrame reads the next frame and returns it without its length prefix. It reuses into if the capacity is sufficient, and otherwise allocates a
+// buffer with spare capacity. If into is nil, it allocates exactly the frame size. A frame larger than limit is rejected before its body is read.
+// After an error, the contents of the returned slice are undefined, but it can be passed as into again.
 func ReadFrame(r io.Reader, limit int, into []byte) ([]byte, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
@@ -20,7 +19,7 @@ func ReadFrame(r io.Reader, limit int, into []byte) ([]byte, error) {
 	n := int64(binary.BigEndian.Uint32(size[:]))
 	switch {
 	case n > int64(limit):
-		return into, fmt.Errorf("the answer announces %d bytes, of which at most %d are taken", n, limit)
+		return into, fmt.Errorf("response size of %d bytes exceeds the limit of %d", n, limit)
 	case into == nil:
 		into = make([]byte, n)
 	case int64(cap(into)) < n:
@@ -31,8 +30,8 @@ func ReadFrame(r io.Reader, limit int, into []byte) ([]byte, error) {
 	return into, err
 }
 
-// ReadAnswer is ReadFrame and ReadResponse for the answer to request id. resp may
-// share memory with the frame that it returns, and is not touched by another answer.
+// ReadAnswer combines ReadFrame and ReadResponse to read the response with correlation ID id. resp may share memory with the returned frame. If the
+// correlation ID does not match, resp is not modified.
 func ReadAnswer(r io.Reader, limit int, into []byte, id int32, resp kmsg.Response) ([]byte, error) {
 	frame, err := ReadFrame(r, limit, into)
 	if err != nil {
@@ -40,7 +39,7 @@ func ReadAnswer(r io.Reader, limit int, into []byte, id int32, resp kmsg.Respons
 	}
 	if len(frame) >= 4 {
 		if got := int32(binary.BigEndian.Uint32(frame)); got != id {
-			return frame, fmt.Errorf("the answer belongs to request %d, not to %d", got, id)
+			return frame, fmt.Errorf("response has correlation ID %d, expected %d", got, id)
 		}
 	}
 	_, err = ReadResponse(frame, resp)

@@ -1,0 +1,112 @@
+package link
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"kvorum/internal/kafka"
+	"kvorum/security/login"
+)
+
+// clientSecurity holds the TLS and SASL settings with which this node connects to the listeners of one name.
+type clientSecurity struct {
+	log *slog.Logger
+
+	mu         sync.Mutex
+	properties map[string]string
+	settings   *login.Settings
+	// files identifies the versions of the keystore and truststore from which settings was loaded. rejected identifies the latest versions that failed
+	// to load.
+	files, rejected login.Stamps
+	failing         map[kafka.Endpoint]failureState // endpoints at which TLS or authentication is failing
+}
+
+// failureState tracks the failures at one endpoint since the last successful connection.
+type failureState struct {
+	failures int
+	loggedAt time.Time
+}
+
+// logInterval limits how often the failures at one endpoint are logged, because the node retries continuously.
+const logInterval = time.Minute
+
+func newClientSecurity(name string, properties map[string]string, log *slog.Logger) (*clientSecurity, error) {
+	d := &clientSecurity{properties: properties, log: log.With("component", "link", "listener", name), failing: map[kafka.Endpoint]failureState{}}
+	d.files = login.StampsOf(properties)
+	var err error
+	d.settings, err = login.FromProperties(properties)
+	return d, err
+}
+
+// current returns the settings for the next connection. It reloads the keystore and truststore if they have changed, and keeps the previous settings
+// if the new files are invalid.
+func (d *clientSecurity) current() *login.Settings {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	files := login.StampsOf(d.properties)
+	if files == d.files || files == d.rejected {
+		return d.settings
+	}
+	next, err := login.FromProperties(d.properties)
+	if err == nil {
+		err = checkExpiry(next)
+	}
+	if err != nil {
+		d.rejected = files
+		d.log.Warn("cannot use the changed certificates for connections to other nodes, keeping the previous ones", "err", err)
+		return d.settings
+	}
+	d.files, d.settings = files, next
+	return next
+}
+
+// renew switches to new properties if they are valid.
+func (d *clientSecurity) renew(properties map[string]string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if maps.Equal(properties, d.properties) {
+		return nil
+	}
+	files := login.StampsOf(properties)
+	next, err := login.FromProperties(properties)
+	if err == nil {
+		err = checkExpiry(next)
+	}
+	if err == nil {
+		d.properties, d.settings, d.files = properties, next, files
+	}
+	return err
+}
+
+// checkExpiry returns an error if a client certificate in s has expired.
+func checkExpiry(s *login.Settings) error {
+	tlsConfig := s.TLS("")
+	if tlsConfig == nil {
+		return nil
+	}
+	for _, c := range tlsConfig.Certificates {
+		if c.Leaf != nil && c.Leaf.NotAfter.Before(time.Now()) {
+			return fmt.Errorf("the new certificate expired on %s", c.Leaf.NotAfter.Format(time.DateTime))
+		}
+	}
+	return nil
+}
+
+// outcome records the result of a connection attempt. The first failure is not logged, because a node that has just stopped also closes connections.
+func (d *clientSecurity) outcome(at kafka.Endpoint, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err == nil {
+		delete(d.failing, at)
+		return
+	}
+	t := d.failing[at]
+	if t.failures++; t.failures > 1 && time.Since(t.loggedAt) >= logInterval {
+		t.loggedAt = time.Now()
+		d.log.Warn("TLS handshake or authentication with another node failed", "address", at.String(), "failures", t.failures, "err", err)
+	}
+	d.failing[at] = t // bounded by the number of endpoints that the cluster has ever had
+}

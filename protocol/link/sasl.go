@@ -1,0 +1,92 @@
+package link
+
+import (
+	"bytes"
+	"context"
+	stderrors "errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/protocol/errors"
+)
+
+// setUpSecured authenticates, if the listener requires it, and negotiates API versions before the first request.
+func (c *Conn) setUpSecured(ctx context.Context) (err error) {
+	if c.securedConn.mechanism != nil {
+		err = c.startSession(ctx)
+	}
+	// With TLS 1.3, the server verifies the client certificate after the client has completed its handshake. Without SASL, only the first response
+	// confirms that the certificate was accepted.
+	if err == nil && (c.options.Negotiate || c.securedConn.mechanism == nil) {
+		err = c.negotiate(ctx)
+	}
+	if err != nil {
+		err = explainAlert(c.pendingAlert(err))
+	}
+	c.securedConn.outcome(ctx, err)
+	return err
+}
+
+// pendingAlert returns the TLS alert that the peer sent before it closed the connection, or err if there is none.
+func (c *Conn) pendingAlert(err error) error {
+	if peerClosed(err) { // the read cannot block on a closed connection
+		if _, why := c.socket.Read(make([]byte, 1)); isAlert(why) {
+			return why
+		}
+	}
+	return err
+}
+
+// startSession authenticates with SASL. It is called when the connection is opened and whenever the session is about to expire (KIP-368).
+func (c *Conn) startSession(ctx context.Context) error {
+	began := time.Now()
+	lifetime, err := c.authenticate(ctx)
+	if err != nil {
+		return fmt.Errorf("authenticate to %s %s with %s: %w", c.options.Peer, c.to, c.securedConn.mechanism.Name(), err)
+	}
+	c.reauthAt = time.Time{}
+	if lifetime > 0 {
+		c.reauthAt = began.Add(lifetime * 85 / 100) // the earliest point at which the Java client reauthenticates
+	}
+	return nil
+}
+
+// authenticate runs the SASL exchange and returns the session lifetime. 0 means that the session lasts as long as the connection.
+func (c *Conn) authenticate(ctx context.Context) (lifetime time.Duration, err error) {
+	hello := kmsg.NewPtrSASLHandshakeRequest()
+	hello.Version, hello.Mechanism = 1, c.securedConn.mechanism.Name()
+	body, err := c.exchange(ctx, hello)
+	if err != nil {
+		return 0, err
+	}
+	if resp := body.(*kmsg.SASLHandshakeResponse); resp.ErrorCode != 0 {
+		return 0, fmt.Errorf("%w; the peer supports %v", errors.Code(resp.ErrorCode).Err(), resp.SupportedMechanisms)
+	}
+	session, token, err := c.securedConn.mechanism.Authenticate(ctx, c.to.Host)
+	for done := false; err == nil && (!done || len(token) > 0); {
+		req := kmsg.NewPtrSASLAuthenticateRequest()
+		req.Version, req.SASLAuthBytes = 1, token
+		if body, err = c.exchange(ctx, req); err != nil {
+			break
+		}
+		resp := body.(*kmsg.SASLAuthenticateResponse)
+		if resp.ErrorCode != 0 {
+			return 0, authError(resp)
+		}
+		lifetime, token = time.Duration(resp.SessionLifetimeMillis)*time.Millisecond, nil
+		if !done { // otherwise this was the client's final token, which gets no challenge
+			done, token, err = session.Challenge(bytes.Clone(resp.SASLAuthBytes))
+		}
+	}
+	return lifetime, err
+}
+
+// authError returns the error of a failed SaslAuthenticate response, with the peer's message if it has one.
+func authError(resp *kmsg.SASLAuthenticateResponse) error {
+	if resp.ErrorMessage != nil && *resp.ErrorMessage != "" {
+		return stderrors.New(*resp.ErrorMessage)
+	}
+	return errors.Code(resp.ErrorCode).Err()
+}
