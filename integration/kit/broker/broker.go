@@ -1,7 +1,5 @@
-// Package broker is a broker as controllers see it, for benchmarks: it
-// registers, heartbeats and fetches the metadata log over real connections, as
-// Apache's broker does, and does nothing else. It serves no client and keeps no
-// record, so that a benchmark on two cores measures the controllers.
+// Package broker simulates a broker for controller benchmarks. Like an Apache Kafka broker, it registers, sends heartbeats and fetches the metadata
+// log over real connections. It does not serve clients or store records, so that a benchmark on two cores measures the controllers.
 package broker
 
 import (
@@ -20,8 +18,7 @@ import (
 )
 
 const (
-	// heartbeatInterval is Kafka's broker.heartbeat.interval.ms; a broker that is
-	// not unfenced yet asks sooner.
+	// heartbeatInterval is Kafka's broker.heartbeat.interval.ms. Until it is unfenced, a broker uses catchUpInterval instead.
 	heartbeatInterval = 2 * time.Second
 	catchUpInterval   = 50 * time.Millisecond
 	// retryBackoff is Kafka's controller.quorum.retry.backoff.ms.
@@ -32,31 +29,31 @@ const (
 	fetchWait = 500 * time.Millisecond
 )
 
-// Config says who a broker is and where its controllers are.
+// Config identifies a broker and its controllers.
 type Config struct {
 	ID        int32
 	ClusterID string
-	// Controllers are the addresses of the controllers 1, 2, 3 and so on.
+	// Controllers holds the controller addresses in ID order, starting at ID 1.
 	Controllers []string
-	// Address is what the broker registers; nobody listens there.
+	// Address is the address that the broker registers. Nothing listens on it.
 	Address string
 }
 
-// Broker is a running broker. Make it with Start, end it with Close.
+// Broker is a running simulated broker. Create it with Start and stop it with Close.
 type Broker struct {
 	cfg         Config
 	incarnation kafka.UUID
 	directory   kafka.UUID
-	offset      atomic.Int64 // the next to be fetched
+	offset      atomic.Int64 // next offset to fetch
 	unfenced    chan struct{}
 	stop        context.CancelFunc
 	wait        sync.WaitGroup
 
 	mu  sync.Mutex
-	err error // the newest that was no error of a connection
+	err error // latest error returned by a controller; connection errors are not recorded
 }
 
-// Start starts a broker; Unfenced tells when it is one.
+// Start starts a broker. Use Unfenced to wait until it is ready.
 func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	b := &Broker{cfg: cfg, unfenced: make(chan struct{})}
 	for _, id := range []*kafka.UUID{&b.incarnation, &b.directory} {
@@ -67,28 +64,28 @@ func Start(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	ctx, b.stop = context.WithCancel(ctx)
 	b.wait.Go(func() { b.follow(ctx) })
-	b.wait.Go(func() { b.live(ctx) })
+	b.wait.Go(func() { b.heartbeatLoop(ctx) })
 	return b, nil
 }
 
-// Unfenced is closed when a controller has unfenced the broker.
+// Unfenced returns a channel that is closed when a controller unfences the broker.
 func (b *Broker) Unfenced() <-chan struct{} { return b.unfenced }
 
-// Err is the newest refusal of a controller, for a benchmark that waits in vain.
+// Err returns the latest error response from a controller, so that a benchmark can explain a timeout.
 func (b *Broker) Err() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.err
 }
 
-// Close ends the broker as a crash does and waits for its goroutines.
+// Close stops the broker without a controlled shutdown and waits for its goroutines.
 func (b *Broker) Close() {
 	b.stop()
 	b.wait.Wait()
 }
 
-// refused notes what a controller answered.
-func (b *Broker) refused(what string, code int16) {
+// recordError stores the error code of a controller's response for Err.
+func (b *Broker) recordError(what string, code int16) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = fmt.Errorf("broker %d: %s: error %d", b.cfg.ID, what, code)
@@ -97,12 +94,12 @@ func (b *Broker) refused(what string, code int16) {
 // link is a connection to the controller that is believed to be active.
 type link struct {
 	b    *Broker
-	at   int // of Controllers
+	at   int // index into Config.Controllers
 	conn *Conn
 }
 
-// call asks the controller and connects to it first when needed. After an error
-// the next call goes to the next controller, after a pause.
+// call sends a request to the controller, connecting first if necessary, and reports whether it received a response. After an error, it backs off and
+// switches to the next controller.
 func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response) bool {
 	if l.conn == nil {
 		var err error
@@ -112,7 +109,7 @@ func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response) b
 			return false
 		}
 	}
-	// A Call that waits for the controller ends with the broker.
+	// Closing the broker interrupts a pending Call.
 	conn := l.conn
 	stop := context.AfterFunc(ctx, conn.Close)
 	err := conn.Call(req, resp, callTimeout)
@@ -124,12 +121,12 @@ func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response) b
 }
 
 func (l *link) next(ctx context.Context) {
-	l.turn((l.at + 1) % len(l.b.cfg.Controllers))
+	l.switchTo((l.at + 1) % len(l.b.cfg.Controllers))
 	pause(ctx, retryBackoff)
 }
 
-// turn goes to another controller without a pause.
-func (l *link) turn(at int) {
+// switchTo switches to another controller without a backoff.
+func (l *link) switchTo(at int) {
 	l.close()
 	l.at = at
 }
@@ -148,8 +145,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// live registers the broker and heartbeats.
-func (b *Broker) live(ctx context.Context) {
+// heartbeatLoop registers the broker and then sends heartbeats.
+func (b *Broker) heartbeatLoop(ctx context.Context) {
 	l := &link{b: b}
 	defer l.close()
 	epoch, unfenced := int64(-1), false
@@ -165,7 +162,7 @@ func (b *Broker) live(ctx context.Context) {
 		case !l.call(ctx, req, resp):
 			continue
 		case resp.ErrorCode != 0:
-			b.refused("heartbeat", resp.ErrorCode)
+			b.recordError("heartbeat", resp.ErrorCode)
 			l.next(ctx)
 			continue
 		case !resp.IsFenced && !unfenced:
@@ -180,7 +177,7 @@ func (b *Broker) live(ctx context.Context) {
 	}
 }
 
-// features are those of the newest brokers, with room above.
+// features lists the features of the latest brokers, with maximum versions high enough for future releases.
 var features = []struct {
 	name     string
 	min, max int16
@@ -189,7 +186,7 @@ var features = []struct {
 	{"eligible.leader.replicas.version", 0, 10}, {"share.version", 0, 10}, {"streams.version", 0, 10},
 }
 
-// register returns the broker's epoch, -1 when it was not given one.
+// register returns the broker epoch, or -1 if registration failed.
 func (b *Broker) register(ctx context.Context, l *link) int64 {
 	req, resp := kmsg.NewPtrBrokerRegistrationRequest(), kmsg.NewPtrBrokerRegistrationResponse()
 	req.Version, req.BrokerID, req.ClusterID, req.IncarnationID = 4, b.cfg.ID, b.cfg.ClusterID, b.incarnation
@@ -208,7 +205,7 @@ func (b *Broker) register(ctx context.Context, l *link) int64 {
 		return -1
 	}
 	if resp.ErrorCode != 0 {
-		b.refused("registration", resp.ErrorCode)
+		b.recordError("registration", resp.ErrorCode)
 		l.next(ctx)
 		return -1
 	}

@@ -10,18 +10,18 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// fetchVersion is what a 4.x broker fetches the metadata log with.
+// fetchVersion is the Fetch version that a 4.x broker uses for the metadata log.
 const fetchVersion = 17
 
-// maxBytes is what a broker asks for at most (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
+// maxBytes is the maximum fetch size that a broker requests (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
 const maxBytes = 8 << 20
 
-// follow fetches the metadata log as an observer does (KafkaRaftClient). A
-// snapshot is taken as read: its bytes would measure the network.
+// follow fetches the metadata log as an observer (see KafkaRaftClient). It skips snapshots instead of downloading them, because the download would
+// only measure the network.
 func (b *Broker) follow(ctx context.Context) {
 	l := &link{b: b}
 	defer l.close()
-	// leaderEpoch is what the broker believes, epoch that of its last record.
+	// leaderEpoch is the latest leader epoch that the broker knows. epoch is the epoch of its last record.
 	var leaderEpoch, epoch int32
 	for ctx.Err() == nil {
 		resp := kmsg.NewPtrFetchResponse()
@@ -29,7 +29,7 @@ func (b *Broker) follow(ctx context.Context) {
 			continue
 		}
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			b.refused("fetch", resp.ErrorCode)
+			b.recordError("fetch", resp.ErrorCode)
 			l.next(ctx)
 			continue
 		}
@@ -39,13 +39,13 @@ func (b *Broker) follow(ctx context.Context) {
 		}
 		switch {
 		case p.ErrorCode == kerr.FencedLeaderEpoch.Code && l.at == int(p.CurrentLeader.LeaderID)-1:
-			// The next fetch says the epoch that this one told.
+			// The next fetch uses the leader epoch from this response.
 		case p.ErrorCode != 0:
-			b.refused("fetch", p.ErrorCode)
-			// A controller that was just started may name the leader of an older epoch.
+			b.recordError("fetch", p.ErrorCode)
+			// A controller that has just started may report the leader of an older epoch.
 			current := p.CurrentLeader.LeaderEpoch == leaderEpoch
 			if leader := int(p.CurrentLeader.LeaderID) - 1; current && leader >= 0 && leader < len(b.cfg.Controllers) && leader != l.at {
-				l.turn(leader)
+				l.switchTo(leader)
 				continue
 			}
 			l.next(ctx)
@@ -56,16 +56,16 @@ func (b *Broker) follow(ctx context.Context) {
 			b.offset.Store(p.DivergingEpoch.EndOffset)
 			epoch = p.DivergingEpoch.Epoch
 		default:
-			epoch = b.take(p.RecordBatches, epoch)
+			epoch = b.advance(p.RecordBatches, epoch)
 		}
 	}
 }
 
-// take moves on behind whole batches and returns the last one's epoch.
-func (b *Broker) take(batches []byte, epoch int32) int32 {
+// advance moves the fetch offset past all complete batches and returns the epoch of the last one.
+func (b *Broker) advance(batches []byte, epoch int32) int32 {
 	for v, err := range batch.All(batches) {
 		if err != nil {
-			break // a batch that was cut at the fetch's end
+			break // partial batch at the end of the response
 		}
 		b.offset.Store(int64(v.EndOffset()))
 		epoch = int32(v.Epoch())

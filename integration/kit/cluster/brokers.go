@@ -12,12 +12,10 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// firstKvorumBroker is the id of the first of kvorum's brokers; Apache's count
-// from 11.
+// firstKvorumBroker is the ID of the first kvorum broker. Apache Kafka broker IDs start at 11.
 const firstKvorumBroker = 101
 
-// FormatKvorumBrokers formats n of kvorum's brokers on the quorum, with the ids
-// 101, 102 and so on. The properties are added to each server.properties.
+// FormatKvorumBrokers formats n kvorum brokers for the quorum, with IDs starting at 101. The properties are added to each server.properties.
 func (q *Quorum) FormatKvorumBrokers(ctx context.Context, t testing.TB, n int, properties map[string]string) []*Node {
 	t.Helper()
 	dir, addresses := t.TempDir(), q.options.addresses(t, q.options.Size, n, clientPort)
@@ -61,8 +59,7 @@ func (q *Quorum) brokerProperties(id int32, address string) map[string]string {
 	}
 }
 
-// StartKvorumBrokers formats and starts n of kvorum's brokers and waits until each
-// sees all.
+// StartKvorumBrokers formats and starts n kvorum brokers and waits until each one sees all the others.
 func (q *Quorum) StartKvorumBrokers(ctx context.Context, t testing.TB, n int, properties map[string]string) []*Node {
 	t.Helper()
 	brokers := q.FormatKvorumBrokers(ctx, t, n, properties)
@@ -70,7 +67,7 @@ func (q *Quorum) StartKvorumBrokers(ctx context.Context, t testing.TB, n int, pr
 	return brokers
 }
 
-// RunKvorumBrokers starts brokers that are formatted and waits until each sees all.
+// RunKvorumBrokers starts formatted brokers and waits until each one sees all the others.
 func (q *Quorum) RunKvorumBrokers(ctx context.Context, t testing.TB, brokers []*Node) {
 	t.Helper()
 	for _, b := range brokers {
@@ -79,23 +76,22 @@ func (q *Quorum) RunKvorumBrokers(ctx context.Context, t testing.TB, brokers []*
 	waitForAll(ctx, t, brokers)
 }
 
-// waitForAll waits until each of the brokers sees all.
+// waitForAll waits until each broker's metadata lists at least len(brokers) brokers.
 func waitForAll(ctx context.Context, t testing.TB, brokers []*Node) {
 	t.Helper()
 	for _, b := range brokers {
 		peer.WaitReady(ctx, t, b.String(), b.Process(), func(ctx context.Context) error {
 			ids, err := peer.Brokers(ctx, b.Client)
 			if err == nil && len(ids) < len(brokers) {
-				err = fmt.Errorf("it sees the brokers %v, of which there are %d of kvorum's alone", ids, len(brokers))
+				err = fmt.Errorf("metadata lists brokers %v, want at least %d", ids, len(brokers))
 			}
 			return err
 		})
 	}
 }
 
-// StartKvorumCombined formats and starts n nodes of kvorum that are controller and
-// broker each, with the ids 1, 2 and so on, and waits until each sees all. The properties
-// are added to each server.properties.
+// StartKvorumCombined formats and starts n combined kvorum nodes, with IDs starting at 1, and waits until each one sees all the others. The
+// properties are added to each server.properties.
 func StartKvorumCombined(ctx context.Context, t testing.TB, n int, properties map[string]string) []*Node {
 	t.Helper()
 	clients := loopback.Addresses(t, n)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestReplace: a file is replaced by another one and never written in place, so that
-// who has it open, or runs it, keeps the old one whole; an equal one is left alone.
+// TestReplace checks that a changed file is replaced rather than written in place, so that a process that has it open or is running it keeps the old
+// contents. An identical file must be left alone.
 func TestReplace(t *testing.T) {
 	path, fresh := filepath.Join(t.TempDir(), "program"), filepath.Join(t.TempDir(), "fresh")
 	stat := func() os.FileInfo {
@@ -27,17 +27,17 @@ func TestReplace(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := os.ReadFile(path); err != nil || string(got) != text {
-			t.Fatalf("%q, %v, want %q", got, err, text)
+			t.Fatalf("got %q, %v, want %q", got, err, text)
 		}
 		seen = append(seen, stat())
 	}
 	if !os.SameFile(seen[0], seen[1]) {
-		t.Error("an equal file was replaced")
+		t.Error("an identical file was replaced")
 	}
 	if os.SameFile(seen[1], seen[2]) {
-		t.Error("another file was written in place")
+		t.Error("a changed file was written in place")
 	}
 	if seen[2].Mode().Perm() != 0o755 {
-		t.Errorf("mode %v", seen[2].Mode())
+		t.Errorf("got mode %v, want 0755", seen[2].Mode())
 	}
 }

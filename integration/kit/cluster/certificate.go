@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// RaftTLS makes a certificate that all controllers show and trust, which they want as
-// soon as their raft ports are not on 127.0.0.1, and returns the properties.
+// RaftTLS creates a certificate that all controllers present and trust, and returns the properties that configure it. Controllers require TLS if
+// their Raft listeners are not on 127.0.0.1.
 func RaftTLS(t testing.TB, dir string, lifetime time.Duration, hosts ...string) map[string]string {
 	t.Helper()
 	template := &x509.Certificate{

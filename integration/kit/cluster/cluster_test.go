@@ -10,10 +10,9 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestKvorum starts quorums of one and of three kvorum controllers, kills the
-// active one, and starts it again; and an active one that is stopped hands over. No Java
-// is needed for it.
-func TestKvorum(t *testing.T) {
+// TestKvorumQuorumFailsOver starts quorums of one and three kvorum controllers, and kills and restarts the active controller. It also checks that the
+// active controller transfers leadership on a clean shutdown. It does not need Java.
+func TestKvorumQuorumFailsOver(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		ctx := context.Background()
 		began := time.Now()
@@ -24,13 +23,13 @@ func TestKvorum(t *testing.T) {
 		q.Controllers[active].Kill()
 		if size > 1 {
 			q.Active(ctx, t)
-			t.Logf("another one is active after %v", time.Since(began).Round(time.Millisecond))
+			t.Logf("new active controller after %v", time.Since(began).Round(time.Millisecond))
 		}
 		q.Controllers[active].Start(t)
 		q.Controllers[active].WaitReady(ctx, t)
 		q.Active(ctx, t)
 		if size > 1 {
-			handsOver(ctx, t, q)
+			checkLeadershipTransfer(ctx, t, q)
 		}
 		for _, c := range q.Controllers {
 			if c.Running() {
@@ -40,23 +39,22 @@ func TestKvorum(t *testing.T) {
 	}
 }
 
-// handsOver stops the active controller, which says that another one leads before it
-// ends. On a busy machine the lead may have moved by itself just then, or nobody took it
-// in time: the next one is stopped, too.
-func handsOver(ctx context.Context, t *testing.T, q *cluster.Quorum) {
+// checkLeadershipTransfer stops the active controller and checks that it logs a leadership transfer before it exits. On a busy machine, leadership
+// may have just moved or the transfer may time out, so the check is retried with the next active controller.
+func checkLeadershipTransfer(ctx context.Context, t *testing.T, q *cluster.Quorum) {
 	t.Helper()
 	for range 10 {
 		c := q.Controllers[q.Active(ctx, t)].(*cluster.Node)
 		c.Stop(t)
-		said, err := os.ReadFile(c.Process().Log())
+		logged, err := os.ReadFile(c.Process().Log())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if bytes.Contains(said, []byte("another controller leads")) {
+		if bytes.Contains(logged, []byte("another controller leads")) {
 			return
 		}
 		c.Start(t)
 		c.WaitReady(ctx, t)
 	}
-	t.Error("of ten active controllers that were stopped none has handed over")
+	t.Error("stopped the active controller ten times, and it never transferred leadership")
 }

@@ -10,18 +10,18 @@ import (
 	"strings"
 )
 
-// BuildCommit builds cmd/kvorum as it was at a revision, and returns its path and the commit. The next call replaces
-// it. It ends with an error where there is no such commit (a checkout without history), or none that runs nodes.
+// BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The next call overwrites the binary. BuildCommit
+// fails if the commit does not exist (as in a checkout without history) or predates the server command.
 func BuildCommit(revision string) (binary, commit string, err error) {
 	if commit, err = git("rev-parse", "--short=12", "--verify", revision+"^{commit}"); err != nil {
-		return "", "", fmt.Errorf("there is no commit %s: %w", revision, err)
+		return "", "", fmt.Errorf("commit %s not found: %w", revision, err)
 	}
 	root, err := git("rev-parse", "--show-toplevel")
 	if err != nil {
 		return "", "", err
 	}
 	if binary, err = buildCommit(root, commit, filepath.Join(root, ".cache", "integration", "kvorum-previous")); err != nil {
-		return "", "", fmt.Errorf("the commit %s does not build as a kvorum that runs nodes: %w", commit, err)
+		return "", "", fmt.Errorf("build a kvorum server from commit %s: %w", commit, err)
 	}
 	return binary, commit, nil
 }
@@ -50,7 +50,8 @@ func BuildRelease(commit string) (binary string, err error) {
 	return binary, os.Rename(built, binary)
 }
 
-// buildCommit unpacks the tree at one place, so that the build cache serves the next time, and removes it again.
+// buildCommit extracts the commit's tree, builds it and removes the tree. It always uses the same directory, so that later builds hit the build
+// cache.
 func buildCommit(root, commit, binary string) (string, error) {
 	tree := filepath.Join(root, ".cache", "integration", "previous")
 	defer os.RemoveAll(tree)
@@ -65,10 +66,10 @@ func buildCommit(root, commit, binary string) (string, error) {
 		return "", err
 	}
 	if _, err := os.Stat(filepath.Join(tree, "cmd", "kvorum", "server.go")); errors.Is(err, fs.ErrNotExist) {
-		return "", errors.New("it has no kvorum server")
+		return "", errors.New("the commit has no kvorum server command")
 	}
 	build := exec.Command("go", "build", "-o", binary, "./cmd/kvorum")
-	build.Dir, build.Env = tree, append(os.Environ(), "GOWORK=off") // the go.work above it is of another tree
+	build.Dir, build.Env = tree, append(os.Environ(), "GOWORK=off") // the enclosing go.work belongs to another tree
 	if _, err := output(build); err != nil {
 		return "", err
 	}
@@ -77,14 +78,14 @@ func buildCommit(root, commit, binary string) (string, error) {
 
 func git(args ...string) (string, error) { return output(exec.Command("git", args...)) }
 
-// output runs a command; its error has the last line that the command said.
+// output runs a command and returns its standard output. An error includes the last line of the command's standard error.
 func output(cmd *exec.Cmd) (string, error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		said := strings.TrimSpace(stderr.String())
-		err = fmt.Errorf("%s: %w: %s", filepath.Base(cmd.Path), err, said[strings.LastIndexByte(said, '\n')+1:])
+		logged := strings.TrimSpace(stderr.String())
+		err = fmt.Errorf("%s: %w: %s", filepath.Base(cmd.Path), err, logged[strings.LastIndexByte(logged, '\n')+1:])
 	}
 	return strings.TrimSpace(string(out)), err
 }

@@ -10,8 +10,7 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// Join formats and starts one more node of kvorum's, with the roles of the first, whose controller
-// follows the quorum without a vote.
+// Join formats and starts an additional kvorum node with the same roles as the first node. Its controller joins the quorum as an observer.
 func (q *Quorum) Join(ctx context.Context, t testing.TB, id int32) *Node {
 	t.Helper()
 	first, a := q.Controllers[0].(*Node), loopback.Addresses(t, 3)

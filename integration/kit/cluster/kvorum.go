@@ -22,26 +22,25 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// Node is one node of kvorum: a controller, and a broker too if it has a listener
-// for clients. Its fields are set before Format and Start.
+// Node is a kvorum node. It also acts as a broker if it has a client listener. Set its fields before calling Format and Start.
 type Node struct {
 	ID         int32
-	Binary     string // the kvorum program; another one may be set between two starts
-	Dir        string // properties, log and data go below it
+	Binary     string // path of the kvorum binary; may be changed between restarts
+	Dir        string // parent directory of the properties file, server log and data
 	Address    string // the controller's Kafka listener
-	Client     string // the broker's listener; empty for a controller alone
+	Client     string // the broker's listener; empty for a controller-only node
 	Properties map[string]string
-	Wrap       []string // the command that runs the server, before its own; empty for none
+	Wrap       []string // optional command prefix that runs the server
 	// Arguments, if set, replace the arguments of the binary, which then runs in Dir.
 	Arguments []string
 
 	proc *process.Process
 }
 
-// stopPatience is what a controller gets to end after SIGTERM.
-const stopPatience = time.Minute
+// stopTimeout is how long a node may take to exit after SIGTERM.
+const stopTimeout = time.Minute
 
-// program is a binary of this test run.
+// program is a binary that is built once per test run.
 type program struct {
 	once sync.Once
 	path string
@@ -50,9 +49,8 @@ type program struct {
 
 var built, planted program
 
-// Binary builds ./cmd/kvorum once for each test binary, into .cache of the
-// module, and returns its path; KVORUM_BINARY names a ready one instead. While
-// the command does not exist, the test is skipped.
+// Binary builds ./cmd/kvorum into the module's .cache directory, once per test binary, and returns its path. If KVORUM_BINARY is set, Binary returns
+// that path instead. If cmd/kvorum does not exist, the test is skipped.
 func Binary(t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv("KVORUM_BINARY"); path != "" {
@@ -65,8 +63,8 @@ func Binary(t testing.TB) string {
 	return built.build(t, root, "kvorum")
 }
 
-// PlantedBinary is Binary of the program with the tag planted, which can be told to have
-// a bug and a disk that loses what was not synced; KVORUM_BINARY_PLANTED names a ready one.
+// PlantedBinary is like Binary, but builds with the planted tag. That binary can enable a planted bug and simulate a disk that loses unsynced writes.
+// KVORUM_BINARY_PLANTED selects a prebuilt binary.
 func PlantedBinary(t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv("KVORUM_BINARY_PLANTED"); path != "" {
@@ -84,9 +82,8 @@ func (p *program) build(t testing.TB, root, name string, flags ...string) string
 	return p.path
 }
 
-// build runs go build under a lock: the suites of two packages may want it at once.
-// What is at the path is replaced whole and only when it is another program: the nodes
-// of a suite that runs beside this one are started from there at any moment.
+// build runs go build under a file lock, because the test suites of two packages may build concurrently. The binary is replaced atomically, and only
+// if it changed, because another suite may start nodes from it at any time.
 func build(root, name string, flags ...string) (string, error) {
 	path := filepath.Join(root, ".cache", "integration", name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -100,7 +97,7 @@ func build(root, name string, flags ...string) (string, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	fresh := path + ".fresh" // kept, so that go need not link it again
+	fresh := path + ".fresh" // kept so that go can skip relinking
 	cmd := exec.Command("go", slices.Concat([]string{"build"}, flags, []string{"-o", fresh, "./cmd/kvorum"})...)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -109,7 +106,7 @@ func build(root, name string, flags ...string) (string, error) {
 	return path, replace(path, fresh)
 }
 
-// replace makes the file at path what fresh is, in one step.
+// replace atomically replaces the file at path with the contents of fresh, unless they are already equal.
 func replace(path, fresh string) error {
 	want, err := os.ReadFile(fresh)
 	if err != nil {
@@ -138,15 +135,14 @@ func FormatKvorum(ctx context.Context, t testing.TB, o Options) *Quorum {
 	return formatKvorum(ctx, t, o, func(int, map[string]string) string { return "" })
 }
 
-// everybodys is the newest release version that the brokers of peer.Versions and of kvorum's
-// earlier commits can all be in. Single nodes begin where kvorum does.
-const everybodys = "4.3"
+// commonRelease is the latest release version supported by all brokers in peer.Versions and by earlier kvorum commits. Single nodes use kvorum's
+// default instead.
+const commonRelease = "4.3"
 
-// latestRelease, as Options.ReleaseVersion, leaves the choice to storage format.
+// latestRelease, as Options.ReleaseVersion, selects the default of storage format.
 const latestRelease = "latest"
 
-// formatKvorum formats a quorum. change may change the properties of each node, and
-// returns the address of its listener for clients, if it has one.
+// formatKvorum formats a quorum. change may modify each node's properties and returns the address of the node's client listener, if any.
 func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i int, properties map[string]string) (client string)) *Quorum {
 	t.Helper()
 	binary := o.Binary
@@ -188,7 +184,7 @@ func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i in
 		if release == latestRelease {
 			release = ""
 		} else if release == "" && p["zookeeper.metadata.migration.enable"] != "true" {
-			release = everybodys
+			release = commonRelease
 		}
 		n.Format(ctx, t, q.ClusterID, "--initial-controllers", initial, "--release-version", release, "--add-scram", o.Scram)
 		q.Controllers = append(q.Controllers, n)
@@ -196,18 +192,17 @@ func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i in
 	return q
 }
 
-// String names the node in failures.
+// String returns the node's name for failure messages.
 func (n *Node) String() string { return fmt.Sprintf("kvorum-node-%d", n.ID) }
 
-// DataDir is the node's only log directory, unless Properties name others.
+// DataDir returns the node's log directory, unless Properties sets log.dirs.
 func (n *Node) DataDir() string { return filepath.Join(n.Dir, "data") }
 
-// PropertiesFile is the path of the node's server.properties.
+// PropertiesFile returns the path of the node's server.properties.
 func (n *Node) PropertiesFile() string { return filepath.Join(n.Dir, "server.properties") }
 
-// Format writes server.properties and runs `kvorum storage format` with the
-// options, which come in pairs; a pair with an empty value is left out, unless it
-// is "--standalone" or "--no-initial-controllers", which take none.
+// Format writes server.properties and runs `kvorum storage format`. The options are flag and value pairs. A pair with an empty value is omitted,
+// except for "--standalone" and "--no-initial-controllers", which take no value.
 func (n *Node) Format(ctx context.Context, t testing.TB, clusterID string, options ...string) {
 	t.Helper()
 	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
@@ -237,11 +232,11 @@ func (n *Node) Format(ctx context.Context, t testing.TB, clusterID string, optio
 	}
 }
 
-// Start starts `kvorum server`; WaitReady waits until it serves.
+// Start starts `kvorum server`. Use WaitReady to wait until it serves requests.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
 	if n.Running() {
-		t.Fatalf("%s runs already", n)
+		t.Fatalf("%s is already running", n)
 	}
 	arguments, dir := []string{"server", "--config", n.PropertiesFile()}, ""
 	if n.Arguments != nil {
@@ -253,8 +248,7 @@ func (n *Node) Start(t testing.TB) {
 	})
 }
 
-// WaitReady waits until the controller answers a DescribeQuorum request, and the
-// broker a Metadata request with itself in it.
+// WaitReady waits until a controller-only node responds to DescribeQuorum, or until a broker lists itself in its Metadata response.
 func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 	t.Helper()
 	peer.WaitReady(ctx, t, n.String(), n.proc, func(ctx context.Context) error {
@@ -264,31 +258,31 @@ func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 		}
 		ids, err := peer.Brokers(ctx, n.Client)
 		if err == nil && !slices.Contains(ids, n.ID) {
-			err = fmt.Errorf("%s is not in its own metadata, which has the brokers %v", n, ids)
+			err = fmt.Errorf("%s is missing from its own metadata, which lists brokers %v", n, ids)
 		}
 		return err
 	})
 }
 
-// Running reports whether the controller's process has not ended.
+// Running reports whether the node's process is running.
 func (n *Node) Running() bool { return n.proc != nil && n.proc.Running() }
 
-// Process is the last process that Start started.
+// Process returns the most recently started process.
 func (n *Node) Process() *process.Process { return n.proc }
 
-// Kill ends the controller as a crash does.
+// Kill kills the node to simulate a crash.
 func (n *Node) Kill() { n.proc.Kill() }
 
-// Stop ends the controller by SIGTERM; it must end with exit code 0.
+// Stop stops the node with SIGTERM. The test fails unless the node exits with status 0.
 func (n *Node) Stop(t testing.TB) {
 	t.Helper()
-	if err := n.proc.Stop(stopPatience); err != nil {
+	if err := n.proc.Stop(stopTimeout); err != nil {
 		t.Errorf("stop %s: %v", n, err)
 	}
 }
 
-// Pause stops the controller's threads where they are; Resume lets them go on.
+// Pause suspends the node's process with SIGSTOP until Resume is called.
 func (n *Node) Pause() { n.proc.Signal(syscall.SIGSTOP) }
 
-// Resume ends a Pause.
+// Resume resumes a paused node.
 func (n *Node) Resume() { n.proc.Signal(syscall.SIGCONT) }

@@ -13,15 +13,14 @@ import (
 	"time"
 )
 
-// equalPatience is how long replicas may take to become equal.
-const equalPatience = 2 * time.Minute
+// convergeTimeout is how long replicas may take to become identical.
+const convergeTimeout = 2 * time.Minute
 
-// SameBytes waits until the logs of a topic's partitions have equal bytes in all data
-// directories, and returns how many these are. Nothing may be written meanwhile, so
-// that the log ends are the high watermarks.
+// SameBytes waits until the logs of a topic's partitions are byte-identical in all data directories, and returns their total size in one directory.
+// The caller must not produce during the wait, so that each log end offset equals the high watermark.
 func SameBytes(ctx context.Context, t testing.TB, dataDirs []string, topic string, partitions int) (total int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, equalPatience)
+	ctx, cancel := context.WithTimeout(ctx, convergeTimeout)
 	defer cancel()
 	for p := range partitions {
 		for {
@@ -32,8 +31,8 @@ func SameBytes(ctx context.Context, t testing.TB, dataDirs []string, topic strin
 			}
 			select {
 			case <-ctx.Done():
-				t.Fatalf("after %v: %v", equalPatience, err)
-			case <-time.After(50 * time.Millisecond): // between two looks
+				t.Fatalf("after %v: %v", convergeTimeout, err)
+			case <-time.After(50 * time.Millisecond): // poll interval
 			}
 		}
 	}
@@ -51,7 +50,7 @@ func sameBytes(dataDirs []string, partition string) (int, error) {
 			return 0, err
 		}
 		if !bytes.Equal(first, other) {
-			return 0, fmt.Errorf("%s: %d bytes in %s and %d bytes in %s differ", partition, len(first), dataDirs[0], len(other), dir)
+			return 0, fmt.Errorf("%s: replicas differ: %d bytes in %s, %d bytes in %s", partition, len(first), dataDirs[0], len(other), dir)
 		}
 	}
 	if len(first) == 0 {
@@ -60,7 +59,7 @@ func sameBytes(dataDirs []string, partition string) (int, error) {
 	return len(first), nil
 }
 
-// segments are the bytes of a partition's log.
+// segments returns the concatenated segments of a partition's log.
 func segments(dataDir, partition string) ([]byte, error) {
 	names, err := filepath.Glob(filepath.Join(dataDir, partition, "*.log"))
 	if err != nil {

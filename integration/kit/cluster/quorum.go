@@ -1,7 +1,5 @@
-// Package cluster starts whole clusters as processes: a quorum of controllers,
-// of kvorum's or of Apache's make, and Apache brokers on it. What a test does
-// with a cluster does not depend on the make of its controllers, so that one
-// story runs on both and must tell the same.
+// Package cluster starts complete clusters as processes: a quorum of kvorum or Apache Kafka controllers, and brokers that use it. The API is the same
+// for both controller implementations, so that a test can run one scenario against each and compare the results.
 package cluster
 
 import (
@@ -20,7 +18,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Controller is one controller's process, of either make.
+// Controller is a kvorum or Apache Kafka controller process.
 type Controller interface {
 	Start(t testing.TB)
 	WaitReady(ctx context.Context, t testing.TB)
@@ -31,50 +29,48 @@ type Controller interface {
 	Running() bool
 }
 
-// Quorum is a formatted quorum of controllers with the ids 1, 2, 3 and so on, unless
-// its options say otherwise.
+// Quorum is a formatted controller quorum. Controller IDs start at 1 unless Options.FirstID is set.
 type Quorum struct {
 	ClusterID   string
-	Addresses   []string // of the controllers' Kafka listeners, in the order of ids
+	Addresses   []string // the controllers' Kafka listeners, in ID order
 	Controllers []Controller
 	release     string
 	options     Options
 }
 
-// Place is where a node runs.
+// Place describes the host on which a node runs.
 type Place struct {
-	Host string   // its address; every node's ports are the same
-	Wrap []string // the command that runs another one there
+	Host string   // host address; all nodes use the same ports
+	Wrap []string // command prefix that runs a command on the host
 }
 
-// Options say how a quorum is made.
+// Options configures a quorum.
 type Options struct {
 	Size           int               // 1, 3 or 5
-	FirstID        int32             // of the controllers; 0 for 1
-	ClusterID      string            // "" for one that is drawn
-	ReleaseVersion string            // of --release-version; "" for the maker's default
-	Binary         string            // another kvorum than this tree's; "" for this tree's
+	FirstID        int32             // ID of the first controller; 0 means 1
+	ClusterID      string            // "" generates a random ID
+	ReleaseVersion string            // value of --release-version; "" for the implementation's default
+	Binary         string            // kvorum binary to run; "" builds the current tree
 	Properties     map[string]string // added to each server.properties
-	Scram          string            // of --add-scram; "" for no user
-	// Static makes Apache's controllers a static quorum (controller.quorum.voters,
-	// kraft.version 0), as those of a migration from ZooKeeper have to be.
+	Scram          string            // value of --add-scram; "" for no user
+	// Static configures Apache Kafka controllers as a static quorum (controller.quorum.voters, kraft.version 0), as a ZooKeeper migration requires.
 	Static bool
-	// Places are those of the controllers, then of kvorum's brokers, and at the end of Apache's;
-	// none for ports of 127.0.0.1 that are drawn.
+	// Places lists the hosts of the controllers, then of the kvorum brokers, and finally of the Apache Kafka brokers. If it is nil, nodes use free ports
+	// on 127.0.0.1.
 	Places []Place
 }
 
-// The ports of nodes that have places.
+// Ports used when Options.Places is set.
 const (
 	clientPort     = 9092
 	controllerPort = 9093
 	raftPort       = 9094
 )
 
-// id is that of a controller.
+// id returns the ID of the controller at index i.
 func (o Options) id(i int) int32 { return max(1, o.FirstID) + int32(i) }
 
-// addresses are those of n nodes, from a place on.
+// addresses returns the addresses of n nodes, starting at index first of Places.
 func (o Options) addresses(t testing.TB, first, n, port int) []string {
 	t.Helper()
 	if o.Places == nil {
@@ -87,7 +83,7 @@ func (o Options) addresses(t testing.TB, first, n, port int) []string {
 	return out
 }
 
-// wrap is the command that runs another one at a place.
+// wrap returns the command prefix for the given index of Places.
 func (o Options) wrap(place int) []string {
 	if o.Places == nil {
 		return nil
@@ -95,7 +91,7 @@ func (o Options) wrap(place int) []string {
 	return o.Places[place].Wrap
 }
 
-// plan draws what must be known before the first controller is formatted.
+// plan generates the IDs and addresses that must be known before the first controller is formatted.
 func plan(t testing.TB, o Options) (q *Quorum, initial string) {
 	t.Helper()
 	q = &Quorum{ClusterID: o.ClusterID, Addresses: o.addresses(t, 0, o.Size, controllerPort), release: o.ReleaseVersion, options: o}
@@ -118,7 +114,7 @@ func randomID(t testing.TB) string {
 	return id.String()
 }
 
-// StartApache formats and starts a quorum of Apache controllers.
+// StartApache formats and starts a quorum of Apache Kafka controllers.
 func StartApache(ctx context.Context, t testing.TB, kit *peer.Kit, d *peer.Driver, o Options) *Quorum {
 	t.Helper()
 	q := FormatApache(ctx, t, kit, d, o)
@@ -126,7 +122,7 @@ func StartApache(ctx context.Context, t testing.TB, kit *peer.Kit, d *peer.Drive
 	return q
 }
 
-// FormatApache formats a quorum of Apache controllers.
+// FormatApache formats a quorum of Apache Kafka controllers.
 func FormatApache(ctx context.Context, t testing.TB, kit *peer.Kit, d *peer.Driver, o Options) *Quorum {
 	t.Helper()
 	q, initial := plan(t, o)
@@ -148,7 +144,7 @@ func FormatApache(ctx context.Context, t testing.TB, kit *peer.Kit, d *peer.Driv
 	return q
 }
 
-// Start starts every controller, then waits for all.
+// Start starts all controllers and waits until they are ready.
 func (q *Quorum) Start(ctx context.Context, t testing.TB) {
 	t.Helper()
 	for _, c := range q.Controllers {
@@ -159,14 +155,13 @@ func (q *Quorum) Start(ctx context.Context, t testing.TB) {
 	}
 }
 
-// activePatience bounds the wait for an election.
-const activePatience = 2 * time.Minute
+// electionTimeout limits the wait for an active controller.
+const electionTimeout = 2 * time.Minute
 
-// Active returns the index of the controller that says that it leads. It waits
-// for one.
+// Active waits until a controller reports that it is the leader, and returns its index.
 func (q *Quorum) Active(ctx context.Context, t testing.TB) int {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, activePatience)
+	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	var all error
 	for ctx.Err() == nil {
@@ -181,14 +176,13 @@ func (q *Quorum) Active(ctx context.Context, t testing.TB) int {
 			}
 			all = errors.Join(all, err)
 		}
-		time.Sleep(10 * time.Millisecond) // between two rounds of questions
+		time.Sleep(10 * time.Millisecond) // poll interval
 	}
-	t.Fatalf("no controller is active after %v: %v", activePatience, all)
+	t.Fatalf("no controller is active after %v: %v", electionTimeout, all)
 	return -1
 }
 
-// Brokers formats and starts one Apache broker for each kit, with the ids 11, 12,
-// 13 and so on, and waits until each sees all.
+// Brokers formats and starts one Apache Kafka broker per kit, with IDs starting at 11, and waits until each one sees all the others.
 func (q *Quorum) Brokers(ctx context.Context, t testing.TB, d *peer.Driver, properties map[string]string, kits ...*peer.Kit) []*peer.Node {
 	t.Helper()
 	brokers := q.FormatBrokers(ctx, t, d, properties, kits...)
@@ -200,7 +194,7 @@ func (q *Quorum) Brokers(ctx context.Context, t testing.TB, d *peer.Driver, prop
 		peer.WaitReady(ctx, t, n.String(), n.Process(), func(ctx context.Context) error {
 			ids, err := peer.Brokers(ctx, n.Listener)
 			if err == nil && len(ids) != len(kits) {
-				err = fmt.Errorf("it sees the brokers %v and not all %d", ids, len(kits))
+				err = fmt.Errorf("metadata lists brokers %v, want %d brokers", ids, len(kits))
 			}
 			return err
 		})
@@ -208,10 +202,8 @@ func (q *Quorum) Brokers(ctx context.Context, t testing.TB, d *peer.Driver, prop
 	return brokers
 }
 
-// FormatBrokers formats one Apache broker for each kit. The properties are added
-// to each server.properties. The directories are formatted at the quorum's
-// release version: a 3.9 broker does not start on one that a newer tool formatted
-// at its own.
+// FormatBrokers formats one Apache Kafka broker per kit. The properties are added to each server.properties. The directories are formatted with the
+// quorum's release version, because a 3.9 broker does not start on a directory that a newer tool formatted with its default version.
 func (q *Quorum) FormatBrokers(ctx context.Context, t testing.TB, d *peer.Driver, properties map[string]string,
 	kits ...*peer.Kit) []*peer.Node {
 	t.Helper()
@@ -232,7 +224,7 @@ func (q *Quorum) FormatBrokers(ctx context.Context, t testing.TB, d *peer.Driver
 			Kit: kit, ID: int32(11 + i), ClusterID: q.ClusterID, Dir: filepath.Join(dir, fmt.Sprintf("broker-%d", 11+i)),
 			Listener: addresses[i], Bootstrap: q.Addresses, ReleaseVersion: q.release, Properties: p, Wrap: q.options.wrap(place + i),
 		}
-		if n.Wrap != nil { // Java asks for the name of each address that logs in, and no name server may be there
+		if n.Wrap != nil { // Java does a reverse DNS lookup for each authenticating client, and DNS may be unavailable.
 			n.Options = []string{"-Djdk.net.hosts.file=/dev/null"}
 		}
 		n.Format(ctx, t, d)
@@ -241,7 +233,7 @@ func (q *Quorum) FormatBrokers(ctx context.Context, t testing.TB, d *peer.Driver
 	return brokers
 }
 
-// Voters is what brokers of before KIP-853 have as controller.quorum.voters.
+// Voters returns the controller.quorum.voters value for brokers that predate KIP-853.
 func (q *Quorum) Voters() string {
 	var voters []string
 	for i, address := range q.Addresses {

@@ -12,8 +12,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// SameBroker is kvorum's broker in the place of one of Apache's: its id, its listener, its log
-// directories. The properties are added to its server.properties.
+// SameBroker returns a kvorum broker that replaces an Apache Kafka broker, with the same ID, listener and log directories. The properties are added
+// to its server.properties.
 func (q *Quorum) SameBroker(t testing.TB, b *peer.Node, properties map[string]string) *Node {
 	t.Helper()
 	n := &Node{ID: b.ID, Binary: Binary(t), Dir: filepath.Join(b.Dir, "kvorum"), Client: b.Listener}
@@ -31,7 +31,7 @@ func (q *Quorum) SameBroker(t testing.TB, b *peer.Node, properties map[string]st
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "group.initial.rebalance.delay.ms=0",
 	}
 	for _, key := range slices.Sorted(maps.Keys(properties)) {
-		lines = append(lines, key+"="+properties[key]) // the last one counts
+		lines = append(lines, key+"="+properties[key]) // the last value of a config wins
 	}
 	if err := os.WriteFile(n.PropertiesFile(), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 		t.Fatal(err)

@@ -62,9 +62,9 @@ func (s *Shell) Install(binary string) {
 // On returns a shell on a node's machine, in the node's directory. It has no profile.
 func (s *Shell) On(n *Node) *Shell {
 	s.t.Helper()
-	there := &Shell{Dir: n.Dir, t: s.t, addresses: s.addresses}
-	there.Install(n.Binary)
-	return there
+	remote := &Shell{Dir: n.Dir, t: s.t, addresses: s.addresses}
+	remote.Install(n.Binary)
+	return remote
 }
 
 // Localize replaces the documentation's addresses in a text with the test's addresses.

@@ -12,25 +12,24 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// Server is the process of one node, of either make.
+// Server is the process of a kvorum or Apache Kafka node.
 type Server interface {
 	Controller
-	fmt.Stringer // names it in failures
+	fmt.Stringer // name for failure messages
 	Process() *process.Process
 	DataDir() string
 }
 
-// Single is a formatted cluster of one node that is controller and broker, of
-// either make.
+// Single is a formatted cluster of one combined kvorum or Apache Kafka node.
 type Single struct {
 	Server
 	ClusterID string
-	Bootstrap string // the listener of clients
+	Bootstrap string // client listener
 
 	ControllerListener string
 }
 
-// singleDefaults are what one node alone needs, and no waiting.
+// singleDefaults returns properties merged over the defaults for a single node: a replication factor of 1 and no initial rebalance delay.
 func singleDefaults(properties map[string]string) map[string]string {
 	p := map[string]string{
 		"offsets.topic.replication.factor":         "1",
@@ -42,14 +41,13 @@ func singleDefaults(properties map[string]string) map[string]string {
 	return p
 }
 
-// FormatSingleKvorum formats a combined node of kvorum. The properties are added
-// to its server.properties.
+// FormatSingleKvorum formats a combined kvorum node. The properties are added to its server.properties.
 func FormatSingleKvorum(ctx context.Context, t testing.TB, properties map[string]string) *Single {
 	t.Helper()
 	return FormatSingleOf(ctx, t, Binary(t), properties)
 }
 
-// FormatSingleOf is FormatSingleKvorum for another kvorum than this tree's.
+// FormatSingleOf is like FormatSingleKvorum, but uses the given kvorum binary.
 func FormatSingleOf(ctx context.Context, t testing.TB, binary string, properties map[string]string) *Single {
 	t.Helper()
 	addresses := loopback.Addresses(t, 2)
@@ -71,7 +69,7 @@ func FormatSingleOf(ctx context.Context, t testing.TB, binary string, properties
 	return s
 }
 
-// FormatSingleApache formats a combined node of Apache's.
+// FormatSingleApache formats a combined Apache Kafka node.
 func FormatSingleApache(ctx context.Context, t testing.TB, kit *peer.Kit, d *peer.Driver, properties map[string]string) *Single {
 	t.Helper()
 	addresses := loopback.Addresses(t, 2)
@@ -83,7 +81,7 @@ func FormatSingleApache(ctx context.Context, t testing.TB, kit *peer.Kit, d *pee
 	return &Single{Server: n, ClusterID: n.ClusterID, Bootstrap: n.Listener, ControllerListener: n.Controller}
 }
 
-// StartReady starts the node and waits until it serves.
+// StartReady starts the node and waits until it serves requests.
 func (s *Single) StartReady(ctx context.Context, t testing.TB) {
 	t.Helper()
 	s.Start(t)

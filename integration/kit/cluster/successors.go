@@ -12,9 +12,8 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// Successors are controllers of kvorum's that are to replace this quorum's, at the
-// same endpoints and with the ids 1, 2, 3. Their server.properties are written; the
-// directories are made by an import. files, if there are any, are more properties of each.
+// Successors returns kvorum controllers that will replace this quorum's controllers at the same endpoints, with IDs starting at 1. It writes their
+// server.properties but leaves the data directories for an import to create. files optionally holds additional properties for each controller.
 func (q *Quorum) Successors(t testing.TB, files ...map[string]string) []*Node {
 	t.Helper()
 	raft := loopback.Addresses(t, len(q.Addresses))

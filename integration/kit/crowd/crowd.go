@@ -1,5 +1,5 @@
-// Package crowd has many members of a consumer group in this process, which do what the
-// coordinator wants and read nothing: load and large groups without as many clients.
+// Package crowd simulates many consumer group members in one process. The members follow the coordinator's assignments but do not fetch, so tests can
+// create load and large groups without running a client for each member.
 package crowd
 
 import (
@@ -17,47 +17,46 @@ import (
 	"kvorum/integration/kit/broker"
 )
 
-// Workers are how many members have a request on its way at a time.
+// Workers is the maximum number of members with a request in flight.
 const Workers = 32
 
-// Group is the members of one group, which speak its newer protocol (KIP-848). Its methods are
-// called by one goroutine.
+// Group holds the members of one group, which use the consumer protocol (KIP-848). It is not safe for concurrent use.
 type Group struct {
-	Address    string // of the coordinator
+	Address    string // coordinator address
 	ID         string
-	Topics     []string // which all members read
-	Partitions int      // of all topics together
-	// Patient members connect again where the coordinator has gone, and join again where it
-	// does not know them any more. Others return the error.
+	Topics     []string // subscription of every member
+	Partitions int      // total across all topics
+	// Patient makes members reconnect if the coordinator is unreachable, and rejoin if the coordinator no longer knows them. Otherwise they return the
+	// error.
 	Patient bool
-	// Sharing is how many members share a connection, where a node may not have as many as there
-	// are members; 0: each has its own. Such members do not leave.
+	// Sharing is the number of members per connection, for nodes that cannot accept one connection per member. If it is 0, each member has its own
+	// connection. Members that share a connection must not leave the group.
 	Sharing int
 	Members []*Member
 
-	born int
+	created int
 }
 
-// Member is one of them, with a connection of its own.
+// Member is a simulated group member.
 type Member struct {
 	ID    string
-	Epoch int32 // 0: it has to join
+	Epoch int32 // 0 if the member has to join
 
-	group *Group
-	conn  *line
-	has   []kmsg.ConsumerGroupHeartbeatRequestTopic
-	news  bool // what it has is not said yet
+	group    *Group
+	conn     *lockedConn
+	assigned []kmsg.ConsumerGroupHeartbeatRequestTopic
+	unacked  bool // the current assignment has not been acknowledged yet
 }
 
-// line is a connection with one request at a time.
-type line struct {
+// lockedConn is a connection with one request in flight at a time.
+type lockedConn struct {
 	sync.Mutex
 	*broker.Conn
 }
 
 // Add adds a member, which joins with its first heartbeat.
 func (g *Group) Add(ctx context.Context) error {
-	var conn *line
+	var conn *lockedConn
 	if g.Sharing > 0 && len(g.Members)%g.Sharing > 0 {
 		conn = g.Members[len(g.Members)-1].conn
 	} else {
@@ -65,14 +64,14 @@ func (g *Group) Add(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		conn = &line{Conn: own}
+		conn = &lockedConn{Conn: own}
 	}
-	g.born++
-	g.Members = append(g.Members, &Member{ID: fmt.Sprintf("%s-member-%d", g.ID, g.born), group: g, conn: conn})
+	g.created++
+	g.Members = append(g.Members, &Member{ID: fmt.Sprintf("%s-member-%d", g.ID, g.created), group: g, conn: conn})
 	return nil
 }
 
-// Join has one more member join.
+// Join adds a member and sends its first heartbeat.
 func (g *Group) Join(ctx context.Context) error {
 	if err := g.Add(ctx); err != nil {
 		return err
@@ -80,7 +79,7 @@ func (g *Group) Join(ctx context.Context) error {
 	return g.Members[len(g.Members)-1].Beat()
 }
 
-// Remove has the last member leave.
+// Remove makes the last member leave the group.
 func (g *Group) Remove(context.Context) error {
 	last := len(g.Members) - 1
 	m := g.Members[last]
@@ -90,14 +89,14 @@ func (g *Group) Remove(context.Context) error {
 	return m.Beat()
 }
 
-// Close ends the connections; the coordinator hears of nothing.
+// Close closes the connections without leaving the group.
 func (g *Group) Close() {
 	for _, m := range g.Members {
 		m.conn.Close()
 	}
 }
 
-// Change changes the group, and returns how long it took until all members were at the new epoch.
+// Change calls do to change the group, and returns how long it took for all members to reach the new epoch.
 func (g *Group) Change(ctx context.Context, do func(context.Context) error) (time.Duration, error) {
 	next, began := g.Members[0].Epoch+1, time.Now()
 	if err := do(ctx); err != nil {
@@ -107,20 +106,19 @@ func (g *Group) Change(ctx context.Context, do func(context.Context) error) (tim
 	return time.Since(began), err
 }
 
-// Settle sends heartbeats of all members who have something to ask for, as fast as they are
-// answered, until all are at one epoch, which is that one or a later one, and every partition
-// has an owner.
+// Settle sends heartbeats for all unsettled members, without delay, until all members have the same epoch, which is at least the given epoch, and
+// every partition has an owner.
 func (g *Group) Settle(ctx context.Context, epoch int32) error {
 	for {
-		asking := g.unsettled(epoch)
-		if len(asking) == 0 {
+		pending := g.unsettled(epoch)
+		if len(pending) == 0 {
 			return nil
 		}
 		var working errgroup.Group
-		for share := range slices.Chunk(asking, (len(asking)+Workers-1)/Workers) {
+		for share := range slices.Chunk(pending, (len(pending)+Workers-1)/Workers) {
 			working.Go(func() error {
 				for _, m := range share {
-					if err := m.Beat(); err != nil && !(g.Patient && m.again(ctx, err)) {
+					if err := m.Beat(); err != nil && !(g.Patient && m.recoverFrom(ctx, err)) {
 						return err
 					}
 				}
@@ -131,56 +129,55 @@ func (g *Group) Settle(ctx context.Context, epoch int32) error {
 			return err
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("%s is not at rest from epoch %d on: %s: %w", g.ID, epoch, g.progress(), ctx.Err())
+			return fmt.Errorf("group %s did not stabilize at epoch %d or later: %s: %w", g.ID, epoch, g.progress(), ctx.Err())
 		}
 	}
 }
 
-// unsettled are the members who are not at the newest epoch, have something to say, or have fewer
-// partitions than everybody gets. Where there is none of them, and partitions are without an owner,
-// it is all.
-func (g *Group) unsettled(epoch int32) (asking []*Member) {
+// unsettled returns the members that are behind the latest epoch, have an assignment to acknowledge, or own less than their share of partitions. If
+// there are no such members but some partitions have no owner, it returns all members.
+func (g *Group) unsettled(epoch int32) (pending []*Member) {
 	each, owned := g.Partitions/max(len(g.Members), 1), 0
 	for _, m := range g.Members {
 		epoch = max(epoch, m.Epoch)
 	}
 	for _, m := range g.Members {
-		has := m.owns()
-		if owned += has; m.Epoch < epoch || m.news || has < each {
-			asking = append(asking, m)
+		assigned := m.owns()
+		if owned += assigned; m.Epoch < epoch || m.unacked || assigned < each {
+			pending = append(pending, m)
 		}
 	}
-	if len(asking) == 0 && owned != g.Partitions {
+	if len(pending) == 0 && owned != g.Partitions {
 		return g.Members
 	}
-	return asking
+	return pending
 }
 
-// owns is how many partitions the member has.
+// owns returns the number of partitions assigned to the member.
 func (m *Member) owns() (n int) {
-	for _, topic := range m.has {
+	for _, topic := range m.assigned {
 		n += len(topic.Partitions)
 	}
 	return n
 }
 
-// progress says how far the members are.
+// progress summarizes the state of the members.
 func (g *Group) progress() string {
-	epochs, owned, news := map[int32]int{}, 0, 0
+	epochs, owned, unacked := map[int32]int{}, 0, 0
 	for _, m := range g.Members {
 		epochs[m.Epoch]++
 		owned += m.owns()
-		if m.news {
-			news++
+		if m.unacked {
+			unacked++
 		}
 	}
-	return fmt.Sprintf("members by epoch are %v, and have %d of %d partitions, %d have not said so", epochs, owned, g.Partitions, news)
+	return fmt.Sprintf("members by epoch: %v, %d of %d partitions assigned, %d assignments unacknowledged", epochs, owned, g.Partitions, unacked)
 }
 
-// beatPatience bounds one answer.
-const beatPatience = time.Minute
+// heartbeatTimeout limits the wait for one heartbeat response.
+const heartbeatTimeout = time.Minute
 
-// Beat sends a heartbeat, and does what the answer says.
+// Beat sends a heartbeat and applies the response.
 func (m *Member) Beat() error {
 	m.conn.Lock()
 	defer m.conn.Unlock()
@@ -188,31 +185,31 @@ func (m *Member) Beat() error {
 	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, m.group.ID, m.ID, m.Epoch
 	if m.Epoch == 0 {
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.Topics = 300_000, m.group.Topics, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-	} else if m.news {
-		req.Topics = m.has
+	} else if m.unacked {
+		req.Topics = m.assigned
 	}
-	if err := m.conn.Call(req, resp, beatPatience); err != nil {
+	if err := m.conn.Call(req, resp, heartbeatTimeout); err != nil {
 		return err
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 		return fmt.Errorf("heartbeat of %s in epoch %d: %w", m.ID, m.Epoch, err)
 	}
-	m.Epoch, m.news = resp.MemberEpoch, false
+	m.Epoch, m.unacked = resp.MemberEpoch, false
 	if resp.Assignment != nil {
-		m.has, m.news = []kmsg.ConsumerGroupHeartbeatRequestTopic{}, true
+		m.assigned, m.unacked = []kmsg.ConsumerGroupHeartbeatRequestTopic{}, true
 		for _, topic := range resp.Assignment.Topics {
-			m.has = append(m.has, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: topic.TopicID, Partitions: topic.Partitions})
+			m.assigned = append(m.assigned, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: topic.TopicID, Partitions: topic.Partitions})
 		}
 	}
 	return nil
 }
 
-// again does after an error what a client does, and reports whether the member can go on.
-func (m *Member) again(ctx context.Context, err error) bool {
+// recoverFrom handles an error as a client would, and reports whether the member can continue.
+func (m *Member) recoverFrom(ctx context.Context, err error) bool {
 	var known *kerr.Error
 	switch {
 	case errors.Is(err, kerr.FencedMemberEpoch), errors.Is(err, kerr.UnknownMemberID):
-		m.Epoch, m.has, m.news = 0, nil, false
+		m.Epoch, m.assigned, m.unacked = 0, nil, false
 	case errors.As(err, &known):
 		if !kerr.IsRetriable(err) {
 			return false
@@ -221,10 +218,10 @@ func (m *Member) again(ctx context.Context, err error) bool {
 		m.conn.Close()
 		for ctx.Err() == nil {
 			if conn, err := broker.Dial(ctx, m.group.Address, "crowd"); err == nil {
-				m.conn = &line{Conn: conn}
+				m.conn = &lockedConn{Conn: conn}
 				break
 			}
-			time.Sleep(10 * time.Millisecond) // the node starts
+			time.Sleep(10 * time.Millisecond) // wait for the node to start
 		}
 	}
 	return true

@@ -1,8 +1,7 @@
 //go:build linux
 
-// Package disk gives a node a small, real file system of its own, which a test fills and
-// frees under it. It needs a mount namespace (unshare); where the system gives none the
-// test is skipped.
+// Package disk gives a node its own small file system, which a test can fill and free while the node runs. It needs a mount namespace (unshare). If
+// the system does not provide one, the test is skipped.
 package disk
 
 import (
@@ -17,21 +16,20 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// inside is set in the process that has a mount namespace of its own.
-const inside = "KVORUM_TEST_INSIDE_NAMESPACE"
+// insideEnv is the environment variable that marks the process running in its own mount namespace.
+const insideEnv = "KVORUM_TEST_INSIDE_NAMESPACE"
 
-// OwnMounts runs the calling test once more in a mount namespace of its own, and
-// reports whether this is that run.
+// OwnMounts reruns the calling test in a new mount namespace. It returns true in the rerun and false in the original process.
 func OwnMounts(t *testing.T) bool {
 	t.Helper()
-	if os.Getenv(inside) != "" {
+	if os.Getenv(insideEnv) != "" {
 		return true
 	}
 	if err := exec.Command("unshare", "-rm", "true").Run(); err != nil {
-		t.Skipf("skipped: this system gives no mount namespace (unshare -rm true: %v)", err)
+		t.Skipf("skipped: mount namespaces are not available (unshare -rm true: %v)", err)
 	}
 	cmd := exec.CommandContext(t.Context(), "unshare", "-rm", os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=15m")
-	cmd.Env = append(os.Environ(), inside+"=1", "KVORUM_BINARY="+cluster.Binary(t))
+	cmd.Env = append(os.Environ(), insideEnv+"=1", "KVORUM_BINARY="+cluster.Binary(t))
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
@@ -40,15 +38,15 @@ func OwnMounts(t *testing.T) bool {
 	return false
 }
 
-// Disk is a file system of 128 MiB that holds a node's log directory.
+// Disk is a 128 MiB file system that holds a node's log directory.
 type Disk struct {
-	t   *testing.T
-	hog string
-	end chan struct{} // closed when it is to be filled no more
-	did chan struct{}
+	t      *testing.T
+	filler string
+	stop   chan struct{} // closed to stop filling the disk
+	done   chan struct{}
 }
 
-// MoveTo puts the directory of a formatted node on a disk of its own.
+// MoveTo moves the log directory of a formatted node to a new Disk.
 func MoveTo(t *testing.T, n *cluster.Node) *Disk {
 	t.Helper()
 	dir := n.DataDir()
@@ -65,21 +63,20 @@ func MoveTo(t *testing.T, n *cluster.Node) *Disk {
 	if err := os.CopyFS(dir, os.DirFS(dir+".formatted")); err != nil {
 		t.Fatal(err)
 	}
-	return &Disk{t: t, hog: filepath.Join(dir, "hog")}
+	return &Disk{t: t, filler: filepath.Join(dir, "hog")}
 }
 
-// Fill takes all the room that there is, and every byte that is given up later, until
-// Free. It returns when the disk is full for the first time.
+// Fill consumes all free disk space, including any that is freed later, until Free is called. It returns when the disk first becomes full.
 func (d *Disk) Fill() {
 	d.t.Helper()
-	f, err := os.Create(d.hog)
+	f, err := os.Create(d.filler)
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	d.end, d.did = make(chan struct{}), make(chan struct{})
+	d.stop, d.done = make(chan struct{}), make(chan struct{})
 	first := make(chan struct{})
 	go func() {
-		defer close(d.did)
+		defer close(d.done)
 		defer f.Close()
 		for full := false; ; time.Sleep(5 * time.Millisecond) {
 			for err = error(nil); err == nil; {
@@ -93,7 +90,7 @@ func (d *Disk) Fill() {
 				close(first)
 			}
 			select {
-			case <-d.end:
+			case <-d.stop:
 				return
 			default:
 			}
@@ -102,12 +99,12 @@ func (d *Disk) Fill() {
 	<-first
 }
 
-// Free gives the room back.
+// Free stops filling the disk and releases the space.
 func (d *Disk) Free() {
 	d.t.Helper()
-	close(d.end)
-	<-d.did
-	if err := os.Remove(d.hog); err != nil {
+	close(d.stop)
+	<-d.done
+	if err := os.Remove(d.filler); err != nil {
 		d.t.Fatal(err)
 	}
 }

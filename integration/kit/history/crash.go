@@ -2,9 +2,8 @@ package history
 
 import "maps"
 
-// Crash notes that all nodes have stopped, and which records the surviving disks hold. The history
-// then no longer requires a record that was sent before the crash and that no disk holds at its
-// acknowledged position. Call it once, before any node starts again.
+// Crash records that all nodes have stopped, and which records the surviving disks hold. The history then no longer requires a record that was sent
+// before the crash and that no disk holds at its acknowledged position. Call it once, before any node restarts.
 func (h *History) Crash(disks ...map[Position]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -29,7 +29,7 @@ func TestCrashRequiresWhatSurvivingDisksHold(t *testing.T) {
 		{name: "the history forks", disk: log{"a", "b", "c"}, have: log{"a", "x"}, after: map[string]int64{"x": 1}, forks: 1},
 		{name: "a loss precedes the fork", disk: log{"a", "b"}, have: log{"y", "x"}, after: map[string]int64{"x": 1}, forks: 1,
 			want: []string{"inconsistent-offsets: a"}},
-		{name: "an unacknowledged record is no fork", disk: log{"a", "b"}, have: log{"a", "y"}, want: []string{"inconsistent-offsets: b"}},
+		{name: "an unacknowledged record is not a fork", disk: log{"a", "b"}, have: log{"a", "y"}, want: []string{"inconsistent-offsets: b"}},
 	} {
 		h := New()
 		for at, value := range positions(log{"a", "b", "c"}) {
@@ -46,7 +46,7 @@ func TestCrashRequiresWhatSurvivingDisksHold(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 		if got := h.Forks(positions(c.have)); len(got) != c.forks {
-			t.Errorf("%s: the forks are %v", c.name, got)
+			t.Errorf("%s: unexpected forks %v", c.name, got)
 		}
 	}
 }

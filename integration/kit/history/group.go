@@ -9,37 +9,35 @@ import (
 	"sync"
 )
 
-// Group is what the members of one consumer group did: what each polled
-// while it had a partition, and what was acknowledged as committed. Its methods
-// may be called by many members at once.
+// Group is the history of one consumer group: the records that each member polled while it owned a partition, and the acknowledged offset commits. It
+// is safe for concurrent use.
 type Group struct {
 	mu         sync.Mutex
-	last       map[claim]int64 // the offset polled last
-	committed  map[int32]int64 // the highest acknowledged commit of each partition
+	last       map[ownership]int64 // last polled offset
+	committed  map[int32]int64     // the highest acknowledged commit of each partition
 	violations []string
 	polled     int
 }
 
-// claim is one member's time with one partition.
-type claim struct {
+// ownership identifies one period in which a member owns a partition.
+type ownership struct {
 	member     string
-	generation int // of the member's own assignments
+	generation int // counts the member's own assignments
 	partition  int32
 }
 
 // NewGroup returns an empty history.
 func NewGroup() *Group {
-	return &Group{last: map[claim]int64{}, committed: map[int32]int64{}}
+	return &Group{last: map[ownership]int64{}, committed: map[int32]int64{}}
 }
 
-// Polled notes a record that a member got; generation changes whenever its
-// partitions do. Offsets of one claim must follow each other, since the topic has
-// no compaction and no transactions.
+// Polled records that a member received a record. generation must change whenever the member's assignment does. Offsets within one ownership must be
+// consecutive, because the topic has no compaction and no transactions.
 func (h *Group) Polled(member string, generation int, at Position) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.polled++
-	c := claim{member, generation, at.Partition}
+	c := ownership{member, generation, at.Partition}
 	last, seen := h.last[c]
 	switch {
 	case seen && at.Offset <= last:
@@ -52,15 +50,14 @@ func (h *Group) Polled(member string, generation int, at Position) {
 	h.last[c] = at.Offset
 }
 
-// Committed notes an acknowledged commit: the next offset to read.
+// Committed records an acknowledged offset commit. next is the next offset to read.
 func (h *Group) Committed(partition int32, next int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.committed[partition] = max(h.committed[partition], next)
 }
 
-// Counts returns how many records were polled, and the sum of the highest
-// acknowledged commits.
+// Counts returns the number of polled records and the sum of the highest acknowledged commits.
 func (h *Group) Counts() (polled int, committed int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,20 +67,19 @@ func (h *Group) Counts() (polled int, committed int64) {
 	return h.polled, committed
 }
 
-// Check compares the history with the group's committed offsets at the end and
-// with the ends of the partitions.
+// Check compares the history with the group's final committed offsets and the partitions' end offsets, and returns the violations.
 func (h *Group) Check(committed, ends map[int32]int64) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	out := slices.Clone(h.violations)
 	for partition, next := range h.committed {
 		if got := committed[partition]; got < next {
-			out = append(out, fmt.Sprintf("lost-commit: %d of partition %d was acknowledged, and the group is at %d", next, partition, got))
+			out = append(out, fmt.Sprintf("lost-commit: commit of offset %d for partition %d was acknowledged, but the committed offset is %d", next, partition, got))
 		}
 	}
 	for partition, next := range committed {
 		if next > ends[partition] {
-			out = append(out, fmt.Sprintf("commit-beyond-end: the group is at %d of partition %d, which ends at %d", next, partition,
+			out = append(out, fmt.Sprintf("commit-beyond-end: committed offset %d of partition %d exceeds the end offset %d", next, partition,
 				ends[partition]))
 		}
 	}
@@ -91,8 +87,7 @@ func (h *Group) Check(committed, ends map[int32]int64) []string {
 	return out
 }
 
-// checkOrder returns where the records of one sender, which are named
-// sender-number, are not in the order in which they were sent.
+// checkOrder returns a violation for each record that is out of order for its sender and partition. Values have the form sender-number.
 func checkOrder(have map[Position]string) []string {
 	places := make([]Position, 0, len(have))
 	for at := range have {
@@ -111,7 +106,7 @@ func checkOrder(have map[Position]string) []string {
 		cut := strings.LastIndexByte(have[at], '-')
 		number, err := strconv.Atoi(have[at][cut+1:])
 		if cut < 0 || err != nil {
-			continue // an unsent value, which is a violation of its own
+			continue // an unsent value, which is reported separately
 		}
 		s := stream{have[at][:cut], at.Partition}
 		if before, seen := last[s]; seen && number < before {

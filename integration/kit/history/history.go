@@ -1,7 +1,5 @@
-// Package history holds what the clients of a test asked a cluster for and what they
-// were told, and checks it against what the cluster has at the end: nothing that was
-// acknowledged may be lost. Every operation is noted with its outcome. It knows nothing
-// of clusters, and its own tests show it bad histories.
+// Package history records the operations of a test's clients and their outcomes, and checks them against the final state of the cluster: no
+// acknowledged operation may be lost. The package does not depend on a cluster. Its own tests verify that it detects invalid histories.
 package history
 
 import (
@@ -12,35 +10,34 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Outcome is what a client knows of an operation.
+// Outcome is what a client knows about the result of an operation.
 type Outcome int
 
-// An operation that ended with an error, or not at all, may have happened.
+// The possible outcomes. An operation that failed or never returned may still have taken effect, so its outcome is Maybe.
 const (
 	Unasked Outcome = iota
 	Maybe
 	Acknowledged
 )
 
-// Position is the place of a record.
+// Position is the partition and offset of a record.
 type Position struct {
 	Partition int32
 	Offset    int64
 }
 
-// topicHistory is what was asked about one topic.
+// topicHistory holds the outcomes of the operations on one topic.
 type topicHistory struct {
 	created, deleted Outcome
-	id               kafka.TopicID // of an acknowledged creation
+	id               kafka.TopicID // set if the creation was acknowledged
 }
 
-// History is what the clients asked for and were told. Its methods may be called
-// by many clients at once. It grows with the operations of one test.
+// History holds the clients' operations and their outcomes. It is safe for concurrent use. It grows with every operation of a test.
 type History struct {
 	mu     sync.Mutex
 	topics map[string]topicHistory
-	sent   map[string]bool       // values
-	acked  map[Position][]string // values by the position that the acknowledgement named
+	sent   map[string]bool       // set of produced values
+	acked  map[Position][]string // values by acknowledged position
 
 	// Crash sets these fields.
 	sentBeforeCrash map[string]bool
@@ -52,8 +49,7 @@ func New() *History {
 	return &History{topics: map[string]topicHistory{}, sent: map[string]bool{}, acked: map[Position][]string{}}
 }
 
-// Created notes the creation of a topic; id counts when it is acknowledged. Note
-// it as Maybe before it is asked for.
+// Created records the creation of a topic. id is used only if the creation was acknowledged. Record the outcome Maybe before sending the request.
 func (h *History) Created(name string, o Outcome, id kafka.TopicID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -62,7 +58,7 @@ func (h *History) Created(name string, o Outcome, id kafka.TopicID) {
 	h.topics[name] = t
 }
 
-// Deleted notes the deletion of a topic.
+// Deleted records the deletion of a topic.
 func (h *History) Deleted(name string, o Outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,14 +67,14 @@ func (h *History) Deleted(name string, o Outcome) {
 	h.topics[name] = t
 }
 
-// Sent notes that a value will be produced, once.
+// Sent records that a value is about to be produced. Each value must be produced only once.
 func (h *History) Sent(value string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.sent[value] = true
 }
 
-// Acked notes that a value was acknowledged at a position.
+// Acked records that a value was acknowledged at a position.
 func (h *History) Acked(value string, at Position) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,15 +96,14 @@ func (h *History) Counts() (created, deleted, records int) {
 	return created, deleted, len(h.acked)
 }
 
-// Observed is what a cluster has at the end.
+// Observed is the final state of a cluster.
 type Observed struct {
 	Topics  map[string]kafka.TopicID
 	Records map[Position]string
 }
 
-// Check compares the history with what one broker shows and returns each
-// violation, named as Jepsen's checker of queues names its own where it has a
-// name, sorted.
+// Check compares the history with the state observed on one broker and returns the violations, sorted. Violations use the names from Jepsen's queue
+// checker if it has an equivalent.
 func (h *History) Check(o Observed) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -117,7 +112,7 @@ func (h *History) Check(o Observed) []string {
 	return violations
 }
 
-// CheckRecords is Check for a test whose clients create no topics.
+// CheckRecords is like Check, for tests whose clients do not create topics.
 func (h *History) CheckRecords(have map[Position]string) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -134,14 +129,14 @@ func (h *History) checkTopics(have map[string]kafka.TopicID) []string {
 		case exists && t.deleted == Acknowledged:
 			out = append(out, fmt.Sprintf("undeleted-topic: %s exists after its acknowledged deletion", name))
 		case !exists && t.created == Acknowledged && t.deleted == Unasked:
-			out = append(out, fmt.Sprintf("lost-topic: %s was acknowledged and does not exist", name))
+			out = append(out, fmt.Sprintf("lost-topic: %s does not exist after its acknowledged creation", name))
 		case exists && t.created == Acknowledged && id != t.id:
-			out = append(out, fmt.Sprintf("changed-topic: %s was acknowledged with the id %v and has %v", name, t.id, id))
+			out = append(out, fmt.Sprintf("changed-topic: %s was created with ID %v but has ID %v", name, t.id, id))
 		}
 	}
 	for name := range have {
 		if _, asked := h.topics[name]; !asked {
-			out = append(out, fmt.Sprintf("unasked-topic: %s exists and nobody created it", name))
+			out = append(out, fmt.Sprintf("unasked-topic: %s exists but was never created", name))
 		}
 	}
 	return out
@@ -158,19 +153,19 @@ func (h *History) checkRecords(have map[Position]string) []string {
 			case !h.required(value, at):
 			case forked && at.Offset >= fork && h.sentBeforeCrash[value]: // The record is on the losing branch.
 			case !exists:
-				out = append(out, fmt.Sprintf("lost-write: %s was acknowledged at %v, where nothing is", value, at))
+				out = append(out, fmt.Sprintf("lost-write: %s was acknowledged at %v, but that position has no record", value, at))
 			case got != value:
-				out = append(out, fmt.Sprintf("inconsistent-offsets: %s was acknowledged at %v, where %s is", value, at, got))
+				out = append(out, fmt.Sprintf("inconsistent-offsets: %s was acknowledged at %v, but that position holds %s", value, at, got))
 			}
 		}
 	}
 	places := map[string]int{}
 	for at, value := range have {
 		if places[value]++; places[value] == 2 {
-			out = append(out, fmt.Sprintf("duplicate: %s is there more than once", value))
+			out = append(out, fmt.Sprintf("duplicate: %s appears more than once", value))
 		}
 		if !h.sent[value] {
-			out = append(out, fmt.Sprintf("unsent: %s is at %v and nobody sent it", value, at))
+			out = append(out, fmt.Sprintf("unsent: %s is at %v but was never sent", value, at))
 		}
 	}
 	return out

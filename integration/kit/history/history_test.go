@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestEachBadHistoryIsFound shows the checker one good history and each kind of bad one.
+// TestEachBadHistoryIsFound runs the checker on valid histories and on each kind of violation.
 func TestEachBadHistoryIsFound(t *testing.T) {
 	one, two := kafka.TopicID{1}, kafka.TopicID{2}
 	h := New()
@@ -50,6 +50,6 @@ func TestEachBadHistoryIsFound(t *testing.T) {
 		}
 	}
 	if created, deleted, records := h.Counts(); created != 3 || deleted != 1 || records != 1 {
-		t.Errorf("counts are %d %d %d", created, deleted, records)
+		t.Errorf("got counts %d %d %d, want 3 1 1", created, deleted, records)
 	}
 }

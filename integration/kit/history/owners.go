@@ -10,33 +10,32 @@ import (
 	"time"
 )
 
-// Owners is who had which partition of a group at what time, as its members say. Its methods may
-// be called by many members at once. All members have one clock.
+// Owners is the history of partition ownership in a group, as reported by its members. It is safe for concurrent use. All members must use the same
+// clock.
 type Owners struct {
 	mu     sync.Mutex
 	terms  map[int32][]*term
 	losses int
 }
 
-// term is one member's time with one partition.
+// term is one period in which a member owns a partition.
 type term struct {
 	member   string
-	from, to int64 // µs since 1970; to is the greatest number while it lasts
-	lost     bool  // the member was told that it had been removed already
+	from, to int64 // Unix microseconds; to is math.MaxInt64 until the term ends
+	lost     bool  // the member learned that it had already been removed from the group
 }
 
 // NewOwners returns an empty history.
 func NewOwners() *Owners { return &Owners{terms: map[int32][]*term{}} }
 
-// Assigned notes that a member may begin with a partition.
+// Assigned records that a partition was assigned to a member.
 func (o *Owners) Assigned(member string, at time.Time, partition int32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.terms[partition] = append(o.terms[partition], &term{member: member, from: at.UnixMicro(), to: math.MaxInt64})
 }
 
-// Released notes that a member has given a partition back, or lost it: then the group may have
-// given it to another one before.
+// Released records that a member revoked or lost a partition. The group may already have assigned a lost partition to another member.
 func (o *Owners) Released(member string, at time.Time, partition int32, lost bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -50,7 +49,7 @@ func (o *Owners) Released(member string, at time.Time, partition int32, lost boo
 	}
 }
 
-// Counts returns how often a partition was assigned, and how often one was lost.
+// Counts returns the number of partition assignments and the number of lost partitions.
 func (o *Owners) Counts() (assigned, lost int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -60,7 +59,7 @@ func (o *Owners) Counts() (assigned, lost int) {
 	return assigned, o.losses
 }
 
-// Check returns where a partition was given to a member while another one had it.
+// Check returns a violation for each time a partition was assigned to a member while another member owned it.
 func (o *Owners) Check() (violations []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -69,7 +68,7 @@ func (o *Owners) Check() (violations []string) {
 		for i, t := range terms {
 			for _, next := range terms[i+1:] {
 				if next.from < t.to && !t.lost && next.member != t.member {
-					violations = append(violations, fmt.Sprintf("two-owners: partition %d was assigned to %s at %s, while %s had it, from %s to %s",
+					violations = append(violations, fmt.Sprintf("two-owners: partition %d was assigned to %s at %s while %s owned it from %s to %s",
 						partition, next.member, clock(next.from), t.member, clock(t.from), clock(t.to)))
 				}
 			}

@@ -13,29 +13,29 @@ func TestOwners(t *testing.T) {
 		do   func(*Owners)
 		want string
 	}{
-		{"one after the other", func(o *Owners) {
+		{"consecutive owners", func(o *Owners) {
 			o.Assigned("a", at(1), 0)
 			o.Released("a", at(5), 0, false)
 			o.Assigned("b", at(5), 0)
 		}, ""},
-		{"given away too early", func(o *Owners) {
+		{"assigned before revocation", func(o *Owners) {
 			o.Assigned("b", at(4), 0)
 			o.Assigned("a", at(1), 0)
 			o.Released("a", at(5), 0, false)
-		}, "two-owners: partition 0 was assigned to b at 00:00:00.000004, while a had it, from 00:00:00.000001 to 00:00:00.000005"},
-		{"never given back", func(o *Owners) { o.Assigned("a", at(1), 3); o.Assigned("b", at(9), 3) },
-			"two-owners: partition 3 was assigned to b at 00:00:00.000009, while a had it, from 00:00:00.000001 to the end"},
-		{"lost before it knew", func(o *Owners) {
+		}, "two-owners: partition 0 was assigned to b at 00:00:00.000004 while a owned it from 00:00:00.000001 to 00:00:00.000005"},
+		{"never revoked", func(o *Owners) { o.Assigned("a", at(1), 3); o.Assigned("b", at(9), 3) },
+			"two-owners: partition 3 was assigned to b at 00:00:00.000009 while a owned it from 00:00:00.000001 to the end"},
+		{"loss reported after reassignment", func(o *Owners) {
 			o.Assigned("a", at(1), 0)
 			o.Assigned("b", at(4), 0)
 			o.Released("a", at(5), 0, true)
 		}, ""},
-		{"other partitions", func(o *Owners) { o.Assigned("a", at(1), 0); o.Assigned("b", at(2), 1) }, ""},
+		{"different partitions", func(o *Owners) { o.Assigned("a", at(1), 0); o.Assigned("b", at(2), 1) }, ""},
 	} {
 		o := NewOwners()
 		c.do(o)
 		if got := strings.Join(o.Check(), "\n"); got != c.want {
-			t.Errorf("%s: %q, not %q", c.what, got, c.want)
+			t.Errorf("%s: got %q, want %q", c.what, got, c.want)
 		}
 	}
 }

@@ -7,56 +7,56 @@ import (
 	"time"
 )
 
-// Answer is what a member of a share group did with a record.
+// Answer is the way a share group member acknowledged a record.
 type Answer string
 
-// The answers, by the names that Kafka's clients give them. Renewals end nothing, and are not noted.
+// The acknowledgement types, named as in Kafka's clients. Renewals do not end a delivery and are not recorded.
 const (
 	Accept  Answer = "accept"
 	Release Answer = "release"
 	Reject  Answer = "reject"
-	// Silence is that of a member which left, or let its time pass.
+	// Silence means that the member left or let the acquisition lock expire.
 	Silence Answer = "silence"
 )
 
-// Delivery is a record that a member of a share group had, and what became of it.
+// Delivery is one delivery of a record to a share group member, with its outcome.
 type Delivery struct {
 	Member string
 	At     Position
-	Count  int // of deliveries, as the broker says
+	Count  int // delivery count reported by the broker
 	Polled time.Time
 	Answer Answer
-	// Confirmed is when the member knew that the broker had taken its answer; zero if it never did. The
-	// broker may have taken it all the same.
+	// Confirmed is when the member learned that the broker had accepted its acknowledgement. If it is zero, the member never received a confirmation,
+	// but the broker may still have accepted the acknowledgement.
 	Confirmed time.Time
 }
 
-// DeadLetter is what a dead-letter topic says of a record.
+// DeadLetter is the entry for a record in a dead-letter topic.
 type DeadLetter struct {
 	At       Position
 	Count    int
-	Rejected bool // and not delivered as often as it may be
+	Rejected bool // false if the record reached the delivery limit instead
 	Written  time.Time
 }
 
-// Shares are the deliveries of one share group. Its methods may be called by many members at once.
+// Shares is the delivery history of one share group. It is safe for concurrent use.
 type Shares struct {
-	limit int // of deliveries
+	limit int // delivery count limit
 	mu    sync.Mutex
 	all   map[Position][]Delivery
 }
 
-// NewShares returns an empty history of a group whose records are delivered so often at most.
+// NewShares returns an empty history for a group with the given delivery count limit.
 func NewShares(limit int) *Shares { return &Shares{limit: limit, all: map[Position][]Delivery{}} }
 
-// Delivered notes a delivery when its member has done with it.
+// Delivered records a delivery after the member has finished with it.
 func (h *Shares) Delivered(d Delivery) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.all[d.At] = append(h.all[d.At], d)
 }
 
-// Counts returns how many deliveries there were by answer, and how many confirmed ones by member.
+// Counts returns the number of deliveries by acknowledgement type and the number of confirmed deliveries by member.
 func (h *Shares) Counts() (answers map[Answer]int, confirmed map[string]int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,56 +71,56 @@ func (h *Shares) Counts() (answers map[Answer]int, confirmed map[string]int) {
 	return answers, confirmed
 }
 
-// Check says what was wrong with a group that has finished all records before the ends of the
-// partitions, given all its dead letters.
+// Check returns the violations of a group that has finished all records up to the given end offsets. letters must hold all of the group's dead
+// letters.
 func (h *Shares) Check(ends map[int32]int64, letters []DeadLetter) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var out []string
 	dead := map[Position]DeadLetter{}
 	for _, l := range letters {
-		dead[l.At] = l // a leader that dies after it has written one leaves it to the next one to write it again
+		dead[l.At] = l // duplicates are allowed: if a leader crashes after writing a dead letter, the next leader writes it again
 		if !l.Rejected && l.Count != h.limit {
-			out = append(out, fmt.Sprintf("early-death: %v is a dead letter after %d deliveries of %d", l.At, l.Count, h.limit))
+			out = append(out, fmt.Sprintf("early-death: %v was dead-lettered after %d of %d deliveries", l.At, l.Count, h.limit))
 		}
 	}
 	for partition, end := range ends {
 		for offset := range end {
 			at := Position{partition, offset}
-			letter, died := dead[at]
-			out = append(out, h.fate(at, letter, died)...)
+			letter, deadLettered := dead[at]
+			out = append(out, h.checkOutcome(at, letter, deadLettered)...)
 		}
 	}
 	for at, deliveries := range h.all {
 		if at.Offset >= ends[at.Partition] {
-			out = append(out, fmt.Sprintf("unwritten: %v was delivered", at))
+			out = append(out, fmt.Sprintf("unwritten: %v was delivered but never produced", at))
 		}
-		out = append(out, h.repeats(deliveries)...)
+		out = append(out, h.checkRedeliveries(deliveries)...)
 	}
 	slices.Sort(out)
 	return out
 }
 
-// fate says whether a record ended as its members wished.
-func (h *Shares) fate(at Position, letter DeadLetter, died bool) (out []string) {
-	done := died
+// checkOutcome checks that a record's final state agrees with its acknowledgements.
+func (h *Shares) checkOutcome(at Position, letter DeadLetter, deadLettered bool) (out []string) {
+	done := deadLettered
 	for _, d := range h.all[at] {
 		switch {
 		case d.Answer == Accept:
 			done = true
-			// Once a record is finished, acceptances that come late are confirmed, too.
-			if died && !d.Confirmed.IsZero() && d.Confirmed.Before(letter.Written) {
-				out = append(out, fmt.Sprintf("accepted-dead: %v, accepted by %s in delivery %d, became a dead letter of delivery %d",
+			// The broker also confirms late acceptances of a record that is already finished.
+			if deadLettered && !d.Confirmed.IsZero() && d.Confirmed.Before(letter.Written) {
+				out = append(out, fmt.Sprintf("accepted-dead: %v was accepted by %s in delivery %d, but dead-lettered in delivery %d",
 					at, d.Member, d.Count, letter.Count))
 			}
-		case d.Answer == Reject && !d.Confirmed.IsZero() && !died && !h.accepted(at):
-			out = append(out, fmt.Sprintf("lost-letter: %v was rejected by %s in delivery %d, and is no dead letter",
+		case d.Answer == Reject && !d.Confirmed.IsZero() && !deadLettered && !h.accepted(at):
+			out = append(out, fmt.Sprintf("lost-letter: %v was rejected by %s in delivery %d, but not dead-lettered",
 				at, d.Member, d.Count))
 			done = true
 		}
 	}
 	if !done {
-		out = append(out, fmt.Sprintf("lost: nobody accepted %v, and it is no dead letter: %v", at, h.all[at]))
+		out = append(out, fmt.Sprintf("lost: %v was neither accepted nor dead-lettered: %v", at, h.all[at]))
 	}
 	return out
 }
@@ -129,13 +129,13 @@ func (h *Shares) accepted(at Position) bool {
 	return slices.ContainsFunc(h.all[at], func(d Delivery) bool { return d.Answer == Accept })
 }
 
-// repeats compares the deliveries of one record. One that was on its way when another member finished
-// the record comes late, and its answer is taken without effect; but there is one of a higher count.
-func (h *Shares) repeats(deliveries []Delivery) (out []string) {
+// checkRedeliveries compares the deliveries of one record. A delivery that was in flight when another member finished the record arrives late, and
+// the broker confirms its acknowledgement without effect. That is allowed, and can be recognized by another delivery with a higher count.
+func (h *Shares) checkRedeliveries(deliveries []Delivery) (out []string) {
 	slices.SortFunc(deliveries, func(a, b Delivery) int { return a.Polled.Compare(b.Polled) })
 	for i, b := range deliveries {
 		if b.Count < 1 || b.Count > h.limit {
-			out = append(out, fmt.Sprintf("beyond-limit: %v came to %s in delivery %d of %d", b.At, b.Member, b.Count, h.limit))
+			out = append(out, fmt.Sprintf("beyond-limit: %v was delivered to %s with delivery count %d, but the limit is %d", b.At, b.Member, b.Count, h.limit))
 		}
 		overtaken := slices.ContainsFunc(deliveries, func(d Delivery) bool { return d.Count > b.Count && d.Polled.Before(b.Confirmed) })
 		for _, a := range deliveries[:i] {
@@ -143,10 +143,10 @@ func (h *Shares) repeats(deliveries []Delivery) (out []string) {
 				continue
 			}
 			if a.Answer != Release {
-				out = append(out, fmt.Sprintf("again: %v was finished (%s) by %s in delivery %d, and came to %s in delivery %d",
+				out = append(out, fmt.Sprintf("again: %v was finished (%s) by %s in delivery %d, but redelivered to %s in delivery %d",
 					a.At, a.Answer, a.Member, a.Count, b.Member, b.Count))
 			} else if a.Count == b.Count {
-				out = append(out, fmt.Sprintf("miscount: %v was released by %s in delivery %d, and came to %s in the same",
+				out = append(out, fmt.Sprintf("miscount: %v was released by %s in delivery %d, but redelivered to %s with the same delivery count",
 					a.At, a.Member, a.Count, b.Member))
 			}
 		}

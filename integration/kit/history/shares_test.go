@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestCheckShares shows the checker good histories and each kind of bad one.
+// TestCheckShares runs the checker on valid histories and on each kind of violation.
 func TestCheckShares(t *testing.T) {
 	at := func(ms int) time.Time { return time.UnixMilli(int64(1000 + ms)) }
 	delivery := func(offset int64, count int, answer Answer, polled, confirmed int) Delivery {
@@ -21,20 +21,20 @@ func TestCheckShares(t *testing.T) {
 		deliveries []Delivery
 		letters    []DeadLetter
 	}{
-		{"what is good", "", nil, nil},
-		{"an accepted record that comes again", "again", []Delivery{delivery(0, 1, Accept, 30, 40)}, nil},
-		{"one that was on its way", "", []Delivery{delivery(0, 1, Accept, 15, 40)}, nil},
-		{"one whose answer is not taken", "", []Delivery{delivery(0, 1, Accept, 30, 0)}, nil},
-		{"a late one of an older delivery", "", []Delivery{delivery(1, 1, Accept, 90, 95)}, nil},
-		{"a released record with the same count", "miscount", []Delivery{delivery(1, 2, Release, 25, 28)}, nil},
-		{"one delivery too many", "beyond-limit", []Delivery{delivery(4, 4, Accept, 25, 28)}, nil},
-		{"nobody has it", "lost", []Delivery{delivery(5, 1, Silence, 25, 0)}, nil},
-		{"a rejected record without a letter", "lost-letter", []Delivery{delivery(5, 1, Reject, 25, 30)}, nil},
-		{"a rejected record", "", []Delivery{delivery(5, 1, Reject, 25, 30)}, []DeadLetter{{Position{0, 5}, 1, true, at(40)}}},
-		{"an accepted record with a letter", "accepted-dead", nil, []DeadLetter{{Position{0, 0}, 1, true, at(40)}}},
-		{"a record that was accepted too late", "", nil, []DeadLetter{{Position{0, 0}, 1, true, at(15)}}},
-		{"a letter too early", "early-death", nil, []DeadLetter{{Position{0, 3}, 2, false, at(40)}}},
-		{"a record past the end", "unwritten", []Delivery{delivery(6, 1, Accept, 25, 30)}, nil},
+		{"valid history", "", nil, nil},
+		{"accepted record is redelivered", "again", []Delivery{delivery(0, 1, Accept, 30, 40)}, nil},
+		{"redelivery was already in flight", "", []Delivery{delivery(0, 1, Accept, 15, 40)}, nil},
+		{"redelivery with an unconfirmed acknowledgement", "", []Delivery{delivery(0, 1, Accept, 30, 0)}, nil},
+		{"late arrival of an older delivery", "", []Delivery{delivery(1, 1, Accept, 90, 95)}, nil},
+		{"released record redelivered with the same count", "miscount", []Delivery{delivery(1, 2, Release, 25, 28)}, nil},
+		{"delivery count above the limit", "beyond-limit", []Delivery{delivery(4, 4, Accept, 25, 28)}, nil},
+		{"record is never finished", "lost", []Delivery{delivery(5, 1, Silence, 25, 0)}, nil},
+		{"rejected record is not dead-lettered", "lost-letter", []Delivery{delivery(5, 1, Reject, 25, 30)}, nil},
+		{"rejected record is dead-lettered", "", []Delivery{delivery(5, 1, Reject, 25, 30)}, []DeadLetter{{Position{0, 5}, 1, true, at(40)}}},
+		{"accepted record is dead-lettered", "accepted-dead", nil, []DeadLetter{{Position{0, 0}, 1, true, at(40)}}},
+		{"record accepted after it was dead-lettered", "", nil, []DeadLetter{{Position{0, 0}, 1, true, at(15)}}},
+		{"dead-lettered before the delivery limit", "early-death", nil, []DeadLetter{{Position{0, 3}, 2, false, at(40)}}},
+		{"record past the end offset", "unwritten", []Delivery{delivery(6, 1, Accept, 25, 30)}, nil},
 	} {
 		h := NewShares(3)
 		for _, d := range []Delivery{
@@ -53,7 +53,7 @@ func TestCheckShares(t *testing.T) {
 				ends[0] = max(ends[0], d.At.Offset+1)
 			}
 		}
-		if ends[0] == 6 { // offset 4 is there, too
+		if ends[0] == 6 { // offset 4 exists as well and must be finished
 			h.Delivered(delivery(4, 1, Accept, 10, 20))
 		}
 		got := h.Check(ends, letters)

@@ -8,44 +8,43 @@ import (
 	"sync"
 )
 
-// Copy is a record that a transaction writes: one of the copies of a record that it
-// has read. It stands in the value, so that the record itself says where it belongs.
+// Copy is an output record of a transaction: one of several copies of an input record. It is encoded in the record value, so each record identifies
+// its transaction and its input.
 type Copy struct {
-	Transaction string   // has a name of its own, without spaces
-	Of          Position // of the record that was read
-	Part        int      // from 0
+	Transaction string   // unique name without spaces
+	Of          Position // position of the input record
+	Part        int      // starts at 0
 }
 
-// String is the value of the record.
+// String returns the record value.
 func (c Copy) String() string {
 	return fmt.Sprintf("%s %d %d %d", c.Transaction, c.Of.Partition, c.Of.Offset, c.Part)
 }
 
-// ParseCopy reads the value of a record.
+// ParseCopy parses a record value.
 func ParseCopy(value string) (c Copy, err error) {
 	if _, err = fmt.Sscanf(value, "%s %d %d %d", &c.Transaction, &c.Of.Partition, &c.Of.Offset, &c.Part); err != nil {
-		return Copy{}, fmt.Errorf("%q is no copy: %w", value, err)
+		return Copy{}, fmt.Errorf("invalid copy record %q: %w", value, err)
 	}
 	return c, nil
 }
 
-// Transactions is what copiers and readers did and were told: each copier reads records,
-// writes some copies of each in one transaction, and commits in it how far it has read. Its
-// methods may be called by many clients at once.
+// Transactions is the history of a transactional copy workload. Each copier consumes records, produces several copies of each in one transaction, and
+// commits its consumer offsets in the same transaction. Readers consume the copies. Transactions is safe for concurrent use.
 type Transactions struct {
 	mu       sync.Mutex
 	sent     map[Copy]bool
-	outcomes map[string]Outcome // of commits
-	seen     map[Position]Copy  // by any reader
+	outcomes map[string]Outcome // commit outcome by transaction
+	seen     map[Position]Copy  // records returned to any reader
 	readers  map[string]*reader
-	// violations are those that were found while clients worked.
+	// violations holds the violations found while the clients were running.
 	violations []string
 }
 
-// reader is a consumer that reads each partition from its beginning on.
+// reader is a consumer that reads each partition from the beginning.
 type reader struct {
 	last map[int32]int64
-	got  map[Position]Copy // of one of committed records
+	got  map[Position]Copy // filled only for read_committed readers
 }
 
 // NewTransactions returns an empty history.
@@ -53,22 +52,22 @@ func NewTransactions() *Transactions {
 	return &Transactions{sent: map[Copy]bool{}, outcomes: map[string]Outcome{}, seen: map[Position]Copy{}, readers: map[string]*reader{}}
 }
 
-// Writes notes that a transaction will write a copy.
+// Writes records that a transaction is about to write a copy.
 func (h *Transactions) Writes(c Copy) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.sent[c] = true
 }
 
-// Committed notes the commit of a transaction: Maybe before it is asked for, and Unasked when
-// its client is told that it was aborted instead.
+// Committed records the commit outcome of a transaction. Record Maybe before sending the commit, and Unasked if the client learns that the
+// transaction was aborted.
 func (h *Transactions) Committed(transaction string, o Outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.outcomes[transaction] = o
 }
 
-// Read notes a record that a reader got, of committed ones or of all.
+// Read records that a reader received a record. committed is true for a read_committed reader.
 func (h *Transactions) Read(name string, committed bool, at Position, c Copy) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -78,26 +77,26 @@ func (h *Transactions) Read(name string, committed bool, at Position, c Copy) {
 		h.readers[name] = r
 	}
 	if before, known := h.seen[at]; known && before != c {
-		h.found("inconsistent-offsets: %s read %v at %v, where %v was read before", name, c, at, before)
+		h.addViolation("inconsistent-offsets: %s read %v at %v, but an earlier read returned %v", name, c, at, before)
 	}
 	h.seen[at] = c
 	if last, began := r.last[at.Partition]; began && at.Offset <= last {
-		h.found("nonmonotonic-poll: %s read offset %d of partition %d after %d", name, at.Offset, at.Partition, last)
+		h.addViolation("nonmonotonic-poll: %s read offset %d of partition %d after %d", name, at.Offset, at.Partition, last)
 	}
 	r.last[at.Partition] = at.Offset
 	if !committed {
 		return
 	}
 	if r.got[at] = c; h.outcomes[c.Transaction] == Unasked {
-		h.found("intermediate-read: %s read %v at %v, and nobody has asked for its commit, or it is aborted", name, c, at)
+		h.addViolation("intermediate-read: %s read %v at %v, but its transaction is open or aborted", name, c, at)
 	}
 }
 
-func (h *Transactions) found(format string, args ...any) {
+func (h *Transactions) addViolation(format string, args ...any) {
 	h.violations = append(h.violations, fmt.Sprintf(format, args...))
 }
 
-// Counts returns how many commits were acknowledged, and how many copies were sent.
+// Counts returns the number of acknowledged commits and the number of copies sent.
 func (h *Transactions) Counts() (committed, copies int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -109,18 +108,17 @@ func (h *Transactions) Counts() (committed, copies int) {
 	return committed, len(h.sent)
 }
 
-// Copied is what a cluster has at the end.
+// Copied is the final state of a cluster after a copy workload.
 type Copied struct {
-	// Committed are the committed copies.
+	// Committed holds the committed copies.
 	Committed map[Position]Copy
-	// Read are the records that there were to copy, and Offsets how far the group of the
-	// copiers has read each partition.
+	// Read lists the input records. Offsets holds the committed offsets of the copiers' group.
 	Read    []Position
 	Offsets map[int32]int64
 }
 
-// Check compares the history with what a cluster shows, and returns each violation, named as
-// Jepsen's checkers name theirs where they have a name, sorted.
+// Check compares the history with the final state of a cluster and returns the violations, sorted. Violations use the names from Jepsen's checkers if
+// they have an equivalent.
 func (h *Transactions) Check(o Copied) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,42 +127,42 @@ func (h *Transactions) Check(o Copied) []string {
 	return out
 }
 
-// checkAtomic finds transactions of which there is more or less than there should be.
+// checkAtomic finds transactions with missing or unexpected committed records.
 func (h *Transactions) checkAtomic(o Copied) (out []string) {
-	there := map[string]int{}
+	committedCount := map[string]int{}
 	present := map[Copy]bool{}
 	for at, c := range o.Committed {
 		if !h.sent[c] {
-			out = append(out, fmt.Sprintf("unsent: %v is at %v and nobody sent it", c, at))
+			out = append(out, fmt.Sprintf("unsent: %v is at %v but was never sent", c, at))
 		}
 		if present[c] {
-			out = append(out, fmt.Sprintf("duplicate: %v is there more than once", c))
+			out = append(out, fmt.Sprintf("duplicate: %v appears more than once", c))
 			continue
 		}
 		present[c] = true
-		there[c.Transaction]++
+		committedCount[c.Transaction]++
 	}
 	all := map[string]int{}
 	for c := range h.sent {
 		all[c.Transaction]++
 	}
-	for name, n := range there {
+	for name, n := range committedCount {
 		switch {
 		case h.outcomes[name] == Unasked:
-			out = append(out, fmt.Sprintf("aborted-write: %d records of %s are committed, which was aborted or not ended", n, name))
+			out = append(out, fmt.Sprintf("aborted-write: %d records of %s are committed, but the transaction is open or aborted", n, name))
 		case n < all[name]:
 			out = append(out, fmt.Sprintf("partial-transaction: %d of the %d records of %s are committed", n, all[name], name))
 		}
 	}
 	for name, o := range h.outcomes {
-		if o == Acknowledged && there[name] == 0 && all[name] > 0 {
-			out = append(out, fmt.Sprintf("lost-transaction: %s was acknowledged as committed, and none of its %d records is there", name, all[name]))
+		if o == Acknowledged && committedCount[name] == 0 && all[name] > 0 {
+			out = append(out, fmt.Sprintf("lost-transaction: %s was acknowledged as committed, but all of its %d records are missing", name, all[name]))
 		}
 	}
 	return out
 }
 
-// checkReaders finds what readers of committed records got and should not, or passed by.
+// checkReaders finds uncommitted records that read_committed readers received, and committed records that they skipped.
 func (h *Transactions) checkReaders(committed map[Position]Copy) (out []string) {
 	for name, r := range h.readers {
 		for at, c := range r.got {
@@ -174,14 +172,14 @@ func (h *Transactions) checkReaders(committed map[Position]Copy) (out []string) 
 		}
 		for at, c := range committed {
 			if _, read := r.got[at]; len(r.got) > 0 && !read && at.Offset < r.last[at.Partition] {
-				out = append(out, fmt.Sprintf("poll-skip: %s read beyond %v, where %v is, and did not get it", name, at, c))
+				out = append(out, fmt.Sprintf("poll-skip: %s read beyond %v without receiving the record %v at that position", name, at, c))
 			}
 		}
 	}
 	return out
 }
 
-// checkOnce finds records that were copied twice, or apart from the group's offsets.
+// checkOnce finds input records that were copied twice, or whose copies are inconsistent with the group's committed offsets.
 func (h *Transactions) checkOnce(o Copied) (out []string) {
 	by := map[Position]map[string]bool{}
 	for _, c := range o.Committed {
@@ -194,20 +192,20 @@ func (h *Transactions) checkOnce(o Copied) (out []string) {
 		passed, names := at.Offset < o.Offsets[at.Partition], slices.Sorted(maps.Keys(by[at]))
 		switch {
 		case len(names) > 1:
-			out = append(out, fmt.Sprintf("copied-twice: the record at %v, by %s", at, strings.Join(names, " and ")))
+			out = append(out, fmt.Sprintf("copied-twice: the record at %v was copied by %s", at, strings.Join(names, " and ")))
 		case passed && len(names) == 0:
-			out = append(out, fmt.Sprintf("offset-without-output: the group is at %d, and there is no copy of the record at %v",
+			out = append(out, fmt.Sprintf("offset-without-output: the committed offset is %d, but the record at %v has no copy",
 				o.Offsets[at.Partition], at))
 		case !passed && len(names) == 1:
-			out = append(out, fmt.Sprintf("output-without-offset: %s has copied the record at %v, and the group is at %d", names[0], at,
+			out = append(out, fmt.Sprintf("output-without-offset: %s copied the record at %v, but the committed offset is %d", names[0], at,
 				o.Offsets[at.Partition]))
 		}
 	}
 	return out
 }
 
-// streams names copies by the partition of their records, and numbers them by its offsets: in
-// each partition of the copies they are in that order.
+// streams converts copies to the sender-number form that checkOrder expects. The sender is the input partition and part, and the number is the input
+// offset. Each output partition must preserve that order.
 func streams(committed map[Position]Copy) map[Position]string {
 	named := map[Position]string{}
 	for at, c := range committed {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// TestCheckTransactions shows the checker a good history and each kind of bad one: two
-// records, a transaction that copies both, and one that was aborted before.
+// TestCheckTransactions runs the checker on valid histories and on each kind of violation. The base history has two input records, an aborted
+// transaction, and a later transaction that copies both records.
 func TestCheckTransactions(t *testing.T) {
 	one, two := Position{0, 0}, Position{0, 1}
 	copies := func(transaction string, of ...Position) (all []Copy) {
@@ -16,7 +16,7 @@ func TestCheckTransactions(t *testing.T) {
 		return all
 	}
 	committed, aborted := copies("t2", one, two), copies("t1", one)
-	// The places of the copies: part 0 in partition 0, part 1 in partition 1, behind those of t1.
+	// placed assigns positions to copies, starting at offset from: part 0 in partition 0, and part 1 in partition 1.
 	placed := func(all []Copy, from int64) map[Position]Copy {
 		at := map[Position]Copy{}
 		for _, c := range all {
@@ -29,7 +29,7 @@ func TestCheckTransactions(t *testing.T) {
 		do   func(h *Transactions, o *Copied)
 	}{
 		{"", func(*Transactions, *Copied) {}},
-		{"", func(h *Transactions, _ *Copied) { h.Committed("t2", Maybe) }}, // the answer was lost
+		{"", func(h *Transactions, _ *Copied) { h.Committed("t2", Maybe) }}, // the response was lost
 		{"", func(_ *Transactions, o *Copied) { o.Read = append(o.Read, Position{0, 2}) }},
 		{"", func(h *Transactions, _ *Copied) { h.Read("all", false, Position{0, 3}, committed[2]) }},
 		{"", func(h *Transactions, _ *Copied) {
@@ -41,13 +41,13 @@ func TestCheckTransactions(t *testing.T) {
 		{"aborted-write: 4 records of t2", func(h *Transactions, _ *Copied) { h.Committed("t2", Unasked) }},
 		{"unsent: t2 0 7 0", func(_ *Transactions, o *Copied) { o.Committed[Position{1, 9}] = Copy{"t2", Position{0, 7}, 0} }},
 		{"duplicate: t2 0 1 1", func(_ *Transactions, o *Copied) { o.Committed[Position{1, 9}] = committed[3] }},
-		{"copied-twice: the record at {0 0}, by t1 and t2", func(h *Transactions, o *Copied) {
+		{"copied-twice: the record at {0 0} was copied by t1 and t2", func(h *Transactions, o *Copied) {
 			h.Committed("t1", Acknowledged)
 			for at, c := range placed(aborted, 0) {
 				o.Committed[at] = c
 			}
 		}},
-		{"offset-without-output: the group is at 3", func(_ *Transactions, o *Copied) { o.Read, o.Offsets[0] = append(o.Read, Position{0, 2}), 3 }},
+		{"offset-without-output: the committed offset is 3", func(_ *Transactions, o *Copied) { o.Read, o.Offsets[0] = append(o.Read, Position{0, 2}), 3 }},
 		{"output-without-offset: t2", func(_ *Transactions, o *Copied) { o.Offsets[0] = 1 }},
 		{"nonmonotonic-send: 0/1-0", func(_ *Transactions, o *Copied) {
 			o.Committed[Position{1, 2}], o.Committed[Position{1, 3}] = committed[3], committed[1]
@@ -90,9 +90,9 @@ func TestCheckTransactions(t *testing.T) {
 func TestParseCopy(t *testing.T) {
 	c := Copy{"copier1-2-3", Position{4, 5}, 1}
 	if got, err := ParseCopy(c.String()); err != nil || got != c {
-		t.Errorf("%v comes back as %v, %v", c, got, err)
+		t.Errorf("round trip of %v: got %v, %v", c, got, err)
 	}
 	if c, err := ParseCopy("sender0-1"); err == nil {
-		t.Errorf("another record is read as %v", c)
+		t.Errorf("invalid value parsed as %v, want an error", c)
 	}
 }

@@ -1,4 +1,4 @@
-// Package kdc runs the KDC of MIT Kerberos as a process on loopback, with a realm of its own.
+// Package kdc runs an MIT Kerberos KDC as a process on loopback, with its own realm.
 package kdc
 
 import (
@@ -19,18 +19,18 @@ import (
 // Realm is the realm of the KDC.
 const Realm = "KVORUM.TEST"
 
-// KDC is a running one.
+// KDC is a running key distribution center.
 type KDC struct {
 	*process.Process
-	// Config is the krb5.conf by which it is found.
+	// Config is the path of the krb5.conf that points clients to the KDC.
 	Config string
 
 	t   testing.TB
 	dir string
 }
 
-// Who asks by an address and who by a name mean one service: its keys have the realm as their salt,
-// so that both principals have the same.
+// configs holds the templates of krb5.conf and kdc.conf. Clients may name the same service by IP address or by host name. Keys are salted with the
+// realm only, so that both principals have the same keys.
 const configs = `[libdefaults]
  default_realm = %[1]s
  dns_lookup_realm = false
@@ -55,8 +55,7 @@ const configs = `[libdefaults]
  }
 `
 
-// Start starts a KDC. It sets the variables by which this process and those that it starts find it,
-// and where kinit puts tickets.
+// Start starts a KDC. It sets the environment variables that point this process and its children to the KDC and to kinit's ticket cache.
 func Start(t *testing.T) *KDC {
 	t.Helper()
 	k := &KDC{t: t, dir: t.TempDir()}
@@ -84,19 +83,19 @@ func Start(t *testing.T) *KDC {
 			return k
 		}
 		if !k.Running() || time.Now().After(deadline) {
-			t.Fatalf("the KDC does not listen on %s: %v\n%s", address, err, k.Tail())
+			t.Fatalf("the KDC is not listening on %s: %v\n%s", address, err, k.Tail())
 		}
 	}
 }
 
-// program is the path of one of MIT's, which are not in everybody's PATH.
+// program returns the path of an MIT Kerberos program. It also looks in /usr/sbin, which is not in every user's PATH.
 func (k *KDC) program(name string) string {
 	k.t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
 		path, err = exec.LookPath("/usr/sbin/" + name)
 	}
-	peer.Available(k.t, name+" of MIT Kerberos (krb5-admin-server)", err)
+	peer.Available(k.t, name+" from MIT Kerberos (krb5-admin-server)", err)
 	return path
 }
 
@@ -107,7 +106,7 @@ func (k *KDC) run(name string, args ...string) {
 	}
 }
 
-// Keytab makes principals that have the same keys, and returns the path of a file with them.
+// Keytab creates principals that share the same keys, and returns the path of a keytab that contains them.
 func (k *KDC) Keytab(principals ...string) string {
 	k.t.Helper()
 	file := filepath.Join(k.dir, strings.ReplaceAll(principals[0], "/", "-")+".keytab")
@@ -118,13 +117,13 @@ func (k *KDC) Keytab(principals ...string) string {
 	return file
 }
 
-// Admin has kadmin do something.
+// Admin runs a kadmin query.
 func (k *KDC) Admin(query string) {
 	k.t.Helper()
 	k.run("kadmin.local", "-r", Realm, "-q", query)
 }
 
-// Kinit gets tickets for a principal, as people have them.
+// Kinit obtains tickets for a principal and stores them in the ticket cache, as an interactive user would.
 func (k *KDC) Kinit(principal, keytab string) {
 	k.t.Helper()
 	k.run("kinit", "-k", "-t", keytab, principal)

@@ -1,8 +1,6 @@
-// Package loopback hands out TCP ports on 127.0.0.1 that no other test has. A
-// node's port must be known before the node starts, because its peers are told
-// of it, and must stay the node's own while the node is down. So ports come from
-// below the range that the kernel gives to outgoing connections, and each is
-// reserved by a lock on a file, which ends with the process that holds it.
+// Package loopback reserves TCP ports on 127.0.0.1 for exclusive use by a test. A node's port must be known before the node starts, because its peers
+// are configured with it, and must stay reserved while the node is down. Ports are therefore chosen below the kernel's ephemeral range. Each port is
+// reserved with a file lock, which is released when the process exits.
 package loopback
 
 import (
@@ -16,18 +14,16 @@ import (
 	"testing"
 )
 
-// The ports that are handed out: above the well-known services, below the
-// kernel's ephemeral range (32768 on Linux).
+// The range of ports to reserve from. It is above the well-known services and below the kernel's ephemeral range (32768 on Linux).
 const (
 	firstPort = 20000
 	lastPort  = 32000
 )
 
-// attempts bounds the search; on a machine where so many draws are taken, the
-// range is full.
+// attempts limits the search for a free port. If this many random ports are all in use, the range is considered full.
 const attempts = 1000
 
-// Address returns 127.0.0.1:port for a port that is the test's own until it ends.
+// Address returns 127.0.0.1:port with a port that is reserved until the test ends.
 func Address(t testing.TB) string {
 	t.Helper()
 	dir := filepath.Join(os.TempDir(), "kvorum-ports")
@@ -42,7 +38,7 @@ func Address(t testing.TB) string {
 			return fmt.Sprintf("127.0.0.1:%d", port)
 		}
 	}
-	t.Fatalf("reserve a port: %d draws from %d to %d were all taken", attempts, firstPort, lastPort)
+	t.Fatalf("reserve a port: tried %d random ports from %d to %d, and all were in use", attempts, firstPort, lastPort)
 	return ""
 }
 
@@ -56,8 +52,8 @@ func Addresses(t testing.TB, n int) []string {
 	return out
 }
 
-// reserve locks the port's file and proves that nothing listens on the port.
-// The file stays: removing it would let two processes lock two files of one name.
+// reserve locks the port's file and verifies that nothing is listening on the port. The file is never removed, because two processes could then lock
+// different files with the same name.
 func reserve(path string, port int) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o666)
 	if err != nil {

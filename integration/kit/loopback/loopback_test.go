@@ -7,12 +7,12 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// TestAddresses listens on every address at once: all differ and all are free.
+// TestAddresses listens on all addresses simultaneously to check that they are distinct and free.
 func TestAddresses(t *testing.T) {
 	seen := map[string]bool{}
 	for _, a := range loopback.Addresses(t, 50) {
 		if seen[a] {
-			t.Fatalf("%s was handed out twice", a)
+			t.Fatalf("%s was returned twice", a)
 		}
 		seen[a] = true
 		l, err := net.Listen("tcp", a)

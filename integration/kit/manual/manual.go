@@ -52,7 +52,7 @@ func Read(t testing.TB, path string) Page {
 	return Parse(string(text))
 }
 
-// codeIndent is the least indentation of a code block. Text in a list item is indented by less.
+// codeIndent is the minimum indentation of a code block. Text in a list item is indented less.
 const codeIndent = "    "
 
 // Parse returns the command blocks of a Markdown text.

@@ -27,6 +27,6 @@ func TestParseFindsIndentedAndFencedCommands(t *testing.T) {
 		t.Errorf("got %q, want %q", page, want)
 	}
 	if got := page.Section(t, "Second"); !reflect.DeepEqual(got, []Block(want[2:])) {
-		t.Errorf("the second section is %q", got)
+		t.Errorf("unexpected second section %q", got)
 	}
 }

@@ -1,8 +1,6 @@
-// Package network gives each process of a test a network namespace of its own, and
-// cuts the way from one to another. The namespaces hang on a hub, which is one more
-// and routes between them; the test's own process reaches all of them through it. A
-// cut is a rule of the hub's that drops packets silently, in one direction: what a
-// process sees of it is that nothing comes.
+// Package network runs each process of a test in its own network namespace and injects network partitions between them. An additional namespace, the
+// hub, routes between the hosts and connects them to the test process. A cut is a routing rule in the hub that silently drops packets in one
+// direction, so a process sees only timeouts.
 package network
 
 import (
@@ -13,26 +11,25 @@ import (
 	"testing"
 )
 
-// Outside is the test's own process among the hosts.
+// Outside is the host number of the test process.
 const Outside = -1
 
-// Network is some hosts, numbered from 0, and a hub. It is used by one goroutine.
+// Network is a set of hosts, numbered from 0, connected by a hub. It is not safe for concurrent use.
 type Network struct {
 	t    testing.TB
-	name string // of the namespaces, before the number
-	net  string // the first two numbers of all addresses
+	name string // prefix of the namespace names
+	net  string // first two octets of all addresses
 	size int
-	cuts []string // the hub's rules
+	cuts []string // blackhole rules installed in the hub
 }
 
-// New makes namespaces for so many hosts, which are removed when the test ends. Where
-// the system does not let it (another one than Linux, no root, no `ip`) the test is
-// skipped, also with KVORUM_PEERS=required: that is about peers.
+// New creates namespaces for the given number of hosts and removes them when the test ends. If the system does not allow this (not Linux, not root,
+// or no `ip` command), the test is skipped. This applies even with KVORUM_PEERS=required, which covers only peers.
 func New(t testing.TB, hosts int) *Network {
 	t.Helper()
 	n := &Network{t: t, name: fmt.Sprintf("kv%d", os.Getpid()), size: hosts}
 	if err := ip("netns", "add", n.hub()); err != nil {
-		t.Skipf("skipped: this system makes no network namespaces for us: %v", err)
+		t.Skipf("skipped: cannot create network namespaces: %v", err)
 	}
 	t.Cleanup(n.remove)
 	n.join()
@@ -42,8 +39,7 @@ func New(t testing.TB, hosts int) *Network {
 	return n
 }
 
-// join connects the hub with the test's own namespace, by the first network that is
-// free there.
+// join connects the hub to the test's namespace, using the first subnet that is free in that namespace.
 func (n *Network) join() {
 	n.t.Helper()
 	outside := n.name + "u"
@@ -59,7 +55,7 @@ func (n *Network) join() {
 		}
 	}
 	if err != nil {
-		n.t.Fatalf("no network is free: %v", err)
+		n.t.Fatalf("no free subnet: %v", err)
 	}
 	n.must("addr", "add", n.Address(Outside)+"/24", "dev", outside)
 	n.must("-n", n.hub(), "addr", "add", n.net+".255.1/24", "dev", "out")
@@ -69,22 +65,22 @@ func (n *Network) join() {
 
 func (n *Network) add(i int) {
 	n.t.Helper()
-	ns, gate, link := n.host(i), fmt.Sprintf("%s.%d.1", n.net, i), fmt.Sprintf("n%d", i)
+	ns, gateway, link := n.host(i), fmt.Sprintf("%s.%d.1", n.net, i), fmt.Sprintf("n%d", i)
 	n.must("netns", "add", ns)
 	n.must("-n", n.hub(), "link", "add", link, "type", "veth", "peer", "name", "eth", "netns", ns)
-	n.must("-n", n.hub(), "addr", "add", gate+"/24", "dev", link)
+	n.must("-n", n.hub(), "addr", "add", gateway+"/24", "dev", link)
 	n.must("-n", n.hub(), "link", "set", link, "up")
 	n.must("-n", ns, "link", "set", "lo", "up")
 	n.must("-n", ns, "addr", "add", n.Address(i)+"/24", "dev", "eth")
 	n.must("-n", ns, "link", "set", "eth", "up")
-	n.must("-n", ns, "route", "add", "default", "via", gate)
+	n.must("-n", ns, "route", "add", "default", "via", gateway)
 }
 
 func (n *Network) remove() {
 	for i := range n.size {
-		_ = ip("netns", "del", n.host(i)) // one may not be there yet
+		_ = ip("netns", "del", n.host(i)) // may not have been created yet
 	}
-	_ = ip("link", "del", n.name+"u") // at once; the hub's namespace goes when nobody is in it
+	_ = ip("link", "del", n.name+"u") // delete the link now; the hub's namespace remains until no process uses it
 	_ = ip("netns", "del", n.hub())
 }
 
@@ -92,7 +88,7 @@ func (n *Network) hub() string { return n.name + "-hub" }
 
 func (n *Network) host(i int) string { return fmt.Sprintf("%s-%d", n.name, i) }
 
-// Address is the only address of a host, or of Outside.
+// Address returns the IP address of a host or of Outside.
 func (n *Network) Address(host int) string {
 	if host == Outside {
 		return n.net + ".255.2"
@@ -100,7 +96,7 @@ func (n *Network) Address(host int) string {
 	return fmt.Sprintf("%s.%d.2", n.net, host)
 }
 
-// Wrap is the command that runs what follows it on a host.
+// Wrap returns the command prefix that runs a command on a host.
 func (n *Network) Wrap(host int) []string { return []string{"ip", "netns", "exec", n.host(host)} }
 
 // Cut drops all packets from one host to another.
@@ -111,7 +107,7 @@ func (n *Network) Cut(from, to int) {
 	n.cuts = append(n.cuts, rule)
 }
 
-// Heal ends all cuts.
+// Heal removes all cuts.
 func (n *Network) Heal() {
 	n.t.Helper()
 	for _, rule := range n.cuts {

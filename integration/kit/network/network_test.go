@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// knock connects from the test to a port of a host where nobody listens: it is
-// refused where packets go both ways, and times out where they do not.
-func knock(t *testing.T, n *Network, host int) (refused bool) {
+// probe connects from the test to a closed port on a host. The connection is refused if packets flow in both directions, and times out otherwise.
+func probe(t *testing.T, n *Network, host int) (refused bool) {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", n.Address(host)+":9", 500*time.Millisecond)
 	timeout := net.Error(nil)
@@ -27,33 +26,33 @@ func knock(t *testing.T, n *Network, host int) (refused bool) {
 	return false
 }
 
-// reaches knocks until it is refused: a busy machine may be late to hear of it.
+// reaches retries probe until the connection is refused, because a single probe may time out on a busy machine.
 func reaches(t *testing.T, n *Network, host int) bool {
 	t.Helper()
 	for range 20 {
-		if knock(t, n, host) {
+		if probe(t, n, host) {
 			return true
 		}
 	}
 	return false
 }
 
-// TestCut: a cut in either direction stops the conversation of two, and of no others.
+// TestCut checks that a cut in either direction blocks connections between two hosts and does not affect other hosts.
 func TestCut(t *testing.T) {
 	n := New(t, 2)
 	for _, cut := range [][2]int{{Outside, 0}, {0, Outside}} {
 		if !reaches(t, n, 0) || !reaches(t, n, 1) {
-			t.Fatal("not connected")
+			t.Fatal("hosts are unreachable before the cut")
 		}
 		n.Cut(cut[0], cut[1])
-		if knock(t, n, 0) || !reaches(t, n, 1) {
-			t.Errorf("cut from %d to %d", cut[0], cut[1])
+		if probe(t, n, 0) || !reaches(t, n, 1) {
+			t.Errorf("cut from %d to %d: want host 0 unreachable and host 1 reachable", cut[0], cut[1])
 		}
 		n.Heal()
 	}
 	wrapped := n.Wrap(1)
 	out, err := exec.Command(wrapped[0], append(wrapped[1:], "ip", "-o", "-4", "addr", "show", "dev", "eth")...).CombinedOutput()
 	if err != nil || len(out) == 0 {
-		t.Errorf("a command on host 1: %v: %s", err, out)
+		t.Errorf("run a command on host 1: %v: %s", err, out)
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// archivePatience bounds the life of the node that writes an archive.
-const archivePatience = 4 * time.Minute
+// archiveTimeout limits the run time of the node that generates an archive.
+const archiveTimeout = 4 * time.Minute
 
-// archive has the JVMs of this release map their classes from a file, as those in Apache's own image do: reading and checking
-// thousands of classes is a good part of what the start of a node costs. The file is made once for each machine. Nothing depends
-// on it: where none comes about, JVMs start without one, and benchmarks always do.
+// archive configures the JVMs of this release to map their classes from a class data sharing archive, as Apache Kafka's own image does. Loading and
+// verifying thousands of classes is a large part of a node's startup time. The archive is created once per machine. It is optional: if it cannot be
+// created, JVMs start without it. Benchmarks never use it.
 func (k *Kit) archive(t testing.TB, driver string) error {
 	if os.Getenv("KVORUM_BENCH") != "" {
 		return nil
@@ -31,21 +31,21 @@ func (k *Kit) archive(t testing.TB, driver string) error {
 	if err != nil {
 		return err
 	}
-	file := fmt.Sprintf("%s-%x.jsa", driver, program.ModTime().Unix()) // no JVM reads another one's
+	file := fmt.Sprintf("%s-%x.jsa", driver, program.ModTime().Unix()) // an archive is specific to one JVM build
 	if _, err := os.Stat(file); err != nil {
 		if err := k.writeArchive(t, file); err != nil {
-			t.Logf("Apache Kafka %s starts slowly, since the archive of its classes was not written: %v", k.Version, err)
+			t.Logf("Apache Kafka %s will start slowly because its class archive could not be written: %v", k.Version, err)
 			return nil
 		}
 	}
-	// What does not fit is passed over. What a JVM says of that would stand among a tool's own words.
+	// The JVM skips archive contents that do not match. Logging is disabled so that its warnings do not mix with a tool's output.
 	k.small = append(slices.Clone(smallJVM), "-Xlog:disable", "-XX:SharedArchiveFile="+file)
 	return nil
 }
 
-// writeArchive writes what one JVM has loaded that was a node, its clients and a tool.
+// writeArchive runs a node, its clients and a tool in one JVM, and archives the classes that the JVM loaded.
 func (k *Kit) writeArchive(t testing.TB, file string) error {
-	ctx, cancel := context.WithTimeout(t.Context(), archivePatience)
+	ctx, cancel := context.WithTimeout(t.Context(), archiveTimeout)
 	defer cancel()
 	dir, err := os.MkdirTemp(k.home, "part-")
 	if err != nil {
@@ -63,16 +63,16 @@ func (k *Kit) writeArchive(t testing.TB, file string) error {
 	if out, err := d.Tool(ctx, Storage, "format", "-t", n.ClusterID, "-c", n.PropertiesFile(), "--standalone"); err != nil || out.Exit != 0 {
 		return fmt.Errorf("format the node: %v: %v", err, out)
 	}
-	// The server ends with its JVM, and so nobody waits for this answer.
+	// The server runs until its JVM exits, so there is no reply to wait for.
 	if err := d.send(Args{"op": "tool", "class": "kafka.Kafka", "args": []string{n.PropertiesFile()}}, make(chan reply, 1)); err != nil {
 		return err
 	}
 	for ids, err := Brokers(ctx, n.Listener); err != nil || len(ids) == 0; ids, err = Brokers(ctx, n.Listener) {
 		select {
 		case <-d.done:
-			return fmt.Errorf("the node ended before it was ready: %v", err)
+			return fmt.Errorf("the node exited before it was ready: %v", err)
 		case <-ctx.Done():
-			return fmt.Errorf("the node is not ready after %v: %v", archivePatience, err)
+			return fmt.Errorf("the node is not ready after %v: %v", archiveTimeout, err)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
@@ -82,7 +82,7 @@ func (k *Kit) writeArchive(t testing.TB, file string) error {
 			return err
 		}
 	}
-	d.in.Close() // the JVM ends with its input, and writes
+	d.in.Close() // the JVM writes the archive and exits when its stdin is closed
 	select {
 	case <-d.done:
 		return os.Rename(part, file)

@@ -14,28 +14,27 @@ import (
 	"testing"
 )
 
-// Driver is a JVM that runs Apache's clients and tools by command, many at a
-// time, so that a test pays for one JVM start. See java/Driver.java.
+// Driver is a JVM that runs Apache Kafka's clients and tools on command, concurrently, so that a test starts only one JVM. See java/Driver.java.
 type Driver struct {
 	kit  *Kit
 	log  string
 	in   io.WriteCloser
-	done chan struct{} // closed when the JVM's output has ended
+	done chan struct{} // closed when the JVM's stdout is closed
 
 	mu      sync.Mutex
 	next    int64
 	waiting map[int64]chan reply // bounded by the test's own calls
 }
 
-// JavaError is an exception that a command ended with.
+// JavaError is an exception thrown by a command.
 type JavaError struct {
-	Class   string // without its package, as TopicExistsException
+	Class   string // simple class name, such as TopicExistsException
 	Message string
 }
 
 func (e *JavaError) Error() string { return e.Class + ": " + e.Message }
 
-// Args are a command's fields.
+// Args holds the arguments of a command.
 type Args map[string]any
 
 type reply struct {
@@ -45,7 +44,7 @@ type reply struct {
 	Message string          `json:"message"`
 }
 
-// StartDriver starts a driver that lives until the test ends.
+// StartDriver starts a driver that runs until the test ends.
 func (k *Kit) StartDriver(t testing.TB) *Driver {
 	t.Helper()
 	return k.startDriver(t, k.small)
@@ -58,7 +57,7 @@ func (k *Kit) startDriver(t testing.TB, jvm []string) *Driver {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer log.Close() // the child has its own
+	defer log.Close() // the child has its own file descriptor
 	cmd := exec.Command("java", k.javaArgsWith(jvm, "Driver")...)
 	cmd.Stderr = log
 	d.in, err = cmd.StdinPipe()
@@ -74,19 +73,19 @@ func (k *Kit) startDriver(t testing.TB, jvm []string) *Driver {
 	}
 	go d.read(out)
 	t.Cleanup(func() {
-		d.in.Close() // the driver ends with its input, and would with the test binary
+		d.in.Close() // the driver exits when stdin closes, so it also exits if the test binary dies
 		_ = cmd.Process.Kill()
 		<-d.done
-		_ = cmd.Wait() // killed, as asked
+		_ = cmd.Wait() // the error only reports the kill
 		if t.Failed() {
 			text, _ := os.ReadFile(d.log)
-			t.Logf("the end of driver.log:\n%s", text[max(0, len(text)-4096):])
+			t.Logf("tail of driver.log:\n%s", text[max(0, len(text)-4096):])
 		}
 	})
 	return d
 }
 
-// read hands each reply to the call that waits for it.
+// read delivers each reply to the call that is waiting for it.
 func (d *Driver) read(out io.Reader) {
 	defer close(d.done)
 	lines := bufio.NewReader(out)
@@ -97,7 +96,7 @@ func (d *Driver) read(out io.Reader) {
 		}
 		var r reply
 		if json.Unmarshal(line, &r) != nil {
-			continue // something of Apache's printed to the real stdout
+			continue // Apache Kafka code wrote to the real stdout
 		}
 		d.mu.Lock()
 		wait := d.waiting[r.ID]
@@ -109,8 +108,7 @@ func (d *Driver) read(out io.Reader) {
 	}
 }
 
-// Do runs one command of java/*Commands.java and decodes its result into out,
-// unless out is nil. An exception is a *JavaError.
+// Do runs a command from java/*Commands.java and decodes its result into out, unless out is nil. An exception is returned as a *JavaError.
 func (d *Driver) Do(ctx context.Context, op string, args Args, out any) error {
 	command := Args{"op": op}
 	for name, value := range args {
@@ -130,13 +128,13 @@ func (d *Driver) Do(ctx context.Context, op string, args Args, out any) error {
 		}
 		return json.Unmarshal(r.Result, out)
 	case <-d.done:
-		return fmt.Errorf("%s: the Java client has ended", op)
+		return fmt.Errorf("%s: the Java client has exited", op)
 	case <-ctx.Done():
 		return fmt.Errorf("%s: %w", op, ctx.Err())
 	}
 }
 
-// send numbers a command and writes it.
+// send assigns an ID to a command and writes it to the driver.
 func (d *Driver) send(command Args, wait chan reply) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -151,19 +149,19 @@ func (d *Driver) send(command Args, wait chan reply) error {
 	return err
 }
 
-// Tool runs one of Apache's tools in the driver's JVM. Tools run one at a time.
+// Tool runs an Apache Kafka tool in the driver's JVM. Tools run one at a time.
 func (d *Driver) Tool(ctx context.Context, tool Tool, args ...string) (Output, error) {
 	return d.ToolWithInput(ctx, "", tool, args...)
 }
 
-// ToolWithInput is Tool with a text for the tool to read from its stdin.
+// ToolWithInput is like Tool, but also provides the tool's standard input.
 func (d *Driver) ToolWithInput(ctx context.Context, stdin string, tool Tool, args ...string) (Output, error) {
 	var o Output
 	err := d.Do(ctx, "tool", Args{"class": d.kit.class(tool), "args": args, "stdin": stdin}, &o)
 	return o, err
 }
 
-// IsJava reports whether err is the Java exception of that class.
+// IsJava reports whether err is a Java exception of the given class.
 func IsJava(err error, class string) bool {
 	var e *JavaError
 	return errors.As(err, &e) && e.Class == class

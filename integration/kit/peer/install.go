@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-// confluentKafka is the version of librdkafka's package that is fetched.
+// confluentKafka is the pip requirement for the Python package that bundles librdkafka.
 const confluentKafka = "confluent-kafka==2.16.1"
 
-// Installed makes a directory of the user's cache once: make fills it, under a
-// lock between processes, and it appears when it is complete.
+// Installed returns a directory in the user's cache. On first use, it calls make to populate the directory while holding an inter-process lock. A
+// marker file records that the installation is complete.
 func Installed(name string, tools []string, make func(dir string) error) (string, error) {
 	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -50,7 +50,7 @@ func Installed(name string, tools []string, make func(dir string) error) (string
 	return dir, os.WriteFile(complete, nil, 0o644)
 }
 
-// Install runs a command of an installation.
+// Install runs an installation command.
 func Install(name string, args ...string) error {
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", name, err, out)
@@ -58,7 +58,7 @@ func Install(name string, args ...string) error {
 	return nil
 }
 
-// Python returns an interpreter that has librdkafka.
+// Python returns the path of a Python interpreter with confluent-kafka (librdkafka) installed.
 func Python(t testing.TB) string {
 	t.Helper()
 	dir, err := Installed(confluentKafka, []string{"python3"}, func(dir string) error {

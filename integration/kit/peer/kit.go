@@ -1,7 +1,6 @@
-// Package peer runs Apache Kafka as a test's peer: its brokers and controllers
-// as processes on loopback, its command line tools, and its Java clients driven
-// by commands. It is how the tests ask software that nobody here wrote. The jars
-// come from Maven once and stay in the user's cache directory.
+// Package peer runs Apache Kafka for interoperability tests: its brokers and controllers as processes on loopback, its command line tools, and its
+// Java clients under the control of a driver. Tests use it to check kvorum against an independent implementation. The jars are downloaded with Maven
+// once and kept in the user's cache directory.
 package peer
 
 import (
@@ -26,31 +25,31 @@ import (
 // Version is a release of Apache Kafka.
 type Version string
 
-// The releases that kvorum is tested with: the last line that knows ZooKeeper, that
-// whose answers and tools are recorded, and the newest.
+// The releases that kvorum is tested with: the last one that supports ZooKeeper, the one whose responses and tool output are recorded, and the
+// latest.
 const (
 	V39 Version = "3.9.2"
 	V43 Version = "4.3.1"
 	V44 Version = "4.4.0"
 )
 
-// Versions are those that most suites run with, oldest first.
+// Versions lists the releases that most suites run with, oldest first.
 var Versions = []Version{V39, V43}
 
-// Kit is one release, fetched and ready to run.
+// Kit is an Apache Kafka release that is downloaded and ready to run.
 type Kit struct {
 	Version Version
 
-	home      string   // where jars and compiled classes of all releases are
-	classpath string   // the driver's classes, then jars
-	small     []string // smallJVM, with the archive of classes
+	home      string   // directory with the jars and compiled classes of all releases
+	classpath string   // the driver's classes, followed by the release's jars
+	small     []string // smallJVM plus the class archive options
 }
 
 //go:embed pom.xml streams.xml java/*.java
 var sources embed.FS
 
-// Require returns the kit of a release. The test is skipped where peers are not
-// wanted, and where Java, or Maven and the network for the jars, are missing.
+// Require returns the kit for a release. The test is skipped if peers are not enabled, if Java is missing, or if the jars cannot be downloaded with
+// Maven.
 func Require(t testing.TB, v Version) *Kit {
 	t.Helper()
 	Wanted(t)
@@ -59,22 +58,20 @@ func Require(t testing.TB, v Version) *Kit {
 	return k
 }
 
-// Wanted skips a test of programs that are not this commit's kvorum unless
-// KVORUM_PEERS asks for them, so that `go test ./...` takes minutes and fetches
-// nothing: "on" starts those that can be had, "required" fails where one cannot.
+// Wanted skips a test that runs programs other than this commit's kvorum, unless KVORUM_PEERS enables them. This keeps `go test ./...` to minutes and
+// avoids downloads. With "on", a test is skipped if its peer is unavailable. With "required", it fails.
 func Wanted(t testing.TB) {
 	t.Helper()
 	switch mode := os.Getenv("KVORUM_PEERS"); mode {
 	case "on", "required":
 	case "", "off":
-		t.Skip("skipped: no process of other makes is started unless KVORUM_PEERS=on or =required")
+		t.Skip("skipped: set KVORUM_PEERS=on or KVORUM_PEERS=required to run tests that start external programs")
 	default:
-		t.Fatalf("KVORUM_PEERS=%s: it is on, required or off", mode)
+		t.Fatalf("invalid KVORUM_PEERS=%s: must be on, required or off", mode)
 	}
 }
 
-// Available skips the test where a peer cannot be had, as err says, or fails it where
-// peers are required.
+// Available skips the test if err reports that a peer is unavailable. If peers are required, it fails the test instead.
 func Available(t testing.TB, peer string, err error) {
 	t.Helper()
 	switch {
@@ -86,14 +83,14 @@ func Available(t testing.TB, peer string, err error) {
 	}
 }
 
-// opened keeps the kits of this test binary.
+// opened caches the kits of this test binary.
 var opened struct {
 	sync.Mutex
 	kits map[Version]*Kit
 	errs map[Version]error
 }
 
-// open makes a kit once for each release and test binary.
+// open builds a kit once per release and test binary.
 func open(t testing.TB, v Version) (*Kit, error) {
 	opened.Lock()
 	defer opened.Unlock()
@@ -106,9 +103,9 @@ func open(t testing.TB, v Version) (*Kit, error) {
 	return opened.kits[v], opened.errs[v]
 }
 
-// build fetches and compiles what is missing.
+// build downloads and compiles the parts of a kit that are not cached yet.
 func build(t testing.TB, v Version) (*Kit, error) {
-	home, unlock, err := place()
+	home, unlock, err := lockHome()
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +121,7 @@ func build(t testing.TB, v Version) (*Kit, error) {
 	if err := writeLogging(home); err != nil {
 		return nil, err
 	}
-	// The wildcard is Java's own; it keeps the command line short.
+	// Java expands the wildcard itself, which keeps the command line short.
 	k := &Kit{Version: v, home: home, classpath: filepath.Join(jars, "*"), small: smallJVM}
 	driver, err := k.compile()
 	if err != nil {
@@ -134,9 +131,9 @@ func build(t testing.TB, v Version) (*Kit, error) {
 	return k, k.archive(t, driver)
 }
 
-// place is where jars and classes are kept, under a lock between processes until the caller
-// ends it: go test runs the suites of several packages at once.
-func place() (home string, unlock func(), err error) {
+// lockHome returns the directory that caches jars and classes, and locks it until the caller calls unlock. The lock is needed because go test runs
+// the suites of several packages concurrently.
+func lockHome() (home string, unlock func(), err error) {
 	for _, tool := range []string{"java", "javac"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			return "", nil, fmt.Errorf("%s is not installed: install a JDK, version 17 or later", tool)
@@ -145,7 +142,7 @@ func place() (home string, unlock func(), err error) {
 	if home = os.Getenv("KVORUM_PEERS_HOME"); home == "" {
 		cache, err := os.UserCacheDir()
 		if err != nil {
-			return "", nil, fmt.Errorf("no place for the jars: set KVORUM_PEERS_HOME: %w", err)
+			return "", nil, fmt.Errorf("no cache directory for the jars, set KVORUM_PEERS_HOME: %w", err)
 		}
 		home = filepath.Join(cache, "kvorum-peers")
 	}
@@ -163,14 +160,14 @@ func place() (home string, unlock func(), err error) {
 	return home, func() { lock.Close() }, nil
 }
 
-// fetch copies the jars that a pom names of a release into the directory jars, which appears
-// when it is complete.
+// fetch downloads the dependencies that a POM lists for a release into the directory jars. The directory is created atomically when the download is
+// complete.
 func fetch(pom string, v Version, home, jars string, more ...string) error {
 	if _, err := os.Stat(jars); err == nil {
 		return nil
 	}
 	if _, err := exec.LookPath("mvn"); err != nil {
-		return errors.New("its jars are not in " + jars + " and mvn is not installed to fetch them")
+		return errors.New("jars not found in " + jars + ", and mvn is not installed to download them")
 	}
 	part, err := os.MkdirTemp(home, "part-")
 	if err != nil {
@@ -188,13 +185,13 @@ func fetch(pom string, v Version, home, jars string, more ...string) error {
 	args := append([]string{"-q", "-B", "-f", file, "-Dkafka.version=" + string(v), "dependency:copy-dependencies", "-DoutputDirectory=" + into,
 		"-DincludeScope=runtime"}, more...)
 	if out, err := exec.Command("mvn", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("mvn cannot fetch its jars: %w: %s", err, firstLine(out))
+		return fmt.Errorf("download jars with mvn: %w: %s", err, firstLine(out))
 	}
 	return os.Rename(into, jars)
 }
 
-// Jar fetches one more jar of the release, such as a plugin, and returns the directory that has it
-// alone. The test is skipped where it cannot be had.
+// Jar downloads an additional jar of the release, such as a plugin, and returns a directory that contains only that jar. The test is skipped if the
+// jar is unavailable.
 func (k *Kit) Jar(t testing.TB, artifact string) string {
 	t.Helper()
 	dir := filepath.Join(k.home, artifact+"-"+string(k.Version))
@@ -214,16 +211,16 @@ func (k *Kit) fetchJar(artifact, dir string) error {
 	out, err := exec.Command("mvn", "-q", "-B", "dependency:copy", "-Dartifact=org.apache.kafka:"+artifact+":"+string(k.Version),
 		"-DoutputDirectory="+part).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("mvn cannot fetch %s: %w: %s", artifact, err, firstLine(out))
+		return fmt.Errorf("download %s with mvn: %w: %s", artifact, err, firstLine(out))
 	}
-	if err := os.Rename(part, dir); err != nil && !errors.Is(err, fs.ErrExist) { // another process may have been sooner
+	if err := os.Rename(part, dir); err != nil && !errors.Is(err, fs.ErrExist) { // another process may have downloaded it first
 		return err
 	}
 	return nil
 }
 
-// compile compiles the Java sources of this package against the release and
-// returns the jar of the classes, named by the sources' hash.
+// compile compiles this package's Java sources against the release and returns the path of the resulting jar. The file name includes a hash of the
+// sources.
 func (k *Kit) compile() (string, error) {
 	names, err := fs.Glob(sources, "java/*.java")
 	if err != nil {
@@ -265,12 +262,12 @@ func (k *Kit) compile() (string, error) {
 	}
 	packed := filepath.Join(part, "driver.jar")
 	if out, err := exec.Command("jar", "--create", "--file", packed, "-C", into, ".").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("pack the Java client: %w: %s", err, out)
+		return "", fmt.Errorf("create the Java client jar: %w: %s", err, out)
 	}
 	return driver, os.Rename(packed, driver)
 }
 
-// rename gives a class in a source file the name that a release has for it.
+// rename replaces a class name in a source file, for a release in which the class has moved.
 func rename(file, from, to string) error {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -279,7 +276,7 @@ func rename(file, from, to string) error {
 	return os.WriteFile(file, bytes.Replace(text, []byte(from), []byte(to), 1), 0o644)
 }
 
-// major is the first number of a version.
+// major returns the major version number.
 func (v Version) major() int { return int(v[0] - '0') }
 
 func firstLine(text []byte) string {
@@ -287,7 +284,7 @@ func firstLine(text []byte) string {
 	return line
 }
 
-// The log configurations of the two generations: warnings and errors, on stderr.
+// Configurations for Log4j 1 and Log4j 2. Both write warnings and errors to stderr.
 const (
 	log4j1 = `log4j.rootLogger=WARN, stderr
 log4j.appender.stderr=org.apache.log4j.ConsoleAppender
@@ -311,11 +308,11 @@ func writeLogging(home string) error {
 	return os.WriteFile(filepath.Join(home, "log4j2.yaml"), []byte(log4j2), 0o644)
 }
 
-// smallJVM is for a test that runs many nodes: a small heap, and the first compiler
-// alone, which starts a node sooner than both do.
+// smallJVM holds the JVM options for tests that run many nodes: a small heap, and only the C1 compiler, which starts a node faster than tiered
+// compilation.
 var smallJVM = []string{"-Xms64m", "-Xmx384m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
 
-// javaArgs are the arguments of the java command for a class.
+// javaArgs returns the arguments of the java command that runs a class.
 func (k *Kit) javaArgs(class string, args ...string) []string {
 	return k.javaArgsWith(k.small, class, args...)
 }

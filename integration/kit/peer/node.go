@@ -15,54 +15,50 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// Node is one Apache Kafka server. Its fields are set before Format and Start
-// and not changed while it runs.
+// Node is an Apache Kafka server. Set its fields before calling Format and Start, and do not change them while it runs.
 type Node struct {
 	Kit       *Kit
 	ID        int32
 	ClusterID string
-	Dir       string // properties, log and data go below it
+	Dir       string // parent directory of the properties file, server log and data
 
-	// Listener is the address for clients and brokers; a node with one is a broker.
+	// Listener is the address for client and inter-broker traffic. If it is set, the node is a broker.
 	Listener string
-	// Controller is the address of the controller's listener; a node with one is a
-	// controller.
+	// Controller is the address of the controller listener. If it is set, the node is a controller.
 	Controller string
-	// Bootstrap are the controllers' addresses (controller.quorum.bootstrap.servers).
+	// Bootstrap holds the controller addresses (controller.quorum.bootstrap.servers).
 	Bootstrap []string
-	// InitialControllers is the value of --initial-controllers, id@host:port:directory
-	// by commas; "" formats a lone controller with --standalone.
+	// InitialControllers is the value of --initial-controllers, a comma-separated list of id@host:port:directory. If it is empty, a controller is
+	// formatted with --standalone.
 	InitialControllers string
-	// ReleaseVersion is the value of --release-version, "" for the release's default.
+	// ReleaseVersion is the value of --release-version, or "" for the release's default.
 	ReleaseVersion string
-	// Scram is the value of --add-scram of a controller, "" for no user.
+	// Scram is the value of --add-scram for a controller, or "" for no user.
 	Scram string
-	// ZooKeeper is the value of zookeeper.connect: the node is a broker in ZooKeeper
-	// mode (Kafka 3), which knows no formatting and none of the controllers above.
+	// ZooKeeper is the value of zookeeper.connect. If it is set, the node is a broker in ZooKeeper mode (Kafka 3), which needs no formatting and does
+	// not use the controller fields above.
 	ZooKeeper string
-	// Properties are added to server.properties and win over the defaults. With
-	// controller.quorum.voters among them the quorum is static (kraft.version 0),
-	// and neither Bootstrap nor InitialControllers is used.
+	// Properties are added to server.properties and override the defaults. If they include controller.quorum.voters, the quorum is static (kraft.version
+	// 0), and Bootstrap and InitialControllers are ignored.
 	Properties map[string]string
-	// JVM are the options of heap, compiler and collector in place of the tests'
-	// small ones: a benchmark runs a server as its own script does.
+	// JVM replaces the small heap, compiler and garbage collector options that tests use by default. Benchmarks set it to run a server with the options
+	// of Apache Kafka's start script.
 	JVM []string
-	// Options are more of the JVM.
+	// Options holds additional JVM options.
 	Options []string
-	// Wrap is the command that runs the server, before its own; empty for none.
+	// Wrap is an optional command prefix that runs the server.
 	Wrap []string
 
 	proc *process.Process
 }
 
-// readyPatience bounds the wait for a node; a JVM that shares two cores with
-// five others needs half a minute.
-const readyPatience = 4 * time.Minute
+// readyTimeout limits the wait for a node to become ready. A JVM that shares two cores with five others needs about 30 seconds.
+const readyTimeout = 4 * time.Minute
 
-// stopPatience is what a broker gets for its controlled shutdown.
-const stopPatience = 2 * time.Minute
+// stopTimeout is how long a broker may take for its controlled shutdown.
+const stopTimeout = 2 * time.Minute
 
-// String names the node in failures.
+// String returns the node's name for failure messages.
 func (n *Node) String() string {
 	kind := "broker"
 	if n.Controller != "" {
@@ -71,8 +67,8 @@ func (n *Node) String() string {
 	return fmt.Sprintf("apache-%s-%s-%d", n.Kit.Version, kind, n.ID)
 }
 
-// properties is the text of server.properties: small topics for the coordinators
-// and no waiting, as a test wants them.
+// properties returns the contents of server.properties. The defaults suit tests: few partitions for the internal topics and no initial rebalance
+// delay.
 func (n *Node) properties() string {
 	p := map[string]string{
 		"node.id":                             fmt.Sprint(n.ID),
@@ -114,8 +110,7 @@ func (n *Node) properties() string {
 	return text.String()
 }
 
-// zooKeeperMode turns the properties of a KRaft broker into those of a broker in
-// ZooKeeper mode, but for what the test has set itself.
+// zooKeeperMode converts the properties of a KRaft broker for ZooKeeper mode. It keeps the KRaft configs that the test set explicitly.
 func (n *Node) zooKeeperMode(p map[string]string) {
 	for _, key := range []string{"node.id", "process.roles", "controller.quorum.bootstrap.servers", "controller.listener.names",
 		"listener.security.protocol.map"} {
@@ -129,17 +124,17 @@ func (n *Node) zooKeeperMode(p map[string]string) {
 
 func (n *Node) static() bool { return n.Properties["controller.quorum.voters"] != "" }
 
-// DataDir is the node's only log directory, unless Properties name others.
+// DataDir returns the node's log directory, unless Properties sets log.dirs.
 func (n *Node) DataDir() string { return filepath.Join(n.Dir, "data") }
 
-// PropertiesFile is the path of the node's server.properties.
+// PropertiesFile returns the path of the node's server.properties.
 func (n *Node) PropertiesFile() string { return filepath.Join(n.Dir, "server.properties") }
 
-// LogFile is the path of what the node printed.
+// LogFile returns the path of the file that receives the node's output.
 func (n *Node) LogFile() string { return filepath.Join(n.Dir, "server.log") }
 
-// Format writes server.properties and formats the data directory with Apache's
-// own storage tool, run by d, which may be of another release.
+// Format writes server.properties and formats the data directory with Apache Kafka's storage tool. The tool runs in d, which may belong to another
+// release.
 func (n *Node) Format(ctx context.Context, t testing.TB, d *Driver) {
 	t.Helper()
 	n.Configure(t)
@@ -147,7 +142,7 @@ func (n *Node) Format(ctx context.Context, t testing.TB, d *Driver) {
 	switch {
 	case n.static():
 	case n.Controller == "":
-		args = append(args, "--no-initial-controllers") // a broker that finds its controllers by bootstrap servers
+		args = append(args, "--no-initial-controllers") // a broker discovers its controllers through the bootstrap servers
 	case n.InitialControllers == "":
 		args = append(args, "--standalone")
 	default:
@@ -165,8 +160,8 @@ func (n *Node) Format(ctx context.Context, t testing.TB, d *Driver) {
 	}
 }
 
-// Configure writes server.properties: what Format does first, and all that a
-// broker in ZooKeeper mode needs. The node takes what has changed when it starts.
+// Configure writes server.properties. It is the first step of Format, and the only step that a broker in ZooKeeper mode needs. Changes take effect at
+// the node's next start.
 func (n *Node) Configure(t testing.TB) {
 	t.Helper()
 	if err := os.MkdirAll(n.Dir, 0o755); err != nil {
@@ -177,11 +172,11 @@ func (n *Node) Configure(t testing.TB) {
 	}
 }
 
-// Start starts the server; WaitReady waits until it serves.
+// Start starts the server. Use WaitReady to wait until it serves requests.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
 	if n.proc != nil && n.proc.Running() {
-		t.Fatalf("%s runs already", n)
+		t.Fatalf("%s is already running", n)
 	}
 	jvm := n.JVM
 	if jvm == nil {
@@ -191,8 +186,7 @@ func (n *Node) Start(t testing.TB) {
 	n.proc = process.Start(t, process.Spec{Name: n.String(), Path: command[0], Log: n.LogFile(), Args: command[1:]})
 }
 
-// WaitReady waits until a broker answers a Metadata request with itself in it,
-// or a controller a DescribeQuorum request.
+// WaitReady waits until a broker lists itself in its Metadata response, or until a controller responds to DescribeQuorum.
 func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 	t.Helper()
 	WaitReady(ctx, t, n.String(), n.proc, func(ctx context.Context) error {
@@ -202,17 +196,16 @@ func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 		}
 		ids, err := Brokers(ctx, n.Listener)
 		if err == nil && !slices.Contains(ids, n.ID) {
-			err = fmt.Errorf("%s is not in its own metadata, which has the brokers %v", n, ids)
+			err = fmt.Errorf("%s is missing from its own metadata, which lists brokers %v", n, ids)
 		}
 		return err
 	})
 }
 
-// WaitReady repeats a question until it has no error. The end of the process,
-// or of the patience that a node gets, fails the test.
+// WaitReady polls ready until it returns nil. The test fails if the process exits or readyTimeout expires first.
 func WaitReady(ctx context.Context, t testing.TB, name string, p *process.Process, ready func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, readyPatience)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for {
 		err := ready(ctx)
@@ -221,28 +214,27 @@ func WaitReady(ctx context.Context, t testing.TB, name string, p *process.Proces
 		}
 		select {
 		case <-p.Done():
-			t.Fatalf("%s ended before it was ready: %v\n%s", name, p.Err(), p.Tail())
+			t.Fatalf("%s exited before it was ready: %v\n%s", name, p.Err(), p.Tail())
 		case <-ctx.Done():
-			t.Fatalf("%s is not ready after %v: %v\n%s", name, readyPatience, err, p.Tail())
+			t.Fatalf("%s is not ready after %v: %v\n%s", name, readyTimeout, err, p.Tail())
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }
 
-// Running reports whether the server's process has not ended.
+// Running reports whether the server's process is running.
 func (n *Node) Running() bool { return n.proc != nil && n.proc.Running() }
 
-// Process is the last process that Start started.
+// Process returns the most recently started process.
 func (n *Node) Process() *process.Process { return n.proc }
 
-// Kill ends the server as a crash does.
+// Kill kills the server to simulate a crash.
 func (n *Node) Kill() { n.proc.Kill() }
 
-// Stop ends the server by SIGTERM: a broker asks for a controlled shutdown. The
-// JVM's exit code for it, 143, is no error.
+// Stop stops the server with SIGTERM, which makes a broker request a controlled shutdown. The JVM's exit status for SIGTERM, 143, is not an error.
 func (n *Node) Stop(t testing.TB) {
 	t.Helper()
-	if err := n.proc.Stop(stopPatience); err != nil && !strings.Contains(err.Error(), "143") && !closedLogWhileLoading(n.proc.Tail()) {
+	if err := n.proc.Stop(stopTimeout); err != nil && !strings.Contains(err.Error(), "143") && !closedLogWhileLoading(n.proc.Tail()) {
 		t.Errorf("stop %s: %v", n, err)
 	}
 }
@@ -253,8 +245,8 @@ func closedLogWhileLoading(log string) bool {
 	return strings.Contains(log, "Unhandled fault in MetadataLoader#handleCommit") && strings.Contains(log, "java.nio.channels.ClosedChannelException")
 }
 
-// Pause stops the server's threads where they are; Resume lets them go on.
+// Pause suspends the server's process with SIGSTOP until Resume is called.
 func (n *Node) Pause() { n.proc.Signal(syscall.SIGSTOP) }
 
-// Resume ends a Pause.
+// Resume resumes a paused server.
 func (n *Node) Resume() { n.proc.Signal(syscall.SIGCONT) }

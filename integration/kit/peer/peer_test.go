@@ -10,9 +10,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestNode takes one controller and one broker of each release through a life:
-// format, start, tools and clients, pause, kill, start again, stop.
-func TestNode(t *testing.T) {
+// TestNodeLifecycle runs one controller and one broker of each release through format, start, tools and clients, pause, kill, restart and stop.
+func TestNodeLifecycle(t *testing.T) {
 	for _, version := range peer.Versions {
 		t.Run(string(version), func(t *testing.T) {
 			kit := peer.Require(t, version)
@@ -38,7 +37,7 @@ func TestNode(t *testing.T) {
 			bootstrap := peer.Args{"bootstrap": broker.Listener, "topic": "story"}
 			must(t, driver.Do(ctx, "create-topic", bootstrap, nil))
 			if err := driver.Do(ctx, "create-topic", bootstrap, nil); !peer.IsJava(err, "TopicExistsException") {
-				t.Errorf("creating a topic twice gave %v", err)
+				t.Errorf("creating a topic twice: got %v, want TopicExistsException", err)
 			}
 			must(t, driver.Do(ctx, "produce", with(bootstrap, "prefix", "a", "count", 10), nil))
 
@@ -57,7 +56,7 @@ func TestNode(t *testing.T) {
 			broker.Resume()
 			broker.Kill()
 			if broker.Running() {
-				t.Error("a killed broker says that it runs")
+				t.Error("Running returned true for a killed broker")
 			}
 			broker.Start(t)
 			broker.WaitReady(ctx, t)
@@ -72,7 +71,7 @@ func TestNode(t *testing.T) {
 	}
 }
 
-// TestToolExit proves that a tool's refusal and its words come back.
+// TestToolExit checks that the driver returns the exit status and error output of a failed tool.
 func TestToolExit(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	driver := kit.StartDriver(t)
@@ -80,10 +79,10 @@ func TestToolExit(t *testing.T) {
 		"-c", filepath.Join(t.TempDir(), "missing"))
 	must(t, err)
 	if out.Exit != 1 || !strings.Contains(out.Stderr, "NoSuchFileException") {
-		t.Errorf("formatting with a missing file gave %v", out)
+		t.Errorf("formatting with a missing file: got %v", out)
 	}
 	if _, err := driver.Tool(context.Background(), peer.Storage, "random-uuid"); err != nil {
-		t.Errorf("the driver does not go on after a refusal: %v", err)
+		t.Errorf("the driver is unusable after a tool failure: %v", err)
 	}
 }
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// StartStreams runs a program of Kafka Streams, a file of Java source, until the test ends or it
-// is stopped. The program ends with its input. There is no RocksDB: its stores are in memory.
+// StartStreams runs a Kafka Streams application from a Java source file until the test ends or the application is stopped. The application must exit
+// when its standard input is closed. RocksDB is not on the classpath, so it must use in-memory stores.
 func StartStreams(t testing.TB, v Version, program string, args ...string) *Running {
 	t.Helper()
 	Wanted(t)
@@ -15,9 +15,9 @@ func StartStreams(t testing.TB, v Version, program string, args ...string) *Runn
 	return Follow(t, func(string) {}, "java", append([]string{"-Xmx256m", "-cp", filepath.Join(jars, "*"), program}, args...)...)
 }
 
-// streamsJars is the directory of Kafka Streams' jars.
+// streamsJars returns the directory with the Kafka Streams jars, downloading them if necessary.
 func streamsJars(v Version) (string, error) {
-	home, unlock, err := place()
+	home, unlock, err := lockHome()
 	if err != nil {
 		return "", err
 	}

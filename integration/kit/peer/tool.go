@@ -11,7 +11,7 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// Tool is one of Apache's command line tools, by the name of its script.
+// Tool is an Apache Kafka command line tool, identified by the name of its script.
 type Tool string
 
 // The tools that the tests use.
@@ -49,7 +49,7 @@ const (
 	ConnectDistributed         Tool = "connect-distributed"
 )
 
-// classes are the tools' classes; where a class moved, 3.9's stands in before40.
+// classes maps each tool to its main class. If a class has moved, before40 holds its name in 3.9.
 var (
 	classes = map[Tool]string{
 		Storage:            "kafka.tools.StorageTool",
@@ -92,33 +92,32 @@ var (
 	}
 )
 
-// Output is what a tool printed and its exit code.
+// Output holds the output and exit status of a tool.
 type Output struct {
 	Stdout string `json:"stdout"`
 	Stderr string `json:"stderr"`
 	Exit   int    `json:"exit"`
 }
 
-// String prints everything, for failures.
+// String formats the complete output for failure messages.
 func (o Output) String() string {
 	return fmt.Sprintf("exit %d\nstdout:\n%s\nstderr:\n%s", o.Exit, o.Stdout, o.Stderr)
 }
 
-// class returns the class of a tool in this release.
+// class returns the main class of a tool in this release.
 func (k *Kit) class(tool Tool) string {
 	if c := before40[tool]; c != "" && k.Version.major() < 4 {
 		return c
 	}
 	c := classes[tool]
 	if c == "" {
-		panic(fmt.Sprintf("no class is known for the tool %q", tool))
+		panic(fmt.Sprintf("no main class for tool %q", tool))
 	}
 	return c
 }
 
-// Run runs a tool in a JVM of its own, as its script does; it costs one to two
-// seconds, so that a test of many steps uses Driver.Tool. The error is nil when
-// the tool ran, whatever its exit code.
+// Run runs a tool in its own JVM, as its script does. This takes one to two seconds, so tests with many steps should use Driver.Tool. The error is
+// nil if the tool ran, regardless of its exit status.
 func (k *Kit) Run(ctx context.Context, tool Tool, args ...string) (Output, error) {
 	cmd := exec.CommandContext(ctx, "java", k.javaArgs(k.class(tool), args...)...)
 	var stdout, stderr strings.Builder
@@ -135,8 +134,7 @@ func (k *Kit) Run(ctx context.Context, tool Tool, args ...string) (Output, error
 	return out, nil
 }
 
-// Start starts a tool that goes on, in a JVM of its own, which ends with the test at the latest.
-// What it prints is added to the file log.
+// Start starts a long-running tool in its own JVM, which is killed when the test ends. The tool's output is appended to the file log.
 func (k *Kit) Start(t testing.TB, name, log string, tool Tool, args ...string) *process.Process {
 	t.Helper()
 	return process.Start(t, process.Spec{Name: name, Path: "java", Log: log, Args: k.javaArgs(k.class(tool), args...)})

@@ -15,21 +15,21 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// ZooKeeper is one ZooKeeper server, of the release that Kafka 3.9 ships with.
+// ZooKeeper is a ZooKeeper server of the version that ships with Kafka 3.9.
 type ZooKeeper struct {
-	Kit     *Kit // V39: later releases have no ZooKeeper
+	Kit     *Kit // must be V39; later releases do not include ZooKeeper
 	Dir     string
-	Address string   // of clients, HOST:PORT
-	Lines   string   // more of its configuration
-	Options []string // more of its JVM
+	Address string   // client address, HOST:PORT
+	Lines   string   // additional configuration lines
+	Options []string // additional JVM options
 
 	proc *process.Process
 }
 
-// String names the server in failures.
+// String returns the server's name for failure messages.
 func (z *ZooKeeper) String() string { return "zookeeper" }
 
-// Start starts the server and waits until it serves.
+// Start starts the server and waits until it serves requests.
 func (z *ZooKeeper) Start(ctx context.Context, t testing.TB) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(z.Address)
@@ -39,8 +39,7 @@ func (z *ZooKeeper) Start(ctx context.Context, t testing.TB) {
 	if err := os.MkdirAll(z.Dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// A short tick lets a session end soon after its broker was killed; who wants a long
-	// one gets it.
+	// A short tick lets a session expire soon after its broker is killed. maxSessionTimeout still allows clients to request long sessions.
 	text := fmt.Sprintf("tickTime=500\nmaxSessionTimeout=60000\ndataDir=%s\nclientPort=%s\nclientPortAddress=%s\nadmin.enableServer=false\n"+
 		"4lw.commands.whitelist=*\nmaxClientCnxns=0\n",
 		filepath.Join(z.Dir, "data"), port, host) + z.Lines
@@ -52,12 +51,11 @@ func (z *ZooKeeper) Start(ctx context.Context, t testing.TB) {
 		Name: z.String(), Path: "java", Log: filepath.Join(z.Dir, "zookeeper.log"),
 		Args: z.Kit.javaArgsWith(slices.Concat(z.Kit.small, z.Options), "org.apache.zookeeper.server.quorum.QuorumPeerMain", file),
 	})
-	WaitReady(ctx, t, z.String(), z.proc, z.ask)
+	WaitReady(ctx, t, z.String(), z.proc, z.checkReady)
 }
 
-// ask sends ZooKeeper's four letters "srvr"; it tells its mode when it serves, and
-// that it does not serve before.
-func (z *ZooKeeper) ask(ctx context.Context) error {
+// checkReady sends the four-letter command "srvr". ZooKeeper includes its mode in the response only if it is serving requests.
+func (z *ZooKeeper) checkReady(ctx context.Context) error {
 	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", z.Address)
 	if err != nil {
 		return err
@@ -69,17 +67,17 @@ func (z *ZooKeeper) ask(ctx context.Context) error {
 	if _, err := io.WriteString(conn, "srvr"); err != nil {
 		return err
 	}
-	answer, err := io.ReadAll(io.LimitReader(conn, 4096))
-	if err == nil && !strings.Contains(string(answer), "Mode: ") {
-		err = fmt.Errorf("it answers %q", answer)
+	response, err := io.ReadAll(io.LimitReader(conn, 4096))
+	if err == nil && !strings.Contains(string(response), "Mode: ") {
+		err = fmt.Errorf("unexpected srvr response %q", response)
 	}
 	return err
 }
 
-// Stop ends the server by SIGTERM.
+// Stop stops the server with SIGTERM.
 func (z *ZooKeeper) Stop(t testing.TB) {
 	t.Helper()
-	if err := z.proc.Stop(stopPatience); err != nil && !strings.Contains(err.Error(), "143") {
+	if err := z.proc.Stop(stopTimeout); err != nil && !strings.Contains(err.Error(), "143") {
 		t.Errorf("stop %s: %v", z, err)
 	}
 }

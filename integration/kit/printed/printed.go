@@ -1,6 +1,5 @@
-// Package printed makes what Apache's tools print comparable between two runs and
-// two clusters: ids, ports, epochs, offsets of the metadata log and times differ
-// from run to run and are replaced by what they are.
+// Package printed normalizes the output of Apache Kafka's tools so that it can be compared across runs and clusters. It replaces values that differ
+// between runs, such as IDs, ports, epochs, metadata log offsets and times, with placeholders.
 package printed
 
 import (
@@ -10,7 +9,7 @@ import (
 	"strings"
 )
 
-// replacement is one thing that differs between two runs.
+// replacement is a pattern that differs between runs, and its placeholder.
 type replacement struct {
 	what *regexp.Regexp
 	with string
@@ -22,19 +21,18 @@ var replacements = []replacement{
 	{regexp.MustCompile(`(LeaderEpoch|HighWatermark|MaxFollowerLag|MaxFollowerLagTimeMs):(\s+)-?\d+`), "$1: <n>"},
 	{regexp.MustCompile(`LeaderId:\s+[123]\b`), "LeaderId: <controller>"},
 	{regexp.MustCompile(`\bEpoch: \d+`), "Epoch: <n>"},
-	// 22 characters of URL-safe base64 that stand alone: Kafka's text form of an id.
+	// A standalone word of 22 URL-safe base64 characters is Kafka's text form of a UUID.
 	{regexp.MustCompile(`(^|[^A-Za-z0-9_-])[A-Za-z0-9_][A-Za-z0-9_-]{21}($|[^A-Za-z0-9_-])`), "$1<id>$2"},
 	{regexp.MustCompile(`Local controller [123]\b`), "Local controller <controller>"},
-	// Where a tool's exception went through the tool is the release's own business.
+	// Stack traces differ between releases.
 	{regexp.MustCompile(`(?m)^\s+(at .*|\.\.\. \d+ more)\n?`), ""},
 	{regexp.MustCompile(`"[^"]*/data"`), `"<path>"`},
-	// Options of a Java set, in another order in each process.
+	// These options come from a Java Set, whose order differs between processes.
 	{regexp.MustCompile(`\[\[bootstrap-server\], \[config\]\]`), "[[config], [bootstrap-server]]"},
 	{regexp.MustCompile(`(?m)[ \t]+$`), ""},
 }
 
-// unordered are lists that come in any order: the in-sync replicas, which a
-// broker proposes in an order of its own, and the observers of the quorum.
+// unordered matches lists whose order is arbitrary: the ISR, which a broker proposes in any order, and the quorum's observers.
 var unordered = []struct {
 	list, separator *regexp.Regexp
 	join            string
@@ -43,16 +41,16 @@ var unordered = []struct {
 	{regexp.MustCompile(`CurrentObservers: +\[.*\]`), regexp.MustCompile(`, (?:\{)`), ", {"},
 }
 
-// valid is a list of words that a Java Set has in another order in each process.
+// valid matches a list of words from a Java Set, whose order differs between processes.
 var valid = regexp.MustCompile(`Valid (?:states|types) are: [A-Za-z, ]+[A-Za-z]`)
 
-// Normalise replaces what differs between two runs of one step.
+// Normalise replaces the parts of a tool's output that differ between runs.
 func Normalise(text string) string {
 	for _, u := range unordered {
 		text = u.list.ReplaceAllStringFunc(text, func(list string) string {
 			open := strings.IndexAny(list, "0123456789{")
 			if open < 0 {
-				return list // an empty one
+				return list // empty list
 			}
 			head, body, tail := list[:open], list[open:], ""
 			if strings.HasSuffix(body, "]") {
@@ -75,12 +73,11 @@ func Normalise(text string) string {
 	return text
 }
 
-// voterRow is a line of metadata-quorum's table about a controller; which one
-// leads, and the offsets and times of all, are chance.
+// voterRow matches a row of the metadata-quorum replication table. The leader, offsets and times vary between runs.
 var voterRow = regexp.MustCompile(`^\d+ \S+ -?\d+ -?\d+ -?\d+ -?\d+ (\w+)$`)
 
-// Replication makes the table of `metadata-quorum describe --replication`
-// comparable: columns by one space, numbers replaced, rows sorted.
+// Replication normalizes the table of `metadata-quorum describe --replication`. It separates columns with one space, replaces numbers with
+// placeholders and sorts the rows.
 func Replication(table string) string {
 	lines := strings.Split(strings.TrimSpace(table), "\n")
 	for i, line := range lines {
@@ -98,17 +95,16 @@ func Replication(table string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// Sorted sorts the lines of an output whose order is chance.
+// Sorted sorts the lines of an output whose order is arbitrary.
 func Sorted(text string) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	slices.Sort(lines)
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// Resources makes what the acls tool prints comparable: the resources sorted, and
-// the entries of each; blanks, which differ between the releases, are gone. After
-// adding, the tool lists what a broker knows, which on Apache's controllers may
-// not have the addition yet: that list is left out.
+// Resources normalizes the output of the acls tool. It sorts the resources and their ACLs, and removes whitespace, which differs between releases.
+// After adding ACLs, the tool lists the ACLs that a broker knows. With Apache Kafka controllers, that list may not include the new ACLs yet, so it is
+// omitted.
 func Resources(text string) string {
 	var blocks []string
 	for line := range strings.Lines(text) {
@@ -134,8 +130,7 @@ func Resources(text string) string {
 	return strings.Join(blocks, "\n") + "\n"
 }
 
-// Difference shows the lines that only one of two texts has, after the name of
-// the section.
+// Difference returns the section name, which is the first line of got, followed by the lines that appear in only one of the two texts.
 func Difference(want, got string) string {
 	w, g := strings.Split(want, "\n"), strings.Split(got, "\n")
 	var out strings.Builder
@@ -151,7 +146,7 @@ func Difference(want, got string) string {
 		}
 	}
 	if strings.Count(out.String(), "\n") == 1 {
-		fmt.Fprintf(&out, "the same lines in another order or number: want\n%s\ngot\n%s\n", want, got)
+		fmt.Fprintf(&out, "the lines differ only in order or count: want\n%s\ngot\n%s\n", want, got)
 	}
 	return out.String()
 }

@@ -2,8 +2,7 @@ package process
 
 import "syscall"
 
-// ownGroup gives the child a process group, and the kernel the order to kill it
-// when the thread that started it ends.
+// ownGroup puts the child in its own process group and makes the kernel kill it when the thread that started it exits.
 func ownGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }

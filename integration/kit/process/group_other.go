@@ -4,5 +4,5 @@ package process
 
 import "syscall"
 
-// ownGroup gives the child a process group; only Linux can tie its life to ours.
+// ownGroup puts the child in its own process group. Only Linux can also kill the child when its parent exits.
 func ownGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

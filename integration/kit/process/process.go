@@ -1,6 +1,5 @@
-// Package process runs a child process for a test: its output goes to a file,
-// whose tail is printed when the test fails, signals reach its whole group, and
-// it cannot outlive the test, nor the test binary when that dies.
+// Package process runs a child process for a test. The child's output goes to a file, whose tail is logged if the test fails. Signals are sent to its
+// whole process group. The child is killed when the test ends or the test binary dies.
 package process
 
 import (
@@ -16,35 +15,32 @@ import (
 	"time"
 )
 
-// tailBytes is how much of a log a failing test prints: of six nodes, their logs must
-// not bury what the test itself says.
+// tailBytes is how much of a log a failed test prints. It is small so that the logs of six nodes do not bury the test's own output.
 const tailBytes = 3 << 10
 
-// Spec says what to run.
+// Spec describes a process to run.
 type Spec struct {
-	Name string   // how failures call it
-	Path string   // the program
-	Args []string // without the program's name
-	Env  []string // added to the test's own environment
-	Dir  string   // the working directory; empty for the test's own
-	Log  string   // file that gets stdout and stderr, appended to
+	Name string   // name in failure messages
+	Path string   // path of the program
+	Args []string // arguments, excluding the program name
+	Env  []string // added to the test's environment
+	Dir  string   // working directory; empty for the test's
+	Log  string   // file to which stdout and stderr are appended
 }
 
-// Process is a running or ended child.
+// Process is a running or exited child process.
 type Process struct {
 	name string
 	log  string
 	pid  int
 	done chan struct{}
-	err  error // how it ended; read after done
+	err  error // result of Wait; read only after done is closed
 }
 
-// printed are the logs that failed tests have printed: the processes that a test
-// starts one after the other on one log print it once.
+// printed is the set of logs that failed tests have already printed, so that a log shared by successive processes is printed only once.
 var printed sync.Map
 
-// Start starts a process. When the test ends, what still runs is killed, and a
-// failed test prints the end of the log.
+// Start starts a process. When the test ends, the process is killed if it is still running, and the tail of its log is printed if the test failed.
 func Start(t testing.TB, s Spec) *Process {
 	t.Helper()
 	p, err := start(s)
@@ -57,14 +53,14 @@ func Start(t testing.TB, s Spec) *Process {
 			return
 		}
 		if _, seen := printed.LoadOrStore(p.log, true); !seen {
-			t.Logf("the end of %s of %s:\n%s", filepath.Base(p.log), p.name, p.Tail())
+			t.Logf("tail of %s from %s:\n%s", filepath.Base(p.log), p.name, p.Tail())
 		}
 	})
 	return p
 }
 
-// start runs the child from a goroutine of its own that keeps its operating
-// system thread: the kernel sends the parent-death signal when that thread ends.
+// start runs the child from a dedicated goroutine that is locked to its OS thread, because the kernel sends the parent-death signal when that thread
+// exits.
 func start(s Spec) (*Process, error) {
 	log, err := os.OpenFile(s.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -92,10 +88,10 @@ func start(s Spec) (*Process, error) {
 	return p, <-started
 }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Running reports whether the process has not ended yet.
+// Running reports whether the process is still running.
 func (p *Process) Running() bool {
 	select {
 	case <-p.done:
@@ -105,40 +101,39 @@ func (p *Process) Running() bool {
 	}
 }
 
-// PID returns the process id, of use while the process runs.
+// PID returns the process ID, which is valid only while the process runs.
 func (p *Process) PID() int { return p.pid }
 
 // Log returns the path of the log.
 func (p *Process) Log() string { return p.log }
 
-// Signal sends a signal to the process and all that it started. A process that
-// has ended gets nothing.
+// Signal sends a signal to the process group. It does nothing if the process has exited.
 func (p *Process) Signal(s syscall.Signal) {
 	if p.Running() {
-		_ = syscall.Kill(-p.pid, s) // it may end just now; then there is nobody to tell
+		_ = syscall.Kill(-p.pid, s) // the process may have just exited
 	}
 }
 
-// Kill ends the process as a crash does and waits for its end.
+// Kill kills the process with SIGKILL and waits for it to exit.
 func (p *Process) Kill() {
 	p.Signal(syscall.SIGKILL)
 	<-p.done
 }
 
-// Stop asks the process to end, waits at most patience and then kills it. The
-// error says how it ended: nil for exit code 0.
-func (p *Process) Stop(patience time.Duration) error {
+// Stop sends SIGTERM and waits for the process to exit. If the timeout expires, Stop kills the process. It returns nil if the process exited with
+// status 0.
+func (p *Process) Stop(timeout time.Duration) error {
 	p.Signal(syscall.SIGTERM)
 	select {
 	case <-p.done:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		p.Kill()
-		return fmt.Errorf("%s did not end within %v of SIGTERM and was killed", p.name, patience)
+		return fmt.Errorf("%s did not exit within %v of SIGTERM and was killed", p.name, timeout)
 	}
 	return p.Err()
 }
 
-// Err returns how an ended process ended, nil for exit code 0. It waits for the end.
+// Err waits for the process to exit and returns its exit error, or nil for exit status 0.
 func (p *Process) Err() error {
 	<-p.done
 	if p.err != nil {
@@ -147,7 +142,7 @@ func (p *Process) Err() error {
 	return nil
 }
 
-// Tail returns the end of the log, from a whole line on.
+// Tail returns the end of the log, starting at a line boundary.
 func (p *Process) Tail() string {
 	f, err := os.Open(p.log)
 	if err != nil {
@@ -168,8 +163,7 @@ func (p *Process) Tail() string {
 	return string(text)
 }
 
-// ResidentBytes returns the resident memory of a running process, 0 where the
-// system does not say.
+// ResidentBytes returns the RSS of a running process, or 0 if the system does not report it.
 func (p *Process) ResidentBytes() int64 {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", p.pid))
 	if err != nil {

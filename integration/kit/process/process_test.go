@@ -19,29 +19,29 @@ func shell(t *testing.T, script string) *process.Process {
 
 func TestExitCodes(t *testing.T) {
 	if err := shell(t, "exit 0").Err(); err != nil {
-		t.Errorf("exit 0 gave %v", err)
+		t.Errorf("exit 0: got %v, want nil", err)
 	}
 	if err := shell(t, "exit 3").Err(); err == nil || !strings.Contains(err.Error(), "exit status 3") {
-		t.Errorf("exit 3 gave %v", err)
+		t.Errorf("exit 3: got %v, want exit status 3", err)
 	}
-	willing := shell(t, "trap 'exit 0' TERM; echo ready; while :; do sleep 0.01; done")
-	for !strings.Contains(willing.Tail(), "ready") {
-		time.Sleep(time.Millisecond) // until the trap is set
+	graceful := shell(t, "trap 'exit 0' TERM; echo ready; while :; do sleep 0.01; done")
+	for !strings.Contains(graceful.Tail(), "ready") {
+		time.Sleep(time.Millisecond) // wait until the trap is set
 	}
-	if err := willing.Stop(time.Minute); err != nil {
-		t.Errorf("a process that ends on SIGTERM gave %v", err)
+	if err := graceful.Stop(time.Minute); err != nil {
+		t.Errorf("clean exit on SIGTERM: got %v, want nil", err)
 	}
 }
 
-// TestKillReachesTheGroup kills a shell and proves that its child died with it.
+// TestKillReachesTheGroup kills a shell and checks that its child is killed as well.
 func TestKillReachesTheGroup(t *testing.T) {
 	p := shell(t, "sleep 600 & echo $!; wait")
 	var child int
 	for child == 0 {
-		_, _ = fmt.Sscan(p.Tail(), &child) // until the shell has printed it
+		_, _ = fmt.Sscan(p.Tail(), &child) // retry until the shell has printed the PID
 	}
 	p.Kill()
-	// The orphan is reaped by init some time after its death; until then it is a zombie.
+	// The killed child remains a zombie until init reaps it.
 	for {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", child))
 		if err != nil || strings.Contains(string(text), ") Z ") {
@@ -50,9 +50,9 @@ func TestKillReachesTheGroup(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	if p.Running() {
-		t.Error("a killed process says that it runs")
+		t.Error("Running returned true for a killed process")
 	}
-	p.Signal(syscall.SIGKILL) // nobody is there any more
+	p.Signal(syscall.SIGKILL) // signaling an exited process is a no-op
 }
 
 func TestTailBeginsWithAWholeLine(t *testing.T) {
@@ -62,6 +62,6 @@ func TestTailBeginsWithAWholeLine(t *testing.T) {
 	}
 	tail := p.Tail()
 	if !strings.HasPrefix(tail, "line ") || !strings.HasSuffix(tail, "line 1999\n") {
-		t.Errorf("tail is %.40q ... %q", tail, tail[len(tail)-20:])
+		t.Errorf("unexpected tail %.40q ... %q", tail, tail[len(tail)-20:])
 	}
 }

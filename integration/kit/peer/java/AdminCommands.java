@@ -23,12 +23,12 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.TopicPartitionInfo;
 import org.apache.kafka.common.config.ConfigResource;
 
-/** The Java Admin client by commands. Each names its bootstrap servers; one client is kept for each. */
+/** Driver commands for the Java Admin client. Each command specifies its bootstrap servers, and one client is cached per value. */
 final class AdminCommands {
     private static final Map<String, Boolean> DONE = Map.of("done", true);
     private final Map<String, Admin> admins = new ConcurrentHashMap<>();
 
-    /** Runs one command; null when there is none of that name. */
+    /** Runs a command. Returns null if the command is unknown. */
     Object execute(String op, JsonNode c) throws Exception {
         switch (op) {
             case "create-topic": return createTopic(c);
@@ -99,7 +99,7 @@ final class AdminCommands {
         return DONE;
     }
 
-    /** The keys that are set away from their default, and each one's source. */
+    /** Returns the dynamic configs of a resource, with their values and sources. */
     private Object describeConfig(JsonNode c) throws Exception {
         Map<String, Object> set = new TreeMap<>();
         for (ConfigEntry e : admin(c).describeConfigs(List.of(resource(c))).all().get().get(resource(c)).entries()) {
@@ -112,7 +112,7 @@ final class AdminCommands {
         return new TopicPartition(text(c, "topic"), c.get("partition").asInt());
     }
 
-    /** Begins a reassignment to "replicas", or cancels one when they are missing. */
+    /** Starts a reassignment to "replicas", or cancels the reassignment if "replicas" is missing. */
     private Object reassign(JsonNode c) throws Exception {
         Optional<NewPartitionReassignment> to = c.has("replicas") ? Optional.of(new NewPartitionReassignment(ints(c.get("replicas")))) : Optional.empty();
         admin(c).alterPartitionReassignments(Map.of(partition(c), to)).all().get();
@@ -126,7 +126,7 @@ final class AdminCommands {
         return Map.of("reassignments", rows);
     }
 
-    /** Elects a leader of one partition; the error of that partition is the error of the command. */
+    /** Runs a leader election for one partition. The command fails with the partition's error, if any. */
     private Object elect(JsonNode c) throws Exception {
         var outcome = admin(c).electLeaders(ElectionType.valueOf(text(c, "election").toUpperCase()), Set.of(partition(c))).partitions().get();
         for (Optional<Throwable> error : outcome.values()) if (error.isPresent()) throw new java.util.concurrent.ExecutionException(error.get());

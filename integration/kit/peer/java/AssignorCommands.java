@@ -20,15 +20,15 @@ import org.apache.kafka.coordinator.group.api.assignor.SubscriptionType;
 import org.apache.kafka.coordinator.group.assignor.RangeAssignor;
 import org.apache.kafka.coordinator.group.assignor.UniformAssignor;
 
-/** The assignors of Apache's coordinator by commands. They walk over members, topics and partitions in the order of the command. */
+/** Driver commands for Apache Kafka's server-side assignors. Members, topics and partitions are iterated in the order given in the command. */
 final class AssignorCommands {
 
-    /** Runs one command; null when there is none of that name. */
+    /** Runs a command. Returns null if the command is unknown. */
     Object execute(String op, JsonNode c) {
         return op.equals("assign") ? assign(c) : null;
     }
 
-    /** What "assignor" gives to each of "members", by topic; "counts" has the partitions of the topics. */
+    /** Returns the assignment that "assignor" computes for each of "members", by topic. "counts" holds the partition count of each topic. */
     private static Map<String, Map<String, Set<Integer>>> assign(JsonNode c) {
         ConsumerGroupPartitionAssignor assignor = c.path("assignor").asText().equals("range") ? new RangeAssignor() : new UniformAssignor();
         Map<Uuid, Integer> counts = new HashMap<>();
@@ -42,7 +42,7 @@ final class AssignorCommands {
         return assigned;
     }
 
-    /** The topics. */
+    /** Describes the subscribed topics to the assignor. */
     private static final class Topics implements SubscribedTopicDescriber {
         private final Map<Uuid, Integer> counts;
 
@@ -59,7 +59,7 @@ final class AssignorCommands {
         }
     }
 
-    /** A member: what it reads, and what it was assigned before. */
+    /** A member's subscription and previous assignment. */
     private static final class Member implements MemberSubscription, MemberAssignment {
         private final String instance;
         private final Set<Uuid> topics = new LinkedHashSet<>();
@@ -92,7 +92,7 @@ final class AssignorCommands {
         }
     }
 
-    /** The group. Methods that not all releases ask for have no annotation. */
+    /** Describes the group to the assignor. Methods that exist only in some releases have no @Override annotation. */
     private static final class Group implements GroupSpec {
         private final Map<String, Member> members = new LinkedHashMap<>();
         private final Map<Uuid, Set<Integer>> taken = new HashMap<>();

@@ -13,10 +13,10 @@ import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The Java producer and consumer by commands. */
+/** Driver commands for the Java producer and consumer. */
 final class ClientCommands {
 
-    /** Runs one command; null when there is none of that name. */
+    /** Runs a command. Returns null if the command is unknown. */
     Object execute(String op, JsonNode c) throws Exception {
         switch (op) {
             case "produce": return produce(c);
@@ -33,8 +33,8 @@ final class ClientCommands {
     }
 
     /**
-     * Produces "count" records "prefix-0", "prefix-1", ... with acks=all and "pause" ms after each, in a transaction when the properties name a
-     * transactional id.
+     * Produces "count" records "prefix-0", "prefix-1", ... with acks=all, sleeping "pause" ms after each. Uses a transaction if the properties
+     * include a transactional ID.
      */
     private Object produce(JsonNode c) throws Exception {
         Properties p = properties(c);
@@ -59,7 +59,7 @@ final class ClientCommands {
         return Map.of("offsets", offsets);
     }
 
-    /** Consumes as a member of "group" from the beginning until "count" records are there, commits, and returns their values. */
+    /** Consumes "count" records from the beginning as a member of "group", commits the offsets, and returns the values. */
     private Object consume(JsonNode c) {
         Properties p = properties(c);
         p.put("group.id", AdminCommands.text(c, "group"));

@@ -8,8 +8,8 @@ import java.nio.charset.StandardCharsets;
 import java.util.concurrent.ExecutionException;
 
 /**
- * Apache Kafka's clients and tools in one JVM, driven by a test: one JSON command a line on stdin, one JSON reply a line on stdout.
- * A command has an id, which its reply repeats; commands run at the same time, except tools, which share System.out.
+ * Runs Apache Kafka's clients and tools in one JVM for a test. It reads one JSON command per line on stdin and writes one JSON reply per line on stdout.
+ * Each reply carries the ID of its command. Commands run concurrently, except for tools, which share System.out.
  */
 public final class Driver {
     static final ObjectMapper JSON = new ObjectMapper();

@@ -12,30 +12,30 @@ import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.apache.kafka.common.utils.Exit;
 
-/** Runs the main method of Apache's command line tools and keeps what it prints and its exit code. */
+/** Runs the main method of an Apache Kafka command line tool and captures its output and exit status. */
 final class Tools {
     private Integer exitCode;
     private volatile Runnable onExit; // set while a tool runs
-    private final List<Runnable> hooks = new CopyOnWriteArrayList<>(); // what a tool does when its JVM ends: close its clients, print its last words
+    private final List<Runnable> hooks = new CopyOnWriteArrayList<>(); // the tool's shutdown hooks, which close clients and print final output
 
-    /** Ends a tool where it would have ended the JVM. */
+    /** Thrown to stop a tool at the point where it would have exited the JVM. */
     @SuppressWarnings("serial")
     private static final class Ended extends Error {
         private static final String MESSAGE = "the tool has ended";
         Ended() { super(MESSAGE, null, false, false); }
 
-        /** Takes away what a tool printed when it caught this on its way out. */
+        /** Removes the text that a tool prints if it catches this error while exiting. */
         static String removed(String text) {
             return text.replace(Ended.class.getName() + ": " + MESSAGE + "\n", "").replace(MESSAGE + "\n", "");
         }
     }
 
     Tools() {
-        org.slf4j.LoggerFactory.getLogger(Tools.class); // binds the logs to the JVM's own stderr before a tool's is in its place
+        org.slf4j.LoggerFactory.getLogger(Tools.class); // binds logging to the JVM's real stderr before it is redirected for a tool
         Exit.setExitProcedure(this::exit);
         Exit.setHaltProcedure(this::exit);
         Exit.setShutdownHookAdder((name, hook) -> hooks.add(hook));
-        // A few tools leave by System.exit itself when they cannot parse their arguments: then at least their words come out.
+        // Some tools call System.exit directly if they cannot parse their arguments. This hook prints their captured output in that case.
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             Runnable words = onExit;
             if (words != null) words.run();
@@ -43,7 +43,7 @@ final class Tools {
     }
 
     private void exit(int code, String message) {
-        if (exitCode == null) { // a tool may catch Ended and exit again: the first code is the one a shell would have seen
+        if (exitCode == null) { // a tool may catch Ended and exit again; a shell would have seen the first status
             exitCode = code;
             if (message != null) System.err.println(message);
         }
@@ -78,7 +78,7 @@ final class Tools {
         System.setIn(new ByteArrayInputStream(c.path("stdin").asText("").getBytes(StandardCharsets.UTF_8)));
         try {
             Method main = Class.forName(c.get("class").asText()).getMethod("main", String[].class);
-            // Scala keeps the System.out of its first use; the tools that are written in it need to be told.
+            // Scala caches System.out on first use, so the output of tools written in Scala must be redirected separately.
             scala.Console.withOut(System.out, () -> scala.Console.withErr(System.err, () -> invoke(main, args)));
         } finally {
             onExit = null;

@@ -15,17 +15,17 @@ import org.apache.kafka.common.errors.ProducerFencedException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The Java producer's transactions by commands. */
+/** Driver commands for transactions with the Java producer. */
 final class TransactionCommands {
 
-    /** Runs one command; null when there is none of that name. */
+    /** Runs a command. Returns null if the command is unknown. */
     Object execute(String op, JsonNode c) {
         return op.equals("copy") ? copy(c) : null;
     }
 
     /**
-     * Copies "count" records of "topic" to "to" as a member of "group", by transactions of the "transactionalId" with some records and their offsets each.
-     * Every third one is aborted, and done again. What fails on the way is aborted, too, as applications are told to do.
+     * Copies "count" records from "topic" to "to" as a member of "group". Each transaction of "transactionalId" writes some records and their offsets.
+     * Every third transaction is aborted and retried. A failed transaction is also aborted, as the producer's documentation recommends.
      */
     private static Map<String, Integer> copy(JsonNode c) {
         String servers = AdminCommands.text(c, "bootstrap");
@@ -53,7 +53,7 @@ final class TransactionCommands {
                     }
                     aborted++;
                 } catch (ProducerFencedException e) {
-                    throw e; // nobody else has the id
+                    throw e; // unexpected, because no other producer uses the transactional ID
                 } catch (KafkaException e) {
                     failed++;
                 }
@@ -70,7 +70,7 @@ final class TransactionCommands {
         return positions;
     }
 
-    /** Reads what was read and not committed again. */
+    /** Seeks back to the committed offsets, so that uncommitted records are consumed again. */
     private static void rewind(KafkaConsumer<String, String> consumer) {
         Map<TopicPartition, OffsetAndMetadata> committed = consumer.committed(consumer.assignment());
         for (TopicPartition tp : consumer.assignment()) {

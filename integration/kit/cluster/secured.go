@@ -18,29 +18,28 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// Closed is a cluster in which every connection has TLS and a login by SCRAM: those of clients,
-// of brokers and of controllers. Its nodes are of either make.
+// Closed configures a secured cluster, in which all client, broker and controller connections use TLS and SCRAM authentication. It works for both
+// kvorum and Apache Kafka nodes.
 type Closed struct {
 	Authority *testcert.Authority
-	// Keys is the file with the key pair that all nodes show, Trusted that with the authority.
+	// Keys is the path of the key pair that all nodes present. Trusted is the path of the CA certificate.
 	Keys, Trusted string
-	// TLS is a client's, which has a certificate of its own.
+	// TLS is the client TLS config. It includes a client certificate.
 	TLS *tls.Config
 
-	hosts []net.IP // of the nodes, beside 127.0.0.1
+	hosts []net.IP // node addresses other than 127.0.0.1
 }
 
-// ClosedUser and ClosedPassword are those of every node and client.
+// ClosedUser and ClosedPassword are the credentials of every node and client.
 const (
 	ClosedUser     = "node"
 	ClosedPassword = "planted-and-in-no-log"
 )
 
-// closedLife is how long a certificate of these tests lasts: more than the longest of them.
-const closedLife = 24 * time.Hour
+// certificateLifetime is the validity period of test certificates. It exceeds the duration of the longest test.
+const certificateLifetime = 24 * time.Hour
 
-// NewClosed makes the authority and the first key pair, called "first". Hosts are the addresses of
-// nodes that are not on 127.0.0.1.
+// NewClosed creates the CA and the initial key pair, with the common name "first". hosts lists the node addresses other than 127.0.0.1.
 func NewClosed(t testing.TB, hosts ...string) *Closed {
 	t.Helper()
 	dir := t.TempDir()
@@ -48,7 +47,7 @@ func NewClosed(t testing.TB, hosts ...string) *Closed {
 	for _, host := range hosts {
 		c.hosts = append(c.hosts, net.ParseIP(host))
 	}
-	client := c.Authority.Issue(t, pkix.Name{CommonName: "client"}, closedLife)
+	client := c.Authority.Issue(t, pkix.Name{CommonName: "client"}, certificateLifetime)
 	c.TLS = &tls.Config{RootCAs: c.Authority.Pool(), Certificates: []tls.Certificate{client}, MinVersion: tls.VersionTLS12}
 	if err := os.WriteFile(c.Trusted, c.Authority.PEM(), 0o600); err != nil {
 		t.Fatal(err)
@@ -57,18 +56,18 @@ func NewClosed(t testing.TB, hosts ...string) *Closed {
 	return c
 }
 
-// Renew gives every node another key pair, which is called name, and returns its certificate.
+// Renew replaces the nodes' key pair with a new one that has the given common name, and returns its certificate.
 func (c *Closed) Renew(t testing.TB, name string) *x509.Certificate {
 	t.Helper()
-	pair := c.Authority.Issue(t, pkix.Name{CommonName: name}, closedLife, c.hosts...)
+	pair := c.Authority.Issue(t, pkix.Name{CommonName: name}, certificateLifetime, c.hosts...)
 	if err := os.WriteFile(c.Keys, testcert.PEM(t, pair), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return pair.Leaf
 }
 
-// Properties are those of every node. The listener PLAINTEXT, which the nodes of this package
-// have for brokers and clients, speaks SASL_SSL in spite of its name.
+// Properties returns the security configs for every node. Despite its name, the PLAINTEXT listener, which this package uses for client and
+// inter-broker traffic, uses SASL_SSL.
 func (c *Closed) Properties() map[string]string {
 	const mechanism = "SCRAM-SHA-512"
 	login := fmt.Sprintf("org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;", ClosedUser, ClosedPassword)
@@ -78,18 +77,18 @@ func (c *Closed) Properties() map[string]string {
 		"ssl.truststore.type": "PEM", "ssl.truststore.location": c.Trusted,
 		"sasl.enabled.mechanisms": mechanism, "sasl.mechanism.inter.broker.protocol": mechanism, "sasl.mechanism.controller.protocol": mechanism,
 		"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:" + ClosedUser,
-		"connections.max.reauth.ms":                               "5000", // everybody has to log in again and again
+		"connections.max.reauth.ms":                               "5000", // forces frequent reauthentication
 		"listener.name.plaintext.scram-sha-512.sasl.jaas.config":  login,
 		"listener.name.controller.scram-sha-512.sasl.jaas.config": login,
 	}
 }
 
-// Scram is what --add-scram makes the user of.
+// Scram returns the --add-scram argument that creates the user.
 func (*Closed) Scram() string {
 	return fmt.Sprintf("SCRAM-SHA-512=[name=%s,password=%s]", ClosedUser, ClosedPassword)
 }
 
-// Client is how a client gets in.
+// Client returns the TLS and SASL options for a client.
 func (c *Closed) Client() []kgo.Opt {
 	return []kgo.Opt{
 		kgo.DialTLSConfig(c.TLS),

@@ -13,40 +13,39 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// askPatience bounds one question to one server.
-const askPatience = 5 * time.Second
+// requestTimeout limits one request to one server.
+const requestTimeout = 5 * time.Second
 
 type optionsKey struct{}
 
-// Entering returns a context in which Ask connects by more options, as closed clusters want it.
+// Entering returns a context that makes Ask connect with additional options, such as TLS and SASL for a secured cluster.
 func Entering(ctx context.Context, options ...kgo.Opt) context.Context {
 	return context.WithValue(ctx, optionsKey{}, options)
 }
 
-// Entry are the options that Entering was given, none for an open cluster.
+// Entry returns the options passed to Entering, or nil for an unsecured cluster.
 func Entry(ctx context.Context) []kgo.Opt {
 	options, _ := ctx.Value(optionsKey{}).([]kgo.Opt)
 	return options
 }
 
-// Ask connects to one server, of any make, and asks once.
-func Ask(ctx context.Context, address string, question func(context.Context, *kgo.Broker) error) error {
+// Ask connects to one kvorum or Apache Kafka server and calls request once.
+func Ask(ctx context.Context, address string, request func(context.Context, *kgo.Broker) error) error {
 	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(address)}, Entry(ctx)...)...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return question(ctx, client.SeedBrokers()[0])
+	return request(ctx, client.SeedBrokers()[0])
 }
 
-// Brokers returns the ids of the brokers that are in a broker's metadata: those
-// that it knows to be unfenced.
+// Brokers returns the broker IDs in a broker's metadata, which are the brokers that it knows to be unfenced.
 func Brokers(ctx context.Context, address string) (ids []int32, err error) {
 	err = Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{} // none
+		req.Topics = []kmsg.MetadataRequestTopic{} // no topics
 		resp, err := req.RequestWith(ctx, b)
 		if err != nil {
 			return err
@@ -59,8 +58,8 @@ func Brokers(ctx context.Context, address string) (ids []int32, err error) {
 	return ids, err
 }
 
-// DescribeQuorum asks a server, of any make, about the quorum and returns the
-// error of the answer and that of its partition, nil for none.
+// DescribeQuorum sends a DescribeQuorum request to a kvorum or Apache Kafka server. It returns the top-level error and the partition error of the
+// response, each nil on success.
 func DescribeQuorum(ctx context.Context, address string) (top, partition, err error) {
 	err = Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrDescribeQuorumRequest()
@@ -74,7 +73,7 @@ func DescribeQuorum(ctx context.Context, address string) (top, partition, err er
 		}
 		top = kerr.ErrorForCode(resp.ErrorCode)
 		if top == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-			return fmt.Errorf("the answer about the quorum has %d topics", len(resp.Topics))
+			return fmt.Errorf("the DescribeQuorum response has %d topics", len(resp.Topics))
 		}
 		if top == nil {
 			partition = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
@@ -84,16 +83,16 @@ func DescribeQuorum(ctx context.Context, address string) (top, partition, err er
 	return top, partition, err
 }
 
-// Leads asks a controller, of any make, whether it is the active one. A follower
-// answers too: with an error that says so, which is no error of Leads.
+// Leads reports whether a kvorum or Apache Kafka controller is the active controller. A standby controller responds with a not-leader error, for
+// which Leads returns false and no error.
 func Leads(ctx context.Context, address string) (leads bool, err error) {
 	top, partition, err := DescribeQuorum(ctx, address)
-	switch answer := cmp.Or(top, partition); {
+	switch respErr := cmp.Or(top, partition); {
 	case err != nil:
 		return false, err
-	case answer == kerr.NotLeaderForPartition, answer == kerr.NotController:
+	case respErr == kerr.NotLeaderForPartition, respErr == kerr.NotController:
 		return false, nil
 	default:
-		return answer == nil, answer
+		return respErr == nil, respErr
 	}
 }
