@@ -128,7 +128,7 @@ func (p *Process) Stop(timeout time.Duration) error {
 	case <-p.done:
 	case <-time.After(timeout):
 		p.Kill()
-		return fmt.Errorf("%s did not exit within %v of SIGTERM and was killed", p.name, timeout)
+		return fmt.Errorf("%s did not end within %v of SIGTERM and was killed", p.name, timeout)
 	}
 	return p.Err()
 }
