@@ -61,7 +61,7 @@ func TestTableFits(t *testing.T) {
 			t.Errorf("%s has slot %d, which maps to key %d", k, s, keyOf(s))
 		}
 	}
-	if last := listener.TooFast; int(last) >= maxReason {
+	if last := listener.SessionOver; int(last) >= maxReason {
 		t.Error("close reason does not fit:", last)
 	}
 }
