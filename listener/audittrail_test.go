@@ -130,7 +130,7 @@ func TestTrailRecordsAuthentication(t *testing.T) {
 		{"correct password", func() { dial(t, users).tryAuthenticate() }, "ok PLAIN User:alice  "},
 		{"wrong password", func() { dial(t, users).send(says) }, "failed  :  wrong password"},
 		{"none", func() { dial(t, users).send(heartbeat(1)) },
-			"failed  :  the client has not logged in, as it must here, and sends BrokerHeartbeat (security.protocol=SASL_PLAINTEXT)"},
+			"failed  :  the client sent BrokerHeartbeat without authenticating, but this listener requires SASL (security.protocol=SASL_PLAINTEXT)"},
 		{"a certificate", func() { dialTLS(t, certified, authority, "orders").served(soon) }, "ok TLS User:orders  "},
 		{"a certificate without a mapping rule", func() {
 			c := dialTLS(t, certified, authority, "nobody")

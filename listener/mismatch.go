@@ -71,9 +71,9 @@ func (l *Listener) limiterFor(err error) *logLimiter {
 func (c *conn) detectOtherProtocol(head []byte) error {
 	switch text := string(head); {
 	case c.under == nil && head[0] == 0x16 && head[1] == 0x03:
-		return c.mismatch(withTLS, "speaks TLS, which this listener does not")
+		return c.mismatch(withTLS, "uses TLS, but this listener does not")
 	case strings.HasPrefix(text, "GET /"), strings.HasPrefix(text, "HEAD /"), strings.HasPrefix(text, "POST /"):
-		return c.mismatch(withHTTP, "speaks HTTP, which no listener of Kafka's does")
+		return c.mismatch(withHTTP, "sent an HTTP request to a Kafka listener")
 	}
 	return nil
 }

@@ -30,10 +30,10 @@ func TestProtocolMismatchIsLogged(t *testing.T) {
 		want string
 	}{
 		{open, shake, "the client attempted SASL authentication, but this listener does not use SASL (security.protocol=PLAINTEXT)"},
-		{open, []byte("GET /metrics HTTP/1.1\r\n\r\n"), "the client speaks HTTP"},
-		{open, hello, "the client speaks TLS, which this listener does not (security.protocol=PLAINTEXT)"},
-		{closed, hello, "the client speaks TLS, which this listener does not (security.protocol=SASL_PLAINTEXT)"},
-		{closed, request, "the client has not logged in, as it must here, and sends BrokerHeartbeat (security.protocol=SASL_PLAINTEXT)"},
+		{open, []byte("GET /metrics HTTP/1.1\r\n\r\n"), "the client sent an HTTP request"},
+		{open, hello, "the client uses TLS, but this listener does not (security.protocol=PLAINTEXT)"},
+		{closed, hello, "the client uses TLS, but this listener does not (security.protocol=SASL_PLAINTEXT)"},
+		{closed, request, "the client sent BrokerHeartbeat without authenticating, but this listener requires SASL (security.protocol=SASL_PLAINTEXT)"},
 	} {
 		for range 3 {
 			client := dial(t, c.to)

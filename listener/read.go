@@ -117,7 +117,7 @@ func (c *conn) readFrame(ctx context.Context) (*frame, Reason, error) {
 		return c.readToken(ctx, size)
 	}
 	if size < protocol.MinFrame {
-		return nil, BadRequest, fmt.Errorf("a request of %d bytes", size)
+		return nil, BadRequest, fmt.Errorf("invalid request size of %d bytes", size)
 	}
 	if err := c.fill(prefix); err != nil {
 		return c.incompleteFrame(err)
@@ -128,7 +128,7 @@ func (c *conn) readFrame(ctx context.Context) (*frame, Reason, error) {
 			return nil, BadRequest, err
 		}
 		key := protocol.Key(binary.BigEndian.Uint16(head[4:]))
-		return nil, BadRequest, fmt.Errorf("a request of %d bytes to %s, at most %d are taken", size, key, limit)
+		return nil, BadRequest, fmt.Errorf("request of %d bytes for %s exceeds the limit of %d", size, key, limit)
 	}
 	return c.readBody(ctx, size)
 }
@@ -155,7 +155,7 @@ func (c *conn) receive() (Reason, error) {
 // readToken reads a raw SASL token, which clients send after SaslHandshake version 0. It has a length prefix but no request header.
 func (c *conn) readToken(ctx context.Context, size int64) (*frame, Reason, error) {
 	if limit := c.l.cfg.MaxLoginBytes; size < 0 || size > limit {
-		return nil, BadRequest, fmt.Errorf("a token of %d bytes to log in with, at most %d are taken", size, limit)
+		return nil, BadRequest, fmt.Errorf("SASL token of %d bytes exceeds the limit of %d", size, limit)
 	}
 	charge, err := c.l.cfg.Budget.acquire(ctx, c, size)
 	if err != nil {

@@ -55,7 +55,7 @@ func (c *conn) admit(key protocol.Key, came, now time.Time) (login bool, err err
 	case !s.open && !s.again.IsZero() && now.Sub(s.again) > c.l.cfg.AuthTimeout:
 		return false, errSessionExpired
 	case !s.open && !isLogin(key) && key != protocol.KeyAPIVersions:
-		return false, c.mismatch(withoutSASL, "has not logged in, as it must here, and sends "+key.String())
+		return false, c.mismatch(withoutSASL, "sent "+key.String()+" without authenticating, but this listener requires SASL")
 	case !s.open:
 		return isLogin(key), nil
 	case key == protocol.KeySASLHandshake && !s.ends.IsZero() && now.Sub(s.again) >= minReauthInterval:

@@ -128,8 +128,8 @@ func TestHandshakesThatFail(t *testing.T) {
 		want   string
 		why    Reason // 0 if the client connects to the plaintext listener
 	}{
-		{"plaintext to TLS", dial(t, l), "the client speaks no TLS, which this listener does (security.protocol=SSL)", AuthFailed},
-		{"TLS to plaintext", dialTLS(t, plain, authority), "the client speaks TLS, which this listener does not (security.protocol=PLAINTEXT)", 0},
+		{"plaintext to TLS", dial(t, l), "the client does not use TLS, but this listener requires it (security.protocol=SSL)", AuthFailed},
+		{"TLS to plaintext", dialTLS(t, plain, authority), "the client uses TLS, but this listener does not (security.protocol=PLAINTEXT)", 0},
 		{"a certificate from an untrusted CA", untrusted, "certificate signed by unknown authority", AuthFailed},
 		{"a certificate without a mapping rule", dialTLS(t, l, authority, "nobody"), "no rule for nobody", AuthFailed},
 	} {

@@ -56,7 +56,7 @@ func TestKerberosAuthentication(t *testing.T) {
 		user, want string
 	}{
 		{orders, "orders", ""}, {orders, "orders", ""}, {withTickets(t, kdc, "kafka/broker2"), "kafka-broker2", ""},
-		{withTickets(t, kdc, "admin"), "", "no rule of sasl.kerberos.principal.to.local.rules is for the principal admin@TEST.REALM"},
+		{withTickets(t, kdc, "admin"), "", "no rule in sasl.kerberos.principal.to.local.rules matches the principal admin@TEST.REALM"},
 	} {
 		answer, in, err := authenticate(all.New(), c.as)
 		if c.want == "" && (err != nil || in.Principal.Name != c.user || !in.Ends.IsZero()) {
@@ -100,10 +100,10 @@ func TestServicesWithoutKeys(t *testing.T) {
 	t.Setenv("KRB5_CONFIG", kdc.Config)
 	keytab := kdc.Keytab("kafka/broker1")
 	for want, k := range map[string]config.Kerberos{
-		"it has no key of AES for kafka/broker2@TEST.REALM; there are kafka/broker1@TEST.REALM": {Principal: "kafka/broker2", KeyTab: keytab},
-		"sasl.kerberos.principal.to.local.rules: \"X\": invalid rule: expected DEFAULT or":      {Principal: "kafka/broker1", KeyTab: keytab, Rules: []string{"X"}},
-		"read the keys of kafka/broker1@TEST.REALM: open /gone":                                 {Principal: "kafka/broker1", KeyTab: "/gone"},
-		`invalid Kerberos principal "kafka/"`:                                                   {Principal: "kafka/", KeyTab: keytab},
+		"no AES key for kafka/broker2@TEST.REALM; keytab entries: kafka/broker1@TEST.REALM": {Principal: "kafka/broker2", KeyTab: keytab},
+		"sasl.kerberos.principal.to.local.rules: \"X\": invalid rule: expected DEFAULT or":  {Principal: "kafka/broker1", KeyTab: keytab, Rules: []string{"X"}},
+		"read the keys of kafka/broker1@TEST.REALM: open /gone":                             {Principal: "kafka/broker1", KeyTab: "/gone"},
+		`invalid Kerberos principal "kafka/"`:                                               {Principal: "kafka/", KeyTab: keytab},
 	} {
 		if _, err := openService(&k); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want it to contain %q", err, want)

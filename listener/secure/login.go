@@ -34,7 +34,7 @@ type Known struct {
 
 // errStaleMetadata means that the metadata image is too stale to authenticate a user. The client gets no response. Many clients treat an error
 // response as fatal, whereas after a disconnect they retry, also on other brokers.
-var errStaleMetadata = stderrors.New("the users and tokens that this broker knows are too old, as it hears from no controller " +
+var errStaleMetadata = stderrors.New("this broker's SCRAM credentials and delegation tokens are stale because it cannot reach a controller " +
 	"(kvorum.serve.without.quorum.logins.max.ms)")
 
 // Logins holds the SASL mechanisms of one listener. Create it with OpenLogins. It is safe for concurrent use.
@@ -99,7 +99,7 @@ func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener
 	req, resp := r.Body.(*kmsg.SASLAuthenticateRequest), &kmsg.SASLAuthenticateResponse{ErrorMessage: new(string)} // never null, as in Apache Kafka
 	if l.exchange == nil {
 		resp.ErrorCode = int16(errors.IllegalSASLState)
-		return listener.Reply(resp), nil, stderrors.New("SaslAuthenticate before SaslHandshake")
+		return listener.Reply(resp), nil, stderrors.New("the client sent SaslAuthenticate before SaslHandshake")
 	}
 	answer, identity, err := l.exchange.Next(req.SASLAuthBytes)
 	if err == nil && identity != nil {
@@ -107,11 +107,11 @@ func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener
 	}
 	if last := (*sasl.LastWord)(nil); stderrors.As(err, &last) {
 		resp.SASLAuthBytes = answer
-		return listener.Reply(resp), &listener.Login{Refused: fmt.Errorf("login by %s: %w", l.mechanism, err)}, nil
+		return listener.Reply(resp), &listener.Login{Refused: fmt.Errorf("%s authentication: %w", l.mechanism, err)}, nil
 	}
 	if err != nil {
 		r.Delay(ctx, l.settings.FailureDelay)
-		return l.failureResponse(resp, err), nil, fmt.Errorf("login by %s: %w", l.mechanism, err)
+		return l.failureResponse(resp, err), nil, fmt.Errorf("%s authentication: %w", l.mechanism, err)
 	}
 	resp.SASLAuthBytes = append([]byte{}, answer...) // never null
 	if identity == nil {
@@ -173,10 +173,10 @@ func (l *authenticator) handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHan
 	switch {
 	case l.exchange != nil:
 		resp.ErrorCode, resp.SupportedMechanisms = int16(errors.IllegalSASLState), nil
-		return resp, stderrors.New("a second SaslHandshake")
+		return resp, stderrors.New("the client sent a second SaslHandshake")
 	case !slices.Contains(l.settings.Mechanisms, req.Mechanism):
 		resp.ErrorCode = int16(errors.UnsupportedSASLMechanism)
-		return resp, fmt.Errorf("the client wants to log in by %q, which is not among sasl.enabled.mechanisms", req.Mechanism)
+		return resp, fmt.Errorf("the client requested the SASL mechanism %q, which is not in sasl.enabled.mechanisms", req.Mechanism)
 	case l.identity != nil && req.Mechanism != l.mechanism:
 		l.exchange = sasl.Refuse("SASL mechanism '%s' requested by client is not supported for re-authentication of mechanism '%s'",
 			req.Mechanism, l.mechanism)

@@ -109,14 +109,14 @@ func TestAuthenticationErrors(t *testing.T) {
 	}{
 		{"a token before the handshake", func(a listener.Authenticator) error { _, _, err := step(a, 1, token(nil)); return err }, "before SaslHandshake"},
 		{"a disabled mechanism", func(a listener.Authenticator) error { _, _, err := step(a, 1, handshake("SCRAM-SHA-256")); return err },
-			`by "SCRAM-SHA-256", which is not among sasl.enabled.mechanisms`},
+			`mechanism "SCRAM-SHA-256", which is not in sasl.enabled.mechanisms`},
 		{"two handshakes", func(a listener.Authenticator) error {
 			_, _, first := step(a, 1, handshake("PLAIN"))
 			_, _, second := step(a, 1, handshake("PLAIN"))
 			return errors.Join(first, second)
 		}, "a second SaslHandshake"},
 		{"a wrong password", func(a listener.Authenticator) error { _, _, err := authenticate(a, user("ops", "hunter2")); return err },
-			"login by PLAIN: Authentication failed: Invalid username or password"},
+			"PLAIN authentication: Authentication failed: Invalid username or password"},
 	} {
 		err := c.steps(all.New())
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
@@ -195,9 +195,9 @@ func TestDelegationTokenAuthentication(t *testing.T) {
 			want       string
 		}{
 			{"good", string(secret), all, ""},
-			{"good", "another", all, "the name or the password is wrong"},
-			{"old", string(secret), all, "the delegation token has ended on 2"},
-			{"none", string(secret), all, "there is no such delegation token"},
+			{"good", "another", all, "invalid username or password"},
+			{"old", string(secret), all, "the delegation token expired on 2"},
+			{"none", string(secret), all, "delegation token not found"},
 			{"good", "", closed, "delegation.token.secret.key is not set on this node"},
 		} {
 			password := base64.StdEncoding.EncodeToString(image.TokenHMAC([]byte(c.secret), c.id))

@@ -66,14 +66,14 @@ func (p *provider) check(token string) (sasl.Identity, error) {
 	}
 	keys := p.awaitRefresh()
 	if keys == nil {
-		return sasl.Identity{}, errors.New("the keys of the OAuth provider could not be read yet")
+		return sasl.Identity{}, errors.New("the OAuth provider's JWKS has not been fetched yet")
 	}
 	return identity(keys.Check(token, p.settings, time.Now()))
 }
 
 func identity(subject string, ends time.Time, err error) (sasl.Identity, error) {
 	if err != nil {
-		return sasl.Identity{}, fmt.Errorf("the token is not taken: %w", err)
+		return sasl.Identity{}, fmt.Errorf("invalid token: %w", err)
 	}
 	return sasl.Identity{User: subject, Ends: ends}, nil
 }

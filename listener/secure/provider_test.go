@@ -72,9 +72,9 @@ func TestOAuth(t *testing.T) {
 	awaitAccepted(t, l, p.Sign("ops", nil))
 
 	for token, want := range map[string]string{
-		before:    "its key is not among those of the provider",
-		"garbage": "it is no signed token",
-		p.Sign("ops", map[string]any{"aud": "another"}): "for none of sasl.oauthbearer.expected.audience",
+		before:    "signing key not found in the provider's JWKS",
+		"garbage": "not a signed JWT",
+		p.Sign("ops", map[string]any{"aud": "another"}): "does not match sasl.oauthbearer.expected.audience",
 	} {
 		answer, in, err := authenticate(l.New(), bearer(token))
 		if err != nil || in == nil || in.Refused == nil || !strings.Contains(in.Refused.Error(), want) || strings.Contains(in.Refused.Error(), token) ||
@@ -104,7 +104,7 @@ func TestProviderOutage(t *testing.T) {
 	p.Break(true)
 	l := oauthLogins(t, p.Keys)
 	if _, in, _ := authenticate(l.New(), bearer(p.Sign("ops", nil))); in == nil || in.Refused == nil ||
-		!strings.Contains(in.Refused.Error(), "could not be read yet") {
+		!strings.Contains(in.Refused.Error(), "has not been fetched yet") {
 		t.Errorf("%+v", in)
 	}
 	p.Break(false)

@@ -91,8 +91,8 @@ func (s *Server) Principal(state *tls.ConnectionState) (protocol.Principal, erro
 	}
 	name, ok := s.rules.Name(subject)
 	if !ok {
-		return protocol.Principal{}, fmt.Errorf("ssl.principal.mapping.rules has no rule for the certificate of %q; "+
-			"end them with DEFAULT to take it as it is. They are read as %s", subject, s.settings.Principals)
+		return protocol.Principal{}, fmt.Errorf("ssl.principal.mapping.rules has no rule that matches the certificate subject %q; "+
+			"add DEFAULT as the last rule to use the subject unchanged; the rules were parsed as %s", subject, s.settings.Principals)
 	}
 	return protocol.Principal{Type: "User", Name: name}, nil
 }

@@ -63,7 +63,8 @@ func TestPrincipals(t *testing.T) {
 		t.Errorf("got principal %v, %v", who, err)
 	}
 	_, err := s.Principal(state(pkix.Name{Organization: []string{"shop"}}))
-	if err == nil || !strings.Contains(err.Error(), `no rule for the certificate of "O=shop"`) || !strings.HasSuffix(err.Error(), " RULE:CN=([^,]*).*/$1/") {
+	if err == nil || !strings.Contains(err.Error(), `no rule that matches the certificate subject "O=shop"`) ||
+		!strings.HasSuffix(err.Error(), " RULE:CN=([^,]*).*/$1/") {
 		t.Errorf("without a matching rule: got %v", err)
 	}
 	if who, err := s.Principal(&tls.ConnectionState{}); err != nil || who.Name != "ANONYMOUS" {

@@ -32,15 +32,15 @@ const maxDerived = 10_000
 // authenticates with a token acts as the token's owner.
 func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time) (*sasl.Credential, error) {
 	if l.settings.TokenSecret == "" { // any client could compute the HMACs for an empty secret
-		return nil, errors.New("delegation.token.secret.key is not set on this node, and no delegation token lets anybody in")
+		return nil, errors.New("delegation tokens are disabled because delegation.token.secret.key is not set on this node")
 	}
 	t := l.known.Image().DelegationToken(id)
 	if t == nil {
-		return nil, errors.New("there is no such delegation token")
+		return nil, errors.New("delegation token not found")
 	}
 	ends := time.UnixMilli(min(t.ExpirationTimestamp, t.MaxTimestamp))
 	if ends.Sub(now) < sasl.LeastLife {
-		return nil, fmt.Errorf("the delegation token has ended on %s", ends.UTC().Format(time.DateTime))
+		return nil, fmt.Errorf("the delegation token expired on %s", ends.UTC().Format(time.DateTime))
 	}
 	c, err := l.tokens.credential(tokenLogin{id, mechanism}, []byte(l.settings.TokenSecret))
 	if err != nil {
@@ -48,7 +48,7 @@ func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time)
 	}
 	owner, isUser := strings.CutPrefix(t.Owner, "User:")
 	if !isUser {
-		return nil, fmt.Errorf("the owner of the delegation token, %s, is no user", t.Owner)
+		return nil, fmt.Errorf("the delegation token's owner %s is not a User principal", t.Owner)
 	}
 	return credential(c, sasl.Identity{User: owner, Token: true, Ends: ends}), nil
 }

@@ -19,7 +19,7 @@ type claims map[string]any
 func validateClaims(payload []byte, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	var c claims
 	if err := json.Unmarshal(payload, &c); err != nil {
-		return "", ends, fmt.Errorf("what it says is no JSON: %w", err)
+		return "", ends, fmt.Errorf("payload is not valid JSON: %w", err)
 	}
 	ends, err = c.expiry(rules.ClockSkew, now)
 	if err == nil {
@@ -30,7 +30,7 @@ func validateClaims(payload []byte, rules *config.OAuth, now time.Time) (subject
 	}
 	subject, _ = c[rules.Subject].(string)
 	if subject = strings.TrimSpace(subject); err == nil && subject == "" {
-		err = fmt.Errorf("it has no text as %s, which names the user (sasl.oauthbearer.sub.claim.name)", rules.Subject)
+		err = fmt.Errorf("claim %s, which names the user, is missing or empty (sasl.oauthbearer.sub.claim.name)", rules.Subject)
 	}
 	return subject, ends, err
 }
@@ -39,19 +39,19 @@ func validateClaims(payload []byte, rules *config.OAuth, now time.Time) (subject
 func (c claims) expiry(skew time.Duration, now time.Time) (ends time.Time, err error) {
 	ends, ok := c.time("exp")
 	if !ok {
-		return ends, errors.New("it has no end (exp)")
+		return ends, errors.New("missing expiration time (exp)")
 	}
 	if _, ok := c.time("iat"); !ok {
-		return ends, errors.New("it does not say when it was made (iat)")
+		return ends, errors.New("missing issue time (iat)")
 	}
 	if begins, ok := c.time("nbf"); ok && begins.After(now.Add(skew)) {
-		return ends, fmt.Errorf("it does not hold before %s (nbf)", begins.Format(time.DateTime))
+		return ends, fmt.Errorf("not valid before %s (nbf)", begins.Format(time.DateTime))
 	}
 	if ends.Sub(now) < sasl.LeastLife {
 		ends = ends.Add(skew)
 	}
 	if ends.Sub(now) < sasl.LeastLife {
-		return ends, fmt.Errorf("it has ended on %s (exp)", ends.Add(-skew).Format(time.DateTime))
+		return ends, fmt.Errorf("expired on %s (exp)", ends.Add(-skew).Format(time.DateTime))
 	}
 	return ends, nil
 }
@@ -84,15 +84,15 @@ func (c claims) stringList(name string) []string {
 // checkIssuerAndAudience validates the iss and aud claims. A token that has an audience is rejected if no expected audience is configured.
 func (c claims) checkIssuerAndAudience(rules *config.OAuth) error {
 	if issuer, _ := c["iss"].(string); rules.Issuer != "" && issuer != rules.Issuer {
-		return fmt.Errorf("it is from %.200q (iss), not from sasl.oauthbearer.expected.issuer", issuer)
+		return fmt.Errorf("issuer %.200q (iss) does not match sasl.oauthbearer.expected.issuer", issuer)
 	}
 	named := c.stringList("aud")
 	expected := func(one string) bool { return slices.Contains(rules.Audience, one) }
 	switch {
 	case len(rules.Audience) == 0 && len(named) > 0:
-		return fmt.Errorf("it is for %.200q (aud), and sasl.oauthbearer.expected.audience is not set", named)
+		return fmt.Errorf("audience is %.200q (aud), but sasl.oauthbearer.expected.audience is not set", named)
 	case len(rules.Audience) > 0 && !slices.ContainsFunc(named, expected):
-		return fmt.Errorf("it is for %.200q (aud), for none of sasl.oauthbearer.expected.audience", named)
+		return fmt.Errorf("audience %.200q (aud) does not match sasl.oauthbearer.expected.audience", named)
 	}
 	return nil
 }
@@ -102,7 +102,7 @@ func (c claims) checkScope(name string) error {
 	seen := map[string]bool{}
 	for _, part := range c.stringList(name) {
 		if part = strings.TrimSpace(part); part == "" || seen[part] {
-			return fmt.Errorf("a part of its scope (%s) is empty or there twice", name)
+			return fmt.Errorf("scope claim (%s) has an empty or duplicate value", name)
 		}
 		seen[part] = true
 	}

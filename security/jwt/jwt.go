@@ -59,7 +59,7 @@ func ParseKeys(text []byte) (Keys, error) {
 }
 
 // ErrUnknownKey means that no key in the set matches the token. The provider may have rotated its keys.
-var ErrUnknownKey = errors.New("its key is not among those of the provider")
+var ErrUnknownKey = errors.New("signing key not found in the provider's JWKS")
 
 // curves maps the bit size of a curve to its algorithm.
 var curves = map[int]jose.SignatureAlgorithm{256: jose.ES256, 384: jose.ES384, 521: jose.ES512}
@@ -88,7 +88,7 @@ func supportsAlgorithm(key *jose.JSONWebKey, algorithm jose.SignatureAlgorithm) 
 func (keys Keys) Check(token string, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
-		return "", ends, fmt.Errorf("it is no signed token: %w", err)
+		return "", ends, fmt.Errorf("not a signed JWT: %w", err)
 	}
 	header, tried := &signed.Signatures[0].Protected, false
 	for i := range keys {
@@ -104,18 +104,18 @@ func (keys Keys) Check(token string, rules *config.OAuth, now time.Time) (subjec
 	if !tried {
 		return "", ends, fmt.Errorf("%w (kid %.100q, alg %s)", ErrUnknownKey, header.KeyID, header.Algorithm)
 	}
-	return "", ends, errors.New("its signature is wrong")
+	return "", ends, errors.New("signature verification failed")
 }
 
 // Unsigned is like Check for an unsigned token.
 func Unsigned(token string, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
 	parts := strings.SplitN(token, ".", 4)
 	if len(parts) != 3 || parts[2] != "" {
-		return "", ends, errors.New("it is signed, or no token")
+		return "", ends, errors.New("not an unsigned JWT")
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
 	if err != nil {
-		return "", ends, fmt.Errorf("it cannot be read: %w", err)
+		return "", ends, fmt.Errorf("cannot decode the payload: %w", err)
 	}
 	return validateClaims(payload, rules, now)
 }

@@ -42,9 +42,9 @@ func (t *ticket) valid(now time.Time) error {
 	const invalid = 1 << (31 - 7)
 	switch {
 	case t.flags&invalid != 0 || t.starts.Sub(now) > Skew:
-		return fmt.Errorf("the ticket of %s is good from %s on, and by this machine's clock it is %s", t.client, formatTime(t.starts), formatTime(now))
+		return fmt.Errorf("the ticket of %s is not valid until %s; this machine's time is %s", t.client, formatTime(t.starts), formatTime(now))
 	case now.Sub(t.ends) > Skew:
-		return fmt.Errorf("the ticket of %s has ended on %s, and by this machine's clock it is %s", t.client, formatTime(t.ends), formatTime(now))
+		return fmt.Errorf("the ticket of %s expired on %s; this machine's time is %s", t.client, formatTime(t.ends), formatTime(now))
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ const (
 // mutual reports whether the client requests mutual authentication.
 func (p *authenticator) mutual() (bool, error) {
 	if p.sumType != gssChecksum || len(p.sum) < flagsAt+4 {
-		return false, errors.New("the client does not say what it wants of the login")
+		return false, errors.New("the client's authenticator has no GSS-API context flags")
 	}
 	return binary.LittleEndian.Uint32(p.sum[flagsAt:])&flagMutual != 0, nil
 }
@@ -98,11 +98,11 @@ func (a *Acceptor) Accept(token []byte, now time.Time) (answer []byte, c *Contex
 	case err != nil:
 		return nil, nil, err
 	case !p.client.Equal(t.client):
-		return nil, nil, fmt.Errorf("the ticket is that of %s, and not the client's own", t.client)
+		return nil, nil, fmt.Errorf("the ticket belongs to %s, but the authenticator names another principal", t.client)
 	case apart > Skew:
-		return nil, nil, fmt.Errorf("the clocks of this machine and that of %s are %s apart; set both by NTP", t.client, apart.Round(time.Second))
+		return nil, nil, fmt.Errorf("clock skew between this machine and %s is %s; synchronize both clocks with NTP", t.client, apart.Round(time.Second))
 	case !mutual && !a.First(shown):
-		return nil, nil, fmt.Errorf("somebody says once more what %s has logged in with", t.client)
+		return nil, nil, fmt.Errorf("replay detected: the authenticator of %s has already been used", t.client)
 	}
 	c = &Context{Client: t.client, Ends: t.ends, key: t.key, accepted: true, next: p.sequence}
 	if p.key.value != nil {
@@ -122,23 +122,23 @@ func (a *Acceptor) decodeAPReq(token []byte) (t *ticket, p *authenticator, shown
 	if !ok || !message(14, must(0, exactly(5)), must(1, exactly(14)), must(2, anything),
 		must(3, message(1, must(0, exactly(5)), must(1, generalString(&service.Realm)), must(2, parts(&service)), must(3, given.reader()))),
 		must(4, proven.reader()))(&s) {
-		return nil, nil, nil, errors.New("the client does not begin as Kerberos does")
+		return nil, nil, nil, errors.New("the client's first token is not a Kerberos AP-REQ")
 	}
 	text, ok := a.open(&given)
 	if !ok {
-		return nil, nil, nil, fmt.Errorf("the client's ticket is for %.200q, version %d of its key (%s), and this service has %s: %s",
+		return nil, nil, nil, fmt.Errorf("the client's ticket is for %.200q with key version %d (%s), but the keytab has %s: %s",
 			service.String(), given.version, EType(given.etype), a.Keys, a.Keys.missingKeyAdvice(service, given.version))
 	}
 	t, p = &ticket{}, &authenticator{}
 	if !t.read(text) {
-		return nil, nil, nil, errors.New("the client's ticket cannot be read, or its key is none of AES")
+		return nil, nil, nil, errors.New("the client's ticket is malformed or has a non-AES session key")
 	}
 	text, err = proven.open(t.key, usageAPReqAuthenticator)
 	if err == nil && !p.read(text) {
-		err = errors.New("it cannot be read, or has a key that is none of AES")
+		err = errors.New("malformed, or has a non-AES subkey")
 	}
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("the client's proof that the ticket of %s is its own: %w", t.client, err)
+		return nil, nil, nil, fmt.Errorf("invalid authenticator for the ticket of %s: %w", t.client, err)
 	}
 	return t, p, proven.text, nil
 }
@@ -157,11 +157,11 @@ func (a *Acceptor) open(given *sealed) ([]byte, bool) {
 func (t Keytab) missingKeyAdvice(service Name, version int64) string {
 	switch i := slices.IndexFunc(t, func(e Entry) bool { return e.Name.Equal(service) }); {
 	case i < 0:
-		return "the principal has to be the one that clients ask for, by the host that advertised.listeners names"
+		return "the service principal must match the one that clients request, which uses the host in advertised.listeners"
 	case version < int64(t[i].Version): // the first match is the latest version
-		return "keep old keys in the keytab until the tickets by them have ended"
+		return "keep old keys in the keytab until the tickets encrypted with them have expired"
 	}
-	return "write a new keytab"
+	return "export a new keytab"
 }
 
 // confirm returns the AP-REP, which proves that the service decrypted the ticket and establishes a new subkey.

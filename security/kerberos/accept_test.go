@@ -176,17 +176,17 @@ func TestAcceptRejects(t *testing.T) {
 		token         []byte
 		want          string
 	}{
-		{"another service", "kafka/broker2", of(nil), `the client's ticket is for "kafka/broker1@TEST.REALM", version 3 of its key ` +
-			"(aes256-cts-hmac-sha1-96), and this service has kafka/broker2@TEST.REALM (version 3, aes256-cts-hmac-sha1-96): the principal has to be"},
-		{"an expired ticket", "kafka/broker1", over.login(48, nil), "the ticket of orders@TEST.REALM has ended on 20"},
+		{"another service", "kafka/broker2", of(nil), `the client's ticket is for "kafka/broker1@TEST.REALM" with key version 3 ` +
+			"(aes256-cts-hmac-sha1-96), but the keytab has kafka/broker2@TEST.REALM (version 3, aes256-cts-hmac-sha1-96): the service principal must match"},
+		{"an expired ticket", "kafka/broker1", over.login(48, nil), "the ticket of orders@TEST.REALM expired on 20"},
 		{"another client's ticket", "kafka/broker1", of(func(a *types.Authenticator) { a.CName = types.NewPrincipalName(1, "admin") }),
-			"not the client's own"},
-		{"another realm", "kafka/broker1", of(func(a *types.Authenticator) { a.CRealm = "OTHER" }), "not the client's own"},
+			"the authenticator names another principal"},
+		{"another realm", "kafka/broker1", of(func(a *types.Authenticator) { a.CRealm = "OTHER" }), "the authenticator names another principal"},
 		{"clock skew", "kafka/broker1", of(func(a *types.Authenticator) { a.CTime = a.CTime.Add(-time.Hour) }),
-			"the clocks of this machine and that of orders@TEST.REALM are 1h"},
-		{"no GSS-API checksum", "kafka/broker1", of(func(a *types.Authenticator) { a.Cksum = types.Checksum{} }), "does not say what it wants"},
-		{"not Kerberos", "kafka/broker1", []byte("GET / HTTP/1.1"), "does not begin as Kerberos does"},
-		{"nothing", "kafka/broker1", nil, "does not begin as Kerberos does"},
+			"clock skew between this machine and orders@TEST.REALM is 1h"},
+		{"no GSS-API checksum", "kafka/broker1", of(func(a *types.Authenticator) { a.Cksum = types.Checksum{} }), "has no GSS-API context flags"},
+		{"not Kerberos", "kafka/broker1", []byte("GET / HTTP/1.1"), "is not a Kerberos AP-REQ"},
+		{"nothing", "kafka/broker1", nil, "is not a Kerberos AP-REQ"},
 	} {
 		if _, _, err := o.acceptor(c.service).Accept(c.token, time.Now()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got error %v, want it to contain %q", c.name, err, c.want)
@@ -194,7 +194,7 @@ func TestAcceptRejects(t *testing.T) {
 	}
 	once := o.acceptor("kafka/broker1")
 	once.First = func([]byte) bool { return false }
-	if _, _, err := once.Accept(of(nil), time.Now()); err == nil || !strings.Contains(err.Error(), "says once more") {
+	if _, _, err := once.Accept(of(nil), time.Now()); err == nil || !strings.Contains(err.Error(), "replay detected") {
 		t.Errorf("replayed authenticator: got %v", err)
 	}
 }

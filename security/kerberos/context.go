@@ -65,7 +65,7 @@ func (c *Context) Sign(text []byte) []byte {
 	return slices.Concat(header, text, sum)
 }
 
-var errSignature = errors.New("what the other side says is not signed as it has to be")
+var errSignature = errors.New("the peer's message has an invalid signature")
 
 // Check verifies a Wrap token from the peer and returns its payload. It ignores sequence numbers, because each side sends only one such token and
 // some clients do not set them.

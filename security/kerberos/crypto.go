@@ -178,7 +178,7 @@ func (k Key) seal(u usage, text []byte, random io.Reader) []byte {
 	return append(encrypted, k.sign(u, toProtect, k.integrityInput(plain, encrypted))...)
 }
 
-var errSealed = errors.New("it was encrypted with another key, or changed")
+var errSealed = errors.New("integrity check failed: wrong key or modified data")
 
 // unseal verifies and decrypts the output of seal.
 func (k Key) unseal(u usage, sealed []byte) ([]byte, error) {

@@ -153,7 +153,7 @@ func (e *sealed) reader() reader {
 
 func (e *sealed) open(k Key, u usage) ([]byte, error) {
 	if EType(e.etype) != k.etype {
-		return nil, fmt.Errorf("it is encrypted by %s, and not by %s", EType(e.etype), k.etype)
+		return nil, fmt.Errorf("encryption type is %s, expected %s", EType(e.etype), k.etype)
 	}
 	return k.unseal(u, e.text)
 }

@@ -28,7 +28,7 @@ func ParseKeytab(file []byte) (Keytab, error) {
 	s := cryptobyte.String(file)
 	var format uint16
 	if !s.ReadUint16(&format) || format != 0x0502 {
-		return nil, errors.New("it is no keytab of version 2")
+		return nil, errors.New("not a version 2 keytab")
 	}
 	var out Keytab
 	for !s.Empty() {
@@ -58,7 +58,7 @@ func ParseKeytab(file []byte) (Keytab, error) {
 	return out, nil
 }
 
-var errTruncatedKeytab = errors.New("it is no complete keytab")
+var errTruncatedKeytab = errors.New("truncated keytab")
 
 func parseEntry(text []byte) (Entry, bool) {
 	s := cryptobyte.String(text)
@@ -93,7 +93,7 @@ func parseEntry(text []byte) (Entry, bool) {
 func (t Keytab) Of(name Name) (Keytab, error) {
 	own := slices.DeleteFunc(slices.Clone(t), func(e Entry) bool { return !e.Name.Equal(name) || e.Key.value == nil })
 	if len(own) == 0 {
-		return nil, fmt.Errorf("it has no key of AES for %s; there are %s", name, t)
+		return nil, fmt.Errorf("no AES key for %s; keytab entries: %s", name, t)
 	}
 	sorting.Stably(own, func(a, b Entry) int { return cmp.Compare(b.Version, a.Version) })
 	return own, nil

@@ -207,7 +207,7 @@ func TestWithoutTickets(t *testing.T) {
 		{`Krb5LoginModule required useKeyTab=true keyTab="/k";`, "keyTab requires a principal"},
 		{`Krb5LoginModule required keyTab="/gone" principal=orders;`, "read the keys of orders@TEST.REALM: open /gone"},
 		{`Krb5LoginModule required keyTab="` + known + `" principal=admin;`,
-			"it has no key of AES for admin@TEST.REALM; there are orders@TEST.REALM (version 1,"},
+			"no AES key for admin@TEST.REALM; keytab entries: orders@TEST.REALM (version 1,"},
 		{`Krb5LoginModule required keyTab="` + old + `" principal=admin;`, "client key does not match the key in the KDC; export a new keytab (Kerberos error 24"},
 		{`Krb5LoginModule required keyTab="` + known + `" principal=orders;`,
 			"get a ticket for kafka/broker1: service not found in the Kerberos database; create the principal, or"},

@@ -87,19 +87,19 @@ func (r *localRule) parse() error {
 func (rules LocalRules) Name(parts []string, realm string) (string, error) {
 	principal := strings.Join(parts, "/") + "@" + realm
 	if len(parts) > 2 || strings.Count(principal, "/") >= len(parts) || strings.Count(principal, "@") > 1 {
-		return "", fmt.Errorf("the principal %s has more than a name, a host and a realm", principal)
+		return "", fmt.Errorf("the principal %s has too many components, expected at most name/host@REALM", principal)
 	}
 	for i := range rules {
 		name, matches := rules[i].apply(parts, realm)
 		switch {
 		case !matches:
 		case name == "" || strings.ContainsAny(name, "/@"):
-			return "", fmt.Errorf("the rule %s makes %q of the principal %s, which is no name of a user", rules[i].text, name, principal)
+			return "", fmt.Errorf("the rule %s produces the invalid user name %q for the principal %s", rules[i].text, name, principal)
 		default:
 			return rules[i].convertCase(name), nil
 		}
 	}
-	return "", fmt.Errorf("no rule of sasl.kerberos.principal.to.local.rules is for the principal %s", principal)
+	return "", fmt.Errorf("no rule in sasl.kerberos.principal.to.local.rules matches the principal %s", principal)
 }
 
 func (r *localRule) apply(parts []string, realm string) (name string, matches bool) {

@@ -14,7 +14,7 @@ func TestLocalNames(t *testing.T) {
 	for _, c := range []struct{ rules, principal, want string }{ // rules are separated by spaces
 		{"DEFAULT", "orders@REALM", "orders"},
 		{"DEFAULT", "kafka/broker1.example.com@REALM", "kafka"},
-		{"DEFAULT", "orders@OTHER", "!no rule of sasl.kerberos.principal.to.local.rules is for the principal orders@OTHER"},
+		{"DEFAULT", "orders@OTHER", "!no rule in sasl.kerberos.principal.to.local.rules matches the principal orders@OTHER"},
 		{"RULE:[1:$1@$0](.*@MYDOMAIN.COM)s/@.*//", "user@MYDOMAIN.COM", "user"},
 		{"RULE:[1:$1](App\\..*)s/App\\.(.*)/$1/g DEFAULT", "App.service-name@REALM", "service-name"},
 		{"RULE:[2:$1](App\\..*)s/App\\.(.*)/$1/g DEFAULT", "App.service-name/example.com@REALM", "service-name"},
@@ -25,9 +25,9 @@ func TestLocalNames(t *testing.T) {
 		{"RULE:[2:$1]s/a/b/g", "aaa/h@REALM", "bbb"},
 		{"RULE:[2:$1]s/a/b/g/U", "aaa/h@REALM", "BBB"},
 		{"RULE:[2:$2.$1]", "kafka/h@REALM", "h.kafka"},
-		{"RULE:[1:$1@$0]", "orders@REALM", "!the rule RULE:[1:$1@$0] makes \"orders@REALM\" of"},
-		{"RULE:[1:$1]s/.*//", "orders@REALM", "!the rule RULE:[1:$1]s/.*// makes \"\" of"},
-		{"DEFAULT", "a/b/c@REALM", "!the principal a/b/c@REALM has more than"},
+		{"RULE:[1:$1@$0]", "orders@REALM", "!the rule RULE:[1:$1@$0] produces the invalid user name \"orders@REALM\" for"},
+		{"RULE:[1:$1]s/.*//", "orders@REALM", "!the rule RULE:[1:$1]s/.*// produces the invalid user name \"\" for"},
+		{"DEFAULT", "a/b/c@REALM", "!the principal a/b/c@REALM has too many components"},
 		{"RULE:[1:$2]", "", "!invalid reference $2: must be between $0 and $1"},
 		{"RULE:[0:$0]", "", "!number of principal components must be 1 or 2"},
 		{"RULE:[1:$1](a", "", "!invalid rule: expected DEFAULT or"},
@@ -44,7 +44,7 @@ func TestLocalNames(t *testing.T) {
 			t.Errorf("rules %s: got %q for %s (%v), want %s", c.rules, got, c.principal, err, c.want)
 		}
 	}
-	if _, err := (LocalRules{}).Name([]string{"a/b"}, "REALM"); err == nil || !strings.Contains(err.Error(), "has more than") {
+	if _, err := (LocalRules{}).Name([]string{"a/b"}, "REALM"); err == nil || !strings.Contains(err.Error(), "has too many components") {
 		t.Errorf("component with a slash: got %v", err)
 	}
 }

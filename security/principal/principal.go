@@ -33,7 +33,7 @@ func Subject(raw []byte) (string, error) {
 	var parts []relativeNameSET
 	rest, err := asn1.Unmarshal(raw, &parts)
 	if err != nil || len(rest) > 0 {
-		return "", fmt.Errorf("the subject of the certificate cannot be read: %w", err)
+		return "", fmt.Errorf("cannot parse the certificate subject: %w", err)
 	}
 	var out strings.Builder
 	for i := len(parts) - 1; i >= 0; i-- {

@@ -53,7 +53,7 @@ func bearerToken(msg string) (token, authzID string, err error) {
 	last := len(fields) - 1
 	header := strings.SplitN(fields[0], ",", 4)
 	if last < 3 || fields[last] != "" || fields[last-1] != "" || len(header) != 3 || header[0] != "n" || header[2] != "" {
-		return "", "", errors.New("the OAUTHBEARER message does not have the form of RFC 7628")
+		return "", "", errors.New("malformed OAUTHBEARER message (RFC 7628)")
 	}
 	if id, ok := strings.CutPrefix(header[1], "a="); ok {
 		if authzID, err = unescape(id); err != nil {

@@ -23,12 +23,12 @@ func TestBearer(t *testing.T) {
 		"n,,\x01auth=Basic good.token\x01\x01":                                    "has no bearer token",
 		"n,,\x01auth=Bearer \x01\x01":                                             "has no bearer token",
 		"n,,\x01pool=p\x01\x01":                                                   "has no token",
-		"n,,\x01auth=Bearer good.token\x01":                                       "the form of RFC 7628",
-		"n,,auth=Bearer good.token":                                               "the form of RFC 7628",
-		"y,,\x01auth=Bearer good.token\x01\x01":                                   "the form of RFC 7628",
-		"":                                                                        "the form of RFC 7628",
-		strings.Repeat("\x01", 1<<10):                                             "the form of RFC 7628",
-		"n,a==,\x01auth=Bearer good.token\x01\x01":                                "cannot be read",
+		"n,,\x01auth=Bearer good.token\x01":                                       "malformed OAUTHBEARER message",
+		"n,,auth=Bearer good.token":                                               "malformed OAUTHBEARER message",
+		"y,,\x01auth=Bearer good.token\x01\x01":                                   "malformed OAUTHBEARER message",
+		"":                                                                        "malformed OAUTHBEARER message",
+		strings.Repeat("\x01", 1<<10):                                             "malformed OAUTHBEARER message",
+		"n,a==,\x01auth=Bearer good.token\x01\x01":                                "invalid SCRAM username",
 	} {
 		_, identity, err := (&Bearer{Check: check}).Next([]byte(msg))
 		if want == "" && (err != nil || identity.User != "a,b") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {

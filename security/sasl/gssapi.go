@@ -32,7 +32,7 @@ func (g *GSSAPI) Next(msg []byte) (answer []byte, identity *Identity, err error)
 		identity, err = g.finish(msg)
 		return nil, identity, err
 	case len(msg) > 0:
-		return nil, nil, &userError{errors.New("the client does not wait for the server's offer"), g.context.Client.String()}
+		return nil, nil, &userError{errors.New("the client sent data before the server's security layer offer"), g.context.Client.String()}
 	}
 	g.offered = true
 	return g.context.Sign([]byte{noSecurityLayer, 1, 0, 0}), nil, nil // the last three bytes are an unused maximum buffer size, with the value that Java sends
@@ -42,7 +42,7 @@ func (g *GSSAPI) Next(msg []byte) (answer []byte, identity *Identity, err error)
 func (g *GSSAPI) finish(msg []byte) (*Identity, error) {
 	choice, err := g.context.Check(msg)
 	if err == nil && (len(choice) == 0 || choice[0]&noSecurityLayer == 0) {
-		err = errors.New("the client wants Kerberos to sign or encrypt all that follows, which Kafka does not do")
+		err = errors.New("the client requested a GSSAPI security layer (integrity or confidentiality), which Kafka does not support")
 	}
 	user := ""
 	if err == nil {

@@ -39,7 +39,7 @@ type Scram struct {
 }
 
 // errCredentials is returned both for a wrong password and for an unknown user.
-var errCredentials = errors.New("the name or the password is wrong")
+var errCredentials = errors.New("invalid username or password")
 
 // minIterations is the minimum iteration count of a stored credential (ScramMechanism.minIterations).
 const minIterations = 4096
@@ -50,7 +50,7 @@ const maxMessageBytes = 4 << 10
 // Next implements Exchange.
 func (s *Scram) Next(msg []byte) (answer []byte, identity *Identity, err error) {
 	if len(msg) > maxMessageBytes {
-		return nil, nil, fmt.Errorf("a SCRAM message of %d bytes, at most %d are taken", len(msg), maxMessageBytes)
+		return nil, nil, fmt.Errorf("SCRAM message of %d bytes exceeds the limit of %d", len(msg), maxMessageBytes)
 	}
 	if s.credential == nil {
 		answer, err = s.begin(string(msg))
@@ -67,14 +67,14 @@ func (s *Scram) Next(msg []byte) (answer []byte, identity *Identity, err error) 
 func (s *Scram) begin(message string) ([]byte, error) {
 	header := strings.SplitN(message, ",", 3)
 	if len(header) != 3 || header[0] != "n" {
-		return nil, errors.New("the first SCRAM message does not begin with n,, and channel binding is not supported")
+		return nil, errors.New("the first SCRAM message must begin with n,, because channel binding is not supported")
 	}
 	bare := strings.Split(header[2], ",")
 	if strings.HasPrefix(bare[0], "m=") {
-		return nil, errors.New("the client asks for an extension of SCRAM that is not known")
+		return nil, errors.New("the client requires an unsupported SCRAM extension")
 	}
 	if len(bare) < 2 || !strings.HasPrefix(bare[0], "n=") || !strings.HasPrefix(bare[1], "r=") || len(bare[1]) < 3 {
-		return nil, errors.New("the first SCRAM message has no name and nonce")
+		return nil, errors.New("the first SCRAM message is missing the username or nonce")
 	}
 	token := slices.ContainsFunc(bare[2:], func(extension string) bool { // other extensions are ignored
 		return strings.EqualFold(extension, "tokenauth=true")
@@ -103,7 +103,7 @@ func (s *Scram) find(name string, token bool) (c *Credential, rejectErr error) {
 	case c == nil:
 		rejectErr = errCredentials
 	case c.Iterations < minIterations:
-		rejectErr = fmt.Errorf("the stored password has %d iterations, fewer than %d: set it again", c.Iterations, minIterations)
+		rejectErr = fmt.Errorf("the stored credential has %d iterations, but the minimum is %d: set the password again", c.Iterations, minIterations)
 	default:
 		return c, nil
 	}
@@ -119,14 +119,14 @@ func (s *Scram) finish(message string) (answer []byte, err error) {
 	without, encoded, found := cutLast(message, ",p=")
 	fields := strings.Split(without, ",")
 	if !found || len(fields) < 2 || !strings.HasPrefix(fields[0], "c=") || !strings.HasPrefix(fields[1], "r=") {
-		return nil, errors.New("the final SCRAM message has no nonce and proof")
+		return nil, errors.New("the final SCRAM message is missing the nonce or proof")
 	}
 	if !strings.HasSuffix(fields[1][2:], s.nonce) {
-		return nil, errors.New("the nonce of the final SCRAM message is that of another login")
+		return nil, errors.New("the nonce in the final SCRAM message does not match this exchange")
 	}
 	proof, err := base64.StdEncoding.DecodeString(encoded)
 	if err != nil || len(proof) != s.Hash().Size() {
-		return nil, errors.New("the proof of the final SCRAM message cannot be read")
+		return nil, errors.New("the final SCRAM message has a malformed proof")
 	}
 	signed := []byte(s.authMessage + without)
 	clientKey := s.mac(s.credential.StoredKey, signed)
@@ -173,7 +173,7 @@ func unescape(name string) (string, error) {
 		case strings.HasPrefix(after, "3D"):
 			out.WriteByte('=')
 		default:
-			return "", errors.New("the name that the client gives cannot be read: " + strconv.Quote(name))
+			return "", errors.New("invalid SCRAM username: " + strconv.Quote(name))
 		}
 		rest = after[2:]
 	}
