@@ -12,12 +12,11 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// CreateAcls decides CreateAcls (key 30, versions 1 to 3): each entry on its
-// own; one that exists already is a success without a record
-// (AclControlManager.createAcls).
+// CreateAcls handles a CreateAcls request (key 30, versions 1 to 3). Each ACL succeeds or fails independently. Creating an ACL that already exists
+// succeeds and writes no record (AclControlManager.createAcls).
 func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateACLsResponse) {
 	res := req.ResponseKind().(*kmsg.CreateACLsResponse)
-	denied := mayAlterACLs(in)
+	denied := authorizeAlterACLs(in)
 	var existing map[image.ACL]bool
 	var records []record.Message
 	for _, c := range req.Creations {
@@ -41,17 +40,16 @@ func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateAC
 		}
 		r := kmsg.NewCreateACLsResponseResult()
 		if r.ErrorCode, r.ErrorMessage = report(err); err == nil {
-			r.ErrorMessage = new(string) // as Apache: not null
+			r.ErrorMessage = new(string) // empty rather than null, as in Apache Kafka
 		}
 		res.Results = append(res.Results, r)
 	}
 	return Decision{Records: records, Atomic: true}, res
 }
 
-// mayAlterACLs: who may alter the cluster may alter entries, if there is an
-// authorizer that would read them.
-func mayAlterACLs(in Input) *errors.Error {
-	if err := in.Caller.mayCluster(opAlter); err != nil {
+// authorizeAlterACLs returns an error unless the caller has ALTER permission on the cluster and an authorizer is configured to enforce the ACLs.
+func authorizeAlterACLs(in Input) *errors.Error {
+	if err := in.Caller.authorizeCluster(opAlter); err != nil {
 		return err
 	}
 	if !in.Settings.AuthorizerConfigured {
@@ -60,7 +58,7 @@ func mayAlterACLs(in Input) *errors.Error {
 	return nil
 }
 
-// knownACLs is the set of all entries, without their ids.
+// knownACLs returns the set of all ACLs, with their IDs cleared.
 func knownACLs(im *image.Image) map[image.ACL]bool {
 	known := make(map[image.ACL]bool, im.ACLCount())
 	for a := range im.ACLs() {
@@ -86,7 +84,7 @@ func aclRecord(id kafka.UUID, a image.ACL) *record.AccessControlEntryRecord {
 	}
 }
 
-// checkNewACL is AclApis and AclControlManager.validateNewAcl.
+// checkNewACL validates a new ACL, like AclApis and AclControlManager.validateNewAcl.
 func checkNewACL(a image.ACL) *errors.Error {
 	switch {
 	case a.ResourceType == resourceCluster && a.ResourceName != kafka.ClusterResource:
@@ -94,17 +92,17 @@ func checkNewACL(a image.ACL) *errors.Error {
 	case a.ResourceName == "":
 		return errors.New(errors.InvalidRequest, "Invalid empty resource name")
 	case !concrete(a.ResourceType, describe.MaxACLResource):
-		return errors.New(errors.InvalidRequest, "Invalid resourceType %s", wildName(a.ResourceType))
+		return errors.New(errors.InvalidRequest, "Invalid resourceType %s", wildcardName(a.ResourceType))
 	case a.PatternType != describe.PatternLiteral && a.PatternType != describe.PatternPrefixed:
-		name := wildName(a.PatternType)
+		name := wildcardName(a.PatternType)
 		if a.PatternType == describe.PatternMatch {
 			name = "MATCH"
 		}
 		return errors.New(errors.InvalidRequest, "Invalid patternType %s", name)
 	case !concrete(a.Operation, describe.MaxACLOperation):
-		return errors.New(errors.InvalidRequest, "Invalid operation %s", wildName(a.Operation))
+		return errors.New(errors.InvalidRequest, "Invalid operation %s", wildcardName(a.Operation))
 	case a.PermissionType != describe.PermissionDeny && a.PermissionType != describe.PermissionAllow:
-		return errors.New(errors.InvalidRequest, "Invalid permissionType %s", wildName(a.PermissionType))
+		return errors.New(errors.InvalidRequest, "Invalid permissionType %s", wildcardName(a.PermissionType))
 	case !strings.Contains(a.Principal, ":"):
 		return errors.New(errors.InvalidRequest, "Could not parse principal from `%s` "+
 			"(no colon is present separating the principal type from the principal name)", a.Principal)
@@ -112,9 +110,9 @@ func checkNewACL(a image.ACL) *errors.Error {
 	return nil
 }
 
-// checkHost refuses an empty host, and a range of addresses (KIP-1276) that is none, or that
-// comes too early: brokers of an older metadata.version take it for a text that no host
-// equals, so that a denial would be lost. Anything else is taken unread.
+// checkHost rejects an empty host and an invalid CIDR range (KIP-1276). It also rejects a valid range if the metadata.version is too old: brokers at
+// that version treat the range as a literal that matches no host, so a DENY rule would have no effect. Any other host is accepted without being
+// parsed.
 func checkHost(level image.MetadataVersion, host string) *errors.Error {
 	switch {
 	case host == "":
@@ -125,35 +123,34 @@ func checkHost(level image.MetadataVersion, host string) *errors.Error {
 		return errors.New(errors.UnsupportedVersion, "CIDR-based ACL host patterns require metadata version %s or higher.", image.MV44IV1)
 	}
 	if _, ok := kafka.HostRange(host); !ok {
-		return errors.New(errors.InvalidRequest, "Invalid CIDR notation '%s': a range is written as 10.0.0.0/8 or 2001:db8::/32", host)
+		return errors.New(errors.InvalidRequest, "Invalid CIDR notation '%s': expected a range such as 10.0.0.0/8 or 2001:db8::/32", host)
 	}
 	return nil
 }
 
-// concrete reports whether a code is a value, neither unknown nor any.
+// concrete reports whether code is a specific value, that is, neither UNKNOWN nor ANY.
 func concrete(code, highest int8) bool { return code > describe.ACLAny && code <= highest }
 
-func wildName(code int8) string {
+func wildcardName(code int8) string {
 	if code == describe.ACLAny {
 		return "ANY"
 	}
 	return "UNKNOWN"
 }
 
-// DeleteAcls decides DeleteAcls (key 31, versions 1 to 3): every entry that one
-// of the filters matches (AclControlManager.deleteAcls). An entry that two
-// filters match is reported by both and removed once.
+// DeleteAcls handles a DeleteAcls request (key 31, versions 1 to 3). It deletes every ACL that matches one of the filters
+// (AclControlManager.deleteAcls). An ACL that matches two filters is reported for both and removed once.
 func DeleteAcls(in Input, req *kmsg.DeleteACLsRequest) (Decision, *kmsg.DeleteACLsResponse) {
 	res := req.ResponseKind().(*kmsg.DeleteACLsResponse)
-	denied := mayAlterACLs(in)
+	denied := authorizeAlterACLs(in)
 	var records []record.Message
 	removed := make(map[kafka.UUID]bool)
-	for _, asked := range req.Filters {
+	for _, requested := range req.Filters {
 		r := kmsg.NewDeleteACLsResponseResult()
 		r.MatchingACLs = []kmsg.DeleteACLsResponseResultMatchingACL{}
 		f := describe.ACLFilter{
-			ResourceType: int8(asked.ResourceType), ResourceName: asked.ResourceName, PatternType: int8(asked.ResourcePatternType),
-			Principal: asked.Principal, Host: asked.Host, Operation: int8(asked.Operation), PermissionType: int8(asked.PermissionType),
+			ResourceType: int8(requested.ResourceType), ResourceName: requested.ResourceName, PatternType: int8(requested.ResourcePatternType),
+			Principal: requested.Principal, Host: requested.Host, Operation: int8(requested.Operation), PermissionType: int8(requested.PermissionType),
 		}
 		err := denied
 		if err == nil {
@@ -186,9 +183,9 @@ func deletedACL(a *image.ACL) kmsg.DeleteACLsResponseResultMatchingACL {
 	return m
 }
 
-// DescribeAcls answers DescribeAcls (key 29, versions 1 to 3) from the image.
+// DescribeAcls serves a DescribeAcls request (key 29, versions 1 to 3) from the metadata image.
 func DescribeAcls(in Input, req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsResponse {
-	if err := in.Caller.mayCluster(opDescribe); err != nil {
+	if err := in.Caller.authorizeCluster(opDescribe); err != nil {
 		res := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 		res.Resources = []kmsg.DescribeACLsResponseResource{}
 		res.ErrorCode, res.ErrorMessage = report(err)

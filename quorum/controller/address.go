@@ -2,10 +2,9 @@ package controller
 
 import "strings"
 
-// isAddress reports whether text is an IPv4 or IPv6 address. Apache also takes
-// a name that its resolver knows, and then stores the name; a decision resolves
-// nothing. The standard library's parsers live below package net, which a pure
-// package stays away from.
+// isAddress reports whether text is an IPv4 or IPv6 address. Apache Kafka also accepts a host name that it can resolve, and stores the name, but a
+// decision must not perform DNS lookups. The standard library's parsers are not used because they are under package net, which a pure package must
+// not import.
 func isAddress(text string) bool {
 	if !strings.Contains(text, ":") {
 		return isIPv4(text)
@@ -24,8 +23,8 @@ func isAddress(text string) bool {
 	return ok && ok2 && before+after < 8
 }
 
-// ipv6Groups counts the 16-bit groups of a part of an IPv6 address between "::"
-// or its ends; the last part may end in an IPv4 address, which is two groups.
+// ipv6Groups counts the 16-bit groups in one part of an IPv6 address, delimited by "::" or by the ends of the address. The last part may end in an
+// IPv4 address, which counts as two groups.
 func ipv6Groups(part string, last bool) (n int, ok bool) {
 	if part == "" {
 		return 0, true
@@ -43,7 +42,7 @@ func ipv6Groups(part string, last bool) (n int, ok bool) {
 	return n, true
 }
 
-// isIPv4 takes four decimal numbers up to 255 without leading zeros.
+// isIPv4 reports whether text is four dot-separated decimal numbers from 0 to 255 without leading zeros.
 func isIPv4(text string) bool {
 	parts := strings.Split(text, ".")
 	if len(parts) != 4 {

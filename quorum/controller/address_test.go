@@ -17,7 +17,7 @@ func FuzzIsAddress(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		_, err := netip.ParseAddr(text)
 		if got, want := isAddress(text), err == nil; got != want {
-			t.Errorf("isAddress(%q) = %v, the library says %v", text, got, want)
+			t.Errorf("isAddress(%q) = %v, want %v as from netip.ParseAddr", text, got, want)
 		}
 	})
 }

@@ -11,10 +11,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AlterPartition decides on the ISRs and recovery states that a partition
-// leader asks for (AlterPartition v2-v3; ReplicationControlManager.
-// alterPartition). Every partition that was asked for is answered, else the
-// broker would ask for ever. Not atomic.
+// AlterPartition handles the ISR and leader recovery state changes that a partition leader requests (AlterPartition v2-v3;
+// ReplicationControlManager.alterPartition). The response covers every partition in the request, because the broker would otherwise retry forever.
+// The decision is not atomic.
 func AlterPartition(in Input, req *kmsg.AlterPartitionRequest) (Decision, *kmsg.AlterPartitionResponse) {
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version
@@ -25,78 +24,76 @@ func AlterPartition(in Input, req *kmsg.AlterPartitionRequest) (Decision, *kmsg.
 	}
 	pass := newPartitionPass(in)
 	for i := range req.Topics {
-		asked := &req.Topics[i]
-		answer := kmsg.NewAlterPartitionResponseTopic()
-		answer.TopidID = asked.TopicID
-		topic := in.Image.Topic(asked.TopicID)
-		for j := range asked.Partitions {
-			answer.Partitions = append(answer.Partitions, pass.alterPartition(sender.ID, topic, &asked.Partitions[j], req.Version))
+		requested := &req.Topics[i]
+		result := kmsg.NewAlterPartitionResponseTopic()
+		result.TopidID = requested.TopicID
+		topic := in.Image.Topic(requested.TopicID)
+		for j := range requested.Partitions {
+			result.Partitions = append(result.Partitions, pass.alterPartition(sender.ID, topic, &requested.Partitions[j], req.Version))
 		}
-		resp.Topics = append(resp.Topics, answer)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return pass.decision(), resp
 }
 
-// memberEpoch is a member of a proposed ISR and the registration that the
-// leader knows it by; kafka.NoBrokerEpoch is any.
+// memberEpoch is a member of a proposed ISR, with the broker epoch that the leader last saw for it. kafka.NoBrokerEpoch matches any epoch.
 type memberEpoch struct {
 	id    kafka.BrokerID
 	epoch kafka.BrokerEpoch
 }
 
-// proposedISR reads the ISR of a request; v3 brought the epochs (KIP-903).
-func proposedISR(asked *kmsg.AlterPartitionRequestTopicPartition, version int16) []memberEpoch {
+// proposedISR returns the ISR in a request. Broker epochs were added in v3 (KIP-903).
+func proposedISR(requested *kmsg.AlterPartitionRequestTopicPartition, version int16) []memberEpoch {
 	var out []memberEpoch
 	if version >= 3 {
-		for _, m := range asked.NewEpochISR {
+		for _, m := range requested.NewEpochISR {
 			out = append(out, memberEpoch{kafka.BrokerID(m.BrokerID), kafka.BrokerEpoch(m.BrokerEpoch)})
 		}
 		return out
 	}
-	for _, id := range asked.NewISR {
+	for _, id := range requested.NewISR {
 		out = append(out, memberEpoch{kafka.BrokerID(id), kafka.NoBrokerEpoch})
 	}
 	return out
 }
 
-func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic, asked *kmsg.AlterPartitionRequestTopicPartition,
+func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic, requested *kmsg.AlterPartitionRequestTopicPartition,
 	version int16) kmsg.AlterPartitionResponseTopicPartition {
-	answer := kmsg.NewAlterPartitionResponseTopicPartition()
-	answer.Partition = asked.Partition
+	result := kmsg.NewAlterPartitionResponseTopicPartition()
+	result.Partition = requested.Partition
 	if topic == nil {
-		answer.ErrorCode = int16(errors.UnknownTopicID)
-		return answer
+		result.ErrorCode = int16(errors.UnknownTopicID)
+		return result
 	}
-	ref := partitionRef{topic, kafka.PartitionID(asked.Partition)}
+	ref := partitionRef{topic, kafka.PartitionID(requested.Partition)}
 	part := topic.Partition(ref.id)
 	if part != nil {
 		part = p.current(ref, part)
 	}
-	isr := proposedISR(asked, version)
-	if code := p.checkAlter(sender, part, asked, isr); code != errors.None {
-		answer.ErrorCode = int16(code)
-		return answer
+	isr := proposedISR(requested, version)
+	if code := p.checkAlter(sender, part, requested, isr); code != errors.None {
+		result.ErrorCode = int16(code)
+		return result
 	}
 	c := p.change(ref, part)
 	c.isr = memberIDs(isr)
-	c.recovery = image.RecoveryState(asked.LeaderRecoveryState)
+	c.recovery = image.RecoveryState(requested.LeaderRecoveryState)
 	p.allowUnclean(c)
 	if r := p.apply(ref, c); r != nil {
 		if r.Leader != leaderUnchanged && r.Leader != sender {
-			// The ISR finished a reassignment that takes the leadership away. The
-			// old leader has to learn that from the log, so this is an error
-			// although it is written.
-			answer.ErrorCode = int16(errors.NewLeaderElected)
-			return answer
+			// The new ISR completed a reassignment that moves leadership to another broker. The old leader must learn of that from the metadata log, so the
+			// response is an error even though the change is written.
+			result.ErrorCode = int16(errors.NewLeaderElected)
+			return result
 		}
 		part = changed(part, r)
 	}
-	answer.LeaderID, answer.LeaderEpoch = int32(part.Leader), int32(part.LeaderEpoch)
-	answer.PartitionEpoch, answer.LeaderRecoveryState = int32(part.PartitionEpoch), int8(part.Recovery)
+	result.LeaderID, result.LeaderEpoch = int32(part.Leader), int32(part.LeaderEpoch)
+	result.PartitionEpoch, result.LeaderRecoveryState = int32(part.PartitionEpoch), int8(part.Recovery)
 	for _, id := range part.ISR {
-		answer.ISR = append(answer.ISR, int32(id))
+		result.ISR = append(result.ISR, int32(id))
 	}
-	return answer
+	return result
 }
 
 func memberIDs(members []memberEpoch) []kafka.BrokerID {
@@ -107,15 +104,15 @@ func memberIDs(members []memberEpoch) []kafka.BrokerID {
 	return ids
 }
 
-// checkAlter applies the rules of validateAlterPartitionData in their order. A
-// leader that knows more than this controller is told to look for another one.
-func (p *partitionPass) checkAlter(sender kafka.BrokerID, part *image.Partition, asked *kmsg.AlterPartitionRequestTopicPartition,
+// checkAlter applies the rules of validateAlterPartitionData in the same order. If the leader has a higher epoch than this controller knows, the
+// result is NOT_CONTROLLER, so that the leader looks for the active controller.
+func (p *partitionPass) checkAlter(sender kafka.BrokerID, part *image.Partition, requested *kmsg.AlterPartitionRequestTopicPartition,
 	isr []memberEpoch) errors.Code {
 	if part == nil {
 		return errors.UnknownTopicOrPartition
 	}
-	leaderEpoch, partitionEpoch := kafka.LeaderEpoch(asked.LeaderEpoch), kafka.PartitionEpoch(asked.PartitionEpoch)
-	recovery := image.RecoveryState(asked.LeaderRecoveryState)
+	leaderEpoch, partitionEpoch := kafka.LeaderEpoch(requested.LeaderEpoch), kafka.PartitionEpoch(requested.PartitionEpoch)
+	recovery := image.RecoveryState(requested.LeaderRecoveryState)
 	ids := memberIDs(isr)
 	switch {
 	case leaderEpoch > part.LeaderEpoch || partitionEpoch > part.PartitionEpoch:
@@ -140,8 +137,8 @@ func (p *partitionPass) checkAlter(sender kafka.BrokerID, part *image.Partition,
 	return errors.None
 }
 
-// ineligible reports whether a broker may not join an ISR: it is not active, or
-// it restarted since the leader last heard of it.
+// ineligible reports whether a broker must not join an ISR, because it is not active or because it has restarted since the leader last saw its broker
+// epoch.
 func (p *partitionPass) ineligible(m memberEpoch) bool {
 	b := p.img.Broker(m.id)
 	return !b.Active() && !planted.Is(planted.AdmitFenced) || m.epoch != kafka.NoBrokerEpoch && m.epoch != b.Epoch && !planted.Is(planted.IgnoreBrokerEpochs)

@@ -16,21 +16,21 @@ func alterRequest(w *world, sender kafka.BrokerID, topic string, isr ...kafka.Br
 	*kmsg.AlterPartitionRequest, *kmsg.AlterPartitionRequestTopicPartition,
 ) {
 	p := w.partition(topic, 0)
-	asked := kmsg.NewAlterPartitionRequestTopicPartition()
-	asked.LeaderEpoch, asked.PartitionEpoch = int32(p.LeaderEpoch), int32(p.PartitionEpoch)
+	requested := kmsg.NewAlterPartitionRequestTopicPartition()
+	requested.LeaderEpoch, requested.PartitionEpoch = int32(p.LeaderEpoch), int32(p.PartitionEpoch)
 	for _, id := range isr {
-		asked.NewISR = append(asked.NewISR, int32(id))
-		asked.NewEpochISR = append(asked.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: -1})
+		requested.NewISR = append(requested.NewISR, int32(id))
+		requested.NewEpochISR = append(requested.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: -1})
 	}
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.Version, req.BrokerID, req.BrokerEpoch = 3, int32(sender), int64(w.in.Image.Broker(sender).Epoch)
 	req.Topics = []kmsg.AlterPartitionRequestTopic{{
-		TopicID: w.in.Image.TopicByName(topic).ID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{asked},
+		TopicID: w.in.Image.TopicByName(topic).ID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{requested},
 	}}
 	return req, &req.Topics[0].Partitions[0]
 }
 
-func TestAlterPartitionIsRefused(t *testing.T) {
+func TestAlterPartitionValidation(t *testing.T) {
 	type request = kmsg.AlterPartitionRequest
 	type partition = kmsg.AlterPartitionRequestTopicPartition
 	tests := []struct {
@@ -38,12 +38,12 @@ func TestAlterPartitionIsRefused(t *testing.T) {
 		change func(*world, *request, *partition)
 		want   errors.Code
 	}{
-		{"nothing wrong", func(*world, *request, *partition) {}, errors.None},
+		{"valid request", func(*world, *request, *partition) {}, errors.None},
 		{"unknown topic", func(_ *world, r *request, _ *partition) { r.Topics[0].TopicID[3]++ }, errors.UnknownTopicID},
 		{"unknown partition", func(_ *world, _ *request, p *partition) { p.Partition = 7 }, errors.UnknownTopicOrPartition},
 		{"newer leader epoch", func(_ *world, _ *request, p *partition) { p.LeaderEpoch++ }, errors.NotController},
 		{"newer partition epoch", func(_ *world, _ *request, p *partition) { p.PartitionEpoch++ }, errors.NotController},
-		{"newer partition epoch comes before older leader epoch",
+		{"newer partition epoch takes precedence over older leader epoch",
 			func(_ *world, _ *request, p *partition) { p.LeaderEpoch--; p.PartitionEpoch++ }, errors.NotController},
 		{"older leader epoch", func(_ *world, _ *request, p *partition) { p.LeaderEpoch-- }, errors.FencedLeaderEpoch},
 		{"not the leader", func(w *world, r *request, _ *partition) {
@@ -51,11 +51,12 @@ func TestAlterPartitionIsRefused(t *testing.T) {
 		}, errors.InvalidRequest},
 		{"older partition epoch", func(_ *world, _ *request, p *partition) { p.PartitionEpoch-- }, errors.InvalidUpdateVersion},
 		{"empty ISR", func(_ *world, _ *request, p *partition) { p.NewEpochISR = nil }, errors.InvalidRequest},
-		{"member twice", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1] = p.NewEpochISR[0] }, errors.InvalidRequest},
-		{"no replica", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerID = 4 }, errors.InvalidRequest},
-		{"without the leader", func(_ *world, _ *request, p *partition) { p.NewEpochISR = p.NewEpochISR[1:] }, errors.InvalidRequest},
-		{"recovering with others", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState = 1 }, errors.InvalidRequest},
-		{"recovering again", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState, p.NewEpochISR = 1, p.NewEpochISR[:1] }, errors.InvalidRequest},
+		{"duplicate member", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1] = p.NewEpochISR[0] }, errors.InvalidRequest},
+		{"member is not a replica", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerID = 4 }, errors.InvalidRequest},
+		{"ISR without the leader", func(_ *world, _ *request, p *partition) { p.NewEpochISR = p.NewEpochISR[1:] }, errors.InvalidRequest},
+		{"recovering with more than one member", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState = 1 }, errors.InvalidRequest},
+		{"recovering after recovered", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState, p.NewEpochISR = 1, p.NewEpochISR[:1] },
+			errors.InvalidRequest},
 		{"unknown recovery state", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState = 2 }, errors.InvalidRequest},
 		{"a member restarted", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerEpoch = 1 }, errors.IneligibleReplica},
 		{"a member is fenced", func(w *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerID = 3 }, errors.IneligibleReplica},
@@ -66,20 +67,20 @@ func TestAlterPartitionIsRefused(t *testing.T) {
 			w.start(1, 2, 4)
 			w.register(w.registration(3, 1)) // fenced
 			w.topic(1, "a", nil, []kafka.BrokerID{1, 2, 3})
-			// Epochs above 0, so that there are older ones.
+			// Raise the epochs above 0, so that older epochs exist.
 			w.apply(Decision{Records: []record.Message{{Record: changeLeader(worldTopicID(1), 1), Version: 1}}})
-			req, asked := alterRequest(w, 1, "a", 1, 2)
-			test.change(w, req, asked)
+			req, requested := alterRequest(w, 1, "a", 1, 2)
+			test.change(w, req, requested)
 			d, resp := AlterPartition(w.in, req)
 			if resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 				t.Fatalf("%+v", resp)
 			}
-			answer := resp.Topics[0].Partitions[0]
-			if got := errors.Code(answer.ErrorCode); got != test.want || answer.Partition != asked.Partition {
-				t.Errorf("%+v: %s instead of %s", answer, got, test.want)
+			result := resp.Topics[0].Partitions[0]
+			if got := errors.Code(result.ErrorCode); got != test.want || result.Partition != requested.Partition {
+				t.Errorf("%+v: got %s, want %s", result, got, test.want)
 			}
 			if len(d.Records) > 0 {
-				t.Errorf("wrote %s", picture(w.in.Image, d.Records))
+				t.Errorf("unexpected records: %s", formatRecords(w.in.Image, d.Records))
 			}
 		})
 	}
@@ -91,7 +92,7 @@ func changeLeader(topic kafka.TopicID, leader kafka.BrokerID) *record.PartitionC
 	return r
 }
 
-func TestAlterPartitionOfAStaleBroker(t *testing.T) {
+func TestAlterPartitionRejectsStaleBrokerEpoch(t *testing.T) {
 	w := newWorld(t, image.MV39IV0, nil)
 	w.start(1, 2)
 	w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
@@ -102,7 +103,7 @@ func TestAlterPartitionOfAStaleBroker(t *testing.T) {
 	}
 }
 
-func TestAlterPartitionShrinksAndGrows(t *testing.T) {
+func TestAlterPartitionShrinksAndExpandsISR(t *testing.T) {
 	for level, wantEpoch := range map[image.MetadataVersion]kafka.LeaderEpoch{7: 1, 11: 1, 12: 0, 21: 0, 30: 0} {
 		for _, version := range []int16{2, 3} {
 			w := newWorld(t, level, nil)
@@ -113,21 +114,21 @@ func TestAlterPartitionShrinksAndGrows(t *testing.T) {
 				req.Version = version
 				d, resp := AlterPartition(w.in, req)
 				w.apply(d)
-				p, answer := w.partition("a", 0), resp.Topics[0].Partitions[0]
-				if !slices.Equal(p.ISR, isr) || !slices.Equal(answer.ISR, kafka.Int32s(isr)) || answer.PartitionEpoch != int32(p.PartitionEpoch) ||
-					answer.LeaderEpoch != int32(p.LeaderEpoch) || answer.LeaderID != 1 {
-					t.Errorf("%s: %+v, %s", level, answer, partitionText(p))
+				p, result := w.partition("a", 0), resp.Topics[0].Partitions[0]
+				if !slices.Equal(p.ISR, isr) || !slices.Equal(result.ISR, kafka.Int32s(isr)) || result.PartitionEpoch != int32(p.PartitionEpoch) ||
+					result.LeaderEpoch != int32(p.LeaderEpoch) || result.LeaderID != 1 {
+					t.Errorf("%s: %+v, %s", level, result, partitionText(p))
 				}
 			}
 			if p := w.partition("a", 0); p.LeaderEpoch != wantEpoch {
-				t.Errorf("%s: the leader epoch is %d after a shrink", level, p.LeaderEpoch)
+				t.Errorf("%s: unexpected leader epoch %d after an ISR shrink", level, p.LeaderEpoch)
 			}
 		}
 	}
 }
 
-// A leader that finishes a reassignment that removes it is told to look again.
-func TestAlterPartitionThatElectsAnother(t *testing.T) {
+// A leader that completes a reassignment that removes its own replica gets NEW_LEADER_ELECTED.
+func TestAlterPartitionReturnsNewLeaderElected(t *testing.T) {
 	w := newWorld(t, image.MV39IV0, nil)
 	w.start(1, 2, 3)
 	w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
@@ -135,7 +136,7 @@ func TestAlterPartitionThatElectsAnother(t *testing.T) {
 	req, _ := alterRequest(w, 1, "a", 1, 2, 3)
 	d, resp := AlterPartition(w.in, req)
 	if got := errors.Code(resp.Topics[0].Partitions[0].ErrorCode); got != errors.NewLeaderElected {
-		t.Errorf("answered %s", got)
+		t.Errorf("got %s, want NEW_LEADER_ELECTED", got)
 	}
 	w.apply(d)
 	if p := w.partition("a", 0); p.Leader != 3 || p.Reassigning() || !slices.Equal(p.Replicas, []kafka.BrokerID{3, 2}) ||

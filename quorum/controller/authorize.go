@@ -5,8 +5,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The operations and resource types that decisions authorise, by Kafka's codes
-// (org.apache.kafka.common.acl.AclOperation, ...resource.ResourceType).
+// The operations and resource types that the controller authorizes, with Kafka's codes (org.apache.kafka.common.acl.AclOperation and
+// org.apache.kafka.common.resource.ResourceType).
 const (
 	opCreate          int8 = 5
 	opDelete          int8 = 6
@@ -23,17 +23,17 @@ const (
 	resourceUser    int8 = 7
 )
 
-// may reports whether the caller may do operation on a resource.
-func (c Caller) may(operation, resourceType int8, name string) bool {
+// authorized reports whether the caller is authorized to perform operation on a resource.
+func (c Caller) authorized(operation, resourceType int8, name string) bool {
 	return c.Allowed == nil || c.Allowed(operation, resourceType, name)
 }
 
-// mayCluster is CLUSTER_AUTHORIZATION_FAILED unless the caller may do operation
-// on the cluster (AuthHelper.authorizeClusterOperation). Its text goes into a
-// response as Apache's exception does: the code's default, hence none.
-func (c Caller) mayCluster(operation int8) *errors.Error {
-	if c.may(operation, resourceCluster, kafka.ClusterResource) {
+// authorizeCluster returns CLUSTER_AUTHORIZATION_FAILED unless the caller is authorized to perform operation on the cluster
+// (AuthHelper.authorizeClusterOperation). The error has no message, because Apache Kafka's exception carries the code's default message, which is
+// omitted from responses.
+func (c Caller) authorizeCluster(operation int8) *errors.Error {
+	if c.authorized(operation, resourceCluster, kafka.ClusterResource) {
 		return nil
 	}
-	return bare(errors.ClusterAuthorizationFailed)
+	return codeOnlyError(errors.ClusterAuthorizationFailed)
 }

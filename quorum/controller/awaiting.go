@@ -10,23 +10,23 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// obstacle is the reason why a partition has no leader.
-type obstacle int8
+// leaderlessReason is the reason why a partition has no leader.
+type leaderlessReason int8
 
 const (
-	// eligibleOffline: a replica in the ISR or ELR holds every committed record, and is offline.
-	eligibleOffline obstacle = iota
-	// candidatesOffline: replicas that may hold more records than the available ones are offline.
+	// eligibleOffline means that a replica in the ISR or ELR holds every committed record but is offline.
+	eligibleOffline leaderlessReason = iota
+	// candidatesOffline means that replicas that may hold more records than the available ones are offline.
 	candidatesOffline
-	// reportsMissing: every awaited replica is online, and the controller has not received all log reports.
+	// reportsMissing means that every awaited replica is online, but the controller has not received all log reports.
 	reportsMissing
-	// operatorNeeded: no automatic election is possible.
+	// operatorNeeded means that no automatic election is possible.
 	operatorNeeded
 )
 
-// AwaitingReplicas explains each partition without a leader. Partitions that wait for the same brokers for the same
-// reason share a problem. silent are the brokers that failed to report a log in the last round of a recovery.
-func AwaitingReplicas(img *image.Image, s *Settings, silent []kafka.BrokerID) []problem.Problem {
+// AwaitingReplicas explains why each leaderless partition has no leader. Partitions that wait for the same brokers for the same reason share one
+// problem. The unreported argument lists the brokers that failed to report a log in the last round of unclean recovery.
+func AwaitingReplicas(img *image.Image, s *Settings, unreported []kafka.BrokerID) []problem.Problem {
 	pass := newPartitionPass(Input{Image: img, Settings: s})
 	var all []problem.Problem
 	index := map[string]int{}
@@ -34,14 +34,14 @@ func AwaitingReplicas(img *image.Image, s *Settings, silent []kafka.BrokerID) []
 		if !leaderless(part) {
 			continue
 		}
-		why, brokers := pass.change(ref, part).obstacle(img)
-		if why == reportsMissing {
-			brokers = slices.DeleteFunc(slices.Clone(part.Replicas), func(id kafka.BrokerID) bool { return !slices.Contains(silent, id) })
+		reason, brokers := pass.change(ref, part).leaderlessReason(img)
+		if reason == reportsMissing {
+			brokers = slices.DeleteFunc(slices.Clone(part.Replicas), func(id kafka.BrokerID) bool { return !slices.Contains(unreported, id) })
 		}
 		slices.Sort(brokers)
-		key := fmt.Sprint(why, brokers)
+		key := fmt.Sprint(reason, brokers)
 		if _, ok := index[key]; !ok {
-			index[key], all = len(all), append(all, why.problem(brokers))
+			index[key], all = len(all), append(all, reason.problem(brokers))
 		}
 		p := &all[index[key]]
 		p.Partitions = append(p.Partitions, kafka.TopicPartition{Topic: ref.topic.Name, Partition: ref.id}.String())
@@ -49,8 +49,8 @@ func AwaitingReplicas(img *image.Image, s *Settings, silent []kafka.BrokerID) []
 	return all
 }
 
-// obstacle finds why the partition has no leader, and the brokers that it waits for.
-func (c *partitionChange) obstacle(img *image.Image) (obstacle, []kafka.BrokerID) {
+// leaderlessReason returns the reason why the partition has no leader, and the brokers that it is waiting for.
+func (c *partitionChange) leaderlessReason(img *image.Image) (leaderlessReason, []kafka.BrokerID) {
 	if eligible := c.unavailable(slices.Concat(c.isr, c.elr)); len(eligible) > 0 {
 		return eligibleOffline, eligible
 	}
@@ -68,7 +68,7 @@ func (c *partitionChange) obstacle(img *image.Image) (obstacle, []kafka.BrokerID
 	return operatorNeeded, awaited
 }
 
-func (o obstacle) problem(brokers []kafka.BrokerID) problem.Problem {
+func (o leaderlessReason) problem(brokers []kafka.BrokerID) problem.Problem {
 	p := problem.Problem{
 		Kind: problem.AwaitingReplicas, Brokers: kafka.Int32s(brokers),
 		Impact: "the partitions cannot be read or written; the election is delayed so that no acknowledged record is lost",

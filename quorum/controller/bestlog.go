@@ -10,25 +10,25 @@ import (
 // This file compares the logs of a partition's replicas. Two logs that have a record of the same leader epoch at the
 // same offset are identical up to that record, so the start offsets of their epochs are enough to compare them.
 
-// LogEnd is what a broker has reported about the log of its replica.
+// LogEnd is a broker's report on the log of one of its replicas.
 type LogEnd struct {
-	// Broker is the broker epoch of the process that reported.
+	// Broker is the broker epoch of the process that sent the report.
 	Broker kafka.BrokerEpoch
-	// Current is the latest leader epoch that the broker knew. It appends no records of an older epoch afterwards.
+	// Current is the latest leader epoch known to the broker. After reporting, the broker appends no records of an older epoch.
 	Current kafka.LeaderEpoch
 	// Last is the log end offset and the latest leader epoch of the log, which need not have any records.
 	Last kafka.EpochOffset
-	// Epochs are the start offsets of the log's latest epochs, ascending. The first release does not report them.
+	// Epochs are the start offsets of the log's latest epochs, in ascending order. The first kvorum release does not report them.
 	Epochs []kafka.EpochStart
-	// HighWatermark is a lower bound of what is committed, and may be far behind after a restart.
+	// HighWatermark is a lower bound on the committed offset. It may be far behind after a restart.
 	HighWatermark kafka.Offset
 }
 
-// LogEnds are the reports for several partitions, by broker.
+// LogEnds holds log reports by partition and broker.
 type LogEnds map[PartitionKey]map[kafka.BrokerID]LogEnd
 
-// prefix identifies the records of the log before an offset by the epoch of the last of them. The epoch is
-// kafka.NoEpoch if the report does not reach back that far.
+// prefix identifies the records before offset end by the leader epoch of the last of those records. The epoch is kafka.NoEpoch if the report does not
+// go back that far.
 func (e LogEnd) prefix(end kafka.Offset) kafka.EpochOffset {
 	for _, s := range slices.Backward(e.Epochs) {
 		if s.Start < end {
@@ -41,7 +41,7 @@ func (e LogEnd) prefix(end kafka.Offset) kafka.EpochOffset {
 	return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: end}
 }
 
-// contains reports whether the log has all records of a prefix. It is false only if the report proves otherwise.
+// contains reports whether the log has all records of a prefix. It returns false only if the report proves that some are missing.
 func (e LogEnd) contains(p kafka.EpochOffset) bool {
 	if p.Offset <= 0 {
 		return true
@@ -53,24 +53,25 @@ func (e LogEnd) contains(p kafka.EpochOffset) bool {
 	return own == p.Epoch || own == kafka.NoEpoch || p.Epoch == kafka.NoEpoch
 }
 
-// logReports are the usable reports for one partition.
+// logReports holds the usable reports for one partition.
 type logReports struct {
 	logs map[kafka.BrokerID]LogEnd
-	// reported and silent are the replicas that may lead, in assignment order, with and without a usable report.
-	reported, silent []kafka.BrokerID
+	// reported and unreported are the electable replicas with and without a usable report, in assignment order.
+	reported, unreported []kafka.BrokerID
 }
 
-// reportsFor selects the usable reports. A report is unusable if it came from an earlier process of the broker, which
-// may have had more records; if it was made in an older leader epoch, because the log may have changed since; or if
-// the broker has closed its heartbeat connection since.
+// reportsFor selects the usable reports for a partition. A report is unusable in these cases:
+//   - It came from an earlier incarnation of the broker, which may have had more records.
+//   - It was made in an older leader epoch, so the log may have changed since.
+//   - The broker has since closed its heartbeat connection.
 func reportsFor(in Input, key PartitionKey, part *image.Partition, mayLead func(kafka.BrokerID) bool) logReports {
 	r := logReports{logs: in.Logs[key]}
 	for _, id := range part.Replicas {
 		end, ok := r.logs[id]
 		switch b := in.Image.Broker(id); {
 		case !mayLead(id):
-		case !ok || end.Broker != b.Epoch || end.Current != part.LeaderEpoch || quiet(in, b):
-			r.silent = append(r.silent, id)
+		case !ok || end.Broker != b.Epoch || end.Current != part.LeaderEpoch || lostContact(in, b):
+			r.unreported = append(r.unreported, id)
 		default:
 			r.reported = append(r.reported, id)
 		}
@@ -78,26 +79,24 @@ func reportsFor(in Input, key PartitionKey, part *image.Partition, mayLead func(
 	return r
 }
 
-// candidates are the replicas from which an unclean election chooses: the one with the best log, or the silent ones if
-// no replica has reported any record, because those may have some.
+// candidates returns the replicas from which an unclean election chooses. This is normally the replica with the best log. If no replica has reported
+// any record, it is the replicas that have not reported, because they may have records.
 func (r logReports) candidates(part *image.Partition) []kafka.BrokerID {
 	best := r.best(part)
-	if best == kafka.NoLeader || r.logs[best].Last.Offset <= 0 && len(r.silent) > 0 {
-		return r.silent
+	if best == kafka.NoLeader || r.logs[best].Last.Offset <= 0 && len(r.unreported) > 0 {
+		return r.unreported
 	}
 	return []kafka.BrokerID{best}
 }
 
-// best is the replica whose log contains the most of what may have been acknowledged, or kafka.NoLeader if no replica
-// has reported. If one log contains all the others it always wins. If the logs have forked, the evidence decides in
-// this order:
+// best returns the replica whose log contains the most records that may have been acknowledged, or kafka.NoLeader if no replica has reported. A log
+// that contains all the others always wins. If the logs have diverged, the following evidence applies, in this order:
 //
 //  1. Records below a high watermark are committed.
 //  2. A log that has reached the last leader's epoch is a prefix of that leader's log.
-//  3. The replicas of the last known ELR were in sync last. A leader can commit records of an older epoch without
-//     writing any of its own, so a replica that led briefly in between has the highest epoch and lacks them
-//     (figure 8 of the Raft paper).
-//  4. The branch with the higher leader epoch is the later one.
+//  3. The replicas in the last known ELR were the last to be in sync. A leader can commit records of an older epoch without writing any of its own,
+//     so a replica that led briefly in between can have the highest epoch and still lack those records (figure 8 of the Raft paper).
+//  4. The branch with the higher leader epoch is the more recent one.
 func (r logReports) best(part *image.Partition) kafka.BrokerID {
 	left := slices.Clone(r.reported)
 	// require drops the logs that lack a prefix, unless all of them do.
@@ -114,7 +113,7 @@ func (r logReports) best(part *image.Partition) kafka.BrokerID {
 		require(committed(e))
 	}
 	last := func(e LogEnd) kafka.EpochOffset { return e.Last }
-	// The partition's epoch was raised when it lost its leader. This evidence holds even if a disk was restored from a copy.
+	// The partition's leader epoch was incremented when it lost its leader. This evidence holds even if a disk was restored from a copy.
 	if latest := r.latestFirst(witnesses, last); len(latest) > 0 && latest[0].Last.Epoch == part.LeaderEpoch-1 {
 		require(latest[0].prefix(latest[0].Last.Offset))
 	}
@@ -128,7 +127,7 @@ func (r logReports) best(part *image.Partition) kafka.BrokerID {
 	return left[0]
 }
 
-// latestFirst lists the logs of some replicas in descending order of a position in them.
+// latestFirst returns the log reports of the given replicas, sorted by position in descending order.
 func (r logReports) latestFirst(ids []kafka.BrokerID, position func(LogEnd) kafka.EpochOffset) []LogEnd {
 	logs := make([]LogEnd, len(ids))
 	for i, id := range ids {

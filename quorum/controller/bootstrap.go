@@ -11,10 +11,9 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// BootstrapRecords are the records that a cluster is formatted with, in the
-// order in which Kafka's format tool puts them into bootstrap.checkpoint:
-// metadata.version, the other features by name, then credentials. features
-// holds levels above 0 and neither metadata.version nor kraft.version.
+// BootstrapRecords returns the records that a cluster is formatted with, in the order in which Kafka's format tool writes them to
+// bootstrap.checkpoint: metadata.version, the other features sorted by name, then credentials. The features map must hold only levels above 0, and
+// neither metadata.version nor kraft.version.
 func BootstrapRecords(level image.MetadataVersion, features map[string]int16, credentials []*record.UserScramCredentialRecord) []record.Message {
 	feature := func(name string, level int16) record.Message {
 		return message(&record.FeatureLevelRecord{Name: name, FeatureLevel: level})
@@ -29,9 +28,8 @@ func BootstrapRecords(level image.MetadataVersion, features map[string]int16, cr
 	return out
 }
 
-// NewBootstrap checks what a cluster is to be formatted with and returns its
-// BootstrapRecords. features are levels of other features than metadata.version;
-// those that are not named get the default of a new cluster at this level.
+// NewBootstrap validates the settings for formatting a cluster and returns its BootstrapRecords. The features map holds the levels of features other
+// than metadata.version. A feature that is not listed gets the default for a new cluster at this metadata.version.
 func NewBootstrap(level image.MetadataVersion, features map[string]int16, credentials []*record.UserScramCredentialRecord) ([]record.Message, error) {
 	if level < image.MinMetadataVersion || level > image.MaxMetadataVersion {
 		return nil, fmt.Errorf("metadata.version %s is not between %s and %s", level, image.MinMetadataVersion, image.MaxMetadataVersion)
@@ -42,9 +40,9 @@ func NewBootstrap(level image.MetadataVersion, features map[string]int16, creden
 		i := slices.IndexFunc(supported, func(r image.FeatureRange) bool { return r.Name == name })
 		switch {
 		case i < 0 || name == image.FeatureMetadataVersion:
-			return nil, fmt.Errorf("feature %q is unknown", name)
+			return nil, fmt.Errorf("unknown feature %q", name)
 		case name == image.FeatureKRaftVersion && wanted != 1:
-			return nil, fmt.Errorf("%s %d cannot be chosen: kvorum's controllers run at 1", name, wanted)
+			return nil, fmt.Errorf("%s %d is not supported: kvorum controllers require level 1", name, wanted)
 		case wanted < 0 || wanted > supported[i].MaxSupportedVersion:
 			return nil, fmt.Errorf("%s %d is not between 0 and %d", name, wanted, supported[i].MaxSupportedVersion)
 		case name == image.FeatureKRaftVersion:
@@ -55,31 +53,26 @@ func NewBootstrap(level image.MetadataVersion, features map[string]int16, creden
 		}
 	}
 	if len(credentials) > 0 && level < image.MV35IV2 {
-		return nil, fmt.Errorf("SCRAM credentials need metadata.version %s or newer, not %s", image.MV35IV2, level)
+		return nil, fmt.Errorf("SCRAM credentials require metadata.version %s or later, got %s", image.MV35IV2, level)
 	}
 	return BootstrapRecords(level, levels, credentials), nil
 }
 
-// The texts of the records around transactions, as Kafka has them.
+// The transaction name and abort reason that Kafka writes in metadata transaction markers.
 const (
 	bootstrapTransaction = "Bootstrap records"
 	failoverReason       = "Controller failover"
 )
 
-// Activate decides what a controller appends when it becomes active, before
-// anything else (ActivationRecordsGenerator). On a log without a
-// metadata.version these are the bootstrap records, in a metadata transaction
-// where the level allows it. On any other log it is nothing, unless the
-// previous controller died within a metadata transaction (openTransaction):
-// that is aborted, and brokers have not seen any of it. The records that begin,
-// end and abort a transaction are for whoever reads the log: they are appended,
-// but not folded into an image.
+// Activate returns the records that a controller appends first when it becomes active (ActivationRecordsGenerator). If the log has no
+// metadata.version, these are the bootstrap records, wrapped in a metadata transaction if the level supports transactions. Otherwise there is nothing
+// to append, unless the previous controller failed during a metadata transaction (openTransaction). That transaction is aborted; brokers have not
+// seen any of it. The markers that begin, end and abort a transaction are for readers of the log: they are appended but not folded into an image.
 //
-// The state of a migration from ZooKeeper follows the controller's own key, by the
-// rules of migrationAtActivation. note is for the log of the controller.
+// The ZooKeeper migration state is derived from this controller's own config, as described at migrationAtActivation. The returned note is a message
+// for the controller to log.
 //
-// An error means that the log and its metadata.version contradict each other,
-// or that the bootstrap records are unusable: such a controller cannot be
+// An error means that the log contradicts its metadata.version, or that the bootstrap records are unusable. In that case the controller cannot become
 // active.
 func Activate(in Input, bootstrap []record.Message, openTransaction bool) (d Decision, note string, err error) {
 	level := in.Image.MetadataVersion()
@@ -98,7 +91,7 @@ func Activate(in Input, bootstrap []record.Message, openTransaction bool) (d Dec
 	transactions := level >= image.MV36IV1
 	if openTransaction && !transactions {
 		return Decision{}, "",
-			fmt.Errorf("a metadata transaction is open at offset %d, but %s has no transactions: the log is not one that Kafka or kvorum wrote",
+			fmt.Errorf("a metadata transaction is open at offset %d, but %s does not support transactions: the log was not written by Kafka or kvorum",
 				in.NextOffset, level)
 	}
 	var out []record.Message
@@ -122,14 +115,15 @@ func Activate(in Input, bootstrap []record.Message, openTransaction bool) (d Dec
 	return Decision{Records: out, Atomic: !transactions}, "", nil
 }
 
-// bootstrapLevel is the metadata.version that bootstrap records set.
+// bootstrapLevel returns the metadata.version that the bootstrap records set.
 func bootstrapLevel(bootstrap []record.Message) (image.MetadataVersion, error) {
 	level := image.MetadataVersion(bootstrapFeature(bootstrap, image.FeatureMetadataVersion))
 	switch {
 	case level == 0:
-		return 0, fmt.Errorf("the %d bootstrap records set no metadata.version: format the metadata directory again", len(bootstrap))
+		return 0, fmt.Errorf("none of the %d bootstrap records sets metadata.version: format the metadata directory again", len(bootstrap))
 	case level < image.MinMetadataVersion || level > image.MaxMetadataVersion:
-		return 0, fmt.Errorf("the bootstrap records set %s, but this controller runs at %s to %s: format with another release version, or run another kvorum",
+		return 0, fmt.Errorf("the bootstrap records set %s, but this controller supports %s to %s: format with a supported release version, or use a different "+
+			"kvorum release",
 			level, image.MinMetadataVersion, image.MaxMetadataVersion)
 	}
 	return level, nil
@@ -144,9 +138,8 @@ func bootstrapFeature(bootstrap []record.Message, name string) int16 {
 	return 0
 }
 
-// bootstrapExtras are what the controller adds to the bootstrap records: with
-// 3.x, whether this cluster is to come from ZooKeeper; with eligible leader
-// replicas, the cluster-wide min.insync.replicas that they are defined by.
+// bootstrapExtras returns the records that the controller adds to the bootstrap records. At 3.x metadata versions, one record states whether the
+// cluster will be migrated from ZooKeeper. If ELR is enabled, one record sets the cluster-wide min.insync.replicas, on which the ELR depends.
 func bootstrapExtras(in Input, level image.MetadataVersion, bootstrap []record.Message) []record.Message {
 	var out []record.Message
 	if level >= image.MV36IV1 && level <= image.MV39IV0 {

@@ -21,10 +21,10 @@ func TestActivate(t *testing.T) {
 	credential := []*record.UserScramCredentialRecord{{Name: "admin", Mechanism: 1, Iterations: 4096}}
 	tests := []struct {
 		name     string
-		logLevel image.MetadataVersion // 0: the log is empty
+		logLevel image.MetadataVersion // 0 means that the log is empty
 		level    image.MetadataVersion
 		open     bool
-		want     string // records, or what the error says
+		want     string // the records, or part of the error message
 		atomic   bool
 	}{
 		{"new at 3.3", 0, 7, false, "FeatureLevel UserScramCredential", true},
@@ -34,15 +34,15 @@ func TestActivate(t *testing.T) {
 		{"new at 4.0-IV0", 0, 22, false, "BeginTransaction FeatureLevel FeatureLevel UserScramCredential EndTransaction", false},
 		{"new at 4.3", 0, 30, false, "BeginTransaction FeatureLevel FeatureLevel FeatureLevel FeatureLevel FeatureLevel FeatureLevel " +
 			"UserScramCredential Config EndTransaction", false},
-		{"the last controller died while it bootstrapped",
+		{"previous controller failed during bootstrap",
 			0, 21, true, "AbortTransaction BeginTransaction FeatureLevel UserScramCredential ZkMigrationState EndTransaction", false},
-		{"open transaction before there were any", 0, 12, true, "has no transactions", false},
+		{"open transaction at a level without transactions", 0, 12, true, "does not support transactions", false},
 		{"not formatted", 0, 0, false, "format the metadata directory again", false},
-		{"formatted below what runs", 0, 6, false, "format with another release version", false},
-		{"formatted above what runs", 0, 34, false, "format with another release version", false},
+		{"formatted below the supported range", 0, 6, false, "format with a supported release version", false},
+		{"formatted above the supported range", 0, 34, false, "format with a supported release version", false},
 		{"failover", 21, 0, false, "", true},
 		{"failover in a transaction", 13, 0, true, "AbortTransaction", true},
-		{"failover in a transaction before there were any", 12, 0, true, "has no transactions", false},
+		{"failover in a transaction at a level without transactions", 12, 0, true, "does not support transactions", false},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -62,13 +62,13 @@ func TestActivate(t *testing.T) {
 				return
 			}
 			if got := strings.Join(names(d.Records), " "); got != test.want || d.Atomic != test.atomic {
-				t.Errorf("wrote %s, atomic=%v", got, d.Atomic)
+				t.Errorf("unexpected decision: records %s, atomic=%v", got, d.Atomic)
 			}
 		})
 	}
 }
 
-func TestBootstrapTakesMinISRFromTheFile(t *testing.T) {
+func TestBootstrapUsesStaticMinISR(t *testing.T) {
 	for static, want := range map[string]string{"": "1", "2": "2", " 3 ": "3", "x": "1"} {
 		in := Input{Image: image.Empty(), Settings: &Settings{Static: map[string]string{"min.insync.replicas": static}}}
 		d, _, err := Activate(in, BootstrapRecords(30, DefaultFeatures(30), nil), false)
@@ -118,7 +118,7 @@ func TestNewBootstrap(t *testing.T) {
 			names = append(names, m.Record.RecordName())
 		}
 	}
-	// The order in which Apache 4.3.1 formats, and its defaults.
+	// These are the defaults of Apache Kafka 4.3.1, in the order in which its format tool writes them.
 	want := "metadata.version eligible.leader.replicas.version group.version share.version streams.version transaction.version UserScramCredentialRecord"
 	if got := strings.Join(names, " "); got != want {
 		t.Errorf("bootstrap is %q, want %q", got, want)

@@ -8,7 +8,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// benchWorld has 3 brokers and 100,000 partitions with 3 replicas.
+// benchWorld returns a cluster with 3 brokers and 100,000 partitions with replication factor 3.
 func benchWorld(b *testing.B) *world {
 	w := newWorld(b, image.MV39IV0, nil)
 	w.start(1, 2, 3)
@@ -24,8 +24,7 @@ func benchWorld(b *testing.B) *world {
 	return w
 }
 
-// A broker that is well must cost next to nothing: all of them say so every
-// two seconds.
+// A heartbeat from a healthy broker must be very cheap, because every broker sends one every two seconds.
 func BenchmarkHeartbeat(b *testing.B) {
 	w := benchWorld(b)
 	req := w.beat(1)
@@ -37,25 +36,25 @@ func BenchmarkHeartbeat(b *testing.B) {
 	}
 }
 
-// A broker that fails changes every partition that it is in sync with.
+// Fencing a failed broker changes every partition that has the broker in its ISR.
 func BenchmarkFenceExpired(b *testing.B) {
 	w := benchWorld(b)
 	w.in.NowMs += worldTimeout + 1
 	b.ReportAllocs()
 	for b.Loop() {
 		if d, _ := FenceExpired(w.in); len(d.Records) != 100_001 {
-			b.Fatalf("%d records", len(d.Records))
+			b.Fatalf("got %d records, want 100001", len(d.Records))
 		}
 	}
 }
 
-// A pass that finds nothing to do is the price of having no index.
+// A pass that finds nothing to do measures the cost of scanning partitions without an index.
 func BenchmarkBalanceLeaders(b *testing.B) {
 	w := benchWorld(b)
 	b.ReportAllocs()
 	for b.Loop() {
 		if d, _ := BalanceLeaders(w.in); d.Records != nil {
-			b.Fatal("elections in a balanced cluster")
+			b.Fatal("unexpected elections in a balanced cluster")
 		}
 	}
 }

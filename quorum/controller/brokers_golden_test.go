@@ -17,9 +17,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The metadata logs of real Apache Kafka controllers are the oracle: at an
-// offset where such a controller answered a request, the decision on the same
-// image has to write the same records.
+// These tests use metadata logs recorded from Apache Kafka controllers as the oracle. At each offset where such a controller handled a request, the
+// decision must write the same records from the same image.
 
 type goldenLog struct {
 	records []record.Message
@@ -51,7 +50,7 @@ func readGoldenLog(t testing.TB, run string) *goldenLog {
 	return g
 }
 
-// between returns the records at first..last, but NoOps.
+// between returns the records at offsets first to last, except NoOpRecords.
 func (g *goldenLog) between(first, last kafka.Offset) (out []record.Message) {
 	for i, m := range g.records {
 		if _, noop := m.Record.(*record.NoOpRecord); g.offsets[i] >= first && g.offsets[i] <= last && !noop {
@@ -61,7 +60,7 @@ func (g *goldenLog) between(first, last kafka.Offset) (out []record.Message) {
 	return out
 }
 
-// input is what the controller knew when it wrote offset at.
+// input returns the controller's state just before it wrote offset at.
 func (g *goldenLog) input(t testing.TB, at kafka.Offset) Input {
 	t.Helper()
 	d := image.NewDelta(image.Empty())
@@ -85,8 +84,7 @@ func (g *goldenLog) input(t testing.TB, at kafka.Offset) Input {
 	return in
 }
 
-// goldenDecision is a decision on what was known at an offset. It gets the
-// records that Kafka wrote, to read the request's arguments from.
+// goldenDecision makes a decision from the state at an offset. It receives the records that Apache Kafka wrote, from which it derives the request.
 type goldenDecision func(t testing.TB, in Input, wrote []record.Message) Decision
 
 var goldenDecisions = []struct {
@@ -102,10 +100,10 @@ var goldenDecisions = []struct {
 
 	{"3.9.2-main", 11, 11, "a 3.9 broker registers", registered(-1)},
 	{"4.3.1-main", 16, 16, "a 4.3 broker registers", registered(-1)},
-	{"4.3.1-main", 184, 184, "a broker comes back after a clean shutdown", registered(25)},
-	{"4.3.1-main", 251, 251, "a broker comes back while in an ELR", registered(24)},
-	{"4.3.1-main", 268, 280, "a broker comes back after a crash and leaves the ELRs", registered(-1)},
-	{"3.9.2-main", 252, 252, "a broker comes back as last member of ISRs", registered(-1)},
+	{"4.3.1-main", 184, 184, "a broker restarts after a clean shutdown", registered(25)},
+	{"4.3.1-main", 251, 251, "a broker restarts while in an ELR", registered(24)},
+	{"4.3.1-main", 268, 280, "a broker restarts after a crash and leaves the ELRs", registered(-1)},
+	{"3.9.2-main", 252, 252, "a broker restarts as the last member of ISRs", registered(-1)},
 	{"4.3.1-old", 5, 5, "registration v1", registered(-1)},
 	{"4.3.1-old", 127, 127, "registration v2", registered(-1)},
 	{"4.3.1-old", 168, 168, "a broker amends its registration", registered(-1)},
@@ -115,21 +113,21 @@ var goldenDecisions = []struct {
 	{"4.3.1-main", 19, 19, "unfenced", heartbeat(11, func(r *kmsg.BrokerHeartbeatRequest) { r.CordonedLogDirs = [][16]byte{} })},
 	{"4.3.1-main", 187, 188, "unfenced, cordoned directories in the same heartbeat",
 		heartbeat(13, func(r *kmsg.BrokerHeartbeatRequest) { r.CordonedLogDirs = [][16]byte{} })},
-	{"4.3.1-main", 254, 260, "unfenced and elected from the ELR", heartbeat(12, nothing)},
-	{"4.3.1-main", 285, 296, "unfenced and elected as last known leader", heartbeat(11, nothing)},
-	{"3.9.2-main", 13, 13, "unfenced by 3.9", heartbeat(11, nothing)},
-	{"3.9.2-main", 254, 260, "unfenced and elected from the ISR", heartbeat(12, nothing)},
-	{"3.9.2-main", 322, 332, "unfenced and elected from the ISR", heartbeat(11, nothing)},
+	{"4.3.1-main", 254, 260, "unfenced and elected from the ELR", heartbeat(12, noChange)},
+	{"4.3.1-main", 285, 296, "unfenced and elected as last known leader", heartbeat(11, noChange)},
+	{"3.9.2-main", 13, 13, "unfenced by 3.9", heartbeat(11, noChange)},
+	{"3.9.2-main", 254, 260, "unfenced and elected from the ISR", heartbeat(12, noChange)},
+	{"3.9.2-main", 322, 332, "unfenced and elected from the ISR", heartbeat(11, noChange)},
 
 	{"4.3.1-main", 159, 163, "session expired", expired(13)},
 	{"4.3.1-main", 234, 247, "the last broker's session expired, with ELR", expired(11)},
 	{"3.9.2-main", 236, 247, "the last broker's session expired", expired(11)},
 	{"3.9.2-main", 149, 154, "session expired", expired(13)},
-	{"4.3.1-old", 85, 92, "session expired at 3.3: leader epochs grow", expired(12)},
+	{"4.3.1-old", 85, 92, "session expired at 3.3: leader epochs increase", expired(12)},
 	{"4.3.1-old", 150, 161, "session expired at 3.6", expired(12)},
 
 	{"4.3.1-main", 198, 204, "controlled shutdown", heartbeat(13, wantShutdown)},
-	{"4.3.1-main", 206, 206, "controlled shutdown ends", heartbeat(13, wantShutdown)},
+	{"4.3.1-main", 206, 206, "controlled shutdown completes", heartbeat(13, wantShutdown)},
 	{"4.3.1-main", 208, 225, "controlled shutdown of the last member of ISRs, with ELR", heartbeat(12, wantShutdown)},
 	{"4.3.1-main", 335, 352, "controlled shutdown, with ELR", heartbeat(12, wantShutdown)},
 	{"3.9.2-main", 203, 210, "controlled shutdown", heartbeat(13, wantShutdown)},
@@ -139,22 +137,22 @@ var goldenDecisions = []struct {
 	{"4.3.1-main", 321, 324, "a directory fails", directoryLost(13)},
 	{"3.9.2-main", 353, 356, "a directory fails", directoryLost(13)},
 	{"4.3.1-main", 207, 207, "unregistered", unregistered},
-	{"4.3.1-main", 229, 229, "producer ids", producerIDs},
+	{"4.3.1-main", 229, 229, "producer IDs", producerIDs},
 
 	{"4.3.1-main", 179, 179, "reassignment", reassigned(12, 13)},
 	{"4.3.1-main", 180, 180, "reassignment", reassigned(13, 12)},
-	{"4.3.1-main", 181, 181, "reassignment cancelled", reassigned()},
+	{"4.3.1-main", 181, 181, "reassignment canceled", reassigned()},
 	{"3.9.2-main", 180, 180, "reassignment", reassigned(12, 13)},
-	{"3.9.2-main", 182, 182, "reassignment cancelled", reassigned()},
+	{"3.9.2-main", 182, 182, "reassignment canceled", reassigned()},
 	{"4.3.1-main", 195, 195, "preferred leader", electedPreferred},
 	{"4.3.1-main", 310, 310, "preferred leader", electedPreferred},
 	{"4.3.1-main", 261, 261, "unclean leader", electedUnclean},
 	{"3.9.2-main", 311, 311, "unclean leader", electedUnclean},
-	{"4.3.1-main", 193, 193, "ISR grows and completes a reassignment", isrAltered},
-	{"3.9.2-main", 193, 193, "ISR grows and completes a reassignment", isrAltered},
+	{"4.3.1-main", 193, 193, "ISR expands and completes a reassignment", isrAltered},
+	{"3.9.2-main", 193, 193, "ISR expands and completes a reassignment", isrAltered},
 }
 
-func TestDecisionsWriteWhatApacheWrote(t *testing.T) {
+func TestDecisionsMatchApacheKafkaLogs(t *testing.T) {
 	logs := map[string]*goldenLog{}
 	for _, test := range goldenDecisions {
 		t.Run(fmt.Sprintf("%s/%d-%d/%s", test.run, test.first, test.last, test.what), func(t *testing.T) {
@@ -169,9 +167,8 @@ func TestDecisionsWriteWhatApacheWrote(t *testing.T) {
 	}
 }
 
-// Every change of an ISR and every directory in the logs that was asked for by
-// a broker must come out of AlterPartition or AssignReplicasToDirs alike.
-func TestBrokerRequestsWriteWhatApacheWrote(t *testing.T) {
+// AlterPartition and AssignReplicasToDirs must reproduce every ISR change and directory assignment in the recorded logs that a broker requested.
+func TestBrokerRequestsMatchApacheKafkaLogs(t *testing.T) {
 	for _, run := range []string{"3.9.2-main", "3.9.2-old", "4.3.1-main", "4.3.1-old"} {
 		g := readGoldenLog(t, run)
 		altered, assigned := 0, 0
@@ -203,20 +200,20 @@ func TestBrokerRequestsWriteWhatApacheWrote(t *testing.T) {
 		}
 		t.Logf("%s: %d ISR changes, %d directories", run, altered, assigned)
 		if altered < 20 {
-			t.Errorf("%s: only %d changes of ISRs were compared", run, altered)
+			t.Errorf("%s: only %d ISR changes were compared, want at least 20", run, altered)
 		}
 	}
 }
 
-// compareRecords compares what was written, in order; only the order of
-// consecutive changes of partitions is free (Kafka's follows hash maps).
+// compareRecords compares two lists of records in order. Only consecutive partition changes may be reordered, because Apache Kafka writes them in
+// hash map order.
 func compareRecords(t testing.TB, im *image.Image, got, want []record.Message) {
 	t.Helper()
-	if g, w := picture(im, sortChanges(got)), picture(im, sortChanges(want)); g != w {
-		t.Errorf("wrote\n%s\nApache wrote\n%s", g, w)
+	if g, w := formatRecords(im, sortChanges(got)), formatRecords(im, sortChanges(want)); g != w {
+		t.Errorf("got\n%s\nApache Kafka wrote\n%s", g, w)
 	}
 	if g, w := encoded(t, sortChanges(got)), encoded(t, sortChanges(want)); !slices.Equal(g, w) {
-		t.Errorf("wrote\n%q\nApache wrote\n%q", g, w)
+		t.Errorf("got\n%q\nApache Kafka wrote\n%q", g, w)
 	}
 }
 
@@ -309,17 +306,17 @@ func registered(previous int64) goldenDecision {
 		d, resp := RegisterBroker(in, req)
 		noError(t, resp.ErrorCode)
 		if resp.BrokerEpoch != int64(r.BrokerEpoch) {
-			t.Errorf("broker epoch %d, Apache gave %d", resp.BrokerEpoch, r.BrokerEpoch)
+			t.Errorf("got broker epoch %d, Apache Kafka assigned %d", resp.BrokerEpoch, r.BrokerEpoch)
 		}
 		return d
 	}
 }
 
-func nothing(*kmsg.BrokerHeartbeatRequest) {}
+func noChange(*kmsg.BrokerHeartbeatRequest) {}
 
 func wantShutdown(r *kmsg.BrokerHeartbeatRequest) { r.WantShutdown = true }
 
-// heartbeat is a heartbeat of a broker that is caught up, as are all others.
+// heartbeat returns a decision for a heartbeat from a broker, when all brokers are caught up.
 func heartbeat(id kafka.BrokerID, set func(*kmsg.BrokerHeartbeatRequest)) goldenDecision {
 	return func(t testing.TB, in Input, _ []record.Message) Decision {
 		for b := range in.Image.Brokers() {
@@ -345,7 +342,7 @@ func expired(id kafka.BrokerID) goldenDecision {
 		}
 		d, fenced := FenceExpired(in)
 		if fenced != id {
-			t.Errorf("fenced %d instead of %d", fenced, id)
+			t.Errorf("fenced broker %d, want %d", fenced, id)
 		}
 		return d
 	}
@@ -384,7 +381,7 @@ func producerIDs(t testing.TB, in Input, wrote []record.Message) Decision {
 	return d
 }
 
-// reassigned asks for replicas; none cancels.
+// reassigned requests a reassignment to target. An empty target cancels the reassignment.
 func reassigned(target ...int32) goldenDecision {
 	return func(t testing.TB, in Input, wrote []record.Message) Decision {
 		r := wrote[0].Record.(*record.PartitionChangeRecord)
@@ -412,32 +409,32 @@ func elected(kind int8) goldenDecision {
 }
 
 var (
-	electedPreferred = elected(askPreferred)
-	electedUnclean   = elected(askUnclean)
+	electedPreferred = elected(electionPreferred)
+	electedUnclean   = elected(electionUnclean)
 )
 
-// isrAltered asks for the ISR that was written, as the leader.
+// isrAltered requests, as the leader, the ISR that Apache Kafka wrote.
 func isrAltered(t testing.TB, in Input, wrote []record.Message) Decision {
 	r := wrote[0].Record.(*record.PartitionChangeRecord)
 	part := in.Image.Partition(r.TopicID, r.PartitionID)
-	asked := kmsg.NewAlterPartitionRequestTopicPartition()
-	asked.Partition, asked.LeaderEpoch, asked.PartitionEpoch = int32(r.PartitionID), int32(part.LeaderEpoch), int32(part.PartitionEpoch)
+	requested := kmsg.NewAlterPartitionRequestTopicPartition()
+	requested.Partition, requested.LeaderEpoch, requested.PartitionEpoch = int32(r.PartitionID), int32(part.LeaderEpoch), int32(part.PartitionEpoch)
 	if !slices.Contains(r.ISR, part.Leader) {
 		t.Fatalf("%s: the leader leaves the ISR", changeText(r))
 	}
 	for _, id := range r.ISR {
-		asked.NewEpochISR = append(asked.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: -1})
+		requested.NewEpochISR = append(requested.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(id), BrokerEpoch: -1})
 	}
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.Version, req.BrokerID, req.BrokerEpoch = 3, int32(part.Leader), int64(in.Image.Broker(part.Leader).Epoch)
-	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: r.TopicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{asked}}}
+	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: r.TopicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{requested}}}
 	d, resp := AlterPartition(in, req)
 	noError(t, resp.ErrorCode)
 	noError(t, resp.Topics[0].Partitions[0].ErrorCode)
 	return d
 }
 
-// dirAssigned asks for the one directory that was changed.
+// dirAssigned requests the single directory change that Apache Kafka wrote.
 func dirAssigned(t testing.TB, in Input, wrote []record.Message) Decision {
 	r := wrote[0].Record.(*record.PartitionChangeRecord)
 	part := in.Image.Partition(r.TopicID, r.PartitionID)
@@ -466,6 +463,6 @@ func dirAssigned(t testing.TB, in Input, wrote []record.Message) Decision {
 func noError(t testing.TB, code int16) {
 	t.Helper()
 	if code != 0 {
-		t.Fatalf("refused: %s", errors.Code(code))
+		t.Fatalf("unexpected error: %s", errors.Code(code))
 	}
 }

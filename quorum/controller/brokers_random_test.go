@@ -13,9 +13,8 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Whatever happens in whatever order, the invariants of world hold after each
-// step: see checkInvariants, checkVersions and checkLed.
-func TestAnyHistoryKeepsTheInvariants(t *testing.T) {
+// The invariants of world must hold after each step of any sequence of events. See checkInvariants, checkVersions and checkLed.
+func TestRandomHistoryPreservesInvariants(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		level := rapid.SampledFrom([]image.MetadataVersion{7, 8, 12, 14, 17, 21, 23, 26, 30}).Draw(t, "metadata.version")
 		features := DefaultFeatures(level)
@@ -30,7 +29,7 @@ func TestAnyHistoryKeepsTheInvariants(t *testing.T) {
 			"":            h.check,
 			"register":    h.anyRegistration,
 			"heartbeat":   h.anyHeartbeat,
-			"death":       h.anyDeath,
+			"death":       h.anyCrash,
 			"time":        h.anyTime,
 			"unregister":  h.anyUnregistration,
 			"create":      h.anyTopic,
@@ -46,7 +45,7 @@ func TestAnyHistoryKeepsTheInvariants(t *testing.T) {
 	})
 }
 
-// history is a world to which anything happens.
+// history is a world that is driven by random events.
 type history struct {
 	*world
 	t           *rapid.T
@@ -54,9 +53,8 @@ type history struct {
 	topics      byte
 }
 
-// anyDeath fences a broker on proof: its partitions change first, and no election
-// is held that may lose data.
-func (h *history) anyDeath(t *rapid.T) {
+// anyCrash fences a broker that is proven to have crashed. Its partitions must change before its registration, and no election may lose data.
+func (h *history) anyCrash(t *rapid.T) {
 	if !h.in.Settings.FenceOnDeath {
 		return
 	}
@@ -68,17 +66,17 @@ func (h *history) anyDeath(t *rapid.T) {
 	h.in.Sessions.HangUp(id, b.Epoch)
 	d, ok := FenceDead(h.in, id, b.Epoch)
 	if ok == b.Fenced {
-		t.Fatalf("fenced %v, and a proof of its death fences it: %v", b.Fenced, ok)
+		t.Fatalf("FenceDead on a broker with fenced=%v returned ok=%v", b.Fenced, ok)
 	}
 	for i, m := range d.Records {
 		switch r := m.Record.(type) {
 		case *record.PartitionChangeRecord:
 			if r.LeaderRecoveryState == int8(image.Recovering) || i == len(d.Records)-1 {
-				t.Fatalf("record %d of %s", i, picture(h.in.Image, d.Records))
+				t.Fatalf("record %d is an unclean election or follows the registration change: %s", i, formatRecords(h.in.Image, d.Records))
 			}
 		case *record.BrokerRegistrationChangeRecord:
 			if i != len(d.Records)-1 {
-				t.Fatalf("record %d of %s", i, picture(h.in.Image, d.Records))
+				t.Fatalf("the registration change is record %d, want it last: %s", i, formatRecords(h.in.Image, d.Records))
 			}
 		}
 	}
@@ -87,7 +85,7 @@ func (h *history) anyDeath(t *rapid.T) {
 	}
 }
 
-// check looks at what the state of the whole cluster promises.
+// check verifies the invariants of the whole cluster state.
 func (h *history) check(t *rapid.T) {
 	for topic := range h.in.Image.Topics() {
 		for id, p := range topic.Partitions() {
@@ -95,12 +93,12 @@ func (h *history) check(t *rapid.T) {
 				t.Fatalf("%s-%d %s: %v", topic.Name, id, partitionText(p), err)
 			}
 			if known := p.LastKnownELR; h.in.Settings.UncleanRecovery == RecoveryAlways && len(without(known, slices.Concat(p.ISR, p.ELR))) != len(known) {
-				t.Fatalf("%s-%d %s: who is eligible is last known, too", topic.Name, id, partitionText(p))
+				t.Fatalf("%s-%d %s: a member of the ISR or ELR is also in the last known ELR", topic.Name, id, partitionText(p))
 			}
 		}
 	}
 	if sessions, brokers := h.in.Sessions.Len(), h.in.Image.BrokerCount(); sessions > brokers {
-		t.Fatalf("%d sessions of %d brokers", sessions, brokers)
+		t.Fatalf("got %d sessions for only %d brokers", sessions, brokers)
 	}
 }
 
@@ -166,7 +164,7 @@ func (h *history) anyHeartbeat(t *rapid.T) {
 	}
 	resp := h.heartbeat(req)
 	if b := h.in.Image.Broker(id); resp.ErrorCode == 0 && resp.IsFenced != b.Fenced {
-		t.Fatalf("broker %d was told fenced=%v", id, resp.IsFenced)
+		t.Fatalf("broker %d: the response has fenced=%v, which differs from the image", id, resp.IsFenced)
 	}
 }
 
@@ -184,7 +182,7 @@ func (h *history) anyTime(t *rapid.T) {
 	}
 	h.in.Sessions.Prune(h.in.Image, h.in.NowMs, worldTimeout)
 	if left := h.in.Sessions.Expired(h.in.NowMs, worldTimeout); len(left) > 0 {
-		t.Fatalf("sessions are left: %+v", left)
+		t.Fatalf("expired sessions remain: %+v", left)
 	}
 }
 
@@ -223,10 +221,10 @@ func (h *history) anyAlterPartition(t *rapid.T) {
 			return
 		}
 	}
-	asked := kmsg.NewAlterPartitionRequestTopicPartition()
-	asked.Partition, asked.LeaderEpoch, asked.PartitionEpoch = int32(id), int32(p.LeaderEpoch), int32(p.PartitionEpoch)
-	asked.LeaderRecoveryState = rapid.SampledFrom([]int8{0, 0, 0, 1}).Draw(t, "recovery")
-	asked.PartitionEpoch += rapid.SampledFrom([]int32{0, 0, 0, 0, -1, 1}).Draw(t, "epoch")
+	requested := kmsg.NewAlterPartitionRequestTopicPartition()
+	requested.Partition, requested.LeaderEpoch, requested.PartitionEpoch = int32(id), int32(p.LeaderEpoch), int32(p.PartitionEpoch)
+	requested.LeaderRecoveryState = rapid.SampledFrom([]int8{0, 0, 0, 1}).Draw(t, "recovery")
+	requested.PartitionEpoch += rapid.SampledFrom([]int32{0, 0, 0, 0, -1, 1}).Draw(t, "epoch")
 	version := rapid.Int16Range(2, 3).Draw(t, "version")
 	isr := h.anyIDs("isr")
 	if rapid.IntRange(0, 4).Draw(t, "any isr") > 0 {
@@ -240,19 +238,19 @@ func (h *history) anyAlterPartition(t *rapid.T) {
 		if b := h.in.Image.Broker(member); b != nil && rapid.Bool().Draw(t, "with epoch") {
 			epoch = b.Epoch
 		}
-		asked.NewISR = append(asked.NewISR, int32(member))
-		asked.NewEpochISR = append(asked.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(member), BrokerEpoch: int64(epoch)})
+		requested.NewISR = append(requested.NewISR, int32(member))
+		requested.NewEpochISR = append(requested.NewEpochISR, kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: int32(member), BrokerEpoch: int64(epoch)})
 	}
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.Version, req.BrokerID, req.BrokerEpoch = version, int32(sender.ID), int64(sender.Epoch)
-	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{asked}}}
+	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{requested}}}
 	d, resp := AlterPartition(h.in, req)
 	h.apply(d)
-	answer := resp.Topics[0].Partitions[0]
-	if now := h.in.Image.Partition(topic.ID, id); answer.ErrorCode == 0 &&
-		(int32(now.Leader) != answer.LeaderID || int32(now.PartitionEpoch) != answer.PartitionEpoch || !slices.Equal(kafka.Int32s(now.ISR), answer.ISR) ||
-			int32(now.LeaderEpoch) != answer.LeaderEpoch || int8(now.Recovery) != answer.LeaderRecoveryState) {
-		t.Fatalf("answered %+v, the partition is %s", answer, partitionText(now))
+	result := resp.Topics[0].Partitions[0]
+	if now := h.in.Image.Partition(topic.ID, id); result.ErrorCode == 0 &&
+		(int32(now.Leader) != result.LeaderID || int32(now.PartitionEpoch) != result.PartitionEpoch || !slices.Equal(kafka.Int32s(now.ISR), result.ISR) ||
+			int32(now.LeaderEpoch) != result.LeaderEpoch || int8(now.Recovery) != result.LeaderRecoveryState) {
+		t.Fatalf("response %+v does not match partition %s", result, partitionText(now))
 	}
 }
 
@@ -274,12 +272,12 @@ func (h *history) anyPeriodic(t *rapid.T) {
 	}
 	h.apply(d)
 	if more {
-		t.Fatal("there is more after a handful of partitions")
+		t.Fatal("got more=true with only a few partitions")
 	}
 }
 
-// anyRecovery recovers every partition that may be by what some replicas say: nobody is
-// elected uncleanly where somebody may lead cleanly.
+// anyRecovery runs unclean recovery on every partition, with reports from a random subset of the replicas. No unclean election may happen if a clean
+// one is possible.
 func (h *history) anyRecovery(t *rapid.T) {
 	var open []Recovery
 	h.in.Logs = LogEnds{}
@@ -287,7 +285,7 @@ func (h *history) anyRecovery(t *rapid.T) {
 		open = append(open, Recovery{PartitionKey: ref.key(), SinceMs: h.in.NowMs - rapid.Int64Range(0, 10_000).Draw(t, "waited")})
 		h.in.Logs[ref.key()] = map[kafka.BrokerID]LogEnd{}
 		for _, id := range p.Replicas {
-			if b := h.in.Image.Broker(id); b != nil && rapid.Bool().Draw(t, "tells") {
+			if b := h.in.Image.Broker(id); b != nil && rapid.Bool().Draw(t, "reports") {
 				h.in.Logs[ref.key()][id] = LogEnd{
 					Broker: b.Epoch, Current: p.LeaderEpoch, Last: kafka.EpochOffset{Offset: kafka.Offset(rapid.IntRange(0, 3).Draw(t, "end"))},
 				}
@@ -295,7 +293,7 @@ func (h *history) anyRecovery(t *rapid.T) {
 		}
 	}
 	before := h.in.Image
-	d, again := RecoverLeaders(h.in, open)
+	d, retry := RecoverLeaders(h.in, open)
 	h.in.Logs = nil
 	h.apply(d)
 	for _, r := range open {
@@ -306,23 +304,23 @@ func (h *history) anyRecovery(t *rapid.T) {
 		}
 		eligible := slices.Concat(old.ISR, old.ELR)
 		if now.Leader != old.Leader && (!leaderless(old) || slices.ContainsFunc(eligible, clean) && !slices.Contains(eligible, now.Leader)) {
-			t.Fatalf("%s became %s", partitionText(old), partitionText(now))
+			t.Fatalf("unexpected election: %s became %s", partitionText(old), partitionText(now))
 		}
-		if slices.ContainsFunc(again, func(a Recovery) bool { return a.PartitionKey == r.PartitionKey }) && !leaderless(now) {
-			t.Fatalf("%s is asked for again", partitionText(now))
+		if slices.ContainsFunc(retry, func(a Recovery) bool { return a.PartitionKey == r.PartitionKey }) && !leaderless(now) {
+			t.Fatalf("%s has a leader but is listed for retry", partitionText(now))
 		}
 	}
 }
 
 func (h *history) anyReassignment(t *rapid.T) {
 	topic, id, _ := h.anyPartition()
-	asked := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(id)}
+	requested := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(id)}
 	if rapid.IntRange(0, 2).Draw(t, "cancel") > 0 {
-		asked.Replicas = kafka.Int32s(h.anyIDs("target"))
+		requested.Replicas = kafka.Int32s(h.anyIDs("target"))
 	}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
-		Topic: topic.Name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{asked},
+		Topic: topic.Name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{requested},
 	}}
 	d, _ := AlterPartitionReassignments(h.in, req)
 	h.apply(d)
@@ -347,8 +345,7 @@ func (h *history) anyDirectories(t *rapid.T) {
 	h.apply(d)
 }
 
-// anyConfig changes what elections depend on, and does what the configs'
-// decision does with ELR then.
+// anyConfig changes a config that affects elections. After a change to min.insync.replicas, it also clears the ELR, as a config decision would.
 func (h *history) anyConfig(t *rapid.T) {
 	topic, _, _ := h.anyPartition()
 	set := func(key, value string) {

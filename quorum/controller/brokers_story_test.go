@@ -15,27 +15,26 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestBrokerDecisionsAsRecorded runs the scripts in testdata/stories: a cluster at a level, and
-// what happens to it. Each step prints the answer and the records; "show"
-// prints partitions and brokers.
+// TestBrokerStories runs the scripts in testdata/stories. Each script creates a cluster at a metadata.version and applies a sequence of
+// events. Each step prints the response and the records, and "show" prints the partitions and brokers.
 //
-//	new level=L [elr=0|1] [death] [recovers]  with fencing on proof of death, with unclean recovery
+//	new level=L [elr=0|1] [death] [recovers]  death enables fencing of crashed brokers; recovers enables unclean recovery
 //	register broker=N [incarnation=N] [previous=E]
 //	heartbeat broker=N [fence] [shutdown] [at=OFFSET] [lost=(0,1)] [cordoned=(0,1)]
-//	pass ms=N [but=(N,...)]        time passes; all brokers but these are heard, then who expired is fenced
-//	hang-up broker=N               it closes its heartbeat connection
-//	dead broker=N [epoch=E]        its process is proven to be gone
+//	pass ms=N [but=(N,...)]        advance time, touch the sessions of all unlisted brokers, then fence expired brokers
+//	hang-up broker=N               the broker closes its heartbeat connection
+//	dead broker=N [epoch=E]        the broker's process is proven to have exited
 //	unregister broker=N
 //	create topic=NAME replicas=1-2/2-1 [CONFIG=VALUE]
 //	config topic=NAME key=K value=V
 //	isr topic=NAME [p=N] by=N to=(1,2) [recovering]
 //	elect topic=NAME [p=N] [unclean] | balance | elect-unclean
-//	recover topic=NAME [waited=MS] told=(B-E-N,...)  broker B says that its log ends at N, in epoch E
+//	recover topic=NAME [waited=MS] told=(B-E-N,...)  broker B reports log end offset N in leader epoch E
 //	reassign topic=NAME [p=N] [to=(1,2)]
 //	assign broker=N topic=NAME [p=N] dir=N
 //	failover
 //	show
-func TestBrokerDecisionsAsRecorded(t *testing.T) {
+func TestBrokerStories(t *testing.T) {
 	datadriven.Walk(t, filepath.Join("testdata", "stories"), func(t *testing.T, path string) {
 		s := &story{}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -50,11 +49,11 @@ func TestBrokerDecisionsAsRecorded(t *testing.T) {
 			}
 			before := len(s.log)
 			s.recover = nil
-			answer := s.step(t, d) + picture(s.in.Image, s.log[before:])
+			result := s.step(t, d) + formatRecords(s.in.Image, s.log[before:])
 			for _, key := range s.recover {
-				answer += fmt.Sprintf("recover %s-%d\n", s.in.Image.Topic(key.Topic).Name, key.Partition)
+				result += fmt.Sprintf("recover %s-%d\n", s.in.Image.Topic(key.Topic).Name, key.Partition)
 			}
-			return answer
+			return result
 		})
 	})
 }
@@ -84,9 +83,9 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 	broker := kafka.BrokerID(id)
 	switch d.Cmd {
 	case "register":
-		return s.tellRegistration(t, d, broker)
+		return s.runRegistration(t, d, broker)
 	case "heartbeat":
-		return s.tellHeartbeat(t, d, broker)
+		return s.runHeartbeat(t, d, broker)
 	case "pass":
 		return s.passTime(t, d)
 	case "hang-up":
@@ -99,7 +98,7 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 		req.BrokerID = int32(broker)
 		decision, resp := UnregisterBroker(s.in, req)
 		s.apply(decision)
-		return answered(resp.ErrorCode)
+		return errorLine(resp.ErrorCode)
 	case "config":
 		var topic, key, value string
 		d.ScanArgs(t, "topic", &topic)
@@ -109,18 +108,18 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 		req.Version, req.Resources = 1, append(req.Resources, changeOf(image.ResourceTopic, topic, "set "+key+"="+value))
 		decision, resp := IncrementalAlterConfigs(s.in, req)
 		s.apply(decision)
-		return answered(resp.Resources[0].ErrorCode)
+		return errorLine(resp.Resources[0].ErrorCode)
 	case "isr":
 		return s.alterISR(t, d)
 	case "elect":
 		topic, p := place(t, d)
-		kind := askPreferred
+		kind := electionPreferred
 		if d.HasArg("unclean") {
-			kind = askUnclean
+			kind = electionUnclean
 		}
 		decision, code := electOne(s.in, kind, topic, int32(p))
 		s.apply(decision)
-		return answered(int16(code))
+		return errorLine(int16(code))
 	case "balance", "elect-unclean":
 		decide := BalanceLeaders
 		if d.Cmd == "elect-unclean" {
@@ -135,12 +134,12 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 		topic, p := place(t, d)
 		decision, code := s.decideReassignment(1, true, topic, int32(p), brokerIntsOrNil(list(d, "to")))
 		s.apply(decision)
-		return answered(int16(code))
+		return errorLine(int16(code))
 	case "assign":
 		topic, p := place(t, d)
 		var n int
 		d.ScanArgs(t, "dir", &n)
-		return answered(int16(s.assign(broker, dir(broker, byte(n)), s.in.Image.TopicByName(topic).ID, int32(p))[0]))
+		return errorLine(int16(s.assign(broker, dir(broker, byte(n)), s.in.Image.TopicByName(topic).ID, int32(p))[0]))
 	case "failover":
 		s.in.Sessions.Reset(s.in.Image, s.in.NowMs)
 		s.in.Sessions.PresumeFenced(s.in.Image, s.in.NowMs+worldTimeout)
@@ -154,7 +153,7 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 	return ""
 }
 
-func answered(code int16) string {
+func errorLine(code int16) string {
 	if code == 0 {
 		return ""
 	}
@@ -190,15 +189,15 @@ func brokerIntsOrNil(ids []kafka.BrokerID) []int32 {
 	return kafka.Int32s(ids)
 }
 
-func (s *story) tellRegistration(t *testing.T, d *datadriven.TestData, broker kafka.BrokerID) string {
+func (s *story) runRegistration(t *testing.T, d *datadriven.TestData, broker kafka.BrokerID) string {
 	incarnation := 1
 	d.MaybeScanArgs(t, "incarnation", &incarnation)
 	req := s.registration(broker, byte(incarnation))
 	d.MaybeScanArgs(t, "previous", &req.PreviousBrokerEpoch)
-	return answered(s.register(req).ErrorCode)
+	return errorLine(s.register(req).ErrorCode)
 }
 
-func (s *story) tellHeartbeat(t *testing.T, d *datadriven.TestData, broker kafka.BrokerID) string {
+func (s *story) runHeartbeat(t *testing.T, d *datadriven.TestData, broker kafka.BrokerID) string {
 	req := s.beat(broker)
 	req.WantFence, req.WantShutdown = d.HasArg("fence"), d.HasArg("shutdown")
 	d.MaybeScanArgs(t, "at", &req.CurrentMetadataOffset)
@@ -213,7 +212,7 @@ func (s *story) tellHeartbeat(t *testing.T, d *datadriven.TestData, broker kafka
 	}
 	resp := s.heartbeat(req)
 	if resp.ErrorCode != 0 {
-		return answered(resp.ErrorCode)
+		return errorLine(resp.ErrorCode)
 	}
 	return fmt.Sprintf("caught up=%v fenced=%v shut down=%v\n", resp.IsCaughtUp, resp.IsFenced, resp.ShouldShutdown)
 }
@@ -248,7 +247,7 @@ func (s *story) passTime(t *testing.T, d *datadriven.TestData) string {
 func (s *story) recoverLeader(t *testing.T, d *datadriven.TestData) string {
 	topic, p := place(t, d)
 	part := s.partition(topic, kafka.PartitionID(p))
-	key, told, waited := PartitionKey{s.in.Image.TopicByName(topic).ID, kafka.PartitionID(p)}, map[kafka.BrokerID]LogEnd{}, int64(0)
+	key, reports, waited := PartitionKey{s.in.Image.TopicByName(topic).ID, kafka.PartitionID(p)}, map[kafka.BrokerID]LogEnd{}, int64(0)
 	d.MaybeScanArgs(t, "waited", &waited)
 	for _, arg := range d.CmdArgs {
 		if arg.Key != "told" {
@@ -259,19 +258,19 @@ func (s *story) recoverLeader(t *testing.T, d *datadriven.TestData) string {
 			if _, err := fmt.Sscanf(text, "%d-%d-%d", &id, &epoch, &end); err != nil {
 				d.Fatalf(t, "%s: %v", text, err)
 			}
-			told[kafka.BrokerID(id)] = LogEnd{
+			reports[kafka.BrokerID(id)] = LogEnd{
 				Broker: s.in.Image.Broker(kafka.BrokerID(id)).Epoch, Current: part.LeaderEpoch,
 				Last: kafka.EpochOffset{Epoch: kafka.LeaderEpoch(epoch), Offset: kafka.Offset(end)},
 			}
 		}
 	}
 	in := s.in
-	in.Logs = LogEnds{key: told}
-	decision, again := RecoverLeaders(in, []Recovery{{PartitionKey: key, SinceMs: s.in.NowMs - waited}})
+	in.Logs = LogEnds{key: reports}
+	decision, retry := RecoverLeaders(in, []Recovery{{PartitionKey: key, SinceMs: s.in.NowMs - waited}})
 	s.apply(decision)
 	switch {
-	case len(again) > 0:
-		return "asks again\n"
+	case len(retry) > 0:
+		return "will retry\n"
 	case len(decision.Records) == 0:
 		return "nothing to recover\n"
 	}
@@ -294,7 +293,7 @@ func (s *story) proveDead(d *datadriven.TestData, broker kafka.BrokerID) string 
 	return ""
 }
 
-// create reads replicas=1-2/2-1 as the replicas of two partitions.
+// create creates a topic. The argument replicas=1-2/2-1 specifies the replicas of two partitions.
 func (s *story) create(d *datadriven.TestData) {
 	var name string
 	configs := map[string]string{}
@@ -324,15 +323,15 @@ func (s *story) alterISR(t *testing.T, d *datadriven.TestData) string {
 	topic, p := place(t, d)
 	var by int
 	d.ScanArgs(t, "by", &by)
-	req, asked := alterRequest(s.world, kafka.BrokerID(by), topic, list(d, "to")...)
+	req, requested := alterRequest(s.world, kafka.BrokerID(by), topic, list(d, "to")...)
 	part := s.partition(topic, kafka.PartitionID(p))
-	asked.Partition, asked.LeaderEpoch, asked.PartitionEpoch = int32(p), int32(part.LeaderEpoch), int32(part.PartitionEpoch)
+	requested.Partition, requested.LeaderEpoch, requested.PartitionEpoch = int32(p), int32(part.LeaderEpoch), int32(part.PartitionEpoch)
 	if d.HasArg("recovering") {
-		asked.LeaderRecoveryState = 1
+		requested.LeaderRecoveryState = 1
 	}
 	decision, resp := AlterPartition(s.in, req)
 	s.apply(decision)
-	return answered(resp.Topics[0].Partitions[0].ErrorCode)
+	return errorLine(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 func (s *story) show() string {

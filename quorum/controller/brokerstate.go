@@ -10,16 +10,12 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// What the log says when a broker's state changes: the broker's own record, and
-// the changes of its partitions, in the order that Kafka writes them. A broker
-// that is fenced leaves its partitions first, so that a controller that dies in
-// between fences it again; one that comes back is unfenced first, so that no
-// record names a fenced leader.
+// This file generates the records for a change of broker state: the broker's own record and the changes to its partitions, in the order in which
+// Kafka writes them. When a broker is fenced, it is removed from its partitions first, so that the next controller fences it again if this one fails
+// in between. When a broker returns, it is unfenced first, so that no record names a fenced leader.
 
-// Values of BrokerRegistrationChangeRecord (BrokerRegistrationFencingChange,
-// BrokerRegistrationInControlledShutdownChange) and the versions that bring its
-// fields. The record is written at the lowest version that can say the change,
-// whatever the metadata.version.
+// The field values of BrokerRegistrationChangeRecord (BrokerRegistrationFencingChange, BrokerRegistrationInControlledShutdownChange) and the record
+// versions that introduced the fields. The record is written at the lowest version that can express the change, regardless of the metadata.version.
 const (
 	fence                int8 = 1
 	unfence              int8 = -1
@@ -31,8 +27,7 @@ const (
 	changeCordonedDirs int16 = 3
 )
 
-// checkBrokerEpoch is STALE_BROKER_EPOCH unless the broker is registered at
-// that epoch (ClusterControlManager.checkBrokerEpoch).
+// checkBrokerEpoch returns STALE_BROKER_EPOCH unless the broker is registered with the given epoch (ClusterControlManager.checkBrokerEpoch).
 func checkBrokerEpoch(img *image.Image, id kafka.BrokerID, epoch kafka.BrokerEpoch) (*image.Broker, *errors.Error) {
 	b := img.Broker(id)
 	if b == nil {
@@ -54,7 +49,7 @@ func inELR(id kafka.BrokerID) func(*image.Partition) bool {
 
 func leaderless(p *image.Partition) bool { return p.Leader == kafka.NoLeader }
 
-// fenceBroker takes a broker out of every ISR and fences it.
+// fenceBroker removes a broker from every ISR and fences it.
 func (p *partitionPass) fenceBroker(b *image.Broker) {
 	registration := func() {
 		p.changeRegistration(b, changeFenced, func(r *record.BrokerRegistrationChangeRecord) { r.Fenced = fence })
@@ -67,13 +62,13 @@ func (p *partitionPass) fenceBroker(b *image.Broker) {
 	registration()
 }
 
-// unfenceBroker unfences a broker and lets it lead what has no leader.
+// unfenceBroker unfences a broker and elects it, where it is eligible, for partitions that have no leader.
 func (p *partitionPass) unfenceBroker(b *image.Broker) {
 	p.changeRegistration(b, changeFenced, func(r *record.BrokerRegistrationChangeRecord) { r.Fenced = unfence })
 	p.update(adding(b.ID), kafka.NoLeader, leaderless)
 }
 
-// beginControlledShutdown marks a broker as leaving and moves its leaderships.
+// beginControlledShutdown marks a broker as in controlled shutdown and moves its leaderships to other brokers.
 func (p *partitionPass) beginControlledShutdown(b *image.Broker) {
 	p.changeRegistration(b, changeShutdown, func(r *record.BrokerRegistrationChangeRecord) {
 		r.InControlledShutdown = inControlledShutdown
@@ -98,10 +93,9 @@ func (p *partitionPass) restarted(id kafka.BrokerID, clean bool) {
 	p.update(removing(id), id, inISR(id))
 }
 
-// loseDirectories takes a broker out of the partitions in directories that went
-// offline and removes those from its registration (handleDirectoriesOffline).
-// A directory that is not registered, or was reported before, is ignored. That
-// all are lost cannot be said in the log: the broker halts then.
+// loseDirectories removes a broker from the partitions in log directories that went offline, and removes those directories from its registration
+// (handleDirectoriesOffline). A directory that is not registered, or that was already reported, is ignored. The metadata log cannot express that all
+// directories are offline; in that case the broker halts.
 func (p *partitionPass) loseDirectories(b *image.Broker, offline []kafka.DirectoryID) {
 	lost := func(dir kafka.DirectoryID) bool { return slices.Contains(offline, dir) }
 	if !slices.ContainsFunc(b.Directories, lost) {
@@ -113,14 +107,13 @@ func (p *partitionPass) loseDirectories(b *image.Broker, offline []kafka.Directo
 	})
 	remaining := slices.DeleteFunc(slices.Clone(b.Directories), lost)
 	if len(remaining) == 0 {
-		return // an empty list would read as "unchanged"
+		return // an empty list would mean "unchanged"
 	}
 	p.changeRegistration(b, changeDirectories, func(r *record.BrokerRegistrationChangeRecord) { r.LogDirs = remaining })
 }
 
-// cordonDirectories notes the directories that shall get no new replicas
-// (KIP-1066, handleDirectoriesCordoned). nil means that the broker has not said
-// anything yet.
+// cordonDirectories records the directories that must not receive new replicas (KIP-1066, handleDirectoriesCordoned). A nil list means that the
+// broker has not reported its cordoned directories yet.
 func (p *partitionPass) cordonDirectories(b *image.Broker, cordoned []kafka.DirectoryID) {
 	if cordoned == nil || b.CordonedDirectories != nil && sameSet(b.CordonedDirectories, cordoned) {
 		return

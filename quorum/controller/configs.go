@@ -15,24 +15,23 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The keys that have rules of their own here.
+// Configs that the controller applies special rules to.
 const (
 	minISRKey      = "min.insync.replicas"
 	cordonedDirKey = "cordoned.log.dirs"
 )
 
-// maxConfigValue is the longest value, in UTF-16 units in Apache: what a field
-// of a client's response can carry.
+// maxConfigValue is the maximum length of a config value, which is the most that a string field in a client response can hold. Apache Kafka counts it
+// in UTF-16 code units.
 const maxConfigValue = 32767
 
-// configChange is what a request wants to do to one resource.
+// configChange is the change that a request makes to one resource.
 type configChange struct {
 	resource image.Resource
-	// write are the new values by key, nil to remove the key. Keys that change
-	// nothing are left out, except of a broker's: a record for them makes the
-	// broker read its key stores again (KAFKA-14136).
+	// write maps config names to new values, where nil removes the config. Unchanged configs are omitted, except for broker resources, because a record
+	// for an unchanged config makes the broker reload its keystores (KAFKA-14136).
 	write map[string]*string
-	// drop are keys that are removed because they were not mentioned.
+	// drop lists the configs that are removed because the request omitted them.
 	drop []string
 	err  *errors.Error
 }
@@ -43,8 +42,8 @@ func configRecord(r image.Resource, key string, value *string) record.Message {
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// alterConfigs decides the changes of one request. Every resource is changed
-// whole or not at all; the results are in the order of changes.
+// alterConfigs handles the config changes of one request. Each resource is changed completely or not at all. The results are in the same order as
+// changes.
 func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decision, []*errors.Error) {
 	var records []record.Message
 	results := make([]*errors.Error, len(changes))
@@ -66,12 +65,11 @@ func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decisio
 	return Decision{Records: records, Atomic: true}, results
 }
 
-// clearELR are the records that empty the eligible leader replicas of topics
-// whose min.insync.replicas changes: they were chosen by the old value (KIP-966).
+// clearELR returns the records that clear the ELR of topics whose min.insync.replicas changes, because the ELR was computed from the old value
+// (KIP-966).
 //
-// A partition whose ISR is empty keeps them, which Apache's controller does not:
-// nobody leads it, so that nothing has been committed since they left the ISR, and
-// without them nobody could ever lead it again.
+// Unlike in Apache Kafka, a partition with an empty ISR keeps its ELR. Such a partition has no leader, so nothing has been committed since those
+// replicas left the ISR, and without the ELR no replica could be elected again.
 func clearELR(im *image.Image, records []record.Message) []record.Message {
 	if !im.ELREnabled() {
 		return nil
@@ -91,14 +89,14 @@ func clearELR(im *image.Image, records []record.Message) []record.Message {
 	return clear
 }
 
-// clearELROf clears a topic, or all topics if it is empty, by Apache's one record
-// where no partition has to be left out.
+// clearELROf returns the records that clear the ELR of a topic, or of all topics if topic is empty. If no partition has to be excluded, it returns a
+// single ClearElrRecord, as Apache Kafka does.
 func clearELROf(im *image.Image, topic string) []record.Message {
 	var clear []record.Message
 	kept := false
 	for t := range im.Topics() {
 		if topic != "" && t.Name != topic {
-			continue // only configs of brokers and whole clusters are of all topics
+			continue // only broker-level and cluster-level configs apply to all topics
 		}
 		for id, p := range t.Partitions() {
 			switch {
@@ -119,7 +117,7 @@ func clearELROf(im *image.Image, topic string) []record.Message {
 	return []record.Message{message(&record.ClearElrRecord{TopicName: topic})}
 }
 
-// checkConfigChange is ConfigurationControlManager.validateAlterConfig.
+// checkConfigChange validates a change, like ConfigurationControlManager.validateAlterConfig.
 func checkConfigChange(in Input, c *configChange) *errors.Error {
 	if c.err != nil {
 		return c.err
@@ -155,7 +153,7 @@ func configValues(im *image.Image, r image.Resource) map[string]string {
 	return map[string]string{}
 }
 
-// checkConfigWrite holds the rules for single keys; a nil value removes.
+// checkConfigWrite applies the rules for individual configs. A nil value removes the config.
 func checkConfigWrite(in Input, r image.Resource, key string, value *string) *errors.Error {
 	broker := r.Type == image.ResourceBroker
 	switch {
@@ -174,9 +172,8 @@ func checkConfigWrite(in Input, r image.Resource, key string, value *string) *er
 	return nil
 }
 
-// checkCordoned: brokers know their directories and check what is cordoned
-// before they forward it; who asks a controller directly may only take
-// directories out (KIP-1066).
+// checkCordoned validates a change to cordoned.log.dirs. Brokers know their own directories and validate the value before they forward the request. A
+// client that sends the request directly to a controller may only remove directories from the list (KIP-1066).
 func checkCordoned(in Input, r image.Resource, value *string) *errors.Error {
 	if in.Image.MetadataVersion().Before(image.MV43IV0) {
 		return errors.New(errors.InvalidConfig,
@@ -204,14 +201,12 @@ func listItems(text string) []string {
 	return items
 }
 
-// layers are the configs that a topic's or group's fall back to, as this
-// controller sees them.
+// layers returns the configs that topic and group configs fall back to, as this controller sees them.
 func (in Input) layers() config.Layers {
 	return in.Memo.layersOf(in.Image, in.Settings)
 }
 
-// checkResourceConfig checks all configs that a resource would have, and its
-// name (ControllerConfigurationValidator).
+// checkResourceConfig validates the name of a resource and the complete set of configs that it would have (ControllerConfigurationValidator).
 func checkResourceConfig(in Input, r image.Resource, proposed, current map[string]string) *errors.Error {
 	switch r.Type {
 	case image.ResourceTopic:
@@ -235,24 +230,23 @@ func checkResourceConfig(in Input, r image.Resource, proposed, current map[strin
 	return unexpectedType(r.Type)
 }
 
-// wireError turns a refusal of package config into a wire error.
+// wireError converts a validation error from package config to a protocol error.
 func wireError(err error) *errors.Error {
 	if err == nil {
 		return nil
 	}
-	var refused *config.Error
-	if !stderrors.As(err, &refused) {
-		panic("controller: package config failed otherwise than by refusing: " + err.Error())
+	var rejected *config.Error
+	if !stderrors.As(err, &rejected) {
+		panic("controller: package config returned an error that is not a validation error: " + err.Error())
 	}
 	code := errors.InvalidConfig
-	if refused.Kind == config.InvalidRequest {
+	if rejected.Kind == config.InvalidRequest {
 		code = errors.InvalidRequest
 	}
-	return &errors.Error{Code: code, Message: refused.Text}
+	return &errors.Error{Code: code, Message: rejected.Text}
 }
 
-// checkResourceExists is QuorumController.ConfigResourceExistenceChecker. The
-// name was checked before.
+// checkResourceExists is the equivalent of QuorumController.ConfigResourceExistenceChecker. The resource name has already been validated.
 func checkResourceExists(in Input, r image.Resource) *errors.Error {
 	switch {
 	case r.Type == image.ResourceTopic && in.Image.TopicByName(r.Name) == nil:
@@ -270,20 +264,20 @@ func checkResourceExists(in Input, r image.Resource) *errors.Error {
 	return nil
 }
 
-// mayAlterConfig authorises one resource (ControllerApis.authorizeAlterResource).
-func mayAlterConfig(c Caller, r image.Resource) *errors.Error {
+// authorizeAlterConfig authorizes a config change for one resource (ControllerApis.authorizeAlterResource).
+func authorizeAlterConfig(c Caller, r image.Resource) *errors.Error {
 	switch r.Type {
 	case image.ResourceBroker, image.ResourceClientMetrics:
-		if !c.may(opAlterConfigs, resourceCluster, kafka.ClusterResource) {
-			return plain(errors.ClusterAuthorizationFailed)
+		if !c.authorized(opAlterConfigs, resourceCluster, kafka.ClusterResource) {
+			return defaultError(errors.ClusterAuthorizationFailed)
 		}
 	case image.ResourceTopic:
-		if !c.may(opAlterConfigs, resourceTopic, r.Name) {
-			return plain(errors.TopicAuthorizationFailed)
+		if !c.authorized(opAlterConfigs, resourceTopic, r.Name) {
+			return defaultError(errors.TopicAuthorizationFailed)
 		}
 	case image.ResourceGroup:
-		if !c.may(opAlterConfigs, resourceGroup, r.Name) {
-			return plain(errors.GroupAuthorizationFailed)
+		if !c.authorized(opAlterConfigs, resourceGroup, r.Name) {
+			return defaultError(errors.GroupAuthorizationFailed)
 		}
 	default:
 		return unexpectedType(r.Type)
@@ -291,8 +285,8 @@ func mayAlterConfig(c Caller, r image.Resource) *errors.Error {
 	return nil
 }
 
-// unexpectedType refuses what has a name but no configs here: BROKER_LOGGER,
-// the levels of a Java process's loggers.
+// unexpectedType returns the error for a resource type that Kafka defines but that has no configs here, namely BROKER_LOGGER, which holds the logger
+// levels of a Java process.
 func unexpectedType(t image.ResourceType) *errors.Error {
 	name := strconv.Itoa(int(t))
 	if t == image.ResourceBrokerLogger {
@@ -301,7 +295,7 @@ func unexpectedType(t image.ResourceType) *errors.Error {
 	return errors.New(errors.InvalidRequest, "Unexpected resource type %s.", name)
 }
 
-// knownType reports whether Kafka has a resource type of this number.
+// knownType reports whether Kafka defines a resource type with this number.
 func knownType(t image.ResourceType) bool {
 	switch t {
 	case image.ResourceTopic, image.ResourceBroker, image.ResourceBrokerLogger, image.ResourceClientMetrics, image.ResourceGroup:

@@ -11,21 +11,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// admitted are the resources of a request that may be changed, and the answers
-// for the others.
+// admitted holds the changes in a request that passed admission, and the errors for the rejected resources.
 type admitted struct {
-	changes []*configChange
-	refused []refusedResource
+	changes  []*configChange
+	rejected []rejectedResource
 }
 
-type refusedResource struct {
+type rejectedResource struct {
 	resource image.Resource
 	err      *errors.Error
 }
 
-// admitResources does what ControllerApis does before the controller sees a
-// request: unknown types, resources that are there twice (answered once), and
-// authorization. change builds the change of the i-th resource.
+// admitResources performs the checks that ControllerApis makes before the controller sees a request: unknown resource types, duplicate resources
+// (which get a single result), and authorization. The change function builds the change for the i-th resource.
 func admitResources(in Input, resources []image.Resource, change func(i int) *configChange) admitted {
 	var a admitted
 	count := make(map[image.Resource]int, len(resources))
@@ -38,15 +36,15 @@ func admitResources(in Input, resources []image.Resource, change func(i int) *co
 		case !knownType(r.Type):
 			err = errors.New(errors.UnsupportedVersion, "Unknown resource type %d.", r.Type)
 		case n == 0:
-			continue // a duplicate that was answered
+			continue // a duplicate that already has a result
 		case n > 1:
 			err = errors.New(errors.InvalidRequest, "Duplicate resource.")
 			count[r] = 0
 		default:
-			err = mayAlterConfig(in.Caller, r)
+			err = authorizeAlterConfig(in.Caller, r)
 		}
 		if err != nil {
-			a.refused = append(a.refused, refusedResource{r, err})
+			a.rejected = append(a.rejected, rejectedResource{r, err})
 			continue
 		}
 		a.changes = append(a.changes, change(i))
@@ -54,8 +52,7 @@ func admitResources(in Input, resources []image.Resource, change func(i int) *co
 	return a
 }
 
-// IncrementalAlterConfigs decides IncrementalAlterConfigs (key 44, versions 0
-// and 1; KIP-339).
+// IncrementalAlterConfigs handles an IncrementalAlterConfigs request (key 44, versions 0 and 1; KIP-339).
 func IncrementalAlterConfigs(in Input, req *kmsg.IncrementalAlterConfigsRequest) (Decision, *kmsg.IncrementalAlterConfigsResponse) {
 	res := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	resources := make([]image.Resource, len(req.Resources))
@@ -65,17 +62,16 @@ func IncrementalAlterConfigs(in Input, req *kmsg.IncrementalAlterConfigsRequest)
 	a := admitResources(in, resources, func(i int) *configChange {
 		return incrementalChange(in.Image, resources[i], req.Resources[i].Configs)
 	})
-	answer := func(r image.Resource, err *errors.Error) {
+	addResult := func(r image.Resource, err *errors.Error) {
 		t := kmsg.NewIncrementalAlterConfigsResponseResource()
 		t.ResourceType, t.ResourceName = kmsg.ConfigResourceType(r.Type), r.Name
 		t.ErrorCode, t.ErrorMessage = report(err)
 		res.Resources = append(res.Resources, t)
 	}
-	return a.decide(in, req.ValidateOnly, answer), res
+	return a.decide(in, req.ValidateOnly, addResult), res
 }
 
-// AlterConfigs decides AlterConfigs (key 33, versions 0 to 2): what is not
-// mentioned is removed.
+// AlterConfigs handles an AlterConfigs request (key 33, versions 0 to 2). Configs that the request omits are removed.
 func AlterConfigs(in Input, req *kmsg.AlterConfigsRequest) (Decision, *kmsg.AlterConfigsResponse) {
 	res := req.ResponseKind().(*kmsg.AlterConfigsResponse)
 	resources := make([]image.Resource, len(req.Resources))
@@ -83,49 +79,49 @@ func AlterConfigs(in Input, req *kmsg.AlterConfigsRequest) (Decision, *kmsg.Alte
 		resources[i] = image.Resource{Type: image.ResourceType(r.ResourceType), Name: r.ResourceName}
 	}
 	a := admitResources(in, resources, func(i int) *configChange {
-		return wholeChange(in.Image, resources[i], req.Resources[i].Configs)
+		return fullChange(in.Image, resources[i], req.Resources[i].Configs)
 	})
-	answer := func(r image.Resource, err *errors.Error) {
+	addResult := func(r image.Resource, err *errors.Error) {
 		t := kmsg.NewAlterConfigsResponseResource()
 		t.ResourceType, t.ResourceName = kmsg.ConfigResourceType(r.Type), r.Name
 		t.ErrorCode, t.ErrorMessage = report(err)
 		res.Resources = append(res.Resources, t)
 	}
-	return a.decide(in, req.ValidateOnly, answer), res
+	return a.decide(in, req.ValidateOnly, addResult), res
 }
 
-// decide makes the changes and answers for every resource.
-func (a admitted) decide(in Input, validateOnly bool, answer func(image.Resource, *errors.Error)) Decision {
-	for _, r := range a.refused {
-		answer(r.resource, r.err)
+// decide generates the records for the admitted changes and reports a result for every resource.
+func (a admitted) decide(in Input, validateOnly bool, addResult func(image.Resource, *errors.Error)) Decision {
+	for _, r := range a.rejected {
+		addResult(r.resource, r.err)
 	}
 	d, results := alterConfigs(in, a.changes, validateOnly)
 	for i, err := range results {
-		answer(a.changes[i].resource, err)
+		addResult(a.changes[i].resource, err)
 	}
 	return d
 }
 
-// wholeChange is the change that leaves a resource with exactly these configs.
-func wholeChange(im *image.Image, r image.Resource, configs []kmsg.AlterConfigsRequestResourceConfig) *configChange {
+// fullChange returns the change that leaves a resource with exactly the given configs.
+func fullChange(im *image.Image, r image.Resource, configs []kmsg.AlterConfigsRequestResourceConfig) *configChange {
 	current := configValues(im, r)
-	asked := make(map[string]*string, len(configs))
-	for _, kv := range configs { // the last of equal keys wins
-		asked[kv.Name] = kv.Value
+	requested := make(map[string]*string, len(configs))
+	for _, kv := range configs { // if a name is repeated, the last value wins
+		requested[kv.Name] = kv.Value
 	}
-	c := &configChange{resource: r, write: make(map[string]*string, len(asked))}
-	for key, value := range asked {
+	c := &configChange{resource: r, write: make(map[string]*string, len(requested))}
+	for key, value := range requested {
 		c.add(current, key, value)
 	}
 	for _, key := range sortedKeys(current) {
-		if _, ok := asked[key]; !ok {
+		if _, ok := requested[key]; !ok {
 			c.drop = append(c.drop, key)
 		}
 	}
 	return c
 }
 
-// add writes a key unless that changes nothing.
+// add records a write of key. It skips a write that would change nothing, except for broker resources.
 func (c *configChange) add(current map[string]string, key string, value *string) {
 	old, have := current[key]
 	same := have == (value != nil) && (value == nil || *value == old)
@@ -134,8 +130,8 @@ func (c *configChange) add(current map[string]string, key string, value *string)
 	}
 }
 
-// incrementalChange applies operations to single keys. Of several operations
-// on one key the last counts, each on the stored value.
+// incrementalChange applies operations to individual configs. If there are several operations on the same config, only the last one is applied, and
+// it is applied to the stored value.
 func incrementalChange(im *image.Image, r image.Resource, ops []kmsg.IncrementalAlterConfigsRequestResourceConfig) *configChange {
 	current := configValues(im, r)
 	byKey := make(map[string]kmsg.IncrementalAlterConfigsRequestResourceConfig, len(ops))
@@ -154,7 +150,7 @@ func incrementalChange(im *image.Image, r image.Resource, ops []kmsg.Incremental
 	return c
 }
 
-// applyOp is the value of a key after an operation, nil if it is removed.
+// applyOp returns the value of a config after an operation, or nil if the config is removed.
 func applyOp(r image.Resource, op kmsg.IncrementalAlterConfigsRequestResourceConfig, current map[string]string) (*string, *errors.Error) {
 	switch op.Op {
 	case kmsg.IncrementalAlterConfigOpSet:
@@ -162,7 +158,7 @@ func applyOp(r image.Resource, op kmsg.IncrementalAlterConfigsRequestResourceCon
 	case kmsg.IncrementalAlterConfigOpDelete:
 		return nil, nil
 	case kmsg.IncrementalAlterConfigOpAppend, kmsg.IncrementalAlterConfigOpSubtract:
-	default: // Apache fails without a word here
+	default: // Apache Kafka fails without an error message here
 		return nil, errors.New(errors.InvalidRequest, "Unknown operation %d on config %s.", int8(op.Op), op.Name)
 	}
 	verb := "APPEND"
@@ -189,7 +185,7 @@ func applyOp(r image.Resource, op kmsg.IncrementalAlterConfigsRequestResourceCon
 	return &joined, nil
 }
 
-// storedItems are the items of a list as it is stored, else of its default.
+// storedItems returns the items of a list config's stored value, or of its default if no value is stored.
 func storedItems(r image.Resource, key string, current map[string]string) []string {
 	text, ok := current[key]
 	if !ok {
@@ -200,7 +196,7 @@ func storedItems(r image.Resource, key string, current map[string]string) []stri
 	return slices.DeleteFunc(strings.Split(text, ","), func(s string) bool { return s == "" })
 }
 
-// configScope is where package config keeps the keys of a resource.
+// configScope returns the scope in which package config defines the configs of a resource.
 func configScope(r image.Resource) config.Scope {
 	switch r.Type {
 	case image.ResourceTopic:

@@ -9,8 +9,8 @@ import (
 	"kvorum/metadatalog/describe"
 )
 
-// createdConfigs are the configs of a new topic as CreateTopics returns them
-// from version 5 on (KIP-525): all keys, sorted, with where each comes from.
+// createdConfigs returns the configs of a new topic as CreateTopics v5 and later reports them (KIP-525): every config, sorted by name, with its
+// source.
 func createdConfigs(layers config.Layers, values map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
 	entries := layers.DescribeTopic(values)
 	out := make([]kmsg.CreateTopicsResponseTopicConfig, 0, len(entries))
@@ -33,12 +33,13 @@ func createdConfigs(layers config.Layers, values map[string]string) []kmsg.Creat
 	return out
 }
 
-// DescribeConfigs answers DescribeConfigs (key 32, versions 1 to 4) as a
-// controller can: topics, client metrics and groups from the image, and of
-// nodes this one and the default for all.
+// DescribeConfigs serves a DescribeConfigs request (key 32, versions 1 to 4) on a controller. It describes topics, client metrics and groups from the
+// metadata image. For broker resources it describes only this node and the cluster-wide default.
 func DescribeConfigs(in Input, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	return describe.Configs(in.Image, describe.Node{
 		ID: int32(in.Settings.NodeID), Layers: in.layers(),
-		May: func(resourceType int8, name string) bool { return in.Caller.may(opDescribeConfigs, resourceType, name) },
+		May: func(resourceType int8, name string) bool {
+			return in.Caller.authorized(opDescribeConfigs, resourceType, name)
+		},
 	}, req)
 }

@@ -13,8 +13,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// changeOf is a resource of IncrementalAlterConfigs with operations such as
-// "set key=value", "delete key=", "append key=value", "set key" (null).
+// changeOf builds an IncrementalAlterConfigs resource from operations such as "set key=value", "delete key=", "append key=value" and "set key" (a
+// null value).
 func changeOf(kind image.ResourceType, name string, ops ...string) kmsg.IncrementalAlterConfigsRequestResource {
 	r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceType(kind), ResourceName: name}
 	for _, op := range ops {
@@ -45,7 +45,7 @@ func (c *cluster) alterConfigs(changes ...kmsg.IncrementalAlterConfigsRequestRes
 	return IncrementalAlterConfigs(c.in, req)
 }
 
-// configRecords prints config records, a word each.
+// configRecords formats config records, one word per record.
 func configRecords(records []record.Message) string {
 	var out []string
 	for _, m := range records {
@@ -141,13 +141,13 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		d, res := c.alterConfigs(tc.change)
 		wantError(t, what, res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, tc.code, tc.text)
 		if got := configRecords(d.Records); got != tc.records || !d.Atomic {
-			t.Errorf("%s: records %q, want %q", what, got, tc.records)
+			t.Errorf("%s: got records %q, want %q", what, got, tc.records)
 		}
 		c.fold(d.Records...)
 	}
 }
 
-// min.insync.replicas decides who is in an ELR (KIP-966).
+// Changes to min.insync.replicas are restricted and clear the ELR, because ELR membership depends on that config (KIP-966).
 func TestConfigsWithELR(t *testing.T) {
 	for _, tc := range []struct {
 		change  kmsg.IncrementalAlterConfigsRequestResource
@@ -168,7 +168,7 @@ func TestConfigsWithELR(t *testing.T) {
 		}
 		wantError(t, configRecords(d.Records), res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, code, tc.text)
 		if got := configRecords(d.Records); got != tc.records {
-			t.Errorf("records %q, want %q", got, tc.records)
+			t.Errorf("got records %q, want %q", got, tc.records)
 		}
 	}
 }
@@ -180,17 +180,17 @@ func TestCordonedDirectoriesConfig(t *testing.T) {
 	wantError(t, "29", res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, errors.InvalidConfig,
 		"The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0")
 	c = configCluster(t, 30, false)
-	c.in.Caller.Forwarded = true // the broker has checked it
+	c.in.Caller.Forwarded = true // the forwarding broker has validated the value
 	_, res = c.alterConfigs(change)
 	wantError(t, "forwarded", res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, errors.None, "")
 }
 
-// Each resource stands alone; one that is there twice is answered once and not
-// changed; nothing is written when only validating or not allowed.
+// Each resource succeeds or fails independently. A duplicate resource gets one result and is not changed. Nothing is written for a validate-only
+// request or an unauthorized resource.
 func TestAlterConfigsOfSeveralResources(t *testing.T) {
 	c := configCluster(t, image.MV43IV0, false)
-	c.in.Caller.Allowed = onlyAllow(right{opAlterConfigs, resourceTopic, "t"}, right{opAlterConfigs, resourceTopic, "u"},
-		right{opAlterConfigs, resourceTopic, "no"})
+	c.in.Caller.Allowed = onlyAllow(grant{opAlterConfigs, resourceTopic, "t"}, grant{opAlterConfigs, resourceTopic, "u"},
+		grant{opAlterConfigs, resourceTopic, "no"})
 	changes := []kmsg.IncrementalAlterConfigsRequestResource{
 		changeOf(image.ResourceTopic, "t", "set retention.ms=1"), changeOf(image.ResourceTopic, "u", "set retention.ms=1"),
 		changeOf(image.ResourceTopic, "u", "set retention.ms=2"), changeOf(image.ResourceTopic, "no", "set retention.ms=1"),
@@ -198,22 +198,22 @@ func TestAlterConfigsOfSeveralResources(t *testing.T) {
 		changeOf(image.ResourceGroup, "g", "set x=1"),
 	}
 	d, res := c.alterConfigs(changes...)
-	var answers []string
+	var results []string
 	for _, r := range res.Resources {
-		answers = append(answers, r.ResourceName+" "+errors.Code(r.ErrorCode).String())
+		results = append(results, r.ResourceName+" "+errors.Code(r.ErrorCode).String())
 	}
 	const want = "u INVALID_REQUEST, secret TOPIC_AUTHORIZATION_FAILED,  CLUSTER_AUTHORIZATION_FAILED, g GROUP_AUTHORIZATION_FAILED, " +
 		"t NONE, no UNKNOWN_TOPIC_OR_PARTITION"
-	if got := strings.Join(answers, ", "); got != want {
-		t.Errorf("answers\n%s\nwant\n%s", got, want)
+	if got := strings.Join(results, ", "); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	if got := configRecords(d.Records); got != "2/t:retention.ms=1" {
-		t.Errorf("records %s", got)
+		t.Errorf("unexpected records %s", got)
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources, req.ValidateOnly = changes, true
 	if d, again := IncrementalAlterConfigs(c.in, req); len(d.Records) != 0 || len(again.Resources) != len(res.Resources) {
-		t.Errorf("validating wrote %d records", len(d.Records))
+		t.Errorf("validate-only request wrote %d records or returned different results", len(d.Records))
 	}
 }
 
@@ -245,7 +245,7 @@ func TestAlterConfigsReplacesAll(t *testing.T) {
 		req.Version, req.Resources = 2, []kmsg.AlterConfigsRequestResource{r}
 		d, res := AlterConfigs(c.in, req)
 		if got := configRecords(d.Records); got != tc.records || errors.Code(res.Resources[0].ErrorCode) != tc.code {
-			t.Errorf("%d %s: %s, records %q, want %s, %q", tc.kind, tc.name, errors.Code(res.Resources[0].ErrorCode), got, tc.code, tc.records)
+			t.Errorf("%d %s: got %s, records %q, want %s, %q", tc.kind, tc.name, errors.Code(res.Resources[0].ErrorCode), got, tc.code, tc.records)
 		}
 		c.fold(d.Records...)
 	}
@@ -289,7 +289,7 @@ func TestDescribeConfigs(t *testing.T) {
 			}
 		}
 		if !found {
-			t.Errorf("%s: %s is not among %d configs", what, tc.some, len(got.Configs))
+			t.Errorf("%s: %s not found among %d configs", what, tc.some, len(got.Configs))
 		}
 	}
 	c.in.Caller.Allowed = onlyAllow()
@@ -298,12 +298,12 @@ func TestDescribeConfigs(t *testing.T) {
 		{ResourceType: 32, ResourceName: "g"}}
 	for i, want := range []errors.Code{errors.TopicAuthorizationFailed, errors.ClusterAuthorizationFailed, errors.GroupAuthorizationFailed} {
 		if r := DescribeConfigs(c.in, req).Resources[i]; errors.Code(r.ErrorCode) != want || len(r.Configs) > 0 {
-			t.Errorf("not allowed: %+v", r)
+			t.Errorf("unauthorized caller: unexpected result %+v", r)
 		}
 	}
 }
 
-// The records of a change do not depend on the order of maps.
+// The records of a change must not depend on map iteration order.
 func TestDecisionsAreRepeatable(t *testing.T) {
 	for range 20 {
 		c := configCluster(t, image.MV43IV0, false)
@@ -312,7 +312,7 @@ func TestDecisionsAreRepeatable(t *testing.T) {
 			t.Fatal(got)
 		}
 		if c.im.TopicByName("t").ID != (kafka.UUID)(configCluster(t, image.MV43IV0, false).im.TopicByName("t").ID) {
-			t.Fatal("the same seed gave another topic id")
+			t.Fatal("the same seed produced a different topic ID")
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// CreatePartitions decides CreatePartitions (key 37, versions 0 to 3): more
-// partitions for existing topics (ReplicationControlManager.createPartitions).
+// CreatePartitions handles a CreatePartitions request (key 37, versions 0 to 3), which adds partitions to existing topics
+// (ReplicationControlManager.createPartitions).
 func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *kmsg.CreatePartitionsResponse) {
 	res := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	count := make(map[string]int, len(req.Topics))
@@ -21,14 +21,14 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 	for i := range req.Topics {
 		topic := &req.Topics[i]
 		if count[topic.Topic] == 0 {
-			continue // a duplicate that was answered
+			continue // a duplicate that already has a result
 		}
 		var err *errors.Error
 		switch {
 		case count[topic.Topic] > 1:
 			err = errors.New(errors.InvalidRequest, "Duplicate topic name.")
-		case !in.Caller.may(opAlter, resourceTopic, topic.Topic):
-			err = bare(errors.TopicAuthorizationFailed)
+		case !in.Caller.authorized(opAlter, resourceTopic, topic.Topic):
+			err = codeOnlyError(errors.TopicAuthorizationFailed)
 		default:
 			records, err = addPartitions(in, topic, records)
 		}
@@ -44,11 +44,11 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 	return Decision{Records: records, Atomic: true}, res
 }
 
-// addPartitions adds the records of one topic's new partitions to records.
+// addPartitions appends the records for one topic's new partitions to records.
 func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []record.Message) ([]record.Message, *errors.Error) {
 	topic := in.Image.TopicByName(req.Topic)
 	if topic == nil {
-		return records, bare(errors.UnknownTopicOrPartition)
+		return records, codeOnlyError(errors.UnknownTopicOrPartition)
 	}
 	have := topic.PartitionCount()
 	switch {
@@ -70,7 +70,7 @@ func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []r
 	if len(records)+more > maxNewPartitions || len(assigned[0])*more > maxNewReplicas {
 		return records, tooManyPartitions()
 	}
-	if err := listable(int(req.Count), "partitions of one topic"); err != nil {
+	if err := checkListLimit(int(req.Count), "partitions of one topic"); err != nil {
 		return records, err
 	}
 	if err := in.mutate(more); err != nil {
@@ -79,8 +79,7 @@ func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []r
 	return appendNewPartitions(records, in.Image, topic.ID, kafka.PartitionID(have), assigned), nil
 }
 
-// assignMore finds the replicas of a topic's new partitions; they have the
-// replication factor of the topic's first partition.
+// assignMore assigns replicas to a topic's new partitions, using the replication factor of the topic's first partition.
 func assignMore(in Input, req *kmsg.CreatePartitionsRequestTopic, topic *image.Topic, more int) ([][]kafka.BrokerID, *errors.Error) {
 	factor := 0
 	for _, p := range topic.Partitions() {

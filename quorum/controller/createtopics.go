@@ -13,24 +13,20 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// maxNewPartitions and maxNewReplicas bound what one request may create. Apache
-// stops at 10,000 records an operation; with metadata transactions the log does
-// not mind, but the records of a request are in memory at once (about 300 bytes
-// for a partition of three replicas), and the loop decides nothing else
-// meanwhile.
+// maxNewPartitions and maxNewReplicas limit what one request may create. Apache Kafka limits an operation to 10,000 records. Metadata transactions
+// remove the need for a limit in the log, but all records of a request are in memory at the same time (about 300 bytes for a partition with three
+// replicas), and the event loop handles nothing else while it processes the request.
 const (
 	maxNewPartitions = 200_000
 	maxNewReplicas   = 1_000_000
 )
 
-// CreateTopics decides CreateTopics (key 19, versions 2 to 7), as Apache's
-// ControllerApis and ReplicationControlManager do together: all topics of the
-// request succeed or fail one by one; the records of those that succeed are one
-// atomic batch.
+// CreateTopics handles a CreateTopics request (key 19, versions 2 to 7), combining the work of Apache Kafka's ControllerApis and
+// ReplicationControlManager. Each topic succeeds or fails independently. The records of the successful topics form one atomic batch.
 func CreateTopics(in Input, req *kmsg.CreateTopicsRequest) (Decision, *kmsg.CreateTopicsResponse) {
 	c := topicCreation{in: in, res: req.ResponseKind().(*kmsg.CreateTopicsResponse)}
-	allowed := in.Caller.may(opCreate, resourceCluster, kafka.ClusterResource)
-	var refused []kmsg.CreateTopicsResponseTopic
+	allowed := in.Caller.authorized(opCreate, resourceCluster, kafka.ClusterResource)
+	var rejected []kmsg.CreateTopicsResponseTopic
 	count := make(map[string]int, len(req.Topics))
 	for i := range req.Topics {
 		count[req.Topics[i].Topic]++
@@ -40,7 +36,7 @@ func CreateTopics(in Input, req *kmsg.CreateTopicsRequest) (Decision, *kmsg.Crea
 		err := c.admit(topic.Topic, count, allowed)
 		if err != nil {
 			if count[topic.Topic] > 0 { // duplicates are reported once
-				refused = append(refused, refusedTopic(topic.Topic, err))
+				rejected = append(rejected, rejectedTopic(topic.Topic, err))
 				count[topic.Topic] = 0
 			}
 			continue
@@ -49,7 +45,7 @@ func CreateTopics(in Input, req *kmsg.CreateTopicsRequest) (Decision, *kmsg.Crea
 			c.create(topic)
 		}
 	}
-	c.res.Topics = append(c.res.Topics, refused...)
+	c.res.Topics = append(c.res.Topics, rejected...)
 	if req.ValidateOnly {
 		return Decision{}, c.res
 	}
@@ -61,28 +57,28 @@ type topicCreation struct {
 	in       Input
 	res      *kmsg.CreateTopicsResponse
 	records  []record.Message
-	replicas int // over all partitions created so far
+	replicas int // total over all partitions created so far
 	parts    int
-	topics   int // created so far
-	// defaults are the effective configs of a topic that has none of its own,
-	// nil until the first one is created; the answers share them.
+	topics   int // topics created so far
+	// defaults are the effective configs of a topic without overrides, shared by the results for all such topics. It is nil until the first one is
+	// created.
 	defaults []kmsg.CreateTopicsResponseTopicConfig
 }
 
-// admit is what ControllerApis checks before the controller sees a topic.
+// admit performs the checks that ControllerApis makes before the controller sees a topic.
 func (c *topicCreation) admit(name string, count map[string]int, clusterWide bool) *errors.Error {
 	switch {
 	case count[name] != 1:
 		return errors.New(errors.InvalidRequest, "Duplicate topic name.")
 	case name == kafka.MetadataTopic:
 		return errors.New(errors.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.MetadataTopic)
-	case !clusterWide && !c.in.Caller.may(opCreate, resourceTopic, name):
+	case !clusterWide && !c.in.Caller.authorized(opCreate, resourceTopic, name):
 		return errors.New(errors.TopicAuthorizationFailed, "Authorization failed.")
 	}
 	return nil
 }
 
-func refusedTopic(name string, err *errors.Error) kmsg.CreateTopicsResponseTopic {
+func rejectedTopic(name string, err *errors.Error) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic = name
 	t.NumPartitions, t.ReplicationFactor = -1, -1
@@ -94,13 +90,12 @@ func refusedTopic(name string, err *errors.Error) kmsg.CreateTopicsResponseTopic
 func (c *topicCreation) create(req *kmsg.CreateTopicsRequestTopic) {
 	done, err := c.decide(req)
 	if err != nil {
-		done = refusedTopic(req.Topic, err)
+		done = rejectedTopic(req.Topic, err)
 	}
 	c.res.Topics = append(c.res.Topics, done)
 }
 
-// decide checks one topic in Apache's order (name, existence, configs,
-// assignment) and adds its records.
+// decide validates one topic in the same order as Apache Kafka (name, existence, configs, assignment) and appends its records.
 func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.CreateTopicsResponseTopic, err *errors.Error) {
 	if err := checkNewTopic(c.in.Image, req.Topic); err != nil {
 		return done, err
@@ -122,7 +117,7 @@ func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.Cr
 	if c.parts += len(assigned); c.parts > maxNewPartitions || c.replicas > maxNewReplicas {
 		return done, tooManyPartitions()
 	}
-	if err := listable(c.in.Image.TopicCount()+c.topics+1, "topics"); err != nil {
+	if err := checkListLimit(c.in.Image.TopicCount()+c.topics+1, "topics"); err != nil {
 		return done, err
 	}
 	c.topics++
@@ -133,8 +128,7 @@ func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.Cr
 	return c.createdTopic(req.Topic, id, assigned, values), nil
 }
 
-// addConfigs adds the records of a new topic's configs, between those of the
-// topic and of its partitions as in Apache.
+// addConfigs appends the config records of a new topic. As in Apache Kafka, they come between the topic record and the partition records.
 func (c *topicCreation) addConfigs(name string, values map[string]string) {
 	resource := image.Resource{Type: image.ResourceTopic, Name: name}
 	first := len(c.records)
@@ -145,8 +139,7 @@ func (c *topicCreation) addConfigs(name string, values map[string]string) {
 	c.records = append(c.records, clearELR(c.in.Image, c.records[first:])...)
 }
 
-// checkNewTopic checks the name of a topic that is to be created. Topics of the
-// same request do not collide with each other, as in Apache.
+// checkNewTopic validates the name of a new topic. As in Apache Kafka, topics in the same request are not checked for collisions with each other.
 func checkNewTopic(im *image.Image, name string) *errors.Error {
 	if im.TopicByName(name) != nil {
 		return errors.New(errors.TopicAlreadyExists, "Topic '%s' already exists.", name)
@@ -161,7 +154,7 @@ func checkNewTopic(im *image.Image, name string) *errors.Error {
 	return nil
 }
 
-// creationConfigs are the configs of a new topic; the last of equal keys wins.
+// creationConfigs validates and returns the configs of a new topic. If a name is repeated, the last value wins.
 func creationConfigs(in Input, req *kmsg.CreateTopicsRequestTopic) (map[string]string, *errors.Error) {
 	values := make(map[string]string, len(req.Configs))
 	var nulls []string
@@ -189,7 +182,7 @@ func creationConfigs(in Input, req *kmsg.CreateTopicsRequestTopic) (map[string]s
 	return values, checkResourceConfig(in, resource, values, nil)
 }
 
-// assign finds the replicas of a new topic's partitions.
+// assign returns the replica assignment for a new topic's partitions.
 func (c *topicCreation) assign(req *kmsg.CreateTopicsRequestTopic) ([][]kafka.BrokerID, *errors.Error) {
 	if len(req.ReplicaAssignment) > 0 {
 		return manualAssignment(c.in.Image, req)
@@ -220,13 +213,12 @@ func (c *topicCreation) assign(req *kmsg.CreateTopicsRequestTopic) ([][]kafka.Br
 	return placed, nil
 }
 
-// tooManyPartitions is what Apache answers at its own limit
-// (ReplicationControlManager, KAFKA-17870).
+// tooManyPartitions returns the error that Apache Kafka returns at its own limit (ReplicationControlManager, KAFKA-17870).
 func tooManyPartitions() *errors.Error {
 	return errors.New(errors.PolicyViolation, "Excessively large number of partitions per request.")
 }
 
-// manualAssignment is the assignment that the request itself gives.
+// manualAssignment validates and returns the replica assignment specified in the request.
 func manualAssignment(im *image.Image, req *kmsg.CreateTopicsRequestTopic) ([][]kafka.BrokerID, *errors.Error) {
 	switch {
 	case req.ReplicationFactor != -1:
@@ -262,9 +254,8 @@ func manualAssignment(im *image.Image, req *kmsg.CreateTopicsRequestTopic) ([][]
 	return assigned, nil
 }
 
-// checkManualReplicas checks a replica list that a user gave
-// (validateManualPartitionAssignment); factor is the length that it must have,
-// -1 if any will do. At least one of the brokers must be active.
+// checkManualReplicas validates a user-specified replica list (validateManualPartitionAssignment). The list must have factor entries, unless factor
+// is -1. At least one of the brokers must be active.
 func checkManualReplicas(im *image.Image, partition int32, ids []int32, factor int) ([]kafka.BrokerID, *errors.Error) {
 	replicas, err := manualReplicas(im, ids, factor)
 	if err != nil {
@@ -288,7 +279,7 @@ func manualReplicas(im *image.Image, ids []int32, factor int) ([]kafka.BrokerID,
 	for i, id := range ids {
 		replicas[i] = kafka.BrokerID(id)
 	}
-	sorted := slices.Sorted(slices.Values(replicas)) // so that the first error is Apache's
+	sorted := slices.Sorted(slices.Values(replicas)) // report the same error first as Apache Kafka
 	for i, id := range sorted {
 		if im.Broker(id) == nil {
 			return nil, errors.New(errors.InvalidReplicaAssignment,
@@ -307,9 +298,8 @@ func manualReplicas(im *image.Image, ids []int32, factor int) ([]kafka.BrokerID,
 	return replicas, nil
 }
 
-// appendNewPartitions adds the records of new partitions, numbered from first.
-// The ISR is every replica that is active, and the first of it leads; callers
-// have made sure that there is one.
+// appendNewPartitions appends the records of new partitions, numbered from first. The ISR consists of all active replicas, and its first member is
+// the leader. The caller must ensure that each partition has an active replica.
 func appendNewPartitions(to []record.Message, im *image.Image, topic kafka.TopicID, first kafka.PartitionID, assigned [][]kafka.BrokerID) []record.Message {
 	to = slices.Grow(to, len(assigned))
 	version := im.MetadataVersion().PartitionVersion()
@@ -339,20 +329,20 @@ func appendNewPartitions(to []record.Message, im *image.Image, topic kafka.Topic
 	return to
 }
 
-// newReplica is what a new replica's record needs to know of its broker.
+// newReplica is the broker state needed to write the record of a new replica.
 type newReplica struct {
 	active    bool
 	directory kafka.DirectoryID
 }
 
-// createdTopic is the answer for a topic that was created. Its partitions and
-// configs are for those only who may describe its configs (KIP-525).
+// createdTopic returns the result for a created topic. The partition count, replication factor and configs are included only if the caller may
+// describe the topic's configs (KIP-525).
 func (c *topicCreation) createdTopic(name string, id kafka.TopicID, assigned [][]kafka.BrokerID, values map[string]string) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic, t.TopicID = name, id
 	t.NumPartitions, t.ReplicationFactor = -1, -1
 	t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
-	if !c.in.Caller.may(opDescribeConfigs, resourceTopic, name) {
+	if !c.in.Caller.authorized(opDescribeConfigs, resourceTopic, name) {
 		t.ConfigErrorCode = int16(errors.TopicAuthorizationFailed)
 		return t
 	}

@@ -1,12 +1,9 @@
-// Package controller is what the active controller decides: pure functions
-// from (image, environment, request) to (records, response), one file per kind
-// of resource.
+// Package controller implements the logic of the active controller. Each operation, called a decision, is a pure function from (metadata image,
+// environment, request) to (records, response). There is one file per resource type.
 //
-// The quorum's loop calls a decision on the pending image, folds the records
-// into it, appends them to the log, and gives the response once they are
-// committed. Nothing here reads a clock, draws randomness, locks or does I/O:
-// all of that comes in as Input, so that a decision can be replayed from a
-// dump, tested by the million and simulated unchanged.
+// The quorum's event loop calls a decision on the pending image, folds the records into that image, appends them to the metadata log, and sends the
+// response once they are committed. This package does not read a clock, use global randomness, take locks or perform I/O. Everything arrives in
+// Input, so that a decision can be replayed from a dump, tested with millions of cases, and run unchanged in a simulation.
 package controller
 
 import (
@@ -18,39 +15,36 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Input is everything that a decision may look at besides its request.
+// Input is everything that a decision may read in addition to its request.
 type Input struct {
-	// Image is the pending image: committed records and those in flight.
+	// Image is the pending image, which includes both committed and in-flight records.
 	Image *image.Image
-	// NowMs is the time of the decision, in milliseconds since 1970.
+	// NowMs is the time of the decision, in milliseconds since the Unix epoch.
 	NowMs int64
-	// Rand is the decision's own source of randomness (placement, ids). The loop
-	// seeds it, so that a decision can be repeated.
+	// Rand is the decision's source of randomness, used for replica placement and IDs. The event loop seeds it, so that a decision is reproducible.
 	Rand *rand.Rand
 	// NextOffset is the offset that the first record of the decision will get.
 	NextOffset kafka.Offset
 	// KRaftVersion is the quorum's kraft.version, which is not in the image.
 	KRaftVersion int16
-	// Sessions is the soft state about brokers; a decision only reads it.
+	// Sessions is the soft state of the brokers. A decision only reads it.
 	Sessions *Sessions
-	// Logs are where replicas have just said that their logs end; nil where nobody was
-	// asked.
+	// Logs holds the log ends that replicas have just reported. It is nil if no reports were requested.
 	Logs LogEnds
-	// Settings are the controller's own static settings.
+	// Settings is the controller's static configuration.
 	Settings *Settings
-	// Memo spares decisions what they have computed before; nil spares nothing.
+	// Memo caches results across decisions. If it is nil, nothing is cached.
 	Memo *Memo
-	// Caller is who asks. Decisions that users may ask for authorise it.
+	// Caller is the sender of the request. Decisions for client requests authorize it.
 	Caller Caller
-	// Mutate asks the caller's quota of controller mutations (KIP-599) for
-	// partitions to be created or deleted; the error is THROTTLING_QUOTA_EXCEEDED.
-	// nil: there is no quota.
+	// Mutate charges the creation or deletion of partitions to the caller's controller mutation quota (KIP-599). It returns THROTTLING_QUOTA_EXCEEDED if
+	// the quota is exhausted. If Mutate is nil, there is no quota.
 	Mutate func(partitions int) *errors.Error
-	// Follows reports whether a node still fetches the metadata log. nil: all do.
+	// Follows reports whether a node is still fetching the metadata log. If it is nil, all nodes are assumed to be.
 	Follows func(kafka.NodeID) bool
 }
 
-// mutate spends the caller's quota.
+// mutate charges partitions to the caller's controller mutation quota.
 func (in *Input) mutate(partitions int) *errors.Error {
 	if in.Mutate == nil {
 		return nil
@@ -58,53 +52,47 @@ func (in *Input) mutate(partitions int) *errors.Error {
 	return in.Mutate(partitions)
 }
 
-// Caller is the authenticated origin of a request: the connection's, or for an
-// Envelope the forwarded one's.
+// Caller is the authenticated origin of a request. For an Envelope, it is the origin of the forwarded request.
 type Caller struct {
 	// Principal is "Type:name", such as "User:alice".
 	Principal string
-	// ClientID is the request's client id, empty where it has none.
+	// ClientID is the request's client ID, or empty if it has none.
 	ClientID string
-	// Host is the client's address without port.
+	// Host is the client's address, without the port.
 	Host string
-	// Forwarder is the address of the broker that has sent the request on, empty where none has.
+	// Forwarder is the address of the broker that forwarded the request, or empty if the request was not forwarded.
 	Forwarder string
-	// Allowed answers whether the caller may do operation on the resource; nil
-	// means that no authorizer is configured and all is allowed. The codes are
-	// Kafka's (AclOperation, ResourceType).
+	// Allowed reports whether the caller is authorized to perform operation on the resource. If it is nil, no authorizer is configured and everything is
+	// allowed. The codes are Kafka's (AclOperation, ResourceType).
 	Allowed func(operation, resourceType int8, resourceName string) bool
-	// Forwarded says that a broker sent the request on in an Envelope.
+	// Forwarded is true if a broker forwarded the request in an Envelope.
 	Forwarded bool
-	// MayUseTokens says that the way the caller logged in allows requests about
-	// delegation tokens: not with a token itself, and when not forwarded neither
-	// over PLAINTEXT nor as ANONYMOUS over SSL (ControllerApis.allowTokenRequests).
+	// MayUseTokens is true if the caller's authentication method permits delegation token requests (ControllerApis.allowTokenRequests). The caller must
+	// not have authenticated with a token. If the request was not forwarded, the caller also must not be connected over PLAINTEXT, or as ANONYMOUS over
+	// SSL.
 	MayUseTokens bool
 }
 
-// Decision is what a decision wants to happen.
+// Decision is the result of a controller operation, which the event loop carries out.
 type Decision struct {
-	// Records are to be appended in this order. None means that only the
-	// response is given, once what it was decided on is committed.
+	// Records must be appended in this order. If there are none, only the response is sent, once the state that it was based on is committed.
 	Records []record.Message
-	// Atomic asks that all records become visible at once: in one batch, or in a
-	// metadata transaction when they do not fit. Otherwise they may be split
-	// between batches at any record, in order.
+	// Atomic requires all records to become visible together: in one batch, or in a metadata transaction if they do not fit in one. Otherwise they may
+	// be split across batches at any record, keeping their order.
 	Atomic bool
-	// Recover are partitions that only an unclean recovery can give a leader now: the
-	// loop asks their replicas for their logs and calls RecoverLeaders. Some may be there
-	// more than once.
+	// Recover lists the partitions that can now get a leader only through unclean recovery. The event loop requests log reports from their replicas and
+	// calls RecoverLeaders. The list may contain duplicates.
 	Recover []PartitionKey
 }
 
-// Settings are the static settings of a controller that decisions depend on
-// (Kafka's keys in parentheses).
+// Settings holds the static controller configs that decisions depend on. The field comments give the config names.
 type Settings struct {
 	ClusterID                string
 	NodeID                   kafka.NodeID
-	Combined                 bool                 // the node is a broker too, with the same id
+	Combined                 bool                 // the node is also a broker, with the same ID
 	SessionTimeoutMs         int64                // broker.session.timeout.ms
 	FenceOnDeath             bool                 // kvorum.broker.fence.on.death
-	HangTimeoutMs            int64                // kvorum.broker.hang.timeout.ms; 0: hanging brokers are left to their sessions
+	HangTimeoutMs            int64                // kvorum.broker.hang.timeout.ms; if 0, a hung broker is fenced only when its session expires
 	UncleanRecovery          RecoveryMode         // unclean.recovery.manager.enabled
 	UncleanRecoveryTimeoutMs int64                // unclean.recovery.timeout.ms
 	NumPartitions            int32                // num.partitions
@@ -113,10 +101,10 @@ type Settings struct {
 	ZooKeeperMigration       bool                 // zookeeper.metadata.migration.enable
 	InterBrokerListener      string               // inter.broker.listener.name, which brokers in ZooKeeper mode must have
 	AuthorizerConfigured     bool                 // authorizer.class.name is set
-	DelegationTokenSecret    []byte               // delegation.token.secret.key; nil: tokens are disabled
+	DelegationTokenSecret    []byte               // delegation.token.secret.key; nil disables tokens
 	DelegationTokenMaxMs     int64                // delegation.token.max.lifetime.ms
 	DelegationTokenExpiryMs  int64                // delegation.token.expiry.time.ms
-	Static                   map[string]string    // the node's properties as given, the last resort for a topic's effective config
-	ControllerFeatures       []image.FeatureRange // what this binary supports, metadata.version included
-	VoterIDs                 []kafka.NodeID       // the quorum's controllers
+	Static                   map[string]string    // the node's static properties, the last fallback for a topic's effective config
+	ControllerFeatures       []image.FeatureRange // the features that this binary supports, including metadata.version
+	VoterIDs                 []kafka.NodeID       // the voters of the quorum
 }

@@ -9,7 +9,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// How an episode draws what brokers ask, and what the controller does unasked.
+// This file generates an episode's random broker requests and controller-initiated operations.
 
 func (e *episode) registerBroker() (Decision, []int16, func()) {
 	id := kafka.BrokerID(11 + e.random.IntN(12))
@@ -18,7 +18,7 @@ func (e *episode) registerBroker() (Decision, []int16, func()) {
 	old := e.in.Image.Broker(id)
 	switch {
 	case old != nil && e.chance(2):
-		req.IncarnationID = old.IncarnationID // the same process again
+		req.IncarnationID = old.IncarnationID // the same process registers again
 	case e.chance(3):
 		req.PreviousBrokerEpoch = -1 // an unclean shutdown
 	case e.chance(10):
@@ -93,7 +93,7 @@ func (e *episode) unregisterBroker() (Decision, []int16, func()) {
 	return d, []int16{res.ErrorCode}, func() { e.in.Sessions.Prune(e.in.Image, e.in.NowMs, worldTimeout) }
 }
 
-// partitionOf draws a partition; nil if there is none.
+// partitionOf picks a random partition. It returns nil if there are none.
 func (e *episode) partitionOf() (*image.Topic, kafka.PartitionID, *image.Partition) {
 	t := e.topicOf()
 	if t == nil {
@@ -122,14 +122,14 @@ func (e *episode) alterPartition() (Decision, []int16, func()) {
 	if b := e.in.Image.Broker(sender); b != nil {
 		req.BrokerEpoch = int64(b.Epoch)
 	}
-	asked := kmsg.NewAlterPartitionRequestTopicPartition()
-	asked.Partition, asked.LeaderEpoch, asked.PartitionEpoch = int32(id), int32(p.LeaderEpoch), int32(p.PartitionEpoch)
-	asked.LeaderRecoveryState = int8(p.Recovery)
+	requested := kmsg.NewAlterPartitionRequestTopicPartition()
+	requested.Partition, requested.LeaderEpoch, requested.PartitionEpoch = int32(id), int32(p.LeaderEpoch), int32(p.PartitionEpoch)
+	requested.LeaderRecoveryState = int8(p.Recovery)
 	if e.chance(3) {
-		asked.LeaderRecoveryState = 0
+		requested.LeaderRecoveryState = 0
 	}
 	if e.chance(15) {
-		asked.PartitionEpoch += oneOf[int32](e, -1, 1)
+		requested.PartitionEpoch += oneOf[int32](e, -1, 1)
 	}
 	for _, id := range p.Replicas {
 		b := e.in.Image.Broker(id)
@@ -140,19 +140,19 @@ func (e *episode) alterPartition() (Decision, []int16, func()) {
 		if b != nil && e.chance(2) {
 			member.BrokerEpoch = int64(b.Epoch)
 		}
-		asked.NewEpochISR = append(asked.NewEpochISR, member)
+		requested.NewEpochISR = append(requested.NewEpochISR, member)
 	}
-	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{asked}}}
+	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: topic.ID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{requested}}}
 	d, res := AlterPartition(e.in, req)
 	if res.ErrorCode != 0 {
 		return d, []int16{res.ErrorCode}, nil
 	}
-	answer := res.Topics[0].Partitions[0]
-	return d, []int16{answer.ErrorCode}, func() {
+	result := res.Topics[0].Partitions[0]
+	return d, []int16{result.ErrorCode}, func() {
 		now := e.in.Image.Partition(topic.ID, id)
-		if answer.ErrorCode == 0 && (int32(now.Leader) != answer.LeaderID || !slices.Equal(kafka.Int32s(now.ISR), answer.ISR) ||
-			int32(now.PartitionEpoch) != answer.PartitionEpoch) {
-			e.t.Fatalf("%s: answered %+v, the partition is %s", e.at, answer, partitionText(now))
+		if result.ErrorCode == 0 && (int32(now.Leader) != result.LeaderID || !slices.Equal(kafka.Int32s(now.ISR), result.ISR) ||
+			int32(now.PartitionEpoch) != result.PartitionEpoch) {
+			e.t.Fatalf("%s: response %+v does not match partition %s", e.at, result, partitionText(now))
 		}
 	}
 }
@@ -193,15 +193,15 @@ func (e *episode) reassign() (Decision, []int16, func()) {
 	if p == nil {
 		return Decision{}, nil, nil
 	}
-	asked := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(id)}
+	requested := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(id)}
 	if p.Reassigning() && e.chance(2) || e.chance(12) {
-		asked.Replicas = nil // cancel
+		requested.Replicas = nil // cancel
 	} else {
-		asked.Replicas = e.drawReplicas(len(p.Replicas))
+		requested.Replicas = e.drawReplicas(len(p.Replicas))
 	}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{
-		Topic: topic.Name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{asked},
+		Topic: topic.Name, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{requested},
 	}}
 	d, res := AlterPartitionReassignments(e.in, req)
 	if res.ErrorCode != 0 {

@@ -7,7 +7,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// How an episode draws requests about who may do what, features and tokens.
+// This file generates an episode's random requests for credentials, ACLs, features and delegation tokens.
 
 func (e *episode) alterScram() (Decision, []int16, func()) {
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
@@ -93,7 +93,7 @@ func (e *episode) updateFeatures() (Decision, []int16, func()) {
 	if feature == image.FeatureMetadataVersion {
 		level = e.in.Image.FeatureLevel(feature) + int16(e.random.IntN(4)) - 1
 	} else if e.in.Image.MetadataVersion() >= image.MV40IV1 && e.chance(2) {
-		feature, level = image.FeatureELRVersion, 1 // on, and never off again: brokers could not
+		feature, level = image.FeatureELRVersion, 1 // only ever enabled, because brokers could not handle disabling it
 	}
 	kind := int8(upgradeOnly)
 	if level < e.in.Image.FeatureLevel(feature) || e.chance(8) {
@@ -114,7 +114,7 @@ func (e *episode) createToken() (Decision, []int16, func()) {
 	return d, []int16{res.ErrorCode}, nil
 }
 
-// tokenMAC draws the password of a token.
+// tokenMAC returns the HMAC of a random token, or occasionally an invalid one.
 func (e *episode) tokenMAC() []byte {
 	var ids []string
 	for t := range e.in.Image.DelegationTokens() {
@@ -145,7 +145,7 @@ func (e *episode) expireTokens() (Decision, []int16, func()) {
 	return ExpireTokens(e.in), nil, func() {
 		for t := range e.in.Image.DelegationTokens() {
 			if tokenExpired(t, now) {
-				e.t.Fatalf("%s: token %s has expired and is still there", e.at, t.TokenID)
+				e.t.Fatalf("%s: token %s has expired but was not removed", e.at, t.TokenID)
 			}
 		}
 	}

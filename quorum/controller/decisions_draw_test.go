@@ -9,14 +9,13 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// How an episode draws names, ids and requests for what users ask for. About
-// one in seven draws is wrong on purpose.
+// This file generates an episode's random names, IDs and client requests. About one in seven values is deliberately invalid.
 
 func (e *episode) chance(oneIn int) bool { return e.random.IntN(oneIn) == 0 }
 
 func oneOf[T any](e *episode, from ...T) T { return from[e.random.IntN(len(from))] }
 
-// topics are those of the current image, kept until it changes.
+// topics returns the topics of the current image. The list is cached until the image changes.
 func (e *episode) topics() []*image.Topic {
 	if e.lastTopics != e.in.Image {
 		e.lastTopics, e.existing = e.in.Image, e.existing[:0]
@@ -27,7 +26,7 @@ func (e *episode) topics() []*image.Topic {
 	return e.existing
 }
 
-// topicOf draws a topic; nil if there is none.
+// topicOf picks a random topic. It returns nil if there are none.
 func (e *episode) topicOf() *image.Topic {
 	if len(e.topics()) == 0 {
 		return nil
@@ -35,7 +34,7 @@ func (e *episode) topicOf() *image.Topic {
 	return oneOf(e, e.topics()...)
 }
 
-// topicName draws the name of a topic, now and then one that is not there.
+// topicName picks the name of a random topic, or occasionally a name that does not exist.
 func (e *episode) topicName() string {
 	if t := e.topicOf(); t != nil && !e.chance(7) {
 		return t.Name
@@ -43,7 +42,7 @@ func (e *episode) topicName() string {
 	return oneOf(e, "missing", "", "bad name", "__cluster_metadata")
 }
 
-// newName draws the name of a topic to create.
+// newName generates the name of a topic to create.
 func (e *episode) newName() string {
 	if e.chance(8) {
 		return oneOf(e, "", ".", "bad name", "__cluster_metadata", "a.b", "a_b", e.topicName())
@@ -60,7 +59,7 @@ func (e *episode) brokers() []kafka.BrokerID {
 	return ids
 }
 
-// brokerID draws a registered broker, or now and then another number.
+// brokerID picks a registered broker, or occasionally an arbitrary ID.
 func (e *episode) brokerID() kafka.BrokerID {
 	if ids := e.brokers(); len(ids) > 0 && !e.chance(12) {
 		return oneOf(e, ids...)
@@ -68,7 +67,7 @@ func (e *episode) brokerID() kafka.BrokerID {
 	return kafka.BrokerID(11 + e.random.IntN(12))
 }
 
-// replicas draws a list of brokers, now and then a bad one.
+// drawReplicas generates a replica list, which is occasionally invalid.
 func (e *episode) drawReplicas(n int) []int32 {
 	ids := e.brokers()
 	e.random.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
@@ -82,13 +81,13 @@ func (e *episode) drawReplicas(n int) []int32 {
 	return kafka.Int32s(ids)
 }
 
-func (e *episode) room() int { return maxPartitions - e.in.Image.PartitionCount() }
+func (e *episode) partitionBudget() int { return maxPartitions - e.in.Image.PartitionCount() }
 
 func (e *episode) createTopics() (Decision, []int16, func()) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.ValidateOnly = int16(2+e.random.IntN(6)), e.chance(10)
 	for range 1 + e.random.IntN(3) {
-		partitions := min(1+e.random.IntN(60), max(1, e.room()/3))
+		partitions := min(1+e.random.IntN(60), max(1, e.partitionBudget()/3))
 		t := newTopic(e.newName(), int32(partitions), int16(1+e.random.IntN(3)))
 		switch {
 		case e.chance(15):
@@ -125,7 +124,7 @@ func (e *episode) createPartitions() (Decision, []int16, func()) {
 		if topic := e.in.Image.TopicByName(t.Topic); topic != nil {
 			more := 1 + e.random.IntN(4)
 			if !e.chance(6) {
-				t.Count = int32(topic.PartitionCount() + min(more, max(1, e.room())))
+				t.Count = int32(topic.PartitionCount() + min(more, max(1, e.partitionBudget())))
 			}
 			if e.chance(4) {
 				for range more {
@@ -149,7 +148,7 @@ func (e *episode) deleteTopics() (Decision, []int16, func()) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 6
 	n := 1
-	if e.room() < maxPartitions/4 {
+	if e.partitionBudget() < maxPartitions/4 {
 		n = 4
 	}
 	for range n {
@@ -173,7 +172,7 @@ func (e *episode) deleteTopics() (Decision, []int16, func()) {
 	return d, codes, nil
 }
 
-// topicConfig draws a key and value for a topic.
+// topicConfig generates a topic config name and value.
 func (e *episode) topicConfig() (string, *string) {
 	if e.chance(10) {
 		return oneOf(e, "no.such.key", "retention.ms"), oneOf(e, nil, ptr("soon"), ptr("-2"))
@@ -183,7 +182,7 @@ func (e *episode) topicConfig() (string, *string) {
 	return kv[0], &kv[1]
 }
 
-// configResource draws a resource and a key and value for it.
+// configResource generates a resource, with a config name and value for it.
 func (e *episode) configResource() (image.Resource, string, *string) {
 	switch e.random.IntN(8) {
 	case 0:
@@ -240,11 +239,11 @@ func (e *episode) alterConfigs() (Decision, []int16, func()) {
 	req := kmsg.NewPtrAlterConfigsRequest()
 	req.Version, req.ValidateOnly = 2, e.chance(10)
 	r, key, value := e.configResource()
-	asked := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceType(r.Type), ResourceName: r.Name}
+	requested := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceType(r.Type), ResourceName: r.Name}
 	if !e.chance(4) {
-		asked.Configs = []kmsg.AlterConfigsRequestResourceConfig{{Name: key, Value: value}}
+		requested.Configs = []kmsg.AlterConfigsRequestResourceConfig{{Name: key, Value: value}}
 	}
-	req.Resources = append(req.Resources, asked)
+	req.Resources = append(req.Resources, requested)
 	d, res := AlterConfigs(e.in, req)
 	return d, []int16{res.Resources[0].ErrorCode}, nil
 }

@@ -17,9 +17,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// requests are all decisions, with how often each is drawn. run draws a request
-// for the episode's state, decides it, and returns the codes of its answer (one
-// per thing that was asked for) and what the loop does after the fold.
+// requests lists every kind of decision with its relative frequency. The run function generates a request for the episode's state and handles it. It
+// returns the decision, the error codes in the response (one per requested item), and the action that the event loop takes after the fold.
 var requests = []struct {
 	name   string
 	weight int
@@ -59,9 +58,8 @@ var requests = []struct {
 	{"RegisterController", 1, (*episode).registerController},
 }
 
-// The sizes of the run: all decisions, and how many of them one cluster lives
-// through. KVORUM_DECISIONS=1000000 makes a long run,
-// KVORUM_SEED repeats one.
+// The size of a run: the total number of decisions, and the number per cluster. Set KVORUM_DECISIONS=1000000 for a long run, and KVORUM_SEED to
+// reproduce a run.
 const (
 	defaultDecisions = 10_000
 	episodeDecisions = 2_500
@@ -69,10 +67,9 @@ const (
 	maxPartitions    = 1_000
 )
 
-// TestRandomDecisions makes decisions of all kinds on random clusters. After
-// every one the invariants hold, and the image that is folded on from a
-// snapshot equals the one that is folded from the whole log. Fewer than half of
-// the decisions may be refusals, so that the rest is not for show.
+// TestRandomDecisions makes decisions of every kind on random clusters. The invariants must hold after each decision, and the image folded from a
+// snapshot and the subsequent records must equal the image folded from the whole log. Fewer than half of the decisions may be rejections, so that the
+// test exercises enough successful ones.
 func TestRandomDecisions(t *testing.T) {
 	total := envNumber(t, "KVORUM_DECISIONS", defaultDecisions)
 	seed := uint64(envNumber(t, "KVORUM_SEED", 1))
@@ -93,30 +90,29 @@ func TestRandomDecisions(t *testing.T) {
 	seen.check(t, total)
 }
 
-func envNumber(t *testing.T, name string, otherwise int) int {
+func envNumber(t *testing.T, name string, fallback int) int {
 	text := os.Getenv(name)
 	if text == "" {
-		return otherwise
+		return fallback
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
-		t.Fatalf("%s=%q is not a number above 0", name, text)
+		t.Fatalf("%s=%q is not a positive integer", name, text)
 	}
 	return n
 }
 
-// episode is one cluster's life.
+// episode is the sequence of decisions on one cluster.
 type episode struct {
 	*world
 	t      *testing.T
-	at     string // where we are, for failures
+	at     string // current position, for failure messages
 	random *rand.Rand
-	// restored is folded from the last comparison's snapshot and all records
-	// since; the world's image is folded from the beginning.
+	// restored is folded from the snapshot taken at the last comparison and all later records. The world's image is folded from the start of the log.
 	restored    *image.Image
 	incarnation byte
-	named       int            // topics so far
-	existing    []*image.Topic // of nameFor
+	named       int            // number of topic names generated so far
+	existing    []*image.Topic // the topics of lastTopics
 	lastTopics  *image.Image
 }
 
@@ -148,22 +144,22 @@ func restore(t testing.TB, im *image.Image) *image.Image {
 	records := slices.Collect(im.Records(im.MetadataVersion()))
 	out, err := foldRecords(image.Empty(), 0, im.At().TimestampMs, records)
 	if err != nil {
-		t.Fatalf("load the snapshot at offset %d: %v", im.At().Offset, err)
+		t.Fatalf("failed to load the snapshot at offset %d: %v", im.At().Offset, err)
 	}
 	return out
 }
 
 func (e *episode) compare() {
 	if !e.restored.Equal(e.in.Image) {
-		e.t.Fatalf("%s: the snapshot and the rest of the log lead to another image than the log", e.at)
+		e.t.Fatalf("%s: the image from the snapshot and the subsequent records differs from the image from the whole log", e.at)
 	}
 	e.restored = restore(e.t, e.in.Image)
 	if !e.restored.Equal(e.in.Image) {
-		e.t.Fatalf("%s: the image is not that of its own snapshot", e.at)
+		e.t.Fatalf("%s: the image differs from the image loaded from its own snapshot", e.at)
 	}
 }
 
-// step draws and makes one decision.
+// step generates and makes one decision.
 func (e *episode) step(seen coverage) {
 	e.in.NowMs += int64(e.random.IntN(150))
 	total := 0
@@ -178,9 +174,9 @@ func (e *episode) step(seen coverage) {
 		before := e.in.Image
 		d, codes, then := r.run(e)
 		if e.in.Image != before {
-			e.t.Fatalf("%s: %s changed its input", e.at, r.name)
+			e.t.Fatalf("%s: %s modified its input", e.at, r.name)
 		}
-		e.take(r.name, d)
+		e.applyDecision(r.name, d)
 		if then != nil {
 			then()
 		}
@@ -189,8 +185,8 @@ func (e *episode) step(seen coverage) {
 	}
 }
 
-// take is what the loop does with a decision, and the checks.
-func (e *episode) take(name string, d Decision) {
+// applyDecision applies a decision as the event loop would, and checks the result.
+func (e *episode) applyDecision(name string, d Decision) {
 	if len(d.Records) == 0 {
 		return
 	}
@@ -209,20 +205,20 @@ func (e *episode) take(name string, d Decision) {
 		e.restored, err = foldRecords(e.restored, e.in.NextOffset, e.in.NowMs, d.Records)
 	}
 	if err != nil {
-		e.t.Fatalf("%s: %s: %v\nafter %s", e.at, name, err, picture(next0(next, before), d.Records))
+		e.t.Fatalf("%s: %s: %v\nafter %s", e.at, name, err, formatRecords(imageOr(next, before), d.Records))
 	}
 	e.in.Image, e.in.NextOffset = next, e.in.NextOffset+kafka.Offset(len(d.Records))
 }
 
-func next0(im, otherwise *image.Image) *image.Image {
+func imageOr(im, fallback *image.Image) *image.Image {
 	if im == nil {
-		return otherwise
+		return fallback
 	}
 	return im
 }
 
-// checkTouched checks what a decision may have broken: everything when it
-// touched a broker or a feature, else the partitions and configs it wrote.
+// checkTouched checks the invariants that a decision may have violated. If the decision changed a broker or a feature, it checks all of them.
+// Otherwise it checks only the partitions and configs that the decision wrote.
 func checkTouched(before, after *image.Image, records []record.Message) error {
 	all := false
 	topics := make(map[kafka.TopicID]bool)
@@ -258,7 +254,7 @@ func checkTouched(before, after *image.Image, records []record.Message) error {
 		for n, p := range topic.Partitions() {
 			err := checkPartition(after, &Settings{}, p)
 			if err == nil && len(p.Replicas) == 0 {
-				err = fmt.Errorf("there are no replicas")
+				err = fmt.Errorf("the partition has no replicas")
 			}
 			if err != nil {
 				return fmt.Errorf("%s-%d %s: %w", topic.Name, n, partitionText(p), err)
@@ -268,7 +264,7 @@ func checkTouched(before, after *image.Image, records []record.Message) error {
 	return nil
 }
 
-// checkBounds: names and ids lead to the same topics, and counts are right.
+// checkBounds checks that the topic and partition counts are plausible.
 func checkBounds(im *image.Image) error {
 	if im.PartitionCount() < 0 || im.TopicCount() > im.PartitionCount() {
 		return fmt.Errorf("%d topics have %d partitions", im.TopicCount(), im.PartitionCount())
@@ -276,8 +272,7 @@ func checkBounds(im *image.Image) error {
 	return nil
 }
 
-// checkBrokers: no directory belongs to two brokers, and no partition is in the
-// ISR of a broker that is gone.
+// checkBrokers checks that no directory belongs to two brokers.
 func checkBrokers(im *image.Image) error {
 	owner := make(map[kafka.DirectoryID]kafka.BrokerID)
 	for b := range im.Brokers() {
@@ -291,19 +286,19 @@ func checkBrokers(im *image.Image) error {
 	return nil
 }
 
-// checkStoredConfig: what was just stored belongs to something that exists, and
-// topics, groups and subscriptions only have keys and values that are known.
+// checkStoredConfig checks that a stored topic config belongs to an existing topic, and that topics, groups and client metrics subscriptions have
+// only known configs with valid values.
 func checkStoredConfig(im *image.Image, r *record.ConfigRecord) error {
 	resource := image.Resource{Type: image.ResourceType(r.ResourceType), Name: r.ResourceName}
 	if resource.Type == image.ResourceTopic && im.TopicByName(resource.Name) == nil {
-		return fmt.Errorf("topic %s has configs but is not there", resource.Name)
+		return fmt.Errorf("topic %s has configs but does not exist", resource.Name)
 	}
 	if r.Value == nil || resource.Type == image.ResourceBroker {
 		return nil
 	}
 	key, ok := config.Lookup(configScope(resource), r.Name)
 	if !ok {
-		return fmt.Errorf("%+v has the unknown key %s", resource, r.Name)
+		return fmt.Errorf("%+v has unknown config %s", resource, r.Name)
 	}
 	if _, err := key.Parse(*r.Value); err != nil {
 		return fmt.Errorf("%+v: %w", resource, err)
@@ -311,12 +306,12 @@ func checkStoredConfig(im *image.Image, r *record.ConfigRecord) error {
 	return nil
 }
 
-// coverage counts answers by request and outcome.
+// coverage counts responses by request type and outcome.
 type coverage map[string]*covered
 
 type covered struct {
-	decisions, refused int
-	outcomes           map[string]int
+	decisions, rejected int
+	outcomes            map[string]int
 }
 
 func (c coverage) add(name string, codes []int16, records int) {
@@ -334,7 +329,7 @@ func (c coverage) add(name string, codes []int16, records int) {
 		}
 	}
 	if failed > 0 && failed == len(codes) {
-		row.refused++
+		row.rejected++
 	}
 	if records > 0 {
 		row.outcomes["(writes)"]++
@@ -348,7 +343,7 @@ func (c coverage) table() string {
 		if row == nil {
 			continue
 		}
-		fmt.Fprintf(&b, "%-28s %7d, %d refused:", r.name, row.decisions, row.refused)
+		fmt.Fprintf(&b, "%-28s %7d, %d rejected:", r.name, row.decisions, row.rejected)
 		outcomes := sortedKeys(row.outcomes)
 		slices.SortStableFunc(outcomes, func(x, y string) int { return -cmp.Compare(row.outcomes[x], row.outcomes[y]) })
 		for _, o := range outcomes {
@@ -359,27 +354,27 @@ func (c coverage) table() string {
 	return b.String()
 }
 
-// check wants every request to be drawn and to write now and then, and fewer
-// than half of all decisions to be refusals.
+// check verifies that every request type was generated, that each type wrote records at least once unless it is read-only, and that fewer than half
+// of all decisions were rejections.
 func (c coverage) check(t *testing.T, total int) {
-	refused := 0
+	rejected := 0
 	for _, r := range requests {
 		row := c[r.name]
 		if row == nil {
-			t.Errorf("%s was never drawn", r.name)
+			t.Errorf("%s was never generated", r.name)
 			continue
 		}
-		refused += row.refused
+		rejected += row.rejected
 		reads := strings.HasPrefix(r.name, "Describe") || strings.HasPrefix(r.name, "List")
 		if !reads && row.outcomes["(writes)"] == 0 {
 			t.Errorf("%s never wrote a record", r.name)
 		}
 		if reads && row.outcomes["(writes)"] > 0 {
-			t.Errorf("%s wrote records", r.name)
+			t.Errorf("%s is read-only but wrote records", r.name)
 		}
 	}
-	if 2*refused >= total {
-		t.Errorf("%d of %d decisions were refusals", refused, total)
+	if 2*rejected >= total {
+		t.Errorf("%d of %d decisions were rejections, want fewer than half", rejected, total)
 	}
-	t.Logf("%d decisions, %d refused", total, refused)
+	t.Logf("%d decisions, %d rejected", total, rejected)
 }

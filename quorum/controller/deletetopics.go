@@ -9,17 +9,16 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// DeleteTopics decides DeleteTopics (key 20, versions 1 to 6), by name and from
-// version 6 on also by id (ControllerApis.deleteTopics). The order of the
-// answers is random, as in Apache, so that it tells nothing about topics which
-// the caller may not see.
+// DeleteTopics handles a DeleteTopics request (key 20, versions 1 to 6). Topics are identified by name or, from version 6, by ID
+// (ControllerApis.deleteTopics). As in Apache Kafka, the results are shuffled so that their order reveals nothing about topics that the caller is not
+// authorized to see.
 func DeleteTopics(in Input, req *kmsg.DeleteTopicsRequest) (Decision, *kmsg.DeleteTopicsResponse) {
 	d := topicDeletion{in: in, res: req.ResponseKind().(*kmsg.DeleteTopicsResponse)}
 	if !in.Settings.DeleteTopicEnable {
-		d.refuseAll(req)
+		d.rejectAll(req)
 		return Decision{}, d.res
 	}
-	d.all = in.Caller.may(opDelete, resourceCluster, kafka.ClusterResource)
+	d.all = in.Caller.authorized(opDelete, resourceCluster, kafka.ClusterResource)
 	names, ids := d.collect(req)
 	chosen := make(map[kafka.TopicID]bool)
 	var order []kafka.TopicID
@@ -34,10 +33,10 @@ func DeleteTopics(in Input, req *kmsg.DeleteTopicsRequest) (Decision, *kmsg.Dele
 		switch {
 		case !ok:
 		case d.duplicateIDs[id] || chosen[id]:
-			// One topic by id and by name. Whoever may delete it may learn that.
+			// The same topic was specified by both ID and name. It is safe to reveal that to a caller that may delete it.
 			chosen[id] = false
 			d.duplicateIDs[id] = true
-			d.answer(&name, id, errors.New(errors.InvalidRequest,
+			d.addResult(&name, id, errors.New(errors.InvalidRequest,
 				"The provided topic name maps to an ID that was already supplied."))
 		default:
 			chosen[id] = true
@@ -69,10 +68,10 @@ func (d *topicDeletion) remove(topic *image.Topic) {
 	if err == nil {
 		d.records = append(d.records, message(&record.RemoveTopicRecord{TopicID: topic.ID}))
 	}
-	d.answer(&topic.Name, topic.ID, err)
+	d.addResult(&topic.Name, topic.ID, err)
 }
 
-func (d *topicDeletion) answer(name *string, id kafka.TopicID, err *errors.Error) {
+func (d *topicDeletion) addResult(name *string, id kafka.TopicID, err *errors.Error) {
 	t := kmsg.NewDeleteTopicsResponseTopic()
 	t.TopicID = id
 	if name != nil {
@@ -83,23 +82,21 @@ func (d *topicDeletion) answer(name *string, id kafka.TopicID, err *errors.Error
 	d.res.Topics = append(d.res.Topics, t)
 }
 
-// refuseAll answers for delete.topic.enable=false; clients below version 3 do
-// not know the proper code.
-func (d *topicDeletion) refuseAll(req *kmsg.DeleteTopicsRequest) {
-	err := bare(errors.TopicDeletionDisabled)
+// rejectAll rejects every topic because delete.topic.enable is false. Clients below version 3 do not know TOPIC_DELETION_DISABLED.
+func (d *topicDeletion) rejectAll(req *kmsg.DeleteTopicsRequest) {
+	err := codeOnlyError(errors.TopicDeletionDisabled)
 	if req.Version < 3 {
-		err = bare(errors.InvalidRequest)
+		err = codeOnlyError(errors.InvalidRequest)
 	}
 	for _, name := range req.TopicNames {
-		d.answer(&name, kafka.ZeroUUID, err)
+		d.addResult(&name, kafka.ZeroUUID, err)
 	}
 	for _, t := range req.Topics {
-		d.answer(t.Topic, t.TopicID, err)
+		d.addResult(t.Topic, t.TopicID, err)
 	}
 }
 
-// collect returns the names and ids that were given once each, and answers for
-// all others.
+// collect returns the names and IDs that appear exactly once in the request, and adds an error result for all other entries.
 func (d *topicDeletion) collect(req *kmsg.DeleteTopicsRequest) (names []string, ids []kafka.TopicID) {
 	d.duplicateIDs = make(map[kafka.TopicID]bool)
 	byName, byID := make(map[string]int), make(map[kafka.TopicID]int)
@@ -111,7 +108,7 @@ func (d *topicDeletion) collect(req *kmsg.DeleteTopicsRequest) (names []string, 
 		id := kafka.TopicID(t.TopicID)
 		switch {
 		case t.Topic == nil && id.IsZero():
-			d.answer(nil, id, errors.New(errors.InvalidRequest, "Neither topic name nor id were specified."))
+			d.addResult(nil, id, errors.New(errors.InvalidRequest, "Neither topic name nor id were specified."))
 		case t.Topic == nil:
 			byID[id]++
 			ids = append(ids, id)
@@ -119,22 +116,21 @@ func (d *topicDeletion) collect(req *kmsg.DeleteTopicsRequest) (names []string, 
 			byName[*t.Topic]++
 			names = append(names, *t.Topic)
 		default:
-			d.answer(t.Topic, id, errors.New(errors.InvalidRequest, "You may not specify both topic name and topic id."))
+			d.addResult(t.Topic, id, errors.New(errors.InvalidRequest, "You may not specify both topic name and topic id."))
 		}
 	}
-	names = once(names, byName, func(name string) {
-		d.answer(&name, kafka.ZeroUUID, errors.New(errors.InvalidRequest, "Duplicate topic name."))
+	names = uniqueKeys(names, byName, func(name string) {
+		d.addResult(&name, kafka.ZeroUUID, errors.New(errors.InvalidRequest, "Duplicate topic name."))
 	})
-	ids = once(ids, byID, func(id kafka.TopicID) {
+	ids = uniqueKeys(ids, byID, func(id kafka.TopicID) {
 		d.duplicateIDs[id] = true
-		d.answer(nil, id, errors.New(errors.InvalidRequest, "Duplicate topic id."))
+		d.addResult(nil, id, errors.New(errors.InvalidRequest, "Duplicate topic id."))
 	})
 	return names, ids
 }
 
-// once keeps the keys that were counted once, and calls again for each of the
-// others one time. It uses up counts.
-func once[K comparable](keys []K, counts map[K]int, again func(K)) []K {
+// uniqueKeys returns the keys whose count is 1, and calls onDuplicate once for each repeated key. It modifies counts.
+func uniqueKeys[K comparable](keys []K, counts map[K]int, onDuplicate func(K)) []K {
 	kept := keys[:0]
 	for _, k := range keys {
 		switch n := counts[k]; {
@@ -142,40 +138,38 @@ func once[K comparable](keys []K, counts map[K]int, again func(K)) []K {
 			kept = append(kept, k)
 		case n > 1:
 			counts[k] = 0
-			again(k)
+			onDuplicate(k)
 		}
 	}
 	return kept
 }
 
-// admitID checks a topic that was given by its id. Its name is told only to
-// those who may describe it.
+// admitID checks a topic that was specified by ID. The name is revealed only to a caller that may describe the topic.
 func (d *topicDeletion) admitID(id kafka.TopicID) bool {
 	topic := d.in.Image.Topic(id)
 	switch {
 	case topic == nil:
-		d.answer(nil, id, plain(errors.UnknownTopicID))
+		d.addResult(nil, id, defaultError(errors.UnknownTopicID))
 	case d.mayDelete(topic.Name):
 		return true
 	case d.mayDescribe(topic.Name):
-		d.answer(&topic.Name, id, plain(errors.TopicAuthorizationFailed))
+		d.addResult(&topic.Name, id, defaultError(errors.TopicAuthorizationFailed))
 	default:
-		d.answer(nil, id, plain(errors.TopicAuthorizationFailed))
+		d.addResult(nil, id, defaultError(errors.TopicAuthorizationFailed))
 	}
 	return false
 }
 
-// admitName checks a topic that was given by its name. Whether it exists is
-// told only to those who may describe it.
+// admitName checks a topic that was specified by name. Its existence is revealed only to a caller that may describe it.
 func (d *topicDeletion) admitName(name string) (kafka.TopicID, bool) {
 	topic := d.in.Image.TopicByName(name)
 	switch {
 	case !d.mayDescribe(name):
-		d.answer(&name, kafka.ZeroUUID, plain(errors.TopicAuthorizationFailed))
+		d.addResult(&name, kafka.ZeroUUID, defaultError(errors.TopicAuthorizationFailed))
 	case topic == nil:
-		d.answer(&name, kafka.ZeroUUID, plain(errors.UnknownTopicOrPartition))
+		d.addResult(&name, kafka.ZeroUUID, defaultError(errors.UnknownTopicOrPartition))
 	case !d.mayDelete(name):
-		d.answer(&name, kafka.ZeroUUID, plain(errors.TopicAuthorizationFailed))
+		d.addResult(&name, kafka.ZeroUUID, defaultError(errors.TopicAuthorizationFailed))
 	default:
 		return topic.ID, true
 	}
@@ -183,9 +177,9 @@ func (d *topicDeletion) admitName(name string) (kafka.TopicID, bool) {
 }
 
 func (d *topicDeletion) mayDelete(name string) bool {
-	return d.all || d.in.Caller.may(opDelete, resourceTopic, name)
+	return d.all || d.in.Caller.authorized(opDelete, resourceTopic, name)
 }
 
 func (d *topicDeletion) mayDescribe(name string) bool {
-	return d.all || d.in.Caller.may(opDescribe, resourceTopic, name)
+	return d.all || d.in.Caller.authorized(opDescribe, resourceTopic, name)
 }

@@ -13,9 +13,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// deletion runs DeleteTopics on topics a, b and c, which are named or given by
-// "id:name"; "id:?" is an unknown id. The answers come back sorted.
-func deletion(t *testing.T, allowed func(int8, int8, string) bool, asked ...string) (answers []string, left []string) {
+// deletion runs DeleteTopics on a cluster with topics a, b and c. Each requested topic is a name, or "id:name" for the ID of that topic, where "id:?"
+// is an unknown ID. It returns the sorted results and the remaining topics.
+func deletion(t *testing.T, allowed func(int8, int8, string) bool, requested ...string) (results []string, left []string) {
 	t.Helper()
 	c := newCluster(t, image.MV43IV0, someBrokers(1)...)
 	c.mustCreate(newTopic("a", 1, 1), newTopic("b", 2, 1), newTopic("c", 1, 1))
@@ -33,7 +33,7 @@ func deletion(t *testing.T, allowed func(int8, int8, string) bool, asked ...stri
 	}
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.Version = 6
-	for _, a := range asked {
+	for _, a := range requested {
 		topic := kmsg.NewDeleteTopicsRequestTopic()
 		name, id, _ := strings.Cut(a, "id:")
 		topic.TopicID = idOf(id)
@@ -53,24 +53,24 @@ func deletion(t *testing.T, allowed func(int8, int8, string) bool, asked ...stri
 		if r.ErrorMessage != nil {
 			text = " " + *r.ErrorMessage
 		}
-		answers = append(answers, fmt.Sprintf("%s/%s %s%s", name, names[r.TopicID], errors.Code(r.ErrorCode), text))
+		results = append(results, fmt.Sprintf("%s/%s %s%s", name, names[r.TopicID], errors.Code(r.ErrorCode), text))
 	}
-	slices.Sort(answers)
+	slices.Sort(results)
 	for topic := range c.im.TopicsByName("") {
 		left = append(left, topic.Name)
 	}
-	return answers, left
+	return results, left
 }
 
 func TestDeleteTopics(t *testing.T) {
 	const denied = " TOPIC_AUTHORIZATION_FAILED Topic authorization failed."
-	mayA := onlyAllow(right{opDescribe, resourceTopic, "a"}, right{opDelete, resourceTopic, "a"}, right{opDescribe, resourceTopic, "b"},
-		right{opDescribe, resourceTopic, "none"})
+	mayA := onlyAllow(grant{opDescribe, resourceTopic, "a"}, grant{opDelete, resourceTopic, "a"}, grant{opDescribe, resourceTopic, "b"},
+		grant{opDescribe, resourceTopic, "none"})
 	for _, tc := range []struct {
-		allowed func(int8, int8, string) bool
-		asked   string
-		answers string
-		left    string
+		allowed   func(int8, int8, string) bool
+		requested string
+		results   string
+		left      string
 	}{
 		{nil, "a,id:b", "a/a NONE|b/b NONE", "c"},
 		{nil, "a,a,b", "a/- INVALID_REQUEST Duplicate topic name.|b/b NONE", "a c"},
@@ -89,19 +89,19 @@ func TestDeleteTopics(t *testing.T) {
 		{mayA, "c,unseen", "c/-" + denied + "|unseen/-" + denied, "a b c"},
 		{mayA, "id:c", "null/c" + denied, "a b c"},
 		{mayA, "none", "none/- UNKNOWN_TOPIC_OR_PARTITION This server does not host this topic-partition.", "a b c"},
-		{onlyAllow(right{opDelete, resourceCluster, kafka.ClusterResource}), "c", "c/c NONE", "a b"},
+		{onlyAllow(grant{opDelete, resourceCluster, kafka.ClusterResource}), "c", "c/c NONE", "a b"},
 	} {
-		answers, left := deletion(t, tc.allowed, strings.Split(tc.asked, ",")...)
-		if got := strings.Join(answers, "|"); got != tc.answers {
-			t.Errorf("%s: answered %s\nwant %s", tc.asked, got, tc.answers)
+		results, left := deletion(t, tc.allowed, strings.Split(tc.requested, ",")...)
+		if got := strings.Join(results, "|"); got != tc.results {
+			t.Errorf("%s: got %s\nwant %s", tc.requested, got, tc.results)
 		}
 		if got := strings.Join(left, " "); got != tc.left {
-			t.Errorf("%s: left %s, want %s", tc.asked, got, tc.left)
+			t.Errorf("%s: got remaining topics %s, want %s", tc.requested, got, tc.left)
 		}
 	}
 }
 
-func TestDeleteTopicsSwitchedOff(t *testing.T) {
+func TestDeleteTopicsDisabled(t *testing.T) {
 	c := newCluster(t, image.MV43IV0, someBrokers(1)...)
 	c.mustCreate(newTopic("a", 1, 1))
 	c.in.Settings.DeleteTopicEnable = false
@@ -115,13 +115,13 @@ func TestDeleteTopicsSwitchedOff(t *testing.T) {
 		}
 		d, res := DeleteTopics(c.in, req)
 		if len(d.Records) != 0 || len(res.Topics) != 1 || errors.Code(res.Topics[0].ErrorCode) != want {
-			t.Errorf("version %d: %+v", version, res.Topics)
+			t.Errorf("version %d: unexpected results %+v", version, res.Topics)
 		}
 	}
 }
 
-// The configs of a topic go with it.
-func TestDeletedTopicLeavesNothing(t *testing.T) {
+// Deleting a topic also deletes its configs.
+func TestDeleteTopicsRemovesConfigs(t *testing.T) {
 	c := newCluster(t, image.MV43IV0, someBrokers(1)...)
 	before := c.im
 	c.mustCreate(newTopic("a", 3, 1, "retention.ms", "1"))
@@ -130,6 +130,6 @@ func TestDeletedTopicLeavesNothing(t *testing.T) {
 	d, _ := DeleteTopics(c.in, req)
 	c.fold(d.Records...)
 	if !c.im.Equal(before) || len(d.Records) != 1 {
-		t.Errorf("%d records; the image is not what it was before the topic", len(d.Records))
+		t.Errorf("got %d records, want 1 that restores the image from before the topic was created", len(d.Records))
 	}
 }

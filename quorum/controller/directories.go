@@ -10,9 +10,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AssignReplicasToDirs notes in which of its log directories a broker keeps
-// replicas (AssignReplicasToDirs v0, KIP-858). A replica in a directory that is
-// not online counts as gone: it leaves the ISR. Not atomic.
+// AssignReplicasToDirs records which log directory holds each of a broker's replicas (AssignReplicasToDirs v0, KIP-858). A replica in a directory
+// that is not online is treated as offline and leaves the ISR. The decision is not atomic.
 func AssignReplicasToDirs(in Input, req *kmsg.AssignReplicasToDirsRequest) (Decision, *kmsg.AssignReplicasToDirsResponse) {
 	resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 	resp.Version = req.Version
@@ -38,25 +37,25 @@ func AssignReplicasToDirs(in Input, req *kmsg.AssignReplicasToDirsRequest) (Deci
 type directoryAssignment struct {
 	pass    *partitionPass
 	broker  *image.Broker
-	offline []partitionRef // replicas that were put into a directory that is not online
+	offline []partitionRef // replicas assigned to a directory that is not online
 }
 
-func (a *directoryAssignment) directory(img *image.Image, asked *kmsg.AssignReplicasToDirsRequestDirectory) kmsg.AssignReplicasToDirsResponseDirectory {
-	answer := kmsg.NewAssignReplicasToDirsResponseDirectory()
-	answer.ID = asked.ID
-	for i := range asked.Topics {
+func (a *directoryAssignment) directory(img *image.Image, requested *kmsg.AssignReplicasToDirsRequestDirectory) kmsg.AssignReplicasToDirsResponseDirectory {
+	result := kmsg.NewAssignReplicasToDirsResponseDirectory()
+	result.ID = requested.ID
+	for i := range requested.Topics {
 		t := kmsg.NewAssignReplicasToDirsResponseDirectoryTopic()
-		t.TopicID = asked.Topics[i].TopicID
+		t.TopicID = requested.Topics[i].TopicID
 		topic := img.Topic(t.TopicID)
-		for _, p := range asked.Topics[i].Partitions {
+		for _, p := range requested.Topics[i].Partitions {
 			done := kmsg.NewAssignReplicasToDirsResponseDirectoryTopicPartition()
 			done.Partition = p.Partition
-			done.ErrorCode = int16(a.assign(topic, kafka.PartitionID(p.Partition), asked.ID))
+			done.ErrorCode = int16(a.assign(topic, kafka.PartitionID(p.Partition), requested.ID))
 			t.Partitions = append(t.Partitions, done)
 		}
-		answer.Topics = append(answer.Topics, t)
+		result.Topics = append(result.Topics, t)
 	}
-	return answer
+	return result
 }
 
 func (a *directoryAssignment) assign(topic *image.Topic, id kafka.PartitionID, dir kafka.DirectoryID) errors.Code {
@@ -80,8 +79,8 @@ func (a *directoryAssignment) assign(topic *image.Topic, id kafka.PartitionID, d
 		a.offline = append(a.offline, ref)
 		return errors.None
 	}
-	// Until the partition has a leader, the unassigned directory is the only record that this replica started from an
-	// empty disk. An unclean election without log reports depends on it, so the broker has to repeat the request.
+	// Until the partition has a leader, the unassigned directory is the only evidence that this replica started from an empty disk. An unclean election
+	// without log reports depends on that evidence, so the broker has to retry the request.
 	if now := a.pass.current(ref, part); now.Directory(a.broker.ID) == kafka.DirectoryUnassigned && leaderless(now) && a.protects(ref, now) {
 		return errors.LeaderNotAvailable
 	}
@@ -94,12 +93,12 @@ func (a *directoryAssignment) protects(ref partitionRef, part *image.Partition) 
 	return len(part.Replicas) > 1 && a.pass.change(ref, part).protective
 }
 
-// replaceDisk handles a replica whose previous directory is no longer registered. The replica may be empty, so it loses
-// every claim to leadership before its new directory makes it electable, even if the broker shut down cleanly.
+// replaceDisk handles a replica whose previous directory is no longer registered. The replica may be empty, so it loses all eligibility for
+// leadership before its new directory makes it electable, even if the broker shut down cleanly.
 func (a *directoryAssignment) replaceDisk(ref partitionRef, base *image.Partition) {
 	part := a.pass.current(ref, base)
-	// A kvorum broker also reports an intact replica as lost, to make it hand over leadership. If the replica has really
-	// lost records, the broker registers as after an unclean shutdown.
+	// A kvorum broker also reports an intact replica as lost in order to give up its leadership. If the replica has really lost records, the broker
+	// registers as it would after an unclean shutdown.
 	withdrawn := part.Directory(a.broker.ID) == kafka.DirectoryLost && supportsLogRecovery(a.broker.Features)
 	if withdrawn || !a.protects(ref, part) {
 		return
@@ -112,7 +111,7 @@ func (a *directoryAssignment) replaceDisk(ref partitionRef, base *image.Partitio
 	}
 }
 
-// place records the replica's directory, and holds the election that this may have made possible.
+// place records the replica's directory and performs any election that this makes possible.
 func (a *directoryAssignment) place(ref partitionRef, base *image.Partition, dir kafka.DirectoryID) {
 	c := a.pass.change(ref, a.pass.current(ref, base))
 	c.directories = map[kafka.BrokerID]kafka.DirectoryID{a.broker.ID: dir}
@@ -122,7 +121,7 @@ func (a *directoryAssignment) place(ref partitionRef, base *image.Partition, dir
 	}
 }
 
-// leave takes the broker out of one partition's ISR.
+// leave removes the broker from one partition's ISR.
 func (a *directoryAssignment) leave(ref partitionRef) {
 	part := a.pass.current(ref, ref.topic.Partition(ref.id))
 	a.pass.updateOne(removing(a.broker.ID), ref, part)

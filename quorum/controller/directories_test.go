@@ -14,11 +14,11 @@ import (
 func (w *world) assignRequest(id kafka.BrokerID, to kafka.DirectoryID, topic kafka.TopicID, partitions ...int32) *kmsg.AssignReplicasToDirsRequest {
 	req := kmsg.NewPtrAssignReplicasToDirsRequest()
 	req.BrokerID, req.BrokerEpoch = int32(id), int64(w.in.Image.Broker(id).Epoch)
-	asked := kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: topic}
+	requested := kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: topic}
 	for _, p := range partitions {
-		asked.Partitions = append(asked.Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: p})
+		requested.Partitions = append(requested.Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: p})
 	}
-	req.Directories = []kmsg.AssignReplicasToDirsRequestDirectory{{ID: to, Topics: []kmsg.AssignReplicasToDirsRequestDirectoryTopic{asked}}}
+	req.Directories = []kmsg.AssignReplicasToDirsRequestDirectory{{ID: to, Topics: []kmsg.AssignReplicasToDirsRequestDirectoryTopic{requested}}}
 	return req
 }
 
@@ -53,16 +53,16 @@ func TestAssignReplicasToDirs(t *testing.T) {
 	}
 	before := len(w.log)
 	if w.assign(1, dir(1, 1), topic, 0); len(w.log) != before {
-		t.Error("the same directory was written again")
+		t.Error("an unchanged directory assignment wrote a record")
 	}
-	// A directory that is not online is as good as gone.
+	// A replica in a directory that is not online is treated as offline.
 	w.assign(1, kafka.DirectoryLost, topic, 0)
 	if p := w.partition("a", 0); p.Leader != 2 || !slices.Equal(p.ISR, []kafka.BrokerID{2}) || p.Directories[0] != kafka.DirectoryLost {
 		t.Errorf("%s, %v", partitionText(p), p.Directories)
 	}
 }
 
-func TestAssignReplicasToDirsIsRefused(t *testing.T) {
+func TestAssignReplicasToDirsErrors(t *testing.T) {
 	w := newWorld(t, image.MV37IV2, nil)
 	w.start(1)
 	topic := w.topic(1, "a", nil, []kafka.BrokerID{1})
@@ -79,19 +79,19 @@ func TestAssignReplicasToDirsIsRefused(t *testing.T) {
 	}
 }
 
-// A log directory belongs to one broker: another one that names it registers not, and a
-// replica that it says to keep there counts as gone, since nobody would find it.
-func TestForeignDirectory(t *testing.T) {
+// A log directory belongs to one broker. Another broker that lists it cannot register. A replica that another broker assigns to it is treated as
+// offline, because that broker cannot access it.
+func TestDirectoryOfAnotherBroker(t *testing.T) {
 	w := newWorld(t, image.MV43IV0, DefaultFeatures(image.MV43IV0))
 	w.start(1, 2)
 	topic := w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
 	w.assign(1, dir(2, 0), topic, 0)
 	if p := w.partition("a", 0); p.Leader != 2 || !slices.Equal(p.ISR, []kafka.BrokerID{2}) {
-		t.Errorf("broker 1 keeps its replica in a directory of broker 2: %s", partitionText(p))
+		t.Errorf("broker 1 assigned its replica to a directory of broker 2 and was not removed from the ISR: %s", partitionText(p))
 	}
 	req := w.registration(3, 1)
 	req.LogDirs = [][16]byte{dir(2, 0)}
 	if d, resp := RegisterBroker(w.in, req); errors.Code(resp.ErrorCode) != errors.InvalidRegistration || d.Records != nil {
-		t.Errorf("broker 3 registers with a directory of broker 2: %+v", resp)
+		t.Errorf("registration of broker 3 with a directory of broker 2 was not rejected: %+v", resp)
 	}
 }

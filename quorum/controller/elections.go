@@ -12,37 +12,34 @@ import (
 )
 
 const (
-	// maxElections bounds a pass of automatic elections, so that it does not
-	// hold up the controller; the next pass follows at once
+	// maxElections limits one pass of automatic elections so that it does not block the controller. The next pass follows immediately
 	// (QuorumController.MAX_ELECTIONS_PER_IMBALANCE).
 	maxElections = 1000
-	// maxUserRecords bounds the records that one request of a user may cause
-	// (QuorumController.MAX_RECORDS_PER_USER_OP).
+	// maxUserRecords limits the number of records that one user request may generate (QuorumController.MAX_RECORDS_PER_USER_OP).
 	maxUserRecords = 10_000
 )
 
-// The kinds of election in a request (ElectionType).
+// The election types in a request (ElectionType).
 const (
-	askPreferred int8 = 0
-	askUnclean   int8 = 1
+	electionPreferred int8 = 0
+	electionUnclean   int8 = 1
 )
 
-// ElectLeaders elects leaders on demand: the preferred ones, or any at all for
-// partitions without one (ElectLeaders v0-v2; ReplicationControlManager.
-// electLeaders). Without a list it looks at all partitions and leaves out of
-// the answer those that need no election. Not atomic.
+// ElectLeaders performs the requested elections: preferred elections, or unclean elections for leaderless partitions (ElectLeaders v0-v2;
+// ReplicationControlManager.electLeaders). If the request has no topic list, it covers all partitions and omits from the response those that need no
+// election. The decision is not atomic.
 func ElectLeaders(in Input, req *kmsg.ElectLeadersRequest) (Decision, *kmsg.ElectLeadersResponse) {
 	resp := kmsg.NewPtrElectLeadersResponse()
 	resp.Version = req.Version
-	refuse := func(err *errors.Error) (Decision, *kmsg.ElectLeadersResponse) {
+	reject := func(err *errors.Error) (Decision, *kmsg.ElectLeadersResponse) {
 		resp.ErrorCode, resp.Topics = int16(err.Code), nil
 		return Decision{}, resp
 	}
-	if err := in.Caller.mayCluster(opAlter); err != nil {
-		return refuse(err)
+	if err := in.Caller.authorizeCluster(opAlter); err != nil {
+		return reject(err)
 	}
-	if req.ElectionType != askPreferred && req.ElectionType != askUnclean {
-		return refuse(errors.New(errors.InvalidRequest, "Unknown election type %d", req.ElectionType))
+	if req.ElectionType != electionPreferred && req.ElectionType != electionUnclean {
+		return reject(errors.New(errors.InvalidRequest, "Unknown election type %d", req.ElectionType))
 	}
 	pass := newPartitionPass(in)
 	if req.Topics == nil {
@@ -50,38 +47,38 @@ func ElectLeaders(in Input, req *kmsg.ElectLeadersRequest) (Decision, *kmsg.Elec
 			resp.Topics = append(resp.Topics, pass.electAll(in, topic, req.ElectionType))
 		}
 	}
-	for _, asked := range req.Topics {
-		answer := kmsg.NewElectLeadersResponseTopic()
-		answer.Topic = asked.Topic
-		for _, id := range asked.Partitions {
-			err := pass.electLeader(in, in.Image.TopicByName(asked.Topic), asked.Topic, kafka.PartitionID(id), req.ElectionType)
-			answer.Partitions = append(answer.Partitions, electionResult(id, err))
+	for _, requested := range req.Topics {
+		result := kmsg.NewElectLeadersResponseTopic()
+		result.Topic = requested.Topic
+		for _, id := range requested.Partitions {
+			err := pass.electLeader(in, in.Image.TopicByName(requested.Topic), requested.Topic, kafka.PartitionID(id), req.ElectionType)
+			result.Partitions = append(result.Partitions, electionResult(id, err))
 		}
-		resp.Topics = append(resp.Topics, answer)
+		resp.Topics = append(resp.Topics, result)
 	}
 	if len(pass.records) > maxUserRecords {
-		return refuse(errors.New(errors.PolicyViolation, "Unable to perform excessively large batch operation."))
+		return reject(errors.New(errors.PolicyViolation, "Unable to perform excessively large batch operation."))
 	}
 	return pass.decision(), resp
 }
 
 func (p *partitionPass) electAll(in Input, topic *image.Topic, kind int8) kmsg.ElectLeadersResponseTopic {
-	answer := kmsg.NewElectLeadersResponseTopic()
-	answer.Topic = topic.Name
+	result := kmsg.NewElectLeadersResponseTopic()
+	result.Topic = topic.Name
 	for id := range topic.Partitions() {
 		err := p.electLeader(in, topic, topic.Name, id, kind)
 		if err == nil || err.Code != errors.ElectionNotNeeded {
-			answer.Partitions = append(answer.Partitions, electionResult(int32(id), err))
+			result.Partitions = append(result.Partitions, electionResult(int32(id), err))
 		}
 	}
-	return answer
+	return result
 }
 
 func electionResult(id int32, err *errors.Error) kmsg.ElectLeadersResponseTopicPartition {
-	answer := kmsg.NewElectLeadersResponseTopicPartition()
-	answer.Partition = id
-	answer.ErrorCode, answer.ErrorMessage = report(err)
-	return answer
+	result := kmsg.NewElectLeadersResponseTopicPartition()
+	result.Partition = id
+	result.ErrorCode, result.ErrorMessage = report(err)
+	return result
 }
 
 func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, id kafka.PartitionID, kind int8) *errors.Error {
@@ -94,20 +91,20 @@ func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, i
 	}
 	ref := partitionRef{topic, id}
 	part = p.current(ref, part)
-	if kind == askPreferred && hasPreferredLeader(part) || kind == askUnclean && part.Leader != kafka.NoLeader {
-		return plain(errors.ElectionNotNeeded)
+	if kind == electionPreferred && hasPreferredLeader(part) || kind == electionUnclean && part.Leader != kafka.NoLeader {
+		return defaultError(errors.ElectionNotNeeded)
 	}
 	c := p.change(ref, part)
 	c.election = electPreferred
-	if kind == askUnclean {
-		c.election, c.cleanOnly = electUnclean, false // an operator knows what it costs
+	if kind == electionUnclean {
+		c.election, c.cleanOnly = electUnclean, false // the operator has accepted the risk of data loss
 		c.candidates = reportsFor(in, ref.key(), part, c.mayLead).candidates(part)
 	}
 	if p.apply(ref, c) == nil {
-		if kind == askPreferred {
-			return plain(errors.PreferredLeaderNotAvailable)
+		if kind == electionPreferred {
+			return defaultError(errors.PreferredLeaderNotAvailable)
 		}
-		return plain(errors.EligibleLeadersNotAvailable)
+		return defaultError(errors.EligibleLeadersNotAvailable)
 	}
 	return nil
 }
@@ -116,9 +113,8 @@ func hasPreferredLeader(p *image.Partition) bool {
 	return len(p.Replicas) > 0 && p.Leader == p.Replicas[0]
 }
 
-// BalanceLeaders gives partitions back to their preferred leaders
-// (auto.leader.rebalance.enable), at most maxElections. more says that there
-// may be others: call it again once the records are folded. Not atomic.
+// BalanceLeaders moves leadership back to the preferred replicas (auto.leader.rebalance.enable), for at most maxElections partitions. If more is
+// true, some may remain, and the caller should call it again once the records are folded. The decision is not atomic.
 func BalanceLeaders(in Input) (decision Decision, more bool) {
 	pass := newPartitionPass(in)
 	for ref, part := range partitionsOf(in.Image, kafka.NoLeader) {
@@ -135,9 +131,9 @@ func BalanceLeaders(in Input) (decision Decision, more bool) {
 	return pass.decision(), false
 }
 
-// ElectUnclean holds every election that is possible for partitions without a leader, at most maxElections, and names
-// the partitions that a recovery could help. The loop calls it periodically, when the controller becomes active, and
-// after records for which EnablesElections is true. Not atomic.
+// ElectUnclean performs every possible election for leaderless partitions, up to maxElections, and lists the partitions that unclean recovery could
+// help. The event loop calls it periodically, when the controller becomes active, and after a decision for which EnablesElections is true. The
+// decision is not atomic.
 func ElectUnclean(in Input) (decision Decision, more bool) { return ElectHeldBack(in, kafka.NoLeader) }
 
 // EnablesElections reports whether a decision changes the rules for partitions that it does not itself change, so that
@@ -148,7 +144,7 @@ func EnablesElections(d Decision) bool {
 		case *record.ConfigRecord:
 			return r.Name == "unclean.leader.election.enable" || r.Name == "unclean.recovery.strategy"
 		case *record.RegisterBrokerRecord, *record.UnregisterBrokerRecord, *record.FeatureLevelRecord:
-			return true // the directories and features of a broker decide whether its replicas may lead or be compared
+			return true // a broker's directories and features determine whether its replicas can be elected or compared
 		}
 		return false
 	})

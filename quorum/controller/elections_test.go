@@ -41,8 +41,11 @@ func electOne(in Input, kind int8, topic string, id int32) (Decision, errors.Cod
 }
 
 func TestElectLeaders(t *testing.T) {
-	// good-0: led by its preferred replica; moved-0: led by 2 although 1 is in
-	// sync again; behind-0: led by 2, 1 not in sync; down-0: no leader, 2 could.
+	// The setup leaves these partitions:
+	//   - good-0 is led by its preferred replica.
+	//   - moved-0 is led by 2, although 1 is back in the ISR.
+	//   - behind-0 is led by 2, and 1 is not in the ISR.
+	//   - down-0 has no leader, and 2 can be elected uncleanly.
 	w := newWorld(t, image.MV39IV0, nil)
 	w.start(1, 2, 3)
 	w.topic(1, "good", nil, []kafka.BrokerID{2, 1})
@@ -60,7 +63,7 @@ func TestElectLeaders(t *testing.T) {
 	w.apply(d)
 	w.fence(3)
 	if !anyPartition(w.in.Image, leaderless) || !anyPartition(w.in.Image, imbalanced) {
-		t.Error("there are leaderless and imbalanced partitions")
+		t.Error("want both leaderless and imbalanced partitions after the setup")
 	}
 	for _, test := range []struct {
 		kind  int8
@@ -68,15 +71,15 @@ func TestElectLeaders(t *testing.T) {
 		id    int32
 		want  errors.Code
 	}{
-		{askPreferred, "good", 0, errors.ElectionNotNeeded},
-		{askPreferred, "moved", 0, errors.None},
-		{askPreferred, "behind", 0, errors.PreferredLeaderNotAvailable},
-		{askPreferred, "down", 0, errors.PreferredLeaderNotAvailable},
-		{askUnclean, "moved", 0, errors.ElectionNotNeeded},
-		{askUnclean, "down", 0, errors.None},
-		{askUnclean, "dead", 0, errors.EligibleLeadersNotAvailable},
-		{askUnclean, "none", 0, errors.UnknownTopicOrPartition},
-		{askUnclean, "down", 4, errors.UnknownTopicOrPartition},
+		{electionPreferred, "good", 0, errors.ElectionNotNeeded},
+		{electionPreferred, "moved", 0, errors.None},
+		{electionPreferred, "behind", 0, errors.PreferredLeaderNotAvailable},
+		{electionPreferred, "down", 0, errors.PreferredLeaderNotAvailable},
+		{electionUnclean, "moved", 0, errors.ElectionNotNeeded},
+		{electionUnclean, "down", 0, errors.None},
+		{electionUnclean, "dead", 0, errors.EligibleLeadersNotAvailable},
+		{electionUnclean, "none", 0, errors.UnknownTopicOrPartition},
+		{electionUnclean, "down", 4, errors.UnknownTopicOrPartition},
 		{2, "down", 0, errors.InvalidRequest},
 	} {
 		d, code := electOne(w.in, test.kind, test.topic, test.id)
@@ -86,12 +89,12 @@ func TestElectLeaders(t *testing.T) {
 	}
 	denied := w.in
 	denied.Caller.Allowed = func(int8, int8, string) bool { return false }
-	if _, code := electOne(denied, askPreferred, "moved", 0); code != errors.ClusterAuthorizationFailed {
+	if _, code := electOne(denied, electionPreferred, "moved", 0); code != errors.ClusterAuthorizationFailed {
 		t.Error(code)
 	}
 	t.Run("all", func(t *testing.T) {
 		req := kmsg.NewPtrElectLeadersRequest()
-		req.Version, req.ElectionType = 2, askUnclean
+		req.Version, req.ElectionType = 2, electionUnclean
 		d, resp := ElectLeaders(w.in, req)
 		got := map[string]errors.Code{}
 		for _, topic := range resp.Topics {
@@ -126,12 +129,12 @@ func TestPeriodicElectionsAreBounded(t *testing.T) {
 	for _, want := range []int{maxElections, 5, 0} {
 		d, more := BalanceLeaders(w.in)
 		if len(d.Records) != want || more != (want == maxElections) {
-			t.Fatalf("%d elections, more=%v, want %d", len(d.Records), more, want)
+			t.Fatalf("got %d elections, more=%v, want %d", len(d.Records), more, want)
 		}
 		w.apply(d)
 	}
 	if anyPartition(w.in.Image, imbalanced) {
-		t.Error("still imbalanced")
+		t.Error("leadership is still imbalanced")
 	}
 }
 
@@ -151,9 +154,9 @@ func TestUncleanElectionIsForTopicsThatAllowIt(t *testing.T) {
 		{"this controller", func(w *world) { value(w, 4, "1", "true") }, 2},
 		{"another node", func(w *world) { value(w, 4, "2", "true") }, kafka.NoLeader},
 		{"cluster", func(w *world) { value(w, 4, "", "TRUE") }, 2},
-		{"cluster, but not the topic", func(w *world) { value(w, 4, "", "true"); value(w, 2, "a", "false") }, kafka.NoLeader},
+		{"cluster, overridden by the topic", func(w *world) { value(w, 4, "", "true"); value(w, 2, "a", "false") }, kafka.NoLeader},
 		{"file", func(w *world) { w.in.Settings.Static["unclean.leader.election.enable"] = "true" }, 2},
-		{"file, but not the cluster", func(w *world) {
+		{"file, overridden by the cluster", func(w *world) {
 			w.in.Settings.Static["unclean.leader.election.enable"] = "true"
 			value(w, 4, "", "false")
 		}, kafka.NoLeader},
@@ -167,7 +170,7 @@ func TestUncleanElectionIsForTopicsThatAllowIt(t *testing.T) {
 			w.apply(d)
 			w.fence(1)
 			if w.partition("a", 0).Leader != kafka.NoLeader {
-				t.Fatal("there is a leader already")
+				t.Fatal("the partition already has a leader")
 			}
 			test.set(w)
 			d, _ = ElectUnclean(w.in)
@@ -179,8 +182,7 @@ func TestUncleanElectionIsForTopicsThatAllowIt(t *testing.T) {
 	}
 }
 
-// A partition whose leader fails while it recovers stays in recovery: the
-// record does not say so again.
+// If the leader fails while the partition is recovering, the partition stays in that state, and the record does not set the state again.
 func TestUncleanElectionWhileRecovering(t *testing.T) {
 	w := newWorld(t, image.MV39IV0, nil)
 	w.start(1, 2)
@@ -196,8 +198,8 @@ func TestUncleanElectionWhileRecovering(t *testing.T) {
 		t.Error(partitionText(p))
 	}
 	want := "PartitionChange v1 a-0 leader=1 isr=[1]\nBrokerRegistrationChange v0 2 epoch=6 fenced=1 shutdown=0\n"
-	if got := picture(w.in.Image, w.log[before:]); got != want {
-		t.Errorf("wrote\n%swant\n%s", got, want)
+	if got := formatRecords(w.in.Image, w.log[before:]); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// upgradeType is how a feature may change (FeatureUpdate.UpgradeType).
+// upgradeType specifies how a feature level may change (FeatureUpdate.UpgradeType).
 type upgradeType int8
 
 const (
@@ -24,11 +24,11 @@ const (
 	unsafeDowngrade upgradeType = 3
 )
 
-// UpdateFeatures decides UpdateFeatures (key 57, versions 0 to 2): all of a
-// request's updates or none (FeatureControlManager, KIP-584, KIP-778).
+// UpdateFeatures handles an UpdateFeatures request (key 57, versions 0 to 2). It applies either all updates in the request or none
+// (FeatureControlManager, KIP-584, KIP-778).
 func UpdateFeatures(in Input, req *kmsg.UpdateFeaturesRequest) (Decision, *kmsg.UpdateFeaturesResponse) {
 	res := req.ResponseKind().(*kmsg.UpdateFeaturesResponse)
-	if err := in.Caller.mayCluster(opAlter); err != nil {
+	if err := in.Caller.authorizeCluster(opAlter); err != nil {
 		res.ErrorCode, res.ErrorMessage = report(err)
 		return Decision{}, res
 	}
@@ -38,10 +38,10 @@ func UpdateFeatures(in Input, req *kmsg.UpdateFeaturesRequest) (Decision, *kmsg.
 		res.ErrorCode, res.ErrorMessage = report(err)
 		return Decision{}, res
 	}
-	if req.Version <= 1 { // later versions answer for all at once
+	if req.Version <= 1 { // later versions have only a top-level result
 		for _, u := range req.FeatureUpdates {
 			r := kmsg.NewUpdateFeaturesResponseResult()
-			none := errors.None.String() // as Apache
+			none := errors.None.String() // as in Apache Kafka
 			r.Feature, r.ErrorMessage = u.Feature, &none
 			res.Results = append(res.Results, r)
 		}
@@ -52,7 +52,7 @@ func UpdateFeatures(in Input, req *kmsg.UpdateFeaturesRequest) (Decision, *kmsg.
 	return Decision{Records: records, Atomic: true}, res
 }
 
-// featureUpdates are the records of all updates of a request.
+// featureUpdates returns the records for all updates in a request.
 func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message, *errors.Error) {
 	proposed := in.Image.Features()
 	for _, u := range req.FeatureUpdates {
@@ -60,14 +60,14 @@ func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message
 	}
 	var records []record.Message
 	if proposed[image.FeatureELRVersion] > 0 && updates(req.FeatureUpdates, image.FeatureELRVersion) {
-		records = elrSafety(in)
+		records = elrPrerequisites(in)
 	}
 	for i, u := range req.FeatureUpdates {
 		if updates(req.FeatureUpdates[i+1:], u.Feature) {
-			continue // the last one counts
+			continue // the last update of a feature wins
 		}
 		kind := upgradeType(u.UpgradeType)
-		if req.Version == 0 { // KIP-778 reads version 0 so
+		if req.Version == 0 { // KIP-778 defines this mapping for version 0
 			kind = upgradeOnly
 			if u.AllowDowngrade {
 				kind = safeDowngrade
@@ -90,19 +90,18 @@ func updates(all []kmsg.UpdateFeaturesRequestFeatureUpdate, feature string) bool
 	})
 }
 
-func featureRefused(feature string, level int16, why string) *errors.Error {
-	return errors.New(errors.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", level, feature, why)
+func invalidFeatureUpdate(feature string, level int16, reason string) *errors.Error {
+	return errors.New(errors.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", level, feature, reason)
 }
 
-// featureUpdate decides one update; nil without an error means that nothing is
-// to be written.
+// featureUpdate validates one update and returns its record. A nil record with a nil error means that there is nothing to write.
 func featureUpdate(in Input, feature string, level int16, kind upgradeType, proposed map[string]int16) (record.Record, *errors.Error) {
 	current := in.Image.FeatureLevel(feature)
 	if feature == image.FeatureKRaftVersion {
 		current = in.KRaftVersion // not in the image
 	}
-	if why := refuseChange(in, feature, level, current, kind); why != "" {
-		return nil, featureRefused(feature, level, why)
+	if reason := invalidChangeReason(in, feature, level, current, kind); reason != "" {
+		return nil, invalidFeatureUpdate(feature, level, reason)
 	}
 	switch feature {
 	case image.FeatureMetadataVersion:
@@ -112,23 +111,23 @@ func featureUpdate(in Input, feature string, level int16, kind upgradeType, prop
 	case image.FeatureKRaftVersion:
 		return kraftUpdate(level, current, kind)
 	default:
-		if why := refuseNeeds(feature, level, proposed); why != "" {
-			return nil, featureRefused(feature, level, why)
+		if reason := unmetDependency(feature, level, proposed); reason != "" {
+			return nil, invalidFeatureUpdate(feature, level, reason)
 		}
 	}
 	return &record.FeatureLevelRecord{Name: feature, FeatureLevel: level}, nil
 }
 
-// refuseChange says why a level is out of the question, "" if it is not.
-func refuseChange(in Input, feature string, level, current int16, kind upgradeType) string {
+// invalidChangeReason returns the reason why a feature cannot change to level, or "" if it can.
+func invalidChangeReason(in Input, feature string, level, current int16, kind upgradeType) string {
 	if kind < upgradeOnly || kind > unsafeDowngrade {
 		return "The controller does not support the given upgrade type."
 	}
 	if level < 0 {
 		return "A feature version cannot be less than 0."
 	}
-	if why := unsupportedBy(in, feature, level); why != "" {
-		return why
+	if reason := unsupportedBy(in, feature, level); reason != "" {
+		return reason
 	}
 	switch {
 	case level < current && kind == upgradeOnly:
@@ -139,16 +138,15 @@ func refuseChange(in Input, feature string, level, current int16, kind upgradeTy
 	return ""
 }
 
-// unsupportedBy names the first node that does not support a level: this
-// controller, a registered broker, or another controller, all of which must
-// have registered once metadata.version lets them (KIP-919).
+// unsupportedBy describes the first node that does not support a level, or returns "". It checks this controller, the registered brokers, and the
+// other controllers. All controllers must have registered if the metadata.version supports controller registration (KIP-919).
 func unsupportedBy(in Input, feature string, level int16) string {
-	if why := outside(level, "Local controller "+strconv.Itoa(int(in.Settings.NodeID)), in.Settings.ControllerFeatures, feature); why != "" {
-		return why
+	if reason := unsupportedReason(level, "Local controller "+strconv.Itoa(int(in.Settings.NodeID)), in.Settings.ControllerFeatures, feature); reason != "" {
+		return reason
 	}
 	for b := range in.Image.Brokers() {
-		if why := outside(level, "Broker "+strconv.Itoa(int(b.ID)), b.Features, feature); why != "" {
-			return why
+		if reason := unsupportedReason(level, "Broker "+strconv.Itoa(int(b.ID)), b.Features, feature); reason != "" {
+			return reason
 		}
 	}
 	if in.Image.MetadataVersion().Before(image.MV37IV0) {
@@ -156,11 +154,11 @@ func unsupportedBy(in Input, feature string, level int16) string {
 	}
 	found := map[kafka.NodeID]bool{in.Settings.NodeID: true}
 	for c := range in.Image.Controllers() {
-		if c.ID == in.Settings.NodeID || gone(in, c.ID) {
+		if c.ID == in.Settings.NodeID || removedController(in, c.ID) {
 			continue
 		}
-		if why := outside(level, "Controller "+strconv.Itoa(int(c.ID)), c.Features, feature); why != "" {
-			return why
+		if reason := unsupportedReason(level, "Controller "+strconv.Itoa(int(c.ID)), c.Features, feature); reason != "" {
+			return reason
 		}
 		found[c.ID] = true
 	}
@@ -172,17 +170,18 @@ func unsupportedBy(in Input, feature string, level int16) string {
 	return ""
 }
 
-// gone reports whether a registration is that of a controller which the quorum has removed, and
-// which has stopped, or which nobody can unregister yet: it would stand in the way for ever.
-// Apache's controllers ask for its removal first (KIP-1312).
-func gone(in Input, id kafka.NodeID) bool {
+// removedController reports whether a registration belongs to a controller that was removed from the quorum and that either has stopped or cannot be
+// unregistered
+// at this metadata.version. Such a registration is ignored, because it would block feature upgrades forever. Apache Kafka requires it to be
+// unregistered first (KIP-1312).
+func removedController(in Input, id kafka.NodeID) bool {
 	return !slices.Contains(in.Settings.VoterIDs, id) &&
 		(in.Image.MetadataVersion().Before(image.MV44IV2) || in.Follows != nil && !in.Follows(id))
 }
 
-// outside says that a node does not support a level. Level 0 of a feature that
-// a node does not know is supported: it means that it is off.
-func outside(level int16, who string, features []image.FeatureRange, name string) string {
+// unsupportedReason returns the reason why a node does not support a level, or "" if it does. Level 0 means disabled, so it is supported even for a feature
+// that the node does not know.
+func unsupportedReason(level int16, node string, features []image.FeatureRange, name string) string {
 	var r image.FeatureRange
 	for _, f := range features {
 		if f.Name == name {
@@ -193,9 +192,9 @@ func outside(level int16, who string, features []image.FeatureRange, name string
 	case r.MinSupportedVersion <= level && level <= r.MaxSupportedVersion:
 		return ""
 	case r.MaxSupportedVersion == 0:
-		return who + " does not support this feature."
+		return node + " does not support this feature."
 	}
-	return who + " only supports versions " + rangeText(r)
+	return node + " only supports versions " + rangeText(r)
 }
 
 func rangeText(r image.FeatureRange) string {
@@ -208,8 +207,8 @@ func rangeText(r image.FeatureRange) string {
 	return fmt.Sprintf("%d-%d", r.MinSupportedVersion, r.MaxSupportedVersion)
 }
 
-// checkMetadataVersion holds what is special about metadata.version. Apache
-// never got around to unsafe downgrades.
+// checkMetadataVersion applies the rules that are specific to metadata.version. Unsafe downgrades are rejected, because Apache Kafka does not
+// implement them either.
 func checkMetadataVersion(im *image.Image, level image.MetadataVersion, kind upgradeType) *errors.Error {
 	current := im.MetadataVersion()
 	if zk := im.ZkMigrationState(); zk == image.ZkMigration || zk == image.ZkPreMigration {
@@ -231,23 +230,23 @@ func checkMetadataVersion(im *image.Image, level image.MetadataVersion, kind upg
 		"Refusing to perform the requested downgrade because it might delete metadata information.", current, level)
 }
 
-// kraftUpdate: the quorum's own version is fixed for its life at what it was
-// formatted with; asking for that again is no error. Apache writes a NoOp then.
+// kraftUpdate handles an update of kraft.version, which is fixed at the level that the quorum was formatted with. Requesting the current level is not
+// an error; Apache Kafka writes a NoOpRecord in that case.
 func kraftUpdate(level, current int16, kind upgradeType) (record.Record, *errors.Error) {
 	switch {
 	case level < current:
-		return nil, featureRefused(image.FeatureKRaftVersion, level, "Can't downgrade the version of this feature.")
+		return nil, invalidFeatureUpdate(image.FeatureKRaftVersion, level, "Can't downgrade the version of this feature.")
 	case level > current:
-		return nil, featureRefused(image.FeatureKRaftVersion, level,
-			"The quorum was formatted with version "+strconv.Itoa(int(current))+" and keeps it.")
+		return nil, invalidFeatureUpdate(image.FeatureKRaftVersion, level,
+			"The quorum was formatted with version "+strconv.Itoa(int(current))+", which cannot be changed.")
 	case kind == upgradeOnly:
 		return &record.NoOpRecord{}, nil
 	}
 	return nil, nil
 }
 
-// refuseNeeds says what a feature's level lacks (Feature.validateVersion).
-func refuseNeeds(feature string, level int16, proposed map[string]int16) string {
+// unmetDependency describes an unmet dependency of a feature level, or returns "" (Feature.validateVersion).
+func unmetDependency(feature string, level int16, proposed map[string]int16) string {
 	steps, mv := image.FeatureSteps(), image.MetadataVersion(proposed[image.FeatureMetadataVersion])
 	if !slices.ContainsFunc(steps, func(s image.FeatureStep) bool { return s.Name == feature }) {
 		return "Feature " + feature + " not found."
@@ -264,10 +263,9 @@ func refuseNeeds(feature string, level int16, proposed map[string]int16) string 
 	return ""
 }
 
-// elrSafety are the configs that eligible leader replicas need before they are
-// switched on: one min.insync.replicas for the cluster, which can be seen in
-// the log, and none of a single broker (KIP-966).
-func elrSafety(in Input) []record.Message {
+// elrPrerequisites returns the config records that must precede enabling ELR (KIP-966). They ensure that the metadata log has a cluster-wide
+// min.insync.replicas and no per-broker value.
+func elrPrerequisites(in Input) []record.Message {
 	var records []record.Message
 	cluster := image.Resource{Type: image.ResourceBroker}
 	if _, ok := in.Image.ConfigValue(cluster, minISRKey); !ok {

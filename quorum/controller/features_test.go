@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// withFeature is a broker's support for one more feature.
+// withFeature adds a supported feature to a broker registration.
 func withFeature(name string, low, high int16) func(*record.RegisterBrokerRecord) {
 	return func(r *record.RegisterBrokerRecord) {
 		if name == image.FeatureMetadataVersion {
@@ -25,8 +25,8 @@ func controllerRecord(id kafka.NodeID, features ...record.FeatureRange) record.M
 	return message(&record.RegisterControllerRecord{ControllerID: id, IncarnationID: kafka.UUID{1: byte(id)}, Features: features})
 }
 
-// all knows every feature at every level.
-func all(r *record.RegisterBrokerRecord) { r.Features = image.SupportedFeatures() }
+// allFeatures makes a broker support every feature at every level.
+func allFeatures(r *record.RegisterBrokerRecord) { r.Features = image.SupportedFeatures() }
 
 func TestUpdateFeatures(t *testing.T) {
 	const mv, kraft, elr, group = image.FeatureMetadataVersion, image.FeatureKRaftVersion, image.FeatureELRVersion, image.FeatureGroupVersion
@@ -38,51 +38,53 @@ func TestUpdateFeatures(t *testing.T) {
 		feature string
 		to      int16
 		kind    upgradeType
-		text    string // after the words that all refusals begin with
+		text    string // the message after the prefix common to all rejections
 	}{
-		{"up", 21, aBroker(1, all), mv, 30, upgradeOnly, ""},
-		{"up to 4.4", 30, aBroker(1, all), mv, 33, upgradeOnly, ""},
-		{"down from 4.4", 33, aBroker(1, all), mv, 32, safeDowngrade, "Unsupported metadata.version downgrade from 33 to 32. " +
+		{"up", 21, aBroker(1, allFeatures), mv, 30, upgradeOnly, ""},
+		{"upgrade to 4.4", 30, aBroker(1, allFeatures), mv, 33, upgradeOnly, ""},
+		{"downgrade from 4.4", 33, aBroker(1, allFeatures), mv, 32, safeDowngrade, "Unsupported metadata.version downgrade from 33 to 32. " +
 			"Refusing to perform the requested downgrade because it might delete metadata information."},
-		{"dead letters with brokers that have none", 33, aBroker(1, withFeature(image.FeatureShareVersion, 0, 1)), image.FeatureShareVersion, 2, upgradeOnly,
+		{"dead letter queues with a broker that does not support them", 33, aBroker(1, withFeature(image.FeatureShareVersion, 0, 1)), image.FeatureShareVersion, 2,
+			upgradeOnly,
 			"Invalid update version 2 for feature share.version. Broker 1 only supports versions 0-1"},
-		{"dead letters", 33, aBroker(1, all), image.FeatureShareVersion, 2, upgradeOnly, ""},
-		{"same", 21, aBroker(1, all), mv, 21, upgradeOnly, ""},
-		{"down without loss", 29, aBroker(1, all), mv, 24, safeDowngrade, ""},
-		{"up too far", 21, aBroker(1, all), mv, 34,
+		{"dead letter queues", 33, aBroker(1, allFeatures), image.FeatureShareVersion, 2, upgradeOnly, ""},
+		{"same", 21, aBroker(1, allFeatures), mv, 21, upgradeOnly, ""},
+		{"lossless downgrade", 29, aBroker(1, allFeatures), mv, 24, safeDowngrade, ""},
+		{"upgrade above the supported range", 21, aBroker(1, allFeatures), mv, 34,
 			upgradeOnly, "Invalid update version 34 for feature metadata.version. Local controller 1 only supports versions 7-33"},
-		{"down too far", 8, aBroker(1, all), mv, 6, safeDowngrade,
+		{"downgrade below the supported range", 8, aBroker(1, allFeatures), mv, 6, safeDowngrade,
 			"Invalid update version 6 for feature metadata.version. Local controller 1 only supports versions 7-33"},
 		{"an old broker", 21, broker39, mv, 22, upgradeOnly, "Invalid update version 22 for feature metadata.version. Broker 7 only supports versions 1-21"},
-		{"a broker without it", 25, aBroker(2), group, 1, upgradeOnly,
+		{"a broker without the feature", 25, aBroker(2), group, 1, upgradeOnly,
 			"Invalid update version 1 for feature group.version. Broker 2 does not support this feature."},
-		{"down by upgrade", 25, aBroker(1, all), mv, 24, upgradeOnly, "Invalid update version 24 for feature metadata.version. " +
+		{"lower level with type upgrade", 25, aBroker(1, allFeatures), mv, 24, upgradeOnly, "Invalid update version 24 for feature metadata.version. " +
 			"Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade."},
-		{"up by downgrade", 25, aBroker(1, all), mv, 26, safeDowngrade,
+		{"higher level with type downgrade", 25, aBroker(1, allFeatures), mv, 26, safeDowngrade,
 			"Invalid update version 26 for feature metadata.version. Can't downgrade to a newer version."},
-		{"down with loss", 25, aBroker(1, all), mv, 22, safeDowngrade, "Unsupported metadata.version downgrade from 25 to 22. " +
+		{"lossy downgrade", 25, aBroker(1, allFeatures), mv, 22, safeDowngrade, "Unsupported metadata.version downgrade from 25 to 22. " +
 			"Refusing to perform the requested downgrade because it might delete metadata information."},
-		{"down with loss, unsafe", 25, aBroker(1, all), mv, 22, unsafeDowngrade,
+		{"lossy unsafe downgrade", 25, aBroker(1, allFeatures), mv, 22, unsafeDowngrade,
 			"Unsupported metadata.version downgrade from 25 to 22. Unsafe metadata downgrade is not supported in this version."},
-		{"no such way", 25, aBroker(1, all), mv, 25,
+		{"invalid upgrade type 0", 25, aBroker(1, allFeatures), mv, 25,
 			0, "Invalid update version 25 for feature metadata.version. The controller does not support the given upgrade type."},
-		{"no such way either", 25, aBroker(1, all),
+		{"invalid upgrade type 4", 25, aBroker(1, allFeatures),
 			mv, 25, 4, "Invalid update version 25 for feature metadata.version. The controller does not support the given upgrade type."},
-		{"negative", 25, aBroker(1, all), group, -1, safeDowngrade,
+		{"negative", 25, aBroker(1, allFeatures), group, -1, safeDowngrade,
 			"Invalid update version -1 for feature group.version. A feature version cannot be less than 0."},
-		{"unknown", 25, aBroker(1, all), "x", 1, upgradeOnly, "Invalid update version 1 for feature x. Local controller 1 does not support this feature."},
-		{"unknown off", 25, aBroker(1, all), "x", 0, upgradeOnly, "Invalid update version 0 for feature x. Feature x not found."},
-		{"group", 25, aBroker(1, all), group, 1, upgradeOnly, ""},
-		{"elr too early", 22, aBroker(1, all), elr, 1, upgradeOnly, "Invalid update version 1 for feature eligible.leader.replicas.version. " +
-			"eligible.leader.replicas.version could not be set to 1 because it depends on metadata.version level 23"},
-		{"elr", 23, aBroker(1, all), elr, 1, upgradeOnly, ""},
-		{"kraft.version again", 25, aBroker(1, all), kraft, 1, upgradeOnly, ""},
-		{"kraft.version again, oddly", 25, aBroker(1, all), kraft, 1, safeDowngrade, ""},
-		{"kraft.version down", 25, aBroker(1, all), kraft, 0, safeDowngrade,
+		{"unknown", 25, aBroker(1, allFeatures), "x", 1, upgradeOnly, "Invalid update version 1 for feature x. Local controller 1 does not support this feature."},
+		{"unknown feature at level 0", 25, aBroker(1, allFeatures), "x", 0, upgradeOnly, "Invalid update version 0 for feature x. Feature x not found."},
+		{"group", 25, aBroker(1, allFeatures), group, 1, upgradeOnly, ""},
+		{"elr with an old metadata.version", 22, aBroker(1, allFeatures), elr, 1, upgradeOnly,
+			"Invalid update version 1 for feature eligible.leader.replicas.version. " +
+				"eligible.leader.replicas.version could not be set to 1 because it depends on metadata.version level 23"},
+		{"elr", 23, aBroker(1, allFeatures), elr, 1, upgradeOnly, ""},
+		{"kraft.version unchanged", 25, aBroker(1, allFeatures), kraft, 1, upgradeOnly, ""},
+		{"kraft.version unchanged with type downgrade", 25, aBroker(1, allFeatures), kraft, 1, safeDowngrade, ""},
+		{"kraft.version downgrade", 25, aBroker(1, allFeatures), kraft, 0, safeDowngrade,
 			"Invalid update version 0 for feature kraft.version. Can't downgrade the version of this feature."},
-		{"kraft.version down by upgrade", 25, aBroker(1, all), kraft, 0, upgradeOnly, "Invalid update version 0 for feature kraft.version. " +
+		{"lower kraft.version with type upgrade", 25, aBroker(1, allFeatures), kraft, 0, upgradeOnly, "Invalid update version 0 for feature kraft.version. " +
 			"Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade."},
-		{"kraft.version 2", 25, aBroker(1, all), kraft, 2, upgradeOnly,
+		{"kraft.version 2", 25, aBroker(1, allFeatures), kraft, 2, upgradeOnly,
 			"Invalid update version 2 for feature kraft.version. Local controller 1 only supports versions 0-1"},
 	} {
 		c := newCluster(t, tc.level, tc.broker)
@@ -91,35 +93,35 @@ func TestUpdateFeatures(t *testing.T) {
 			wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, errors.None, "")
 			c.fold(d.Records...)
 			if tc.feature != kraft && c.im.FeatureLevel(tc.feature) != tc.to {
-				t.Errorf("%s: the level is %d", tc.name, c.im.FeatureLevel(tc.feature))
+				t.Errorf("%s: unexpected level %d", tc.name, c.im.FeatureLevel(tc.feature))
 			}
 			continue
 		}
 		wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, errors.InvalidUpdateVersion,
 			"The update failed for all features since the following feature had an error: "+tc.text)
 		if len(d.Records) > 0 {
-			t.Errorf("%s: %d records", tc.name, len(d.Records))
+			t.Errorf("%s: got %d records, want none", tc.name, len(d.Records))
 		}
 	}
 }
 
-// From 3.7-IV0 on controllers register; then all voters must have done so.
-func TestUpdateFeaturesAsksTheControllers(t *testing.T) {
+// From 3.7-IV0, controllers register, and a feature update requires all voters to be registered.
+func TestUpdateFeaturesChecksControllerRegistrations(t *testing.T) {
 	supported := image.SupportedFeatures()
 	old := []record.FeatureRange{{Name: image.FeatureMetadataVersion, MinSupportedVersion: 1, MaxSupportedVersion: 21}}
-	const refusal = "The update failed for all features since the following feature had an error: Invalid update version 24 for feature metadata.version. "
+	const rejection = "The update failed for all features since the following feature had an error: Invalid update version 24 for feature metadata.version. "
 	for _, tc := range []struct {
 		name     string
 		level    image.MetadataVersion
 		register []record.Message
 		text     string
 	}{
-		{"before there are registrations", 14, nil, ""},
-		{"nobody registered", 21, nil, refusal + "controller 2 has not registered, and may not support this feature"},
+		{"metadata.version without controller registration", 14, nil, ""},
+		{"no controller registered", 21, nil, rejection + "controller 2 has not registered, and may not support this feature"},
 		{"an old controller", 21, []record.Message{controllerRecord(1, supported...), controllerRecord(2, old...)},
-			refusal + "Controller 2 only supports versions 1-21"},
-		{"all", 21, []record.Message{controllerRecord(2, supported...), controllerRecord(1, old...)}, ""}, // its own record may be old
-		{"an old one that has left", 21, []record.Message{controllerRecord(2, supported...), controllerRecord(3, old...)}, ""},
+			rejection + "Controller 2 only supports versions 1-21"},
+		{"all", 21, []record.Message{controllerRecord(2, supported...), controllerRecord(1, old...)}, ""}, // the active controller's own registration may be stale
+		{"an old controller that left the quorum", 21, []record.Message{controllerRecord(2, supported...), controllerRecord(3, old...)}, ""},
 	} {
 		c := newCluster(t, tc.level)
 		c.in.Settings.VoterIDs = []kafka.NodeID{1, 2}
@@ -133,21 +135,22 @@ func TestUpdateFeaturesAsksTheControllers(t *testing.T) {
 	}
 }
 
-// Who has left the quorum and has stopped is in nobody's way; who follows it would not understand what comes.
-func TestUpdateFeaturesWithoutWhoLeft(t *testing.T) {
+// A controller that was removed from the quorum does not block a feature update once it has stopped. If it is still fetching the log, it blocks the
+// update, because it would not understand the new records.
+func TestUpdateFeaturesIgnoresRemovedController(t *testing.T) {
 	for follows, want := range map[bool]errors.Code{true: errors.InvalidUpdateVersion, false: errors.None} {
 		c := newCluster(t, image.MV44IV2)
 		c.in.Settings.VoterIDs, c.in.Follows = []kafka.NodeID{1}, func(kafka.NodeID) bool { return follows }
 		c.fold(controllerRecord(3, record.FeatureRange{Name: image.FeatureMetadataVersion, MinSupportedVersion: 1, MaxSupportedVersion: 33}))
 		_, res := UpdateFeatures(c.in, featureRequest(image.FeatureGroupVersion, 1, upgradeOnly))
 		if errors.Code(res.ErrorCode) != want {
-			t.Errorf("controller 3 follows: %t: %s %v", follows, errors.Code(res.ErrorCode), *res.ErrorMessage)
+			t.Errorf("controller 3 fetching=%t: unexpected result %s %v", follows, errors.Code(res.ErrorCode), *res.ErrorMessage)
 		}
 	}
 }
 
-// Updates of one request see each other, and succeed or fail together.
-func TestUpdateFeaturesTogether(t *testing.T) {
+// The updates in one request are validated against each other, and succeed or fail together.
+func TestUpdateFeaturesIsAtomic(t *testing.T) {
 	c := newCluster(t, 21)
 	req := featureRequest(image.FeatureELRVersion, 1, upgradeOnly)
 	req.FeatureUpdates = append(req.FeatureUpdates, featureRequest(image.FeatureMetadataVersion, 24, upgradeOnly).FeatureUpdates...)
@@ -157,21 +160,21 @@ func TestUpdateFeaturesTogether(t *testing.T) {
 	d, res := UpdateFeatures(c.in, req)
 	wantError(t, "together", res.ErrorCode, res.ErrorMessage, errors.None, "")
 	if got := configRecords(d.Records); got != "4/:min.insync.replicas=2 4/3:min.insync.replicas=null FeatureLevelRecord FeatureLevelRecord" {
-		t.Errorf("records %s", got)
+		t.Errorf("unexpected records %s", got)
 	}
 	req.ValidateOnly = true
 	if d, res := UpdateFeatures(c.in, req); len(d.Records) != 0 || res.ErrorCode != 0 {
-		t.Errorf("validating: %+v", res)
+		t.Errorf("validate-only request wrote records or failed: %+v", res)
 	}
 	req.ValidateOnly = false
 	twice := featureRequest(image.FeatureMetadataVersion, 25, upgradeOnly)
 	twice.FeatureUpdates = append(twice.FeatureUpdates, featureRequest(image.FeatureMetadataVersion, 24, upgradeOnly).FeatureUpdates...)
 	if d, res := UpdateFeatures(c.in, twice); len(d.Records) != 1 || d.Records[0].Record.(*record.FeatureLevelRecord).FeatureLevel != 24 {
-		t.Errorf("a feature that is named twice: %+v, %+v", d.Records, res)
+		t.Errorf("repeated feature: got %+v, %+v, want only the last update", d.Records, res)
 	}
 	req.FeatureUpdates[1].MaxVersionLevel = 99
 	if d, res := UpdateFeatures(c.in, req); len(d.Records) != 0 || res.ErrorCode == 0 {
-		t.Errorf("half of it: %+v", res)
+		t.Errorf("a request with one invalid update was not rejected completely: %+v", res)
 	}
 }
 
@@ -180,15 +183,15 @@ func TestUpdateFeaturesVersions(t *testing.T) {
 	req := kmsg.NewPtrUpdateFeaturesRequest() // version 0
 	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: image.FeatureMetadataVersion, MaxVersionLevel: 23}}
 	if _, res := UpdateFeatures(c.in, req); errors.Code(res.ErrorCode) != errors.InvalidUpdateVersion {
-		t.Errorf("a downgrade that was not allowed: %+v", res)
+		t.Errorf("downgrade without AllowDowngrade: unexpected response %+v", res)
 	}
 	req.FeatureUpdates[0].AllowDowngrade = true
 	_, res := UpdateFeatures(c.in, req)
 	if res.ErrorCode != 0 || len(res.Results) != 1 || res.Results[0].Feature != image.FeatureMetadataVersion {
-		t.Errorf("a downgrade that was allowed: %+v", res)
+		t.Errorf("downgrade with AllowDowngrade: unexpected response %+v", res)
 	}
 	if _, res := UpdateFeatures(c.in, featureRequest(image.FeatureMetadataVersion, 24, upgradeOnly)); len(res.Results) != 0 {
-		t.Errorf("version 2 has results: %+v", res)
+		t.Errorf("version 2 response has per-feature results: %+v", res)
 	}
 	c.in.Caller.Allowed = onlyAllow()
 	_, res = UpdateFeatures(c.in, req)

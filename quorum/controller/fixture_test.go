@@ -13,15 +13,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// cluster is the state of a test: an image that decisions fold into, and what
-// they are given besides.
+// cluster is a test fixture that holds the image into which decisions are folded, and the rest of their input.
 type cluster struct {
 	t  testing.TB
 	im *image.Image
 	in Input
 }
 
-// newCluster is a cluster of controller 1 at a metadata.version, with brokers.
+// newCluster returns a cluster at a metadata.version, with controller 1 and the given brokers.
 func newCluster(t testing.TB, level image.MetadataVersion, brokers ...*record.RegisterBrokerRecord) *cluster {
 	t.Helper()
 	c := &cluster{t: t, im: image.Empty()}
@@ -38,7 +37,7 @@ func newCluster(t testing.TB, level image.MetadataVersion, brokers ...*record.Re
 	}
 	c.fold(message(&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(level)}))
 	for _, b := range brokers {
-		if level < image.MV37IV2 { // brokers speak of directories from here on
+		if level < image.MV37IV2 { // brokers register directories only from this version
 			b.LogDirs = nil
 		}
 		c.fold(record.Message{Record: b, Version: level.RegisterBrokerVersion()})
@@ -46,7 +45,7 @@ func newCluster(t testing.TB, level image.MetadataVersion, brokers ...*record.Re
 	return c
 }
 
-// fold takes records as the loop would: they must encode at their version.
+// fold applies records as the event loop would. Each record must be encodable at its version.
 func (c *cluster) fold(records ...record.Message) {
 	c.t.Helper()
 	for _, m := range records {
@@ -62,7 +61,7 @@ func (c *cluster) fold(records ...record.Message) {
 	c.in.Image, c.in.NextOffset = next, next.At().Offset+1
 }
 
-// aBroker is the registration of an unfenced broker with one directory.
+// aBroker returns the registration of an unfenced broker with one directory.
 func aBroker(id kafka.BrokerID, change ...func(*record.RegisterBrokerRecord)) *record.RegisterBrokerRecord {
 	r := &record.RegisterBrokerRecord{
 		BrokerID: id, BrokerEpoch: kafka.BrokerEpoch(id), IncarnationID: kafka.UUID{15: byte(id), 0: 1},
@@ -76,15 +75,15 @@ func aBroker(id kafka.BrokerID, change ...func(*record.RegisterBrokerRecord)) *r
 	return r
 }
 
-// dirOf is the only directory of aBroker(id).
+// dirOf returns the only directory of aBroker(id).
 func dirOf(id kafka.BrokerID) kafka.DirectoryID {
 	return kafka.DirectoryID{0: 2, 14: byte(id >> 8), 15: byte(id)}
 }
 
-func fenced(r *record.RegisterBrokerRecord)   { r.Fenced = true }
-func shutting(r *record.RegisterBrokerRecord) { r.InControlledShutdown = true }
+func fenced(r *record.RegisterBrokerRecord)       { r.Fenced = true }
+func shuttingDown(r *record.RegisterBrokerRecord) { r.InControlledShutdown = true }
 
-// someBrokers are the unfenced brokers 1 to n.
+// someBrokers returns the registrations of unfenced brokers 1 to n.
 func someBrokers(n int) []*record.RegisterBrokerRecord {
 	out := make([]*record.RegisterBrokerRecord, n)
 	for i := range out {
@@ -93,19 +92,19 @@ func someBrokers(n int) []*record.RegisterBrokerRecord {
 	return out
 }
 
-// onlyAllow is an authorizer that allows what is listed.
-func onlyAllow(rights ...right) func(int8, int8, string) bool {
+// onlyAllow returns an authorizer that allows only the listed permissions.
+func onlyAllow(grants ...grant) func(int8, int8, string) bool {
 	return func(operation, resourceType int8, name string) bool {
-		return slices.Contains(rights, right{operation, resourceType, name})
+		return slices.Contains(grants, grant{operation, resourceType, name})
 	}
 }
 
-type right struct {
+type grant struct {
 	operation, resourceType int8
 	name                    string
 }
 
-// wantError compares a response's error with a code and a text; "" is no text.
+// wantError checks the error code and message of a response. An empty text means no message.
 func wantError(t testing.TB, what string, code int16, message *string, want errors.Code, text string) {
 	t.Helper()
 	got := ""
@@ -113,11 +112,11 @@ func wantError(t testing.TB, what string, code int16, message *string, want erro
 		got = *message
 	}
 	if errors.Code(code) != want || got != text {
-		t.Errorf("%s: %s %q, want %s %q", what, errors.Code(code), got, want, text)
+		t.Errorf("%s: got %s %q, want %s %q", what, errors.Code(code), got, want, text)
 	}
 }
 
-// records returns the records of one type.
+// recordsOf returns the records of one type.
 func recordsOf[R record.Record](messages []record.Message) []R {
 	var out []R
 	for _, m := range messages {
@@ -130,7 +129,7 @@ func recordsOf[R record.Record](messages []record.Message) []R {
 
 func ptr[T any](v T) *T { return &v }
 
-// featureRequest asks for one feature's level.
+// featureRequest returns a request that sets the level of one feature.
 func featureRequest(name string, level int16, kind upgradeType) *kmsg.UpdateFeaturesRequest {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.Version = 2
@@ -138,7 +137,7 @@ func featureRequest(name string, level int16, kind upgradeType) *kmsg.UpdateFeat
 	return req
 }
 
-// quotaEntry is an entity of pairs of type and name; "" is the type's default.
+// quotaEntry builds a quota entity from pairs of type and name. An empty name is the default entity of that type.
 func quotaEntry(entity ...string) kmsg.AlterClientQuotasRequestEntry {
 	e := kmsg.NewAlterClientQuotasRequestEntry()
 	for i := 0; i+1 < len(entity); i += 2 {

@@ -8,22 +8,22 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// brokerState is where a broker stands (BrokerControlState).
+// brokerState is the lifecycle state of a broker (BrokerControlState). The transitions are:
 //
-//	fenced -> unfenced                 it wants it and has applied its registration
-//	fenced -> shutdown now             it wants to stop
-//	unfenced -> fenced                 it wants it, or its session expired
-//	unfenced -> controlled shutdown    it wants to stop and leads partitions
-//	unfenced -> shutdown now           it wants to stop and leads none
-//	controlled shutdown -> shutdown now  it leads none, and every active broker knows
-//	controlled shutdown -> fenced      its session expired
+//	fenced -> unfenced                   it asks to be unfenced and has applied its registration
+//	fenced -> shutdown now               it asks to shut down
+//	unfenced -> fenced                   it asks to be fenced, or its session expired
+//	unfenced -> controlled shutdown      it asks to shut down and leads partitions
+//	unfenced -> shutdown now             it asks to shut down and leads no partitions
+//	controlled shutdown -> shutdown now  it leads no partitions, and every active broker has seen that
+//	controlled shutdown -> fenced        its session expired
 type brokerState int8
 
 const (
 	stateFenced brokerState = iota
 	stateUnfenced
 	stateControlledShutdown
-	stateShutdownNow // fenced, and told to exit
+	stateShutdownNow // fenced and instructed to exit
 )
 
 func stateOf(b *image.Broker) brokerState {
@@ -36,11 +36,9 @@ func stateOf(b *image.Broker) brokerState {
 	return stateUnfenced
 }
 
-// Heartbeat decides on a broker's heartbeat: whether it is fenced, unfenced, or
-// may stop, and which of its directories are lost or cordoned (BrokerHeartbeat
-// v0-v2; ReplicationControlManager.processBrokerHeartbeat). A broker that is
-// well yields no record. Not atomic. The loop tells Sessions about the
-// heartbeat when the error code is 0 (Sessions.Heartbeat).
+// Heartbeat handles a broker heartbeat (BrokerHeartbeat v0-v2; ReplicationControlManager.processBrokerHeartbeat). It determines whether the broker is
+// fenced, is unfenced or may shut down, and which of its directories are offline or cordoned. A heartbeat from a healthy broker generates no records.
+// The decision is not atomic. If the error code is 0, the event loop then calls Sessions.Heartbeat.
 func Heartbeat(in Input, req *kmsg.BrokerHeartbeatRequest) (Decision, *kmsg.BrokerHeartbeatResponse) {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.Version = req.Version
@@ -58,7 +56,7 @@ func Heartbeat(in Input, req *kmsg.BrokerHeartbeatRequest) (Decision, *kmsg.Brok
 	if next != stateOf(b) {
 		switch next {
 		case stateFenced, stateShutdownNow:
-			if !b.Fenced { // Kafka fences a fenced broker that stops once more
+			if !b.Fenced { // Apache Kafka fences an already fenced broker again when it shuts down
 				pass.fenceBroker(b)
 			}
 		case stateUnfenced:
@@ -84,7 +82,7 @@ func caughtUp(b *image.Broker, req *kmsg.BrokerHeartbeatRequest) bool {
 	return kafka.Offset(req.CurrentMetadataOffset) >= b.RegisteredAt
 }
 
-// nextBrokerState is BrokerHeartbeatManager.calculateNextBrokerState.
+// nextBrokerState is the equivalent of BrokerHeartbeatManager.calculateNextBrokerState.
 func nextBrokerState(in Input, b *image.Broker, req *kmsg.BrokerHeartbeatRequest) brokerState {
 	switch state := stateOf(b); state {
 	case stateFenced:
@@ -115,9 +113,8 @@ func nextBrokerState(in Input, b *image.Broker, req *kmsg.BrokerHeartbeatRequest
 	}
 }
 
-// mayEndShutdown reports whether a broker in controlled shutdown leads nothing
-// any more and every active broker has applied the records that moved its
-// leaderships away: only then does no client miss the new leader.
+// mayEndShutdown reports whether a broker in controlled shutdown no longer leads any partition and every active broker has applied the records that
+// moved its leaderships. Only then can every client find the new leaders.
 func mayEndShutdown(in Input, b *image.Broker) bool {
 	if leads(in.Image, b.ID) {
 		return false
@@ -129,13 +126,11 @@ func mayEndShutdown(in Input, b *image.Broker) bool {
 	return needed <= in.Sessions.LowestActiveOffset(in.Image)
 }
 
-// FenceExpired fences the broker whose session expired first, if there is one,
-// and names it (ReplicationControlManager.maybeFenceOneStaleBroker); otherwise
-// it returns kafka.NoLeader. One at a time, so that the next one is decided on
-// what the first one left; the loop calls it until nobody is left, and
-// Sessions.Prune then. Not atomic.
+// FenceExpired fences the broker whose session expired first and returns its ID, or kafka.NoLeader if there is none
+// (ReplicationControlManager.maybeFenceOneStaleBroker). It fences one broker at a time, so that each decision sees the result of the previous one.
+// The event loop calls it until no broker remains, and then calls Sessions.Prune. The decision is not atomic.
 //
-// Kafka 4.x fences a broker again that is fenced already; that is left out.
+// Unlike Apache Kafka 4.x, it does not fence a broker that is already fenced.
 func FenceExpired(in Input) (Decision, kafka.BrokerID) {
 	for _, s := range in.Sessions.Expired(in.NowMs, in.Settings.SessionTimeoutMs) {
 		b := in.Image.Broker(s.ID)
@@ -143,7 +138,7 @@ func FenceExpired(in Input) (Decision, kafka.BrokerID) {
 			continue
 		}
 		pass := newPartitionPass(in)
-		pass.once = true
+		pass.singleVisit = true
 		pass.fenceBroker(b)
 		return pass.decision(), b.ID
 	}

@@ -23,16 +23,16 @@ func TestHeartbeatStates(t *testing.T) {
 		caughtUp, fenced, shutdown bool
 		records                    string
 	}{
-		{"fenced, wants to stay", fence, true, false, 0, true, true, false, ""},
+		{"fenced, wants to stay fenced", fence, true, false, 0, true, true, false, ""},
 		{"fenced, caught up", fence, false, false, 0, true, false, false, "BrokerRegistrationChange v0 1 epoch=3 fenced=-1 shutdown=0"},
 		{"fenced, behind", fence, false, false, 100, false, true, false, ""},
-		{"fenced, wants to stop", fence, false, true, 0, true, true, true, ""},
+		{"fenced, wants to shut down", fence, false, true, 0, true, true, true, ""},
 		{"unfenced", nil, false, false, 0, true, false, false, ""},
 		{"unfenced, behind", nil, false, false, 100, false, false, false, ""},
 		{"unfenced, wants to be fenced", nil, true, false, 0, true, true, false, "BrokerRegistrationChange v0 1 epoch=3 fenced=1 shutdown=0"},
-		{"unfenced, wants both", nil, true, true, 0, true, true, true, "BrokerRegistrationChange v0 1 epoch=3 fenced=1 shutdown=0"},
-		{"unfenced, leads nothing, wants to stop", nil, false, true, 0, true, true, true, "BrokerRegistrationChange v0 1 epoch=3 fenced=1 shutdown=0"},
-		{"unfenced, leads, wants to stop", lead, false, true, 0, true, false, false,
+		{"unfenced, wants to be fenced and shut down", nil, true, true, 0, true, true, true, "BrokerRegistrationChange v0 1 epoch=3 fenced=1 shutdown=0"},
+		{"unfenced, leads nothing, wants to shut down", nil, false, true, 0, true, true, true, "BrokerRegistrationChange v0 1 epoch=3 fenced=1 shutdown=0"},
+		{"unfenced, leads, wants to shut down", lead, false, true, 0, true, false, false,
 			"BrokerRegistrationChange v1 1 epoch=3 fenced=0 shutdown=1\nPartitionChange v0 a-0 leader=2 isr=[2]"},
 	}
 	for _, test := range tests {
@@ -54,21 +54,21 @@ func TestHeartbeatStates(t *testing.T) {
 			if want != "" {
 				want += "\n"
 			}
-			if got := picture(w.in.Image, d.Records); got != want {
-				t.Errorf("wrote\n%swant\n%s", got, want)
+			if got := formatRecords(w.in.Image, d.Records); got != want {
+				t.Errorf("got\n%swant\n%s", got, want)
 			}
 		})
 	}
 }
 
-func TestHeartbeatIsRefused(t *testing.T) {
+func TestHeartbeatErrors(t *testing.T) {
 	w := newWorld(t, image.MV43IV0, nil)
 	w.start(1)
 	for name, test := range map[string]struct {
 		change func(*kmsg.BrokerHeartbeatRequest)
 		want   errors.Code
 	}{
-		"other epoch":          {func(r *kmsg.BrokerHeartbeatRequest) { r.BrokerEpoch++ }, errors.StaleBrokerEpoch},
+		"wrong epoch":          {func(r *kmsg.BrokerHeartbeatRequest) { r.BrokerEpoch++ }, errors.StaleBrokerEpoch},
 		"not registered":       {func(r *kmsg.BrokerHeartbeatRequest) { r.BrokerID = 9 }, errors.StaleBrokerEpoch},
 		"too many directories": {func(r *kmsg.BrokerHeartbeatRequest) { r.CordonedLogDirs = make([][16]byte, 1001) }, errors.InvalidRequest},
 	} {
@@ -80,9 +80,8 @@ func TestHeartbeatIsRefused(t *testing.T) {
 	}
 }
 
-// A controlled shutdown ends when the broker leads nothing and every active
-// broker has applied the records that moved its leaderships.
-func TestControlledShutdownWaitsForTheOthers(t *testing.T) {
+// A controlled shutdown completes when the broker leads no partitions and every active broker has applied the records that moved its leaderships.
+func TestControlledShutdownWaitsForActiveBrokers(t *testing.T) {
 	w := newWorld(t, image.MV39IV0, nil)
 	w.start(1, 2, 3)
 	w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
@@ -102,7 +101,7 @@ func TestControlledShutdownWaitsForTheOthers(t *testing.T) {
 	}
 	behind(2, moved)
 	behind(3, moved-1)
-	for range 2 { // asking again does not move the offset to wait for
+	for range 2 { // repeating the request does not advance the offset to wait for
 		if resp := stop(); resp.ShouldShutdown || len(w.log) == 0 {
 			t.Fatalf("%+v", resp)
 		}
@@ -112,7 +111,7 @@ func TestControlledShutdownWaitsForTheOthers(t *testing.T) {
 		t.Fatalf("%+v", resp)
 	}
 	if resp := stop(); !resp.ShouldShutdown || !resp.IsFenced {
-		t.Fatalf("asked again: %+v", resp)
+		t.Fatalf("repeated shutdown request: unexpected response %+v", resp)
 	}
 }
 
@@ -125,7 +124,7 @@ func TestControlledShutdownSurvivesAFailover(t *testing.T) {
 	w.heartbeat(req)
 	w.in.Sessions.Reset(w.in.Image, w.in.NowMs)
 	if resp := w.heartbeat(req); resp.ShouldShutdown {
-		t.Fatal("broker 2 was not heard yet")
+		t.Fatal("the shutdown completed before broker 2 sent a heartbeat to the new controller")
 	}
 	w.heartbeat(w.beat(2))
 	if resp := w.heartbeat(req); !resp.ShouldShutdown {
@@ -145,7 +144,7 @@ func TestDirectoriesFail(t *testing.T) {
 		req.OfflineLogDirs = dirs
 		return req
 	}
-	w.heartbeat(lost(dir(1, 0), dir(2, 0))) // broker 2's directory is not for broker 1 to report
+	w.heartbeat(lost(dir(1, 0), dir(2, 0))) // broker 1 cannot report a directory of broker 2
 	if b := w.in.Image.Broker(1); len(b.Directories) != 1 || b.Directories[0] != dir(1, 1) {
 		t.Errorf("%+v", b)
 	}
@@ -159,16 +158,15 @@ func TestDirectoriesFail(t *testing.T) {
 	before := len(w.log)
 	w.heartbeat(lost(dir(1, 0)))
 	if len(w.log) != before {
-		t.Errorf("reported again: %s", picture(w.in.Image, w.log[before:]))
+		t.Errorf("a repeated report wrote records: %s", formatRecords(w.in.Image, w.log[before:]))
 	}
-	w.heartbeat(lost(dir(1, 0), dir(1, 1))) // the last one: the broker will halt
+	w.heartbeat(lost(dir(1, 0), dir(1, 1))) // the last directory fails, so the broker will halt
 	if b := w.in.Image.Broker(1); len(b.Directories) != 1 || w.partition("a", 1).Leader != 2 {
 		t.Errorf("%+v, %s", b, partitionText(w.partition("a", 1)))
 	}
 }
 
-// A broker that becomes unfenced and reports a failed directory at once must
-// not lead what is in there.
+// A broker that is unfenced and reports a failed directory in the same heartbeat must not lead the partitions in that directory.
 func TestUnfencedWithAFailedDirectory(t *testing.T) {
 	w := newWorld(t, image.MV39IV0, nil)
 	w.start(1)
@@ -210,7 +208,7 @@ func TestHeartbeatsReportCordonedDirectories(t *testing.T) {
 			{[][16]byte{a, b}, want}, {[][16]byte{b, a}, 0}, {[][16]byte{}, want},
 		} {
 			if got := report(step.dirs); got != step.want {
-				t.Errorf("%s, step %d: %d records", level, i, got)
+				t.Errorf("%s, step %d: unexpected record count %d", level, i, got)
 			}
 		}
 	}

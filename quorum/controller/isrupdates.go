@@ -11,38 +11,35 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// partitionPass collects one decision's changes of partitions. A partition that
-// was changed is seen as changed by the decision's later steps, so that a
-// broker that fails in two ways at once (fenced, and a directory gone) leaves
-// partitions in a state that follows from both.
+// partitionPass collects the partition changes of one decision. Later steps of the decision see the changes made by earlier steps. If a broker fails
+// in two ways at the same time (it is fenced and loses a directory), the resulting partition state therefore reflects both failures.
 type partitionPass struct {
 	img      *image.Image
 	settings *Settings
 	rules    partitionRules
 	records  []record.Message
-	changed  map[PartitionKey]*image.Partition // made when needed
-	// recover are the partitions that are left without a leader and could have one by
-	// an unclean recovery, some more than once.
+	changed  map[PartitionKey]*image.Partition // allocated on first use
+	// recover lists the partitions that remain leaderless and could get a leader through unclean recovery. It may contain duplicates.
 	recover []PartitionKey
-	// once says that no partition is looked at twice, so that nothing has to be
-	// remembered: a broker that fails may be in very many.
-	once  bool
-	topic topicRules // of the topic that was looked at last
-	// dead is the broker that is being fenced on proof of death, kafka.NoLeader if
-	// none is; presumed names those that were before (heldBack).
+	// singleVisit is true if no partition is visited twice, so that changes need not be stored in changed. This matters because a failed broker may host
+	// a very large number of partitions.
+	singleVisit bool
+	topic       topicRules // rules of the most recently visited topic
+	// dead is the broker that is being fenced because it is proven to have crashed, or kafka.NoLeader if there is none. The presumed function reports
+	// whether a broker was fenced for that reason earlier (see uncleanDeferred).
 	dead     kafka.BrokerID
 	presumed func(kafka.BrokerID) bool
 	// reportsLogs caches which brokers support log-based recovery.
 	reportsLogs map[kafka.BrokerID]bool
 }
 
-// PartitionKey names a partition.
+// PartitionKey identifies a partition.
 type PartitionKey struct {
 	Topic     kafka.TopicID
 	Partition kafka.PartitionID
 }
 
-// topicRules is what a topic's effective configuration says about elections.
+// topicRules holds the effective configs of a topic that affect elections.
 type topicRules struct {
 	topic    *image.Topic
 	minISR   int // min.insync.replicas, at most the replication factor
@@ -60,22 +57,20 @@ func newPartitionPass(in Input) *partitionPass {
 	return p
 }
 
-// decision is what has become of the pass.
+// decision returns the result of the pass.
 func (p *partitionPass) decision() Decision { return Decision{Records: p.records, Recover: p.recover} }
 
-// isrUpdate says which broker's standing changes; kafka.NoLeader is no broker.
+// isrUpdate identifies the broker whose state changes. A field is kafka.NoLeader if it does not apply.
 type isrUpdate struct {
-	// remove leaves every ISR and may not lead: it is being fenced, shut down,
-	// or lost the directory that the partitions are in.
+	// remove leaves every ISR and cannot be elected, because it is being fenced, is shutting down, or has lost the directory that holds the partitions.
 	remove kafka.BrokerID
-	// add may lead although the image still shows it fenced.
+	// add can be elected even though the image still shows it as fenced.
 	add kafka.BrokerID
-	// unclean came back without having shut down cleanly: it may lack records
-	// that it had acknowledged, and leaves ISR and ELR.
+	// unclean has restarted after an unclean shutdown. It may have lost records that it acknowledged, so it leaves the ISR and the ELR.
 	unclean kafka.BrokerID
 }
 
-// noUpdate changes the standing of no broker.
+// noUpdate changes no broker's state.
 var noUpdate = isrUpdate{kafka.NoLeader, kafka.NoLeader, kafka.NoLeader}
 
 func removing(id kafka.BrokerID) isrUpdate { return isrUpdate{id, kafka.NoLeader, kafka.NoLeader} }
@@ -84,10 +79,8 @@ func uncleanShutdown(id kafka.BrokerID) isrUpdate {
 	return isrUpdate{kafka.NoLeader, kafka.NoLeader, id}
 }
 
-// update takes a broker out of ISRs, or lets it lead, and elects leaders where
-// that is needed (ReplicationControlManager.generateLeaderAndIsrUpdates). It
-// touches the partitions of broker for which affected holds; with
-// kafka.NoLeader, those of all brokers.
+// update removes a broker from ISRs or makes it electable, and elects leaders as needed (ReplicationControlManager.generateLeaderAndIsrUpdates). It
+// visits the partitions of broker for which affected returns true. If broker is kafka.NoLeader, it considers the partitions of all brokers.
 func (p *partitionPass) update(u isrUpdate, broker kafka.BrokerID, affected func(*image.Partition) bool) {
 	for ref, base := range partitionsOf(p.img, broker) {
 		if part := p.current(ref, base); affected(part) {
@@ -109,7 +102,7 @@ func (p *partitionPass) allowUnclean(c *partitionChange) {
 	}
 }
 
-// partitionRef is a place in an image.
+// partitionRef refers to a partition in an image.
 type partitionRef struct {
 	topic *image.Topic
 	id    kafka.PartitionID
@@ -117,10 +110,9 @@ type partitionRef struct {
 
 func (r partitionRef) key() PartitionKey { return PartitionKey{r.topic.ID, r.id} }
 
-// partitionsOf iterates over the partitions that have a replica on broker, or
-// over all if broker is kafka.NoLeader. There is no index from brokers to
-// partitions yet: it is a walk over the image, about 100 ms for a million
-// partitions, which only happens when a broker's state changes.
+// partitionsOf iterates over the partitions that have a replica on broker, or over all partitions if broker is kafka.NoLeader. There is no index from
+// brokers to partitions yet, so it scans the whole image. That takes about 100 ms for a million partitions and happens only when a broker's state
+// changes.
 func partitionsOf(img *image.Image, broker kafka.BrokerID) iter.Seq2[partitionRef, *image.Partition] {
 	return func(yield func(partitionRef, *image.Partition) bool) {
 		for t := range img.Topics() {
@@ -136,7 +128,7 @@ func partitionsOf(img *image.Image, broker kafka.BrokerID) iter.Seq2[partitionRe
 	}
 }
 
-// current is the partition with this decision's changes.
+// current returns the partition with this decision's changes applied.
 func (p *partitionPass) current(ref partitionRef, base *image.Partition) *image.Partition {
 	if part, ok := p.changed[ref.key()]; ok {
 		return part
@@ -144,18 +136,17 @@ func (p *partitionPass) current(ref partitionRef, base *image.Partition) *image.
 	return base
 }
 
-// change begins a change of a partition, with the election rules of its topic
-// and leaders that the image knows to be active.
+// change starts a partition change that uses the topic's election rules and accepts as leaders only brokers that are active in the image.
 func (p *partitionPass) change(ref partitionRef, part *image.Partition) *partitionChange {
 	return p.changeAs(noUpdate, ref, part)
 }
 
 func (p *partitionPass) changeAs(u isrUpdate, ref partitionRef, part *image.Partition) *partitionChange {
-	p.lookAt(ref.topic, part)
+	p.loadTopicRules(ref.topic, part)
 	c := newPartitionChange(ref.topic.ID, ref.id, part, p.rules)
 	c.minISR = p.topic.minISR
 	c.mayLead = p.leaderAcceptor(part, u)
-	c.cleanOnly = p.heldBack(part)
+	c.cleanOnly = p.uncleanDeferred(part)
 	c.strategy, c.protective = p.strategyFor(part), p.topic.recovery != recoveryOff
 	c.uncleanShutdown, c.mayEmptyISR = u.unclean, u.unclean != kafka.NoLeader && c.recovers()
 	if slices.Contains(part.ISR, u.remove) || slices.Contains(part.ISR, u.unclean) {
@@ -164,19 +155,19 @@ func (p *partitionPass) changeAs(u isrUpdate, ref partitionRef, part *image.Part
 	return c
 }
 
-// apply writes the change's record, if it needs one.
+// apply appends the record for a change, if one is needed.
 func (p *partitionPass) apply(ref partitionRef, c *partitionChange) *record.PartitionChangeRecord {
 	r := c.record()
 	if r != nil {
 		p.records = append(p.records, record.Message{Record: r, Version: p.rules.mv.PartitionVersion()})
-		p.remember(ref, c.old, r)
+		p.storeChange(ref, c.old, r)
 	}
 	p.collect(ref, c, r)
 	return r
 }
 
-func (p *partitionPass) remember(ref partitionRef, old *image.Partition, r *record.PartitionChangeRecord) {
-	if p.once {
+func (p *partitionPass) storeChange(ref partitionRef, old *image.Partition, r *record.PartitionChangeRecord) {
+	if p.singleVisit {
 		return
 	}
 	if p.changed == nil {
@@ -185,8 +176,8 @@ func (p *partitionPass) remember(ref partitionRef, old *image.Partition, r *reco
 	p.changed[ref.key()] = changed(old, r)
 }
 
-// leaderAcceptor says which replicas of a partition may lead: those of active
-// brokers whose directory is online (LeaderAcceptor).
+// leaderAcceptor returns a predicate for the replicas of a partition that can be elected: the broker must be active and the replica's directory must
+// be online (LeaderAcceptor).
 func (p *partitionPass) leaderAcceptor(part *image.Partition, u isrUpdate) func(kafka.BrokerID) bool {
 	return func(id kafka.BrokerID) bool {
 		b := p.img.Broker(id)
@@ -197,8 +188,8 @@ func (p *partitionPass) leaderAcceptor(part *image.Partition, u isrUpdate) func(
 	}
 }
 
-// lookAt makes t the topic whose rules apply.
-func (p *partitionPass) lookAt(t *image.Topic, part *image.Partition) {
+// loadTopicRules loads the rules of topic t into p.topic.
+func (p *partitionPass) loadTopicRules(t *image.Topic, part *image.Partition) {
 	if p.topic.topic == t {
 		return
 	}
@@ -214,8 +205,7 @@ func (p *partitionPass) lookAt(t *image.Topic, part *image.Partition) {
 	}
 }
 
-// minInSyncReplicas is the effective min.insync.replicas of a topic, 1 if it is
-// set to something that is no number.
+// minInSyncReplicas returns the effective min.insync.replicas of a topic, or 1 if the value is not a number.
 func minInSyncReplicas(img *image.Image, s *Settings, topic string) int {
 	value, ok := electionConfig(img, s, topic, "min.insync.replicas")
 	if !ok {
@@ -228,16 +218,15 @@ func minInSyncReplicas(img *image.Image, s *Settings, topic string) int {
 	return n
 }
 
-// uncleanElection is the effective unclean.leader.election.enable of a topic.
+// uncleanElection returns the effective unclean.leader.election.enable of a topic.
 func uncleanElection(img *image.Image, s *Settings, topic string) bool {
 	value, _ := electionConfig(img, s, topic, "unclean.leader.election.enable")
 	return strings.EqualFold(strings.TrimSpace(value), "true")
 }
 
-// electionConfig resolves a topic's key whose broker key has the same name, as
-// the controller sees it (KafkaConfigSchema.resolveEffectiveTopicConfig): the
-// topic's value, else the controller's own dynamic one, else the cluster-wide
-// default, else what the controller's file says.
+// electionConfig resolves a topic config that has the same name as its broker config, as the controller sees it
+// (KafkaConfigSchema.resolveEffectiveTopicConfig). The order of precedence is the topic's value, the controller's own dynamic value, the cluster-wide
+// default, and the controller's properties file.
 func electionConfig(img *image.Image, s *Settings, topic, key string) (string, bool) {
 	for _, r := range []image.Resource{
 		{Type: image.ResourceTopic, Name: topic},

@@ -5,11 +5,12 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// listable refuses more of something than Kafka's clients can read in one list: with a million and one
-// topics in a cluster, or partitions in a topic, no client since 4.4 could read the metadata any more.
-func listable(n int, what string) *errors.Error {
+// checkListLimit rejects a count that exceeds the longest list that Kafka clients can read. With more than a million topics in a cluster, or partitions in
+// a topic, clients of version 4.4 and later could no longer read the metadata.
+func checkListLimit(n int, what string) *errors.Error {
 	if n <= protocol.MaxElements {
 		return nil
 	}
-	return errors.New(errors.PolicyViolation, "There would be %d %s, and Kafka's clients read %d at most.", n, what, protocol.MaxElements)
+	return errors.New(errors.PolicyViolation, "The request would result in %d %s, which exceeds the limit of %d that Kafka clients can read.", n, what,
+		protocol.MaxElements)
 }

@@ -7,11 +7,11 @@ import (
 	"kvorum/protocol/errors"
 )
 
-func TestListable(t *testing.T) {
-	if err := listable(protocol.MaxElements, "topics"); err != nil {
+func TestCheckListLimit(t *testing.T) {
+	if err := checkListLimit(protocol.MaxElements, "topics"); err != nil {
 		t.Error(err)
 	}
-	if err := listable(protocol.MaxElements+1, "topics"); err == nil || err.Code != errors.PolicyViolation {
+	if err := checkListLimit(protocol.MaxElements+1, "topics"); err == nil || err.Code != errors.PolicyViolation {
 		t.Error(err)
 	}
 }

@@ -10,26 +10,23 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Memo keeps the newest results of computations that many decisions repeat: the node keys
-// in effect, and the configs of a topic that sets none, which every answer to CreateTopics
-// lists.
-// It changes no answer. The zero value is empty; one loop with one Settings owns
-// it.
+// Memo caches the latest results of computations that many decisions repeat: the node's effective configs, the configs of a topic without overrides
+// (which every CreateTopics response lists), and delegation token HMACs. It never affects a response. The zero value is an empty cache. A Memo must
+// be used by a single event loop with a single Settings.
 type Memo struct {
-	broker, cluster map[string]string // what defaults was computed from
+	broker, cluster map[string]string // the inputs from which defaults was computed
 	defaults        []kmsg.CreateTopicsResponseTopicConfig
 
-	own, all *image.ResourceConfig // what layers was computed from
+	own, all *image.ResourceConfig // the inputs from which layers was computed
 	layers   *config.Layers
 
-	passwords map[string][]byte // of delegation tokens, by their ids
+	passwords map[string][]byte // delegation token passwords, by token ID
 }
 
-// maxPasswords is how many passwords of tokens are kept, some 200 bytes each; then all are derived
-// anew.
+// maxPasswords is the maximum number of cached token passwords, which take about 200 bytes each. The cache is cleared when it is full.
 const maxPasswords = 100_000
 
-// tokenHMAC is image.TokenHMAC under the secret of the settings. A nil memo computes it anew.
+// tokenHMAC returns image.TokenHMAC for the secret in the settings. A nil Memo always recomputes it.
 func (m *Memo) tokenHMAC(secret []byte, tokenID string) []byte {
 	if m == nil {
 		return image.TokenHMAC(secret, tokenID)
@@ -45,7 +42,7 @@ func (m *Memo) tokenHMAC(secret []byte, tokenID string) []byte {
 	return known
 }
 
-// layersOf is Image.Layers for this controller. A nil memo computes it anew.
+// layersOf returns Image.Layers for this controller. A nil Memo always recomputes it.
 func (m *Memo) layersOf(im *image.Image, s *Settings) config.Layers {
 	own := im.Config(image.Resource{Type: image.ResourceBroker, Name: strconv.Itoa(int(s.NodeID))})
 	all := im.Config(image.Resource{Type: image.ResourceBroker})
@@ -59,8 +56,8 @@ func (m *Memo) layersOf(im *image.Image, s *Settings) config.Layers {
 	return layers
 }
 
-// topicDefaults is createdConfigs of no values. The result is shared by answers
-// and must not be changed. A nil memo computes it anew.
+// topicDefaults returns createdConfigs for a topic without overrides. The result is shared between responses and must not be modified. A nil Memo
+// always recomputes it.
 func (m *Memo) topicDefaults(l config.Layers) []kmsg.CreateTopicsResponseTopicConfig {
 	if m == nil {
 		return createdConfigs(l, nil)

@@ -7,8 +7,8 @@ import (
 	"kvorum/config"
 )
 
-// TestMemo asks a memo under changing layers: it answers as without it, and does
-// not compute again what has not changed.
+// TestMemo checks that a Memo returns the same results as an uncached computation when the config layers change, and that it does not recompute a
+// result whose inputs are unchanged.
 func TestMemo(t *testing.T) {
 	var m Memo
 	for _, l := range []config.Layers{
@@ -20,10 +20,10 @@ func TestMemo(t *testing.T) {
 	} {
 		got := m.topicDefaults(l)
 		if want := createdConfigs(l, nil); !reflect.DeepEqual(got, want) {
-			t.Errorf("layers %v: the memo has %v, not %v", l, got, want)
+			t.Errorf("layers %v: got %v, want %v", l, got, want)
 		}
 		if again := m.topicDefaults(l); &again[0] != &got[0] {
-			t.Errorf("layers %v: computed again", l)
+			t.Errorf("layers %v: the result was recomputed", l)
 		}
 	}
 }

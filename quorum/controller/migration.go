@@ -11,58 +11,54 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The levels of metadata.version at which brokers in ZooKeeper mode can come over:
-// from 3.7-IV0 on controllers say that they are ready (Apache's can from 3.6-IV1 on,
-// and ask each other before that); after 3.9-IV0 there are no such brokers.
+// The range of metadata versions at which ZooKeeper-mode brokers can be migrated. From 3.7-IV0, controllers report that they are ready for a
+// migration. (Apache Kafka supports migration from 3.6-IV1, and its controllers query each other below 3.7-IV0.) After 3.9-IV0 there are no
+// ZooKeeper-mode brokers.
 const (
 	minMigrationVersion = image.MV37IV0
 	maxMigrationVersion = image.MV39IV0
 )
 
-// CheckMigrationVersion says whether a cluster that is formatted at a
-// metadata.version can take brokers over from ZooKeeper. Their
-// inter.broker.protocol.version has to be the same one: a broker in ZooKeeper mode
-// registers for that alone.
+// CheckMigrationVersion returns an error unless a cluster formatted at the given metadata.version can migrate brokers from ZooKeeper. The brokers'
+// inter.broker.protocol.version must equal that version, because a ZooKeeper-mode broker registers with support for only that one level.
 func CheckMigrationVersion(level image.MetadataVersion) error {
 	if level >= minMigrationVersion && level <= maxMigrationVersion {
 		return nil
 	}
-	return fmt.Errorf("zookeeper.metadata.migration.enable: metadata.version %s cannot take brokers over from ZooKeeper, only %s to %s: "+
-		"format the controllers with the release that the brokers have as inter.broker.protocol.version (--release-version 3.9)",
+	return fmt.Errorf("zookeeper.metadata.migration.enable: metadata.version %s does not support migration from ZooKeeper, which requires %s to %s: format "+
+		"the controllers with the release that matches the brokers' inter.broker.protocol.version (--release-version 3.9)",
 		level, minMigrationVersion, maxMigrationVersion)
 }
 
-// migrationAtActivation is what the start of a leadership does to the state of a
-// migration, on a log that is not new (ActivationRecordsGenerator). note says what an
-// operator should know.
+// migrationAtActivation returns the change to the migration state when a controller becomes active on an existing log (ActivationRecordsGenerator).
+// The returned note is a message for the operator.
 //
-// Apache ends the migration when the key is gone, whoever is still in ZooKeeper mode;
-// those brokers then hear from nobody. Here it goes on until there is none.
+// Apache Kafka finalizes the migration as soon as the config is removed, even if some brokers are still in ZooKeeper mode, and those brokers then
+// receive no more updates. Here the migration continues until no such broker remains.
 func migrationAtActivation(in Input) (records []record.Message, note string, err error) {
 	enabled := in.Settings.ZooKeeperMigration
 	switch state := in.Image.ZkMigrationState(); {
 	case state == image.ZkNone && enabled:
-		return nil, "", fmt.Errorf("zookeeper.metadata.migration.enable=true, " +
-			"but this cluster was formatted without it and has never been on ZooKeeper, or its migration was rolled back: " +
-			"remove the line, or format the controllers anew")
+		return nil, "", fmt.Errorf("zookeeper.metadata.migration.enable=true, but this cluster was formatted without it and has never used ZooKeeper, or its " +
+			"migration was rolled back: remove the config, or format the controllers again")
 	case state == image.ZkPreMigration && !enabled:
-		return nil, "this cluster waits for a migration from ZooKeeper and changes nothing before it: " +
-			"set zookeeper.metadata.migration.enable=true and zookeeper.connect on every controller", nil
+		return nil, "this cluster is waiting for a migration from ZooKeeper and accepts no metadata changes until then: set " +
+			"zookeeper.metadata.migration.enable=true and zookeeper.connect on every controller", nil
 	case state == image.ZkMigration && !enabled:
 		if left := zooKeeperBrokers(in.Image); len(left) > 0 {
-			return nil, fmt.Sprintf("the migration from ZooKeeper cannot end: %s in ZooKeeper mode and hear nothing from this controller; "+
-				"set zookeeper.metadata.migration.enable=true again and restart the controllers, then the brokers in KRaft mode, "+
-				"or unregister those that are gone", brokersAre(left)), nil
+			return nil, fmt.Sprintf("cannot finalize the migration from ZooKeeper: %s still in ZooKeeper mode and will receive no updates from this controller; set "+
+				"zookeeper.metadata.migration.enable=true again, restart the controllers, and then restart those brokers in KRaft mode, or unregister them if they no "+
+				"longer exist", brokerListPhrase(left)), nil
 		}
 		return []record.Message{message(&record.ZkMigrationStateRecord{ZkMigrationState: image.ZkPostMigration})},
-			"ending the migration from ZooKeeper: zookeeper.metadata.migration.enable is not set any more", nil
+			"finalizing the migration from ZooKeeper because zookeeper.metadata.migration.enable is not set", nil
 	case state == image.ZkPostMigration && enabled:
-		return nil, "the migration from ZooKeeper is over: zookeeper.metadata.migration.enable does nothing; remove it", nil
+		return nil, "the migration from ZooKeeper is complete: zookeeper.metadata.migration.enable has no effect; remove it", nil
 	}
 	return nil, "", nil
 }
 
-// zooKeeperBrokers are the brokers that are registered in ZooKeeper mode.
+// zooKeeperBrokers returns the brokers that are registered in ZooKeeper mode.
 func zooKeeperBrokers(img *image.Image) (out []*image.Broker) {
 	for b := range img.Brokers() {
 		if b.IsMigratingZkBroker {
@@ -72,14 +68,14 @@ func zooKeeperBrokers(img *image.Image) (out []*image.Broker) {
 	return out
 }
 
-func brokersAre(list []*image.Broker) string {
-	const most = 20
+func brokerListPhrase(list []*image.Broker) string {
+	const maxListed = 20
 	var ids []string
-	for _, b := range list[:min(most, len(list))] {
+	for _, b := range list[:min(maxListed, len(list))] {
 		ids = append(ids, fmt.Sprint(b.ID))
 	}
 	switch {
-	case len(list) > most:
+	case len(list) > maxListed:
 		return fmt.Sprintf("%d brokers are", len(list))
 	case len(list) == 1:
 		return "broker " + ids[0] + " is"
@@ -87,10 +83,9 @@ func brokersAre(list []*image.Broker) string {
 	return "brokers " + strings.Join(ids, ", ") + " are"
 }
 
-// checkMode says whether a broker may register in the mode that it is in: in
-// ZooKeeper mode before the copy, in either while both are in the cluster, else in
-// KRaft mode (ClusterControlManager.registerBroker; that the migration must not be
-// over is ours: nobody would send it control requests).
+// checkMode returns an error unless a broker may register in its mode (ClusterControlManager.registerBroker). Before the metadata is copied, only
+// ZooKeeper mode is allowed. During the migration both modes are allowed, and otherwise only KRaft mode. Rejecting ZooKeeper mode after the migration
+// is specific to kvorum: no controller would send control requests to such a broker.
 func checkMode(in Input, req *kmsg.BrokerRegistrationRequest) *errors.Error {
 	state := in.Image.ZkMigrationState()
 	if !req.IsMigratingZkBroker {

@@ -5,10 +5,8 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// NoOp writes the record that keeps the log moving while nothing happens
-// (metadata.max.idle.interval.ms): brokers take their high watermark, and
-// tools the lag of a node, from it. Below metadata.version 3.3-IV1 the record
-// does not exist and nothing is written.
+// NoOp writes the record that advances the metadata log while the cluster is idle (metadata.max.idle.interval.ms). Brokers rely on it to advance
+// their high watermark, and tools to measure a node's lag. Below metadata.version 3.3-IV1 the record does not exist and nothing is written.
 func NoOp(in Input) Decision {
 	if in.Image.MetadataVersion().Before(image.MV33IV1) {
 		return Decision{}

@@ -9,49 +9,44 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// election is how a partition's leader may be chosen
-// (PartitionChangeBuilder.Election).
+// election specifies how a partition's leader is chosen (PartitionChangeBuilder.Election).
 type election int8
 
-// The zero value is the online election: it keeps the leader if it may stay,
-// else takes the first replica that is in the ISR (or, the ISR being empty, in
-// the ELR) and may lead.
+// The zero value is the online election. It keeps the current leader if that is still valid. Otherwise it elects the first electable replica that is
+// in the ISR or, if the ISR is empty, in the ELR.
 const (
-	// electPreferred is the online election, but the first replica goes first.
+	// electPreferred is like the online election, but tries the preferred (first) replica first.
 	electPreferred election = iota + 1
-	// electUnclean is the online election, but a partition without such a replica
-	// gets one of partitionChange.candidates. Records that the new leader lacks are lost.
+	// electUnclean is like the online election, but falls back to one of partitionChange.candidates if no replica qualifies. Records that the new leader
+	// lacks are lost.
 	electUnclean
 )
 
-// leaderUnchanged is the leader of a change record that changes none. Every
-// other value bumps the leader epoch, even that of the present leader.
+// leaderUnchanged is the Leader value of a change record that does not change the leader. Any other value increments the leader epoch, even if it is
+// the current leader.
 const leaderUnchanged kafka.BrokerID = -2
 
-// partitionChange turns a wished state of one partition into the record that
-// leads there: it elects a leader, completes a reassignment, keeps the ELR and
-// bumps the leader epoch where Kafka's brokers need it (Kafka's
-// PartitionChangeBuilder, as of 4.3). Use newPartitionChange, change the wished
-// fields, then call record once.
+// partitionChange computes the record that takes one partition to a target state. It elects a leader, completes a reassignment, maintains the ELR,
+// and increments the leader epoch when Kafka brokers require it (PartitionChangeBuilder in Apache Kafka 4.3). Create it with newPartitionChange, set
+// the target fields, and then call record once.
 type partitionChange struct {
 	old     *image.Partition
 	topicID kafka.TopicID
 	id      kafka.PartitionID
 	rules   partitionRules
 
-	// mayLead says whether a replica may be elected: its broker is active and
-	// its directory online.
+	// mayLead reports whether a replica is electable: its broker is active and its directory is online.
 	mayLead func(kafka.BrokerID) bool
-	// minISR is min.insync.replicas, at most the replication factor.
+	// minISR is min.insync.replicas, capped at the replication factor.
 	minISR   int
 	election election
-	// cleanOnly forbids elections that may lose data, whatever election says.
+	// cleanOnly forbids elections that may lose data, regardless of election.
 	cleanOnly bool
-	// strategy says whether and when the replicas' logs are compared. If they are, the last known leader is not elected.
+	// strategy specifies whether and when the replicas' logs are compared. If they are, the last known leader is not elected automatically.
 	strategy recoveryStrategy
-	// candidates are the replicas from which an unclean election chooses; nil means all that may lead.
+	// candidates are the replicas from which an unclean election chooses. If nil, all electable replicas are candidates.
 	candidates []kafka.BrokerID
-	// protective enables the rules that protect records beyond Apache Kafka's and need no comparison of logs.
+	// protective enables the rules against data loss that go beyond Apache Kafka's and do not require comparing logs.
 	protective bool
 	// mayEmptyISR lets the last member leave the ISR without the ELR feature, because it may have lost records.
 	mayEmptyISR bool
@@ -60,24 +55,22 @@ type partitionChange struct {
 	diskReplaced kafka.BrokerID
 	// lossy is set by an election that may have lost data.
 	lossy bool
-	// uncleanShutdown is a broker that lost data and leaves the ELR as well, or
-	// kafka.NoLeader.
+	// uncleanShutdown is a broker that may have lost data and therefore also leaves the ELR, or kafka.NoLeader.
 	uncleanShutdown kafka.BrokerID
 
-	// The wished state. The slices may be those of old and are not written to.
+	// The target state. The slices may be shared with old and must not be modified.
 	isr, replicas, removing, adding, elr []kafka.BrokerID
 	recovery                             image.RecoveryState
-	// directories overrides the directories of some replicas; nil overrides none.
+	// directories overrides the directories of some replicas. It may be nil.
 	directories map[kafka.BrokerID]kafka.DirectoryID
 }
 
-// partitionRules is what a cluster's features and brokers say about changes of
-// partitions.
+// partitionRules holds the cluster-wide inputs to partition changes, which derive from the features and the registered brokers.
 type partitionRules struct {
 	mv          image.MetadataVersion
-	elr         bool // eligible leader replicas are on (KIP-966)
+	elr         bool // eligible leader replicas are enabled (KIP-966)
 	migratingZk bool // ZooKeeper-mode brokers may be in the cluster
-	// defaultDirectory is the directory of a new replica.
+	// defaultDirectory returns the directory for a new replica on a broker.
 	defaultDirectory func(kafka.BrokerID) kafka.DirectoryID
 }
 
@@ -101,20 +94,19 @@ func newPartitionChange(topicID kafka.TopicID, id kafka.PartitionID, old *image.
 	}
 }
 
-// record returns the change, nil if there is nothing to change. The order of
-// the steps is Kafka's: later ones look at what earlier ones wrote.
+// record returns the change record, or nil if nothing changes. The steps run in the same order as in Kafka, because later steps read what earlier
+// steps wrote.
 func (c *partitionChange) record() *record.PartitionChangeRecord {
 	r := record.NewPartitionChangeRecord()
 	r.TopicID, r.PartitionID = c.topicID, c.id
 	c.completeReassignment()
-	c.keepELR()
+	c.updateELR()
 	c.elect(r)
 	if r.Leader == leaderUnchanged && !containsAll(c.replicas, c.old.Replicas) {
-		r.Leader = c.old.Leader // brokers that lost their replica must see a new epoch
+		r.Leader = c.old.Leader // brokers whose replica was removed must see a new leader epoch
 	}
 	c.writeELR(r)
-	// Without ELR the last member stays in the ISR, so that it can be elected
-	// when it comes back.
+	// Without ELR, the last member stays in the ISR so that it can be elected when it returns.
 	if r.ISR == nil && (len(c.isr) > 0 || c.rules.elr || c.mayEmptyISR) && !slices.Equal(c.isr, c.old.ISR) {
 		r.ISR = nonNil(c.isr)
 	}
@@ -130,8 +122,7 @@ func (c *partitionChange) record() *record.PartitionChangeRecord {
 	return r
 }
 
-// completeReassignment ends a reassignment whose every remaining replica is in
-// the ISR (PartitionReassignmentReplicas.maybeCompleteReassignment).
+// completeReassignment completes a reassignment once every target replica is in the ISR (PartitionReassignmentReplicas.maybeCompleteReassignment).
 func (c *partitionChange) completeReassignment() {
 	if len(c.removing) == 0 && len(c.adding) == 0 {
 		return
@@ -143,9 +134,8 @@ func (c *partitionChange) completeReassignment() {
 	c.isr, c.replicas, c.removing, c.adding = isr, replicas, nil, nil
 }
 
-// keepELR moves replicas that leave an ISR which is below min.insync.replicas
-// into the ELR: they have everything that is committed.
-func (c *partitionChange) keepELR() {
+// updateELR moves replicas that leave the ISR into the ELR if the ISR is below min.insync.replicas. Such replicas hold every committed record.
+func (c *partitionChange) updateELR() {
 	if !c.rules.elr {
 		return
 	}
@@ -155,8 +145,7 @@ func (c *partitionChange) keepELR() {
 	}
 	elr := make([]kafka.BrokerID, 0, len(c.elr)+len(c.old.ISR))
 	for _, id := range slices.Concat(c.elr, c.old.ISR) {
-		// Kafka would keep a replica that a finished reassignment removed: its log
-		// is deleted, so it is not eligible for anything.
+		// Apache Kafka would keep a replica that a completed reassignment removed. That replica's log is deleted, so it must not be eligible.
 		if id != c.uncleanShutdown && slices.Contains(c.replicas, id) &&
 			!slices.Contains(c.isr, id) && !slices.Contains(elr, id) {
 			elr = append(elr, id)
@@ -176,8 +165,8 @@ func (c *partitionChange) elect(r *record.PartitionChangeRecord) {
 		c.isr = []kafka.BrokerID{leader}
 		c.elr = without(c.elr, c.isr)
 		if len(c.isr) >= c.minISR && !planted.Is(planted.EligibleForEver) {
-			// It may commit alone. Kafka clears the ELR when min.insync.replicas
-			// becomes 1 and so never comes here; see clearELR.
+			// The new leader can commit records on its own, so the other replicas are no longer eligible. Apache Kafka never reaches this state, because it
+			// clears the ELR when min.insync.replicas becomes 1; see clearELR.
 			c.elr = nil
 		}
 	}
@@ -189,8 +178,7 @@ func (c *partitionChange) elect(r *record.PartitionChangeRecord) {
 	}
 }
 
-// electLeader returns the leader to be, kafka.NoLeader if no replica may lead,
-// and whether electing it may lose data.
+// electLeader returns the new leader, or kafka.NoLeader if no replica is electable, and whether the election may lose data.
 func (c *partitionChange) electLeader() (leader kafka.BrokerID, unclean bool) {
 	if c.election == electPreferred && len(c.replicas) > 0 && c.validLeader(c.replicas[0]) {
 		return c.replicas[0], false
@@ -202,7 +190,7 @@ func (c *partitionChange) electLeader() (leader kafka.BrokerID, unclean bool) {
 		return c.replicas[i], false
 	}
 	if c.protective && !c.recovers() && len(c.replicas) == 1 && c.mayLead(c.replicas[0]) {
-		return c.replicas[0], true // no other replica can hold more, so there is nothing to wait for
+		return c.replicas[0], true // no other replica can hold more records, so there is nothing to wait for
 	}
 	if c.cleanOnly {
 		return kafka.NoLeader, false
@@ -217,8 +205,8 @@ func (c *partitionChange) electLeader() (leader kafka.BrokerID, unclean bool) {
 	return kafka.NoLeader, false
 }
 
-// uncleanLeader is the first candidate that may lead, or kafka.NoLeader. A replica without an assigned directory comes
-// last: it is new, or its disk was replaced (see directoryAssignment.assign).
+// uncleanLeader returns the first electable candidate, or kafka.NoLeader. A replica without an assigned directory is considered last, because it is
+// new or its disk was replaced (see directoryAssignment.assign).
 func (c *partitionChange) uncleanLeader() kafka.BrokerID {
 	leader := kafka.NoLeader
 	for _, id := range orOld(c.candidates, c.replicas) {
@@ -238,9 +226,8 @@ func (c *partitionChange) validLeader(id kafka.BrokerID) bool {
 	return inSync && c.mayLead(id)
 }
 
-// mayElectLastKnown reports whether the last leader is all that is left: with
-// ELR on, a partition without ISR and ELR goes back to it (KIP-966 "balanced
-// recovery"), unless a reassignment has taken its replica away since.
+// mayElectLastKnown reports whether the last known leader is the only remaining choice. With ELR enabled, a partition whose ISR and ELR are both
+// empty falls back to that leader (KIP-966 "balanced recovery"), unless a reassignment has since removed its replica.
 func (c *partitionChange) mayElectLastKnown() bool {
 	if !c.rules.elr || c.recovers() || len(c.isr) > 0 || len(c.elr) > 0 || len(c.old.LastKnownELR) != 1 {
 		return false
@@ -250,7 +237,7 @@ func (c *partitionChange) mayElectLastKnown() bool {
 }
 
 func (c *partitionChange) writeELR(r *record.PartitionChangeRecord) {
-	if r.ISR != nil || !c.rules.elr { // an unclean election, or ELR was switched off
+	if r.ISR != nil || !c.rules.elr { // an unclean election, or ELR was disabled
 		c.elr = nil
 	}
 	if !slices.Equal(c.elr, c.old.ELR) && c.rules.mv.PartitionVersion() >= 2 {
@@ -258,9 +245,8 @@ func (c *partitionChange) writeELR(r *record.PartitionChangeRecord) {
 	}
 }
 
-// bumpForISRShrink gives brokers before 3.6 the new leader epoch that their
-// replica manager needs when the ISR shrinks (KAFKA-15021). ZooKeeper-mode
-// brokers need it at any level.
+// bumpForISRShrink increments the leader epoch when the ISR shrinks, which the replica manager of brokers before 3.6 requires (KAFKA-15021).
+// ZooKeeper-mode brokers require it at every metadata.version.
 func (c *partitionChange) bumpForISRShrink(r *record.PartitionChangeRecord) {
 	if c.rules.mv >= image.MV36IV0 && !c.rules.migratingZk {
 		return
@@ -270,9 +256,8 @@ func (c *partitionChange) bumpForISRShrink(r *record.PartitionChangeRecord) {
 	}
 }
 
-// writeLastKnownLeader remembers who led when a partition loses its leader, and
-// forgets it while there is one. That also ends a last known ELR from the time before the
-// recovery manager was switched off, which nothing keeps up to date any more.
+// writeLastKnownLeader records the leader when a partition loses it, and clears that entry while the partition has a leader. This also clears a last
+// known ELR that was written before the recovery manager was disabled and is no longer maintained.
 func (c *partitionChange) writeLastKnownLeader(r *record.PartitionChangeRecord) {
 	if !c.rules.elr {
 		return
@@ -294,7 +279,7 @@ func (c *partitionChange) writeLastKnownLeader(r *record.PartitionChangeRecord) 
 func (c *partitionChange) writeAssignment(r *record.PartitionChangeRecord) {
 	moved := len(c.directories) > 0 || !slices.Equal(c.replicas, c.old.Replicas)
 	if moved && c.rules.mv >= image.MV37IV2 && len(c.replicas) > 0 {
-		if dirs := c.wishedDirectories(); !slices.Equal(dirs, currentDirectories(c.old)) {
+		if dirs := c.targetDirectories(); !slices.Equal(dirs, currentDirectories(c.old)) {
 			r.Directories = dirs
 		}
 	}
@@ -309,7 +294,7 @@ func (c *partitionChange) writeAssignment(r *record.PartitionChangeRecord) {
 	}
 }
 
-func (c *partitionChange) wishedDirectories() []kafka.DirectoryID {
+func (c *partitionChange) targetDirectories() []kafka.DirectoryID {
 	dirs := make([]kafka.DirectoryID, len(c.replicas))
 	for i, id := range c.replicas {
 		dirs[i] = c.directoryOf(id)
@@ -317,7 +302,7 @@ func (c *partitionChange) wishedDirectories() []kafka.DirectoryID {
 	return dirs
 }
 
-// directoryOf is the directory of a replica after the change.
+// directoryOf returns the directory of a replica after the change.
 func (c *partitionChange) directoryOf(id kafka.BrokerID) kafka.DirectoryID {
 	switch dir, given := c.directories[id]; {
 	case given:
@@ -328,7 +313,7 @@ func (c *partitionChange) directoryOf(id kafka.BrokerID) kafka.DirectoryID {
 	return c.rules.defaultDirectory(id)
 }
 
-// currentDirectories are a partition's directories, one for each replica.
+// currentDirectories returns a partition's directories, one for each replica.
 func currentDirectories(p *image.Partition) []kafka.DirectoryID {
 	if len(p.Directories) == len(p.Replicas) {
 		return p.Directories
@@ -348,9 +333,8 @@ func unchanged(r *record.PartitionChangeRecord) bool {
 		r.EligibleLeaderReplicas == nil && r.LastKnownELR == nil && r.Directories == nil
 }
 
-// changed is the partition after a change record: what the fold will make of it
-// (PartitionRegistration.merge). A decision that changes a partition twice
-// needs it, and so does a response that tells the new state.
+// changed returns the state of a partition after a change record, as the fold will compute it (PartitionRegistration.merge). It is needed by a
+// decision that changes a partition twice, and by a response that reports the new state.
 func changed(p *image.Partition, r *record.PartitionChangeRecord) *image.Partition {
 	next := *p
 	next.PartitionEpoch++
@@ -373,7 +357,7 @@ func changed(p *image.Partition, r *record.PartitionChangeRecord) *image.Partiti
 	return &next
 }
 
-// orOld reads a list of a change record, in which nil means "unchanged".
+// orOld returns a list from a change record, or old if the list is nil, which means "unchanged".
 func orOld(ids, old []kafka.BrokerID) []kafka.BrokerID {
 	if ids == nil {
 		return old
@@ -389,7 +373,7 @@ func containsAll(set, subset []kafka.BrokerID) bool {
 	return !slices.ContainsFunc(subset, func(id kafka.BrokerID) bool { return !slices.Contains(set, id) })
 }
 
-// nonNil makes an empty list explicit: in a change record nil means "unchanged".
+// nonNil converts nil to an empty list, because nil means "unchanged" in a change record.
 func nonNil(ids []kafka.BrokerID) []kafka.BrokerID {
 	if ids == nil {
 		return []kafka.BrokerID{}

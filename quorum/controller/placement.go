@@ -9,9 +9,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// usableBrokers are the brokers that new replicas may be placed on: registered,
-// not shutting down, and with at least one directory that is not cordoned
-// (BrokerHeartbeatManager.usableBrokers, KIP-1066). Fenced ones count.
+// usableBrokers returns the brokers on which new replicas may be placed (BrokerHeartbeatManager.usableBrokers, KIP-1066). Such a broker is
+// registered, is not in controlled shutdown, and has at least one directory that is not cordoned. Fenced brokers are included.
 func usableBrokers(im *image.Image) []*image.Broker {
 	usable := make([]*image.Broker, 0, im.BrokerCount())
 	for b := range im.Brokers() {
@@ -34,19 +33,16 @@ func allCordoned(b *image.Broker) bool {
 	return true
 }
 
-// placeReplicas assigns replicas for a number of new partitions; the result has
-// one replica list per partition, its first replica the preferred leader.
+// placeReplicas assigns replicas to new partitions. It returns one replica list per partition, with the preferred leader first.
 //
-// It keeps the contract of Apache's StripedReplicaPlacer, by another method:
-//   - a partition never has two replicas on one broker;
-//   - replicas are striped over racks: a rack gets another replica of a partition
-//     only when every other rack with a free broker has as many. Brokers without
-//     a rack form one rack;
-//   - the first replica is unfenced; inside a rack fenced brokers come last;
-//   - within one call every unfenced broker leads as many partitions as any
-//     other, plus or minus one.
+// It uses a different algorithm from Apache Kafka's StripedReplicaPlacer but gives the same guarantees:
+//   - A partition never has two replicas on the same broker.
+//   - Replicas are striped across racks. A rack gets another replica of a partition only when every other rack with an unused broker has as many.
+//     Brokers without a rack form one rack.
+//   - The first replica is unfenced. Within a rack, fenced brokers are used last.
+//   - Within one call, the numbers of partitions that any two unfenced brokers lead differ by at most one.
 //
-// The errors are INVALID_REPLICATION_FACTOR with Apache's texts.
+// Errors are INVALID_REPLICATION_FACTOR, with Apache Kafka's messages.
 func placeReplicas(random *rand.Rand, brokers []*image.Broker, partitions, factor int) ([][]kafka.BrokerID, *errors.Error) {
 	p := newPlacer(random, brokers)
 	switch {
@@ -76,13 +72,11 @@ type placer struct {
 	random   *rand.Rand
 	racks    []*placerRack
 	unfenced int
-	// leaders is what is left of the current round, in which every unfenced
-	// broker leads once.
+	// leaders holds the remainder of the current round. In each round, every unfenced broker is the leader once.
 	leaders []leaderTurn
 }
 
-// placerRack holds a rack's brokers as queues: who was placed goes to the back,
-// who was passed over keeps its turn.
+// placerRack holds a rack's brokers in queues. A broker that receives a replica moves to the back, and a broker that is skipped keeps its position.
 type placerRack struct {
 	unfenced, fenced []kafka.BrokerID
 }
@@ -133,8 +127,7 @@ func (p *placer) shuffle(ids []kafka.BrokerID) {
 	p.random.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 }
 
-// place appends the replicas of the next partition to all. The caller has
-// checked that there are as many brokers as replicas.
+// place appends the replicas of the next partition to all. The caller must have checked that there are at least as many brokers as replicas.
 func (p *placer) place(all []kafka.BrokerID, factor int) []kafka.BrokerID {
 	if len(p.leaders) == 0 {
 		p.nextRound()
@@ -147,7 +140,7 @@ func (p *placer) place(all []kafka.BrokerID, factor int) []kafka.BrokerID {
 		for i := 1; i <= len(p.racks) && len(all)-start < factor; i++ {
 			rack := (leader.rack + i) % len(p.racks)
 			if lap == 0 && rack == leader.rack {
-				continue // the leader is its rack's replica of the first lap
+				continue // in the first lap, the leader is the replica for its rack
 			}
 			if id, ok := p.racks[rack].next(all[start:]); ok {
 				all = append(all, id)
@@ -157,8 +150,7 @@ func (p *placer) place(all []kafka.BrokerID, factor int) []kafka.BrokerID {
 	return all
 }
 
-// next takes the rack's next broker that is not used yet, an unfenced one if
-// there is any.
+// next returns the rack's next unused broker, preferring an unfenced one.
 func (r *placerRack) next(used []kafka.BrokerID) (kafka.BrokerID, bool) {
 	if id, ok := takeNext(r.unfenced, used); ok {
 		return id, true
@@ -166,7 +158,7 @@ func (r *placerRack) next(used []kafka.BrokerID) (kafka.BrokerID, bool) {
 	return takeNext(r.fenced, used)
 }
 
-// takeNext moves the first unused id of queue to its back and returns it.
+// takeNext moves the first unused ID in queue to the back and returns it.
 func takeNext(queue, used []kafka.BrokerID) (kafka.BrokerID, bool) {
 	for i, id := range queue {
 		if !slices.Contains(used, id) {
@@ -178,8 +170,7 @@ func takeNext(queue, used []kafka.BrokerID) (kafka.BrokerID, bool) {
 	return kafka.NoLeader, false
 }
 
-// nextRound lines up every unfenced broker once, striped over the racks, in a
-// new random order.
+// nextRound queues every unfenced broker once as a leader, in a new random order that is striped across racks.
 func (p *placer) nextRound() {
 	p.random.Shuffle(len(p.racks), func(i, j int) { p.racks[i], p.racks[j] = p.racks[j], p.racks[i] })
 	orders := make([][]kafka.BrokerID, len(p.racks))
@@ -197,10 +188,9 @@ func (p *placer) nextRound() {
 	}
 }
 
-// defaultDirectory is the directory of a new replica on a broker: its only one,
-// UNASSIGNED where the broker itself has to choose, MIGRATING where it reported
-// none (ClusterControlManager.defaultDir). An unregistered broker reads
-// UNASSIGNED; that it is not registered is for others to find.
+// defaultDirectory returns the directory for a new replica on a broker (ClusterControlManager.defaultDir). That is the broker's only directory,
+// UNASSIGNED if it has several and must choose one itself, or MIGRATING if it reported none. The result for an unregistered broker is UNASSIGNED;
+// callers check registration separately.
 func defaultDirectory(im *image.Image, id kafka.BrokerID) kafka.DirectoryID {
 	b := im.Broker(id)
 	switch {
@@ -212,12 +202,11 @@ func defaultDirectory(im *image.Image, id kafka.BrokerID) kafka.DirectoryID {
 	return b.Directories[0]
 }
 
-// ProposeReplicas places the partitions of a topic on some brokers as if it were created
-// now: for tools that plan a reassignment.
+// ProposeReplicas places the partitions of a topic on the given brokers as if the topic were being created. It is for tools that plan a reassignment.
 func ProposeReplicas(random *rand.Rand, brokers []*image.Broker, partitions, factor int) ([][]kafka.BrokerID, error) {
-	placed, refused := placeReplicas(random, brokers, partitions, factor)
-	if refused != nil {
-		return nil, refused
+	placed, rejected := placeReplicas(random, brokers, partitions, factor)
+	if rejected != nil {
+		return nil, rejected
 	}
 	return placed, nil
 }

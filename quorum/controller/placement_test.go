@@ -14,7 +14,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// drawBrokers draws 1 to 24 brokers on up to 5 racks, some fenced.
+// drawBrokers generates 1 to 24 brokers on up to 5 racks, some of them fenced.
 func drawBrokers(t *rapid.T) []*image.Broker {
 	racks := []*string{nil, ptr("a"), ptr("b"), ptr("c"), ptr("d")}
 	racks = racks[:rapid.IntRange(1, len(racks)).Draw(t, "racks")]
@@ -30,7 +30,7 @@ func drawBrokers(t *rapid.T) []*image.Broker {
 	return out
 }
 
-func TestPlacementKeepsItsContract(t *testing.T) {
+func TestPlacementGuarantees(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		brokers := drawBrokers(t)
 		partitions := rapid.IntRange(1, 60).Draw(t, "partitions")
@@ -40,7 +40,7 @@ func TestPlacementKeepsItsContract(t *testing.T) {
 		unfenced := slices.ContainsFunc(brokers, func(b *image.Broker) bool { return !b.Fenced })
 		if !unfenced {
 			if err == nil || err.Code != errors.InvalidReplicationFactor {
-				t.Fatalf("all fenced: %v", err)
+				t.Fatalf("all brokers fenced: got %v, want INVALID_REPLICATION_FACTOR", err)
 			}
 			return
 		}
@@ -56,7 +56,7 @@ func TestPlacementKeepsItsContract(t *testing.T) {
 	})
 }
 
-// checkPlaced checks one partition's replicas against the contract.
+// checkPlaced checks one partition's replicas against the guarantees of placeReplicas.
 func checkPlaced(t *rapid.T, partition int, brokers []*image.Broker, replicas []kafka.BrokerID, factor int) {
 	if len(replicas) != factor {
 		t.Fatalf("partition %d has replicas %v, want %d", partition, replicas, factor)
@@ -64,7 +64,7 @@ func checkPlaced(t *rapid.T, partition int, brokers []*image.Broker, replicas []
 	sorted := slices.Clone(replicas)
 	slices.Sort(sorted)
 	if len(slices.Compact(sorted)) != factor {
-		t.Fatalf("partition %d has a broker twice: %v", partition, replicas)
+		t.Fatalf("partition %d has a duplicate broker: %v", partition, replicas)
 	}
 	if brokers[replicas[0]-1].Fenced {
 		t.Fatalf("partition %d is led by fenced broker %d", partition, replicas[0])
@@ -84,11 +84,11 @@ func checkPlaced(t *rapid.T, partition int, brokers []*image.Broker, replicas []
 	}
 	for rack := range size {
 		if fencedTaken[rack] && unfencedLeft[rack] {
-			t.Fatalf("partition %d: rack %s gave a fenced broker before an unfenced one: %v", partition, rack, replicas)
+			t.Fatalf("partition %d: a fenced broker in rack %s was used before an unfenced one: %v", partition, rack, replicas)
 		}
 		for other := range size {
 			if used[other] < size[other] && used[rack] > used[other]+1 {
-				t.Fatalf("partition %d: rack %s has %d replicas and rack %s, which has a free broker, %d", partition, rack, used[rack], other, used[other])
+				t.Fatalf("partition %d: rack %s has %d replicas, but rack %s has an unused broker and only %d", partition, rack, used[rack], other, used[other])
 			}
 		}
 	}
@@ -101,8 +101,7 @@ func rackName(b *image.Broker) string {
 	return *b.Rack
 }
 
-// checkLeads: within one call all unfenced brokers lead equally often, plus or
-// minus one.
+// checkLeads checks that, within one call, the leader counts of the unfenced brokers differ by at most one.
 func checkLeads(t *rapid.T, brokers []*image.Broker, leads map[kafka.BrokerID]int) {
 	var counts []int
 	for _, b := range brokers {
@@ -111,11 +110,11 @@ func checkLeads(t *rapid.T, brokers []*image.Broker, leads map[kafka.BrokerID]in
 		}
 	}
 	if slices.Max(counts)-slices.Min(counts) > 1 {
-		t.Fatalf("brokers lead unevenly: %v", leads)
+		t.Fatalf("leader counts are uneven: %v", leads)
 	}
 }
 
-// On racks of equal size every broker gets nearly as many replicas as any other.
+// If the racks are of equal size, every broker gets nearly the same number of replicas.
 func TestPlacementSpreadsReplicas(t *testing.T) {
 	for _, racks := range []int{1, 2, 3, 6} {
 		var brokers []*image.Broker
@@ -163,7 +162,7 @@ func TestPlacementErrors(t *testing.T) {
 	} {
 		_, err := placeReplicas(rand.New(rand.NewPCG(0, 0)), tc.brokers, 1, tc.factor)
 		if err == nil || err.Code != errors.InvalidReplicationFactor || err.Message != tc.want {
-			t.Errorf("factor %d on %d brokers: %v, want %q", tc.factor, len(tc.brokers), err, tc.want)
+			t.Errorf("replication factor %d on %d brokers: got %v, want %q", tc.factor, len(tc.brokers), err, tc.want)
 		}
 	}
 }
@@ -172,14 +171,14 @@ func TestUsableBrokers(t *testing.T) {
 	cordoned := func(dir kafka.DirectoryID) func(*record.RegisterBrokerRecord) {
 		return func(r *record.RegisterBrokerRecord) { r.CordonedLogDirs = []kafka.UUID{dir} }
 	}
-	c := newCluster(t, image.MV43IV0, aBroker(1), aBroker(2, fenced), aBroker(3, shutting),
+	c := newCluster(t, image.MV43IV0, aBroker(1), aBroker(2, fenced), aBroker(3, shuttingDown),
 		aBroker(4, cordoned(dirOf(4))), aBroker(5, cordoned(kafka.DirectoryID{9: 9})))
 	var ids []kafka.BrokerID
 	for _, b := range usableBrokers(c.im) {
 		ids = append(ids, b.ID)
 	}
 	if !slices.Equal(ids, []kafka.BrokerID{1, 2, 5}) {
-		t.Errorf("usable are %v, want 1 (plain), 2 (fenced), 5 (another directory cordoned)", ids)
+		t.Errorf("got usable brokers %v, want 1 (active), 2 (fenced), 5 (another directory cordoned)", ids)
 	}
 }
 

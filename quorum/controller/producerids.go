@@ -10,13 +10,11 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// producerIDBlock is the number of producer ids that a broker gets at once
-// (ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE).
+// producerIDBlock is the number of producer IDs in one allocation to a broker (ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE).
 const producerIDBlock = 1000
 
-// AllocateProducerIDs gives a broker the next block of producer ids
-// (AllocateProducerIds v0). A block is never given twice: ids of a block whose
-// response was lost stay unused.
+// AllocateProducerIDs allocates the next block of producer IDs to a broker (AllocateProducerIds v0). A block is never allocated twice. If the
+// response is lost, the IDs in that block remain unused.
 func AllocateProducerIDs(in Input, req *kmsg.AllocateProducerIDsRequest) (Decision, *kmsg.AllocateProducerIDsResponse) {
 	resp := kmsg.NewPtrAllocateProducerIDsResponse()
 	resp.Version = req.Version
@@ -27,7 +25,7 @@ func AllocateProducerIDs(in Input, req *kmsg.AllocateProducerIDsRequest) (Decisi
 	}
 	first := in.Image.ProducerIDs().Next
 	if first > math.MaxInt64-producerIDBlock {
-		resp.ErrorCode = int16(errors.UnknownServerError) // all 2^63 ids are used up
+		resp.ErrorCode = int16(errors.UnknownServerError) // all 2^63 IDs are exhausted
 		return Decision{}, resp
 	}
 	resp.ProducerIDStart, resp.ProducerIDLen = int64(first), producerIDBlock

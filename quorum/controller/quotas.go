@@ -23,7 +23,7 @@ const (
 	quotaLong
 )
 
-// The quota keys of users and clients, and of addresses (QuotaConfig).
+// The quota keys for users and client IDs, and for IP addresses (QuotaConfig).
 var (
 	userQuotas = map[string]quotaKind{
 		"producer_byte_rate":       quotaLong,
@@ -34,13 +34,12 @@ var (
 	ipQuotas = map[string]quotaKind{"connection_creation_rate": quotaInt}
 )
 
-// AlterClientQuotas decides AlterClientQuotas (key 49, versions 0 and 1): an
-// entity is altered whole or not at all (ClientQuotaControlManager, KIP-546).
-// Where one entity or key is given twice, Apache answers with an error and
-// applies a part all the same; here nothing of that entity is applied.
+// AlterClientQuotas handles an AlterClientQuotas request (key 49, versions 0 and 1). Each entity is altered completely or not at all
+// (ClientQuotaControlManager, KIP-546). If an entity or a key is repeated, Apache Kafka returns an error but still applies some of the changes. Here
+// none of that entity's changes are applied.
 func AlterClientQuotas(in Input, req *kmsg.AlterClientQuotasRequest) (Decision, *kmsg.AlterClientQuotasResponse) {
 	res := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
-	denied := in.Caller.mayCluster(opAlterConfigs)
+	denied := in.Caller.authorizeCluster(opAlterConfigs)
 	entities := make([][]entityPart, len(req.Entries))
 	count := make(map[string]int, len(req.Entries))
 	for i, e := range req.Entries {
@@ -55,7 +54,7 @@ func AlterClientQuotas(in Input, req *kmsg.AlterClientQuotasRequest) (Decision, 
 		switch {
 		case denied != nil:
 		case count[text] == 0:
-			continue // a duplicate that was answered
+			continue // a duplicate that already has a result
 		case count[text] > 1 || duplicateQuotaKey(e.Ops):
 			err = errors.New(errors.InvalidRequest, "Ignoring duplicate entity %s", text)
 			count[text] = 0
@@ -78,13 +77,13 @@ func AlterClientQuotas(in Input, req *kmsg.AlterClientQuotasRequest) (Decision, 
 	return Decision{Records: records, Atomic: true}, res
 }
 
-// entityPart is one part of an entity; a nil name is the type's default.
+// entityPart is one component of a quota entity. A nil name is the default entity of that type.
 type entityPart struct {
 	kind string
 	name *string
 }
 
-// quotaEntityParts orders the parts of an entity; the last of equal types wins.
+// quotaEntityParts returns the sorted components of an entity. If a type is repeated, the last one wins.
 func quotaEntityParts(from []kmsg.AlterClientQuotasRequestEntryEntity) []entityPart {
 	parts := make([]entityPart, 0, min(len(from), 3))
 	for _, f := range from {
@@ -101,12 +100,12 @@ func quotaEntityParts(from []kmsg.AlterClientQuotasRequestEntryEntity) []entityP
 	return parts
 }
 
-// entityOrder is the place that Apache gives a part in records.
+// entityOrder returns the position of a component type in the records that Apache Kafka writes.
 func entityOrder(kind string) int {
 	return slices.Index([]string{record.QuotaIP, record.QuotaClientID, record.QuotaUser}, kind)
 }
 
-// entityText names an entity in errors as Java prints it.
+// entityText formats an entity for error messages in the same way as Apache Kafka.
 func entityText(parts []entityPart) string {
 	texts := make([]string, len(parts))
 	for i, p := range parts {
@@ -129,7 +128,7 @@ func duplicateQuotaKey(ops []kmsg.AlterClientQuotasRequestEntryOp) bool {
 	return false
 }
 
-// alterQuota decides what happens to one entity.
+// alterQuota returns the records for the changes to one entity.
 func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuotasRequestEntryOp) ([]record.Message, *errors.Error) {
 	entity, keys, err := checkQuotaEntity(parts)
 	if err != nil {
@@ -157,7 +156,7 @@ func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuota
 			}
 			r.Value = op.Value
 		}
-		for _, p := range parts { // no two records share an entity
+		for _, p := range parts { // each record gets its own copy of the entity
 			r.Entity = append(r.Entity, record.QuotaEntity{EntityType: p.kind, EntityName: p.name})
 		}
 		records = append(records, message(r))
@@ -165,7 +164,7 @@ func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuota
 	return records, nil
 }
 
-// checkQuotaEntity checks the parts of an entity and says which keys it may have.
+// checkQuotaEntity validates the components of an entity and returns the quota keys that are valid for it.
 func checkQuotaEntity(parts []entityPart) (e image.QuotaEntity, keys map[string]quotaKind, err *errors.Error) {
 	if len(parts) == 0 {
 		return e, nil, errors.New(errors.InvalidRequest, "Invalid empty client quota entity")
@@ -192,7 +191,7 @@ func checkQuotaEntity(parts []entityPart) (e image.QuotaEntity, keys map[string]
 	switch {
 	case !e.IP.Set:
 		return e, userQuotas, nil
-	case e.User.Set || e.ClientID.Set: // the missing space is Apache's
+	case e.User.Set || e.ClientID.Set: // the missing space is copied from Apache Kafka
 		return e, nil, errors.New(errors.InvalidRequest,
 			"Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
 	case !e.IP.Default && !isAddress(e.IP.Name):
@@ -201,13 +200,13 @@ func checkQuotaEntity(parts []entityPart) (e image.QuotaEntity, keys map[string]
 	return e, ipQuotas, nil
 }
 
-// checkQuota checks one value (validateQuotaKeyValue).
+// checkQuota validates one quota value (validateQuotaKeyValue).
 func checkQuota(keys map[string]quotaKind, key string, value float64) *errors.Error {
 	kind, ok := keys[key]
 	switch {
 	case !ok:
 		return errors.New(errors.InvalidRequest, "Invalid configuration key %s", key)
-	case math.IsNaN(value): // Apache lets it pass; nothing could be compared with it
+	case math.IsNaN(value): // Apache Kafka accepts NaN, but no rate can be compared with it
 		return errors.New(errors.InvalidRequest, "Quota %s must be greater than 0", key)
 	case value <= 0:
 		return errors.New(errors.InvalidRequest, "Quota %s must be greater than 0", key)

@@ -6,10 +6,9 @@ import (
 	"kvorum/metadatalog/describe"
 )
 
-// DescribeClientQuotas answers DescribeClientQuotas (key 48, versions 0 and 1)
-// from the image.
+// DescribeClientQuotas serves a DescribeClientQuotas request (key 48, versions 0 and 1) from the metadata image.
 func DescribeClientQuotas(in Input, req *kmsg.DescribeClientQuotasRequest) *kmsg.DescribeClientQuotasResponse {
-	if err := in.Caller.mayCluster(opDescribeConfigs); err != nil {
+	if err := in.Caller.authorizeCluster(opDescribeConfigs); err != nil {
 		res := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
 		res.ErrorCode, res.ErrorMessage = report(err)
 		return res

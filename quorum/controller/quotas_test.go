@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// quotaChange is an entry that sets a key, or removes it with NaN.
+// quotaChange returns an entry that sets a quota key, or removes it if value is removeQuota.
 func quotaChange(key string, value float64, entity ...string) kmsg.AlterClientQuotasRequestEntry {
 	e := quotaEntry(entity...)
 	op := kmsg.AlterClientQuotasRequestEntryOp{Key: key, Value: value}
@@ -38,7 +38,7 @@ func TestAlterClientQuotas(t *testing.T) {
 		text    string
 		records int
 	}{
-		{quotaChange("producer_byte_rate", 10, "user", "a"), "", 0}, // as it is
+		{quotaChange("producer_byte_rate", 10, "user", "a"), "", 0}, // unchanged
 		{quotaChange("producer_byte_rate", 11, "user", "a"), "", 1},
 		{quotaChange("producer_byte_rate", removeQuota, "user", "a"), "", 1},
 		{quotaChange("consumer_byte_rate", removeQuota, "user", "a"), "", 0},
@@ -72,7 +72,7 @@ func TestAlterClientQuotas(t *testing.T) {
 		what := fmt.Sprintf("%v %v", tc.entry.Entity, tc.entry.Ops)
 		wantError(t, what, res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, code, tc.text)
 		if len(d.Records) != tc.records {
-			t.Errorf("%s: %d records, want %d", what, len(d.Records), tc.records)
+			t.Errorf("%s: got %d records, want %d", what, len(d.Records), tc.records)
 		}
 		c.fold(d.Records...)
 	}
@@ -82,8 +82,8 @@ func TestAlterClientQuotas(t *testing.T) {
 	wantError(t, "empty", res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, errors.InvalidRequest, "Empty user not supported")
 }
 
-// What is there twice is refused and changes nothing; the rest is done.
-func TestAlterClientQuotasTwice(t *testing.T) {
+// An entry with a duplicate entity or key is rejected and changes nothing. The other entries are applied.
+func TestAlterClientQuotasRejectsDuplicates(t *testing.T) {
 	c := newCluster(t, 30)
 	twoKeys := quotaChange("producer_byte_rate", 1, "user", "b")
 	twoKeys.Ops = append(twoKeys.Ops, twoKeys.Ops[0])
@@ -91,7 +91,7 @@ func TestAlterClientQuotasTwice(t *testing.T) {
 		quotaChange("producer_byte_rate", 1, "user", "a", "client-id", ""), quotaChange("consumer_byte_rate", 1, "client-id", "", "user", "a"),
 		twoKeys, quotaChange("producer_byte_rate", 1, "user", "c"))
 	if len(res.Entries) != 3 || len(d.Records) != 1 {
-		t.Fatalf("%d answers, %d records", len(res.Entries), len(d.Records))
+		t.Fatalf("got %d results and %d records, want 3 and 1", len(res.Entries), len(d.Records))
 	}
 	wantError(t, "a", res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, errors.InvalidRequest,
 		"Ignoring duplicate entity ClientQuotaEntity(entries={client-id=null, user=a})")
@@ -101,12 +101,12 @@ func TestAlterClientQuotasTwice(t *testing.T) {
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.ValidateOnly, req.Entries = true, []kmsg.AlterClientQuotasRequestEntry{quotaChange("producer_byte_rate", 1, "user", "c")}
 	if d, _ := AlterClientQuotas(c.in, req); len(d.Records) != 0 {
-		t.Error("validating writes")
+		t.Error("a validate-only request wrote records")
 	}
 	c.in.Caller.Allowed = onlyAllow()
 	d, res = c.alterQuotas(quotaChange("producer_byte_rate", 1, "user", "c"))
 	if len(d.Records) != 0 || errors.Code(res.Entries[0].ErrorCode) != errors.ClusterAuthorizationFailed {
-		t.Errorf("not allowed: %+v", res.Entries)
+		t.Errorf("unauthorized caller: unexpected results %+v", res.Entries)
 	}
 }
 
@@ -186,7 +186,7 @@ func describedText(res *kmsg.DescribeClientQuotasResponse) string {
 	return strings.Join(out, " ")
 }
 
-// sameWords compares texts without regard to the order of their words.
+// sameWords reports whether two strings contain the same words, in any order.
 func sameWords(a, b string) bool {
 	count := make(map[string]int)
 	for _, w := range strings.Fields(a) {

@@ -10,46 +10,45 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// AlterPartitionReassignments begins, replaces or (without a target) cancels
-// the reassignment of partitions (AlterPartitionReassignments v0-v1, KIP-455;
-// KIP-860 brought v1). A reassignment first adds the new replicas, and when the
-// ISR has all of them it is completed by whatever change comes then
-// (partitionChange.completeReassignment). Errors are told by partition; what
-// has none is written atomically.
+// AlterPartitionReassignments starts, replaces or, if there is no target, cancels partition reassignments (AlterPartitionReassignments v0-v1;
+// KIP-455, and KIP-860 for v1). A reassignment first adds the new replicas. The partition change that finds all target replicas in the ISR then
+// completes it (partitionChange.completeReassignment). Errors are reported per partition. The changes for the other partitions are written
+// atomically.
 func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRequest) (Decision, *kmsg.AlterPartitionAssignmentsResponse) {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.Version
 	mayResize := req.Version < 1 || req.AllowReplicationFactorChange
 	resp.AllowReplicationFactorChange = mayResize
-	if err := in.Caller.mayCluster(opAlter); err != nil {
+	if err := in.Caller.authorizeCluster(opAlter); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = report(err)
 		return Decision{}, resp
 	}
 	pass := newPartitionPass(in)
 	for i := range req.Topics {
-		asked := &req.Topics[i]
-		answer := kmsg.NewAlterPartitionAssignmentsResponseTopic()
-		answer.Topic = asked.Topic
-		topic := in.Image.TopicByName(asked.Topic)
-		for j := range asked.Partitions {
+		requested := &req.Topics[i]
+		result := kmsg.NewAlterPartitionAssignmentsResponseTopic()
+		result.Topic = requested.Topic
+		topic := in.Image.TopicByName(requested.Topic)
+		for j := range requested.Partitions {
 			done := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
-			done.Partition = asked.Partitions[j].Partition
-			done.ErrorCode, done.ErrorMessage = report(pass.reassign(topic, asked.Topic, &asked.Partitions[j], mayResize))
-			answer.Partitions = append(answer.Partitions, done)
+			done.Partition = requested.Partitions[j].Partition
+			done.ErrorCode, done.ErrorMessage = report(pass.reassign(topic, requested.Topic, &requested.Partitions[j], mayResize))
+			result.Partitions = append(result.Partitions, done)
 		}
-		resp.Topics = append(resp.Topics, answer)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return Decision{Records: pass.records, Recover: pass.recover, Atomic: true}, resp
 }
 
-func (p *partitionPass) reassign(topic *image.Topic, name string, asked *kmsg.AlterPartitionAssignmentsRequestTopicPartition, mayResize bool) *errors.Error {
+func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kmsg.AlterPartitionAssignmentsRequestTopicPartition,
+	mayResize bool) *errors.Error {
 	if topic == nil {
 		return errors.New(errors.UnknownTopicOrPartition, "Unable to find a topic named %s.", name)
 	}
-	ref := partitionRef{topic, kafka.PartitionID(asked.Partition)}
+	ref := partitionRef{topic, kafka.PartitionID(requested.Partition)}
 	part := topic.Partition(ref.id)
 	if part == nil {
-		return errors.New(errors.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, asked.Partition)
+		return errors.New(errors.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, requested.Partition)
 	}
 	if len(p.records) >= maxUserRecords {
 		return errors.New(errors.PolicyViolation, "Unable to perform excessively large batch operation.")
@@ -57,10 +56,10 @@ func (p *partitionPass) reassign(topic *image.Topic, name string, asked *kmsg.Al
 	part = p.current(ref, part)
 	c := p.change(ref, part)
 	var err *errors.Error
-	if asked.Replicas == nil {
+	if requested.Replicas == nil {
 		err = p.cancelReassignment(ref, c)
 	} else {
-		err = p.beginReassignment(c, asked.Replicas, mayResize)
+		err = p.beginReassignment(c, requested.Replicas, mayResize)
 	}
 	if err == nil {
 		p.apply(ref, c)
@@ -68,8 +67,7 @@ func (p *partitionPass) reassign(topic *image.Topic, name string, asked *kmsg.Al
 	return err
 }
 
-// beginReassignment wishes for the target replicas and keeps those that it
-// drops until the new ones are in sync (changePartitionReassignment).
+// beginReassignment sets the target replicas. Replicas that are being removed are kept until the new ones are in sync (changePartitionReassignment).
 func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayResize bool) *errors.Error {
 	target, err := manualReplicas(p.img, ids, -1)
 	if err != nil {
@@ -82,8 +80,8 @@ func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayRe
 	slices.Sort(dropped)
 	slices.Sort(added)
 	c.replicas = slices.Concat(target, dropped)
-	// A list that is empty leaves what an earlier reassignment had there: so a
-	// cancelled one still knows which replicas are not original.
+	// An empty list does not overwrite the list from an earlier reassignment, so that a cancellation can still identify the replicas that are not
+	// original.
 	if len(dropped) > 0 {
 		c.removing = dropped
 	}
@@ -93,13 +91,11 @@ func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayRe
 	return nil
 }
 
-// cancelReassignment wishes for the replicas from before the reassignment
-// (PartitionReassignmentRevert). If all in-sync replicas were new ones, the
-// first old one becomes the ISR, which loses data: only a topic that allows
-// unclean elections may do that.
+// cancelReassignment restores the replicas from before the reassignment (PartitionReassignmentRevert). If the ISR contains only new replicas, the
+// first original replica becomes the ISR. That loses data, so it is permitted only for a topic that allows unclean elections.
 func (p *partitionPass) cancelReassignment(ref partitionRef, c *partitionChange) *errors.Error {
 	if !c.old.Reassigning() {
-		return bare(errors.NoReassignmentInProgress)
+		return codeOnlyError(errors.NoReassignmentInProgress)
 	}
 	c.replicas, c.isr = without(c.old.Replicas, c.old.Adding), without(c.old.ISR, c.old.Adding)
 	c.removing, c.adding = nil, nil
@@ -120,12 +116,11 @@ func (p *partitionPass) cancelReassignment(ref partitionRef, c *partitionChange)
 	return nil
 }
 
-// ListPartitionReassignments tells which partitions are being reassigned: of
-// the topics that are asked for, or of all (ListPartitionReassignments v0).
+// ListPartitionReassignments lists the ongoing reassignments of the requested topics, or of all topics (ListPartitionReassignments v0).
 func ListPartitionReassignments(in Input, req *kmsg.ListPartitionReassignmentsRequest) *kmsg.ListPartitionReassignmentsResponse {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	resp.Version = req.Version
-	if err := in.Caller.mayCluster(opDescribe); err != nil {
+	if err := in.Caller.authorizeCluster(opDescribe); err != nil {
 		resp.ErrorCode, resp.ErrorMessage = report(err)
 		return resp
 	}
@@ -134,9 +129,9 @@ func ListPartitionReassignments(in Input, req *kmsg.ListPartitionReassignmentsRe
 			resp.Topics = appendOngoing(resp.Topics, topic, reassigning(topic))
 		}
 	}
-	for _, asked := range req.Topics {
-		if topic := in.Image.TopicByName(asked.Topic); topic != nil {
-			resp.Topics = appendOngoing(resp.Topics, topic, asked.Partitions)
+	for _, requested := range req.Topics {
+		if topic := in.Image.TopicByName(requested.Topic); topic != nil {
+			resp.Topics = appendOngoing(resp.Topics, topic, requested.Partitions)
 		}
 	}
 	return resp
@@ -153,26 +148,25 @@ func reassigning(topic *image.Topic) []int32 {
 	return ids
 }
 
-// appendOngoing adds what is being reassigned of some partitions of a topic; a
-// topic with nothing to tell is left out.
+// appendOngoing appends the ongoing reassignments among the given partitions of a topic. A topic that has none is omitted.
 func appendOngoing(to []kmsg.ListPartitionReassignmentsResponseTopic, topic *image.Topic, ids []int32) []kmsg.ListPartitionReassignmentsResponseTopic {
-	answer := kmsg.NewListPartitionReassignmentsResponseTopic()
-	answer.Topic = topic.Name
+	result := kmsg.NewListPartitionReassignmentsResponseTopic()
+	result.Topic = topic.Name
 	for _, n := range ids {
 		id := kafka.PartitionID(n)
 		if part := topic.Partition(id); part != nil && part.Reassigning() {
-			answer.Partitions = append(answer.Partitions, ongoingReassignment(id, part))
+			result.Partitions = append(result.Partitions, ongoingReassignment(id, part))
 		}
 	}
-	if len(answer.Partitions) == 0 {
+	if len(result.Partitions) == 0 {
 		return to
 	}
-	return append(to, answer)
+	return append(to, result)
 }
 
 func ongoingReassignment(id kafka.PartitionID, part *image.Partition) kmsg.ListPartitionReassignmentsResponseTopicPartition {
-	answer := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-	answer.Partition = int32(id)
-	answer.Replicas, answer.AddingReplicas, answer.RemovingReplicas = kafka.Int32s(part.Replicas), kafka.Int32s(part.Adding), kafka.Int32s(part.Removing)
-	return answer
+	result := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
+	result.Partition = int32(id)
+	result.Replicas, result.AddingReplicas, result.RemovingReplicas = kafka.Int32s(part.Replicas), kafka.Int32s(part.Adding), kafka.Int32s(part.Removing)
+	return result
 }

@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// reassign asks for replicas of partition 0; none cancels.
+// reassign requests a reassignment of partition 0 to target. An empty target cancels the reassignment.
 func (w *world) reassign(topic string, target ...int32) errors.Code {
 	w.t.Helper()
 	d, code := w.decideReassignment(1, true, topic, 0, target)
@@ -33,7 +33,7 @@ func (w *world) decideReassignment(version int16, mayResize bool, topic string, 
 	return d, errors.Code(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
-func TestReassignmentIsRefused(t *testing.T) {
+func TestReassignmentValidation(t *testing.T) {
 	for _, test := range []struct {
 		name      string
 		topic     string
@@ -46,13 +46,13 @@ func TestReassignmentIsRefused(t *testing.T) {
 		{"unknown topic", "b", 0, []int32{1}, 1, true, errors.UnknownTopicOrPartition},
 		{"unknown partition", "a", 3, []int32{1}, 1, true, errors.UnknownTopicOrPartition},
 		{"unknown broker", "a", 0, []int32{1, 9}, 1, true, errors.InvalidReplicaAssignment},
-		{"broker twice", "a", 0, []int32{1, 1}, 1, true, errors.InvalidReplicaAssignment},
-		{"no broker", "a", 0, []int32{}, 1, true, errors.InvalidReplicaAssignment},
+		{"duplicate broker", "a", 0, []int32{1, 1}, 1, true, errors.InvalidReplicaAssignment},
+		{"empty replica list", "a", 0, []int32{}, 1, true, errors.InvalidReplicaAssignment},
 		{"nothing to cancel", "a", 0, nil, 1, true, errors.NoReassignmentInProgress},
-		{"another size is not allowed", "a", 0, []int32{1}, 1, false, errors.InvalidReplicationFactor},
-		{"another size is allowed", "a", 0, []int32{1}, 1, true, errors.None},
-		{"another size, before v1", "a", 0, []int32{1}, 0, false, errors.None},
-		{"the same size", "a", 0, []int32{3, 1}, 1, false, errors.None},
+		{"replication factor change not allowed", "a", 0, []int32{1}, 1, false, errors.InvalidReplicationFactor},
+		{"replication factor change allowed", "a", 0, []int32{1}, 1, true, errors.None},
+		{"replication factor change before v1", "a", 0, []int32{1}, 0, false, errors.None},
+		{"same replication factor", "a", 0, []int32{3, 1}, 1, false, errors.None},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t, image.MV39IV0, nil)
@@ -60,7 +60,7 @@ func TestReassignmentIsRefused(t *testing.T) {
 			w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
 			d, code := w.decideReassignment(test.version, test.mayResize, test.topic, test.id, test.target)
 			if code != test.want || (len(d.Records) > 0) != (test.want == errors.None) {
-				t.Errorf("%s instead of %s, wrote %s", code, test.want, picture(w.in.Image, d.Records))
+				t.Errorf("got %s, want %s; wrote %s", code, test.want, formatRecords(w.in.Image, d.Records))
 			}
 		})
 	}
@@ -75,12 +75,12 @@ func TestReassignmentStages(t *testing.T) {
 		leader                              kafka.BrokerID
 	}{
 		{"nothing changes", []int32{1, 2}, ids(1, 2), nil, nil, ids(1, 2), 1},
-		{"another order", []int32{2, 1}, ids(2, 1), nil, nil, ids(1, 2), 1},
-		{"a new replica", []int32{1, 2, 3}, ids(1, 2, 3), ids(3), nil, ids(1, 2), 1},
-		{"one moves", []int32{3, 1}, ids(3, 1, 2), ids(3), ids(2), ids(1, 2), 1},
-		{"all move", []int32{4, 3}, ids(4, 3, 1, 2), ids(3, 4), ids(1, 2), ids(1, 2), 1},
-		{"a follower goes", []int32{1}, ids(1), nil, nil, ids(1), 1},
-		{"the leader goes", []int32{2}, ids(2), nil, nil, ids(2), 2},
+		{"replicas reordered", []int32{2, 1}, ids(2, 1), nil, nil, ids(1, 2), 1},
+		{"replica added", []int32{1, 2, 3}, ids(1, 2, 3), ids(3), nil, ids(1, 2), 1},
+		{"one replica replaced", []int32{3, 1}, ids(3, 1, 2), ids(3), ids(2), ids(1, 2), 1},
+		{"all replicas replaced", []int32{4, 3}, ids(4, 3, 1, 2), ids(3, 4), ids(1, 2), ids(1, 2), 1},
+		{"follower removed", []int32{1}, ids(1), nil, nil, ids(1), 1},
+		{"leader removed", []int32{2}, ids(2), nil, nil, ids(2), 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t, image.MV39IV0, nil)
@@ -95,13 +95,13 @@ func TestReassignmentStages(t *testing.T) {
 				t.Error(partitionText(p))
 			}
 			if lost := !containsAll(p.Replicas, ids(1, 2)); lost != (p.LeaderEpoch == 1) {
-				t.Errorf("%s: a removed replica and only that needs a new leader epoch here", partitionText(p))
+				t.Errorf("%s: want a new leader epoch if and only if a replica was removed", partitionText(p))
 			}
 		})
 	}
 }
 
-func TestCancelledReassignment(t *testing.T) {
+func TestCancelReassignment(t *testing.T) {
 	setup := func(configs map[string]string) *world {
 		w := newWorld(t, image.MV39IV0, nil)
 		w.start(1, 2, 3, 4)
@@ -109,7 +109,7 @@ func TestCancelledReassignment(t *testing.T) {
 		w.reassign("a", 3, 4)
 		return w
 	}
-	t.Run("before the new ones are in sync", func(t *testing.T) {
+	t.Run("before the new replicas are in sync", func(t *testing.T) {
 		w := setup(nil)
 		if code := w.reassign("a"); code != errors.None {
 			t.Fatal(code)
@@ -118,7 +118,7 @@ func TestCancelledReassignment(t *testing.T) {
 			t.Error(partitionText(p))
 		}
 	})
-	// Old replicas fell out of the ISR; 3 leads alone.
+	// The original replicas have left the ISR, and broker 3 is the leader and only member.
 	alone := func(configs map[string]string) *world {
 		w := setup(configs)
 		for _, isr := range [][]kafka.BrokerID{{1, 2, 3}, {1, 3}} {
@@ -134,13 +134,13 @@ func TestCancelledReassignment(t *testing.T) {
 		}
 		return w
 	}
-	t.Run("only a new one is in sync", func(t *testing.T) {
+	t.Run("only a new replica is in sync", func(t *testing.T) {
 		w := alone(nil)
 		if code := w.reassign("a"); code != errors.InvalidReplicaAssignment {
 			t.Error(code)
 		}
 	})
-	t.Run("only a new one is in sync, unclean elections allowed", func(t *testing.T) {
+	t.Run("only a new replica is in sync, unclean elections allowed", func(t *testing.T) {
 		w := alone(map[string]string{"unclean.leader.election.enable": "true"})
 		if code := w.reassign("a"); code != errors.None {
 			t.Error(code)

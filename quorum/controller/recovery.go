@@ -12,9 +12,9 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Log-based recovery (the unclean recovery of KIP-966) elects a leader for a partition that has no replica left that
-// is certain to hold every committed record. The controller compares the replicas' logs and elects the best one.
-// docs/internals/design/0009-unclean-recovery.md gives the reason for each rule.
+// Log-based recovery (the unclean recovery of KIP-966) elects a leader for a partition when no remaining replica is certain to hold every committed
+// record. The controller compares the replicas' logs and elects the replica with the best one. docs/internals/design/0009-unclean-recovery.md gives
+// the reason for each rule.
 
 // RecoveryMode is the setting of unclean.recovery.manager.enabled.
 type RecoveryMode int8
@@ -44,11 +44,10 @@ const (
 	recoveryAggressive
 )
 
-// ReportWaitMs is how long an aggressive recovery, or an election that an operator has requested, waits
-// for live replicas that have not reported their logs.
+// ReportWaitMs is how long an aggressive recovery, or an operator-requested election, waits for live replicas that have not reported their logs.
 const ReportWaitMs = 5_000
 
-// recoveryStrategyOf is the strategy that a topic's configuration asks for.
+// recoveryStrategyOf returns the strategy that a topic's configuration specifies.
 func recoveryStrategyOf(img *image.Image, s *Settings, topic string) recoveryStrategy {
 	if s.UncleanRecovery == RecoveryDisabled || planted.Is(planted.ElectLastLeader) {
 		return recoveryOff
@@ -63,23 +62,23 @@ func recoveryStrategyOf(img *image.Image, s *Settings, topic string) recoveryStr
 	return recoveryBalanced
 }
 
-// strategyFor is the strategy of a partition of the current topic. A single replica needs no comparison, and Apache
-// Kafka's brokers cannot take part in one.
+// strategyFor returns the strategy for a partition of the current topic. A single replica needs no log comparison, and Apache Kafka brokers cannot
+// take part in one.
 func (p *partitionPass) strategyFor(part *image.Partition) recoveryStrategy {
 	if p.topic.recovery == recoveryOff || p.settings.UncleanRecovery == RecoveryAlways {
 		return p.topic.recovery
 	}
-	preventsComparison := func(id kafka.BrokerID) bool { return p.cannotReportLogs(id) && !givenUp(p.img, part, id) }
+	preventsComparison := func(id kafka.BrokerID) bool { return p.cannotReportLogs(id) && !declaredLost(p.img, part, id) }
 	if len(part.Replicas) == 1 || slices.ContainsFunc(part.Replicas, preventsComparison) {
 		return recoveryOff
 	}
 	return p.topic.recovery
 }
 
-// givenUp reports whether an election may proceed without a replica, because the operator has declared its broker lost
-// in a quorum recovery. The last known ELR must name other replicas only: otherwise the lost broker may be the only
-// one that was in sync, and the operator has to request the election.
-func givenUp(img *image.Image, part *image.Partition, id kafka.BrokerID) bool {
+// declaredLost reports whether an election may proceed without a replica because the operator declared its broker lost during quorum recovery. The last
+// known ELR must be non-empty and contain only other replicas. Otherwise the lost broker may be the only one that was in sync, and the operator has
+// to request the election.
+func declaredLost(img *image.Image, part *image.Partition, id kafka.BrokerID) bool {
 	if len(part.LastKnownELR) == 0 || slices.Contains(part.LastKnownELR, id) {
 		return false
 	}
@@ -110,7 +109,7 @@ func supportsLogRecovery(features []image.FeatureRange) bool {
 	return image.HasFeature(features, image.FeatureLogRecovery)
 }
 
-// Recovery is a partition that waits for an unclean recovery since SinceMs.
+// Recovery is a partition that has been waiting for unclean recovery since SinceMs.
 type Recovery struct {
 	PartitionKey
 	SinceMs int64
@@ -118,10 +117,10 @@ type Recovery struct {
 	Silent []kafka.BrokerID
 }
 
-// ReplicasToAsk names for each broker the partitions of which it has a replica that may
-// lead.
+// ReplicasToAsk returns, for each broker, the partitions among keys for which it has an electable replica. The controller requests log reports for
+// these replicas.
 func ReplicasToAsk(in Input, keys []PartitionKey) map[kafka.BrokerID][]PartitionKey {
-	pass, ask := newPartitionPass(in), map[kafka.BrokerID][]PartitionKey{}
+	pass, byBroker := newPartitionPass(in), map[kafka.BrokerID][]PartitionKey{}
 	for _, key := range keys {
 		ref, part := find(in.Image, key)
 		if part == nil {
@@ -130,14 +129,14 @@ func ReplicasToAsk(in Input, keys []PartitionKey) map[kafka.BrokerID][]Partition
 		mayLead := pass.change(ref, part).mayLead
 		for _, id := range part.Replicas {
 			if mayLead(id) {
-				ask[id] = append(ask[id], key)
+				byBroker[id] = append(byBroker[id], key)
 			}
 		}
 	}
-	return ask
+	return byBroker
 }
 
-// find returns a partition, nil if it is no more.
+// find looks up a partition. It returns nil if the partition no longer exists.
 func find(img *image.Image, key PartitionKey) (partitionRef, *image.Partition) {
 	topic := img.Topic(key.Topic)
 	if topic == nil {
@@ -146,12 +145,11 @@ func find(img *image.Image, key PartitionKey) (partitionRef, *image.Partition) {
 	return partitionRef{topic, key.Partition}, topic.Partition(key.Partition)
 }
 
-// LogsWanted names the partitions whose replicas have to be asked before a request is
-// decided: those for which an operator wants a leader whatever that loses. A request for
-// too many of them has none, and is refused.
+// LogsWanted returns the partitions whose replicas must report their logs before a request can be handled, namely those for which an operator
+// requested an unclean election. It returns nil if there are too many, in which case the request is rejected.
 func LogsWanted(in Input, req kmsg.Request) (keys []PartitionKey) {
 	elect, ok := req.(*kmsg.ElectLeadersRequest)
-	if !ok || elect.ElectionType != askUnclean || in.Logs != nil || in.Caller.mayCluster(opAlter) != nil {
+	if !ok || elect.ElectionType != electionUnclean || in.Logs != nil || in.Caller.authorizeCluster(opAlter) != nil {
 		return nil
 	}
 	pass := newPartitionPass(in)
@@ -165,9 +163,9 @@ func LogsWanted(in Input, req kmsg.Request) (keys []PartitionKey) {
 			want(ref.topic, ref.id)
 		}
 	}
-	for _, asked := range elect.Topics {
-		if topic := in.Image.TopicByName(asked.Topic); topic != nil {
-			for _, id := range asked.Partitions {
+	for _, requested := range elect.Topics {
+		if topic := in.Image.TopicByName(requested.Topic); topic != nil {
+			for _, id := range requested.Partitions {
 				want(topic, kafka.PartitionID(id))
 			}
 		}
@@ -183,14 +181,14 @@ func ReportsMissing(in Input, keys []PartitionKey) bool {
 	pass := newPartitionPass(in)
 	return slices.ContainsFunc(keys, func(key PartitionKey) bool {
 		ref, part := find(in.Image, key)
-		return part != nil && len(reportsFor(in, key, part, pass.change(ref, part).mayLead).silent) > 0
+		return part != nil && len(reportsFor(in, key, part, pass.change(ref, part).mayLead).unreported) > 0
 	})
 }
 
-// RecoverLeaders elects by in.Logs, which the replicas of ReplicasToAsk have told. again
-// are the partitions for which that was not enough; the others have a leader, or what
-// they wait for brings them up again (Decision.Recover). Not atomic.
-func RecoverLeaders(in Input, open []Recovery) (d Decision, again []Recovery) {
+// RecoverLeaders elects leaders based on in.Logs, the reports from the replicas that ReplicasToAsk returned. It returns in retry the partitions for
+// which the reports were insufficient. Every other partition either has a leader or will be listed in Decision.Recover again when the event that it
+// waits for occurs. The decision is not atomic.
+func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 	pass := newPartitionPass(in)
 	for _, r := range open {
 		ref, part := find(in.Image, r.PartitionKey)
@@ -203,17 +201,17 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, again []Recovery) {
 		}
 		reports := reportsFor(in, r.PartitionKey, part, c.mayLead)
 		if !reports.enough(in.Settings, c.strategy, in.NowMs-r.SinceMs) {
-			r.Silent = reports.silent
-			again = append(again, r)
+			r.Silent = reports.unreported
+			retry = append(retry, r)
 			continue
 		}
 		c.election, c.cleanOnly, c.candidates = electUnclean, false, reports.candidates(part)
 		pass.apply(ref, c)
 	}
-	return pass.decision(), again
+	return pass.decision(), retry
 }
 
-// collect notes a partition that a change leaves without a leader, if a recovery could elect one.
+// collect adds a partition to p.recover if a change leaves it leaderless and unclean recovery could elect a leader.
 func (p *partitionPass) collect(ref partitionRef, c *partitionChange, r *record.PartitionChangeRecord) {
 	if c.strategy <= recoveryNone {
 		return
@@ -230,11 +228,11 @@ func (p *partitionPass) collect(ref partitionRef, c *partitionChange, r *record.
 // recovers reports whether log-based recovery replaces Apache Kafka's unclean elections for the partition.
 func (c *partitionChange) recovers() bool { return c.strategy != recoveryOff }
 
-// recoverable reports whether the strategy allows a recovery of a partition without a leader now.
+// recoverable reports whether the strategy currently allows recovery of a leaderless partition.
 //
-// A balanced recovery needs every replica, and not only the last known ELR: a replica that restarted uncleanly may have
-// lost any number of records, so that even a replica that left the ISR long ago may hold more. For the same reason it
-// need not wait for the session of a broker that was presumed dead: that broker is back, and its log is compared too.
+// A balanced recovery needs every replica, not only the last known ELR. A replica that restarted after an unclean shutdown may have lost any number
+// of records, so even a replica that left the ISR long ago may hold more. Because it needs every replica, a balanced recovery does not have to wait
+// for the session of a broker that was presumed dead to expire: that broker has returned, and its log is compared too.
 func (c *partitionChange) recoverable(img *image.Image, part *image.Partition) bool {
 	switch c.strategy {
 	case recoveryBalanced:
@@ -245,12 +243,12 @@ func (c *partitionChange) recoverable(img *image.Image, part *image.Partition) b
 	return false
 }
 
-// awaited are the unavailable replicas that a balanced recovery waits for.
+// awaited returns the unavailable replicas that a balanced recovery waits for.
 func (c *partitionChange) awaited(img *image.Image, part *image.Partition) []kafka.BrokerID {
-	return slices.DeleteFunc(c.unavailable(part.Replicas), func(id kafka.BrokerID) bool { return givenUp(img, part, id) })
+	return slices.DeleteFunc(c.unavailable(part.Replicas), func(id kafka.BrokerID) bool { return declaredLost(img, part, id) })
 }
 
-// unavailable are the replicas among ids that may not lead.
+// unavailable returns the replicas among ids that are not electable.
 func (c *partitionChange) unavailable(ids []kafka.BrokerID) []kafka.BrokerID {
 	return slices.DeleteFunc(slices.Clone(ids), c.mayLead)
 }
@@ -258,7 +256,7 @@ func (c *partitionChange) unavailable(ids []kafka.BrokerID) []kafka.BrokerID {
 // enough reports whether the reports are sufficient for an election after waitedMs.
 func (r logReports) enough(s *Settings, strategy recoveryStrategy, waitedMs int64) bool {
 	switch {
-	case len(r.silent) == 0:
+	case len(r.unreported) == 0:
 		return true
 	case strategy == recoveryBalanced:
 		return false
@@ -271,9 +269,9 @@ func (r logReports) enough(s *Settings, strategy recoveryStrategy, waitedMs int6
 	}
 }
 
-// writeLastKnownELR keeps who was in the ISR or the ELR since the partition could commit
-// last, and is in neither any more: they have had an unclean shutdown. It ends when the
-// partition commits again, or loses what they had.
+// writeLastKnownELR maintains the last known ELR: the replicas that have been in the ISR or the ELR since the partition was last able to commit, and
+// that are now in neither because they had an unclean shutdown. The list is cleared when the partition can commit again, or when an unclean election
+// discards the records that those replicas held.
 func (c *partitionChange) writeLastKnownELR(r *record.PartitionChangeRecord) {
 	isr, known := orOld(r.ISR, c.old.ISR), []kafka.BrokerID{}
 	if len(isr) < c.minISR && !c.lossy {

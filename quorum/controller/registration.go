@@ -12,16 +12,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// maxRegistrationItems bounds the listeners, features and directories of one
-// registration: they are kept in every image and snapshot. Kafka has no limit;
-// real brokers have a handful of listeners and features, and up to some dozens
-// of disks.
+// maxRegistrationItems limits the listeners, features and directories in one registration, because they are stored in every image and snapshot.
+// Apache Kafka has no limit. Real brokers have a few listeners and features, and at most a few dozen disks.
 const maxRegistrationItems = 1000
 
-// RegisterBroker decides on a broker's registration (BrokerRegistration v0-v4;
-// ClusterControlManager.registerBroker). The broker epoch of a new incarnation
-// is in.NextOffset. Not atomic: the registration is the last record, and a
-// broker whose registration was cut off registers again.
+// RegisterBroker handles a broker registration (BrokerRegistration v0-v4; ClusterControlManager.registerBroker). The broker epoch of a new
+// incarnation is in.NextOffset. The decision is not atomic: the registration is the last record, and a broker registers again if that record was not
+// committed.
 func RegisterBroker(in Input, req *kmsg.BrokerRegistrationRequest) (Decision, *kmsg.BrokerRegistrationResponse) {
 	resp := kmsg.NewPtrBrokerRegistrationResponse()
 	resp.Version = req.Version
@@ -50,8 +47,7 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 	}
 	pass := newPartitionPass(in)
 	if existing != nil && existing.IncarnationID == kafka.UUID(req.IncarnationID) {
-		// The same process registers again, to add what the metadata.version did
-		// not allow before.
+		// The same process is registering again, to add fields that the previous metadata.version did not support.
 		r.BrokerEpoch, r.Fenced, r.InControlledShutdown = existing.Epoch, existing.Fenced, existing.InControlledShutdown
 		if level >= image.MV43IV0 {
 			r.CordonedLogDirs = existing.CordonedDirectories
@@ -59,8 +55,8 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 	} else {
 		r.BrokerEpoch, r.Fenced = kafka.BrokerEpoch(in.NextOffset), true
 		clean := existing != nil && req.Version >= 3 && kafka.BrokerEpoch(req.PreviousBrokerEpoch) == existing.Epoch
-		if existing != nil && !existing.Fenced && quiet(in, existing) {
-			pass.dead = id // replaced at once: checkRegistration
+		if existing != nil && !existing.Fenced && lostContact(in, existing) {
+			pass.dead = id // checkRegistration allowed it to be replaced before its session expired
 		}
 		pass.noteFeatures(id, supportsLogRecovery(r.Features))
 		pass.restarted(id, clean)
@@ -68,18 +64,18 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 	return append(pass.records, record.Message{Record: r, Version: level.RegisterBrokerVersion()}), r.BrokerEpoch, nil
 }
 
-// checkRegistration applies Kafka's rules in Kafka's order.
+// checkRegistration applies the same rules as Apache Kafka, in the same order.
 func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *image.Broker) *errors.Error {
 	if req.ClusterID != in.Settings.ClusterID {
 		return errors.New(errors.InconsistentClusterID, "Expected cluster ID %s, but got cluster ID %s", in.Settings.ClusterID, req.ClusterID)
 	}
-	// The broker of a combined node is in the same process: what registered before
-	// was an earlier run, which cannot be alive.
+	// On a combined node, the broker runs in the same process as this controller. An existing registration with another incarnation ID therefore belongs
+	// to an earlier process, which cannot still be running.
 	own := existing != nil && in.Settings.Combined && kafka.NodeID(existing.ID) == in.Settings.NodeID
 	if existing != nil && existing.IncarnationID != kafka.UUID(req.IncarnationID) && !own &&
-		sessionStands(in, existing) && !replacesAtOnce(in, existing, directoryIDs(req.LogDirs)) {
-		return errors.New(errors.DuplicateBrokerRegistration, "Another broker is registered with broker id %d. "+
-			"If the broker was recently restarted, this resolves itself when the session of its last run expires.", req.BrokerID)
+		sessionValid(in, existing) && !replacesBeforeExpiry(in, existing, directoryIDs(req.LogDirs)) {
+		return errors.New(errors.DuplicateBrokerRegistration, "Another broker is registered with broker id %d. If the broker was recently restarted, this "+
+			"resolves itself when the session of its previous process expires.", req.BrokerID)
 	}
 	if err := checkMode(in, req); err != nil {
 		return err
@@ -96,11 +92,11 @@ func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *
 	return checkBrokerFeatures(in, req)
 }
 
-func sessionStands(in Input, b *image.Broker) bool {
+func sessionValid(in Input, b *image.Broker) bool {
 	return in.Sessions.Valid(b.ID, b.Epoch, in.NowMs, in.Settings.SessionTimeoutMs)
 }
 
-// checkListeners refuses what the record cannot hold: it is keyed by name.
+// checkListeners rejects duplicate listener names, which the record cannot store because it is keyed by name.
 func checkListeners(listeners []kmsg.BrokerRegistrationRequestListener) *errors.Error {
 	seen := make(map[string]bool, len(listeners))
 	for i := range listeners {
@@ -144,9 +140,8 @@ func checkDirectories(img *image.Image, req *kmsg.BrokerRegistrationRequest) *er
 	return nil
 }
 
-// checkBrokerFeatures makes sure that the broker can run at every finalized
-// level, kraft.version included. A feature that it does not list it does not
-// have, which is level 0.
+// checkBrokerFeatures verifies that the broker supports every finalized feature level, including kraft.version. A feature that the broker does not
+// list is supported only at level 0.
 func checkBrokerFeatures(in Input, req *kmsg.BrokerRegistrationRequest) *errors.Error {
 	listed := make(map[string]bool, len(req.Features))
 	for i := range req.Features {
@@ -164,7 +159,7 @@ func checkBrokerFeatures(in Input, req *kmsg.BrokerRegistrationRequest) *errors.
 	}
 	finalized := in.Image.Features()
 	finalized[image.FeatureKRaftVersion] = in.KRaftVersion
-	for _, name := range slices.Sorted(maps.Keys(finalized)) { // so that the first error is always the same one
+	for _, name := range slices.Sorted(maps.Keys(finalized)) { // sorted so that the first error is deterministic
 		if !listed[name] && finalized[name] != 0 {
 			return checkFeature(name, 0, 0, finalized[name])
 		}
@@ -179,12 +174,12 @@ func finalizedLevel(in Input, name string) int16 {
 	return in.Image.FeatureLevel(name)
 }
 
-func checkFeature(name string, least, most, finalized int16) *errors.Error {
-	if finalized >= least && finalized <= most {
+func checkFeature(name string, minLevel, maxLevel, finalized int16) *errors.Error {
+	if finalized >= minLevel && finalized <= maxLevel {
 		return nil
 	}
 	return errors.New(errors.UnsupportedVersion, "Unable to register because the broker does not support finalized version %d of %s. "+
-		"The broker wants a version between %d and %d, inclusive.", finalized, name, least, most)
+		"The broker wants a version between %d and %d, inclusive.", finalized, name, minLevel, maxLevel)
 }
 
 func brokerEndpoints(listeners []kmsg.BrokerRegistrationRequestListener) []image.Endpoint {
@@ -203,7 +198,7 @@ func brokerFeatures(features []kmsg.BrokerRegistrationRequestFeature) []image.Fe
 	return out
 }
 
-// directoryIDs copies ids out of a request; nil stays nil.
+// directoryIDs copies directory IDs from a request. It returns nil for a nil list.
 func directoryIDs(ids [][16]byte) []kafka.DirectoryID {
 	if ids == nil {
 		return nil
@@ -215,34 +210,34 @@ func directoryIDs(ids [][16]byte) []kafka.DirectoryID {
 	return out
 }
 
-// UnregisterBroker decides on taking a broker out of the cluster
-// (UnregisterBroker v0). It may be alive: it has to be stopped by whoever asks.
+// UnregisterBroker removes a broker from the cluster (UnregisterBroker v0). The broker may still be running, and the operator is responsible for
+// stopping it.
 func UnregisterBroker(in Input, req *kmsg.UnregisterBrokerRequest) (Decision, *kmsg.UnregisterBrokerResponse) {
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
 	resp.Version = req.Version
-	refuse := func(err *errors.Error) (Decision, *kmsg.UnregisterBrokerResponse) {
+	reject := func(err *errors.Error) (Decision, *kmsg.UnregisterBrokerResponse) {
 		resp.ErrorCode, resp.ErrorMessage = report(err)
 		return Decision{}, resp
 	}
-	if err := in.Caller.mayCluster(opAlter); err != nil {
-		return refuse(err)
+	if err := in.Caller.authorizeCluster(opAlter); err != nil {
+		return reject(err)
 	}
 	b := in.Image.Broker(kafka.BrokerID(req.BrokerID))
 	if b == nil {
-		return refuse(errors.New(errors.BrokerIDNotRegistered, "Broker ID %d is not currently registered", req.BrokerID))
+		return reject(errors.New(errors.BrokerIDNotRegistered, "Broker ID %d is not currently registered", req.BrokerID))
 	}
 	pass := newPartitionPass(in)
-	pass.once = true
+	pass.singleVisit = true
 	pass.unregisterBroker(b)
 	return pass.decision(), resp
 }
 
-// UnregisterController makes the cluster forget a controller (UnregisterController v0,
-// KIP-1312). The quorum keeps it, if it has a vote; and it registers again while it runs.
+// UnregisterController removes a controller's registration (UnregisterController v0, KIP-1312). A voter remains in the quorum, and a controller that
+// is still running registers again.
 func UnregisterController(in Input, req *kmsg.UnregisterControllerRequest) (Decision, *kmsg.UnregisterControllerResponse) {
 	resp := req.ResponseKind().(*kmsg.UnregisterControllerResponse)
 	id := kafka.NodeID(req.ControllerID)
-	err := in.Caller.mayCluster(opAlter)
+	err := in.Caller.authorizeCluster(opAlter)
 	switch {
 	case err != nil:
 	case id == in.Settings.NodeID:
@@ -258,20 +253,19 @@ func UnregisterController(in Input, req *kmsg.UnregisterControllerRequest) (Deci
 	return Decision{}, resp
 }
 
-// RegisterController notes that a controller runs, where it listens and what it
-// supports (ControllerRegistration v0, KIP-919).
+// RegisterController records a running controller with its listeners and supported features (ControllerRegistration v0, KIP-919).
 func RegisterController(in Input, req *kmsg.ControllerRegistrationRequest) (Decision, *kmsg.ControllerRegistrationResponse) {
 	resp := kmsg.NewPtrControllerRegistrationResponse()
 	resp.Version = req.Version
-	refuse := func(err *errors.Error) (Decision, *kmsg.ControllerRegistrationResponse) {
+	reject := func(err *errors.Error) (Decision, *kmsg.ControllerRegistrationResponse) {
 		resp.ErrorCode, resp.ErrorMessage = report(err)
 		return Decision{}, resp
 	}
 	if in.Image.MetadataVersion() < image.MV37IV0 {
-		return refuse(errors.New(errors.UnsupportedVersion, "The current MetadataVersion is too old to support controller registrations."))
+		return reject(errors.New(errors.UnsupportedVersion, "The current MetadataVersion is too old to support controller registrations."))
 	}
 	if max(len(req.Listeners), len(req.Features)) > maxRegistrationItems {
-		return refuse(errors.New(errors.InvalidRegistration, "More than %d listeners or features in request", maxRegistrationItems))
+		return reject(errors.New(errors.InvalidRegistration, "More than %d listeners or features in request", maxRegistrationItems))
 	}
 	r := &record.RegisterControllerRecord{
 		ControllerID: kafka.NodeID(req.ControllerID), IncarnationID: req.IncarnationID, ZkMigrationReady: req.ZkMigrationReady,

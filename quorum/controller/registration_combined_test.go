@@ -8,9 +8,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestCombinedNodeRegistersAgain: the broker of a node that was killed does not
-// wait for the session of its earlier run, which ended with the process; any other
-// broker does.
+// TestCombinedNodeRegistersAgain checks that the broker of a combined node that was killed can register without waiting for its previous session to
+// expire, because the previous process cannot still be running. Any other broker has to wait.
 func TestCombinedNodeRegistersAgain(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -20,7 +19,7 @@ func TestCombinedNodeRegistersAgain(t *testing.T) {
 	}{
 		{"own broker", true, 1, errors.None},
 		{"another node's broker", true, 2, errors.DuplicateBrokerRegistration},
-		{"a controller alone", false, 1, errors.DuplicateBrokerRegistration},
+		{"controller-only node", false, 1, errors.DuplicateBrokerRegistration},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, image.MaxMetadataVersion, DefaultFeatures(image.MaxMetadataVersion))
@@ -30,7 +29,7 @@ func TestCombinedNodeRegistersAgain(t *testing.T) {
 			again.BrokerID, again.LogDirs = 1, [][16]byte{dir(1, 0)}
 			_, resp := RegisterBroker(w.in, again)
 			if code := errors.Code(resp.ErrorCode); code != c.want {
-				t.Errorf("the second run is answered %v, want %v", code, c.want)
+				t.Errorf("second registration: got %v, want %v", code, c.want)
 			}
 		})
 	}

@@ -12,10 +12,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-func setFeature(req *kmsg.BrokerRegistrationRequest, name string, least, most int16) {
+func setFeature(req *kmsg.BrokerRegistrationRequest, name string, minLevel, maxLevel int16) {
 	for i := range req.Features {
 		if req.Features[i].Name == name {
-			req.Features[i].MinSupportedVersion, req.Features[i].MaxSupportedVersion = least, most
+			req.Features[i].MinSupportedVersion, req.Features[i].MaxSupportedVersion = minLevel, maxLevel
 		}
 	}
 }
@@ -24,7 +24,7 @@ func dropFeature(req *kmsg.BrokerRegistrationRequest, name string) {
 	req.Features = slices.DeleteFunc(req.Features, func(f kmsg.BrokerRegistrationRequestFeature) bool { return f.Name == name })
 }
 
-func TestRegistrationIsRefused(t *testing.T) {
+func TestRegistrationValidation(t *testing.T) {
 	type request = kmsg.BrokerRegistrationRequest
 	tests := []struct {
 		name   string
@@ -32,50 +32,50 @@ func TestRegistrationIsRefused(t *testing.T) {
 		change func(*world, *request)
 		want   errors.Code
 	}{
-		{"other cluster", 30, func(_ *world, r *request) { r.ClusterID = "other" }, errors.InconsistentClusterID},
-		{"id in use", 30, func(_ *world, r *request) { r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)} }, errors.DuplicateBrokerRegistration},
-		{"id in use, session at its end", 30, func(w *world, r *request) {
+		{"wrong cluster ID", 30, func(_ *world, r *request) { r.ClusterID = "other" }, errors.InconsistentClusterID},
+		{"ID in use", 30, func(_ *world, r *request) { r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)} }, errors.DuplicateBrokerRegistration},
+		{"ID in use, session about to expire", 30, func(w *world, r *request) {
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
 			w.in.NowMs += worldTimeout
 		}, errors.DuplicateBrokerRegistration},
-		{"id in use, session expired", 30, func(w *world, r *request) {
+		{"ID in use, session expired", 30, func(w *world, r *request) {
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
 			w.in.NowMs += worldTimeout + 1
 		}, errors.None},
-		{"id in use by a fenced broker", 30, func(w *world, r *request) {
+		{"ID in use by a fenced broker", 30, func(w *world, r *request) {
 			beat := w.beat(1)
 			beat.WantFence = true
 			w.heartbeat(beat)
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
 		}, errors.DuplicateBrokerRegistration},
-		{"id in use by a broker that has registered and was not heard since", 30, func(w *world, r *request) {
+		{"ID in use by a starting broker", 30, func(w *world, r *request) {
 			w.register(w.registration(6, 1))
 			r.BrokerID = 6
 		}, errors.DuplicateBrokerRegistration},
-		{"the same, and its connection has ended", 30, func(w *world, r *request) {
+		{"ID of a starting broker whose connection closed", 30, func(w *world, r *request) {
 			w.register(w.registration(6, 1))
 			w.in.Sessions.Leave(6, w.in.Image.Broker(6).Epoch)
 			r.BrokerID = 6
 		}, errors.None},
-		{"the same, and it has registered again over another connection", 30, func(w *world, r *request) {
+		{"ID in use by a starting broker that registered again on a new connection", 30, func(w *world, r *request) {
 			req := w.registration(6, 1)
 			w.register(req)
 			w.in.Sessions.Leave(6, w.in.Image.Broker(6).Epoch)
 			w.register(req)
 			r.BrokerID = 6
 		}, errors.DuplicateBrokerRegistration},
-		{"the same, and its session has expired", 30, func(w *world, r *request) {
+		{"ID of a starting broker whose session expired", 30, func(w *world, r *request) {
 			w.register(w.registration(6, 1))
 			w.in.NowMs += worldTimeout + 1
 			r.BrokerID = 6
 		}, errors.None},
-		{"id of a broker that was told to stop", 30, func(w *world, r *request) {
+		{"ID of a broker that was instructed to shut down", 30, func(w *world, r *request) {
 			beat := w.beat(1)
 			beat.WantShutdown = true
 			w.heartbeat(beat)
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
 		}, errors.None},
-		{"id of a broker that was fenced on proof of death", 30, func(w *world, r *request) {
+		{"ID of a broker that was fenced after a proven crash", 30, func(w *world, r *request) {
 			d, _ := FenceDead(w.in, 1, w.in.Image.Broker(1).Epoch)
 			w.apply(d)
 			w.in.Sessions.PresumeDead(1, w.in.NowMs, worldTimeout)
@@ -89,21 +89,21 @@ func TestRegistrationIsRefused(t *testing.T) {
 		{"no directory", 17, func(_ *world, r *request) { r.LogDirs = nil }, errors.InvalidRegistration},
 		{"no directory at an older level", 15, func(_ *world, r *request) { r.LogDirs = nil }, errors.None},
 		{"reserved directory", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{kafka.DirectoryLost} }, errors.InvalidRegistration},
-		{"directory twice", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(5, 0), dir(5, 0)} }, errors.InvalidRegistration},
-		{"directory of another", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(1, 1)} }, errors.InvalidRegistration},
-		{"listener twice", 30, func(_ *world, r *request) { r.Listeners = append(r.Listeners, r.Listeners[0]) }, errors.InvalidRegistration},
+		{"duplicate directory", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(5, 0), dir(5, 0)} }, errors.InvalidRegistration},
+		{"directory of another broker", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(1, 1)} }, errors.InvalidRegistration},
+		{"duplicate listener", 30, func(_ *world, r *request) { r.Listeners = append(r.Listeners, r.Listeners[0]) }, errors.InvalidRegistration},
 		{"too many directories", 30, func(_ *world, r *request) { r.LogDirs = make([][16]byte, maxRegistrationItems+1) }, errors.InvalidRegistration},
 
 		{"3.9 at 3.9", 21, func(_ *world, r *request) { setFeature(r, "metadata.version", 1, 21) }, errors.None},
 		{"3.9 at 4.0", 22, func(_ *world, r *request) { setFeature(r, "metadata.version", 1, 21) }, errors.UnsupportedVersion},
-		{"4.3 below its least", 7, func(_ *world, r *request) { setFeature(r, "metadata.version", 8, 30) }, errors.UnsupportedVersion},
+		{"4.3 below its minimum level", 7, func(_ *world, r *request) { setFeature(r, "metadata.version", 8, 30) }, errors.UnsupportedVersion},
 		{"no metadata.version", 30, func(_ *world, r *request) { dropFeature(r, "metadata.version") }, errors.InvalidRegistration},
-		{"feature twice", 30, func(_ *world, r *request) { r.Features = append(r.Features, r.Features[0]) }, errors.InvalidRegistration},
+		{"duplicate feature", 30, func(_ *world, r *request) { r.Features = append(r.Features, r.Features[0]) }, errors.InvalidRegistration},
 		{"a finalized feature is not listed", 30, func(_ *world, r *request) { dropFeature(r, "share.version") }, errors.UnsupportedVersion},
 		{"a feature that is not finalized is not listed", 21, func(_ *world, r *request) { dropFeature(r, "share.version") }, errors.None},
 		{"a finalized feature is too high", 30, func(_ *world, r *request) { setFeature(r, "transaction.version", 0, 1) }, errors.UnsupportedVersion},
-		{"a feature must be on", 21, func(_ *world, r *request) { setFeature(r, "group.version", 1, 1) }, errors.UnsupportedVersion},
-		{"an unknown feature that may be off", 21, func(_ *world, r *request) {
+		{"broker requires a disabled feature", 21, func(_ *world, r *request) { setFeature(r, "group.version", 1, 1) }, errors.UnsupportedVersion},
+		{"an unknown feature that may be disabled", 21, func(_ *world, r *request) {
 			r.Features = append(r.Features, kmsg.BrokerRegistrationRequestFeature{Name: "new", MaxSupportedVersion: 3})
 		}, errors.None},
 		{"no kraft.version at 1", 21, func(_ *world, r *request) { dropFeature(r, "kraft.version") }, errors.UnsupportedVersion},
@@ -117,10 +117,10 @@ func TestRegistrationIsRefused(t *testing.T) {
 			test.change(w, req)
 			d, resp := RegisterBroker(w.in, req)
 			if got := errors.Code(resp.ErrorCode); got != test.want {
-				t.Fatalf("%s instead of %s", got, test.want)
+				t.Fatalf("got %s, want %s", got, test.want)
 			}
 			if (len(d.Records) > 0) != (test.want == errors.None) {
-				t.Errorf("wrote %s", picture(w.in.Image, d.Records))
+				t.Errorf("unexpected records: %s", formatRecords(w.in.Image, d.Records))
 			}
 			if test.want == errors.None {
 				w.apply(d)
@@ -169,14 +169,14 @@ func TestAmendedRegistration(t *testing.T) {
 		t.Errorf("%+v", after)
 	}
 	if after.RegisteredAt <= before.RegisteredAt {
-		t.Error("the broker has to catch up with the new record")
+		t.Error("RegisteredAt did not advance, so the broker would not catch up with the new record")
 	}
 	if w.partition("a", 0).Leader != 1 {
-		t.Errorf("it lost its leadership: %s", partitionText(w.partition("a", 0)))
+		t.Errorf("broker 1 lost its leadership: %s", partitionText(w.partition("a", 0)))
 	}
 }
 
-// A new incarnation loses its place in ISRs, and in ELRs if it crashed.
+// A new incarnation is removed from ISRs, and also from ELRs if the previous one crashed.
 func TestRestartLeavesISRAndELR(t *testing.T) {
 	for _, test := range []struct {
 		name    string
@@ -190,7 +190,7 @@ func TestRestartLeavesISRAndELR(t *testing.T) {
 		{"without ELR, clean", false, 4, true, []kafka.BrokerID{1}, nil},
 		{"ELR, clean", true, 4, true, []kafka.BrokerID{1}, []kafka.BrokerID{2}},
 		{"ELR, crashed", true, 4, false, []kafka.BrokerID{1}, nil},
-		{"ELR, says clean in a version that cannot", true, 2, true, []kafka.BrokerID{1}, nil},
+		{"ELR, clean, but the request version cannot report it", true, 2, true, []kafka.BrokerID{1}, nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			features := DefaultFeatures(image.MV43IV0)
@@ -243,7 +243,7 @@ func TestUnregisterBroker(t *testing.T) {
 	}
 }
 
-// TestUnregisterController: in the order of Apache's refusals.
+// TestUnregisterController checks the rejections in the order in which Apache Kafka applies them.
 func TestUnregisterController(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -254,9 +254,9 @@ func TestUnregisterController(t *testing.T) {
 	}{
 		{"denied", 33, 3, true, errors.ClusterAuthorizationFailed},
 		{"itself", 30, 1, false, errors.InvalidRequest},
-		{"too early", 32, 3, false, errors.UnsupportedVersion},
-		{"nobody", 33, 4, false, errors.ControllerIDNotRegistered},
-		{"one that is gone", 33, 3, false, errors.None},
+		{"metadata.version too old", 32, 3, false, errors.UnsupportedVersion},
+		{"not registered", 33, 4, false, errors.ControllerIDNotRegistered},
+		{"a stopped controller", 33, 3, false, errors.None},
 	} {
 		cluster := newCluster(t, c.level)
 		cluster.fold(controllerRecord(1), controllerRecord(3))
@@ -268,12 +268,12 @@ func TestUnregisterController(t *testing.T) {
 		d, resp := UnregisterController(cluster.in, req)
 		cluster.fold(d.Records...)
 		if errors.Code(resp.ErrorCode) != c.want || (cluster.im.Controller(3) == nil) != (c.want == errors.None) {
-			t.Errorf("%s: %s, and controller 3 is %v", c.name, errors.Code(resp.ErrorCode), cluster.im.Controller(3))
+			t.Errorf("%s: unexpected result %s, registration of controller 3: %v", c.name, errors.Code(resp.ErrorCode), cluster.im.Controller(3))
 		}
 	}
 }
 
-func TestRegisterControllerNeedsALevel(t *testing.T) {
+func TestRegisterControllerRequiresMetadataVersion(t *testing.T) {
 	req := kmsg.NewPtrControllerRegistrationRequest()
 	req.ControllerID = 3
 	for level, want := range map[image.MetadataVersion]errors.Code{14: errors.UnsupportedVersion, 15: errors.None, 30: errors.None} {

@@ -9,34 +9,33 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// bare is a wire error without a text: where Apache throws an exception with its
-// code's default text, responses carry no text (ApiError.fromThrowable).
-func bare(code errors.Code) *errors.Error { return &errors.Error{Code: code} }
+// codeOnlyError returns a protocol error without a message. When Apache Kafka throws an exception with the code's default message, the response
+// carries no message (ApiError.fromThrowable).
+func codeOnlyError(code errors.Code) *errors.Error { return &errors.Error{Code: code} }
 
-// plain is a wire error that repeats the code's default text, which is what
-// Apache answers where it names the code alone (new ApiError(error)).
-func plain(code errors.Code) *errors.Error {
+// defaultError returns a protocol error with the code's default message, which is what Apache Kafka returns when it builds an error from the code
+// alone (new ApiError(error)).
+func defaultError(code errors.Code) *errors.Error {
 	return &errors.Error{Code: code, Message: code.Message()}
 }
 
-// report turns the outcome of a decision into a response's code and text; nil is
-// success. Unlike errors.From it keeps a text that repeats the code's default,
-// because Apache does so too in some places; see bare and plain.
+// report converts the outcome of a decision to the error code and message of a response. A nil error means success. Unlike errors.From, it keeps a
+// message that equals the code's default, because Apache Kafka does so in some responses; see codeOnlyError and defaultError.
 func report(err *errors.Error) (int16, *string) { return describe.Outcome(err) }
 
-// message wraps a record that has only ever had version 0.
+// message wraps a record whose only version is 0.
 func message(r record.Record) record.Message { return record.Message{Record: r} }
 
-// randomUUID draws an id from the decision's randomness (Uuid.randomUuid).
+// randomUUID generates an ID from the decision's random source (Uuid.randomUuid).
 func randomUUID(random *rand.Rand) kafka.UUID {
 	id, err := kafka.RandomUUID(randomBytes{random})
 	if err != nil {
-		panic("controller: a source that cannot fail failed: " + err.Error())
+		panic("controller: unexpected error from the random source: " + err.Error())
 	}
 	return id
 }
 
-// randomBytes reads from a generator as from an endless file.
+// randomBytes adapts a random generator to an io.Reader that never ends.
 type randomBytes struct{ random *rand.Rand }
 
 func (r randomBytes) Read(p []byte) (int, error) {

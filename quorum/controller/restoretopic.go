@@ -11,13 +11,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// RestoreTopic (kvorum's own) makes a deleted topic again as it was, by what the brokers have kept.
-// It has its old id, by which brokers find its logs, and groups their offsets. Epochs go on where they
-// were, so that replicas without a log, or with another one, begin as any that were away.
+// RestoreTopic, a kvorum extension, recreates a deleted topic from the data that the brokers have retained. The topic keeps its ID, which brokers use
+// to find its logs and consumer groups use to find their offsets. Epochs continue from their previous values, so that a replica with no log or a
+// different log catches up like any replica that was offline.
 func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.DocumentResponse) {
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	var t protocol.RestoredTopic
-	err := errors.New(errors.InvalidRequest, "the request has no topic, or not the one that it names")
+	err := errors.New(errors.InvalidRequest, "the request has no valid topic, or the topic does not match the requested name")
 	if json.Unmarshal(req.Document, &t) == nil && t.Name == req.Subject && !t.TopicID.IsZero() {
 		err = checkRestored(in, &t)
 	}
@@ -49,8 +49,8 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
 	if err := checkRestoredName(in, t); err != nil {
 		return err
 	}
-	if there := in.Image.Topic(t.TopicID); there != nil {
-		return errors.New(errors.TopicAlreadyExists, "The topic is there again, as '%s'.", there.Name)
+	if existing := in.Image.Topic(t.TopicID); existing != nil {
+		return errors.New(errors.TopicAlreadyExists, "A topic with this ID already exists, with the name '%s'.", existing.Name)
 	}
 	if len(t.Partitions) == 0 || len(t.Partitions) > maxNewPartitions {
 		return tooManyPartitions()
@@ -65,46 +65,47 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		if len(p.ISR) == 0 || len(p.Directories) != len(p.Replicas) || p.LeaderEpoch+1 <= 0 || p.PartitionEpoch+1 <= 0 {
-			return errors.New(errors.InvalidReplicaAssignment, "Partition %d has no replica with its records.", i)
+			return errors.New(errors.InvalidReplicaAssignment, "Partition %d has no replica that holds its records.", i)
 		}
 		for j, id := range p.Replicas {
 			if in.Image.Broker(id) == nil || slices.Contains(p.Replicas[:j], id) {
-				return errors.New(errors.InvalidReplicaAssignment, "Partition %d: broker %d is not registered, or named twice.", i, id)
+				return errors.New(errors.InvalidReplicaAssignment, "Partition %d: broker %d is not registered or is listed more than once.", i, id)
 			}
 		}
 		for j, id := range p.ISR {
 			if !slices.Contains(p.Replicas, id) || slices.Contains(p.ISR[:j], id) {
-				return errors.New(errors.InvalidReplicaAssignment, "Partition %d: broker %d is in sync, and no replica.", i, id)
+				return errors.New(errors.InvalidReplicaAssignment, "Partition %d: ISR member %d is not a replica or is listed more than once.", i, id)
 			}
 		}
 	}
 	return nil
 }
 
-// checkRestoredName checks that the name is free, or is that of the topic that is to go.
+// checkRestoredName verifies that the name is unused or belongs to the topic that is being replaced.
 func checkRestoredName(in Input, t *protocol.RestoredTopic) *errors.Error {
 	if t.Replace.IsZero() {
 		return checkNewTopic(in.Image, t.Name)
 	}
 	if old := in.Image.TopicByName(t.Name); old == nil || old.ID != t.Replace {
-		return errors.New(errors.UnknownTopicID, "The topic that has the name '%s' is not the one that was to be replaced any more.", t.Name)
+		return errors.New(errors.UnknownTopicID, "The topic named '%s' is no longer the topic that the request replaces.", t.Name)
 	}
 	if !in.Settings.DeleteTopicEnable {
-		return bare(errors.TopicDeletionDisabled)
+		return codeOnlyError(errors.TopicDeletionDisabled)
 	}
 	return nil
 }
 
-// restoredPartition is led by its first replica that has its records and runs; by none if there is
-// no such, until one comes. Who does not run is out of the ISR, as after any death: the leader would wait for it.
+// restoredPartition returns the record for a restored partition. The leader is the first active replica that holds the records. If there is none, the
+// partition has no leader until such a replica returns. Otherwise inactive brokers are removed from the ISR, as after any broker failure, because the
+// leader would wait for them.
 func restoredPartition(im *image.Image, t *protocol.RestoredTopic, i int, version int16) *record.PartitionRecord {
 	from := &t.Partitions[i]
 	p := &record.PartitionRecord{
 		PartitionID: kafka.PartitionID(i), TopicID: t.TopicID, Replicas: from.Replicas, ISR: from.ISR, Leader: kafka.NoLeader,
 		LeaderEpoch: from.LeaderEpoch + 1, PartitionEpoch: from.PartitionEpoch + 1,
 	}
-	gone := func(id kafka.BrokerID) bool { return !im.Broker(id).Active() }
-	if running := slices.DeleteFunc(slices.Clone(from.ISR), gone); len(running) > 0 {
+	inactive := func(id kafka.BrokerID) bool { return !im.Broker(id).Active() }
+	if running := slices.DeleteFunc(slices.Clone(from.ISR), inactive); len(running) > 0 {
 		p.ISR = running
 	}
 	for j, id := range from.Replicas {

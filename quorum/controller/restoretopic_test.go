@@ -13,15 +13,14 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestRestoreTopic: a deleted topic is there again as it was, with later epochs, and is refused where
-// that cannot be.
+// TestRestoreTopic checks that a deleted topic is restored unchanged except for higher epochs, and that invalid requests are rejected.
 func TestRestoreTopic(t *testing.T) {
 	c := newCluster(t, image.MV43IV0, someBrokers(3)...)
 	c.mustCreate(newTopic("a", 2, 3), newTopic("other", 1, 1))
-	was := c.im.TopicByName("a")
-	asked := func(change func(*protocol.RestoredTopic)) *protocol.DocumentRequest {
-		restored := protocol.RestoredTopic{Name: "a", TopicID: was.ID, Configs: map[string]string{"retention.ms": "77"}}
-		for _, p := range was.Partitions() {
+	original := c.im.TopicByName("a")
+	request := func(change func(*protocol.RestoredTopic)) *protocol.DocumentRequest {
+		restored := protocol.RestoredTopic{Name: "a", TopicID: original.ID, Configs: map[string]string{"retention.ms": "77"}}
+		for _, p := range original.Partitions() {
 			restored.Partitions = append(restored.Partitions, protocol.RestoredPartition{
 				Replicas: p.Replicas, ISR: p.Replicas[1:2], Directories: make([]kafka.DirectoryID, len(p.Replicas)), LeaderEpoch: 5, PartitionEpoch: 9,
 			})
@@ -33,33 +32,33 @@ func TestRestoreTopic(t *testing.T) {
 		}
 		return protocol.NewDocumentRequest(protocol.KeyRestoreTopic, restored.Name, text)
 	}
-	refused := func(what, says string, change func(*protocol.RestoredTopic)) {
+	wantRejected := func(what, wantMessage string, change func(*protocol.RestoredTopic)) {
 		t.Helper()
-		d, res := RestoreTopic(c.in, asked(change))
-		if len(d.Records) > 0 || res.ErrorCode == int16(errors.None) || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, says) {
-			t.Errorf("%s: %d records, %+v", what, len(d.Records), res)
+		d, res := RestoreTopic(c.in, request(change))
+		if len(d.Records) > 0 || res.ErrorCode == int16(errors.None) || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, wantMessage) {
+			t.Errorf("%s: got %d records and %+v, want a rejection", what, len(d.Records), res)
 		}
 	}
-	refused("it is there", "already exists", func(*protocol.RestoredTopic) {})
-	refused("it is there under another name", "there again", func(r *protocol.RestoredTopic) { r.Name = "b" })
-	c.fold(message(&record.RemoveTopicRecord{TopicID: was.ID}))
-	refused("a name in use", "already exists", func(r *protocol.RestoredTopic) { r.Name = "other" })
-	refused("nobody has the records", "no replica with its records", func(r *protocol.RestoredTopic) { r.Partitions[1].ISR = nil })
-	refused("a stranger", "not registered", func(r *protocol.RestoredTopic) { r.Partitions[0].Replicas = []kafka.BrokerID{99, 1, 2} })
-	refused("in sync and no replica", "no replica", func(r *protocol.RestoredTopic) { r.Partitions[0].ISR = []kafka.BrokerID{99} })
+	wantRejected("topic exists", "Topic 'a' already exists", func(*protocol.RestoredTopic) {})
+	wantRejected("topic exists under another name", "with this ID already exists", func(r *protocol.RestoredTopic) { r.Name = "b" })
+	c.fold(message(&record.RemoveTopicRecord{TopicID: original.ID}))
+	wantRejected("name in use", "Topic 'other' already exists", func(r *protocol.RestoredTopic) { r.Name = "other" })
+	wantRejected("no replica holds the records", "no replica that holds its records", func(r *protocol.RestoredTopic) { r.Partitions[1].ISR = nil })
+	wantRejected("unregistered broker", "not registered", func(r *protocol.RestoredTopic) { r.Partitions[0].Replicas = []kafka.BrokerID{99, 1, 2} })
+	wantRejected("ISR member is not a replica", "is not a replica", func(r *protocol.RestoredTopic) { r.Partitions[0].ISR = []kafka.BrokerID{99} })
 
-	d, res := RestoreTopic(c.in, asked(func(*protocol.RestoredTopic) {}))
+	d, res := RestoreTopic(c.in, request(func(*protocol.RestoredTopic) {}))
 	if res.ErrorCode != 0 || !d.Atomic {
 		t.Fatalf("%+v", res)
 	}
 	c.fold(d.Records...)
 	now := c.im.TopicByName("a")
-	if now == nil || now.ID != was.ID || now.PartitionCount() != 2 {
-		t.Fatalf("restored is %+v", now)
+	if now == nil || now.ID != original.ID || now.PartitionCount() != 2 {
+		t.Fatalf("unexpected restored topic %+v", now)
 	}
 	for id, p := range now.Partitions() {
 		if p.LeaderEpoch != 6 || p.PartitionEpoch != 10 || p.Leader != p.Replicas[1] || !slices.Equal(p.ISR, p.Replicas[1:2]) {
-			t.Errorf("partition %d is %+v", id, p)
+			t.Errorf("partition %d: unexpected state %+v", id, p)
 		}
 	}
 	retention := func() string {
@@ -67,25 +66,25 @@ func TestRestoreTopic(t *testing.T) {
 		return v
 	}
 	if v := retention(); v != "77" {
-		t.Errorf("retention.ms is %q", v)
+		t.Errorf("got retention.ms %q, want 77", v)
 	}
 
-	c.fold(message(&record.RemoveTopicRecord{TopicID: was.ID}))
+	c.fold(message(&record.RemoveTopicRecord{TopicID: original.ID}))
 	c.mustCreate(newTopic("a", 3, 3))
 	other := c.im.TopicByName("a")
-	refused("another one has the name", "already exists", func(*protocol.RestoredTopic) {})
-	refused("that one was another", "not the one", func(r *protocol.RestoredTopic) { r.Replace = kafka.TopicID{1} })
-	d, res = RestoreTopic(c.in, asked(func(r *protocol.RestoredTopic) { r.Replace = other.ID }))
+	wantRejected("another topic has the name", "Topic 'a' already exists", func(*protocol.RestoredTopic) {})
+	wantRejected("wrong ID of the topic to replace", "no longer the topic", func(r *protocol.RestoredTopic) { r.Replace = kafka.TopicID{1} })
+	d, res = RestoreTopic(c.in, request(func(r *protocol.RestoredTopic) { r.Replace = other.ID }))
 	if res.ErrorCode != 0 {
 		t.Fatalf("%+v", res)
 	}
 	c.fold(d.Records...)
-	if now := c.im.TopicByName("a"); now == nil || now.ID != was.ID || c.im.Topic(other.ID) != nil || retention() != "77" {
-		t.Errorf("in the place of another one: %+v", now)
+	if now := c.im.TopicByName("a"); now == nil || now.ID != original.ID || c.im.Topic(other.ID) != nil || retention() != "77" {
+		t.Errorf("after replacing another topic: unexpected topic %+v", now)
 	}
 }
 
-// TestRestoredISR: brokers that are known to be down are not in it, unless all are.
+// TestRestoredISR checks that inactive brokers are excluded from the restored ISR, unless all brokers are inactive.
 func TestRestoredISR(t *testing.T) {
 	all := []kafka.BrokerID{1, 2, 3}
 	for _, c := range []struct {
@@ -107,7 +106,7 @@ func TestRestoredISR(t *testing.T) {
 			t.Fatalf("%+v", res)
 		}
 		if p := d.Records[len(d.Records)-1].Record.(*record.PartitionRecord); !slices.Equal(p.ISR, c.isr) || p.Leader != c.leader {
-			t.Errorf("%+v, want the ISR %v and leader %d", p, c.isr, c.leader)
+			t.Errorf("got %+v, want ISR %v and leader %d", p, c.isr, c.leader)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// RestoreUser (kvorum's own) makes a user by what a cluster has kept of his passwords. One who is there
-// keeps his own. A request without a subject only compares credentials (protocol.CredentialComparison).
+// RestoreUser, a kvorum extension, recreates a user from the SCRAM credentials that a cluster stored. An existing user keeps the current credentials.
+// A request without a subject only compares credentials (protocol.CredentialComparison).
 func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.DocumentResponse) {
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	var comparison protocol.CredentialComparison
@@ -32,7 +32,7 @@ func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.D
 		c := &credentials[i]
 		err := checkRestoredUser(in.Image, req.Subject, c)
 		if err == nil && seen[c.Mechanism] {
-			err = errors.New(errors.DuplicateResource, "mechanism %d is there twice", c.Mechanism)
+			err = errors.New(errors.DuplicateResource, "duplicate mechanism %d", c.Mechanism)
 		}
 		if err != nil {
 			res.ErrorCode, res.ErrorMessage = report(err)
@@ -71,11 +71,11 @@ func checkRestoredUser(im *image.Image, user string, c *protocol.RestoredCredent
 		return err
 	}
 	if im.ScramCredential(user, image.ScramSHA256) != nil || im.ScramCredential(user, image.ScramSHA512) != nil {
-		return errors.New(errors.DuplicateResource, "user %s is there, and keeps the password", user)
+		return errors.New(errors.DuplicateResource, "user %s already exists; the password was not changed", user)
 	}
 	size := scramHash(c.Mechanism)().Size()
 	if len(c.StoredKey) != size || len(c.ServerKey) != size || len(c.Salt) == 0 || c.Iterations < minScramIterations || c.Iterations > maxScramIterations {
-		return errors.New(errors.UnacceptableCredential, "the credential of user %s is damaged", user)
+		return errors.New(errors.UnacceptableCredential, "the credential of user %s is corrupt", user)
 	}
 	return nil
 }

@@ -12,19 +12,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestRestoreUser: a user comes back with the password that he had, and nobody gets another one in this way.
+// TestRestoreUser checks that a user is restored with the original password, and that the request cannot change the password of an existing user.
 func TestRestoreUser(t *testing.T) {
-	was := newCluster(t, image.MV43IV0)
+	source := newCluster(t, image.MV43IV0)
 	set := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	set.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsert("alice", 1, 4096)}
-	d, _ := AlterUserScramCredentials(was.in, set)
-	was.fold(d.Records...)
-	kept := was.im.ScramCredential("alice", image.ScramSHA256)
+	d, _ := AlterUserScramCredentials(source.in, set)
+	source.fold(d.Records...)
+	stored := source.im.ScramCredential("alice", image.ScramSHA256)
 
 	c := newCluster(t, image.MV43IV0)
-	ask := func(user string, change func(*protocol.RestoredCredential), times int) (Decision, *protocol.DocumentResponse) {
+	send := func(user string, change func(*protocol.RestoredCredential), times int) (Decision, *protocol.DocumentResponse) {
 		t.Helper()
-		one := protocol.RestoredCredential{Mechanism: 1, Salt: kept.Salt, StoredKey: kept.StoredKey, ServerKey: kept.ServerKey, Iterations: kept.Iterations}
+		one := protocol.RestoredCredential{Mechanism: 1, Salt: stored.Salt, StoredKey: stored.StoredKey, ServerKey: stored.ServerKey, Iterations: stored.Iterations}
 		if change != nil {
 			change(&one)
 		}
@@ -38,37 +38,37 @@ func TestRestoreUser(t *testing.T) {
 		}
 		return RestoreUser(c.in, protocol.NewDocumentRequest(protocol.KeyRestoreUser, user, text))
 	}
-	refused := func(what, says string, d Decision, res *protocol.DocumentResponse) {
+	wantRejected := func(what, wantMessage string, d Decision, res *protocol.DocumentResponse) {
 		t.Helper()
-		if len(d.Records) > 0 || errors.Code(res.ErrorCode) == errors.None || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, says) {
-			t.Errorf("%s: %d records, %+v", what, len(d.Records), res)
+		if len(d.Records) > 0 || errors.Code(res.ErrorCode) == errors.None || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, wantMessage) {
+			t.Errorf("%s: got %d records and %+v, want a rejection", what, len(d.Records), res)
 		}
 	}
 	for _, bad := range []struct {
-		what, user, says string
-		times            int
-		change           func(*protocol.RestoredCredential)
+		what, user, wantMessage string
+		times                   int
+		change                  func(*protocol.RestoredCredential)
 	}{
 		{"none", "alice", "no credentials", 0, nil},
-		{"twice", "alice", "twice", 2, nil},
-		{"nobody", "", "empty", 1, nil},
-		{"a short key", "alice", "damaged", 1, func(c *protocol.RestoredCredential) { c.StoredKey = c.StoredKey[1:] }},
-		{"too easy", "alice", "damaged", 1, func(c *protocol.RestoredCredential) { c.Iterations = 1 }},
+		{"duplicate", "alice", "duplicate mechanism", 2, nil},
+		{"empty user name", "", "empty", 1, nil},
+		{"a short key", "alice", "corrupt", 1, func(c *protocol.RestoredCredential) { c.StoredKey = c.StoredKey[1:] }},
+		{"too few iterations", "alice", "corrupt", 1, func(c *protocol.RestoredCredential) { c.Iterations = 1 }},
 		{"unknown", "alice", "mechanism", 1, func(c *protocol.RestoredCredential) { c.Mechanism = 9 }},
 	} {
-		d, res := ask(bad.user, bad.change, bad.times)
-		refused(bad.what, bad.says, d, res)
+		d, res := send(bad.user, bad.change, bad.times)
+		wantRejected(bad.what, bad.wantMessage, d, res)
 	}
-	d, res := ask("alice", nil, 1)
+	d, res := send("alice", nil, 1)
 	if errors.Code(res.ErrorCode) != errors.None {
 		t.Fatalf("%+v", res)
 	}
 	c.fold(d.Records...)
-	if now := c.im.ScramCredential("alice", image.ScramSHA256); now == nil || string(now.StoredKey) != string(kept.StoredKey) {
-		t.Errorf("restored: %+v", now)
+	if now := c.im.ScramCredential("alice", image.ScramSHA256); now == nil || string(now.StoredKey) != string(stored.StoredKey) {
+		t.Errorf("unexpected restored credential %+v", now)
 	}
-	d, res = ask("alice", nil, 1)
-	refused("again", "keeps the password", d, res)
+	d, res = send("alice", nil, 1)
+	wantRejected("user exists", "the password was not changed", d, res)
 }
 
 // TestCompareCredentials checks that a comparison finds every kind of difference and writes no records.
@@ -99,7 +99,7 @@ func TestCompareCredentials(t *testing.T) {
 		}
 		d, res := RestoreUser(c.in, protocol.NewDocumentRequest(protocol.KeyRestoreUser, "", document))
 		if len(d.Records) > 0 || string(res.Document) != test.want {
-			t.Errorf("%s with %+v: %d records and %s, want %s", test.user, test.given, len(d.Records), res.Document, test.want)
+			t.Errorf("%s with %+v: got %d records and %s, want %s", test.user, test.given, len(d.Records), res.Document, test.want)
 		}
 	}
 }

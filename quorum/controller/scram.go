@@ -14,19 +14,17 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The bounds of a SCRAM iteration count (ScramMechanism.minIterations,
-// ScramControlManager.MAX_ITERATIONS).
+// The limits of a SCRAM iteration count (ScramMechanism.minIterations, ScramControlManager.MAX_ITERATIONS).
 const (
 	minScramIterations = 4096
 	maxScramIterations = 16384
 )
 
-// AlterUserScramCredentials decides AlterUserScramCredentials (key 51, version
-// 0): a user is altered whole or not at all, and only once in a request, even
-// for two mechanisms (ScramControlManager, KIP-554).
+// AlterUserScramCredentials handles an AlterUserScramCredentials request (key 51, version 0). Each user is altered completely or not at all, and may
+// appear only once in a request, even for different mechanisms (ScramControlManager, KIP-554).
 func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequest) (Decision, *kmsg.AlterUserSCRAMCredentialsResponse) {
 	res := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
-	denied := in.Caller.mayCluster(opAlter)
+	denied := in.Caller.authorizeCluster(opAlter)
 	users, changes := scramChanges(in, req)
 	var records []record.Message
 	for _, user := range users {
@@ -45,23 +43,22 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 	return Decision{Records: records, Atomic: true}, res
 }
 
-// scramChange is what a request does to one user.
+// scramChange is the change that a request makes to one user.
 type scramChange struct {
 	record record.Record
 	err    *errors.Error
 }
 
-// scramChanges returns the users of a request in their order, deletions first,
-// and what happens to each.
+// scramChanges returns the users in request order, deletions first, and the change for each user.
 func scramChanges(in Input, req *kmsg.AlterUserSCRAMCredentialsRequest) (users []string, changes map[string]scramChange) {
 	changes = make(map[string]scramChange, len(req.Deletions)+len(req.Upsertions))
 	add := func(user string, decide func() scramChange) {
-		old, again := changes[user]
+		old, seen := changes[user]
 		switch {
-		case !again:
+		case !seen:
 			users = append(users, user)
 			changes[user] = decide()
-		case old.err == nil: // the first error of a user stands
+		case old.err == nil: // keep the first error for a user
 			changes[user] = scramChange{err: errors.New(errors.DuplicateResource,
 				"A user credential cannot be altered twice in the same request")}
 		}
@@ -106,7 +103,7 @@ func upsertScram(im *image.Image, u kmsg.AlterUserSCRAMCredentialsRequestUpserti
 		err = errors.New(errors.UnacceptableCredential, "Too few iterations")
 	case u.Iterations > maxScramIterations:
 		err = errors.New(errors.UnacceptableCredential, "Too many iterations")
-	case len(u.SaltedPassword) == 0: // everybody knows the keys of that
+	case len(u.SaltedPassword) == 0: // anyone could derive the keys of an empty salted password
 		err = errors.New(errors.UnacceptableCredential, "The salted password must not be empty")
 	}
 	if err != nil {
@@ -122,7 +119,7 @@ func upsertScram(im *image.Image, u kmsg.AlterUserSCRAMCredentialsRequestUpserti
 	}}
 }
 
-// scramHash is the hash of a SCRAM mechanism, nil if the mechanism is unknown.
+// scramHash returns the hash function of a SCRAM mechanism, or nil if the mechanism is unknown.
 func scramHash(mechanism int8) func() hash.Hash {
 	switch image.ScramMechanism(mechanism) {
 	case image.ScramSHA256:
@@ -133,17 +130,16 @@ func scramHash(mechanism int8) func() hash.Hash {
 	return nil
 }
 
-// keyedHash is RFC 5802's HMAC(key, text).
+// keyedHash computes HMAC(key, text) as defined in RFC 5802.
 func keyedHash(newHash func() hash.Hash, key []byte, text string) []byte {
 	mac := hmac.New(newHash, key)
 	mac.Write([]byte(text))
 	return mac.Sum(nil)
 }
 
-// DescribeUserScramCredentials answers DescribeUserScramCredentials (key 50,
-// version 0) from the image.
+// DescribeUserScramCredentials serves a DescribeUserScramCredentials request (key 50, version 0) from the metadata image.
 func DescribeUserScramCredentials(in Input, req *kmsg.DescribeUserSCRAMCredentialsRequest) *kmsg.DescribeUserSCRAMCredentialsResponse {
-	if err := in.Caller.mayCluster(opDescribe); err != nil {
+	if err := in.Caller.authorizeCluster(opDescribe); err != nil {
 		res := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
 		res.ErrorCode, res.ErrorMessage = report(err)
 		return res

@@ -28,7 +28,7 @@ func TestAlterUserScramCredentials(t *testing.T) {
 		level      image.MetadataVersion
 		deletions  []deletion
 		upsertions []upsertion
-		want       string // user code text, by |
+		want       string // "user code message" for each result, separated by |
 		records    int
 	}{
 		{30, nil, []upsertion{upsert("a", 1, 4096), upsert("b", 2, 16384)}, "a NONE |b NONE ", 2},
@@ -62,7 +62,7 @@ func TestAlterUserScramCredentials(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s %s %s", r.User, errors.Code(r.ErrorCode), text))
 		}
 		if strings.Join(got, "|") != tc.want || len(d.Records) != tc.records {
-			t.Errorf("%+v: %d records, %q, want %d, %q", tc.upsertions, len(d.Records), got, tc.records, tc.want)
+			t.Errorf("%+v: got %d records, %q, want %d, %q", tc.upsertions, len(d.Records), got, tc.records, tc.want)
 		}
 		c.fold(d.Records...)
 	}
@@ -77,11 +77,11 @@ func TestDescribeUserScramCredentials(t *testing.T) {
 	all := DescribeUserScramCredentials(c.in, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
 	if len(all.Results) != 2 || all.Results[0].User != "a" || all.Results[1].CredentialInfos[0].Iterations != 8192 ||
 		all.Results[1].CredentialInfos[0].Mechanism != 2 {
-		t.Errorf("all: %+v", all.Results)
+		t.Errorf("all users: unexpected results %+v", all.Results)
 	}
-	ask := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
-	ask.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: "a"}, {Name: "b"}, {Name: "b"}, {Name: "c"}}
-	some := DescribeUserScramCredentials(c.in, ask).Results
+	describeReq := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	describeReq.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: "a"}, {Name: "b"}, {Name: "b"}, {Name: "c"}}
+	some := DescribeUserScramCredentials(c.in, describeReq).Results
 	if len(some) != 3 {
 		t.Fatalf("%+v", some)
 	}
@@ -90,11 +90,11 @@ func TestDescribeUserScramCredentials(t *testing.T) {
 		"Cannot describe SCRAM credentials for the same user twice in a single request: b")
 	wantError(t, "c", some[2].ErrorCode, some[2].ErrorMessage, errors.ResourceNotFound, "Attempt to describe a user credential that does not exist: c")
 	c.in.Caller.Allowed = onlyAllow()
-	if res := DescribeUserScramCredentials(c.in, ask); errors.Code(res.ErrorCode) != errors.ClusterAuthorizationFailed || len(res.Results) > 0 {
-		t.Errorf("not allowed: %+v", res)
+	if res := DescribeUserScramCredentials(c.in, describeReq); errors.Code(res.ErrorCode) != errors.ClusterAuthorizationFailed || len(res.Results) > 0 {
+		t.Errorf("unauthorized describe: unexpected response %+v", res)
 	}
 	if d, res := AlterUserScramCredentials(c.in, req); len(d.Records) != 0 || errors.Code(res.Results[1].ErrorCode) != errors.ClusterAuthorizationFailed {
-		t.Errorf("not allowed: %+v", res)
+		t.Errorf("unauthorized alter: unexpected response %+v", res)
 	}
 }
 
@@ -134,7 +134,7 @@ func TestCreateACLs(t *testing.T) {
 		{newACL(2, "t", 3, "a", 3, 3), "Could not parse principal from `a` (no colon is present separating the principal type from the principal name)"},
 	} {
 		c := newCluster(t, 30)
-		d, res := c.createACLs(tc.acl, tc.acl) // the second is the same and writes nothing
+		d, res := c.createACLs(tc.acl, tc.acl) // the second ACL is a duplicate and writes nothing
 		code, records := errors.None, 1
 		if tc.text != "" {
 			code, records = errors.InvalidRequest, 0
@@ -143,11 +143,11 @@ func TestCreateACLs(t *testing.T) {
 			wantError(t, fmt.Sprint(tc.acl), r.ErrorCode, r.ErrorMessage, code, tc.text)
 		}
 		if len(d.Records) != records {
-			t.Errorf("%v: %d records, want %d", tc.acl, len(d.Records), records)
+			t.Errorf("%v: got %d records, want %d", tc.acl, len(d.Records), records)
 		}
 		c.fold(d.Records...)
 		if d, _ := c.createACLs(tc.acl); len(d.Records) != 0 {
-			t.Errorf("%v: created again", tc.acl)
+			t.Errorf("%v: an existing ACL was created again", tc.acl)
 		}
 	}
 }
@@ -162,8 +162,8 @@ func TestACLsNeedAnAuthorizer(t *testing.T) {
 		t.Helper()
 		_, res := c.createACLs(newACL(2, "t", 3, "User:a", 3, 3))
 		wantError(t, what+" create", res.Results[0].ErrorCode, res.Results[0].ErrorMessage, code, create)
-		_, gone := DeleteAcls(c.in, remove)
-		wantError(t, what+" delete", gone.Results[0].ErrorCode, gone.Results[0].ErrorMessage, code, create)
+		_, deleted := DeleteAcls(c.in, remove)
+		wantError(t, what+" delete", deleted.Results[0].ErrorCode, deleted.Results[0].ErrorMessage, code, create)
 		shown := DescribeAcls(c.in, kmsg.NewPtrDescribeACLsRequest())
 		wantError(t, what+" describe", shown.ErrorCode, shown.ErrorMessage, code, describe)
 	}
@@ -172,7 +172,7 @@ func TestACLsNeedAnAuthorizer(t *testing.T) {
 	check("denied", errors.ClusterAuthorizationFailed, "", "")
 }
 
-// filtered is what a filter finds, as "type:name/pattern principal".
+// TestACLFilters checks which ACLs a filter matches. Each match is written as "name/patternType".
 func TestACLFilters(t *testing.T) {
 	c := newCluster(t, 30)
 	d, _ := c.createACLs(newACL(2, "orders", 3, "User:a", 3, 3), newACL(2, "ord", 4, "User:a", 3, 3), newACL(2, "*", 3, "User:b", 4, 2),
@@ -200,29 +200,30 @@ func TestACLFilters(t *testing.T) {
 		{"operation", 1, 1, nil, nil, 4, 1, "*/3"},
 		{"permission", 1, 1, nil, nil, 1, 2, "*/3"},
 	} {
-		ask := kmsg.NewPtrDescribeACLsRequest()
-		ask.ResourceType, ask.ResourcePatternType, ask.ResourceName = kmsg.ACLResourceType(tc.resourceType),
+		describeReq := kmsg.NewPtrDescribeACLsRequest()
+		describeReq.ResourceType, describeReq.ResourcePatternType, describeReq.ResourceName = kmsg.ACLResourceType(tc.resourceType),
 			kmsg.ACLResourcePatternType(tc.pattern), tc.resource
-		ask.Principal, ask.Operation, ask.PermissionType = tc.principal, kmsg.ACLOperation(tc.operation), kmsg.ACLPermissionType(tc.permission)
+		describeReq.Principal, describeReq.Operation, describeReq.PermissionType = tc.principal, kmsg.ACLOperation(tc.operation),
+			kmsg.ACLPermissionType(tc.permission)
 		var got []string
-		for _, r := range DescribeAcls(c.in, ask).Resources {
+		for _, r := range DescribeAcls(c.in, describeReq).Resources {
 			for range r.ACLs {
 				got = append(got, fmt.Sprintf("%s/%d", r.ResourceName, r.ResourcePatternType))
 			}
 		}
 		slices.Sort(got)
 		if strings.Join(got, " ") != tc.want {
-			t.Errorf("%s: %v, want %s", tc.name, got, tc.want)
+			t.Errorf("%s: got %v, want %s", tc.name, got, tc.want)
 		}
 		req := kmsg.NewPtrDeleteACLsRequest()
 		filter := kmsg.DeleteACLsRequestFilter{
-			ResourceType: ask.ResourceType, ResourcePatternType: ask.ResourcePatternType, ResourceName: ask.ResourceName,
-			Principal: ask.Principal, Operation: ask.Operation, PermissionType: ask.PermissionType,
+			ResourceType: describeReq.ResourceType, ResourcePatternType: describeReq.ResourcePatternType, ResourceName: describeReq.ResourceName,
+			Principal: describeReq.Principal, Operation: describeReq.Operation, PermissionType: describeReq.PermissionType,
 		}
 		req.Filters = []kmsg.DeleteACLsRequestFilter{filter, filter}
 		d, res := DeleteAcls(c.in, req)
 		if n := len(got); len(d.Records) != n || len(res.Results[0].MatchingACLs) != n || len(res.Results[1].MatchingACLs) != n {
-			t.Errorf("%s: deleting writes %d records for %d entries", tc.name, len(d.Records), n)
+			t.Errorf("%s: DeleteAcls wrote %d records for %d ACLs", tc.name, len(d.Records), n)
 		}
 	}
 	for _, f := range []kmsg.DeleteACLsRequestFilter{{ResourcePatternType: 1, Operation: 1, PermissionType: 1},
@@ -246,7 +247,7 @@ func TestDelegationTokens(t *testing.T) {
 	c.fold(d.Records...)
 	if made.ErrorCode != 0 || made.MaxTimestamp != c.in.NowMs+5000 || made.ExpiryTimestamp != made.MaxTimestamp ||
 		made.PrincipalName != "admin" || len(made.HMAC) != 64 {
-		t.Fatalf("created %+v", made)
+		t.Fatalf("create: unexpected response %+v", made)
 	}
 	renew := func(period int64) (*kmsg.RenewDelegationTokenResponse, Decision) {
 		req := kmsg.NewPtrRenewDelegationTokenRequest()
@@ -261,39 +262,39 @@ func TestDelegationTokens(t *testing.T) {
 		return res, d
 	}
 	if res, d := renew(1000); res.ErrorCode != 0 || res.ExpiryTimestamp != c.in.NowMs+1000 || len(d.Records) != 1 {
-		t.Errorf("renewed for a second: %+v", res)
+		t.Errorf("renew for one second: unexpected response %+v", res)
 	}
 	if res, _ := renew(1 << 62); res.ExpiryTimestamp != made.MaxTimestamp {
-		t.Errorf("renewed beyond its life: %+v", res)
+		t.Errorf("renew beyond the maximum lifetime: unexpected response %+v", res)
 	}
 	if res, _ := expire(1<<63 - 1); res.ErrorCode != 0 || res.ExpiryTimestamp != made.MaxTimestamp {
-		t.Errorf("a period that overflows: %+v", res)
+		t.Errorf("expire with a period that overflows: unexpected response %+v", res)
 	}
 	if res, d := expire(-1); res.ErrorCode != 0 || res.ExpiryTimestamp != c.in.NowMs || d.Records[0].Record.RecordName() != "RemoveDelegationTokenRecord" {
-		t.Errorf("expired at once: %+v %v", res, d.Records)
+		t.Errorf("expire immediately: unexpected result %+v %v", res, d.Records)
 	}
 	c.in.Caller.Principal = "User:r"
 	if res, _ := renew(1); res.ErrorCode != 0 {
-		t.Errorf("the renewer may not renew: %+v", res)
+		t.Errorf("renew by the renewer was rejected: %+v", res)
 	}
 	c.in.Caller.Principal = "User:x"
 	if res, _ := renew(1); errors.Code(res.ErrorCode) != errors.DelegationTokenOwnerMismatch {
-		t.Errorf("a stranger renews: %+v", res)
+		t.Errorf("renew by an unrelated principal: unexpected response %+v", res)
 	}
 	c.in.Caller.Principal = "User:admin"
 	c.in.NowMs += 5001
 	if res, _ := renew(1); errors.Code(res.ErrorCode) != errors.DelegationTokenExpired {
-		t.Errorf("expired: %+v", res)
+		t.Errorf("renew after expiry: unexpected response %+v", res)
 	}
 	if d := ExpireTokens(c.in); len(d.Records) != 1 {
-		t.Errorf("the sweep writes %d records", len(d.Records))
+		t.Errorf("ExpireTokens wrote %d records, want 1", len(d.Records))
 	}
 	if known := c.in.Memo.passwords; len(known) != 1 || !bytes.Equal(known[made.TokenID], made.HMAC) {
-		t.Errorf("%d passwords are known, want the token's", len(known))
+		t.Errorf("got %d cached passwords, want only the token's", len(known))
 	}
 }
 
-// BenchmarkFindToken is a request with a password that no token has.
+// BenchmarkFindToken measures a request with an HMAC that matches no token.
 func BenchmarkFindToken(b *testing.B) {
 	c := newCluster(b, 30)
 	for i := range 10_000 {
@@ -302,7 +303,7 @@ func BenchmarkFindToken(b *testing.B) {
 	}
 	req := kmsg.NewPtrRenewDelegationTokenRequest()
 	req.HMAC = make([]byte, 64)
-	for name, memo := range map[string]*Memo{"derived": nil, "remembered": new(Memo)} {
+	for name, memo := range map[string]*Memo{"derived": nil, "cached": new(Memo)} {
 		b.Run(name, func(b *testing.B) {
 			c.in.Memo = memo
 			for b.Loop() {
@@ -312,7 +313,7 @@ func BenchmarkFindToken(b *testing.B) {
 	}
 }
 
-// Each refusal of the requests about tokens.
+// TestDelegationTokenErrors covers each error of the delegation token requests.
 func TestDelegationTokenErrors(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
@@ -320,52 +321,52 @@ func TestDelegationTokenErrors(t *testing.T) {
 		set   func(*Input)
 		code  errors.Code
 	}{
-		{"not over this connection", 30, func(in *Input) { in.Caller.MayUseTokens = false }, errors.DelegationTokenRequestNotAllowed},
-		{"switched off", 30, func(in *Input) { in.Settings.DelegationTokenSecret = nil }, errors.DelegationTokenAuthDisabled},
-		{"old level", 13, func(*Input) {}, errors.UnsupportedVersion},
+		{"not allowed on this connection", 30, func(in *Input) { in.Caller.MayUseTokens = false }, errors.DelegationTokenRequestNotAllowed},
+		{"tokens disabled", 30, func(in *Input) { in.Settings.DelegationTokenSecret = nil }, errors.DelegationTokenAuthDisabled},
+		{"old metadata.version", 13, func(*Input) {}, errors.UnsupportedVersion},
 		{"unknown token", 30, func(*Input) {}, errors.DelegationTokenNotFound},
 	} {
 		c := newCluster(t, tc.level)
 		tc.set(&c.in)
 		_, created := CreateDelegationToken(c.in, kmsg.NewPtrCreateDelegationTokenRequest())
 		if tc.code != errors.DelegationTokenNotFound && errors.Code(created.ErrorCode) != tc.code {
-			t.Errorf("%s: create %s", tc.name, errors.Code(created.ErrorCode))
+			t.Errorf("%s: create returned %s", tc.name, errors.Code(created.ErrorCode))
 		}
 		_, renewed := RenewDelegationToken(c.in, kmsg.NewPtrRenewDelegationTokenRequest())
 		_, expired := ExpireDelegationToken(c.in, kmsg.NewPtrExpireDelegationTokenRequest())
 		if errors.Code(renewed.ErrorCode) != tc.code || errors.Code(expired.ErrorCode) != tc.code || renewed.ExpiryTimestamp != -1 {
-			t.Errorf("%s: renew %s, expire %s", tc.name, errors.Code(renewed.ErrorCode), errors.Code(expired.ErrorCode))
+			t.Errorf("%s: renew returned %s, expire returned %s", tc.name, errors.Code(renewed.ErrorCode), errors.Code(expired.ErrorCode))
 		}
 	}
 	c := newCluster(t, 30)
 	req := kmsg.NewPtrCreateDelegationTokenRequest()
 	req.Renewers = []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "Group", PrincipalName: "g"}}
 	if _, res := CreateDelegationToken(c.in, req); errors.Code(res.ErrorCode) != errors.InvalidPrincipalType {
-		t.Errorf("renewer of another type: %s", errors.Code(res.ErrorCode))
+		t.Errorf("renewer of another type: got %s, want INVALID_PRINCIPAL_TYPE", errors.Code(res.ErrorCode))
 	}
 	other := kmsg.NewPtrCreateDelegationTokenRequest()
 	other.OwnerPrincipalType, other.OwnerPrincipalName = ptr("User"), ptr("bob")
 	c.in.Caller.Allowed = onlyAllow()
 	if _, res := CreateDelegationToken(c.in, other); errors.Code(res.ErrorCode) != errors.DelegationTokenAuthorizationFailed {
-		t.Errorf("for another: %s", errors.Code(res.ErrorCode))
+		t.Errorf("unauthorized create for another owner: unexpected error code %s", errors.Code(res.ErrorCode))
 	}
-	c.in.Caller.Allowed = onlyAllow(right{opCreateTokens, resourceUser, "User:bob"})
+	c.in.Caller.Allowed = onlyAllow(grant{opCreateTokens, resourceUser, "User:bob"})
 	if _, res := CreateDelegationToken(c.in, other); res.ErrorCode != 0 || res.PrincipalName != "bob" || res.TokenRequesterPrincipalName != "admin" {
-		t.Errorf("for another, allowed: %+v", res)
+		t.Errorf("authorized create for another owner: unexpected response %+v", res)
 	}
 	other.OwnerPrincipalType = ptr("Group")
-	c.in.Caller.Allowed = onlyAllow(right{opCreateTokens, resourceUser, "Group:bob"})
+	c.in.Caller.Allowed = onlyAllow(grant{opCreateTokens, resourceUser, "Group:bob"})
 	if _, res := CreateDelegationToken(c.in, other); errors.Code(res.ErrorCode) != errors.InvalidPrincipalType {
-		t.Errorf("for another who is no user: %+v", res)
+		t.Errorf("create for an owner that is not a user: unexpected response %+v", res)
 	}
 }
 
 func TestNoOp(t *testing.T) {
 	if d := NoOp(newCluster(t, 5).in); len(d.Records) != 1 {
-		t.Error("nothing is written at 3.3-IV1")
+		t.Error("no record was written at 3.3-IV1")
 	}
 	if d := NoOp(newCluster(t, 4).in); len(d.Records) != 0 {
-		t.Error("a NoOp is written below 3.3-IV1")
+		t.Error("a NoOpRecord was written below 3.3-IV1")
 	}
 }
 
@@ -375,7 +376,7 @@ func TestRandomUUIDIsRandom(t *testing.T) {
 	for range 1000 {
 		id := randomUUID(in.Rand)
 		if seen[id] || id.Reserved() {
-			t.Fatalf("id %s", id)
+			t.Fatalf("got duplicate or reserved ID %s", id)
 		}
 		seen[id] = true
 	}

@@ -9,66 +9,56 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Sessions is what the active controller knows about brokers and does not
-// write to the log: when each was last heard, how far it has applied the
-// metadata, and how far the others must be before it may end a controlled
-// shutdown (Kafka's BrokerHeartbeatManager and BrokerHeartbeatTracker).
+// Sessions is the soft state that the active controller keeps about brokers and does not write to the log (Kafka's BrokerHeartbeatManager and
+// BrokerHeartbeatTracker). For each broker it holds the time of the last contact, the metadata offset that the broker has applied, and the offset
+// that the other brokers must apply before its controlled shutdown can complete.
 //
-// It has no clock and no lock: times come in, in milliseconds of any one
-// steadily growing clock, and the quorum's loop owns it. A broker has at most
-// one session, that of its newest broker epoch, and only Reset, Registered and
-// Touch (of a broker that a decision has found registered) make one: so there
-// are never more than registered brokers once Prune has run.
+// Sessions has no clock and no lock. Times are passed in as milliseconds from a single monotonic clock, and only the quorum's event loop uses it. A
+// broker has at most one session, for its latest broker epoch. Only Reset, Registered and Touch create a session, and Touch is called only for a
+// broker that a decision found to be registered. After Prune, there are therefore never more sessions than registered brokers.
 //
-// Decisions read it only. The loop calls Reset at activation; Touch when a
-// heartbeat arrives; Registered, Heartbeat and Prune when it has folded the
-// records of RegisterBroker, Heartbeat, and anything that fences or removes.
+// Decisions only read it. The event loop calls Reset on activation and Touch when a heartbeat arrives. After folding the records of a decision, it
+// calls Registered for RegisterBroker, Heartbeat for Heartbeat, and Prune for any decision that fences or removes a broker.
 type Sessions struct {
 	brokers map[kafka.BrokerID]*session
-	// presumed are the brokers that were fenced or replaced on proof of death, and
-	// when their session would have expired. They were registered when they came in,
-	// and leave it soon after that time (Forgive).
+	// presumed maps each broker that was fenced or replaced because it was proven to have crashed to the time at which its session would have expired. A
+	// broker is registered when its entry is added, and Sessions.Forgive removes the entry shortly after that time.
 	presumed map[kafka.BrokerID]int64
 }
 
 type session struct {
 	epoch          kafka.BrokerEpoch
 	lastContactMs  int64
-	metadataOffset kafka.Offset // the newest that the broker said to have applied, or NoOffset
-	// shutdownOffset is the offset of the last record that moved leaders off a
-	// broker in controlled shutdown, NoOffset if it is in none.
+	metadataOffset kafka.Offset // the latest offset that the broker reported as applied, or NoOffset
+	// shutdownOffset is the offset of the last record that moved leadership off a broker in controlled shutdown, or NoOffset if the broker is not in
+	// controlled shutdown.
 	shutdownOffset          kafka.Offset
 	wantFence, wantShutdown bool
-	// hungUp is true when the broker closed its heartbeat connection and was not
-	// heard since.
-	hungUp bool
-	// left is true when it did so while it was fenced, or was fenced on proof of death.
-	left bool
-	// unheard is true as long as nothing but the log says that the broker is there:
-	// this controller became active and has not heard it yet.
-	unheard bool
+	// disconnected is true if the broker closed its heartbeat connection and has not contacted the controller since.
+	disconnected bool
+	// exited is true if the broker closed that connection while it was fenced, or was fenced because it was proven to have crashed.
+	exited bool
+	// noContact is true if the broker is known only from the log, because it has not contacted this controller since the controller became active.
+	noContact bool
 }
 
-// BrokerSession is a view of one session.
+// BrokerSession is a snapshot of one session.
 type BrokerSession struct {
 	ID             kafka.BrokerID
 	Epoch          kafka.BrokerEpoch
 	LastContactMs  int64
-	MetadataOffset kafka.Offset // kafka.NoOffset if it is not known
-	// WantFence and WantShutdown are those of the last heartbeat.
+	MetadataOffset kafka.Offset // kafka.NoOffset if unknown
+	// WantFence and WantShutdown are the values from the last heartbeat.
 	WantFence, WantShutdown bool
 }
 
-// NewSessions returns an empty set of sessions: that of a controller that is
-// not active.
+// NewSessions returns an empty set of sessions, which is the state of a standby controller.
 func NewSessions() *Sessions {
 	return &Sessions{brokers: map[kafka.BrokerID]*session{}, presumed: map[kafka.BrokerID]int64{}}
 }
 
-// Reset begins anew, as a controller does when it becomes active: every
-// unfenced broker's session restarts at now, so that none is fenced because the
-// controllers were busy electing. A broker in controlled shutdown waits until
-// the others have applied all of img.
+// Reset discards all state when the controller becomes active. Every unfenced broker gets a new session that starts at nowMs, so that no broker is
+// fenced because of the time spent in the controller election. A broker in controlled shutdown waits until the other brokers have applied all of img.
 func (s *Sessions) Reset(img *image.Image, nowMs int64) {
 	clear(s.brokers)
 	clear(s.presumed)
@@ -77,7 +67,7 @@ func (s *Sessions) Reset(img *image.Image, nowMs int64) {
 			continue
 		}
 		fresh := newSession(b.Epoch, nowMs)
-		fresh.unheard = true
+		fresh.noContact = true
 		if b.InControlledShutdown {
 			fresh.shutdownOffset = img.At().Offset
 		}
@@ -89,9 +79,8 @@ func newSession(epoch kafka.BrokerEpoch, nowMs int64) *session {
 	return &session{epoch: epoch, lastContactMs: nowMs, metadataOffset: kafka.NoOffset, shutdownOffset: kafka.NoOffset}
 }
 
-// Touch notes that a broker was heard at nowMs and says to have applied the
-// metadata up to metadataOffset. Call it with the epoch that the broker is
-// registered at; a heartbeat with another epoch is no sign of life.
+// Touch records that a broker contacted the controller at nowMs and has applied the metadata up to metadataOffset. Call it only with the broker's
+// registered epoch, because a heartbeat with any other epoch does not show that the registered broker is alive.
 func (s *Sessions) Touch(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs int64, metadataOffset kafka.Offset) {
 	b := s.brokers[id]
 	if b == nil || b.epoch != epoch {
@@ -100,10 +89,11 @@ func (s *Sessions) Touch(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs int64
 	}
 	b.lastContactMs = max(b.lastContactMs, nowMs)
 	b.metadataOffset = metadataOffset
-	b.hungUp, b.left, b.unheard = false, false, false
+	b.disconnected, b.exited, b.noContact = false, false, false
 }
 
-// Excuse takes the last pauseMs out of every silence: nobody was listening.
+// Excuse extends every session, and every presumed-dead deadline, by pauseMs. The controller was paused for that long and could not receive
+// heartbeats.
 func (s *Sessions) Excuse(pauseMs, nowMs int64) {
 	for _, b := range s.brokers {
 		b.lastContactMs = min(nowMs, b.lastContactMs+pauseMs)
@@ -113,54 +103,50 @@ func (s *Sessions) Excuse(pauseMs, nowMs int64) {
 	}
 }
 
-// HangUp notes that a broker that is not fenced closed the connection of its last
-// heartbeat.
+// HangUp records that an unfenced broker closed the connection that carried its last heartbeat.
 func (s *Sessions) HangUp(id kafka.BrokerID, epoch kafka.BrokerEpoch) {
 	if b := s.brokers[id]; b != nil && b.epoch == epoch {
-		b.hungUp = true
+		b.disconnected = true
 	}
 }
 
-// Leave is HangUp of a broker that is fenced.
+// Leave is like HangUp, but for a fenced broker.
 func (s *Sessions) Leave(id kafka.BrokerID, epoch kafka.BrokerEpoch) {
 	if b := s.brokers[id]; b != nil && b.epoch == epoch {
-		b.left = true
+		b.exited = true
 	}
 }
 
-// Gone reports whether a fenced broker that was heard not long ago is not there any
-// more: it was told to stop, or its connection ended, and it was not heard since. Else it
-// may be one that is starting.
+// Gone reports whether a fenced broker that had recent contact with the controller has exited: it was instructed to shut down or its connection
+// closed, and it has made no contact since. Otherwise the broker may still be starting up.
 func (s *Sessions) Gone(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
 	b := s.brokers[id]
-	return b == nil || b.epoch != epoch || b.left || b.hungUp || b.wantShutdown
+	return b == nil || b.epoch != epoch || b.exited || b.disconnected || b.wantShutdown
 }
 
-// Quiet reports whether nothing speaks for a broker any more although its session
-// may stand: it closed its heartbeat connection and was not heard since, or this
-// controller has been active for a third of a session and has never heard it. A
-// broker that lives is heard within broker.heartbeat.interval.ms, which by Kafka's
-// defaults is less than a quarter of a session.
+// Quiet reports whether there is no longer any evidence that a broker is alive, even though its session may still be valid. That is the case if it
+// closed its heartbeat connection and has made no contact since, or if this controller has been active for a third of the session timeout without any
+// contact from it. A live broker sends a heartbeat every broker.heartbeat.interval.ms, which with Kafka's defaults is less than a quarter of the
+// session timeout.
 func (s *Sessions) Quiet(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs, timeoutMs int64) bool {
 	b := s.brokers[id]
-	return b != nil && b.epoch == epoch && b.quiet(nowMs, timeoutMs)
+	return b != nil && b.epoch == epoch && b.lostContact(nowMs, timeoutMs)
 }
 
-func (b *session) quiet(nowMs, timeoutMs int64) bool {
-	return b.hungUp || b.unheard && b.lastContactMs+timeoutMs/3 <= nowMs
+func (b *session) lostContact(nowMs, timeoutMs int64) bool {
+	return b.disconnected || b.noContact && b.lastContactMs+timeoutMs/3 <= nowMs
 }
 
-// PresumeDead notes that a broker is fenced or replaced on proof of death, and
-// returns the time up to which its session would have stood.
+// PresumeDead records that a broker was fenced or replaced because it was proven to have crashed. It returns the time at which the broker's session
+// would have expired.
 func (s *Sessions) PresumeDead(id kafka.BrokerID, nowMs, timeoutMs int64) (untilMs int64) {
 	if b := s.brokers[id]; b != nil {
-		b.left = true
+		b.exited = true
 	}
 	return s.PresumeHanging(id, nowMs, timeoutMs)
 }
 
-// PresumeHanging is PresumeDead of a broker that may wake up: the same elections wait,
-// but it is not Gone.
+// PresumeHanging is like PresumeDead, but for a hung broker that may resume. The same elections are deferred, but the broker is not marked as exited.
 func (s *Sessions) PresumeHanging(id kafka.BrokerID, nowMs, timeoutMs int64) (untilMs int64) {
 	untilMs = nowMs + timeoutMs
 	if b := s.brokers[id]; b != nil {
@@ -170,8 +156,8 @@ func (s *Sessions) PresumeHanging(id kafka.BrokerID, nowMs, timeoutMs int64) (un
 	return untilMs
 }
 
-// PresumeFenced presumes every fenced broker of img dead until untilMs: whom its
-// predecessor fenced on proof, a new controller does not know.
+// PresumeFenced presumes every fenced broker in img dead until untilMs, because a new active controller does not know which of them its predecessor
+// fenced on proof of a crash.
 func (s *Sessions) PresumeFenced(img *image.Image, untilMs int64) {
 	for b := range img.Brokers() {
 		if b.Fenced {
@@ -180,31 +166,29 @@ func (s *Sessions) PresumeFenced(img *image.Image, untilMs int64) {
 	}
 }
 
-// NoLongerPresumed returns the broker with the lowest ID that was presumed dead until before nowMs. The elections
-// that were held back for it are due. Forgive removes it.
-func (s *Sessions) NoLongerPresumed(nowMs int64) (whose kafka.BrokerID, due bool) {
+// NoLongerPresumed returns the broker with the lowest ID whose presumed-dead period ended before nowMs. The elections that were deferred for that
+// broker are now due. Sessions.Forgive removes it.
+func (s *Sessions) NoLongerPresumed(nowMs int64) (broker kafka.BrokerID, due bool) {
 	for id, until := range s.presumed {
-		if until < nowMs && (!due || id < whose) {
-			whose, due = id, true
+		if until < nowMs && (!due || id < broker) {
+			broker, due = id, true
 		}
 	}
-	return whose, due
+	return broker, due
 }
 
-// Forgive forgets that a broker was presumed dead.
+// Forgive clears the presumed-dead state of a broker.
 func (s *Sessions) Forgive(id kafka.BrokerID) { delete(s.presumed, id) }
 
-// presumedDead reports whether a broker was fenced or replaced on proof of death
-// and its session would still stand.
+// presumedDead reports whether a broker was fenced or replaced because it was proven to have crashed, and its session would not have expired yet.
 func (s *Sessions) presumedDead(id kafka.BrokerID, nowMs int64) bool {
 	until, ok := s.presumed[id]
 	return ok && nowMs <= until
 }
 
-// Heartbeat notes what became of a heartbeat: the broker is touched, its wishes
-// are kept, and if it entered controlled shutdown, img's end is the offset that
-// the other brokers have to apply first. img is the image with the decision's
-// records folded in.
+// Heartbeat records the outcome of a heartbeat. It touches the session and stores WantFence and WantShutdown. If the broker entered controlled
+// shutdown, the last offset of img becomes the offset that the other brokers must apply before the shutdown can complete. The image must include the
+// records of the heartbeat's decision.
 func (s *Sessions) Heartbeat(img *image.Image, c BrokerSession) {
 	s.Touch(c.ID, c.Epoch, c.LastContactMs, c.MetadataOffset)
 	b := s.brokers[c.ID]
@@ -217,28 +201,26 @@ func (s *Sessions) Heartbeat(img *image.Image, c BrokerSession) {
 	}
 }
 
-// Registered begins the session of a registration that was just decided. An
-// amended registration (same epoch) keeps what is known. An incarnation that is
-// quiet and replaced before its session has expired is presumed dead.
+// Registered starts the session for a registration that was just accepted. An amended registration (with the same epoch) keeps the existing session.
+// If the previous incarnation has lost contact and is replaced before its session expires, it is presumed dead.
 func (s *Sessions) Registered(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs, timeoutMs int64) {
 	b := s.brokers[id]
 	if b != nil && b.epoch == epoch {
 		b.lastContactMs = max(b.lastContactMs, nowMs)
-		b.hungUp, b.left, b.unheard = false, false, false
+		b.disconnected, b.exited, b.noContact = false, false, false
 		return
 	}
-	if b != nil && b.quiet(nowMs, timeoutMs) && !b.expired(nowMs, timeoutMs) {
+	if b != nil && b.lostContact(nowMs, timeoutMs) && !b.expired(nowMs, timeoutMs) {
 		s.PresumeDead(id, nowMs, timeoutMs)
 	}
 	s.brokers[id] = newSession(epoch, nowMs)
 }
 
-// Remove forgets a broker.
+// Remove deletes a broker's session.
 func (s *Sessions) Remove(id kafka.BrokerID) { delete(s.brokers, id) }
 
-// Prune forgets the sessions of brokers that are not registered at that epoch,
-// and of fenced ones that have not been heard for timeoutMs: there is nothing
-// left to fence.
+// Prune deletes the sessions of brokers that are not registered with the session's epoch. It also deletes the sessions of fenced brokers that have
+// made no contact for timeoutMs, since there is nothing left to fence.
 func (s *Sessions) Prune(img *image.Image, nowMs, timeoutMs int64) {
 	for id, b := range s.brokers {
 		reg := img.Broker(id)
@@ -250,15 +232,13 @@ func (s *Sessions) Prune(img *image.Image, nowMs, timeoutMs int64) {
 
 func (b *session) expired(nowMs, timeoutMs int64) bool { return b.lastContactMs+timeoutMs < nowMs }
 
-// Valid reports whether the broker was heard within the last timeoutMs at this
-// epoch.
+// Valid reports whether the broker contacted the controller with this epoch within the last timeoutMs.
 func (s *Sessions) Valid(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs, timeoutMs int64) bool {
 	b := s.brokers[id]
 	return b != nil && b.epoch == epoch && !b.expired(nowMs, timeoutMs)
 }
 
-// Expired lists the sessions that were last heard before nowMs-timeoutMs, the
-// oldest first and by id where that is equal.
+// Expired returns the sessions whose last contact was before nowMs-timeoutMs, oldest first, with ties ordered by broker ID.
 func (s *Sessions) Expired(nowMs, timeoutMs int64) []BrokerSession {
 	var out []BrokerSession
 	for id, b := range s.brokers {
@@ -272,8 +252,7 @@ func (s *Sessions) Expired(nowMs, timeoutMs int64) []BrokerSession {
 	return out
 }
 
-// NextExpiryMs is the first time at which a session will have expired, false
-// if there is no session.
+// NextExpiryMs returns the earliest time at which a session will have expired, or false if there are no sessions.
 func (s *Sessions) NextExpiryMs(timeoutMs int64) (int64, bool) {
 	if len(s.brokers) == 0 {
 		return 0, false
@@ -301,12 +280,11 @@ func (b *session) view(id kafka.BrokerID) BrokerSession {
 	}
 }
 
-// Len is the number of sessions.
+// Len returns the number of sessions.
 func (s *Sessions) Len() int { return len(s.brokers) }
 
-// LowestActiveOffset is the lowest metadata offset that an active broker
-// (unfenced, not shutting down) is known to have applied: NoOffset if one of
-// them was not heard yet, math.MaxInt64 if there is none.
+// LowestActiveOffset returns the lowest metadata offset that an active broker (unfenced and not in controlled shutdown) is known to have applied. It
+// returns NoOffset if an active broker has not reported an offset yet, and math.MaxInt64 if there are no active brokers.
 func (s *Sessions) LowestActiveOffset(img *image.Image) kafka.Offset {
 	lowest := kafka.Offset(math.MaxInt64)
 	for reg := range img.Brokers() {
@@ -322,8 +300,8 @@ func (s *Sessions) LowestActiveOffset(img *image.Image) kafka.Offset {
 	return lowest
 }
 
-// ShutdownOffset is the offset that every active broker must have applied
-// before the broker's controlled shutdown may end, false if none is known.
+// ShutdownOffset returns the offset that every active broker must have applied before the broker's controlled shutdown can complete, or false if it
+// is unknown.
 func (s *Sessions) ShutdownOffset(id kafka.BrokerID, epoch kafka.BrokerEpoch) (kafka.Offset, bool) {
 	b := s.brokers[id]
 	if b == nil || b.epoch != epoch || b.shutdownOffset == kafka.NoOffset {

@@ -13,25 +13,24 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// noTokenTime stands for an expiry that a refused request does not have.
+// noTokenTime is the timestamp in the response to a rejected request.
 const noTokenTime = -1
 
-// tokensEnabled is what every token request is refused for first
-// (DelegationTokenControlManager).
+// tokensEnabled applies the checks that every delegation token request must pass first (DelegationTokenControlManager).
 func tokensEnabled(in Input) *errors.Error {
 	switch {
 	case !in.Caller.MayUseTokens:
-		return bare(errors.DelegationTokenRequestNotAllowed)
+		return codeOnlyError(errors.DelegationTokenRequestNotAllowed)
 	case in.Settings.DelegationTokenSecret == nil:
-		return bare(errors.DelegationTokenAuthDisabled)
+		return codeOnlyError(errors.DelegationTokenAuthDisabled)
 	case in.Image.MetadataVersion().Before(image.MV36IV2):
-		return bare(errors.UnsupportedVersion)
+		return codeOnlyError(errors.UnsupportedVersion)
 	}
 	return nil
 }
 
-// CreateDelegationToken decides CreateDelegationToken (key 38, versions 1 to 3).
-// Anyone may create a token for himself (KIP-48, KIP-373).
+// CreateDelegationToken handles a CreateDelegationToken request (key 38, versions 1 to 3). Any principal may create a token for itself (KIP-48,
+// KIP-373).
 func CreateDelegationToken(in Input, req *kmsg.CreateDelegationTokenRequest) (Decision, *kmsg.CreateDelegationTokenResponse) {
 	res := req.ResponseKind().(*kmsg.CreateDelegationTokenResponse)
 	owner := describe.TokenOwner(in.Caller.Principal, req)
@@ -49,24 +48,24 @@ func CreateDelegationToken(in Input, req *kmsg.CreateDelegationTokenRequest) (De
 	return Decision{Records: []record.Message{message(token)}, Atomic: true}, res
 }
 
-// newToken is the record of a token for owner, or why there is none.
+// newToken returns the record of a new token for owner, or the reason why it cannot be created.
 func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*record.DelegationTokenRecord, *errors.Error) {
 	if !in.Caller.MayUseTokens {
-		return nil, bare(errors.DelegationTokenRequestNotAllowed)
+		return nil, codeOnlyError(errors.DelegationTokenRequestNotAllowed)
 	}
-	if owner != in.Caller.Principal && !in.Caller.may(opCreateTokens, resourceUser, owner) {
-		return nil, bare(errors.DelegationTokenAuthorizationFailed)
+	if owner != in.Caller.Principal && !in.Caller.authorized(opCreateTokens, resourceUser, owner) {
+		return nil, codeOnlyError(errors.DelegationTokenAuthorizationFailed)
 	}
 	if err := tokensEnabled(in); err != nil {
 		return nil, err
 	}
-	if owner != in.Caller.Principal && !strings.HasPrefix(owner, "User:") { // who comes in by it would be the user of that name
-		return nil, bare(errors.InvalidPrincipalType)
+	if owner != in.Caller.Principal && !strings.HasPrefix(owner, "User:") { // a client that authenticates with the token would act as the user of that name
+		return nil, codeOnlyError(errors.InvalidPrincipalType)
 	}
 	token := &record.DelegationTokenRecord{Owner: owner, Requester: in.Caller.Principal, IssueTimestamp: in.NowMs}
 	for _, r := range req.Renewers {
 		if r.PrincipalType != "User" {
-			return nil, bare(errors.InvalidPrincipalType)
+			return nil, codeOnlyError(errors.InvalidPrincipalType)
 		}
 		token.Renewers = append(token.Renewers, r.PrincipalType+":"+r.PrincipalName)
 	}
@@ -80,7 +79,7 @@ func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*
 	return token, nil
 }
 
-// addMs adds two times without running over.
+// addMs adds a duration to a time, saturating instead of overflowing.
 func addMs(now, duration int64) int64 {
 	if duration > 0 && now > math.MaxInt64-duration {
 		return math.MaxInt64
@@ -88,7 +87,7 @@ func addMs(now, duration int64) int64 {
 	return now + duration
 }
 
-// RenewDelegationToken decides RenewDelegationToken (key 39, versions 1 and 2).
+// RenewDelegationToken handles a RenewDelegationToken request (key 39, versions 1 and 2).
 func RenewDelegationToken(in Input, req *kmsg.RenewDelegationTokenRequest) (Decision, *kmsg.RenewDelegationTokenResponse) {
 	res := req.ResponseKind().(*kmsg.RenewDelegationTokenResponse)
 	res.ExpiryTimestamp = noTokenTime
@@ -96,9 +95,9 @@ func RenewDelegationToken(in Input, req *kmsg.RenewDelegationTokenRequest) (Deci
 	switch {
 	case err != nil:
 	case tokenExpired(token, in.NowMs):
-		err = bare(errors.DelegationTokenExpired)
+		err = codeOnlyError(errors.DelegationTokenExpired)
 	case !token.RenewedBy(in.Caller.Principal):
-		err = bare(errors.DelegationTokenOwnerMismatch)
+		err = codeOnlyError(errors.DelegationTokenOwnerMismatch)
 	}
 	if err != nil {
 		res.ErrorCode = int16(err.Code)
@@ -109,11 +108,11 @@ func RenewDelegationToken(in Input, req *kmsg.RenewDelegationTokenRequest) (Deci
 		life = min(life, req.RenewTimeMillis)
 	}
 	res.ExpiryTimestamp = min(token.MaxTimestamp, addMs(in.NowMs, life))
-	return Decision{Records: []record.Message{tokenUntil(token, res.ExpiryTimestamp)}, Atomic: true}, res
+	return Decision{Records: []record.Message{tokenWithExpiry(token, res.ExpiryTimestamp)}, Atomic: true}, res
 }
 
-// ExpireDelegationToken decides ExpireDelegationToken (key 40, versions 1 and
-// 2): a negative period removes the token, any other sets its expiry.
+// ExpireDelegationToken handles an ExpireDelegationToken request (key 40, versions 1 and 2). A negative period removes the token. Any other period
+// sets its expiry time.
 func ExpireDelegationToken(in Input, req *kmsg.ExpireDelegationTokenRequest) (Decision, *kmsg.ExpireDelegationTokenResponse) {
 	res := req.ResponseKind().(*kmsg.ExpireDelegationTokenResponse)
 	res.ExpiryTimestamp = noTokenTime
@@ -121,9 +120,9 @@ func ExpireDelegationToken(in Input, req *kmsg.ExpireDelegationTokenRequest) (De
 	switch {
 	case err != nil:
 	case !token.RenewedBy(in.Caller.Principal):
-		err = bare(errors.DelegationTokenOwnerMismatch)
+		err = codeOnlyError(errors.DelegationTokenOwnerMismatch)
 	case req.ExpiryPeriodMillis >= 0 && tokenExpired(token, in.NowMs):
-		err = bare(errors.DelegationTokenExpired)
+		err = codeOnlyError(errors.DelegationTokenExpired)
 	}
 	if err != nil {
 		res.ErrorCode = int16(err.Code)
@@ -134,12 +133,11 @@ func ExpireDelegationToken(in Input, req *kmsg.ExpireDelegationTokenRequest) (De
 		return Decision{Records: []record.Message{tokenRemoval(token)}, Atomic: true}, res
 	}
 	res.ExpiryTimestamp = min(token.MaxTimestamp, addMs(in.NowMs, req.ExpiryPeriodMillis))
-	return Decision{Records: []record.Message{tokenUntil(token, res.ExpiryTimestamp)}, Atomic: true}, res
+	return Decision{Records: []record.Message{tokenWithExpiry(token, res.ExpiryTimestamp)}, Atomic: true}, res
 }
 
-// findToken finds the token with this password, which is compared with that of every token. To
-// derive them each time would take the loop 40 ms for 10,000 tokens, and everybody who has logged
-// in may make tokens and ask for them.
+// findToken returns the token with the given HMAC, by comparing it with the HMAC of every token. The HMACs are cached because deriving them for each
+// request would block the event loop for 40 ms with 10,000 tokens, and any authenticated client can create tokens and send such requests.
 func findToken(in Input, mac []byte) (*image.DelegationToken, *errors.Error) {
 	if err := tokensEnabled(in); err != nil {
 		return nil, err
@@ -149,15 +147,15 @@ func findToken(in Input, mac []byte) (*image.DelegationToken, *errors.Error) {
 			return token, nil
 		}
 	}
-	return nil, bare(errors.DelegationTokenNotFound)
+	return nil, codeOnlyError(errors.DelegationTokenNotFound)
 }
 
 func tokenExpired(token *image.DelegationToken, nowMs int64) bool {
 	return token.MaxTimestamp < nowMs || token.ExpirationTimestamp < nowMs
 }
 
-// tokenUntil writes a token again with another expiry.
-func tokenUntil(t *image.DelegationToken, expiryMs int64) record.Message {
+// tokenWithExpiry returns a record that rewrites a token with a new expiry time.
+func tokenWithExpiry(t *image.DelegationToken, expiryMs int64) record.Message {
 	return message(&record.DelegationTokenRecord{
 		Owner: t.Owner, Requester: t.Requester, Renewers: t.Renewers, TokenID: t.TokenID,
 		IssueTimestamp: t.IssueTimestamp, MaxTimestamp: t.MaxTimestamp, ExpirationTimestamp: expiryMs,
@@ -168,9 +166,8 @@ func tokenRemoval(t *image.DelegationToken) record.Message {
 	return message(&record.RemoveDelegationTokenRecord{TokenID: t.TokenID})
 }
 
-// ExpireTokens removes the tokens that have expired. The loop calls it from
-// time to time (delegation.token.expiry.check.interval.ms); until then an
-// expired token is refused where it is used.
+// ExpireTokens removes the expired tokens. The event loop calls it periodically (delegation.token.expiry.check.interval.ms). Until an expired token
+// is removed, it is rejected when it is used.
 func ExpireTokens(in Input) Decision {
 	var d Decision
 	for token := range in.Image.DelegationTokens() {
@@ -181,7 +178,7 @@ func ExpireTokens(in Input) Decision {
 	return d
 }
 
-// splitPrincipal takes "Type:name" apart.
+// splitPrincipal splits "Type:name" into its two parts.
 func splitPrincipal(principal string) (kind, name string) {
 	kind, name, _ = strings.Cut(principal, ":")
 	return kind, name

@@ -6,10 +6,9 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// collidingTopic returns an existing topic whose name differs from name only in
-// '.' against '_' (metric names cannot tell such topics apart), or name itself
-// if it exists. It walks the names as a trie that branches at every '.' and
-// '_': a seek for every prefix that some topic has, not a scan of all topics.
+// collidingTopic returns an existing topic whose name is equal to name when '.' and '_' are treated as the same character, because metric names
+// cannot distinguish such topics. The result may be name itself. It searches the names as a trie that branches at every '.' and '_', which takes one
+// seek per existing prefix instead of a scan of all topics.
 func collidingTopic(im *image.Image, name string) (string, bool) {
 	return collide(im, "", name)
 }

@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// newTopic asks for a topic with automatic assignment.
+// newTopic returns a topic request with automatic replica assignment.
 func newTopic(name string, partitions int32, factor int16, configs ...string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, factor
@@ -23,8 +23,7 @@ func newTopic(name string, partitions int32, factor int16, configs ...string) km
 	return t
 }
 
-// assignedTopic asks for a topic whose partitions, numbered from 0, have these
-// replicas.
+// assignedTopic returns a topic request whose partitions, numbered from 0, have the given replicas.
 func assignedTopic(name string, replicas ...[]int32) kmsg.CreateTopicsRequestTopic {
 	t := newTopic(name, -1, -1)
 	for i, r := range replicas {
@@ -106,19 +105,18 @@ func TestCreateTopicsErrors(t *testing.T) {
 		{assignedTopic("m", []int32{4, 5}), errors.InvalidReplicaAssignment,
 			"All brokers specified in the manual partition assignment for partition 0 are fenced or in controlled shutdown."},
 	} {
-		c := newCluster(t, image.MV43IV0, aBroker(1), aBroker(2), aBroker(3), aBroker(4, fenced), aBroker(5, shutting))
+		c := newCluster(t, image.MV43IV0, aBroker(1), aBroker(2), aBroker(3), aBroker(4, fenced), aBroker(5, shuttingDown))
 		c.mustCreate(newTopic("a.b_c", 1, 1))
 		d, res := c.createTopics(tc.topic)
 		got := res.Topics[0]
 		wantError(t, tc.topic.Topic, got.ErrorCode, got.ErrorMessage, tc.code, tc.text)
 		if len(d.Records) > 0 || got.NumPartitions != -1 || got.ReplicationFactor != -1 || len(res.Topics) != 1 {
-			t.Errorf("%q: %d records, answer %+v", tc.topic.Topic, len(d.Records), res.Topics)
+			t.Errorf("%q: got %d records and results %+v, want a rejection", tc.topic.Topic, len(d.Records), res.Topics)
 		}
 	}
 }
 
-// One topic's error leaves the others alone, and a name that is there twice is
-// answered once.
+// An error for one topic does not affect the others, and a duplicate name gets a single result.
 func TestCreateTopicsAreIndependent(t *testing.T) {
 	c := newCluster(t, image.MV43IV0, someBrokers(3)...)
 	d, res := c.createTopics(newTopic("a", 2, 3), newTopic("twice", 1, 1), newTopic("bad", 1, 5), newTopic("twice", 1, 1), newTopic("b", -1, -1))
@@ -127,19 +125,18 @@ func TestCreateTopicsAreIndependent(t *testing.T) {
 		names = append(names, topic.Topic)
 	}
 	if want := []string{"a", "bad", "b", "twice"}; !slices.Equal(names, want) {
-		t.Fatalf("answers for %v, want %v", names, want)
+		t.Fatalf("got results for %v, want %v", names, want)
 	}
 	wantError(t, "twice", res.Topics[3].ErrorCode, res.Topics[3].ErrorMessage, errors.InvalidRequest, "Duplicate topic name.")
 	if len(recordsOf[*record.TopicRecord](d.Records)) != 2 || len(recordsOf[*record.PartitionRecord](d.Records)) != 3 {
-		t.Errorf("records: %v", d.Records)
+		t.Errorf("unexpected records: %v", d.Records)
 	}
 	if a := res.Topics[0]; a.NumPartitions != 2 || a.ReplicationFactor != 3 || c.im.TopicByName("a").ID != a.TopicID {
 		t.Errorf("a: %+v", a)
 	}
 }
 
-// The records of a topic: topic, configs, ClearElr, partitions, at the versions
-// of the metadata.version (as in the golden logs).
+// A new topic's records are, in order: topic, configs, ClearElr, partitions. Their versions depend on the metadata.version, as in the golden logs.
 func TestCreatedTopicRecords(t *testing.T) {
 	for _, tc := range []struct {
 		level   image.MetadataVersion
@@ -152,7 +149,7 @@ func TestCreatedTopicRecords(t *testing.T) {
 		{image.MV43IV0, false, 2, "Topic Config Config Partition"},
 		{image.MV43IV0, true, 2, "Topic Config Config ClearElr Partition"},
 	} {
-		c := newCluster(t, tc.level, aBroker(1), aBroker(2, fenced), aBroker(3, shutting),
+		c := newCluster(t, tc.level, aBroker(1), aBroker(2, fenced), aBroker(3, shuttingDown),
 			aBroker(4, func(r *record.RegisterBrokerRecord) { r.LogDirs = append(r.LogDirs, kafka.UUID{0: 9}) }))
 		if tc.elr {
 			c.fold(message(&record.FeatureLevelRecord{Name: image.FeatureELRVersion, FeatureLevel: 1}))
@@ -165,26 +162,25 @@ func TestCreatedTopicRecords(t *testing.T) {
 			names = append(names, strings.TrimSuffix(m.Record.RecordName(), "Record"))
 		}
 		if got := strings.Join(names, " "); got != tc.want {
-			t.Errorf("%s: records %s, want %s", tc.level, got, tc.want)
+			t.Errorf("%s: got records %s, want %s", tc.level, got, tc.want)
 		}
 		last := records[len(records)-1]
 		p := last.Record.(*record.PartitionRecord)
 		if last.Version != tc.version || p.Leader != 4 || !slices.Equal(p.ISR, []kafka.BrokerID{4, 1}) || p.LeaderEpoch != 0 || p.PartitionEpoch != 0 {
-			t.Errorf("%s: version %d %+v", tc.level, last.Version, p)
+			t.Errorf("%s: unexpected partition record at version %d: %+v", tc.level, last.Version, p)
 		}
 		wantDirs := []kafka.UUID{dirOf(2), kafka.DirectoryUnassigned, dirOf(1), dirOf(3)}
 		if tc.version == 0 {
 			wantDirs = nil
 		}
 		if !slices.Equal(p.Directories, wantDirs) {
-			t.Errorf("%s: directories %v, want %v", tc.level, p.Directories, wantDirs)
+			t.Errorf("%s: got directories %v, want %v", tc.level, p.Directories, wantDirs)
 		}
 	}
 }
 
-// The list is the one in a response of Apache 4.3.1 (golden trace, creation of
-// __transaction_state).
-func TestCreateTopicsReturnsConfigsAsApache(t *testing.T) {
+// The expected list comes from a response of Apache Kafka 4.3.1 (the creation of __transaction_state in the golden trace).
+func TestCreateTopicsConfigsMatchApacheKafka(t *testing.T) {
 	const want = `cleanup.policy=compact/1 compression.gzip.level=-1/5 compression.lz4.level=9/5 compression.type=uncompressed/1 ` +
 		`compression.zstd.level=3/5 delete.retention.ms=86400000/5 file.delete.delay.ms=60000/5 flush.messages=9223372036854775807/5 ` +
 		`flush.ms=9223372036854775807/5 follower.replication.throttled.replicas=/5 index.interval.bytes=4096/5 ` +
@@ -198,7 +194,7 @@ func TestCreateTopicsReturnsConfigsAsApache(t *testing.T) {
 	_, res := c.createTopics(newTopic("__transaction_state", 2, 2, "compression.type", "uncompressed", "cleanup.policy", "compact",
 		"min.insync.replicas", "1", "segment.bytes", "104857600", "unclean.leader.election.enable", "false"))
 	if got := configText(res.Topics[0].Configs); got != want {
-		t.Errorf("configs\n%s\nwant\n%s", got, want)
+		t.Errorf("got configs\n%s\nwant\n%s", got, want)
 	}
 	c.in.Settings.Static = map[string]string{"log.retention.hours": "2", "min.insync.replicas": "2"}
 	c.fold(configRecord(image.Resource{Type: image.ResourceBroker}, "log.segment.bytes", ptr("2000000")),
@@ -207,7 +203,7 @@ func TestCreateTopicsReturnsConfigsAsApache(t *testing.T) {
 	got := " " + configText(res.Topics[0].Configs) + " "
 	for _, want := range []string{"retention.ms=7200000/4", "min.insync.replicas=2/4", "segment.bytes=2000000/3", "max.message.bytes=77/2"} {
 		if !strings.Contains(got, " "+want+" ") {
-			t.Errorf("%s is not in %s", want, got)
+			t.Errorf("%s not found in %s", want, got)
 		}
 	}
 }
@@ -222,19 +218,19 @@ func configText(configs []kmsg.CreateTopicsResponseTopicConfig) string {
 
 func TestCreateTopicsAuthorization(t *testing.T) {
 	c := newCluster(t, image.MV43IV0, someBrokers(1)...)
-	c.in.Caller.Allowed = onlyAllow(right{opCreate, resourceTopic, "mine"}, right{opCreate, resourceTopic, "shown"},
-		right{opDescribeConfigs, resourceTopic, "shown"})
+	c.in.Caller.Allowed = onlyAllow(grant{opCreate, resourceTopic, "mine"}, grant{opCreate, resourceTopic, "shown"},
+		grant{opDescribeConfigs, resourceTopic, "shown"})
 	_, res := c.createTopics(newTopic("mine", 1, 1), newTopic("other", 1, 1), newTopic("shown", 1, 1))
 	mine, shown, other := res.Topics[0], res.Topics[1], res.Topics[2]
 	wantError(t, "mine", mine.ErrorCode, mine.ErrorMessage, errors.None, "")
 	if mine.ConfigErrorCode != int16(errors.TopicAuthorizationFailed) || mine.NumPartitions != -1 || mine.ReplicationFactor != -1 || len(mine.Configs) != 0 {
-		t.Errorf("mine shows what may not be described: %+v", mine)
+		t.Errorf("the result reveals details of a topic whose configs the caller may not describe: %+v", mine)
 	}
 	if shown.ConfigErrorCode != 0 || shown.NumPartitions != 1 || len(shown.Configs) == 0 {
-		t.Errorf("shown: %+v", shown)
+		t.Errorf("unexpected result for a topic whose configs the caller may describe: %+v", shown)
 	}
 	wantError(t, "other", other.ErrorCode, other.ErrorMessage, errors.TopicAuthorizationFailed, "Authorization failed.")
-	c.in.Caller.Allowed = onlyAllow(right{opCreate, resourceCluster, "kafka-cluster"})
+	c.in.Caller.Allowed = onlyAllow(grant{opCreate, resourceCluster, "kafka-cluster"})
 	_, res = c.createTopics(newTopic("any", 1, 1))
 	wantError(t, "any", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errors.None, "")
 }
@@ -245,7 +241,7 @@ func TestCreateTopicsValidateOnly(t *testing.T) {
 	req.Version, req.ValidateOnly, req.Topics = 7, true, []kmsg.CreateTopicsRequestTopic{newTopic("t", 3, 1), newTopic("u", 3, 2)}
 	d, res := CreateTopics(c.in, req)
 	if len(d.Records) != 0 || res.Topics[0].ErrorCode != 0 || res.Topics[0].NumPartitions != 3 || res.Topics[1].ErrorCode == 0 {
-		t.Errorf("%d records, %+v", len(d.Records), res.Topics)
+		t.Errorf("validate-only request: got %d records and results %+v", len(d.Records), res.Topics)
 	}
 }
 
@@ -259,7 +255,7 @@ func TestCollidingTopic(t *testing.T) {
 	} {
 		got, ok := collidingTopic(c.im, name)
 		if got != want || ok != (want != "") {
-			t.Errorf("%q collides with %q, %v; want %q", name, got, ok, want)
+			t.Errorf("collidingTopic(%q) = %q, %v, want %q", name, got, ok, want)
 		}
 	}
 }
@@ -287,15 +283,15 @@ func TestCreatePartitions(t *testing.T) {
 	}
 	c.fold(d.Records...)
 	if n := c.im.TopicByName("t").PartitionCount(); n != 4 {
-		t.Errorf("t has %d partitions", n)
+		t.Errorf("t has %d partitions, want 4", n)
 	}
 	for id, p := range c.im.TopicByName("t").Partitions() {
 		if len(p.Replicas) != 2 {
-			t.Errorf("partition %d of t has replicas %v", id, p.Replicas)
+			t.Errorf("partition %d of t has replicas %v, want 2", id, p.Replicas)
 		}
 	}
 	if p := c.im.TopicByName("u").Partition(1); p.Leader != 3 || !slices.Equal(p.ISR, []kafka.BrokerID{3, 1}) {
-		t.Errorf("partition 1 of u: %+v", p)
+		t.Errorf("partition 1 of u: unexpected state %+v", p)
 	}
 }
 
@@ -321,12 +317,12 @@ func TestCreatePartitionsErrors(t *testing.T) {
 		d, res := c.createPartitions(tc.topic)
 		wantError(t, tc.topic.Topic, res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, tc.code, tc.text)
 		if len(d.Records) > 0 {
-			t.Errorf("%+v: %d records", tc.topic, len(d.Records))
+			t.Errorf("%+v: got %d records, want none", tc.topic, len(d.Records))
 		}
 	}
 	d, res := c.createPartitions(morePartitions("t", 3), morePartitions("t", 4))
 	if len(res.Topics) != 1 || len(d.Records) != 0 {
-		t.Errorf("duplicates: %+v", res.Topics)
+		t.Errorf("duplicate topic: unexpected results %+v", res.Topics)
 	}
 	wantError(t, "duplicate", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errors.InvalidRequest, "Duplicate topic name.")
 	c.in.Caller.Allowed = onlyAllow()
@@ -334,8 +330,7 @@ func TestCreatePartitionsErrors(t *testing.T) {
 	wantError(t, "denied", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errors.TopicAuthorizationFailed, "")
 }
 
-// What the loop pays for one topic, and for one request of 20,000 partitions:
-// the decision and its fold.
+// BenchmarkCreateTopics measures the event loop's cost (the decision and its fold) for a topic with one partition and for one with 20,000.
 func BenchmarkCreateTopics(b *testing.B) {
 	for _, bench := range []struct {
 		name       string

@@ -15,8 +15,8 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// goldenUserDecisions are what users asked for in the runs that the golden logs
-// are of (the Java calls are known), at the offsets of Apache's answers.
+// goldenUserDecisions are the client requests from the runs that produced the golden logs, whose Java calls are known, with the offsets of the
+// records that Apache Kafka wrote for them.
 var goldenUserDecisions = []struct {
 	run         string
 	first, last kafka.Offset
@@ -47,7 +47,7 @@ var goldenUserDecisions = []struct {
 	{"4.3.1-old", 47, 47, quota("consumer_byte_rate", ptr(3e6), "user", "alice", "client-id", "")},
 	{"4.3.1-old", 48, 48, quota("consumer_byte_rate", nil, "client-id", "app")},
 
-	{"4.3.1-main", 85, 85, carol},
+	{"4.3.1-main", 85, 85, carolUpserted},
 	{"4.3.1-main", 87, 87, aliceDeleted},
 	{"4.3.1-main", 78, 82, aclsCreated},
 	{"4.3.1-main", 83, 83, aclsDeleted(kmsg.DeleteACLsRequestFilter{ResourceType: 4, ResourcePatternType: 1, Operation: 1, PermissionType: 1})},
@@ -64,10 +64,10 @@ var goldenUserDecisions = []struct {
 	{"4.3.1-old", 405, 405, tokenCreated("bob")},
 	{"4.3.1-old", 406, 406, tokenCreated()},
 	{"4.3.1-old", 408, 408, tokenRenewed(1795351068550)},
-	{"4.3.1-old", 409, 409, tokenEnded},
+	{"4.3.1-old", 409, 409, tokenRemoved},
 }
 
-func TestUserRequestsWriteWhatApacheWrote(t *testing.T) {
+func TestUserRequestsMatchApacheKafkaLogs(t *testing.T) {
 	logs := map[string]*goldenLog{}
 	for _, test := range goldenUserDecisions {
 		t.Run(fmt.Sprintf("%s/%d-%d", test.run, test.first, test.last), func(t *testing.T) {
@@ -85,8 +85,8 @@ func TestUserRequestsWriteWhatApacheWrote(t *testing.T) {
 	}
 }
 
-// asWritten gives our records the random ids of Apache's, and both the order of
-// config keys that we use; Apache's follows hash maps.
+// asWritten replaces the random IDs in our records with those that Apache Kafka generated, and sorts config records by name, because Apache Kafka
+// writes them in hash map order.
 func asWritten(ours, theirs []record.Message) []record.Message {
 	ours = sortConfigs(ours)
 	ids := make(map[kafka.UUID]kafka.UUID)
@@ -130,8 +130,7 @@ func sortConfigs(records []record.Message) []record.Message {
 	return out
 }
 
-// created creates the topic that was written, with the replicas that were
-// written as a manual assignment.
+// created creates the recorded topic, using the recorded replicas as a manual assignment.
 func created(configs ...string) goldenDecision {
 	return func(t testing.TB, in Input, wrote []record.Message) Decision {
 		topic := newTopic(recordsOf[*record.TopicRecord](wrote)[0].Name, -1, -1, configs...)
@@ -182,7 +181,7 @@ func altered(kind image.ResourceType, name, op string) goldenDecision {
 	}
 }
 
-// quota sets or removes (nil) a quota of an entity of pairs; "" is the default.
+// quota sets a quota, or removes it if value is nil. The entity is given as pairs of type and name, where "" is the default.
 func quota(key string, value *float64, entity ...string) goldenDecision {
 	return func(t testing.TB, in Input, _ []record.Message) Decision {
 		e := quotaEntry(entity...)
@@ -199,9 +198,8 @@ func quota(key string, value *float64, entity ...string) goldenDecision {
 	}
 }
 
-// carol's credential: the client sends the salted password, the controller
-// stores the two keys.
-func carol(t testing.TB, in Input, _ []record.Message) Decision {
+// carolUpserted sets the credential of user carol. The client sends the salted password, and the controller stores the two keys derived from it.
+func carolUpserted(t testing.TB, in Input, _ []record.Message) Decision {
 	salt := []byte("fixed-salt-fixed-salt")
 	salted, err := pbkdf2.Key(sha512.New, "carol-pw", salt, 5000, sha512.Size)
 	if err != nil {
@@ -281,7 +279,7 @@ func tokenRenewed(nowMs int64) goldenDecision {
 	}
 }
 
-func tokenEnded(t testing.TB, in Input, wrote []record.Message) Decision {
+func tokenRemoved(t testing.TB, in Input, wrote []record.Message) Decision {
 	req := kmsg.NewPtrExpireDelegationTokenRequest()
 	req.ExpiryPeriodMillis = -1
 	req.HMAC = image.TokenHMAC(in.Settings.DelegationTokenSecret, wrote[0].Record.(*record.RemoveDelegationTokenRecord).TokenID)

@@ -6,9 +6,8 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// DefaultFeatures are the levels, other than metadata.version, that a new
-// cluster is formatted with at a metadata.version: Kafka's, as far as kvorum's
-// brokers can join then. kraft.version is none of them: it is in a control record.
+// DefaultFeatures returns the feature levels, other than metadata.version, that a new cluster is formatted with at the given metadata.version. They
+// are Apache Kafka's defaults, capped at the levels that kvorum brokers support. They exclude kraft.version, which is stored in a control record.
 func DefaultFeatures(level image.MetadataVersion) map[string]int16 {
 	out, supported := map[string]int16{}, image.SupportedFeatures()
 	for _, f := range image.KafkaFeatures(level) {

@@ -14,13 +14,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// world is a cluster of which tests are the loop: it folds what decisions
-// write, keeps the sessions, and checks after each step what must always hold.
+// world is a cluster in which the test acts as the event loop. It folds the records of decisions, maintains the sessions, and checks the invariants
+// after each step.
 type world struct {
 	t   testT
 	in  Input
 	log []record.Message
-	// recover has what decisions want to be recovered.
+	// recover accumulates the partitions that decisions listed for unclean recovery.
 	recover []PartitionKey
 }
 
@@ -46,7 +46,7 @@ func newWorld(t testT, level image.MetadataVersion, features map[string]int16) *
 	return w
 }
 
-// apply is what the loop does with a decision.
+// apply applies a decision as the event loop would.
 func (w *world) apply(d Decision) {
 	w.t.Helper()
 	w.recover = append(w.recover, d.Recover...)
@@ -59,20 +59,19 @@ func (w *world) apply(d Decision) {
 	}
 	next, err := foldRecords(before, w.in.NextOffset, w.in.NowMs, d.Records)
 	if err != nil {
-		w.t.Fatalf("fold %s: %v", picture(before, d.Records), err)
+		w.t.Fatalf("fold %s: %v", formatRecords(before, d.Records), err)
 	}
 	if err := checkVersions(next, d.Records); err != nil {
 		w.t.Fatal(err)
 	}
 	if err := checkInvariants(before, next, w.in.Settings); err != nil {
-		w.t.Fatalf("%v\nafter %s", err, picture(next, d.Records))
+		w.t.Fatalf("%v\nafter %s", err, formatRecords(next, d.Records))
 	}
 	w.log = append(w.log, d.Records...)
 	w.in.Image, w.in.NextOffset = next, w.in.NextOffset+kafka.Offset(len(d.Records))
 }
 
-// foldRecords folds all but the markers of transactions, which are for whoever
-// reads the log.
+// foldRecords folds all records except transaction markers, which are only for readers of the log.
 func foldRecords(base *image.Image, first kafka.Offset, nowMs int64, records []record.Message) (*image.Image, error) {
 	delta := image.NewDelta(base)
 	for i, m := range records {
@@ -106,34 +105,34 @@ func checkEncodes(t testT, m record.Message) {
 	}
 }
 
-// checkVersions reports a record that the cluster's level does not allow.
+// checkVersions returns an error if a record has a version that the metadata.version does not allow.
 func checkVersions(im *image.Image, records []record.Message) error {
 	mv := im.MetadataVersion()
 	for _, m := range records {
-		most := int16(0)
+		maxVersion := int16(0)
 		switch m.Record.(type) {
 		case *record.RegisterBrokerRecord:
-			most = mv.RegisterBrokerVersion()
+			maxVersion = mv.RegisterBrokerVersion()
 		case *record.PartitionRecord, *record.PartitionChangeRecord:
-			most = mv.PartitionVersion()
+			maxVersion = mv.PartitionVersion()
 		case *record.BrokerRegistrationChangeRecord:
 			switch {
 			case mv >= image.MV43IV0:
-				most = 3
+				maxVersion = 3
 			case mv >= image.MV37IV2:
-				most = 2
+				maxVersion = 2
 			default:
-				most = 1
+				maxVersion = 1
 			}
 		}
-		if m.Version > most {
-			return fmt.Errorf("%s is at version %d, but %s allows %d", m.Record.RecordName(), m.Version, mv, most)
+		if m.Version > maxVersion {
+			return fmt.Errorf("%s is at version %d, but %s allows %d", m.Record.RecordName(), m.Version, mv, maxVersion)
 		}
 	}
 	return nil
 }
 
-// checkInvariants reports what must never be, or never happen between two images.
+// checkInvariants returns an error if the new image, or the transition between the two images, violates an invariant.
 func checkInvariants(before, after *image.Image, s *Settings) error {
 	for topic := range after.Topics() {
 		for id, p := range topic.Partitions() {
@@ -145,7 +144,7 @@ func checkInvariants(before, after *image.Image, s *Settings) error {
 				continue
 			}
 			if p.PartitionEpoch <= old.PartitionEpoch || p.LeaderEpoch < old.LeaderEpoch || p.Leader != old.Leader && p.LeaderEpoch == old.LeaderEpoch {
-				return fmt.Errorf("%s-%d went from %s to %s: epochs must grow", topic.Name, id, partitionText(old), partitionText(p))
+				return fmt.Errorf("%s-%d changed from %s to %s: epochs must increase", topic.Name, id, partitionText(old), partitionText(p))
 			}
 		}
 	}
@@ -156,7 +155,7 @@ func checkPartition(im *image.Image, s *Settings, p *image.Partition) error {
 	overlap := func(a, b []kafka.BrokerID) bool { return len(without(a, b)) != len(a) }
 	switch leader := im.Broker(p.Leader); {
 	case hasDuplicates(p.Replicas) || hasDuplicates(p.ISR) || hasDuplicates(p.ELR):
-		return fmt.Errorf("a list has duplicates")
+		return fmt.Errorf("the replicas, ISR or ELR contain duplicates")
 	case p.Leader != kafka.NoLeader && !slices.Contains(p.ISR, p.Leader):
 		return fmt.Errorf("the leader is not in the ISR")
 	case p.Leader != kafka.NoLeader && !leader.Active():
@@ -164,17 +163,17 @@ func checkPartition(im *image.Image, s *Settings, p *image.Partition) error {
 	case p.Leader != kafka.NoLeader && !leader.HasDirectory(p.Directory(p.Leader)):
 		return fmt.Errorf("the leader's directory is offline")
 	case !containsAll(p.Replicas, p.ISR) || !containsAll(p.Replicas, p.ELR):
-		return fmt.Errorf("ISR or ELR are no replicas")
+		return fmt.Errorf("the ISR or ELR contains a broker that is not a replica")
 	case !containsAll(p.Replicas, p.Adding) || !containsAll(p.Replicas, p.Removing):
-		return fmt.Errorf("replicas that come or go are no replicas")
+		return fmt.Errorf("an adding or removing replica is not in the replica list")
 	case overlap(p.ISR, p.ELR):
 		return fmt.Errorf("ISR and ELR overlap")
 	case len(p.ISR) == 0 && !im.ELREnabled() && s.UncleanRecovery == RecoveryDisabled:
 		return fmt.Errorf("the ISR is empty")
 	case len(p.ELR) > 0 && !im.ELREnabled():
-		return fmt.Errorf("there is an ELR although the feature is off")
+		return fmt.Errorf("the ELR is not empty although the feature is disabled")
 	case p.Recovery == image.Recovering && len(p.ISR) > 1:
-		return fmt.Errorf("the leader recovers but the ISR has others")
+		return fmt.Errorf("the leader is recovering but the ISR has other members")
 	}
 	return nil
 }
@@ -196,8 +195,8 @@ func partitionText(p *image.Partition) string {
 	return b.String()
 }
 
-// picture prints records, a line each, with topic names where they are known.
-func picture(im *image.Image, records []record.Message) string {
+// formatRecords formats records, one per line, using topic names if they are known.
+func formatRecords(im *image.Image, records []record.Message) string {
 	var b strings.Builder
 	for _, m := range records {
 		fmt.Fprintf(&b, "%s v%d", strings.TrimSuffix(m.Record.RecordName(), "Record"), m.Version)
@@ -260,7 +259,7 @@ func changeText(r *record.PartitionChangeRecord) string {
 	return b.String()
 }
 
-// The steps of stories. Brokers have two directories, dir(id, 0) and dir(id, 1).
+// The functions below are the steps of test scenarios. Each broker has two directories, dir(id, 0) and dir(id, 1).
 
 func dir(id kafka.BrokerID, n byte) kafka.DirectoryID {
 	return kafka.DirectoryID{0: 0xd, 1: byte(id), 2: n, 15: 200}
@@ -329,7 +328,7 @@ func (w *world) start(ids ...kafka.BrokerID) {
 	}
 }
 
-// topic creates a topic as CreateTopics does: replicas[i] are those of partition i.
+// topic creates a topic as CreateTopics does. replicas[i] is the replica list of partition i.
 func (w *world) topic(n byte, name string, configs map[string]string, replicas ...[]kafka.BrokerID) kafka.TopicID {
 	w.t.Helper()
 	id := worldTopicID(n)
@@ -357,7 +356,7 @@ func (w *world) partition(topic string, id kafka.PartitionID) *image.Partition {
 	w.t.Helper()
 	t := w.in.Image.TopicByName(topic)
 	if t == nil || t.Partition(id) == nil {
-		w.t.Fatalf("there is no %s-%d", topic, id)
+		w.t.Fatalf("partition %s-%d not found", topic, id)
 	}
 	return t.Partition(id)
 }

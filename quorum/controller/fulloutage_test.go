@@ -18,20 +18,20 @@ func asKvorum(req *kmsg.BrokerRegistrationRequest) {
 	req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: image.FeatureLogRecovery, MaxSupportedVersion: 1})
 }
 
-// fullStop is a cluster with default settings whose brokers 1, 2 and 3 have stopped in this order, so that 3 was the
+// fullOutage is a cluster with default settings whose brokers 1, 2 and 3 have stopped in this order, so that 3 was the
 // last leader of partition a-0. Broker 1 holds 50 records, and the others held 60.
-type fullStop struct {
+type fullOutage struct {
 	*world
 	apache  []kafka.BrokerID
 	key     PartitionKey
 	records map[kafka.BrokerID]kafka.Offset
 }
 
-// withAndWithoutELR are a metadata.version without the ELR feature, as after a migration from ZooKeeper, and one with it.
+// withAndWithoutELR holds a metadata.version without the ELR feature, as after a migration from ZooKeeper, and one with it.
 var withAndWithoutELR = []image.MetadataVersion{image.MV39IV0, image.MaxMetadataVersion}
 
-func newFullStop(t *testing.T, level image.MetadataVersion, configs map[string]string, apache ...kafka.BrokerID) *fullStop {
-	s := &fullStop{world: newWorld(t, level, DefaultFeatures(level)), apache: apache, records: map[kafka.BrokerID]kafka.Offset{1: 50, 2: 60, 3: 60}}
+func newFullOutage(t *testing.T, level image.MetadataVersion, configs map[string]string, apache ...kafka.BrokerID) *fullOutage {
+	s := &fullOutage{world: newWorld(t, level, DefaultFeatures(level)), apache: apache, records: map[kafka.BrokerID]kafka.Offset{1: 50, 2: 60, 3: 60}}
 	s.in.Settings.UncleanRecovery, s.in.Settings.UncleanRecoveryTimeoutMs = RecoveryWhereSupported, 300_000
 	all := []kafka.BrokerID{1, 2, 3}
 	for _, id := range all {
@@ -48,7 +48,7 @@ func newFullStop(t *testing.T, level image.MetadataVersion, configs map[string]s
 }
 
 // boot starts a new process of a broker, and runs the recoveries that this triggers.
-func (s *fullStop) boot(id kafka.BrokerID, change func(*kmsg.BrokerRegistrationRequest)) {
+func (s *fullOutage) boot(id kafka.BrokerID, change func(*kmsg.BrokerRegistrationRequest)) {
 	s.t.Helper()
 	s.in.NowMs += 2 * worldTimeout
 	req := s.registration(id, byte(s.in.NextOffset))
@@ -63,16 +63,18 @@ func (s *fullStop) boot(id kafka.BrokerID, change func(*kmsg.BrokerRegistrationR
 	s.follow(d)
 }
 
-func (s *fullStop) bootClean(id kafka.BrokerID) { s.boot(id, func(*kmsg.BrokerRegistrationRequest) {}) }
+func (s *fullOutage) bootClean(id kafka.BrokerID) {
+	s.boot(id, func(*kmsg.BrokerRegistrationRequest) {})
+}
 
-func (s *fullStop) bootUnclean(id kafka.BrokerID, records kafka.Offset) {
+func (s *fullOutage) bootUnclean(id kafka.BrokerID, records kafka.Offset) {
 	s.records[id] = records
 	s.boot(id, func(req *kmsg.BrokerRegistrationRequest) { req.PreviousBrokerEpoch = -1 })
 }
 
 // bootOnAnotherDirectory starts a broker without the directory that held its replica, and returns the response to its
 // report of the new one.
-func (s *fullStop) bootOnAnotherDirectory(id kafka.BrokerID, clean bool) errors.Code {
+func (s *fullOutage) bootOnAnotherDirectory(id kafka.BrokerID, clean bool) errors.Code {
 	s.records[id] = 0
 	s.boot(id, func(req *kmsg.BrokerRegistrationRequest) {
 		if req.LogDirs = [][16]byte{dir(id, 1)}; !clean {
@@ -84,15 +86,15 @@ func (s *fullStop) bootOnAnotherDirectory(id kafka.BrokerID, clean bool) errors.
 	return errors.Code(resp.Directories[0].Topics[0].Partitions[0].ErrorCode)
 }
 
-// follow applies a decision and runs the recoveries that it names, as the controller's loop does.
-func (s *fullStop) follow(d Decision) {
+// follow applies a decision and runs the recoveries that it lists, as the controller's event loop does.
+func (s *fullOutage) follow(d Decision) {
 	if s.apply(d); len(d.Recover) > 0 {
 		d, _ = RecoverLeaders(s.withReports(), []Recovery{{PartitionKey: s.key, SinceMs: s.in.NowMs}})
 		s.apply(d)
 	}
 }
 
-func (s *fullStop) withReports() Input {
+func (s *fullOutage) withReports() Input {
 	in := s.in
 	in.Logs = LogEnds{s.key: {}}
 	for id := range ReplicasToAsk(in, []PartitionKey{s.key}) {
@@ -103,45 +105,45 @@ func (s *fullStop) withReports() Input {
 	return in
 }
 
-func (s *fullStop) electUnclean() {
+func (s *fullOutage) electUnclean() {
 	in := s.in
-	if len(LogsWanted(in, &kmsg.ElectLeadersRequest{ElectionType: askUnclean})) > 0 {
+	if len(LogsWanted(in, &kmsg.ElectLeadersRequest{ElectionType: electionUnclean})) > 0 {
 		in = s.withReports()
 	}
-	d, _ := electOne(in, askUnclean, "a", 0)
+	d, _ := electOne(in, electionUnclean, "a", 0)
 	s.apply(d)
 }
 
-func (s *fullStop) wantLeader(want kafka.BrokerID) {
+func (s *fullOutage) wantLeader(want kafka.BrokerID) {
 	s.t.Helper()
 	if p := s.partition("a", 0); p.Leader != want {
 		s.t.Fatalf("at %s: %s, want leader %d", s.in.Image.MetadataVersion(), partitionText(p), want)
 	}
 }
 
-// wantAwaited checks that the partition has no leader, and which brokers health names.
-func (s *fullStop) wantAwaited(brokers ...int32) {
+// wantAwaited checks that the partition has no leader and that the health finding lists the given brokers.
+func (s *fullOutage) wantAwaited(brokers ...int32) {
 	s.t.Helper()
 	s.wantLeader(kafka.NoLeader)
 	all := AwaitingReplicas(s.in.Image, s.in.Settings, nil)
 	if len(all) != 1 || !slices.Equal(all[0].Brokers, brokers) || !slices.Equal(all[0].Partitions, []string{"a-0"}) {
-		s.t.Fatalf("at %s: %+v, want brokers %v", s.in.Image.MetadataVersion(), all, brokers)
+		s.t.Fatalf("at %s: got %+v, want brokers %v", s.in.Image.MetadataVersion(), all, brokers)
 	}
 }
 
-func TestFullStopElectsTheBestLogInEveryOrderOfReturn(t *testing.T) {
+func TestFullOutageElectsBestLogInEveryRestartOrder(t *testing.T) {
 	orders := [][]kafka.BrokerID{{1, 2, 3}, {1, 3, 2}, {2, 1, 3}, {2, 3, 1}, {3, 1, 2}, {3, 2, 1}}
-	losses := map[string]func(*fullStop){
-		"unflushed tail":                func(s *fullStop) { s.bootUnclean(3, 10) },
-		"new disk":                      func(s *fullStop) { s.bootOnAnotherDirectory(3, false) },
-		"directory removed in log.dirs": func(s *fullStop) { s.bootOnAnotherDirectory(3, true) },
+	losses := map[string]func(*fullOutage){
+		"unflushed tail":                func(s *fullOutage) { s.bootUnclean(3, 10) },
+		"new disk":                      func(s *fullOutage) { s.bootOnAnotherDirectory(3, false) },
+		"directory removed in log.dirs": func(s *fullOutage) { s.bootOnAnotherDirectory(3, true) },
 	}
 	for _, level := range withAndWithoutELR {
 		for _, minISR := range []string{"1", "2"} {
 			for name, lose := range losses {
 				for _, order := range orders {
 					t.Run(fmt.Sprint(level, minISR, name, order), func(t *testing.T) {
-						s := newFullStop(t, level, map[string]string{"min.insync.replicas": minISR})
+						s := newFullOutage(t, level, map[string]string{"min.insync.replicas": minISR})
 						for _, id := range order {
 							if s.wantLeader(kafka.NoLeader); id == 3 {
 								lose(s)
@@ -157,9 +159,9 @@ func TestFullStopElectsTheBestLogInEveryOrderOfReturn(t *testing.T) {
 	}
 }
 
-func TestElectionWaitsForAMissingReplicaUntilTheOperatorGivesItUp(t *testing.T) {
+func TestElectionWaitsForMissingReplicaUntilOperatorElects(t *testing.T) {
 	for _, level := range withAndWithoutELR {
-		s := newFullStop(t, level, nil)
+		s := newFullOutage(t, level, nil)
 		s.bootClean(1)
 		s.wantAwaited(3)
 		s.bootOnAnotherDirectory(3, false)
@@ -173,19 +175,19 @@ func TestElectionWaitsForAMissingReplicaUntilTheOperatorGivesItUp(t *testing.T) 
 }
 
 func TestReplicaThatDoesNotReportIsNamed(t *testing.T) {
-	s := newFullStop(t, image.MaxMetadataVersion, nil)
+	s := newFullOutage(t, image.MaxMetadataVersion, nil)
 	s.bootClean(1)
 	s.bootClean(2)
-	s.apache = []kafka.BrokerID{2} // it stops answering
+	s.apache = []kafka.BrokerID{2} // broker 2 stops reporting its log
 	s.bootUnclean(3, 10)
-	_, again := RecoverLeaders(s.withReports(), []Recovery{{PartitionKey: s.key}})
-	if all := AwaitingReplicas(s.in.Image, s.in.Settings, again[0].Silent); len(all) != 1 || !slices.Equal(all[0].Brokers, []int32{2}) {
+	_, retry := RecoverLeaders(s.withReports(), []Recovery{{PartitionKey: s.key}})
+	if all := AwaitingReplicas(s.in.Image, s.in.Settings, retry[0].Silent); len(all) != 1 || !slices.Equal(all[0].Brokers, []int32{2}) {
 		t.Errorf("%+v", all)
 	}
 }
 
 func TestWithdrawnReplicaStaysEligible(t *testing.T) {
-	s := newFullStop(t, image.MaxMetadataVersion, nil)
+	s := newFullOutage(t, image.MaxMetadataVersion, nil)
 	s.bootClean(3)
 	s.assign(3, kafka.DirectoryLost, s.key.Topic, 0)
 	s.wantAwaited(3)
@@ -195,7 +197,7 @@ func TestWithdrawnReplicaStaysEligible(t *testing.T) {
 
 func TestIntactLastLeaderDoesNotWait(t *testing.T) {
 	for _, level := range withAndWithoutELR {
-		s := newFullStop(t, level, nil)
+		s := newFullOutage(t, level, nil)
 		s.bootClean(3)
 		s.wantLeader(3)
 	}
@@ -203,16 +205,16 @@ func TestIntactLastLeaderDoesNotWait(t *testing.T) {
 
 func TestMixedPartitionNeverPrefersAReplacedDisk(t *testing.T) {
 	for _, level := range withAndWithoutELR {
-		s := newFullStop(t, level, nil, 1, 3)
+		s := newFullOutage(t, level, nil, 1, 3)
 		s.bootClean(1)
 		if code := s.bootOnAnotherDirectory(3, false); code != errors.LeaderNotAvailable {
-			t.Errorf("the new directory is answered with %s", code)
+			t.Errorf("assigning the new directory returned %s, want LEADER_NOT_AVAILABLE", code)
 		}
 		s.wantAwaited(2)
 		s.electUnclean()
 		s.wantLeader(1)
 
-		s = newFullStop(t, level, nil, 1, 3)
+		s = newFullOutage(t, level, nil, 1, 3)
 		s.bootOnAnotherDirectory(3, false)
 		s.wantAwaited(1, 2)
 		s.electUnclean() // no other replica is reachable
@@ -222,11 +224,11 @@ func TestMixedPartitionNeverPrefersAReplacedDisk(t *testing.T) {
 
 func TestApacheKafkaRulesApplyToItsBrokersAndWithRecoveryDisabled(t *testing.T) {
 	for _, level := range withAndWithoutELR {
-		s := newFullStop(t, level, nil, 1)
+		s := newFullOutage(t, level, nil, 1)
 		s.bootUnclean(3, 10)
 		s.wantLeader(3)
 
-		s = newFullStop(t, level, nil)
+		s = newFullOutage(t, level, nil)
 		s.in.Settings.UncleanRecovery = RecoveryDisabled
 		s.bootUnclean(3, 10)
 		if level == image.MV39IV0 { // with ELR, the last known leader was not recorded before the setting changed
@@ -237,7 +239,7 @@ func TestApacheKafkaRulesApplyToItsBrokersAndWithRecoveryDisabled(t *testing.T) 
 
 func TestUncleanElectionConfigTakesEffectImmediatelyAndComparesLogs(t *testing.T) {
 	for _, level := range withAndWithoutELR {
-		s := newFullStop(t, level, nil)
+		s := newFullOutage(t, level, nil)
 		s.bootClean(1)
 		s.bootClean(2)
 		value := "true"
@@ -255,7 +257,7 @@ func TestUncleanElectionConfigTakesEffectImmediatelyAndComparesLogs(t *testing.T
 
 func TestSingleReplicaLeadsAsSoonAsItsNewDirectoryIsKnown(t *testing.T) {
 	for _, level := range withAndWithoutELR {
-		s := newFullStop(t, level, nil)
+		s := newFullOutage(t, level, nil)
 		s.bootClean(1)
 		s.key.Topic = s.topic(2, "single", nil, []kafka.BrokerID{1})
 		s.assign(1, dir(1, 0), s.key.Topic, 0)
@@ -266,8 +268,8 @@ func TestSingleReplicaLeadsAsSoonAsItsNewDirectoryIsKnown(t *testing.T) {
 	}
 }
 
-// giveUp leaves the cluster as a quorum recovery does in which broker 3 was declared lost.
-func (s *fullStop) giveUp(candidates ...kafka.BrokerID) {
+// declareLost puts the cluster in the state that follows a quorum recovery in which broker 3 was declared lost.
+func (s *fullOutage) declareLost(candidates ...kafka.BrokerID) {
 	b := s.in.Image.Broker(3)
 	s.apply(Decision{Records: []record.Message{
 		{Version: 3, Record: &record.RegisterBrokerRecord{
@@ -281,10 +283,10 @@ func (s *fullStop) giveUp(candidates ...kafka.BrokerID) {
 	}})
 }
 
-func TestElectionDoesNotWaitForABrokerGivenUpInAQuorumRecovery(t *testing.T) {
+func TestElectionDoesNotWaitForBrokerDeclaredLost(t *testing.T) {
 	for _, apache := range [][]kafka.BrokerID{nil, {3}} {
-		s := newFullStop(t, image.MaxMetadataVersion, nil, apache...)
-		s.giveUp(1, 2)
+		s := newFullOutage(t, image.MaxMetadataVersion, nil, apache...)
+		s.declareLost(1, 2)
 		s.bootClean(1)
 		s.wantAwaited(2)
 		s.bootClean(2)
@@ -292,10 +294,10 @@ func TestElectionDoesNotWaitForABrokerGivenUpInAQuorumRecovery(t *testing.T) {
 	}
 }
 
-func TestElectionWaitsForAGivenUpBrokerThatMayHaveBeenInSyncAlone(t *testing.T) {
+func TestElectionWaitsForLostBrokerThatMayBeSoleISRMember(t *testing.T) {
 	for _, candidates := range [][]kafka.BrokerID{nil, {3}} {
-		s := newFullStop(t, image.MaxMetadataVersion, nil)
-		s.giveUp(candidates...)
+		s := newFullOutage(t, image.MaxMetadataVersion, nil)
+		s.declareLost(candidates...)
 		s.bootClean(1)
 		s.bootClean(2)
 		s.wantAwaited(3)
