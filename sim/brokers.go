@@ -15,60 +15,56 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// broker is one broker: the shell around the cores of its partitions, and what is
-// on its disk.
+// broker is a simulated broker. It is the shell around the cores of its partitions and includes its disk.
 type broker struct {
 	w      *World
 	id     kafka.BrokerID
 	up     bool
 	paused bool
-	lives  int
+	starts int
 	skew   int64
-	// startedAt is when its last life began.
+	// startedAt is the time at which the process last started.
 	startedAt int64
-	// dark says that it is down and its machine too; slandered how many faults make it
-	// look dead.
-	dark      bool
-	slandered int
-	hungUp    int // the last life in which a connection was closed, by it or in its name
+	// poweredOff is true if both the process and its machine are down. fakeDeaths is the number of active faults that make the broker look dead.
+	poweredOff     bool
+	fakeDeaths     int
+	lastDisconnect int // the last process instance whose connections were closed, by the broker or by a fault
 
-	// absent is a machine that cannot be started.
+	// absent is true if the machine cannot be started.
 	absent bool
 
-	// A kill loses no page cache, so a killed broker continues as the same incarnation. With a new incarnation the
-	// controllers would have to treat every kill as a loss of records.
+	// A kill does not lose the page cache, so a killed broker continues as the same incarnation. With a new incarnation, the controllers would have to
+	// treat every kill as a loss of records.
 	disk
 	backup *disk // nil if there is none
-	// failed says that the disk of the partitions has failed since, which is noted in the
-	// directory of the metadata log.
+	// failed is true if the partition disk has failed since the last start. The failure is recorded in the metadata log directory.
 	failed bool
-	// boots counts the losses of power.
+	// boots counts power losses.
 	boots  int
-	hidden string // a directory that is not where it was
+	hidden string // the partition directory that a fault has moved away
 
-	// In memory.
+	// In-memory state.
 	files      *storage.Files
 	replay     *replay.Replayer
-	partitions []*partition // in the order in which the image gave them
+	partitions []*partition // in the order in which the image assigned them
 	epoch      kafka.BrokerEpoch
 	unfenced   bool
 	stopping   bool
-	confirmed  bool         // it has had all metadata since it registered
-	published  kafka.Offset // end of what the partitions act on
+	confirmed  bool         // whether it has caught up with the metadata log since it registered
+	published  kafka.Offset // end offset of the metadata applied to the partitions
 
-	// coordination is its coordinator, nil of one that is none; election is what that
-	// has not heard yet. unconfirmed says that it goes by an image from before its
-	// start that no controller has confirmed.
-	coordination *coordination
-	election     func()
-	electionAt   int64
-	// decider is its coordinator of transactions, nil of one that is none; succession is
-	// what that has not heard yet.
-	decider      *decider
-	succession   func()
-	successionAt int64
+	// groupCoordinator is nil unless the broker is the group coordinator. election is a leadership change that the coordinator has not processed yet.
+	groupCoordinator *groupCoordinator
+	election         func()
+	electionAt       int64
+	// txnCoordinator is nil unless the broker is the transaction coordinator. txnElection is a leadership change that the coordinator has not processed
+	// yet.
+	txnCoordinator *txnCoordinator
+	txnElection    func()
+	txnElectionAt  int64
+	// unconfirmed is true while the broker uses an image from before its restart that no controller has confirmed.
 	unconfirmed  bool
-	undone       bool // it has made no log where there is none
+	logsDeferred bool // whether creating or deleting a log was deferred until the image is confirmed
 
 	metadataWait, heartbeatWait waiting
 	heartbeatDue                int64
@@ -77,7 +73,7 @@ type broker struct {
 	sharing
 }
 
-// waiting is a request without an answer, and when it is given up.
+// waiting tracks an outstanding request and its deadline.
 type waiting struct {
 	call  uint64
 	until int64
@@ -85,8 +81,7 @@ type waiting struct {
 
 const requestTimeoutMs = 1000
 
-// begin takes a call; done ends it and reports whether its answer is still waited
-// for.
+// begin starts a call and returns its ID. done ends the call and reports whether the caller was still waiting for the response.
 func (q *waiting) begin(now int64) uint64 {
 	q.call++
 	q.until = now + requestTimeoutMs
@@ -109,35 +104,33 @@ func (w *World) newBroker(id kafka.BrokerID) *broker {
 
 func (b *broker) node() node { return node(b.id) }
 
-// wallClock is what records are stamped with. Whatever waits for a time to pass
-// goes by a clock that does not jump.
+// wallClock returns the time used for record timestamps. Timeouts use a monotonic clock instead.
 func (b *broker) wallClock() int64 { return b.w.now + b.skew }
 
-// start is a start of the process: what is in memory is what the disk says. Who
-// comes back from a kill is who it was, and serves from the image that it has, with
-// or without controllers.
+// start starts the process and rebuilds its in-memory state from disk. A broker that restarts after a kill keeps its incarnation and serves from its
+// local image, whether or not controllers are available.
 func (b *broker) start() {
 	if b.absent {
 		return
 	}
-	b.up, b.dark, b.paused, b.unfenced, b.stopping = true, false, false, false, false
-	b.lives++
+	b.up, b.poweredOff, b.paused, b.unfenced, b.stopping = true, false, false, false, false
+	b.starts++
 	b.startedAt = b.w.now
 	b.files = storage.NewFiles(b.fs, 1000)
 	b.partitions, b.epoch, b.published, b.confirmed = nil, kafka.NoBrokerEpoch, 0, false
-	b.coordination, b.election, b.unconfirmed, b.undone = nil, nil, false, false
-	b.decider, b.succession, b.sharing = nil, nil, sharing{}
+	b.groupCoordinator, b.election, b.unconfirmed, b.logsDeferred = nil, nil, false, false
+	b.txnCoordinator, b.txnElection, b.sharing = nil, nil, sharing{}
 	b.metadataWait, b.heartbeatWait, b.heartbeatDue = waiting{}, waiting{}, 0
 	b.replay = replay.New(nil)
 	b.reload()
 	b.metadata, b.unsynced = b.metadata[:len(b.metadata)-b.unsynced], 0
 	for _, data := range b.metadata {
 		if _, err := b.replay.Feed(data); err != nil {
-			b.w.fail("MetadataLogMatching", "broker %d cannot replay its own metadata log: %v", b.id, err)
+			b.w.fail("MetadataLogMatching", "broker %d failed to replay its own metadata log: %v", b.id, err)
 		}
 	}
-	b.w.tell("broker %d starts for the %d. time with metadata up to %d", b.id, b.lives, b.replay.NextOffset())
-	begun := b.remember()
+	b.w.tracef("broker %d starts (start %d) with metadata up to offset %d", b.id, b.starts, b.replay.NextOffset())
+	begun := b.loadIncarnation()
 	b.epoch = begun.Epoch
 	if ok, _ := begun.Serves(b.ownRegistration()); ok {
 		b.confirmed, b.unconfirmed = true, true
@@ -146,34 +139,34 @@ func (b *broker) start() {
 	}
 }
 
-// directory is the id of the broker's only log directory.
+// directory returns the ID of the broker's only log directory.
 func (b *broker) directory() kafka.DirectoryID {
 	return kafka.DirectoryID{0: 2, 14: b.generation, 15: byte(b.id)}
 }
 
-// metadataDirectory is that of the one in which the broker's metadata log is.
+// metadataDirectory returns the ID of the broker's metadata log directory.
 func (b *broker) metadataDirectory() kafka.DirectoryID {
 	return kafka.DirectoryID{0: 3, 15: byte(b.id)}
 }
 
-// remember finds out as whom the broker starts, and notes it in both of its directories.
-func (b *broker) remember() incarnation.Start {
+// loadIncarnation determines the incarnation with which the broker starts and records it in both directories.
+func (b *broker) loadIncarnation() incarnation.Start {
 	found := incarnation.Found{
-		Path: fmt.Sprintf("broker %d", b.id), ID: b.directory(), Memory: b.memory,
+		Path: fmt.Sprintf("broker %d", b.id), ID: b.directory(), Memory: b.identity,
 		Place: incarnation.Place{Boot: fmt.Sprint(b.boots), Inode: b.inode}, Clean: b.clean,
 	}
 	log := incarnation.Found{Path: found.Path + "'s metadata", ID: b.metadataDirectory(), Place: found.Place, Synced: true}
-	if b.memory != nil {
-		found.CleanEpoch = b.memory.Epoch
-		beside := *b.memory
+	if b.identity != nil {
+		found.CleanEpoch = b.identity.Epoch
+		metaIdentity := *b.identity
 		if b.failed {
-			beside.Directories = []kafka.DirectoryID{log.ID}
+			metaIdentity.Directories = []kafka.DirectoryID{log.ID}
 		}
-		log.Memory = &beside
+		log.Memory = &metaIdentity
 	}
-	fresh := kafka.UUID{0: 5, 13: byte(b.lives >> 8), 14: byte(b.lives), 15: byte(b.id)}
+	fresh := kafka.UUID{0: 5, 13: byte(b.starts >> 8), 14: byte(b.starts), 15: byte(b.id)}
 	begun := b.verifyLogs(incarnation.Begin(true, []incarnation.Found{found, log}, fresh), fresh)
-	b.memory = &incarnation.Memory{
+	b.identity = &incarnation.Memory{
 		ID: begun.ID, Epoch: begun.Epoch, Previous: begun.Previous,
 		Directories: []kafka.DirectoryID{found.ID, log.ID}, Place: found.Place,
 	}
@@ -181,7 +174,7 @@ func (b *broker) remember() incarnation.Start {
 	return begun
 }
 
-// ownRegistration is what the broker's copy of the metadata log says of it.
+// ownRegistration returns the broker's registration in its local copy of the metadata log.
 func (b *broker) ownRegistration() *incarnation.Registration {
 	me := b.replay.Image().Broker(b.id)
 	if me == nil {
@@ -190,8 +183,8 @@ func (b *broker) ownRegistration() *incarnation.Registration {
 	return &incarnation.Registration{ID: me.IncarnationID, Epoch: me.Epoch, Fenced: me.Fenced, Leaving: me.InControlledShutdown, Same: true}
 }
 
-// chore is the next thing that a broker does.
-func (b *broker) chore() {
+// act performs one random action of the broker.
+func (b *broker) act() {
 	if !b.up || b.paused {
 		return
 	}
@@ -212,8 +205,7 @@ func (b *broker) chore() {
 	}
 }
 
-// flush makes one partition durable, and now and then checkpoints all high
-// watermarks.
+// flush fsyncs one partition and checkpoints all high watermarks.
 func (b *broker) flush() {
 	if len(b.partitions) == 0 {
 		return
@@ -225,7 +217,7 @@ func (b *broker) flush() {
 	c := b.checkpoints[p.name]
 	c.recovery = p.log.RecoveryPoint()
 	b.checkpoints[p.name] = c
-	b.unsynced = 0 // the store writes what it holds now and then
+	b.unsynced = 0 // the metadata store also writes its buffered data periodically
 	b.w.event("partition flushed")
 	for _, p := range b.partitions {
 		c := b.checkpoints[p.name]
@@ -234,32 +226,32 @@ func (b *broker) flush() {
 	}
 }
 
-// someController is the active one, or now and then any.
-func (b *broker) someController() *controllerNode {
+// pickController usually returns the active controller and occasionally a random one.
+func (b *broker) pickController() *controllerNode {
 	if c := b.w.activeController(); c != nil && !b.w.chance(10) {
 		return c
 	}
 	return b.w.controllers[b.w.rnd.IntN(len(b.w.controllers))]
 }
 
-// fetchMetadata asks a controller for the metadata log behind what the disk has.
+// fetchMetadata fetches the metadata log from a controller, starting at the end of the local copy.
 func (b *broker) fetchMetadata() {
 	if b.metadataWait.busy(b.w.now) {
 		return
 	}
-	b.meetLost()
+	b.contactOldQuorum()
 	if b.w.activeController() == nil && b.confirmed && b.w.chance(4) {
 		if !b.promise.Held() {
 			b.peerMetadata()
 		}
 		return
 	}
-	call, from, c := b.metadataWait.begin(b.w.now), b.replay.NextOffset(), b.someController()
+	call, from, c := b.metadataWait.begin(b.w.now), b.replay.NextOffset(), b.pickController()
 	registered := b.epoch != kafka.NoBrokerEpoch
 	if from != b.metadataEnd().Offset {
-		panic("sim: the replay is not where the disk is")
+		panic("sim: replay offset differs from the end of the metadata log on disk")
 	}
-	life := b.lives
+	instance := b.starts
 	b.w.send(b.node(), c.node(), func() {
 		if !c.active() {
 			return
@@ -267,7 +259,7 @@ func (b *broker) fetchMetadata() {
 		data, snapshot, epoch := c.raft.Batches(from), c.snapshotFor(b, from), c.state.Epoch
 		b.w.send(c.node(), b.node(), func() {
 			switch {
-			case b.lives != life || !b.metadataWait.done(call) || !b.hears(epoch):
+			case b.starts != instance || !b.metadataWait.done(call) || !b.acceptsEpoch(epoch):
 			case snapshot != nil:
 				b.takeSnapshot(snapshot)
 			default:
@@ -277,7 +269,7 @@ func (b *broker) fetchMetadata() {
 	})
 }
 
-// metadataEnd is the end of what the disk has, and the epoch of its last batch.
+// metadataEnd returns the end offset of the local metadata log and the epoch of its last batch.
 func (b *broker) metadataEnd() kafka.EpochOffset {
 	end := b.begins()
 	if n := len(b.metadata); n > 0 {
@@ -288,12 +280,12 @@ func (b *broker) metadataEnd() kafka.EpochOffset {
 	return end
 }
 
-// takeMetadata stores committed batches and acts on them, but not before it has
-// all that was committed when it registered, and its registration: until then it does
-// not know what has become of what it was. A new quorum may not know the registration.
+// takeMetadata stores committed batches. It applies them to the partitions only once the broker has its own registration and everything that was
+// committed when it registered, because until then it does not know the current state of its replicas. A recovered quorum may not have the
+// registration.
 func (b *broker) takeMetadata(data []byte, registered bool) {
 	if first, _, err := batch.Next(data); err == nil && b.promise.Refuses(first.Epoch()) {
-		return // it was asked for before the promise
+		return // the fetch was sent before the recovery promise
 	}
 	n := 0
 	for v := range batch.All(data) {
@@ -308,29 +300,29 @@ func (b *broker) takeMetadata(data []byte, registered bool) {
 			b.unsynced++
 		}
 		if _, err := b.replay.Feed(data[:n]); err != nil {
-			b.w.fail("MetadataLogMatching", "broker %d cannot replay the metadata log: %v", b.id, err)
+			b.w.fail("MetadataLogMatching", "broker %d failed to replay the metadata log: %v", b.id, err)
 		}
 	}
 	if r := b.replay.Image().Broker(b.id); registered && n == len(data) && r != nil && r.Epoch == b.epoch {
 		b.confirmed, b.unconfirmed = true, false
 	}
-	b.w.truth.committedImage(b.w, b.replay.Image()) // it may be ahead of what the controllers have folded
+	b.w.oracle.committedImage(b.w, b.replay.Image()) // the broker may be ahead of what the controllers have folded
 	if b.confirmed {
 		b.publish()
 	}
 }
 
-// publish lets the partitions act on the image.
+// publish applies the current image to the partitions and coordinators.
 func (b *broker) publish() {
-	again := b.undone && !b.unconfirmed
+	again := b.logsDeferred && !b.unconfirmed
 	if b.published == b.replay.NextOffset() && !again {
 		return
 	}
-	b.undone = b.undone && !again
+	b.logsDeferred = b.logsDeferred && !again
 	b.published = b.replay.NextOffset()
-	b.electNow()
-	b.succeedNow()
-	b.keepNow()
+	b.applyGroupElection()
+	b.applyTxnElection()
+	b.applyShareElection()
 	im := b.replay.Image()
 	for t := range im.Topics() {
 		for id, p := range t.Partitions() {
@@ -349,20 +341,20 @@ func (b *broker) assign(im *image.Image, t *image.Topic, id kafka.PartitionID, s
 	}
 	name := kafka.TopicPartition{Topic: t.Name, Partition: id}
 	if !mine {
-		b.without(name)
+		b.removeReplica(name)
 		return
 	}
 	p := b.partition(name)
 	if p == nil {
 		if !b.has(name) && !core.MayMake(b.unconfirmed) {
-			b.undone = true
-			b.w.event("no log made by an unconfirmed image")
+			b.logsDeferred = true
+			b.w.event("log creation deferred by an unconfirmed image")
 			return
 		}
 		p = b.open(name, t.ID)
 		b.partitions = append(b.partitions, p)
 	}
-	p.assume(im, state)
+	p.applyImage(im, state)
 }
 
 func (b *broker) partition(name kafka.TopicPartition) *partition {
@@ -374,7 +366,7 @@ func (b *broker) partition(name kafka.TopicPartition) *partition {
 	return nil
 }
 
-// report sends the registration, or a heartbeat when it is due.
+// report sends a registration request, or a heartbeat if one is due.
 func (b *broker) report() {
 	if b.heartbeatWait.busy(b.w.now) || b.w.now < b.heartbeatDue {
 		return
@@ -382,7 +374,7 @@ func (b *broker) report() {
 	call := b.heartbeatWait.begin(b.w.now)
 	b.heartbeatDue = b.w.now + heartbeatMs
 	if b.epoch == kafka.NoBrokerEpoch {
-		b.w.ask(b.node(), b.someController(), b.registration(), func(r kmsg.Response) {
+		b.w.callController(b.node(), b.pickController(), b.registration(), func(r kmsg.Response) {
 			if b.heartbeatWait.done(call) {
 				b.registered(r)
 			}
@@ -394,10 +386,10 @@ func (b *broker) report() {
 	req.Version = 1
 	req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = int32(b.id), int64(b.epoch), int64(b.published)-1
 	req.WantFence, req.WantShutdown = b.published == 0, b.stopping
-	b.memory.Leaving = b.memory.Leaving || b.stopping
-	b.w.ask(b.node(), b.someController(), req, func(r kmsg.Response) {
+	b.identity.Leaving = b.identity.Leaving || b.stopping
+	b.w.callController(b.node(), b.pickController(), req, func(r kmsg.Response) {
 		if b.heartbeatWait.done(call) {
-			b.beaten(r)
+			b.onHeartbeatResponse(r)
 		}
 	})
 }
@@ -406,8 +398,8 @@ func (b *broker) registration() kmsg.Request {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version = 4
 	req.BrokerID, req.ClusterID = int32(b.id), clusterID
-	req.IncarnationID = b.memory.ID
-	req.PreviousBrokerEpoch = int64(b.memory.Previous)
+	req.IncarnationID = b.identity.ID
+	req.PreviousBrokerEpoch = int64(b.identity.Previous)
 	l := kmsg.NewBrokerRegistrationRequestListener()
 	l.Name, l.Host, l.Port = "PLAINTEXT", "localhost", uint16(9092+b.id)
 	req.Listeners = append(req.Listeners, l)
@@ -426,11 +418,11 @@ func (b *broker) registered(r kmsg.Response) {
 		return
 	}
 	b.epoch, b.heartbeatDue = kafka.BrokerEpoch(resp.BrokerEpoch), 0
-	b.memory.Epoch = b.epoch
-	b.w.tell("broker %d is registered with epoch %d", b.id, b.epoch)
+	b.identity.Epoch = b.epoch
+	b.w.tracef("broker %d registered with epoch %d", b.id, b.epoch)
 }
 
-func (b *broker) beaten(r kmsg.Response) {
+func (b *broker) onHeartbeatResponse(r kmsg.Response) {
 	resp, ok := r.(*kmsg.BrokerHeartbeatResponse)
 	if !ok {
 		return
@@ -438,7 +430,7 @@ func (b *broker) beaten(r kmsg.Response) {
 	switch errors.Code(resp.ErrorCode) {
 	case errors.None:
 	case errors.StaleBrokerEpoch, errors.BrokerIDNotRegistered:
-		b.w.tell("broker %d is not who the controllers know", b.id)
+		b.w.tracef("broker %d has a stale or unknown registration", b.id)
 		b.w.event("registered again")
 		b.epoch, b.heartbeatDue = kafka.NoBrokerEpoch, 0
 		return
@@ -447,7 +439,7 @@ func (b *broker) beaten(r kmsg.Response) {
 	}
 	if b.unfenced == resp.IsFenced {
 		b.unfenced = !resp.IsFenced
-		b.w.tell("broker %d is fenced: %t", b.id, resp.IsFenced)
+		b.w.tracef("broker %d: fenced=%t", b.id, resp.IsFenced)
 	}
 	if resp.ShouldShutdown && b.stopping {
 		b.stopped()

@@ -9,23 +9,22 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// committedReader reads the committed records of a partition (read_committed), from
-// whoever leads it or follows; now and then it begins anew somewhere.
+// committedReader reads a partition with read_committed isolation, from the leader or a follower. It occasionally seeks to a random offset.
 type committedReader struct {
-	lane
+	partitionClient
 	position kafka.Offset
 }
 
-func (r *committedReader) chore(w *World) {
+func (r *committedReader) act(w *World) {
 	to := r.leader(w)
 	if to == nil {
 		return
 	}
 	rnd := w.transactions.rnd
-	if rnd.IntN(2) == 0 { // followers serve consumers, too (KIP-392)
+	if rnd.IntN(2) == 0 { // followers also serve consumers (KIP-392)
 		to = w.brokers[rnd.IntN(brokerCount)]
 	}
-	if known := w.truth.logs[r.name].batches; len(known) > 0 && rnd.IntN(10) == 0 {
+	if known := w.oracle.logs[r.name].batches; len(known) > 0 && rnd.IntN(10) == 0 {
 		r.position = known[rnd.IntN(len(known))].base
 	}
 	call, from, size := r.waiting.begin(w.now), r.position, 1+rnd.IntN(8<<10)
@@ -43,15 +42,15 @@ func (r *committedReader) chore(w *World) {
 	})
 }
 
-// readCommitted is a fetch of committed records: what is below an offset, at most the
-// last stable one, and which transactions in it were aborted.
+// readCommitted performs a read_committed fetch. It returns the records below upTo, which must not exceed the last stable offset, and the aborted
+// transactions among them.
 func (p *partition) readCommitted(from, upTo kafka.Offset, maxBytes int) ([]byte, []storage.AbortedTransaction) {
 	if from >= upTo {
 		return nil, nil
 	}
 	s, hidden, err := p.log.ReadCommitted(from, maxBytes, upTo, true)
 	if err != nil {
-		p.b.w.fail("ReadCommitted", "broker %d cannot read what is committed in %s from %d: %v", p.b.id, p.name, from, err)
+		p.b.w.fail("ReadCommitted", "broker %d failed a read_committed fetch of %s at offset %d: %v", p.b.id, p.name, from, err)
 	}
 	if s.Len() == 0 {
 		return nil, nil
@@ -59,14 +58,13 @@ func (p *partition) readCommitted(from, upTo kafka.Offset, maxBytes int) ([]byte
 	defer s.Release()
 	data, err := s.AppendTo(nil)
 	if err != nil {
-		p.b.w.fail("ReadCommitted", "broker %d cannot read what is committed in %s from %d: %v", p.b.id, p.name, from, err)
+		p.b.w.fail("ReadCommitted", "broker %d failed a read_committed fetch of %s at offset %d: %v", p.b.id, p.name, from, err)
 	}
 	return data, hidden
 }
 
-// checkCommitted leaves out what consumers leave out, and checks what it leaves in:
-// every transaction that is seen is committed, every one that is not is aborted. It
-// returns where to read on.
+// checkCommitted filters a fetch response as a consumer would. It checks that every visible transaction is committed and every hidden transaction is
+// aborted, and returns the next fetch offset.
 func (w *World) checkCommitted(
 	from *broker, name kafka.TopicPartition, at kafka.Offset, data []byte, hidden []storage.AbortedTransaction,
 ) kafka.Offset {
@@ -75,11 +73,11 @@ func (w *World) checkCommitted(
 	skipped := map[kafka.ProducerID]bool{}
 	for v, err := range batch.All(data) {
 		if err != nil {
-			w.fail("ReadCommitted", "broker %d shows a broken batch of %s at %d: %v", from.id, name, at, err)
+			w.fail("ReadCommitted", "broker %d returned a corrupt batch of %s at offset %d: %v", from.id, name, at, err)
 		}
 		e := entryOf(v)
-		if e.base != at || !w.truth.logs[name].has(e) {
-			w.fail("ReadCommitted", "broker %d shows %v of %s at %d, which is not what was committed there", from.id, e, name, at)
+		if e.base != at || !w.oracle.logs[name].has(e) {
+			w.fail("ReadCommitted", "broker %d returned %v of %s at offset %d, which differs from the committed batch", from.id, e, name, at)
 		}
 		for len(hidden) > 0 && hidden[0].First < e.end {
 			skipped[hidden[0].Producer] = true
@@ -91,11 +89,10 @@ func (w *World) checkCommitted(
 			delete(skipped, e.producer)
 		case e.stamp.number == 0:
 		case is == undecided:
-			// After a start a replica does not know which markers are replicated, as in Kafka.
-			// What it shows has to be true when they are.
+			// As in Apache Kafka, a restarted replica does not know which markers are replicated. What it returns must match the outcome once they are.
 			w.transactions.ledger.settle(w, e.stamp.number, endIf(!skipped[e.producer]))
 		case skipped[e.producer] != (is == aborted):
-			w.fail("ReadCommitted", "broker %d shows %v of %s; hidden: %t; it is %v", from.id, e, name, skipped[e.producer], is)
+			w.fail("ReadCommitted", "broker %d returned %v of %s with hidden=%t, but the transaction is %v", from.id, e, name, skipped[e.producer], is)
 		case is == aborted:
 			w.event("aborted records hidden")
 		default:
@@ -105,7 +102,7 @@ func (w *World) checkCommitted(
 	return at
 }
 
-// compareCommitted reads the whole log, up to an offset with no open transaction below.
+// compareCommitted reads the entire log up to an offset below which no transaction is open.
 func (p *partition) compareCommitted(upTo kafka.Offset) {
 	if !p.b.w.plan.Transactions {
 		return
@@ -114,14 +111,14 @@ func (p *partition) compareCommitted(upTo kafka.Offset) {
 		data, hidden := p.readCommitted(at, upTo, 64<<10)
 		next := p.b.w.checkCommitted(p.b, p.name, at, data, hidden)
 		if next == at {
-			p.b.w.fail("ReadCommitted", "broker %d shows nothing of %s at %d of %d", p.b.id, p.name, at, upTo)
+			p.b.w.fail("ReadCommitted", "broker %d returned no records of %s at offset %d of %d", p.b.id, p.name, at, upTo)
 		}
 		at = next
 	}
 }
 
-// fetchSize is how much a follower takes at once: much where transactions are, so that
-// one that catches up appends whole ones.
+// fetchSize returns the size of a follower fetch. It is larger in runs with transactions, so that a follower that is catching up appends entire
+// transactions.
 func (w *World) fetchSize() int {
 	n := 1 + w.rnd.IntN(4<<10)
 	if w.plan.Transactions {

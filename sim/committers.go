@@ -11,62 +11,59 @@ import (
 
 const (
 	committerCount = 3
-	quietMs        = 2000 // half of the time nobody commits
+	quietMs        = 2000 // commits pause during every other interval of this length
 )
 
-// committer is a client that commits the offsets of a group of its own, rising ones,
-// and reads them. It has one request at a time; when it gives one up it closes the
-// connection, so that what had not arrived by then never does.
+// committer is a client that commits increasing offsets for its own group and fetches them. It has one outstanding request at a time. When a request
+// times out, it closes the connection, so a request that has not arrived by then never does.
 //
-// The invariants:
+// Invariants:
 //
-//	EpochsFitOffsets      an offset is shown with the leader epoch that it was committed with
-//	CommittedOffsetsStay  a coordinator shows every offset that was acknowledged or shown
-//	                      when it began, and, as long as nobody was elected after it, when
-//	                      it was asked. One that was deposed and has not heard of it may
-//	                      show what was committed before its successor, as in Kafka; one
-//	                      that restarts without controllers may not.
-//	NothingUncommittedIsShown  nothing is shown that was not sent
-//	LiveIsReplayed        what a coordinator shows is what its log says
+//	CommittedEpochMatches  an offset is returned with the leader epoch that it was committed with
+//	CommittedOffsetsStay   a coordinator returns every offset that had been acknowledged or returned
+//	                       when it was elected and, if it has no successor, when the fetch was sent.
+//	                       As in Apache Kafka, a stale coordinator may return the offsets from before
+//	                       its successor's election. One that restarts without controllers may not.
+//	NoPhantomOffsets       a coordinator returns only offsets that were sent
+//	LiveMatchesReplay      a coordinator's in-memory state matches its log
 type committer struct {
 	index   int
 	group   string
-	sent    int64 // the newest offset that it has sent
-	known   int64 // the newest that was acknowledged, or shown; -1 before
+	sent    int64 // the latest offset sent
+	known   int64 // the latest offset acknowledged or fetched; initially -1
 	waiting waiting
-	settled bool // it has read its offset since the faults ended
+	settled bool // whether it has fetched its offset since the faults ended
 }
 
-// The partitions whose offsets a group commits: one that rises, and one that is
-// deleted now and then.
+// A group commits offsets for two partitions. One offset only increases, and the other is deleted occasionally.
 const (
 	rising = int32(iota)
-	passing
+	deletable
 )
 
 func newCommitter(i int) *committer {
 	return &committer{index: i, group: string(rune('a' + i)), known: -1}
 }
 
-// groupChore is the next thing that happens to groups.
-func (w *World) groupChore() {
+// stepGroups performs one random action of a group client or group coordinator.
+func (w *World) stepGroups() {
 	if n := w.groups.IntN(3 * brokerCount); n < brokerCount {
 		if i := w.groups.IntN(committerCount + memberCount); i < committerCount {
-			w.committers[i].chore(w)
+			w.committers[i].act(w)
 		} else {
-			w.members[i-committerCount].chore(w)
+			w.members[i-committerCount].act(w)
 		}
 	} else if b := w.brokers[n%brokerCount]; b.up && !b.paused {
 		if w.now >= b.electionAt {
-			b.electNow()
+			b.applyGroupElection()
 		}
-		if b.coordination != nil {
-			b.coordination.turn()
+		if b.groupCoordinator != nil {
+			b.groupCoordinator.turn()
 		}
 	}
 }
 
-// coordinatorNow asks any live broker who coordinates, as FindCoordinator does.
+// coordinatorNow looks up the group coordinator on a random live broker, as FindCoordinator does.
 func (w *World) coordinatorNow() *broker {
 	b := w.brokers[w.groups.IntN(brokerCount)]
 	if p := partitionIn(b.replay.Image(), offsetsPartition); b.up && p != nil && p.Leader != kafka.NoLeader {
@@ -75,8 +72,8 @@ func (w *World) coordinatorNow() *broker {
 	return nil
 }
 
-// chore sends the next request.
-func (c *committer) chore(w *World) {
+// act sends the next request.
+func (c *committer) act(w *World) {
 	to := w.coordinatorNow()
 	if c.waiting.busy(w.now) || to == nil {
 		return
@@ -85,12 +82,12 @@ func (c *committer) chore(w *World) {
 	switch {
 	case w.healing:
 		c.fetch(w, to, true)
-	case w.now/quietMs%2 == 0: // then logs are committed to their ends, and known to be
+	case w.now/quietMs%2 == 0: // without commits, logs become fully committed and leaders know it
 		c.fetch(w, to, n == 7)
 	case n < 4:
 		c.commit(w, to, rising)
 	case n < 5:
-		c.commit(w, to, passing)
+		c.commit(w, to, deletable)
 	case n < 6:
 		c.forget(w, to)
 	default:
@@ -101,7 +98,7 @@ func (c *committer) chore(w *World) {
 func (c *committer) commit(w *World, to *broker, partition int32) {
 	c.sent++
 	offset := c.sent
-	c.ask(w, to, commitRequest(c.group, partition, offset), func(_ *coordination, r kmsg.Response) func() {
+	c.request(w, to, commitRequest(c.group, partition, offset), func(_ *groupCoordinator, r kmsg.Response) func() {
 		code := errors.Code(r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 		return func() {
 			if code == errors.None && partition == rising {
@@ -112,82 +109,82 @@ func (c *committer) commit(w *World, to *broker, partition int32) {
 	})
 }
 
-// forget deletes the offset that may be deleted.
+// forget deletes the offset of the deletable partition.
 func (c *committer) forget(w *World, to *broker) {
 	q := kmsg.NewPtrOffsetDeleteRequest()
 	q.Group = c.group
-	q.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: topics[0], Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: passing}}}}
-	c.ask(w, to, q, func(*coordination, kmsg.Response) func() { return func() {} })
+	q.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: topics[0], Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: deletable}}}}
+	c.request(w, to, q, func(*groupCoordinator, kmsg.Response) func() { return func() {} })
 }
 
-// question asks for the rising offset.
-func (c *committer) question() *kmsg.OffsetFetchRequestGroup {
+// fetchRequest returns the request for the increasing offset.
+func (c *committer) fetchRequest() *kmsg.OffsetFetchRequestGroup {
 	return &kmsg.OffsetFetchRequestGroup{Group: c.group, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: topics[0], Partitions: []int32{rising}}}}
 }
 
 func (c *committer) fetch(w *World, to *broker, stable bool) {
 	q := kmsg.NewPtrOffsetFetchRequest()
 	q.Version, q.RequireStable = 8, stable
-	q.Groups = []kmsg.OffsetFetchRequestGroup{*c.question()}
-	asked := c.known
-	c.ask(w, to, q, func(from *coordination, r kmsg.Response) func() {
+	q.Groups = []kmsg.OffsetFetchRequestGroup{*c.fetchRequest()}
+	knownAtSend := c.known
+	c.request(w, to, q, func(from *groupCoordinator, r kmsg.Response) func() {
 		g := r.(*kmsg.OffsetFetchResponse).Groups[0]
 		if g.ErrorCode != 0 {
 			return func() {}
 		}
 		at, deposed := g.Topics[0].Partitions[0], from.deposed()
-		c.shown(w, from, at, asked, stable)
+		c.checkOffset(w, from, at, knownAtSend, stable)
 		return func() { c.settled = w.healing && !deposed }
 	})
 }
 
-// shown checks an offset that a coordinator answers with.
-func (c *committer) shown(w *World, from *coordination, told kmsg.OffsetFetchResponseGroupTopicPartition, asked int64, stable bool) {
-	at := told.Offset
-	if at >= 0 && told.LeaderEpoch != epochOf(at) {
-		w.fail("EpochsFitOffsets", "broker %d shows offset %d of group %s with leader epoch %d, and it was committed with %d",
-			from.b.id, at, c.group, told.LeaderEpoch, epochOf(at))
+// checkOffset checks an offset that a coordinator returns.
+func (c *committer) checkOffset(w *World, from *groupCoordinator, got kmsg.OffsetFetchResponseGroupTopicPartition, knownAtSend int64, stable bool) {
+	at := got.Offset
+	if at >= 0 && got.LeaderEpoch != epochOf(at) {
+		w.fail("CommittedEpochMatches", "broker %d returned offset %d of group %s with leader epoch %d, but it was committed with %d",
+			from.b.id, at, c.group, got.LeaderEpoch, epochOf(at))
 	}
 	if at > c.sent {
-		w.fail("NothingUncommittedIsShown", "broker %d shows offset %d of group %s, and %d is the newest that was sent",
+		w.fail("NoPhantomOffsets", "broker %d returned offset %d of group %s, but the latest offset sent is %d",
 			from.b.id, at, c.group, c.sent)
 	}
-	w.event("offset shown")
+	w.event("offset fetched")
 	want := int64(-1)
 	if from.known != nil {
 		want = from.known[c.index]
 	}
 	if from.deposed() {
-		w.event("zombie coordinator showed an offset")
+		w.event("zombie coordinator returned an offset")
 	} else {
-		want = max(want, asked)
+		want = max(want, knownAtSend)
 	}
 	if at < want {
 		w.fail("CommittedOffsetsStay",
-			"broker %d, the coordinator in epoch %d, deposed %t, shows offset %d of group %s, stable %t, and %d was committed; %s",
+			"broker %d (coordinator epoch %d, deposed=%t) returned offset %d of group %s (stable=%t), but %d was committed; %s",
 			from.b.id, from.epoch, from.deposed(), at, c.group, stable, want, w.describe())
 	}
 	c.known = max(c.known, at)
 }
 
-func (c *committer) ask(w *World, to *broker, q kmsg.Request, answered func(*coordination, kmsg.Response) func()) {
-	w.askCoordinator(&c.waiting, c.group, to, q, answered)
+func (c *committer) request(w *World, to *broker, q kmsg.Request, answered func(*groupCoordinator, kmsg.Response) func()) {
+	w.callGroupCoordinator(&c.waiting, c.group, to, q, answered)
 }
 
-// askCoordinator sends a request of a client that waits for nothing else; answered is
-// called where the answer is made and returns what happens when it arrives.
-func (w *World) askCoordinator(client *waiting, id string, to *broker, q kmsg.Request, answered func(*coordination, kmsg.Response) func()) {
+// callGroupCoordinator sends a request for a client that has no other outstanding request. answered is called on the coordinator when the response is
+// produced, and returns the function to run when the response reaches the client.
+func (w *World) callGroupCoordinator(client *waiting, id string, to *broker, q kmsg.Request, answered func(*groupCoordinator, kmsg.Response) func()) {
 	call := client.begin(w.now)
 	over := func() bool { return client.call != call || !client.busy(w.now) }
 	w.send(outside, to.node(), func() {
-		g := to.coordination
+		g := to.groupCoordinator
 		switch {
 		case over():
 		case g == nil:
 			w.send(to.node(), outside, func() { client.done(call) })
 		default:
 			r := &groupRequest{Request: coordinator.Request(group.Client{ID: id, Host: "/127.0.0.1"}, randomID(w.groups), q), body: q, over: over}
-			r.From, r.told = r, func(from *coordination, a kmsg.Response) {
+			r.From, r.onResponse = r, func(from *groupCoordinator, a kmsg.Response) {
 				arrived := answered(from, a)
 				w.send(to.node(), outside, func() {
 					if client.done(call) {
@@ -200,8 +197,7 @@ func (w *World) askCoordinator(client *waiting, id string, to *broker, q kmsg.Re
 	})
 }
 
-// allCommitted reports whether every group has been read since the faults ended, and there
-// is a coordinator whose log is committed.
+// allCommitted reports whether every group's offset has been fetched since the faults ended and a coordinator's log is fully committed.
 func (w *World) allCommitted() bool {
 	for _, c := range w.committers {
 		if !c.settled {
@@ -211,23 +207,22 @@ func (w *World) allCommitted() bool {
 	return w.coordinator() != nil
 }
 
-// coordinator is the one whose log is committed to its end, if there is one.
-func (w *World) coordinator() *coordination {
+// coordinator returns the group coordinator whose log is fully committed, or nil.
+func (w *World) coordinator() *groupCoordinator {
 	for _, b := range w.brokers {
-		if g := b.coordination; g != nil && g.atEnd() {
+		if g := b.groupCoordinator; g != nil && g.atEnd() {
 			return g
 		}
 	}
 	return nil
 }
 
-// compareGroups checks at the end that the coordinator's state is that of its log, and
-// has all that was acknowledged.
+// compareGroups checks at the end of a run that the coordinator's state matches its log and contains every acknowledged commit.
 func (w *World) compareGroups() {
 	g := w.coordinator()
 	g.checkReplay()
 	for _, c := range w.committers {
-		at := g.state().FetchOffsets(c.question(), true).Topics[0].Partitions[0]
-		c.shown(w, g, at, c.known, true)
+		at := g.state().FetchOffsets(c.fetchRequest(), true).Topics[0].Partitions[0]
+		c.checkOffset(w, g, at, c.known, true)
 	}
 }

@@ -12,37 +12,36 @@ import (
 
 const consumerCount = 2
 
-// consumer reads all partitions from their beginnings, by the rules of KIP-320, and
-// now and then asks for the end. It speaks to brokers at once, without the network: who
-// is cut off from the controllers still has clients.
-type consumer struct{ lanes []*reading }
+// consumer reads all partitions from the beginning, following KIP-320, and occasionally requests the end offset. It calls brokers directly and
+// bypasses the simulated network, because a broker that is partitioned from the controllers still has clients.
+type consumer struct{ perPartition []*fetchState }
 
-// reading is a consumer's way through one partition.
-type reading struct {
+// fetchState is a consumer's state for one partition.
+type fetchState struct {
 	name     kafka.TopicPartition
 	position kafka.Offset
 	// last is the leader epoch of the record before position.
 	last kafka.LeaderEpoch
-	// told is the largest end that it was told.
-	told kafka.Offset
-	// leader and epoch are the newest that it has heard of: it does not go back.
+	// maxEnd is the highest end offset that the consumer has received.
+	maxEnd kafka.Offset
+	// leader and epoch are the latest that the consumer has seen. It never returns to an older epoch.
 	leader kafka.BrokerID
 	epoch  kafka.LeaderEpoch
-	// validated is the leader epoch in which position was checked.
+	// validated is the leader epoch in which position was validated.
 	validated kafka.LeaderEpoch
 }
 
 func newConsumer() *consumer {
 	c := &consumer{}
 	for _, name := range names() {
-		c.lanes = append(c.lanes, &reading{name: name, last: kafka.NoEpoch, leader: kafka.NoLeader, epoch: kafka.NoEpoch, validated: kafka.NoEpoch})
+		c.perPartition = append(c.perPartition, &fetchState{name: name, last: kafka.NoEpoch, leader: kafka.NoLeader, epoch: kafka.NoEpoch, validated: kafka.NoEpoch})
 	}
 	return c
 }
 
-// chore asks for metadata, or asks the leader that is known for something.
-func (c *consumer) chore(w *World) {
-	r := c.lanes[w.read.IntN(len(c.lanes))]
+// act refreshes metadata or sends one request to the known leader.
+func (c *consumer) act(w *World) {
+	r := c.perPartition[w.read.IntN(len(c.perPartition))]
 	if r.leader == kafka.NoLeader || w.read.IntN(4) == 0 {
 		if leader, epoch := w.leaderBy(w.brokers[w.read.IntN(brokerCount)], r.name); leader != kafka.NoLeader && epoch >= r.epoch {
 			r.leader, r.epoch = leader, epoch
@@ -51,7 +50,7 @@ func (c *consumer) chore(w *World) {
 	}
 	b := w.brokers[r.leader]
 	if w.read.IntN(8) == 0 {
-		b = w.brokers[w.read.IntN(brokerCount)] // whoever led once has its address still
+		b = w.brokers[w.read.IntN(brokerCount)] // a former leader is still reachable at its address
 	}
 	p := b.partition(r.name)
 	if !b.up || b.paused || p == nil || p.onAbandonedBranch() {
@@ -67,9 +66,8 @@ func (c *consumer) chore(w *World) {
 	}
 }
 
-// validate asks a leader that is new to the consumer where the epoch of the last record
-// ends there (OffsetForLeaderEpoch): committed records are never cut off.
-func (r *reading) validate(w *World, p *partition) {
+// validate requests the end offset of the last record's epoch from a new leader (OffsetForLeaderEpoch). Committed records must never be truncated.
+func (r *fetchState) validate(w *World, p *partition) {
 	if code := p.admits(r.epoch); code != errors.None {
 		return
 	}
@@ -77,65 +75,65 @@ func (r *reading) validate(w *World, p *partition) {
 	if r.last != kafka.NoEpoch {
 		if epoch, end := p.log.EpochEnd(r.last); epoch != r.last || end < r.position {
 			w.fail("NoConsumerGoesBack",
-				"a consumer has read %s to %d in epoch %d; broker %d, which leads in epoch %d, says that epoch %d ends at %d",
+				"consumer read %s up to offset %d in epoch %d, but broker %d (leader epoch %d) reports that epoch %d ends at offset %d",
 				r.name, r.position, r.last, p.b.id, r.epoch, epoch, end)
 		}
 	}
 	r.validated = r.epoch
 }
 
-// seekEnd asks for the end of the partition (ListOffsets).
-func (r *reading) seekEnd(w *World, p *partition) {
+// seekEnd requests the end offset of the partition (ListOffsets).
+func (r *fetchState) seekEnd(w *World, p *partition) {
 	if code := p.admits(r.epoch); code != errors.None {
 		return
 	}
 	end := p.log.HighWatermark()
 	if !core.EndKnown(p.leader.EpochStart(), end) {
-		w.event("end not known yet")
+		w.event("end offset not available yet")
 		return
 	}
-	w.event("consumer sought the end")
-	if end < max(r.told, r.position) {
+	w.event("consumer listed the end offset")
+	if end < max(r.maxEnd, r.position) {
 		w.fail("NoConsumerGoesBack",
-			"a consumer of %s has read to %d and was told that it ends at %d; broker %d, which leads in epoch %d, says %d",
-			r.name, r.position, r.told, p.b.id, r.epoch, end)
+			"consumer of %s read up to offset %d and received end offset %d, but broker %d (leader epoch %d) now reports %d",
+			r.name, r.position, r.maxEnd, p.b.id, r.epoch, end)
 	}
-	r.told = end
+	r.maxEnd = end
 }
 
-// fetch reads on: what it gets is committed.
-func (r *reading) fetch(w *World, p *partition) {
+// fetch reads the next records and checks that they are committed.
+func (r *fetchState) fetch(w *World, p *partition) {
 	if code := p.admits(r.epoch); code != errors.None {
 		return
 	}
 	hw, end := p.log.HighWatermark(), p.log.LogEnd()
 	if !core.InLog(r.position, p.log.LogStart(), end, hw) {
-		w.fail("NoConsumerGoesBack", "a consumer has read %s to %d; broker %d, which leads in epoch %d, says that this is out of range: "+
-			"its log goes from %d to %d, high watermark %d",
+		w.fail("NoConsumerGoesBack",
+			"consumer read %s up to offset %d, but broker %d (leader epoch %d) reports it out of range: log spans %d to %d, high watermark %d",
 			r.name, r.position, p.b.id, r.epoch, p.log.LogStart(), end, hw)
 	}
 	upTo := core.ReadableTo(hw, end)
 	if r.position >= upTo {
 		return
 	}
-	known := w.truth.logs[r.name]
+	known := w.oracle.logs[r.name]
 	for v, err := range batch.All(p.read(r.position, upTo, 1+w.read.IntN(4<<10))) {
 		if err != nil {
-			w.fail("ConsistentRead", "broker %d gives a consumer a broken batch of %s at %d: %v", p.b.id, r.name, r.position, err)
+			w.fail("ConsistentRead", "broker %d returned a corrupt batch of %s at offset %d to a consumer: %v", p.b.id, r.name, r.position, err)
 		}
 		if e := entryOf(v); !known.has(e) {
-			w.fail("ConsistentRead", "broker %d gives a consumer of %s %v, which is not committed", p.b.id, r.name, e)
+			w.fail("ConsistentRead", "broker %d returned an uncommitted batch of %s to a consumer: %v", p.b.id, r.name, e)
 		}
 		r.position, r.last = v.EndOffset(), v.Epoch()
 		w.event("consumer read")
 	}
 }
 
-// admits is what a consumer of a leader epoch is told, NONE if it is answered.
+// admits returns the error for a consumer request with the given leader epoch, or NONE if the request is served.
 func (p *partition) admits(epoch kafka.LeaderEpoch) errors.Code {
 	code := core.CheckEpoch(p.epoch, epoch)
 	if code == errors.UnknownLeaderEpoch {
-		p.b.w.event("consumer asked an older leader")
+		p.b.w.event("consumer reached a stale leader")
 	}
 	if code == errors.None && p.leader == nil {
 		code = errors.NotLeaderOrFollower
@@ -149,11 +147,11 @@ func (l *committedLog) has(e entry) bool {
 	return found && l.batches[i] == e
 }
 
-// allConsumed reports whether every consumer has read everything.
+// allConsumed reports whether every consumer has read all records.
 func (w *World) allConsumed() bool {
 	for _, c := range w.consumers {
-		for _, r := range c.lanes {
-			if r.position != w.truth.logs[r.name].end {
+		for _, r := range c.perPartition {
+			if r.position != w.oracle.logs[r.name].end {
 				return false
 			}
 		}

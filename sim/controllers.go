@@ -21,53 +21,53 @@ const (
 	level       = image.MV40IV1 + 2 // 4.0-IV3: with ELR
 )
 
-// controllerNode is one controller: what quorum.Controller is around its core,
-// and its member of the raft group. The raft log itself is never lost.
+// controllerNode is a simulated controller. It replaces the quorum.Controller shell around the core and includes the node's Raft replica. The Raft
+// log itself is never lost.
 type controllerNode struct {
 	w      *World
 	id     kafka.NodeID
 	up     bool
 	paused bool
-	lives  int
+	starts int
 
-	core  *quorum.Core
-	raft  *testlog.Node
-	inbox []quorum.Event
-	news  *quorum.Leadership
-	read  kafka.Offset
-	wake  int64
-	state *quorum.State
+	core       *quorum.Core
+	raft       *testlog.Node
+	inbox      []quorum.Event
+	leadership *quorum.Leadership
+	read       kafka.Offset
+	wake       int64
+	state      *quorum.State
 
-	// refused counts for each broker the dials that were refused, one after the other.
+	// refused counts the consecutive refused connections to each broker.
 	refused [brokerCount]int
-	// proven is when this controller decided, in its present leadership, that each broker is
-	// dead, 0 if it did not; deciding is the same of decisions that are not committed yet.
+	// proven holds the time at which this controller, during its current leadership, decided that each broker is dead, or 0. deciding holds the same for
+	// decisions that are not committed yet.
 	proven, deciding [brokerCount]int64
-	// beats are the last ones that it has answered in its present leadership.
-	beats [brokerCount]beat
-	// standing is what a quorum that changes knows of it.
-	standing standing
-	// lost is one of a quorum that another one was begun in the place of.
+	// heartbeats holds the last heartbeat of each broker that this controller accepted during its current leadership.
+	heartbeats [brokerCount]heartbeatInfo
+	// raftState is the controller's state in a dynamic quorum.
+	raftState raftState
+	// lost is true if the controller belongs to a quorum that a quorum recovery has replaced.
 	lost bool
 
-	// told is where brokers have said that their logs end, last.
-	told map[replicaKey]controller.LogEnd
+	// logEnds holds the log ends that brokers last reported.
+	logEnds map[replicaKey]controller.LogEnd
 }
 
-// controllerRequest is a request to a controller that has no answer yet.
+// controllerRequest is an outstanding request to a controller.
 type controllerRequest struct {
-	from   node
-	life   int
-	answer func(resp kmsg.Response)
-	// refused is called instead where the answer is an error; nil: answer is, with nil.
+	from     node
+	instance int
+	answer   func(resp kmsg.Response)
+	// refused is called instead of answer if the response is an error. If it is nil, answer is called with nil.
 	refused func(*errors.Error)
-	// heartbeat is when one arrived; beat is none where the broker asks to be fenced.
-	heartbeat int64
-	beat      beat
+	// heartbeat is the arrival time of a heartbeat request. heartbeatInfo is zero if the broker requests fencing or shutdown.
+	heartbeat     int64
+	heartbeatInfo heartbeatInfo
 }
 
 func (w *World) newController(id kafka.NodeID) *controllerNode {
-	return &controllerNode{w: w, id: id, raft: w.group.Node(id), told: map[replicaKey]controller.LogEnd{}}
+	return &controllerNode{w: w, id: id, raft: w.group.Node(id), logEnds: map[replicaKey]controller.LogEnd{}}
 }
 
 func (c *controllerNode) node() node {
@@ -91,7 +91,7 @@ func (c *controllerNode) config() quorum.Config {
 		recovery = controller.RecoveryDisabled
 	}
 	return quorum.Config{
-		Self: c.id, DirectoryID: testlog.Directory(c.id), Incarnation: kafka.UUID{0: 7, 14: byte(c.lives), 15: byte(c.id)},
+		Self: c.id, DirectoryID: testlog.Directory(c.id), Incarnation: kafka.UUID{0: 7, 14: byte(c.starts), 15: byte(c.id)},
 		Endpoints: []image.Endpoint{testlog.Endpoint(c.id)},
 		Voters:    testlog.Voters(c.w.firstVoters()...),
 		Bootstrap: controller.BootstrapRecords(level, features, nil),
@@ -102,34 +102,34 @@ func (c *controllerNode) config() quorum.Config {
 		},
 		BatchRecords: c.w.plan.BatchRecords,
 		MaxIdleMs:    500, BalanceIntervalMs: balance, UncleanIntervalMs: 300_000, MaxParked: 100,
-		Seed: [2]uint64{c.w.seed, uint64(c.id)<<8 | uint64(c.lives)},
+		Seed: [2]uint64{c.w.seed, uint64(c.id)<<8 | uint64(c.starts)},
 	}
 }
 
-// start is a start of the process: a core that has read nothing.
+// start starts the process with a core that has not read the log yet.
 func (c *controllerNode) start() {
 	c.up, c.paused = true, false
-	c.lives++
+	c.starts++
 	c.core = quorum.New(c.config())
-	c.inbox, c.news, c.read, c.wake, c.state = nil, nil, 0, 0, nil
-	c.standing.begin()
-	c.w.tell("controller %d starts", c.id)
+	c.inbox, c.leadership, c.read, c.wake, c.state = nil, nil, 0, 0, nil
+	c.raftState.begin()
+	c.w.tracef("controller %d starts", c.id)
 	if q := c.w.quorum; q != nil && q.origin != nil {
 		c.read = q.origin.Image.At().Offset + 1
 		c.stepEvent(quorum.Loaded{Snapshot: *q.origin})
 	}
 }
 
-// kill is kill -9. What it had applied but not fsynced is applied again.
+// kill simulates kill -9. Commands that were applied but not fsynced are applied again after a restart.
 func (c *controllerNode) kill() {
 	c.up = false
 	c.raft.Restart(max(0, c.raft.Applied()-c.w.rnd.IntN(4)))
-	c.state, c.wake, c.standing.rules = nil, 0, 0
-	c.w.tell("controller %d is killed", c.id)
+	c.state, c.wake, c.raftState.leaderTerm = nil, 0, 0
+	c.w.tracef("controller %d is killed", c.id)
 	c.w.event("controller killed")
 }
 
-// active reports whether it believes to be the active controller.
+// active reports whether the node considers itself the active controller.
 func (c *controllerNode) active() bool { return c.up && c.state != nil && c.state.Active }
 
 func (w *World) activeController() *controllerNode {
@@ -142,10 +142,10 @@ func (w *World) activeController() *controllerNode {
 	return found
 }
 
-// majority reports whether raft can decide anything.
+// majority reports whether Raft can commit commands.
 func (w *World) majority() bool {
 	if w.quorum != nil {
-		return w.quorum.decides()
+		return w.quorum.canCommit()
 	}
 	n := 0
 	for _, c := range w.controllers {
@@ -156,11 +156,11 @@ func (w *World) majority() bool {
 	return 2*n > controllerCount
 }
 
-// chore is the next thing that a controller or the raft group does.
-func (c *controllerNode) chore() {
+// act performs one random action of the controller or the Raft group.
+func (c *controllerNode) act() {
 	w := c.w
 	if w.quorum != nil {
-		w.quorum.chore(c)
+		w.quorum.act(c)
 	} else if leader, _ := w.group.Leader(); w.chance(8) && w.majority() &&
 		(leader == kafka.NoNode || !w.controllers[leader-firstController].up ||
 			w.isolated(node(leader)) || w.controllers[leader-firstController].paused) {
@@ -174,13 +174,13 @@ func (c *controllerNode) chore() {
 	}
 	switch w.rnd.IntN(6) {
 	case 0:
-		if (w.quorum == nil || w.quorum.hears(c)) && c.raft.Hear() {
+		if (w.quorum == nil || w.quorum.seesLeader(c)) && c.raft.Hear() {
 			l := c.raft.Leadership
-			c.news = &quorum.Leadership{Term: l.Term, Self: l.Self}
+			c.leadership = &quorum.Leadership{Term: l.Term, Self: l.Self}
 		}
 	case 1:
-		if l := c.news; l != nil {
-			c.news = nil
+		if l := c.leadership; l != nil {
+			c.leadership = nil
 			c.stepEvent(*l)
 		}
 	case 2:
@@ -202,7 +202,7 @@ func (c *controllerNode) chore() {
 	}
 }
 
-// elect makes one of the controllers that can be heard the raft leader.
+// elect makes one of the reachable controllers the Raft leader.
 func (w *World) elect() {
 	if w.quorum != nil {
 		w.quorum.campaign(w.controllers[w.rnd.IntN(len(w.controllers))])
@@ -216,13 +216,12 @@ func (w *World) elect() {
 	}
 	if len(can) > 0 {
 		id := can[w.rnd.IntN(len(can))]
-		w.tell("raft: %d leads term %d", id, w.group.Elect(id))
+		w.tracef("raft: %d leads term %d", id, w.group.Elect(id))
 		w.event("raft election")
 	}
 }
 
-// place puts the next proposal, or now and then another one, into the raft log; a
-// proposal of a deposed leader may be lost, and any may come twice.
+// place appends a proposal to the Raft log, usually the oldest one. A deposed leader's proposal may be lost, and any proposal may be duplicated.
 func (w *World) place() {
 	if len(w.proposals) == 0 {
 		return
@@ -246,13 +245,13 @@ func (w *World) place() {
 		w.quorum.replicate()
 	}
 	if !o.Accepted {
-		w.event("append refused by the state machine")
+		w.event("append rejected by the state machine")
 	} else if p.Command.Kind == rules.Claim {
-		w.truth.claimed(w, o.Epoch, p.Node)
+		w.oracle.claimed(w, o.Epoch, p.Node)
 	}
 }
 
-// follow feeds the core a piece of what its store has.
+// follow feeds the core some batches from the controller's store.
 func (c *controllerNode) follow() {
 	data := c.raft.Batches(c.read)
 	if len(data) == 0 {
@@ -272,7 +271,7 @@ func (c *controllerNode) follow() {
 	c.stepEvent(quorum.Committed{Batches: data[:n]})
 }
 
-// settle brings the outcome of a proposal into the inbox.
+// settle puts the outcome of a proposal into the inbox.
 func (c *controllerNode) settle() {
 	p, o, err, ok := c.raft.Settle(c.w.chance(2))
 	if !ok && !c.w.healing && c.w.chance(80) {
@@ -296,14 +295,14 @@ func (c *controllerNode) wakeUp() {
 	}
 }
 
-// stepEvent runs an event and its effects.
+// stepEvent passes an event to the core and carries out its effects.
 func (c *controllerNode) stepEvent(ev quorum.Event) {
 	if f, ok := ev.(quorum.Fetched); ok {
-		c.standing.heard[f.Replica-firstController] = c.w.now
+		c.raftState.lastContact[f.Replica-firstController] = c.w.now
 	}
 	out, err := c.core.Step(c.w.now, ev)
 	if err != nil {
-		c.w.fail("MetadataLogMatching", "controller %d cannot understand the log: %v", c.id, err)
+		c.w.fail("MetadataLogMatching", "controller %d failed to replay the metadata log: %v", c.id, err)
 	}
 	if out.Claim != nil {
 		c.propose(rules.Command{Kind: rules.Claim, Node: c.id, Directory: testlog.Directory(c.id),
@@ -315,10 +314,10 @@ func (c *controllerNode) stepEvent(ev quorum.Event) {
 	c.wake = out.WakeAtMs
 	if out.State != nil {
 		if out.State.Active && (c.state == nil || !c.state.Active) {
-			c.w.tell("controller %d is active in epoch %d", c.id, out.State.Epoch)
+			c.w.tracef("controller %d is active in epoch %d", c.id, out.State.Epoch)
 			c.w.event("active controller")
-			c.proven, c.deciding, c.beats = [brokerCount]int64{}, [brokerCount]int64{}, [brokerCount]beat{}
-			c.standing.heard = [manyControllers]int64{}
+			c.proven, c.deciding, c.heartbeats = [brokerCount]int64{}, [brokerCount]int64{}, [brokerCount]heartbeatInfo{}
+			c.raftState.lastContact = [manyControllers]int64{}
 		}
 		if !c.lost && c.state != nil && out.State.Stats.FencedOnDeath > c.state.Stats.FencedOnDeath {
 			c.w.event("fenced on proof of death")
@@ -334,7 +333,7 @@ func (c *controllerNode) stepEvent(ev quorum.Event) {
 			c.w.quorum.noteVoters(out.State)
 		}
 		if !c.lost {
-			c.w.truth.committedImage(c.w, c.state.Image)
+			c.w.oracle.committedImage(c.w, c.state.Image)
 		}
 	}
 	if out.Quorum != nil {
@@ -355,23 +354,23 @@ func (c *controllerNode) propose(cmd rules.Command) {
 	c.w.proposals = append(c.w.proposals, c.raft.Propose(cmd))
 }
 
-// ask sends a request to a controller; answer is called with nil where it has no
-// answer to give. A controller that dies never answers.
-func (w *World) ask(from node, to *controllerNode, body kmsg.Request, answer func(kmsg.Response)) {
-	life := w.life(from)
+// callController sends a request to a controller. answer is called with nil if the controller returns an error. A controller that dies never
+// responds.
+func (w *World) callController(from node, to *controllerNode, body kmsg.Request, answer func(kmsg.Response)) {
+	instance := w.instance(from)
 	w.send(from, to.node(), func() {
 		var conn uint64
 		if from >= 0 && from < brokerCount {
 			conn = w.connection(w.brokers[from], to)
 		}
 		w.lastRequest++
-		q := &controllerRequest{from: from, life: life, answer: answer}
+		q := &controllerRequest{from: from, instance: instance, answer: answer}
 		if req, ok := body.(*kmsg.BrokerHeartbeatRequest); ok {
 			q.heartbeat = w.now
 			if req.WantFence || req.WantShutdown {
-				to.beats[from] = beat{} // its session is no reason to wait any more
+				to.heartbeats[from] = heartbeatInfo{} // elections no longer need to wait for its session
 			} else {
-				q.beat = beat{kafka.BrokerEpoch(req.BrokerEpoch), w.now, life}
+				q.heartbeatInfo = heartbeatInfo{kafka.BrokerEpoch(req.BrokerEpoch), w.now, instance}
 			}
 		}
 		w.requests[w.lastRequest] = q
@@ -386,16 +385,16 @@ func (c *controllerNode) reply(r quorum.Reply) {
 		return
 	}
 	delete(c.w.requests, r.ID)
-	if beaten, ok := r.Response.(*kmsg.BrokerHeartbeatResponse); q.heartbeat > 0 && ok && r.Err == nil && beaten.ErrorCode == 0 {
+	if hbResp, ok := r.Response.(*kmsg.BrokerHeartbeatResponse); q.heartbeat > 0 && ok && r.Err == nil && hbResp.ErrorCode == 0 {
 		if c.proven[q.from] < q.heartbeat && c.deciding[q.from] < q.heartbeat {
-			c.proven[q.from], c.deciding[q.from] = 0, 0 // it was heard since
+			c.proven[q.from], c.deciding[q.from] = 0, 0 // the broker has sent a heartbeat since
 		}
-		if beaten.IsFenced {
-			q.beat = beat{}
+		if hbResp.IsFenced {
+			q.heartbeatInfo = heartbeatInfo{}
 		}
-		c.beats[q.from] = q.beat
+		c.heartbeats[q.from] = q.heartbeatInfo
 	}
-	if c.w.life(q.from) != q.life {
+	if c.w.instance(q.from) != q.instance {
 		return
 	}
 	resp := r.Response

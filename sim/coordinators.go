@@ -18,86 +18,83 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// In a plan with groups the topic of committed offsets is there, of one partition,
-// and whoever leads it runs the production coordinator (statelog's core). The world
-// is its shell: it gives it turns at moments of its own choice, also between the one
-// in which the broker begins to follow and the one in which its coordinator hears of
-// it, as goroutines do.
+// In a plan with groups, __consumer_offsets exists with one partition, and its leader runs the production group coordinator on statelog's core. The
+// simulator acts as the shell and schedules turns at arbitrary times. As with real goroutines, a turn can happen after the broker has become a
+// follower but before its coordinator has learned of it.
 
 // offsetsPartition is the only partition of __consumer_offsets.
 var offsetsPartition = kafka.TopicPartition{Topic: coordinator.Topic}
 
 const (
-	commitTimeoutMs  = 600 // offsets.commit.timeout.ms, below what clients wait
+	commitTimeoutMs  = 600 // offsets.commit.timeout.ms, shorter than the client timeout
 	retentionCheckMs = 3_600_000
 )
 
-// coordination is a core, in memory, of a broker that leads or thinks so.
-type coordination struct {
+// groupCoordinator is the in-memory group coordinator of a broker that is, or believes that it is, the leader.
+type groupCoordinator struct {
 	b      *broker
 	core   *statelog.Core
 	epoch  kafka.LeaderEpoch
 	config group.Config
-	// answeringMs is when the core was given the request that is answered: sessions count from then,
-	// however long the answer waits for its records to be committed.
+	// answeringMs is the time at which the core received the request whose response is being sent. Session timeouts run from that time, however long the
+	// response waits for its records to be committed.
 	answeringMs int64
 	// learned is the image whose topics are in config.
 	learned *image.Image
 	queue   []*groupRequest
-	open    []*groupRequest // the core has them
-	// direct are requests that are no client's of a group: what belongs to transactions.
+	open    []*groupRequest // requests passed to the core
+	// direct holds transactional requests, which do not come from a group client.
 	direct []*statelog.Request
-	// known is what every client knows to be committed, by the begin of this
-	// coordinator: it has to know it, too. Nil where it need not: it was elected by an
-	// image that was old, and confirmed as all that the broker could know.
+	// known holds the offset that each client knew to be committed when this coordinator was elected. The coordinator must have these offsets. It is nil
+	// if that is not required, because the coordinator was elected from an image that was confirmed but already stale.
 	known []int64
 }
 
-// groupRequest is a client's request at a coordinator.
+// groupRequest is a client's request to a group coordinator.
 type groupRequest struct {
 	statelog.Request
-	body     kmsg.Request
-	over     func() bool // its client has closed the connection
-	told     func(from *coordination, r kmsg.Response)
-	takenMs  int64         // when the core was given it
-	response kmsg.Response // once there is one
+	body       kmsg.Request
+	over       func() bool // reports whether the client has closed the connection
+	onResponse func(from *groupCoordinator, r kmsg.Response)
+	takenMs    int64         // when the core received it
+	response   kmsg.Response // nil until the core responds
 }
 
 // Answer implements statelog.Caller.
 func (r *groupRequest) Answer(response any, code errors.Code) {
 	if _, ok := r.body.(*kmsg.StreamsGroupHeartbeatRequest); ok {
-		r.response = answerOfStreams(response, code)
+		r.response = streamsResponse(response, code)
 		return
 	}
 	r.response = coordinator.Response(r.body, response, code)
 }
 
-// coordinate lets the broker's coordinator hear of an image that its replicas follow
-// already. That happens soon, or late, but before the next image.
+// coordinate schedules the group coordinator's reaction to an image that the broker's replicas have already applied. The delay varies, but the
+// reaction happens before the next image.
 func (b *broker) coordinate(im *image.Image) {
 	state := partitionIn(im, offsetsPartition)
 	if state == nil || b.partition(offsetsPartition) == nil {
 		return
 	}
 	b.electionAt = b.w.now + b.w.groups.Int64N(10)
-	if b.w.groups.IntN(3) == 0 { // it is busy with other partitions
+	if b.w.groups.IntN(3) == 0 { // the broker is busy with other partitions
 		b.electionAt += b.w.groups.Int64N(commitTimeoutMs)
 	}
 	if state.Leader != b.id {
-		b.w.replicaSucceeded(b)
+		b.w.delayResignation(b)
 	}
 	held := func() kafka.LeaderEpoch {
-		if b.coordination == nil {
+		if b.groupCoordinator == nil {
 			return kafka.NoEpoch
 		}
-		return b.coordination.epoch
+		return b.groupCoordinator.epoch
 	}
-	b.election = b.hearing(im, offsetsPartition, held, b.resign, b.elect)
+	b.election = b.electionFunc(im, offsetsPartition, held, b.resign, b.elect)
 }
 
-// hearing is what a coordinator does when it hears of an image: held is the epoch that it
-// coordinates in, kafka.NoEpoch if it does not. Nil where the broker has no replica.
-func (b *broker) hearing(
+// electionFunc returns the function that makes a coordinator resign or take over according to an image. held returns the coordinator's current epoch,
+// or kafka.NoEpoch if it is not running. The result is nil if the broker has no replica of the partition.
+func (b *broker) electionFunc(
 	im *image.Image, name kafka.TopicPartition, held func() kafka.LeaderEpoch, resign func(), elect func(*partition, kafka.LeaderEpoch),
 ) func() {
 	p, state := b.partition(name), partitionIn(im, name)
@@ -115,24 +112,24 @@ func (b *broker) hearing(
 	}
 }
 
-// electNow does what coordinate has left to be done.
-func (b *broker) electNow() {
+// applyGroupElection runs the leadership change that coordinate scheduled.
+func (b *broker) applyGroupElection() {
 	if b.election != nil {
 		b.election()
 		b.election = nil
 	}
 }
 
-// returnAlone kills a broker, which finds nobody but clients when it starts again:
-// whatever it led, somebody else leads by then, and has gone on.
-func (w *World) returnAlone(b *broker, steps int) {
+// restartIsolated kills a broker and later restarts it while only clients can reach it. By then, other brokers have taken over its partitions and
+// made progress.
+func (w *World) restartIsolated(b *broker, steps int) {
 	start := w.down(b, b.kill)
 	if start == nil {
 		return
 	}
 	w.open = append(w.open, undo{w.step + 3000 + steps, func() {
 		if !w.healing {
-			w.event("broker came back alone")
+			w.event("broker restarted isolated")
 			w.open = append(w.open, undo{w.step + 3000 + steps, w.isolate(b.node())})
 		}
 		start()
@@ -140,23 +137,23 @@ func (w *World) returnAlone(b *broker, steps int) {
 }
 
 func (b *broker) resign() {
-	g := b.coordination
+	g := b.groupCoordinator
 	if g == nil {
 		return
 	}
-	b.w.tell("broker %d no longer coordinates in epoch %d", b.id, g.epoch)
+	b.w.tracef("broker %d resigns as group coordinator in epoch %d", b.id, g.epoch)
 	g.core.Resign()
-	g.answers()
-	b.coordination = nil
+	g.sendResponses()
+	b.groupCoordinator = nil
 }
 
 func (b *broker) elect(p *partition, epoch kafka.LeaderEpoch) {
 	w, log := b.w, stateLog{p, epoch}
-	g := &coordination{b: b, epoch: epoch}
-	b.w.tell("broker %d coordinates in epoch %d, to be proven: %t", b.id, epoch, b.unconfirmed)
-	w.event("coordinator began")
+	g := &groupCoordinator{b: b, epoch: epoch}
+	b.w.tracef("broker %d becomes group coordinator in epoch %d, unconfirmed=%t", b.id, epoch, b.unconfirmed)
+	w.event("group coordinator elected")
 	if b.unconfirmed {
-		w.event("coordinator had to prove itself")
+		w.event("group coordinator elected unconfirmed")
 	}
 	if b.unconfirmed || !log.deposed() {
 		for _, c := range w.committers {
@@ -170,9 +167,9 @@ func (b *broker) elect(p *partition, epoch kafka.LeaderEpoch) {
 	g.core = statelog.New(statelog.Options{
 		New: group.NewCore, Nothing: group.Nothing(), Log: log, Epoch: epoch, Unproven: b.unconfirmed,
 		CommitTimeoutMs: commitTimeoutMs, Tell: func(statelog.Note) {},
-		Do: func(any) {}, // groups only want it written down why they have rebalanced
+		Do: func(any) {}, // group tasks only log rebalance reasons
 	})
-	b.coordination = g
+	b.groupCoordinator = g
 }
 
 func randomID(rnd *rand.Rand) (id [16]byte) {
@@ -182,8 +179,8 @@ func randomID(rnd *rand.Rand) (id [16]byte) {
 	return id
 }
 
-// turn lets the core do what there is to do.
-func (g *coordination) turn() {
+// turn runs one turn of the core.
+func (g *groupCoordinator) turn() {
 	requests := g.direct
 	for _, r := range g.queue {
 		if !r.over() {
@@ -194,27 +191,27 @@ func (g *coordination) turn() {
 	g.queue, g.direct = nil, nil
 	g.learn()
 	g.core.Turn(statelog.Env{NowMs: g.b.w.now, WallMs: g.b.wallClock(), World: &g.config}, requests)
-	g.answers()
+	g.sendResponses()
 	if g.b.w.groups.IntN(50) == 0 {
 		g.checkReplay()
 	}
 }
 
-// commitAsFormerMember repeats a TxnOffsetCommit on behalf of a consumer that a rebalance has removed from the group. The coordinator
-// rejects it, and the ordinary commits that share its batch must stay outside of the transaction (LiveIsReplayed).
-func (g *coordination) commitAsFormerMember(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) {
+// commitAsFormerMember repeats a TxnOffsetCommit on behalf of a consumer that a rebalance has removed from the group. The coordinator rejects it, and
+// the ordinary commits that share its batch must stay outside of the transaction (LiveMatchesReplay).
+func (g *groupCoordinator) commitAsFormerMember(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) {
 	stale := *q
 	stale.MemberID, stale.Generation = "former-member", 1
 	g.direct = append(g.direct, &statelog.Request{Event: group.Asked{Body: &stale, Guard: guard}, From: caller(func(any, errors.Code) {})})
 }
 
-// answers sends what the core has answered.
-func (g *coordination) answers() {
+// sendResponses sends the responses that the core has produced.
+func (g *groupCoordinator) sendResponses() {
 	open := g.open[:0]
 	for _, r := range g.open {
 		if r.response != nil {
 			g.answeringMs = r.takenMs
-			r.told(g, r.response)
+			r.onResponse(g, r.response)
 		} else {
 			open = append(open, r)
 		}
@@ -222,29 +219,28 @@ func (g *coordination) answers() {
 	g.open = open
 }
 
-// deposed reports whether the controllers have elected somebody in a later epoch.
-func (g *coordination) deposed() bool {
-	newest := partitionIn(g.b.w.truth.newest, offsetsPartition)
-	return newest != nil && newest.LeaderEpoch > g.epoch
+// deposed reports whether the controllers have started a later leader epoch.
+func (g *groupCoordinator) deposed() bool {
+	latest := partitionIn(g.b.w.oracle.latest, offsetsPartition)
+	return latest != nil && latest.LeaderEpoch > g.epoch
 }
 
-// state is what the coordinator shows; nil while it has not loaded.
-func (g *coordination) state() *group.State {
+// state returns the coordinator's committed state, or nil while it is loading.
+func (g *groupCoordinator) state() *group.State {
 	if s, ok := g.core.State().(*group.Core); ok {
 		return s.State
 	}
 	return nil
 }
 
-// atEnd reports whether the coordinator shows all that its log says, since all of that
-// is committed.
-func (g *coordination) atEnd() bool {
+// atEnd reports whether the coordinator's log is fully committed and visible in its state.
+func (g *groupCoordinator) atEnd() bool {
 	live, p := g.state(), g.b.partition(offsetsPartition)
 	return live != nil && !g.deposed() && p.epoch == g.epoch && live.End() == p.log.LogEnd() && p.log.HighWatermark() >= live.End()
 }
 
-// checkReplay checks that what the coordinator shows is what its log says.
-func (g *coordination) checkReplay() {
+// checkReplay checks that the coordinator's in-memory state matches its log.
+func (g *groupCoordinator) checkReplay() {
 	w, p := g.b.w, g.b.partition(offsetsPartition)
 	if !g.atEnd() {
 		return
@@ -254,11 +250,11 @@ func (g *coordination) checkReplay() {
 	replayed := group.NewState()
 	for at := p.log.LogStart(); at < live.End(); at = replayed.End() {
 		if err := replayAll(replayed, p.read(at, live.End(), 1<<20)); err != nil {
-			w.fail("LiveIsReplayed", "the log of the coordinator on broker %d cannot be replayed: %v", g.b.id, err)
+			w.fail("LiveMatchesReplay", "failed to replay the group coordinator's log on broker %d: %v", g.b.id, err)
 		}
 	}
 	if a, b := stateText(live, live), stateText(replayed, live); a != b {
-		w.fail("LiveIsReplayed", "the coordinator on broker %d in epoch %d shows\n%s\nand its log says\n%s", g.b.id, g.epoch, a, b)
+		w.fail("LiveMatchesReplay", "group coordinator on broker %d in epoch %d has state\n%s\nbut its log yields\n%s", g.b.id, g.epoch, a, b)
 	}
 }
 
@@ -275,8 +271,8 @@ func replayAll(s statelog.Fold, data []byte) error {
 	return nil
 }
 
-// stateText is all that is to be seen of a state: of groups whose members come and go
-// only the offsets, since that is written when they are through with it.
+// stateText formats the observable part of a state. For a rebalancing group, it includes only the offsets, because membership is written only when
+// the rebalance completes.
 func stateText(s, live *group.State) string {
 	text := ""
 	for _, g := range s.List(nil, nil) {
@@ -293,7 +289,7 @@ func stateText(s, live *group.State) string {
 	return text
 }
 
-// stateLog is a partition as its coordinator sees it, as in package broker.
+// stateLog adapts a partition for its coordinator, like the adapter in package broker.
 type stateLog struct {
 	p     *partition
 	epoch kafka.LeaderEpoch
@@ -304,15 +300,15 @@ func (l stateLog) End() kafka.Offset   { return l.p.log.LogEnd() }
 func (l stateLog) MaxBatch() int       { return 1 << 20 }
 
 func (l stateLog) deposed() bool {
-	newest := partitionIn(l.p.b.w.truth.newest, l.p.name)
-	return newest != nil && newest.LeaderEpoch > l.epoch
+	latest := partitionIn(l.p.b.w.oracle.latest, l.p.name)
+	return latest != nil && latest.LeaderEpoch > l.epoch
 }
 
-// led is replica.Partition's led: there is no leader but in the epoch.
+// led mirrors replica.Partition's led. It returns an error unless the replica is the leader in the log's epoch.
 func (l stateLog) led() error {
 	switch {
 	case l.p.epoch != l.epoch:
-		return errors.New(errors.FencedLeaderEpoch, "epoch %d is over", l.epoch)
+		return errors.New(errors.FencedLeaderEpoch, "leader epoch %d is fenced", l.epoch)
 	case l.p.leader == nil:
 		return errors.New(errors.NotLeaderOrFollower, "not the leader")
 	}
@@ -334,8 +330,8 @@ func (l stateLog) Append(records []byte, o statelog.AppendOptions) (kafka.Offset
 		return 0, err
 	}
 	if p.leader.UnderMinISR() {
-		w.event("commit refused under min ISR")
-		return 0, errors.New(errors.NotEnoughReplicas, "the ISR is too small")
+		w.event("commit rejected under min ISR")
+		return 0, errors.New(errors.NotEnoughReplicas, "not enough in-sync replicas")
 	}
 	if p.deposed() {
 		w.event("zombie coordinator appended")
@@ -346,7 +342,7 @@ func (l stateLog) Append(records []byte, o statelog.AppendOptions) (kafka.Offset
 	if err != nil {
 		return 0, err
 	}
-	p.carryOut(p.leader.Step(core.Appended{End: done.Last + 1, NowMs: w.now}))
+	p.applyEffects(p.leader.Step(core.Appended{End: done.Last + 1, NowMs: w.now}))
 	w.coordinatorAppended(p, done.Last+1)
 	return done.First, nil
 }

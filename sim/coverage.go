@@ -7,40 +7,38 @@ import (
 	"strings"
 )
 
-// Coverage counts what happened, by name.
+// Coverage counts events by name.
 type Coverage map[string]int
 
-// Events are what a set of runs has to have seen; one that is never seen means
-// that the world does not do what it says.
+// Events lists the events that a set of runs must cover. An event that never occurs means that the simulator does not exercise a case that it claims
+// to.
 var Events = []string{
-	"commit acknowledged", "commit refused under min ISR", "coordinator began", "coordinator had to prove itself",
-	"live offsets compared with replayed ones", "member assigned", "member committed", "member committed too late", "offset shown",
-	"assigned to a member of application", "assigned to a member of consumers", "subscriber gone",
-	"zombie coordinator appended", "zombie coordinator showed an offset",
-	"aborted records hidden", "acknowledged", "committed records read", "epochs used up", "late marker refused", "late marker of a fenced coordinator",
-	"marker without a leader", "offset of a transaction shown", "partition of a transaction verified", "producer fenced",
-	"transaction aborted", "transaction committed", "transaction coordinator began", "transactional producer began", "active controller", "all lost power",
-	"append refused by the state machine", "broker killed", "broker lost power", "broker paused", "clock jumped",
-	"consumer asked an older leader", "consumer followed a leader", "consumer read", "consumer sought the end", "end not known yet",
-	"controlled shutdown", "controller killed", "controllers all gone", "dial refused", "dial unanswered", "divergence told",
-	"duplicate recognised", "everything killed", "fenced on proof of death", "follower truncated",
-	"ISR change proposed", "leader began", "looked dead", "message delayed", "message lost on a cut link", "message outlived its sender",
-	"metadata from a peer", "min ISR changed", "partition flushed", "partitioned", "peer's answer damaged", "peer of another cluster",
-	"peer of another history", "peer with uncommitted metadata", "preferred leaders asked for",
-	"produce refused under min ISR", "produce retried", "proposal lost", "raft election", "segment torn", "served from the last image",
-	"zombie leader appended",
-	"disk failed", "election that may lose data", "log ends not told", "log ends told", "no log made by an unconfirmed image",
-	"proposal outlived a replica", "proposed replica lost power", "replica added", "replica removed", "second process refused",
-	"change of the quorum asked for again", "change of the quorum taken back", "controller got a vote",
-	"controller killed around a change of the quorum", "controller removed", "late step of the quorum refused",
-	"lead of the quorum handed over", "quorum changed", "removed controller began anew",
-	"broker followed a new quorum", "broker met a lost controller", "lost controllers came back", "new quorum begun", "recovery given up",
-	"share coordinator began", "share group set anew", "share-partition loaded", "share state not written", "share state pruned",
-	"late leader refused by a share coordinator", "late share state refused", "late share-partition refused",
-	"lock of a shared record expired", "shared record buried", "shared records acknowledged", "sharer came too late", "sharer gone",
-	"coordinator heard late of its successor", "index written back before its log",
-	"full stop", "disk replaced", "stale disk restored", "partition directory removed", "lost log detected", "replica given up",
-	"records lost on every disk", "truncated records set aside", "committed records set aside", "earlier batch recognised",
+	"commit acknowledged", "commit rejected under min ISR", "group coordinator elected", "group coordinator elected unconfirmed",
+	"live offsets compared with replayed ones", "member assigned", "member committed", "member committed with a stale generation",
+	"offset fetched", "assigned to a member of application", "assigned to a member of consumers", "subscriber left",
+	"zombie coordinator appended", "zombie coordinator returned an offset", "aborted records hidden", "acknowledged", "committed records read",
+	"producer epochs exhausted", "late marker rejected", "late marker of a fenced coordinator", "marker without a leader",
+	"transactional offset fetched", "partition of a transaction verified", "producer fenced", "transaction aborted", "transaction committed",
+	"transaction coordinator elected", "transactional producer initialized", "active controller", "all lost power",
+	"append rejected by the state machine", "broker killed", "broker lost power", "broker paused", "clock jumped",
+	"consumer reached a stale leader", "consumer followed a leader", "consumer read", "consumer listed the end offset",
+	"end offset not available yet", "controlled shutdown", "controller killed", "all controllers killed", "dial refused", "dial timed out",
+	"divergence reported", "duplicate batch detected", "everything killed", "fenced on proof of death", "follower truncated",
+	"ISR change proposed", "leader elected", "looked dead", "message delayed", "message lost on a cut link", "message outlived its sender",
+	"metadata from a peer", "min ISR changed", "partition flushed", "partitioned", "corrupt peer response", "peer of another cluster",
+	"peer with a diverged log", "peer with uncommitted metadata", "preferred election requested", "produce rejected under min ISR",
+	"produce retried", "proposal lost", "raft election", "segment torn", "served from the last image", "zombie leader appended", "disk failed",
+	"election that may lose data", "log ends not reported", "log ends reported", "log creation deferred by an unconfirmed image",
+	"proposal outlived a replica", "proposed replica lost power", "replica added", "replica removed", "second process rejected",
+	"quorum change retried", "quorum change reversed", "controller promoted to voter", "controller killed during a quorum change",
+	"controller removed", "late membership change rejected", "quorum leadership transferred", "quorum changed", "removed controller reformatted",
+	"broker followed a new quorum", "broker reached a lost controller", "lost controllers returned", "new quorum started", "recovery abandoned",
+	"share coordinator elected", "share group offsets reset", "share-partition loaded", "share state write failed", "share state pruned",
+	"share coordinator fenced a leader epoch", "share coordinator fenced a state epoch", "stale share-partition stopped",
+	"acquisition lock expired", "dead letter written", "share records acknowledged", "share acknowledgement rejected", "share consumer left",
+	"coordinator resignation delayed", "index written back before its log", "full stop", "disk replaced", "stale disk restored",
+	"partition directory removed", "lost log detected", "replica given up", "records lost on every disk", "truncated records set aside",
+	"committed records set aside", "earlier batch deduplicated",
 }
 
 // Add adds the counts of another run.
@@ -50,7 +48,7 @@ func (c Coverage) Add(other Coverage) {
 	}
 }
 
-// Missing are the Events that never happened.
+// Missing returns the entries of Events that never occurred.
 func (c Coverage) Missing() []string {
 	var none []string
 	for _, name := range Events {
@@ -61,7 +59,7 @@ func (c Coverage) Missing() []string {
 	return none
 }
 
-// String is a table, one event a line.
+// String formats the counts as a table with one event per line.
 func (c Coverage) String() string {
 	var out strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(c)) {

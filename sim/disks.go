@@ -20,22 +20,22 @@ type disk struct {
 	generation byte
 	inode      uint64
 
-	// fs holds the partitions. The checkpoints beside them are written in one durable step.
+	// fs holds the partitions. Their checkpoints are written atomically and durably.
 	fs          *vfs.MemFS
 	checkpoints map[kafka.TopicPartition]checkpoint
 	// inventory lists the partitions whose logs the broker has opened.
 	inventory map[kafka.TopicPartition]kafka.TopicID
-	// metadata is the metadata log. Its last unsynced pieces are only in the memory of the process.
+	// metadata is the metadata log. Its last unsynced chunks exist only in process memory.
 	metadata [][]byte
 	unsynced int
-	// memory is the incarnation that writes, nil before the first start. clean is the mark of a clean shutdown.
-	memory *incarnation.Memory
-	clean  bool
-	// journal holds the ISR expansions that were proposed and not decided. Each is durable before it is sent.
+	// identity is the incarnation that owns the disk, or nil before the first start. clean is the clean shutdown marker.
+	identity *incarnation.Memory
+	clean    bool
+	// journal holds the ISR expansions that were proposed but not decided yet. Each is durable before it is sent.
 	journal map[kafka.TopicPartition]*core.Proposal
 }
 
-// checkpoint is what the checkpoint files know of a partition.
+// checkpoint holds a partition's entries in the checkpoint files.
 type checkpoint struct{ highWatermark, recovery kafka.Offset }
 
 func newDisk(generation byte) disk {
@@ -51,8 +51,8 @@ func (d *disk) copied(inode uint64) disk {
 	c.inode, c.fs = inode, vfs.NewCrashableMem()
 	c.checkpoints, c.inventory, c.journal = maps.Clone(d.checkpoints), maps.Clone(d.inventory), maps.Clone(d.journal)
 	c.metadata = slices.Clone(d.metadata)
-	if d.memory != nil {
-		c.memory = new(*d.memory)
+	if d.identity != nil {
+		c.identity = new(*d.identity)
 	}
 	copyTree(d.fs, c.fs, "/")
 	return c
@@ -75,7 +75,7 @@ func copyTree(from, to *vfs.MemFS, dir string) {
 	syncPath(to, dir)
 }
 
-// must stops the run on an error of the in-memory file system, which only a bug in the simulator can cause.
+// must panics on an error from the in-memory file system, which only a bug in the simulator can cause.
 func must(err error) {
 	if err != nil {
 		panic(err)
@@ -84,14 +84,14 @@ func must(err error) {
 
 // backUp copies the disk, whether or not the broker is running.
 func (b *broker) backUp() {
-	b.w.tell("the disk of broker %d is backed up", b.id)
+	b.w.tracef("the disk of broker %d is backed up", b.id)
 	b.backup = new(b.copied(uint64(b.w.step) + 1))
 }
 
 // restoreBackup replaces the disk of a stopped broker with its last backup, if there is one.
 func (b *broker) restoreBackup() {
 	if b.backup != nil {
-		b.w.tell("broker %d is restored from its backup", b.id)
+		b.w.tracef("broker %d is restored from its backup", b.id)
 		b.w.event("stale disk restored")
 		b.disk, b.backup = *b.backup, nil
 	}
@@ -99,14 +99,14 @@ func (b *broker) restoreBackup() {
 
 // replaceDisk gives a stopped broker an empty disk with a new directory ID.
 func (b *broker) replaceDisk() {
-	b.w.tell("broker %d gets an empty disk", b.id)
+	b.w.tracef("broker %d gets an empty disk", b.id)
 	b.w.event("disk replaced")
 	b.disk, b.backup = newDisk(b.generation+1), nil
 }
 
 // removeDirectory deletes the directory of one partition on a stopped broker.
 func (b *broker) removeDirectory(name kafka.TopicPartition) {
-	b.w.tell("the directory of %s on broker %d is removed", name, b.id)
+	b.w.tracef("the directory of %s on broker %d is removed", name, b.id)
 	b.w.event("partition directory removed")
 	must(b.fs.RemoveAll("/" + name.String()))
 	syncPath(b.fs, "/")
@@ -114,7 +114,7 @@ func (b *broker) removeDirectory(name kafka.TopicPartition) {
 
 // verifyLogs opens the logs in the inventory, and returns the identity that the broker must register with.
 func (b *broker) verifyLogs(begun incarnation.Start, fresh kafka.UUID) incarnation.Start {
-	for _, name := range everything() {
+	for _, name := range allPartitions() {
 		id, listed := b.inventory[name]
 		if !listed {
 			continue
@@ -128,7 +128,7 @@ func (b *broker) verifyLogs(begun incarnation.Start, fresh kafka.UUID) incarnati
 	return begun
 }
 
-// watchLoss enables the detection of lost records for a log, in the worlds whose faults can cause them.
+// watchLoss enables lost record detection for a log if the plan's faults can lose records.
 func (b *broker) watchLoss(o *storage.Options) {
 	if !b.w.plan.FullStops {
 		return
@@ -138,7 +138,7 @@ func (b *broker) watchLoss(o *storage.Options) {
 	b.inventory[o.Partition] = o.TopicID
 }
 
-// reportDirectory tells the controller about the replicas that the image has in another directory.
+// reportDirectory reports the replicas that the image assigns to a different directory to the controller.
 func (b *broker) reportDirectory() {
 	if b.generation == 0 || !b.confirmed {
 		return
@@ -153,6 +153,6 @@ func (b *broker) reportDirectory() {
 	}
 	if len(dir.Topics) > 0 {
 		req := &kmsg.AssignReplicasToDirsRequest{BrokerID: int32(b.id), BrokerEpoch: int64(b.epoch), Directories: []kmsg.AssignReplicasToDirsRequestDirectory{dir}}
-		b.w.ask(b.node(), b.someController(), req, func(kmsg.Response) {})
+		b.w.callController(b.node(), b.pickController(), req, func(kmsg.Response) {})
 	}
 }

@@ -1,16 +1,12 @@
-// Package sim is the deterministic world: three controllers, or a quorum that changes and
-// is lost, and three brokers, their network, disks and clocks, the producers that write to
-// them, with and without transactions, and the clients that commit offsets, in one goroutine. A seed
-// decides everything that happens; the same seed gives the same run, step by step.
+// Package sim is a deterministic cluster simulator. In one goroutine, it runs three brokers and three controllers (or a quorum that is reconfigured
+// and lost), their network, disks and clocks, idempotent and transactional producers, and clients that commit offsets. A seed determines everything
+// that happens, so the same seed reproduces the same run step by step.
 //
-// What runs are the production cores: quorum/core with its decisions over a Raft
-// log that the world orders (internal/testlog), replica/core's leaders and
-// followers, the coordinators of groups, share groups and transactions, the replay of the metadata
-// log, and storage.Log on a file system in memory that can lose what was not synced.
-// What the world writes itself are the shells: who sends which request when. An oracle
-// (truth.go) holds what was ever committed and checks the invariants after each step; at
-// the end all faults stop and everything has to come to rest (heal.go).
+// The simulator runs the production cores: quorum/core on a Raft log that the simulator orders (internal/testlog), the leaders and followers of
+// replica/core, the group, share and transaction coordinators, the metadata log replay, and storage.Log on an in-memory file system that can lose
+// data that was not fsynced. The simulator supplies its own shells, which decide which node sends which request and when. An oracle (oracle.go)
+// records everything that was ever committed and checks the invariants after each step. At the end of a run, all faults stop and the cluster must
+// converge (heal.go).
 //
-// Nothing imports this package. A run that fails is made smaller by taking faults
-// out of its plan until each that is left is needed (shrink.go).
+// No other package imports this one. A failing run is shrunk by removing faults from its plan until every remaining fault is necessary (run.go).
 package sim

@@ -10,55 +10,51 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Plan is what is done to a world. A run ends after Steps, or later when it has not
-// acknowledged enough by then, and at Limit. A plan is made from a seed of its own,
-// so that taking a fault out leaves the others what they are.
+// Plan describes the configuration and faults of a run. A run ends after Steps, or continues up to Limit if it has too few acknowledgements by then.
+// A plan uses its own random stream, so removing one fault does not change the others.
 type Plan struct {
 	Steps, Limit int
-	// Resume lets a broker come back from a kill as who it was, and serve at once;
-	// otherwise it is another incarnation with the same data.
+	// Resume lets a killed broker restart as the same incarnation and serve immediately. Otherwise it restarts as a new incarnation with the same data.
 	Resume bool
-	// Deaths lets controllers fence on proof of death.
+	// Deaths lets controllers fence brokers on proof of death.
 	Deaths bool
-	// Flush is flush.messages=1 on every broker: then all may lose their power at once.
+	// Flush sets flush.messages=1 on every broker, which allows all brokers to lose power at the same time.
 	Flush bool
-	// Unbalanced is auto.leader.rebalance.enable=false: what is to elect leaders for
-	// other reasons is not helped by it.
+	// Unbalanced sets auto.leader.rebalance.enable=false, so that preferred leader elections cannot mask missing elections of other kinds.
 	Unbalanced bool
-	// KafkaElections is unclean.recovery.manager.enabled=false; otherwise the controllers compare logs, as by default.
+	// KafkaElections sets unclean.recovery.manager.enabled=false. By default, the controllers compare logs.
 	KafkaElections bool
-	// FullStops is a world with default settings whose faults are correlated and may destroy records on every disk.
+	// FullStops uses default settings and correlated faults that may destroy records on every disk.
 	FullStops bool
-	// WithoutELR is a cluster that has not enabled eligible leader replicas, as after a migration from ZooKeeper.
+	// WithoutELR disables eligible leader replicas, as after a migration from ZooKeeper.
 	WithoutELR bool
-	// Groups is a world with group coordinators and their clients.
+	// Groups adds group coordinators and their clients.
 	Groups bool
-	// Subscribers has consumers of the newer protocol among them.
+	// Subscribers adds members that use the KIP-848 and KIP-1071 group protocols.
 	Subscribers bool
-	// Transactions is a world with transactional producers, and readers of committed
-	// records.
+	// Transactions adds transactional producers and read_committed consumers.
 	Transactions bool
-	// Quorums is a world whose controllers are added to the quorum and removed from it.
+	// Quorums adds controllers to the quorum and removes them during the run.
 	Quorums bool
-	// Shares is a world with a share group.
+	// Shares adds a share group.
 	Shares bool
-	// BatchRecords splits what controllers decide into small batches; 0 does not.
+	// BatchRecords splits controller decisions into batches of this many records. 0 disables splitting.
 	BatchRecords int
 	Faults       []Fault
 }
 
-// Fault happens at a step and is ended some steps later.
+// Fault is injected at one step and ends a number of steps later.
 type Fault struct {
 	At, Lasts int
 	Kind      FaultKind
-	// A and B choose whom it happens to.
+	// A and B select the affected nodes and other parameters.
 	A, B int
 }
 
-// FaultKind is what happens.
+// FaultKind is the type of a fault.
 type FaultKind int
 
-// The kinds of faults.
+// Fault kinds.
 const (
 	KillBroker FaultKind = iota
 	LosePower
@@ -91,26 +87,25 @@ const (
 	BackUpDisk
 )
 
-// kinds are the faults that a plan is drawn from; what is there twice happens
-// twice as often.
+// kinds lists the faults that plans are drawn from. A kind that is listed twice occurs twice as often.
 var kinds = []FaultKind{KillBroker, LosePower, LosePower, PauseBroker, StopBroker, KillController, PauseController, KillControllers, KillEverything,
 	CutOneWay, Isolate, ElectController, JumpClock, ChangeMinISR, ChangeMinISR, ElectPreferred, SlowDown, SlowDown}
 
-var faultNames = [...]string{"kill a broker", "cut a broker's power", "pause a broker", "stop a broker in order", "kill a controller", "pause a controller",
+var faultNames = [...]string{"kill a broker", "power off a broker", "pause a broker", "shut down a broker cleanly", "kill a controller", "pause a controller",
 	"kill all controllers", "kill everything", "cut a link one way", "isolate a node", "elect another controller", "jump a clock", "change min ISR",
-	"elect preferred leaders", "slow a node's messages down", "make a broker look dead", "cut all power",
-	"kill a broker that comes back cut off", "cut the power of a broker that is proposed for an ISR", "start a second process of a broker",
-	"hide a log from a broker that finds no controllers", "let a broker's disk fail", "take a replica away and give it back",
-	"cut a broker's power after a burst that nobody has fetched", "let a coordinator hear late of its successor",
-	"kill a controller around a change of the quorum", "lose all controllers", "stop everything and damage a disk", "back up a disk"}
+	"elect preferred leaders", "delay a node's messages", "make a broker look dead", "power off all nodes",
+	"kill a broker and restart it isolated", "power off a broker that is proposed for an ISR", "start a duplicate broker process",
+	"hide a log from a broker without controllers", "fail a broker's disk", "remove a replica and add it back",
+	"power off a broker after an unreplicated burst", "delay a group coordinator's resignation",
+	"kill a controller during a quorum change", "lose all controllers", "stop everything and damage a disk", "back up a disk"}
 
-// String says what happens and when.
+// String describes the fault and its timing.
 func (f Fault) String() string {
 	return fmt.Sprintf("at step %d for %d: %s (%d, %d)", f.At, f.Lasts, faultNames[f.Kind], f.A, f.B)
 }
 
-// NewPlan draws a plan with a fault every 2,500 steps or so. Each seed leaves out
-// some kinds: what one fault would hide, another seed shows without it.
+// NewPlan generates a plan with a fault about every 2,500 steps. Each seed omits some fault kinds, so that a bug that one fault would mask is exposed
+// by a seed without that fault.
 func NewPlan(seed uint64) Plan {
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	var some []FaultKind
@@ -165,8 +160,7 @@ func fullStopPlan(seed uint64, p Plan) Plan {
 	return p
 }
 
-// add adds faults of more kinds, scenes that wait for their moment and reassignments; the
-// others stay what they are.
+// add adds faults of further kinds, such as targeted scenarios and reassignments, without changing the existing faults.
 func (p *Plan) add(rnd *rand.Rand, kinds ...FaultKind) {
 	more := draw(rnd, kinds)
 	for i, f := range more.Faults {
@@ -177,14 +171,13 @@ func (p *Plan) add(rnd *rand.Rand, kinds ...FaultKind) {
 	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return a.At - b.At })
 }
 
-// NewPlanOf draws a plan of some kinds only.
+// NewPlanOf generates a plan that uses only the given fault kinds.
 func NewPlanOf(seed uint64, some ...FaultKind) Plan {
 	return draw(rand.New(rand.NewPCG(seed, 3)), some)
 }
 
 func draw(rnd *rand.Rand, some []FaultKind) Plan {
-	// Behind three times the steps there are no faults, so that a seed whose kinds
-	// leave no time to acknowledge anything gets there as well.
+	// No faults occur after three times the planned steps, so that a seed whose faults block all acknowledgements still reaches its target.
 	p := Plan{Steps: 40_000, Limit: 400_000, Resume: rnd.IntN(2) == 0}
 	for at := rnd.IntN(2000); at < 3*p.Steps; at += 200 + rnd.IntN(4600) {
 		p.Faults = append(p.Faults, Fault{
@@ -195,7 +188,7 @@ func draw(rnd *rand.Rand, some []FaultKind) Plan {
 	return p
 }
 
-// faults begins and ends what is due.
+// faults starts and ends the faults that are due.
 func (w *World) faults() {
 	for i := 0; i < len(w.open); i++ {
 		if u := w.open[i]; u.at <= w.step {
@@ -205,8 +198,8 @@ func (w *World) faults() {
 		}
 	}
 	w.advanceFullStop()
-	w.endAmbush()
-	w.tellSuccession()
+	w.endPowerLossTrigger()
+	w.advanceStaleCoordinator()
 	for w.next < len(w.plan.Faults) && w.plan.Faults[w.next].At <= w.step {
 		f := w.plan.Faults[w.next]
 		w.next++
@@ -219,7 +212,7 @@ func (w *World) faults() {
 	}
 }
 
-// inject lets a fault happen and returns what ends it, nil for nothing.
+// inject starts a fault and returns the function that ends it, or nil if there is nothing to undo.
 func (w *World) inject(f Fault) (end func()) {
 	b, c := w.brokers[f.A%brokerCount], w.controllers[f.A%len(w.controllers)]
 	switch f.Kind {
@@ -246,7 +239,7 @@ func (w *World) inject(f Fault) (end func()) {
 	case KillController:
 		return w.downController(c)
 	case KillAround:
-		w.quorum.layTrap(f)
+		w.quorum.armKill(f)
 	case LoseQuorum:
 		w.loseQuorum(f)
 	case FullStop:
@@ -254,7 +247,7 @@ func (w *World) inject(f Fault) (end func()) {
 	case BackUpDisk:
 		b.backUp()
 	case KillControllers:
-		w.event("controllers all gone")
+		w.event("all controllers killed")
 		return w.downControllers()
 	case KillEverything:
 		w.event("everything killed")
@@ -283,19 +276,19 @@ func (w *World) inject(f Fault) (end func()) {
 	case ElectPreferred:
 		w.electPreferred()
 	case ReturnAlone:
-		w.returnAlone(b, f.Lasts)
+		w.restartIsolated(b, f.Lasts)
 	case LoseProposed:
-		w.layAmbush(b, f.Lasts)
+		w.armPowerLoss(b, f.Lasts)
 	case SucceedCoordinator:
-		w.succeed()
+		w.beginStaleCoordinator()
 	case SecondProcess:
-		w.secondProcess(b, impostor(f.B)%impostors)
+		w.secondProcess(b, duplicateKind(f.B)%duplicateKinds)
 	case HideLog:
 		return w.hideLog(b, f.B)
 	case MoveReplica:
 		return w.move(b, f.B)
 	case Slander:
-		return w.slander(b)
+		return w.fakeDeath(b)
 	case SlowDown:
 		return w.slowDown(w.someNode(f.A), f.Lasts)
 	}
@@ -312,7 +305,7 @@ func together(ends ...func()) func() {
 	}
 }
 
-// down takes a broker that is up down, and starts it at the end.
+// down stops a running broker and returns a function that restarts it.
 func (w *World) down(b *broker, how func()) (end func()) {
 	if !b.up {
 		return nil
@@ -325,8 +318,8 @@ func (w *World) down(b *broker, how func()) (end func()) {
 	}
 }
 
-// lose is down for what takes records that the broker has not flushed, if the promises to
-// clients bear that now. A world with full stops has no such bound.
+// lose is like down for faults that destroy unflushed records. It injects the fault only if the durability guarantee currently covers it. Plans with
+// full stops have no such limit.
 func (w *World) lose(b *broker, how func()) (end func()) {
 	if w.plan.FullStops {
 		defer w.forfeitWhatNoDiskHolds(w.brokers)
@@ -369,8 +362,7 @@ func (w *World) downController(c *controllerNode) (end func()) {
 	}
 }
 
-// stopAnyway ends a controlled shutdown that nobody answered, as a process does
-// after its time, and starts the broker again.
+// stopAnyway kills a broker whose controlled shutdown has not completed, as a real process exits after its timeout, and restarts it.
 func (w *World) stopAnyway(b *broker) {
 	if b.up {
 		b.kill()
@@ -382,12 +374,12 @@ func (w *World) pause(paused *bool, up bool, what string, n node) (end func()) {
 	if !up || *paused {
 		return nil
 	}
-	w.tell("%s %d is paused", what, n)
+	w.tracef("%s %d is paused", what, n)
 	w.event(what + " paused")
 	*paused = true
 	return func() {
 		*paused = false
-		w.tell("%s %d goes on", what, n)
+		w.tracef("%s %d resumes", what, n)
 	}
 }
 
@@ -398,9 +390,9 @@ func (w *World) someNode(n int) node {
 	return node(n)
 }
 
-// isolate cuts a node off from all others, both ways.
+// isolate partitions a node from all other nodes in both directions.
 func (w *World) isolate(n node) (end func()) {
-	w.tell("node %d is cut off", n)
+	w.tracef("node %d is isolated", n)
 	var ends []func()
 	for i := range brokerCount + len(w.controllers) {
 		if other := w.someNode(i); other != n {
@@ -414,52 +406,51 @@ func (w *World) isolate(n node) (end func()) {
 func (w *World) jump(b *broker, by int64) {
 	b.skew += by
 	w.event("clock jumped")
-	w.tell("the clock of broker %d jumps by %d ms", b.id, by)
+	w.tracef("the clock of broker %d jumps by %d ms", b.id, by)
 }
 
-// changeMinISR asks for another min.insync.replicas, but not while a loss of power
-// is not made good: that would lower the bound that the loss was within.
+// changeMinISR changes min.insync.replicas. It does nothing until the cluster has recovered from a power loss, because the change would lower the
+// bound that allowed that loss.
 func (w *World) changeMinISR(to int) {
-	if c := w.activeController(); c != nil && w.power.spent == nil {
-		w.power.asked = w.step
-		w.tell("min.insync.replicas of %s becomes %d", topics[1], to)
+	if c := w.activeController(); c != nil && w.power.lostCache == nil {
+		w.power.requestedAt = w.step
+		w.tracef("min.insync.replicas of %s becomes %d", topics[1], to)
 		w.event("min ISR changed")
-		w.ask(outside, c, alterMinISR(topics[1], to), func(kmsg.Response) {})
+		w.callController(outside, c, alterMinISR(topics[1], to), func(kmsg.Response) {})
 	}
 }
 
 func (w *World) electPreferred() {
 	if c := w.activeController(); c != nil {
-		w.event("preferred leaders asked for")
+		w.event("preferred election requested")
 		req := kmsg.NewPtrElectLeadersRequest()
 		req.Version, req.TimeoutMillis = 2, 1000
-		w.ask(outside, c, req, func(kmsg.Response) {})
+		w.callController(outside, c, req, func(kmsg.Response) {})
 	}
 }
 
-// powerBound keeps the faults within the bound in which nothing acknowledged may
-// be lost: page caches are lost on fewer than min.insync.replicas brokers between
-// two states in which every ISR is full, and min.insync.replicas is 2 everywhere.
+// powerBound keeps faults within the bound under which no acknowledged record may be lost. Between two states in which every ISR is full, fewer than
+// min.insync.replicas brokers may lose their page cache, and min.insync.replicas must be 2 for all topics.
 type powerBound struct {
-	// spent is whoever has lost its page cache since every ISR was full.
-	spent *broker
-	// lostAt is the life in which it did: its own return has to be seen in the image.
-	lostLife int
-	full     bool
-	minISR   bool
-	// whole says that every ISR was full since min.insync.replicas is 2: what was
-	// committed with fewer replicas before has all of them since.
-	whole bool
-	asked int // the step at which another min.insync.replicas was asked for
-	// forgotten says that a new quorum lacks a broker's registration, and will take it for one that has lost its page cache.
+	// lostCache is the broker that has lost its page cache since every ISR was last full.
+	lostCache *broker
+	// lostInstance is the process instance that lost it. The image must show the broker's return.
+	lostInstance int
+	full         bool
+	minISR       bool
+	// fullSinceMinISR is true if every ISR has been full at some point since min.insync.replicas became 2. Records that were committed with fewer
+	// replicas before then are now fully replicated.
+	fullSinceMinISR bool
+	requestedAt     int // the step at which a change of min.insync.replicas was requested
+	// forgotten is true if a recovered quorum lacks a broker's registration and will therefore assume that the broker has lost its page cache.
 	forgotten bool
 }
 
-// askedLong is how many steps a request is decided in, or not at all.
-const askedLong = 10_000
+// requestSettleSteps is the number of steps after which a request has either taken effect or never will.
+const requestSettleSteps = 10_000
 
-// look takes the newest committed image.
-func (p *powerBound) look(im *image.Image, brokers []*broker) {
+// observe updates the bound from the latest committed image.
+func (p *powerBound) observe(im *image.Image, brokers []*broker) {
 	p.full, p.minISR = true, true
 	for t := range im.Topics() {
 		p.minISR = p.minISR && minISROf(im, t.Name) == 2
@@ -467,28 +458,28 @@ func (p *powerBound) look(im *image.Image, brokers []*broker) {
 			p.full = p.full && len(part.ISR) == brokerCount
 		}
 	}
-	p.whole = p.minISR && (p.whole || p.full)
+	p.fullSinceMinISR = p.minISR && (p.fullSinceMinISR || p.full)
 	p.forgotten = p.forgotten && (!p.full || slices.ContainsFunc(brokers, func(b *broker) bool { return !b.knownIn(im) }))
-	if p.spent != nil && p.full && p.spent.up && p.spent.lives > p.lostLife {
-		if me := im.Broker(p.spent.id); me != nil && me.Epoch == p.spent.epoch && !me.Fenced {
-			p.spent = nil
+	if p.lostCache != nil && p.full && p.lostCache.up && p.lostCache.starts > p.lostInstance {
+		if me := im.Broker(p.lostCache.id); me != nil && me.Epoch == p.lostCache.epoch && !me.Fenced {
+			p.lostCache = nil
 		}
 	}
 }
 
 func (p *powerBound) allows(b *broker, step int) bool {
-	return b.up && (p.spent == nil && p.full || p.spent == b) && p.minISR && p.settled(step)
+	return b.up && (p.lostCache == nil && p.full || p.lostCache == b) && p.minISR && p.settled(step)
 }
 
-// allowsNow is allows where the ISRs need not be full now, but were since the last loss
-// and since min.insync.replicas is 2.
+// allowsNow is like allows, but the ISRs need not be full now. They only need to have been full since the last loss and since min.insync.replicas
+// became 2.
 func (p *powerBound) allowsNow(b *broker, step int) bool {
-	return b.up && (p.spent == nil || p.spent == b) && p.whole && p.settled(step)
+	return b.up && (p.lostCache == nil || p.lostCache == b) && p.fullSinceMinISR && p.settled(step)
 }
 
-// settled reports whether nothing is under way that the newest image does not show.
+// settled reports whether no change is in progress that the latest image does not reflect.
 func (p *powerBound) settled(step int) bool {
-	return !p.forgotten && (p.asked == 0 || step > p.asked+askedLong)
+	return !p.forgotten && (p.requestedAt == 0 || step > p.requestedAt+requestSettleSteps)
 }
 
-func (p *powerBound) lost(b *broker) { p.spent, p.lostLife = b, b.lives }
+func (p *powerBound) lost(b *broker) { p.lostCache, p.lostInstance = b, b.starts }

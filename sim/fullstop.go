@@ -9,9 +9,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// A full stop is a correlated fault. All nodes stop, one disk is damaged, and the nodes return in any order. Other
-// faults continue meanwhile, except while a machine is absent: the operator who gives it up first makes sure that
-// the remaining brokers are running.
+// A full stop is a correlated fault. All nodes stop, one disk is damaged, and the nodes return in any order. Other faults continue during this time,
+// except while a machine is absent, because an operator who gives up a machine first makes sure that the remaining brokers are running.
 
 // stopMode is how the nodes stop.
 type stopMode int
@@ -44,7 +43,7 @@ type fullStop struct {
 	mode   stopMode
 	damage damage
 	victim *broker
-	// running are the brokers that have yet to shut down, in order. The first one has time until deadline.
+	// running holds the brokers that have yet to shut down, in order. The first one must finish by deadline.
 	running  []*broker
 	deadline int
 	down     bool
@@ -71,7 +70,7 @@ func (w *World) beginFullStop(f Fault) {
 	}
 	s.deadline = w.step + shutdownSteps
 	w.stop, w.acksAtStop = s, w.coverage["acknowledged"]
-	w.tell("a full stop begins: mode %d, damage %d to broker %d", s.mode, s.damage, s.victim.id)
+	w.tracef("a full stop begins: mode %d, damage %d to broker %d", s.mode, s.damage, s.victim.id)
 }
 
 // advanceFullStop takes the next step of the full stop in progress.
@@ -132,7 +131,7 @@ func (w *World) stopEverything(s *fullStop) {
 	}
 }
 
-// giveUp is the operator who runs `kvorum partitions elect --unclean` until every partition has a leader.
+// giveUp simulates an operator who runs `kvorum partitions elect --unclean` until every partition has a leader.
 func (w *World) giveUp(s *fullStop) {
 	c := w.activeController()
 	others := slices.DeleteFunc(slices.Clone(w.brokers), func(b *broker) bool { return b.absent })
@@ -146,13 +145,13 @@ func (w *World) giveUp(s *fullStop) {
 			w.forfeitWhatNoDiskHolds(others)
 			for _, name := range names() {
 				if state := partitionIn(c.state.Image, name); state.Leader == kafka.NoLeader {
-					w.truth.logs[name].givenUpIn = state.LeaderEpoch
+					w.oracle.logs[name].givenUpIn = state.LeaderEpoch
 				}
 			}
 		}
 		req := kmsg.NewPtrElectLeadersRequest()
 		req.Version, req.ElectionType, req.TimeoutMillis = 2, 1, 1000
-		w.ask(outside, c, req, func(kmsg.Response) {})
+		w.callController(outside, c, req, func(kmsg.Response) {})
 		return
 	}
 	if s.victim.absent = false; s.damage == neverReturns {
@@ -164,7 +163,7 @@ func (w *World) giveUp(s *fullStop) {
 // serving reports whether brokers are unfenced and know the latest leader epoch of every partition.
 func (w *World) serving(c *controllerNode, brokers []*broker) bool {
 	for _, b := range brokers {
-		if me := c.state.Image.Broker(b.id); !b.up || me.Epoch != b.epoch || !me.Active() || !c.stands(b.id, b.epoch) {
+		if me := c.state.Image.Broker(b.id); !b.up || me.Epoch != b.epoch || !me.Active() || !c.sessionValid(b.id, b.epoch) {
 			return false
 		}
 		for _, name := range names() {

@@ -5,21 +5,20 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// heal ends all faults. From here on everything must come to rest: brokers
-// unfenced, every replica in sync, every batch acknowledged, all replicas the
-// same bytes.
+// heal ends all faults and checks that the cluster converges. All brokers must be unfenced, every replica in sync, every batch acknowledged, and all
+// replicas identical.
 func (w *World) heal() {
 	w.healing = true
-	w.tell("all faults end")
+	w.tracef("all faults end")
 	w.endFullStop()
 	for _, u := range w.open {
 		u.end()
 	}
 	w.open = nil
-	if a := w.ambush; a != nil && a.heal != nil {
+	if a := w.powerLossTrigger; a != nil && a.heal != nil {
 		a.heal()
 	}
-	w.ambush = nil
+	w.powerLossTrigger = nil
 	w.endRecovery()
 	for _, c := range w.controllers {
 		if !c.up {
@@ -33,9 +32,9 @@ func (w *World) heal() {
 		}
 	}
 	if w.quorum != nil {
-		w.calm("the last change of the quorum", w.quorum.atRest)
+		w.runUntil("the last quorum change", w.quorum.isStable)
 	}
-	w.calm("the end of reassignments", w.allPlaced)
+	w.runUntil("completion of reassignments", w.allPlaced)
 	w.recovered()
 	if w.plan.Groups {
 		w.compareGroups()
@@ -45,33 +44,33 @@ func (w *World) heal() {
 	}
 	for _, name := range w.names() {
 		for _, b := range w.brokers {
-			w.truth.compare(b.partition(name), 0, w.truth.logs[name].end)
-			w.truth.findAll(b.partition(name))
-			b.partition(name).compareCommitted(w.truth.logs[name].end)
+			w.oracle.compare(b.partition(name), 0, w.oracle.logs[name].end)
+			w.oracle.findAll(b.partition(name))
+			b.partition(name).compareCommitted(w.oracle.logs[name].end)
 		}
 	}
-	w.calm("the consumers' end", w.allConsumed)
+	w.runUntil("consumers to reach the log end", w.allConsumed)
 }
 
-// recovered waits until all is as it was without faults, and names what does not come about.
+// recovered waits until the cluster has fully recovered. On a timeout, it reports the first unmet condition.
 func (w *World) recovered() {
 	parts := []struct {
 		what string
 		done func() bool
 	}{
-		{"replicas on all brokers", w.allPlaced}, // a request that takes one away may come late
+		{"replicas on all brokers", w.allPlaced}, // a request that removes a replica may arrive late
 		{"unfenced brokers", w.allUnfenced},
 		{"replicas in sync", w.allInSync},
 		{"acknowledgements", w.allAcknowledged},
-		{"the end of transactions", w.allEnded},
-		{"replicas with all records", w.allReplicated},
-		{"a coordinator with all commits", func() bool { return !w.plan.Groups || w.allCommitted() }},
-		{"groups of one generation", func() bool { return !w.plan.Groups || w.allJoined() }},
-		{"groups whose members own all", func() bool { return !w.plan.Groups || w.allSubscribed() }},
-		{"a share group that is done with all records", w.allShared},
+		{"completed transactions", w.allEnded},
+		{"fully replicated logs", w.allReplicated},
+		{"a group coordinator with all commits", func() bool { return !w.plan.Groups || w.allCommitted() }},
+		{"classic group members in one generation", func() bool { return !w.plan.Groups || w.allJoined() }},
+		{"fully assigned consumer and streams groups", func() bool { return !w.plan.Groups || w.allSubscribed() }},
+		{"a share group that has processed all records", w.allShared},
 	}
 	missing := ""
-	w.calmly("recovery", func() bool {
+	w.runUntilWith("recovery", func() bool {
 		for _, p := range parts {
 			if !p.done() {
 				missing = p.what
@@ -79,7 +78,7 @@ func (w *World) recovered() {
 			}
 		}
 		return true
-	}, func() string { return "what is missing first: " + missing + "; " + w.describe() })
+	}, func() string { return "first unmet condition: " + missing + "; " + w.describe() })
 }
 
 func (w *World) allUnfenced() bool {
@@ -95,8 +94,7 @@ func (w *World) allUnfenced() bool {
 	return true
 }
 
-// allInSync reports whether every replica is in sync, in the newest image and in
-// what the brokers act on.
+// allInSync reports whether every replica is in the ISR, both in the active controller's image and in each broker's image.
 func (w *World) allInSync() bool {
 	c := w.activeController()
 	if c == nil || !w.inSync(c.state.Image) {
@@ -126,7 +124,7 @@ func (w *World) inSync(im *image.Image) bool {
 
 func (w *World) allAcknowledged() bool {
 	for _, p := range w.producers {
-		for _, l := range p.lanes {
+		for _, l := range p.perPartition {
 			if l.batch != nil {
 				return false
 			}
@@ -135,12 +133,12 @@ func (w *World) allAcknowledged() bool {
 	return true
 }
 
-// allReplicated reports whether all replicas end where the committed log does.
+// allReplicated reports whether every replica's log end offset equals the committed end offset.
 func (w *World) allReplicated() bool {
 	for _, name := range w.names() {
 		for _, b := range w.brokers {
 			p := b.partition(name)
-			if p == nil || p.log.LogEnd() != w.truth.logs[name].end {
+			if p == nil || p.log.LogEnd() != w.oracle.logs[name].end {
 				return false
 			}
 		}

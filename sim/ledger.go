@@ -11,19 +11,17 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// ledger is what is true of transactions: what was decided, and what the committed
-// logs say so far.
+// ledger is the oracle for transactions. It records their outcomes and what the committed logs contain so far.
 type ledger struct {
-	// decided is how transactions end, by their numbers: as their producers were told, or
-	// the first marker says.
+	// decided maps transaction numbers to outcomes, as reported to the producer or shown by the first marker.
 	decided map[int64]outcome
-	// decisions are those in the committed log of the coordinator, by whom the markers are
-	// of. Before version 2 of the protocol it is the last one of the epoch.
+	// decisions holds the decisions in the coordinator's committed log, keyed by the producer ID and epoch of the markers. Before protocol version 2, it
+	// holds the last decision of each epoch.
 	decisions map[txn.Producer]outcome
 	writers   map[writerKey]*writer
 }
 
-// outcome is how a transaction ends.
+// outcome is the result of a transaction.
 type outcome int
 
 const (
@@ -41,13 +39,13 @@ func endIf(commit bool) outcome {
 	return aborted
 }
 
-// stamp is what a batch has to do with a transaction: its records are of the one of
-// that number, or it is the marker of an end. It is zero for all other batches.
+// stamp holds the transactional attributes of a batch: the transaction number for a data batch, or the outcome for a marker. It is zero for other
+// batches.
 type stamp struct {
-	epoch  int16 // the producer's
+	epoch  int16 // producer epoch
 	number int64
 	end    outcome
-	// coordinator is the epoch of who has written the marker.
+	// coordinator is the epoch of the coordinator that wrote the marker.
 	coordinator int32
 }
 
@@ -56,7 +54,7 @@ func (s stamp) String() string {
 	case s == stamp{}:
 		return ""
 	case s.end != undecided:
-		return fmt.Sprintf(", a marker of epoch %d: %v", s.epoch, s.end)
+		return fmt.Sprintf(", marker with epoch %d: %v", s.epoch, s.end)
 	default:
 		return fmt.Sprintf(", in transaction %d of epoch %d", s.number, s.epoch)
 	}
@@ -73,7 +71,7 @@ func stampOf(v batch.View) stamp {
 	}
 	if it := v.Records(); it.Next() {
 		switch r := it.Record(); {
-		case r.Key != nil: // an offset, which is the number of its transaction
+		case r.Key != nil: // an offset commit, whose offset is the transaction number
 			s.number = int64(binary.BigEndian.Uint64(r.Value[2:]))
 		case len(r.Value) >= 16:
 			s.number = int64(binary.BigEndian.Uint64(r.Value[8:]))
@@ -82,34 +80,34 @@ func stampOf(v batch.View) stamp {
 	return s
 }
 
-// writerKey is a transactional producer in a partition.
+// writerKey identifies a transactional producer in a partition.
 type writerKey struct {
 	name     kafka.TopicPartition
 	producer kafka.ProducerID
 }
 
-// writer is what the committed log says of it: its epoch, its next sequence, the
-// transaction that is open, and the last one that has ended; 0 for none.
+// writer is a producer's state in a committed log: its epoch, its next sequence number, its open transaction and its last ended transaction. A
+// transaction number of 0 means none.
 type writer struct {
 	epoch       int16
 	next        int32
 	open, ended int64
-	coordinator int32 // that has written its last marker
+	coordinator int32 // coordinator epoch of its last marker
 }
 
 func newLedger() ledger {
 	return ledger{decided: map[int64]outcome{}, decisions: map[txn.Producer]outcome{}, writers: map[writerKey]*writer{}}
 }
 
-// settle notes how a transaction ends. That never changes.
+// settle records the outcome of a transaction and checks that it never changes.
 func (l *ledger) settle(w *World, number int64, o outcome) {
 	if is := l.decided[number]; is != undecided && is != o {
-		w.fail("TransactionsEndAsDecided", "transaction %d is %v, and was %v", number, o, is)
+		w.fail("TransactionsEndAsDecided", "transaction %d is %v but was previously %v", number, o, is)
 	}
 	l.decided[number] = o
 }
 
-// decide reads what a coordinator has written and is committed.
+// decide records the decisions in a committed batch of the coordinator's log.
 func (l *ledger) decide(v batch.View) {
 	for it := v.Records(); it.Next(); {
 		var state kmsg.TxnMetadataValue
@@ -126,7 +124,7 @@ func (l *ledger) decide(v batch.View) {
 	}
 }
 
-// add takes a batch as committed.
+// add records a committed transactional batch.
 func (l *ledger) add(w *World, name kafka.TopicPartition, e entry) {
 	key := writerKey{name, e.producer}
 	u := l.writers[key]
@@ -135,7 +133,7 @@ func (l *ledger) add(w *World, name kafka.TopicPartition, e entry) {
 		l.writers[key] = u
 	}
 	if e.stamp.epoch < u.epoch {
-		w.fail("TransactionsEndAsDecided", "%s has %v, after epoch %d of the producer", name, e, u.epoch)
+		w.fail("TransactionsEndAsDecided", "%s has %v after producer epoch %d", name, e, u.epoch)
 	}
 	if e.stamp.epoch > u.epoch {
 		u.epoch, u.next = e.stamp.epoch, 0
@@ -145,7 +143,7 @@ func (l *ledger) add(w *World, name kafka.TopicPartition, e entry) {
 		return
 	}
 	if is := l.decisions[txn.Producer{ID: e.producer, Epoch: e.stamp.epoch}]; is != e.stamp.end {
-		w.fail("MarkersFollowDecisions", "%s has %v, and its transaction is %v", name, e, is)
+		w.fail("MarkersFollowDecisions", "%s has %v, but its transaction is %v", name, e, is)
 	}
 	if u.open != 0 {
 		l.settle(w, u.open, e.stamp.end)
@@ -153,14 +151,14 @@ func (l *ledger) add(w *World, name kafka.TopicPartition, e entry) {
 	u.open, u.ended, u.coordinator = 0, max(u.ended, u.open), e.stamp.coordinator
 }
 
-// wrote takes records.
+// wrote records a committed data batch.
 func (u *writer) wrote(w *World, name kafka.TopicPartition, e entry) {
-	if e.sequence != u.next && name != offsetsPartition { // coordinators do not count
-		w.fail("Idempotence", "%s has %v, where sequence %d is next", name, e, u.next)
+	if e.sequence != u.next && name != offsetsPartition { // coordinators do not use sequence numbers
+		w.fail("Idempotence", "%s has %v, but the next sequence is %d", name, e, u.next)
 	}
 	u.next += int32(e.end - e.base)
 	if n := e.stamp.number; n <= u.ended || u.open != 0 && u.open != n {
-		w.fail("TransactionsEndAsDecided", "%s has %v, while transaction %d is open and %d has ended", name, e, u.open, u.ended)
+		w.fail("TransactionsEndAsDecided", "%s has %v while transaction %d is open and transaction %d has ended", name, e, u.open, u.ended)
 	}
 	u.open = e.stamp.number
 }

@@ -11,39 +11,38 @@ import (
 
 const (
 	memberCount = 3
-	// membersGroup is the group that the members are of.
+	// membersGroup is the group ID of the classic group members.
 	membersGroup = "members"
 
 	memberSessionMs   = 2000
-	memberRebalanceMs = 800 // below what clients wait
+	memberRebalanceMs = 800 // shorter than the client timeout
 )
 
-// member is a consumer of one group with the others: it joins, syncs, heartbeats and
-// commits by the classic protocol, and now and then it forgets who it was.
+// member is a consumer in a group that uses the classic protocol. It joins, syncs, heartbeats and commits, and occasionally loses its member ID.
 //
-// The invariants:
+// Invariants:
 //
-//	OneAssignment      whoever is told an assignment of a generation is told of the same one
-//	GenerationsRise    nobody but a deposed coordinator gives out an assignment of a
-//	                   generation after one of a later generation was given out
-//	FencedMembersCommitNothing  no commit of a generation is acknowledged that was sent after that
+//	OneAssignment               all members of a generation receive the same assignment
+//	GenerationsRise             only a deposed coordinator returns an assignment of a generation
+//	                            after an assignment of a later generation has been returned
+//	FencedMembersCommitNothing  a commit that is sent after that point is never acknowledged
 type member struct {
 	id         string
-	generation int32 // that it has joined, 0 before
-	former     int32 // the one before, 0 if there was none
+	generation int32 // the joined generation, or 0
+	former     int32 // the previous generation, or 0
 	others     []kmsg.JoinGroupResponseMember
 	synced     bool
 	waiting    waiting
 }
 
-// generations is what members were told.
+// generations records the assignments that members have received.
 type generations struct {
-	newest int32            // that somebody has got an assignment of
-	told   map[int32]uint64 // which assignment, by generation
+	latest      int32            // the latest generation with an assignment
+	assignments map[int32]uint64 // assignment ID by generation
 }
 
-// chore sends the member's next request.
-func (m *member) chore(w *World) {
+// act sends the member's next request.
+func (m *member) act(w *World) {
 	to := w.coordinatorNow()
 	if m.waiting.busy(w.now) || to == nil {
 		return
@@ -62,8 +61,8 @@ func (m *member) chore(w *World) {
 	}
 }
 
-// refused is what every error means to a member.
-func (m *member) refused(code errors.Code) {
+// onError applies an error response to the member.
+func (m *member) onError(code errors.Code) {
 	switch code {
 	case errors.UnknownMemberID, errors.FencedInstanceID:
 		*m = member{waiting: m.waiting}
@@ -72,8 +71,8 @@ func (m *member) refused(code errors.Code) {
 	}
 }
 
-func (m *member) ask(w *World, to *broker, q kmsg.Request, answered func(*coordination, kmsg.Response) func()) {
-	w.askCoordinator(&m.waiting, membersGroup, to, q, answered)
+func (m *member) request(w *World, to *broker, q kmsg.Request, answered func(*groupCoordinator, kmsg.Response) func()) {
+	w.callGroupCoordinator(&m.waiting, membersGroup, to, q, answered)
 }
 
 func (m *member) join(w *World, to *broker) {
@@ -81,7 +80,7 @@ func (m *member) join(w *World, to *broker) {
 	q.Version, q.Group, q.MemberID, q.ProtocolType = 5, membersGroup, m.id, "consumer"
 	q.SessionTimeoutMillis, q.RebalanceTimeoutMillis = memberSessionMs, memberRebalanceMs
 	q.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte{0, 0, 0, 0, 0, 0}}}
-	m.ask(w, to, q, func(_ *coordination, r kmsg.Response) func() {
+	m.request(w, to, q, func(_ *groupCoordinator, r kmsg.Response) func() {
 		a := r.(*kmsg.JoinGroupResponse)
 		return func() {
 			switch code := errors.Code(a.ErrorCode); code {
@@ -90,14 +89,13 @@ func (m *member) join(w *World, to *broker) {
 			case errors.MemberIDRequired:
 				m.id = a.MemberID
 			default:
-				m.refused(code)
+				m.onError(code)
 			}
 		}
 	})
 }
 
-// sync asks for the assignment. The leader gives one, by a number that nobody else
-// draws.
+// sync requests the assignment. The group leader supplies one, identified by a unique random number.
 func (m *member) sync(w *World, to *broker) {
 	q := kmsg.NewPtrSyncGroupRequest()
 	q.Version, q.Group, q.MemberID, q.Generation = 3, membersGroup, m.id, m.generation
@@ -105,83 +103,79 @@ func (m *member) sync(w *World, to *broker) {
 	for _, other := range m.others {
 		q.GroupAssignment = append(q.GroupAssignment, kmsg.SyncGroupRequestGroupAssignment{MemberID: other.MemberID, MemberAssignment: drawn})
 	}
-	newest := w.generations.newest
-	m.ask(w, to, q, func(from *coordination, r kmsg.Response) func() {
+	latest := w.generations.latest
+	m.request(w, to, q, func(from *groupCoordinator, r kmsg.Response) func() {
 		a := r.(*kmsg.SyncGroupResponse)
 		if a.ErrorCode == 0 {
-			w.generations.assigned(w, from, q.Generation, newest, a.MemberAssignment)
+			w.generations.assigned(w, from, q.Generation, latest, a.MemberAssignment)
 		}
 		return func() {
 			m.synced = a.ErrorCode == 0
-			m.refused(errors.Code(a.ErrorCode))
+			m.onError(errors.Code(a.ErrorCode))
 		}
 	})
 }
 
-// assigned checks an assignment that a coordinator gives out; newest is the newest
-// generation when it was asked.
-func (g *generations) assigned(w *World, from *coordination, generation, newest int32, assignment []byte) {
+// assigned checks an assignment that a coordinator returns. latest is the latest generation at the time of the request.
+func (g *generations) assigned(w *World, from *groupCoordinator, generation, latest int32, assignment []byte) {
 	if len(assignment) == 0 {
-		// Its leader did not know it: the list of members is of a coordinator that was
-		// deposed, whose JoinGroup answers are of no record.
-		w.event("member forgotten by its leader")
+		// The group leader did not know this member. Its member list came from a deposed coordinator, and JoinGroup responses are not backed by a record.
+		w.event("member missing from the assignment")
 		return
 	}
 	number := binary.BigEndian.Uint64(assignment)
-	if was, ok := g.told[generation]; ok && was != number {
-		w.fail("OneAssignment", "broker %d, the coordinator in epoch %d, gives out assignment %x of generation %d, and %x was given out",
+	if was, ok := g.assignments[generation]; ok && was != number {
+		w.fail("OneAssignment", "broker %d (coordinator epoch %d) returned assignment %x for generation %d, but %x was returned earlier",
 			from.b.id, from.epoch, number, generation, was)
 	}
-	if generation < newest && !from.deposed() {
-		w.fail("GenerationsRise", "broker %d, the coordinator in epoch %d, gives out an assignment of generation %d after one of %d",
-			from.b.id, from.epoch, generation, newest)
+	if generation < latest && !from.deposed() {
+		w.fail("GenerationsRise", "broker %d (coordinator epoch %d) returned an assignment for generation %d after generation %d",
+			from.b.id, from.epoch, generation, latest)
 	}
 	w.event("member assigned")
-	g.told[generation] = number
-	g.newest = max(g.newest, generation)
+	g.assignments[generation] = number
+	g.latest = max(g.latest, generation)
 }
 
 func (m *member) heartbeat(w *World, to *broker) {
 	q := kmsg.NewPtrHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.Generation = 3, membersGroup, m.id, m.generation
-	m.ask(w, to, q, func(_ *coordination, r kmsg.Response) func() {
-		return func() { m.refused(errors.Code(r.(*kmsg.HeartbeatResponse).ErrorCode)) }
+	m.request(w, to, q, func(_ *groupCoordinator, r kmsg.Response) func() {
+		return func() { m.onError(errors.Code(r.(*kmsg.HeartbeatResponse).ErrorCode)) }
 	})
 }
 
-// commit commits an offset of the partition that the group shares, sometimes with a
-// request of a generation that is over.
+// commit commits an offset of the group's partition, sometimes with a stale generation.
 func (m *member) commit(w *World, to *broker) {
 	q := commitRequest(membersGroup, rising, w.now)
 	q.MemberID, q.Generation = m.id, m.generation
 	late := m.former > 0 && w.groups.IntN(4) == 0
 	if late {
 		q.Generation = m.former
-		w.event("member committed too late")
+		w.event("member committed with a stale generation")
 	}
-	newest := w.generations.newest
-	m.ask(w, to, q, func(from *coordination, r kmsg.Response) func() {
+	latest := w.generations.latest
+	m.request(w, to, q, func(from *groupCoordinator, r kmsg.Response) func() {
 		code := errors.Code(r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
-		if code == errors.None && q.Generation < newest {
-			w.fail("FencedMembersCommitNothing", "broker %d, the coordinator in epoch %d, acknowledges a commit of generation %d that "+
-				"was sent in generation %d",
-				from.b.id, from.epoch, q.Generation, newest)
+		if code == errors.None && q.Generation < latest {
+			w.fail("FencedMembersCommitNothing", "broker %d (coordinator epoch %d) acknowledged a commit for generation %d that was sent during generation %d",
+				from.b.id, from.epoch, q.Generation, latest)
 		}
 		if code == errors.None {
 			w.event("member committed")
 		}
 		return func() {
 			if !late {
-				m.refused(code)
+				m.onError(code)
 			}
 		}
 	})
 }
 
-// epochOf is the leader epoch that is committed with an offset.
+// epochOf returns the leader epoch that is committed with an offset.
 func epochOf(offset int64) int32 { return int32(offset>>4) & math.MaxInt32 }
 
-// commitRequest commits an offset, from outside of the group.
+// commitRequest builds an offset commit from a client that is not a group member.
 func commitRequest(group string, partition int32, offset int64) *kmsg.OffsetCommitRequest {
 	q := kmsg.NewPtrOffsetCommitRequest()
 	q.Version, q.Group, q.Generation = 8, group, -1
@@ -191,10 +185,10 @@ func commitRequest(group string, partition int32, offset int64) *kmsg.OffsetComm
 	return q
 }
 
-// allJoined reports whether all members have an assignment of one generation.
+// allJoined reports whether all members have an assignment in the same generation.
 func (w *World) allJoined() bool {
 	for _, m := range w.members {
-		if !m.synced || m.generation != w.generations.newest {
+		if !m.synced || m.generation != w.generations.latest {
 			return false
 		}
 	}

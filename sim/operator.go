@@ -10,126 +10,125 @@ import (
 	quorum "kvorum/quorum/core"
 )
 
-// operator adds and removes controllers, one after the other: from one to three to five, and back.
+// operator adds and removes controllers one at a time, growing the quorum from one to three to five voters and shrinking it again.
 type operator struct {
 	q    *changingQuorum
-	has  map[kafka.NodeID]bool // the voters, by the answers
+	has  map[kafka.NodeID]bool // the voters, according to the responses
 	goal int
-	// wants is what is asked for until it is known to be done. doubtful: it takes back what may
-	// have been done or not.
-	wants    *wish
-	doubtful bool
+	// pending is the change that is retried until it is known to be done. reversed is true if it undoes a change that may or may not have happened.
+	pending  *voterChange
+	reversed bool
 	waiting
-	restUntil int64
+	pauseUntil int64
 }
 
-// wish is a controller that is to be added or removed.
-type wish struct {
-	who replica
-	add bool
+// voterChange is a request to add or remove a controller.
+type voterChange struct {
+	target replica
+	add    bool
 }
 
-// operatorMs is for how long the operator waits for an answer.
+// operatorMs is how long the operator waits for a response.
 const operatorMs = 8000
 
-// goals are the numbers of voters, one after the other.
+// goals maps each quorum size to the next target size.
 var goals = map[int]int{1: 3, 3: 5, 5: 2, 2: 1}
 
-// chore asks the active controller for what the operator wants.
-func (o *operator) chore() {
+// act sends the pending change to the active controller.
+func (o *operator) act() {
 	w := o.q.w
 	c := w.activeController()
-	if c == nil || o.busy(w.now) || w.now < o.restUntil {
+	if c == nil || o.busy(w.now) || w.now < o.pauseUntil {
 		return
 	}
-	if o.wants == nil {
+	if o.pending == nil {
 		o.choose()
 	} else if !w.healing && o.q.rnd.IntN(12) == 0 {
-		o.wants = &wish{o.wants.who, !o.wants.add}
-		o.doubtful = true
-		w.event("change of the quorum taken back")
+		o.pending = &voterChange{o.pending.target, !o.pending.add}
+		o.reversed = true
+		w.event("quorum change reversed")
 	}
-	if o.wants == nil {
+	if o.pending == nil {
 		return
 	}
-	call, want := o.begin(w.now), *o.wants
+	call, want := o.begin(w.now), *o.pending
 	o.until = w.now + operatorMs
-	w.tell("controller %d is asked to change the quorum: %d, add %t", c.id, want.who.Node, want.add)
+	w.tracef("controller %d receives a quorum change: voter %d, add=%t", c.id, want.target.Node, want.add)
 	w.send(outside, c.node(), func() {
 		w.lastRequest++
 		w.requests[w.lastRequest] = &controllerRequest{
 			from:    outside,
-			answer:  func(kmsg.Response) { o.answered(call, want, c, errors.None) },
-			refused: func(err *errors.Error) { o.answered(call, want, c, err.Code) },
+			answer:  func(kmsg.Response) { o.onResponse(call, want, c, errors.None) },
+			refused: func(err *errors.Error) { o.onResponse(call, want, c, err.Code) },
 		}
 		c.inbox = append(c.inbox, quorum.Request{ID: w.lastRequest, Caller: controller.Caller{Principal: "User:sim", Host: "127.0.0.1"},
 			Body: want.request(), DeadlineMs: w.now + operatorMs*3/4})
 	})
 }
 
-// choose finds what is next on the way to the goal.
+// choose picks the next change toward the target size.
 func (o *operator) choose() {
 	w := o.q.w
 	if len(o.has) == o.goal {
 		if w.healing {
 			return
 		}
-		w.event("quorum of as many as wanted")
+		w.event("quorum reached its target size")
 		o.goal = goals[o.goal]
-		o.restUntil = w.now + o.q.rnd.Int64N(1000)
+		o.pauseUntil = w.now + o.q.rnd.Int64N(1000)
 	}
 	c := w.controllers[o.q.rnd.IntN(manyControllers)]
 	if add := len(o.has) < o.goal; o.has[c.id] != add {
-		o.wants = &wish{c.replica(), add}
+		o.pending = &voterChange{c.replica(), add}
 	}
 }
 
-func (x wish) request() kmsg.Request {
+func (x voterChange) request() kmsg.Request {
 	id := clusterID
 	if !x.add {
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
-		req.ClusterID, req.VoterID, req.VoterDirectoryID = &id, int32(x.who.Node), x.who.Directory
+		req.ClusterID, req.VoterID, req.VoterDirectoryID = &id, int32(x.target.Node), x.target.Directory
 		return req
 	}
 	req := kmsg.NewPtrAddRaftVoterRequest()
-	req.Version, req.ClusterID, req.VoterID, req.VoterDirectoryID = 1, &id, int32(x.who.Node), x.who.Directory
+	req.Version, req.ClusterID, req.VoterID, req.VoterDirectoryID = 1, &id, int32(x.target.Node), x.target.Directory
 	req.AckWhenCommitted = true
-	l, at := kmsg.NewAddRaftVoterRequestListener(), testlog.Endpoint(x.who.Node)
+	l, at := kmsg.NewAddRaftVoterRequestListener(), testlog.Endpoint(x.target.Node)
 	l.Name, l.Host, l.Port = at.Name, at.Host, at.Port
 	req.Listeners = append(req.Listeners, l)
 	return req
 }
 
-// answered takes an answer. What may pass is asked for again, also where the first answer was lost.
-func (o *operator) answered(call uint64, want wish, by *controllerNode, code errors.Code) {
+// onResponse handles a response. The change is retried after a retriable error or a lost response.
+func (o *operator) onResponse(call uint64, want voterChange, by *controllerNode, code errors.Code) {
 	w := o.q.w
 	if !o.done(call) {
 		return
 	}
-	o.restUntil = w.now + 50
-	w.tell("controller %d answers %s", by.id, code)
+	o.pauseUntil = w.now + 50
+	w.tracef("controller %d responds with %s", by.id, code)
 	switch code {
 	case errors.None:
-		o.q.checkAnswer(want)
+		o.q.checkResponse(want)
 		o.finish(want)
 	case errors.DuplicateVoter, errors.VoterNotFound:
-		if !o.doubtful {
-			w.fail("ChangesAreAnswered", "controller %d answers %s to who wants %d in the quorum: %t", by.id, code, want.who.Node, want.add)
+		if !o.reversed {
+			w.fail("QuorumChangeResponses", "controller %d returned %s for a quorum change (voter %d, add=%t)", by.id, code, want.target.Node, want.add)
 		}
 		o.finish(want)
 	case errors.RequestTimedOut, errors.NotController, errors.NotLeaderOrFollower, errors.PolicyViolation:
-		w.event("change of the quorum asked for again")
+		w.event("quorum change retried")
 	default:
-		w.fail("ChangesAreAnswered", "controller %d answers %s to who wants %d in the quorum: %t", by.id, code, want.who.Node, want.add)
+		w.fail("QuorumChangeResponses", "controller %d returned %s for a quorum change (voter %d, add=%t)", by.id, code, want.target.Node, want.add)
 	}
 }
 
-func (o *operator) finish(did wish) {
-	o.wants, o.doubtful = nil, false
+func (o *operator) finish(did voterChange) {
+	o.pending, o.reversed = nil, false
 	if did.add {
-		o.has[did.who.Node] = true
+		o.has[did.target.Node] = true
 	} else {
-		delete(o.has, did.who.Node)
+		delete(o.has, did.target.Node)
 	}
-	o.q.spring(changeAnswered, o.q.w.controllers[o.q.rnd.IntN(manyControllers)], did.who.Node)
+	o.q.fireKill(changeAnswered, o.q.w.controllers[o.q.rnd.IntN(manyControllers)], did.target.Node)
 }

@@ -17,8 +17,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// partition is one replica: the production log, the production core of its role,
-// and the shell between them.
+// partition is one replica. It consists of the production log, the production leader or follower core, and the shell between them.
 type partition struct {
 	b       *broker
 	name    kafka.TopicPartition
@@ -27,17 +26,17 @@ type partition struct {
 
 	leader   *core.Leader
 	follower *core.Follower
-	tenure   int // counts how often it has begun to lead
+	tenure   int // the number of times that it has become the leader
 	epoch    kafka.LeaderEpoch
 	leaderID kafka.BrokerID
 
-	proposal *core.Proposal // to be sent
+	proposal *core.Proposal // the ISR change to send
 	fetching waiting
 	altering waiting
 	parked   []parked
 }
 
-// parked is a produce request that waits for the high watermark.
+// parked is a produce request that is waiting for the high watermark.
 type parked struct {
 	upTo   kafka.Offset
 	tenure int
@@ -46,10 +45,10 @@ type parked struct {
 
 const (
 	lagMaxMs     = 1500     // replica.lag.time.max.ms
-	segmentBytes = 16 << 10 // small, so that a run crosses many borders of segments
+	segmentBytes = 16 << 10 // small, so that a run crosses many segment boundaries
 )
 
-// open opens the log as the disk has it.
+// open opens a log from the broker's disk.
 func (b *broker) open(name kafka.TopicPartition, id kafka.TopicID) *partition {
 	dir := "/" + name.String()
 	if err := b.fs.MkdirAll(dir, 0o755); err != nil {
@@ -68,10 +67,10 @@ func (b *broker) open(name kafka.TopicPartition, id kafka.TopicID) *partition {
 	b.watchLoss(&o)
 	log, err := storage.Open(o)
 	if err != nil {
-		b.w.fail("Recovery", "broker %d cannot open %s: %v", b.id, path.Base(dir), err)
+		b.w.fail("Recovery", "broker %d failed to open %s: %v", b.id, path.Base(dir), err)
 	}
-	if d := log.Damage(); d != nil { // no fault here spoils what was synced
-		b.w.fail("Recovery", "broker %d finds damaged records in %s: %v", b.id, path.Base(dir), d.Err)
+	if d := log.Damage(); d != nil { // no simulated fault corrupts fsynced data
+		b.w.fail("Recovery", "broker %d found corrupt records in %s: %v", b.id, path.Base(dir), d.Err)
 	}
 	log.SetHighWatermark(c.highWatermark)
 	p.log = log
@@ -89,7 +88,7 @@ func syncPath(fs vfs.FS, name string) {
 	_ = f.Close()
 }
 
-// logConfig is that of all topics.
+// logConfig returns the log config of all topics.
 func (w *World) logConfig() storage.LogConfig {
 	c := storage.NewLogConfig(config.Layers{}, nil)
 	c.SegmentBytes, c.IndexIntervalBytes = segmentBytes, 512
@@ -100,8 +99,8 @@ func (w *World) logConfig() storage.LogConfig {
 	return c
 }
 
-// assume makes the partition what the image says.
-func (p *partition) assume(im *image.Image, state *image.Partition) {
+// applyImage updates the replica's role and state from the image.
+func (p *partition) applyImage(im *image.Image, state *image.Partition) {
 	if state.LeaderEpoch < p.epoch {
 		return
 	}
@@ -116,7 +115,7 @@ func (p *partition) assume(im *image.Image, state *image.Partition) {
 	case leads && changed:
 		p.lead(s)
 	case leads:
-		p.carryOut(p.leader.Step(core.ImageChanged{State: s, NowMs: p.b.w.now}))
+		p.applyEffects(p.leader.Step(core.ImageChanged{State: s, NowMs: p.b.w.now}))
 	case p.follower == nil:
 		if p.follower = core.NewFollower(state.LeaderEpoch); p.leader != nil {
 			p.follower.Resigned(p.leader)
@@ -146,35 +145,35 @@ func (p *partition) coreState(im *image.Image, state *image.Partition) core.Stat
 	return s
 }
 
-// lead begins a leader epoch.
+// lead starts a leader epoch.
 func (p *partition) lead(s core.State) {
 	p.log.AssignEpochStart(s.LeaderEpoch, p.log.LogEnd())
-	p.b.w.truth.elected(p, s.LeaderEpoch)
+	p.b.w.oracle.elected(p, s.LeaderEpoch)
 	if p.leader != nil {
-		p.carryOut(p.leader.Step(core.ImageChanged{State: s, NowMs: p.b.w.now}))
+		p.applyEffects(p.leader.Step(core.ImageChanged{State: s, NowMs: p.b.w.now}))
 		return
 	}
 	p.follower = nil
 	p.tenure++
-	p.b.w.tell("broker %d leads %s in epoch %d from %d, high watermark %d",
+	p.b.w.tracef("broker %d leads %s in epoch %d from offset %d, high watermark %d",
 		p.b.id, p.name, s.LeaderEpoch, p.log.LogEnd(), p.log.HighWatermark())
-	p.b.w.event("leader began")
+	p.b.w.event("leader elected")
 	var e core.Effects
 	p.leader, e = core.NewLeader(core.LeaderOptions{Self: p.b.id, LagMaxMs: lagMaxMs, State: s, End: p.log.LogEnd(),
 		HighWatermark: p.log.HighWatermark(), Proposed: p.b.journal[p.name], NowMs: p.b.w.now})
-	p.carryOut(e)
+	p.applyEffects(e)
 }
 
-// resign ends leadership: who waits is told.
+// resign ends leadership and fails the waiting produce requests.
 func (p *partition) resign() {
 	p.leader, p.proposal = nil, nil
 	p.release()
 }
 
-func (p *partition) carryOut(e core.Effects) {
+func (p *partition) applyEffects(e core.Effects) {
 	if e.HighWatermarkMoved {
 		p.log.SetHighWatermark(p.leader.HighWatermark())
-		p.b.w.truth.committed(p)
+		p.b.w.oracle.committed(p)
 	}
 	if e.Propose != nil {
 		if p.proposal = e.Propose; e.Propose.Expands() {
@@ -184,7 +183,7 @@ func (p *partition) carryOut(e core.Effects) {
 	p.release()
 }
 
-// release answers who need not wait any more.
+// release completes the parked requests that no longer need to wait.
 func (p *partition) release() {
 	kept := p.parked[:0]
 	for _, q := range p.parked {
@@ -198,15 +197,15 @@ func (p *partition) release() {
 	p.parked = kept
 }
 
-// reached is Partition.checkEnoughReplicasReachOffset.
+// reached corresponds to Partition.checkEnoughReplicasReachOffset in Apache Kafka.
 func (p *partition) reached(q parked) (error, bool) {
 	switch {
 	case p.leader == nil || p.tenure != q.tenure:
-		return errors.New(errors.NotLeaderOrFollower, "not the leader any more"), true
+		return errors.New(errors.NotLeaderOrFollower, "no longer the leader"), true
 	case p.leader.HighWatermark() < q.upTo:
 		return nil, false
 	case p.leader.UnderMinISR():
-		return errors.New(errors.NotEnoughReplicasAfterAppend, "the ISR is too small"), true
+		return errors.New(errors.NotEnoughReplicasAfterAppend, "not enough in-sync replicas"), true
 	default:
 		return nil, true
 	}
@@ -214,7 +213,7 @@ func (p *partition) reached(q parked) (error, bool) {
 
 func (p *partition) tick() {
 	if p.leader != nil {
-		p.carryOut(p.leader.Step(core.Tick{NowMs: p.b.w.now}))
+		p.applyEffects(p.leader.Step(core.Tick{NowMs: p.b.w.now}))
 	}
 }
 
@@ -223,16 +222,15 @@ func (p *partition) produce(records []byte, answer func(kafka.Offset, error)) {
 	p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock()}, answer)
 }
 
-// write appends what a client or a coordinator wrote, and answers when it is
-// committed.
+// write appends a batch from a client or a coordinator and responds once it is committed.
 func (p *partition) write(records []byte, o storage.AppendOptions, answer func(kafka.Offset, error)) {
 	if p.leader == nil {
 		answer(0, errors.New(errors.NotLeaderOrFollower, "not the leader"))
 		return
 	}
 	if p.leader.UnderMinISR() {
-		p.b.w.event("produce refused under min ISR")
-		answer(0, errors.New(errors.NotEnoughReplicas, "the ISR is too small"))
+		p.b.w.event("produce rejected under min ISR")
+		answer(0, errors.New(errors.NotEnoughReplicas, "not enough in-sync replicas"))
 		return
 	}
 	if p.deposed() {
@@ -244,21 +242,21 @@ func (p *partition) write(records []byte, o storage.AppendOptions, answer func(k
 		return
 	}
 	if done.Duplicate {
-		p.b.w.event("duplicate recognised")
+		p.b.w.event("duplicate batch detected")
 	} else {
-		p.carryOut(p.leader.Step(core.Appended{End: done.Last + 1, NowMs: p.b.w.now}))
+		p.applyEffects(p.leader.Step(core.Appended{End: done.Last + 1, NowMs: p.b.w.now}))
 	}
 	p.parked = append(p.parked, parked{upTo: done.Last + 1, tenure: p.tenure, answer: func(err error) { answer(done.First, err) }})
 	p.release()
 }
 
-// deposed reports whether the controllers have gone on to a later leader epoch.
+// deposed reports whether the controllers have started a later leader epoch.
 func (p *partition) deposed() bool {
-	newest := partitionIn(p.b.w.truth.newest, p.name)
-	return newest != nil && newest.LeaderEpoch > p.epoch
+	latest := partitionIn(p.b.w.oracle.latest, p.name)
+	return latest != nil && latest.LeaderEpoch > p.epoch
 }
 
-// proposeAgain sends the ISR that the leader wants, as long as it is not decided.
+// proposeAgain sends the leader's pending ISR change, retrying until it is decided.
 func (p *partition) proposeAgain() {
 	change := p.proposal
 	if p.leader == nil || change == nil || p.altering.busy(p.b.w.now) {
@@ -287,7 +285,7 @@ func (p *partition) proposeAgain() {
 	req.Topics = append(req.Topics, t)
 	call := p.altering.begin(p.b.w.now)
 	p.b.w.event("ISR change proposed")
-	p.b.w.ask(p.b.node(), p.b.someController(), req, func(r kmsg.Response) {
+	p.b.w.callController(p.b.node(), p.b.pickController(), req, func(r kmsg.Response) {
 		if p.altering.done(call) {
 			p.altered(change, r)
 		}
@@ -305,80 +303,79 @@ func (p *partition) altered(change *core.Proposal, r kmsg.Response) {
 		delete(p.b.journal, p.name)
 	}
 	if p.leader != nil {
-		p.carryOut(p.leader.Step(a))
+		p.applyEffects(p.leader.Step(a))
 	}
 }
 
-// position is where the log ends.
+// position returns the log's end offset, high watermark and last epoch.
 func (p *partition) position() core.Position {
 	return core.Position{End: p.log.LogEnd(), HighWatermark: p.log.HighWatermark(), LastEpoch: p.log.LatestEpoch()}
 }
 
-// fetch asks the leader for what comes next.
+// fetch sends a follower fetch to the leader.
 func (p *partition) fetch() {
 	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.busy(p.b.w.now) {
 		return
 	}
-	ask, ok := p.follower.Ask(p.position())
+	fetchReq, ok := p.follower.Ask(p.position())
 	if !ok {
 		return
 	}
 	call, leader := p.fetching.begin(p.b.w.now), p.b.w.brokers[p.leaderID]
-	me, epoch, life := p.b.id, p.b.epoch, p.b.lives
+	me, epoch, instance := p.b.id, p.b.epoch, p.b.starts
 	p.b.w.send(p.b.node(), leader.node(), func() {
-		a, records, ok := leader.serve(p.name, me, epoch, ask)
+		a, records, ok := leader.serve(p.name, me, epoch, fetchReq)
 		p.b.w.send(leader.node(), p.b.node(), func() {
-			if p.b.lives == life && p.fetching.done(call) && ok {
-				p.take(ask, a, records)
+			if p.b.starts == instance && p.fetching.done(call) && ok {
+				p.applyFetch(fetchReq, a, records)
 			}
 		})
 	})
 }
 
-// serve answers a follower's fetch; false is an error that it has to ask again
-// for.
+// serve handles a follower's fetch. It returns false for an error that the follower must retry.
 func (b *broker) serve(
-	name kafka.TopicPartition, from kafka.BrokerID, epoch kafka.BrokerEpoch, ask core.Ask,
+	name kafka.TopicPartition, from kafka.BrokerID, epoch kafka.BrokerEpoch, fetchReq core.Ask,
 ) (a core.Answer, records []byte, ok bool) {
 	a.Diverging = kafka.EpochOffset{Epoch: kafka.NoEpoch}
 	p := b.partition(name)
-	if p == nil || p.leader == nil || ask.LeaderEpoch > p.epoch || !p.leader.Admits(from, epoch) {
+	if p == nil || p.leader == nil || fetchReq.LeaderEpoch > p.epoch || !p.leader.Admits(from, epoch) {
 		return a, nil, false
 	}
-	if ask.LeaderEpoch < p.epoch {
+	if fetchReq.LeaderEpoch < p.epoch {
 		a.Fenced = true
 		return a, nil, true
 	}
-	p.checkNoLossProven(from, ask)
+	p.checkNoLossProven(from, fetchReq)
 	a.HighWatermark, a.LogStart, a.LogEnd = p.log.HighWatermark(), p.log.LogStart(), p.log.LogEnd()
-	if ask.LastEpoch != kafka.NoEpoch {
-		switch e, end := p.log.EpochEnd(ask.LastEpoch); {
+	if fetchReq.LastEpoch != kafka.NoEpoch {
+		switch e, end := p.log.EpochEnd(fetchReq.LastEpoch); {
 		case e == kafka.NoEpoch || end == kafka.NoOffset:
 			a.OutOfRange = true
 			return a, nil, true
-		case e < ask.LastEpoch || end < ask.Offset:
+		case e < fetchReq.LastEpoch || end < fetchReq.Offset:
 			a.Diverging = kafka.EpochOffset{Epoch: e, Offset: end}
-			b.w.event("divergence told")
+			b.w.event("divergence reported")
 			return a, nil, true
 		}
 	}
-	if ask.Offset < a.LogStart || ask.Offset > a.LogEnd {
+	if fetchReq.Offset < a.LogStart || fetchReq.Offset > a.LogEnd {
 		a.OutOfRange = true
 		return a, nil, true
 	}
-	if ask.Offset < a.LogEnd {
-		records = p.read(ask.Offset, a.LogEnd, b.w.fetchSize())
+	if fetchReq.Offset < a.LogEnd {
+		records = p.read(fetchReq.Offset, a.LogEnd, b.w.fetchSize())
 		a.Records = len(records) > 0
 	}
-	p.carryOut(p.leader.Step(core.FollowerFetched{ID: from, BrokerEpoch: epoch, Offset: ask.Offset, LogStart: a.LogStart, NowMs: b.w.now}))
+	p.applyEffects(p.leader.Step(core.FollowerFetched{ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: a.LogStart, NowMs: b.w.now}))
 	return a, records, true
 }
 
-// read is whole batches from an offset on.
+// read returns complete batches starting at an offset.
 func (p *partition) read(from, upTo kafka.Offset, maxBytes int) []byte {
 	s, err := p.log.Read(from, maxBytes, upTo, true)
 	if err != nil {
-		p.b.w.fail("ConsistentRead", "broker %d cannot read %s from %d: %v", p.b.id, p.name, from, err)
+		p.b.w.fail("ConsistentRead", "broker %d failed to read %s at offset %d: %v", p.b.id, p.name, from, err)
 	}
 	if s.Len() == 0 {
 		return nil
@@ -391,12 +388,12 @@ func (p *partition) read(from, upTo kafka.Offset, maxBytes int) []byte {
 	return data
 }
 
-// take does to the log what the follower's core decides.
-func (p *partition) take(ask core.Ask, a core.Answer, records []byte) {
+// applyFetch applies a fetch response to the log, as the follower core decides.
+func (p *partition) applyFetch(fetchReq core.Ask, a core.Answer, records []byte) {
 	if p.follower == nil {
 		return
 	}
-	d, ok := p.follower.Take(ask, a, p.position(), func(e kafka.LeaderEpoch) kafka.EpochOffset {
+	d, ok := p.follower.Take(fetchReq, a, p.position(), func(e kafka.LeaderEpoch) kafka.EpochOffset {
 		epoch, end := p.log.EpochEnd(e)
 		return kafka.EpochOffset{Epoch: epoch, Offset: end}
 	})
@@ -406,7 +403,7 @@ func (p *partition) take(ask core.Ask, a core.Answer, records []byte) {
 	var err error
 	switch {
 	case d.Truncate:
-		p.b.w.tell("broker %d cuts %s from %d to %d", p.b.id, p.name, p.log.LogEnd(), d.To)
+		p.b.w.tracef("broker %d truncates %s from offset %d to %d", p.b.id, p.name, p.log.LogEnd(), d.To)
 		p.b.w.event("follower truncated")
 		p.setAside(d)
 		err = p.log.TruncateTo(d.To)
@@ -416,12 +413,12 @@ func (p *partition) take(ask core.Ask, a core.Answer, records []byte) {
 		err = p.append(records, d.UpToEpoch)
 	}
 	if err != nil {
-		p.b.w.fail("LogMatching", "broker %d cannot take what leader %d sent of %s at %d: %v", p.b.id, p.leaderID, p.name, ask.Offset, err)
+		p.b.w.fail("LogMatching", "broker %d failed to apply a fetch from leader %d for %s at offset %d: %v", p.b.id, p.leaderID, p.name, fetchReq.Offset, err)
 	}
 	p.log.SetHighWatermark(max(p.log.HighWatermark(), d.HighWatermark))
 }
 
-// append appends the batches of epochs up to one.
+// append appends the batches whose leader epoch is at most upTo.
 func (p *partition) append(records []byte, upTo kafka.LeaderEpoch) error {
 	n := 0
 	for v, err := range batch.All(records) {

@@ -8,22 +8,21 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// A broker that reaches no controller asks the others for metadata. Now and then who
-// answers is not what it should be: a leader of Apache's that gives what only it has,
-// one with a bad disk, one of another cluster at an address that was used again, or
-// one that a recovered quorum has taken another way.
+// A broker that cannot reach any controller fetches metadata from other brokers. Occasionally the peer is faulty. It may be an Apache Kafka leader
+// that returns uncommitted records, a broker with a bad disk, a broker of another cluster at a reused address, or a broker whose log diverged after a
+// quorum recovery.
 
-// peerMetadata asks another broker for the metadata log behind what the disk has.
+// peerMetadata fetches the metadata log from another broker, starting at the end of the local copy.
 func (b *broker) peerMetadata() {
 	peer := b.w.brokers[b.w.rnd.IntN(brokerCount)]
 	if peer == b {
 		return
 	}
-	call, end, life := b.metadataWait.begin(b.w.now), b.metadataEnd(), b.lives
+	call, end, instance := b.metadataWait.begin(b.w.now), b.metadataEnd(), b.starts
 	b.w.send(b.node(), peer.node(), func() {
-		resp := b.w.peerAnswer(peer, end)
+		resp := b.w.peerResponse(peer, end)
 		b.w.send(peer.node(), b.node(), func() {
-			if b.lives != life || !b.metadataWait.done(call) {
+			if b.starts != instance || !b.metadataWait.done(call) {
 				return
 			}
 			if data, _ := peerlog.Take(resp, end); len(data) > 0 {
@@ -34,9 +33,8 @@ func (b *broker) peerMetadata() {
 	})
 }
 
-// peerAnswer is what a broker, or somebody in its place, answers to one whose log ends
-// at end.
-func (w *World) peerAnswer(peer *broker, end kafka.EpochOffset) *kmsg.FetchResponse {
+// peerResponse returns the response of a broker, or of a faulty peer in its place, to a broker whose log ends at end.
+func (w *World) peerResponse(peer *broker, end kafka.EpochOffset) *kmsg.FetchResponse {
 	req := kmsg.NewPtrFetchRequest()
 	id := clusterID
 	req.Version, req.ClusterID, req.MaxBytes = 17, &id, 1<<20
@@ -47,33 +45,33 @@ func (w *World) peerAnswer(peer *broker, end kafka.EpochOffset) *kmsg.FetchRespo
 	req.Topics = append(req.Topics, topic)
 
 	copied := metadataCopy{peer}
-	switch w.odd.IntN(12) {
+	switch w.peerRand.IntN(12) {
 	case 0:
 		w.event("peer of another cluster")
-		return give(foreignCopy{copied, end, end.Epoch, end.Offset + 1}, "another cluster", req)
+		return serveFetch(foreignCopy{copied, end, end.Epoch, end.Offset + 1}, "another cluster", req)
 	case 1:
-		// Its epochs part from the asker's one record before that one's end.
-		w.event("peer of another history")
-		return give(foreignCopy{copied, end, end.Epoch + 1, end.Offset - 1}, clusterID, req)
+		// The peer's epochs diverge from the requester's one record before the requester's log end.
+		w.event("peer with a diverged log")
+		return serveFetch(foreignCopy{copied, end, end.Epoch + 1, end.Offset - 1}, clusterID, req)
 	case 2:
 		w.event("peer with uncommitted metadata")
-		return withTail(give(copied, clusterID, req), copied)
+		return withTail(serveFetch(copied, clusterID, req), copied)
 	case 3:
-		return w.flipBit(give(copied, clusterID, req))
+		return w.flipBit(serveFetch(copied, clusterID, req))
 	default:
-		return give(copied, clusterID, req)
+		return serveFetch(copied, clusterID, req)
 	}
 }
 
-func give(log peerlog.Log, cluster string, req *kmsg.FetchRequest) *kmsg.FetchResponse {
+func serveFetch(log peerlog.Log, cluster string, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	resp, err := peerlog.Give(log, cluster, req)
 	if err != nil {
-		panic(err) // the logs here can always be read
+		panic(err) // simulated logs are always readable
 	}
 	return resp
 }
 
-// withTail adds to an answer a record that follows the log and that no majority has.
+// withTail adds an uncommitted record after the end of the log to a response.
 func withTail(resp *kmsg.FetchResponse, log metadataCopy) *kmsg.FetchResponse {
 	if len(resp.Topics) == 1 {
 		part, end := &resp.Topics[0].Partitions[0], log.b.metadataEnd()
@@ -82,18 +80,17 @@ func withTail(resp *kmsg.FetchResponse, log metadataCopy) *kmsg.FetchResponse {
 	return resp
 }
 
-// flipBit damages the last record of an answer that has any.
+// flipBit corrupts the last record of a non-empty response.
 func (w *World) flipBit(resp *kmsg.FetchResponse) *kmsg.FetchResponse {
 	if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions[0].RecordBatches) > 0 {
-		w.event("peer's answer damaged")
+		w.event("corrupt peer response")
 		data := resp.Topics[0].Partitions[0].RecordBatches
 		data[len(data)-2] ^= 1
 	}
 	return resp
 }
 
-// metadataCopy is a broker's copy of the metadata log. What a broker stores is
-// committed.
+// metadataCopy is a broker's copy of the metadata log. Brokers store only committed records.
 type metadataCopy struct{ b *broker }
 
 func (c metadataCopy) LogStart() kafka.Offset { return c.b.begins().Offset }
@@ -113,7 +110,7 @@ func (c metadataCopy) EpochEnd(e kafka.LeaderEpoch) (end kafka.EpochOffset) {
 	return end
 }
 
-// Read gives everything: a world is small.
+// Read ignores the size limit, because simulated logs are small.
 func (c metadataCopy) Read(from kafka.Offset, _ int) ([]byte, error) {
 	var out []byte
 	for v := range c.all() {
@@ -136,8 +133,8 @@ func (c metadataCopy) all() func(yield func(batch.View) bool) {
 	}
 }
 
-// record is a batch that was never committed at an offset: one of before with other
-// places in the log, which its checksum does not cover.
+// record returns a batch that was never committed at the given offset. It is an earlier batch with a new offset and epoch, which the checksum does
+// not cover.
 func (c metadataCopy) record(at kafka.Offset, epoch kafka.LeaderEpoch) []byte {
 	var some batch.View
 	for v := range c.all() {
@@ -153,19 +150,19 @@ func (c metadataCopy) record(at kafka.Offset, epoch kafka.LeaderEpoch) []byte {
 	return some
 }
 
-// foreignCopy is a log that is not the asker's, and far longer. It gives one record, of
-// an epoch of its own; the epoch that the asker knows ends where ends says.
+// foreignCopy is a log that differs from the requester's and is much longer. It returns one record with its own epoch, and reports that the
+// requester's last epoch ends at offset ends.
 type foreignCopy struct {
 	metadataCopy
-	asker kafka.EpochOffset
-	epoch kafka.LeaderEpoch
-	ends  kafka.Offset
+	requester kafka.EpochOffset
+	epoch     kafka.LeaderEpoch
+	ends      kafka.Offset
 }
 
-func (c foreignCopy) EndOffset() kafka.Offset { return c.asker.Offset + 1<<20 }
+func (c foreignCopy) EndOffset() kafka.Offset { return c.requester.Offset + 1<<20 }
 
 func (c foreignCopy) EpochEnd(kafka.LeaderEpoch) kafka.EpochOffset {
-	return kafka.EpochOffset{Offset: c.ends, Epoch: c.asker.Epoch}
+	return kafka.EpochOffset{Offset: c.ends, Epoch: c.requester.Epoch}
 }
 
 func (c foreignCopy) Read(from kafka.Offset, _ int) ([]byte, error) {

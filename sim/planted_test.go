@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// focus are the faults that bring a bug out; the others would only take its time.
+// focus lists the faults that expose each bug. Other faults would only slow down the search.
 var focus = map[planted.Bug][]FaultKind{
 	planted.CommitUnderMinISR:      {KillBroker, PauseBroker, Isolate, StopBroker, KillEverything},
 	planted.ForgetProposedISR:      {PauseBroker, SlowDown, Isolate, KillBroker},
@@ -95,25 +95,25 @@ var focus = map[planted.Bug][]FaultKind{
 	planted.KeepLocks:              {KillBroker, PauseBroker, ElectPreferred, SlowDown},
 }
 
-// proofs are the bugs of fencing on proof of death, without which they cannot show.
+// proofs lists the bugs that appear only if fencing on proof of death is enabled.
 var proofs = []planted.Bug{planted.ProofFromSilence, planted.OneRefusal, planted.ForgetHeldBack, planted.NeverSuspectItself,
 	planted.UncleanAtOnce, planted.StrangerReplaces, planted.ReplaceBeforeHangUp}
 
-// ofGroups are the bugs of group coordinators, which only some worlds have.
-var ofGroups = []planted.Bug{planted.AnswerUncommitted, planted.AnyHighWatermark, planted.ReadUncommitted, planted.ShowInherited,
+// groupBugs lists the bugs that need a plan with group coordinators.
+var groupBugs = []planted.Bug{planted.AnswerUncommitted, planted.AnyHighWatermark, planted.ReadUncommitted, planted.ShowInherited,
 	planted.UnprovenCoordinator, planted.KeepRolledBack, planted.ForgetTombstones,
 	planted.ForgetGenerations, planted.AnyGenerationCommits, planted.ObsoleteEpoch, planted.ForgetGroups, planted.GiveTaken, planted.GiveTakenTasks,
 	planted.LeakRejectedProducer}
 
-// ofTransactions are the bugs of transactions, which only some worlds have.
-var ofTransactions = []planted.Bug{planted.MarkerWithoutEpoch, planted.DelayedEndTxn, planted.AnyCoordinatorEpoch,
+// transactionBugs lists the bugs that need a plan with transactions.
+var transactionBugs = []planted.Bug{planted.MarkerWithoutEpoch, planted.DelayedEndTxn, planted.AnyCoordinatorEpoch,
 	planted.ShowOpenTransactions, planted.ForgetAborted, planted.LoseAborted, planted.ForgetNextOfProducer,
 	planted.ForgetLeaderless, planted.ForgetGroups, planted.ForgetDecisions, planted.RefuseRepeatedMarkers, planted.MarkBeforeCommit,
 	planted.TwoEpochsAtOnce, planted.LookAtProducerFirst, planted.ConfuseLateCommit, planted.FenceNobody, planted.VerifyNothing, planted.KeepGuards,
 	planted.RefuseAtOnce, planted.UnknownWhileLoading, planted.LeakRejectedProducer}
 
-// ofShares are the bugs of share groups, which only some worlds have.
-var ofShares = []planted.Bug{planted.AnyShareLeader, planted.AnyShareState, planted.LateShareStarts, planted.SnapshotOfNews,
+// shareBugs lists the bugs that need a plan with a share group.
+var shareBugs = []planted.Bug{planted.AnyShareLeader, planted.AnyShareState, planted.LateShareStarts, planted.SnapshotOfNews,
 	planted.PruneToNewest, planted.KeepLocks}
 
 // rare maps each bug that few seeds find to a seed that does. The search starts at that seed, which saves several
@@ -124,14 +124,14 @@ var rare = map[planted.Bug]uint64{
 	planted.LatePromotion: 135, planted.PromoteBehind: 47, planted.CutByLeaderOnly: 22, planted.AnswerAnyEpoch: 23,
 }
 
-// TestPlantedBugs plants one bug after the other: the simulator must find each
-// within KVORUM_SEEDS seeds from KVORUM_SEED on, or 1,000.
+// TestPlantedBugs enables each planted bug in turn. The simulator must detect it within KVORUM_SEEDS seeds (1,000 by default), starting at
+// KVORUM_SEED.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Asked(t, 1000)
 	for bug := planted.None + 1; bug < planted.Bugs; bug++ {
 		if slices.Contains(slices.Concat(planted.OfRecoveries, planted.OfShares, planted.OfHanging), bug) {
-			continue // other packages' models find them: nothing is shared here, and nobody asks
+			continue // the simulator does not exercise these; the models in other packages detect them
 		}
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
@@ -145,22 +145,22 @@ func TestPlantedBugs(t *testing.T) {
 					p.Deaths = slices.Contains(proofs, bug) || bug == planted.UnprovenCoordinator
 					p.Flush = slices.Contains(some, LoseAllPower)
 					p.Unbalanced, p.KafkaElections = p.Flush, bug == planted.UncleanAtOnce
-					p.Groups = slices.Contains(ofGroups, bug)
+					p.Groups = slices.Contains(groupBugs, bug)
 					p.Subscribers = bug == planted.GiveTaken || bug == planted.GiveTakenTasks
 					if bug == planted.RegistrationFirst {
 						p.BatchRecords = 2
 					}
-					p.Transactions = slices.Contains(ofTransactions, bug)
-					p.Shares = slices.Contains(ofShares, bug)
+					p.Transactions = slices.Contains(transactionBugs, bug)
+					p.Shares = slices.Contains(shareBugs, bug)
 					p.Quorums = slices.Contains(planted.OfQuorums, bug)
 					return p
 				}
 			}
-			if r := play(first+rare[bug], n, plan, func(r Result) bool { return r.Broken != "" }); r != nil {
+			if r := runSeeds(first+rare[bug], n, plan, func(r Result) bool { return r.Broken != "" }); r != nil {
 				t.Logf("found by seed %d as %s: %.200s", r.Seed, r.Broken, r.Problem)
 				return
 			}
-			t.Errorf("%d seeds did not find it", n)
+			t.Errorf("not detected in %d seeds", n)
 		})
 	}
 }

@@ -15,13 +15,13 @@ import (
 
 const producerCount = 4
 
-// topics of the world: the one with two in-sync replicas is what the fault bound
-// is stated for; the other one's min.insync.replicas goes up and down.
+// topics lists the simulated topics. The first has min.insync.replicas=2, for which the fault bound is stated. The second topic's min.insync.replicas
+// changes during the run.
 var topics = []string{"steady", "changing"}
 
 const partitionsPerTopic = 2
 
-// names are all partitions that are produced to.
+// names returns the partitions that producers write to.
 func names() []kafka.TopicPartition {
 	var all []kafka.TopicPartition
 	for _, t := range topics {
@@ -32,12 +32,12 @@ func names() []kafka.TopicPartition {
 	return all
 }
 
-// everything is all partitions that there may be, names those that are produced to.
-func everything() []kafka.TopicPartition {
+// allPartitions returns every partition that can exist, including internal ones.
+func allPartitions() []kafka.TopicPartition {
 	return append(names(), offsetsPartition, transactionsPartition, sharesPartition)
 }
 
-// names are the partitions of this world.
+// names returns the partitions that exist in this run.
 func (w *World) names() []kafka.TopicPartition {
 	all := names()
 	if w.plan.Groups {
@@ -62,24 +62,22 @@ func (w *World) topics() []string {
 	return all
 }
 
-// client is an idempotent producer with acks=all and one request at a time to
-// each partition.
+// client is an idempotent producer with acks=all and one in-flight request per partition.
 type client struct {
-	id    kafka.ProducerID
-	lanes []*lane
+	id           kafka.ProducerID
+	perPartition []*partitionClient
 }
 
-// lane is a producer's way to one partition.
-type lane struct {
+// partitionClient is a client's state for one partition.
+type partitionClient struct {
 	name    kafka.TopicPartition
-	next    int32 // sequence
+	next    int32 // next sequence number
 	batch   []byte
 	count   int32
 	waiting waiting
-	// epoch is the newest leader epoch that the client has seen: it does not go back
-	// to the leader of an older one (KIP-320).
+	// epoch is the latest leader epoch that the client has seen. The client never returns to the leader of an older epoch (KIP-320).
 	epoch kafka.LeaderEpoch
-	// recent are the last acknowledged batches, which a client with several requests in flight may send again.
+	// recent holds the last acknowledged batches, which a client with several requests in flight may send again.
 	recent []sentBatch
 }
 
@@ -95,14 +93,14 @@ const maxInFlight = 5
 func newClient(id kafka.ProducerID) *client {
 	p := &client{id: id}
 	for _, name := range names() {
-		p.lanes = append(p.lanes, &lane{name: name})
+		p.perPartition = append(p.perPartition, &partitionClient{name: name})
 	}
 	return p
 }
 
-// chore sends the next batch of a lane, or the same again.
-func (p *client) chore(w *World) {
-	l := p.lanes[w.rnd.IntN(len(p.lanes))]
+// act sends a partition's next batch or retries the current one.
+func (p *client) act(w *World) {
+	l := p.perPartition[w.rnd.IntN(len(p.perPartition))]
 	to := l.leader(w)
 	if to == nil || l.batch == nil && w.healing {
 		return
@@ -115,7 +113,7 @@ func (p *client) chore(w *World) {
 		p.fill(w, l)
 	}
 	l.produce(w, to, func(at kafka.Offset, err error) {
-		if sent := (sentBatch{l.batch, l.next, l.count}); p.answered(w, l.name, to, sent, at, err) {
+		if sent := (sentBatch{l.batch, l.next, l.count}); p.onResponse(w, l.name, to, sent, at, err) {
 			l.recent = append(l.recent[max(0, len(l.recent)+1-maxInFlight):], sent)
 			l.next, l.batch = l.next+l.count, nil
 			w.event("acknowledged")
@@ -124,18 +122,17 @@ func (p *client) chore(w *World) {
 }
 
 // repeat sends an earlier batch again, as if its response had been lost. The leader must return its original offset.
-func (p *client) repeat(w *World, l *lane, to *broker, sent sentBatch) {
+func (p *client) repeat(w *World, l *partitionClient, to *broker, sent sentBatch) {
 	records := slices.Clone(sent.records)
-	l.ask(w, to, func(q *partition, answer func(kafka.Offset, error)) { q.produce(records, answer) }, func(at kafka.Offset, err error) {
-		if p.answered(w, l.name, to, sent, at, err) {
-			w.event("earlier batch recognised")
+	l.request(w, to, func(q *partition, answer func(kafka.Offset, error)) { q.produce(records, answer) }, func(at kafka.Offset, err error) {
+		if p.onResponse(w, l.name, to, sent, at, err) {
+			w.event("earlier batch deduplicated")
 		}
 	})
 }
 
-// leader is whom a lane's next request goes to; nil while it waits for an answer, or
-// knows no leader.
-func (l *lane) leader(w *World) *broker {
+// leader returns the destination of the next request. It returns nil while a request is outstanding or no leader is known.
+func (l *partitionClient) leader(w *World) *broker {
 	if l.waiting.busy(w.now) {
 		return nil
 	}
@@ -147,47 +144,44 @@ func (l *lane) leader(w *World) *broker {
 	return w.brokers[leader]
 }
 
-// produce sends a lane's batch.
-func (l *lane) produce(w *World, to *broker, answered func(kafka.Offset, error)) {
+// produce sends the current batch.
+func (l *partitionClient) produce(w *World, to *broker, onResponse func(kafka.Offset, error)) {
 	records := append([]byte(nil), l.batch...)
-	l.ask(w, to, func(q *partition, answer func(kafka.Offset, error)) { q.produce(records, answer) }, answered)
+	l.request(w, to, func(q *partition, answer func(kafka.Offset, error)) { q.produce(records, answer) }, onResponse)
 }
 
-// ask sends a request for something to be appended, and takes its answer unless that
-// is late.
-func (l *lane) ask(w *World, to *broker, what func(q *partition, answer func(kafka.Offset, error)), answered func(kafka.Offset, error)) {
+// request sends an append request and handles its response, unless the response arrives too late.
+func (l *partitionClient) request(w *World, to *broker, what func(q *partition, answer func(kafka.Offset, error)), onResponse func(kafka.Offset, error)) {
 	call := l.waiting.begin(w.now)
 	w.send(outside, to.node(), func() {
-		q, life := to.partition(l.name), to.lives
+		q, instance := to.partition(l.name), to.starts
 		if q != nil && q.onAbandonedBranch() {
 			return
 		}
 		answer := func(at kafka.Offset, err error) {
-			if to.lives != life {
+			if to.starts != instance {
 				return
 			}
 			if err != nil && q != nil && q.deposed() {
-				// What it misses the true leader may have; no client can tell, in Kafka
-				// either.
-				err = errors.New(errors.NotLeaderOrFollower, "from a leader that is deposed and does not know it: %v", err)
+				// The current leader may have the state that this one lacks. Clients cannot detect this, as in Apache Kafka.
+				err = errors.New(errors.NotLeaderOrFollower, "error from a stale leader: %v", err)
 			}
 			w.send(to.node(), outside, func() {
 				if l.waiting.done(call) {
-					answered(at, err)
+					onResponse(at, err)
 				}
 			})
 		}
 		if q == nil {
-			answer(0, errors.New(errors.UnknownTopicOrPartition, "not here"))
+			answer(0, errors.New(errors.UnknownTopicOrPartition, "replica not found"))
 			return
 		}
 		what(q, answer)
 	})
 }
 
-// fill makes the next batch: some records of some bytes, whose value says who
-// wrote them and when.
-func (p *client) fill(w *World, l *lane) {
+// fill builds the next batch. It has a few records of random size whose values contain the producer ID and sequence number.
+func (p *client) fill(w *World, l *partitionClient) {
 	b := batch.NewBuilder(batch.None.Default())
 	b.SetProducer(p.id, 0, l.next, false)
 	l.count = 1 + w.rnd.Int32N(3)
@@ -200,13 +194,13 @@ func (p *client) fill(w *World, l *lane) {
 	l.batch = b.AppendTo(nil, 0, kafka.NoEpoch)
 }
 
-// answered checks the response to a batch, and reports whether it is an acknowledgement.
-func (p *client) answered(w *World, name kafka.TopicPartition, from *broker, sent sentBatch, at kafka.Offset, err error) bool {
+// onResponse checks the response to a batch and reports whether it is an acknowledgement.
+func (p *client) onResponse(w *World, name kafka.TopicPartition, from *broker, sent sentBatch, at kafka.Offset, err error) bool {
 	switch errors.CodeOf(err) {
 	case errors.None:
-		w.truth.acknowledged(w, name, at, p.id, sent.sequence, sent.count)
+		w.oracle.acknowledged(w, name, at, p.id, sent.sequence, sent.count)
 	case errors.OutOfOrderSequenceNumber, errors.InvalidProducerEpoch, errors.CorruptMessage, errors.DuplicateSequenceNumber:
-		w.fail("Idempotence", "producer %d, which has one request at a time, got %v from broker %d for sequence %d of %s; %s",
+		w.fail("Idempotence", "producer %d, with one request in flight, got %v from broker %d for sequence %d of %s; %s",
 			p.id, err, from.id, sent.sequence, name, w.describe())
 	default:
 		w.event("produce retried")
@@ -214,12 +208,12 @@ func (p *client) answered(w *World, name kafka.TopicPartition, from *broker, sen
 	return err == nil
 }
 
-// leaderOf asks any live broker who leads a partition, as Metadata does.
+// leaderOf looks up a partition's leader on a random live broker, as a Metadata request does.
 func (w *World) leaderOf(name kafka.TopicPartition) (kafka.BrokerID, kafka.LeaderEpoch) {
 	return w.leaderBy(w.brokers[w.rnd.IntN(brokerCount)], name)
 }
 
-// leaderBy is what a broker answers.
+// leaderBy returns a partition's leader according to the given broker.
 func (w *World) leaderBy(b *broker, name kafka.TopicPartition) (kafka.BrokerID, kafka.LeaderEpoch) {
 	p := partitionIn(b.replay.Image(), name)
 	if !b.up || p == nil {
@@ -228,15 +222,15 @@ func (w *World) leaderBy(b *broker, name kafka.TopicPartition) (kafka.BrokerID, 
 	return p.Leader, p.LeaderEpoch
 }
 
-// createTopics makes the topics and waits for the answers.
+// createTopics creates the topics and waits for the responses.
 func (w *World) createTopics() {
 	made := map[string]bool{}
 	next := 0
-	w.calm("the topics", func() bool {
+	w.runUntil("CreateTopics responses", func() bool {
 		if next++; next%64 == 1 {
 			for _, name := range w.topics() {
 				if c := w.activeController(); c != nil && !made[name] {
-					w.ask(outside, c, w.createTopic(name), func(r kmsg.Response) {
+					w.callController(outside, c, w.createTopic(name), func(r kmsg.Response) {
 						if resp, ok := r.(*kmsg.CreateTopicsResponse); ok {
 							made[name] = resp.Topics[0].ErrorCode == 0 || errors.Code(resp.Topics[0].ErrorCode) == errors.TopicAlreadyExists
 						}
@@ -284,7 +278,7 @@ func alterMinISR(topic string, to int) kmsg.Request {
 	return req
 }
 
-// minISROf reads what a topic's min.insync.replicas is in an image.
+// minISROf returns a topic's min.insync.replicas in an image.
 func minISROf(im *image.Image, topic string) int {
 	if v, ok := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: topic}, "min.insync.replicas"); ok {
 		return int(v[0] - '0')

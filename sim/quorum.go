@@ -13,23 +13,22 @@ import (
 	"kvorum/quorum/voters"
 )
 
-// Where controllers are added and removed, it matters who votes and who has which part of
-// raft's log. So these worlds have a raft of their own: one log, of which each replica has a
-// beginning that no crash takes away; leaders that a majority has elected, by the membership
-// that the candidate knows; commands that are committed when a majority has them.
+// When controllers are added and removed, it matters which nodes vote and how much of the Raft log each one has. Runs with a dynamic quorum therefore
+// use their own Raft model. There is one log, and each replica has a durable prefix of it. A leader is elected by a majority of the membership that
+// the candidate knows. A command is committed once a majority has it.
 
-// manyControllers are those of a world whose quorum changes. The first is the quorum at the start.
+// manyControllers is the number of controllers in a run with a dynamic quorum. Initially, only the first is a voter.
 const manyControllers = 5
 
-// replica is a member of raft. With another formatting of its disk a controller is another one.
+// replica is a Raft member. A controller whose disk is reformatted becomes a different replica.
 type replica struct {
 	voters.Controller
-	formatting int
+	formatCount int
 }
 
-// membership is that of raft from a command of its log on.
+// membership is the Raft membership that takes effect at a command in the log.
 type membership struct {
-	at                int // how many commands there are up to that one
+	at                int // the number of commands up to and including that command
 	voting, following []replica
 }
 
@@ -37,51 +36,50 @@ func (m *membership) has(r replica) bool {
 	return slices.Contains(m.voting, r) || slices.Contains(m.following, r)
 }
 
-// standing is where a controller stands in a quorum that changes.
-type standing struct {
-	formatting int
-	have       int    // commands of raft's log that are on its disk
-	term       uint64 // the newest that it has voted in, or heard of
-	rules      uint64 // the term that it leads, 0 for none
-	// told is what the core was told of the membership last, dueMs when the active controller
-	// hears next how far this one is.
-	told  *quorum.Membership
-	dueMs int64
-	// heard is when this controller, while it was active, heard of each other one last.
-	heard [manyControllers]int64
+// raftState is a controller's Raft state in a dynamic quorum.
+type raftState struct {
+	formatCount int
+	logLen      int    // the number of Raft commands on its disk
+	term        uint64 // the latest term that it has voted in or seen
+	leaderTerm  uint64 // the term that it leads, or 0
+	// lastMembership is the membership that was last passed to the core. dueMs is the time of the next position report to the active controller.
+	lastMembership *quorum.Membership
+	dueMs          int64
+	// lastContact holds the time at which this controller, while active, last received a fetch from each other controller.
+	lastContact [manyControllers]int64
 }
 
-// begin is a start of the process.
-func (s *standing) begin() {
-	*s = standing{formatting: s.formatting, have: s.have, term: s.term}
+// begin resets the volatile state when the process starts.
+func (s *raftState) begin() {
+	*s = raftState{formatCount: s.formatCount, logLen: s.logLen, term: s.term}
 }
 
-// changingQuorum is the raft of such a world, who changes the quorum, and what is known of that.
+// changingQuorum holds the Raft model of a dynamic quorum, the operator that changes it, and the state used to check its invariants.
 type changingQuorum struct {
 	w *World
-	// origin is the snapshot that the log begins with, nil for one that begins with nothing.
+	// origin is the snapshot at the start of the log, or nil if the log starts empty.
 	origin      *replay.Snapshot
 	rnd         *rand.Rand
-	memberships []membership // the oldest first
-	level       int          // the command from which on the quorum may change, 0 before
+	memberships []membership // oldest first
+	level       int          // the command that enables quorum changes; 0 until then
 	attempts    []*attempt
 	operator    operator
-	trap        *trap // nil: there is none
+	killTrigger *killTrigger // nil if none is armed
 
-	// named is the newest voter set, which ends at namedEnd; before are all that any has ever had.
-	named    voters.Directories
-	namedEnd kafka.Offset
-	before   map[kafka.NodeID]bool
-	// removed are those of whom somebody was told that they are.
+	// voterSet is the latest voter set, as of offset voterSetEnd. before holds every node that has ever been in a voter set.
+	voterSet    voters.Directories
+	voterSetEnd kafka.Offset
+	before      map[kafka.NodeID]bool
+	// removed holds the replicas whose removal was acknowledged to the operator.
 	removed map[replica]bool
-	// unnamed are the last ones that a voter set left out.
-	unnamed map[kafka.NodeID]replica
+	// dropped holds, for each node, the last replica that was dropped from the voter set.
+	dropped map[kafka.NodeID]replica
 }
 
-// newQuorum makes the controllers of a world whose quorum changes.
+// newQuorum creates the controllers of a dynamic quorum.
 func newQuorum(w *World, first ...kafka.NodeID) *changingQuorum {
-	q := &changingQuorum{w: w, rnd: rand.New(rand.NewPCG(w.seed, uint64(w.step)<<8|12)), removed: map[replica]bool{}, unnamed: map[kafka.NodeID]replica{}}
-	q.named, q.before, q.operator = voters.Directories{}, map[kafka.NodeID]bool{}, operator{q: q, has: map[kafka.NodeID]bool{}, goal: 3}
+	q := &changingQuorum{w: w, rnd: rand.New(rand.NewPCG(w.seed, uint64(w.step)<<8|12)), removed: map[replica]bool{}, dropped: map[kafka.NodeID]replica{}}
+	q.voterSet, q.before, q.operator = voters.Directories{}, map[kafka.NodeID]bool{}, operator{q: q, has: map[kafka.NodeID]bool{}, goal: 3}
 	q.memberships = []membership{{}}
 	for i := range manyControllers {
 		id := kafka.NodeID(firstController + i)
@@ -91,12 +89,12 @@ func newQuorum(w *World, first ...kafka.NodeID) *changingQuorum {
 	for _, id := range first {
 		r := w.controllers[id-firstController].replica()
 		q.memberships[0].voting = append(q.memberships[0].voting, r)
-		q.named[id], q.before[id], q.operator.has[id] = r.Directory, true, true
+		q.voterSet[id], q.before[id], q.operator.has[id] = r.Directory, true, true
 	}
 	return q
 }
 
-// firstVoters are those that the metadata log begins with.
+// firstVoters returns the initial voters of the metadata log.
 func (w *World) firstVoters() []kafka.NodeID {
 	if w.plan.Quorums {
 		return []kafka.NodeID{firstController}
@@ -105,19 +103,19 @@ func (w *World) firstVoters() []kafka.NodeID {
 }
 
 func (c *controllerNode) replica() replica {
-	return replica{voters.Controller{Node: c.id, Directory: testlog.Directory(c.id)}, c.standing.formatting}
+	return replica{voters.Controller{Node: c.id, Directory: testlog.Directory(c.id)}, c.raftState.formatCount}
 }
 
-// behind is how many commands a controller has that it has not applied.
+// behind returns the number of commands that a controller has stored but not applied.
 func (c *controllerNode) behind() int {
 	if c.w.quorum != nil {
-		return c.standing.have - c.raft.Applied()
+		return c.raftState.logLen - c.raft.Applied()
 	}
 	return c.raft.Behind()
 }
 
-// newest is the membership as it is committed, and upTo that after some commands.
-func (q *changingQuorum) newest() *membership { return &q.memberships[len(q.memberships)-1] }
+// latest returns the committed membership, and upTo returns the membership after a given number of commands.
+func (q *changingQuorum) latest() *membership { return &q.memberships[len(q.memberships)-1] }
 
 func (q *changingQuorum) upTo(commands int) *membership {
 	i := len(q.memberships) - 1
@@ -127,82 +125,81 @@ func (q *changingQuorum) upTo(commands int) *membership {
 	return &q.memberships[i]
 }
 
-// reaches reports whether two controllers hear each other.
+// reaches reports whether two controllers can communicate in both directions.
 func (q *changingQuorum) reaches(a, b *controllerNode) bool {
 	cut := q.w.network.cut
 	return a.up && b.up && !a.paused && !b.paused &&
 		(a == b || cut[[2]node{a.node(), b.node()}] == 0 && cut[[2]node{b.node(), a.node()}] == 0)
 }
 
-// there are those of some replicas that a controller reaches, itself included.
-func (q *changingQuorum) there(from *controllerNode, of []replica) (there []*controllerNode) {
+// reachable returns the given replicas that a controller can reach, including itself.
+func (q *changingQuorum) reachable(from *controllerNode, of []replica) (reachable []*controllerNode) {
 	for _, r := range of {
 		if c := q.w.controllers[r.Node-firstController]; c.replica() == r && q.reaches(from, c) {
-			there = append(there, c)
+			reachable = append(reachable, c)
 		}
 	}
-	return there
+	return reachable
 }
 
-// leader is who leads the newest term, nil where it is gone.
+// leader returns the leader of the latest term, or nil if it is not running.
 func (q *changingQuorum) leader() *controllerNode {
 	id, term := q.w.group.Leader()
 	if id == kafka.NoNode {
 		return nil
 	}
-	if c := q.w.controllers[id-firstController]; c.up && !c.paused && c.standing.rules == term {
+	if c := q.w.controllers[id-firstController]; c.up && !c.paused && c.raftState.leaderTerm == term {
 		return c
 	}
 	return nil
 }
 
-// decides reports whether the leader reaches a majority of the voters.
-func (q *changingQuorum) decides() bool {
+// canCommit reports whether the leader can reach a majority of the voters.
+func (q *changingQuorum) canCommit() bool {
 	l := q.leader()
 	if l == nil {
 		return false
 	}
-	voting := q.upTo(l.standing.have).voting
-	return 2*len(q.there(l, voting)) > len(voting)
+	voting := q.upTo(l.raftState.logLen).voting
+	return 2*len(q.reachable(l, voting)) > len(voting)
 }
 
-// hears reports whether a controller hears who leads.
-func (q *changingQuorum) hears(c *controllerNode) bool {
+// seesLeader reports whether a controller receives messages from the leader.
+func (q *changingQuorum) seesLeader(c *controllerNode) bool {
 	l := q.leader()
-	return l != nil && (l == c || q.newest().has(c.replica()) && q.reaches(l, c))
+	return l != nil && (l == c || q.latest().has(c.replica()) && q.reaches(l, c))
 }
 
-// campaign lets a controller lead if a majority, by the membership that it knows, votes for it: who
-// has more of the log does not.
+// campaign makes a controller the leader if a majority of the membership that it knows votes for it. Voters with a longer log do not.
 func (q *changingQuorum) campaign(c *controllerNode) {
-	voting := q.upTo(c.standing.have).voting
+	voting := q.upTo(c.raftState.logLen).voting
 	if !slices.Contains(voting, c.replica()) {
 		return
 	}
 	var votes []*controllerNode
-	for _, v := range q.there(c, voting) {
-		if v.standing.have <= c.standing.have {
+	for _, v := range q.reachable(c, voting) {
+		if v.raftState.logLen <= c.raftState.logLen {
 			votes = append(votes, v)
 		}
 	}
 	if 2*len(votes) <= len(voting) {
 		return
 	}
-	if all := q.w.group.Commands(); c.standing.have < all {
-		q.w.fail("NoMetadataIsLost", "controller %d leads with %d of %d commands that are committed", c.id, c.standing.have, all)
+	if all := q.w.group.Commands(); c.raftState.logLen < all {
+		q.w.fail("NoMetadataIsLost", "controller %d became leader with only %d of %d committed commands", c.id, c.raftState.logLen, all)
 	}
 	term := q.w.group.Elect(c.id)
-	c.standing.rules = term
+	c.raftState.leaderTerm = term
 	q.shuffle(votes, c)
 	for _, v := range votes[:len(voting)/2+1] {
-		v.standing.term = term
+		v.raftState.term = term
 	}
-	q.w.tell("raft: %d leads term %d of %d voters", c.id, term, len(voting))
+	q.w.tracef("raft: %d leads term %d with %d voters", c.id, term, len(voting))
 	q.w.event("raft election")
 	q.checkLeaders(c)
 }
 
-// shuffle puts one controller first and the others in any order.
+// shuffle puts one controller first and the others in random order.
 func (q *changingQuorum) shuffle(all []*controllerNode, first *controllerNode) {
 	q.rnd.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	if i := slices.Index(all, first); i > 0 {
@@ -210,35 +207,35 @@ func (q *changingQuorum) shuffle(all []*controllerNode, first *controllerNode) {
 	}
 }
 
-// replicate brings the newest command to a majority, and perhaps to more.
+// replicate copies the latest command to a majority and possibly to further voters.
 func (q *changingQuorum) replicate() {
 	l, n := q.leader(), q.w.group.Commands()
-	voting := q.upTo(l.standing.have).voting
-	there := q.there(l, voting)
-	q.shuffle(there, l)
-	for i, v := range there {
+	voting := q.upTo(l.raftState.logLen).voting
+	reachable := q.reachable(l, voting)
+	q.shuffle(reachable, l)
+	for i, v := range reachable {
 		if i <= len(voting)/2 || q.rnd.IntN(2) == 0 {
-			v.standing.have, v.standing.term = n, l.standing.rules
+			v.raftState.logLen, v.raftState.term = n, l.raftState.leaderTerm
 		}
 	}
 }
 
-// write commits a command that only raft looks at, and says how many there are then.
+// write commits a Raft-internal command and returns the new number of commands.
 func (q *changingQuorum) write(level uint32) int {
 	q.w.group.Place(&testlog.Proposal{Node: q.leader().id, Command: rules.Command{Kind: rules.RaiseLevel, Level: level}})
 	q.replicate()
 	return q.w.group.Commands()
 }
 
-// change commits a membership.
+// change commits a membership change.
 func (q *changingQuorum) change(voting, following []replica) {
 	q.memberships = append(q.memberships, membership{at: q.write(0), voting: voting, following: following})
 	q.checkMembership()
 }
 
-// chore is what raft does by itself, on one of the controllers.
-func (q *changingQuorum) chore(c *controllerNode) {
-	if !q.decides() && q.rnd.IntN(8) == 0 {
+// act performs Raft's background work on one controller.
+func (q *changingQuorum) act(c *controllerNode) {
+	if !q.canCommit() && q.rnd.IntN(8) == 0 {
 		q.w.elect()
 	}
 	q.advance()
@@ -250,34 +247,34 @@ func (q *changingQuorum) chore(c *controllerNode) {
 	}
 	if c.up {
 		c.noteMembers()
-		c.tellPosition()
+		c.reportPosition()
 	}
 }
 
-// follow brings a controller that reaches the leader more of the log. One that is no member, as
-// it was removed or has never been one, asks to follow without a vote.
+// follow replicates more of the log to a controller that can reach the leader. A controller that is not a member, because it was removed or never
+// joined, requests to join as an observer.
 func (q *changingQuorum) follow(c *controllerNode) {
-	me, now := c.replica(), q.newest()
+	me, now := c.replica(), q.latest()
 	switch {
 	case now.has(me):
 		if all := q.w.group.Commands(); q.rnd.IntN(3) > 0 {
-			c.standing.have = min(all, c.standing.have+1+q.rnd.IntN(20))
+			c.raftState.logLen = min(all, c.raftState.logLen+1+q.rnd.IntN(20))
 		}
-	case c.standing.have > 0: // it was removed
-		q.w.event("removed controller began anew")
+	case c.raftState.logLen > 0: // it was removed
+		q.w.event("removed controller reformatted")
 		c.kill()
-		c.standing.formatting++
-		c.standing.have, c.standing.term = 0, 0
+		c.raftState.formatCount++
+		c.raftState.logLen, c.raftState.term = 0, 0
 		c.raft = q.w.group.Join(c.id)
 		c.start()
-	case q.decides() && q.rnd.IntN(8) == 0:
-		q.w.tell("raft: %d follows", c.id)
+	case q.canCommit() && q.rnd.IntN(8) == 0:
+		q.w.tracef("raft: %d joins as an observer", c.id)
 		following := slices.DeleteFunc(slices.Clone(now.following), func(r replica) bool { return r.Node == c.id })
 		q.change(now.voting, append(following, me))
 	}
 }
 
-// noteMembers tells the core who belongs to the quorum, as quorum.Controller does.
+// noteMembers passes the quorum membership to the core, as quorum.Controller does.
 func (c *controllerNode) noteMembers() {
 	q := c.w.quorum
 	m := q.upTo(c.raft.Applied())
@@ -290,22 +287,22 @@ func (c *controllerNode) noteMembers() {
 			now.Observers = append(now.Observers, quorum.Observer{Controller: r.Controller, RaftAddress: "localhost:9190"})
 		}
 	}
-	t := c.standing.told
+	t := c.raftState.lastMembership
 	if t == nil || t.Changes != now.Changes || !maps.Equal(t.Directories, now.Directories) || !slices.Equal(t.Observers, now.Observers) {
-		c.standing.told = &now
+		c.raftState.lastMembership = &now
 		c.stepEvent(now)
 	}
 }
 
-// tellPosition tells the active controller how far this one is.
-func (c *controllerNode) tellPosition() {
-	if c.w.now < c.standing.dueMs || c.state == nil || c.state.Leader == kafka.NoNode || c.state.Leader == c.id {
+// reportPosition reports this controller's log end offset to the active controller.
+func (c *controllerNode) reportPosition() {
+	if c.w.now < c.raftState.dueMs || c.state == nil || c.state.Leader == kafka.NoNode || c.state.Leader == c.id {
 		return
 	}
-	c.standing.dueMs = c.w.now + 500
-	to, life := c.w.controllers[c.state.Leader-firstController], c.lives
+	c.raftState.dueMs = c.w.now + 500
+	to, instance := c.w.controllers[c.state.Leader-firstController], c.starts
 	c.w.send(c.node(), to.node(), func() {
-		if c.lives == life && c.state != nil {
+		if c.starts == instance && c.state != nil {
 			to.inbox = append(to.inbox, quorum.Fetched{Replica: c.id, Directory: testlog.Directory(c.id), Offset: c.state.End})
 		}
 	})

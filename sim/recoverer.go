@@ -13,39 +13,39 @@ import (
 	"kvorum/metadatalog/replay"
 )
 
-// recoverer begins a new quorum in the place of a lost one, as package admin does: it has all brokers that answer
-// promise something, takes the newest copy, and writes the new controllers' snapshot by the rules of broker/recovery.
+// recoverer performs a quorum recovery, as package admin does. It obtains a recovery promise from every reachable broker, selects the latest metadata
+// copy, and writes the new controllers' snapshot using the rules of broker/recovery.
 type recoverer struct {
 	w     *World
 	rnd   *rand.Rand
 	id    kafka.UUID
-	epoch kafka.LeaderEpoch // the last one before the new quorum's, 0 before anybody has promised anything
+	epoch kafka.LeaderEpoch // the last epoch before the new quorum's; 0 until promises are requested
 	gone  map[kafka.BrokerID]bool
-	// taken is where the copy ends that was taken, next what the new quorum begins with.
+	// taken is the end of the selected copy, and next is the new quorum's initial state.
 	taken kafka.EpochOffset
 	next  *image.Image
-	// due is the step of the next attempt; after patience attempts in vain the controllers are repaired.
-	due, patience int
+	// due is the step of the next attempt. When attemptsLeft reaches 0, the old controllers are repaired instead.
+	due, attemptsLeft int
 }
 
-// silent is how long no controller has answered a broker, in a world whose sessions take less than Kafka's.
-func (b *broker) silent() time.Duration {
+// silence returns the time since a controller last responded to the broker, scaled up because simulated timeouts are shorter than real ones.
+func (b *broker) silence() time.Duration {
 	return time.Duration(b.w.now-b.answeredAt) * time.Millisecond * (recovery.MinSilence / time.Second)
 }
 
-// loseQuorum kills all controllers, and somebody sees to it.
+// loseQuorum kills all controllers and starts a quorum recovery.
 func (w *World) loseQuorum(f Fault) {
-	if w.recoverer != nil || w.past != nil && w.step < w.past.until {
+	if w.recoverer != nil || w.oldQuorum != nil && w.step < w.oldQuorum.until {
 		return
 	}
-	w.tell("all controllers are lost")
+	w.tracef("all controllers are lost")
 	w.event("quorum lost")
 	for _, c := range w.controllers {
 		if c.up {
 			c.kill()
 		}
 	}
-	r := &recoverer{w: w, rnd: rand.New(rand.NewPCG(w.seed, uint64(w.step)<<8|13)), due: w.step + 200 + f.B%3000, patience: 12}
+	r := &recoverer{w: w, rnd: rand.New(rand.NewPCG(w.seed, uint64(w.step)<<8|13)), due: w.step + 200 + f.B%3000, attemptsLeft: 12}
 	r.id = r.draw()
 	w.recoverer = r
 }
@@ -54,16 +54,16 @@ func (r *recoverer) draw() kafka.UUID {
 	return kafka.UUID{0: byte(r.rnd.IntN(256)), 1: byte(r.rnd.IntN(256)), 2: byte(r.rnd.IntN(256)), 15: 1}
 }
 
-// recover goes on with a quorum that is lost, and with one that is back.
+// recover advances the quorum recovery and any lost quorum that has returned.
 func (w *World) recover() {
-	w.relive()
+	w.stepOldQuorum()
 	r := w.recoverer
 	if r == nil || w.step < r.due {
 		return
 	}
 	r.due = w.step + 300 + r.rnd.IntN(1000)
-	switch r.patience--; {
-	case r.patience == 0:
+	switch r.attemptsLeft--; {
+	case r.attemptsLeft == 0:
 		r.repair()
 	case r.next == nil:
 		r.choose()
@@ -74,18 +74,18 @@ func (w *World) recover() {
 	}
 }
 
-// endRecovery is the end of all faults.
+// endRecovery abandons any recovery in progress and stops the lost quorum when all faults end.
 func (w *World) endRecovery() {
 	if w.recoverer != nil {
 		w.recoverer.repair()
 	}
-	if w.past != nil {
-		w.past.from, w.past.until = 0, w.step
-		w.relive()
+	if w.oldQuorum != nil {
+		w.oldQuorum.from, w.oldQuorum.until = 0, w.step
+		w.stepOldQuorum()
 	}
 }
 
-// release frees who has promised something to a recovery.
+// release releases the brokers' promises to a recovery.
 func (r *recoverer) release(id kafka.UUID) {
 	for _, b := range r.w.brokers {
 		if b.promise.Recovery == id {
@@ -94,10 +94,10 @@ func (r *recoverer) release(id kafka.UUID) {
 	}
 }
 
-// repair brings the old controllers back.
+// repair restarts the old controllers.
 func (r *recoverer) repair() {
-	r.w.tell("the old controllers are repaired")
-	r.w.event("recovery given up")
+	r.w.tracef("the old controllers are repaired")
+	r.w.event("recovery abandoned")
 	r.release(r.id)
 	r.w.recoverer = nil
 	for _, c := range r.w.controllers {
@@ -105,20 +105,20 @@ func (r *recoverer) repair() {
 	}
 }
 
-// giveUp is repair, and the new controllers are started later, by somebody who has not heard of it.
+// giveUp is like repair, but an operator who does not know that the recovery was abandoned later starts the new controllers anyway.
 func (r *recoverer) giveUp() {
 	w := r.w
-	w.past = r.make()
-	w.past.neverBegan = true
+	w.oldQuorum = r.make()
+	w.oldQuorum.neverBegan = true
 	for _, b := range w.brokers {
-		w.past.told[b.id] = b.promise.Recovery == r.id
+		w.oldQuorum.informed[b.id] = b.promise.Recovery == r.id
 	}
-	w.past.come(r.rnd)
+	w.oldQuorum.scheduleReturn(r.rnd)
 	r.repair()
 }
 
-// come has a lost quorum come back for a while.
-func (p *lostQuorum) come(rnd *rand.Rand) {
+// scheduleReturn schedules a lost quorum to run again for a while.
+func (p *lostQuorum) scheduleReturn(rnd *rand.Rand) {
 	p.from = p.quorum.w.step + rnd.IntN(3000)
 	p.until = p.from + rnd.IntN(3)*3000
 	for _, c := range p.all {
@@ -126,7 +126,7 @@ func (p *lostQuorum) come(rnd *rand.Rand) {
 	}
 }
 
-// choose has the brokers take part and finds what the new quorum begins with, if it can begin now.
+// choose collects the brokers' promises and computes the new quorum's initial state, if the recovery can proceed now.
 func (r *recoverer) choose() {
 	w := r.w
 	r.gone = map[kafka.BrokerID]bool{}
@@ -134,11 +134,11 @@ func (r *recoverer) choose() {
 	for _, b := range w.brokers {
 		if !b.up || b.paused {
 			r.gone[b.id] = true
-			if !w.power.whole || w.power.spent != nil && w.power.spent != b || len(r.gone) > 1 || !w.power.settled(w.step) {
-				return // without it something that was acknowledged may be lost: it is waited for
+			if !w.power.fullSinceMinISR || w.power.lostCache != nil && w.power.lostCache != b || len(r.gone) > 1 || !w.power.settled(w.step) {
+				return // acknowledged records could be lost without this broker, so wait for it
 			}
 		}
-		epoch = max(epoch, b.heard, b.promise.Highest())
+		epoch = max(epoch, b.seenEpoch, b.promise.Highest())
 	}
 	if r.epoch == 0 {
 		r.epoch = epoch + recovery.Jump
@@ -147,38 +147,39 @@ func (r *recoverer) choose() {
 		return
 	}
 	if other := r.draw(); r.promises(other, r.epoch+recovery.Jump) {
-		w.fail("OneQuorumBegins", "all brokers take part in recovery %s, and in %s", r.id, other)
+		w.fail("OneRecoveryAtATime", "all brokers promised both recovery %s and recovery %s", r.id, other)
 	}
-	taken := r.newest()
+	taken := r.latest()
 	r.taken = kafka.EpochOffset{Offset: taken.At().Offset + 1, Epoch: taken.At().Epoch}
-	if !r.forgets(taken) || w.power.spent == nil && len(r.gone) == 0 {
+	if !r.lacksRegistration(taken) || w.power.lostCache == nil && len(r.gone) == 0 {
 		r.next = r.carry(taken)
-		w.power.forgotten = w.power.forgotten || r.next != nil && r.forgets(taken)
+		w.power.forgotten = w.power.forgotten || r.next != nil && r.lacksRegistration(taken)
 	}
 }
 
-// forgets reports whether a copy lacks the registration of a broker that answers. The new quorum cannot know that such a one
-// has lost nothing, so together with one that has, it is beyond what is promised (design/0011).
-func (r *recoverer) forgets(taken *image.Image) bool {
+// lacksRegistration reports whether a copy lacks the registration of a reachable broker. The new quorum cannot know that such a broker has lost
+// nothing. Combined with a broker that did lose records, this exceeds the durability guarantee (design/0011).
+func (r *recoverer) lacksRegistration(taken *image.Image) bool {
 	return slices.ContainsFunc(r.w.brokers[:], func(b *broker) bool { return !r.gone[b.id] && !b.knownIn(taken) })
 }
 
-// knownIn reports whether an image has the registration of the broker's newest incarnation.
+// knownIn reports whether an image has the registration of the broker's latest incarnation.
 func (b *broker) knownIn(im *image.Image) bool {
 	known := im.Broker(b.id)
-	return known != nil && b.memory != nil && known.IncarnationID == b.memory.ID
+	return known != nil && b.identity != nil && known.IncarnationID == b.identity.ID
 }
 
-// promises reports whether all brokers that answer take part. If one does not, none does.
+// promises requests a promise from every reachable broker and reports whether all gave one. If one broker rejects the request, all promises are
+// released.
 func (r *recoverer) promises(id kafka.UUID, epoch kafka.LeaderEpoch) bool {
 	for _, b := range r.w.brokers {
 		if r.gone[b.id] {
 			continue
 		}
-		next, err := b.promise.Give(id, epoch, b.heard, b.silent())
+		next, err := b.promise.Give(id, epoch, b.seenEpoch, b.silence())
 		if err != nil {
 			if id == r.id {
-				r.id, r.epoch = r.draw(), 0 // another recovery begins
+				r.id, r.epoch = r.draw(), 0 // start a new recovery
 			}
 			r.release(id)
 			return false
@@ -188,8 +189,8 @@ func (r *recoverer) promises(id kafka.UUID, epoch kafka.LeaderEpoch) bool {
 	return true
 }
 
-// newest is the state of the copy that knows most.
-func (r *recoverer) newest() *image.Image {
+// latest returns the image of the most recent metadata copy.
+func (r *recoverer) latest() *image.Image {
 	var taken *broker
 	for _, b := range r.w.brokers {
 		if !r.gone[b.id] && (taken == nil || kafka.Later(b.metadataEnd(), taken.metadataEnd())) {
@@ -199,7 +200,7 @@ func (r *recoverer) newest() *image.Image {
 	if r.rnd.IntN(3) > 0 {
 		return taken.replay.Image()
 	}
-	// One of the old controllers has its disk still, with what its raft log has beyond its store.
+	// One of the old controllers still has its disk, including Raft log entries that its store has not applied.
 	c := r.w.controllers[r.rnd.IntN(manyControllers)]
 	left := replay.New(nil)
 	if q := r.w.quorum; q.origin != nil {
@@ -209,33 +210,33 @@ func (r *recoverer) newest() *image.Image {
 		c.raft.Apply()
 	}
 	if _, err := left.Feed(c.raft.Batches(left.NextOffset())); err != nil {
-		r.w.fail("MetadataLogMatching", "controller %d cannot be read: %v", c.id, err)
+		r.w.fail("MetadataLogMatching", "failed to replay the log of controller %d: %v", c.id, err)
 	}
 	if left.NextOffset() <= taken.metadataEnd().Offset {
 		return taken.replay.Image()
 	}
-	r.w.event("quorum recovered from a controller that is left")
+	r.w.event("quorum recovered from a surviving controller")
 	return left.Image()
 }
 
-// carry is the state that the new quorum begins with; nil where a partition is in doubt, or would have no leader.
+// carry returns the new quorum's initial state, or nil if a partition is in doubt or would have no leader.
 func (r *recoverer) carry(old *image.Image) *image.Image {
-	odd, doubt := recovery.Brokers{Gone: r.gone, Fenced: map[kafka.BrokerID]bool{}}, false
+	brokers, doubt := recovery.Brokers{Gone: r.gone, Fenced: map[kafka.BrokerID]bool{}}, false
 	for b := range old.Brokers() {
-		odd.Fenced[b.ID] = b.Fenced
+		brokers.Fenced[b.ID] = b.Fenced
 	}
 	partition := func(p *record.PartitionRecord) *record.PartitionRecord {
 		topic := old.Topic(p.TopicID).Name
-		next, fate, inDoubt := odd.Partition(p, minISROf(old, topic), r.ends(kafka.TopicPartition{Topic: topic, Partition: p.PartitionID}))
-		doubt = doubt || inDoubt || fate == recovery.Offline
-		if fate == recovery.Moved {
+		next, verdict, inDoubt := brokers.Partition(p, minISROf(old, topic), r.ends(kafka.TopicPartition{Topic: topic, Partition: p.PartitionID}))
+		doubt = doubt || inDoubt || verdict == recovery.Offline
+		if verdict == recovery.Moved {
 			r.w.event("partition moved by a recovery")
 		}
 		return next
 	}
 	d := image.NewSnapshotDelta()
 	for m := range old.Records(0) {
-		if carried := odd.Carry(m.Record, partition); carried != nil {
+		if carried := brokers.Carry(m.Record, partition); carried != nil {
 			if err := d.Replay(carried); err != nil {
 				panic(err)
 			}
@@ -248,7 +249,7 @@ func (r *recoverer) carry(old *image.Image) *image.Image {
 	return d.Apply(image.Position{Offset: recovery.Begin(r.taken.Offset, r.id) - 1, Epoch: r.epoch, TimestampMs: r.w.now})
 }
 
-// ends are where the logs of a partition end, as far as brokers answer.
+// ends returns the log ends of a partition on the reachable brokers.
 func (r *recoverer) ends(name kafka.TopicPartition) map[kafka.BrokerID]kafka.EpochOffset {
 	ends := map[kafka.BrokerID]kafka.EpochOffset{}
 	for _, b := range r.w.brokers {
@@ -259,10 +260,10 @@ func (r *recoverer) ends(name kafka.TopicPartition) map[kafka.BrokerID]kafka.Epo
 	return ends
 }
 
-// make is the new quorum, of which three controllers vote and none runs yet.
+// make builds the new quorum, with three voters that are not running yet.
 func (r *recoverer) make() *lostQuorum {
 	w, at := r.w, r.next.At()
-	p := &lostQuorum{group: testlog.NewGroup(at.Epoch + 1), told: map[kafka.BrokerID]bool{}}
+	p := &lostQuorum{group: testlog.NewGroup(at.Epoch + 1), informed: map[kafka.BrokerID]bool{}}
 	p.group.BeginAt(kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch})
 	before := w.controllers
 	w.within(p, func() {
@@ -270,34 +271,34 @@ func (r *recoverer) make() *lostQuorum {
 		voters := testlog.Voters(100, 101, 102)
 		w.quorum.origin = &replay.Snapshot{Image: r.next, KRaftVersion: &record.KRaftVersion{KRaftVersion: 1}, Voters: &voters}
 		for i, c := range w.controllers {
-			c.lives = before[i].lives
+			c.starts = before[i].starts
 		}
 	})
 	p.all = p.controllers
 	return p
 }
 
-// begin starts the new quorum. The old one may come back later.
+// begin starts the new quorum. The old quorum may return later.
 func (r *recoverer) begin() {
 	w := r.w
 	for _, b := range w.brokers {
 		if !r.gone[b.id] && kafka.Later(b.metadataEnd(), r.taken) {
-			w.fail("CopiesStandStill", "broker %d has metadata up to %v, and the copy that was taken ends at %v", b.id, b.metadataEnd(), r.taken)
+			w.fail("PromiseFreezesMetadata", "broker %d has metadata up to %v, but the selected copy ends at %v", b.id, b.metadataEnd(), r.taken)
 		}
 	}
-	w.tell("a new quorum begins behind offset %d, in epoch %d; gone are %v", r.next.At().Offset, r.epoch, r.gone)
-	w.event("new quorum begun")
+	w.tracef("new quorum starts after offset %d in epoch %d; unreachable brokers: %v", r.next.At().Offset, r.epoch, r.gone)
+	w.event("new quorum started")
 	for id := range r.gone {
 		w.power.lost(w.brokers[id])
 		w.event("broker given up")
 	}
-	w.past = r.make()
-	w.exchange(w.past)
-	w.past.all = w.past.controllers
-	w.past.quorum.attempts, w.past.quorum.trap = nil, nil
-	w.past.come(r.rnd)
+	w.oldQuorum = r.make()
+	w.exchange(w.oldQuorum)
+	w.oldQuorum.all = w.oldQuorum.controllers
+	w.oldQuorum.quorum.attempts, w.oldQuorum.quorum.killTrigger = nil, nil
+	w.oldQuorum.scheduleReturn(r.rnd)
 	for _, b := range w.brokers {
-		w.past.told[b.id] = b.promise.Recovery == r.id
+		w.oldQuorum.informed[b.id] = b.promise.Recovery == r.id
 	}
 	w.recoverer = nil
 	for _, c := range w.controllers {

@@ -14,26 +14,25 @@ type replicaKey struct {
 	broker kafka.BrokerID
 }
 
-// query asks a broker where its logs end. The shell of a controller always has an
-// outcome to report; it comes some time after the broker has spoken.
+// query requests a broker's log ends. A controller's shell always reports an outcome, which arrives some time after the broker has responded.
 func (c *controllerNode) query(q quorum.LogQuery) {
 	c.w.send(c.node(), c.node(), func() {
-		ev := c.w.brokers[q.Broker].tell(c, q)
+		ev := c.w.brokers[q.Broker].reportLogEnds(c, q)
 		c.w.send(c.node(), c.node(), func() {
 			c.inbox = append(c.inbox, ev)
 			for key, end := range ev.Logs {
-				c.told[replicaKey{key, ev.Broker}] = end
+				c.logEnds[replicaKey{key, ev.Broker}] = end
 			}
 		})
 	})
 }
 
-// tell is what the broker says, if it says anything.
-func (b *broker) tell(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
+// reportLogEnds returns the broker's response, or a failure if the broker is unreachable.
+func (b *broker) reportLogEnds(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
 	ev := quorum.LogsTold{Broker: b.id, Round: q.Round, Logs: map[controller.PartitionKey]controller.LogEnd{}}
 	if cut := b.w.network.cut; !b.up || b.paused || cut[[2]node{c.node(), b.node()}] > 0 || cut[[2]node{b.node(), c.node()}] > 0 {
 		ev.Problem = "silence"
-		b.w.event("log ends not told")
+		b.w.event("log ends not reported")
 		return ev
 	}
 	for _, key := range q.Partitions {
@@ -46,29 +45,29 @@ func (b *broker) tell(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
 			}
 		}
 	}
-	b.w.event("log ends told")
+	b.w.event("log ends reported")
 	return ev
 }
 
-// checkLongest checks that no replica had reported a log that continues the log of the elected leader. Between forked logs
-// the choice is checked by LeaderCompleteness.
+// checkLongest checks that no replica had reported a log that extends the log of the elected leader. LeaderCompleteness checks the choice between
+// diverged logs.
 func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID, old, now *image.Partition, is *image.Image) {
-	told := func(broker kafka.BrokerID) (controller.LogEnd, bool) {
-		end, ok := c.told[replicaKey{controller.PartitionKey{Topic: topic, Partition: id}, broker}]
-		r := is.Broker(broker) // who is fenced in the same step may have been so before the election
+	reported := func(broker kafka.BrokerID) (controller.LogEnd, bool) {
+		end, ok := c.logEnds[replicaKey{controller.PartitionKey{Topic: topic, Partition: id}, broker}]
+		r := is.Broker(broker) // a broker that is fenced in the same step may have been fenced before the election
 		return end, ok && r != nil && !r.Fenced && !r.InControlledShutdown && r.Epoch == end.Broker && end.Current == old.LeaderEpoch
 	}
-	leader, _ := told(now.Leader)
+	leader, _ := reported(now.Leader)
 	for _, other := range now.Replicas {
-		end, ok := told(other)
+		end, ok := reported(other)
 		if ok && end.Last.Offset > leader.Last.Offset && continues(end, leader.Last) {
-			c.w.fail("TheLongestLogLeads", "controller %d elected broker %d, whose log ends at %v, for partition %d, and that of broker %d at %v",
+			c.w.fail("TheLongestLogLeads", "controller %d elected broker %d (log end %v) for partition %d, but the log of broker %d ends at %v",
 				c.id, now.Leader, leader.Last, id, other, end.Last)
 		}
 	}
 }
 
-// continues reports whether a log has all of one that ends at a point.
+// continues reports whether a log contains all of another log that ends at the given position.
 func continues(log controller.LogEnd, from kafka.EpochOffset) bool {
 	i := slices.IndexFunc(log.Epochs, func(s kafka.EpochStart) bool { return s.Epoch == from.Epoch })
 	switch {

@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// Result is what became of a run.
+// Result is the outcome of a run.
 type Result struct {
 	Seed         uint64
 	Steps        int
 	Faults       int
 	Acknowledged int
 	Coverage     Coverage
-	// Broken is the invariant that did not hold, empty if all did; Problem says how
-	// and Trace is the story that led there, newest last.
+	// Broken is the name of the violated invariant, or empty if all invariants held. Problem describes the violation, and Trace lists the events that
+	// led to it, oldest first.
 	Broken, Problem string
 	Trace           []string
 }
 
-// Run plays a plan with a seed.
+// Run runs a plan with a seed.
 func Run(seed uint64, plan Plan) (r Result) {
 	w := New(seed, plan)
 	defer func() {
@@ -36,8 +36,8 @@ func Run(seed uint64, plan Plan) (r Result) {
 	return r
 }
 
-// Shrink takes faults out of a plan, and steps off its end, as long as the run
-// still breaks the same invariant. It runs a plan of n faults some n + n log n times.
+// Shrink removes faults and trailing steps from a plan for as long as the run still violates the same invariant. For a plan with n faults, it takes
+// about n + n log n runs.
 func Shrink(seed uint64, plan Plan, broken string) Plan {
 	breaks := func(p Plan) bool { return Run(seed, p).Broken == broken }
 	for i, f := range plan.Faults {
@@ -64,11 +64,10 @@ func Shrink(seed uint64, plan Plan, broken string) Plan {
 	}
 }
 
-// Report is a failure for a person: how to run it again, what the plan was, and
-// the end of the story.
+// Report formats a failure for a developer. It includes the seed, the plan and the end of the trace.
 func (r Result) Report(plan Plan, lines int) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "seed %d breaks %s after %d steps: %s\n", r.Seed, r.Broken, r.Steps, r.Problem)
+	fmt.Fprintf(&out, "seed %d violates %s after %d steps: %s\n", r.Seed, r.Broken, r.Steps, r.Problem)
 	for _, f := range plan.Faults {
 		fmt.Fprintf(&out, "  fault %v\n", f)
 	}

@@ -13,92 +13,88 @@ import (
 	quorum "kvorum/quorum/core"
 )
 
-// What a broker's session protects: its id from a second process, and partitions from
-// elections that may lose data.
+// A broker's session protects its ID from a second process and protects its partitions from elections that may lose data. This file checks both.
 
-// beat is the last heartbeat that a controller took from a broker that is not fenced:
-// when it arrived, under which epoch, from which process of the broker.
-type beat struct {
-	epoch kafka.BrokerEpoch
-	at    int64
-	life  int
+// heartbeatInfo describes the last heartbeat that a controller accepted from an unfenced broker: its arrival time, broker epoch and process instance.
+type heartbeatInfo struct {
+	epoch    kafka.BrokerEpoch
+	at       int64
+	instance int
 }
 
-// stands says whether the session of a broker's registration cannot have expired, since
-// this controller heard it.
-func (c *controllerNode) stands(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
-	h := c.beats[id]
+// sessionValid reports whether the session of a broker registration cannot have expired, given the last heartbeat that this controller accepted.
+func (c *controllerNode) sessionValid(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
+	h := c.heartbeats[id]
 	return h.at > 0 && h.epoch == epoch && c.w.now-h.at < sessionMs
 }
 
-// impostor is how a second process registers with the id of a broker that runs.
-type impostor int
+// duplicateKind is the way in which a second process registers with the ID of a running broker.
+type duplicateKind int
 
 const (
-	// stranger has directories of its own.
-	stranger impostor = iota
-	// double has the directories of the one that runs, or says so.
-	double
-	// strangerAfter is a stranger that comes when the broker's connection has ended.
-	strangerAfter
-	impostors
+	// ownDirs has its own log directories.
+	ownDirs duplicateKind = iota
+	// sameDirs has, or claims to have, the running broker's directories.
+	sameDirs
+	// ownDirsAfterDisconnect is like ownDirs but registers after the broker's connection has closed.
+	ownDirsAfterDisconnect
+	duplicateKinds
 )
 
-// secondProcess lets a second process with a running broker's id register, which the
-// session must protect. Not one whose connection was ended before: it may be about to be
-// fenced.
-func (w *World) secondProcess(b *broker, as impostor) {
+// secondProcess registers a second process with the ID of a running broker, which the session must protect. It skips a broker whose connection was
+// closed earlier, because that broker may be about to be fenced.
+func (w *World) secondProcess(b *broker, as duplicateKind) {
 	c := w.activeController()
-	if c == nil || !b.up || b.stopping || !c.stands(b.id, b.epoch) || !w.power.allows(b, w.step) || b.hungUp == b.lives {
+	if c == nil || !b.up || b.stopping || !c.sessionValid(b.id, b.epoch) || !w.power.allows(b, w.step) || b.lastDisconnect == b.starts {
 		return
 	}
 	if me := c.state.Image.Broker(b.id); me == nil || me.Fenced || me.Epoch != b.epoch {
 		return
 	}
-	if as == strangerAfter {
-		b.hungUp = b.lives
+	if as == ownDirsAfterDisconnect {
+		b.lastDisconnect = b.starts
 		c.inbox = append(c.inbox, quorum.ConnectionEnded{Connection: w.connection(b, c), ByPeer: true})
 	}
-	req := b.impostorRequest(as)
-	epoch, life, fencings := b.epoch, b.lives, c.state.Stats.FencedOnDeath
+	req := b.duplicateRegistration(as)
+	epoch, instance, fencings := b.epoch, b.starts, c.state.Stats.FencedOnDeath
 	w.lastRequest++
 	w.requests[w.lastRequest] = &controllerRequest{from: outside, answer: func(r kmsg.Response) {
 		resp, ok := r.(*kmsg.BrokerRegistrationResponse)
-		// A double cannot be told from a restart where the process that was heard last has hung up, or has ended.
-		restart := as == double && (b.hungUp == life || c.beats[b.id].life != life)
+		// A process with the same directories is indistinguishable from a restart if the process that sent the last heartbeat has disconnected or exited.
+		restart := as == sameDirs && (b.lastDisconnect == instance || c.heartbeats[b.id].instance != instance)
 		switch {
 		case !ok:
 		case errors.Code(resp.ErrorCode) == errors.DuplicateBrokerRegistration:
-			w.event("second process refused")
+			w.event("second process rejected")
 		case resp.ErrorCode != 0:
-		case c.stands(b.id, epoch) && b.lives == life && !b.stopping && c.state.Stats.FencedOnDeath == fencings && !restart:
-			w.fail("NoLivingBrokerIsReplaced", "a second process took the id of broker %d, which was heard %d ms before",
-				b.id, w.now-c.beats[b.id].at)
-		default: // its session had ended: it has lost its seats as by a loss of power
+		case c.sessionValid(b.id, epoch) && b.starts == instance && !b.stopping && c.state.Stats.FencedOnDeath == fencings && !restart:
+			w.fail("NoLivingBrokerIsReplaced", "a second process took the ID of broker %d, whose last heartbeat was %d ms ago",
+				b.id, w.now-c.heartbeats[b.id].at)
+		default: // its session had expired, so it leaves the ISRs and ELRs as after a power loss
 			w.power.lost(b)
-			w.power.lostLife--
+			w.power.lostInstance--
 		}
 	}}
 	c.inbox = append(c.inbox, quorum.Request{ID: w.lastRequest, Caller: controller.Caller{Principal: "User:sim", Host: "127.0.0.1"},
 		Body: req, DeadlineMs: w.now + 2000})
 }
 
-// impostorRequest is the registration of another process with the broker's id.
-func (b *broker) impostorRequest(as impostor) kmsg.Request {
+// duplicateRegistration returns the registration request of a second process with the broker's ID.
+func (b *broker) duplicateRegistration(as duplicateKind) kmsg.Request {
 	req := b.registration().(*kmsg.BrokerRegistrationRequest)
 	req.PreviousBrokerEpoch = -1
 	req.IncarnationID = kafka.UUID{0: 6}
 	binary.BigEndian.PutUint64(req.IncarnationID[8:], uint64(b.w.step))
-	if as == stranger || as == strangerAfter {
+	if as == ownDirs || as == ownDirsAfterDisconnect {
 		req.LogDirs = [][16]byte{{0: 8, 15: byte(b.id)}}
 	}
 	return req
 }
 
-// checkUnclean checks the elections that may lose data. If logs are not compared, they must wait until the sessions of all
-// replicas would have ended, because a proof of death can be false.
+// checkUnclean checks elections that may lose data. If logs are not compared, such an election must wait until the sessions of all replicas would
+// have expired, because a proof of death can be false.
 func (c *controllerNode) checkUnclean(was, is *image.Image) {
-	for _, name := range everything() {
+	for _, name := range allPartitions() {
 		old, now := partitionIn(was, name), partitionIn(is, name)
 		if old == nil || now == nil || now.PartitionEpoch != old.PartitionEpoch+1 || now.Leader == kafka.NoLeader || now.Leader == old.Leader ||
 			slices.Contains(old.ISR, now.Leader) || slices.Contains(old.ELR, now.Leader) {
@@ -107,12 +103,12 @@ func (c *controllerNode) checkUnclean(was, is *image.Image) {
 		c.w.event("election that may lose data")
 		if !c.w.plan.KafkaElections {
 			c.checkLongest(is.TopicByName(name.Topic).ID, name.Partition, old, now, is)
-			continue // it has a report of every replica, or the operator has requested it
+			continue // every replica has reported, or the operator requested the election
 		}
-		for _, id := range now.Replicas { // who is fenced in the same step may be so after the election
-			if r := was.Broker(id); id != now.Leader && r != nil && r.Fenced && !r.InControlledShutdown && c.stands(id, r.Epoch) {
-				c.w.fail("UncleanElectionsWait", "controller %d elected broker %d for %s, ISR %v, ELR %v, and broker %d was heard %d ms before",
-					c.id, now.Leader, name, old.ISR, old.ELR, id, c.w.now-c.beats[id].at)
+		for _, id := range now.Replicas { // a broker that is fenced in the same step may have been fenced after the election
+			if r := was.Broker(id); id != now.Leader && r != nil && r.Fenced && !r.InControlledShutdown && c.sessionValid(id, r.Epoch) {
+				c.w.fail("UncleanElectionsWait", "controller %d elected broker %d for %s (ISR %v, ELR %v), but the last heartbeat of broker %d was %d ms ago",
+					c.id, now.Leader, name, old.ISR, old.ELR, id, c.w.now-c.heartbeats[id].at)
 			}
 		}
 	}

@@ -11,18 +11,19 @@ import (
 // sharesPartition is the only partition of __share_group_state.
 var sharesPartition = kafka.TopicPartition{Topic: kafka.ShareStateTopic}
 
-// sharing is what a broker has in memory of share groups.
+// sharing is a broker's in-memory share group state.
 type sharing struct {
-	// keeper is its share coordinator, nil of one that is none; keeping is what that has not heard yet.
-	keeper    *shareKeeper
-	keeping   func()
-	keepingAt int64
-	// shared are the share-partitions that it leads.
+	// shareCoordinator is nil unless the broker is the share coordinator. shareElection is a leadership change that the coordinator has not processed
+	// yet.
+	shareCoordinator *shareCoordinator
+	shareElection    func()
+	shareElectionAt  int64
+	// shared holds the share-partitions that the broker leads.
 	shared []*sharePartition
 }
 
-// shareKeeper is the share coordinator in the memory of a broker that leads sharesPartition, or thinks so.
-type shareKeeper struct {
+// shareCoordinator is the in-memory share coordinator of a broker that is, or believes that it is, the leader of sharesPartition.
+type shareCoordinator struct {
 	b     *broker
 	core  *statelog.Core
 	epoch kafka.LeaderEpoch
@@ -30,80 +31,80 @@ type shareKeeper struct {
 	queue []*statelog.Request
 }
 
-// coordinateShares lets the broker's share coordinator hear of an image, as coordinate does with that of groups.
+// coordinateShares schedules the share coordinator's reaction to an image, as coordinate does for groups.
 func (b *broker) coordinateShares(im *image.Image) {
 	if !b.w.plan.Shares {
 		return
 	}
 	rnd := b.w.shares.rnd
-	b.keepingAt = b.w.now + rnd.Int64N(10)
+	b.shareElectionAt = b.w.now + rnd.Int64N(10)
 	if rnd.IntN(3) == 0 {
-		b.keepingAt += rnd.Int64N(commitTimeoutMs)
+		b.shareElectionAt += rnd.Int64N(commitTimeoutMs)
 	}
 	held := func() kafka.LeaderEpoch {
-		if b.keeper == nil {
+		if b.shareCoordinator == nil {
 			return kafka.NoEpoch
 		}
-		return b.keeper.epoch
+		return b.shareCoordinator.epoch
 	}
-	b.keeping = b.hearing(im, sharesPartition, held, b.resignKeeper, b.electKeeper)
+	b.shareElection = b.electionFunc(im, sharesPartition, held, b.resignShareCoordinator, b.electShareCoordinator)
 }
 
-// keepNow does what coordinateShares has left to be done.
-func (b *broker) keepNow() {
-	if b.keeping != nil {
-		b.keeping()
-		b.keeping = nil
+// applyShareElection runs the leadership change that coordinateShares scheduled.
+func (b *broker) applyShareElection() {
+	if b.shareElection != nil {
+		b.shareElection()
+		b.shareElection = nil
 	}
 }
 
-func (b *broker) resignKeeper() {
-	k := b.keeper
+func (b *broker) resignShareCoordinator() {
+	k := b.shareCoordinator
 	if k == nil {
 		return
 	}
-	b.w.tell("broker %d no longer keeps the state of share groups in epoch %d", b.id, k.epoch)
-	b.keeper = nil
+	b.w.tracef("broker %d resigns as share coordinator in epoch %d", b.id, k.epoch)
+	b.shareCoordinator = nil
 	k.core.Resign()
 	for _, r := range k.queue {
 		r.From.Answer(nil, errors.NotCoordinator)
 	}
 }
 
-func (b *broker) electKeeper(p *partition, epoch kafka.LeaderEpoch) {
-	b.w.tell("broker %d keeps the state of share groups in epoch %d, to be proven: %t", b.id, epoch, b.unconfirmed)
-	b.w.event("share coordinator began")
-	k := &shareKeeper{b: b, epoch: epoch, world: sharestate.World{Updates: 3, ColdMs: 3000, PruneMs: 2000}}
+func (b *broker) electShareCoordinator(p *partition, epoch kafka.LeaderEpoch) {
+	b.w.tracef("broker %d becomes share coordinator in epoch %d, unconfirmed=%t", b.id, epoch, b.unconfirmed)
+	b.w.event("share coordinator elected")
+	k := &shareCoordinator{b: b, epoch: epoch, world: sharestate.World{Updates: 3, ColdMs: 3000, PruneMs: 2000}}
 	k.core = statelog.New(statelog.Options{
 		New: sharestate.New, Nothing: sharestate.Nothing(), Log: stateLog{p, epoch}, Epoch: epoch, Unproven: b.unconfirmed,
 		CommitTimeoutMs: commitTimeoutMs, Tell: func(statelog.Note) {}, Do: func(task any) { k.checkPrune(task.(sharestate.Prune)) },
 	})
-	b.keeper = k
+	b.shareCoordinator = k
 }
 
-// turn lets the core do what there is to do.
-func (k *shareKeeper) turn() {
+// turn runs one turn of the core.
+func (k *shareCoordinator) turn() {
 	queue := k.queue
 	k.queue, k.world.Image = nil, k.b.replay.Image()
 	k.core.Turn(statelog.Env{NowMs: k.b.w.now, WallMs: k.b.wallClock(), World: &k.world}, queue)
 }
 
-// deposed reports whether the controllers have elected somebody in a later epoch.
-func (k *shareKeeper) deposed() bool {
-	newest := partitionIn(k.b.w.truth.newest, sharesPartition)
-	return newest != nil && newest.LeaderEpoch > k.epoch
+// deposed reports whether the controllers have started a later leader epoch.
+func (k *shareCoordinator) deposed() bool {
+	latest := partitionIn(k.b.w.oracle.latest, sharesPartition)
+	return latest != nil && latest.LeaderEpoch > k.epoch
 }
 
-// ask has the coordinator of a broker answer a question; answer is called on that broker.
-func (b *broker) ask(q sharestate.Question, answer func(sharestate.Answer)) {
-	if b.keeper == nil {
+// submitShareOp submits an operation to the broker's share coordinator. answer is called on that broker.
+func (b *broker) submitShareOp(q sharestate.Question, answer func(sharestate.Answer)) {
+	if b.shareCoordinator == nil {
 		answer(sharestate.Answer{Err: errors.NotCoordinator.Err()})
 		return
 	}
-	life := b.lives
-	b.keeper.queue = append(b.keeper.queue, &statelog.Request{Event: sharestate.Asked{q}, From: caller(func(a any, code errors.Code) {
+	instance := b.starts
+	b.shareCoordinator.queue = append(b.shareCoordinator.queue, &statelog.Request{Event: sharestate.Asked{q}, From: caller(func(a any, code errors.Code) {
 		switch found, _ := a.([]sharestate.Answer); {
-		case b.lives != life:
+		case b.starts != instance:
 		case code != errors.None:
 			answer(sharestate.Answer{Err: code.Err()})
 		default:
@@ -112,9 +113,9 @@ func (b *broker) ask(q sharestate.Question, answer func(sharestate.Answer)) {
 	})})
 }
 
-// checkPrune checks that what is known of share-partitions does not depend on the records that are to be deleted. They
-// stay: the logs of the world are compared from their beginnings.
-func (k *shareKeeper) checkPrune(task sharestate.Prune) {
+// checkPrune checks that the state of the share-partitions does not depend on the records that would be pruned. The records are not actually deleted,
+// because the simulator compares logs from their beginning.
+func (k *shareCoordinator) checkPrune(task sharestate.Prune) {
 	w, p := k.b.w, k.b.partition(sharesPartition)
 	live, end := k.core.State(), p.log.HighWatermark()
 	if live == nil || k.deposed() || p.epoch != k.epoch || live.End() != end || p.log.LogEnd() != end {
@@ -124,13 +125,13 @@ func (k *shareKeeper) checkPrune(task sharestate.Prune) {
 	left := sharestate.New()
 	for at := task.Before; at < end; at = left.End() {
 		if err := replayAll(left, p.read(at, end, 1<<20)); err != nil {
-			w.fail("LiveIsReplayed", "the log of the share coordinator on broker %d cannot be replayed: %v", k.b.id, err)
+			w.fail("LiveMatchesReplay", "failed to replay the share coordinator's log on broker %d: %v", k.b.id, err)
 		}
 	}
 	for _, name := range sharedNames() {
 		if a, b := k.known(live, name), k.known(left, name); a != b {
-			w.fail("LiveIsReplayed", "the share coordinator on broker %d in epoch %d shows of %s\n%s\n"+
-				"and what its log says from offset %d on is\n%s",
+			w.fail("LiveMatchesReplay", "share coordinator on broker %d in epoch %d has this state for %s:\n%s\n"+
+				"but its log from offset %d yields\n%s",
 				k.b.id, k.epoch, name, a, task.Before, b)
 		}
 	}

@@ -12,63 +12,63 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// sharePartition is a share-partition in the memory of the broker that leads its partition, or thinks so: what
-// broker/share is around its core.
+// sharePartition is an in-memory share-partition on a broker that is, or believes that it is, the partition leader. It replaces the broker/share
+// shell around the core.
 type sharePartition struct {
-	w       *World
-	p       *partition
-	epoch   kafka.LeaderEpoch
-	core    *core.Partition // nil while it is loading
-	state   int32           // the epoch of the state
-	fates   *fates          // what is true of it
-	waiting map[core.Ticket][]func(error)
-	writing core.Ticket
-	inquiry *inquiry // at the share coordinator
-	restsTo int64    // before the next write
-	retire  bool     // nobody needs it
-	letters []core.DeadLetter
+	w          *World
+	p          *partition
+	epoch      kafka.LeaderEpoch
+	core       *core.Partition // nil while loading
+	state      int32           // state epoch
+	shareModel *shareModel     // the oracle's model of this share-partition
+	waiting    map[core.Ticket][]func(error)
+	writing    core.Ticket
+	shareCall  *shareCall // the outstanding share coordinator call
+	retryAtMs  int64      // earliest time of the next write
+	retire     bool       // whether the group no longer needs it
+	letters    []core.DeadLetter
 }
 
 const (
-	// inquiryMs is how long a share coordinator is looked for, restMs the time after that.
-	inquiryMs = 3000
-	restMs    = 200
+	// shareCallMs is how long a share coordinator call is retried, and writeBackoffMs is the backoff after a failed write.
+	shareCallMs    = 3000
+	writeBackoffMs = 200
 )
 
-// inquiry is a question to the share coordinator, who is asked again as long as another attempt may end better
-// (persister.Client). The one who gives it up does not know what has become of it.
-type inquiry struct {
+// shareCall is a call to the share coordinator. It is retried for as long as a retry may succeed (persister.Client). After a timeout, the caller does
+// not know whether it took effect.
+type shareCall struct {
 	waiting
-	question sharestate.Question
-	giveUpAt int64
-	take     func(share.Keeper) error // gets the answer
-	told     func(error)
+	op         sharestate.Question
+	giveUpAt   int64
+	invoke     func(share.Keeper) error // runs the call against a stubClient
+	onResponse func(error)
 }
 
-// post is the way to a share coordinator, in two parts: first it takes the question, later it gives the answer.
-type post struct {
-	question *sharestate.Question
-	answer   sharestate.Answer
+// stubClient splits a share coordinator call into two phases. The first use captures the operation, and the second returns its result.
+type stubClient struct {
+	op     *sharestate.Question
+	answer sharestate.Answer
 }
 
-// Ask implements share.Coordinators' Asker.
-func (p post) Ask(_ context.Context, q []sharestate.Question) []sharestate.Answer {
-	if p.question != nil {
-		*p.question = q[0]
+// Ask implements the client interface of share.Coordinators.
+func (p stubClient) Ask(_ context.Context, q []sharestate.Question) []sharestate.Answer {
+	if p.op != nil {
+		*p.op = q[0]
 	}
 	return []sharestate.Answer{p.answer}
 }
 
-func (s *sharePartition) inquire(take func(share.Keeper) error, told func(error)) {
-	s.inquiry = &inquiry{giveUpAt: s.w.now + inquiryMs, take: take, told: told}
-	_ = take(share.Coordinators{Asker: post{question: &s.inquiry.question}})
+func (s *sharePartition) startCall(invoke func(share.Keeper) error, onResponse func(error)) {
+	s.shareCall = &shareCall{giveUpAt: s.w.now + shareCallMs, invoke: invoke, onResponse: onResponse}
+	_ = invoke(share.Coordinators{Asker: stubClient{op: &s.shareCall.op}})
 }
 
 func (s *sharePartition) key() share.Key {
 	return share.Key{Group: sharedGroup, Topic: s.p.topicID, Partition: s.p.name.Partition}
 }
 
-// sharedBy returns the share-partition of a broker that leads a partition, which may be new. Nil: it does not lead.
+// sharedBy returns the broker's share-partition for a partition, creating it if necessary. It returns nil if the broker is not the leader.
 func (b *broker) sharedBy(name kafka.TopicPartition) *sharePartition {
 	p := b.partition(name)
 	if p == nil || p.leader == nil {
@@ -94,7 +94,7 @@ func (b *broker) findShared(name kafka.TopicPartition) *sharePartition {
 	return nil
 }
 
-// end forgets the share-partition; who waits for it is told why.
+// end removes the share-partition and fails its waiting callers with the given error.
 func (s *sharePartition) end(why error) {
 	b := s.p.b
 	for i := range b.shared {
@@ -103,17 +103,17 @@ func (s *sharePartition) end(why error) {
 			break
 		}
 	}
-	s.inquiry = nil
+	s.shareCall = nil
 	for _, ticket := range slices.Sorted(maps.Keys(s.waiting)) {
-		for _, told := range s.waiting[ticket] {
-			told(why)
+		for _, onResponse := range s.waiting[ticket] {
+			onResponse(why)
 		}
 	}
 }
 
 func (s *sharePartition) load() {
 	var state share.State
-	s.inquire(func(k share.Keeper) (err error) {
+	s.startCall(func(k share.Keeper) (err error) {
 		state, err = k.Read(context.Background(), s.key(), s.epoch)
 		return err
 	}, func(err error) {
@@ -121,17 +121,17 @@ func (s *sharePartition) load() {
 			s.end(err)
 			return
 		}
-		s.fates, s.state = s.w.shares.fates(s.w, s.p.name, state.Epoch), state.Epoch
+		s.shareModel, s.state = s.w.shares.shareModel(s.w, s.p.name, state.Epoch), state.Epoch
 		state.Start = max(state.Start, 0) // share.auto.offset.reset=earliest
 		if s.core, err = core.Load(state.Stored, s.w.shares.rules); err != nil {
-			s.w.fail("WhatIsReadWasWritten", "broker %d cannot load the state of %s: %v", s.p.b.id, s.p.name, err)
+			s.w.fail("ShareStateMatchesWrites", "broker %d failed to load the share state of %s: %v", s.p.b.id, s.p.name, err)
 		}
-		s.w.tell("broker %d shares %s in epoch %d.%d from %d", s.p.b.id, s.p.name, s.epoch, s.state, s.core.Start())
+		s.w.tracef("broker %d serves share-partition %s in epoch %d.%d from offset %d", s.p.b.id, s.p.name, s.epoch, s.state, s.core.Start())
 		s.w.event("share-partition loaded")
 	})
 }
 
-// turn does what there is to do though nobody asks.
+// turn performs the share-partition's background work.
 func (s *sharePartition) turn() {
 	w := s.w
 	if s.p.leader == nil || s.p.epoch != s.epoch {
@@ -140,10 +140,10 @@ func (s *sharePartition) turn() {
 	}
 	if s.core != nil {
 		if n := s.core.Expire(w.now, w.shares.rules); n > 0 {
-			w.event("lock of a shared record expired")
+			w.event("acquisition lock expired")
 		}
 		s.write()
-		s.bury()
+		s.writeDeadLetters()
 		if s.retire && s.writing == 0 && len(s.letters) == 0 && s.core.Settled() {
 			s.end(errors.NotLeaderOrFollower.Err())
 			return
@@ -152,9 +152,9 @@ func (s *sharePartition) turn() {
 	s.send()
 }
 
-// send asks the share coordinator, as the broker knows it.
+// send sends the outstanding call to the share coordinator that the broker's image names.
 func (s *sharePartition) send() {
-	q, b := s.inquiry, s.p.b
+	q, b := s.shareCall, s.p.b
 	if q == nil || q.busy(s.w.now) {
 		return
 	}
@@ -167,16 +167,16 @@ func (s *sharePartition) send() {
 		return
 	}
 	to, call := s.w.brokers[at.Leader], q.begin(s.w.now)
-	if q.question.Verb == sharestate.Write && s.w.shares.rnd.IntN(8) == 0 { // another copy, for which nobody waits
+	if q.op.Verb == sharestate.Write && s.w.shares.rnd.IntN(8) == 0 { // also send a delayed duplicate whose response is ignored
 		s.w.sendLate(b.node(), to.node(), s.w.shares.rnd.IntN(lateSteps), func() {
-			to.ask(q.question, func(a sharestate.Answer) { s.w.shares.decided(to, &q.question, &a) })
+			to.submitShareOp(q.op, func(a sharestate.Answer) { s.w.shares.decided(to, &q.op, &a) })
 		})
 	}
 	s.w.send(b.node(), to.node(), func() {
-		to.ask(q.question, func(a sharestate.Answer) {
-			s.w.shares.decided(to, &q.question, &a)
+		to.submitShareOp(q.op, func(a sharestate.Answer) {
+			s.w.shares.decided(to, &q.op, &a)
 			s.w.send(to.node(), b.node(), func() {
-				if !q.done(call) || s.inquiry != q {
+				if !q.done(call) || s.shareCall != q {
 					return
 				}
 				switch errors.CodeOf(a.Err) {
@@ -189,22 +189,22 @@ func (s *sharePartition) send() {
 	})
 }
 
-func (s *sharePartition) answered(q *inquiry, a sharestate.Answer) {
-	s.inquiry = nil
-	q.told(q.take(share.Coordinators{Asker: post{answer: a}}))
+func (s *sharePartition) answered(q *shareCall, a sharestate.Answer) {
+	s.shareCall = nil
+	q.onResponse(q.invoke(share.Coordinators{Asker: stubClient{answer: a}}))
 }
 
-// write begins a write if there is something to write and none is under way.
+// write starts a write if there are unwritten changes and no write is in flight.
 func (s *sharePartition) write() {
-	if s.writing != 0 || s.w.now < s.restsTo {
+	if s.writing != 0 || s.w.now < s.retryAtMs {
 		return
 	}
 	stored, ticket, ok := s.core.Write()
 	if !ok {
 		return
 	}
-	s.writing, s.fates.asked[stored.Start] = ticket, true
-	s.inquire(func(k share.Keeper) error {
+	s.writing, s.shareModel.requested[stored.Start] = ticket, true
+	s.startCall(func(k share.Keeper) error {
 		return k.Write(context.Background(), s.key(), s.epoch, share.State{Stored: stored, Epoch: s.state})
 	}, s.written)
 }
@@ -212,50 +212,50 @@ func (s *sharePartition) write() {
 func (s *sharePartition) written(err error) {
 	s.core.Written(err == nil)
 	if err != nil {
-		s.restsTo = s.w.now + restMs
-		s.w.event("share state not written")
+		s.retryAtMs = s.w.now + writeBackoffMs
+		s.w.event("share state write failed")
 	}
-	told := s.waiting[s.writing]
+	waiters := s.waiting[s.writing]
 	delete(s.waiting, s.writing)
 	s.writing = 0
-	for _, t := range told {
+	for _, t := range waiters {
 		t(err)
 	}
-	if errors.CodeOf(err) == errors.NotLeaderOrFollower { // there is another one, or the offsets were set anew
-		s.w.event("late share-partition refused")
+	if errors.CodeOf(err) == errors.NotLeaderOrFollower { // reachable is a new leader, or the offsets were reset
+		s.w.event("stale share-partition stopped")
 		s.end(err)
 	}
 }
 
-// bury writes dead letters, which takes a moment.
-func (s *sharePartition) bury() {
+// writeDeadLetters writes dead letters after a random delay.
+func (s *sharePartition) writeDeadLetters() {
 	if len(s.letters) > 0 && s.w.shares.rnd.IntN(4) == 0 {
-		s.fates.buried(s.letters[0].Range)
+		s.shareModel.deadLettered(s.letters[0].Range)
 		s.core.Buried(s.letters[0])
 		s.letters = s.letters[1:]
-		s.w.event("shared record buried")
+		s.w.event("dead letter written")
 	}
 	s.letters = append(s.letters, s.core.DeadLetters(4-len(s.letters))...)
 }
 
-// give has a member get records.
-func (s *sharePartition) give(member core.MemberID, most int64) []core.Delivery {
+// acquire acquires records for a member.
+func (s *sharePartition) acquire(member core.MemberID, limit int64) []core.Delivery {
 	w := s.w
 	for range 8 {
 		if !s.core.Open(w.shares.rules) {
 			return nil
 		}
 		from := s.core.Next()
-		found := s.read(from, most)
+		found := s.read(from, limit)
 		if len(found) == 0 {
 			return nil
 		}
 		before := s.core.Start()
 		given := s.core.Acquire(w.now, w.shares.rules, core.Fetch{
-			Member: member, Max: most, Strict: w.shares.rnd.IntN(2) == 0, Size: 4, From: from, Log: found,
+			Member: member, Max: limit, Strict: w.shares.rnd.IntN(2) == 0, Size: 4, From: from, Log: found,
 		})
 		if s.core.Start() < before {
-			w.fail("ShareStartsRise", "broker %d moves the start of %s from %d back to %d", s.p.b.id, s.p.name, before, s.core.Start())
+			w.fail("ShareStartsRise", "broker %d moved the start offset of %s back from %d to %d", s.p.b.id, s.p.name, before, s.core.Start())
 		}
 		if len(given) > 0 {
 			return given
@@ -264,8 +264,8 @@ func (s *sharePartition) give(member core.MemberID, most int64) []core.Delivery 
 	return nil
 }
 
-// read reads the log as the group sees it.
-func (s *sharePartition) read(from kafka.Offset, most int64) []core.LogBatch {
+// read reads the log with the group's isolation level.
+func (s *sharePartition) read(from kafka.Offset, limit int64) []core.LogBatch {
 	w, log := s.w, s.p.log
 	upTo := log.HighWatermark()
 	if w.shares.committed {
@@ -276,12 +276,12 @@ func (s *sharePartition) read(from kafka.Offset, most int64) []core.LogBatch {
 	}
 	records, aborted, err := log.ReadCommitted(from, 1+w.shares.rnd.IntN(4<<10), upTo, true)
 	if err != nil {
-		w.fail("ConsistentRead", "broker %d cannot read %s from %d for a share group: %v", s.p.b.id, s.p.name, from, err)
+		w.fail("ConsistentRead", "broker %d failed to read %s at offset %d for a share group: %v", s.p.b.id, s.p.name, from, err)
 	}
 	defer records.Release()
-	batches, err := records.Batches(s.core.Reach(most))
+	batches, err := records.Batches(s.core.Reach(limit))
 	if err != nil {
-		w.fail("ConsistentRead", "broker %d reads broken batches of %s at %d: %v", s.p.b.id, s.p.name, from, err)
+		w.fail("ConsistentRead", "broker %d read corrupt batches of %s at offset %d: %v", s.p.b.id, s.p.name, from, err)
 	}
 	if !w.shares.committed {
 		aborted = nil

@@ -9,22 +9,22 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// What a run has to hold, as the bar of the project has it.
+// The project requires every run to reach these minimums.
 const (
 	minSteps        = 10_000
 	minFaults       = 5
 	minAcknowledged = 1000
 )
 
-// TestSeeds plays seeds: KVORUM_SEEDS of them from KVORUM_SEED on, or a few.
+// TestSeeds runs KVORUM_SEEDS seeds (25 by default), starting at KVORUM_SEED.
 func TestSeeds(t *testing.T) {
 	first, n := testseeds.Asked(t, 25)
 	total, steps, faults, acknowledged := Coverage{}, 0, 0, 0
-	failed := play(first, n, NewPlan, func(r Result) bool {
+	failed := runSeeds(first, n, NewPlan, func(r Result) bool {
 		total.Add(r.Coverage)
 		steps, faults, acknowledged = steps+r.Steps, faults+r.Faults, acknowledged+r.Acknowledged
 		if r.Broken == "" && (r.Steps < minSteps || r.Faults < minFaults || r.Acknowledged < minAcknowledged) {
-			t.Errorf("seed %d has %d steps, %d faults, %d acknowledgements", r.Seed, r.Steps, r.Faults, r.Acknowledged)
+			t.Errorf("seed %d is below the minimums: %d steps, %d faults, %d acknowledgements", r.Seed, r.Steps, r.Faults, r.Acknowledged)
 		}
 		return r.Broken != ""
 	})
@@ -34,14 +34,12 @@ func TestSeeds(t *testing.T) {
 	}
 	t.Logf("%d seeds: %d steps, %d faults, %d acknowledgements, no violation\n%s", n, steps, faults, acknowledged, total)
 	if missing := total.Missing(); len(missing) > 0 && n >= 300 {
-		t.Errorf("these never happened: %q", missing)
+		t.Errorf("events never covered: %q", missing)
 	}
 }
 
-// play runs seeds, as many at a time as there are processors, until one of the
-// results is what is looked for, which it returns. found is called for one result
-// at a time.
-func play(first, n uint64, plan func(seed uint64) Plan, found func(Result) bool) *Result {
+// runSeeds runs seeds in parallel, one per CPU, until found returns true for a result, and returns that result. Calls to found are serialized.
+func runSeeds(first, n uint64, plan func(seed uint64) Plan, found func(Result) bool) *Result {
 	var next atomic.Uint64
 	var mu sync.Mutex
 	var hit *Result

@@ -13,107 +13,104 @@ import (
 
 const subscriberCount = 3
 
-// subscribers are the members of a group whose coordinator decides who has what: consumers of the
-// newer protocol (KIP-848), or Kafka Streams (KIP-1071). What they share are the partitions of a
-// topic, or as many tasks.
+// subscribers holds the members of a group with server-side assignment: either consumers (KIP-848) or Kafka Streams instances (KIP-1071). They share
+// the partitions of one topic, or the same number of tasks.
 //
-// The invariants:
+// Invariants:
 //
-//	OneOwner    nothing is given to a member while another one, which the coordinator has not had
-//	            the time to expel, has it
-//	EpochsRise  nobody but a deposed coordinator tells a member an epoch below one that it has
-//	            told before
+//	OneOwner    a partition is never assigned to a member while it is owned by another member
+//	            whose session cannot have expired yet
+//	EpochsRise  only a deposed coordinator returns a member epoch below one that was returned before
 type subscribers struct {
-	group  string
-	speaks speech
-	rnd    *rand.Rand
-	all    []*subscriber
-	born   int
-	newest int32 // the latest epoch that somebody was told
+	group    string
+	protocol groupProtocol
+	rnd      *rand.Rand
+	all      []*subscriber
+	created  int
+	latest   int32 // the latest epoch returned to any member
 }
 
-// speech is a protocol: what a member says of itself, and what an answer tells it.
-type speech struct {
-	ask  func(group string, m *subscriber, topic *image.Topic) kmsg.Request
-	hear func(kmsg.Response) told
+// groupProtocol builds a member's heartbeat requests and parses the responses.
+type groupProtocol struct {
+	request func(group string, m *subscriber, topic *image.Topic) kmsg.Request
+	parse   func(kmsg.Response) heartbeatResult
 }
 
-type told struct {
+type heartbeatResult struct {
 	code  errors.Code
 	epoch int32
-	owned []int32 // nil: no news
+	owned []int32 // nil if the assignment is unchanged
 }
 
-// subscriber is one of them. It forgets who it was, now and then.
+// subscriber is one member. It is occasionally replaced by a new member.
 type subscriber struct {
 	id      string
-	epoch   int32 // 0: it has to join
+	epoch   int32 // 0 if it must join
 	owned   []int32
-	sure    bool  // the coordinator knows what it owns, and its last answer has come
-	heardMs int64 // when its coordinator last heard of it
+	sure    bool  // whether the coordinator knows its assignment and the last response has arrived
+	heardMs int64 // when the coordinator last received its heartbeat
 	waiting waiting
 }
 
-func newSubscribers(seed uint64, group string, speaks speech) *subscribers {
-	s := &subscribers{group: group, speaks: speaks, rnd: rand.New(rand.NewPCG(seed, 11+uint64(len(group))))}
+func newSubscribers(seed uint64, group string, protocol groupProtocol) *subscribers {
+	s := &subscribers{group: group, protocol: protocol, rnd: rand.New(rand.NewPCG(seed, 11+uint64(len(group))))}
 	for range subscriberCount {
-		s.all = append(s.all, s.bear())
+		s.all = append(s.all, s.newMember())
 	}
 	return s
 }
 
-func (s *subscribers) bear() *subscriber {
-	s.born++
-	return &subscriber{id: fmt.Sprintf("%s-%d", s.group, s.born)}
+func (s *subscribers) newMember() *subscriber {
+	s.created++
+	return &subscriber{id: fmt.Sprintf("%s-%d", s.group, s.created)}
 }
 
-// chore has one of them send a heartbeat, now and then: a full one where the last answer has not
-// come.
-func (s *subscribers) chore(w *World) {
-	if s.rnd.IntN(32) > 0 || w.truth.newest == nil {
+// act occasionally sends one member's heartbeat. It sends a full heartbeat if the previous response did not arrive.
+func (s *subscribers) act(w *World) {
+	if s.rnd.IntN(32) > 0 || w.oracle.latest == nil {
 		return
 	}
-	topic := w.truth.newest.TopicByName(topics[0])
+	topic := w.oracle.latest.TopicByName(topics[0])
 	i := s.rnd.IntN(len(s.all))
-	m, to, newest := s.all[i], w.coordinatorNow(), s.newest
+	m, to, latest := s.all[i], w.coordinatorNow(), s.latest
 	switch {
 	case m.waiting.busy(w.now) || to == nil || topic == nil:
 	case !w.healing && s.rnd.IntN(200) == 0:
-		w.event("subscriber gone")
-		s.all[i] = s.bear()
+		w.event("subscriber left")
+		s.all[i] = s.newMember()
 	default:
-		q := s.speaks.ask(s.group, m, topic)
+		q := s.protocol.request(s.group, m, topic)
 		m.sure = false
-		w.askCoordinator(&m.waiting, s.group, to, q, func(from *coordination, r kmsg.Response) func() {
-			a := s.speaks.hear(r)
+		w.callGroupCoordinator(&m.waiting, s.group, to, q, func(from *groupCoordinator, r kmsg.Response) func() {
+			a := s.protocol.parse(r)
 			if a.code == errors.None && !from.deposed() {
-				s.answered(w, from, m, a, newest)
+				s.checkResponse(w, from, m, a, latest)
 			}
-			return func() { m.told(a) }
+			return func() { m.apply(a) }
 		})
 	}
 }
 
-// answered checks an answer that a coordinator gives; newest is the newest epoch when it was asked.
-func (s *subscribers) answered(w *World, from *coordination, m *subscriber, a told, newest int32) {
-	if a.epoch < m.epoch || m.epoch == 0 && a.epoch < newest {
-		w.fail("EpochsRise", "broker %d, the coordinator in epoch %d, tells %s the epoch %d; it was in %d, and others were told %d",
-			from.b.id, from.epoch, m.id, a.epoch, m.epoch, newest)
+// checkResponse checks a coordinator's response. latest is the latest epoch at the time of the request.
+func (s *subscribers) checkResponse(w *World, from *groupCoordinator, m *subscriber, a heartbeatResult, latest int32) {
+	if a.epoch < m.epoch || m.epoch == 0 && a.epoch < latest {
+		w.fail("EpochsRise", "broker %d (coordinator epoch %d) gave %s epoch %d; the member had epoch %d and others had received %d",
+			from.b.id, from.epoch, m.id, a.epoch, m.epoch, latest)
 	}
-	m.heardMs, s.newest = from.answeringMs, max(s.newest, a.epoch)
+	m.heardMs, s.latest = from.answeringMs, max(s.latest, a.epoch)
 	for _, n := range a.owned {
 		w.event("assigned to a member of " + s.group)
 		for _, o := range s.all {
 			if o != m && slices.Contains(o.owned, n) && w.now-o.heardMs < memberSessionMs {
-				w.fail("OneOwner", "broker %d, the coordinator in epoch %d, gives %d to %s in epoch %d, and %s has it in epoch %d",
+				w.fail("OneOwner", "broker %d (coordinator epoch %d) assigned %d to %s in epoch %d, but %s owns it in epoch %d",
 					from.b.id, from.epoch, n, m.id, a.epoch, o.id, o.epoch)
 			}
 		}
 	}
 }
 
-// told is what an answer means to the member.
-func (m *subscriber) told(a told) {
+// apply applies a heartbeat response to the member.
+func (m *subscriber) apply(a heartbeatResult) {
 	switch a.code {
 	case errors.None:
 		m.epoch, m.sure = a.epoch, a.owned == nil || slices.Equal(a.owned, m.owned)
@@ -125,9 +122,9 @@ func (m *subscriber) told(a told) {
 	}
 }
 
-// settled reports whether all are in one epoch, and have everything.
+// settled reports whether all members are in the same epoch and every partition is assigned.
 func (s *subscribers) settled(w *World) bool {
-	topic, owned := w.truth.newest.TopicByName(topics[0]), 0
+	topic, owned := w.oracle.latest.TopicByName(topics[0]), 0
 	for _, m := range s.all {
 		if m.epoch == 0 || m.epoch != s.all[0].epoch || !m.sure {
 			return false
@@ -137,13 +134,13 @@ func (s *subscribers) settled(w *World) bool {
 	return topic != nil && owned == topic.PartitionCount()
 }
 
-// allSubscribed reports whether all groups of subscribers are settled, if there are any.
+// allSubscribed reports whether all groups with server-side assignment, if any, are settled.
 func (w *World) allSubscribed() bool {
 	return !w.plan.Subscribers || !slices.ContainsFunc(w.subscribers, func(s *subscribers) bool { return !s.settled(w) })
 }
 
-// learn has groups hear of the topics that the broker knows.
-func (g *coordination) learn() {
+// learn updates the coordinator's topic metadata from the broker's image.
+func (g *groupCoordinator) learn() {
 	if next := g.b.replay.Image(); next != g.learned {
 		if g.learned == nil {
 			g.learned = image.Empty()

@@ -11,11 +11,10 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// In a plan with transactions the topic of their states is there, of one partition, and
-// whoever leads it runs the production coordinator (broker/txn in statelog's core,
-// deciders.go). The world is its shell, which writes the markers (errands.go), and that of
-// the leaders, who ask it before a transaction begins in a partition (joins.go). Producers
-// of both versions of the protocol (transactors.go) have rivals and sleep too long.
+// In a plan with transactions, __transaction_state exists with one partition, and its leader runs the production coordinator (broker/txn on
+// statelog's core, see txncoordinators.go). The simulator acts as the coordinator's shell, which writes the markers (markers.go). It also acts as the
+// shell of the partition leaders, which verify a transaction before it starts in a partition (verification.go). Producers of both protocol versions
+// (txnproducers.go) are fenced by competitors and stall past their timeouts.
 
 // transactionsPartition is the only partition of __transaction_state.
 var transactionsPartition = kafka.TopicPartition{Topic: kafka.TransactionsTopic}
@@ -24,26 +23,23 @@ const (
 	transactionalIDs = 3
 	// transactionMs is transaction.timeout.ms.
 	transactionMs = 4000
-	// lateSteps is how long a message may be on its way that its sender has given up.
+	// lateSteps is the maximum delay of a message whose sender has stopped waiting.
 	lateSteps = 3000
 )
 
-// transactions are the producers with transactions, who reads what was committed, and what
-// is true of them.
+// transactions holds the transactional producers, the read_committed consumers and the transaction oracle.
 type transactions struct {
 	rnd     *rand.Rand
 	rules   txn.World
-	clients []*transactor
-	// newest are the last clients that have begun with each transactional id: they fence
-	// the others.
-	newest  [transactionalIDs]*transactor
+	clients []*txnProducer
+	// latest holds the most recent client of each transactional ID, which fences the earlier ones.
+	latest  [transactionalIDs]*txnProducer
 	readers []*committedReader
 	late    []lateMessage
 	ledger  ledger
-	number  int64 // of the newest transaction
+	number  int64 // the number of the latest transaction
 	ids     kafka.ProducerID
-	// offsets are the newest transactions of each id that are known to be committed with an
-	// offset of its group.
+	// offsets holds, for each transactional ID, the latest transaction that is known to have committed an offset for its group.
 	offsets [transactionalIDs]int64
 }
 
@@ -59,45 +55,44 @@ func newTransactions(seed uint64) *transactions {
 		t.enter(id, min(t.rules.Version, int16(2-id%2*2)))
 	}
 	for _, name := range names() {
-		t.readers = append(t.readers, &committedReader{lane: lane{name: name}})
+		t.readers = append(t.readers, &committedReader{partitionClient: partitionClient{name: name}})
 	}
 	return t
 }
 
-// enter lets a client begin with a transactional id.
+// enter starts a new client with a transactional ID.
 func (t *transactions) enter(id int, version int16) {
-	p := &transactor{id: id, version: version, is: txn.Nobody}
-	t.newest[id], t.clients = p, append(t.clients, p)
+	p := &txnProducer{id: id, version: version, is: txn.Nobody}
+	t.latest[id], t.clients = p, append(t.clients, p)
 }
 
-// newID is a producer id that nobody has had.
+// newID returns an unused producer ID.
 func (t *transactions) newID() kafka.ProducerID {
 	t.ids++
 	return t.ids
 }
 
-// chore is what happens to transactions in a step.
-func (t *transactions) chore(w *World) {
+// act performs one random transaction-related action.
+func (t *transactions) act(w *World) {
 	t.sendLate(w)
 	switch n := t.rnd.IntN(24); {
 	case n < 4:
-		t.clients[t.rnd.IntN(len(t.clients))].chore(w)
+		t.clients[t.rnd.IntN(len(t.clients))].act(w)
 	case n < 5:
-		t.readers[t.rnd.IntN(len(t.readers))].chore(w)
+		t.readers[t.rnd.IntN(len(t.readers))].act(w)
 	case n < 8:
-		w.brokers[t.rnd.IntN(brokerCount)].decide()
+		w.brokers[t.rnd.IntN(brokerCount)].stepTxnCoordinator()
 	}
 }
 
-// lateMessage arrives at a step, at whoever leads the partition then; nobody waits for the
-// answer.
+// lateMessage is delivered at a given step to the partition's leader at that time. Its response is ignored.
 type lateMessage struct {
 	at     int
 	name   kafka.TopicPartition
 	arrive func(to *broker)
 }
 
-// comesLate lets another copy of a message come late.
+// comesLate schedules a delayed duplicate of a message.
 func (t *transactions) comesLate(w *World, name kafka.TopicPartition, arrive func(to *broker)) {
 	t.late = append(t.late, lateMessage{w.step + t.rnd.IntN(lateSteps), name, arrive})
 }
@@ -117,55 +112,54 @@ func (t *transactions) sendLate(w *World) {
 	}
 }
 
-// left are the records that an older coordinator has left to the first one of a world: the
-// epochs of the first producer are nearly used up.
-func (t *transactions) left(wallMs int64) (key, value []byte) {
+// seedRecord returns the record that the first coordinator of a run finds in its log. It gives the first producer nearly exhausted epochs.
+func (t *transactions) seedRecord(wallMs int64) (key, value []byte) {
 	k, v := kmsg.NewTxnMetadataKey(), kmsg.NewTxnMetadataValue()
-	k.TransactionalID = t.newest[0].name()
+	k.TransactionalID = t.latest[0].name()
 	v.ProducerID, v.ProducerEpoch = 2999, 32_763
 	v.TimeoutMillis, v.StartTimestamp, v.LastUpdateTimestamp = transactionMs, -1, wallMs
 	return k.AppendTo(nil), v.AppendTo(nil)
 }
 
-// describe says where everybody stands.
+// describe formats the state of all transactions for failure reports.
 func (t *transactions) describe(w *World) string {
 	var out strings.Builder
 	for _, p := range t.clients {
-		fmt.Fprintf(&out, "\n%s %v: %v, in transaction %d, which is to be %v, the newest %t", p.name(), p.is, p.state, p.number, p.wants, p.newest(w))
-		for _, l := range p.lanes {
+		fmt.Fprintf(&out, "\n%s %v: phase %v, transaction %d, intended outcome %v, latest=%t", p.name(), p.is, p.state, p.number, p.decision, p.latest(w))
+		for _, l := range p.perPartition {
 			if l.batch != nil || l.in {
-				fmt.Fprintf(&out, "; %s in %t, pending %t", l.name, l.in, l.batch != nil)
+				fmt.Fprintf(&out, "; %s added=%t, pending=%t", l.name, l.in, l.batch != nil)
 			}
 		}
 	}
 	for _, b := range w.brokers {
-		if d := b.decider; d != nil {
-			fmt.Fprintf(&out, "\nbroker %d decides in epoch %d, refuses %v", b.id, d.epoch, d.core.Refusal())
-			for _, e := range d.errands {
+		if d := b.txnCoordinator; d != nil {
+			fmt.Fprintf(&out, "\nbroker %d: transaction coordinator in epoch %d, rejecting with %v", b.id, d.epoch, d.core.Refusal())
+			for _, e := range d.markerTasks {
 				fmt.Fprintf(&out, "; %s %v has %d markers left", e.TransactionalID, e.Producer, len(e.left))
 			}
 		}
 		for _, p := range b.partitions {
 			if p.leader != nil && p.log.LastStable() != p.log.LogEnd() {
-				fmt.Fprintf(&out, "\nbroker %d leads %s to %d, stable %d", b.id, p.name, p.log.LogEnd(), p.log.LastStable())
+				fmt.Fprintf(&out, "\nbroker %d leads %s: log end offset %d, last stable offset %d", b.id, p.name, p.log.LogEnd(), p.log.LastStable())
 			}
 		}
 	}
 	return out.String()
 }
 
-// allEnded reports whether every transaction has its end, and every leader knows it.
+// allEnded reports whether every transaction has completed on every leader.
 func (w *World) allEnded() bool {
 	if !w.plan.Transactions {
 		return true
 	}
-	for _, p := range w.transactions.newest {
+	for _, p := range w.transactions.latest {
 		if p.state != idle {
 			return false
 		}
 	}
 	for _, b := range w.brokers {
-		if b.decider != nil && len(b.decider.errands) > 0 {
+		if b.txnCoordinator != nil && len(b.txnCoordinator.markerTasks) > 0 {
 			return false
 		}
 		for _, name := range w.names() {

@@ -10,13 +10,11 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// What a leader has appended and nobody has fetched is replaced by what its successor
-// appends. The scenes here are about what may still go by the old records then: an index,
-// and a group coordinator that has not heard of its successor.
+// Records that a leader has appended and no follower has fetched are replaced by the next leader's records. The scenarios in this file target state
+// that may still refer to the old records: an index, and a group coordinator that has not learned of its successor.
 
-// loseUnfetched cuts the broker's power when a client that waits for no follower (acks=1) has
-// just written a segment's worth to every partition that the broker leads. The kernel has
-// written the indexes back, and not the records.
+// loseUnfetched powers off the broker right after an acks=1 producer has written a segment's worth of records to every partition that the broker
+// leads. The kernel has written back the indexes but not the records.
 func (b *broker) loseUnfetched() {
 	for _, p := range b.partitions {
 		if p.leader != nil && p.name != offsetsPartition && p.name != transactionsPartition && p.name != sharesPartition {
@@ -26,7 +24,7 @@ func (b *broker) loseUnfetched() {
 	b.losePower()
 }
 
-// burst fills the active segment, and begins the next one.
+// burst fills the active segment and rolls to the next one.
 func (p *partition) burst() {
 	w := p.b.w
 	records := batch.NewBuilder(batch.None.Default())
@@ -51,45 +49,44 @@ func (p *partition) burst() {
 	w.event("index written back before its log")
 }
 
-// succession is a group coordinator that hears late of its successor: it is about to stop,
-// so that another broker leads, and goes on where it hears nothing of that. When the
-// successor has committed beyond what it has just appended itself, its replica hears of it,
-// and its coordinator does not yet: what it waits for seems to be committed then.
-type succession struct {
+// staleCoordinator is a scenario in which a group coordinator learns of its successor late. The broker starts a controlled shutdown, so another
+// broker becomes the leader, but it receives no controller responses and keeps coordinating. Once the successor has committed past the old
+// coordinator's last append, the old replica learns of the leader change, but its coordinator does not. The records that the coordinator is waiting
+// for then appear to be committed.
+type staleCoordinator struct {
 	of *broker
-	// end is that of something that it has appended since it was deposed, at a time in ms.
+	// end is the end offset of an append made after the coordinator was deposed, and at is its time in ms.
 	end kafka.Offset
 	at  int64
-	// passed says that the successor has committed beyond that, heard that the replica
-	// follows it.
-	passed, heard bool
-	listen        func() // ends what keeps the controllers' answers away
+	// passed is true once the successor has committed past end. following is true once the old replica follows the successor.
+	passed, following bool
+	unblock           func() // unblocks the controllers' responses
 }
 
-// soonMs is how soon the successor has to pass what was appended, so that its client still
-// waits when the replica has fetched what there is instead.
-const soonMs = commitTimeoutMs / 3
+// overtakeMs is the time within which the successor must commit past the append, so that the client is still waiting when the old replica has fetched
+// the replacement records.
+const overtakeMs = commitTimeoutMs / 3
 
-// succeed lets another broker take over from the coordinator.
-func (w *World) succeed() {
-	state := partitionIn(w.truth.newest, offsetsPartition)
-	if w.succession != nil || state == nil || state.Leader == kafka.NoLeader {
+// beginStaleCoordinator starts the scenario by making another broker take over from the group coordinator.
+func (w *World) beginStaleCoordinator() {
+	state := partitionIn(w.oracle.latest, offsetsPartition)
+	if w.staleCoordinator != nil || state == nil || state.Leader == kafka.NoLeader {
 		return
 	}
 	b := w.brokers[state.Leader]
-	if !b.up || b.stopping || b.coordination == nil {
+	if !b.up || b.stopping || b.groupCoordinator == nil {
 		return
 	}
-	w.tell("broker %d is about to stop, and hears no controller", b.id)
-	s := &succession{of: b, listen: w.deafen(b)}
-	w.succession = s
+	w.tracef("broker %d starts shutting down and receives no controller responses", b.id)
+	s := &staleCoordinator{of: b, unblock: w.blockControllers(b)}
+	w.staleCoordinator = s
 	b.stopping = true
 	b.heartbeatDue, b.heartbeatWait.until = 0, 0
-	w.open = append(w.open, undo{w.step + 8000, func() { w.endSuccession(s) }})
+	w.open = append(w.open, undo{w.step + 8000, func() { w.endStaleCoordinator(s) }})
 }
 
-// deafen loses what controllers send to a broker.
-func (w *World) deafen(b *broker) (end func()) {
+// blockControllers drops the messages from all controllers to a broker.
+func (w *World) blockControllers(b *broker) (end func()) {
 	var ends []func()
 	for _, c := range w.controllers {
 		ends = append(ends, w.cutLink(c.node(), b.node()))
@@ -97,42 +94,42 @@ func (w *World) deafen(b *broker) (end func()) {
 	return together(ends...)
 }
 
-// coordinatorAppended notes what a deposed coordinator appends, up to an offset.
+// coordinatorAppended records the end offset of a deposed coordinator's append.
 func (w *World) coordinatorAppended(p *partition, end kafka.Offset) {
-	if s := w.succession; s != nil && s.of == p.b && p.name == offsetsPartition && p.deposed() && w.now-s.at > soonMs {
+	if s := w.staleCoordinator; s != nil && s.of == p.b && p.name == offsetsPartition && p.deposed() && w.now-s.at > overtakeMs {
 		s.end, s.at = end, w.now
 	}
 }
 
-// tellSuccession lets the broker hear of its successor, if that is the moment.
-func (w *World) tellSuccession() {
-	s := w.succession
-	if s == nil || s.passed || w.now-s.at > soonMs || w.truth.logs[offsetsPartition].end < s.end {
+// advanceStaleCoordinator lets the broker learn of its successor once the successor has committed far enough.
+func (w *World) advanceStaleCoordinator() {
+	s := w.staleCoordinator
+	if s == nil || s.passed || w.now-s.at > overtakeMs || w.oracle.logs[offsetsPartition].end < s.end {
 		return
 	}
 	s.passed = true
-	s.listen()
-	s.listen = func() {}
-	s.of.metadataWait.until = 0 // the connection was reset, and it asks again
+	s.unblock()
+	s.unblock = func() {}
+	s.of.metadataWait.until = 0 // the connection was reset, so the broker retries
 }
 
-// replicaSucceeded makes the coordinator the last to hear, and no image come until then.
-func (w *World) replicaSucceeded(b *broker) {
-	s := w.succession
-	if s == nil || s.of != b || !s.passed || s.heard || b.coordination == nil {
+// delayResignation delays the coordinator's resignation and blocks new images until then.
+func (w *World) delayResignation(b *broker) {
+	s := w.staleCoordinator
+	if s == nil || s.of != b || !s.passed || s.following || b.groupCoordinator == nil {
 		return
 	}
-	s.heard = true
-	s.listen = w.deafen(b)
+	s.following = true
+	s.unblock = w.blockControllers(b)
 	b.electionAt = w.now + commitTimeoutMs
-	w.event("coordinator heard late of its successor")
-	w.open = append(w.open, undo{w.step + 1500, func() { w.endSuccession(s) }})
+	w.event("coordinator resignation delayed")
+	w.open = append(w.open, undo{w.step + 1500, func() { w.endStaleCoordinator(s) }})
 }
 
-func (w *World) endSuccession(s *succession) {
-	if w.succession == s {
-		w.succession = nil
-		s.listen()
+func (w *World) endStaleCoordinator(s *staleCoordinator) {
+	if w.staleCoordinator == s {
+		w.staleCoordinator = nil
+		s.unblock()
 		w.stopAnyway(s.of)
 	}
 }

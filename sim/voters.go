@@ -8,133 +8,133 @@ import (
 	"kvorum/quorum/voters"
 )
 
-// What must be true of a quorum that changes:
+// Invariants of a dynamic quorum:
 //
-//	NoMetadataIsLost      who leads has everything that is committed
-//	OneQuorumDecides      no earlier leader reaches a majority that has not heard of the newest
-//	VotersAreNamed        brokers find whoever leads: raft's voters are in the voter set, but for one that is being removed
-//	VotersAreThere        the quorum changes only if those that vote then are there, and who gets a vote follows closely
-//	RemovedDecideNothing  who was removed, as somebody was told, votes no more
-//	ChangesAreAnswered    who asks again for what was done is told that it is
+//	NoMetadataIsLost       the leader has all committed commands
+//	OneQuorumDecides       no earlier leader has a majority that has not seen the latest term
+//	VotersAreInVoterSet    brokers can find the leader: every Raft voter is in the voter set, except one that is being removed
+//	VotersAreReachable     the quorum changes only if a majority of the resulting voters is reachable and a new voter is caught up
+//	RemovedVotersStayOut   a controller whose removal was acknowledged never votes again
+//	QuorumChangeResponses  a retry of a completed change succeeds
 
-// noteVoters takes the voter set of a controller's state.
+// noteVoters records the voter set in a controller's state.
 func (q *changingQuorum) noteVoters(s *quorum.State) {
-	if s.Voters == nil || s.End <= q.namedEnd {
+	if s.Voters == nil || s.End <= q.voterSetEnd {
 		return
 	}
-	named := voters.Directories{}
+	voterSet := voters.Directories{}
 	for _, v := range s.Voters.Voters {
-		named[v.VoterID], q.before[v.VoterID] = v.VoterDirectoryID, true
+		voterSet[v.VoterID], q.before[v.VoterID] = v.VoterDirectoryID, true
 	}
-	change, changed := voters.Between(q.named, named)
-	q.named, q.namedEnd = named, s.End
+	change, changed := voters.Between(q.voterSet, voterSet)
+	q.voterSet, q.voterSetEnd = voterSet, s.End
 	if changed {
 		if !change.Added {
-			q.unnamed[change.Node] = q.w.controllers[change.Node-firstController].replica()
+			q.dropped[change.Node] = q.w.controllers[change.Node-firstController].replica()
 		}
-		q.w.tell("the voter set has %d controllers: %d, added %t", len(named), change.Node, change.Added)
+		q.w.tracef("voter set now has %d controllers (controller %d, added=%t)", len(voterSet), change.Node, change.Added)
 		if l := q.leader(); l != nil {
-			q.spring(votersWritten, l, change.Node)
+			q.fireKill(votersWritten, l, change.Node)
 		}
 	}
 }
 
-// checkLeaders checks that who has led before the newest leader can decide nothing any more.
-func (q *changingQuorum) checkLeaders(newest *controllerNode) {
+// checkLeaders checks that no earlier leader can still commit.
+func (q *changingQuorum) checkLeaders(latest *controllerNode) {
 	for _, o := range q.w.controllers {
-		if o == newest || !o.up || o.standing.rules == 0 {
+		if o == latest || !o.up || o.raftState.leaderTerm == 0 {
 			continue
 		}
-		voting, still := q.upTo(o.standing.have).voting, 0
+		voting, still := q.upTo(o.raftState.logLen).voting, 0
 		for _, r := range voting {
-			if v := q.w.controllers[r.Node-firstController]; v.replica() == r && v.standing.term <= o.standing.rules {
+			if v := q.w.controllers[r.Node-firstController]; v.replica() == r && v.raftState.term <= o.raftState.leaderTerm {
 				still++
 			}
 		}
 		if 2*still > len(voting) {
-			q.w.fail("OneQuorumDecides", "controller %d leads term %d, and %d of the %d voters that %d knows follow that one in term %d",
-				newest.id, newest.standing.rules, still, len(voting), o.id, o.standing.rules)
+			q.w.fail("OneQuorumDecides", "controller %d leads term %d, but %d of the %d voters known to controller %d still follow it in term %d",
+				latest.id, latest.raftState.leaderTerm, still, len(voting), o.id, o.raftState.leaderTerm)
 		}
 	}
 }
 
-// checkMembership checks raft's membership after each change.
+// checkMembership checks the Raft membership after each change.
 func (q *changingQuorum) checkMembership() {
-	unnamed := 0
-	for _, r := range q.newest().voting {
+	dropped := 0
+	for _, r := range q.latest().voting {
 		switch {
 		case !q.before[r.Node]:
-			q.w.fail("VotersAreNamed", "controller %d votes, and no voter set has ever had it", r.Node)
+			q.w.fail("VotersAreInVoterSet", "controller %d is a voter but was never in a voter set", r.Node)
 		case q.removed[r]:
-			q.w.fail("RemovedDecideNothing", "controller %d votes, and somebody was told that it is removed", r.Node)
+			q.w.fail("RemovedVotersStayOut", "controller %d is a voter although its removal was acknowledged", r.Node)
 		}
-		if _, named := q.named[r.Node]; !named {
-			unnamed++
+		if _, listed := q.voterSet[r.Node]; !listed {
+			dropped++
 		}
 	}
-	if unnamed > 1 {
-		q.w.fail("VotersAreNamed", "%d voters are not in the voter set", unnamed)
+	if dropped > 1 {
+		q.w.fail("VotersAreInVoterSet", "%d voters are not in the voter set", dropped)
 	}
 }
 
-// checkStep checks that an active controller has heard, within the last seconds, of those who are to decide.
+// checkStep checks that the active controller has had recent contact with a majority of the resulting voters.
 func (q *changingQuorum) checkStep(by *controllerNode, step voters.Step) {
-	now, who := q.upTo(by.raft.Applied()), step.Controller
-	voting := without(now.voting, who)
+	now, target := q.upTo(by.raft.Applied()), step.Controller
+	voting := without(now.voting, target)
 	switch step.Action {
 	case voters.Promote:
-		voting = append(voting, replica{Controller: who})
-		if !by.heardOf(who.Node) {
-			q.w.fail("VotersAreThere", "controller %d gives %d a vote, of which it has heard nothing for seconds", by.id, who.Node)
+		voting = append(voting, replica{Controller: target})
+		if !by.recentContact(target.Node) {
+			q.w.fail("VotersAreReachable", "controller %d promotes controller %d without recent contact", by.id, target.Node)
 		}
 	case voters.Remove:
-		if _, votes := find(now.voting, who); !votes {
+		if _, votes := find(now.voting, target); !votes {
 			return
 		}
 	default:
 		return
 	}
-	there := 0
+	reachable := 0
 	for _, r := range voting {
-		if by.heardOf(r.Node) {
-			there++
+		if by.recentContact(r.Node) {
+			reachable++
 		}
 	}
-	if 2*there <= len(voting) {
-		q.w.fail("VotersAreThere", "controller %d wants to %s %d, and has heard of %d of the %d voters then",
-			by.id, step.Action, who.Node, there, len(voting))
+	if 2*reachable <= len(voting) {
+		q.w.fail("VotersAreReachable", "controller %d attempts to %s %d, but has recent contact with only %d of the %d resulting voters",
+			by.id, step.Action, target.Node, reachable, len(voting))
 	}
 }
 
-// heardOf reports whether this controller, which is active, has heard of another one within the last two seconds.
-func (c *controllerNode) heardOf(id kafka.NodeID) bool {
-	at := c.standing.heard[id-firstController]
+// recentContact reports whether this active controller has received a fetch from another controller within the last two seconds.
+func (c *controllerNode) recentContact(id kafka.NodeID) bool {
+	at := c.raftState.lastContact[id-firstController]
 	return id == c.id || at > 0 && c.w.now-at <= 2000
 }
 
-// checkAnswer checks that what somebody is told to be done is done.
-func (q *changingQuorum) checkAnswer(did wish) {
-	votes := slices.ContainsFunc(q.newest().voting, func(r replica) bool { return r.Controller == did.who.Controller })
+// checkResponse checks that an acknowledged change has taken effect.
+func (q *changingQuorum) checkResponse(did voterChange) {
+	votes := slices.ContainsFunc(q.latest().voting, func(r replica) bool { return r.Controller == did.target.Controller })
 	if did.add != votes {
-		q.w.fail("ChangesAreAnswered", "controller %d is said to be changed, added %t, and votes: %t", did.who.Node, did.add, votes)
+		q.w.fail("QuorumChangeResponses", "change of controller %d was acknowledged (add=%t), but voter=%t", did.target.Node, did.add, votes)
 	}
 	q.w.event("quorum changed")
-	if !did.add && q.unnamed[did.who.Node] == did.who { // else it is formatted anew, and the one before was removed
-		q.removed[did.who] = true
+	if !did.add && q.dropped[did.target.Node] == did.target { // otherwise it has been reformatted, and its previous replica was the one removed
+		q.removed[did.target] = true
 	}
 }
 
-// atRest reports whether nothing is left to be changed: raft has followed the voter set, and one of it leads.
-func (q *changingQuorum) atRest() bool {
-	l, voting := q.leader(), q.newest().voting
-	if q.operator.wants != nil || len(q.operator.has) != q.operator.goal || l == nil || len(voting) != len(q.named) || len(voting) != q.operator.goal {
+// isStable reports whether no change is outstanding: the Raft membership matches the voter set, and one of its voters is the leader.
+func (q *changingQuorum) isStable() bool {
+	l, voting := q.leader(), q.latest().voting
+	if q.operator.pending != nil || len(q.operator.has) != q.operator.goal || l == nil || len(voting) != len(q.voterSet) || len(voting) != q.operator.goal {
 		return false
 	}
 	for _, r := range voting {
-		if q.named[r.Node] != r.Directory {
+		if q.voterSet[r.Node] != r.Directory {
 			return false
 		}
 	}
-	_, named := q.named[l.id]
-	return named
+	_, listed := q.voterSet[l.id]
+	return listed
 }

@@ -9,8 +9,8 @@ import (
 	"kvorum/internal/testlog"
 )
 
-// node names one of the world's processes: brokers from 0, controllers from 100.
-// The producers are outsiders, and the network never cuts them off from anybody.
+// node identifies a simulated process. Brokers are numbered from 0 and controllers from 100. Clients use the node outside, which network faults never
+// partition.
 type node int
 
 const (
@@ -20,92 +20,92 @@ const (
 	outside         = node(-1)
 )
 
-// epochMs is when a world begins, in milliseconds since 1970.
+// epochMs is the start time of every run, in Unix milliseconds.
 const epochMs = 1_700_000_000_000
 
-// World is one run. It is made by New and has one user.
+// World is the state of one run. It must be created with New and is not safe for concurrent use.
 type World struct {
-	seed uint64
-	rnd  *rand.Rand
-	odd  *rand.Rand // of the peers that are not what they should be
-	read *rand.Rand // of the consumers
-	// groups is that of coordinators and their clients.
+	seed     uint64
+	rnd      *rand.Rand
+	peerRand *rand.Rand // random stream for faulty peers
+	read     *rand.Rand // random stream for consumers
+	// groups is the random stream for group coordinators and their clients.
 	groups *rand.Rand
-	now    int64 // in ms, never back; brokers' wall clocks may be off by their skew
+	now    int64 // monotonic time in ms; a broker's wall clock may differ by its skew
 	step   int
 	plan   Plan
-	next   int // of plan.Faults, not begun
+	next   int // index of the next fault in plan.Faults
 	open   []undo
 
-	group        *testlog.Group
-	proposals    []*testlog.Proposal // not placed yet, or placed and to be placed again
-	controllers  []*controllerNode
-	brokers      []*broker
-	producers    []*client
-	consumers    []*consumer
-	committers   []*committer
-	members      []*member
-	generations  generations
-	subscribers  []*subscribers
-	transactions *transactions
-	shares       *shares // nil: there are none
-	network      network
-	quorum       *changingQuorum // nil: it does not change
-	recoverer    *recoverer      // nil: the quorum is there
-	past         *lostQuorum     // the last one that was lost, nil if none was
-	ambush       *ambush         // nil: there is none
-	succession   *succession     // nil: there is none
-	stop         *fullStop       // nil: there is none
-	acksAtStop   int             // how many acknowledgements there were when the last full stop began
-	requests     map[uint64]*controllerRequest
-	lastRequest  uint64
+	group            *testlog.Group
+	proposals        []*testlog.Proposal // proposals not yet in the Raft log, or due to be duplicated
+	controllers      []*controllerNode
+	brokers          []*broker
+	producers        []*client
+	consumers        []*consumer
+	committers       []*committer
+	members          []*member
+	generations      generations
+	subscribers      []*subscribers
+	transactions     *transactions
+	shares           *shares // nil without a share group
+	network          network
+	quorum           *changingQuorum   // nil for a static quorum
+	recoverer        *recoverer        // nil unless a quorum recovery is in progress
+	oldQuorum        *lostQuorum       // the last quorum that was lost, or nil
+	powerLossTrigger *powerLossTrigger // nil unless the scenario is in progress
+	staleCoordinator *staleCoordinator // nil unless the scenario is in progress
+	stop             *fullStop         // nil unless a full stop is in progress
+	acksAtStop       int               // the number of acknowledgements when the last full stop started
+	requests         map[uint64]*controllerRequest
+	lastRequest      uint64
 
-	truth    truth
+	oracle   oracle
 	power    powerBound
 	coverage Coverage
 	trace    []string
 	healing  bool
 }
 
-// undo ends a fault.
+// undo is the scheduled end of a fault.
 type undo struct {
 	at  int // step
 	end func()
 }
 
-// violation is what a run ends with when something is not as it must be.
+// violation is the panic value that ends a run when an invariant is violated.
 type violation struct {
-	// Invariant is the name of what was broken: shrinking keeps it.
+	// Invariant is the name of the violated invariant. Shrinking preserves it.
 	Invariant string
 	text      string
 }
 
 func (v violation) Error() string { return v.Invariant + ": " + v.text }
 
-// fail ends the run.
+// fail ends the run with a violation.
 func (w *World) fail(invariant, format string, args ...any) {
 	panic(violation{invariant, fmt.Sprintf(format, args...)})
 }
 
-// maxTrace is how many lines of its story a world keeps: what led to a violation
-// is mostly near it, and a whole run would be a hundred thousand lines.
+// maxTrace is the minimum number of trace lines that a run retains. The cause of a violation is usually recent, and a full trace would have about a
+// hundred thousand lines.
 const maxTrace = 400
 
-func (w *World) tell(format string, args ...any) {
+func (w *World) tracef(format string, args ...any) {
 	if len(w.trace) == 2*maxTrace {
 		w.trace = append(w.trace[:0], w.trace[maxTrace:]...)
 	}
 	w.trace = append(w.trace, fmt.Sprintf("%6d %7d  ", w.step, w.now-epochMs)+fmt.Sprintf(format, args...))
 }
 
-// New makes the world of a seed and a plan: formatted disks, nothing started.
+// New returns the world for a seed and a plan, with formatted disks and no running nodes.
 func New(seed uint64, plan Plan) *World {
 	w := &World{
 		seed: seed, now: epochMs, plan: plan,
-		rnd: rand.New(rand.NewPCG(seed, 1)), odd: rand.New(rand.NewPCG(seed, 4)),
+		rnd: rand.New(rand.NewPCG(seed, 1)), peerRand: rand.New(rand.NewPCG(seed, 4)),
 		read: rand.New(rand.NewPCG(seed, 5)), groups: rand.New(rand.NewPCG(seed, 6)),
 		group:    testlog.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102),
-		requests: map[uint64]*controllerRequest{}, truth: newTruth(), coverage: Coverage{},
+		requests: map[uint64]*controllerRequest{}, oracle: newOracle(), coverage: Coverage{},
 	}
 	if plan.Quorums {
 		w.quorum = newQuorum(w, firstController)
@@ -129,74 +129,73 @@ func New(seed uint64, plan Plan) *World {
 	for range memberCount {
 		w.members = append(w.members, &member{})
 	}
-	w.generations.told = map[int32]uint64{}
+	w.generations.assignments = map[int32]uint64{}
 	w.transactions = newTransactions(seed)
 	if plan.Shares {
 		w.shares = newShares(seed)
 	}
-	w.subscribers = []*subscribers{newSubscribers(seed, "consumers", ofConsumers), newSubscribers(seed, "application", ofStreams)}
+	w.subscribers = []*subscribers{newSubscribers(seed, "consumers", consumerProtocol), newSubscribers(seed, "application", streamsProtocol)}
 	return w
 }
 
-// chance is true once in n.
+// chance returns true with probability 1/n.
 func (w *World) chance(n int) bool { return w.rnd.IntN(n) == 0 }
 
 func (w *World) event(name string) { w.coverage[name]++ }
 
-// enough is how many acknowledgements a run wants to have between faults.
-const enough = 1000
+// targetAcks is the number of acknowledgements that a run tries to reach before it heals.
+const targetAcks = 1000
 
-// run plays the plan and then heals.
+// run executes the plan and then heals the cluster.
 func (w *World) run() {
 	w.begin()
-	for w.step < w.plan.Limit && (w.step < w.plan.Steps || w.coverage["acknowledged"] < enough) {
+	for w.step < w.plan.Limit && (w.step < w.plan.Steps || w.coverage["acknowledged"] < targetAcks) {
 		w.step++
 		w.faults()
-		w.something()
+		w.randomStep()
 	}
 	w.heal()
 }
 
-// something happens: mostly a message arrives, or one of the nodes does the next
-// of its chores, or time passes.
-func (w *World) something() {
+// randomStep performs one step. Usually it delivers a message, lets one node act, or advances the clock.
+func (w *World) randomStep() {
 	if w.plan.Transactions {
-		w.transactions.chore(w)
+		w.transactions.act(w)
 	}
 	if w.shares != nil {
-		w.shares.chore(w)
+		w.shares.act(w)
 	}
 	if w.quorum != nil && w.step%16 == 0 {
-		w.quorum.operator.chore()
+		w.quorum.operator.act()
 		w.recover()
 	}
 	if w.plan.Subscribers {
 		for _, s := range w.subscribers {
-			s.chore(w)
+			s.act(w)
 		}
 	}
 	if w.plan.Groups && w.groups.IntN(4) == 0 {
-		w.groupChore()
+		w.stepGroups()
 		return
 	}
 	switch p := w.rnd.IntN(1000); {
 	case p < 440:
 		w.deliver()
 	case p < 610:
-		w.controllers[w.rnd.IntN(len(w.controllers))].chore()
+		w.controllers[w.rnd.IntN(len(w.controllers))].act()
 	case p < 840:
-		w.brokers[w.rnd.IntN(brokerCount)].chore()
+		w.brokers[w.rnd.IntN(brokerCount)].act()
 	case p < 955:
-		w.producers[w.rnd.IntN(producerCount)].chore(w)
+		w.producers[w.rnd.IntN(producerCount)].act(w)
 	default:
 		w.pass(1 + w.rnd.Int64N(20))
 	}
 	if w.read.IntN(8) == 0 {
-		w.consumers[w.read.IntN(consumerCount)].chore(w)
+		w.consumers[w.read.IntN(consumerCount)].act(w)
 	}
 }
 
-// pass lets time go by.
+// pass advances the clock.
 func (w *World) pass(ms int64) {
 	w.now += ms
 	for _, c := range w.controllers {
@@ -204,7 +203,7 @@ func (w *World) pass(ms int64) {
 	}
 }
 
-// begin starts everything and makes the topics.
+// begin starts all nodes and creates the topics.
 func (w *World) begin() {
 	for _, c := range w.controllers {
 		c.start()
@@ -212,20 +211,20 @@ func (w *World) begin() {
 	for _, b := range w.brokers {
 		b.start()
 	}
-	w.calm("the first start", func() bool { return w.allUnfenced() })
+	w.runUntil("initial startup", func() bool { return w.allUnfenced() })
 	w.createTopics()
-	w.calm("the creation of topics", func() bool { return w.allInSync() })
+	w.runUntil("topic creation", func() bool { return w.allInSync() })
 	w.step = 0
 }
 
-// patience is how many steps a calm world may take to come where it has to.
-const patience = 60_000
+// maxSettleSteps is the number of fault-free steps within which the cluster must reach a condition.
+const maxSettleSteps = 60_000
 
-// calm lets things happen without faults until a condition holds.
-func (w *World) calm(what string, done func() bool) { w.calmly(what, done, w.describe) }
+// runUntil runs without faults until a condition holds.
+func (w *World) runUntil(what string, done func() bool) { w.runUntilWith(what, done, w.describe) }
 
-func (w *World) calmly(what string, done func() bool, describe func() string) {
-	steps := patience
+func (w *World) runUntilWith(what string, done func() bool, describe func() string) {
+	steps := maxSettleSteps
 	if w.plan.Shares {
 		steps *= 2 // A share group whose offsets were just reset has to consume every record again.
 	}
@@ -234,17 +233,17 @@ func (w *World) calmly(what string, done func() bool, describe func() string) {
 			return
 		}
 		w.step++
-		w.something()
+		w.randomStep()
 	}
-	w.fail("Liveness", "%s did not come about within %d steps without faults; %s", what, steps, describe())
+	w.fail("Liveness", "timed out waiting for %s after %d steps without faults; %s", what, steps, describe())
 }
 
-// describe says where everything stands.
+// describe formats the state of the cluster for failure reports.
 func (w *World) describe() string {
 	var out strings.Builder
 	c := w.activeController()
 	if c == nil {
-		return "there is no active controller"
+		return "no controller is active"
 	}
 	for _, b := range w.brokers {
 		fmt.Fprintf(&out, "\nbroker %d: up %t, epoch %d, metadata to %d of %d, confirmed %t", b.id, b.up, b.epoch, b.published, c.state.End, b.confirmed)
@@ -257,10 +256,10 @@ func (w *World) describe() string {
 		if t == nil {
 			continue
 		}
-		fmt.Fprintf(&out, "\n%s: %+v, %d committed", name, *t.Partition(name.Partition), w.truth.logs[name].end)
+		fmt.Fprintf(&out, "\n%s: %+v, %d committed", name, *t.Partition(name.Partition), w.oracle.logs[name].end)
 		for _, b := range w.brokers {
 			if p := b.partition(name); p != nil {
-				fmt.Fprintf(&out, "\n    on broker %d: %+v in epoch %d under %d, leads %t", b.id, p.position(), p.epoch, p.leaderID, p.leader != nil)
+				fmt.Fprintf(&out, "\n    on broker %d: %+v in epoch %d, leader %d, is leader %t", b.id, p.position(), p.epoch, p.leaderID, p.leader != nil)
 			}
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ofConsumers is how consumers speak.
-var ofConsumers = speech{
-	ask: func(group string, m *subscriber, topic *image.Topic) kmsg.Request {
+// consumerProtocol is the consumer group protocol (KIP-848).
+var consumerProtocol = groupProtocol{
+	request: func(group string, m *subscriber, topic *image.Topic) kmsg.Request {
 		q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		q.Version, q.Group, q.MemberID, q.MemberEpoch = 1, group, m.id, m.epoch
 		if !m.sure || m.epoch == 0 {
@@ -22,9 +22,9 @@ var ofConsumers = speech{
 		}
 		return q
 	},
-	hear: func(r kmsg.Response) told {
+	parse: func(r kmsg.Response) heartbeatResult {
 		a := r.(*kmsg.ConsumerGroupHeartbeatResponse)
-		t := told{code: errors.Code(a.ErrorCode), epoch: a.MemberEpoch}
+		t := heartbeatResult{code: errors.Code(a.ErrorCode), epoch: a.MemberEpoch}
 		if a.Assignment != nil {
 			t.owned = []int32{}
 			for _, topic := range a.Assignment.Topics {
@@ -35,9 +35,9 @@ var ofConsumers = speech{
 	},
 }
 
-// ofStreams is how members of Kafka Streams do, each a process of its own.
-var ofStreams = speech{
-	ask: func(group string, m *subscriber, topic *image.Topic) kmsg.Request {
+// streamsProtocol is the Kafka Streams group protocol (KIP-1071). Each member is a separate process.
+var streamsProtocol = groupProtocol{
+	request: func(group string, m *subscriber, topic *image.Topic) kmsg.Request {
 		q := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 		q.Group, q.MemberID, q.MemberEpoch = group, m.id, m.epoch
 		if !m.sure || m.epoch == 0 {
@@ -54,9 +54,9 @@ var ofStreams = speech{
 		}
 		return q
 	},
-	hear: func(r kmsg.Response) told {
+	parse: func(r kmsg.Response) heartbeatResult {
 		a := r.(*kmsg.StreamsGroupHeartbeatResponse)
-		t := told{code: errors.Code(a.ErrorCode), epoch: a.MemberEpoch}
+		t := heartbeatResult{code: errors.Code(a.ErrorCode), epoch: a.MemberEpoch}
 		if a.ActiveTasks != nil {
 			t.owned = []int32{}
 			for _, tasks := range a.ActiveTasks {
@@ -67,8 +67,8 @@ var ofStreams = speech{
 	},
 }
 
-// answerOfStreams is what a member is sent.
-func answerOfStreams(response any, code errors.Code) kmsg.Response {
+// streamsResponse converts a coordinator's result to a StreamsGroupHeartbeat response.
+func streamsResponse(response any, code errors.Code) kmsg.Response {
 	if a, ok := response.(*streams.Answer); ok {
 		return a.StreamsGroupHeartbeatResponse
 	}

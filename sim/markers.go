@@ -12,42 +12,41 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// errand are the markers of a transaction, until its partitions have them and the decider
-// has written that.
-type errand struct {
+// markerTask tracks a transaction's markers until every partition has one and the coordinator has recorded the completion.
+type markerTask struct {
 	txn.Markers
-	left    []*parcel // to partitions that have none yet
-	telling bool
+	left       []*pendingMarker // partitions that still need a marker
+	completing bool
 }
 
-// parcel is a marker on its way to a partition.
-type parcel struct {
+// pendingMarker is a marker that has yet to be written to a partition.
+type pendingMarker struct {
 	name kafka.TopicPartition
 	waiting
 }
 
-// do takes a task of the core.
-func (d *decider) do(task any) {
+// do accepts a task from the core.
+func (d *txnCoordinator) do(task any) {
 	switch task := task.(type) {
 	case txn.Markers:
-		e := &errand{Markers: task}
+		e := &markerTask{Markers: task}
 		for _, name := range task.Partitions {
-			e.left = append(e.left, &parcel{name: name})
+			e.left = append(e.left, &pendingMarker{name: name})
 		}
-		d.errands = append(d.errands, e)
+		d.markerTasks = append(d.markerTasks, e)
 	case txn.Abort:
 		task.Fresh = d.b.w.transactions.newID()
 		d.queue = append(d.queue, &statelog.Request{Event: task, From: caller(func(any, errors.Code) {})})
 	}
 }
 
-// deliver goes on with one of the errands.
-func (d *decider) deliver() {
-	if len(d.errands) == 0 {
+// deliver advances one of the marker tasks.
+func (d *txnCoordinator) deliver() {
+	if len(d.markerTasks) == 0 {
 		return
 	}
 	rnd := d.b.w.transactions.rnd
-	e := d.errands[rnd.IntN(len(d.errands))]
+	e := d.markerTasks[rnd.IntN(len(d.markerTasks))]
 	if len(e.left) == 0 {
 		d.finish(e)
 		return
@@ -70,7 +69,7 @@ func (d *decider) deliver() {
 	}
 }
 
-func (e *errand) drop(p *parcel) {
+func (e *markerTask) drop(p *pendingMarker) {
 	for i := range e.left {
 		if e.left[i] == p {
 			e.left = append(e.left[:i], e.left[i+1:]...)
@@ -79,49 +78,48 @@ func (e *errand) drop(p *parcel) {
 	}
 }
 
-// finish tells the core that all partitions have their markers, until that is written.
-func (d *decider) finish(e *errand) {
-	if e.telling {
+// finish reports to the core that all markers are written, and retries until the completion is recorded.
+func (d *txnCoordinator) finish(e *markerTask) {
+	if e.completing {
 		return
 	}
-	e.telling = true
+	e.completing = true
 	done := txn.Marked{Markers: e.Markers}
 	d.queue = append(d.queue, &statelog.Request{Event: done, From: caller(func(_ any, code errors.Code) {
-		if e.telling = false; code != errors.None {
+		if e.completing = false; code != errors.None {
 			return
 		}
-		for i := range d.errands {
-			if d.errands[i] == e {
-				d.errands = append(d.errands[:i], d.errands[i+1:]...)
+		for i := range d.markerTasks {
+			if d.markerTasks[i] == e {
+				d.markerTasks = append(d.markerTasks[:i], d.markerTasks[i+1:]...)
 				return
 			}
 		}
 	})})
 }
 
-// sendMarker sends a marker, and now and then another copy of it, which comes late.
-func (d *decider) sendMarker(e *errand, p *parcel, to *broker) {
+// sendMarker sends a marker and occasionally a delayed duplicate.
+func (d *txnCoordinator) sendMarker(e *markerTask, p *pendingMarker, to *broker) {
 	w := d.b.w
 	m := marker{batch.EndTxn{
 		ProducerID: e.Producer.ID, ProducerEpoch: e.Producer.Epoch, Commit: e.Commit, CoordinatorEpoch: int32(d.epoch),
 	}, e.Version}
-	call, life := p.begin(w.now), to.lives
-	// Before version 2 nothing tells a marker from one of the next transaction, and a
-	// coordinator that gives one up closes the connection.
-	over := func() bool { return m.version < 2 && (p.call != call || d.b.decider != d) }
+	call, instance := p.begin(w.now), to.starts
+	// Before version 2, a marker cannot be distinguished from a marker of the next transaction, so a coordinator that times out closes the connection.
+	over := func() bool { return m.version < 2 && (p.call != call || d.b.txnCoordinator != d) }
 	w.send(d.b.node(), to.node(), func() {
 		if over() {
 			return
 		}
 		to.mark(p.name, m, func(err error) {
-			if to.lives != life {
+			if to.starts != instance {
 				return
 			}
-			if slices.Contains(e.left, p) { // else a later copy was taken, and the producer may have gone on
-				d.checkTaken(to, p.name, m, err)
+			if slices.Contains(e.left, p) { // otherwise a retry was accepted, and the producer may have moved on
+				d.checkMarkerAccepted(to, p.name, m, err)
 			}
 			w.send(to.node(), d.b.node(), func() {
-				if d.b.decider == d && p.done(call) && txn.Ended(errors.CodeOf(err)) {
+				if d.b.txnCoordinator == d && p.done(call) && txn.Ended(errors.CodeOf(err)) {
 					e.drop(p)
 				}
 			})
@@ -132,8 +130,8 @@ func (d *decider) sendMarker(e *errand, p *parcel, to *broker) {
 	}
 }
 
-// markLate brings a marker that nobody waits for. Before version 2 it can only be one of a
-// coordinator whose successor has written its own: the leader knows it by its epoch.
+// markLate delivers a delayed duplicate marker. Before version 2, it delivers the marker only if a later coordinator has written its own, because the
+// leader can then reject it by its coordinator epoch.
 func (w *World) markLate(to *broker, name kafka.TopicPartition, m marker) {
 	if u := w.transactions.ledger.writers[writerKey{name, m.ProducerID}]; m.version < 2 && (u == nil || u.coordinator <= m.CoordinatorEpoch) {
 		return
@@ -141,47 +139,46 @@ func (w *World) markLate(to *broker, name kafka.TopicPartition, m marker) {
 	to.mark(name, m, func(err error) {
 		switch errors.CodeOf(err) {
 		case errors.InvalidProducerEpoch:
-			w.event("late marker refused")
+			w.event("late marker rejected")
 		case errors.TransactionCoordinatorFenced:
 			w.event("late marker of a fenced coordinator")
 		}
 	})
 }
 
-// checkTaken checks that a leader does not refuse the marker of the coordinator: that would
-// have to go on for ever, or leave the transaction open.
-func (d *decider) checkTaken(by *broker, name kafka.TopicPartition, m marker, err error) {
+// checkMarkerAccepted checks that a leader does not reject the current coordinator's marker. The coordinator would have to retry forever or leave the
+// transaction open.
+func (d *txnCoordinator) checkMarkerAccepted(by *broker, name kafka.TopicPartition, m marker, err error) {
 	switch errors.CodeOf(err) {
 	case errors.InvalidProducerEpoch, errors.TransactionCoordinatorFenced, errors.InvalidTxnState, errors.CorruptMessage:
-		if q := by.partition(name); d.b.decider == d && !d.deposed() && q != nil && !q.deposed() {
-			d.b.w.fail("MarkersAreTaken", "the marker of epoch %d for producer %d, from the coordinator of epoch %d, got %v from broker %d for %s",
+		if q := by.partition(name); d.b.txnCoordinator == d && !d.deposed() && q != nil && !q.deposed() {
+			d.b.w.fail("MarkersAreAccepted", "marker with epoch %d for producer %d from coordinator epoch %d failed with %v on broker %d for %s",
 				m.ProducerEpoch, m.ProducerID, d.epoch, err, by.id, name)
 		}
 	}
 }
 
-// marker is the end of a transaction in a partition (WriteTxnMarkers).
+// marker is a transaction marker for one partition (WriteTxnMarkers).
 type marker struct {
 	batch.EndTxn
 	version int16
 }
 
-// mark writes a marker where the broker leads. In the partition of groups that is left to
-// their coordinator.
+// mark writes a marker to a partition that the broker leads. For __consumer_offsets, it passes the marker to the group coordinator.
 func (b *broker) mark(name kafka.TopicPartition, m marker, answer func(error)) {
 	q := b.partition(name)
 	switch {
 	case q == nil:
-		answer(errors.New(errors.UnknownTopicOrPartition, "not here"))
+		answer(errors.New(errors.UnknownTopicOrPartition, "replica not found"))
 	case name != offsetsPartition:
 		now := b.wallClock()
 		q.write(batch.AppendEndTxn(nil, 0, q.epoch, now, m.EndTxn),
 			storage.AppendOptions{Origin: producer.Coordinator, NowMs: now, TransactionVersion: m.version},
 			func(_ kafka.Offset, err error) { answer(err) })
-	case b.coordination == nil:
-		answer(errors.New(errors.NotCoordinator, "no coordinator of groups"))
+	case b.groupCoordinator == nil:
+		answer(errors.New(errors.NotCoordinator, "not the group coordinator"))
 	default:
-		b.coordination.direct = append(b.coordination.direct, &statelog.Request{
+		b.groupCoordinator.direct = append(b.groupCoordinator.direct, &statelog.Request{
 			Marker: &statelog.Marker{EndTxn: m.EndTxn, TransactionVersion: m.version},
 			From:   caller(func(_ any, code errors.Code) { answer(code.Err()) }),
 		})

@@ -9,10 +9,10 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Reassignments take a broker's replica of a partition away and give it back: its log is
-// deleted, and a new one has to get all records before it may be in sync.
+// A reassignment removes a broker's replica of a partition and later adds it back. The log is deleted, and the new log must replicate all records
+// before it can rejoin the ISR.
 
-// move takes the replica of a partition from a broker, and gives it back at the end.
+// move removes a partition's replica from a broker and returns a function that adds it back.
 func (w *World) move(b *broker, which int) (end func()) {
 	names := names()
 	name := names[which%len(names)]
@@ -27,14 +27,13 @@ func (w *World) move(b *broker, which int) (end func()) {
 	return func() { w.reassign(name, all) }
 }
 
-// reassign asks the active controller for the replicas of a partition. Where there is none
-// nothing comes of it.
+// reassign requests a reassignment from the active controller. It does nothing if no controller is active.
 func (w *World) reassign(name kafka.TopicPartition, replicas []kafka.BrokerID) {
 	c := w.activeController()
 	if c == nil {
 		return
 	}
-	w.tell("%s is to be on %v", name, replicas)
+	w.tracef("reassigning %s to %v", name, replicas)
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 1000
 	p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
@@ -44,11 +43,10 @@ func (w *World) reassign(name kafka.TopicPartition, replicas []kafka.BrokerID) {
 	}
 	req.Topics = append(req.Topics,
 		kmsg.AlterPartitionAssignmentsRequestTopic{Topic: name.Topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{p}})
-	w.ask(outside, c, req, func(kmsg.Response) {})
+	w.callController(outside, c, req, func(kmsg.Response) {})
 }
 
-// allPlaced reports whether every partition is on all brokers and nothing moves any more.
-// What is not is asked for again.
+// allPlaced reports whether every partition has a replica on each broker and no reassignment is in progress. It requests missing replicas again.
 func (w *World) allPlaced() bool {
 	c := w.activeController()
 	if c == nil {
@@ -70,14 +68,14 @@ func (w *World) allPlaced() bool {
 	return done
 }
 
-// without deletes what a broker has of a partition that is not on it, unless its image may
-// be old: then it only leaves the partition alone.
-func (b *broker) without(name kafka.TopicPartition) {
+// removeReplica stops and deletes the local replica of a partition that is not assigned to the broker. If the image may be stale, it only stops the
+// replica.
+func (b *broker) removeReplica(name kafka.TopicPartition) {
 	if p := b.partition(name); p != nil {
 		p.resign()
 		p.follower, p.fetching = nil, waiting{}
-		p.log.Fail(fmt.Errorf("the replica was taken away"))
-		_ = p.log.Close() // it writes nothing any more
+		p.log.Fail(fmt.Errorf("replica was removed"))
+		_ = p.log.Close() // the failed log writes nothing on close
 		for i := range b.partitions {
 			if b.partitions[i] == p {
 				b.partitions = append(b.partitions[:i:i], b.partitions[i+1:]...)
@@ -88,7 +86,7 @@ func (b *broker) without(name kafka.TopicPartition) {
 	switch {
 	case !b.has(name):
 	case b.unconfirmed:
-		b.undone = true
+		b.logsDeferred = true
 	default:
 		if err := b.fs.RemoveAll("/" + name.String()); err != nil {
 			panic(err)
@@ -100,8 +98,8 @@ func (b *broker) without(name kafka.TopicPartition) {
 	}
 }
 
-// tellMoved counts replicas that a reassignment has brought.
-func tellMoved(w *World, was, is *image.Partition) {
+// countAddedReplica counts the replicas that reassignments have added.
+func countAddedReplica(w *World, was, is *image.Partition) {
 	if was != nil && len(is.Replicas) == brokerCount && len(was.Adding) > 0 && len(is.Adding) == 0 {
 		w.event("replica added")
 	}

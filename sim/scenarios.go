@@ -8,30 +8,29 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Some rules matter in a moment that faults at random steps hardly ever meet. The
-// faults here are scenes that lead there.
+// Some rules matter only in situations that randomly timed faults rarely produce. The faults in this file are scripted scenarios that create those
+// situations.
 
-// ambush is a loss of power that waits until its victim is proposed for an ISR. What
-// the leader has asked the controllers for stays on its way until they have registered
-// the victim's next run, which does not have what the leader has seen it have (KIP-903).
-type ambush struct {
+// powerLossTrigger is a power loss that waits until its victim is proposed for an ISR. The leader's AlterPartition request is then delayed until the
+// controllers have registered the victim's next process, which lacks records that the leader saw it replicate (KIP-903).
+type powerLossTrigger struct {
 	victim *broker
-	epoch  kafka.BrokerEpoch // the victim's before it was sprung
-	sprung bool
+	epoch  kafka.BrokerEpoch // the victim's broker epoch before the power loss
+	fired  bool
 	heal   func()
-	until  int // step at which it is given up
+	until  int // the step at which the scenario is abandoned
 }
 
-// held is when what an ambush holds up arrives.
+// held is the arrival step of the messages that a powerLossTrigger delays.
 const held = math.MaxInt
 
-// layAmbush cuts a broker off from the others until it must have left their ISRs.
-func (w *World) layAmbush(b *broker, steps int) {
-	if w.ambush != nil || !b.up {
+// armPowerLoss partitions a broker from the other brokers until it must have left their ISRs.
+func (w *World) armPowerLoss(b *broker, steps int) {
+	if w.powerLossTrigger != nil || !b.up {
 		return
 	}
-	w.tell("an ambush for broker %d", b.id)
-	w.ambush = &ambush{victim: b, epoch: b.epoch, until: w.step + 20_000}
+	w.tracef("power loss armed for broker %d", b.id)
+	w.powerLossTrigger = &powerLossTrigger{victim: b, epoch: b.epoch, until: w.step + 20_000}
 	w.open = append(w.open, undo{w.step + 4000 + steps, w.cutFromBrokers(b)})
 }
 
@@ -45,17 +44,17 @@ func (w *World) cutFromBrokers(b *broker) (end func()) {
 	return together(ends...)
 }
 
-// proposed springs the ambush, if it is the victim that a leader has just proposed.
+// proposed fires the power loss if a leader has just proposed the victim for its ISR.
 func (w *World) proposed(p *partition, change *core.Proposal) {
-	a := w.ambush
+	a := w.powerLossTrigger
 	if a == nil || w.healing || p.b == a.victim || !change.Has(a.victim.id) || slices.Contains(p.leader.ISR(), a.victim.id) {
 		return
 	}
-	if !a.sprung {
+	if !a.fired {
 		if !w.power.allowsNow(a.victim, w.step) {
 			return
 		}
-		a.sprung, a.epoch = true, a.victim.epoch
+		a.fired, a.epoch = true, a.victim.epoch
 		w.event("proposed replica lost power")
 		a.victim.losePower()
 		w.power.lost(a.victim)
@@ -73,15 +72,14 @@ func (w *World) proposed(p *partition, change *core.Proposal) {
 	}
 }
 
-// endAmbush lets what was held up arrive, when the victim's next run is registered and
-// unfenced, or nothing came of it.
-func (w *World) endAmbush() {
-	a := w.ambush
+// endPowerLossTrigger releases the delayed messages once the victim's next process is registered and unfenced, or the scenario has timed out.
+func (w *World) endPowerLossTrigger() {
+	a := w.powerLossTrigger
 	if a == nil {
 		return
 	}
-	me := w.truth.newest.Broker(a.victim.id)
-	back := a.sprung && me != nil && me.Epoch != a.epoch && me.Epoch == a.victim.epoch && !me.Fenced
+	me := w.oracle.latest.Broker(a.victim.id)
+	back := a.fired && me != nil && me.Epoch != a.epoch && me.Epoch == a.victim.epoch && !me.Fenced
 	if !back && w.step < a.until {
 		return
 	}
@@ -94,13 +92,11 @@ func (w *World) endAmbush() {
 	if a.heal != nil {
 		w.open = append(w.open, undo{w.step + 300, a.heal})
 	}
-	w.ambush = nil
+	w.powerLossTrigger = nil
 }
 
-// hideLog takes the log of one partition away from a broker that is down, kills all
-// controllers, and starts the broker, which goes on as who it was. At the end the log is
-// back, as that of a disk that was not mounted is. Nothing is lost then, if nobody has
-// taken the broker to have nothing.
+// hideLog kills all controllers and a broker, moves one partition's log away, and restarts the broker as the same incarnation. When the fault ends,
+// the log reappears, like a disk that was not mounted. No records are lost, provided that no node has treated the replica as empty.
 func (w *World) hideLog(b *broker, which int) (end func()) {
 	names := names()
 	name := names[which%len(names)]
@@ -126,9 +122,9 @@ func (w *World) hideLog(b *broker, which int) (end func()) {
 
 const hiddenName = "/hidden"
 
-// hide takes a directory away, durably; show brings it back.
+// hide durably moves a directory away, and show moves it back.
 func (b *broker) hide(dir string) {
-	b.w.tell("%s of broker %d is hidden", dir, b.id)
+	b.w.tracef("%s of broker %d is hidden", dir, b.id)
 	if err := b.fs.Rename(dir, hiddenName); err != nil {
 		panic(err)
 	}
@@ -147,7 +143,7 @@ func (b *broker) show() {
 	syncPath(b.fs, "/")
 }
 
-// has says whether the broker has a log of a partition.
+// has reports whether the broker has a log for a partition.
 func (b *broker) has(name kafka.TopicPartition) bool {
 	_, err := b.fs.Stat("/" + name.String())
 	return err == nil

@@ -13,18 +13,18 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// join gets the leave for what a producer writes in a transaction, and writes it with that:
-// from the log, where the transaction is open, or else from the coordinator (the handlers of
-// Produce and TxnOffsetCommit). Nothing bounds how long its answer takes.
-func (p *partition) join(id string, first producer.Beginning, write func(kafka.Guard), refuse func(error)) {
+// join obtains the verification guard for a transactional write and then performs the write, like the Produce and TxnOffsetCommit handlers. If the
+// transaction is already open in the log, no verification is needed. Otherwise the transaction coordinator must confirm it, and its response can be
+// delayed indefinitely.
+func (p *partition) join(id string, first producer.Beginning, write func(kafka.Guard), reject func(error)) {
 	w := p.b.w
 	if p.leader == nil {
-		refuse(errors.New(errors.NotLeaderOrFollower, "not the leader"))
+		reject(errors.New(errors.NotLeaderOrFollower, "not the leader"))
 		return
 	}
 	guard, err := p.log.Guard(first, p.b.wallClock())
 	if err != nil {
-		refuse(err)
+		reject(err)
 		return
 	}
 	if guard == kafka.OpenTransaction {
@@ -33,19 +33,19 @@ func (p *partition) join(id string, first producer.Beginning, write func(kafka.G
 	}
 	leader, _ := w.leaderBy(p.b, transactionsPartition)
 	if leader == kafka.NoLeader {
-		refuse(errors.New(errors.NotEnoughReplicas, "nobody decides transactions"))
+		reject(errors.New(errors.NotEnoughReplicas, "no transaction coordinator"))
 		return
 	}
 	add := txn.Add{
 		TransactionalID: id, Producer: txn.Producer{ID: first.Producer, Epoch: first.Epoch}, Version: first.Version,
 		Partitions: []kafka.TopicPartition{p.name},
 	}
-	life := p.b.lives
-	q := &question{from: p.b.node(), about: &p.name, over: func() bool { return false }, told: func(a txn.Answer) {
+	instance := p.b.starts
+	q := &txnRequest{from: p.b.node(), about: &p.name, over: func() bool { return false }, onResponse: func(a txn.Answer) {
 		switch {
-		case p.b.lives != life:
+		case p.b.starts != instance:
 		case a.Code != errors.None:
-			refuse(errors.New(a.Code, "the coordinator says so"))
+			reject(errors.New(a.Code, "rejected by the transaction coordinator"))
 		default:
 			write(guard)
 		}
@@ -56,24 +56,23 @@ func (p *partition) join(id string, first producer.Beginning, write func(kafka.G
 	} else {
 		q.event = func(kafka.ProducerID) statelog.Event { return add }
 	}
-	w.consult(w.brokers[leader], q)
+	w.callTxnCoordinator(w.brokers[leader], q)
 }
 
-// produceIn appends a batch of a transaction.
+// produceIn appends a transactional batch.
 func (p *partition) produceIn(id string, first producer.Beginning, records []byte, answer func(kafka.Offset, error)) {
 	p.join(id, first, func(guard kafka.Guard) {
 		p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock(), Guard: guard}, answer)
 	}, func(err error) { answer(0, err) })
 }
 
-// commitIn has the coordinator of groups write an offset that counts when the transaction
-// is committed.
+// commitIn has the group coordinator write an offset that takes effect when the transaction commits.
 func (p *partition) commitIn(id string, first producer.Beginning, offset int64, answer func(kafka.Offset, error)) {
-	refuse := func(err error) { answer(0, err) }
+	reject := func(err error) { answer(0, err) }
 	p.join(id, first, func(guard kafka.Guard) {
-		g := p.b.coordination
+		g := p.b.groupCoordinator
 		if g == nil {
-			refuse(errors.New(errors.NotCoordinator, "no coordinator of groups"))
+			reject(errors.New(errors.NotCoordinator, "not the group coordinator"))
 			return
 		}
 		q := kmsg.NewPtrTxnOffsetCommitRequest()
@@ -90,5 +89,5 @@ func (p *partition) commitIn(id string, first producer.Beginning, offset int64, 
 			}),
 		})
 		g.commitAsFormerMember(q, guard)
-	}, refuse)
+	}, reject)
 }

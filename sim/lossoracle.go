@@ -11,15 +11,15 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// The oracle for faults that destroy data. After such a fault it reads the segment files of every disk. Committed
-// records that no disk holds are forfeited. All others stay committed, so the usual invariants require every later
-// leader to have them: a record that survives only as a set-aside copy counts as lost.
+// This file is the oracle for faults that destroy data. After such a fault, it reads the segment files of every disk. Committed records that no disk
+// holds are forfeited. All others stay committed, so the usual invariants require every later leader to have them. A record that survives only as a
+// set-aside copy counts as lost.
 
 // forfeitWhatNoDiskHolds shortens each committed log to the longest prefix that one of the brokers has on its disk.
 func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
 	lost := false
 	for _, name := range names() {
-		known, held := w.truth.logs[name], 0
+		known, held := w.oracle.logs[name], 0
 		for _, b := range brokers {
 			stored, n := storedBatches(b.fs, "/"+name.String()), 0
 			for n < min(len(stored), len(known.batches)) && stored[n] == known.batches[n] {
@@ -28,7 +28,7 @@ func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
 			held = max(held, n)
 		}
 		if held < len(known.batches) {
-			w.tell("%s is lost from offset %d to %d", name, known.batches[held].base, known.end)
+			w.tracef("%s is lost from offset %d to %d", name, known.batches[held].base, known.end)
 			known.forfeit(held)
 			lost = true
 		}
@@ -72,11 +72,11 @@ func (l *committedLog) forfeit(from int) {
 // onAbandonedBranch reports whether a replica leads an epoch from before the operator gave it up. Such a leader has
 // restarted from its own metadata and not reached a controller yet. It serves the records whose loss the operator has
 // accepted, so neither the clients nor the oracle read from it. It must still set those records aside later.
-func (p *partition) onAbandonedBranch() bool { return p.epoch < p.b.w.truth.logs[p.name].givenUpIn }
+func (p *partition) onAbandonedBranch() bool { return p.epoch < p.b.w.oracle.logs[p.name].givenUpIn }
 
-// forfeitBelow notes the batches that a leader on an abandoned branch commits by itself.
+// forfeitBelow records the batches that a leader on an abandoned branch commits by itself.
 func (p *partition) forfeitBelow(hw kafka.Offset) {
-	known := p.b.w.truth.logs[p.name]
+	known := p.b.w.oracle.logs[p.name]
 	for _, e := range storedBatches(p.b.fs, "/"+p.name.String()) {
 		if e.end <= hw && !known.has(e) && !slices.Contains(known.forfeited, e) {
 			known.forfeited = append(known.forfeited, e)
@@ -87,7 +87,7 @@ func (p *partition) forfeitBelow(hw kafka.Offset) {
 // restartClients replaces the clients, whose sequence numbers and positions may refer to forfeited records.
 func (w *World) restartClients() {
 	for i, old := range w.producers {
-		for _, l := range old.lanes {
+		for _, l := range old.perPartition {
 			l.waiting = waiting{}
 		}
 		w.producers[i] = newClient(old.id + producerCount)
@@ -97,10 +97,10 @@ func (w *World) restartClients() {
 	}
 }
 
-// setAside copies the records that a truncation removes, as the follower's core has decided. It checks that records
-// which were ever committed can be read from the copy, and that no other records raise an alarm.
+// setAside copies the records that a truncation removes, as the follower core has decided. It checks that every record that was ever committed can be
+// read from the copy, and that no other records raise an alarm.
 func (p *partition) setAside(d core.Deed) {
-	w, known := p.b.w, p.b.w.truth.logs[p.name]
+	w, known := p.b.w, p.b.w.oracle.logs[p.name]
 	if d.To >= p.log.LogEnd() {
 		return
 	}
@@ -115,7 +115,7 @@ func (p *partition) setAside(d core.Deed) {
 			continue
 		}
 		if committed = true; !slices.Contains(copied, e) {
-			w.fail("CommittedRecordsAreSetAside", "broker %d deletes %v of %s, which was committed", p.b.id, e, p.name)
+			w.fail("CommittedRecordsAreSetAside", "broker %d deleted %v of %s, which was committed", p.b.id, e, p.name)
 		}
 	}
 	if committed {
@@ -126,7 +126,7 @@ func (p *partition) setAside(d core.Deed) {
 	}
 }
 
-// copyTail sets the records aside and returns what a power loss would leave of the copy.
+// copyTail sets the records aside and returns the part of the copy that would survive a power loss.
 func (p *partition) copyTail(d core.Deed) (copied []entry) {
 	tail, err := p.log.Tail(d.To)
 	must(err)
@@ -147,10 +147,10 @@ func (p *partition) copyTail(d core.Deed) (copied []entry) {
 	return copied
 }
 
-// checkNoLossProven checks the leader's second line of defense. In this world a broker detects every loss when it
-// starts, so a fetch must never appear to prove one.
-func (p *partition) checkNoLossProven(follower kafka.BrokerID, ask core.Ask) {
-	if p.leader.ProvesLoss(follower, ask.LastEpoch, ask.Offset, p.log.LogEnd()) {
-		p.b.w.fail("NoFalseAlarm", "broker %d concludes from fetch %+v of broker %d that it has lost records of %s", p.b.id, ask, follower, p.name)
+// checkNoLossProven checks the leader's second line of defense. In the simulator, a broker detects every loss when it starts, so a fetch must never
+// appear to prove one.
+func (p *partition) checkNoLossProven(follower kafka.BrokerID, fetchReq core.Ask) {
+	if p.leader.ProvesLoss(follower, fetchReq.LastEpoch, fetchReq.Offset, p.log.LogEnd()) {
+		p.b.w.fail("NoFalseAlarm", "broker %d concludes from fetch %+v of broker %d that it has lost records of %s", p.b.id, fetchReq, follower, p.name)
 	}
 }

@@ -1,6 +1,6 @@
 package sim
 
-// How a broker ends, and what of its disk is left then.
+// This file simulates the ways in which a broker stops and what remains on its disk afterward.
 
 import (
 	"io"
@@ -12,20 +12,19 @@ import (
 	kvfs "kvorum/internal/vfs"
 )
 
-// kill is kill -9: the kernel keeps what was written. In a plan where nobody goes on
-// as who it was the next process is a new one, which says whose data it has.
+// kill simulates kill -9, after which the kernel still has everything that was written. If the plan does not set Resume, the next process registers
+// as a new incarnation and reports its previous broker epoch.
 func (b *broker) kill() {
 	b.up = false
-	b.hangUp()
-	b.memory.Leaving = b.memory.Leaving || !b.w.plan.Resume
-	b.w.tell("broker %d is killed", b.id)
+	b.disconnect()
+	b.identity.Leaving = b.identity.Leaving || !b.w.plan.Resume
+	b.w.tracef("broker %d is killed", b.id)
 	b.w.event("broker killed")
 }
 
-// losePower is a kill that takes what was not synced, but for files that the
-// kernel has written back by chance.
+// losePower is like kill but also loses data that was not fsynced, except for files that the kernel happened to write back.
 func (b *broker) losePower() {
-	b.up, b.dark = false, true
+	b.up, b.poweredOff = false, true
 	b.boots++
 	if b.w.chance(2) {
 		b.writeBack("/")
@@ -35,22 +34,21 @@ func (b *broker) losePower() {
 	if b.w.chance(2) {
 		b.tear(before, "/")
 	}
-	b.w.tell("broker %d loses its power", b.id)
+	b.w.tracef("broker %d loses power", b.id)
 	b.w.event("broker lost power")
 }
 
-// failDisk is the end of a broker whose only disk for partitions refuses a write: what
-// was not synced is lost, and the machine runs on.
+// failDisk stops a broker because its only partition disk has failed a write. Data that was not fsynced is lost, but the machine keeps running.
 func (b *broker) failDisk() {
 	b.up, b.failed = false, true
 	b.fs = b.fs.CrashClone(vfs.CrashCloneCfg{})
-	b.hangUp()
-	b.w.tell("the disk of broker %d fails, and it ends", b.id)
+	b.disconnect()
+	b.w.tracef("the disk of broker %d fails and the process exits", b.id)
 	b.w.event("disk failed")
 }
 
-// writeBack makes some of the files below a directory durable, in the order of
-// their names: the file system's own choice would not be the same in each run.
+// writeBack makes a random subset of the files under a directory durable. It visits them in name order, because the file system's own choice would
+// differ between runs.
 func (b *broker) writeBack(dir string) {
 	names, err := b.fs.List(dir)
 	if err != nil {
@@ -74,8 +72,7 @@ func (b *broker) writeBack(dir string) {
 	}
 }
 
-// tear leaves, at the ends of some segments, what a write that was under way leaves:
-// the first bytes of what was not synced, and zeros.
+// tear simulates torn writes at the end of some segments, which leave a prefix of the unsynced bytes followed by zeros.
 func (b *broker) tear(before *vfs.MemFS, dir string) {
 	names, err := b.fs.List(dir)
 	if err != nil {
@@ -100,7 +97,7 @@ func (b *broker) tear(before *vfs.MemFS, dir string) {
 	}
 }
 
-// contents are a file's bytes, none where there is no file.
+// contents returns a file's bytes, or nil if the file does not exist.
 func contents(fs vfs.FS, name string) []byte {
 	f, err := fs.Open(name)
 	if err != nil {
@@ -123,7 +120,7 @@ func (b *broker) stopped() {
 		b.checkpoints[p.name] = checkpoint{p.log.HighWatermark(), p.log.LogEnd()}
 	}
 	b.up, b.clean, b.unsynced = false, true, 0
-	b.hangUp()
-	b.w.tell("broker %d has stopped in order", b.id)
+	b.disconnect()
+	b.w.tracef("broker %d has shut down cleanly", b.id)
 	b.w.event("controlled shutdown")
 }

@@ -1,0 +1,101 @@
+package sim
+
+import (
+	"fmt"
+
+	"kvorum/internal/kafka"
+	quorum "kvorum/quorum/core"
+)
+
+// When a process dies, its kernel closes its connections and refuses new ones. A machine that loses power does neither. A device on the network path
+// can do both while the broker is alive (docs/internals/design/0004-fencing-crashed-brokers.md).
+
+// connection returns the ID of the connection between the current broker process and the current controller process.
+func (w *World) connection(b *broker, c *controllerNode) uint64 {
+	return uint64(b.id+1)<<48 | uint64(b.starts)<<24 | uint64(c.id-firstController+1)<<20 | uint64(c.starts)
+}
+
+// disconnect closes the broker's connections to the controllers, either from the broker's side or from the network.
+func (b *broker) disconnect() {
+	b.lastDisconnect = b.starts
+	for _, c := range b.w.controllers {
+		conn := b.w.connection(b, c)
+		b.w.send(b.node(), c.node(), func() {
+			c.inbox = append(c.inbox, quorum.ConnectionEnded{Connection: conn, ByPeer: true})
+		})
+	}
+}
+
+// dial probes a broker's only listener. The result reflects the broker's state at the time when the connection attempt arrives.
+func (c *controllerNode) dial(d quorum.Dial) {
+	w, b := c.w, c.w.brokers[d.Broker]
+	w.send(c.node(), c.node(), func() {
+		var a quorum.DialAnswer
+		before := c.refused[b.id]
+		c.refused[b.id] = 0
+		switch {
+		case w.network.cut[[2]node{c.node(), b.node()}] > 0, w.network.cut[[2]node{b.node(), c.node()}] > 0, b.poweredOff:
+			w.event("dial timed out")
+		case b.fakeDeaths > 0, !b.up:
+			a.Refused = true
+			c.refused[b.id] = before + 1
+			w.event("dial refused")
+		default: // the kernel also accepts connections for a paused process
+			a.Reached = fmt.Sprintf("127.0.0.%d:9092", b.id)
+		}
+		c.inbox = append(c.inbox, quorum.Dialed{Broker: d.Broker, Epoch: d.Epoch, Number: d.Number, Answers: []quorum.DialAnswer{a}})
+	})
+}
+
+// checkProof checks that some broker has refused two consecutive connections, with no timeout between them.
+func (c *controllerNode) checkProof() {
+	for id, times := range c.refused {
+		if times >= 2 {
+			c.refused[id] = 0
+			return
+		}
+	}
+	c.w.fail("ProofOfDeath", "controller %d fenced a broker on proof of death, but no broker refused two connections", c.id)
+}
+
+// checkSuspicion checks that at most half of the brokers are declared dead within one session timeout. If more appear dead, the controller itself is
+// more likely to be partitioned. A broker that has since returned does not count, because it sent a heartbeat or could have sent one.
+func (c *controllerNode) checkSuspicion(now *quorum.State) {
+	var last int64
+	for id := range c.proven {
+		was, is := c.state.Image.Broker(kafka.BrokerID(id)), now.Image.Broker(kafka.BrokerID(id))
+		if was == nil || is == nil || !is.Fenced || is.Epoch != was.Epoch {
+			c.proven[id] = 0
+			continue
+		}
+		if !was.Fenced {
+			c.proven[id], c.deciding[id] = c.deciding[id], 0
+		}
+		if b := c.w.brokers[id]; b.up && b.fakeDeaths == 0 || c.proven[id] < b.startedAt {
+			c.proven[id] = 0
+		}
+		last = max(last, c.proven[id])
+	}
+	dead := 0
+	for _, at := range c.proven {
+		if at > 0 && last-at < sessionMs {
+			dead++
+		}
+	}
+	if 2*dead > brokerCount {
+		c.w.fail("ProofOfDeath", "controller %d fenced %d of %d brokers within one session timeout without suspecting its own network",
+			c.id, dead, brokerCount)
+	}
+}
+
+// fakeDeath closes a live broker's connections and refuses new ones until the returned function is called.
+func (w *World) fakeDeath(b *broker) (end func()) {
+	if !b.up {
+		return nil
+	}
+	w.tracef("broker %d looks dead", b.id)
+	w.event("looked dead")
+	b.fakeDeaths++
+	b.disconnect()
+	return func() { b.fakeDeaths-- }
+}

@@ -1,0 +1,213 @@
+package sim
+
+import (
+	"fmt"
+
+	"kvorum/broker/share/core"
+	"kvorum/internal/kafka"
+)
+
+const shareConsumerCount = 3
+
+// shareConsumer is a member of the share group. It has one outstanding request at a time and holds its acquired records until it acknowledges or
+// forgets them.
+type shareConsumer struct {
+	id      core.MemberID
+	waiting waiting
+	from    kafka.TopicPartition
+	held    []core.Delivery
+	givenIn kafka.LeaderEpoch // the epoch of the leader that delivered held
+}
+
+func (s *shares) newMember() *shareConsumer {
+	s.created++
+	return &shareConsumer{id: core.MemberID(fmt.Sprintf("sharer-%d", s.created))}
+}
+
+// leave replaces a member with a new one. The brokers see the old member's connections close and release its records.
+func (s *shares) leave(w *World, i int) {
+	for _, b := range w.brokers {
+		for _, p := range b.shared {
+			if p.core != nil {
+				p.core.Release(s.rules, s.members[i].id)
+			}
+		}
+	}
+	s.members[i] = s.newMember()
+}
+
+// act makes the member fetch records or acknowledge the records that it holds.
+func (m *shareConsumer) act(w *World) {
+	s := w.shares
+	switch {
+	case m.waiting.busy(w.now):
+	case !w.healing && s.rnd.IntN(300) == 0:
+		w.event("share consumer left")
+		for i := range s.members {
+			if s.members[i] == m {
+				s.leave(w, i)
+			}
+		}
+	case !w.healing && s.rnd.IntN(100) == 0:
+		m.held = nil // the records stay acquired until their locks expire
+	case len(m.held) > 0:
+		m.acknowledge(w)
+	default:
+		m.fetch(w)
+	}
+}
+
+// request sends a request to the partition's leader. do runs on the leader and sends the response.
+func (m *shareConsumer) request(w *World, do func(to *broker, respond func(deliver func()))) {
+	leader, _ := w.leaderBy(w.brokers[w.shares.rnd.IntN(brokerCount)], m.from)
+	if leader == kafka.NoLeader {
+		return
+	}
+	to, call := w.brokers[leader], m.waiting.begin(w.now)
+	w.send(outside, to.node(), func() {
+		instance := to.starts
+		do(to, func(deliver func()) {
+			if to.starts != instance {
+				return
+			}
+			w.send(to.node(), outside, func() {
+				if m.waiting.done(call) {
+					deliver()
+				}
+			})
+		})
+	})
+}
+
+func (m *shareConsumer) fetch(w *World) {
+	names := sharedNames()
+	m.from = names[w.shares.rnd.IntN(len(names))]
+	m.request(w, func(to *broker, respond func(func())) {
+		p := to.sharedBy(m.from)
+		if p == nil || p.core == nil {
+			respond(func() {})
+			return
+		}
+		p.retire = false
+		given := p.acquire(m.id, 1+w.shares.rnd.Int64N(20))
+		w.shares.checkDelivered(p, given)
+		respond(func() { m.held, m.givenIn = given, p.epoch })
+	})
+}
+
+// acknowledge acknowledges all records that the member holds, or only the first range.
+func (m *shareConsumer) acknowledge(w *World) {
+	some, givenIn := m.held, m.givenIn
+	if w.shares.rnd.IntN(4) == 0 {
+		some = some[:1]
+	}
+	acks := make([]core.Acknowledgement, len(some))
+	for i, d := range some {
+		acks[i] = core.Acknowledgement{Range: d.Range, Verdicts: m.ackTypes(w, d.Range)}
+	}
+	m.request(w, func(to *broker, respond func(func())) {
+		p := to.findShared(m.from)
+		if p == nil || p.core == nil {
+			respond(m.drop)
+			return
+		}
+		ticket, err := p.core.Acknowledge(w.now, w.shares.rules, m.id, acks)
+		if err != nil {
+			w.event("share acknowledgement rejected")
+			respond(m.drop)
+			return
+		}
+		answered := func(err error) {
+			if err == nil {
+				p.shareModel.confirmed(p.epoch, givenIn, some, acks)
+				w.event("share records acknowledged")
+			}
+			respond(func() { m.onAckResponse(acks, err) })
+		}
+		p.shareModel.recordAcks(acks)
+		if ticket == 0 {
+			answered(nil)
+			return
+		}
+		p.waiting[ticket] = append(p.waiting[ticket], answered)
+	})
+}
+
+func (m *shareConsumer) drop() { m.held = nil }
+
+// onAckResponse handles the response to an acknowledgement. The member keeps the records that it renewed.
+func (m *shareConsumer) onAckResponse(acks []core.Acknowledgement, err error) {
+	if len(m.held) == 0 {
+		return // the member has forgotten the records in the meantime
+	}
+	var left []core.Delivery
+	for i, a := range acks {
+		if err == nil && a.Verdicts[0] == core.Renew {
+			left = append(left, m.held[i])
+		}
+	}
+	m.held = append(left, m.held[len(acks):]...)
+}
+
+// ackTypes returns either one type for the whole range or one type per offset. A renewal always covers the whole range.
+func (m *shareConsumer) ackTypes(w *World, r core.Range) []core.Verdict {
+	rnd := w.shares.rnd
+	draw := func() core.Verdict {
+		switch n := rnd.IntN(100); {
+		case w.healing || n < 80:
+			return core.Accept
+		case n < 95:
+			return core.Release
+		default:
+			return core.Reject
+		}
+	}
+	switch rnd.IntN(8) {
+	case 0:
+		if !w.healing {
+			return []core.Verdict{core.Renew}
+		}
+	case 1, 2:
+		all := make([]core.Verdict, r.Last-r.First+1)
+		for i := range all {
+			all[i] = draw()
+		}
+		return all
+	}
+	return []core.Verdict{draw()}
+}
+
+// ackTypeAt returns an acknowledgement's type for an offset.
+func ackTypeAt(a core.Acknowledgement, at kafka.Offset) core.Verdict {
+	if len(a.Verdicts) == 1 {
+		return a.Verdicts[0]
+	}
+	return a.Verdicts[at-a.First]
+}
+
+// recordAcks records the acknowledgements that a leader accepted.
+func (f *shareModel) recordAcks(all []core.Acknowledgement) {
+	for _, a := range all {
+		f.each(a.Range, func(at kafka.Offset, o *recordModel) {
+			verdict := ackTypeAt(a, at)
+			o.accepted, o.rejected = o.accepted || verdict == core.Accept, o.rejected || verdict == core.Reject
+		})
+	}
+}
+
+// confirmed records that a leader has confirmed to a member that its acknowledgements are stored.
+func (f *shareModel) confirmed(by, givenIn kafka.LeaderEpoch, of []core.Delivery, all []core.Acknowledgement) {
+	for i, a := range all {
+		f.each(a.Range, func(at kafka.Offset, o *recordModel) {
+			switch ackTypeAt(a, at) {
+			case core.Accept, core.Reject:
+				o.done = min(o.done, by)
+			case core.Release:
+				// A delivery count that came from a deposed leader says nothing about the count that this leader has stored.
+				if n := of[i].Count; n > o.counted && givenIn == by {
+					o.counted, o.countedIn = n, by
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,212 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+
+	"kvorum/broker/share/core"
+	"kvorum/broker/sharestate"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errors"
+)
+
+// shareModel is the oracle's model of a share-partition's records during one state epoch.
+//
+// Invariants:
+//
+//	NoSharedRecordLost       by the end, each record was accepted, rejected or delivered the maximum number of times
+//	AcceptedOnce             a record whose terminal state the share coordinator has confirmed is never
+//	                         delivered again, except by a leader that was deposed earlier
+//	DeliveriesAreCounted     no record exceeds the delivery count limit, and a confirmed delivery count never decreases
+//	ShareStateMatchesWrites  a new leader reads only state that leaders have written, including every confirmed write
+//	ShareStartsRise          the start offset never decreases unless an admin resets the offsets
+//	StaleShareWritesFenced   no write with a stale leader epoch or state epoch is stored
+type shareModel struct {
+	name  kafka.TopicPartition
+	state int32
+	// begin is the initial start offset, passed is the highest start offset known to be written, and requested holds the start offsets that may have
+	// been written.
+	begin, passed kafka.Offset
+	requested     map[kafka.Offset]bool
+	initialized   bool // whether the share coordinator has confirmed the initialization
+	of            []recordModel
+}
+
+// recordModel is the oracle's model of one record.
+type recordModel struct {
+	accepted, rejected, dead bool
+	maxCount                 int16 // the highest delivery count returned to a member
+	// done is the leader epoch in which the terminal state was confirmed. counted is the delivery count that was confirmed in leader epoch countedIn.
+	done, countedIn kafka.LeaderEpoch
+	counted         int16
+}
+
+// never is a sentinel that is later than every leader epoch.
+const never = kafka.LeaderEpoch(1 << 30)
+
+func (f *shareModel) at(offset kafka.Offset) *recordModel {
+	for kafka.Offset(len(f.of)) <= offset {
+		f.of = append(f.of, recordModel{done: never, countedIn: never})
+	}
+	return &f.of[offset]
+}
+
+// each calls do for each record in a range.
+func (f *shareModel) each(r core.Range, do func(kafka.Offset, *recordModel)) {
+	for at := r.First; at <= r.Last; at++ {
+		do(at, f.at(at))
+	}
+}
+
+func (f *shareModel) deadLettered(r core.Range) {
+	f.each(r, func(_ kafka.Offset, o *recordModel) { o.dead = true })
+}
+
+// shareModel returns the model of a share-partition in a state epoch. It fails the run if that epoch was never initialized.
+func (s *shares) shareModel(w *World, name kafka.TopicPartition, state int32) *shareModel {
+	for _, f := range s.models {
+		if f.name == name && f.state == state {
+			return f
+		}
+	}
+	w.fail("ShareStateMatchesWrites", "%s has state epoch %d, which was never initialized", name, state)
+	return nil
+}
+
+// latest returns the model of the latest state epoch.
+func (s *shares) latest(name kafka.TopicPartition) *shareModel {
+	for _, f := range slices.Backward(s.models) {
+		if f.name == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// checkDelivered checks the records that a member receives.
+func (s *shares) checkDelivered(by *sharePartition, given []core.Delivery) {
+	w, name := by.w, by.p.name
+	for _, d := range given {
+		by.shareModel.each(d.Range, func(at kafka.Offset, f *recordModel) {
+			switch e, ok := w.oracle.logs[name].find(at); {
+			case !ok:
+				w.fail("ConsistentRead", "broker %d delivered uncommitted offset %d of %s to a share group", by.p.b.id, at, name)
+			case e.stamp.end != undecided, s.committed && w.transactions.ledger.decided[e.stamp.number] == aborted:
+				w.fail("ConsistentRead", "broker %d delivered offset %d of %s to a share group, but it is a marker or aborted: %v", by.p.b.id, at, name, e)
+			case f.done <= by.epoch:
+				w.fail("AcceptedOnce", "broker %d (leader epoch %d) delivered offset %d of %s with delivery count %d, but its terminal state was confirmed in epoch %d",
+					by.p.b.id, by.epoch, at, name, d.Count, f.done)
+			case d.Count > s.rules.MaxDeliveries, f.countedIn <= by.epoch && d.Count <= f.counted:
+				w.fail("DeliveriesAreCounted", "broker %d (leader epoch %d) delivered offset %d of %s with delivery count %d; count %d was confirmed in epoch %d",
+					by.p.b.id, by.epoch, at, name, d.Count, f.counted, f.countedIn)
+			}
+			f.maxCount = max(f.maxCount, d.Count)
+		})
+	}
+}
+
+// find returns the committed batch that contains an offset.
+func (l *committedLog) find(at kafka.Offset) (entry, bool) {
+	i, _ := slices.BinarySearchFunc(l.batches, at, func(b entry, at kafka.Offset) int { return cmp.Compare(b.end-1, at) })
+	if i == len(l.batches) {
+		return entry{}, false
+	}
+	return l.batches[i], true
+}
+
+// decided checks a share coordinator's response.
+func (s *shares) decided(to *broker, q *sharestate.Question, a *sharestate.Answer) {
+	if a.Err != nil {
+		switch errors.CodeOf(a.Err) {
+		case errors.FencedLeaderEpoch:
+			to.w.event("share coordinator fenced a leader epoch")
+		case errors.FencedStateEpoch:
+			to.w.event("share coordinator fenced a state epoch")
+		}
+		return
+	}
+	name, deposed := s.nameOf(q.Partition), to.shareCoordinator == nil || to.shareCoordinator.deposed()
+	latest := s.latest(name)
+	switch q.Verb {
+	case sharestate.Initialize:
+		s.shareModel(to.w, name, q.StateEpoch).initialized = true // a late response may be for an earlier state epoch
+	case sharestate.Write: // a deposed coordinator may just be responding late
+		epoch, late := kafka.LeaderEpoch(q.LeaderEpoch), q.StateEpoch < latest.state && latest.initialized
+		if !deposed && (late || epoch < s.leaders[q.Partition]) {
+			to.w.fail("StaleShareWritesFenced",
+				"broker %d stored a write from leader epoch %d with state epoch %d for %s, but leader epoch %d and state epoch %d have started",
+				to.id, epoch, q.StateEpoch, name, s.leaders[q.Partition], latest.state)
+		}
+		f := s.shareModel(to.w, name, q.StateEpoch)
+		f.passed = max(f.passed, q.Start)
+	case sharestate.Read:
+		s.leaders[q.Partition] = max(s.leaders[q.Partition], kafka.LeaderEpoch(q.LeaderEpoch))
+		if !deposed {
+			s.read(to, name, a)
+		}
+	}
+}
+
+// read checks the state that a coordinator returns to a leader.
+func (s *shares) read(by *broker, name kafka.TopicPartition, a *sharestate.Answer) {
+	w, f := by.w, s.shareModel(by.w, name, a.StateEpoch)
+	if a.Start < f.passed {
+		w.fail("ShareStartsRise", "broker %d reports that %s starts at offset %d, but %d was written", by.id, name, a.Start, f.passed)
+	}
+	if a.Start != f.begin && !f.requested[a.Start] {
+		w.fail("ShareStateMatchesWrites", "broker %d reports that %s starts at offset %d, which was never written", by.id, name, a.Start)
+	}
+	known := map[kafka.Offset]sharestate.Batch{}
+	for _, b := range a.Batches {
+		f.each(core.Range{First: max(b.First, a.Start), Last: b.Last}, func(at kafka.Offset, o *recordModel) {
+			known[at] = b
+			if b.Deliveries > o.maxCount && !s.hidden(w, name, at) {
+				w.fail("ShareStateMatchesWrites", "broker %d reports that offset %d of %s was delivered %d times, but members saw at most %d deliveries",
+					by.id, at, name, b.Deliveries, o.maxCount)
+			}
+			if core.State(b.State) != core.Available && !s.mayBeTerminal(o) && !s.hidden(w, name, at) {
+				w.fail("ShareStateMatchesWrites", "broker %d reports that offset %d of %s is in state %d, which no acknowledgement explains", by.id, at, name, b.State)
+			}
+		})
+	}
+	for at := max(a.Start, 0); at < kafka.Offset(len(f.of)); at++ {
+		o, b := f.of[at], known[at]
+		if o.done != never && core.State(b.State) == core.Available || o.countedIn != never && b.Deliveries < o.counted {
+			w.fail("ShareStateMatchesWrites",
+				"broker %d reports that offset %d of %s is in state %d after %d deliveries, but terminal=%t and %d deliveries were confirmed",
+				by.id, at, name, b.State, b.Deliveries, o.done != never, o.counted)
+		}
+	}
+}
+
+// mayBeTerminal reports whether a record may be in a terminal state.
+func (s *shares) mayBeTerminal(f *recordModel) bool {
+	return f.accepted || f.rejected || f.maxCount >= s.rules.MaxDeliveries
+}
+
+// hidden reports whether an offset is invisible to the group, because it is a marker or belongs to an aborted transaction.
+func (s *shares) hidden(w *World, name kafka.TopicPartition, at kafka.Offset) bool {
+	e, ok := w.oracle.logs[name].find(at)
+	return ok && (e.stamp.end != undecided || s.committed && w.transactions.ledger.decided[e.stamp.number] == aborted)
+}
+
+// compareShares checks at the end of a run that every record was processed.
+func (w *World) compareShares() {
+	s := w.shares
+	for _, name := range sharedNames() {
+		f := s.latest(name)
+		for at := max(f.begin, 0); at < w.oracle.logs[name].end; at++ {
+			o := f.at(at)
+			if s.hidden(w, name, at) {
+				continue
+			}
+			if !s.mayBeTerminal(o) {
+				w.fail("NoSharedRecordLost", "the group has moved past offset %d of %s, which was delivered %d times and neither accepted nor rejected", at, name,
+					o.maxCount)
+			}
+			if s.rules.DeadLetters && !o.accepted && !o.dead {
+				w.fail("NoSharedRecordLost", "offset %d of %s was archived without being written to the dead-letter topic", at, name)
+			}
+		}
+	}
+}
