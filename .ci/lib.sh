@@ -73,7 +73,7 @@ with() { git grep -lE "$1" -- '*_test.go' | grep -v '^integration/\|/testdata/' 
 # concurrent: the packages in which something runs at the same time. internal/lint lets no package that is pure start a goroutine, so that only its tests may.
 concurrent() {
   local pure
-  pure=$(sed -nE 's/.*pure\("([^"]+)".*/kvorum\/\1/p' internal/lint/house.go)
+  pure=$(sed -nE 's/.*pure\("([^"]+)".*/kvorum\/\1/p' internal/lint/layers.go)
   packages | grep -vxF "$pure"
   with '^\s+go |"sync"|errgroup' | sed 's|^\.|kvorum|' | grep -xF "$pure"
 }

@@ -11,16 +11,15 @@ import (
 )
 
 var (
-	// link is a link of Markdown's, without those inside of a table's code.
+	// link matches the target of a Markdown link. Targets with spaces or parentheses, as in code inside tables, do not match.
 	link = regexp.MustCompile(`\]\(([^()\s]+)\)`)
-	// mention is a page of the manual, or a heading of it, as code, scripts and error texts name it.
+	// mention matches a reference to a documentation page or heading in code, scripts and error messages.
 	mention = regexp.MustCompile(`\bdocs/[A-Za-z0-9_/-]+\.md\b(?:#[a-z0-9_-]+)?`)
 	heading = regexp.MustCompile(`(?m)^#+ +(.+)$`)
 )
 
-// Links follows every link between the repository's documents, to the heading, and
-// every mention of one in code and scripts. Texts that users read name pages, too: a
-// page that moves must not leave them behind.
+// Links checks every link between the repository's documents, including the heading, and every mention of a document in code and scripts. User-facing
+// messages refer to pages too, and must be updated when a page moves.
 func Links(root fs.FS) ([]Violation, error) {
 	var found []Violation
 	err := fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
@@ -47,7 +46,7 @@ func namesDocuments(file string) bool {
 	return slices.Contains([]string{".md", ".go", ".yml", ".yaml"}, path.Ext(file)) || path.Dir(file) == ".ci" || file == "Makefile"
 }
 
-// follow finds what a file's links and mentions lead nowhere with.
+// follow returns the broken links and mentions in a file.
 func follow(root fs.FS, file, text string) []Violation {
 	var found []Violation
 	for i, line := range strings.Split(text, "\n") {
@@ -57,9 +56,9 @@ func follow(root fs.FS, file, text string) []Violation {
 		for _, place := range mention.FindAllString(line, -1) {
 			page, anchor, _ := strings.Cut(place, "#")
 			if _, err := fs.Stat(root, page); err != nil {
-				dead(place, "there is no such page")
+				dead(place, "page not found")
 			} else if anchor != "" && !hasHeading(root, page, anchor) {
-				dead(place, "the page has no such heading")
+				dead(place, "heading not found")
 			}
 		}
 		if path.Ext(file) != ".md" {
@@ -77,9 +76,9 @@ func follow(root fs.FS, file, text string) []Violation {
 			target, err := fs.Stat(root, page)
 			switch {
 			case err != nil:
-				dead(m[1], "there is no such file")
+				dead(m[1], "file not found")
 			case anchor != "" && !target.IsDir() && !hasHeading(root, page, anchor):
-				dead(m[1], "the page has no such heading")
+				dead(m[1], "heading not found")
 			}
 		}
 	}
@@ -99,8 +98,8 @@ func hasHeading(root fs.FS, page, anchor string) bool {
 	return false
 }
 
-// anchorOf is the name that GitHub and most other readers give a heading: in lower
-// case, with hyphens for spaces and without punctuation.
+// anchorOf returns the anchor that GitHub and most other renderers generate for a heading: lower case, with hyphens for spaces and without
+// punctuation.
 func anchorOf(heading string) string {
 	return strings.Map(func(r rune) rune {
 		switch {

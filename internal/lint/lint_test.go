@@ -19,9 +19,8 @@ func TestTree(t *testing.T) {
 	}
 }
 
-// TestRules reads bad and good examples and what the rules say about each.
-// "check" takes files as `-- path --` lines, each followed by its text; a file
-// may be made longer with `lines N`.
+// TestRules runs the rules on good and bad examples. The input of "check" is a list of files, each a `-- path --` line followed by the file's text.
+// The line `(600 more lines)` expands to 600 comment lines.
 func TestRules(t *testing.T) {
 	datadriven.RunTest(t, "testdata/rules.txt", func(t *testing.T, d *datadriven.TestData) string {
 		if d.Cmd != "check" {
@@ -47,8 +46,7 @@ func check(t *testing.T, root fs.FS) []lint.Violation {
 	return tree.Check()
 }
 
-// example builds a module from the text of a test case. Every package that the
-// case does not say otherwise about has its row in the map.
+// example builds a module from the text of a test case. Unless the case provides its own package table, every package gets a row in it.
 func example(d *datadriven.TestData) fs.FS {
 	files := fstest.MapFS{"go.mod": {Data: []byte("module kvorum\n")}}
 	rows := map[string]bool{}

@@ -8,33 +8,30 @@ import (
 	"strings"
 )
 
-// impure packages are not imported by a pure one, nor is anything below them, but
-// for net/netip, which is values and their text.
+// impure lists the packages that a pure package may not import, including their subpackages. net/netip is an exception, because it contains only
+// value types and their formatting.
 var impure = []string{"os", "net", "sync", "syscall", "log", "crypto/rand", "io/ioutil", "runtime", "unsafe"}
 
-// impureTime are the functions of package time that read a clock or wait; its
-// types and arithmetic are free.
+// impureTime lists the functions of package time that read a clock or wait. Its types and arithmetic are allowed.
 var impureTime = map[string]bool{
 	"Now": true, "Since": true, "Until": true, "Sleep": true, "After": true, "AfterFunc": true,
 	"Tick": true, "NewTicker": true, "NewTimer": true,
 }
 
-// seededRandom are the names of math/rand and math/rand/v2 that draw from a
-// source that the caller gave; all others draw from the global one.
+// seededRandom lists the names in math/rand and math/rand/v2 that use a source provided by the caller. All others use the global source.
 var seededRandom = map[string]bool{
 	"Rand": true, "New": true, "Source": true, "Source64": true, "NewSource": true,
 	"PCG": true, "NewPCG": true, "ChaCha8": true, "NewChaCha8": true, "Zipf": true, "NewZipf": true,
 }
 
-// lent are the packages of this module that a pure one may use though they are not pure,
-// with the names that it may use of them, or nil for all.
-var lent = map[string][]string{
-	"internal/clock": {"Steady", "SteadyFrom"}, // arithmetic on times that come in as values
-	"protocol/batch": nil,                      // its pools of compressors change no answer
+// purityExceptions lists the impure packages of this module that a pure package may still import, each with the names that it may use, or nil for all
+// names.
+var purityExceptions = map[string][]string{
+	"internal/clock": {"Steady", "SteadyFrom"}, // arithmetic on times that are passed in as values
+	"protocol/batch": nil,                      // its compressor pools do not affect results
 }
 
-// checkPurity applies the purity rules to a package of a pure room; its tests,
-// and the commands that write its code, may do as they like.
+// checkPurity applies the purity rules to a pure package. Its tests and code generators are exempt.
 func (t *Tree) checkPurity(p *sourcePackage) []Violation {
 	home := t.plan.find(p.dir)
 	if home < 0 || !t.plan[home].pure {
@@ -49,13 +46,13 @@ func (t *Tree) checkPurity(p *sourcePackage) []Violation {
 	return found
 }
 
-// impurities finds what a file of a pure room may not have.
+// impurities reports the purity violations in one file.
 func (t *Tree) impurities(f *sourceFile) []Violation {
 	var found []Violation
 	report := func(n ast.Node, format string, args ...any) {
 		found = append(found, Violation{File: f.path, Line: t.line(n.Pos()), Rule: "purity", Text: fmt.Sprintf(format, args...)})
 	}
-	named := map[string]string{} // local name → path, of the packages whose functions matter
+	named := map[string]string{} // local name → import path
 	for _, spec := range f.syntax.Imports {
 		p := imported(spec)
 		if !t.mayBePure(p) {
@@ -74,11 +71,11 @@ func (t *Tree) impurities(f *sourceFile) []Violation {
 			}
 			p := named[x.Name]
 			own, _ := strings.CutPrefix(p, t.module+"/")
-			switch names := lent[own]; {
+			switch names := purityExceptions[own]; {
 			case p == "time" && impureTime[n.Sel.Name]:
-				report(n, "a pure package may not call time.%s: the time comes in as a value", n.Sel.Name)
+				report(n, "a pure package may not call time.%s; pass the time in as a value", n.Sel.Name)
 			case strings.HasPrefix(p, "math/rand") && !seededRandom[n.Sel.Name]:
-				report(n, "a pure package may not use the global source of %s: randomness comes in as a value", p)
+				report(n, "a pure package may not use the global source of %s; pass randomness in as a value", p)
 			case names != nil && !slices.Contains(names, n.Sel.Name):
 				report(n, "a pure package may use only %s of %s", strings.Join(names, " and "), own)
 			}
@@ -88,12 +85,12 @@ func (t *Tree) impurities(f *sourceFile) []Violation {
 	return found
 }
 
-// mayBePure reports whether a package that imports p can be pure: p is so itself, or lent.
+// mayBePure reports whether a pure package may import p, because p is pure or is listed in purityExceptions.
 func (t *Tree) mayBePure(p string) bool {
 	if own, ours := strings.CutPrefix(p, t.module+"/"); ours {
 		at := t.plan.find(own)
-		_, isLent := lent[own]
-		return at < 0 || t.plan[at].pure || isLent
+		_, excepted := purityExceptions[own]
+		return at < 0 || t.plan[at].pure || excepted
 	}
 	return p == "net/netip" || !slices.ContainsFunc(impure, func(bad string) bool { return under(p, bad) })
 }

@@ -8,21 +8,20 @@ import (
 	"strings"
 )
 
-// ofTheCommandLine are the words of the command line: a flag, and a command in backquotes
-// or with its group.
-var ofTheCommandLine = regexp.MustCompile("(^|[^-\\w])--[a-z]|`kvorum |kvorum (compat|group|metadata|migrate|partitions|profile|quorum|storage|topic) ")
+// commandLineSyntax matches command-line syntax: a flag, or a kvorum command in backquotes or followed by its command group.
+var commandLineSyntax = regexp.MustCompile("(^|[^-\\w])--[a-z]|`kvorum |kvorum (compat|group|metadata|migrate|partitions|profile|quorum|storage|topic) ")
 
-// checkOwnTerms keeps flags and commands out of package admin, which consoles and programs
-// use as well: it says what is needed (admin.Step), and the command line how.
+// checkOwnTerms keeps flags and commands out of package admin, which the console and applications also use. Package admin states what is needed
+// (admin.Step), and the CLI explains how to do it.
 func (t *Tree) checkOwnTerms(p *sourcePackage) []Violation {
 	if p.dir != "admin" {
 		return nil
 	}
 	var found []Violation
 	check := func(f *sourceFile, at token.Pos, text string) {
-		if word := ofTheCommandLine.FindString(text); word != "" {
+		if word := commandLineSyntax.FindString(text); word != "" {
 			found = append(found, Violation{File: f.path, Line: t.line(at), Rule: "terms",
-				Text: fmt.Sprintf("%q is of the command line: say what is needed, and let an admin.Step say how", strings.TrimSpace(word))})
+				Text: fmt.Sprintf("%q is command-line syntax; state what is needed and return an admin.Step", strings.TrimSpace(word))})
 		}
 	}
 	for _, f := range p.files {

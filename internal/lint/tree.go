@@ -1,7 +1,5 @@
-// Package lint checks the rules that the compiler does not: who may import
-// whom, what a pure package may not touch, and how code is named, documented
-// and cut into files. It stands outside the product's flow: its test reads the
-// whole tree and nothing imports it. Each rule has a bad
+// Package lint checks rules that the compiler does not: which packages may import which, what a pure package may not use, and how code is named,
+// documented and split into files. It is not part of the product: its test reads the whole tree, and no package imports it. Each rule has a bad
 // example in testdata that proves it can fail.
 package lint
 
@@ -19,18 +17,18 @@ import (
 	"strings"
 )
 
-// mapFile is the document that names every package directory.
+// mapFile is the document that lists every package directory.
 const mapFile = "docs/internals/architecture.md"
 
-// Violation is one place that breaks one rule.
+// Violation is one violation of one rule.
 type Violation struct {
-	File string // slash-separated, from the module's root
-	Line int    // 0 when the whole file or directory is meant
+	File string // slash-separated, relative to the module root
+	Line int    // 0 if the violation applies to the whole file or directory
 	Rule string
 	Text string
 }
 
-// String prints the violation as compilers print theirs.
+// String formats the violation like a compiler diagnostic.
 func (v Violation) String() string {
 	if v.Line == 0 {
 		return fmt.Sprintf("%s: %s (%s)", v.File, v.Text, v.Rule)
@@ -49,7 +47,7 @@ type Tree struct {
 
 // sourcePackage is one directory with Go files.
 type sourcePackage struct {
-	dir   string // slash-separated, from the module's root
+	dir   string // slash-separated, relative to the module root
 	files []*sourceFile
 }
 
@@ -57,7 +55,7 @@ type sourcePackage struct {
 type sourceFile struct {
 	path      string
 	lines     int
-	long      []int // the numbers of those with more than maxColumns characters
+	long      []int // numbers of the lines longer than maxColumns
 	test      bool
 	generated bool
 	syntax    *ast.File
@@ -78,9 +76,9 @@ func Load(root fs.FS) (*Tree, error) {
 	}
 	text, err := fs.ReadFile(root, mapFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the map of packages: %w", err)
+		return nil, fmt.Errorf("read the package table: %w", err)
 	}
-	t := &Tree{module: string(name[1]), set: token.NewFileSet(), plan: planOf(house), mapText: string(text)}
+	t := &Tree{module: string(name[1]), set: token.NewFileSet(), plan: planOf(architecture), mapText: string(text)}
 	byDir := map[string]*sourcePackage{}
 	err = fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || name == "." {
@@ -132,7 +130,7 @@ func (t *Tree) add(root fs.FS, name string, byDir map[string]*sourcePackage) err
 	return nil
 }
 
-// Check applies every rule and returns what breaks one, ordered by place.
+// Check applies every rule and returns the violations, sorted by file and line.
 func (t *Tree) Check() []Violation {
 	var found []Violation
 	for _, p := range t.packages {
@@ -160,7 +158,7 @@ func (t *Tree) line(p token.Pos) int { return t.set.Position(p).Line }
 func imported(spec *ast.ImportSpec) string {
 	text, err := strconv.Unquote(spec.Path.Value)
 	if err != nil {
-		panic(fmt.Sprintf("the parser let an import through that is no string: %s", spec.Path.Value))
+		panic(fmt.Sprintf("the parser accepted an import path that is not a string: %s", spec.Path.Value))
 	}
 	return text
 }

@@ -11,17 +11,17 @@ import (
 	"unicode/utf8"
 )
 
-// maxLines is the length at which a file has surely stopped being one idea.
+// maxLines is the maximum length of a file. A longer file almost certainly covers more than one concern.
 const maxLines = 600
 
-// maxColumns is the number of characters at which a line has surely stopped being read.
+// maxColumns is the maximum length of a line, in characters.
 const maxColumns = 160
 
-// selfEvident methods belong to the error interface, which says all there is.
+// selfEvident lists the methods of error types, which need no comment.
 var selfEvident = map[string]bool{"Error": true, "Unwrap": true}
 
-// emptyWords say nothing about what a thing does.
-var emptyWords = map[string]bool{
+// vagueWords lists words that say nothing about what a thing does.
+var vagueWords = map[string]bool{
 	"manager": true, "managers": true, "helper": true, "helpers": true,
 	"util": true, "utils": true, "utility": true, "utilities": true, "common": true,
 }
@@ -37,26 +37,25 @@ func longLines(text string) []int {
 	return long
 }
 
-// checkLength refuses long files, and long lines, that people wrote.
+// checkLength reports long files and long lines, except in generated code.
 func (t *Tree) checkLength(p *sourcePackage) []Violation {
 	var found []Violation
 	for _, f := range p.files {
 		if !f.generated && f.lines > maxLines {
 			found = append(found, Violation{File: f.path, Rule: "length",
-				Text: fmt.Sprintf("%d lines, more than %d: which ideas does it hold?", f.lines, maxLines)})
+				Text: fmt.Sprintf("file has %d lines, more than the limit of %d; split it by concern", f.lines, maxLines)})
 		}
 		if f.generated {
 			continue
 		}
 		for _, line := range f.long {
-			found = append(found, Violation{File: f.path, Line: line, Rule: "length", Text: fmt.Sprintf("more than %d characters in a line", maxColumns)})
+			found = append(found, Violation{File: f.path, Line: line, Rule: "length", Text: fmt.Sprintf("line exceeds %d characters", maxColumns)})
 		}
 	}
 	return found
 }
 
-// checkDocs wants a package comment, and a comment on every exported name of
-// code that people wrote. Names inside a group share the group's comment, and
+// checkDocs requires a package comment, and a comment on every exported name outside generated code. Names in a group share the group's comment, and
 // values on consecutive lines share the comment of the first.
 func (t *Tree) checkDocs(p *sourcePackage) []Violation {
 	var found []Violation
@@ -70,7 +69,7 @@ func (t *Tree) checkDocs(p *sourcePackage) []Violation {
 			documented = true
 			if name := f.syntax.Name.Name; name != "main" && !strings.HasPrefix(text, "Package "+name) {
 				found = append(found, Violation{File: f.path, Line: t.line(f.syntax.Package), Rule: "docs",
-					Text: fmt.Sprintf("the package comment begins with %q", "Package "+name)})
+					Text: fmt.Sprintf("the package comment must start with %q", "Package "+name)})
 			}
 		}
 		if !f.generated {
@@ -79,12 +78,12 @@ func (t *Tree) checkDocs(p *sourcePackage) []Violation {
 	}
 	if !documented && !onlyTests {
 		found = append(found, Violation{File: p.dir, Rule: "docs",
-			Text: "no file of this package has a package comment that says its place in the flow"})
+			Text: "missing package comment; describe what the package does and where it fits"})
 	}
 	return found
 }
 
-// undocumented finds the exported declarations of a file without a comment.
+// undocumented reports the exported declarations in f that have no comment.
 func (t *Tree) undocumented(f *sourceFile) []Violation {
 	var found []Violation
 	want := func(name *ast.Ident, docs ...*ast.CommentGroup) {
@@ -109,7 +108,7 @@ func (t *Tree) undocumented(f *sourceFile) []Violation {
 			var shared *ast.CommentGroup
 			for i, s := range d.Specs {
 				if i > 0 && t.line(s.Pos()) > t.line(d.Specs[i-1].End())+1 {
-					shared = nil // a blank line or a comment of its own ends the run
+					shared = nil // a blank line or a new comment ends the run
 				}
 				switch s := s.(type) {
 				case *ast.TypeSpec:
@@ -128,7 +127,7 @@ func (t *Tree) undocumented(f *sourceFile) []Violation {
 	return found
 }
 
-// receiver returns the name of a method's type.
+// receiver returns the name of a method's receiver type.
 func receiver(d *ast.FuncDecl) string {
 	x := d.Recv.List[0].Type
 	for {
@@ -147,14 +146,13 @@ func receiver(d *ast.FuncDecl) string {
 	}
 }
 
-// checkNames refuses empty words in the names of directories, files and
-// top-level declarations.
+// checkNames reports vague words in the names of directories, files and top-level declarations.
 func (t *Tree) checkNames(p *sourcePackage) []Violation {
 	var found []Violation
 	check := func(file string, line int, name string) {
 		for _, w := range words(name) {
-			if emptyWords[w] {
-				found = append(found, Violation{File: file, Line: line, Rule: "names", Text: fmt.Sprintf("the name %s has the empty word %q", name, w)})
+			if vagueWords[w] {
+				found = append(found, Violation{File: file, Line: line, Rule: "names", Text: fmt.Sprintf("the name %s contains the vague word %q", name, w)})
 			}
 		}
 	}
@@ -192,7 +190,7 @@ func declared(f *ast.File) []*ast.Ident {
 	return names
 }
 
-// words cuts a name where its case or its punctuation changes.
+// words splits a name into lower-case words at case changes and punctuation.
 func words(name string) []string {
 	var out []string
 	start, previous := 0, rune(0)
@@ -212,7 +210,7 @@ func words(name string) []string {
 
 var mapRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|")
 
-// checkMap compares the tree with the map of packages, in both directions.
+// checkMap compares the tree with the package table in mapFile, in both directions.
 func (t *Tree) checkMap() []Violation {
 	rows := map[string]bool{}
 	for _, m := range mapRow.FindAllStringSubmatch(t.mapText, -1) {
@@ -221,12 +219,12 @@ func (t *Tree) checkMap() []Violation {
 	var found []Violation
 	for _, p := range t.packages {
 		if !rows[p.dir] {
-			found = append(found, Violation{File: p.dir, Rule: "map", Text: "the map of packages in " + mapFile + " has no row for this directory"})
+			found = append(found, Violation{File: p.dir, Rule: "map", Text: "the package table in " + mapFile + " has no row for this directory"})
 		}
 		delete(rows, p.dir)
 	}
 	for dir := range rows {
-		found = append(found, Violation{File: mapFile, Rule: "map", Text: "the map of packages names " + dir + ", which has no Go files"})
+		found = append(found, Violation{File: mapFile, Rule: "map", Text: "the package table lists " + dir + ", which has no Go files"})
 	}
 	return found
 }

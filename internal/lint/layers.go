@@ -1,0 +1,202 @@
+package lint
+
+// layersFile is the path of this file, for use in messages.
+const layersFile = "internal/lint/layers.go"
+
+// architecture lists the layers from bottom to top. Every package appears once, with the packages that it may import. A package may import only
+// packages listed before it, whatever its entry says, so no import points upward.
+//
+// Add a new package to the layer that describes it, as low as its imports allow. If it needs something from a higher layer, either move the shared
+// part down, or have the code that wires the two together pass it in as a value or a function.
+var architecture = []layer{
+	{open, "foundation: values, formats and operating system access, available to all higher layers", []row{
+		pure("internal/kafka"),
+		pure("internal/invariant"),
+		pure("internal/problem"),
+		pure("internal/planted"),
+		pure("internal/sorting"),
+		shell("internal/testcert"),
+		shell("internal/testleak"),
+		shell("internal/testseeds"),
+		shell("internal/testoauth"),
+		shell("internal/testkdc"),
+		shell("internal/clock"),
+		shell("internal/clock/jump"),
+		shell("internal/diskspace"),
+		shell("internal/histogram"),
+		shell("internal/textfile"),
+		shell("internal/vfs"),
+		shell("internal/vfs/powerloss"),
+		pure("protocol/errors"),
+		pure("broker/group/past"), // rebalance reasons, which brokers record and admin displays
+		shell("protocol/batch"),
+		pure("security/jaas"),
+		pure("config"),
+		pure("metadatalog/record"),
+		shell("metadatalog/record/gen"),
+	}},
+	{named, "metadata: the log and the image that it folds to", []row{
+		shell("snapshot"), // files of records, which higher layers interpret
+		shell("metadatalog"),
+		shell("metadatalog/nodedir"),
+		pure("metadatalog/image"),
+		pure("metadatalog/describe", "metadatalog/image"), // read-only requests that controllers and brokers answer identically from an image
+		pure("metadatalog/replay", "metadatalog/image"),
+		shell("metadatalog/loader", "metadatalog/image", "metadatalog/replay", "snapshot"),
+		pure("security", "metadatalog/image"),
+		pure("security/principal"),
+		pure("security/stores"),
+		pure("security/kerberos"),
+		pure("security/sasl", "security/kerberos"),
+		pure("security/jwt", "security/sasl"),
+		shell("security/login", "security/kerberos", "security/principal", "security/stores"), // client side; listeners use listener/secure
+		shell("security/oidc", "security/jwt", "security/login"),                              // browser login
+		shell("security/authority", "security/stores"),
+	}},
+	{named, "wire: connections to and from other processes", []row{
+		pure("protocol"),
+		shell("protocol/link", "protocol", "security/login"), // a node authenticates to other nodes as a client does
+		pure("listener/quota", "metadatalog/image"),          // client quotas are read directly from the image
+		shell("listener", "listener/quota", "protocol"),
+		shell("listener/secure", "listener", "metadatalog/image", "protocol", "security", "security/jwt", "security/kerberos", "security/login",
+			"security/principal", "security/sasl", "security/stores"),
+		shell("listener/auditfile", "listener", "protocol"),
+		shell("listener/meter", "listener", "protocol"), // exports listener events to Prometheus, so that listeners do not depend on it
+	}},
+	{named, "controllers", []row{
+		pure("quorum/raft/rules"), // the replicated state machine; quorum/raft applies it to a store
+		shell("quorum/raft", "quorum/raft/rules", "metadatalog", "metadatalog/nodedir"),
+		pure("quorum/voters"), // quorum reconfiguration: the log decides and Raft follows
+		pure("quorum/controller", "metadatalog/describe", "metadatalog/image", "protocol"), // protocol is for kvorum-specific requests
+		pure("quorum/core", "quorum/controller", "quorum/voters", "listener/quota", "metadatalog/image", "metadatalog/replay", "protocol"),
+		shell("quorum", "quorum/controller", "quorum/core", "quorum/raft", "quorum/voters", "listener", "metadatalog", "metadatalog/describe",
+			"metadatalog/image", "metadatalog/loader", "metadatalog/replay", "protocol", "protocol/link", "security", "snapshot"),
+	}},
+	{named, "brokers: they reach controllers only over the wire", []row{
+		pure("broker/incarnation"),                   // the startup rules, which the simulator also uses
+		pure("broker/peerlog"),                       // rules shared by the requesting and the responding broker
+		pure("broker/recovery", "metadatalog/image"), // the recovery promises of brokers, which admin requests during quorum recovery
+		pure("broker/metadata/core", "broker/peerlog", "broker/recovery"),
+		shell("broker/metadata", "broker/metadata/core", "broker/incarnation", "broker/recovery", "metadatalog", "metadatalog/image",
+			"metadatalog/loader", "metadatalog/nodedir", "protocol/link", "snapshot"),
+		shell("broker/controllers", "broker/metadata/core", "protocol", "protocol/link"), // connection to the active controller
+		shell("broker/producerid"),
+		shell("broker/courier"),
+		pure("broker/lifecycle/core"),
+		shell("broker/lifecycle", "broker/lifecycle/core", "broker/incarnation", "metadatalog/image", "metadatalog/nodedir"),
+		shell("broker/storage/checkpoint"),
+		pure("broker/storage/producer"),
+		shell("broker/storage", "broker/storage/checkpoint", "broker/storage/producer", "metadatalog/nodedir"),
+		pure("broker/replica/core"),
+		shell("broker/replica", "broker/replica/core", "broker/storage", "broker/storage/producer",
+			"listener/quota", "metadatalog/image"), // replication is throttled with the same quotas code as clients
+		pure("broker/statelog/core"),
+		shell("broker/statelog", "broker/statelog/core"),
+		shell("broker/statelog/memlog", "broker/statelog/core"),
+		pure("broker/group/assignor"),
+		pure("broker/group/kind", "broker/group/assignor", "broker/statelog/core", "metadatalog/image"),
+		pure("broker/group/consumer", "broker/group/assignor", "broker/group/kind", "broker/statelog/core"),
+		pure("broker/group/streams", "broker/group/kind", "broker/statelog/core", "metadatalog/image"),
+		pure("broker/group/share", "broker/group/assignor", "broker/group/kind", "broker/statelog/core"),
+		pure("broker/group", "broker/group/assignor", "broker/group/consumer", "broker/group/kind", "broker/group/share", "broker/group/streams",
+			"broker/statelog/core", "protocol"),
+		pure("broker/txn", "broker/statelog/core", "protocol"),
+		pure("broker/share/core"),
+		pure("broker/sharestate", "broker/group/kind", "broker/statelog/core", "metadatalog/image"),
+		shell("broker/share", "broker/courier", "broker/replica", "broker/share/core", "broker/sharestate", "broker/storage", "metadatalog/image"),
+		shell("broker/coordinator", "broker/group", "broker/group/consumer", "broker/group/share", "broker/group/streams",
+			"broker/sharestate", "broker/statelog", "broker/statelog/core", "metadatalog/image"),
+		shell("broker/persister", "broker/courier", "broker/sharestate", "broker/statelog", "broker/statelog/core", "metadatalog/image"),
+		shell("broker/transactions", "broker/courier", "broker/statelog", "broker/statelog/core", "broker/txn"),
+		shell("broker/handler", "broker/coordinator", "broker/group", "broker/group/share", "broker/group/streams", "broker/peerlog", "broker/recovery",
+			"broker/replica", "broker/share", "broker/share/core", "broker/sharestate", "broker/statelog", "broker/storage", "broker/storage/producer",
+			"broker/txn", "listener", "metadatalog/describe",
+			"metadatalog/image", "protocol", "security"),
+		shell("broker", "broker/controllers", "broker/coordinator", "broker/courier", "broker/group", "broker/group/consumer", "broker/group/share",
+			"broker/group/streams", "broker/handler", "broker/incarnation", "broker/lifecycle", "broker/lifecycle/core", "broker/metadata",
+			"broker/metadata/core", "broker/persister", "broker/producerid", "broker/share", "broker/share/core", "broker/sharestate",
+			"broker/recovery", "broker/replica", "broker/statelog", "broker/statelog/core", "broker/storage", "broker/storage/producer", "broker/transactions",
+			"broker/txn", "listener", "listener/quota", "listener/secure",
+			"metadatalog/image", "metadatalog/loader", "metadatalog/nodedir", "metadatalog/replay", "protocol", "protocol/link"),
+	}},
+	{named, "migration: from ZooKeeper and from Apache Kafka controllers", []row{
+		pure("migration/znode"),
+		shell("migration/zk", "migration/znode", "security/login"),
+		pure("migration/export", "migration/znode"),
+		pure("migration/brokerconfig", "metadatalog/image"), // a broker's server.properties, used by both the plan and the command
+		pure("migration/convert", "migration/znode", "metadatalog/image"),
+		pure("migration", "migration/brokerconfig", "migration/convert", "migration/znode", "metadatalog/image"),
+		shell("migration/kraft", "migration", "migration/convert", "metadatalog/image"),
+		shell("migration/mirror", "migration/convert", "migration/zk", "migration/znode", "metadatalog/image"),
+		pure("migration/driver", "migration/znode"),
+		pure("migration/progress", "migration/driver"),
+		pure("migration/zkbroker/control", "metadatalog/image"),
+		shell("migration/zkbroker", "migration/zkbroker/control", "metadatalog/image", "protocol/link"),
+		shell("migration/run", "migration/convert", "migration/driver", "migration/mirror", "migration/zk", "migration/zkbroker",
+			"migration/zkbroker/control", "migration/znode", "metadatalog/image", "protocol/link"),
+	}},
+	{named, "node: wires the lower layers into one process", []row{
+		shell("node/dashboards"),
+		shell("node", "node/dashboards", "broker", "broker/controllers", "quorum", "quorum/controller", "quorum/core", "quorum/raft",
+			"listener", "listener/auditfile", "listener/meter", "listener/quota", "listener/secure", "metadatalog", "metadatalog/image", "metadatalog/nodedir",
+			"migration/driver", "migration/progress", "migration/run", "migration/zk", "protocol", "protocol/link", "security", "security/login"),
+	}},
+	{named, "interfaces: what operators and applications call", []row{
+		pure("admin/declared", "protocol"), // topics as code: admin reads the cluster and applies the plan
+		pure("admin/schemas/jsontext"),
+		pure("admin/schemas/jsonvalue"),
+		shell("admin/schemas/jsonschema", "admin/schemas/jsonvalue"),
+		pure("admin/schemas/avro", "admin/schemas/jsontext", "admin/schemas/jsonvalue"),
+		pure("admin/schemas/protobuf", "admin/schemas/jsontext", "admin/schemas/jsonvalue"),
+		shell("admin/schemas", "admin/schemas/avro", "admin/schemas/jsonschema", "admin/schemas/jsonvalue", "admin/schemas/protobuf", "security/login"),
+		shell("admin", "admin/declared", "admin/schemas", "broker/recovery", "broker/statelog", "broker/storage", "broker/storage/checkpoint", "metadatalog",
+			"metadatalog/image", "metadatalog/loader", "metadatalog/nodedir", "metadatalog/replay", "migration", "migration/convert", "migration/export",
+			"migration/kraft", "migration/mirror", "migration/progress", "migration/zk", "migration/znode", "protocol", "protocol/link",
+			"quorum/raft", "security", "security/login", "snapshot"),
+		pure("console/markup"),
+		shell("console", "admin", "console/markup", "migration/progress", "security/login", "security/oidc"),
+		shell("broker/kvorumtest", "admin", "node", "listener", "metadatalog/image", "metadatalog/nodedir", "protocol",
+			"quorum/controller"), // its import path is public API
+		shell("cmd/kvorum", everything),
+	}},
+	{named, "whole-system tests", []row{
+		shell("internal/lint"),
+		shell("internal/slowlink"),
+		shell("internal/testlog", "metadatalog", "quorum/raft", "quorum/raft/rules"), // implements the interface of quorum/raft as a test double
+		shell("sim", everything),
+		shell("integration/kit/...", everything),
+		shell("integration/...", everything),
+	}},
+}
+
+// layer is a group of packages with a shared purpose.
+type layer struct {
+	open bool // higher packages may import this layer's packages without listing them
+	what string
+	rows []row
+}
+
+// A layer is either open to all higher packages, or each importer must name the packages that it uses.
+const (
+	open  = true
+	named = false
+)
+
+// row is one package's entry in the architecture.
+type row struct {
+	dir  string // "x/..." matches every package below x that has no entry of its own
+	uses []string
+	pure bool
+	open bool
+}
+
+// everything allows a package to import all packages listed before it.
+const everything = "..."
+
+// shell declares a package that may perform I/O, read clocks and start goroutines.
+func shell(dir string, uses ...string) row { return row{dir: dir, uses: uses} }
+
+// pure declares a package whose results depend only on its inputs. Time, randomness and the outside world are passed in as arguments, so a decision
+// can be replayed, tested millions of times and simulated. Any package that it imports from this module must also be pure, or be listed in
+// purityExceptions.
+func pure(dir string, uses ...string) row { return row{dir: dir, uses: uses, pure: true} }
