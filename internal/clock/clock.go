@@ -1,6 +1,5 @@
-// Package clock is where shells get the time from. Cores take times as values;
-// the shells around them take a Clock, which is the machine's here and a
-// simulated one in the simulator. It is a leaf.
+// Package clock provides time to shells. Cores receive times as values; the shells around them take a Clock, which is the system clock in production
+// and a simulated clock in the simulator. The package imports no other kvorum package.
 package clock
 
 import (
@@ -8,27 +7,26 @@ import (
 	"time"
 )
 
-// Clock tells the time and wakes its callers up.
+// Clock provides the current time and timers.
 type Clock interface {
-	// Now is the wall clock's time; differences of two Nows are monotonic.
+	// Now returns the wall-clock time. The difference between two results is monotonic.
 	Now() time.Time
-	// NewTimer sends the time on C once, after d.
+	// NewTimer returns a timer that sends the time on C once, after d.
 	NewTimer(d time.Duration) Timer
-	// AfterFunc calls f in a goroutine of its own after d; its C is nil.
+	// AfterFunc calls f in its own goroutine after d. The returned timer's C is nil.
 	AfterFunc(d time.Duration, f func()) Timer
 }
 
-// Timer is a single-use or reset timer, with the rules of time.Timer: after
-// Stop or Reset no stale time is received.
+// Timer is a one-shot timer that can be reset. As with time.Timer, no stale value is received after Stop or Reset.
 type Timer interface {
 	C() <-chan time.Time
-	// Stop reports whether it kept the timer from firing.
+	// Stop reports whether the call prevented the timer from firing.
 	Stop() bool
-	// Reset arms the timer again and reports whether it was armed before.
+	// Reset restarts the timer and reports whether it was active.
 	Reset(d time.Duration) bool
 }
 
-// Rest waits for d by the machine's clock; false if ctx ended first.
+// Rest waits for d on the system clock. It returns false if ctx is done first.
 func Rest(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -40,8 +38,8 @@ func Rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Meanwhile calls f in a goroutine of its own once d has passed; before that it costs a timer. The caller must
-// call end, once: it ends the context of f and waits until f has returned, if it has begun.
+// Meanwhile calls f in its own goroutine after d; until then it costs only a timer. The caller must call end exactly once. end cancels f's context
+// and, if f has started, waits for it to return.
 func Meanwhile(ctx context.Context, d time.Duration, f func(context.Context)) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
@@ -56,19 +54,17 @@ func Meanwhile(ctx context.Context, d time.Duration, f func(context.Context)) (e
 	}
 }
 
-// Steady turns times into milliseconds since 1970 that go on evenly: the wall clock's
-// at the first of them, and what has passed since. Deadlines, ages and rates of things
-// that live in this process are reckoned by them, so that a wall clock that is set
-// ends no session. What is written down for another process, or compared with what was,
-// is in milliseconds of the wall clock. The zero value begins with the first time that
-// it is given; after that it is safe for concurrent use.
+// Steady converts times to monotonic Unix milliseconds: the wall-clock time of the first reading plus the time elapsed since. Use it for deadlines,
+// ages and rates within this process, so that a wall-clock jump does not expire sessions. Timestamps that are stored for another process, or compared
+// with stored timestamps, must use the wall clock instead.
+//
+// The zero value starts at the first time passed to Ms. After that it is safe for concurrent use.
 type Steady struct{ began time.Time }
 
-// SteadyFrom returns a Steady that begins with a time.
+// SteadyFrom returns a millisecond clock that starts at the given time.
 func SteadyFrom(began time.Time) Steady { return Steady{began} }
 
-// Ms is t, which has a monotonic reading as Now's times do; without one it is the wall
-// clock's.
+// Ms converts t to milliseconds. t should have a monotonic reading, as the results of Now do; otherwise Ms uses its wall-clock reading.
 func (s *Steady) Ms(t time.Time) int64 {
 	if s.began.IsZero() {
 		s.began = t
@@ -76,7 +72,7 @@ func (s *Steady) Ms(t time.Time) int64 {
 	return s.began.UnixMilli() + t.Sub(s.began).Milliseconds()
 }
 
-// System is the machine's clock.
+// System is the operating system's clock.
 var System Clock = system{}
 
 type system struct{}

@@ -15,10 +15,10 @@ func TestSystem(t *testing.T) {
 			t.Errorf("fired after %v", at.Sub(start))
 		}
 		if timer.Reset(time.Hour) {
-			t.Error("a fired timer was armed")
+			t.Error("Reset reported that a fired timer was active")
 		}
 		if !timer.Stop() {
-			t.Error("Stop came too late")
+			t.Error("Stop returned false for an active timer")
 		}
 		called := make(chan time.Time)
 		System.AfterFunc(time.Second, func() { called <- System.Now() })
@@ -27,22 +27,22 @@ func TestSystem(t *testing.T) {
 		}
 		never := System.AfterFunc(time.Second, func() { t.Error("a stopped timer fired") })
 		if !never.Stop() {
-			t.Error("Stop came too late")
+			t.Error("Stop returned false for an active timer")
 		}
 		time.Sleep(time.Minute)
 	})
 }
 
-func TestRest(t *testing.T) {
+func TestSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		if !Rest(t.Context(), time.Minute) || time.Since(start) != time.Minute {
-			t.Errorf("rested %v", time.Since(start))
+			t.Errorf("slept for %v, want 1m", time.Since(start))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if Rest(ctx, time.Minute) || time.Since(start) != time.Minute+time.Second {
-			t.Errorf("after %v it rests on", time.Since(start))
+			t.Errorf("sleep did not stop with its context: %v elapsed", time.Since(start))
 		}
 	})
 }

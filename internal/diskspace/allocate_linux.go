@@ -6,6 +6,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// allocate asks the file system for the first size bytes of a file without writing
-// them. Some cannot; some say yes and do nothing.
+// allocate allocates the first size bytes of a file without writing them. Some file systems do not support this, and some report success without
+// allocating anything.
 func allocate(f *os.File, size int64) error { return unix.Fallocate(int(f.Fd()), 0, 0, size) }

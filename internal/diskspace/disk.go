@@ -13,83 +13,78 @@ import (
 )
 
 const (
-	// Every is how often Run looks where there is not much room: at 300 MB/s, which one
-	// disk takes, the default limit is not passed in between.
+	// Every is how often Run measures the disk when space is tight. At 300 MB/s, the throughput of one disk, the default limit cannot be used up between
+	// two measurements.
 	Every = 200 * time.Millisecond
-	// seldom is how often it looks at least.
-	seldom = 5 * time.Second
-	// fastest is more bytes than anybody writes to a disk in a second, and perFile is less
-	// time than it takes to make a file.
-	fastest = 4 << 30
-	perFile = 10 * time.Microsecond
-	// quiet is how long the same trouble is not logged again.
-	quiet = time.Minute
-	// stalledFor is how long a write that found no room counts: it tries again sooner.
+	// maxPollInterval is the longest time between two measurements.
+	maxPollInterval = 5 * time.Second
+	// maxWriteRate is an upper bound on the bytes written to a disk per second, and minFileCreateTime is a lower bound on the time needed to create a
+	// file.
+	maxWriteRate      = 4 << 30
+	minFileCreateTime = 10 * time.Microsecond
+	// logInterval is the minimum time between two warnings.
+	logInterval = time.Minute
+	// stalledFor is how long the disk counts as stalled after a write ran out of space. The write retries sooner than that.
 	stalledFor = 5 * Every
-	// toOpen is the room that a database needs to open.
-	toOpen = 1 << 20
+	// bytesToOpen is the free space that a database needs in order to open.
+	bytesToOpen = 1 << 20
 )
 
-// Options of a Disk.
+// Options configures a Disk.
 type Options struct {
 	Limits Limits
-	// Measure takes Measure's place in tests.
+	// Measure replaces the package-level Measure in tests.
 	Measure func(path string) (Usage, error)
-	// Now is the clock; nil is time.Now.
+	// Now returns the current time. If nil, time.Now is used.
 	Now func() time.Time
 	// Logger is required.
 	Logger *slog.Logger
 }
 
-// Disk watches the file system of one directory and holds its reserve. Its methods may
-// be called from any goroutine.
+// Disk monitors the file system of one directory and manages its reserve file. It is safe for concurrent use.
 type Disk struct {
 	dir string
 	o   Options
 	now atomic.Pointer[Status]
-	// spent is what Spend was told since the last look; refused, that a write found no
-	// room since.
-	spent   atomic.Int64
-	refused atomic.Bool
-	// stir, of 1, has Run look soon; changed is closed and replaced when there is another
-	// state.
-	stir    chan struct{}
+	// spent is the number of bytes that writers have reported since the last measurement. writeFailed is set if a write has run out of space since then.
+	spent       atomic.Int64
+	writeFailed atomic.Bool
+	// wake (capacity 1) makes Run measure soon. changed is closed and replaced when the state changes.
+	wake    chan struct{}
 	changed atomic.Pointer[chan struct{}]
 
-	mu      sync.Mutex // over a look, which is short unless a reserve must be written
-	state   State      // by the bytes
-	files   State      // by the inodes
-	reserve reserve
-	said    time.Time     // when the last trouble was logged
-	told    bool          // the trouble of now was logged
-	retry   time.Time     // when the reserve is tried again after an error
-	stalled time.Time     // when a write last found no room and none could be made
-	pause   time.Duration // for which Run need not look
+	mu            sync.Mutex // held during a measurement, which is short unless the reserve must be written
+	state         State      // state based on free bytes
+	files         State      // state based on free inodes
+	reserve       reserve
+	lastWarning   time.Time     // when the last warning was logged
+	problemLogged bool          // whether the current problem has been logged
+	retry         time.Time     // when to retry growing the reserve after an error
+	stalled       time.Time     // when a write last ran out of space and none could be freed
+	pause         time.Duration // time until Run must measure again
 }
 
-// Status is what a Disk saw last.
+// Status is the result of a Disk's latest measurement.
 type Status struct {
 	Directory string `json:"directory"`
 	State     State  `json:"state"`
-	// Stalled says that writes wait for room now.
+	// Stalled reports that writes are waiting for free space.
 	Stalled bool `json:"stalled,omitempty"`
-	// Free and Total are the file system's bytes, MinFree is where clients' writes are
-	// refused, NeedFree what must be free before they are taken again, Reserve what
-	// the reserve holds.
+	// Free and Total are the file system's free and total bytes. Client writes are rejected below MinFree and accepted again once NeedFree bytes are
+	// free. Reserve is the size of the reserve file.
 	Free     int64 `json:"free_bytes"`
 	Total    int64 `json:"total_bytes"`
 	MinFree  int64 `json:"min_free_bytes"`
 	NeedFree int64 `json:"need_free_bytes"`
 	Reserve  int64 `json:"reserve_bytes"`
-	// FreeFiles, Files and NeedFiles are inodes, and said only where they are missing.
+	// FreeFiles, Files and NeedFiles count inodes. They are set only if inodes are running out.
 	FreeFiles int64 `json:"free_files,omitempty"`
 	Files     int64 `json:"total_files,omitempty"`
 	NeedFiles int64 `json:"need_free_files,omitempty"`
 }
 
-// Open begins to watch the disk of a directory, which must exist, and looks at it once.
-// Nothing is measured after that but by Look and Run. Room is held back by the next look:
-// where the file system writes it, that takes longer than all else at a start.
+// Open starts monitoring the disk of dir, which must exist, and measures it once. Later measurements happen only on demand or in Run. The reserve is
+// allocated by the next measurement, because on a file system where it has to be written out, that takes longer than the rest of startup.
 func Open(dir string, o Options) (*Disk, error) {
 	if o.Measure == nil {
 		o.Measure = Measure
@@ -101,20 +96,19 @@ func Open(dir string, o Options) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Disk{dir: dir, o: o, reserve: r, stir: make(chan struct{}, 1), pause: Every}
+	d := &Disk{dir: dir, o: o, reserve: r, wake: make(chan struct{}, 1), pause: Every}
 	changed := make(chan struct{})
 	d.changed.Store(&changed)
 	if r.known && r.held == 0 {
-		d.state = Full // the reserve was given up, and room for it has not come yet
+		d.state = Full // the reserve was released and has not been allocated again
 	}
 	d.now.Store(&Status{Directory: dir, State: d.state})
-	d.look(false)
+	d.refresh(false)
 	return d, nil
 }
 
-// Covers reports whether a directory is on the disk that d watches. Then d does for both,
-// and what was held back in the directory itself is given up: each reserve more would
-// only be room that is missing.
+// Covers reports whether dir is on the disk that d monitors. If so, d serves both directories, and any reserve file in dir is removed, because a
+// second reserve would only waste space.
 func (d *Disk) Covers(dir string) (bool, error) {
 	if dir == d.dir {
 		return true, nil
@@ -126,8 +120,8 @@ func (d *Disk) Covers(dir string) (bool, error) {
 	return true, errors.Join(err, r.remove())
 }
 
-// Run looks until ctx ends: every 200 ms, or up to every 5 s while there is so much room
-// that nothing can fill the disk by then.
+// Run measures the disk until ctx is done. The interval is 200 ms, or up to 5 s while there is so much free space that the disk cannot fill up
+// sooner.
 func (d *Disk) Run(ctx context.Context) error {
 	timer := time.NewTimer(Every)
 	defer timer.Stop()
@@ -140,9 +134,9 @@ func (d *Disk) Run(ctx context.Context) error {
 			d.mu.Lock()
 			pause = d.pause
 			d.mu.Unlock()
-		case <-d.stir:
+		case <-d.wake:
 			if time.Until(due) <= Every {
-				continue // whoever stirs all the time puts nothing off
+				continue // frequent wake-ups must not postpone the measurement
 			}
 		case <-ctx.Done():
 			return nil
@@ -152,94 +146,90 @@ func (d *Disk) Run(ctx context.Context) error {
 	}
 }
 
-// Changed is closed when State or Stalled of the status is another one than now.
+// Changed returns a channel that is closed when the status's State or Stalled changes.
 func (d *Disk) Changed() <-chan struct{} { return *d.changed.Load() }
 
-// soon has Run look within Every.
-func (d *Disk) soon() {
+// pollSoon makes Run measure the disk within the shortest poll interval.
+func (d *Disk) pollSoon() {
 	select {
-	case d.stir <- struct{}{}:
+	case d.wake <- struct{}{}:
 	default:
 	}
 }
 
-// enoughFor is how long there is room whatever others write: what this process does is
-// said to Spend.
-func (s *Status) enoughFor(u Usage) time.Duration {
+// pollInterval returns how long the free space is certain to last, however fast other processes write. This process reports its own writes as they
+// happen.
+func (s *Status) pollInterval(u Usage) time.Duration {
 	if s.State != Enough || s.Stalled {
 		return Every
 	}
-	left := time.Duration(float64(s.Free-s.MinFree) / fastest * float64(time.Second))
+	left := time.Duration(float64(s.Free-s.MinFree) / maxWriteRate * float64(time.Second))
 	if few := u.minFiles(); few > 0 {
-		left = min(left, time.Duration(min(u.FreeFiles-few, int64(seldom/perFile)))*perFile)
+		left = min(left, time.Duration(min(u.FreeFiles-few, int64(maxPollInterval/minFileCreateTime)))*minFileCreateTime)
 	}
-	return min(max(left, Every), seldom)
+	return min(max(left, Every), maxPollInterval)
 }
 
-// Status is what the last look saw. It costs one atomic load.
+// Status returns the latest measurement. It costs one atomic load.
 func (d *Disk) Status() Status { return *d.now.Load() }
 
-// Spend says that so many bytes are written now. It returns the status, after a new look
-// if a limit may have been passed since the last one: small disks fill faster than Run
-// looks.
+// Spend records that the caller is about to write the given number of bytes, and returns the status. It measures the disk again if a limit may have
+// been crossed since the last measurement, because a small disk can fill up faster than Run polls.
 func (d *Disk) Spend(bytes int64) Status {
 	s := d.now.Load()
 	left := s.Free - d.spent.Add(bytes)
-	if s.State == Enough && left < s.MinFree || s.State == Low && left < d.o.Limits.On(s.Total).urgent() {
+	if s.State == Enough && left < s.MinFree || s.State == Low && left < d.o.Limits.On(s.Total).critical() {
 		return d.Look()
 	}
 	return *s
 }
 
-// Refused says that a write found no room: from the next look on the disk is full,
-// whatever it had room for before.
+// Refused records that a write ran out of space. The next measurement treats the disk as having been full, whatever its previous state.
 func (d *Disk) Refused() {
-	d.refused.Store(true)
-	d.soon()
+	d.writeFailed.Store(true)
+	d.pollSoon()
 }
 
-// Look measures the disk, gives the reserve up or takes it again, and returns the new
-// status. Call it at once when a write found no room.
-func (d *Disk) Look() Status { return d.look(true) }
+// Look measures the disk, releases or reallocates the reserve, and returns the new status. Call it immediately after a write runs out of space.
+func (d *Disk) Look() Status { return d.refresh(true) }
 
-// look is Look; take says whether the reserve may take room.
-func (d *Disk) look(take bool) Status {
+// refresh measures the disk and updates the status. The reserve may grow only if take is set.
+func (d *Disk) refresh(take bool) Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.spent.Store(0)
 	u, err := d.o.Measure(d.dir)
 	if err != nil {
-		d.complain("the disk cannot be measured", "directory", d.dir, "error", err)
+		d.warn("cannot measure disk usage", "directory", d.dir, "error", err)
 		return d.Status()
 	}
 	l, held := d.o.Limits.On(u.Total), d.reserve.held
 	d.state = d.next(l, u)
-	if err := d.hold(l, u, take); err != nil {
-		d.retry = d.o.Now().Add(quiet)
-		d.complain("the room for a full disk cannot be held back or given up", "error", err)
+	if err := d.adjustReserve(l, u, take); err != nil {
+		d.retry = d.o.Now().Add(logInterval)
+		d.warn("cannot allocate or release the disk space reserve", "error", err)
 	}
-	u.Free += held - d.reserve.held // what the reserve has just taken is not free any more
+	u.Free += held - d.reserve.held // space that the reserve has just allocated is no longer free
 	s := &Status{
 		Directory: d.dir, State: d.state, Stalled: !d.stalled.IsZero() && d.o.Now().Sub(d.stalled) < stalledFor, Free: u.Free, Total: u.Total,
 		MinFree: l.MinFree, NeedFree: l.Resume() + l.missing(d.reserve.held), Reserve: d.reserve.held,
 	}
-	d.lookAtFiles(s, u)
-	d.pause = s.enoughFor(u)
+	d.checkInodes(s, u)
+	d.pause = s.pollInterval(u)
 	before := d.now.Swap(s)
 	if before.State != s.State || before.Stalled != s.Stalled {
 		changed := make(chan struct{})
 		close(*d.changed.Swap(&changed))
-		d.soon()
+		d.pollSoon()
 	}
 	d.log(s)
 	return *s
 }
 
-// NoRoom is for a write that found no room, and is tried again until it finds some: it
-// returns when the next try is due, at once where the reserve was given up for it. Until
-// a second after the last such call the disk is Stalled.
+// NoRoom is called by a write that ran out of space and retries until it succeeds. It returns when the next attempt is due, which is immediately if
+// it could release the reserve. The disk is reported as Stalled until one second after the last call that had to wait.
 func (d *Disk) NoRoom() {
-	if !d.noFiles() && d.giveUp() {
+	if !d.noFiles() && d.releaseReserve() {
 		return
 	}
 	d.mu.Lock()
@@ -250,9 +240,9 @@ func (d *Disk) NoRoom() {
 	time.Sleep(Every)
 }
 
-// giveUp gives the reserve up whatever was measured: a quota may be full before the
-// disk is.
-func (d *Disk) giveUp() bool {
+// releaseReserve releases the reserve regardless of the measured free space, because a quota may be exhausted before the disk is full. It reports
+// whether it released anything.
+func (d *Disk) releaseReserve() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.reserve.held == 0 {
@@ -262,13 +252,13 @@ func (d *Disk) giveUp() bool {
 	return d.reserve.resize(0) == nil
 }
 
-// Lend reports whether bytes may be written now that make room for more: the reserve gives
-// what is missing, and takes it again when there is room. Some stays free for others.
+// Lend reports whether the caller may write the given number of bytes for an operation that will free more space. Any shortfall is taken from the
+// reserve, which grows back when space is available. Some space is left free for other writers.
 func (d *Disk) Lend(bytes int64) bool {
 	s := d.Look()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	others := d.o.Limits.On(s.Total).urgent() // with less the disk would become Full
+	others := d.o.Limits.On(s.Total).critical() // with less free space the disk would become Full
 	if s.State == Full {
 		others /= 4
 	}
@@ -279,12 +269,11 @@ func (d *Disk) Lend(bytes int64) bool {
 	return missing <= d.reserve.held && d.reserve.resize(d.reserve.held-missing) == nil
 }
 
-// AwaitRoom returns when there is room to open a database, or, when ctx ends before,
-// what is full.
+// AwaitRoom waits until there is enough free space to open a database. If ctx is done first, the error describes the shortage.
 func (d *Disk) AwaitRoom(ctx context.Context) error {
 	for {
-		s := d.look(false)
-		if s.opens() || !s.NoFiles() && d.giveUp() {
+		s := d.refresh(false)
+		if s.opens() || !s.NoFiles() && d.releaseReserve() {
 			return nil
 		}
 		d.mu.Lock()
@@ -296,23 +285,22 @@ func (d *Disk) AwaitRoom(ctx context.Context) error {
 	}
 }
 
-// next is the state that follows. A disk that never had room for its reserve goes on as
-// it did before there were limits: an upgrade refuses nothing that was taken. Only what
-// no log could use, a quarter of what is urgent, is kept: without any room not even a
-// topic could be deleted to make some.
+// next returns the next state. A disk that has never had space for its reserve is exempt from the limits, so that an upgrade does not reject writes
+// that were accepted before. Only a quarter of the critical threshold, which is too little for any log to use, is kept free: with no space at all,
+// even deleting a topic to free space would fail.
 func (d *Disk) next(l Limits, u Usage) State {
 	was := d.state
-	if d.refused.Swap(false) {
+	if d.writeFailed.Swap(false) {
 		was = Full
 	}
-	if l.Reserve > 0 && !d.reserve.known && was == Enough && u.Free >= l.urgent()/4 {
+	if l.Reserve > 0 && !d.reserve.known && was == Enough && u.Free >= l.critical()/4 {
 		return Enough
 	}
 	return l.Next(was, u, d.reserve.held)
 }
 
-// hold gives the reserve the size that the state asks for, a larger one only if it may take room.
-func (d *Disk) hold(l Limits, u Usage, take bool) error {
+// adjustReserve resizes the reserve to match the state. The reserve may grow only if take is set.
+func (d *Disk) adjustReserve(l Limits, u Usage, take bool) error {
 	switch {
 	case l.Reserve == 0:
 		return d.reserve.remove()
@@ -326,45 +314,44 @@ func (d *Disk) hold(l Limits, u Usage, take bool) error {
 	return nil
 }
 
-// log says that there is trouble, and once that it is over.
+// log warns about a current problem, and logs once when the problem is resolved.
 func (d *Disk) log(s *Status) {
 	if problem := s.Problem(); problem != "" {
-		d.told = d.complain(problem) || d.told
-	} else if d.told {
-		d.told = false
-		d.o.Logger.Info("the disk has room again", "directory", d.dir, "free", Size(s.Free))
+		d.problemLogged = d.warn(problem) || d.problemLogged
+	} else if d.problemLogged {
+		d.problemLogged = false
+		d.o.Logger.Info("disk has enough free space again", "directory", d.dir, "free", Size(s.Free))
 	}
 }
 
-// complain logs a warning unless there was one within the last minute.
-func (d *Disk) complain(text string, args ...any) bool {
+// warn logs a warning unless one was logged within the last minute, and reports whether it did.
+func (d *Disk) warn(text string, args ...any) bool {
 	now := d.o.Now()
-	if !d.said.IsZero() && now.Sub(d.said) < quiet {
+	if !d.lastWarning.IsZero() && now.Sub(d.lastWarning) < logInterval {
 		return false
 	}
-	d.said = now
+	d.lastWarning = now
 	d.o.Logger.Warn(text, args...)
 	return true
 }
 
-// Problem says which disk is low or full, and how much room it needs; "" when it has
-// enough.
+// Problem describes which disk is low or full and how much space it needs. It returns "" if there is enough space.
 func (s Status) Problem() string {
 	state := s.State.String()
 	switch {
 	case s.Stalled:
-		state = "full, and writes wait for room"
+		state = "full and writes are stalled"
 	case s.State == Enough:
 		return ""
 	}
 	if s.NoFiles() {
 		return s.fileProblem(state)
 	}
-	return fmt.Sprintf("the disk of %s is %s: %s of %s are free, and %s are needed; make room on it or enlarge it",
-		s.Directory, state, Size(s.Free), Size(s.Total), Size(max(s.NeedFree, toOpen)))
+	return fmt.Sprintf("the disk of %s is %s: %s of %s free, %s needed; free up space or enlarge the disk",
+		s.Directory, state, Size(s.Free), Size(s.Total), Size(max(s.NeedFree, bytesToOpen)))
 }
 
-// Size writes bytes for people.
+// Size formats a byte count in human-readable units.
 func Size(bytes int64) string {
 	for _, u := range []struct {
 		name string

@@ -13,25 +13,24 @@ import (
 	"time"
 )
 
-// scene is a disk of 64 GiB whose free room a test sets; the reserve is a real file and
-// counts as it would there.
-type scene struct {
-	t    *testing.T
-	dir  string
-	room int64 // free without any reserve
-	fail error
-	// inodes, of which none are counted at first
+// fakeDisk is a 64 GiB disk whose free space the test controls. The reserve is a real file, and its size is subtracted from the free space.
+type fakeDisk struct {
+	t         *testing.T
+	dir       string
+	available int64 // free bytes before subtracting the reserve
+	fail      error
+	// Inode counts. By default, inodes are not counted.
 	freeFiles, files int64
 	now              time.Time
 	log              bytes.Buffer
-	looks            int
+	measurements     int
 }
 
-func newScene(t *testing.T, room int64) *scene {
-	return &scene{t: t, dir: t.TempDir(), room: room, now: time.Unix(1, 0)}
+func newFakeDisk(t *testing.T, available int64) *fakeDisk {
+	return &fakeDisk{t: t, dir: t.TempDir(), available: available, now: time.Unix(1, 0)}
 }
 
-func (s *scene) held() int64 {
+func (s *fakeDisk) held() int64 {
 	info, err := os.Stat(filepath.Join(s.dir, ReserveFile))
 	if err != nil {
 		return -1
@@ -39,13 +38,13 @@ func (s *scene) held() int64 {
 	return info.Size()
 }
 
-func (s *scene) open(l Limits) *Disk {
+func (s *fakeDisk) open(l Limits) *Disk {
 	s.t.Helper()
 	d, err := Open(s.dir, Options{
 		Limits: l, Now: func() time.Time { return s.now }, Logger: slog.New(slog.NewTextHandler(&s.log, nil)),
 		Measure: func(string) (Usage, error) {
-			s.looks++
-			return Usage{Free: s.room - max(0, s.held()), Total: 64 << 30, FreeFiles: s.freeFiles, Files: s.files}, s.fail
+			s.measurements++
+			return Usage{Free: s.available - max(0, s.held()), Total: 64 << 30, FreeFiles: s.freeFiles, Files: s.files}, s.fail
 		},
 	})
 	if err != nil {
@@ -54,44 +53,44 @@ func (s *scene) open(l Limits) *Disk {
 	return d
 }
 
-func (s *scene) want(d *Disk, state State, held int64) {
+func (s *fakeDisk) want(d *Disk, state State, held int64) {
 	s.t.Helper()
 	if got := d.Look(); got.State != state || s.held() != held {
-		s.t.Fatalf("%s with a reserve of %d, want %s with %d", got.State, s.held(), state, held)
+		s.t.Fatalf("got %s with a reserve of %d, want %s with %d", got.State, s.held(), state, held)
 	}
 }
 
 var limits = Limits{MinFree: 4 * mib, Reserve: 2 * mib}
 
-// TestTheReserveLendsWhatIsMissing: the reserve gives what is missing for a write that makes room, and no more.
-func TestTheReserveLendsWhatIsMissing(t *testing.T) {
-	s := newScene(t, 100*mib)
+// TestBorrowFromReserve checks that the reserve covers exactly the shortfall of a write that frees space.
+func TestBorrowFromReserve(t *testing.T) {
+	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
 	if free := d.Status().Free; free != 100*mib || s.held() >= 0 {
-		t.Errorf("%d bytes are free when the disk was opened, and the reserve has %d", free, s.held())
+		t.Errorf("after Open: %d bytes free, reserve of %d", free, s.held())
 	}
 	if free := d.Look().Free; free != 98*mib {
-		t.Errorf("%d bytes are free beside a new reserve", free)
+		t.Errorf("%d bytes free after allocating the reserve", free)
 	}
-	s.room = 5 * mib // of which the reserve has 2
+	s.available = 5 * mib // includes the 2 MiB reserve
 	for _, c := range []struct {
 		bytes int64
 		lent  bool
 		held  int64
 	}{{2 * mib, true, 2 * mib}, {5 * mib, false, 2 * mib}, {3 * mib, true, mib}, {4 * mib, true, 0}, {4*mib + 1, false, 0}} {
 		if got := d.Lend(c.bytes); got != c.lent || s.held() != c.held {
-			t.Errorf("%d bytes are lent: %t, the reserve has %d", c.bytes, got, s.held())
+			t.Errorf("borrow %d bytes: got %t with a reserve of %d", c.bytes, got, s.held())
 		}
 		if state := d.Look().State; state != Low {
-			t.Errorf("the disk is %s", state)
+			t.Errorf("got state %s, want low", state)
 		}
 	}
-	s.room = 100 * mib
+	s.available = 100 * mib
 	s.want(d, Enough, 2*mib)
 }
 
 func TestFillAndFree(t *testing.T) {
-	s := newScene(t, 100*mib)
+	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
 	s.want(d, Enough, 2*mib)
 	f, err := os.Open(filepath.Join(s.dir, ReserveFile))
@@ -102,45 +101,45 @@ func TestFillAndFree(t *testing.T) {
 		t.Errorf("%d bytes are allocated: %v", has, err)
 	}
 	_ = f.Close()
-	s.room = 5 * mib
+	s.available = 5 * mib
 	s.want(d, Low, 2*mib)
-	s.room = 2 * mib
+	s.available = 2 * mib
 	s.want(d, Full, 0)
-	s.room = 6 * mib
+	s.available = 6 * mib
 	s.want(d, Full, 0)
-	d = s.open(limits) // a restart makes no room
+	d = s.open(limits) // a restart frees no space
 	s.want(d, Full, 0)
-	s.room = 7 * mib
+	s.available = 7 * mib
 	s.want(d, Enough, 2*mib)
 }
 
-// A disk that was nearly full before it had a reserve is no reason to refuse writes.
-func TestANearlyFullDiskGoesOnTakingWrites(t *testing.T) {
-	s := newScene(t, 6*mib)
+// A disk that was nearly full before it had a reserve must not start rejecting writes.
+func TestNearlyFullDiskKeepsAcceptingWrites(t *testing.T) {
+	s := newFakeDisk(t, 6*mib)
 	d := s.open(limits)
 	s.want(d, Enough, -1)
-	s.room = 1 * mib
+	s.available = 1 * mib
 	s.want(d, Enough, -1)
-	s.room = mib/4 - 1 // the rest is for metadata, or nothing could make room
+	s.available = mib/4 - 1 // the remainder is kept for metadata, without which no space could be freed
 	s.want(d, Full, -1)
-	s.room = 7 * mib
+	s.available = 7 * mib
 	s.want(d, Enough, 2*mib)
-	s.room = 5 * mib
+	s.available = 5 * mib
 	s.want(d, Low, 2*mib)
 }
 
-func TestTurnedOff(t *testing.T) {
-	s := newScene(t, 100*mib)
+func TestLimitsDisabled(t *testing.T) {
+	s := newFakeDisk(t, 100*mib)
 	s.want(s.open(limits), Enough, 2*mib)
-	s.room = 0
+	s.available = 0
 	s.want(s.open(Limits{}), Enough, -1)
 }
 
-func TestOneLineAMinute(t *testing.T) {
-	s := newScene(t, 100*mib)
+func TestWarningsAreRateLimited(t *testing.T) {
+	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
-	d.Look() // which takes the reserve
-	s.room = 5 * mib
+	d.Look() // allocates the reserve
+	s.available = 5 * mib
 	for range 600 { // two minutes
 		d.Look()
 		s.now = s.now.Add(Every)
@@ -148,89 +147,87 @@ func TestOneLineAMinute(t *testing.T) {
 	s.fail = errors.New("no such device")
 	d.Look()
 	s.fail = nil
-	s.room = 100 * mib
+	s.available = 100 * mib
 	d.Look()
 	text := s.log.String()
 	if n := strings.Count(text, "is low"); n != 2 || strings.Count(text, "\n") != 4 {
-		t.Errorf("%d complaints in two minutes:\n%s", n, text)
+		t.Errorf("%d warnings in two minutes, want 2:\n%s", n, text)
 	}
-	if !strings.Contains(text, s.dir) || !strings.Contains(text, "3.0 MiB of 64.0 GiB are free, and 5.0 MiB are needed") {
-		t.Errorf("what is full, and what to do?\n%s", text)
+	if !strings.Contains(text, s.dir) || !strings.Contains(text, "3.0 MiB of 64.0 GiB free, 5.0 MiB needed") {
+		t.Errorf("log does not name the directory and the space needed:\n%s", text)
 	}
 }
 
-// TestMeasure asks the real file system.
+// TestMeasure uses the real file system.
 func TestMeasure(t *testing.T) {
 	u, err := Measure(t.TempDir())
 	if err != nil || u.Free <= 0 || u.Free > u.Total {
 		t.Errorf("%+v, %v", u, err)
 	}
 	if _, err := Measure(filepath.Join(t.TempDir(), "none")); err == nil || !strings.Contains(err.Error(), "none") {
-		t.Errorf("a directory that is not there: %v", err)
+		t.Errorf("missing directory: %v", err)
 	}
 }
 
-// TestLimitsHoldBetweenTwoLooks: what is written between two looks does not pass a limit.
-func TestLimitsHoldBetweenTwoLooks(t *testing.T) {
-	s := newScene(t, 100*mib)
+// TestLimitsHoldBetweenMeasurements checks that writes between two measurements cannot cross a limit unnoticed.
+func TestLimitsHoldBetweenMeasurements(t *testing.T) {
+	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
 	s.want(d, Enough, 2*mib)
-	s.room = 5 * mib // by whoever wrote it
+	s.available = 5 * mib // regardless of which process used the space
 	if got := d.Spend(10 * mib); got.State != Enough {
-		t.Errorf("%s long before the limit", got.State)
+		t.Errorf("got state %s well before the limit", got.State)
 	}
 	if got := d.Spend(85 * mib); got.State != Low {
-		t.Errorf("%s when 95 of 98 MiB were written since the last look", got.State)
+		t.Errorf("got state %s after writing 95 of 98 MiB since the last measurement", got.State)
 	}
-	s.room = 2 * mib
+	s.available = 2 * mib
 	if got := d.Spend(2*mib + 1); got.State != Full || s.held() != 0 {
-		t.Errorf("%s with a reserve of %d when the rest was written", got.State, s.held())
+		t.Errorf("got state %s with a reserve of %d after writing the remaining space", got.State, s.held())
 	}
 }
 
-// TestFullFromTheFirstFailedWrite: a disk that was too full for a reserve from the first is full as soon as a
-// write has failed, and no sooner.
+// TestFullFromTheFirstFailedWrite checks that a disk that never had space for a reserve becomes full when a write fails, and not before.
 func TestFullFromTheFirstFailedWrite(t *testing.T) {
-	s := newScene(t, 1*mib)
+	s := newFakeDisk(t, 1*mib)
 	d := s.open(limits)
 	s.want(d, Enough, -1)
 	d.Refused()
 	s.want(d, Full, -1)
 	s.want(d, Full, -1)
-	s.room = 100 * mib
+	s.available = 100 * mib
 	s.want(d, Enough, 2*mib)
 }
 
-// Run looks seldom while there is room for whatever others write, and soon where there is not,
-// and when a write was refused.
-func TestHowOftenADiskIsLookedAt(t *testing.T) {
-	s := newScene(t, 60<<30)
+// Run polls rarely while other writers cannot fill the disk in the interval, and frequently when they can or when a write has failed.
+func TestPollInterval(t *testing.T) {
+	s := newFakeDisk(t, 60<<30)
 	d := s.open(limits)
 	for _, c := range []struct {
-		room, freeFiles, files int64
-		want                   time.Duration
+		available, freeFiles, files int64
+		want                        time.Duration
 	}{
-		{60 << 30, 0, 0, seldom},
-		{4<<30 + 6*mib, 0, 0, time.Second}, // beside the limit and the reserve
+		{60 << 30, 0, 0, maxPollInterval},
+		{4<<30 + 6*mib, 0, 0, time.Second}, // in addition to the limit and the reserve
 		{100 * mib, 0, 0, Every},
 		{mib, 0, 0, Every},
-		{60 << 30, 1 << 20, 1 << 20, seldom},
+		{60 << 30, 1 << 20, 1 << 20, maxPollInterval},
 		{60 << 30, 100_200, 1 << 20, time.Second},
 		{60 << 30, 300, 1 << 20, Every},
 	} {
-		s.room, s.freeFiles, s.files = c.room, c.freeFiles, c.files
+		s.available, s.freeFiles, s.files = c.available, c.freeFiles, c.files
 		if d.Look(); d.pause != c.want {
-			t.Errorf("%d bytes and %d files are free, and the next look is after %v, not %v", c.room, c.freeFiles, d.pause, c.want)
+			t.Errorf("%d bytes and %d inodes free: got poll interval %v, want %v", c.available, c.freeFiles, d.pause, c.want)
 		}
 	}
 }
 
-// Writes that are refused all the time do not put the next look off.
-func TestRefusalsPutNoLookOff(t *testing.T) {
+// Continuous write failures must not postpone the next measurement.
+func TestWriteFailuresDoNotDelayPolling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newScene(t, 60<<30)
+		s := newFakeDisk(t, 60<<30)
 		d := s.open(limits)
-		before := s.looks
+		before := s.measurements
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- d.Run(ctx) }()
@@ -239,28 +236,28 @@ func TestRefusalsPutNoLookOff(t *testing.T) {
 			d.Refused()
 		}
 		stop()
-		if err := <-ended; err != nil || s.looks < before+4 {
-			t.Errorf("the disk has refused writes for %v, and there were %d looks (%v)", 5*Every, s.looks-before, err)
+		if err := <-ended; err != nil || s.measurements < before+4 {
+			t.Errorf("writes failed for %v, but the disk was measured only %d times (%v)", 5*Every, s.measurements-before, err)
 		}
 	})
 }
 
-// Who waits for another state hears of each, and of nothing else.
-func TestADiskTellsOfItsState(t *testing.T) {
-	s := newScene(t, 100*mib)
+// The Changed channel is closed on every state change and at no other time.
+func TestChangedSignalsStateChanges(t *testing.T) {
+	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
 	changed := d.Changed()
 	d.Look()
 	select {
 	case <-changed:
-		t.Error("nothing has changed")
+		t.Error("Changed fired without a state change")
 	default:
 	}
-	s.room = 5 * mib
+	s.available = 5 * mib
 	d.Look()
 	<-changed
 	changed = d.Changed()
-	s.room = 100 * mib
+	s.available = 100 * mib
 	d.Look()
 	<-changed
 }

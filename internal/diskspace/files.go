@@ -2,30 +2,29 @@ package diskspace
 
 import "fmt"
 
-// A file system may run out of files before it runs out of bytes: it was made with so many
-// inodes, or a quota counts them. Then it counts as low or full as it does for bytes.
+// A file system can run out of inodes before it runs out of bytes, because it has a fixed number of inodes or a quota limits them. It then counts as
+// low or full, just as for bytes.
 
 const (
-	// fewFiles is below how many free inodes clients' writes are refused, of a small file
-	// system a share: what new partitions take while nobody looks, three or four each.
-	fewFiles = 200
-	// filesToOpen is how many files a database makes when it is opened.
+	// minFreeInodes is the number of free inodes below which client writes are rejected. A small file system uses a fraction of its inodes instead. The
+	// margin covers partitions created between two measurements, which need three or four inodes each.
+	minFreeInodes = 200
+	// filesToOpen is the number of files that a database creates when it is opened.
 	filesToOpen = 8
 )
 
-// minFiles is fewFiles as it holds on a file system; 0 where files are not counted, as with
-// btrfs.
+// minFiles returns minFreeInodes scaled to the file system. It returns 0 if the file system does not count inodes, as with btrfs.
 func (u Usage) minFiles() int64 {
 	if u.Files <= 0 {
 		return 0
 	}
-	return max(1, min(fewFiles, u.Files/share))
+	return max(1, min(minFreeInodes, u.Files/maxFraction))
 }
 
-// enoughFiles is how many inodes must be free before writes are taken again.
+// enoughFiles returns how many inodes must be free before writes are accepted again.
 func (u Usage) enoughFiles() int64 { return u.minFiles() + u.minFiles()/4 }
 
-// files is the state that follows was by the free inodes alone.
+// files returns the state that follows was, based on free inodes alone.
 func (u Usage) files(was State) State {
 	switch few := u.minFiles(); {
 	case few == 0:
@@ -38,14 +37,14 @@ func (u Usage) files(was State) State {
 	return Enough
 }
 
-// noFiles measures whether not one file can be made: then room is no help.
+// noFiles measures the disk and reports whether it has no free inodes, in which case freeing bytes does not help.
 func (d *Disk) noFiles() bool {
 	u, err := d.o.Measure(d.dir)
 	return err == nil && u.Files > 0 && u.FreeFiles == 0
 }
 
-// lookAtFiles puts into a status what the free inodes say; d.mu is held.
-func (d *Disk) lookAtFiles(s *Status, u Usage) {
+// checkInodes updates s based on the free inodes. d.mu must be held.
+func (d *Disk) checkInodes(s *Status, u Usage) {
 	if d.o.Limits != (Limits{}) {
 		d.files = u.files(d.files)
 	}
@@ -56,17 +55,17 @@ func (d *Disk) lookAtFiles(s *Status, u Usage) {
 	s.FreeFiles, s.Files, s.NeedFiles = u.FreeFiles, u.Files, u.enoughFiles()
 }
 
-// NoFiles reports whether inodes are missing: files are only made for what makes room.
+// NoFiles reports whether inodes are running out. If so, files should be created only by operations that free space.
 func (s *Status) NoFiles() bool { return s.NeedFiles > 0 }
 
-// opens reports whether a database can be opened.
+// opens reports whether there is enough space to open a database.
 func (s *Status) opens() bool {
-	return s.Free >= min(toOpen, s.Total/(2*share)) && (!s.NoFiles() || s.FreeFiles >= min(filesToOpen, s.NeedFiles))
+	return s.Free >= min(bytesToOpen, s.Total/(2*maxFraction)) && (!s.NoFiles() || s.FreeFiles >= min(filesToOpen, s.NeedFiles))
 }
 
-// fileProblem is Problem where inodes are missing.
+// fileProblem is the form of Problem for an inode shortage.
 func (s *Status) fileProblem(state string) string {
-	return fmt.Sprintf("the disk of %s is %s: no more files can be made, %d of %d inodes are free (`df -i`), "+
-		"and %d are needed; delete topics or other files, or use a file system with more inodes",
+	return fmt.Sprintf("the disk of %s is %s: out of inodes, %d of %d free (`df -i`), %d needed; delete topics or other files, or use a file system with "+
+		"more inodes",
 		s.Directory, state, s.FreeFiles, s.Files, s.NeedFiles)
 }

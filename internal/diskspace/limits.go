@@ -1,68 +1,63 @@
-// Package diskspace tells in time that a disk is filling, and keeps some room on it
-// for what must go on when the rest is full: metadata, deletions, retention. Limits
-// decide by values; a Disk measures a directory's file system, holds the reserve and
-// logs. A leaf.
+// Package diskspace detects early that a disk is filling up, and reserves space for the work that must continue on a full disk: metadata, deletions
+// and retention. Limits contains the pure decision logic; a Disk measures a directory's file system, manages the reserve and logs problems.
 package diskspace
 
 // Usage is how full a file system is, in bytes and in files.
 type Usage struct {
-	Free  int64 // for processes without privileges
+	Free  int64 // available to unprivileged processes
 	Total int64
 
-	FreeFiles, Files int64 // inodes; Files is 0 where they are not counted
+	FreeFiles, Files int64 // inodes; Files is 0 if the file system does not count them
 }
 
-// State says what a disk has room for.
+// State describes how much free space a disk has.
 type State uint8
 
 const (
-	// Enough: everything goes on.
+	// Enough means that all writes are accepted.
 	Enough State = iota
-	// Low: what clients write is refused, so that the rest goes on.
+	// Low means that client writes are rejected so that other work can continue.
 	Low
-	// Full: as Low, and the reserve is given up for metadata, deletions and retention.
+	// Full is like Low, but the reserve is also released for metadata, deletions and retention.
 	Full
 )
 
-// String is the state's name in logs and JSON.
+// String returns the state's name as used in logs and JSON.
 func (s State) String() string { return [...]string{"enough", "low", "full"}[s] }
 
-// MarshalText is String, for JSON.
+// MarshalText returns the state's name, for JSON.
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Limits of a disk, in bytes; 0 turns each off.
+// Limits holds the limits of a disk in bytes. A value of 0 disables that limit.
 type Limits struct {
-	// MinFree is below which free room clients' writes are refused.
+	// MinFree is the free space below which client writes are rejected.
 	MinFree int64
-	// Reserve is the size of the file that holds room back.
+	// Reserve is the size of the reserve file.
 	Reserve int64
 }
 
-// share is the part of a file system that each limit takes at most, so that a small
-// volume is not eaten by them: 2 MiB of 64 MiB.
-const share = 32
+// maxFraction caps each limit at 1/maxFraction of the file system, so that the limits do not consume a small volume: 2 MiB of 64 MiB.
+const maxFraction = 32
 
-// On is the limits as they hold on a file system of total bytes.
+// On returns the effective limits on a file system of total bytes.
 func (l Limits) On(total int64) Limits {
-	return Limits{MinFree: min(l.MinFree, total/share), Reserve: min(l.Reserve, total/share)}
+	return Limits{MinFree: min(l.MinFree, total/maxFraction), Reserve: min(l.Reserve, total/maxFraction)}
 }
 
-// urgent is the free room below which the reserve is given up: some of it must be
-// left by then, since others write until the next look.
-func (l Limits) urgent() int64 { return max(l.MinFree, l.Reserve) / 4 }
+// critical returns the free space below which the reserve is released. It is above zero because other writers continue until the next measurement.
+func (l Limits) critical() int64 { return max(l.MinFree, l.Reserve) / 4 }
 
-// Resume is how much must be free beside the whole reserve before writes are taken
-// again: more than where they were refused, so that a disk at the limit does not
-// change its state with every deleted file.
-func (l Limits) Resume() int64 { return max(l.MinFree, l.urgent()) / 4 * 5 }
+// Resume returns how much space must be free, in addition to the full reserve, before writes are accepted again. It is higher than the threshold for
+// rejecting writes, so that a disk at the limit does not change state with every deleted file.
+func (l Limits) Resume() int64 { return max(l.MinFree, l.critical()) / 4 * 5 }
 
-// Next is the state that follows was when u is measured while the reserve holds held
-// bytes. Room that the reserve will take back does not count as free.
+// Next returns the state that follows was, given the measurement u and a reserve of held bytes. Space that the reserve will reclaim does not count as
+// free.
 func (l Limits) Next(was State, u Usage, held int64) State {
 	switch {
 	case l == Limits{}:
 		return Enough
-	case u.Free < l.urgent():
+	case u.Free < l.critical():
 		return Full
 	case was != Enough && u.Free-l.missing(held) < l.Resume():
 		return was
@@ -72,10 +67,10 @@ func (l Limits) Next(was State, u Usage, held int64) State {
 	return Enough
 }
 
-// missing is what the reserve still lacks.
+// missing returns how many bytes the reserve is short of its full size.
 func (l Limits) missing(held int64) int64 { return max(0, l.Reserve-held) }
 
-// spare reports whether the reserve can take what it lacks from room above the limit.
+// spare reports whether the reserve can grow to its full size and still leave enough free space to accept writes.
 func (l Limits) spare(u Usage, held int64) bool {
 	return held < l.Reserve && u.Free-l.missing(held) >= l.Resume()
 }

@@ -7,7 +7,7 @@ import (
 
 const mib = 1 << 20
 
-func TestStatesOfADisk(t *testing.T) {
+func TestStateTransitions(t *testing.T) {
 	both := Limits{MinFree: 64 * mib, Reserve: 32 * mib}
 	for name, c := range map[string]struct {
 		limits Limits
@@ -16,18 +16,18 @@ func TestStatesOfADisk(t *testing.T) {
 		held   int64
 		want   State
 	}{
-		"room":                              {both, Enough, 64 * mib, 32 * mib, Enough},
-		"below the limit":                   {both, Enough, 64*mib - 1, 32 * mib, Low},
-		"a little more than the limit":      {both, Low, 79 * mib, 32 * mib, Low},
-		"a quarter more":                    {both, Low, 80 * mib, 32 * mib, Enough},
-		"nearly nothing":                    {both, Low, 16*mib - 1, 32 * mib, Full},
-		"all at once":                       {both, Enough, 0, 32 * mib, Full},
-		"the reserve given up is no room":   {both, Full, 80 * mib, 0, Full},
-		"room for the reserve, too":         {both, Full, 112 * mib, 0, Enough},
-		"no limit, and the reserve":         {Limits{Reserve: 32 * mib}, Enough, 8 * mib, 32 * mib, Enough},
-		"no limit, and the reserve is need": {Limits{Reserve: 32 * mib}, Enough, 8*mib - 1, 32 * mib, Full},
-		"no reserve":                        {Limits{MinFree: 64 * mib}, Full, 80 * mib, 0, Enough},
-		"nothing is set":                    {Limits{}, Full, 0, 0, Enough},
+		"enough space":                           {both, Enough, 64 * mib, 32 * mib, Enough},
+		"below the limit":                        {both, Enough, 64*mib - 1, 32 * mib, Low},
+		"just below resume threshold":            {both, Low, 79 * mib, 32 * mib, Low},
+		"at resume threshold":                    {both, Low, 80 * mib, 32 * mib, Enough},
+		"almost no space":                        {both, Low, 16*mib - 1, 32 * mib, Full},
+		"directly from enough to full":           {both, Enough, 0, 32 * mib, Full},
+		"released reserve is not free space":     {both, Full, 80 * mib, 0, Full},
+		"space for the reserve too":              {both, Full, 112 * mib, 0, Enough},
+		"reserve only, at critical threshold":    {Limits{Reserve: 32 * mib}, Enough, 8 * mib, 32 * mib, Enough},
+		"reserve only, below critical threshold": {Limits{Reserve: 32 * mib}, Enough, 8*mib - 1, 32 * mib, Full},
+		"no reserve":                             {Limits{MinFree: 64 * mib}, Full, 80 * mib, 0, Enough},
+		"limits disabled":                        {Limits{}, Full, 0, 0, Enough},
 	} {
 		if got := c.limits.Next(c.was, Usage{Free: c.free, Total: 1 << 40}, c.held); got != c.want {
 			t.Errorf("%s: %s after %s, want %s", name, got, c.was, c.want)
@@ -35,8 +35,8 @@ func TestStatesOfADisk(t *testing.T) {
 	}
 }
 
-// TestStateOfAnIdleDiskSettles: a disk of which nobody takes or gives any room is in one state after
-// at most two looks, whatever it was in; taking the reserve never makes it low.
+// TestStateOfAnIdleDiskSettles checks that an idle disk changes state at most twice, from any initial state. Allocating the reserve never makes it
+// low.
 func TestStateOfAnIdleDiskSettles(t *testing.T) {
 	steady := func(minFree, reserve, free uint32, held bool, was uint8) bool {
 		l := Limits{MinFree: int64(minFree), Reserve: int64(reserve)}
@@ -67,6 +67,6 @@ func TestStateOfAnIdleDiskSettles(t *testing.T) {
 
 func TestSmallDisk(t *testing.T) {
 	if got := (Limits{MinFree: 64 * mib, Reserve: 32 * mib}).On(64 * mib); got != (Limits{MinFree: 2 * mib, Reserve: 2 * mib}) {
-		t.Errorf("limits of a disk of 64 MiB: %+v", got)
+		t.Errorf("limits on a 64 MiB disk: %+v", got)
 	}
 }

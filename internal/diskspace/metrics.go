@@ -2,22 +2,22 @@ package diskspace
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// collector shows the disks of a node.
+// collector exports metrics for the disks of a node.
 type collector struct{ disks func() []Status }
 
 var (
 	freeDesc    = desc("free_bytes", "Free bytes of the file system that holds the directory.")
 	totalDesc   = desc("total_bytes", "Size of the file system that holds the directory.")
-	minFreeDesc = desc("min_free_bytes", "Free bytes below which clients' writes are refused.")
-	reserveDesc = desc("reserve_bytes", "Bytes held back for metadata and deletions on a full disk.")
-	stateDesc   = desc("state", "0: enough room, 1: low, clients' writes are refused, 2: full.")
+	minFreeDesc = desc("min_free_bytes", "Free bytes below which client writes are rejected.")
+	reserveDesc = desc("reserve_bytes", "Bytes reserved for metadata and deletions when the disk is full.")
+	stateDesc   = desc("state", "Disk state: 0 is enough space, 1 is low (client writes are rejected), 2 is full.")
 )
 
 func desc(name, help string) *prometheus.Desc {
 	return prometheus.NewDesc("kvorum_disk_"+name, help, []string{"directory"}, nil)
 }
 
-// Collector makes metrics of the disks of a node, each directory named once.
+// Collector returns a Prometheus collector for the disks of a node. disks must list each directory only once.
 func Collector(disks func() []Status) prometheus.Collector { return collector{disks} }
 
 // Describe implements prometheus.Collector.

@@ -10,19 +10,18 @@ import (
 	"syscall"
 )
 
-// ReserveFile is the name of the file that holds room back (docs/internals/formats/reserve.md).
+// ReserveFile is the name of the file that reserves disk space (docs/internals/formats/reserve.md).
 const ReserveFile = "kvorum-reserve"
 
-// reserve is the file that holds room back in a directory.
+// reserve is the file that reserves disk space in a directory.
 type reserve struct {
 	path string
-	// held is the file's size; known says whether it is there at all. An empty one was
-	// given up when the disk was full.
+	// held is the file's size, and known reports whether the file exists. An empty file means that the reserve was released because the disk was full.
 	held  int64
 	known bool
 }
 
-// openReserve looks at what an earlier process left.
+// openReserve reads the state of any reserve file left by an earlier process.
 func openReserve(dir string) (reserve, error) {
 	r := reserve{path: filepath.Join(dir, ReserveFile)}
 	info, err := os.Stat(r.path)
@@ -35,8 +34,7 @@ func openReserve(dir string) (reserve, error) {
 	return r, nil
 }
 
-// resize makes the file hold size bytes, all of them allocated. If there is no room
-// for them it is left as it was.
+// resize sets the file to size bytes, all allocated. If there is not enough space, the file is left unchanged.
 func (r *reserve) resize(size int64) error {
 	f, err := os.OpenFile(r.path, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
@@ -47,8 +45,8 @@ func (r *reserve) resize(size int64) error {
 		err = fill(f, size)
 	}
 	if err != nil {
-		err = fmt.Errorf("hold %d bytes back in %s: %w", size, r.path, err)
-		if !r.known { // an empty file would say that the disk was full
+		err = fmt.Errorf("reserve %d bytes in %s: %w", size, r.path, err)
+		if !r.known { // an empty file would indicate that the disk was full
 			return errors.Join(err, os.Remove(r.path))
 		}
 		return errors.Join(err, f.Truncate(r.held))
@@ -60,7 +58,7 @@ func (r *reserve) resize(size int64) error {
 	return nil
 }
 
-// remove deletes the file of a reserve that is turned off.
+// remove deletes the file of a disabled reserve.
 func (r *reserve) remove() error {
 	if !r.known {
 		return nil
@@ -72,8 +70,7 @@ func (r *reserve) remove() error {
 	return nil
 }
 
-// fill gives f size bytes on its disk: by allocation, or where the file system has none
-// by writing noise, which no compression takes away.
+// fill makes f occupy size bytes on disk. If the file system cannot preallocate, fill writes random data, which does not compress.
 func fill(f *os.File, size int64) error {
 	err := allocate(f, size)
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {

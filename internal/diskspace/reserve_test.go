@@ -8,10 +8,9 @@ import (
 	"testing"
 )
 
-// TestNoRoomForAReserve: what could not be held back leaves no file, which would say at
-// the next start that the disk was full.
-func TestNoRoomForAReserve(t *testing.T) {
-	const full = "/dev/full" // takes no byte
+// TestFailedReserveLeavesNoFile checks that a failed allocation leaves no file, which the next start would interpret as a full disk.
+func TestFailedReserveLeavesNoFile(t *testing.T) {
+	const full = "/dev/full" // every write fails with ENOSPC
 	if _, err := os.Stat(full); err != nil {
 		t.Skipf("skipped: %v", err)
 	}
@@ -20,16 +19,16 @@ func TestNoRoomForAReserve(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := r.resize(mib); err == nil || r.known || r.held != 0 {
-		t.Errorf("a reserve without room: %+v, %v", r, err)
+		t.Errorf("reserve on a full disk: %+v, %v", r, err)
 	}
 	if _, err := os.Lstat(r.path); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("it has left a file: %v", err)
+		t.Errorf("a failed allocation left a file: %v", err)
 	}
 }
 
-// TestOneReserveForEachDisk: a disk is watched once, and holds one reserve, for all directories on it.
+// TestOneReserveForEachDisk checks that all directories on a disk share one monitor and one reserve.
 func TestOneReserveForEachDisk(t *testing.T) {
-	s := newScene(t, 100*mib)
+	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
 	s.want(d, Enough, 2*mib)
 	other := t.TempDir()

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Measure asks the operating system about the file system that holds path.
+// Measure returns the usage of the file system that holds path.
 func Measure(path string) (Usage, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(path, &s); err != nil {
-		return Usage{}, fmt.Errorf("measure the disk of %s: %w", path, err)
+		return Usage{}, fmt.Errorf("measure disk usage of %s: %w", path, err)
 	}
 	size := int64(s.Bsize) //nolint:unconvert // its type differs between systems
 	return Usage{          //nolint:unconvert // as above
@@ -21,7 +21,7 @@ func Measure(path string) (Usage, error) {
 	}, nil
 }
 
-// same reports whether two directories are on one file system, and within one quota.
+// same reports whether two directories are on the same file system and under the same quota.
 func same(a, b string) bool {
 	var x, y unix.Stat_t
 	if unix.Stat(a, &x) != nil || unix.Stat(b, &y) != nil || x.Dev != y.Dev {
@@ -32,11 +32,11 @@ func same(a, b string) bool {
 	return err == nil && otherErr == nil && one.Total == other.Total
 }
 
-// allocated is how many bytes a file really has on its disk.
+// allocated returns how many bytes a file actually occupies on disk.
 func allocated(f *os.File) (int64, error) {
 	var s unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &s); err != nil {
 		return 0, err
 	}
-	return s.Blocks * 512, nil // st_blocks counts 512 bytes whatever the file system's blocks are
+	return s.Blocks * 512, nil // st_blocks is in 512-byte units regardless of the file system's block size
 }

@@ -4,7 +4,7 @@ package diskspace
 
 import "os"
 
-// Measure knows nothing of disks on this system, so that no limit holds.
+// Measure returns a zero Usage on this platform, so no limit applies.
 func Measure(string) (Usage, error) { return Usage{}, nil }
 
 func same(a, b string) bool { return a == b }

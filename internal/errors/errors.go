@@ -1,7 +1,7 @@
-// Package errors stands in for github.com/cockroachdb/errors, which go.mod replaces by it. Pebble, in both versions, and
-// Dragonboat import that. Its errors have stacks, and can be sent to other processes and to a service that collects them, for
-// which it brings a library of protocol buffers: 1.5 MB of the binary in all. kvorum sends none. Here are Go's own errors, with
-// the same texts, under the names that those modules call.
+// Package errors replaces github.com/cockroachdb/errors (see go.mod), which Dragonboat and both versions of Pebble import. The original records stack
+// traces and can send errors to other processes and to an error reporting service, for which it links a protocol buffers library: 1.5 MB of the
+// binary in total. kvorum sends no errors anywhere, so this package provides standard Go errors, with the same messages, under the names that those
+// modules use.
 package errors
 
 import (
@@ -9,22 +9,22 @@ import (
 	"fmt"
 )
 
-// New returns an error with a text.
+// New returns an error with the given message.
 func New(text string) error { return errors.New(text) }
 
-// Newf returns an error with a formatted text; %w wraps.
+// Newf returns an error with a formatted message. It supports %w.
 func Newf(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
-// Errorf is Newf.
+// Errorf is equivalent to Newf.
 func Errorf(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
-// AssertionFailedf is Newf, for what must never happen.
+// AssertionFailedf is equivalent to Newf. Callers use it for conditions that must never occur.
 func AssertionFailedf(format string, args ...any) error { return fmt.Errorf(format, args...) }
 
-// Safe returns its argument, which may be reported to others.
+// Safe returns its argument. In the original, it marks a value as safe to report.
 func Safe(v any) any { return v }
 
-// Wrap puts a text before that of an error; nil stays nil.
+// Wrap prefixes the message of err with text. It returns nil if err is nil.
 func Wrap(err error, text string) error {
 	if err == nil || text == "" {
 		return err
@@ -32,7 +32,7 @@ func Wrap(err error, text string) error {
 	return fmt.Errorf("%s: %w", text, err)
 }
 
-// Wrapf is Wrap with a formatted text.
+// Wrapf is like Wrap with a formatted prefix.
 func Wrapf(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -40,13 +40,13 @@ func Wrapf(err error, format string, args ...any) error {
 	return Wrap(err, fmt.Sprintf(format, args...))
 }
 
-// Is is that of Go.
+// Is calls the standard errors.Is.
 func Is(err, target error) bool { return errors.Is(err, target) }
 
-// As is that of Go.
+// As calls the standard errors.As.
 func As(err error, target any) bool { return errors.As(err, target) }
 
-// Join is that of Go.
+// Join calls the standard errors.Join.
 func Join(errs ...error) error { return errors.Join(errs...) }
 
 // UnwrapAll returns the error at the end of the chain.
@@ -57,7 +57,7 @@ func UnwrapAll(err error) error {
 	return err
 }
 
-// Mark returns an error that Is finds to be the mark, too; nil stays nil.
+// Mark wraps err so that Is also matches mark. It returns nil if err is nil.
 func Mark(err, mark error) error {
 	if err == nil {
 		return nil
@@ -73,10 +73,10 @@ type marked struct {
 // Unwrap returns the error without its mark.
 func (m *marked) Unwrap() error { return m.error }
 
-// Is reports whether the mark is the target.
+// Is reports whether the mark matches target.
 func (m *marked) Is(target error) bool { return errors.Is(m.mark, target) }
 
-// CombineErrors returns the first of two errors that there is.
+// CombineErrors returns err if it is not nil, and other otherwise.
 func CombineErrors(err, other error) error {
 	if err == nil {
 		return other
@@ -84,7 +84,7 @@ func CombineErrors(err, other error) error {
 	return err
 }
 
-// What follows would add to what the original reports, but not to an error's text.
+// In the original, the following functions add details to error reports but do not change the error's message.
 
 // WithStack returns err.
 func WithStack(err error) error { return err }

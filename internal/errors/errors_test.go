@@ -10,16 +10,16 @@ import (
 	"github.com/cockroachdb/errors/oserror"
 )
 
-// TestWhatCallersRecognise: a full disk is found by the end of the chain, damage by its mark, and a missing file by any of
-// the ways in which the system says it.
-func TestWhatCallersRecognise(t *testing.T) {
-	damage := New("damage")
-	full := Mark(Wrapf(Wrap(&fs.PathError{Op: "write", Path: "000004.log", Err: syscall.ENOSPC}, "flush"), "table %d", Safe(4)), damage)
+// TestErrorClassification checks that a full disk is identified by the end of the chain, corruption by its mark, and a missing file in every form in
+// which it is reported.
+func TestErrorClassification(t *testing.T) {
+	corruption := New("corruption")
+	full := Mark(Wrapf(Wrap(&fs.PathError{Op: "write", Path: "000004.log", Err: syscall.ENOSPC}, "flush"), "table %d", Safe(4)), corruption)
 	if want := "table 4: flush: write 000004.log: no space left on device"; full.Error() != want {
-		t.Errorf("%q, want %q", full, want)
+		t.Errorf("got %q, want %q", full, want)
 	}
-	if !Is(full, damage) || !Is(full, syscall.ENOSPC) || Is(full, oserror.ErrNotExist) {
-		t.Error("what it is has changed")
+	if !Is(full, corruption) || !Is(full, syscall.ENOSPC) || Is(full, oserror.ErrNotExist) {
+		t.Error("Is does not match exactly the mark and the cause")
 	}
 	if end := UnwrapAll(full); end != syscall.ENOSPC {
 		t.Errorf("the chain ends with %v", end)
@@ -27,15 +27,15 @@ func TestWhatCallersRecognise(t *testing.T) {
 	_, err := os.Open(filepath.Join(t.TempDir(), "missing"))
 	for _, missing := range []error{err, Wrap(err, "open"), Mark(New("no such object"), fs.ErrNotExist)} {
 		if !oserror.IsNotExist(missing) || oserror.IsExist(missing) {
-			t.Errorf("%v is not taken for a missing file", missing)
+			t.Errorf("%v is not recognized as a missing file", missing)
 		}
 	}
-	for _, none := range []error{Wrap(nil, "a"), Wrapf(nil, "%d", 1), Mark(nil, damage), CombineErrors(nil, nil)} {
+	for _, none := range []error{Wrap(nil, "a"), Wrapf(nil, "%d", 1), Mark(nil, corruption), CombineErrors(nil, nil)} {
 		if none != nil {
-			t.Errorf("an error was made of none: %v", none)
+			t.Errorf("got %v from a nil error, want nil", none)
 		}
 	}
-	if got := CombineErrors(nil, damage); got != damage {
-		t.Errorf("the second of two errors became %v", got)
+	if got := CombineErrors(nil, corruption); got != corruption {
+		t.Errorf("CombineErrors(nil, err) = %v, want err", got)
 	}
 }

@@ -1,4 +1,4 @@
-// Package histogram counts times for Prometheus.
+// Package histogram provides a latency histogram for Prometheus.
 package histogram
 
 import (
@@ -10,22 +10,20 @@ import (
 )
 
 const (
-	// firstBound is the upper bound of the first bucket: nothing that an operator
-	// acts on is faster.
+	// firstBound is the upper bound of the first bucket. Operators have no need to distinguish shorter durations.
 	firstBound = 64 * time.Microsecond
-	// bounds is how many buckets there are below +Inf; each bound is twice the one
-	// before it, the last 67 s.
+	// bounds is the number of buckets below +Inf. Each bound is twice the previous one, and the last is 67 s.
 	bounds = 21
 )
 
-// Times counts times. Observing is two atomic additions, and the buckets are found
-// without a search. The zero value has none; it is safe for concurrent use.
+// Times is a histogram of durations. An observation costs two atomic additions and finds its bucket without a search. The zero value is an empty
+// histogram. It is safe for concurrent use.
 type Times struct {
 	buckets [bounds + 1]atomic.Uint64
 	sumNs   atomic.Int64
 }
 
-// Observe counts a time; one that is negative, as by a clock that was set, counts as none.
+// Observe records a duration. A negative duration, which a clock jump can cause, counts as zero.
 func (h *Times) Observe(d time.Duration) {
 	d = max(d, 0)
 	i := bits.Len64(uint64(d / firstBound))
@@ -33,7 +31,7 @@ func (h *Times) Observe(d time.Duration) {
 	h.sumNs.Add(int64(d))
 }
 
-// Metric reads the histogram, in seconds.
+// Metric returns the histogram as a Prometheus metric, in seconds.
 func (h *Times) Metric(d *prometheus.Desc, labels ...string) prometheus.Metric {
 	cumulative := make(map[float64]uint64, bounds)
 	sum := time.Duration(h.sumNs.Load()).Seconds()

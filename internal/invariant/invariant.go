@@ -1,21 +1,19 @@
-// Package invariant states what must be true whatever a peer, a disk or an
-// operator does. A broken one is a mistake in the program, and going on would
-// spread it into the log: so the checks are always on and panic with state.
-// Bad input and failing disks are errors, never invariants. It is a leaf.
+// Package invariant asserts conditions that must hold regardless of what a peer, a disk or an operator does. A violation is a bug, and continuing
+// would propagate it into the log, so the checks are always enabled and panic with the relevant state. Bad input and disk failures are errors, never
+// invariant violations. The package imports no other kvorum package.
 package invariant
 
 import "fmt"
 
-// Check panics unless ok. The text says what was expected and shows the state
-// that broke it. The arguments are evaluated (and boxed) on every call, so a hot
-// path asks first: if !ok { invariant.Broken(...) }.
+// Check panics unless ok is true. The message should state what was expected and show the offending state. The arguments are evaluated and boxed on
+// every call, so a hot path should test first: if !ok { invariant.Broken(...) }.
 func Check(ok bool, format string, args ...any) {
 	if !ok {
 		Broken(format, args...)
 	}
 }
 
-// Broken panics: the program has found itself in a state that cannot be.
+// Broken panics to report that the program has reached an impossible state.
 func Broken(format string, args ...any) {
 	panic("broken invariant: " + fmt.Sprintf(format, args...))
 }

@@ -6,8 +6,7 @@ import (
 	"strings"
 )
 
-// SecurityProtocol is what is spoken at a listener below Kafka's requests, by its number
-// in registrations (SecurityProtocol).
+// SecurityProtocol is the security protocol of a listener, numbered as in registration records (Apache Kafka's SecurityProtocol).
 type SecurityProtocol int16
 
 // The security protocols.
@@ -20,7 +19,7 @@ const (
 
 var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
 
-// String is its name in listener.security.protocol.map.
+// String returns the protocol's name as used in listener.security.protocol.map.
 func (p SecurityProtocol) String() string {
 	if p < 0 || int(p) >= len(securityProtocols) {
 		return "security protocol " + strconv.Itoa(int(p))
@@ -28,35 +27,34 @@ func (p SecurityProtocol) String() string {
 	return securityProtocols[p]
 }
 
-// TLS reports whether what is said there is encrypted.
+// TLS reports whether the protocol encrypts connections.
 func (p SecurityProtocol) TLS() bool { return p == SSL || p == SASLSSL }
 
-// SASL reports whether who connects has to log in.
+// SASL reports whether the protocol requires SASL authentication.
 func (p SecurityProtocol) SASL() bool { return p == SASLPlaintext || p == SASLSSL }
 
-// ParseSecurityProtocol finds the protocol of a name in capitals.
+// ParseSecurityProtocol returns the protocol with the given upper-case name.
 func ParseSecurityProtocol(name string) (p SecurityProtocol, ok bool) {
 	i := slices.Index(securityProtocols, name)
 	return SecurityProtocol(max(i, 0)), i >= 0
 }
 
-// Endpoint is where a node listens for others, and what is spoken there. Two are the
-// same place if they are equal; the zero value is none.
+// Endpoint is the address and security protocol of a node's listener. Endpoints can be compared with ==. The zero value means no endpoint.
 type Endpoint struct {
-	// Listener is its name; empty where an address is all that is known.
+	// Listener is the listener name. It is empty if only the address is known.
 	Listener string
 	Host     string
 	Port     uint16
 	Security SecurityProtocol
 }
 
-// Known reports whether it is one.
+// Known reports whether the endpoint has a host.
 func (e Endpoint) Known() bool { return e.Host != "" }
 
-// String writes host:port.
+// String returns host:port.
 func (e Endpoint) String() string { return HostPort(e.Host, e.Port) }
 
-// HostPort writes host:port, with brackets around an IPv6 address.
+// HostPort returns host:port, with brackets around an IPv6 address.
 func HostPort(host string, port uint16) string {
 	if strings.ContainsRune(host, ':') {
 		host = "[" + host + "]"

@@ -8,7 +8,7 @@ func TestEndpointText(t *testing.T) {
 		"[fe80::1%eth0]:65535":  {Listener: "INSIDE", Host: "fe80::1%eth0", Port: 65535, Security: SSL},
 	} {
 		if e.String() != want {
-			t.Errorf("%#v is written as %s, want %s", e, e, want)
+			t.Errorf("%#v is formatted as %s, want %s", e, e, want)
 		}
 	}
 }
@@ -16,13 +16,13 @@ func TestEndpointText(t *testing.T) {
 func TestSecurityProtocols(t *testing.T) {
 	for number, name := range map[SecurityProtocol]string{0: "PLAINTEXT", 1: "SSL", 2: "SASL_PLAINTEXT", 3: "SASL_SSL"} {
 		if p, ok := ParseSecurityProtocol(name); !ok || p != number || p.String() != name {
-			t.Errorf("%s is read as %d (%t), written as %s", name, int16(p), ok, p)
+			t.Errorf("%s is parsed as %d (%t) and formatted as %s", name, int16(p), ok, p)
 		}
 	}
 	if p, ok := ParseSecurityProtocol("TLS"); ok || p != Plaintext {
-		t.Errorf("TLS is read as %s", p)
+		t.Errorf("TLS is parsed as %s", p)
 	}
 	if got := SecurityProtocol(-3).String(); got != "security protocol -3" {
-		t.Errorf("one that nobody knows is %q", got)
+		t.Errorf("unknown protocol is formatted as %q", got)
 	}
 }

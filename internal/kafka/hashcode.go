@@ -1,7 +1,7 @@
 package kafka
 
-// HashCode is Java's String.hashCode, which is over UTF-16 units: Kafka finds coordinators
-// by it. A byte that is no UTF-8 counts as U+FFFD, as Java decodes it.
+// HashCode computes Java's String.hashCode, which hashes UTF-16 code units. Kafka uses it to locate coordinators. An invalid UTF-8 byte counts as
+// U+FFFD, as it does when Java decodes it.
 func HashCode(s string) int32 {
 	var h int32
 	for _, r := range s {

@@ -6,11 +6,9 @@ import (
 	"strings"
 )
 
-// HostText writes a client's address as Java does (InetAddress.getHostAddress):
-// that is how Kafka's answers, records and access control entries name a host.
-// IPv6 has all its eight groups, ::1 is 0:0:0:0:0:0:0:1; an IPv4 address that came
-// in as IPv6 is an IPv4 address. A zone is left out: it has a meaning on one
-// machine only, and no broker tells another of it.
+// HostText formats a client address as Java's InetAddress.getHostAddress does, which is the form used in Kafka's responses, records and ACLs. An IPv6
+// address has all eight groups (::1 is 0:0:0:0:0:0:0:1), and an IPv4-mapped IPv6 address is formatted as IPv4. The zone is omitted, because it is
+// meaningful on only one machine and brokers do not pass it to each other.
 func HostText(a netip.Addr) string {
 	a = a.Unmap()
 	if !a.Is6() {
@@ -27,8 +25,8 @@ func HostText(a netip.Addr) string {
 	return string(text)
 }
 
-// SameHost reports whether two texts name the same host: they are equal, or
-// they are spellings of one IPv6 address, or of one IPv4 address as IPv6.
+// SameHost reports whether two strings name the same host: they are equal, or they are different spellings of the same address, including the
+// IPv4-mapped form.
 func SameHost(a, b string) bool {
 	if a == b {
 		return true

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-func TestHostTextIsJavas(t *testing.T) {
+func TestHostTextMatchesJava(t *testing.T) {
 	for address, want := range map[string]string{ // InetAddress.getByName(address).getHostAddress() of Java 17
 		"127.0.0.1": "127.0.0.1", "::ffff:10.0.0.1": "10.0.0.1", "::1": "0:0:0:0:0:0:0:1", "::": "0:0:0:0:0:0:0:0",
 		"2001:db8::00ff": "2001:db8:0:0:0:0:0:ff", "fe80::1%eth0": "fe80:0:0:0:0:0:0:1",
 	} {
 		if got := HostText(netip.MustParseAddr(address)); got != want {
-			t.Errorf("%s is written %s, by Java %s", address, got, want)
+			t.Errorf("HostText(%s) = %s, want %s as in Java", address, got, want)
 		}
 	}
 }
@@ -33,7 +33,7 @@ func TestSameHost(t *testing.T) {
 		{"db:1", "::1", false},
 	} {
 		if SameHost(c.a, c.b) != c.same || SameHost(c.b, c.a) != c.same {
-			t.Errorf("%s and %s are the same host: want %t", c.a, c.b, c.same)
+			t.Errorf("SameHost(%s, %s): want %t", c.a, c.b, c.same)
 		}
 	}
 }

@@ -6,10 +6,9 @@ import (
 	"strings"
 )
 
-// HostRange is the range of addresses that the host of an access control entry names:
-// that of 10.0.0.0/24 or 2001:db8::/32 (KIP-1276), or one address, in any spelling. The bits
-// of the address behind the prefix do not matter, and the zone of an IPv6 address neither.
-// No IPv4 address is in a range of IPv6. It is false for all else, such as a name.
+// HostRange parses the host of an ACL as an address range: either a CIDR block such as 10.0.0.0/24 or 2001:db8::/32 (KIP-1276), or a single address
+// in any spelling. Address bits after the prefix and IPv6 zones are ignored. An IPv6 range never contains an IPv4 address. HostRange returns false
+// for anything else, such as a hostname.
 func HostRange(host string) (netip.Prefix, bool) {
 	text, length, ranged := strings.Cut(host, "/")
 	address, err := netip.ParseAddr(text)

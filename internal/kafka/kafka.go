@@ -1,6 +1,5 @@
-// Package kafka holds the value types that every other package speaks in:
-// offsets, epochs, node ids and Kafka's 128-bit ids. It is a leaf: it imports
-// nothing of kvorum and anyone may import it.
+// Package kafka defines the value types that all other packages share: offsets, epochs, node IDs and Kafka's 128-bit IDs. It imports no other kvorum
+// package, so any package may import it.
 package kafka
 
 import "strconv"
@@ -23,9 +22,8 @@ const NoEpoch LeaderEpoch = -1
 // (Kafka's "partition epoch", formerly the zkVersion).
 type PartitionEpoch int32
 
-// BrokerEpoch identifies one registration of a broker: the metadata offset at
-// which that registration was processed (kafka QuorumController.registerBroker).
-// -1 means "not registered" or "do not check".
+// BrokerEpoch identifies one registration of a broker. It is the metadata offset at which the registration was processed (Apache Kafka's
+// QuorumController.registerBroker). -1 means "not registered" or "do not check".
 type BrokerEpoch int64
 
 // NoBrokerEpoch stands for an unknown broker epoch.
@@ -35,7 +33,7 @@ const NoBrokerEpoch BrokerEpoch = -1
 // "no leader".
 type BrokerID int32
 
-// Int32s are broker ids as Kafka's messages have them; never nil.
+// Int32s converts broker IDs to the form used in Kafka messages. It never returns nil.
 func Int32s(brokers []BrokerID) []int32 {
 	out := make([]int32, len(brokers))
 	for i, b := range brokers {
@@ -47,43 +45,38 @@ func Int32s(brokers []BrokerID) []int32 {
 // NoLeader is the leader of a partition that has none.
 const NoLeader BrokerID = -1
 
-// NodeID is the node.id of a controller; it shares one number space with
-// BrokerID. -1 means "none known".
+// NodeID is the node.id of a controller. Controllers and brokers share one ID space. -1 means "unknown".
 type NodeID int32
 
-// NoNode is the id that stands for "no node known" on the wire.
+// NoNode is the ID that stands for "unknown node" on the wire.
 const NoNode NodeID = -1
 
 // PartitionID numbers the partitions of one topic from 0.
 type PartitionID int32
 
-// ProducerID identifies one producer session; blocks of them are handed out by
-// the controllers.
+// ProducerID identifies one producer session. The controllers allocate producer IDs in blocks.
 type ProducerID int64
 
-// Guard is the leave of a partition's log to begin a producer's transaction in it
-// (storage.Log.Guard): whoever appends the first batch shows it. 0 shows none, and
-// the log asks for none.
+// Guard is a verification token that allows a producer to start a transaction in a partition's log (storage.Log.Guard). The caller presents it when
+// appending the transaction's first batch. 0 means no token, and the log then skips the check.
 type Guard int64
 
 // OpenTransaction is the Guard of a producer whose transaction is open in the partition.
 const OpenTransaction Guard = -1
 
-// EpochOffset is a point in a log: the epoch of the last record before Offset,
-// and Offset itself (exclusive). It names snapshots and divergence points.
+// EpochOffset is a position in a log: an exclusive offset and the epoch of the last record before it. It identifies snapshots and divergence points.
 type EpochOffset struct {
 	Offset Offset
 	Epoch  LeaderEpoch
 }
 
-// Later reports whether a log that ends at a has more than one that ends at b: a higher epoch,
-// or a higher offset in the same. Clocks do not count.
+// Later reports whether a log that ends at a is ahead of a log that ends at b: it has a higher epoch, or the same epoch and a higher offset.
+// Timestamps play no part.
 func Later(a, b EpochOffset) bool {
 	return a.Epoch > b.Epoch || a.Epoch == b.Epoch && a.Offset > b.Offset
 }
 
-// EpochStart is where the records of a leader epoch begin in a log. They end where the next
-// epoch begins, or the log ends.
+// EpochStart is the offset of the first record of a leader epoch. The epoch ends where the next epoch starts, or at the log end offset.
 type EpochStart struct {
 	Epoch LeaderEpoch
 	Start Offset
@@ -92,14 +85,13 @@ type EpochStart struct {
 // ClusterResource is the only name of the CLUSTER resource in ACLs (Resource.CLUSTER_NAME).
 const ClusterResource = "kafka-cluster"
 
-// TopicPartition names one partition of a topic, as clients and directories of
-// a broker do ("orders-3").
+// TopicPartition identifies one partition by topic name, as clients and log directories do ("orders-3").
 type TopicPartition struct {
 	Topic     string
 	Partition PartitionID
 }
 
-// String is the partition's directory name, topic-partition.
+// String returns the partition's directory name, topic-partition.
 func (p TopicPartition) String() string {
 	return p.Topic + "-" + strconv.Itoa(int(p.Partition))
 }

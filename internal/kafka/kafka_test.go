@@ -8,7 +8,7 @@ import (
 )
 
 func TestUUIDText(t *testing.T) {
-	// The names that Kafka 3.9.2's own classes print.
+	// These strings were printed by Apache Kafka 3.9.2's own classes.
 	for want, u := range map[string]UUID{
 		"AAAAAAAAAAAAAAAAAAAAAA": DirectoryMigrating,
 		"AAAAAAAAAAAAAAAAAAAAAQ": DirectoryUnassigned,
@@ -26,7 +26,7 @@ func TestUUIDText(t *testing.T) {
 		}
 	}
 	if (UUID{15: 100}).Reserved() {
-		t.Error("the id with low half 100 is reserved")
+		t.Error("the ID with low half 100 is reserved")
 	}
 	for _, bad := range []string{"", "AA", "AAAAAAAAAAAAAAAAAAAAAAAA", "AAAAAAAAAAAAAAAAAAAA+A"} {
 		if _, err := ParseUUID(bad); err == nil {
@@ -60,7 +60,7 @@ func TestUUIDJSONAndOrder(t *testing.T) {
 		t.Fatalf("%s read back as %v, %v", text, back, err)
 	}
 	if err := json.Unmarshal([]byte(`"x"`), &back); err == nil {
-		t.Error("a bad id was read")
+		t.Error("an invalid ID was accepted")
 	}
 	if u.Compare(UUID{2}) >= 0 || u.Compare(u) != 0 || (UUID{2}).Compare(u) <= 0 {
 		t.Error("Compare does not order by bytes")
@@ -69,6 +69,6 @@ func TestUUIDJSONAndOrder(t *testing.T) {
 
 func TestTopicPartition(t *testing.T) {
 	if got := (TopicPartition{Topic: "a-b", Partition: 12}).String(); got != "a-b-12" {
-		t.Errorf("the name is %q", got)
+		t.Errorf("got %q, want a-b-12", got)
 	}
 }

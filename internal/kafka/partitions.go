@@ -6,13 +6,12 @@ import (
 	"strings"
 )
 
-// Compare orders partitions by their topics and numbers.
+// Compare orders partitions by topic name and then by partition number.
 func (p TopicPartition) Compare(q TopicPartition) int {
 	return cmp.Or(strings.Compare(p.Topic, q.Topic), cmp.Compare(p.Partition, q.Partition))
 }
 
-// ByTopic yields partitions as Kafka's messages have them: a topic, and the numbers of its
-// partitions. Those of one topic have to be neighbours.
+// ByTopic groups partitions as Kafka messages do, yielding each topic with its partition numbers. Partitions of the same topic must be adjacent.
 func ByTopic(partitions []TopicPartition) iter.Seq2[string, []int32] {
 	return func(yield func(string, []int32) bool) {
 		for at := 0; at < len(partitions); {

@@ -9,7 +9,7 @@ import (
 func TestByTopic(t *testing.T) {
 	partitions := []TopicPartition{{"b", 1}, {"a", 10}, {"b", 0}, {"a", 9}}
 	slices.SortFunc(partitions, TopicPartition.Compare)
-	for range 2 { // it can be gone through again
+	for range 2 { // the sequence can be iterated again
 		got := ""
 		for topic, numbers := range ByTopic(partitions) {
 			got += fmt.Sprint(topic, numbers)
@@ -20,7 +20,7 @@ func TestByTopic(t *testing.T) {
 	}
 	for topic := range ByTopic(partitions) {
 		if topic != "a" {
-			t.Error("it goes on after the first")
+			t.Error("iteration continued after break")
 		}
 		break
 	}

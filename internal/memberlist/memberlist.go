@@ -1,9 +1,6 @@
-// Package memberlist stands in for github.com/hashicorp/memberlist, which go.mod
-// replaces by it. Dragonboat alone imports that, to find its replicas by gossip where
-// NodeHostConfig.DefaultNodeRegistryEnabled is set. kvorum's controllers have addresses
-// that do not change and never set it; the original cost every build a DNS library and
-// an RPC server. Here is what dragonboat must compile against, and an error for whoever
-// sets it all the same.
+// Package memberlist replaces github.com/hashicorp/memberlist (see go.mod). Only Dragonboat imports it, to discover replicas by gossip if
+// NodeHostConfig.DefaultNodeRegistryEnabled is set. kvorum's controllers have stable addresses and never set that option, and the original adds a DNS
+// library and an RPC server to every build. This package provides what Dragonboat needs to compile, and returns an error if the option is set anyway.
 package memberlist
 
 import (
@@ -12,10 +9,10 @@ import (
 	"time"
 )
 
-// ErrNoGossip is what Create returns.
-var ErrNoGossip = errors.New("there is no gossip in kvorum: go.mod replaces github.com/hashicorp/memberlist; leave DefaultNodeRegistryEnabled off")
+// ErrNoGossip is the error that Create returns.
+var ErrNoGossip = errors.New("gossip is not supported: go.mod replaces github.com/hashicorp/memberlist with a stub; leave DefaultNodeRegistryEnabled off")
 
-// Config has the fields of the original that dragonboat sets. They have no effect.
+// Config has the fields of the original that Dragonboat sets. They have no effect.
 type Config struct {
 	Name                             string
 	BindAddr, AdvertiseAddr          string
@@ -31,7 +28,7 @@ type Config struct {
 // DefaultWANConfig returns an empty Config.
 func DefaultWANConfig() *Config { return new(Config) }
 
-// Delegate is what a member tells and hears.
+// Delegate provides and receives a member's gossip data.
 type Delegate interface {
 	NodeMeta(limit int) []byte
 	NotifyMsg([]byte)
@@ -40,17 +37,17 @@ type Delegate interface {
 	MergeRemoteState(buf []byte, join bool)
 }
 
-// EventDelegate hears who comes and goes.
+// EventDelegate is notified when members join, leave or change.
 type EventDelegate interface {
 	NotifyJoin(*Node)
 	NotifyLeave(*Node)
 	NotifyUpdate(*Node)
 }
 
-// NodeEventType is what has happened to a member.
+// NodeEventType is the type of a membership event.
 type NodeEventType int
 
-// The events of members.
+// The membership events.
 const (
 	NodeJoin NodeEventType = iota
 	NodeLeave
@@ -63,10 +60,10 @@ type Node struct {
 	Meta []byte
 }
 
-// Address returns nothing: there is no member.
+// Address returns "", because there are no members.
 func (*Node) Address() string { return "" }
 
-// Memberlist would be a member's view of all. Nobody gets one.
+// Memberlist stands for a member's view of the cluster. Create never returns one.
 type Memberlist struct{}
 
 // Create returns ErrNoGossip.
@@ -75,16 +72,16 @@ func Create(*Config) (*Memberlist, error) { return nil, ErrNoGossip }
 // Join returns ErrNoGossip.
 func (*Memberlist) Join([]string) (int, error) { return 0, ErrNoGossip }
 
-// Leave has nobody to tell.
+// Leave does nothing.
 func (*Memberlist) Leave(time.Duration) error { return nil }
 
-// Shutdown has nothing to end.
+// Shutdown does nothing.
 func (*Memberlist) Shutdown() error { return nil }
 
 // LocalNode returns a Node without a name.
 func (*Memberlist) LocalNode() *Node { return new(Node) }
 
-// Members returns nobody.
+// Members returns nil.
 func (*Memberlist) Members() []*Node { return nil }
 
 // NumMembers returns 0.

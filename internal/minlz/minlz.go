@@ -1,12 +1,12 @@
-// Package minlz stands in for github.com/minio/minlz, which go.mod replaces by it. Pebble imports that for tables that are
-// compressed by MinLZ. kvorum's are compressed by Snappy and always were, and the original adds 100 kB to the binary. Here is
-// what Pebble must compile against, and an error for whoever chooses MinLZ all the same.
+// Package minlz replaces github.com/minio/minlz (see go.mod). Pebble imports it for tables compressed with MinLZ. Every kvorum release compresses its
+// tables with Snappy, and the original adds 100 kB to the binary. This package provides what Pebble needs to compile, and returns an error if MinLZ
+// is selected anyway.
 package minlz
 
 import "errors"
 
-// ErrNone is what all functions return.
-var ErrNone = errors.New("there is no MinLZ in kvorum: go.mod replaces github.com/minio/minlz; compress by another algorithm")
+// ErrNone is the error that every function returns.
+var ErrNone = errors.New("MinLZ is not supported: go.mod replaces github.com/minio/minlz with a stub; use another compression algorithm")
 
 // The constants of the original that Pebble reads.
 const (

@@ -2,5 +2,5 @@
 
 package planted
 
-// Is reports whether a bug is on: never, in this build.
+// Is reports whether a bug is enabled. In this build it always returns false.
 func Is(Bug) bool { return false }

@@ -2,11 +2,11 @@
 
 package planted
 
-// on is the one bug that is on. It is written by a test before anything runs.
+// on is the enabled bug. A test sets it before anything runs.
 var on Bug
 
-// Is reports whether a bug is on.
+// Is reports whether a bug is enabled.
 func Is(b Bug) bool { return b == on }
 
-// Set chooses the bug that is on.
+// Set enables b and disables any other bug.
 func Set(b Bug) { on = b }

@@ -1,244 +1,212 @@
-// Package planted holds the bugs that the simulator must find: each leaves out one
-// rule, where the rule is. They exist only with the build tag planted, and then
-// only the one that a test has chosen is on; without the tag Is is the constant
-// false, and the compiler removes what it guards. A leaf.
+// Package planted lists the planted bugs that the simulator must find. Each one disables a single rule at the place where the rule is implemented.
+// The bugs exist only with the planted build tag, and even then only the one selected by a test is enabled. Without the tag, Is always returns false
+// and the compiler removes the guarded code. The package imports no other kvorum package.
 package planted
 
-// Bug is a rule that is left out.
+// Bug identifies a planted bug.
 type Bug int
 
-// The bugs, by the class of reliability.md or the rule that they break.
+// The planted bugs. Each comment describes the faulty behavior, with the related KIP or Apache Kafka issue if there is one.
 const (
 	None Bug = iota
-	// CommitUnderMinISR lets the high watermark move while the ISR is too small
-	// (KIP-966's strict rule).
+	// CommitUnderMinISR advances the high watermark while the ISR is below min.insync.replicas (KIP-966's strict rule).
 	CommitUnderMinISR
-	// ForgetProposedISR lets it move without the followers that were proposed and
-	// may be in the ISR already (the maximal ISR).
+	// ForgetProposedISR advances the high watermark without the followers that were proposed for the ISR and may already be in it (the maximal ISR).
 	ForgetProposedISR
-	// CommitByAnswer takes the controller's answer for what the image does not say
-	// yet.
+	// CommitByAnswer applies an ISR from the controller's response before the metadata image contains it.
 	CommitByAnswer
-	// ForgetJournal lets a restarted leader forget whom it had proposed.
+	// ForgetJournal makes a restarted leader forget the ISR change that it had proposed.
 	ForgetJournal
-	// CutToHighWatermark makes a follower cut off all that it does not know to be
-	// committed (KIP-101).
+	// CutToHighWatermark makes a follower truncate to its high watermark (KIP-101).
 	CutToHighWatermark
-	// CutByLeaderOnly makes it go by the leader's answer alone, without a look at
-	// its own epochs (KIP-279).
+	// CutByLeaderOnly makes a follower truncate based only on the leader's response, without checking its own leader epochs (KIP-279).
 	CutByLeaderOnly
-	// NeverCut lets a follower keep what its leader does not have.
+	// NeverCut makes a follower keep records that its leader does not have.
 	NeverCut
-	// IgnoreBrokerEpochs counts what a broker said before it restarted, and takes it
-	// into the ISR for who it was (KIP-903).
+	// IgnoreBrokerEpochs admits a restarted broker to the ISR based on fetches from before the restart (KIP-903).
 	IgnoreBrokerEpochs
-	// AdmitFenced takes fenced and stopping brokers into the ISR.
+	// AdmitFenced admits brokers to the ISR that are fenced or in controlled shutdown.
 	AdmitFenced
 	// IgnorePartitionEpoch lets an ISR change overwrite a newer one.
 	IgnorePartitionEpoch
-	// UncleanStays leaves a broker that lost its page cache where it was (KIP-966's
-	// last replica standing).
+	// UncleanStays keeps a broker in the ISR and ELR after it lost its page cache (KIP-966's last replica standing).
 	UncleanStays
-	// EligibleForEver keeps the ELR of a partition that commits without it.
+	// EligibleForEver keeps the ELR of a partition whose ISR is large enough to commit on its own.
 	EligibleForEver
-	// SameEpochAgain notes a leader epoch's start anew when the epoch is not new
-	// (KAFKA-13790).
+	// SameEpochAgain overwrites the start offset of a leader epoch that is already recorded (KAFKA-13790).
 	SameEpochAgain
-	// ForgetProducers keeps followers from learning what producers wrote: the
-	// idempotence cache is lost on failover.
+	// ForgetProducers stops followers from tracking producer state, so idempotence is lost on failover.
 	ForgetProducers
-	// FlushNothing moves the recovery point without an fsync.
+	// FlushNothing advances the recovery point without an fsync.
 	FlushNothing
-	// TrustTail believes what an unclean stop has left behind the recovery point.
+	// TrustTail skips validating the data after the recovery point following an unclean shutdown.
 	TrustTail
-	// StaleControllerCommits lets a deposed controller's batch into the log.
+	// StaleControllerCommits accepts a batch from a deposed controller into the log.
 	StaleControllerCommits
-	// AnyTermClaims lets whoever led an old term of raft lead again.
+	// AnyTermClaims accepts a claim from the leader of an old Raft term.
 	AnyTermClaims
-	// ResumeAfterPowerLoss lets a broker go on as who it was although what it had not
-	// synced is lost.
+	// ResumeAfterPowerLoss lets a broker resume its incarnation although it has lost data that was not fsynced.
 	ResumeAfterPowerLoss
-	// ResumeLeaving lets one go on that had asked for leave to stop.
+	// ResumeLeaving lets a broker resume its incarnation after it requested a controlled shutdown.
 	ResumeLeaving
-	// ServeUnregistered lets one act on an image from before its registration.
+	// ServeUnregistered lets a broker act on an image that predates its registration.
 	ServeUnregistered
-	// AnswerUncommitted lets a group coordinator answer before what it has appended is
-	// committed.
+	// AnswerUncommitted lets a group coordinator respond before its records are committed.
 	AnswerUncommitted
-	// AnyHighWatermark lets it answer by the high watermark of another leader's records.
+	// AnyHighWatermark lets a coordinator respond based on a high watermark that covers another leader's records.
 	AnyHighWatermark
-	// ReadUncommitted shows reads what it has decided last.
+	// ReadUncommitted serves coordinator reads from the latest state instead of the committed state.
 	ReadUncommitted
-	// ShowInherited lets a new one show offsets while it does not know yet how much of
-	// its log is committed.
+	// ShowInherited lets a new coordinator return offsets before it knows how much of its log is committed.
 	ShowInherited
-	// UnprovenCoordinator lets one that restarted without controllers coordinate before
-	// it has shown that it leads.
+	// UnprovenCoordinator lets a broker that restarted without controllers act as coordinator before it has proven that it is the leader.
 	UnprovenCoordinator
-	// KeepRolledBack keeps in its state what could not be appended.
+	// KeepRolledBack keeps changes in a coordinator's state after their append failed.
 	KeepRolledBack
 	// ForgetTombstones loads offsets that were deleted.
 	ForgetTombstones
-	// ForgetGenerations lets a new coordinator count a group's generations anew.
+	// ForgetGenerations makes a new coordinator reset a group's generation.
 	ForgetGenerations
-	// AnyGenerationCommits takes offsets from members that a rebalance has left behind.
+	// AnyGenerationCommits accepts offset commits from members of an earlier generation.
 	AnyGenerationCommits
-	// ProofFromSilence takes a listener that does not answer for one that refuses.
+	// ProofFromSilence treats a listener that does not respond as one that refuses connections.
 	ProofFromSilence
-	// OneRefusal takes one refusal for proof of death.
+	// OneRefusal treats a single refused connection as proof that a broker is dead.
 	OneRefusal
-	// ForgetHeldBack lets a new controller know nothing of the elections that its
-	// predecessor held back.
+	// ForgetHeldBack makes a new controller ignore the elections that its predecessor deferred.
 	ForgetHeldBack
-	// TakeUncommitted takes metadata from a peer that its high watermark does not cover.
+	// TakeUncommitted accepts metadata from a peer beyond the peer's high watermark.
 	TakeUncommitted
-	// TakeDamaged takes it without a look at its checksum.
+	// TakeDamaged accepts metadata from a peer without verifying its checksum.
 	TakeDamaged
-	// GiveToStrangers answers a broker of another cluster.
+	// GiveToStrangers serves metadata to a broker of another cluster.
 	GiveToStrangers
-	// GiveAnotherHistory answers one whose log this one's is no continuation of.
+	// GiveAnotherHistory serves metadata to a broker whose log has diverged.
 	GiveAnotherHistory
-	// AnswerAnyEpoch lets a leader answer readers that know its successor (KIP-320).
+	// AnswerAnyEpoch lets a leader respond to consumers that already know a later leader epoch (KIP-320).
 	AnswerAnyEpoch
-	// RangeByHighWatermark takes an offset above a high watermark that is not known yet for
-	// one that is out of range.
+	// RangeByHighWatermark reports an offset as out of range if it is above a high watermark that is not yet up to date.
 	RangeByHighWatermark
-	// TellEndAtOnce tells such a high watermark as the end of the partition (KIP-207).
+	// TellEndAtOnce reports a high watermark that is not yet up to date as the partition's latest offset (KIP-207).
 	TellEndAtOnce
 	// ReadUncommittedTail lets consumers read above the high watermark.
 	ReadUncommittedTail
-	// MarkerWithoutEpoch ends whatever transaction a producer has open, of whatever
-	// epoch the marker is.
+	// MarkerWithoutEpoch lets a marker end a producer's open transaction regardless of the marker's epoch.
 	MarkerWithoutEpoch
-	// DelayedEndTxn lets a marker that comes late end the transaction after its own
-	// (KIP-890).
+	// DelayedEndTxn lets a delayed marker end the producer's next transaction (KIP-890).
 	DelayedEndTxn
-	// AnyCoordinatorEpoch takes the markers of coordinators that others have succeeded.
+	// AnyCoordinatorEpoch accepts markers from fenced transaction coordinators.
 	AnyCoordinatorEpoch
-	// ShowOpenTransactions lets readers of committed records read up to the high
-	// watermark.
+	// ShowOpenTransactions lets read_committed consumers read up to the high watermark.
 	ShowOpenTransactions
-	// ForgetAborted lets recovery not index the transactions that were aborted.
+	// ForgetAborted makes log recovery skip indexing aborted transactions.
 	ForgetAborted
-	// LoseAborted leaves the index that recovery has written to the page cache.
+	// LoseAborted skips the fsync of the transaction index that log recovery has rebuilt.
 	LoseAborted
-	// NeverSuspectItself fences on proof of death however many brokers look dead at once.
+	// NeverSuspectItself makes the controller fence brokers on proof of death no matter how many appear dead at the same time.
 	NeverSuspectItself
-	// TrustIndex believes the offset index that an unclean stop has left, whatever became
-	// of the log beside it.
+	// TrustIndex trusts the offset index after an unclean shutdown, regardless of what happened to its log segment.
 	TrustIndex
-	// ForgetNextOfProducer leaves out, where the index of aborted transactions says what
-	// is open, the next transaction of the same producer.
+	// ForgetNextOfProducer ignores the same producer's next transaction when it computes the last stable offset for the transaction index.
 	ForgetNextOfProducer
-	// UncleanAtOnce holds elections that may lose data although a broker of the partition
-	// is only presumed dead.
+	// UncleanAtOnce runs an unclean election although one of the partition's brokers is only presumed dead.
 	UncleanAtOnce
-	// StrangerReplaces lets a registration with other directories take the place of one
-	// whose session stands.
+	// StrangerReplaces lets a registration with different log directories replace one that has an active session.
 	StrangerReplaces
-	// ReplaceBeforeHangUp lets one do so while the other's connection is open.
+	// ReplaceBeforeHangUp lets a registration replace another whose connection is still open.
 	ReplaceBeforeHangUp
-	// MakeUnconfirmed makes a log where there is none, by an image that no controller has
-	// confirmed.
+	// MakeUnconfirmed creates a missing log based on an image that no controller has confirmed.
 	MakeUnconfirmed
-	// ObsoleteEpoch keeps, with a newer committed offset, the leader epoch of the one
-	// before: a consumer that begins there takes its log for truncated, and resets.
+	// ObsoleteEpoch stores a new committed offset with the leader epoch of the previous one. A consumer that starts there concludes that the log was
+	// truncated and resets its offset.
 	ObsoleteEpoch
-	// ForgetFailure lets a broker go on as who it was although a directory has failed
-	// meanwhile.
+	// ForgetFailure lets a broker resume its incarnation although a log directory has failed in the meantime.
 	ForgetFailure
-	// RegistrationFirst fences a broker before its partitions have other leaders: a
-	// controller that dies in between leaves them to nobody.
+	// RegistrationFirst fences a broker before its partitions have new leaders. If the controller dies in between, the partitions keep a fenced leader.
 	RegistrationFirst
-	// ActBeforeSync lets a broker act on metadata that a kill takes back.
+	// ActBeforeSync lets a broker act on metadata that it would lose if it were killed.
 	ActBeforeSync
-	// ForgetLeaderless takes a partition of a transaction that has no leader for one that was
-	// deleted, and sends it no marker (KAFKA-20734).
+	// ForgetLeaderless treats a leaderless partition in a transaction as deleted and sends it no marker (KAFKA-20734).
 	ForgetLeaderless
-	// ForgetGroups sends none to groups whose coordinator is loading or elsewhere.
+	// ForgetGroups sends no marker to a group whose coordinator is loading or has moved.
 	ForgetGroups
-	// ForgetDecisions lets a new coordinator send none of what was decided before it.
+	// ForgetDecisions makes a new coordinator send no markers for transactions that its predecessor decided.
 	ForgetDecisions
-	// RefuseRepeatedMarkers lets leaders refuse a marker that they have written already
-	// (KAFKA-19999).
+	// RefuseRepeatedMarkers makes a leader reject a marker that it has already written (KAFKA-19999).
 	RefuseRepeatedMarkers
 	// MarkBeforeCommit sends markers before the decision is committed.
 	MarkBeforeCommit
-	// TwoEpochsAtOnce takes one epoch for the fencing of a producer and another for the abort
-	// of its transaction, without a look at how many are left (KAFKA-19367).
+	// TwoEpochsAtOnce uses one producer epoch to fence a producer and another to abort its transaction, without checking for epoch overflow
+	// (KAFKA-19367).
 	TwoEpochsAtOnce
-	// LookAtProducerFirst looks, while a transaction ends, at who asks and then at that
-	// (KAFKA-18660).
+	// LookAtProducerFirst validates the producer ID before checking whether the transaction is ending (KAFKA-18660).
 	LookAtProducerFirst
-	// ConfuseLateCommit tells a producer whose transaction was aborted meanwhile that it has
-	// none, which no client understands (KAFKA-20785).
+	// ConfuseLateCommit tells a producer whose transaction was aborted that it has no transaction, which no client can handle (KAFKA-20785).
 	ConfuseLateCommit
-	// FenceNobody aborts transactions that take too long and leaves their producers the epoch.
+	// FenceNobody aborts a timed-out transaction without bumping the producer's epoch.
 	FenceNobody
-	// VerifyNothing lets a producer's transaction begin in a partition that does not belong
-	// to it (KIP-890).
+	// VerifyNothing lets a producer write to a partition that was not added to its transaction (KIP-890).
 	VerifyNothing
-	// KeepGuards lets one begin by what the coordinator has said before it ended.
+	// KeepGuards lets a transaction start with a verification that was granted before the previous transaction ended.
 	KeepGuards
-	// PromoteBeforeRecord gives a controller a vote that the voter set does not have.
+	// PromoteBeforeRecord promotes a controller to voter before it is in the voter set record.
 	PromoteBeforeRecord
-	// PromoteBehind gives one a vote that has not caught up, or has stopped since.
+	// PromoteBehind promotes a controller that has not caught up, or has stopped since it did.
 	PromoteBehind
-	// RemoveWithoutMajority changes the voters though those that would be left are no majority.
+	// RemoveWithoutMajority changes the voter set although the remaining voters would not form a majority.
 	RemoveWithoutMajority
-	// KeepTheLead lets a controller lead on that was removed.
+	// KeepTheLead lets a removed controller remain leader.
 	KeepTheLead
-	// ContinueAtTheEnd begins a new quorum's log where the copy ends that it was made from.
+	// ContinueAtTheEnd starts a recovered quorum's log at the end offset of the copy that it was built from.
 	ContinueAtTheEnd
-	// ReuseEpochs gives out leader epochs that brokers may have which nobody has heard.
+	// ReuseEpochs assigns leader epochs that brokers missing from the recovery may already have.
 	ReuseEpochs
-	// KeepGoneInSync leaves such brokers in the ISR.
+	// KeepGoneInSync keeps brokers that are missing from the recovery in the ISR.
 	KeepGoneInSync
-	// TrustTheISR gives the partitions of a lost leader to who was in sync with it once.
+	// TrustTheISR moves a lost leader's partitions to a replica that was in sync with it at some earlier time.
 	TrustTheISR
-	// FollowTheLost lets brokers follow controllers that were given up.
+	// FollowTheLost lets brokers follow the controllers of the abandoned quorum.
 	FollowTheLost
-	// PromiseToAll lets a broker take part in two recoveries of the quorum at once.
+	// PromiseToAll lets a broker take part in two quorum recoveries at the same time.
 	PromiseToAll
-	// RefuseAtOnce tells who comes while a transaction ends to come again, and does not hold
-	// the request for a moment: some clients give up.
+	// RefuseAtOnce immediately returns CONCURRENT_TRANSACTIONS while a transaction is ending, instead of briefly holding the request. Some clients then
+	// give up.
 	RefuseAtOnce
-	// UnknownWhileLoading tells producers that nobody knows them while the coordinator is
-	// loading (KAFKA-18019).
+	// UnknownWhileLoading reports producer IDs as unknown while the coordinator is loading (KAFKA-18019).
 	UnknownWhileLoading
-	// LatePromotion gives a controller a vote that was taken back before it had one.
+	// LatePromotion promotes a controller whose addition was canceled before it became a voter.
 	LatePromotion
-	// ForgetChange refuses who asks again for a change that was made, and whose answer was lost.
+	// ForgetChange rejects the retry of a voter change that succeeded but whose response was lost.
 	ForgetChange
-	// GiveTwice gives records to a member of a share group that another one holds.
+	// GiveTwice delivers records to a share group member while another member holds them.
 	GiveTwice
-	// AnybodyAcknowledges takes acknowledgements from who does not hold the record.
+	// AnybodyAcknowledges accepts acknowledgments from a member that does not hold the record.
 	AnybodyAcknowledges
-	// DeliverForEver gives out a record however often that has failed.
+	// DeliverForEver redelivers a record regardless of the delivery count limit.
 	DeliverForEver
-	// BelieveFailedWrites takes acknowledgements as stored that were not.
+	// BelieveFailedWrites treats acknowledgments as stored although the write failed.
 	BelieveFailedWrites
-	// DeafToAnswers takes a broker for hanging that answers.
+	// DeafToAnswers treats a broker as hung although it responds.
 	DeafToAnswers
-	// SilenceIsHanging takes one for it whose machine cannot be reached.
+	// SilenceIsHanging treats a broker as hung if its machine is unreachable.
 	SilenceIsHanging
-	// ForgetGivenUp lets brokers follow the controllers of a recovery that was given up.
+	// ForgetGivenUp lets brokers follow the controllers of an aborted quorum recovery.
 	ForgetGivenUp
-	// GiveTaken gives a consumer partitions that another one has not given up yet.
+	// GiveTaken assigns a consumer partitions that another consumer has not yet revoked.
 	GiveTaken
-	// GiveTakenTasks gives a member of Kafka Streams tasks that another one still runs.
+	// GiveTakenTasks assigns a Kafka Streams member tasks that another member is still running.
 	GiveTakenTasks
-	// AnyShareLeader lets leaders write the state of share groups that others have succeeded.
+	// AnyShareLeader accepts share group state from fenced partition leaders.
 	AnyShareLeader
-	// AnyShareState takes what leaders say of offsets that an admin has set anew meanwhile.
+	// AnyShareState accepts share group state that predates an admin's offset reset.
 	AnyShareState
-	// LateShareStarts lets a write that comes late move a share group back.
+	// LateShareStarts lets a delayed write move a share group's start offset backward.
 	LateShareStarts
-	// SnapshotOfNews leaves out of a snapshot of that state what was known before.
+	// SnapshotOfNews writes a share state snapshot with only the latest update, omitting the earlier state.
 	SnapshotOfNews
-	// PruneToNewest deletes what is before the newest of these snapshots, not the oldest.
+	// PruneToNewest deletes everything before the latest share state snapshot instead of the oldest one still needed.
 	PruneToNewest
-	// KeepLocks leaves records with members that have held them for too long.
+	// KeepLocks lets members keep records whose acquisition locks have expired.
 	KeepLocks
 	// ElectLastLeader elects the last known leader after a full stop without comparing the replicas' logs.
 	ElectLastLeader
@@ -251,7 +219,7 @@ const (
 	SnapshotLastBatch
 	// LeakRejectedProducer lets a rejected transactional request leave its producer ID in the coordinator's open batch.
 	LeakRejectedProducer
-	// Bugs is their number.
+	// Bugs is the number of Bug values.
 	Bugs
 )
 
@@ -290,18 +258,17 @@ var names = [...]string{"none", "commit under min ISR", "forget the proposed ISR
 	"prune share state that is needed", "keep expired locks",
 	"elect the last leader", "trust a lost log", "delete truncated records", "restore only the last batch", "leak a rejected producer"}
 
-// OfQuorums are the bugs of quorums that change, which have a simulation of their own
-// (quorum/voters).
+// OfQuorums lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
 var OfQuorums = []Bug{PromoteBeforeRecord, PromoteBehind, RemoveWithoutMajority, KeepTheLead, LatePromotion, ForgetChange}
 
-// OfHanging are those of brokers that stand still (quorum/core).
+// OfHanging lists the bugs in the detection of hung brokers (quorum/core).
 var OfHanging = []Bug{DeafToAnswers, SilenceIsHanging}
 
-// OfRecoveries are those of quorums that are begun anew, which have one, too (broker/recovery).
+// OfRecoveries lists the bugs in quorum recovery, which has its own simulation (broker/recovery).
 var OfRecoveries = []Bug{ContinueAtTheEnd, ReuseEpochs, KeepGoneInSync, TrustTheISR, FollowTheLost, PromiseToAll, ForgetGivenUp}
 
-// OfShares are those of share-partitions, likewise (broker/share/core).
+// OfShares lists the bugs in share partitions, which have their own simulation (broker/share/core).
 var OfShares = []Bug{GiveTwice, AnybodyAcknowledges, DeliverForEver, BelieveFailedWrites}
 
-// String is the bug's name.
+// String returns the name that selects the bug.
 func (b Bug) String() string { return names[b] }

@@ -40,7 +40,7 @@ func TestReportIsBoundedAndCountsWhatItOmits(t *testing.T) {
 		t.Errorf("the first problem is %s with %d partitions and %d omitted", first.Kind, len(first.Partitions), first.OmittedPartitions)
 	}
 	if last := report[len(report)-1]; len(report) != maxProblems+1 || last.Kind != Omitted || !last.Warning || !strings.Contains(last.Summary, " 51 ") {
-		t.Errorf("%d problems, of which the last is %+v", len(report), last)
+		t.Errorf("got %d problems, the last of which is %+v", len(report), last)
 	}
 	if document, err := json.Marshal(report); err != nil || len(document) > 8<<20 {
 		t.Errorf("the report has %d bytes: %v", len(document), err)

@@ -1,14 +1,12 @@
-// Package sentry stands in for github.com/getsentry/sentry-go, which github.com/cockroachdb/errors
-// imports, to describe errors in its terms and to report them to a service where a program has
-// configured one. Here are the terms, without the HTTP client behind them. kvorum replaces
-// cockroachdb/errors itself; programs whose go.mod has the lines of an earlier docs/get-started/go-tests.md
-// replace sentry-go by this.
+// Package sentry replaces github.com/getsentry/sentry-go, which github.com/cockroachdb/errors imports to describe errors and, if the program has
+// configured it, to report them to Sentry. This package has the types without the HTTP client. kvorum itself replaces cockroachdb/errors entirely;
+// this package serves programs whose go.mod still has the replace directives from an earlier docs/get-started/go-tests.md.
 package sentry
 
-// EventID is what the service calls an event.
+// EventID is Sentry's identifier for an event.
 type EventID string
 
-// Event is the report of an error.
+// Event is an error report.
 type Event struct {
 	Message    string
 	ServerName string
@@ -23,17 +21,17 @@ type Exception struct {
 	Stacktrace          *Stacktrace
 }
 
-// Stacktrace has the oldest call first.
+// Stacktrace lists stack frames, oldest call first.
 type Stacktrace struct{ Frames []Frame }
 
-// Frame is one call.
+// Frame is one stack frame.
 type Frame struct {
 	Function, Module, Filename, AbsPath string
 	Lineno                              int
 	InApp                               bool
 }
 
-// NewEvent returns an Event whose maps can be written to.
+// NewEvent returns an Event with initialized maps.
 func NewEvent() *Event { return &Event{Extra: map[string]any{}, Tags: map[string]string{}} }
 
 // CaptureEvent reports nothing and returns nil, as the original does in a program that

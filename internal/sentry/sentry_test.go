@@ -2,7 +2,7 @@ package sentry
 
 import "testing"
 
-// TestNothingIsReported: a report is made up as ever, and goes nowhere.
+// TestNothingIsReported checks that an event can be built as usual but is not sent.
 func TestNothingIsReported(t *testing.T) {
 	e := NewEvent()
 	e.Tags["report_type"], e.Extra["error types"] = "error", "*errors.errorString"

@@ -1,5 +1,5 @@
-// Package slowlink is a slow network in the process of a test: a proxy on loopback that
-// lets so many bytes a second through, in each direction of each connection.
+// Package slowlink simulates a slow network inside a test process. It provides a loopback proxy that limits the throughput of each connection in each
+// direction.
 package slowlink
 
 import (
@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// step is how much goes through at once, and what the kernel is asked to buffer: more
-// would make a link look fast that is not.
-const step = 16 << 10
+// chunkSize is the number of bytes forwarded at a time, and the requested socket buffer size. Larger buffers would make the link appear faster than
+// it is.
+const chunkSize = 16 << 10
 
-// Link is a proxy. It ends with its test.
+// Link is a rate-limited proxy. It is closed when its test ends.
 type Link struct {
 	to        string
 	perSecond atomic.Int64
@@ -27,8 +27,7 @@ type Link struct {
 	closed bool
 }
 
-// New begins to listen on a port of its own for connections to an address, which need
-// not be listened on yet.
+// New starts a proxy on a free port that forwards connections to the given address. Nothing needs to be listening at that address yet.
 func New(t testing.TB, to string, bytesPerSecond int) *Link {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -43,20 +42,20 @@ func New(t testing.TB, to string, bytesPerSecond int) *Link {
 	return l
 }
 
-// Addr is where the link begins.
+// Addr returns the address on which the proxy listens.
 func (l *Link) Addr() string { return l.listener.Addr().String() }
 
-// SetTo changes where new connections go.
+// SetTo changes the target address for new connections.
 func (l *Link) SetTo(address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.to = address
 }
 
-// SetRate changes how fast it is; 0 lets nothing through.
+// SetRate changes the rate limit. A rate of 0 blocks all traffic.
 func (l *Link) SetRate(bytesPerSecond int) { l.perSecond.Store(int64(bytesPerSecond)) }
 
-// Moved is how many bytes have gone through, both directions together.
+// Moved returns the total number of bytes forwarded in both directions.
 func (l *Link) Moved() int64 { return l.moved.Load() }
 
 func (l *Link) accept() {
@@ -88,21 +87,21 @@ func (l *Link) join(near, far net.Conn) {
 	}
 	l.conns = append(l.conns, near, far)
 	l.wait.Add(2)
-	go l.carry(near, far)
-	go l.carry(far, near)
+	go l.forward(near, far)
+	go l.forward(far, near)
 }
 
-func (l *Link) carry(from, to net.Conn) {
+func (l *Link) forward(from, to net.Conn) {
 	defer l.wait.Done()
 	defer to.Close()
 	defer from.Close()
-	_ = from.(*net.TCPConn).SetReadBuffer(step) // a hint to the kernel
-	_ = to.(*net.TCPConn).SetWriteBuffer(step)
-	buf := make([]byte, step)
+	_ = from.(*net.TCPConn).SetReadBuffer(chunkSize) // a hint to the kernel
+	_ = to.(*net.TCPConn).SetWriteBuffer(chunkSize)
+	buf := make([]byte, chunkSize)
 	for {
 		rate := l.perSecond.Load()
 		if rate == 0 {
-			if l.ended() {
+			if l.isClosed() {
 				return
 			}
 			time.Sleep(10 * time.Millisecond)
@@ -122,7 +121,7 @@ func (l *Link) carry(from, to net.Conn) {
 	}
 }
 
-func (l *Link) ended() bool {
+func (l *Link) isClosed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closed

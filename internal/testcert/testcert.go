@@ -1,4 +1,4 @@
-// Package testcert makes authorities and certificates for tests.
+// Package testcert creates CAs and certificates for tests.
 package testcert
 
 import (
@@ -15,13 +15,13 @@ import (
 	"time"
 )
 
-// Authority signs certificates.
+// Authority is a CA that signs certificates.
 type Authority struct {
 	Certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 }
 
-// New makes an authority.
+// New creates a CA.
 func New(t testing.TB, name string) *Authority {
 	t.Helper()
 	a := &Authority{}
@@ -31,8 +31,8 @@ func New(t testing.TB, name string) *Authority {
 	return a
 }
 
-// Issue makes a key pair for 127.0.0.1, localhost and more addresses, for servers and clients,
-// that ends after a while from now, or has ended where that is below 0.
+// Issue creates a server and client key pair for 127.0.0.1, localhost and any additional addresses. The certificate expires after life; if life is
+// negative, it has already expired.
 func (a *Authority) Issue(t testing.TB, subject pkix.Name, life time.Duration, more ...net.IP) tls.Certificate {
 	t.Helper()
 	template := template(subject, life)
@@ -42,8 +42,7 @@ func (a *Authority) Issue(t testing.TB, subject pkix.Name, life time.Duration, m
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
 }
 
-// IssueNameless makes a certificate for a host that is in its common name alone, as keytool
-// does unless it is told otherwise, and for addresses.
+// IssueNameless creates a certificate that has the hostname only in its common name, as keytool does by default, plus the given IP addresses.
 func (a *Authority) IssueNameless(t testing.TB, host string, addresses ...net.IP) tls.Certificate {
 	t.Helper()
 	template := template(pkix.Name{CommonName: host}, time.Hour)
@@ -52,17 +51,17 @@ func (a *Authority) IssueNameless(t testing.TB, host string, addresses ...net.IP
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
 }
 
-// Pool trusts the authority.
+// Pool returns a certificate pool that trusts the CA.
 func (a *Authority) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(a.Certificate)
 	return pool
 }
 
-// PEM is the authority's certificate.
+// PEM returns the CA certificate in PEM format.
 func (a *Authority) PEM() []byte { return block("CERTIFICATE", a.Certificate.Raw) }
 
-// PEM is a key pair as a PEM key store has it.
+// PEM returns a key pair in the format of a PEM key store.
 func PEM(t testing.TB, pair tls.Certificate) []byte {
 	t.Helper()
 	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
@@ -83,7 +82,7 @@ func template(subject pkix.Name, life time.Duration) *x509.Certificate {
 	}
 }
 
-// sign makes a certificate with a new key; with no signer it signs itself.
+// sign creates a certificate with a new key. If signer is nil, the certificate is self-signed.
 func sign(t testing.TB, template, parent *x509.Certificate, signer *ecdsa.PrivateKey) (*x509.Certificate, *ecdsa.PrivateKey) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -1,5 +1,5 @@
-// Package testkdc is a KDC for tests, on loopback. It is made of another implementation of Kerberos
-// than the one that is tested, and gives tickets to all whose keys it has made.
+// Package testkdc provides a loopback Kerberos KDC for tests. It is built on a different Kerberos implementation from the one under test, and issues
+// tickets to every principal whose key it has generated.
 package testkdc
 
 import (
@@ -30,31 +30,31 @@ import (
 // Realm is the realm of the KDC.
 const Realm = "TEST.REALM"
 
-// aes256 is the kind of all keys.
+// aes256 is the encryption type of all keys.
 const aes256 = 18
 
-// KDC is such a KDC.
+// KDC is a Kerberos key distribution center for tests.
 type KDC struct {
-	// Config is the path of the krb5.conf that names it.
+	// Config is the path of a krb5.conf that points to the KDC.
 	Config string
-	// Stop ends it before the test does.
+	// Stop stops the KDC before the test ends.
 	Stop func()
 
-	t    testing.TB
-	dir  string
-	life time.Duration // of its tickets
+	t        testing.TB
+	dir      string
+	lifetime time.Duration // ticket lifetime
 
 	mu       sync.Mutex
 	keys     *keytab.Keytab
 	versions map[string]uint8
-	given    int
-	hung     chan struct{} // nil while it answers
+	issued   int
+	hung     chan struct{} // nil until Hang is called
 }
 
-// New starts a KDC, whose tickets have such a life. It ends with the test.
-func New(t testing.TB, life time.Duration) *KDC {
+// New starts a KDC that issues tickets with the given lifetime. It stops when the test ends.
+func New(t testing.TB, lifetime time.Duration) *KDC {
 	t.Helper()
-	k := &KDC{t: t, dir: t.TempDir(), life: life, keys: keytab.New(), versions: map[string]uint8{}}
+	k := &KDC{t: t, dir: t.TempDir(), lifetime: lifetime, keys: keytab.New(), versions: map[string]uint8{}}
 	k.Keytab("krbtgt/" + Realm)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -85,7 +85,7 @@ func (k *KDC) write(path string, text []byte) {
 	}
 }
 
-// Keytab gives a principal a new key, and returns the path of a file that has it.
+// Keytab generates a new key for a principal and returns the path of a keytab that contains it.
 func (k *KDC) Keytab(principal string) string {
 	k.t.Helper()
 	k.mu.Lock()
@@ -106,15 +106,15 @@ func (k *KDC) Keytab(principal string) string {
 	return path
 }
 
-// Given is how many tickets it has given.
+// Given returns the number of tickets issued.
 func (k *KDC) Given() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.given
+	return k.issued
 }
 
-// Hang has it answer no question any more. Each one that comes is told.
-func (k *KDC) Hang() (asked <-chan struct{}) {
+// Hang makes the KDC stop responding. The returned channel receives a value for each request that arrives.
+func (k *KDC) Hang() (requests <-chan struct{}) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.hung = make(chan struct{}, 10)
@@ -127,7 +127,7 @@ func (k *KDC) hangs() chan<- struct{} {
 	return k.hung
 }
 
-// serve answers one question.
+// serve handles one request.
 func (k *KDC) serve(conn net.Conn) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Minute)) // a client that hangs fails its own test
@@ -135,36 +135,36 @@ func (k *KDC) serve(conn net.Conn) {
 	if _, err := io.ReadFull(conn, head); err != nil {
 		return
 	}
-	question := make([]byte, binary.BigEndian.Uint32(head))
-	if _, err := io.ReadFull(conn, question); err != nil {
+	request := make([]byte, binary.BigEndian.Uint32(head))
+	if _, err := io.ReadFull(conn, request); err != nil {
 		return
 	}
-	if asked := k.hangs(); asked != nil {
-		asked <- struct{}{}
+	if requests := k.hangs(); requests != nil {
+		requests <- struct{}{}
 		_, _ = conn.Read(head) // until the client gives up
 		return
 	}
-	answer, err := k.answer(question)
-	if refusal := (messages.KRBError{}); errors.As(err, &refusal) {
-		answer, err = refusal.Marshal()
+	response, err := k.respond(request)
+	if krbErr := (messages.KRBError{}); errors.As(err, &krbErr) {
+		response, err = krbErr.Marshal()
 	}
 	if err != nil {
-		k.t.Errorf("the KDC cannot answer: %v", err)
+		k.t.Errorf("the KDC cannot respond: %v", err)
 		return
 	}
-	_, _ = conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(answer))), answer...)) // the client may have gone
+	_, _ = conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(response))), response...)) // the client may have disconnected
 }
 
-func refuse(code int32) error {
-	return messages.NewKRBError(types.NewPrincipalName(2, "krbtgt/"+Realm), Realm, code, "by the KDC of a test")
+func reject(code int32) error {
+	return messages.NewKRBError(types.NewPrincipalName(2, "krbtgt/"+Realm), Realm, code, "rejected by the test KDC")
 }
 
-func (k *KDC) answer(question []byte) ([]byte, error) {
+func (k *KDC) respond(request []byte) ([]byte, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var first messages.ASReq
-	if first.Unmarshal(question) == nil {
-		key, err := k.known(&first)
+	if first.Unmarshal(request) == nil {
+		key, err := k.preauthenticate(&first)
 		if err != nil {
 			return nil, err
 		}
@@ -174,10 +174,10 @@ func (k *KDC) answer(question []byte) ([]byte, error) {
 		return marshal(&reply, err)
 	}
 	var next messages.TGSReq
-	if err := next.Unmarshal(question); err != nil {
+	if err := next.Unmarshal(request); err != nil {
 		return nil, err
 	}
-	client, session, err := k.shown(&next, question)
+	client, session, err := k.verifyTicket(&next, request)
 	if err != nil {
 		return nil, err
 	}
@@ -194,26 +194,26 @@ func marshal(reply interface{ Marshal() ([]byte, error) }, err error) ([]byte, e
 	return reply.Marshal()
 }
 
-// known is the key of a client who has shown that it has it.
-func (k *KDC) known(q *messages.ASReq) (types.EncryptionKey, error) {
+// preauthenticate verifies that the client has its key, and returns the key.
+func (k *KDC) preauthenticate(q *messages.ASReq) (types.EncryptionKey, error) {
 	key, _, err := k.keys.GetEncryptionKey(q.ReqBody.CName, Realm, 0, aes256)
 	if err != nil {
-		return key, refuse(errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN)
+		return key, reject(errorcode.KDC_ERR_C_PRINCIPAL_UNKNOWN)
 	}
-	for _, beside := range q.PAData {
+	for _, padata := range q.PAData {
 		var stamp types.EncryptedData
-		if beside.PADataType != patype.PA_ENC_TIMESTAMP || stamp.Unmarshal(beside.PADataValue) != nil {
+		if padata.PADataType != patype.PA_ENC_TIMESTAMP || stamp.Unmarshal(padata.PADataValue) != nil {
 			continue
 		}
 		if _, err := crypto.DecryptEncPart(stamp, key, keyusage.AS_REQ_PA_ENC_TIMESTAMP); err == nil {
 			return key, nil
 		}
 	}
-	return key, refuse(errorcode.KDC_ERR_PREAUTH_FAILED)
+	return key, reject(errorcode.KDC_ERR_PREAUTH_FAILED)
 }
 
-// shown is whose ticket a question is asked by, and the key of its session.
-func (k *KDC) shown(q *messages.TGSReq, question []byte) (client types.PrincipalName, session types.EncryptionKey, err error) {
+// verifyTicket verifies the ticket in a TGS request, and returns the ticket's client and session key.
+func (k *KDC) verifyTicket(q *messages.TGSReq, request []byte) (client types.PrincipalName, session types.EncryptionKey, err error) {
 	var by messages.APReq
 	if err = by.Unmarshal(q.PAData[0].PADataValue); err == nil {
 		err = by.Ticket.DecryptEncPart(k.keys, nil)
@@ -226,18 +226,18 @@ func (k *KDC) shown(q *messages.TGSReq, question []byte) (client types.Principal
 		return client, session, err
 	}
 	etype, err := crypto.GetEtype(session.KeyType)
-	if err == nil && !etype.VerifyChecksum(session.KeyValue, body(question), by.Authenticator.Cksum.Checksum,
+	if err == nil && !etype.VerifyChecksum(session.KeyValue, body(request), by.Authenticator.Cksum.Checksum,
 		keyusage.TGS_REQ_PA_TGS_REQ_AP_REQ_AUTHENTICATOR_CHKSUM) {
-		err = refuse(errorcode.KRB_AP_ERR_MODIFIED)
+		err = reject(errorcode.KRB_AP_ERR_MODIFIED)
 	}
 	return client, session, err
 }
 
-// body is the part of a question that its checksum is about.
-func body(question []byte) []byte {
+// body returns the part of a request that its checksum covers.
+func body(request []byte) []byte {
 	field := func(n uint8) asn1.Tag { return asn1.Tag(n).ContextSpecific().Constructed() }
 	var message, fields, body cryptobyte.String
-	s := cryptobyte.String(question)
+	s := cryptobyte.String(request)
 	if !s.ReadASN1(&message, asn1.Tag(0x60|msgtype.KRB_TGS_REQ)) || !message.ReadASN1(&fields, asn1.SEQUENCE) || !fields.SkipASN1(field(1)) ||
 		!fields.SkipASN1(field(2)) || !fields.SkipASN1(field(3)) || !fields.ReadASN1(&body, field(4)) {
 		return nil
@@ -245,14 +245,14 @@ func body(question []byte) []byte {
 	return body
 }
 
-// grant makes a ticket, and what the client alone is told about it.
+// grant creates a ticket and the part of the reply that is encrypted for the client.
 func (k *KDC) grant(client types.PrincipalName, q *messages.KDCReqBody, key types.EncryptionKey, usage uint32) (
 	out messages.KDCRepFields, err error) {
 	now := time.Now().UTC()
-	ends := now.Add(k.life)
+	ends := now.Add(k.lifetime)
 	ticket, session, err := messages.NewTicket(client, Realm, q.SName, Realm, types.NewKrbFlags(), k.keys, aes256, 0, now, now, ends, ends)
 	if err != nil {
-		return out, refuse(errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN)
+		return out, reject(errorcode.KDC_ERR_S_PRINCIPAL_UNKNOWN)
 	}
 	secret := messages.EncKDCRepPart{
 		Key: session, LastReqs: []messages.LastReq{{LRValue: now}}, Nonce: q.Nonce, Flags: types.NewKrbFlags(), AuthTime: now, EndTime: ends,
@@ -263,6 +263,6 @@ func (k *KDC) grant(client types.PrincipalName, q *messages.KDCReqBody, key type
 		return out, err
 	}
 	sealed, err := crypto.GetEncryptedData(text, key, usage, 0)
-	k.given++
+	k.issued++
 	return messages.KDCRepFields{PVNO: 5, CRealm: Realm, CName: client, Ticket: ticket, EncPart: sealed}, err
 }

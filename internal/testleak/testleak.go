@@ -1,4 +1,4 @@
-// Package testleak finds goroutines that tests leave behind.
+// Package testleak detects goroutines leaked by tests.
 package testleak
 
 import (
@@ -9,15 +9,15 @@ import (
 	"go.uber.org/goleak"
 )
 
-// looks is how often goleak looks for half a second each time: on a busy machine a goroutine
-// that ends may need longer than that for its last steps.
-const looks = 20
+// attempts is how many times goleak checks, for half a second each time. On a busy machine, an exiting goroutine may need longer than one check to
+// finish.
+const attempts = 20
 
-// Find is an error if there are goroutines that do not end.
-func Find(options ...goleak.Option) error { return find(looks, options...) }
+// Find returns an error if any goroutines do not exit.
+func Find(options ...goleak.Option) error { return find(attempts, options...) }
 
-func find(looks int, options ...goleak.Option) (err error) {
-	for range looks {
+func find(attempts int, options ...goleak.Option) (err error) {
+	for range attempts {
 		if err = goleak.Find(options...); err == nil {
 			return nil
 		}
@@ -25,7 +25,7 @@ func find(looks int, options ...goleak.Option) (err error) {
 	return err
 }
 
-// None fails a test that leaves goroutines.
+// None fails the test if it leaks goroutines.
 func None(t testing.TB, options ...goleak.Option) {
 	t.Helper()
 	if err := Find(options...); err != nil {
@@ -33,7 +33,7 @@ func None(t testing.TB, options ...goleak.Option) {
 	}
 }
 
-// Main runs the tests of a package, which fail if they leave goroutines.
+// Main runs a package's tests and fails if they leak goroutines.
 func Main(m *testing.M, options ...goleak.Option) {
 	code := m.Run()
 	if code == 0 {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// TestWhoEndsLate is not found, who never ends is.
-func TestWhoEndsLate(t *testing.T) {
+// TestLateExitIsNotALeak checks that a blocked goroutine is reported, but one that exits late is not.
+func TestLateExitIsNotALeak(t *testing.T) {
 	end := make(chan struct{})
 	go func() { <-end }()
 	if find(1) == nil {
-		t.Error("nobody has seen a goroutine that waits")
+		t.Error("a blocked goroutine was not reported")
 	}
 	time.AfterFunc(time.Second, func() { close(end) })
 	if err := Find(); err != nil {

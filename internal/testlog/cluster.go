@@ -10,11 +10,11 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// Cluster is a Group with a store and a raft.Log for each node. A proposal is
-// placed and applied everywhere at once, unless the test holds it.
+// Cluster is a Group with a store and a raft.Log for each node. A proposal is immediately placed in the log and applied on every node, unless the
+// test holds it.
 type Cluster struct {
 	mu     sync.Mutex
-	change *sync.Cond // of anything below
+	change *sync.Cond // signaled when any field below changes
 	group  *Group
 	logs   map[kafka.NodeID]*Log
 	held   []*Proposal
@@ -24,7 +24,7 @@ type Cluster struct {
 	running sync.WaitGroup
 }
 
-// Log is one node's end of a Cluster; it implements raft.Log.
+// Log is one node's view of a Cluster. It implements raft.Log.
 type Log struct {
 	cluster   *Cluster
 	node      *Node
@@ -37,8 +37,7 @@ type Log struct {
 
 var _ raft.Log = (*Log)(nil)
 
-// NewCluster returns a quorum over open, empty stores, which it writes to until
-// Close and does not close.
+// NewCluster returns a quorum over open, empty stores. It writes to the stores until Close, and does not close them.
 func NewCluster(base kafka.LeaderEpoch, stores map[kafka.NodeID]*metadatalog.Store) *Cluster {
 	c := &Cluster{logs: map[kafka.NodeID]*Log{}}
 	c.change = sync.NewCond(&c.mu)
@@ -58,10 +57,10 @@ func NewCluster(base kafka.LeaderEpoch, stores map[kafka.NodeID]*metadatalog.Sto
 	return c
 }
 
-// Log returns a node's end.
+// Log returns a node's Log.
 func (c *Cluster) Log(id kafka.NodeID) *Log { return c.logs[id] }
 
-// Close ends the cluster: no outcome is delivered any more.
+// Close stops the cluster. No more outcomes are delivered.
 func (c *Cluster) Close() {
 	c.locked(func() { c.closed = true })
 	c.running.Wait()
@@ -74,23 +73,23 @@ func (c *Cluster) locked(f func()) {
 	c.change.Broadcast()
 }
 
-// Elect makes a node the leader of a new term, and lets every node hear it.
+// Elect makes a node the leader of a new term and notifies every node.
 func (c *Cluster) Elect(id kafka.NodeID) (term uint64) {
 	c.locked(func() {
 		term = c.group.Elect(id)
 		for _, l := range c.logs {
 			if l.node.Hear() {
-				l.hear()
+				l.publishLeadership()
 			}
 		}
 	})
 	return term
 }
 
-// Hold keeps proposals from being placed, as a quorum without a majority does.
+// Hold stops proposals from being placed in the log, as if the quorum had lost its majority.
 func (c *Cluster) Hold() { c.locked(func() { c.hold = true }) }
 
-// Release places what was held, in the order in which it was proposed.
+// Release places the held proposals in the log, in the order in which they were proposed.
 func (c *Cluster) Release() {
 	c.locked(func() {
 		c.hold = false
@@ -101,24 +100,23 @@ func (c *Cluster) Release() {
 	})
 }
 
-// Held is how many proposals are held.
+// Held returns the number of held proposals.
 func (c *Cluster) Held() (n int) {
 	c.locked(func() { n = len(c.held) })
 	return n
 }
 
-// DropHeld forgets what was held: it never commits.
+// DropHeld discards the held proposals, which then never commit.
 func (c *Cluster) DropHeld() { c.locked(func() { c.held = nil }) }
 
-// Pause keeps a node from applying; Resume lets it go on.
+// Pause stops a node from applying commands until Resume is called.
 func (c *Cluster) Pause(id kafka.NodeID) { c.locked(func() { c.logs[id].paused = true }) }
 
-// Resume lets a node apply again.
+// Resume lets a paused node apply commands again.
 func (c *Cluster) Resume(id kafka.NodeID) { c.locked(func() { c.logs[id].paused = false }) }
 
-// Copy gives a paused node what another one's copy of its store would: a log
-// that begins at the end of a snapshot. files puts the snapshot where the node
-// looks for it, before the store changes.
+// Copy simulates a paused node receiving a copy of another node's store: its log then starts at the end of a snapshot. files is called before the
+// store changes, and must put the snapshot where the node expects it.
 func (c *Cluster) Copy(id kafka.NodeID, at kafka.EpochOffset, files func() error) (err error) {
 	c.locked(func() {
 		l := c.logs[id]
@@ -133,8 +131,8 @@ func (c *Cluster) Copy(id kafka.NodeID, at kafka.EpochOffset, files func() error
 	return err
 }
 
-// hear delivers the newest leadership instead of one that nobody has taken.
-func (l *Log) hear() {
+// publishLeadership delivers the latest leadership, replacing any value that has not been received yet.
+func (l *Log) publishLeadership() {
 	select {
 	case <-l.deliver:
 	default:
@@ -198,7 +196,7 @@ func (l *Log) Claim(term uint64, batch, batchIfEmpty []byte, done func(raft.Outc
 // Leadership implements raft.Log.
 func (l *Log) Leadership() <-chan raft.Leadership { return l.deliver }
 
-// State implements raft.Log; it is that of the whole group.
+// State implements raft.Log. It returns the state of the whole group.
 func (l *Log) State() (s raft.State) {
 	l.cluster.locked(func() { s = l.cluster.group.State() })
 	return s

@@ -1,11 +1,7 @@
-// Package testlog is the replicated metadata log without Raft: what quorum/raft
-// promises to the controllers' loop, for several nodes in one process, with
-// everything in the hands of the test.
+// Package testlog is a test double for quorum/raft. It provides the replicated metadata log, with the guarantees that quorum/raft gives the
+// controller loop, for several nodes in one process and entirely under the test's control.
 //
-// It stands in the place of quorum/raft. Machine applies the rules of the
-// replicated state machine (quorum/raft/rules) in memory. Group is a quorum
-// without goroutines, for a simulator: the test says who leads, which proposal
-// commits when, in which order, how often or never, who has applied how much, and
-// which outcome a proposer learns. Cluster puts real stores under a Group and
-// gives each node a raft.Log, for tests of the whole controller.
+// Machine applies the rules of the replicated state machine (quorum/raft/rules) in memory. Group is a quorum without goroutines, for simulators: the
+// test decides which node leads, when, in which order and how often each proposal commits (if at all), how much each node has applied, and which
+// outcome a proposer sees. Cluster adds real stores to a Group and gives each node a raft.Log, for tests of the whole controller.
 package testlog

@@ -7,16 +7,15 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// Proposal is a command on its way. It may be placed in the log at any time,
-// also long after its node has stopped leading, more than once (raft proposes a
-// command again when it does not know what became of it), or never.
+// Proposal is a command in flight. It may be placed in the log at any time, even long after its node has lost leadership. It may also be placed more
+// than once (Raft proposes a command again if its fate is unknown), or never.
 type Proposal struct {
 	Node    kafka.NodeID
 	Command rules.Command
-	// Term is the raft term by which the node led, as it knew, when it proposed.
+	// Term is the Raft term in which the node believed it was leader when it proposed the command.
 	Term uint64
 
-	placed  []int // in Group.log
+	placed  []int // indexes in Group.log
 	settled bool
 }
 
@@ -29,7 +28,7 @@ type placement struct {
 	batches []byte
 }
 
-// Group is a quorum. It has one user at a time and no goroutine.
+// Group is a simulated quorum. It starts no goroutines and is not safe for concurrent use.
 type Group struct {
 	machine *Machine
 	log     []placement
@@ -38,13 +37,13 @@ type Group struct {
 	nodes   map[kafka.NodeID]*Node
 }
 
-// Node is what one node of a Group knows.
+// Node is one node's view of a Group.
 type Node struct {
 	ID    kafka.NodeID
 	group *Group
-	// Leadership is raft's opinion as this node last heard it.
+	// Leadership is the Raft leadership that this node last learned of.
 	Leadership raft.Leadership
-	applied    int // commands of the log
+	applied    int // number of commands applied
 	open       []*Proposal
 }
 
@@ -57,38 +56,38 @@ func NewGroup(base kafka.LeaderEpoch, nodes ...kafka.NodeID) *Group {
 	return g
 }
 
-// BeginAt lets an empty log begin behind a snapshot.
+// BeginAt makes an empty log start at the end of a snapshot.
 func (g *Group) BeginAt(end kafka.EpochOffset) { g.machine.end = end }
 
-// Join gives the group a node that has nothing yet, in the place of an earlier one with its id.
+// Join adds an empty node to the group, replacing any node with the same ID.
 func (g *Group) Join(id kafka.NodeID) *Node {
 	g.nodes[id] = &Node{ID: id, group: g, Leadership: raft.Leadership{Leader: kafka.NoNode}}
 	return g.nodes[id]
 }
 
-// Commands is how many there are in the log.
+// Commands returns the number of commands in the log.
 func (g *Group) Commands() int { return len(g.log) }
 
 // Node returns a node of the group.
 func (g *Group) Node(id kafka.NodeID) *Node { return g.nodes[id] }
 
-// State is the state after everything in the log.
+// State returns the state after all commands in the log.
 func (g *Group) State() raft.State { return g.machine.State }
 
-// End is the end of the whole log.
+// End returns the log end offset.
 func (g *Group) End() kafka.Offset { return g.machine.End() }
 
-// Elect begins a new raft term, led by a node. Nobody has heard of it yet.
+// Elect starts a new Raft term led by the given node. No node has learned of the term yet.
 func (g *Group) Elect(id kafka.NodeID) (term uint64) {
 	g.term++
 	g.leader = id
 	return g.term
 }
 
-// Leader is who leads the newest term, kafka.NoNode before the first.
+// Leader returns the latest term and its leader, which is kafka.NoNode before the first election.
 func (g *Group) Leader() (kafka.NodeID, uint64) { return g.leader, g.term }
 
-// Place puts a copy of a proposal next into the log.
+// Place appends a copy of a proposal to the log.
 func (g *Group) Place(p *Proposal) raft.Outcome {
 	o, batches := g.machine.Apply(p.Command)
 	p.placed = append(p.placed, len(g.log))
@@ -96,37 +95,35 @@ func (g *Group) Place(p *Proposal) raft.Outcome {
 	return o
 }
 
-// Hear lets the node hear who leads now; news says that it is something else
-// than what it knew.
-func (n *Node) Hear() (news bool) {
+// Hear updates the node with the current leadership and reports whether it changed.
+func (n *Node) Hear() (changed bool) {
 	l := raft.Leadership{Term: n.group.term, Leader: n.group.leader, Self: n.group.leader == n.ID}
-	news = l != n.Leadership
+	changed = l != n.Leadership
 	n.Leadership = l
-	return news
+	return changed
 }
 
-// Propose takes a command of this node.
+// Propose creates a proposal from this node.
 func (n *Node) Propose(c rules.Command) *Proposal {
 	p := &Proposal{Node: n.ID, Command: c, Term: n.Leadership.Term}
 	n.open = append(n.open, p)
 	return p
 }
 
-// Behind is how many commands of the log the node has not applied.
+// Behind returns the number of commands that the node has not applied.
 func (n *Node) Behind() int { return len(n.group.log) - n.applied }
 
-// Apply applies the next command and returns the batches that it adds to the
-// log, nil if none. There must be one: see Behind.
+// Apply applies the next command and returns the batches that it adds to the log, or nil if there are none. The node must have a command to apply
+// (see Behind).
 func (n *Node) Apply() (batches []byte, o raft.Outcome) {
 	p := n.group.log[n.applied]
 	n.applied++
 	return p.batches, p.outcome
 }
 
-// Settle gives the oldest open proposal its outcome, as quorum/raft would: a
-// definite one as soon as this node has applied a copy; ErrIndeterminate once
-// this node has heard that it does not lead by the proposal's term any more,
-// whatever became of it. Where both are possible, unsure chooses.
+// Settle resolves the oldest open proposal as quorum/raft would. The outcome is definite once this node has applied a copy of the proposal. It is
+// ErrIndeterminate once this node has learned that it is no longer the leader in the proposal's term, whatever happened to the proposal. If both
+// apply, unsure selects ErrIndeterminate.
 func (n *Node) Settle(unsure bool) (p *Proposal, o raft.Outcome, err error, ok bool) {
 	if len(n.open) == 0 {
 		return nil, raft.Outcome{}, nil, false
@@ -145,7 +142,7 @@ func (n *Node) Settle(unsure bool) (p *Proposal, o raft.Outcome, err error, ok b
 	return p, o, err, true
 }
 
-// outcome is that of the accepted copy, or of the first one.
+// outcome returns the outcome of the accepted copy of p or, if none was accepted, of the last copy that the node has applied.
 func (n *Node) outcome(p *Proposal) (o raft.Outcome, known bool) {
 	for _, i := range p.placed {
 		if i >= n.applied {
@@ -159,30 +156,27 @@ func (n *Node) outcome(p *Proposal) (o raft.Outcome, known bool) {
 	return o, known
 }
 
-// Open is how many proposals of the node have no outcome.
+// Open returns the number of the node's proposals that have no outcome.
 func (n *Node) Open() int { return len(n.open) }
 
-// Restart is a crash: the node knows no leader, its proposals have nobody who
-// waits for them, though they may still be placed, and it has applied no more
-// than the first commands of the log: keep, or fewer if it had not got so far.
+// Restart simulates a crash. The node forgets the leader and its open proposals, which may still be placed in the log. It keeps at most the first
+// keep applied commands.
 func (n *Node) Restart(keep int) {
 	n.Leadership = raft.Leadership{Leader: kafka.NoNode}
 	n.open = nil
 	n.applied = min(n.applied, keep)
 }
 
-// Applied is how many commands of the log the node has applied.
+// Applied returns the number of commands that the node has applied.
 func (n *Node) Applied() int { return n.applied }
 
-// Batches returns the log from an offset on, as far as this node has applied it:
-// whole batches, none if there are none.
+// Batches returns the whole batches that this node has applied, starting at an offset.
 func (n *Node) Batches(from kafka.Offset) []byte { return n.group.batches(from, n.applied) }
 
-// Batches returns the whole log from an offset on.
+// Batches returns all batches in the log, starting at an offset.
 func (g *Group) Batches(from kafka.Offset) []byte { return g.batches(from, len(g.log)) }
 
-// batches is the part from an offset on of the first commands of the log. What a
-// node reads next begins with a batch, which may be in the middle of a command.
+// batches returns the batches of the log's first commands entries, starting at an offset. The first batch may be in the middle of a command.
 func (g *Group) batches(from kafka.Offset, commands int) []byte {
 	var out []byte
 	first := commands
@@ -199,8 +193,7 @@ func (g *Group) batches(from kafka.Offset, commands int) []byte {
 	return out
 }
 
-// Abandon ends the oldest open proposal without an outcome, as when the log was
-// busy; it may be placed all the same.
+// Abandon drops the oldest open proposal without an outcome, as happens when the log is busy. The proposal may still be placed in the log.
 func (n *Node) Abandon() (p *Proposal, ok bool) {
 	if len(n.open) == 0 {
 		return nil, false

@@ -9,26 +9,25 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// Machine is the replicated state machine in memory: quorum/raft's rules, and the
-// end of a log that somebody else keeps.
+// Machine is the replicated state machine in memory. It applies the rules of quorum/raft and tracks the end of a log that the caller stores.
 type Machine struct {
 	State raft.State
 
 	end kafka.EpochOffset
 }
 
-// NewMachine returns a machine of an empty log.
+// NewMachine returns a Machine with an empty log.
 func NewMachine(base kafka.LeaderEpoch) *Machine { return &Machine{State: rules.First(base)} }
 
-// End is the exclusive end of the log.
+// End returns the log end offset.
 func (m *Machine) End() kafka.Offset { return m.end.Offset }
 
-// Apply takes the next command of the log's order. appended are the batches that
-// it adds to the log, nil if none; they share no memory with the command.
+// Apply applies the next command in log order. appended holds the batches that the command adds to the log, or nil, and shares no memory with the
+// command.
 func (m *Machine) Apply(c rules.Command) (o raft.Outcome, appended []byte) {
 	d, err := rules.Apply(m.State, m.end, c)
 	if err != nil {
-		panic("testlog: " + err.Error()) // a level that does not exist: no test asks for one
+		panic("testlog: " + err.Error()) // only an unknown level fails, and no test uses one
 	}
 	m.State = d.State
 	for v := range batch.All(d.Batches) {

@@ -5,15 +5,15 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Directory is a node's directory of the metadata log.
+// Directory returns the ID of a node's metadata log directory.
 func Directory(node kafka.NodeID) kafka.DirectoryID { return kafka.DirectoryID{0: 9, 15: byte(node)} }
 
-// Endpoint is where a node says that it listens.
+// Endpoint returns the endpoint that a node advertises.
 func Endpoint(node kafka.NodeID) record.Endpoint {
 	return record.Endpoint{Name: "CONTROLLER", Host: "localhost", Port: uint16(9000 + node%100)}
 }
 
-// Voters are nodes as the first leader writes them.
+// Voters returns the voter set that the first leader would write for the nodes.
 func Voters(nodes ...kafka.NodeID) (set record.KRaftVoters) {
 	for _, id := range nodes {
 		at := Endpoint(id)

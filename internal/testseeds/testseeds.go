@@ -1,4 +1,4 @@
-// Package testseeds says which seeds a simulation plays.
+// Package testseeds selects the seeds that a simulation runs.
 package testseeds
 
 import (
@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// Asked are KVORUM_SEEDS seeds from KVORUM_SEED on. Where nobody has set them these are a few
-// from 0 on.
+// Asked returns the range of seeds to run: KVORUM_SEEDS seeds (default few) starting at KVORUM_SEED (default 0).
 func Asked(t testing.TB, few uint64) (first, n uint64) {
 	t.Helper()
 	n = few

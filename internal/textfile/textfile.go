@@ -1,6 +1,5 @@
-// Package textfile reads text as people save it: with a byte order mark or without, in
-// UTF-8, or in the UTF-16 that PowerShell's > and Windows editors write. What reads a
-// file that somebody may have written by hand reads it through here.
+// Package textfile reads text files in the encodings that editors produce: UTF-8 with or without a byte order mark, and the UTF-16 that PowerShell's
+// > and Windows editors write. Use it for any file that a user may have edited.
 package textfile
 
 import (
@@ -19,23 +18,21 @@ import (
 	"golang.org/x/text/transform"
 )
 
-// Read returns the text of a file as UTF-8 without a byte order mark, its lines ended by
-// \n. Where the file has no mark it has to be UTF-8 already: what else it might be is not
-// guessed.
+// Read returns the contents of a file as UTF-8, without a byte order mark and with \n line endings. A file without a byte order mark must already be
+// UTF-8; Read does not guess other encodings.
 func Read(path string) (string, error) {
 	text, err := ReadProperties(path)
 	if err != nil {
 		return "", err
 	}
 	if at := invalid(text); at < len(text) {
-		return "", fmt.Errorf("%s: line %d has characters that are not UTF-8; save the file as UTF-8", path, 1+strings.Count(text[:at], "\n"))
+		return "", fmt.Errorf("%s: line %d is not valid UTF-8; save the file as UTF-8", path, 1+strings.Count(text[:at], "\n"))
 	}
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), nil
 }
 
-// ReadProperties is Read for a properties file, whose comments may be in any encoding, as
-// Java reads them, and for secrets: what no mark speaks of stays as it is. config.Parse
-// checks keys and values.
+// ReadProperties is like Read, but returns a file without a byte order mark unchanged and does not convert line endings. It is for secrets and for
+// properties files, whose comments may be in any encoding, as in Java. config.Parse validates the keys and values.
 func ReadProperties(path string) (string, error) {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -43,15 +40,15 @@ func ReadProperties(path string) (string, error) {
 	}
 	text, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), content)
 	if err != nil {
-		return "", fmt.Errorf("%s: decode the text: %w", path, err)
+		return "", fmt.Errorf("%s: decode text: %w", path, err)
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
-		return "", fmt.Errorf("%s is no text, or UTF-16 without a byte order mark; save it as UTF-8", path)
+		return "", fmt.Errorf("%s is a binary file, or UTF-16 without a byte order mark; save it as UTF-8", path)
 	}
 	return string(text), nil
 }
 
-// invalid is where text ceases to be UTF-8.
+// invalid returns the index of the first invalid UTF-8 byte in text, or len(text) if there is none.
 func invalid(text string) int {
 	for i := 0; i < len(text); {
 		r, size := utf8.DecodeRuneInString(text[i:])
@@ -63,24 +60,23 @@ func invalid(text string) int {
 	return len(text)
 }
 
-// Lines reads text of any length whose lines are what counts: each ends with one \n,
-// the last one, too, also where they ended with \r\n. Bytes that no byte order mark
-// speaks of are passed on as they are.
+// Lines returns a reader for line-oriented text of any length. It converts \r\n to \n and ensures that the last line also ends with \n. Input without
+// a byte order mark is not decoded.
 func Lines(r io.Reader) io.Reader {
 	return &lines{from: bufio.NewReader(r), ended: true}
 }
 
-// firstOfMark is the least byte that a byte order mark begins with. Whoever types a short
-// line does not wait until there are enough bytes for a mark.
-const firstOfMark = 0xEF
+// minBOMByte is the lowest first byte of a byte order mark. Checking it first means that a short line typed by a user does not block waiting for
+// enough bytes to form a mark.
+const minBOMByte = 0xEF
 
 type lines struct {
 	from  *bufio.Reader
 	begun bool
-	ended bool // the last byte was a line's end
+	ended bool // whether the last byte ended a line
 }
 
-// Read does not wait for more while it has something to give: lines may be typed.
+// Read returns the available data without waiting for more, because the input may be interactive.
 func (l *lines) Read(p []byte) (n int, err error) {
 	if !l.begun {
 		l.begun = true
@@ -95,7 +91,7 @@ func (l *lines) Read(p []byte) (n int, err error) {
 		}
 		if err != nil {
 			if n > 0 {
-				return n, nil // it comes again
+				return n, nil // the next Read returns the error
 			}
 			return 0, err
 		}
@@ -110,9 +106,9 @@ func (l *lines) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// marked reports whether a byte order mark says how the text is encoded.
+// marked reports whether the input may start with a byte order mark and should be decoded.
 func (l *lines) marked() bool {
-	if first, _ := l.from.Peek(1); len(first) == 0 || first[0] < firstOfMark {
+	if first, _ := l.from.Peek(1); len(first) == 0 || first[0] < minBOMByte {
 		return false
 	}
 	switch mark, _ := l.from.Peek(2); string(mark) {
@@ -121,13 +117,13 @@ func (l *lines) marked() bool {
 	case "\xfe\xff":
 		return l.isUTF16(binary.BigEndian)
 	}
-	return true // or none: then nothing is changed
+	return true // a UTF-8 mark, or no mark, in which case decoding changes nothing
 }
 
-// isUTF16 reports whether what is behind such a mark is text up to the end of a line, or as far as it can be seen: other
-// bytes may begin as the mark does, as a small negative number in a record.
+// isUTF16 reports whether the data after a UTF-16 byte order mark is text, up to the end of the first line or of the buffer. Binary data can start
+// with the same bytes, for example a small negative number in a record.
 func (l *lines) isUTF16(order binary.ByteOrder) bool {
-	latin := false // text has blanks or digits; two bytes of something else are most often a letter of Chinese
+	latin := false // text contains spaces or digits, whereas two arbitrary bytes usually decode as a Chinese character
 	for n := 4; n <= l.from.Size(); n += 2 {
 		seen, _ := l.from.Peek(n)
 		if len(seen) < n {

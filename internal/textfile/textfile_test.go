@@ -9,15 +9,15 @@ import (
 	"testing/iotest"
 )
 
-// saved are the ways in which one text is saved.
+// saved holds the same text in different encodings.
 var saved = map[string]string{
-	"UTF-8":                "a=ö\nb=2\n",
-	"UTF-8 with a mark":    "\xef\xbb\xbfa=ö\nb=2\n",
-	"UTF-16, little first": "\xff\xfea\x00=\x00\xf6\x00\n\x00b\x00=\x002\x00\n\x00",
-	"UTF-16, big first":    "\xfe\xff\x00a\x00=\x00\xf6\x00\n\x00b\x00=\x002\x00\n",
+	"UTF-8":          "a=ö\nb=2\n",
+	"UTF-8 with BOM": "\xef\xbb\xbfa=ö\nb=2\n",
+	"UTF-16LE":       "\xff\xfea\x00=\x00\xf6\x00\n\x00b\x00=\x002\x00\n\x00",
+	"UTF-16BE":       "\xfe\xff\x00a\x00=\x00\xf6\x00\n\x00b\x00=\x002\x00\n",
 }
 
-func TestReadTextAsPeopleSaveIt(t *testing.T) {
+func TestReadDecodesEncodings(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "f")
 	save := func(content string) {
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
@@ -32,7 +32,7 @@ func TestReadTextAsPeopleSaveIt(t *testing.T) {
 	}
 	for content, want := range map[string]string{
 		"a\x00=\x001\x00":       "UTF-16 without a byte order mark",
-		"a=1\nb=caf\xe9\nc=1\n": "line 2 has characters that are not UTF-8",
+		"a=1\nb=caf\xe9\nc=1\n": "line 2 is not valid UTF-8",
 	} {
 		save(content)
 		if text, err := Read(file); err == nil || !strings.Contains(err.Error(), want) {
@@ -41,15 +41,15 @@ func TestReadTextAsPeopleSaveIt(t *testing.T) {
 	}
 	save("a\r\nb\rc")
 	if text, err := Read(file); err != nil || text != "a\nb\nc" {
-		t.Errorf("ends of lines: %q, %v", text, err)
+		t.Errorf("line endings: %q, %v", text, err)
 	}
 	save("# caf\xe9\n")
 	if text, err := ReadProperties(file); err != nil || text != "# caf\xe9\n" {
-		t.Errorf("a comment of another encoding: %q, %v", text, err)
+		t.Errorf("comment in another encoding: %q, %v", text, err)
 	}
 }
 
-// Who waits for an answer to a short line gets it.
+// A short line is returned without waiting for more input.
 func TestLinesDoNotWait(t *testing.T) {
 	r, w := io.Pipe()
 	defer w.Close()
@@ -61,18 +61,18 @@ func TestLinesDoNotWait(t *testing.T) {
 	}
 }
 
-// Lines come whole however the input is cut, and what is no line's end stays.
+// The result does not depend on how the input is split into reads, and bytes that are not line endings are preserved.
 func TestLines(t *testing.T) {
 	inputs := map[string]string{
 		"": "", "a": "a\n", "a\r\nb": "a\nb\n", "a\r\n\r\nb\r\n": "a\n\nb\n", "a\rb\r": "a\rb\r\n", "\r\r\n": "\r\n", "\xff\x01\n": "\xff\x01\n",
 	}
-	for _, binary := range []string{ // no text, though it begins as the mark of UTF-16 does
+	for _, binary := range []string{ // binary data that starts like a UTF-16 byte order mark
 		"\xff\xfe\n", "\xff\xfe\xff\xff\n", "\xff\xfe\x05\x00\n", "\xff\xfeabg\n", "\xfe\xffabc\n", "\xff\xfeA\x00\n\xff\xfeB\x00\n",
 		"\xff\xfe" + strings.Repeat("some words\n", 1000),
 	} {
 		inputs[binary] = binary
 	}
-	inputs["\xff\xfe\x0a\x4e\x0a\x00"] = "上\n" // one of its bytes is a line's end
+	inputs["\xff\xfe\x0a\x4e\x0a\x00"] = "上\n" // one of its bytes is a newline
 	inputs["\xff\xfe"+strings.Repeat("a\x00", 5000)] = strings.Repeat("a", 5000) + "\n"
 	for _, content := range saved {
 		inputs[content] = saved["UTF-8"]

@@ -2,6 +2,5 @@
 
 package vfs
 
-// DescriptorLimit is how many descriptors this process may have open, 0 where
-// that is not known.
+// DescriptorLimit returns 0, because the file descriptor limit is unknown on this platform.
 func DescriptorLimit() uint64 { return 0 }

@@ -4,9 +4,8 @@ package vfs
 
 import "syscall"
 
-// DescriptorLimit is how many descriptors this process may have open
-// (RLIMIT_NOFILE; Go has raised the soft limit to the hard one at the start), 0
-// where that is not known.
+// DescriptorLimit returns the maximum number of open file descriptors for this process (RLIMIT_NOFILE), or 0 if it is unknown. The Go runtime raises
+// the soft limit to the hard limit at startup.
 func DescriptorLimit() uint64 {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {

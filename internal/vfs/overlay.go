@@ -11,23 +11,22 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Overlay is a file system that shows what base holds and never changes it: what is
-// written, renamed and removed is so in memory only, and gone with the Overlay. A
-// database that was not closed can be opened on it for writing, and the files on disk
-// stay as they are. While it is used, nobody else may change the files in base.
+// Overlay returns a copy-on-write view of base. Writes, renames and removals happen only in memory and are discarded with the overlay. A database
+// that was not closed cleanly can be opened for writing on it without changing the files on disk. The files in base must not change while the overlay
+// is in use.
 func Overlay(base FS) FS {
 	return &overlay{FS: vfs.NewMem(), base: base, gone: map[string]bool{}}
 }
 
 type overlay struct {
-	FS   // what was written, in memory
+	FS   // written files, in memory
 	base FS
 
 	mu   sync.Mutex
-	gone map[string]bool // names of base, by clean path, that were removed or replaced
+	gone map[string]bool // cleaned paths in base that were removed or replaced
 }
 
-// hide takes a name and all below it away from what is seen of base.
+// hide hides a path in base and everything below it.
 func (o *overlay) hide(name string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -47,24 +46,24 @@ func (o *overlay) hidden(name string) bool {
 	}
 }
 
-// holder is the file system in which a name is found.
-func (o *overlay) holder(name string) FS {
+// layerOf returns the file system that holds name.
+func (o *overlay) layerOf(name string) FS {
 	if _, err := o.FS.Stat(name); err == nil || o.hidden(name) {
 		return o.FS
 	}
 	return o.base
 }
 
-// take copies a file of base to memory, where it can be changed.
-func (o *overlay) take(name string) error {
-	if o.holder(name) == o.FS {
+// copyUp copies a file from base to memory, where it can be modified.
+func (o *overlay) copyUp(name string) error {
+	if o.layerOf(name) == o.FS {
 		return nil
 	}
 	from, err := o.base.Open(name)
 	if err != nil {
 		return err
 	}
-	defer from.Close() // only read
+	defer from.Close() // opened read-only
 	to, err := o.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
@@ -73,12 +72,12 @@ func (o *overlay) take(name string) error {
 	return errors.Join(err, to.Close())
 }
 
-// place makes the directory of a new file in memory.
-func (o *overlay) place(name string) error { return o.FS.MkdirAll(o.PathDir(name), 0o755) }
+// makeParent creates the parent directory of a new file in memory.
+func (o *overlay) makeParent(name string) error { return o.FS.MkdirAll(o.PathDir(name), 0o755) }
 
-// Create makes an empty file.
+// Create creates an empty file.
 func (o *overlay) Create(name string, c vfs.DiskWriteCategory) (File, error) {
-	if err := o.place(name); err != nil {
+	if err := o.makeParent(name); err != nil {
 		return nil, err
 	}
 	o.hide(name)
@@ -87,15 +86,15 @@ func (o *overlay) Create(name string, c vfs.DiskWriteCategory) (File, error) {
 
 // Open opens a file for reading.
 func (o *overlay) Open(name string, opts ...vfs.OpenOption) (File, error) {
-	return o.holder(name).Open(name, opts...)
+	return o.layerOf(name).Open(name, opts...)
 }
 
-// OpenReadWrite opens a file for both.
+// OpenReadWrite opens a file for reading and writing.
 func (o *overlay) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (File, error) {
-	if err := o.take(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := o.copyUp(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if err := o.place(name); err != nil {
+	if err := o.makeParent(name); err != nil {
 		return nil, err
 	}
 	return o.FS.OpenReadWrite(name, c, opts...)
@@ -112,9 +111,9 @@ func (o *overlay) OpenDir(name string) (File, error) {
 	return o.FS.OpenDir(name)
 }
 
-// Link gives a file a second name.
+// Link creates a hard link.
 func (o *overlay) Link(from, to string) error {
-	if err := errors.Join(o.take(from), o.place(to)); err != nil {
+	if err := errors.Join(o.copyUp(from), o.makeParent(to)); err != nil {
 		return err
 	}
 	return o.FS.Link(from, to)
@@ -122,7 +121,7 @@ func (o *overlay) Link(from, to string) error {
 
 // Remove removes a file.
 func (o *overlay) Remove(name string) error {
-	if o.holder(name) == o.FS {
+	if o.layerOf(name) == o.FS {
 		return o.FS.Remove(name)
 	}
 	if _, err := o.base.Stat(name); err != nil {
@@ -132,7 +131,7 @@ func (o *overlay) Remove(name string) error {
 	return nil
 }
 
-// RemoveAll removes a directory with what is in it.
+// RemoveAll removes a directory and its contents.
 func (o *overlay) RemoveAll(name string) error {
 	o.hide(name)
 	return o.FS.RemoveAll(name)
@@ -140,14 +139,14 @@ func (o *overlay) RemoveAll(name string) error {
 
 // Rename renames a file.
 func (o *overlay) Rename(from, to string) error {
-	if err := errors.Join(o.take(from), o.place(to)); err != nil {
+	if err := errors.Join(o.copyUp(from), o.makeParent(to)); err != nil {
 		return err
 	}
 	o.hide(to)
 	return o.FS.Rename(from, to)
 }
 
-// ReuseForWrite makes a new file in place of an old one.
+// ReuseForWrite removes an old file and creates a new one.
 func (o *overlay) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (File, error) {
 	if err := o.Remove(from); err != nil {
 		return nil, err
@@ -155,9 +154,9 @@ func (o *overlay) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (File,
 	return o.Create(to, c)
 }
 
-// Lock locks a name among those who use this Overlay.
+// Lock locks a file against other users of this overlay.
 func (o *overlay) Lock(name string) (io.Closer, error) {
-	if err := o.place(name); err != nil {
+	if err := o.makeParent(name); err != nil {
 		return nil, err
 	}
 	return o.FS.Lock(name)
@@ -183,4 +182,4 @@ func (o *overlay) List(dir string) ([]string, error) {
 }
 
 // Stat describes a file.
-func (o *overlay) Stat(name string) (vfs.FileInfo, error) { return o.holder(name).Stat(name) }
+func (o *overlay) Stat(name string) (vfs.FileInfo, error) { return o.layerOf(name).Stat(name) }

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestOverlayWritesNothingBelow changes files in every way on a disk that takes no write.
-func TestOverlayWritesNothingBelow(t *testing.T) {
+// TestOverlayNeverWritesToBase modifies files in every possible way and checks that the base file system is never written.
+func TestOverlayNeverWritesToBase(t *testing.T) {
 	disk := vfs.NewMem()
 	if err := disk.MkdirAll("/db/old", 0o755); err != nil {
 		t.Fatal(err)
@@ -23,7 +23,7 @@ func TestOverlayWritesNothingBelow(t *testing.T) {
 	}
 	o := Overlay(errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
-			t.Errorf("the disk is written to: %v", op)
+			t.Errorf("unexpected write to the base file system: %v", op)
 		}
 		return nil
 	})))
@@ -51,7 +51,7 @@ func TestOverlayWritesNothingBelow(t *testing.T) {
 		got[name] = string(text)
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%v, want %v: %v", got, want, err)
+		t.Errorf("got %v, want %v: %v", got, want, err)
 	}
 	for _, name := range []string{"/db/old/file", "/db/removed", "/db/renamed", "/db/never"} {
 		if _, err := o.Stat(name); !errors.Is(err, fs.ErrNotExist) {
@@ -62,6 +62,6 @@ func TestOverlayWritesNothingBelow(t *testing.T) {
 		}
 	}
 	if _, err := o.List("/db/never"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a directory that is not there: %v", err)
+		t.Errorf("missing directory: %v", err)
 	}
 }

@@ -6,33 +6,29 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Place says where a file is, as far as that decides whether what was written near
-// it, and not synced, is still there: in the memory of which running kernel, and as
-// which file of which mounted device.
+// Place identifies a file together with the running kernel and the mount that it is on. If it is unchanged, data that was written to that file system
+// but not fsynced is still in the page cache.
 type Place struct {
-	// Boot is the kernel's id of this boot of the machine.
+	// Boot is the kernel's boot ID.
 	Boot string
-	// Device, Inode and Born name the file: another one in its place, such as a copy
-	// that was restored, has another inode, or the same one born at another time (in
-	// nanoseconds since 1970, 0 where the file system does not keep it).
+	// Device, Inode and Born identify the file. A replacement, such as a restored copy, has a different inode or a different creation time. Born is in
+	// Unix nanoseconds, or 0 if the file system does not record it.
 	Device, Inode uint64
 	Born          int64
-	// Namespace is the mount namespace, and Mount the mount in it: a file system that
-	// was unmounted and mounted again has another one.
+	// Namespace is the mount namespace, and Mount is the mount ID within it. A file system gets a new mount ID when it is unmounted and mounted again.
 	Namespace string
 	Mount     uint64
 }
 
-// ErrNoPlace says that this system does not tell where a file is.
-var ErrNoPlace = errors.New("this system does not tell which boot and which mount a file is of")
+// ErrNoPlace means that the system does not report a file's boot ID and mount.
+var ErrNoPlace = errors.New("the system does not report the boot ID and mount of a file")
 
-// Locator is a file system of a test that says itself where its files are.
+// Locator is implemented by test file systems that report the identity of their own files.
 type Locator interface {
 	PlaceOf(path string) (Place, error)
 }
 
-// PlaceOf says where a file of fs is. The error is ErrNoPlace, or the
-// system's.
+// PlaceOf returns the identity of a file in fs. The error is ErrNoPlace or an operating system error.
 func PlaceOf(fs FS, path string) (Place, error) {
 	if l, ok := fs.(Locator); ok {
 		return l.PlaceOf(path)

@@ -9,8 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// placeOf asks the kernel. Mount ids that are never used twice are there from Linux
-// 6.8 on; before, the id of a mount that is gone may be that of the next one.
+// placeOf queries the kernel. Unique mount IDs require Linux 6.8; older kernels may reuse the ID of a mount that no longer exists.
 func placeOf(path string) (Place, error) {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -22,7 +21,7 @@ func placeOf(path string) (Place, error) {
 	}
 	var s unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME|unix.STATX_MNT_ID|unix.STATX_MNT_ID_UNIQUE, &s); err != nil {
-		return Place{}, fmt.Errorf("look at %s: %w", path, err)
+		return Place{}, fmt.Errorf("statx %s: %w", path, err)
 	}
 	return Place{
 		Boot: strings.TrimSpace(string(boot)), Device: unix.Mkdev(s.Dev_major, s.Dev_minor), Inode: s.Ino,
@@ -31,9 +30,8 @@ func placeOf(path string) (Place, error) {
 	}, nil
 }
 
-// mountNamespace names this process's mount namespace. The number that its link
-// shows is given to the next namespace when it is gone, as with every restart of a
-// container; the one that is never used twice is there from Linux 6.11 on.
+// mountNamespace identifies this process's mount namespace. The number in the symbolic link is reused after the namespace is destroyed, which happens
+// on every container restart. A unique ID is available from Linux 6.11.
 func mountNamespace() (string, error) {
 	const path = "/proc/self/ns/mnt"
 	name, err := os.Readlink(path)

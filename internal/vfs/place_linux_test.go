@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestMountNamespaces runs this program in one new mount namespace after the other,
-// as a container's process is that restarts: the kernel gives the number of one that
-// is gone to the next, and each must have another name all the same.
+// TestMountNamespaces runs the test binary in a series of new mount namespaces, like a container that restarts. The kernel reuses the number of a
+// destroyed namespace, but each namespace must still get a distinct name.
 func TestMountNamespaces(t *testing.T) {
 	if os.Getenv("KVORUM_TEST_NAMESPACE") != "" {
 		p, err := PlaceOf(Default, ".")
@@ -19,7 +18,7 @@ func TestMountNamespaces(t *testing.T) {
 		return
 	}
 	if name, err := mountNamespace(); err != nil || !strings.Contains(name, "]:") {
-		t.Skipf("skipped: this kernel has no ids of mount namespaces that are never used twice: %q, %v", name, err)
+		t.Skipf("skipped: this kernel has no unique mount namespace IDs: %q, %v", name, err)
 	}
 	seen := map[string]bool{}
 	for range 5 {
@@ -28,14 +27,14 @@ func TestMountNamespaces(t *testing.T) {
 		again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 		out, err := again.CombinedOutput()
 		if err != nil && len(out) == 0 {
-			t.Skipf("skipped: this system makes no mount namespaces for us: %v", err)
+			t.Skipf("skipped: cannot create a mount namespace: %v", err)
 		}
 		line, _, _ := strings.Cut(string(out), "\n")
 		if !strings.HasPrefix(line, "namespace mnt:[") || !strings.HasSuffix(line, " <nil>") {
-			t.Fatalf("the process in a namespace of its own says %q, %v", out, err)
+			t.Fatalf("unexpected output from the child process: %q, %v", out, err)
 		}
 		if seen[line] {
-			t.Errorf("two namespaces have one name: %s", line)
+			t.Errorf("two namespaces have the same name: %s", line)
 		}
 		seen[line] = true
 	}

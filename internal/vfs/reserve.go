@@ -7,16 +7,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Reserve gives n bytes of f from position at their place on the disk before they are
-// written, and leaves the file's size as it is. It does so only where that makes the
-// writes cheaper and the disk is not nearly full, and reports whether it did. Truncate to the
-// file's size gives back what was not written to.
+// Reserve preallocates n bytes of f starting at position at, without changing the file's size. It does so only if that makes writes cheaper and the
+// disk is not nearly full, and reports whether it did. Truncating the file to its size frees the unused space.
 func Reserve(f File, at, n int64) bool {
 	return f.Fd() != vfs.InvalidFd && reserve(f.Fd(), at, n)
 }
 
-// KeepTime calls change, and gives a file of the operating system the time of modification that it had before. A time
-// that cannot be kept is no error: the file only seems younger.
+// KeepTime calls change and then restores the previous modification time of the operating system file at path. Failure to restore it is not an error;
+// the file merely appears newer.
 func KeepTime(path string, change func() error) error {
 	before, unknown := os.Stat(path)
 	err := change()

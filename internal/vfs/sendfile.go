@@ -7,11 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// SendFile moves n bytes of f from position at to a connection, inside the
-// kernel where the system can (sendfile(2)). It uses no position of f, so that
-// any number of connections may read one open file. done is false, and nothing
-// is written, where the system or the file cannot: the caller copies then. A
-// file that ends before n bytes gives io.ErrUnexpectedEOF.
+// SendFile sends n bytes of f, starting at position at, to a connection with sendfile(2). It does not use the file position, so any number of
+// connections may read the same open file. If the system or the file does not support sendfile, nothing is written and done is false; the caller must
+// then copy the data. If the file ends before n bytes, the error is io.ErrUnexpectedEOF.
 func SendFile(conn syscall.Conn, f File, at, n int64) (written int64, done bool, err error) {
 	if f.Fd() == vfs.InvalidFd {
 		return 0, false, nil
@@ -23,5 +21,5 @@ func SendFile(conn syscall.Conn, f File, at, n int64) (written int64, done bool,
 	return sendFile(raw, f.Fd(), at, n)
 }
 
-// shortFile is the error of a file that ends before its bytes are sent.
+// shortFile is returned if a file ends before all requested bytes are sent.
 var shortFile = io.ErrUnexpectedEOF

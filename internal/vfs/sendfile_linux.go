@@ -7,8 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSend bounds one call: a system call that moves more would keep the
-// connection's deadline from being seen for long on a fast socket.
+// maxSend limits the size of one system call. On a fast socket, a larger call would delay noticing the connection's deadline.
 const maxSend = 4 << 20
 
 func sendFile(raw syscall.RawConn, fd uintptr, at, n int64) (written int64, done bool, err error) {
@@ -22,7 +21,7 @@ func sendFile(raw syscall.RawConn, fd uintptr, at, n int64) (written int64, done
 				written += int64(sent)
 			case errors.Is(err, unix.EINTR):
 			case errors.Is(err, unix.EAGAIN):
-				return false // wait until the socket takes more
+				return false // wait until the socket is writable
 			case err != nil:
 				failure = err
 				return true
@@ -37,7 +36,7 @@ func sendFile(raw syscall.RawConn, fd uintptr, at, n int64) (written int64, done
 		err = failure
 	}
 	if written == 0 && (errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS)) {
-		return 0, false, nil // this file system or socket cannot
+		return 0, false, nil // not supported by this file system or socket
 	}
 	return written, true, err
 }

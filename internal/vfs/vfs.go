@@ -1,7 +1,6 @@
-// Package vfs is the file system as the packages see it that must survive a
-// crash: an interface that tests replace by one in memory that can lose what
-// was not synced, or fail at a chosen call. It is pebble's, so that the store's
-// database and the files beside it are on the same disk in a test, too. A leaf.
+// Package vfs is the file system interface for packages that must survive a crash. Tests substitute an in-memory implementation that can lose
+// unsynced data or fail a chosen call. It is Pebble's interface, so that in a test the store's database and the files alongside it share one
+// simulated disk. The package imports no other kvorum package.
 package vfs
 
 import (
@@ -11,8 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS is a file system. A file that is written may change the bytes it is given:
-// who needs them afterwards writes a copy.
+// FS is a file system. Writing to a file may modify the buffer, so a caller that needs the buffer afterward must write a copy.
 type FS = vfs.FS
 
 // File is an open file of an FS.
@@ -21,12 +19,12 @@ type File = vfs.File
 // Default is the operating system's file system.
 var Default = vfs.Default
 
-// Create makes an empty file, or empties the one that is there.
+// Create creates an empty file, replacing any existing one.
 func Create(fs FS, path string) (File, error) {
 	return fs.Create(path, vfs.WriteCategoryUnspecified)
 }
 
-// SyncDir makes the names in a directory durable.
+// SyncDir fsyncs a directory, making its entries durable.
 func SyncDir(fs FS, path string) error {
 	d, err := fs.OpenDir(path)
 	if err != nil {
@@ -35,8 +33,7 @@ func SyncDir(fs FS, path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// ReadStart returns the first limit bytes of a file, or all of a shorter one, so that a
-// damaged file takes no more memory than that.
+// ReadStart returns at most the first limit bytes of a file, which bounds the memory used for a corrupt file.
 func ReadStart(fs FS, path string, limit int64) ([]byte, error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -49,8 +46,8 @@ func ReadStart(fs FS, path string, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// Replace makes data the contents of path in one durable step: it is written
-// beside it as path.tmp, fsynced, renamed, and the directory fsynced.
+// Replace atomically and durably replaces the contents of path with data. It writes path.tmp, fsyncs it, renames it to path, and fsyncs the
+// directory.
 func Replace(fs FS, path string, data []byte) error {
 	return ReplaceWith(fs, path, func(string) ([]byte, error) { return data, nil })
 }

@@ -21,7 +21,7 @@ func TestReplaceSurvivesACrash(t *testing.T) {
 			t.Fatal(err)
 		}
 		if string(data) != text {
-			t.Fatalf("the caller's bytes became %q", data)
+			t.Fatalf("the caller's buffer was changed to %q", data)
 		}
 		f, err := mem.CrashClone(vfs.CrashCloneCfg{}).Open("/d/f")
 		if err != nil {

@@ -8,8 +8,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestWriteBack: it takes a directory of a real disk, says when there is none, and
-// leaves a test's file system alone.
+// TestWriteBack checks that WriteBack succeeds on a real directory, fails on a missing one, and does nothing on an in-memory file system.
 func TestWriteBack(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(dir+"/f", []byte("x"), 0o644); err != nil {
@@ -19,7 +18,7 @@ func TestWriteBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := WriteBack(Default, dir+"/none"); err == nil && runtime.GOOS == "linux" {
-		t.Fatal("a directory that is not there was written back")
+		t.Fatal("WriteBack succeeded on a missing directory")
 	}
 	if err := WriteBack(pebblevfs.NewMem(), dir+"/none"); err != nil {
 		t.Fatal(err)

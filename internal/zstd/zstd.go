@@ -1,8 +1,6 @@
-// Package zstd stands in for github.com/DataDog/zstd, which go.mod replaces by it: the
-// C library there took a quarter of a first build's processor time, and Go compiles
-// nothing else meanwhile. Pebble, in both versions, is all that imports it, for tables
-// whose blocks are compressed by Zstandard. kvorum writes none; here is what Pebble
-// needs to read and write them all the same, by klauspost/compress.
+// Package zstd replaces github.com/DataDog/zstd (see go.mod), whose C library accounts for a quarter of the CPU time of a clean build, during which
+// Go compiles nothing else. Only Pebble (both versions) imports it, for tables with Zstandard-compressed blocks. kvorum writes no such tables, but
+// this package still lets Pebble read and write them, using klauspost/compress.
 package zstd
 
 import (
@@ -19,7 +17,7 @@ var (
 	decoders = sync.OnceValue(func() *zstd.Decoder { return must(zstd.NewReader(nil, zstd.WithDecoderConcurrency(0))) })
 )
 
-// must is for options that are constants.
+// must panics if err is not nil. It is for constructors whose options are constants.
 func must[T any](made T, err error) T {
 	if err != nil {
 		panic(err)
@@ -27,30 +25,29 @@ func must[T any](made T, err error) T {
 	return made
 }
 
-// CompressBound is the most bytes that n bytes are compressed to: those that cannot be
-// compressed are stored in blocks of up to 128 KiB with three bytes each, and a frame
-// has 14 bytes at most.
+// CompressBound returns the maximum compressed size of n bytes. Incompressible data is stored in blocks of up to 128 KiB with 3 bytes of overhead
+// each, and a frame adds at most 14 bytes.
 func CompressBound(n int) int { return n + 3*(n>>17+1) + 14 }
 
-// Decompress returns the content of a whole frame, in dst where that has the capacity.
+// Decompress decompresses a whole frame, reusing dst if it has enough capacity.
 func Decompress(dst, src []byte) ([]byte, error) { return decoders().DecodeAll(src, dst[:0]) }
 
-// Ctx compresses and decompresses whole frames. It may be used by many at once.
+// Ctx compresses and decompresses whole frames. It is safe for concurrent use.
 type Ctx struct{}
 
 // NewCtx returns a Ctx.
 func NewCtx() Ctx { return Ctx{} }
 
-// CompressLevel returns src as a frame, in dst where that has the capacity of
-// CompressBound. The level is that of the encoder's default, whichever is asked for.
+// CompressLevel compresses src into one frame, reusing dst if its capacity is at least CompressBound. It ignores the requested level and uses the
+// encoder's default.
 func (Ctx) CompressLevel(dst, src []byte, _ int) ([]byte, error) {
 	return encoders().EncodeAll(src, dst[:0]), nil
 }
 
-// errShort is the error of a destination that is too small.
-var errShort = errors.New("zstd: the content of the frame is larger than its destination")
+// errShort is returned if the destination buffer is too small.
+var errShort = errors.New("zstd: decompressed frame is larger than the destination buffer")
 
-// DecompressInto writes the content of a frame into dst and returns its length.
+// DecompressInto decompresses a frame into dst and returns its length.
 func (Ctx) DecompressInto(dst, src []byte) (int, error) {
 	content, err := decoders().DecodeAll(src, dst[:0:len(dst)])
 	switch {
@@ -59,13 +56,13 @@ func (Ctx) DecompressInto(dst, src []byte) (int, error) {
 	case len(content) > len(dst):
 		return 0, errShort
 	}
-	return copy(dst, content), nil // mostly it lies there already
+	return copy(dst, content), nil // usually the content is already in dst
 }
 
-// Writer writes all that it is given as one frame.
+// Writer compresses all of its input into one frame.
 type Writer = zstd.Encoder
 
-// NewWriterLevel returns a Writer to w, of the default level, whichever is asked for.
+// NewWriterLevel returns a Writer that writes to w. It ignores the requested level and uses the default.
 func NewWriterLevel(w io.Writer, _ int) *Writer {
 	return must(zstd.NewWriter(w, zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1)))
 }

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestFrames: what is compressed comes back, in the place that it was given, whether it
-// can be compressed or not.
+// TestFrames checks that compressible and incompressible data round-trip using the buffers provided.
 func TestFrames(t *testing.T) {
 	random := make([]byte, 1<<20+1)
 	for i := range random {
@@ -18,20 +17,20 @@ func TestFrames(t *testing.T) {
 			place := make([]byte, CompressBound(n))
 			frame, err := NewCtx().CompressLevel(place, src, 3)
 			if err != nil || &frame[0] != &place[0] {
-				t.Fatalf("%d bytes became a frame of %d outside of its place of %d: %v", n, len(frame), len(place), err)
+				t.Fatalf("%d bytes were compressed to a %d-byte frame outside the %d-byte buffer: %v", n, len(frame), len(place), err)
 			}
 			back := make([]byte, n)
 			if got, err := NewCtx().DecompressInto(back, frame); err != nil || got != n || !bytes.Equal(back, src) {
-				t.Errorf("%d bytes came back as %d: %v", n, got, err)
+				t.Errorf("%d bytes were decompressed to %d: %v", n, got, err)
 			}
 			if _, err := NewCtx().DecompressInto(back[:n-1], frame); err == nil {
-				t.Errorf("%d bytes fitted into %d", n, n-1)
+				t.Errorf("%d bytes were decompressed into a %d-byte buffer without an error", n, n-1)
 			}
 		}
 	}
 }
 
-// TestWriter: a frame that was written in parts is read whole.
+// TestWriter checks that a frame written in several parts decompresses as a whole.
 func TestWriter(t *testing.T) {
 	var frame bytes.Buffer
 	w := NewWriterLevel(&frame, 3)
@@ -47,6 +46,6 @@ func TestWriter(t *testing.T) {
 		t.Errorf("read %q: %v", got, err)
 	}
 	if _, err := Decompress(nil, []byte("no frame")); err == nil {
-		t.Error("what is no frame was read")
+		t.Error("an invalid frame was accepted")
 	}
 }

@@ -1,14 +1,12 @@
-// Package jump moves the wall clock of one process while its steady clock goes on, as
-// an operator or an NTP client that sets the machine's clock does. A time namespace
-// cannot: it has the wall clock of its machine.
+// Package jump shifts the wall clock of one process without affecting its monotonic clock, as happens when an operator or an NTP client sets the
+// system time. A time namespace cannot do this, because it shares the host's wall clock.
 //
-// Go's runtime calls one function of the kernel's vDSO for both of its clocks. Follow
-// puts another before it, which adds to the wall clock's answer what a file says: so
-// every time.Now of the process jumps, those of its libraries, too. Files get their
-// times from the kernel, and those do not.
+// The Go runtime reads both clocks through one function in the kernel's vDSO. Follow installs a wrapper that adds an offset, read from a file, to the
+// wall-clock result. Every time.Now in the process is therefore shifted, including calls in libraries. File timestamps come from the kernel and are
+// not shifted.
 //
-// Only the server that is built with the tag planted can use it; the tests of
-// integration/robustness start that one. A leaf.
+// Only a server built with the planted tag can use this package; the tests in integration/robustness start such a server. The package imports no
+// other kvorum package.
 package jump
 
 import (
@@ -18,20 +16,19 @@ import (
 	"time"
 )
 
-// Set says by how much the wall clocks of those who follow the file are off from now
-// on, in whole seconds. It makes the file if it is not there.
+// Set sets the wall-clock offset, in whole seconds, of every process that follows the file. It creates the file if necessary.
 func Set(path string, by time.Duration) error {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
-		return fmt.Errorf("move a wall clock: %w", err)
+		return fmt.Errorf("set wall-clock offset: %w", err)
 	}
-	// In one write of the bytes in place: who has them mapped never sees a part.
+	// Overwrite the bytes with a single write, so that a process that has mapped them never sees a partial value.
 	_, err = f.WriteAt(binary.NativeEndian.AppendUint64(nil, uint64(int64(by/time.Second))), 0)
 	if closed := f.Close(); err == nil {
 		err = closed
 	}
 	if err != nil {
-		return fmt.Errorf("move a wall clock: %w", err)
+		return fmt.Errorf("set wall-clock offset: %w", err)
 	}
 	return nil
 }

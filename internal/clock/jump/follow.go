@@ -15,10 +15,10 @@ import (
 //go:linkname vdsoClockGettime runtime.vdsoClockgettimeSym
 var vdsoClockGettime uintptr
 
-// size is the length of the file: the seconds as a number of 64 bits.
+// size is the length of the file, which holds the offset in seconds as a 64-bit integer.
 const size = 8
 
-// What shifted reads: the function of the vDSO, and where the seconds are that it adds.
+// The assembly function shifted reads these: the address of the kernel's vDSO function, and a pointer to the offset in seconds.
 var (
 	kernels uintptr
 	seconds *byte
@@ -27,26 +27,26 @@ var (
 // shifted is clock_gettime with C's calling convention.
 func shifted()
 
-// shiftedPC is its address.
+// shiftedPC returns the address of shifted.
 func shiftedPC() uintptr
 
-// Follow moves this process's wall clock by what Set has written and will write into a
-// file, for as long as the process lives. Call it before anything else runs.
+// Follow shifts this process's wall clock by the offset that Set writes to the file, including later updates, until the process exits. Call it before
+// anything else runs.
 func Follow(path string) error {
 	if vdsoClockGettime == 0 {
-		return errors.New("follow a wall clock: the kernel has no vDSO with clock_gettime")
+		return errors.New("follow wall-clock offset: the kernel has no vDSO with clock_gettime")
 	}
 	f, err := os.Open(path)
 	if err != nil {
-		return fmt.Errorf("follow a wall clock: %w", err)
+		return fmt.Errorf("follow wall-clock offset: %w", err)
 	}
 	defer f.Close()
 	if info, err := f.Stat(); err != nil || info.Size() < size {
-		return fmt.Errorf("follow a wall clock: %s has no %d bytes (%v)", path, size, err)
+		return fmt.Errorf("follow wall-clock offset: %s is shorter than %d bytes (%v)", path, size, err)
 	}
 	mapped, err := syscall.Mmap(int(f.Fd()), 0, size, syscall.PROT_READ, syscall.MAP_SHARED)
 	if err != nil {
-		return fmt.Errorf("follow a wall clock: map %s: %w", path, err)
+		return fmt.Errorf("follow wall-clock offset: mmap %s: %w", path, err)
 	}
 	seconds = &mapped[0]
 	if kernels == 0 {

@@ -10,12 +10,12 @@ import (
 	"kvorum/internal/clock"
 )
 
-// TestFollow: the wall clock goes where the file says, at once; differences of times do
-// not, nor what is reckoned by clock.Steady.
+// TestFollow checks that the wall clock immediately shifts by the offset in the file, and that elapsed times and monotonic milliseconds are
+// unaffected.
 func TestFollow(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "clock")
 	if err := Follow(path); err == nil {
-		t.Fatal("a file that is not there was followed")
+		t.Fatal("Follow succeeded on a missing file")
 	}
 	if err := Set(path, 0); err != nil {
 		t.Fatal(err)
@@ -32,10 +32,10 @@ func TestFollow(t *testing.T) {
 		now := time.Now()
 		passed, wall := now.Sub(began), now.Round(0).Sub(began.Round(0))
 		if off := wall - by; passed < 0 || passed > time.Minute || off < 0 || off > time.Minute {
-			t.Errorf("set by %v: the wall clock moved by %v and the steady one by %v", by, wall, passed)
+			t.Errorf("offset %v: the wall clock moved by %v and the monotonic clock by %v", by, wall, passed)
 		}
 		if ms := steady.Ms(now) - began.UnixMilli(); ms != passed.Milliseconds() {
-			t.Errorf("set by %v: %d ms passed, of %v", by, ms, passed)
+			t.Errorf("offset %v: got %d ms elapsed, want %v", by, ms, passed)
 		}
 	}
 }

@@ -2,13 +2,13 @@
 
 #include "textflag.h"
 
-// int clock_gettime(clockid_t DI, struct timespec *SI) by C's convention, on the
-// stack of a system thread: the time of the vDSO, and for CLOCK_REALTIME (0) the
-// seconds more.
+// int clock_gettime(clockid_t DI, struct timespec *SI) uses the C calling convention and
+// runs on a system thread's stack. It calls the vDSO and, for CLOCK_REALTIME (0), adds
+// the offset in seconds.
 TEXT ·shifted(SB), NOSPLIT|NOFRAME, $0-0
 	PUSHQ	DI
 	PUSHQ	SI
-	SUBQ	$8, SP // C's functions are called on stacks of a multiple of 16
+	SUBQ	$8, SP // C functions require a 16-byte aligned stack
 	MOVQ	·kernels(SB), AX
 	CALL	AX
 	ADDQ	$8, SP

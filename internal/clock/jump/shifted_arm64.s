@@ -2,9 +2,9 @@
 
 #include "textflag.h"
 
-// int clock_gettime(clockid_t R0, struct timespec *R1) by C's convention, on the
-// stack of a system thread: the time of the vDSO, and for CLOCK_REALTIME (0) the
-// seconds more.
+// int clock_gettime(clockid_t R0, struct timespec *R1) uses the C calling convention and
+// runs on a system thread's stack. It calls the vDSO and, for CLOCK_REALTIME (0), adds
+// the offset in seconds.
 TEXT ·shifted(SB), NOSPLIT|NOFRAME, $0-0
 	STP.W	(R29, R30), -32(RSP)
 	STP	(R0, R1), 16(RSP)

@@ -1,10 +1,10 @@
-// Package errbase has what Dragonboat's own tests look for, so that `go mod tidy` finds it.
+// Package errbase provides the names that Dragonboat's own tests import, so that `go mod tidy` can resolve them.
 package errbase
 
 import "errors"
 
-// StackTrace would be that of an error. None has one.
+// StackTrace is the stack trace of an error. The errors in this module never have one.
 type StackTrace []uintptr
 
-// UnwrapOnce returns what an error wraps.
+// UnwrapOnce returns the error that err wraps.
 func UnwrapOnce(err error) error { return errors.Unwrap(err) }

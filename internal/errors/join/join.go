@@ -1,7 +1,7 @@
-// Package join has Join for those who want no stack with it.
+// Package join provides Join for callers that do not want a stack trace.
 package join
 
 import "errors"
 
-// Join is that of Go.
+// Join calls the standard errors.Join.
 func Join(errs ...error) error { return errors.Join(errs...) }

@@ -1,4 +1,4 @@
-// Package oserror recognises errors of the operating system, however deep they are wrapped.
+// Package oserror identifies operating system errors, however deeply they are wrapped.
 package oserror
 
 import (
@@ -6,7 +6,7 @@ import (
 	"io/fs"
 )
 
-// The errors of package fs.
+// These errors are aliases for the errors in package fs.
 var (
 	ErrInvalid    = fs.ErrInvalid
 	ErrPermission = fs.ErrPermission
@@ -15,11 +15,11 @@ var (
 	ErrClosed     = fs.ErrClosed
 )
 
-// IsPermission reports whether something was not allowed.
+// IsPermission reports whether err means that permission was denied.
 func IsPermission(err error) bool { return errors.Is(err, ErrPermission) }
 
-// IsExist reports whether a file was there already.
+// IsExist reports whether err means that a file already exists.
 func IsExist(err error) bool { return errors.Is(err, ErrExist) }
 
-// IsNotExist reports whether a file was not there.
+// IsNotExist reports whether err means that a file does not exist.
 func IsNotExist(err error) bool { return errors.Is(err, ErrNotExist) }

@@ -1,15 +1,11 @@
-// Package powerloss is the disk of a process that a test takes the power from: a
-// file system that notes beside the files what a loss of power may take back, and
-// Lose, which takes it back while the process is gone.
+// Package powerloss simulates a power loss for one process. FS journals every change that has not been fsynced, and Lose undoes some of those changes
+// after the process has exited.
 //
-// A kill -9 loses nothing that was written: the kernel keeps it. So an FS keeps a
-// journal in a directory of its own, on the same device as the files: before the
-// first write since an fsync it notes the file's size, before it overwrites or cuts
-// off bytes it notes those, and before it makes, renames or removes a name it notes
-// how to undo that. An fsync of a file ends what is noted of its bytes, one of a
-// directory what is noted of its names. The journal is written by write(2) and never
-// fsynced: it has to outlive the process, and not the machine.
+// kill -9 alone loses no written data, because the kernel keeps it in the page cache. FS therefore keeps an undo journal in its own directory, on the
+// same device as the files. It records a file's size before the first write after an fsync, the old bytes before they are overwritten or truncated,
+// and how to undo each creation, rename or removal. An fsync of a file discards the entries for its data, and an fsync of a directory discards the
+// entries for its names. The journal is written with write(2) and never fsynced, because it has to outlive only the process, not the machine.
 //
-// Only the server that is built with the tag planted can use it; the tests of
-// integration/robustness start that one. A leaf above internal/vfs.
+// Only a server built with the planted tag can use this package; the tests in integration/robustness start such a server. The package depends only on
+// internal/vfs.
 package powerloss

@@ -13,9 +13,8 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Dragonboat is the file system for dragonboat's own log, with the same journal.
-// Dragonboat takes no file system but its own and one of this type, whose purpose,
-// to let operations fail, is not used.
+// Dragonboat returns a file system for Dragonboat's own log that shares this journal. Dragonboat accepts only its own file system or an ErrorFS; the
+// ErrorFS's fault injection is not used.
 func (s *FS) Dragonboat() *dragonboatvfs.ErrorFS {
 	return dragonboatvfs.Wrap(dragonboatFS{s}, neverFails{})
 }
@@ -24,11 +23,10 @@ type neverFails struct{}
 
 func (neverFails) MaybeError(dragonboatvfs.Op) error { return nil }
 
-// dragonboatFS gives FS the methods of the file systems that dragonboat takes.
+// dragonboatFS adapts FS to Dragonboat's file system interface.
 type dragonboatFS struct{ s *FS }
 
-// dragonboatFile has no method Fd on purpose: pebble would sync by it, past the
-// journal.
+// dragonboatFile deliberately has no Fd method, because Pebble would use the descriptor to sync and bypass the journal.
 type dragonboatFile struct{ f vfs.File }
 
 func (f dragonboatFile) Close() error                            { return f.f.Close() }
@@ -61,7 +59,7 @@ func (d dragonboatFS) Create(name string) (dragonboatvfs.File, error) {
 
 func (d dragonboatFS) Link(from, to string) error { return d.s.Link(from, to) }
 
-// Open leaves out the options, which are hints to the kernel.
+// Open ignores the options, which are only hints to the kernel.
 func (d dragonboatFS) Open(name string, _ ...dragonboatvfs.OpenOption) (dragonboatvfs.File, error) {
 	return asDragonboat(d.s.Open(name))
 }

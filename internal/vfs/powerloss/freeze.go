@@ -7,21 +7,20 @@ import (
 	"time"
 )
 
-// Freeze makes the disk freeze once in each span of three times longest, for a half to the
-// whole of it: no fsync begins meanwhile, as on a disk that others write to, and writes
-// go on in memory. All processes of a machine freeze at the same moments: they have one
-// disk. It is called before the file system is used.
+// Freeze makes the disk stall once in every period of 3*longest, for between longest/2 and longest. During a stall no fsync starts, as on a disk that
+// other processes keep busy, while writes continue in memory. All processes on a machine stall at the same times, as if they shared one disk. Call
+// Freeze before using the file system.
 func (s *FS) Freeze(longest time.Duration) { s.longest = longest }
 
-// thaw returns when an fsync may begin. It is called before anything of the fsync is
-// done, so that what is written meanwhile is not taken for covered by it.
+// thaw waits until an fsync may start. It must be called before any other step of the fsync, so that data written during the stall is not mistaken
+// for data that the fsync covers.
 func (s *FS) thaw() {
 	if s.longest > 0 {
 		time.Sleep(untilThaw(s.longest, time.Now()))
 	}
 }
 
-// untilThaw is how long the disk is frozen yet at a moment.
+// untilThaw returns how much longer the disk stays frozen at time now.
 func untilThaw(longest time.Duration, now time.Time) time.Duration {
 	span := now.UnixNano() / int64(3*longest)
 	random := rand.New(rand.NewPCG(uint64(span), 5))

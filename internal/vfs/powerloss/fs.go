@@ -17,24 +17,23 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// FS is the operating system's file system with a journal of what is not synced.
+// FS is the operating system's file system with a journal of unsynced changes.
 type FS struct {
 	pebblevfs.FS
-	dir  string // of the journal
-	boot string // added to the boot's id: losses of power so far
-	// longest is that of Freeze, 0 for a disk that never freezes.
+	dir  string // journal directory
+	boot string // appended to the boot ID: the number of power losses so far
+	// longest is the argument of Freeze, or 0 if the disk never freezes.
 	longest time.Duration
 
 	mu       sync.Mutex
 	inodes   map[uint64]*inode
 	sequence int
-	pending  []change // of names, oldest first
+	pending  []change // unsynced directory changes, oldest first
 	names    *os.File
 }
 
-// New returns the file system whose journal is below dir, which is made where it is
-// missing, and must be on the device of the files and outside of their directories.
-// What an earlier process has not synced stays unsynced.
+// New returns a file system with its journal in dir, which is created if necessary. dir must be on the same device as the files, but outside their
+// directories. Changes that an earlier process left unsynced remain unsynced.
 func New(dir string) (*FS, error) {
 	s := &FS{FS: pebblevfs.Default, dir: dir, inodes: map[uint64]*inode{}}
 	for _, sub := range []string{inodesDir, savedDir} {
@@ -70,28 +69,28 @@ func New(dir string) (*FS, error) {
 	return s, err
 }
 
-// The entries of the journal's directory.
+// The entries of the journal directory.
 const (
 	inodesDir, savedDir   = "inodes", "saved"
 	namesName, lossesName = "names", "losses"
 )
 
-// Unwrap is the file system below.
+// Unwrap returns the underlying file system.
 func (s *FS) Unwrap() vfs.FS { return s.FS }
 
-// PlaceOf says where a file is: after a loss of power, in another boot.
+// PlaceOf returns the identity of a file. The boot ID changes with every simulated power loss.
 func (s *FS) PlaceOf(path string) (vfs.Place, error) {
 	p, err := vfs.PlaceOf(s.FS, path)
 	p.Boot += s.boot
 	return p, err
 }
 
-// Create makes an empty file in the place of what is at the path.
+// Create creates an empty file, replacing any existing one.
 func (s *FS) Create(path string, c pebblevfs.DiskWriteCategory) (vfs.File, error) {
-	return s.named(change{Kind: made, Path: path}, path, func() (vfs.File, error) { return s.FS.Create(path, c) })
+	return s.changeAndOpen(change{Kind: made, Path: path}, path, func() (vfs.File, error) { return s.FS.Create(path, c) })
 }
 
-// Open opens a file to read, or to sync what others wrote.
+// Open opens a file for reading, or for syncing data written through other handles.
 func (s *FS) Open(path string, o ...pebblevfs.OpenOption) (vfs.File, error) {
 	f, err := s.FS.Open(path, o...)
 	if err != nil {
@@ -103,12 +102,12 @@ func (s *FS) Open(path string, o ...pebblevfs.OpenOption) (vfs.File, error) {
 	return s.wrap(f, nil)
 }
 
-// OpenReadWrite opens a file and makes it where it is missing.
+// OpenReadWrite opens a file, creating it if necessary.
 func (s *FS) OpenReadWrite(path string, c pebblevfs.DiskWriteCategory, o ...pebblevfs.OpenOption) (vfs.File, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return s.wrap(s.FS.OpenReadWrite(path, c, o...))
 	}
-	return s.named(change{Kind: made, Path: path}, path, func() (vfs.File, error) { return s.FS.OpenReadWrite(path, c, o...) })
+	return s.changeAndOpen(change{Kind: made, Path: path}, path, func() (vfs.File, error) { return s.FS.OpenReadWrite(path, c, o...) })
 }
 
 // ReuseForWrite renames a file and opens it.
@@ -119,13 +118,13 @@ func (s *FS) ReuseForWrite(from, to string, c pebblevfs.DiskWriteCategory) (vfs.
 	return s.OpenReadWrite(to, c)
 }
 
-// named makes a change of names that opens a file.
-func (s *FS) named(c change, path string, open func() (vfs.File, error)) (f vfs.File, err error) {
+// changeAndOpen journals a directory change that also opens a file.
+func (s *FS) changeAndOpen(c change, path string, open func() (vfs.File, error)) (f vfs.File, err error) {
 	err = s.change(c, path, func() (err error) { f, err = open(); return err })
 	return s.wrap(f, err)
 }
 
-// wrap returns the handle that notes what is written to f.
+// wrap returns a handle that journals writes to f.
 func (s *FS) wrap(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
@@ -145,13 +144,13 @@ func (s *FS) wrap(f vfs.File, err error) (vfs.File, error) {
 	return &file{File: f, fs: s, inode: n, id: stat.Ino}, nil
 }
 
-// file is an open file that can be written.
+// file is an open file whose writes are journaled.
 type file struct {
 	vfs.File
 	fs    *FS
 	inode *inode
 	id    uint64
-	at    int64 // where Read and Write are
+	at    int64 // position for Read and Write
 }
 
 func (f *file) Read(p []byte) (int, error) {
@@ -180,7 +179,7 @@ func (f *file) WriteAt(p []byte, at int64) (int, error) {
 	return f.File.WriteAt(p, at)
 }
 
-// Seek sets where Read and Write go on.
+// Seek sets the position for Read and Write.
 func (f *file) Seek(offset int64, whence int) (int64, error) {
 	at, err := f.File.(io.Seeker).Seek(offset, whence)
 	if err == nil {
@@ -206,7 +205,7 @@ func (f *file) Truncate(size int64) error {
 func (f *file) Sync() error     { f.fs.thaw(); return f.inode.sync(f.File, f.File.Sync) }
 func (f *file) SyncData() error { f.fs.thaw(); return f.inode.sync(f.File, f.File.SyncData) }
 
-// SyncTo promises nothing, as that of the operating system.
+// SyncTo guarantees nothing, like the operating system's implementation.
 func (f *file) SyncTo(int64) (fullSync bool, err error) { return false, nil }
 
 func (f *file) Close() error {

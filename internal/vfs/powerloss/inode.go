@@ -20,40 +20,39 @@ import (
 
 const (
 	pageSize = 4096
-	// The files of an inode's directory in the journal: a hard link to it, by which it
-	// is found under whatever name it has, and its notes.
+	// An inode's journal directory holds a hard link to the file, which finds it whatever it is renamed to, and the file's undo records.
 	linkName, notesName = "data", "notes"
 )
 
-// note is one line of an inode's notes. Generations are the times between two fsyncs.
-type note struct {
+// undoRecord is one line of an inode's journal. A generation is the interval between two fsyncs.
+type undoRecord struct {
 	Generation int
-	// Size, in the first note of a generation, is the file's before it.
+	// Size is the file's size before the generation. It is set only in the generation's first record.
 	Size *int64 `json:",omitempty"`
-	// Old is what was at Offset before this generation wrote there.
+	// Old holds the bytes at Offset before this generation overwrote them.
 	Offset int64  `json:",omitempty"`
 	Old    []byte `json:",omitempty"`
-	// Synced says that what this generation and those before it wrote is on the disk.
+	// Synced means that this generation and all earlier ones are on disk.
 	Synced bool `json:",omitempty"`
 }
 
-// inode is a file that is open, or has bytes that a loss of power may take back.
+// inode is a file that is open, or that has data which a power loss may undo.
 type inode struct {
-	dir  string // of its notes
-	open int    // handles; guarded by FS.mu
+	dir  string // journal directory of this file
+	open int    // number of open handles; guarded by FS.mu
 
 	mu         sync.Mutex
 	generation int
-	dirty      bool           // this generation has written
-	synced     int            // the last generation that is on the disk
-	size       int64          // before this generation; what is behind it needs no copy
-	saved      map[int64]bool // pages before size that are in the notes
+	dirty      bool           // whether this generation has written anything
+	synced     int            // last generation that is on disk
+	size       int64          // size before this generation; later bytes need no copy
+	saved      map[int64]bool // pages below size that are already journaled
 	notes      *os.File       // nil until the first write
 }
 
-// before notes what a write to [from, to) of f takes away; a cut is one to the end.
+// before journals the bytes that a write to [from, to) of f will overwrite. A truncation counts as a write up to the end of the file.
 func (n *inode) before(f vfs.File, from, to int64) error {
-	if n.notes == nil { // also where it was closed since with bytes that are not synced
+	if n.notes == nil { // also if the file was closed with unsynced data and reopened
 		if err := n.hold(f); err != nil {
 			return err
 		}
@@ -69,8 +68,8 @@ func (n *inode) before(f vfs.File, from, to int64) error {
 		}
 		old := make([]byte, min(pageSize, n.size-page*pageSize))
 		if got, err := f.ReadAt(old, page*pageSize); err != nil && !errors.Is(err, io.EOF) {
-			return fmt.Errorf("read what %s has at %d: %w", n.dir, page*pageSize, err)
-		} else if err := n.write(note{Generation: n.generation, Offset: page * pageSize, Old: old[:got]}); err != nil {
+			return fmt.Errorf("read %s at position %d: %w", n.dir, page*pageSize, err)
+		} else if err := n.write(undoRecord{Generation: n.generation, Offset: page * pageSize, Old: old[:got]}); err != nil {
 			return err
 		}
 		n.saved[page] = true
@@ -78,28 +77,28 @@ func (n *inode) before(f vfs.File, from, to int64) error {
 	return nil
 }
 
-// begin notes the size before the first write of a generation.
+// begin journals the file's size before the first write of a generation.
 func (n *inode) begin(f vfs.File) error {
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
 	size := info.Size()
-	if err := n.write(note{Generation: n.generation, Size: &size}); err != nil {
+	if err := n.write(undoRecord{Generation: n.generation, Size: &size}); err != nil {
 		return err
 	}
 	n.dirty, n.size, n.saved = true, size, map[int64]bool{}
 	return nil
 }
 
-// hold links the file into the journal and opens its notes.
+// hold links the file into the journal and opens its undo records.
 func (n *inode) hold(f vfs.File) (err error) {
 	if err := os.Mkdir(n.dir, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
 	}
 	link := filepath.Join(n.dir, linkName)
 	err = unix.Linkat(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", f.Fd()), unix.AT_FDCWD, link, unix.AT_SYMLINK_FOLLOW)
-	// ENOENT: it has no name any more, and nobody will see what it has.
+	// ENOENT means that the file has been unlinked, so its contents no longer matter.
 	if err != nil && !errors.Is(err, os.ErrExist) && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("link %s: %w", link, err)
 	}
@@ -107,7 +106,7 @@ func (n *inode) hold(f vfs.File) (err error) {
 	return err
 }
 
-// openLines opens a file of lines to append to, behind what a kill may have left of one.
+// openLines opens a line-oriented file for appending, and terminates any partial line left by a killed process.
 func openLines(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -117,7 +116,7 @@ func openLines(path string) (*os.File, error) {
 	return f, err
 }
 
-func (n *inode) write(line note) error {
+func (n *inode) write(line undoRecord) error {
 	text, err := json.Marshal(line)
 	if err == nil {
 		_, err = n.notes.Write(append(text, '\n'))
@@ -125,7 +124,7 @@ func (n *inode) write(line note) error {
 	return err
 }
 
-// sync syncs f by do. What is written meanwhile is of the next generation.
+// sync syncs f by calling do. Concurrent writes belong to the next generation.
 func (n *inode) sync(f vfs.File, do func() error) error {
 	n.mu.Lock()
 	if n.dirty {
@@ -142,7 +141,7 @@ func (n *inode) sync(f vfs.File, do func() error) error {
 		return nil
 	}
 	n.synced = max(n.synced, covered)
-	if n.notes == nil { // what is unsynced was written before it was opened this time
+	if n.notes == nil { // the unsynced data was written before the file was reopened
 		if err := n.hold(f); err != nil {
 			return err
 		}
@@ -150,13 +149,13 @@ func (n *inode) sync(f vfs.File, do func() error) error {
 	if n.clean() {
 		return n.notes.Truncate(0)
 	}
-	return n.write(note{Generation: covered, Synced: true})
+	return n.write(undoRecord{Generation: covered, Synced: true})
 }
 
-// clean reports whether all is on the disk.
+// clean reports whether all of the file's data is on disk.
 func (n *inode) clean() bool { return !n.dirty && n.synced >= n.generation-1 }
 
-// release closes the notes of a file that nobody has open.
+// release closes the undo records of a file that has no open handles.
 func (n *inode) release() error {
 	if n.notes == nil {
 		return nil
@@ -169,16 +168,16 @@ func (n *inode) release() error {
 	return err
 }
 
-// readNotes reads the notes that still hold, oldest first. A line that a kill has cut off
-// is no loss: its write was not made.
-func readNotes(dir string) ([]note, error) {
+// readUndoRecords returns the records of unsynced generations, oldest first. A line truncated by a kill is safe to skip, because its write never
+// happened.
+func readUndoRecords(dir string) ([]undoRecord, error) {
 	text, err := os.ReadFile(filepath.Join(dir, notesName))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	var notes []note
+	var notes []undoRecord
 	for line := range bytes.Lines(text) {
-		var n note
+		var n undoRecord
 		if json.Unmarshal(line, &n) != nil {
 			continue
 		}
@@ -199,16 +198,16 @@ func readNotes(dir string) ([]note, error) {
 	return held, nil
 }
 
-// loadInode takes up what a process before this one has left; nil if the file is gone.
+// loadInode loads the journal that an earlier process left for a file. It returns nil if the file no longer exists.
 func loadInode(dir string) (*inode, uint64, error) {
 	id, err := strconv.ParseUint(filepath.Base(dir), 10, 64)
 	if err != nil {
-		return nil, 0, fmt.Errorf("%s is not a directory of notes: %w", dir, err)
+		return nil, 0, fmt.Errorf("%s is not an inode journal directory: %w", dir, err)
 	}
 	if _, err := os.Lstat(filepath.Join(dir, linkName)); errors.Is(err, os.ErrNotExist) {
 		return nil, 0, os.RemoveAll(dir)
 	}
-	notes, err := readNotes(dir)
+	notes, err := readUndoRecords(dir)
 	if err != nil {
 		return nil, 0, err
 	}

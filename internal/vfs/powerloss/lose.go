@@ -13,19 +13,19 @@ import (
 	"strings"
 )
 
-// sector is what a disk writes whole.
+// sector is the unit that a disk writes atomically.
 const sector = 512
 
-// Lost is what a loss of power took.
+// Lost summarizes what a simulated power loss undid.
 type Lost struct {
-	Files int   // whose bytes were changed
-	Bytes int64 // by which they are shorter
-	Names int   // changes of names that were undone
+	Files int   // files whose contents changed
+	Bytes int64 // total bytes by which the files shrank
+	Names int   // directory changes that were undone
 }
 
-// Lose takes back some of what the process that used the journal dir, and has ended,
-// had not synced: of each file nothing, everything, or sectors as random says; of each
-// directory the newest changes. What is left then counts as synced.
+// Lose simulates a power loss by undoing some of the unsynced changes in the journal dir. The process that used the journal must have exited. Each
+// file loses none, all, or random sectors of its unsynced data, and each directory loses its most recent changes. Whatever remains then counts as
+// synced.
 func Lose(dir string, random *rand.Rand) (Lost, error) {
 	var lost Lost
 	held, err := filepath.Glob(filepath.Join(dir, inodesDir, "*"))
@@ -34,11 +34,11 @@ func Lose(dir string, random *rand.Rand) (Lost, error) {
 	}
 	for _, d := range held {
 		if err := loseBytes(d, random, &lost); err != nil {
-			return lost, fmt.Errorf("lose bytes of %s: %w", d, err)
+			return lost, fmt.Errorf("undo writes in %s: %w", d, err)
 		}
 	}
 	if err := loseNames(dir, random, &lost); err != nil {
-		return lost, fmt.Errorf("lose names of %s: %w", dir, err)
+		return lost, fmt.Errorf("undo directory changes in %s: %w", dir, err)
 	}
 	losses, err := lossesSoFar(dir)
 	if err != nil {
@@ -48,7 +48,7 @@ func Lose(dir string, random *rand.Rand) (Lost, error) {
 		os.RemoveAll(filepath.Join(dir, inodesDir)), os.RemoveAll(filepath.Join(dir, savedDir)), os.RemoveAll(filepath.Join(dir, namesName)))
 }
 
-// lossesSoFar is how often Lose was called.
+// lossesSoFar returns how many times Lose has been called on dir.
 func lossesSoFar(dir string) (int, error) {
 	text, err := os.ReadFile(filepath.Join(dir, lossesName))
 	if errors.Is(err, os.ErrNotExist) {
@@ -61,14 +61,14 @@ func lossesSoFar(dir string) (int, error) {
 }
 
 func loseBytes(dir string, random *rand.Rand, lost *Lost) error {
-	notes, err := readNotes(dir)
+	notes, err := readUndoRecords(dir)
 	path := filepath.Join(dir, linkName)
 	if err != nil || len(notes) == 0 {
 		return err
 	}
 	now, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // it had no name
+		return nil // the file was unlinked
 	}
 	if err != nil {
 		return err
@@ -85,11 +85,11 @@ func loseBytes(dir string, random *rand.Rand, lost *Lost) error {
 	}
 	lost.Files++
 	lost.Bytes += int64(max(0, len(now)-len(left)))
-	return os.WriteFile(path, left, 0o644) // into the same inode, under all its names
+	return os.WriteFile(path, left, 0o644) // writes to the same inode, so all hard links see it
 }
 
-// before is what a file was before all that the notes have.
-func before(notes []note, now []byte) []byte {
+// before returns a file's contents with all the undo records applied.
+func before(notes []undoRecord, now []byte) []byte {
 	old := slices.Clone(now)
 	for _, n := range slices.Backward(notes) {
 		switch {
@@ -103,7 +103,7 @@ func before(notes []note, now []byte) []byte {
 	return old
 }
 
-// torn is a file of which some sectors were written and some were not.
+// torn returns the contents of a file in which only some sectors were written.
 func torn(old, now []byte, random *rand.Rand) []byte {
 	short, long := min(len(old), len(now)), max(len(old), len(now))
 	size := short + random.IntN(long-short+1)
@@ -119,7 +119,7 @@ func torn(old, now []byte, random *rand.Rand) []byte {
 	return out
 }
 
-// resize returns a copy of a size, with zeros behind what there is.
+// resize returns a copy of b, truncated or zero-padded to size.
 func resize(b []byte, size int64) []byte {
 	out := make([]byte, size)
 	copy(out, b)
@@ -135,7 +135,7 @@ func loseNames(dir string, random *rand.Rand, lost *Lost) error {
 	for _, c := range pending {
 		byDir[filepath.Dir(c.Path)]++
 	}
-	kept := map[string]int{} // the oldest changes of a directory that stay
+	kept := map[string]int{} // per directory, how many of the oldest changes survive
 	for _, c := range pending {
 		d := filepath.Dir(c.Path)
 		if _, drawn := kept[d]; drawn {

@@ -17,26 +17,25 @@ import (
 type kind string
 
 const (
-	made    kind = "made"    // a file or another name of one, at Path
-	madeDir kind = "madedir" // a directory at Path
-	renamed kind = "renamed" // From became Path
-	removed kind = "removed" // Path
-	unmade  kind = "unmade"  // the directory Path
-	synced  kind = "synced"  // what changed in the directory Path up to Sequence is on the disk
+	made       kind = "made"    // a file or hard link was created at Path
+	madeDir    kind = "madedir" // a directory was created at Path
+	renamed    kind = "renamed" // From was renamed to Path
+	removed    kind = "removed" // the file Path was removed
+	removedDir kind = "unmade"  // the directory Path was removed
+	synced     kind = "synced"  // changes in the directory Path up to Sequence are on disk
 )
 
-// change is one of the names, a line of the journal.
+// change is a change to a directory's entries, stored as one line of the journal.
 type change struct {
 	Kind     kind
 	Sequence int
 	Path     string
 	From     string `json:",omitempty"`
-	// Saved is the name below savedDir of the file that was at Path before.
+	// Saved is the name, in savedDir, of the file that was previously at Path.
 	Saved string `json:",omitempty"`
 }
 
-// change notes a change and makes it. path is that of the file whose place is taken,
-// or that is removed; it is kept until the change is on the disk.
+// change journals a change and then performs it. path is the file being replaced or removed, which is preserved until the change is on disk.
 func (s *FS) change(c change, path string, do func() error) error {
 	c.Path, c.From = absolute(c.Path), absolute(c.From)
 	s.mu.Lock()
@@ -46,14 +45,14 @@ func (s *FS) change(c change, path string, do func() error) error {
 	if info, err := os.Lstat(path); path != "" && err == nil && info.Mode().IsRegular() {
 		c.Saved = fmt.Sprint(c.Sequence)
 		if err := os.Link(path, filepath.Join(s.dir, savedDir, c.Saved)); err != nil {
-			return fmt.Errorf("keep %s: %w", path, err)
+			return fmt.Errorf("preserve %s: %w", path, err)
 		}
 	}
 	if err := s.write(c); err != nil {
 		return err
 	}
 	s.pending = append(s.pending, c)
-	return do() // a change that fails is undone as one that was not made
+	return do() // undo treats a failed change as one that never happened
 }
 
 // absolute resolves a path for the journal, because Lose runs in a process with another working directory.
@@ -72,7 +71,7 @@ func (s *FS) write(c change) error {
 	return err
 }
 
-// Link gives a file another name.
+// Link creates a hard link.
 func (s *FS) Link(from, to string) error {
 	return s.change(change{Kind: made, Path: to}, "", func() error { return s.FS.Link(from, to) })
 }
@@ -86,12 +85,12 @@ func (s *FS) Rename(from, to string) error {
 func (s *FS) Remove(path string) error {
 	kind := removed
 	if info, err := os.Lstat(path); err == nil && info.IsDir() {
-		kind = unmade
+		kind = removedDir
 	}
 	return s.change(change{Kind: kind, Path: path}, path, func() error { return s.FS.Remove(path) })
 }
 
-// RemoveAll removes a directory and what is in it.
+// RemoveAll removes a directory and its contents.
 func (s *FS) RemoveAll(path string) error {
 	info, err := os.Lstat(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -109,7 +108,7 @@ func (s *FS) RemoveAll(path string) error {
 	return s.Remove(path)
 }
 
-// MkdirAll makes a directory and those above it.
+// MkdirAll creates a directory and its parents.
 func (s *FS) MkdirAll(path string, mode os.FileMode) error {
 	if _, err := os.Stat(path); err == nil {
 		return s.FS.MkdirAll(path, mode)
@@ -120,7 +119,7 @@ func (s *FS) MkdirAll(path string, mode os.FileMode) error {
 	return s.change(change{Kind: madeDir, Path: path}, "", func() error { return s.FS.MkdirAll(path, mode) })
 }
 
-// OpenDir opens a directory; its Sync makes its names durable.
+// OpenDir opens a directory. Its Sync makes the directory's entries durable.
 func (s *FS) OpenDir(path string) (vfs.File, error) {
 	d, err := s.FS.OpenDir(path)
 	if err != nil {
@@ -150,7 +149,7 @@ func (d *directory) Sync() error {
 	return d.fs.settle(change{Kind: synced, Path: d.path, Sequence: covered})
 }
 
-// settle forgets how to undo what is on the disk.
+// settle discards the undo information for changes that are now on disk.
 func (s *FS) settle(c change) error {
 	if err := s.write(c); err != nil {
 		return err
@@ -176,14 +175,14 @@ func (s *FS) settle(c change) error {
 	return nil
 }
 
-// drop removes a file that was kept, and its notes, if it has no other name.
+// drop removes a preserved file and, if the file has no other link, its undo records.
 func (s *FS) drop(saved string) error {
 	path := filepath.Join(s.dir, savedDir, saved)
 	var stat syscall.Stat_t
 	if err := syscall.Lstat(path, &stat); err != nil {
 		return fmt.Errorf("drop %s: %w", path, err)
 	}
-	if n := s.inodes[stat.Ino]; n != nil && n.open == 0 && stat.Nlink <= 2 { // saved and in its notes
+	if n := s.inodes[stat.Ino]; n != nil && n.open == 0 && stat.Nlink <= 2 { // the two links are in savedDir and in the inode's journal
 		delete(s.inodes, stat.Ino)
 		if err := os.RemoveAll(n.dir); err != nil {
 			return err
@@ -192,7 +191,7 @@ func (s *FS) drop(saved string) error {
 	return os.Remove(path)
 }
 
-// leaves returns the changes that are not on the disk after a sync.
+// leaves returns the changes that remain unsynced after the sync c.
 func (c change) leaves(pending []change) []change {
 	var left []change
 	for _, p := range pending {
@@ -203,7 +202,7 @@ func (c change) leaves(pending []change) []change {
 	return left
 }
 
-// readChanges reads the changes that are not on the disk, oldest first.
+// readChanges returns the unsynced directory changes, oldest first.
 func readChanges(dir string) ([]change, error) {
 	text, err := os.ReadFile(filepath.Join(dir, namesName))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -213,7 +212,7 @@ func readChanges(dir string) ([]change, error) {
 	for line := range bytes.Lines(text) {
 		var c change
 		if json.Unmarshal(line, &c) != nil {
-			continue // cut off by a kill: it was not made
+			continue // truncated by a kill, so the change never happened
 		}
 		if c.Kind == synced {
 			pending = c.leaves(pending)
@@ -224,7 +223,7 @@ func readChanges(dir string) ([]change, error) {
 	return pending, nil
 }
 
-// undo takes a change back, if it was made.
+// undo reverts a change, if it happened.
 func (c change) undo(dir string) error {
 	restore := func() error {
 		if c.Saved == "" {
@@ -232,7 +231,7 @@ func (c change) undo(dir string) error {
 		}
 		err := os.Link(filepath.Join(dir, savedDir, c.Saved), c.Path)
 		if errors.Is(err, os.ErrExist) || errors.Is(err, os.ErrNotExist) {
-			return nil // it was not made, or the whole directory is gone
+			return nil // the change never happened, or the whole directory is gone
 		}
 		return err
 	}
@@ -243,12 +242,12 @@ func (c change) undo(dir string) error {
 		}
 	case renamed:
 		if _, err := os.Lstat(c.From); err == nil {
-			return nil // it was not made
+			return nil // the change never happened
 		}
 		if err := os.Rename(c.Path, c.From); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
-	case unmade:
+	case removedDir:
 		if err := os.Mkdir(c.Path, 0o755); err != nil && !errors.Is(err, os.ErrExist) && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}

@@ -15,12 +15,11 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// seeds are the random runs of each test; over them every kind of loss must be seen.
+// seeds is the number of random runs per test. Every kind of loss must occur in at least one run.
 const seeds = 60
 
-// TestSyncedBytesSurvive writes, cuts and syncs a file at random, by processes that come and go, and
-// takes the power away: each sector then is as it was at the last sync, or as it was
-// written since, and what was synced is whole.
+// TestSyncedBytesSurvive randomly writes, truncates and syncs a file across several simulated processes, and then simulates a power loss. Each sector
+// must hold either its last synced or its last written contents, and synced data must be intact.
 func TestSyncedBytesSurvive(t *testing.T) {
 	var shorter, untouched, mixed int
 	for seed := range uint64(seeds) {
@@ -40,15 +39,15 @@ func TestSyncedBytesSurvive(t *testing.T) {
 				}
 			}
 			if random.IntN(2) == 0 {
-				check(t, f.Close()) // else it was killed
+				check(t, f.Close()) // otherwise the process counts as killed
 			}
 		}
 		lost := must(Lose(journal, random))(t)
 		left := must(os.ReadFile(path))(t)
 		for at := 0; at < len(left); at += sector {
 			have := left[at:min(at+sector, len(left))]
-			if !bytes.Equal(have, cut(synced, at, len(have))) && !bytes.Equal(have, cut(now, at, len(have))) {
-				t.Fatalf("seed %d: the sector at %d is neither what was synced nor what was written", seed, at)
+			if !bytes.Equal(have, slicePadded(synced, at, len(have))) && !bytes.Equal(have, slicePadded(now, at, len(have))) {
+				t.Fatalf("seed %d: the sector at %d matches neither the synced nor the written data", seed, at)
 			}
 		}
 		if len(left) < min(len(synced), len(now)) {
@@ -56,7 +55,7 @@ func TestSyncedBytesSurvive(t *testing.T) {
 		}
 		switch {
 		case bytes.Equal(synced, now) && lost != (Lost{}):
-			t.Fatalf("seed %d: lost %+v of what was synced", seed, lost)
+			t.Fatalf("seed %d: lost synced data: %+v", seed, lost)
 		case bytes.Equal(left, now):
 			untouched++
 		case bytes.Equal(left, synced):
@@ -66,11 +65,11 @@ func TestSyncedBytesSurvive(t *testing.T) {
 		}
 	}
 	if shorter == 0 || untouched == 0 || mixed == 0 {
-		t.Errorf("%d lost all, %d nothing, %d some: each must be seen", shorter, untouched, mixed)
+		t.Errorf("%d runs lost everything, %d nothing and %d some data; want at least one of each", shorter, untouched, mixed)
 	}
 }
 
-// step makes one random change or sync.
+// step performs one random write, truncation or sync.
 func step(t *testing.T, f vfs.File, random *rand.Rand, synced, now []byte) (afterSync, after []byte) {
 	t.Helper()
 	switch at := random.IntN(len(now) + 1); random.IntN(5) {
@@ -93,8 +92,8 @@ func step(t *testing.T, f vfs.File, random *rand.Rand, synced, now []byte) (afte
 	}
 }
 
-// cut is what b has from at on, with zeros behind its end.
-func cut(b []byte, at, length int) []byte {
+// slicePadded returns length bytes of b starting at at, padded with zeros.
+func slicePadded(b []byte, at, length int) []byte {
 	out := make([]byte, length)
 	if at < len(b) {
 		copy(out, b[at:])
@@ -102,17 +101,16 @@ func cut(b []byte, at, length int) []byte {
 	return out
 }
 
-// TestSyncedNamesSurvive changes names in every way, syncs after some of the changes, and takes the
-// power away: the names are those after one of the changes since the sync, all older
-// ones included, with the contents that they had.
+// TestSyncedNamesSurvive makes every kind of directory change, syncs at a random point, and simulates a power loss. The directory must reflect a
+// prefix of the changes that includes all synced ones, with the matching file contents.
 func TestSyncedNamesSurvive(t *testing.T) {
 	steps := []func(fs *FS, root string) error{
 		func(fs *FS, root string) error { return put(fs, root+"/a", "1") },
 		func(fs *FS, root string) error { return fs.Rename(root+"/a", root+"/b") },
 		func(fs *FS, root string) error { return put(fs, root+"/a", "2") },
-		func(fs *FS, root string) error { return fs.Rename(root+"/a", root+"/b") }, // over b
+		func(fs *FS, root string) error { return fs.Rename(root+"/a", root+"/b") }, // replaces b
 		func(fs *FS, root string) error { return fs.Link(root+"/b", root+"/c") },
-		func(fs *FS, root string) error { return put(fs, root+"/b", "3") }, // in the place of b
+		func(fs *FS, root string) error { return put(fs, root+"/b", "3") }, // replaces b
 		func(fs *FS, root string) error { return fs.MkdirAll(root+"/d", 0o755) },
 		func(fs *FS, root string) error { return fs.Rename(root+"/d", root+"/e") },
 		func(fs *FS, root string) error { return fs.Remove(root + "/b") },
@@ -133,7 +131,7 @@ func TestSyncedNamesSurvive(t *testing.T) {
 		views := []string{view(t, root)}
 		for i, do := range steps[:after] {
 			if random.IntN(3) == 0 {
-				fs = must(New(journal))(t) // the one before was killed
+				fs = must(New(journal))(t) // the previous process was killed
 			}
 			check(t, do(fs, root))
 			if i == syncedAt {
@@ -155,15 +153,15 @@ func TestSyncedNamesSurvive(t *testing.T) {
 		}
 		undone[len(views)-1-found] = true
 		if place := must(must(New(journal))(t).PlaceOf(root))(t); place.Boot == must(fs.PlaceOf(root))(t).Boot {
-			t.Error("it is the same boot after a loss of power")
+			t.Error("the boot ID did not change after a power loss")
 		}
 	}
 	if len(undone) < 5 {
-		t.Errorf("only %v changes were undone at once", undone)
+		t.Errorf("too little variety in the number of changes undone: %v", undone)
 	}
 }
 
-// put makes a file, whose bytes are synced and whose name is not.
+// put creates a file and syncs its data but not its directory entry.
 func put(fs *FS, path, text string) error {
 	f, err := vfs.Create(fs, path)
 	if err != nil {
@@ -173,7 +171,7 @@ func put(fs *FS, path, text string) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// view is what a directory has, as text.
+// view returns the names and contents of a directory as text.
 func view(t *testing.T, dir string) (out string) {
 	t.Helper()
 	for _, e := range must(os.ReadDir(dir))(t) {
@@ -198,9 +196,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// TestDragonboat lets dragonboat's log be written and synced through the file system
-// that it gets: what was synced is there after a loss of power, what was appended
-// since may be gone, in one journal with the files of others.
+// TestDragonboat writes and syncs a log through the Dragonboat adapter, which shares the journal with other files. Synced data must survive a power
+// loss, and data appended afterward may be lost.
 func TestDragonboat(t *testing.T) {
 	var gone int
 	for seed := range uint64(seeds) {
@@ -223,7 +220,7 @@ func TestDragonboat(t *testing.T) {
 		must(Lose(journal, random))(t)
 		left := must(os.ReadFile(path))(t)
 		if !bytes.HasPrefix(left, []byte("synced")) {
-			t.Fatalf("seed %d: %q is left", seed, left)
+			t.Fatalf("seed %d: synced data was lost; the file contains %q", seed, left)
 		}
 		if len(left) == len("synced") {
 			gone++
@@ -231,12 +228,11 @@ func TestDragonboat(t *testing.T) {
 		check(t, f.Close())
 	}
 	if gone == 0 {
-		t.Error("nothing was lost: dragonboat's files are not in the journal")
+		t.Error("nothing was lost, so Dragonboat's files are not journaled")
 	}
 }
 
-// TestFreeze: the disk freezes in each span, never for longer than it may, and goes on
-// between.
+// TestFreeze checks that the disk freezes in every period, never for longer than the limit, and runs in between.
 func TestFreeze(t *testing.T) {
 	const longest = 2 * time.Second
 	var frozen, free int

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// TestWritesWaitForRoom: each kind of write finds no room three times, and is then done once.
-func TestWritesWaitForRoom(t *testing.T) {
+// TestWritesRetryWhileDiskIsFull checks that each kind of write retries through three ENOSPC errors and then succeeds.
+func TestWritesRetryWhileDiskIsFull(t *testing.T) {
 	for name, write := range map[string]func(FS) error{
 		"create": func(fs FS) error { _, err := Create(fs, "new"); return err },
 		"reuse":  func(fs FS) error { _, err := fs.ReuseForWrite("old", "new", vfs.WriteCategoryUnspecified); return err },
@@ -39,7 +39,7 @@ func TestWritesWaitForRoom(t *testing.T) {
 	}
 }
 
-// halfFile takes half of what it is given, as a disk that becomes full.
+// halfFile writes only half of each buffer, like a disk that is filling up.
 type halfFile struct {
 	File
 	got []byte
@@ -54,20 +54,20 @@ func (f *halfFile) Write(b []byte) (int, error) {
 	return len(b) / 2, syscall.ENOSPC
 }
 
-func TestPartOfAWrite(t *testing.T) {
+func TestPartialWriteIsResumed(t *testing.T) {
 	f := &halfFile{}
-	if n, err := (patientFile{f, func() {}}).Write([]byte("metadata")); n != 8 || err != nil || string(f.got) != "metadata" {
+	if n, err := (retryFile{f, func() {}}).Write([]byte("metadata")); n != 8 || err != nil || string(f.got) != "metadata" {
 		t.Errorf("wrote %d bytes, %q: %v", n, f.got, err)
 	}
 }
 
-func TestOtherErrorsAreGiven(t *testing.T) {
+func TestOtherErrorsAreNotRetried(t *testing.T) {
 	broken := errors.New("broken")
 	for _, want := range []error{nil, io.ErrUnexpectedEOF, broken} {
 		tries := 0
-		err := UntilRoom(func() { t.Error("waited for room") }, func() error { tries++; return want })
+		err := UntilRoom(func() { t.Error("unexpected wait for disk space") }, func() error { tries++; return want })
 		if tries != 1 || err != want {
-			t.Errorf("%v after %d tries, want %v", err, tries, want)
+			t.Errorf("got %v after %d attempts, want %v", err, tries, want)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestWhatIsDoneMeanwhileIsWaitedForOrNeverBegins(t *testing.T) {
+func TestDelayedFuncIsAwaitedOrNeverStarts(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Second - 1: false, time.Second + 1: true} {
 		synctest.Test(t, func(t *testing.T) {
 			finished := false
@@ -21,7 +21,7 @@ func TestWhatIsDoneMeanwhileIsWaitedForOrNeverBegins(t *testing.T) {
 			atEnd := finished
 			time.Sleep(time.Hour)
 			if atEnd != want || finished != want {
-				t.Errorf("ended after %v: finished at the end %t, an hour later %t, want %t", after, atEnd, finished, want)
+				t.Errorf("end called after %v: finished is %t immediately and %t an hour later, want %t", after, atEnd, finished, want)
 			}
 		})
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// What moves may take any time; what stands still ends in time.
-func TestEndsWhenNothingMoves(t *testing.T) {
+// A transfer that makes progress may take any amount of time, but a stalled transfer times out.
+func TestIdleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
@@ -31,10 +31,10 @@ func TestEndsWhenNothingMoves(t *testing.T) {
 		began := time.Now()
 		<-inner.Done()
 		if took := time.Since(began); took != time.Second || !errors.Is(context.Cause(inner), context.DeadlineExceeded) {
-			t.Errorf("ended after %v: %v", took, context.Cause(inner))
+			t.Errorf("canceled after %v: %v", took, context.Cause(inner))
 		}
 		if Moving(context.Background(), near) != io.ReadWriter(near) {
-			t.Error("a context without patience hears of what moves")
+			t.Error("connection was wrapped although the context has no idle timeout")
 		}
 	})
 }

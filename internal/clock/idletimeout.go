@@ -1,0 +1,65 @@
+package clock
+
+import (
+	"context"
+	"io"
+	"time"
+)
+
+type idleTimeoutKey struct{}
+
+// WithPatience returns a context with an idle timeout, for a transfer that may be large. The context is canceled with cause context.DeadlineExceeded
+// if no data is transferred for d. Only transfers through a TrackProgress wrapper for this context, or for one derived from it, count as progress.
+//
+// The duration of a large transfer, such as a Fetch of many megabytes, depends on the network and is not known in advance. An overall deadline would
+// be too short on a slow network, and the caller would retry the same request forever.
+func WithPatience(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	timer := time.AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
+	progress := func() {
+		if timer.Stop() { // otherwise the timeout has already expired
+			timer.Reset(d)
+		}
+	}
+	return context.WithValue(ctx, idleTimeoutKey{}, progress), func() {
+		timer.Stop()
+		cancel(context.Canceled)
+	}
+}
+
+// Moving wraps rw so that every read and write resets the idle timeout of ctx (see WithPatience). It returns rw itself if ctx has no idle timeout.
+func Moving(ctx context.Context, rw io.ReadWriter) io.ReadWriter {
+	progress, ok := ctx.Value(idleTimeoutKey{}).(func())
+	if !ok {
+		return rw
+	}
+	return progressTracker{rw, progress}
+}
+
+type progressTracker struct {
+	rw       io.ReadWriter
+	progress func()
+}
+
+// maxWriteChunk limits the size of one write, because progress is only visible between writes.
+const maxWriteChunk = 64 << 10
+
+// Read implements io.Reader.
+func (c progressTracker) Read(p []byte) (int, error) {
+	n, err := c.rw.Read(p)
+	if n > 0 {
+		c.progress()
+	}
+	return n, err
+}
+
+// Write implements io.Writer.
+func (c progressTracker) Write(p []byte) (written int, err error) {
+	for written < len(p) && err == nil {
+		var n int
+		n, err = c.rw.Write(p[written:min(len(p), written+maxWriteChunk)])
+		written += n
+		c.progress()
+	}
+	return written, err
+}
