@@ -7,28 +7,26 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// chunkBytes is the size of the cache's pieces: small enough for an idle node,
-// large enough that a tail read of several batches is one piece.
+// chunkBytes is the size of a cache chunk. It is small enough for an idle node, and large enough that a tail read of several batches usually fits in
+// one chunk.
 const chunkBytes = 64 << 10
 
-// cache holds the log's newest batches in memory, so that readers at the tail
-// (every broker that has caught up) cost no read of pebble and no copy. Bytes
-// that were put in are never changed or moved: a reader's slice stays good
-// after truncation and eviction. The Store's mutex guards it.
+// cache holds the log's latest batches in memory, so that readers at the tail (every caught-up broker) need no Pebble read and no copy. Cached bytes
+// are never modified or moved, so a reader's slice stays valid after truncation and eviction. The cache is guarded by the Store's mutex.
 type cache struct {
-	limit  int // bytes; a chunk is dropped when the rest is still above it
+	limit  int // in bytes; the oldest chunks are evicted while size exceeds it
 	size   int
-	chunks []*chunk // contiguous in offsets, the newest is written to
+	chunks []*chunk // contiguous offsets; new batches go to the last chunk
 }
 
-// chunk is a string of whole batches.
+// chunk is a sequence of whole batches.
 type chunk struct {
 	base kafka.Offset
 	buf  []byte
 	ends []chunkEnd
 }
 
-// chunkEnd is where one batch of a chunk ends: offset and place, exclusive.
+// chunkEnd is the exclusive end offset and byte position of one batch in a chunk.
 type chunkEnd struct {
 	offset kafka.Offset
 	at     int
@@ -36,12 +34,12 @@ type chunkEnd struct {
 
 func (c *chunk) end() kafka.Offset { return c.ends[len(c.ends)-1].offset }
 
-// add puts in a batch that continues the log.
+// add caches a batch that was appended to the log.
 func (c *cache) add(v batch.View) {
 	if c.limit <= 0 {
 		return
 	}
-	last := c.newest()
+	last := c.lastChunk()
 	if last != nil && last.end() != v.BaseOffset() {
 		c.clear()
 		last = nil
@@ -56,14 +54,14 @@ func (c *cache) add(v batch.View) {
 	last.ends = append(last.ends, chunkEnd{v.EndOffset(), len(last.buf)})
 }
 
-func (c *cache) newest() *chunk {
+func (c *cache) lastChunk() *chunk {
 	if len(c.chunks) == 0 {
 		return nil
 	}
 	return c.chunks[len(c.chunks)-1]
 }
 
-// evict drops the oldest chunks above the limit, but never the newest.
+// evict drops the oldest chunks until the cache is within its limit. It never drops the last chunk.
 func (c *cache) evict() {
 	for len(c.chunks) > 1 && c.size > c.limit {
 		c.size -= cap(c.chunks[0].buf)
@@ -72,8 +70,8 @@ func (c *cache) evict() {
 	}
 }
 
-// trim forgets the chunks that end at or before the log's start. One that begins
-// before it may stay: nobody reads there.
+// trim drops the chunks that end at or before the log start offset. A chunk that straddles it may stay, because offsets before the start are never
+// read.
 func (c *cache) trim(start kafka.Offset) {
 	for len(c.chunks) > 0 && c.chunks[0].end() <= start {
 		c.size -= cap(c.chunks[0].buf)
@@ -83,8 +81,8 @@ func (c *cache) trim(start kafka.Offset) {
 
 func (c *cache) clear() { c.chunks, c.size = nil, 0 }
 
-// read returns whole batches from the one that holds from on, at most maxBytes
-// but at least one; nil when from is not in the cache. The slice is the cache's.
+// read returns whole batches, starting with the one that contains from. It returns at most maxBytes, but at least one batch, or nil if from is not
+// cached. The result aliases the cache's memory.
 func (c *cache) read(from kafka.Offset, maxBytes int) []byte {
 	i := sort.Search(len(c.chunks), func(i int) bool { return c.chunks[i].end() > from })
 	if i == len(c.chunks) || c.chunks[i].base > from {

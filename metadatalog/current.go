@@ -12,23 +12,20 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// FormatVersion is the version of the store's own format: the keys and values
-// in pebble and the file that names the database. It grows when an older binary
-// would misread what a newer one wrote.
+// FormatVersion is the version of the store's format: the keys and values in Pebble, and the file that names the database. It is incremented when an
+// older binary would misread what a newer one writes.
 const FormatVersion = 1
 
 const (
-	// currentFile names the database that is the store; replacing it is what makes
-	// a restored database the store in one step.
+	// currentFile is the file that names the store's current database. Replacing it atomically switches the store to a restored database.
 	currentFile = "metadata-store"
 	dbPrefix    = "db-"
-	// maxCurrentBytes bounds what is read of that file: three short lines.
+	// maxCurrentBytes limits how much of currentFile is read. The file has only a few short lines.
 	maxCurrentBytes = 4 << 10
 )
 
-// openCurrent opens the database that dir's current file names and removes
-// others, which a crash left behind. Where there is no such file it makes an
-// empty store.
+// openCurrent opens the database named by the current file in dir, and removes any other databases left by a crash. If the file does not exist, it
+// creates an empty store.
 func openCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
 	path := fsys.PathJoin(dir, currentFile)
 	name, err := readCurrent(fsys, path)
@@ -45,7 +42,7 @@ func openCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
 	return e, removeOthers(fsys, dir, name)
 }
 
-// openReadOnly opens the database that dir's current file names.
+// openReadOnly opens the database named by the current file in dir without modifying it.
 func openReadOnly(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
 	name, err := readCurrent(fsys, fsys.PathJoin(dir, currentFile))
 	if err != nil {
@@ -54,9 +51,8 @@ func openReadOnly(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
 	return openEngine(fsys, fsys.PathJoin(dir, name), openUnchanged, log)
 }
 
-// createCurrent makes an empty store. A database that is there without the file
-// is what a crash left of an earlier try, and then it is hollow; one with
-// anything in it is somebody's store that lost the file, and is left alone.
+// createCurrent creates an empty store. If a database exists without a current file and is empty, it was left by a crash during an earlier attempt.
+// If it contains data, it belongs to a store that lost its current file and is left untouched.
 func createCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) {
 	names, err := databases(fsys, dir)
 	if err != nil {
@@ -65,26 +61,26 @@ func createCurrent(fsys vfs.FS, dir string, log pebble.Logger) (*engine, error) 
 	name := dbName(1)
 	path := fsys.PathJoin(dir, name)
 	if len(names) > 1 || len(names) == 1 && names[0] != name {
-		return nil, lostCurrent(fsys, dir, names[0])
+		return nil, missingCurrentError(fsys, dir, names[0])
 	}
 	if len(names) == 1 {
-		if err := clearHollow(fsys, dir, name); err != nil {
+		if err := clearEmptyDB(fsys, dir, name); err != nil {
 			return nil, err
 		}
 	}
-	making := newDraft(fsys)
-	e, err := openEngine(making, path, openOrCreate, log)
+	deferred := newDeferredSyncFS(fsys)
+	e, err := openEngine(deferred, path, openOrCreate, log)
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(making.keep(path), writeCurrent(fsys, dir, name), vfs.SyncDir(fsys, fsys.PathDir(dir))); err != nil {
+	if err := errors.Join(deferred.syncAll(path), writeCurrent(fsys, dir, name), vfs.SyncDir(fsys, fsys.PathDir(dir))); err != nil {
 		return nil, errors.Join(err, e.close())
 	}
 	return e, nil
 }
 
-func lostCurrent(fsys vfs.FS, dir, name string) error {
-	return fmt.Errorf("open metadata store: %s is missing but %s holds a database: restore that file, or remove the directory to start empty",
+func missingCurrentError(fsys vfs.FS, dir, name string) error {
+	return fmt.Errorf("open metadata store: %s is missing, but %s contains a database; restore the file, or remove the directory to start with an empty store",
 		fsys.PathJoin(dir, currentFile), fsys.PathJoin(dir, name))
 }
 
@@ -95,7 +91,7 @@ func dbNumber(name string) (int, bool) {
 	return n, err == nil && n > 0 && dbName(n) == name
 }
 
-// databases lists the database directories of dir.
+// databases lists the database directories in dir.
 func databases(fsys vfs.FS, dir string) (names []string, err error) {
 	all, err := fsys.List(dir)
 	if err != nil {
@@ -132,10 +128,10 @@ func parseCurrent(text, path string) (string, error) {
 	lines := strings.Split(text, "\n")
 	format, err := strconv.Atoi(strings.TrimPrefix(lines[0], "format="))
 	if err != nil || !strings.HasPrefix(lines[0], "format=") || format < 1 {
-		return "", fmt.Errorf("open metadata store: %w: %s does not begin with format=N: restore it from a copy", ErrDamaged, path)
+		return "", fmt.Errorf("open metadata store: %w: %s does not start with format=N; restore it from a backup", ErrDamaged, path)
 	}
 	if format > FormatVersion {
-		return "", fmt.Errorf("open metadata store: %s has format %d and this kvorum knows up to %d: run the newer kvorum that wrote it",
+		return "", fmt.Errorf("open metadata store: %s has format %d, but this release supports only up to %d; run the newer kvorum release that wrote it",
 			path, format, FormatVersion)
 	}
 	if len(lines) == 3 && lines[2] == "" {
@@ -145,10 +141,10 @@ func parseCurrent(text, path string) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("open metadata store: %w: %s names no database: restore it from a copy", ErrDamaged, path)
+	return "", fmt.Errorf("open metadata store: %w: %s does not name a database; restore it from a backup", ErrDamaged, path)
 }
 
-// writeCurrent makes name the store's database in one step, durably.
+// writeCurrent atomically and durably makes name the store's database.
 func writeCurrent(fsys vfs.FS, dir, name string) error {
 	path := fsys.PathJoin(dir, currentFile)
 	text := fmt.Sprintf("format=%d\ndatabase=%s\n", FormatVersion, name)

@@ -1,21 +1,15 @@
-// Package metadatalog stores the metadata log: Kafka record batches by offset,
-// the epochs in which they were written, the log's start, and beside them the
-// few small values that must change in the same atomic write (the applied raft
-// index and the state machine's own state).
+// Package metadatalog stores the metadata log: Kafka record batches by offset, their leader epochs, and the log start offset. It also stores the few
+// small values that must change in the same atomic write (the applied Raft index and the state machine's own state).
 //
-// Controllers and brokers use the same code. On a controller raft's apply is
-// the writer; on a broker it is the fetcher. Both serve their readers from
-// here: a controller the brokers' fetches, either of them the replay of the log
-// into an image. What is stored is committed; what a broker fetched before it
-// knows the high watermark is the fetcher's business.
+// Controllers and brokers use the same code. On a controller the writer is Raft's apply loop; on a broker it is the metadata fetcher. Both replay the
+// log from the store into a metadata image, and a controller also serves brokers' fetches from it. Everything in the store is committed. The fetcher
+// is responsible for batches that a broker has fetched but does not yet know to be below the high watermark.
 //
 // # Durability
 //
-// A write is atomic, and after a crash the store holds a prefix of the writes:
-// a later one never survives an earlier one. Append writes without fsync
-// unless it is asked to; Sync returns when everything written before is on
-// disk. TruncateTo, Reset and Restore are on disk when they return; TrimTo need
-// not be, because what it removed may come back without harm.
+// Each write is atomic, and after a crash the store holds a prefix of the writes: a later write never survives unless all earlier ones do. Append
+// does not fsync unless asked to; Sync returns once all previous writes are on disk. TruncateTo, Reset and Restore are durable when they return.
+// TrimTo need not be, because it is harmless if the trimmed batches reappear.
 //
-// The format is drawn in docs/internals/formats/metadata-store.md.
+// The format is described in docs/internals/formats/metadata-store.md.
 package metadatalog

@@ -16,45 +16,42 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// ErrDamaged is what a store gives whose files contradict each other.
-var ErrDamaged = errors.New("metadata store is damaged")
+// ErrDamaged is returned if the store's files are corrupt or inconsistent.
+var ErrDamaged = errors.New("metadata store is corrupt")
 
-// Sizes of pebble, chosen for a controller that shall stay below 60 MiB when
-// idle: the log is read from its tail, which our own cache serves.
+// Pebble's sizes are chosen to keep an idle controller below 60 MiB. Most reads are at the tail of the log, which the store's own cache serves.
 const (
 	blockCacheBytes = 4 << 20
 	memTableBytes   = 4 << 20
 	maxOpenFiles    = 64
-	// flushTrimAfter bounds how long space that a trim or truncation freed waits
-	// for the next flush.
+	// flushTrimAfter is the longest that space freed by a trim or truncation waits for the next flush.
 	flushTrimAfter = 10 * time.Second
 )
 
-// engine is one pebble database with the state that it holds. The state follows
-// the database; who owns an engine guards it.
+// engine is one Pebble database and an in-memory copy of its state. The engine's owner is responsible for synchronization.
 type engine struct {
-	db    io.Closer // a *pebble.DB: see opened
+	db    io.Closer // a *pebble.DB; see opened
 	fs    vfs.FS
 	dir   string
 	state state
 }
 
-// opened returns an engine's database. Its field and that of View's snapshot say less, and
-// no method names pebble's types, since Store and View are in the types of other packages:
-// with pebble.DB in sight Go compiles all of pebble's generic trees and caches in each.
+// opened returns an engine's database. The db field and View's snapshot field have interface types, and no method mentions Pebble's types, because
+// other packages embed Store and View in their own types. If pebble.DB were visible, Go would compile all of Pebble's generic trees and caches in
+// each of those packages.
 func opened(e *engine) *pebble.DB { return e.db.(*pebble.DB) }
 
-// openMode says what opening a database may do.
+// openMode controls whether opening a database may create or modify it.
 type openMode int
 
 const (
-	openExisting  openMode = iota // it must be there
-	openOrCreate                  // an empty one is made where there is none
-	openUnchanged                 // it must be there, and no file of it is changed
+	openExisting  openMode = iota // the database must exist
+	openOrCreate                  // an empty database is created if none exists
+	openUnchanged                 // the database must exist, and its files are not modified
 )
 
-// ErrLocked is what opening gives when another process has the store open.
-var ErrLocked = errors.New("another process has it open")
+// ErrLocked is returned if another process has the store open.
+var ErrLocked = errors.New("the store is in use by another process")
 
 // openEngine opens the database in dir and reads its state.
 func openEngine(fs vfs.FS, dir string, mode openMode, log pebble.Logger) (_ *engine, err error) {
@@ -73,8 +70,7 @@ func openEngine(fs vfs.FS, dir string, mode openMode, log pebble.Logger) (_ *eng
 	return e, nil
 }
 
-// isLocked tells the errors that pebble gives for a lock that is taken, by
-// another process or by this one, from all others.
+// isLocked reports whether err is Pebble's error for a lock held by this or another process.
 func isLocked(err error) bool {
 	return err != nil && (errors.Is(err, syscall.EAGAIN) || strings.Contains(err.Error(), "lock held by current process"))
 }
@@ -90,13 +86,11 @@ func pebbleOptions(fs vfs.FS, mode openMode, log pebble.Logger) *pebble.Options 
 		MemTableStopWritesThreshold: 4,
 		MaxOpenFiles:                maxOpenFiles,
 		FlushDelayDeleteRange:       flushTrimAfter,
-		// A pinned version: a database that a newer pebble may write is not read by
-		// this one without our noticing.
+		// The format version is pinned, so that upgrading Pebble cannot silently change the on-disk format.
 		FormatMajorVersion: pebble.FormatTableFormatV6,
 	}
-	// This is pebble's own scheduler without its look, ten times a second, whether more
-	// compactions may run at a time than before. One that waits has its turn when another
-	// ends, which is enough for a log.
+	// This is Pebble's default scheduler without its check, ten times per second, for an increase in the allowed compaction concurrency. A waiting
+	// compaction starts when another one finishes, which is sufficient for a log.
 	o.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	return o
 }
@@ -152,7 +146,7 @@ func (e *engine) loadEntry(key, value []byte) (err error) {
 	return err
 }
 
-// loadEnd finds the log's end: that of the last batch, or the start.
+// loadEnd returns the log end offset: the end of the last batch, or the start offset if the log is empty.
 func loadEnd(e *engine, it *pebble.Iterator) (kafka.Offset, error) {
 	if !it.SeekLT([]byte{tableBatch + 1}) || it.Key()[0] != tableBatch {
 		return e.state.start, it.Error()
@@ -167,7 +161,7 @@ func loadEnd(e *engine, it *pebble.Iterator) (kafka.Offset, error) {
 	return v.EndOffset(), nil
 }
 
-// storedBatch checks that a stored value is the one batch that its key says.
+// storedBatch checks that a stored value is exactly one batch and matches its key.
 func storedBatch(key, value []byte) (batch.View, error) {
 	v, rest, err := batch.Next(value)
 	if err != nil {
@@ -175,13 +169,13 @@ func storedBatch(key, value []byte) (batch.View, error) {
 	}
 	var want [9]byte
 	if string(batchKey(want[:0], v.LastOffset())) != string(key) || len(rest) != 0 {
-		return nil, fmt.Errorf("%w: key %x holds batch %d-%d and %d bytes more",
+		return nil, fmt.Errorf("%w: key %x holds batch %d-%d and %d trailing bytes",
 			ErrDamaged, key, v.BaseOffset(), v.LastOffset(), len(rest))
 	}
 	return v, nil
 }
 
-// validate checks what every write keeps true.
+// validate checks the invariants that every write maintains.
 func (s *state) validate() error {
 	if empty := s.start == s.end; s.start > s.end || (len(s.epochs) == 0) != empty || (s.bytes == 0) != empty {
 		return fmt.Errorf("%w: start %d, end %d, %d epochs, %d bytes", ErrDamaged, s.start, s.end, len(s.epochs), s.bytes)
@@ -189,7 +183,7 @@ func (s *state) validate() error {
 	before := kafka.EpochStart{Epoch: s.startEpoch - 1, Start: s.start - 1}
 	for i, e := range s.epochs {
 		if e.Epoch <= before.Epoch || e.Start <= before.Start || e.Start >= s.end || (i == 0 && e.Start != s.start) {
-			return fmt.Errorf("%w: epoch %d at offset %d after epoch %d at offset %d of a log from %d to %d",
+			return fmt.Errorf("%w: epoch %d at offset %d follows epoch %d at offset %d in a log with offsets %d to %d",
 				ErrDamaged, e.Epoch, e.Start, before.Epoch, before.Start, s.start, s.end)
 		}
 		before = e
@@ -197,8 +191,7 @@ func (s *state) validate() error {
 	return nil
 }
 
-// append writes what check accepted and makes the state follow; wait makes it
-// durable with everything before it.
+// append writes batches that check has accepted. If wait is set, the write and all earlier writes are durable when it returns.
 func (e *engine) append(a Append, views []batch.View, epochs []kafka.EpochStart, wait bool) error {
 	b := opened(e).NewBatchWithSize(len(a.Batches) + 64*(len(views)+4))
 	defer b.Close()
@@ -245,7 +238,7 @@ func setSmall(b *pebble.Batch, applied uint64, private map[string][]byte) error 
 	return nil
 }
 
-// commit applies b; wait returns after its fsync.
+// commit applies b. If wait is set, it returns after the fsync.
 func commit(e *engine, b *pebble.Batch, wait bool) error {
 	return guard(func() error {
 		if b.Empty() {
@@ -255,13 +248,12 @@ func commit(e *engine, b *pebble.Batch, wait bool) error {
 	})
 }
 
-// sync returns when everything that was written is on disk.
+// sync returns once all previous writes are on disk.
 func (e *engine) sync() error {
 	return guard(func() error { return opened(e).LogData(nil, pebble.Sync) })
 }
 
-// rewrite commits the removal of batches with last offsets in [from, to) and
-// replaces the epoch table by that of the state next.
+// rewrite atomically deletes the batches whose last offsets are in [from, to) and replaces the epoch table with the epochs of next.
 func (e *engine) rewrite(from, to kafka.Offset, next state, a Append, wait bool) error {
 	b := opened(e).NewBatch()
 	defer b.Close()
@@ -279,12 +271,11 @@ func (e *engine) rewrite(from, to kafka.Offset, next state, a Append, wait bool)
 	return commit(e, b, wait)
 }
 
-// close ends the database; everything written is on disk then.
+// close closes the database. All writes are on disk when it returns.
 func (e *engine) close() error { return guard(e.db.Close) }
 
-// guard turns pebble's panics into errors. Pebble panics, or calls its
-// logger's Fatalf, when its write-ahead log cannot be written (a full disk), and
-// leaves its locks held: after such an error nothing but reads may touch it.
+// guard converts Pebble's panics to errors. If Pebble cannot write its write-ahead log, for example on a full disk, it panics or calls its logger's
+// Fatalf and leaves its locks held. After such an error, the database may only be read.
 func guard(f func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -292,7 +283,7 @@ func guard(f func() error) (err error) {
 			if bug := runtime.Error(nil); !ok || errors.As(cause, &bug) {
 				panic(r)
 			}
-			err = fmt.Errorf("metadata store cannot write any more: %w", cause)
+			err = fmt.Errorf("metadata store can no longer write: %w", cause)
 		}
 	}()
 	return f()

@@ -14,28 +14,23 @@ import (
 )
 
 const (
-	// DefaultSegmentBytes is where an exported segment ends unless its caller
-	// says otherwise: metadata.log.segment.bytes of Kafka.
+	// DefaultSegmentBytes is the default size of an exported segment. It matches Apache Kafka's metadata.log.segment.bytes.
 	DefaultSegmentBytes = 1 << 30
-	// indexIntervalBytes is how many bytes of a segment share one index entry
-	// (index.interval.bytes).
+	// indexIntervalBytes is the number of segment bytes per index entry (index.interval.bytes).
 	indexIntervalBytes = 4096
 )
 
-// ExportDir writes the view's log as Apache Kafka keeps it in
-// __cluster_metadata-0: .log segments of about segmentBytes (0 is
-// DefaultSegmentBytes) with .index and .timeindex, leader-epoch-checkpoint and
-// partition.metadata. fs is where dir is to be, nil the operating system's; dir must not
-// exist. Everything is on disk when it returns.
+// ExportDir writes the view's log in the layout of Apache Kafka's __cluster_metadata-0 directory: .log segments of about segmentBytes (0 means
+// DefaultSegmentBytes) with .index and .timeindex files, leader-epoch-checkpoint and partition.metadata. dir must not exist. A nil fs means the
+// operating system's file system. Everything is on disk when ExportDir returns.
 //
-// A log that does not start at offset 0 needs the checkpoint that ends at its
-// start, or later, beside it: the caller copies that.
+// If the log does not start at offset 0, the caller must also copy in a snapshot that ends at or after the log start offset.
 func (v *View) ExportDir(fs vfs.FS, dir string, segmentBytes int64) error {
 	if fs == nil {
 		fs = vfs.Default
 	}
 	if _, err := fs.Stat(dir); err == nil {
-		return fmt.Errorf("export the metadata log: %s exists: name a new directory", dir)
+		return fmt.Errorf("export the metadata log: %s already exists; specify a new directory", dir)
 	}
 	if err := fs.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("export the metadata log: %w", err)
@@ -77,8 +72,7 @@ func (d *dirExport) run() error {
 	return vfs.SyncDir(d.fs, d.dir)
 }
 
-// segment writes one segment from the offset base on, and returns where the
-// next one begins.
+// segment writes one segment starting at offset base, and returns the base offset of the next segment.
 func (d *dirExport) segment(base kafka.Offset) (next kafka.Offset, err error) {
 	name := fmt.Sprintf("%020d", base)
 	index := newSegmentIndex(base)
@@ -95,8 +89,7 @@ func (d *dirExport) segment(base kafka.Offset) (next kafka.Offset, err error) {
 		d.file(name+".timeindex", func(w io.Writer) error { _, err := w.Write(index.times); return err }))
 }
 
-// batches writes batches until the segment is full. A segment also ends where
-// its index, which counts offsets in 4 bytes, could not go on.
+// batches writes batches until the segment is full, or until a relative offset would overflow the index's 4 bytes.
 func (d *dirExport) batches(w io.Writer, base kafka.Offset, index *segmentIndex) (kafka.Offset, error) {
 	at := base
 	for at < d.view.state.end {
@@ -110,7 +103,7 @@ func (d *dirExport) batches(w io.Writer, base kafka.Offset, index *segmentIndex)
 				return at, nil
 			}
 			index.add(b)
-			at = b.EndOffset() // first: a vfs.File may change what it is given
+			at = b.EndOffset() // read before the write, because a vfs.File may modify the buffer
 			if _, err := w.Write(b); err != nil {
 				return at, err
 			}
@@ -120,7 +113,7 @@ func (d *dirExport) batches(w io.Writer, base kafka.Offset, index *segmentIndex)
 	return at, nil
 }
 
-// file writes one durable file of the directory.
+// file writes one file in the directory and fsyncs it.
 func (d *dirExport) file(name string, write func(io.Writer) error) error {
 	path := d.fs.PathJoin(d.dir, name)
 	f, err := vfs.Create(d.fs, path)
@@ -141,8 +134,7 @@ func (d *dirExport) file(name string, write func(io.Writer) error) error {
 	return nil
 }
 
-// writeEpochs writes a leader-epoch-checkpoint: version 0, the number of lines,
-// and a line for each epoch (LeaderEpochCheckpointFile).
+// writeEpochs writes a leader-epoch-checkpoint file: version 0, the number of entries, and one line per epoch (LeaderEpochCheckpointFile).
 func writeEpochs(w io.Writer, epochs []kafka.EpochStart) error {
 	var text strings.Builder
 	fmt.Fprintf(&text, "0\n%d\n", len(epochs))
@@ -153,10 +145,9 @@ func writeEpochs(w io.Writer, epochs []kafka.EpochStart) error {
 	return err
 }
 
-// segmentIndex builds the bytes of .index (offset within the segment and
-// position, 4 bytes each) and .timeindex (timestamp in 8, offset in 4) with the
-// rules of LogSegment: an entry for the first batch after each
-// indexIntervalBytes, and a last one for the largest timestamp.
+// segmentIndex builds the contents of .index (relative offset and position, 4 bytes each) and .timeindex (8-byte timestamp and 4-byte relative
+// offset). Like Apache Kafka's LogSegment, it adds an entry for the first batch after every indexIntervalBytes, and a final entry for the largest
+// timestamp.
 type segmentIndex struct {
 	base           kafka.Offset
 	position       int64
@@ -185,7 +176,7 @@ func (x *segmentIndex) add(b batch.View) {
 	x.sinceEntry += int64(b.Size())
 }
 
-// finish adds the time entry that is due.
+// finish adds a time index entry if the largest timestamp has not been indexed yet.
 func (x *segmentIndex) finish() {
 	if x.maxTime <= x.indexedTime {
 		return

@@ -23,7 +23,7 @@ import (
 
 func rng(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, seed)) }
 
-// failWAL injects an error into writes of pebble's write-ahead log.
+// failWAL injects an error into writes to Pebble's write-ahead log.
 type failWAL struct {
 	on  atomic.Bool
 	err error
@@ -68,16 +68,15 @@ func TestFullDisk(t *testing.T) {
 	wantEnds(t, open(t, crashed, "/store"), 0, 6, 1)
 }
 
-// TestReadBesideWrite: what is being written can be read only when it is on the disk,
-// and never before EndOffset has it: the loader of a restarted broker, whose cache is
-// empty, once took the difference for a lost record.
-func TestReadBesideWrite(t *testing.T) {
+// TestReadDuringWrite checks that an in-progress write cannot be read until it is on disk and covered by EndOffset. Otherwise the loader of a
+// restarted broker, whose cache is empty, would mistake the difference for a lost record.
+func TestReadDuringWrite(t *testing.T) {
 	var slow atomic.Bool
-	syncing, goOn := make(chan struct{}), make(chan struct{})
+	syncing, resume := make(chan struct{}), make(chan struct{})
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if strings.HasSuffix(op.Path, ".log") && (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) && slow.CompareAndSwap(true, false) {
 			close(syncing)
-			<-goOn
+			<-resume
 		}
 		return nil
 	}))
@@ -91,11 +90,11 @@ func TestReadBesideWrite(t *testing.T) {
 	<-syncing
 	before, err := s.Read(0, 1<<20)
 	end := s.EndOffset()
-	close(goOn)
+	close(resume)
 	must(t, err)
 	must(t, <-written)
 	if want := someBatch(0, 1, 3); end != 3 || !bytes.Equal(before, want) {
-		t.Errorf("the log ended at %d, and %d bytes were read of a log of %d", end, len(before), len(want))
+		t.Errorf("log end offset %d: read %d bytes, want %d", end, len(before), len(want))
 	}
 	after, err := s.Read(0, 1<<20)
 	must(t, err)
@@ -105,8 +104,7 @@ func TestReadBesideWrite(t *testing.T) {
 	must(t, s.Close())
 }
 
-// TestCreateCrash: whatever moment of the first start the power fails in, the next one finds an empty store,
-// and what was written to it lasts.
+// TestCreateCrash simulates a power loss at every point of the first start. The next start must find a usable store, and synced writes must survive.
 func TestCreateCrash(t *testing.T) {
 	for at := range 80 {
 		for percent := 0; percent <= 100; percent += 50 {
@@ -129,7 +127,7 @@ func TestCreateCrash(t *testing.T) {
 			must(t, s.Close())
 			if crashed == nil {
 				if at < 10 {
-					t.Fatalf("a store is made by only %d writes", at)
+					t.Fatalf("creating a store took only %d writes", at)
 				}
 				return
 			}
@@ -144,8 +142,7 @@ func TestCreateCrash(t *testing.T) {
 }
 
 func TestRestoreCrash(t *testing.T) {
-	// Whatever moment of a Restore the power fails in, the store is the old one or
-	// the new one.
+	// After a power loss at any point of a Restore, the store is either the old one or the new one.
 	for at := range 60 {
 		mem := vfs.NewCrashableMem()
 		var crashed *vfs.MemFS
@@ -174,7 +171,7 @@ func TestRestoreCrash(t *testing.T) {
 		must(t, s.Close())
 		if crashed == nil {
 			if at < 10 {
-				t.Fatalf("a restore of only %d writes", at)
+				t.Fatalf("a restore took only %d writes", at)
 			}
 			return
 		}
@@ -189,8 +186,8 @@ func TestRestoreCrash(t *testing.T) {
 	}
 }
 
-// TestRestoreRefuses gives Restore streams with something wrong, one at a time.
-func TestRestoreRefuses(t *testing.T) {
+// TestRestoreRejectsInvalidStreams checks that Restore rejects truncated, corrupt and newer streams.
+func TestRestoreRejectsInvalidStreams(t *testing.T) {
 	s := open(t, vfs.NewMem(), "/store")
 	fill(t, s, 4, 2, 2)
 	must(t, s.Append(Append{AppliedIndex: 5, Private: map[string][]byte{"key": {1, 2, 3}}}))
@@ -202,12 +199,12 @@ func TestRestoreRefuses(t *testing.T) {
 	good := stream.Bytes()
 	for i := range good {
 		if s.Restore(bytes.NewReader(good[:i])) == nil {
-			t.Fatalf("restored from the first %d bytes", i)
+			t.Fatalf("Restore accepted a stream truncated to %d bytes", i)
 		}
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x40
 		if s.Restore(bytes.NewReader(bad)) == nil {
-			t.Fatalf("restored with byte %d changed", i)
+			t.Fatalf("Restore accepted a stream with byte %d corrupted", i)
 		}
 	}
 	newer := bytes.Clone(good)
@@ -219,12 +216,11 @@ func TestRestoreRefuses(t *testing.T) {
 	must(t, s.Restore(bytes.NewReader(good)))
 	wantEnds(t, s, 0, 4, 4)
 	if s.AppliedIndex() != 5 {
-		t.Fatalf("applied %d", s.AppliedIndex())
+		t.Fatalf("got applied index %d, want 5", s.AppliedIndex())
 	}
 }
 
-// TestConcurrentUse runs readers, waiters and views beside writes, a trim and
-// restores; the race detector and the checks in the readers watch.
+// TestConcurrentUse runs readers, waiters and views concurrently with writes and restores. The race detector and the readers' checks detect failures.
 func TestConcurrentUse(t *testing.T) {
 	s := open(t, vfs.NewMem(), "/store")
 	fill(t, s, 1, 1)
@@ -262,7 +258,7 @@ func TestConcurrentUse(t *testing.T) {
 	wg.Wait()
 }
 
-// followTail reads like a broker that has caught up: it waits, and reads on.
+// followTail reads like a caught-up broker, waiting for each change and then reading it.
 func followTail(t *testing.T, s *Store, end kafka.Offset) {
 	for at := kafka.Offset(0); at < end; {
 		changed := s.WaitChanged()
@@ -302,9 +298,9 @@ func FuzzRestore(f *testing.F) {
 		}
 		var dst bytes.Buffer
 		if err := readBatch(bytes.NewReader(data), &dst); err == nil && dst.Len() > len(data) {
-			t.Fatal("batch longer than its bytes")
+			t.Fatal("batch is longer than the input")
 		} else if err != nil && errors.Is(err, io.EOF) && len(data) > 0 {
-			t.Fatalf("end of a stream with %d bytes: %v", len(data), err)
+			t.Fatalf("unexpected io.EOF for a stream of %d bytes: %v", len(data), err)
 		}
 	})
 }
@@ -315,7 +311,7 @@ func FuzzCurrentFile(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		name, err := parseCurrent(text, "file")
 		if err == nil && (strings.ContainsAny(name, "/\\") || !strings.HasPrefix(name, dbPrefix)) {
-			t.Fatalf("database %q", name)
+			t.Fatalf("accepted invalid database name %q", name)
 		}
 	})
 }

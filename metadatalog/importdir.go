@@ -13,22 +13,19 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// ImportDir appends the log of a directory that Apache Kafka wrote
-// (__cluster_metadata-0) to an empty store: its .log segments in order. Index
-// files and the epoch checkpoint are not read: what they say follows from the
-// batches. The log then starts where its first segment does; a snapshot that the
-// caller takes along says how far it may be trimmed.
+// ImportDir appends the .log segments of an Apache Kafka __cluster_metadata-0 directory, in order, to an empty store. It ignores the index files and
+// the epoch checkpoint, which can be derived from the batches. The log then starts at the base offset of the first segment; the snapshot that the
+// caller imports with it determines how far it may be trimmed.
 //
-// torn tells of a torn tail in the last segment, which Apache would cut off when
-// it opens the directory; the batches before it are imported. A tear in another
-// segment, a missing segment and any other damage is an error. Everything is
-// durable when it returns. A nil fsys is the operating system's.
+// torn reports a torn tail in the last segment, which Apache Kafka would truncate on opening the directory. The batches before the tail are imported.
+// A torn write in any other segment, a missing segment or any other corruption is an error. Everything is durable when ImportDir returns. A nil fsys
+// means the operating system's file system.
 func (s *Store) ImportDir(fsys vfs.FS, dir string) (torn *TornError, err error) {
 	if fsys == nil {
 		fsys = vfs.Default
 	}
 	if s.EndOffset() != 0 {
-		return nil, fmt.Errorf("import %s: the store is not empty, it ends at offset %d", dir, s.EndOffset())
+		return nil, fmt.Errorf("import %s: the store is not empty (log end offset %d)", dir, s.EndOffset())
 	}
 	bases, err := segmentBases(fsys, dir)
 	if err != nil {
@@ -37,7 +34,7 @@ func (s *Store) ImportDir(fsys vfs.FS, dir string) (torn *TornError, err error) 
 	for i, base := range bases {
 		path := fsys.PathJoin(dir, segmentName(base))
 		if i > 0 && base != s.EndOffset() {
-			return nil, fmt.Errorf("import %s: %w: the segment before it ends at offset %d", path, ErrNotContiguous, s.EndOffset())
+			return nil, fmt.Errorf("import %s: %w: the previous segment ends at offset %d", path, ErrNotContiguous, s.EndOffset())
 		}
 		err := s.importFile(fsys, path, base, i == 0)
 		if errors.As(err, &torn) && i == len(bases)-1 {
@@ -57,8 +54,7 @@ func (s *Store) importFile(fsys vfs.FS, path string, base kafka.Offset, first bo
 	}
 	defer f.Close()
 	if first && base > 0 {
-		// The epoch before the log's start is not in the directory for certain. That
-		// of its first batch is the highest that it can be.
+		// The directory does not reliably record the epoch before the log start offset. Use the first batch's epoch, which is an upper bound.
 		var head bytes.Buffer
 		if err := readBatch(f, &head); err != nil {
 			return fmt.Errorf("read batch at offset %d: %w", base, err)
@@ -79,7 +75,7 @@ func (s *Store) importFile(fsys vfs.FS, path string, base kafka.Offset, first bo
 
 func segmentName(base kafka.Offset) string { return fmt.Sprintf("%020d.log", base) }
 
-// segmentBases lists the base offsets of the segments of a directory, in order.
+// segmentBases returns the sorted base offsets of the segments in dir.
 func segmentBases(fsys vfs.FS, dir string) (bases []kafka.Offset, err error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -93,7 +89,7 @@ func segmentBases(fsys vfs.FS, dir string) (bases []kafka.Offset, err error) {
 		}
 	}
 	if len(bases) == 0 {
-		return nil, errors.New("there is no .log segment: name the __cluster_metadata-0 directory")
+		return nil, errors.New("no .log segments found; specify the __cluster_metadata-0 directory")
 	}
 	slices.Sort(bases)
 	return bases, nil

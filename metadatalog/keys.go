@@ -7,21 +7,19 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// The tables of the store, by the first byte of the key. Batches are keyed by
-// their last offset: the batch that holds an offset is then the first key not
-// below it, what TruncateTo removes is one range from its argument on, and what
-// TrimTo removes is one range below it.
+// The first byte of a key selects the table. Batches are keyed by their last offset, so the batch that contains an offset is the first key at or
+// above that offset. TruncateTo then deletes a single range from its argument upward, and TrimTo a single range below its argument.
 const (
-	tableBatch   = 'b' // last offset, 8 bytes big endian → the batch's bytes
-	tableEpoch   = 'e' // epoch, 4 bytes big endian → its first offset, 8 bytes
+	tableBatch   = 'b' // last offset (8 bytes, big-endian) → batch
+	tableEpoch   = 'e' // epoch (4 bytes, big-endian) → start offset (8 bytes)
 	tableMeta    = 'm' // name → value
 	tablePrivate = 'p' // name → value
 )
 
 var (
-	keyStart   = []byte("mstart")   // log start 8 bytes, epoch before it 4 bytes
-	keyBytes   = []byte("mbytes")   // size of all batches together, 8 bytes
-	keyApplied = []byte("mapplied") // applied raft index, 8 bytes
+	keyStart   = []byte("mstart")   // log start offset (8 bytes) and the epoch before it (4 bytes)
+	keyBytes   = []byte("mbytes")   // total size of all batches (8 bytes)
+	keyApplied = []byte("mapplied") // applied Raft index (8 bytes)
 )
 
 func batchKey(dst []byte, last kafka.Offset) []byte {

@@ -13,8 +13,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// oracle is the naive second implementation: every batch in a slice, and every
-// question answered by looking at all of them.
+// oracle is a naive reference implementation. It keeps every batch in a slice and answers every query with a linear scan.
 type oracle struct {
 	batches    []batch.View
 	start      kafka.Offset
@@ -52,8 +51,7 @@ func (o *oracle) set(applied uint64, private map[string][]byte) {
 	}
 }
 
-// epochEnd walks the epochs of all records, with the snapshot before the start
-// standing for the records that are gone.
+// epochEnd scans the epochs of all records. The snapshot before the log start offset stands in for the trimmed records.
 func (o *oracle) epochEnd(e kafka.LeaderEpoch) kafka.EpochOffset {
 	if e > o.lastEpoch() {
 		e = o.lastEpoch()
@@ -104,7 +102,7 @@ func (o *oracle) reset(at kafka.EpochOffset) {
 	}
 }
 
-// boundary draws a batch's first offset, or the end.
+// boundary draws the base offset of a batch, or the log end offset.
 func (o *oracle) boundary(t *rapid.T) kafka.Offset {
 	i := rapid.IntRange(0, len(o.batches)).Draw(t, "boundary")
 	if i == len(o.batches) {
@@ -113,15 +111,15 @@ func (o *oracle) boundary(t *rapid.T) kafka.Offset {
 	return o.batches[i].BaseOffset()
 }
 
-// world runs the same steps on a store and on the oracle.
-type world struct {
+// harness runs the same steps on a store and on the oracle.
+type harness struct {
 	fs      vfs.FS
 	options Options
 	store   *Store
 	oracle  *oracle
 }
 
-func (w *world) draw(t *rapid.T) Append {
+func (w *harness) draw(t *rapid.T) Append {
 	a := Append{Sync: rapid.Bool().Draw(t, "sync")}
 	epoch, end := w.oracle.lastEpoch(), w.oracle.end()
 	for range rapid.IntRange(0, 4).Draw(t, "batches") {
@@ -140,7 +138,7 @@ func (w *world) draw(t *rapid.T) Append {
 	return a
 }
 
-func (w *world) step(t *rapid.T) {
+func (w *harness) step(t *rapid.T) {
 	switch rapid.IntRange(0, 11).Draw(t, "step") {
 	default:
 		a := w.draw(t)
@@ -173,21 +171,21 @@ func (w *world) step(t *rapid.T) {
 	}
 }
 
-func (w *world) try(t *rapid.T, err error) {
+func (w *harness) try(t *rapid.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (w *world) reopen(t *rapid.T) {
+func (w *harness) reopen(t *rapid.T) {
 	w.try(t, w.store.Close())
 	s, err := Open("/store", w.options)
 	w.try(t, err)
 	w.store = s
 }
 
-// restore moves everything through a stream, over whatever came after.
-func (w *world) restore(t *rapid.T) {
+// restore exports the store, appends more data, and then restores the export over it.
+func (w *harness) restore(t *rapid.T) {
 	v, err := w.store.View()
 	w.try(t, err)
 	w.try(t, w.store.Append(Append{Batches: someBatch(w.oracle.end(), w.oracle.lastEpoch()+1, 2), Private: map[string][]byte{"c": {9}}}))
@@ -197,14 +195,14 @@ func (w *world) restore(t *rapid.T) {
 	w.try(t, w.store.Restore(&stream))
 }
 
-func (w *world) check(t *rapid.T) {
+func (w *harness) check(t *rapid.T) {
 	s, o := w.store, w.oracle
 	if s.LogStart() != o.start || s.EndOffset() != o.end() || s.LastEpoch() != o.lastEpoch() || s.AppliedIndex() != o.applied {
 		t.Fatalf("store: %d to %d, epoch %d, applied %d; oracle: %d to %d, epoch %d, applied %d",
 			s.LogStart(), s.EndOffset(), s.LastEpoch(), s.AppliedIndex(), o.start, o.end(), o.lastEpoch(), o.applied)
 	}
 	if got, want := s.LogBytes(), int64(len(o.read(0))); got != want {
-		t.Fatalf("log of %d bytes, oracle %d", got, want)
+		t.Fatalf("log has %d bytes, oracle has %d", got, want)
 	}
 	if !maps.EqualFunc(s.engine.state.private, o.private, bytes.Equal) {
 		t.Fatalf("private values %v, oracle %v", s.engine.state.private, o.private)
@@ -222,7 +220,7 @@ func (w *world) check(t *rapid.T) {
 	w.checkRead(t, from, maxBytes)
 }
 
-func (w *world) checkRead(t *rapid.T, from kafka.Offset, maxBytes int) {
+func (w *harness) checkRead(t *rapid.T, from kafka.Offset, maxBytes int) {
 	want := w.oracle.read(from)
 	var all []byte
 	for at := from; at < w.oracle.end(); {
@@ -231,7 +229,7 @@ func (w *world) checkRead(t *rapid.T, from kafka.Offset, maxBytes int) {
 		first, rest, err := batch.Next(b)
 		w.try(t, err)
 		if len(rest) > 0 && len(b) > maxBytes {
-			t.Fatalf("read gave %d bytes, asked for %d", len(b), maxBytes)
+			t.Fatalf("read returned %d bytes, above the limit of %d", len(b), maxBytes)
 		}
 		at = first.EndOffset()
 		for v, err := range batch.All(rest) {
@@ -241,14 +239,14 @@ func (w *world) checkRead(t *rapid.T, from kafka.Offset, maxBytes int) {
 		all = append(all, b...)
 	}
 	if !bytes.Equal(all, want) {
-		t.Fatalf("read from %d gave %d bytes, oracle %d", from, len(all), len(want))
+		t.Fatalf("read from %d returned %d bytes, oracle has %d", from, len(all), len(want))
 	}
 }
 
 func TestAgainstOracle(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fs := vfs.NewMem()
-		w := &world{fs: fs, oracle: newOracle(), options: Options{
+		w := &harness{fs: fs, oracle: newOracle(), options: Options{
 			FS: fs, CacheBytes: rapid.SampledFrom([]int{-1, 1, 100 << 10}).Draw(t, "cache")}}
 		s, err := Open("/store", w.options)
 		w.try(t, err)
@@ -263,8 +261,8 @@ func TestAgainstOracle(t *testing.T) {
 	})
 }
 
-// TestCrashKeepsPrefix cuts the power after some writes: what is found must be
-// the state after one of them, and not before the last one that was synced.
+// TestCrashKeepsPrefix simulates a power loss after a series of writes. The recovered state must be the state after one of the writes, no earlier
+// than the last synced write.
 func TestCrashKeepsPrefix(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := vfs.NewCrashableMem()
@@ -274,7 +272,7 @@ func TestCrashKeepsPrefix(t *testing.T) {
 		}
 		var log []byte
 		synced, n := uint64(0), rapid.IntRange(1, 40).Draw(t, "writes")
-		// With large batches pebble goes on to another write-ahead log, and flushes.
+		// Large batches make Pebble switch to a new write-ahead log and flush.
 		records := rapid.SampledFrom([]int{1, 3000}).Draw(t, "most records")
 		for i := uint64(1); i <= uint64(n); i++ {
 			b := someBatch(s.EndOffset(), kafka.LeaderEpoch(i/10), rapid.SampledFrom([]int{1, 2, 3, records}).Draw(t, "records"))
@@ -306,10 +304,10 @@ func checkPrefix(t *rapid.T, fs vfs.FS, log []byte, synced uint64) {
 	defer s.Close()
 	applied := s.AppliedIndex()
 	if applied < synced {
-		t.Fatalf("write %d was synced, found up to %d", synced, applied)
+		t.Fatalf("write %d was synced, but only writes up to %d were recovered", synced, applied)
 	}
 	if i, _ := s.Private("i"); applied > 0 && !bytes.Equal(i, []byte{byte(applied)}) {
-		t.Fatalf("private value %x beside applied index %d", i, applied)
+		t.Fatalf("private value %x does not match applied index %d", i, applied)
 	}
 	var got []byte
 	if s.EndOffset() > 0 {
@@ -318,7 +316,7 @@ func checkPrefix(t *rapid.T, fs vfs.FS, log []byte, synced uint64) {
 		}
 	}
 	if !bytes.HasPrefix(log, got) {
-		t.Fatal("what is found is no prefix of what was written")
+		t.Fatal("the recovered log is not a prefix of the written log")
 	}
 	batches := 0
 	for _, err := range batch.All(got) {
@@ -328,6 +326,6 @@ func checkPrefix(t *rapid.T, fs vfs.FS, log []byte, synced uint64) {
 		batches++
 	}
 	if uint64(batches) != applied {
-		t.Fatalf("%d batches beside applied index %d", batches, applied)
+		t.Fatalf("%d batches do not match applied index %d", batches, applied)
 	}
 }

@@ -9,18 +9,16 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Read returns whole batches from the one that holds from on: at most maxBytes,
-// but at least one batch when there is one. At EndOffset it returns nothing and
-// no error; before LogStart or after EndOffset it gives ErrOffsetOutOfRange.
-// It may return fewer bytes than there are. The caller must not change them;
-// they stay good for as long as they are kept.
+// Read returns whole batches, starting with the one that contains offset from. It returns at most maxBytes, but at least one batch, and may return
+// less than is available. At EndOffset it returns nil and no error; before LogStart or after EndOffset it returns ErrOffsetOutOfRange. The caller
+// must not modify the result, which stays valid indefinitely.
 func (s *Store) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
 	s.mu.Lock()
 	st := &s.engine.state
 	if from < st.start || from > st.end {
 		start, end := st.start, st.end
 		s.mu.Unlock()
-		return nil, fmt.Errorf("read offset %d: %w: the log is from %d to %d", from, ErrOffsetOutOfRange, start, end)
+		return nil, fmt.Errorf("read offset %d: %w: the log has offsets %d to %d", from, ErrOffsetOutOfRange, start, end)
 	}
 	if from == st.end {
 		s.mu.Unlock()
@@ -39,10 +37,8 @@ func (s *Store) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
 	return readBatches(opened(e.engine), from, end, maxBytes)
 }
 
-// readBatches reads below end from a database or a snapshot of it. The log may have
-// been cut since its caller looked, so it trusts only what it finds; and a write that
-// is under way is in the database before it is on the disk, so it does not look at
-// what is from end on.
+// readBatches reads batches below end from a database or a Pebble snapshot. The log may have been truncated since the caller checked, so it relies
+// only on what it finds. It ignores offsets from end on, because an in-progress write is visible in the database before it is on disk.
 func readBatches(db pebble.Reader, from, end kafka.Offset, maxBytes int) ([]byte, error) {
 	var lo, hi [9]byte
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: batchKey(lo[:0], from), UpperBound: batchKey(hi[:0], end)})
@@ -65,7 +61,7 @@ func readBatches(db pebble.Reader, from, end kafka.Offset, maxBytes int) ([]byte
 			return nil, fmt.Errorf("read offset %d: %w", next, err)
 		}
 		if v.BaseOffset() > next {
-			break // removed meanwhile
+			break // removed concurrently
 		}
 		out = append(out, v...)
 		next = v.EndOffset()
@@ -74,12 +70,12 @@ func readBatches(db pebble.Reader, from, end kafka.Offset, maxBytes int) ([]byte
 		return nil, fmt.Errorf("read offset %d: %w", next, err)
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("read offset %d: %w: it was removed meanwhile", from, ErrOffsetOutOfRange)
+		return nil, fmt.Errorf("read offset %d: %w: the batch was removed concurrently", from, ErrOffsetOutOfRange)
 	}
 	return out, nil
 }
 
-// batchBase is the base offset of the batch that holds an offset of the log.
+// batchBase returns the base offset of the batch that contains offset at.
 func (e *engine) batchBase(at kafka.Offset) (kafka.Offset, error) {
 	b, err := readBatches(opened(e), at, e.state.end, 1)
 	if err != nil {
@@ -88,8 +84,8 @@ func (e *engine) batchBase(at kafka.Offset) (kafka.Offset, error) {
 	return batch.View(b).BaseOffset(), nil
 }
 
-// rangeBytes is the size of the batches whose last offset is in [from, to). It
-// reads them all, for the rare writes that remove batches.
+// rangeBytes returns the total size of the batches whose last offset is in [from, to). It reads all of them, which is acceptable because batches are
+// rarely removed.
 func (e *engine) rangeBytes(from, to kafka.Offset) (size int64, err error) {
 	var lo, hi [9]byte
 	it, err := opened(e).NewIter(&pebble.IterOptions{LowerBound: batchKey(lo[:0], from), UpperBound: batchKey(hi[:0], to)})

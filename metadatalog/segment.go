@@ -13,24 +13,23 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TornError says that a segment's last batch is not whole: the writer died in
-// it, or the disk filled up. Everything before it was read.
+// TornError reports that a segment's last batch is incomplete, because the writer crashed or the disk filled up. All earlier batches were read
+// successfully.
 type TornError struct {
-	Offset   kafka.Offset // that the torn batch would begin at
-	Position int64        // in bytes, from where the reader began
+	Offset   kafka.Offset // expected base offset of the torn batch
+	Position int64        // in bytes, relative to where the reader started
 	Err      error
 }
 
-// Error names the place of the tear.
+// Error reports the offset and position of the torn batch.
 func (e *TornError) Error() string {
 	return fmt.Sprintf("segment is torn at offset %d, byte %d: %v", e.Offset, e.Position, e.Err)
 }
 
-// Unwrap returns what was wrong with the bytes there.
+// Unwrap returns the error from reading the torn batch.
 func (e *TornError) Unwrap() error { return e.Err }
 
-// nextBatches reads batches from the offset at up to about maxBytes, cuts what
-// begins at or past to, and returns the offset to go on at.
+// nextBatches reads about maxBytes of batches starting at offset at, drops those that start at or after to, and returns the next offset to read.
 func (v *View) nextBatches(at, to kafka.Offset, maxBytes int) ([]byte, kafka.Offset, error) {
 	data, err := v.Read(at, maxBytes)
 	if err != nil {
@@ -50,22 +49,21 @@ func (v *View) nextBatches(at, to kafka.Offset, maxBytes int) ([]byte, kafka.Off
 		size, next = size+b.Size(), b.EndOffset()
 	}
 	if size == 0 {
-		return nil, at, fmt.Errorf("%w: no batch at offset %d of a log to %d", ErrDamaged, at, v.state.end)
+		return nil, at, fmt.Errorf("%w: no batch at offset %d, but the log ends at %d", ErrDamaged, at, v.state.end)
 	}
 	return data[:size], next, nil
 }
 
-// ExportSegment writes the batches that begin in [from, to) to w, as they are
-// in a Kafka .log segment. Each checksum is checked on the way. from and to are
-// within the view; from is a batch's first offset.
+// ExportSegment writes the batches that start in [from, to) to w in the format of a Kafka .log segment, verifying each checksum. from and to must be
+// within the view, and from must be the base offset of a batch.
 func (v *View) ExportSegment(w io.Writer, from, to kafka.Offset) error {
 	if from < v.state.start || to > v.state.end || from > to {
-		return fmt.Errorf("export offsets %d to %d: %w: the view is from %d to %d", from, to, ErrOffsetOutOfRange, v.state.start, v.state.end)
+		return fmt.Errorf("export offsets %d to %d: %w: the view has offsets %d to %d", from, to, ErrOffsetOutOfRange, v.state.start, v.state.end)
 	}
 	for at := from; at < to; {
 		b, next, err := v.nextBatches(at, to, exportChunk)
 		if err == nil && batch.View(b).BaseOffset() != at {
-			err = fmt.Errorf("%w, which begins at %d", ErrNotBoundary, batch.View(b).BaseOffset())
+			err = fmt.Errorf("%w that starts at offset %d", ErrNotBoundary, batch.View(b).BaseOffset())
 		}
 		if err == nil {
 			_, err = w.Write(b)
@@ -78,18 +76,15 @@ func (v *View) ExportSegment(w io.Writer, from, to kafka.Offset) error {
 	return nil
 }
 
-// importChunk is how many bytes of batches go into one write of an import.
+// importChunk is the number of batch bytes per write during an import.
 const importChunk = 4 << 20
 
-// ImportSegment appends the batches of a Kafka .log segment. Call it once for
-// each segment, in order; an empty store that shall not begin at 0 is Reset
-// first. Every batch is checked by Append's rules. It is durable when it
-// returns.
+// ImportSegment appends the batches of a Kafka .log segment. Call it once per segment, in order. If the log does not start at offset 0, call Reset on
+// the empty store first. Every batch is validated as in Append, and the import is durable when ImportSegment returns.
 //
-// A segment that ends inside of a batch, or in zeroes (log.preallocate), or
-// whose last batch has a wrong checksum gives a *TornError; the batches before
-// it are in the store then, and durable. A bad batch with anything after it is
-// damage, not a torn tail, and gives batch.ErrCorrupt with its offset.
+// If the segment ends in the middle of a batch or in zeros (log.preallocate), or its last batch has a bad checksum, ImportSegment returns a
+// *TornError after durably storing the earlier batches. A bad batch followed by more data is corruption rather than a torn tail, and results in
+// batch.ErrCorrupt with the batch's offset.
 func (s *Store) ImportSegment(r io.Reader) error {
 	in := &segmentReader{in: bufio.NewReaderSize(r, 64<<10), end: s.EndOffset()}
 	var pending bytes.Buffer
@@ -111,12 +106,9 @@ func (s *Store) ImportSegment(r io.Reader) error {
 	}
 }
 
-// Batches iterates over the batches of a .log segment or a .checkpoint, whose
-// checksums it checks. A batch is valid until the next step. At the first error
-// it yields that and stops: *TornError when the file ends inside of a batch or in
-// zeroes, batch.ErrCorrupt for other damage. It holds one batch in memory, of at
-// most batch.MaxMetadataSize. Whether the offsets are without gaps is its
-// caller's to see.
+// Batches iterates over the batches of a .log segment or a .checkpoint file and verifies their checksums. A batch is valid only until the next
+// iteration. Iteration stops after the first error, which is a *TornError if the file ends in the middle of a batch or in zeros, and batch.ErrCorrupt
+// for other corruption. Only one batch, of at most batch.MaxMetadataSize, is in memory at a time. Batches does not check that offsets are contiguous.
 func Batches(r io.Reader) iter.Seq2[batch.View, error] {
 	return func(yield func(batch.View, error) bool) {
 		in := &segmentReader{in: bufio.NewReaderSize(r, 64<<10)}
@@ -145,8 +137,7 @@ type segmentReader struct {
 	position int64
 }
 
-// next appends one whole valid batch to dst. io.EOF is the clean end. On an
-// error dst is as it was.
+// next appends one complete, valid batch to dst. It returns io.EOF at a clean end of file. On error, dst is unchanged.
 func (s *segmentReader) next(dst *bytes.Buffer) error {
 	start := dst.Len()
 	err := readBatch(s.in, dst)
@@ -173,8 +164,7 @@ func (s *segmentReader) next(dst *bytes.Buffer) error {
 	return fmt.Errorf("read batch at offset %d, byte %d: %w", s.end, s.position, err)
 }
 
-// onlyZeroes reads the rest of a segment: whether all of it is zeroes, and
-// whether there is none.
+// onlyZeroes reads the rest of a segment and reports whether it is all zeros and whether it is empty.
 func onlyZeroes(in io.Reader) (zeroes, empty bool, err error) {
 	buf := make([]byte, 64<<10)
 	empty = true
@@ -193,12 +183,11 @@ func onlyZeroes(in io.Reader) (zeroes, empty bool, err error) {
 	}
 }
 
-// errZeroHeader marks zeroes where a batch should begin.
+// errZeroHeader is returned if there are zeros where a batch should start.
 var errZeroHeader = fmt.Errorf("%w: zeroes instead of a batch", batch.ErrShort)
 
-// readBatch appends one batch of in to dst: io.EOF when in is at its end,
-// batch.ErrShort when it ends inside of the batch. The declared length is
-// bounded by MaxMetadataSize and memory grows with what is really there.
+// readBatch appends one batch from in to dst. It returns io.EOF if in is exhausted, and batch.ErrShort if in ends in the middle of the batch. The
+// declared length is limited to MaxMetadataSize, and memory is allocated only for bytes that are actually read.
 func readBatch(in io.Reader, dst *bytes.Buffer) error {
 	start := dst.Len()
 	if err := copyExactly(dst, in, batch.HeaderSize); err != nil {
@@ -222,8 +211,7 @@ func readBatch(in io.Reader, dst *bytes.Buffer) error {
 	return err
 }
 
-// copyExactly copies n bytes; io.EOF when there is none, batch.ErrShort when
-// there are fewer.
+// copyExactly copies n bytes. It returns io.EOF if there are no bytes, and batch.ErrShort if there are fewer than n.
 func copyExactly(dst *bytes.Buffer, in io.Reader, n int64) error {
 	got, err := io.CopyN(dst, in, n)
 	if errors.Is(err, io.EOF) && got > 0 {

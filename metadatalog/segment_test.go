@@ -48,9 +48,8 @@ func exportDir(t testing.TB, s *Store, dir string, segmentBytes int64) {
 	must(t, v.Close())
 }
 
-// TestGoldenThereAndBack imports a log that Apache wrote and exports it again:
-// the files of the directory have the bytes of Apache's own.
-func TestGoldenThereAndBack(t *testing.T) {
+// TestGoldenRoundTrip imports a log written by Apache Kafka, exports it again, and checks that the files are byte-for-byte identical.
+func TestGoldenRoundTrip(t *testing.T) {
 	for _, name := range goldenNames {
 		t.Run(name, func(t *testing.T) {
 			data := goldenLog(t, name)
@@ -70,12 +69,11 @@ func TestGoldenThereAndBack(t *testing.T) {
 				got, err := os.ReadFile(filepath.Join(dir, file))
 				must(t, err)
 				if name != "4.3.1-small" && filepath.Ext(file) != ".log" && file != topicIDFile {
-					// Apache was stopped and started within this segment, where it
-					// indexes differently: only what is before must be the same.
+					// Apache Kafka was restarted within this segment, which changes how it indexes. Compare only the entries from before the restart.
 					got, want = got[:4*entryBytes(file)], want[:4*entryBytes(file)]
 				}
 				if !bytes.Equal(got, want) {
-					t.Errorf("%s: %d bytes, Apache's has %d\n%x\n%x", file, len(got), len(want), head(got), head(want))
+					t.Errorf("%s: got %d bytes, Apache Kafka's file has %d\n%x\n%x", file, len(got), len(want), head(got), head(want))
 				}
 			}
 		})
@@ -89,8 +87,8 @@ func entryBytes(file string) int {
 	return 8
 }
 
-// checkEpochs compares with Apache's leader-epoch-checkpoint. Where Apache had
-// moved its log start, its first epoch begins there.
+// checkEpochs compares the store's epochs with Apache Kafka's leader-epoch-checkpoint. If Apache Kafka had advanced its log start offset, its first
+// epoch starts there.
 func checkEpochs(t *testing.T, s *Store, file string) {
 	t.Helper()
 	want, err := os.ReadFile(file)
@@ -103,14 +101,13 @@ func checkEpochs(t *testing.T, s *Store, file string) {
 	var got bytes.Buffer
 	must(t, writeEpochs(&got, s.Epochs()))
 	if got.String() != string(want) {
-		t.Errorf("epochs\n%s, Apache's are\n%s", got.String(), want)
+		t.Errorf("got epochs\n%s, want Apache Kafka's\n%s", got.String(), want)
 	}
 }
 
 func head(b []byte) []byte { return b[:min(len(b), 120)] }
 
-// TestSegmentsInOrder splits a log into several segments, and imports them one
-// after the other.
+// TestSegmentsInOrder exports a log as several segments and imports them in order.
 func TestSegmentsInOrder(t *testing.T) {
 	data := goldenLog(t, "4.3.1-main")
 	fs := vfs.NewMem()
@@ -176,7 +173,7 @@ func TestImportContinuesAfterSnapshot(t *testing.T) {
 	}
 }
 
-// TestImportTorn cuts and damages the end of a segment, and its middle.
+// TestImportTorn checks that a truncated or corrupt tail is reported as torn, but corruption in the middle is not.
 func TestImportTorn(t *testing.T) {
 	data := goldenLog(t, "3.9.2-old")
 	var lastStart int
@@ -193,7 +190,7 @@ func TestImportTorn(t *testing.T) {
 		offset   kafka.Offset
 		position int
 	}{
-		{"last byte gone", data[:len(data)-1], last.BaseOffset(), lastStart},
+		{"last byte missing", data[:len(data)-1], last.BaseOffset(), lastStart},
 		{"only the header", data[:lastStart+batch.HeaderSize], last.BaseOffset(), lastStart},
 		{"one byte of the header", data[:lastStart+1], last.BaseOffset(), lastStart},
 		{"last checksum wrong", change(len(data) - 1), last.BaseOffset(), lastStart},
@@ -206,7 +203,7 @@ func TestImportTorn(t *testing.T) {
 			err := s.ImportSegment(bytes.NewReader(tc.data))
 			var torn *TornError
 			if !errors.As(err, &torn) || torn.Offset != tc.offset || torn.Position != int64(tc.position) {
-				t.Fatalf("%v, want a tear at offset %d, byte %d", err, tc.offset, tc.position)
+				t.Fatalf("got %v, want a torn tail at offset %d, byte %d", err, tc.offset, tc.position)
 			}
 			if s.EndOffset() != tc.offset {
 				t.Fatalf("imported up to %d", s.EndOffset())
@@ -236,7 +233,7 @@ func hugeHeader() []byte {
 	return b
 }
 
-func TestExportDirRefusesExisting(t *testing.T) {
+func TestExportDirRejectsExistingDirectory(t *testing.T) {
 	fs := vfs.NewMem()
 	s := imported(t, fs, goldenLog(t, "3.9.2-old"))
 	must(t, fs.MkdirAll("/out", 0o755))
@@ -244,7 +241,7 @@ func TestExportDirRefusesExisting(t *testing.T) {
 	must(t, err)
 	defer v.Close()
 	if err := v.ExportDir(fs, "/out", 0); err == nil {
-		t.Fatal("exported over a directory")
+		t.Fatal("ExportDir accepted an existing directory")
 	}
 }
 
@@ -261,13 +258,12 @@ func FuzzImportSegment(f *testing.F) {
 			}
 		}
 		if !bytes.HasPrefix(data, dst.Bytes()) || in.position != int64(dst.Len()) {
-			t.Fatalf("read %d bytes that are not the segment's first", dst.Len())
+			t.Fatalf("read %d bytes that are not a prefix of the segment", dst.Len())
 		}
 	})
 }
 
-// TestImportDir moves a log with a moved start through a directory of several
-// segments, and damages that.
+// TestImportDir round-trips a trimmed log through a directory with several segments, and then corrupts the directory.
 func TestImportDir(t *testing.T) {
 	fs := vfs.NewMem()
 	s := imported(t, fs, goldenLog(t, "4.3.1-main"))
@@ -296,7 +292,7 @@ func TestImportDir(t *testing.T) {
 		t.Fatal("imported into a store that is not empty")
 	}
 	last := "/out/" + segmentName(bases[len(bases)-1])
-	cut(t, fs, last, 1)
+	truncateFile(t, fs, last, 1)
 	if again, torn, err = importAgain(); err != nil || torn == nil || again.EndOffset() >= s.EndOffset() {
 		t.Fatalf("torn last segment: %v, %v, end %d", torn, err, again.EndOffset())
 	}
@@ -304,7 +300,7 @@ func TestImportDir(t *testing.T) {
 	if _, _, err = importAgain(); !errors.Is(err, ErrNotContiguous) {
 		t.Fatalf("missing segment: %v", err)
 	}
-	cut(t, fs, "/out/"+segmentName(bases[1]), 1)
+	truncateFile(t, fs, "/out/"+segmentName(bases[1]), 1)
 	var tear *TornError
 	if _, torn, err = importAgain(); torn != nil && err == nil || !errors.As(err, &tear) {
 		t.Fatalf("torn segment in the middle: %v, %v", torn, err)
@@ -315,8 +311,8 @@ func TestImportDir(t *testing.T) {
 	}
 }
 
-// cut removes the last n bytes of a file.
-func cut(t *testing.T, fs vfs.FS, path string, n int) {
+// truncateFile removes the last n bytes of a file.
+func truncateFile(t *testing.T, fs vfs.FS, path string, n int) {
 	t.Helper()
 	f, err := fs.Open(path)
 	must(t, err)

@@ -13,51 +13,41 @@ import (
 )
 
 var (
-	// ErrOffsetOutOfRange is what an offset before the log's start or after its
-	// end gives.
-	ErrOffsetOutOfRange = errors.New("offset is out of the log's range")
-	// ErrNotContiguous is what a batch gives that does not begin where the one
-	// before it ends.
-	ErrNotContiguous = errors.New("batch does not continue the log")
-	// ErrEpochBackwards is what a batch of an older epoch than the log's last one
-	// gives.
-	ErrEpochBackwards = errors.New("batch is of an older epoch than the log")
-	// ErrAppliedBackwards is what an applied index below the stored one gives.
-	ErrAppliedBackwards = errors.New("applied index goes backwards")
-	// ErrNotBoundary is what an offset inside a batch gives where only a batch's
-	// first offset will do.
-	ErrNotBoundary = errors.New("offset is inside of a batch")
-	// ErrTooLarge is what a write above its limit gives.
-	ErrTooLarge = errors.New("write is above its limit")
+	// ErrOffsetOutOfRange is returned for an offset before the log start offset or after the log end offset.
+	ErrOffsetOutOfRange = errors.New("offset out of range")
+	// ErrNotContiguous is returned for a batch that does not start where the previous batch ends.
+	ErrNotContiguous = errors.New("batch is not contiguous with the log")
+	// ErrEpochBackwards is returned for a batch whose epoch is lower than the log's last epoch.
+	ErrEpochBackwards = errors.New("batch epoch is lower than the log's last epoch")
+	// ErrAppliedBackwards is returned for an applied index that is lower than the stored one.
+	ErrAppliedBackwards = errors.New("applied index is lower than the stored index")
+	// ErrNotBoundary is returned if an offset must be the base offset of a batch but is in the middle of one.
+	ErrNotBoundary = errors.New("offset is in the middle of a batch")
+	// ErrTooLarge is returned for a write that exceeds a size limit.
+	ErrTooLarge = errors.New("write exceeds the size limit")
 )
 
 const (
-	// maxAppendBytes bounds one Append. It is held in memory twice (the caller's
-	// and pebble's copy); the largest that is sent is one raft command or one
-	// fetch response, both far below.
+	// maxAppendBytes limits the size of one Append, which is held in memory twice (by the caller and by Pebble). The largest real appends, one Raft
+	// command or one fetch response, are far smaller.
 	maxAppendBytes = 64 << 20
-	// maxPrivateBytes bounds one private value: all are kept in memory and are
-	// part of every exported view.
+	// maxPrivateBytes limits the size of one private value. All private values are kept in memory and included in every exported view.
 	maxPrivateBytes = 1 << 20
-	// maxPrivateKey bounds a private value's name, of which the code has a few.
+	// maxPrivateKey limits the length of a private value's key. The code uses only a few fixed keys.
 	maxPrivateKey = 128
 )
 
-// state is what the store knows of its log without reading a batch. It is a
-// plain value that follows the writes; it does no I/O.
+// state is what the store knows about its log without reading a batch. It is a plain value that is updated after each write and does no I/O.
 type state struct {
-	// start is the first offset that can be read; start <= end. It is always the
-	// first offset of a batch, or end.
+	// start is the first readable offset; start <= end. It is always the base offset of a batch, or equal to end.
 	start kafka.Offset
-	// startEpoch is the epoch of the record before start; NoEpoch when start is 0
-	// and so no record was ever there.
+	// startEpoch is the epoch of the record before start, or NoEpoch if start is 0.
 	startEpoch kafka.LeaderEpoch
-	// end is the offset that the next record gets.
+	// end is the offset of the next record to be appended.
 	end kafka.Offset
-	// epochs is strictly increasing in both fields, within [start, end). It is
-	// empty exactly when the log is.
+	// epochs is strictly increasing in both fields, with offsets in [start, end). It is empty if and only if the log is empty.
 	epochs []kafka.EpochStart
-	// bytes is the size of all batches together.
+	// bytes is the total size of all batches.
 	bytes   int64
 	applied uint64
 	private map[string][]byte
@@ -67,9 +57,8 @@ func emptyState() state {
 	return state{startEpoch: kafka.NoEpoch, private: map[string][]byte{}}
 }
 
-// lastEpoch is the epoch of the last record, also when that record is only in
-// the snapshot before the log's start. An empty log from 0 has 0, which is what
-// Kafka sends as its last fetched epoch (KafkaRaftLog.lastFetchedEpoch).
+// lastEpoch returns the epoch of the last record, even if that record exists only in the snapshot before the log start offset. For an empty log at
+// offset 0 it returns 0, which is what Apache Kafka sends as its last fetched epoch (KafkaRaftLog.lastFetchedEpoch).
 func (s *state) lastEpoch() kafka.LeaderEpoch {
 	if n := len(s.epochs); n > 0 {
 		return s.epochs[n-1].Epoch
@@ -77,10 +66,9 @@ func (s *state) lastEpoch() kafka.LeaderEpoch {
 	return max(s.startEpoch, 0)
 }
 
-// endOfEpoch is Kafka's endOffsetForEpoch: the largest epoch that is not above
-// e, and the end of its records. An epoch above all has the log's end; one below
-// the first has the log's start under the epoch of the snapshot that ends there
-// (KafkaRaftLog.endOffsetForEpoch, LeaderEpochFileCache.endOffsetFor).
+// endOfEpoch implements Apache Kafka's endOffsetForEpoch. It returns the largest epoch that is at most e, and that epoch's end offset. If e is above
+// all epochs, the offset is the log end offset. If e is below the first epoch, the result is the log start offset with the epoch of the snapshot that
+// ends there (KafkaRaftLog.endOffsetForEpoch, LeaderEpochFileCache.endOffsetFor).
 func (s *state) endOfEpoch(e kafka.LeaderEpoch) kafka.EpochOffset {
 	if e >= s.lastEpoch() {
 		return kafka.EpochOffset{Offset: s.end, Epoch: s.lastEpoch()}
@@ -95,7 +83,7 @@ func (s *state) endOfEpoch(e kafka.LeaderEpoch) kafka.EpochOffset {
 	return kafka.EpochOffset{Offset: 0, Epoch: e}
 }
 
-// epochBefore is the epoch of the record before the offset at, in [start, end].
+// epochBefore returns the epoch of the record before offset at, which must be in [start, end].
 func (s *state) epochBefore(at kafka.Offset) kafka.LeaderEpoch {
 	above := sort.Search(len(s.epochs), func(i int) bool { return s.epochs[i].Start >= at })
 	if above == 0 {
@@ -104,8 +92,7 @@ func (s *state) epochBefore(at kafka.Offset) kafka.LeaderEpoch {
 	return s.epochs[above-1].Epoch
 }
 
-// check validates a against s and returns the batches' views and the epochs
-// that begin in them. It changes nothing.
+// check validates a against s without changing anything. It returns views of the batches, and the epochs that start in them.
 func (s *state) check(a Append) (views []batch.View, epochs []kafka.EpochStart, err error) {
 	if err := s.checkSmall(a); err != nil {
 		return nil, nil, err
@@ -140,7 +127,7 @@ func (s *state) checkSmall(a Append) error {
 func checkPrivate(private map[string][]byte) error {
 	for key, value := range private {
 		if len(key) == 0 || len(key) > maxPrivateKey || len(value) > maxPrivateBytes {
-			return fmt.Errorf("store private value %.*q of %d bytes: %w (1-%d bytes of name, %d of value)",
+			return fmt.Errorf("store private value %.*q of %d bytes: %w (keys must have 1-%d bytes, values at most %d)",
 				maxPrivateKey, key, len(value), ErrTooLarge, maxPrivateKey, maxPrivateBytes)
 		}
 	}
@@ -150,16 +137,16 @@ func checkPrivate(private map[string][]byte) error {
 func checkBatch(v batch.View, end kafka.Offset, epoch kafka.LeaderEpoch) error {
 	switch {
 	case v.BaseOffset() != end:
-		return fmt.Errorf("%w: it begins at %d", ErrNotContiguous, v.BaseOffset())
+		return fmt.Errorf("%w: its base offset is %d", ErrNotContiguous, v.BaseOffset())
 	case v.Epoch() < epoch || v.Epoch() < 0:
 		return fmt.Errorf("%w: %d after %d", ErrEpochBackwards, v.Epoch(), epoch)
 	case v.Size() > batch.MaxMetadataSize:
-		return fmt.Errorf("%w: a batch of %d bytes, the most is %d", ErrTooLarge, v.Size(), batch.MaxMetadataSize)
+		return fmt.Errorf("%w: the batch has %d bytes, the limit is %d", ErrTooLarge, v.Size(), batch.MaxMetadataSize)
 	}
 	return v.CheckCRC()
 }
 
-// appended follows an Append that check accepted.
+// appended updates s after an Append that check accepted.
 func (s *state) appended(a Append, views []batch.View, epochs []kafka.EpochStart) {
 	if n := len(views); n > 0 {
 		s.end = views[n-1].EndOffset()
@@ -182,7 +169,7 @@ func (s *state) setPrivate(private map[string][]byte) {
 	}
 }
 
-// truncated follows the removal of all batches from end on, of so many bytes.
+// truncated updates s after all batches from end on were removed. bytes is their total size.
 func (s *state) truncated(end kafka.Offset, bytes int64) {
 	s.bytes -= bytes
 	keep := sort.Search(len(s.epochs), func(i int) bool { return s.epochs[i].Start >= end })
@@ -190,7 +177,7 @@ func (s *state) truncated(end kafka.Offset, bytes int64) {
 	s.end = end
 }
 
-// trimmed follows the removal of all batches before start, of so many bytes.
+// trimmed updates s after all batches before start were removed. bytes is their total size.
 func (s *state) trimmed(start kafka.Offset, bytes int64) {
 	s.bytes -= bytes
 	s.startEpoch = s.epochBefore(start)
@@ -205,8 +192,7 @@ func (s *state) trimmed(start kafka.Offset, bytes int64) {
 	s.start, s.epochs = start, kept
 }
 
-// reset follows the removal of all batches, after which the log continues at
-// the end of a snapshot.
+// reset updates s after all batches were removed. The log continues at the end of a snapshot.
 func (s *state) reset(at kafka.EpochOffset) {
 	s.start, s.end, s.epochs, s.startEpoch, s.bytes = at.Offset, at.Offset, nil, at.Epoch, 0
 	if at.Offset == 0 {
@@ -214,11 +200,11 @@ func (s *state) reset(at kafka.EpochOffset) {
 	}
 }
 
-// clone gives a state that no later write changes.
+// clone returns a copy of s that later writes do not affect.
 func (s *state) clone() state {
 	c := *s
 	c.epochs = slices.Clone(s.epochs)
-	// Values are never changed in place, so the map is all that must be copied.
+	// Values are never modified in place, so only the map needs to be copied.
 	c.private = maps.Clone(s.private)
 	return c
 }

@@ -11,74 +11,63 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// ErrClosed is what a store gives after Close.
+// ErrClosed is returned by a store after Close.
 var ErrClosed = errors.New("metadata store is closed")
 
-// ErrReadOnly is what a write gives to a store that is open for reading.
-var ErrReadOnly = errors.New("metadata store is open for reading only")
+// ErrReadOnly is returned by writes to a read-only store.
+var ErrReadOnly = errors.New("metadata store is read-only")
 
-// DefaultCacheBytes is how many bytes of the newest batches stay in memory
-// unless Options says otherwise: at 500 bytes a batch, some 4,000 changes.
+// DefaultCacheBytes is the default size of the in-memory cache of recent batches. At 500 bytes per batch, it holds about 4,000 changes.
 const DefaultCacheBytes = 2 << 20
 
-// Options of a store. The zero value is good for use.
+// Options configures a store. The zero value is ready to use.
 type Options struct {
-	// FS is the file system; nil is the operating system's.
+	// FS is the file system. If nil, the operating system's file system is used.
 	FS vfs.FS
-	// CacheBytes bounds the newest batches that are kept in memory; 0 is
-	// DefaultCacheBytes, negative keeps none.
+	// CacheBytes limits the in-memory cache of recent batches. 0 means DefaultCacheBytes, and a negative value disables the cache.
 	CacheBytes int
-	// NoRoom lets writes wait while the disk is full instead of failing, which would
-	// end the store; it is called as vfs.UntilRoom says. nil: they fail.
+	// NoRoom, if set, makes writes wait while the disk is full instead of failing, which would stop the store permanently. It is called between
+	// attempts, as described for vfs.UntilRoom.
 	NoRoom func()
-	// Log gets pebble's complaints; nil discards them.
+	// Log receives Pebble's errors. If nil, they are discarded.
 	Log *slog.Logger
-	// ReadOnly opens a store that is there and changes nothing in its directory;
-	// a write gives an error. It takes the store's lock like any other.
+	// ReadOnly opens an existing store without changing its directory. Writes return an error. A read-only store still takes the store's lock.
 	ReadOnly bool
 }
 
 // Append is one atomic write.
 type Append struct {
-	// Batches are whole v2 batches, the first of which begins at EndOffset and
-	// each next one where the one before ends. It may be empty. The store copies
-	// it.
+	// Batches holds zero or more whole v2 batches with contiguous offsets, starting at EndOffset. The store copies the data.
 	Batches []byte
-	// AppliedIndex is the raft index up to which the log is applied; 0 leaves the
-	// stored one. It never goes backwards.
+	// AppliedIndex is the Raft index up to which the log has been applied. It must never decrease; 0 leaves the stored index unchanged.
 	AppliedIndex uint64
-	// Private are values of the caller's own that belong to this state of the log;
-	// nil deletes one. Keys have 1 to 128 bytes, values at most 1 MiB.
+	// Private holds caller-defined values that are stored atomically with the batches. A nil value deletes its key. Keys have 1 to 128 bytes, and values
+	// at most 1 MiB.
 	Private map[string][]byte
-	// Sync makes the write, and all before it, durable before Append returns.
+	// Sync makes this write and all earlier writes durable before Append returns.
 	Sync bool
 }
 
-// Store is the metadata log of one node. Its methods may be called from any
-// goroutine; writes take their turn.
+// Store is the metadata log of one node. It is safe for concurrent use; writes are serialized.
 type Store struct {
 	dir  string
 	opts Options
 
-	// writing is held over a whole write: check, commit, follow. It is taken
-	// before mu.
+	// writing is held for a whole write: validation, commit and state update. It is acquired before mu.
 	writing sync.Mutex
-	// failed is the first write error, after which the database takes no more
-	// writes; guarded by writing.
+	// failed is the first write error, after which the database accepts no more writes. It is guarded by writing.
 	failed error
 
-	// mu guards the fields below for as long as it takes to look at them, never
-	// over I/O. Whoever writes state also holds writing.
+	// mu guards the fields below. It is held only briefly, never during I/O. Changing the state also requires writing.
 	mu      sync.Mutex
 	engine  *shared
 	cache   cache
-	changed chan struct{} // made by the first waiter, closed at the next change
+	changed chan struct{} // created by the first waiter, closed at the next change
 	closed  bool
 }
 
-// Open opens the store in the directory dir and creates it, with its parents,
-// where there is none. A store of a newer format, a damaged one and one that
-// another process has open give an error that names the file and what to do.
+// Open opens the store in dir, creating the store and any parent directories if necessary. If the store has a newer format, is corrupt, or is in use
+// by another process, the error names the file and says what to do.
 func Open(dir string, o Options) (*Store, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -102,8 +91,7 @@ func Open(dir string, o Options) (*Store, error) {
 	return &Store{dir: dir, opts: o, engine: newShared(e), cache: cache{limit: o.CacheBytes}}, nil
 }
 
-// Close makes everything durable and ends the store. It waits for reads under
-// way and for open views. A second Close does nothing.
+// Close makes all writes durable and closes the store. It waits for in-progress reads and open views. Calling Close again does nothing.
 func (s *Store) Close() error {
 	if s == nil {
 		return nil
@@ -121,7 +109,7 @@ func (s *Store) Close() error {
 	s.engine.release()
 	<-s.engine.unused
 	if s.failed != nil {
-		return nil // pebble still holds its locks: only the process's end frees it
+		return nil // Pebble still holds its locks, which only process exit releases
 	}
 	if err := s.engine.close(); err != nil {
 		return fmt.Errorf("close metadata store %s: %w", s.dir, err)
@@ -129,43 +117,43 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// LogStart is the first offset that can be read.
+// LogStart returns the first readable offset.
 func (s *Store) LogStart() kafka.Offset {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.engine.state.start
 }
 
-// EndOffset is the offset that the next record gets.
+// EndOffset returns the offset of the next record to be appended.
 func (s *Store) EndOffset() kafka.Offset {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.engine.state.end
 }
 
-// LastEpoch is the epoch of the last record, also when that record is only in
-// the snapshot before the log's start; 0 for an empty log from offset 0.
+// LastEpoch returns the epoch of the last record, even if that record exists only in the snapshot before the log start offset. It returns 0 for an
+// empty log at offset 0.
 func (s *Store) LastEpoch() kafka.LeaderEpoch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.engine.state.lastEpoch()
 }
 
-// LogBytes is the size of the log's batches together, for retention by size.
+// LogBytes returns the total size of the log's batches, for size-based retention.
 func (s *Store) LogBytes() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.engine.state.bytes
 }
 
-// AppliedIndex is the raft index of the last write that carried one.
+// AppliedIndex returns the Raft index of the last write that had one.
 func (s *Store) AppliedIndex() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.engine.state.applied
 }
 
-// Private returns a private value. The caller must not change it.
+// Private returns a private value. The caller must not modify it.
 func (s *Store) Private(key string) ([]byte, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,30 +161,26 @@ func (s *Store) Private(key string) ([]byte, bool) {
 	return value, ok
 }
 
-// EpochEnd is Kafka's endOffsetForEpoch: the largest epoch in the log that is
-// not above e, with the exclusive end of its records. For an epoch above all it
-// is the last epoch and the log's end. For one below all it is the log's start
-// under the epoch of the snapshot that ends there, or (e, 0) when the log begins
-// at 0. The log holds the records of e up to some offset exactly when the epoch
-// that is returned is e and the end is not below that offset.
+// EpochEnd implements Apache Kafka's endOffsetForEpoch. It returns the largest epoch in the log that is at most e, and that epoch's exclusive end
+// offset. If e is above all epochs, it returns the last epoch and the log end offset. If e is below all epochs, it returns the log start offset with
+// the epoch of the snapshot that ends there, or (e, 0) if the log starts at 0.
+//
+// The log contains the records of epoch e up to a given offset if and only if the returned epoch is e and the returned end is at least that offset.
 func (s *Store) EpochEnd(e kafka.LeaderEpoch) kafka.EpochOffset {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.engine.state.endOfEpoch(e)
 }
 
-// Epochs lists where each epoch begins, oldest first. The first entry begins at
-// the log's start.
+// Epochs returns the start offset of each epoch, oldest first. The first entry starts at the log start offset.
 func (s *Store) Epochs() []kafka.EpochStart {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]kafka.EpochStart(nil), s.engine.state.epochs...)
 }
 
-// WaitChanged returns a channel that is closed at the next change of EndOffset,
-// and when the store closes. Take the channel first and look at EndOffset after
-// it, or a change in between is missed. All waiters share one channel, so a
-// change costs the same for any number of them.
+// WaitChanged returns a channel that is closed when EndOffset next changes or the store closes. Get the channel before reading EndOffset, or a change
+// in between will be missed. All waiters share one channel, so the cost of a change does not depend on their number.
 func (s *Store) WaitChanged() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -209,7 +193,7 @@ func (s *Store) WaitChanged() <-chan struct{} {
 	return s.changed
 }
 
-// notify wakes the waiters; s.mu is held.
+// notify wakes all waiters. s.mu must be held.
 func (s *Store) notify() {
 	if s.changed != nil && !isClosed(s.changed) {
 		close(s.changed)
@@ -228,15 +212,13 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// shared counts who uses an engine, so that Restore and Close end it only when
-// its last reader is through.
+// shared is a reference-counted engine, so that Restore and Close close it only after its last reader has finished.
 type shared struct {
 	*engine
 	mu     sync.Mutex
 	users  int
-	unused chan struct{} // closed when users falls to 0
-	// onUnused runs when users falls to 0, in the goroutine of the last user. It
-	// is set while there still is one.
+	unused chan struct{} // closed when users drops to 0
+	// onUnused runs in the last user's goroutine when users drops to 0. It must be set while the engine still has a user.
 	onUnused func()
 }
 
@@ -264,8 +246,7 @@ func (e *shared) release() {
 	}
 }
 
-// use returns the engine for reading, or nil when the store is closed; the
-// caller releases it. s.mu is held.
+// use acquires the engine for reading, or returns nil if the store is closed. The caller must release the engine. s.mu must be held.
 func (s *Store) use() *shared {
 	if s.closed {
 		return nil
@@ -274,18 +255,16 @@ func (s *Store) use() *shared {
 	return s.engine
 }
 
-// pebbleLog sends pebble's complaints to slog. Fatalf panics, as pebble asks of
-// it; guard turns that into an error where a caller waits. On a goroutine of
-// pebble's own it ends the process: the database's manifest could not be
-// written, and nothing that is acknowledged depends on it.
+// pebbleLog forwards Pebble's errors to slog. Fatalf panics, because Pebble requires it not to return, and guard converts the panic to an error on a
+// caller's goroutine. On one of Pebble's own goroutines the panic ends the process. In that case the database's manifest could not be written, and no
+// acknowledged write depends on it.
 type pebbleLog struct {
-	log  *slog.Logger
-	said *sync.Map // format → when it was logged last
+	log        *slog.Logger
+	lastLogged *sync.Map // format → time it was last logged
 }
 
-// quiet is how long pebble's same complaint is not logged again: a flush that fails is
-// tried again at once.
-const quiet = time.Minute
+// logInterval is the minimum time between repeats of the same Pebble error. Pebble retries a failed flush immediately, which would flood the log.
+const logInterval = time.Minute
 
 func newPebbleLog(log *slog.Logger) pebbleLog { return pebbleLog{log, &sync.Map{}} }
 
@@ -293,15 +272,15 @@ type fatalError string
 
 func (e fatalError) Error() string { return string(e) }
 
-// Infof drops pebble's diary of flushes and compactions.
+// Infof discards Pebble's informational messages about flushes and compactions.
 func (l pebbleLog) Infof(string, ...any) {}
 
 func (l pebbleLog) Errorf(format string, args ...any) {
 	now := time.Now()
-	if last, ok := l.said.Load(format); l.log == nil || ok && now.Sub(last.(time.Time)) < quiet {
+	if last, ok := l.lastLogged.Load(format); l.log == nil || ok && now.Sub(last.(time.Time)) < logInterval {
 		return
 	}
-	l.said.Store(format, now)
+	l.lastLogged.Store(format, now)
 	l.log.Error("metadata store: " + fmt.Sprintf(format, args...))
 }
 

@@ -19,8 +19,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// leftByFullDisk are the goroutines of a database whose disk failed: pebble
-// keeps its locks then, so nothing can end them but the process.
+// leftByFullDisk ignores the goroutines of a database whose disk failed. Pebble keeps its locks after such a failure, so those goroutines run until
+// the process exits.
 var leftByFullDisk []goleak.Option
 
 func TestMain(m *testing.M) {
@@ -49,7 +49,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// someBatch has n records whose values tell where they were written.
+// someBatch returns a batch of n records whose values contain their epoch and offset.
 func someBatch(base kafka.Offset, epoch kafka.LeaderEpoch, n int) []byte {
 	values := make([][]byte, n)
 	for i := range values {
@@ -58,7 +58,7 @@ func someBatch(base kafka.Offset, epoch kafka.LeaderEpoch, n int) []byte {
 	return batch.AppendData(nil, base, epoch, int64(base), values)
 }
 
-// fill appends one batch of each length, all of one epoch.
+// fill appends one batch per given record count, all in the same epoch.
 func fill(t testing.TB, s *Store, epoch kafka.LeaderEpoch, lengths ...int) {
 	t.Helper()
 	for _, n := range lengths {
@@ -95,7 +95,7 @@ func TestAppendReadReopen(t *testing.T) {
 		t.Fatalf("read: %v", err)
 	}
 	if s.AppliedIndex() != 9 {
-		t.Fatalf("applied %d", s.AppliedIndex())
+		t.Fatalf("got applied index %d, want 9", s.AppliedIndex())
 	}
 	_, hasA := s.Private("a")
 	b, hasB := s.Private("b")
@@ -109,7 +109,7 @@ func TestAppendReadReopen(t *testing.T) {
 	}
 }
 
-func TestAppendRefuses(t *testing.T) {
+func TestAppendRejectsInvalidWrites(t *testing.T) {
 	s := open(t, vfs.NewMem(), "/store")
 	must(t, s.Append(Append{Batches: someBatch(0, 5, 3), AppliedIndex: 10}))
 	flipped := someBatch(3, 5, 1)
@@ -125,10 +125,10 @@ func TestAppendRefuses(t *testing.T) {
 		{"older epoch", Append{Batches: someBatch(3, 4, 1)}, ErrEpochBackwards},
 		{"older epoch later", Append{Batches: append(someBatch(3, 7, 1), someBatch(4, 6, 1)...)}, ErrEpochBackwards},
 		{"flipped bit", Append{Batches: flipped}, batch.ErrCorrupt},
-		{"cut", Append{Batches: flipped[:70]}, batch.ErrShort},
+		{"truncated", Append{Batches: flipped[:70]}, batch.ErrShort},
 		{"applied", Append{Batches: someBatch(3, 5, 1), AppliedIndex: 9}, ErrAppliedBackwards},
 		{"private", Append{Private: map[string][]byte{"x": make([]byte, maxPrivateBytes+1)}}, ErrTooLarge},
-		{"no name", Append{Private: map[string][]byte{"": {1}}}, ErrTooLarge},
+		{"empty private key", Append{Private: map[string][]byte{"": {1}}}, ErrTooLarge},
 		{"batch too large", Append{Batches: batch.AppendData(nil, 3, 5, 0, [][]byte{make([]byte, batch.MaxMetadataSize)})}, ErrTooLarge},
 	} {
 		if err := s.Append(tc.a); !errors.Is(err, tc.want) {
@@ -156,7 +156,7 @@ func TestEpochEnd(t *testing.T) {
 		{"epoch 0", func(t *testing.T, s *Store) { fill(t, s, 0, 3) }, ends{0: at(3, 0)}},
 		{"gaps", func(t *testing.T, s *Store) { fill(t, s, 2, 3); fill(t, s, 5, 1, 1) },
 			ends{1: at(0, 1), 2: at(3, 2), 4: at(3, 2), 5: at(5, 5), 6: at(5, 5)}},
-		{"trimmed inside of an epoch", func(t *testing.T, s *Store) {
+		{"trimmed within an epoch", func(t *testing.T, s *Store) {
 			fill(t, s, 2, 3, 3)
 			fill(t, s, 5, 1)
 			must(t, s.TrimTo(3))
@@ -166,7 +166,7 @@ func TestEpochEnd(t *testing.T) {
 			fill(t, s, 5, 1)
 			must(t, s.TrimTo(3))
 		}, ends{1: at(3, 2), 2: at(3, 2), 4: at(3, 2), 5: at(4, 5)}},
-		{"trimmed away", func(t *testing.T, s *Store) { fill(t, s, 2, 3); must(t, s.TrimTo(3)) },
+		{"fully trimmed", func(t *testing.T, s *Store) { fill(t, s, 2, 3); must(t, s.TrimTo(3)) },
 			ends{1: at(3, 2), 2: at(3, 2), 3: at(3, 2)}},
 		{"truncated", func(t *testing.T, s *Store) {
 			fill(t, s, 2, 3)
@@ -194,7 +194,7 @@ func TestEpochEnd(t *testing.T) {
 			check("written")
 			must(t, s.Close())
 			s = open(t, fs, "/store")
-			check("opened again")
+			check("reopened")
 		})
 	}
 }
@@ -205,10 +205,10 @@ func TestTruncateTrimBounds(t *testing.T) {
 	must(t, s.TruncateTo(9))
 	must(t, s.TruncateTo(50))
 	wantEnds(t, s, 0, 9, 1)
-	must(t, s.TruncateTo(7)) // inside of the batch 6-8
+	must(t, s.TruncateTo(7)) // in the middle of batch 6-8
 	wantEnds(t, s, 0, 6, 1)
 	if err := s.TrimTo(4); !errors.Is(err, ErrNotBoundary) {
-		t.Fatalf("trim inside of a batch: %v", err)
+		t.Fatalf("trim in the middle of a batch: %v", err)
 	}
 	if err := s.TrimTo(7); !errors.Is(err, ErrOffsetOutOfRange) {
 		t.Fatalf("trim past the end: %v", err)
@@ -233,7 +233,7 @@ func TestTruncateTrimBounds(t *testing.T) {
 func TestWaitChanged(t *testing.T) {
 	s := open(t, vfs.NewMem(), "/store")
 	a, b := s.WaitChanged(), s.WaitChanged()
-	must(t, s.Append(Append{AppliedIndex: 1})) // moves no offset
+	must(t, s.Append(Append{AppliedIndex: 1})) // does not change the end offset
 	if isClosed(a) {
 		t.Fatal("woken without a change")
 	}
@@ -279,7 +279,7 @@ func TestTailReadsAreSharedAndDoNotAllocate(t *testing.T) {
 	}
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsInvalidStores(t *testing.T) {
 	newStore := func(t *testing.T) string {
 		dir := filepath.Join(t.TempDir(), "store")
 		s := open(t, nil, dir)
@@ -288,19 +288,19 @@ func TestOpenRefuses(t *testing.T) {
 		return dir
 	}
 	for _, tc := range []struct {
-		name   string
-		damage func(t *testing.T, dir string)
-		want   []string
+		name    string
+		corrupt func(t *testing.T, dir string)
+		want    []string
 	}{
 		{"newer format", func(t *testing.T, dir string) {
 			must(t, os.WriteFile(filepath.Join(dir, currentFile), []byte("format=2\nwhatever"), 0o644))
 		}, []string{currentFile, "format 2", "newer kvorum"}},
-		{"not a format", func(t *testing.T, dir string) {
+		{"invalid format line", func(t *testing.T, dir string) {
 			must(t, os.WriteFile(filepath.Join(dir, currentFile), []byte("\x00\x00\x00"), 0o644))
-		}, []string{currentFile, "damaged"}},
+		}, []string{currentFile, "corrupt"}},
 		{"no database", func(t *testing.T, dir string) {
 			must(t, os.WriteFile(filepath.Join(dir, currentFile), []byte("format=1\ndatabase=../../x\n"), 0o644))
-		}, []string{currentFile, "names no database"}},
+		}, []string{currentFile, "does not name a database"}},
 		{"file lost", func(t *testing.T, dir string) {
 			must(t, os.Remove(filepath.Join(dir, currentFile)))
 		}, []string{currentFile, "is missing", "db-000001"}},
@@ -311,15 +311,15 @@ func TestOpenRefuses(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := newStore(t)
-			tc.damage(t, dir)
+			tc.corrupt(t, dir)
 			s, err := Open(dir, Options{})
 			if err == nil {
 				must(t, s.Close())
-				t.Fatal("opened")
+				t.Fatal("Open succeeded, want an error")
 			}
 			for _, part := range tc.want {
 				if !strings.Contains(err.Error(), part) {
-					t.Errorf("%v: does not say %q", err, part)
+					t.Errorf("error %v does not contain %q", err, part)
 				}
 			}
 			if strings.Contains(err.Error(), "\n") {
@@ -351,12 +351,11 @@ func BenchmarkTailRead(b *testing.B) {
 	}
 }
 
-// TestReadOnlyChangesNothing: reading a store leaves every file as it was, and
-// is refused while a writer has the store open.
+// TestReadOnlyChangesNothing checks that a read-only store modifies no files, and cannot be opened while a writer has the store open.
 func TestReadOnlyChangesNothing(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
 	if _, err := Open(dir, Options{ReadOnly: true}); err == nil || !strings.Contains(err.Error(), dir) {
-		t.Fatalf("a store that is not there was opened: %v", err)
+		t.Fatalf("read-only open of a missing store: %v", err)
 	}
 	s, err := Open(dir, Options{})
 	if err != nil {
@@ -367,7 +366,7 @@ func TestReadOnlyChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(dir, Options{ReadOnly: true}); !errors.Is(err, ErrLocked) {
-		t.Fatalf("a store in use was opened: %v", err)
+		t.Fatalf("read-only open of a store in use: got %v, want ErrLocked", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
@@ -381,17 +380,17 @@ func TestReadOnlyChangesNothing(t *testing.T) {
 		t.Errorf("read %x, %v", got, err)
 	}
 	if err := s.Append(Append{Batches: batch.AppendData(nil, 1, 1, 5, [][]byte{{1, 20, 0, 0}})}); !errors.Is(err, ErrReadOnly) {
-		t.Errorf("a store that is open for reading took a write: %v", err)
+		t.Errorf("write to a read-only store: got %v, want ErrReadOnly", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if after := listing(t, dir); after != before {
-		t.Errorf("the directory had\n%s\nand has\n%s", before, after)
+		t.Errorf("the directory changed from\n%s\nto\n%s", before, after)
 	}
 }
 
-// listing names every file below dir with its content's hash.
+// listing returns the path and content hash of every file below dir.
 func listing(t *testing.T, dir string) string {
 	t.Helper()
 	var out strings.Builder

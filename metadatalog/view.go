@@ -14,33 +14,31 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// View is the store as it was when the view was taken, whatever is written
-// later. It is cheap to take and holds disk space until it is closed. It is
-// used from one goroutine at a time.
+// View is a point-in-time view of the store that later writes do not affect. It is cheap to create, but pins disk space until it is closed. It is not
+// safe for concurrent use.
 type View struct {
 	snapshot io.Closer // a *pebble.Snapshot
 	engine   *shared
 	state    state
 }
 
-// View takes a consistent view of everything: batches, private values and the
-// applied index. It is between two writes, never inside of one.
+// View returns a consistent view of the batches, private values and applied index. It never includes part of a write.
 func (s *Store) View() (*View, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if s.failed != nil {
-		return nil, fmt.Errorf("view of the metadata log: %w", s.failed)
+		return nil, fmt.Errorf("create a view of the metadata log: %w", s.failed)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e := s.use()
 	if e == nil {
-		return nil, fmt.Errorf("view of the metadata log: %w", ErrClosed)
+		return nil, fmt.Errorf("create a view of the metadata log: %w", ErrClosed)
 	}
 	return &View{snapshot: opened(e.engine).NewSnapshot(), engine: e, state: e.state.clone()}, nil
 }
 
-// Close releases what the view holds. A second Close does nothing.
+// Close releases the view's resources. Calling Close again does nothing.
 func (v *View) Close() error {
 	if v.engine == nil {
 		return nil
@@ -51,31 +49,31 @@ func (v *View) Close() error {
 	return err
 }
 
-// LogStart is the view's first offset.
+// LogStart returns the view's first offset.
 func (v *View) LogStart() kafka.Offset { return v.state.start }
 
-// EndOffset is the end of the view's log, exclusive.
+// EndOffset returns the view's log end offset.
 func (v *View) EndOffset() kafka.Offset { return v.state.end }
 
-// LastEpoch is as Store.LastEpoch.
+// LastEpoch is like Store.LastEpoch.
 func (v *View) LastEpoch() kafka.LeaderEpoch { return v.state.lastEpoch() }
 
-// AppliedIndex is as Store.AppliedIndex.
+// AppliedIndex is like Store.AppliedIndex.
 func (v *View) AppliedIndex() uint64 { return v.state.applied }
 
-// Epochs is as Store.Epochs.
+// Epochs is like Store.Epochs.
 func (v *View) Epochs() []kafka.EpochStart { return slices.Clone(v.state.epochs) }
 
-// Private is as Store.Private.
+// Private is like Store.Private.
 func (v *View) Private(key string) ([]byte, bool) {
 	value, ok := v.state.private[key]
 	return value, ok
 }
 
-// Read is as Store.Read, of the view's log.
+// Read is like Store.Read.
 func (v *View) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
 	if from < v.state.start || from > v.state.end {
-		return nil, fmt.Errorf("read offset %d: %w: the view is from %d to %d", from, ErrOffsetOutOfRange, v.state.start, v.state.end)
+		return nil, fmt.Errorf("read offset %d: %w: the view has offsets %d to %d", from, ErrOffsetOutOfRange, v.state.start, v.state.end)
 	}
 	if from == v.state.end {
 		return nil, nil
@@ -83,18 +81,18 @@ func (v *View) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
 	return readBatches(v.snapshot.(*pebble.Snapshot), from, v.state.end, maxBytes)
 }
 
-// The stream of Export, integers big endian:
+// Export writes a stream in the following format, with sizes in bytes and big-endian integers:
 //
-//	8  "kvmdlog" and FormatVersion in one byte
-//	8  log start          4  epoch before it
-//	8  log end            8  applied index
-//	4  number of private values, then of each:
-//	     2 length and bytes of its key, 4 length and bytes of its value
-//	   the batches from log start to log end, as they are stored
-//	4  CRC-32C of all bytes before
+//	8  "kvmdlog" followed by FormatVersion as one byte
+//	8  log start offset   4  epoch before it
+//	8  log end offset     8  applied index
+//	4  number of private values, then for each:
+//	     2 key length, the key, 4 value length, the value
+//	   the batches from log start to log end, as stored
+//	4  CRC-32C of all preceding bytes
 const (
 	streamMagic = "kvmdlog"
-	// maxPrivateCount bounds the private values of one stream; there are a few.
+	// maxPrivateCount limits the number of private values in a stream. Real stores have only a few.
 	maxPrivateCount = 1024
 )
 
@@ -103,8 +101,7 @@ const exportChunk = 1 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Export writes everything in the view to w in one stream that Restore reads.
-// It holds one exportChunk, or one batch, in memory.
+// Export writes the whole view to w as a stream that Restore can read. It holds at most exportChunk bytes, or one larger batch, in memory.
 func (v *View) Export(w io.Writer) error {
 	sum := crc32.New(castagnoli)
 	out := io.MultiWriter(w, sum)
@@ -152,11 +149,9 @@ func sortedKeys(m map[string][]byte) []string {
 	return keys
 }
 
-// Restore replaces everything in the store by what Export wrote to r. The new
-// store is built beside the old one, made durable, and then takes its place in
-// one step: a crash leaves the one or the other. Bytes that are no whole valid
-// stream give an error and change nothing. Readers and views of the old store
-// go on undisturbed; its space is freed after the last of them.
+// Restore replaces the contents of the store with a stream written by Export. The new database is built alongside the old one, made durable, and then
+// swapped in atomically, so a crash leaves one or the other. An incomplete or invalid stream returns an error and changes nothing. Existing readers
+// and views continue on the old database, whose space is freed when the last of them finishes.
 func (s *Store) Restore(r io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -177,15 +172,14 @@ func (s *Store) Restore(r io.Reader) error {
 		return fmt.Errorf("restore the metadata log: %w", err)
 	}
 	if err := writeCurrent(fs, s.dir, dbName(n+1)); err != nil {
-		// Which of the two is current after a crash is not known: no write may
-		// follow.
+		// It is unknown which database would be current after a crash, so no further writes are allowed.
 		return s.fail(fmt.Errorf("restore the metadata log: %w", err))
 	}
 	s.swap(e)
 	return nil
 }
 
-// swap makes e the store's engine and ends the old one after its last reader.
+// swap makes e the store's engine and closes the old engine after its last reader has finished.
 func (s *Store) swap(e *engine) {
 	s.mu.Lock()
 	old := s.engine
@@ -196,13 +190,13 @@ func (s *Store) swap(e *engine) {
 	s.mu.Unlock()
 	old.onUnused = func() {
 		if broken || old.close() == nil {
-			_ = old.fs.RemoveAll(old.dir) // Open removes what is left here
+			_ = old.fs.RemoveAll(old.dir) // Open removes anything that remains
 		}
 	}
 	old.release()
 }
 
-// buildRestored makes a durable database of the stream r in dir.
+// buildRestored builds a durable database in dir from the stream r.
 func (s *Store) buildRestored(dir string, r io.Reader) (*engine, error) {
 	fs := s.opts.FS
 	e, err := openEngine(fs, dir, openOrCreate, newPebbleLog(s.opts.Log))
@@ -240,16 +234,15 @@ func restoreStream(e *engine, in *summedReader) error {
 	want := in.sum.Sum32()
 	var tail [4]byte
 	if _, err := io.ReadFull(in.r, tail[:]); err != nil {
-		return fmt.Errorf("stream is cut short before its checksum: %w", err)
+		return fmt.Errorf("stream is truncated before its checksum: %w", err)
 	}
 	if got := binary.BigEndian.Uint32(tail[:]); got != want {
-		return fmt.Errorf("%w: stream has checksum %08x, its bytes have %08x", ErrDamaged, got, want)
+		return fmt.Errorf("%w: stream checksum mismatch: stored %08x, computed %08x", ErrDamaged, got, want)
 	}
 	return e.sync()
 }
 
-// copyBatches appends the stream's batches up to the offset end. Each is read
-// by its own length, which is bounded before it is believed.
+// copyBatches appends the stream's batches up to offset end. Each batch's declared length is checked against a limit before the batch is read.
 func copyBatches(e *engine, in *summedReader, end kafka.Offset) error {
 	var buf bytes.Buffer
 	for e.state.end < end {
@@ -273,18 +266,18 @@ func copyBatches(e *engine, in *summedReader, end kafka.Offset) error {
 	return nil
 }
 
-// readHead reads the stream up to its batches.
+// readHead reads the stream's header, which is everything before the batches.
 func readHead(in io.Reader) (head state, private map[string][]byte, err error) {
 	var fixed [8 + 8 + 4 + 8 + 8 + 4]byte
 	if _, err := io.ReadFull(in, fixed[:]); err != nil {
-		return head, nil, fmt.Errorf("stream is cut short in its head: %w", err)
+		return head, nil, fmt.Errorf("stream header is truncated: %w", err)
 	}
 	be := binary.BigEndian
 	if string(fixed[:7]) != streamMagic {
-		return head, nil, fmt.Errorf("%w: stream begins with %q", ErrDamaged, fixed[:7])
+		return head, nil, fmt.Errorf("%w: stream has invalid magic %q", ErrDamaged, fixed[:7])
 	}
 	if fixed[7] > FormatVersion {
-		return head, nil, fmt.Errorf("stream has format %d and this kvorum knows up to %d: run the newer kvorum that wrote it",
+		return head, nil, fmt.Errorf("stream has format %d, but this release supports only up to %d; run the newer kvorum release that wrote it",
 			fixed[7], FormatVersion)
 	}
 	head.start = kafka.Offset(be.Uint64(fixed[8:]))
@@ -293,7 +286,7 @@ func readHead(in io.Reader) (head state, private map[string][]byte, err error) {
 	head.applied = be.Uint64(fixed[28:])
 	count := be.Uint32(fixed[36:])
 	if head.start < 0 || head.end < head.start || head.startEpoch < kafka.NoEpoch || count > maxPrivateCount {
-		return head, nil, fmt.Errorf("%w: stream from %d (epoch %d) to %d with %d private values",
+		return head, nil, fmt.Errorf("%w: invalid stream header: start offset %d (epoch %d), end offset %d, %d private values",
 			ErrDamaged, head.start, head.startEpoch, head.end, count)
 	}
 	private = map[string][]byte{}
@@ -309,24 +302,24 @@ func readHead(in io.Reader) (head state, private map[string][]byte, err error) {
 	return head, private, nil
 }
 
-// readSized reads a length of lenBytes bytes, at most limit, and so many bytes.
+// readSized reads a length prefix of lenBytes bytes, checks it against limit, and reads that many bytes.
 func readSized(in io.Reader, lenBytes int, limit uint32) ([]byte, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(in, length[4-lenBytes:]); err != nil {
-		return nil, fmt.Errorf("stream is cut short in its head: %w", err)
+		return nil, fmt.Errorf("stream header is truncated: %w", err)
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > limit {
-		return nil, fmt.Errorf("%w: private value of %d bytes", ErrDamaged, n)
+		return nil, fmt.Errorf("%w: private value of %d bytes exceeds the limit", ErrDamaged, n)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(in, b); err != nil {
-		return nil, fmt.Errorf("stream is cut short in its head: %w", err)
+		return nil, fmt.Errorf("stream header is truncated: %w", err)
 	}
 	return b, nil
 }
 
-// summedReader keeps the checksum of what was read through it.
+// summedReader computes the checksum of the bytes read through it.
 type summedReader struct {
 	r   io.Reader
 	sum hash.Hash32

@@ -7,9 +7,9 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// write runs one write: f checks and commits under the writing lock, and
-// returns what the state change is, which follow then does under mu.
-func (s *Store) write(what string, f func(e *engine) (follow func(), err error)) error {
+// write performs one write. f validates and commits it with the writing lock held, and returns a function that updates the in-memory state, which
+// write calls with mu held.
+func (s *Store) write(what string, f func(e *engine) (update func(), err error)) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if s.failed != nil {
@@ -21,14 +21,14 @@ func (s *Store) write(what string, f func(e *engine) (follow func(), err error))
 	if s.opts.ReadOnly {
 		return fmt.Errorf("%s: %w", what, ErrReadOnly)
 	}
-	follow, err := f(s.engine.engine)
+	update, err := f(s.engine.engine)
 	if err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	end := s.engine.state.end
-	follow()
+	update()
 	if s.engine.state.end != end {
 		s.notify()
 	}
@@ -41,20 +41,16 @@ func (s *Store) isClosed() bool {
 	return s.closed
 }
 
-// fail notes that the database takes no more writes.
+// fail records err, after which the database accepts no more writes.
 func (s *Store) fail(err error) error {
 	s.failed = err
 	return err
 }
 
-// Append writes a in one atomic step, or nothing. It checks that the batches
-// continue the log (ErrNotContiguous), that no epoch goes backwards
-// (ErrEpochBackwards), and each batch's checksum (batch.ErrCorrupt). Without
-// a.Sync a crash may lose the write, with all after it.
+// Append writes a atomically. It verifies that the batches are contiguous with the log (ErrNotContiguous), that epochs do not decrease
+// (ErrEpochBackwards), and each batch's checksum (batch.ErrCorrupt). Unless a.Sync is set, a crash may lose this write and all later ones.
 //
-// After an error of the disk the store takes no more writes: every later one
-// gives the same error. What such an Append was writing may or may not be found
-// after a restart.
+// After a disk error, every later write fails with the same error. The failed Append may or may not be present after a restart.
 func (s *Store) Append(a Append) error {
 	return s.write("append", func(e *engine) (func(), error) {
 		views, epochs, err := e.state.check(a)
@@ -73,7 +69,7 @@ func (s *Store) Append(a Append) error {
 	})
 }
 
-// Sync returns when every write that returned before it is on disk.
+// Sync returns once all previously completed writes are on disk.
 func (s *Store) Sync() error {
 	return s.write("sync", func(e *engine) (func(), error) {
 		if err := e.sync(); err != nil {
@@ -83,17 +79,16 @@ func (s *Store) Sync() error {
 	})
 }
 
-// TruncateTo removes every batch that reaches to or past end, so that EndOffset
-// is end, or the base offset of the batch that holds end. An end at or past
-// EndOffset does nothing; one below LogStart gives ErrOffsetOutOfRange. It is
-// durable when it returns.
+// TruncateTo removes every batch that contains an offset at or above end. EndOffset becomes end, or the base offset of the batch that contained end.
+// TruncateTo does nothing if end is at or above EndOffset, and returns ErrOffsetOutOfRange if end is below LogStart. The truncation is durable when
+// it returns.
 func (s *Store) TruncateTo(end kafka.Offset) error {
 	return s.write("truncate", func(e *engine) (func(), error) {
 		if end >= e.state.end {
 			return func() {}, nil
 		}
 		if end < e.state.start {
-			return nil, fmt.Errorf("truncate the metadata log to offset %d: %w: it starts at %d", end, ErrOffsetOutOfRange, e.state.start)
+			return nil, fmt.Errorf("truncate the metadata log to offset %d: %w: the log starts at %d", end, ErrOffsetOutOfRange, e.state.start)
 		}
 		base, err := e.batchBase(end)
 		if err != nil {
@@ -109,22 +104,21 @@ func (s *Store) TruncateTo(end kafka.Offset) error {
 	})
 }
 
-// TrimTo removes every batch before start, which a snapshot must cover. It does
-// nothing when the log starts there or later. An offset past EndOffset gives
-// ErrOffsetOutOfRange, one inside of a batch ErrNotBoundary: a snapshot ends
-// between batches. It is durable after the next Sync.
+// TrimTo removes every batch before start. A snapshot must cover the removed batches. TrimTo does nothing if the log already starts at or after
+// start. It returns ErrOffsetOutOfRange if start is above EndOffset, and ErrNotBoundary if start is in the middle of a batch, because snapshots end
+// on batch boundaries. The trim is durable after the next Sync.
 func (s *Store) TrimTo(start kafka.Offset) error {
 	return s.write("trim", func(e *engine) (func(), error) {
 		if start <= e.state.start {
 			return func() {}, nil
 		}
 		if start > e.state.end {
-			return nil, fmt.Errorf("trim the metadata log to offset %d: %w: it ends at %d", start, ErrOffsetOutOfRange, e.state.end)
+			return nil, fmt.Errorf("trim the metadata log to offset %d: %w: the log ends at %d", start, ErrOffsetOutOfRange, e.state.end)
 		}
 		if start < e.state.end {
 			base, err := e.batchBase(start)
 			if err == nil && base != start {
-				err = fmt.Errorf("%w, which begins at %d", ErrNotBoundary, base)
+				err = fmt.Errorf("%w that starts at offset %d", ErrNotBoundary, base)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("trim the metadata log to offset %d: %w", start, err)
@@ -140,10 +134,9 @@ func (s *Store) TrimTo(start kafka.Offset) error {
 	})
 }
 
-// Reset empties the log, which then continues at the end of a snapshot: at.Offset
-// is that end and at.Epoch the epoch of the last record in it. An appliedIndex
-// of 0 leaves the stored one; the private values are set beside the others. It
-// is durable when it returns.
+// Reset empties the log and makes it continue at the end of a snapshot. at.Offset is the snapshot's end offset, and at.Epoch is the epoch of its last
+// record. An appliedIndex of 0 leaves the stored index unchanged, and private is merged into the existing private values. The reset is durable when
+// it returns.
 func (s *Store) Reset(at kafka.EpochOffset, appliedIndex uint64, private map[string][]byte) error {
 	return s.write("reset", func(e *engine) (func(), error) {
 		if at.Offset < 0 || at.Epoch < 0 {
@@ -160,11 +153,10 @@ func (s *Store) Reset(at kafka.EpochOffset, appliedIndex uint64, private map[str
 	})
 }
 
-// replace removes the batches with last offsets in [from, to) and makes next the
-// state.
+// replace removes the batches whose last offsets are in [from, to), and returns a function that makes next the current state.
 func (s *Store) replace(e *engine, from, to kafka.Offset, next state, a Append, wait bool) (func(), error) {
 	if err := e.rewrite(from, to, next, a, wait); err != nil {
-		return nil, s.fail(fmt.Errorf("remove batches of the metadata log: %w", err))
+		return nil, s.fail(fmt.Errorf("remove batches from the metadata log: %w", err))
 	}
 	return func() {
 		trimmed := next.end == e.state.end && next.start >= e.state.start

@@ -14,15 +14,13 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// ErrNotFound is what an id gives of which there is no snapshot (any more):
-// Kafka's SNAPSHOT_NOT_FOUND.
-var ErrNotFound = errors.New("no such snapshot")
+// ErrNotFound is returned if no snapshot has the given ID. It corresponds to Kafka's SNAPSHOT_NOT_FOUND.
+var ErrNotFound = errors.New("snapshot not found")
 
-// ErrBusy is what Create and Install give while the same snapshot is written.
+// ErrBusy is returned by Create and Install if the same snapshot is already being written.
 var ErrBusy = errors.New("snapshot is being written")
 
-// DeleteDelayMs is how long a deleted snapshot can still be read, so that a
-// node that is fetching it can finish (file.delete.delay.ms of Kafka).
+// DeleteDelayMs is how long a deleted snapshot remains readable, so that a node that is fetching it can finish (Kafka's file.delete.delay.ms).
 const DeleteDelayMs = 60_000
 
 // Info describes one snapshot.
@@ -31,9 +29,8 @@ type Info struct {
 	Size int64 // bytes
 }
 
-// Dir is the snapshots of one metadata directory, which may hold other files.
-// Its methods may be called from any goroutine. It has no clock: whoever deletes
-// and purges says what time it is.
+// Dir is the set of snapshots in one metadata directory, which may also contain other files. It is safe for concurrent use. It has no clock; callers
+// pass the current time when they delete and purge.
 type Dir struct {
 	fs   vfs.FS
 	path string
@@ -44,14 +41,14 @@ type Dir struct {
 	deleted   map[kafka.EpochOffset]deletion
 }
 
-// deletion is a snapshot that is deleted and still readable.
+// deletion is a snapshot that has been deleted but is still readable.
 type deletion struct {
 	size int64
 	atMs int64
 }
 
-// OpenDir lists the snapshots in path and removes what an earlier process left
-// half written or half deleted. A nil fsys is the operating system's.
+// OpenDir lists the snapshots in path and removes any that an earlier process left partially written or deleted but not purged. A nil fsys means the
+// operating system's file system.
 func OpenDir(fsys vfs.FS, path string) (*Dir, error) {
 	if fsys == nil {
 		fsys = vfs.Default
@@ -66,7 +63,7 @@ func OpenDir(fsys vfs.FS, path string) (*Dir, error) {
 			return nil, fmt.Errorf("list snapshots: %w", err)
 		}
 	}
-	sorting.By(d.snapshots, func(a, b Info) int { return before(a.ID, b.ID) })
+	sorting.By(d.snapshots, func(a, b Info) int { return compareIDs(a.ID, b.ID) })
 	return d, nil
 }
 
@@ -86,7 +83,7 @@ func (d *Dir) found(name string) error {
 	return nil
 }
 
-// List returns the snapshots, newest first, without the Bootstrap file.
+// List returns the snapshots, latest first, excluding the Bootstrap file.
 func (d *Dir) List() []Info {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -95,7 +92,7 @@ func (d *Dir) List() []Info {
 	return list
 }
 
-// Latest is the newest snapshot.
+// Latest returns the latest snapshot.
 func (d *Dir) Latest() (Info, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -105,7 +102,7 @@ func (d *Dir) Latest() (Info, bool) {
 	return Info{}, false
 }
 
-// Earliest is the oldest snapshot.
+// Earliest returns the oldest snapshot.
 func (d *Dir) Earliest() (Info, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,8 +114,8 @@ func (d *Dir) Earliest() (Info, bool) {
 
 func (d *Dir) file(id kafka.EpochOffset) string { return d.fs.PathJoin(d.path, Name(id)) }
 
-// Create begins to write the snapshot id; its Writer's Finish adds it to the
-// directory. ErrBusy says that another Writer is at it.
+// Create starts writing the snapshot with the given ID. The Writer's Finish adds it to the directory. Create returns ErrBusy if that snapshot is
+// already being written.
 func (d *Dir) Create(id kafka.EpochOffset, h Header, timestampMs int64) (*Writer, error) {
 	if err := d.begin(id); err != nil {
 		return nil, err
@@ -142,7 +139,7 @@ func (d *Dir) begin(id kafka.EpochOffset) error {
 	return nil
 }
 
-// end notes that a writer is through, and the snapshot if it is there.
+// end records that a writer has finished, and registers the snapshot if its file exists.
 func (d *Dir) end(id kafka.EpochOffset) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -151,7 +148,7 @@ func (d *Dir) end(id kafka.EpochOffset) {
 	if err != nil || id == Bootstrap {
 		return
 	}
-	at, have := slices.BinarySearchFunc(d.snapshots, id, func(s Info, id kafka.EpochOffset) int { return before(s.ID, id) })
+	at, have := slices.BinarySearchFunc(d.snapshots, id, func(s Info, id kafka.EpochOffset) int { return compareIDs(s.ID, id) })
 	if have {
 		d.snapshots[at].Size = info.Size()
 		return
@@ -159,9 +156,8 @@ func (d *Dir) end(id kafka.EpochOffset) {
 	d.snapshots = slices.Insert(d.snapshots, at, Info{ID: id, Size: info.Size()})
 }
 
-// Install makes the snapshot id of the bytes of r, which another node sent. It
-// verifies them on the way, and that they are of id's epoch: a bad snapshot is
-// not installed. It is durable when Install returns.
+// Install stores a snapshot received from another node. While copying r, it verifies the contents and that the epoch matches id; an invalid snapshot
+// is not installed. The snapshot is durable when Install returns.
 func (d *Dir) Install(id kafka.EpochOffset, r io.Reader) error {
 	if err := d.begin(id); err != nil {
 		return err
@@ -184,18 +180,17 @@ func verifyInto(w io.Writer, r io.Reader, id kafka.EpochOffset) error {
 		return err
 	}
 	if s.Epoch() != id.Epoch {
-		return fmt.Errorf("%w: it is of epoch %d", ErrDamaged, s.Epoch())
+		return fmt.Errorf("%w: unexpected epoch %d", ErrDamaged, s.Epoch())
 	}
 	return s.Verify()
 }
 
-// copyingWriter keeps what is written to a vfs.File, which may change the bytes
-// that it is given.
+// copyingWriter copies each buffer before writing it, because a vfs.File may modify the buffer.
 type copyingWriter struct{ w io.Writer }
 
 func (c copyingWriter) Write(p []byte) (int, error) { return c.w.Write(bytes.Clone(p)) }
 
-// Open begins to read the snapshot id.
+// Open opens the snapshot with the given ID for reading.
 func (d *Dir) Open(id kafka.EpochOffset) (*Reader, error) {
 	path, _, err := d.find(id)
 	if err != nil {
@@ -203,7 +198,7 @@ func (d *Dir) Open(id kafka.EpochOffset) (*Reader, error) {
 	}
 	r, err := OpenFile(d.fs, path)
 	if err == nil && r.Epoch() != id.Epoch {
-		err = errors.Join(fmt.Errorf("%s: %w: its batches are of epoch %d", path, ErrDamaged, r.Epoch()), r.Close())
+		err = errors.Join(fmt.Errorf("%s: %w: its batches have unexpected epoch %d", path, ErrDamaged, r.Epoch()), r.Close())
 	}
 	if err != nil {
 		return nil, err
@@ -211,7 +206,7 @@ func (d *Dir) Open(id kafka.EpochOffset) (*Reader, error) {
 	return r, nil
 }
 
-// find returns the file of a snapshot that is there, or deleted but not purged.
+// find returns the file of a snapshot that exists, or that is deleted but not yet purged.
 func (d *Dir) find(id kafka.EpochOffset) (path string, size int64, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -226,27 +221,25 @@ func (d *Dir) find(id kafka.EpochOffset) (path string, size int64, err error) {
 	return "", 0, fmt.Errorf("snapshot %s: %w", Name(id), ErrNotFound)
 }
 
-// Chunk is a part of a snapshot's bytes, as FetchSnapshot sends it.
+// Chunk is a range of a snapshot's bytes, as sent in a FetchSnapshot response.
 type Chunk struct {
 	Bytes []byte
-	Size  int64 // of the whole snapshot
+	Size  int64 // size of the whole snapshot
 }
 
-// ErrPosition is what a position outside of the snapshot gives: Kafka's
-// POSITION_OUT_OF_RANGE.
-var ErrPosition = errors.New("position is outside of the snapshot")
+// ErrPosition is returned for a position outside the snapshot. It corresponds to Kafka's POSITION_OUT_OF_RANGE.
+var ErrPosition = errors.New("position is outside the snapshot")
 
-// MaxChunkBytes bounds one chunk, whatever its reader asks for
-// (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
+// MaxChunkBytes limits the size of a chunk, regardless of the requested size (KafkaRaftClient.MAX_FETCH_SIZE_BYTES).
 const MaxChunkBytes = 8 << 20
 
-// ReadChunk returns up to maxBytes of the snapshot id from position on; a
-// deleted one can be read for DeleteDelayMs more. The bytes are the caller's.
+// ReadChunk returns up to maxBytes of a snapshot, starting at position. A deleted snapshot remains readable for DeleteDelayMs. The caller owns the
+// returned bytes.
 func (d *Dir) ReadChunk(id kafka.EpochOffset, position int64, maxBytes int) (Chunk, error) {
 	if id == Bootstrap {
 		return Chunk{}, fmt.Errorf("snapshot %s: %w", Name(id), ErrNotFound) // never served
 	}
-	// A purge between the two makes the open fail, which is the same answer.
+	// If the snapshot is purged between find and Open, Open fails and the result is also ErrNotFound.
 	path, size, err := d.find(id)
 	if err != nil {
 		return Chunk{}, err

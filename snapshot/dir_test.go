@@ -60,7 +60,7 @@ func TestDirLists(t *testing.T) {
 		Name(at(30, 2)), "quorum-state"}
 	slices.Sort(want)
 	if !slices.Equal(names, want) {
-		t.Errorf("left %v", names)
+		t.Errorf("unexpected remaining files: %v", names)
 	}
 }
 
@@ -81,12 +81,12 @@ func TestChunksMakeUpTheFile(t *testing.T) {
 			t.Fatalf("chunk of %d bytes, size %d", len(c.Bytes), c.Size)
 		}
 		got = append(got, c.Bytes...)
-		if i == 1 { // it goes away under its reader
+		if i == 1 { // delete the snapshot while it is being read
 			must(t, d.DeleteBefore(25, 1000))
 		}
 	}
 	if !bytes.Equal(got, want) || ids(d) != "30-1" {
-		t.Fatalf("chunks differ from the file, or %s is left", ids(d))
+		t.Fatalf("the chunks differ from the file, or the wrong snapshots remain: %s", ids(d))
 	}
 	must(t, d.Purge(1000+DeleteDelayMs-1))
 	if _, err := d.ReadChunk(id, 0, 1); err != nil {
@@ -104,18 +104,18 @@ func TestChunksMakeUpTheFile(t *testing.T) {
 		}
 	}
 	if names, _ := fs.List("/d"); len(names) != 2 {
-		t.Errorf("left %v", names)
+		t.Errorf("unexpected remaining files: %v", names)
 	}
 }
 
-func TestOnlyWholeSnapshotsAreInstalled(t *testing.T) {
+func TestInstallRejectsInvalidSnapshots(t *testing.T) {
 	from, fs := vfs.NewMem(), vfs.NewMem()
 	source := openDir(t, from)
 	save(t, source, at(20, 3), 2, "a", "b")
 	data := readFile(t, from, "/d/"+Name(at(20, 3)))
 	d := openDir(t, fs)
 	for name, err := range map[string]error{
-		"cut":         d.Install(at(20, 3), bytes.NewReader(data[:len(data)-1])),
+		"truncated":   d.Install(at(20, 3), bytes.NewReader(data[:len(data)-1])),
 		"wrong epoch": d.Install(at(20, 4), bytes.NewReader(data)),
 		"empty":       d.Install(at(20, 3), bytes.NewReader(nil)),
 	} {
@@ -124,7 +124,7 @@ func TestOnlyWholeSnapshotsAreInstalled(t *testing.T) {
 		}
 	}
 	if names, _ := fs.List("/d"); len(names) != 0 || len(d.List()) != 0 {
-		t.Fatalf("left %v", names)
+		t.Fatalf("unexpected remaining files: %v", names)
 	}
 	must(t, d.Install(at(20, 3), bytes.NewReader(data)))
 	if got := readFile(t, fs, "/d/"+Name(at(20, 3))); !bytes.Equal(got, data) || ids(d) != "20-3" {
@@ -132,7 +132,7 @@ func TestOnlyWholeSnapshotsAreInstalled(t *testing.T) {
 	}
 }
 
-func TestWhichSnapshotsExpire(t *testing.T) {
+func TestExpire(t *testing.T) {
 	const nowMs = 1_000_000
 	size := func() int64 {
 		d := openDir(t, vfs.NewMem())
@@ -147,12 +147,12 @@ func TestWhichSnapshotsExpire(t *testing.T) {
 		want     string
 		logStart kafka.Offset
 	}{
-		{"all fits", Retention{MaxBytes: 3*size + 10, MaxAgeMs: nowMs}, 10, "30-1 20-1 10-1", 0},
-		{"one byte too many", Retention{MaxBytes: 3*size + 9, MaxAgeMs: nowMs}, 10, "30-1 20-1", 20},
-		{"two too many", Retention{MaxBytes: 2*size - 1, MaxAgeMs: nowMs}, 0, "30-1", 30},
-		{"never the last", Retention{MaxBytes: 1, MaxAgeMs: 0}, 1 << 40, "30-1", 30},
-		{"the oldest too old", Retention{MaxBytes: 1 << 40, MaxAgeMs: nowMs - 101}, 0, "30-1 20-1", 20},
-		{"just not too old", Retention{MaxBytes: 1 << 40, MaxAgeMs: nowMs - 100}, 0, "30-1 20-1 10-1", 0},
+		{"within the limits", Retention{MaxBytes: 3*size + 10, MaxAgeMs: nowMs}, 10, "30-1 20-1 10-1", 0},
+		{"one byte over the limit", Retention{MaxBytes: 3*size + 9, MaxAgeMs: nowMs}, 10, "30-1 20-1", 20},
+		{"two snapshots over the limit", Retention{MaxBytes: 2*size - 1, MaxAgeMs: nowMs}, 0, "30-1", 30},
+		{"the last snapshot is kept", Retention{MaxBytes: 1, MaxAgeMs: 0}, 1 << 40, "30-1", 30},
+		{"oldest snapshot expired", Retention{MaxBytes: 1 << 40, MaxAgeMs: nowMs - 101}, 0, "30-1 20-1", 20},
+		{"exactly at the age limit", Retention{MaxBytes: 1 << 40, MaxAgeMs: nowMs - 100}, 0, "30-1 20-1 10-1", 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d := openDir(t, vfs.NewMem())
@@ -169,14 +169,14 @@ func TestWhichSnapshotsExpire(t *testing.T) {
 				logStart = start
 			}
 			if ids(d) != tc.want || logStart != tc.logStart {
-				t.Errorf("left %s, log start %d; want %s, %d", ids(d), logStart, tc.want, tc.logStart)
+				t.Errorf("got snapshots %s, log start %d; want %s, %d", ids(d), logStart, tc.want, tc.logStart)
 			}
 		})
 	}
 }
 
-func TestLoadNewestFallsBack(t *testing.T) {
-	damage := func(t *testing.T, fs vfs.FS, id kafka.EpochOffset, cut int) {
+func TestLoadLatestFallsBack(t *testing.T) {
+	truncate := func(t *testing.T, fs vfs.FS, id kafka.EpochOffset, cut int) {
 		data := readFile(t, fs, "/d/"+Name(id))
 		write(t, fs, "/d/"+Name(id), string(data[:len(data)-cut]))
 	}
@@ -193,46 +193,46 @@ func TestLoadNewestFallsBack(t *testing.T) {
 		for r.Next() {
 			seen = append(seen, string(r.Value()))
 		}
-		return nil // LoadNewest itself looks at the reader's end
+		return nil // LoadNewest checks the reader's error itself
 	}
-	t.Run("newest is cut", func(t *testing.T) {
+	t.Run("latest is truncated", func(t *testing.T) {
 		fs, d := prepare(t)
-		damage(t, fs, at(20, 1), 3)
-		id, ok, damaged, err := d.LoadNewest(10, load)
+		truncate(t, fs, at(20, 1), 3)
+		id, ok, corrupt, err := d.LoadNewest(10, load)
 		must(t, err)
-		if id != at(10, 1) || !ok || len(damaged) != 1 || !slices.Equal(seen, []string{"ten"}) {
-			t.Fatalf("%+v, %v, %v, %v", id, ok, damaged, seen)
+		if id != at(10, 1) || !ok || len(corrupt) != 1 || !slices.Equal(seen, []string{"ten"}) {
+			t.Fatalf("%+v, %v, %v, %v", id, ok, corrupt, seen)
 		}
-		if !strings.Contains(damaged[0].Error(), Name(at(20, 1))) {
-			t.Errorf("%v does not name the file", damaged[0])
+		if !strings.Contains(corrupt[0].Error(), Name(at(20, 1))) {
+			t.Errorf("%v does not name the file", corrupt[0])
 		}
 		if _, err := fs.Stat("/d/" + Name(at(20, 1)) + ".damaged"); err != nil || ids(d) != "10-1" {
 			t.Errorf("not set aside: %v, %s", err, ids(d))
 		}
 	})
-	t.Run("older one does not reach the log", func(t *testing.T) {
+	t.Run("older snapshot does not reach the log start", func(t *testing.T) {
 		fs, d := prepare(t)
-		damage(t, fs, at(20, 1), 3)
-		_, ok, damaged, err := d.LoadNewest(15, load)
-		if ok || len(damaged) != 1 || !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "offset 15") {
-			t.Fatalf("%v, %v, %v", ok, damaged, err)
+		truncate(t, fs, at(20, 1), 3)
+		_, ok, corrupt, err := d.LoadNewest(15, load)
+		if ok || len(corrupt) != 1 || !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "offset 15") {
+			t.Fatalf("%v, %v, %v", ok, corrupt, err)
 		}
 	})
-	t.Run("all damaged, log from 0", func(t *testing.T) {
+	t.Run("all corrupt, log starts at 0", func(t *testing.T) {
 		fs, d := prepare(t)
-		damage(t, fs, at(20, 1), 3)
-		damage(t, fs, at(10, 1), 200)
-		_, ok, damaged, err := d.LoadNewest(0, load)
-		if ok || len(damaged) != 2 || err != nil {
-			t.Fatalf("%v, %v, %v", ok, damaged, err)
+		truncate(t, fs, at(20, 1), 3)
+		truncate(t, fs, at(10, 1), 200)
+		_, ok, corrupt, err := d.LoadNewest(0, load)
+		if ok || len(corrupt) != 2 || err != nil {
+			t.Fatalf("%v, %v, %v", ok, corrupt, err)
 		}
 	})
-	t.Run("an error that is no damage", func(t *testing.T) {
+	t.Run("an error other than corruption", func(t *testing.T) {
 		_, d := prepare(t)
 		other := errors.New("other")
-		_, ok, damaged, err := d.LoadNewest(0, func(kafka.EpochOffset, *Reader) error { return other })
-		if ok || len(damaged) != 0 || !errors.Is(err, other) || ids(d) != "20-1 10-1" {
-			t.Fatalf("%v, %v, %v, %s", ok, damaged, err, ids(d))
+		_, ok, corrupt, err := d.LoadNewest(0, func(kafka.EpochOffset, *Reader) error { return other })
+		if ok || len(corrupt) != 0 || !errors.Is(err, other) || ids(d) != "20-1 10-1" {
+			t.Fatalf("%v, %v, %v, %s", ok, corrupt, err, ids(d))
 		}
 	})
 }

@@ -1,21 +1,15 @@
-// Package snapshot writes, reads, keeps and hands out the .checkpoint files of
-// the metadata log, byte-compatible with Apache Kafka's.
+// Package snapshot writes, reads, retains and serves the .checkpoint files of the metadata log. The files are byte-compatible with Apache Kafka's.
 //
-// A snapshot stands for the log up to an offset. A node writes one of its image
-// from time to time, so that the log before it can be cut; a node that starts
-// loads the newest and replays the log after it; a node that is too far behind
-// fetches one. This package knows the files: their format, the directory, what
-// to keep, and what to do with a damaged one. When to write one is decided by
-// whoever replays the log.
+// A snapshot replaces the log up to an offset. A node periodically writes a snapshot of its metadata image, so that the earlier log can be trimmed.
+// At startup a node loads the latest snapshot and replays the log after it, and a node that is too far behind fetches a snapshot. This package
+// handles the files: their format, the directory, retention and corruption. The component that replays the log decides when to write a snapshot.
 //
-// A file is a string of record batches whose offsets begin at 0 inside of the
-// file and whose leader epoch is that of the snapshot's id:
+// A file is a sequence of record batches. Their offsets start at 0 within the file, and their leader epoch is the epoch in the snapshot ID:
 //
-//	control batch   SnapshotHeader, and with kraft.version 1 also KRaftVersion
-//	                and the KRaftVoters that are known
+//	control batch   SnapshotHeader and, with kraft.version 1, KRaftVersion
+//	                and any known KRaftVoters
 //	data batches    the records that make up the image
 //	control batch   SnapshotFooter
 //
-// A snapshot is durable before it has its name: it is written as NAME.part,
-// fsynced, renamed, and the directory fsynced.
+// A snapshot is durable before it appears under its final name. It is written as NAME.part, fsynced and renamed, and then the directory is fsynced.
 package snapshot

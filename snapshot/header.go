@@ -8,25 +8,23 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// ErrDamaged is what a file gives that is no whole valid snapshot.
-var ErrDamaged = errors.New("snapshot is damaged")
+// ErrDamaged is returned for a file that is not a complete, valid snapshot.
+var ErrDamaged = errors.New("snapshot is corrupt")
 
-// Header is what the first batch of a snapshot says.
+// Header is the contents of a snapshot's first batch.
 type Header struct {
-	// LastContainedLogTimestampMs is the timestamp of the last batch of the log
-	// that the snapshot contains; retention by age goes by it.
+	// LastContainedLogTimestampMs is the timestamp of the last log batch that the snapshot covers. Time-based retention uses it.
 	LastContainedLogTimestampMs int64
-	// KRaftVersion is nil in a quorum of static voters (kraft.version 0).
+	// KRaftVersion is nil in a static quorum (kraft.version 0).
 	KRaftVersion *record.KRaftVersion
-	// Voters are the voters at the snapshot's end, nil if none are known. They
-	// need a KRaftVersion of at least 1 (RecordsSnapshotWriter).
+	// Voters is the voter set at the end of the snapshot, or nil if it is unknown. It requires a KRaftVersion of at least 1 (RecordsSnapshotWriter).
 	Voters *record.KRaftVoters
 }
 
 // controls encodes the header as the records of the first batch.
 func (h Header) controls() ([]batch.ControlRecord, error) {
 	if h.Voters != nil && (h.KRaftVersion == nil || h.KRaftVersion.KRaftVersion < 1) {
-		return nil, errors.New("write snapshot header: a voter set needs kraft.version 1")
+		return nil, errors.New("write snapshot header: a voter set requires kraft.version 1")
 	}
 	list := []record.Control{&record.SnapshotHeader{LastContainedLogTimestamp: h.LastContainedLogTimestampMs}}
 	if h.KRaftVersion != nil && h.KRaftVersion.KRaftVersion > 0 {
@@ -38,8 +36,7 @@ func (h Header) controls() ([]batch.ControlRecord, error) {
 	return record.EncodeControls(list...)
 }
 
-// decodeControls reads the records of a control batch; what cannot be read makes
-// the snapshot a damaged one.
+// decodeControls decodes the records of a control batch. A decoding error means that the snapshot is corrupt.
 func decodeControls(v batch.View) ([]record.Control, error) {
 	list, err := record.DecodeControls(v)
 	if err != nil {
@@ -48,10 +45,10 @@ func decodeControls(v batch.View) ([]record.Control, error) {
 	return list, nil
 }
 
-// parseHeader reads the first batch.
+// parseHeader parses the first batch.
 func parseHeader(v batch.View) (h Header, err error) {
 	if !v.Control() {
-		return h, fmt.Errorf("%w: the first batch is no control batch", ErrDamaged)
+		return h, fmt.Errorf("%w: the first batch is not a control batch", ErrDamaged)
 	}
 	list, err := decodeControls(v)
 	if err != nil {
@@ -59,7 +56,7 @@ func parseHeader(v batch.View) (h Header, err error) {
 	}
 	for i, c := range list {
 		if _, first := c.(*record.SnapshotHeader); first != (i == 0) {
-			return h, fmt.Errorf("%w: the first batch has %s as record %d", ErrDamaged, c.RecordName(), i)
+			return h, fmt.Errorf("%w: the first batch has unexpected %s as record %d", ErrDamaged, c.RecordName(), i)
 		}
 		switch c := c.(type) {
 		case *record.SnapshotHeader:
@@ -69,20 +66,20 @@ func parseHeader(v batch.View) (h Header, err error) {
 		case *record.KRaftVoters:
 			h.Voters = c
 		default:
-			return h, fmt.Errorf("%w: %s in the first batch", ErrDamaged, c.RecordName())
+			return h, fmt.Errorf("%w: unexpected %s in the first batch", ErrDamaged, c.RecordName())
 		}
 	}
 	return h, nil
 }
 
-// checkFooter reads the last batch.
+// checkFooter validates the last batch.
 func checkFooter(v batch.View) error {
 	list, err := decodeControls(v)
 	if err != nil {
 		return err
 	}
 	if _, ok := list[0].(*record.SnapshotFooter); len(list) != 1 || !ok {
-		return fmt.Errorf("%w: %s at offset %d where only a footer may be", ErrDamaged, list[0].RecordName(), v.BaseOffset())
+		return fmt.Errorf("%w: found %s at offset %d, expected only a footer", ErrDamaged, list[0].RecordName(), v.BaseOffset())
 	}
 	return nil
 }

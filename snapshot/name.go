@@ -13,22 +13,20 @@ import (
 const (
 	suffix        = ".checkpoint"
 	partSuffix    = suffix + ".part"    // being written
-	deletedSuffix = suffix + ".deleted" // to be removed when nobody fetches it
-	damagedSuffix = suffix + ".damaged" // ours: set aside, for somebody to look at
+	deletedSuffix = suffix + ".deleted" // deleted, and kept until in-progress fetches can finish
+	corruptSuffix = suffix + ".damaged" // kvorum-specific: corrupt, and kept for inspection
 )
 
-// Bootstrap is the id of the file that `storage format` writes to hold the
-// first voters of a dynamic quorum. It has no records, is never served, and the
-// first leader copies it into the log (Snapshots.BOOTSTRAP_SNAPSHOT_ID).
+// Bootstrap is the ID of the file that `storage format` writes to hold the initial voters of a dynamic quorum. It has no data records and is never
+// served. The first leader copies its contents into the log (Snapshots.BOOTSTRAP_SNAPSHOT_ID).
 var Bootstrap = kafka.EpochOffset{Offset: 0, Epoch: 0}
 
-// Name is the file name of the snapshot that ends at id.Offset (exclusive), the
-// epoch of whose last record is id.Epoch.
+// Name returns the file name of the snapshot that ends at id.Offset (exclusive) and whose last record has epoch id.Epoch.
 func Name(id kafka.EpochOffset) string {
 	return fmt.Sprintf("%020d-%010d%s", id.Offset, id.Epoch, suffix)
 }
 
-// ParseName is the inverse of Name; false for any other file name.
+// ParseName is the inverse of Name. It returns false for any other file name.
 func ParseName(name string) (kafka.EpochOffset, bool) {
 	offsetText, rest, ok1 := strings.Cut(name, "-")
 	epochText, ok2 := strings.CutSuffix(rest, suffix)
@@ -41,8 +39,8 @@ func ParseName(name string) (kafka.EpochOffset, bool) {
 	return id, Name(id) == name
 }
 
-// before orders ids as Kafka does, by epoch and then offset (OffsetAndEpoch).
-func before(a, b kafka.EpochOffset) int {
+// compareIDs orders snapshot IDs as Kafka does, by epoch and then by offset (OffsetAndEpoch).
+func compareIDs(a, b kafka.EpochOffset) int {
 	if a.Epoch != b.Epoch {
 		return int(a.Epoch) - int(b.Epoch)
 	}

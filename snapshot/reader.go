@@ -12,31 +12,29 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Reader reads one snapshot from its first byte to its last. It holds one batch
-// in memory, of at most batch.MaxMetadataSize. What it has returned can only be
-// believed when Next has returned false and Err is nil: the footer, and the end
-// of the file after it, are what says that nothing is missing.
+// Reader reads one snapshot sequentially. It holds one batch in memory, of at most batch.MaxMetadataSize. The records can be trusted only after Next
+// has returned false and Err is nil, because only the footer, followed by the end of the file, proves that the snapshot is complete.
 type Reader struct {
 	in     *bufio.Reader
 	close  func() error
 	header Header
 	epoch  kafka.LeaderEpoch
 
-	next   kafka.Offset // within the file
+	next   kafka.Offset // next offset within the file
 	buf    []byte
 	view   batch.View
 	it     batch.MetadataIter
-	inside bool // it is within view
+	inside bool // whether the iterator it is valid for view
 	footer bool
 	err    error
 }
 
-// NewReader begins to read a snapshot and checks its header.
+// NewReader starts reading a snapshot and validates its header.
 func NewReader(r io.Reader) (*Reader, error) {
 	s := &Reader{in: bufio.NewReaderSize(r, 64<<10), close: func() error { return nil }}
 	v, err := s.batch()
 	if errors.Is(err, io.EOF) {
-		err = fmt.Errorf("%w: it is empty", ErrDamaged)
+		err = fmt.Errorf("%w: the file is empty", ErrDamaged)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot: %w", err)
@@ -48,7 +46,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	return s, nil
 }
 
-// OpenFile begins to read the snapshot file at path.
+// OpenFile opens the snapshot file at path for reading.
 func OpenFile(fsys vfs.FS, path string) (*Reader, error) {
 	f, err := fsys.Open(path)
 	if err != nil {
@@ -62,17 +60,16 @@ func OpenFile(fsys vfs.FS, path string) (*Reader, error) {
 	return r, nil
 }
 
-// Close ends the reader; the bytes that it returned are not valid any more.
+// Close closes the reader and invalidates the bytes that it has returned.
 func (s *Reader) Close() error { return s.close() }
 
-// Header is what the first batch says.
+// Header returns the contents of the first batch.
 func (s *Reader) Header() Header { return s.header }
 
-// Epoch is the leader epoch of the batches, that of the snapshot's id.
+// Epoch returns the leader epoch of the batches, which is the epoch in the snapshot ID.
 func (s *Reader) Epoch() kafka.LeaderEpoch { return s.epoch }
 
-// NextBatch moves to the next data batch. It returns false after the footer at
-// the end of the file, and at an error.
+// NextBatch advances to the next data batch. It returns false after the footer or on error.
 func (s *Reader) NextBatch() bool {
 	s.inside = false
 	if s.err != nil || s.footer {
@@ -81,11 +78,11 @@ func (s *Reader) NextBatch() bool {
 	v, err := s.batch()
 	switch {
 	case errors.Is(err, io.EOF):
-		s.err = fmt.Errorf("%w: it ends after record %d without a footer", ErrDamaged, s.next-1)
+		s.err = fmt.Errorf("%w: the file ends after record %d without a footer", ErrDamaged, s.next-1)
 	case err != nil:
 		s.err = err
 	case v.Epoch() != s.epoch:
-		s.err = fmt.Errorf("%w: batch at offset %d is of epoch %d, those before of %d", ErrDamaged, v.BaseOffset(), v.Epoch(), s.epoch)
+		s.err = fmt.Errorf("%w: batch at offset %d has epoch %d, but earlier batches have epoch %d", ErrDamaged, v.BaseOffset(), v.Epoch(), s.epoch)
 	case v.Control():
 		s.end(v)
 	default:
@@ -94,23 +91,23 @@ func (s *Reader) NextBatch() bool {
 	return s.inside
 }
 
-// end checks the footer and that it is the last.
+// end validates the footer and checks that nothing follows it.
 func (s *Reader) end(v batch.View) {
 	if s.err = checkFooter(v); s.err != nil {
 		return
 	}
 	s.footer = true
 	if _, err := s.in.ReadByte(); err == nil {
-		s.err = fmt.Errorf("%w: bytes after the footer", ErrDamaged)
+		s.err = fmt.Errorf("%w: trailing bytes after the footer", ErrDamaged)
 	} else if !errors.Is(err, io.EOF) {
 		s.err = err
 	}
 }
 
-// Batch is the data batch that NextBatch moved to, until the next call.
+// Batch returns the current data batch. It is valid until the next call to NextBatch.
 func (s *Reader) Batch() batch.View { return s.view }
 
-// Next moves to the next record, over batches.
+// Next advances to the next record, crossing batch boundaries as needed.
 func (s *Reader) Next() bool {
 	for {
 		if s.inside && s.it.Next() {
@@ -125,15 +122,13 @@ func (s *Reader) Next() bool {
 	}
 }
 
-// Value is the encoded value of the record that Next moved to, until the next
-// call.
+// Value returns the encoded value of the current record. It is valid until the next call to Next.
 func (s *Reader) Value() []byte { return s.it.Value() }
 
-// Offset is the place of the current record within the file.
+// Offset returns the offset of the current record within the file.
 func (s *Reader) Offset() kafka.Offset { return s.it.Offset() }
 
-// Err is the error that ended the walk, or nil at the snapshot's end. It wraps
-// ErrDamaged unless the file could not be read at all.
+// Err returns the error that stopped the iteration, or nil at the end of the snapshot. The error wraps ErrDamaged unless it is an I/O error.
 func (s *Reader) Err() error {
 	if s.err != nil {
 		return fmt.Errorf("read snapshot: %w", s.err)
@@ -148,8 +143,7 @@ func (s *Reader) Verify() error {
 	return s.Err()
 }
 
-// batch reads one whole batch and checks all of it but its records. io.EOF is
-// the end between batches.
+// batch reads one whole batch and validates everything except its records. It returns io.EOF if the file ends at a batch boundary.
 func (s *Reader) batch() (batch.View, error) {
 	head, err := s.in.Peek(batch.LogOverhead)
 	if len(head) == 0 && errors.Is(err, io.EOF) {
@@ -159,11 +153,11 @@ func (s *Reader) batch() (batch.View, error) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: it is cut short at record %d", ErrDamaged, s.next)
+		return nil, fmt.Errorf("%w: the file is truncated at record %d", ErrDamaged, s.next)
 	}
 	size := int64(int32(binary.BigEndian.Uint32(head[8:]))) + batch.LogOverhead
 	if size < batch.HeaderSize || size > batch.MaxMetadataSize {
-		return nil, fmt.Errorf("%w: batch of %d bytes at record %d", ErrDamaged, size, s.next)
+		return nil, fmt.Errorf("%w: invalid batch size of %d bytes at record %d", ErrDamaged, size, s.next)
 	}
 	if s.buf, err = readGrowing(s.buf[:0], s.in, int(size)); err != nil {
 		return nil, err
@@ -176,14 +170,13 @@ func (s *Reader) batch() (batch.View, error) {
 		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if v.BaseOffset() != s.next {
-		return nil, fmt.Errorf("%w: batch at offset %d instead of %d", ErrDamaged, v.BaseOffset(), s.next)
+		return nil, fmt.Errorf("%w: batch has offset %d, expected %d", ErrDamaged, v.BaseOffset(), s.next)
 	}
 	s.next = v.EndOffset()
 	return v, nil
 }
 
-// readGrowing reads size bytes into dst in steps, so that a declared size alone
-// takes no memory.
+// readGrowing reads size bytes into dst incrementally, so that a corrupt size cannot cause a large allocation.
 func readGrowing(dst []byte, in io.Reader, size int) ([]byte, error) {
 	const step = 256 << 10
 	for len(dst) < size {
@@ -191,7 +184,7 @@ func readGrowing(dst []byte, in io.Reader, size int) ([]byte, error) {
 		start := len(dst)
 		dst = append(dst, make([]byte, n)...)
 		if _, err := io.ReadFull(in, dst[start:]); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return dst, fmt.Errorf("%w: it is cut short", ErrDamaged)
+			return dst, fmt.Errorf("%w: the file is truncated", ErrDamaged)
 		} else if err != nil {
 			return dst, err
 		}

@@ -9,19 +9,17 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Retention says how much is kept (metadata.max.retention.bytes and .ms).
+// Retention holds the retention limits (metadata.max.retention.bytes and metadata.max.retention.ms).
 type Retention struct {
-	MaxBytes int64 // of log and snapshots together
-	MaxAgeMs int64 // by the snapshot's LastContainedLogTimestampMs
+	MaxBytes int64 // combined size of the log and snapshots
+	MaxAgeMs int64 // measured from the snapshot's LastContainedLogTimestampMs
 }
 
-// Expire deletes the oldest snapshot if log and snapshots have more than
-// MaxBytes together or it is older than MaxAgeMs, but never the last one
-// (KafkaRaftLog.maybeClean). It returns where the log may start from then on:
-// the end of the oldest snapshot that is left. The caller trims the log there
-// and calls again, with the log's new size, until deleted is false.
+// Expire deletes the oldest snapshot if the log and snapshots together exceed MaxBytes, or if that snapshot is older than MaxAgeMs. It never deletes
+// the only snapshot (KafkaRaftLog.maybeClean). It returns the new log start offset, which is the end of the oldest remaining snapshot. The caller
+// trims the log to that offset and calls Expire again with the new log size, until deleted is false.
 //
-// A snapshot that cannot be read counts as old: the age of what follows decides.
+// A snapshot with a corrupt header counts as expired, so the age of the next snapshot decides.
 func (d *Dir) Expire(r Retention, nowMs, logBytes int64) (logStart kafka.Offset, deleted bool, err error) {
 	list := d.List()
 	if len(list) < 2 {
@@ -56,8 +54,8 @@ func (d *Dir) younger(id kafka.EpochOffset, ms int64) (bool, error) {
 	return r.Header().LastContainedLogTimestampMs >= ms, r.Close()
 }
 
-// DeleteBefore deletes every snapshot that ends before the log's start: the log
-// does not continue it. It keeps the newest, whatever its end.
+// DeleteBefore deletes every snapshot that ends before the log start offset, because the log cannot be replayed from it. The latest snapshot is
+// always retained.
 func (d *Dir) DeleteBefore(logStart kafka.Offset, nowMs int64) error {
 	list := d.List()
 	for i := len(list) - 1; i > 0; i-- {
@@ -71,7 +69,7 @@ func (d *Dir) DeleteBefore(logStart kafka.Offset, nowMs int64) error {
 	return nil
 }
 
-// remove renames a snapshot out of the way; it stays readable until Purge.
+// remove renames a snapshot to NAME.deleted. It remains readable until Purge removes it.
 func (d *Dir) remove(id kafka.EpochOffset, nowMs int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -87,7 +85,7 @@ func (d *Dir) remove(id kafka.EpochOffset, nowMs int64) error {
 	return nil
 }
 
-// Purge removes the files of snapshots that were deleted DeleteDelayMs ago.
+// Purge removes the files of snapshots that were deleted at least DeleteDelayMs ago.
 func (d *Dir) Purge(nowMs int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -103,39 +101,36 @@ func (d *Dir) Purge(nowMs int64) error {
 	return nil
 }
 
-// LoadNewest gives the newest whole snapshot to load. A damaged one is renamed
-// to NAME.damaged, and the one before it is tried: load is called again then and
-// must begin anew. Each is read to its end after load returns, so what load has
-// seen can be believed when LoadNewest returns without error. damaged is what
-// was set aside, for the log and a metric.
+// LoadNewest calls load with the latest intact snapshot. If a snapshot is corrupt, it is renamed to NAME.damaged and load is called again with the
+// previous one, so load must reset its state on each call. Each snapshot is read to its end after load returns, so what load has read can be trusted
+// if LoadNewest returns no error. corrupt lists the errors of the renamed snapshots, for logging and metrics.
 //
-// ok is false when there is no snapshot at all and the log starts at 0. Without
-// a snapshot that reaches the log's start the node cannot go on alone, and that
-// is the error.
+// ok is false if there is no snapshot and the log starts at offset 0. If the log starts later and no snapshot reaches its start offset, the node
+// cannot recover on its own and LoadNewest returns an error.
 func (d *Dir) LoadNewest(
 	logStart kafka.Offset, load func(kafka.EpochOffset, *Reader) error,
-) (id kafka.EpochOffset, ok bool, damaged []error, err error) {
+) (id kafka.EpochOffset, ok bool, corrupt []error, err error) {
 	for _, s := range d.List() {
 		if s.ID.Offset < logStart {
 			break
 		}
 		err := d.load(s.ID, load)
 		if err == nil {
-			return s.ID, true, damaged, nil
+			return s.ID, true, corrupt, nil
 		}
 		if !errors.Is(err, ErrDamaged) {
-			return s.ID, false, damaged, err
+			return s.ID, false, corrupt, err
 		}
-		damaged = append(damaged, err)
+		corrupt = append(corrupt, err)
 		if err := d.setAside(s.ID); err != nil {
-			return s.ID, false, damaged, err
+			return s.ID, false, corrupt, err
 		}
 	}
 	if logStart > 0 {
-		return id, false, damaged, fmt.Errorf("load a snapshot from %s: no whole one reaches offset %d, where the log starts: %w",
-			d.path, logStart, errors.Join(append(damaged, ErrNotFound)...))
+		return id, false, corrupt, fmt.Errorf("load a snapshot from %s: no intact snapshot reaches offset %d, where the log starts: %w",
+			d.path, logStart, errors.Join(append(corrupt, ErrNotFound)...))
 	}
-	return id, false, damaged, nil
+	return id, false, corrupt, nil
 }
 
 func (d *Dir) load(id kafka.EpochOffset, load func(kafka.EpochOffset, *Reader) error) error {
@@ -153,15 +148,15 @@ func (d *Dir) load(id kafka.EpochOffset, load func(kafka.EpochOffset, *Reader) e
 	return nil
 }
 
-// setAside keeps a damaged snapshot under another name.
+// setAside renames a corrupt snapshot to NAME.damaged.
 func (d *Dir) setAside(id kafka.EpochOffset) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.fs.Rename(d.file(id), d.file(id)+".damaged"); err != nil {
-		return fmt.Errorf("set snapshot %s aside: %w", Name(id), err)
+		return fmt.Errorf("set aside corrupt snapshot %s: %w", Name(id), err)
 	}
 	if err := vfs.SyncDir(d.fs, d.path); err != nil {
-		return fmt.Errorf("set snapshot %s aside: %w", Name(id), err)
+		return fmt.Errorf("set aside corrupt snapshot %s: %w", Name(id), err)
 	}
 	d.snapshots = slices.DeleteFunc(d.snapshots, func(s Info) bool { return s.ID == id })
 	return nil

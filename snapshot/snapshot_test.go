@@ -48,13 +48,12 @@ func TestNamesOfSnapshots(t *testing.T) {
 		"00000000000000000413-9999999999.checkpoint", "99999999999999999999-0000000007.checkpoint",
 	} {
 		if id, ok := ParseName(bad); ok {
-			t.Errorf("%q is %+v", bad, id)
+			t.Errorf("invalid name %q was parsed as %+v", bad, id)
 		}
 	}
 }
 
-// TestGoldenRewrite takes every snapshot that Apache wrote apart and writes it
-// again: the bytes are the same.
+// TestGoldenRewrite decodes every snapshot written by Apache Kafka, writes it again, and checks that the bytes are identical.
 func TestGoldenRewrite(t *testing.T) {
 	withVoters, records := 0, 0
 	for _, path := range goldenFiles(t) {
@@ -91,7 +90,7 @@ func TestGoldenRewrite(t *testing.T) {
 	}
 }
 
-// timestamps are those of the batches.
+// timestamps returns the timestamps of the batches.
 func timestamps(t testing.TB, data []byte) (ms []int64) {
 	for v, err := range batch.All(data) {
 		must(t, err)
@@ -187,30 +186,30 @@ func TestWriteThenRead(t *testing.T) {
 	})
 }
 
-func TestWriterRefuses(t *testing.T) {
+func TestWriterRejectsInvalidInput(t *testing.T) {
 	fs := vfs.NewMem()
 	h := someHeader()
 	h.KRaftVersion = nil
 	if _, err := CreateFile(fs, "/x", 1, h, 0); err == nil {
-		t.Fatal("voters without kraft.version")
+		t.Fatal("CreateFile accepted voters without kraft.version")
 	}
 	for name, value := range map[string][]byte{"empty": nil, "huge": make([]byte, batch.MaxMetadataSize)} {
 		w, err := CreateFile(fs, "/x", 1, someHeader(), 0)
 		must(t, err)
 		if w.Append(value) == nil {
-			t.Errorf("%s: appended", name)
+			t.Errorf("%s: Append succeeded", name)
 		}
 		if w.Append([]byte{1}) == nil || w.Finish() == nil {
-			t.Errorf("%s: went on after an error", name)
+			t.Errorf("%s: the writer continued after an error", name)
 		}
 		if names, _ := fs.List("/"); len(names) != 0 {
-			t.Errorf("%s: left %v", name, names)
+			t.Errorf("%s: unexpected remaining files: %v", name, names)
 		}
 	}
 }
 
-// TestReaderRefuses gives the reader snapshots with something wrong.
-func TestReaderRefuses(t *testing.T) {
+// TestReaderRejectsCorruption checks that the reader rejects truncated, corrupt and malformed snapshots.
+func TestReaderRejectsCorruption(t *testing.T) {
 	fs := vfs.NewMem()
 	d := openDir(t, fs)
 	save(t, d, at(10, 2), 5, "one", "two")
@@ -229,7 +228,7 @@ func TestReaderRefuses(t *testing.T) {
 		}
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x08
-		// The epoch of the first batch is only known to be wrong by the next one's.
+		// A wrong epoch in the first batch is detected only when the next batch is read.
 		if err := verify(bad); !errors.Is(err, ErrDamaged) {
 			t.Fatalf("byte %d changed: %v", i, err)
 		}
@@ -258,7 +257,7 @@ func TestReaderRefuses(t *testing.T) {
 		"two headers":    join(header, header, data, footer),
 		"after footer":   append(bytes.Clone(good), 0),
 		"leader change":  join(header, control(t, &record.LeaderChange{LeaderID: 1}), footer),
-		"odd header":     join(control(t, &record.SnapshotHeader{}, &record.LeaderChange{}), footer),
+		"invalid header": join(control(t, &record.SnapshotHeader{}, &record.LeaderChange{}), footer),
 		"unknown type":   join(batch.AppendControl(nil, 0, 2, 0, []batch.ControlRecord{{Key: []byte{0, 0, 0, 99}, Value: []byte{0}}}), footer),
 		"offsets repeat": append(bytes.Clone(header), append(bytes.Clone(data), data...)...),
 	} {
@@ -287,16 +286,16 @@ func TestCrashWhileWriting(t *testing.T) {
 		crashed := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng()})
 		must(t, w.Finish())
 		after := mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 0})
-		if got := newest(t, crashed); got != "10-1: [old]" {
+		if got := loadLatest(t, crashed); got != "10-1: [old]" {
 			t.Errorf("crash before Finish: %s", got)
 		}
-		if got := newest(t, after); got != "20-1: [new]" {
+		if got := loadLatest(t, after); got != "20-1: [new]" {
 			t.Errorf("crash after Finish: %s", got)
 		}
 	}
 }
 
-func newest(t *testing.T, fs vfs.FS) string {
+func loadLatest(t *testing.T, fs vfs.FS) string {
 	d, err := OpenDir(fs, "/d")
 	must(t, err)
 	var got []string
@@ -323,15 +322,15 @@ func TestAbortAndBusy(t *testing.T) {
 		t.Fatalf("second writer: %v", err)
 	}
 	if err := d.Install(at(10, 1), strings.NewReader("")); !errors.Is(err, ErrBusy) {
-		t.Fatalf("install beside a writer: %v", err)
+		t.Fatalf("install during a write: %v", err)
 	}
 	must(t, w.Abort())
 	must(t, w.Abort())
 	if names, _ := fs.List("/d"); len(names) != 0 || len(d.List()) != 0 {
-		t.Fatalf("left %v, %v", names, d.List())
+		t.Fatalf("unexpected remaining files %v and snapshots %v", names, d.List())
 	}
 	save(t, d, at(10, 1), 0, "again")
-	if got := newest(t, fs); got != "10-1: [again]" {
+	if got := loadLatest(t, fs); got != "10-1: [again]" {
 		t.Fatal(got)
 	}
 }
@@ -366,7 +365,7 @@ func FuzzParseName(f *testing.F) {
 	f.Add("00000000000000000413-0000000007.checkpoint")
 	f.Fuzz(func(t *testing.T, name string) {
 		if id, ok := ParseName(name); ok && Name(id) != name {
-			t.Fatalf("%q reads as %+v", name, id)
+			t.Fatalf("%q was parsed as %+v", name, id)
 		}
 	})
 }

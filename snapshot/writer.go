@@ -12,16 +12,13 @@ import (
 )
 
 const (
-	// maxBatchRecords is how many records go into one batch: what Apache appends
-	// at a time (RaftSnapshotWriter).
+	// maxBatchRecords is the maximum number of records per batch. It matches what Apache Kafka appends at a time (RaftSnapshotWriter).
 	maxBatchRecords = 1024
-	// maxBatchBytes ends a batch early, so that a reader needs little memory. One
-	// record may be larger, up to batch.MaxMetadataSize.
+	// maxBatchBytes ends a batch early, so that readers need little memory. A single record may be larger, up to batch.MaxMetadataSize.
 	maxBatchBytes = 1 << 20
 )
 
-// Writer writes one snapshot file. Finish gives it its name; until then, and
-// after Abort, there is none. It is used from one goroutine.
+// Writer writes one snapshot file. The snapshot does not exist under its final name until Finish succeeds. A Writer is not safe for concurrent use.
 type Writer struct {
 	fs        vfs.FS
 	dir, path string
@@ -29,21 +26,20 @@ type Writer struct {
 	out       *bufio.Writer
 	epoch     kafka.LeaderEpoch
 	timestamp int64
-	next      kafka.Offset // within the file
+	next      kafka.Offset // next offset within the file
 
-	values [][]byte // of the batch that is being filled, into arena
+	values [][]byte // values of the current batch, as slices of arena
 	arena  []byte
 	size   int
 	buf    []byte
 
-	done     func() // tells the Dir that the writer is through
-	err      error  // the first failure, which every later call gives
+	done     func() // notifies the Dir that the writer has finished
+	err      error  // first failure, which every later call returns
 	finished bool
 }
 
-// CreateFile begins the snapshot file at path, such as a bootstrap.checkpoint.
-// epoch is the leader epoch of its batches and timestampMs the time in its first
-// one. Files of a metadata directory are made by Dir.Create.
+// CreateFile starts writing a snapshot file at path, such as bootstrap.checkpoint. epoch is the leader epoch of its batches, and timestampMs is the
+// timestamp of the first batch. Use Dir.Create for the snapshots of a metadata directory.
 func CreateFile(fsys vfs.FS, path string, epoch kafka.LeaderEpoch, h Header, timestampMs int64) (*Writer, error) {
 	controls, err := h.controls()
 	if err != nil {
@@ -64,10 +60,10 @@ func CreateFile(fsys vfs.FS, path string, epoch kafka.LeaderEpoch, h Header, tim
 	return w, nil
 }
 
-// SetTimestamp sets the time of the batches that end from now on.
+// SetTimestamp sets the timestamp of the batches that are written from now on.
 func (w *Writer) SetTimestamp(ms int64) { w.timestamp = ms }
 
-// Append adds one record by its encoded value, which it copies.
+// Append adds one record, given its encoded value. It copies the value.
 func (w *Writer) Append(value []byte) error {
 	if w.err != nil {
 		return w.err
@@ -79,11 +75,10 @@ func (w *Writer) Append(value []byte) error {
 		}
 	}
 	if len(value) == 0 || batch.HeaderSize+batch.RecordSize(0, len(value)) > batch.MaxMetadataSize {
-		return w.fail(fmt.Errorf("write snapshot %s: record %d of %d bytes: a batch takes 1 to %d",
+		return w.fail(fmt.Errorf("write snapshot %s: record %d has %d bytes; it must be non-empty and fit in a batch of %d bytes",
 			w.path, w.next, len(value), batch.MaxMetadataSize))
 	}
-	// A grown arena moves; the slices of earlier values keep its old memory, which
-	// still holds their bytes.
+	// If the arena is reallocated, the slices of earlier values keep the old array, which still holds their bytes.
 	start := len(w.arena)
 	w.arena = append(w.arena, value...)
 	w.values = append(w.values, w.arena[start:len(w.arena):len(w.arena)])
@@ -91,7 +86,7 @@ func (w *Writer) Append(value []byte) error {
 	return nil
 }
 
-// Flush ends the batch that is being filled, if it has a record.
+// Flush writes the current batch, if it has any records.
 func (w *Writer) Flush() error {
 	if w.err != nil || len(w.values) == 0 {
 		return w.err
@@ -121,9 +116,8 @@ func (w *Writer) fail(err error) error {
 	return w.err
 }
 
-// Finish writes the footer and makes the snapshot durable under its name. After
-// an error there is no snapshot, or, if only the fsync of the directory failed,
-// one that a crash may lose.
+// Finish writes the footer and makes the snapshot durable under its final name. After an error the snapshot does not exist, unless only the directory
+// fsync failed, in which case it exists but a crash may lose it.
 func (w *Writer) Finish() error {
 	if err := w.Flush(); err != nil {
 		return errors.Join(err, w.Abort())
@@ -141,25 +135,25 @@ func (w *Writer) Finish() error {
 	}
 	w.finished = true
 	defer w.done()
-	w.err = errors.New("snapshot is finished")
+	w.err = errors.New("snapshot is already finished")
 	return freeze(w.fs, w.file, w.dir, w.path)
 }
 
-// Abort removes what was written. After Finish it does nothing.
+// Abort removes the partially written file. After Finish it does nothing.
 func (w *Writer) Abort() error {
 	if w.finished {
 		return nil
 	}
 	w.finished = true
 	defer w.done()
-	_ = w.fail(errors.New("snapshot is aborted"))
+	_ = w.fail(errors.New("snapshot was aborted"))
 	if err := errors.Join(w.file.Close(), w.fs.Remove(w.path+".part")); err != nil {
 		return fmt.Errorf("abort snapshot %s: %w", w.path, err)
 	}
 	return nil
 }
 
-// freeze makes the file that is written as path.part durable under its name.
+// freeze fsyncs path.part and durably renames it to path.
 func freeze(fsys vfs.FS, f vfs.File, dir, path string) error {
 	err := f.Sync()
 	err = errors.Join(err, f.Close())
@@ -167,7 +161,7 @@ func freeze(fsys vfs.FS, f vfs.File, dir, path string) error {
 		err = fsys.Rename(path+".part", path)
 	}
 	if err != nil {
-		_ = fsys.Remove(path + ".part") // the next start removes what is left
+		_ = fsys.Remove(path + ".part") // if this fails, the next start removes the file
 		return fmt.Errorf("write snapshot %s: %w", path, err)
 	}
 	if err := vfs.SyncDir(fsys, dir); err != nil {

@@ -10,8 +10,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The codes that stand for no value or any value in every enumeration of an
-// access control entry, and those of its pattern and permission.
+// ACLUnknown and ACLAny are shared by all ACL enumerations. The other codes are pattern types and permission types.
 const (
 	ACLUnknown int8 = 0
 	ACLAny     int8 = 1
@@ -24,18 +23,16 @@ const (
 	PermissionAllow int8 = 3
 )
 
-// The largest codes that Kafka has given a meaning (ResourceType.USER,
-// AclOperation.TWO_PHASE_COMMIT).
+// The highest codes that Kafka defines (ResourceType.USER, AclOperation.TWO_PHASE_COMMIT).
 const (
 	MaxACLResource  int8 = 7
 	MaxACLOperation int8 = 15
 )
 
-// wildcardResource is the name of a literal pattern that matches every name.
+// wildcardResource is the literal pattern that matches every resource name.
 const wildcardResource = "*"
 
-// ACLs answers DescribeAcls (key 29, versions 1 to 3), grouped by resource. Without
-// an authorizer there is nothing to describe.
+// ACLs handles DescribeAcls (key 29, versions 1 to 3), grouping the result by resource. Without an authorizer it returns SECURITY_DISABLED.
 func ACLs(im *image.Image, authorizerConfigured bool, req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsResponse {
 	res := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 	res.Resources = []kmsg.DescribeACLsResponseResource{}
@@ -54,7 +51,7 @@ func ACLs(im *image.Image, authorizerConfigured bool, req *kmsg.DescribeACLsRequ
 		res.ErrorCode, res.ErrorMessage = Outcome(err)
 		return res
 	}
-	res.ErrorMessage = new(string) // as Apache: not null
+	res.ErrorMessage = new(string) // empty rather than null, as in Apache Kafka
 	type pattern struct {
 		resourceType, patternType int8
 		name                      string
@@ -82,8 +79,7 @@ func ACLs(im *image.Image, authorizerConfigured bool, req *kmsg.DescribeACLsRequ
 	return res
 }
 
-// ACLFilter picks entries (AclBindingFilter); nil texts and the code ANY match
-// everything. Hosts are compared as addresses, as the authorizer does.
+// ACLFilter selects ACLs (AclBindingFilter). A nil string and the code ANY match everything. Hosts are compared as addresses, as in the authorizer.
 type ACLFilter struct {
 	ResourceType    int8
 	ResourceName    *string
@@ -93,7 +89,7 @@ type ACLFilter struct {
 	PermissionType  int8
 }
 
-// Check refuses codes that have no meaning.
+// Check rejects unknown codes.
 func (f ACLFilter) Check() *errors.Error {
 	known := func(code, highest int8) bool { return code >= ACLAny && code <= highest }
 	switch {
@@ -105,7 +101,7 @@ func (f ACLFilter) Check() *errors.Error {
 	return nil
 }
 
-// Matches reports whether the filter picks an entry.
+// Matches reports whether the filter selects an ACL.
 func (f ACLFilter) Matches(a *image.ACL) bool {
 	code := func(want, have int8) bool { return want == ACLAny || want == have }
 	text := func(want *string, have string) bool { return want == nil || *want == have }
@@ -114,8 +110,7 @@ func (f ACLFilter) Matches(a *image.ACL) bool {
 		code(f.Operation, a.Operation) && code(f.PermissionType, a.PermissionType)
 }
 
-// matchesName is ResourcePatternFilter.matches: MATCH asks which patterns would
-// apply to a resource of that name.
+// matchesName implements ResourcePatternFilter.matches. MATCH selects the patterns that would apply to a resource with the given name.
 func (f ACLFilter) matchesName(a *image.ACL) bool {
 	switch {
 	case f.PatternType != ACLAny && f.PatternType != PatternMatch && f.PatternType != a.PatternType:

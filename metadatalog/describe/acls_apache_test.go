@@ -9,8 +9,8 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// TestACLFiltersAreApaches replays what Apache's filters matched.
-func TestACLFiltersAreApaches(t *testing.T) {
+// TestACLFilterMatchesApacheKafka compares the filter with results recorded from Apache Kafka.
+func TestACLFilterMatchesApacheKafka(t *testing.T) {
 	text, err := os.ReadFile("testdata/apache-acl-filters.txt")
 	if err != nil {
 		t.Fatal(err)

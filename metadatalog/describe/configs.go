@@ -12,58 +12,55 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// The resource types of access control entries that have configs
-// (ResourceType).
+// The ACL resource types that have configs (ResourceType).
 const (
 	resourceTopic   int8 = 2
 	resourceGroup   int8 = 3
 	resourceCluster int8 = 4
 )
 
-// Node is who answers DescribeConfigs.
+// Node describes the node that handles a DescribeConfigs request.
 type Node struct {
 	ID int32
-	// Layers are the node keys in effect there.
+	// Layers holds the configs in effect on the node.
 	Layers config.Layers
-	// May reports whether the client may describe the configs of a resource, by the
-	// type and name of its access control entries.
+	// May reports whether the client is authorized to describe the configs of the given ACL resource.
 	May func(resourceType int8, name string) bool
 
-	// plain is what topics without configs of their own have, once it was needed: all have the same.
-	plain []config.Entry
+	// topicDefaults caches the entries that all topics without config overrides share.
+	topicDefaults []config.Entry
 }
 
-// Configs answers DescribeConfigs (key 32, versions 1 to 4): topics, client
-// metrics and groups from the image, and of nodes the one that answers and the
-// default for all (ConfigHelper.describeConfigs).
+// Configs handles DescribeConfigs (key 32, versions 1 to 4). It describes topics, client metrics and groups from the image. For nodes, it describes
+// only the responding node and the cluster-wide defaults (ConfigHelper.describeConfigs).
 func Configs(im *image.Image, node Node, req *kmsg.DescribeConfigsRequest) *kmsg.DescribeConfigsResponse {
 	res := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
 	for i := range req.Resources {
-		asked := &req.Resources[i]
-		r := image.Resource{Type: image.ResourceType(asked.ResourceType), Name: asked.ResourceName}
+		requested := &req.Resources[i]
+		r := image.Resource{Type: image.ResourceType(requested.ResourceType), Name: requested.ResourceName}
 		out := kmsg.NewDescribeConfigsResponseResource()
-		out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
+		out.ResourceType, out.ResourceName = requested.ResourceType, requested.ResourceName
 		out.Configs = []kmsg.DescribeConfigsResponseResourceConfig{}
-		err := node.may(r)
+		err := node.authorize(r)
 		var entries []config.Entry
 		if err == nil {
 			entries, err = node.describe(im, r)
 		}
 		for j := range entries {
-			if len(asked.ConfigNames) == 0 || slices.Contains(asked.ConfigNames, entries[j].Name) {
+			if len(requested.ConfigNames) == 0 || slices.Contains(requested.ConfigNames, entries[j].Name) {
 				out.Configs = append(out.Configs, describedConfig(req, &entries[j]))
 			}
 		}
 		out.ErrorCode, out.ErrorMessage = Outcome(err)
 		if out.ErrorMessage == nil {
-			out.ErrorMessage = new(string) // Apache's default, not null
+			out.ErrorMessage = new(string) // empty rather than null, as in Apache Kafka
 		}
 		res.Resources = append(res.Resources, out)
 	}
 	return res
 }
 
-func (n *Node) may(r image.Resource) *errors.Error {
+func (n *Node) authorize(r image.Resource) *errors.Error {
 	switch r.Type {
 	case image.ResourceBroker, image.ResourceBrokerLogger, image.ResourceClientMetrics:
 		if !n.May(resourceCluster, kafka.ClusterResource) {
@@ -99,10 +96,10 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 		if len(values) > 0 {
 			return n.Layers.DescribeTopic(values), nil
 		}
-		if n.plain == nil {
-			n.plain = n.Layers.DescribeTopic(nil)
+		if n.topicDefaults == nil {
+			n.topicDefaults = n.Layers.DescribeTopic(nil)
 		}
-		return n.plain, nil
+		return n.topicDefaults, nil
 	case image.ResourceBroker:
 		return n.describeNode(r)
 	case image.ResourceClientMetrics:
@@ -116,22 +113,22 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 		}
 		return n.Layers.DescribeGroup(values), nil
 	}
-	// A node of kvorum has no loggers whose level could be asked for.
-	return nil, n.own(r.Name, false)
+	// A kvorum node has no named loggers whose levels could be described.
+	return nil, n.checkNodeID(r.Name, false)
 }
 
 func (n *Node) describeNode(r image.Resource) ([]config.Entry, *errors.Error) {
 	if r.Name == "" {
 		return config.DescribeCluster(n.Layers.Cluster), nil
 	}
-	if err := n.own(r.Name, true); err != nil {
+	if err := n.checkNodeID(r.Name, true); err != nil {
 		return nil, err
 	}
 	return n.Layers.DescribeBroker(), nil
 }
 
-// ownNode checks that name is this node's id.
-func (n *Node) own(name string, orEmpty bool) *errors.Error {
+// checkNodeID checks that name is this node's ID.
+func (n *Node) checkNodeID(name string, orEmpty bool) *errors.Error {
 	id, bad := strconv.Atoi(name)
 	own := int(n.ID)
 	switch {

@@ -1,15 +1,13 @@
-// Package describe answers the requests that only read the image: every node
-// that has one, controller or broker, answers them alike.
+// Package describe handles the requests that only read the metadata image, so that controllers and brokers respond to them identically.
 //
-// It stands between package image and whoever serves a listener. Pure: an image
-// and a request in, a response out. Who may ask is decided before, except where
-// one request asks for many things.
+// It sits between package image and the request handlers. The package is pure: it takes an image and a request and returns a response. The caller
+// authorizes the request beforehand, except for requests that need a check per resource.
 package describe
 
 import "kvorum/protocol/errors"
 
-// Outcome is what a response says about one item: nil is success. Unlike
-// errors.From it keeps a text that repeats the code's default.
+// Outcome returns the error code and message for one item of a response. A nil err means success. Unlike errors.From, it keeps a message that equals
+// the code's default message.
 func Outcome(err *errors.Error) (int16, *string) {
 	switch {
 	case err == nil:

@@ -14,13 +14,12 @@ const (
 
 var endpointNames = map[int8]string{EndpointBrokers: "BROKER", EndpointControllers: "CONTROLLER"}
 
-// WrongEndpoint says why a node does not answer a DescribeCluster: it asks for nodes of another type,
-// as version 0 always asks for brokers. Nil where it asks for those of this one's own type
-// (AuthHelper.computeDescribeClusterResponse).
+// WrongEndpoint returns an error if a DescribeCluster request asks for an endpoint type other than this node's own, and nil otherwise. Version 0
+// always asks for brokers (AuthHelper.computeDescribeClusterResponse).
 func WrongEndpoint(own int8, req *kmsg.DescribeClusterRequest) *errors.Error {
 	wanted, code := req.EndpointType, errors.MismatchedEndpointType
 	if req.Version == 0 {
-		wanted, code = EndpointBrokers, errors.InvalidRequest // the version has no other code
+		wanted, code = EndpointBrokers, errors.InvalidRequest // version 0 has no more specific code
 	}
 	switch {
 	case wanted == own:

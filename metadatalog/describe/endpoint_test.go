@@ -9,15 +9,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TestWrongEndpoints: what Apache's nodes answer to who asks the wrong ones.
+// TestWrongEndpoints checks that a request for the wrong endpoint type gets the same error as from Apache Kafka.
 func TestWrongEndpoints(t *testing.T) {
 	const mismatch = "The request was sent to an endpoint of type %s, but we wanted an endpoint of type %s"
 	for _, c := range []struct {
-		own     int8
-		version int16
-		asked   int8
-		code    errors.Code
-		text    string
+		own       int8
+		version   int16
+		requested int8
+		code      errors.Code
+		text      string
 	}{
 		{EndpointBrokers, 0, 0, 0, ""},
 		{EndpointBrokers, 1, 1, 0, ""},
@@ -27,7 +27,7 @@ func TestWrongEndpoints(t *testing.T) {
 		{EndpointControllers, 0, 0, errors.InvalidRequest, fmt.Sprintf(mismatch, "CONTROLLER", "BROKER")},
 		{EndpointBrokers, 1, 9, errors.UnsupportedEndpointType, "Unsupported endpoint type 9"},
 	} {
-		err := WrongEndpoint(c.own, &kmsg.DescribeClusterRequest{Version: c.version, EndpointType: c.asked})
+		err := WrongEndpoint(c.own, &kmsg.DescribeClusterRequest{Version: c.version, EndpointType: c.requested})
 		if c.code == 0 && err != nil || c.code != 0 && (err == nil || err.Code != c.code || err.Message != c.text) {
 			t.Errorf("%+v: %v", c, err)
 		}

@@ -8,8 +8,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// ClientQuotas answers DescribeClientQuotas (key 48, versions 0 and 1;
-// ClientQuotasImage.describe).
+// ClientQuotas handles DescribeClientQuotas (key 48, versions 0 and 1; ClientQuotasImage.describe).
 func ClientQuotas(im *image.Image, req *kmsg.DescribeClientQuotasRequest) *kmsg.DescribeClientQuotasResponse {
 	res := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
 	filter, err := readQuotaFilter(req)
@@ -17,7 +16,7 @@ func ClientQuotas(im *image.Image, req *kmsg.DescribeClientQuotasRequest) *kmsg.
 		res.ErrorCode, res.ErrorMessage = Outcome(err)
 		return res
 	}
-	res.ErrorMessage = new(string) // Apache's default, not null
+	res.ErrorMessage = new(string) // empty rather than null, as in Apache Kafka
 	res.Entries = []kmsg.DescribeClientQuotasResponseEntry{}
 	for q := range im.ClientQuotas() {
 		if filter.matches(q.Entity) {
@@ -27,14 +26,13 @@ func ClientQuotas(im *image.Image, req *kmsg.DescribeClientQuotasRequest) *kmsg.
 	return res
 }
 
-// quotaFilter holds what each part must be; a part that is not in it may be
-// anything, or must be absent when strict.
+// quotaFilter holds a filter per entity type. An entity type without a filter matches anything, or must be absent if strict is set.
 type quotaFilter struct {
 	parts  map[string]partFilter
 	strict bool
 }
 
-// partFilter asks for a name, for the default (no name), or for any name.
+// partFilter matches a specific name, the default entity (nil name), or any name.
 type partFilter struct {
 	any  bool
 	name *string
@@ -44,11 +42,11 @@ func readQuotaFilter(req *kmsg.DescribeClientQuotasRequest) (quotaFilter, *error
 	f := quotaFilter{parts: make(map[string]partFilter, 3), strict: req.Strict}
 	for _, c := range req.Components {
 		part, err := readPartFilter(c)
-		_, again := f.parts[c.EntityType]
+		_, duplicate := f.parts[c.EntityType]
 		switch {
 		case c.EntityType == "":
 			return f, errors.New(errors.InvalidRequest, "Invalid empty entity type.")
-		case again:
+		case duplicate:
 			return f, errors.New(errors.InvalidRequest, "Entity type %s cannot appear more than once in the filter.", c.EntityType)
 		case c.EntityType != record.QuotaIP && c.EntityType != record.QuotaClientID && c.EntityType != record.QuotaUser:
 			return f, errors.New(errors.UnsupportedVersion, "Unsupported entity type %s", c.EntityType)

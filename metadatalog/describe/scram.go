@@ -10,11 +10,10 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// UserScramCredentials answers DescribeUserScramCredentials (key 50, version 0);
-// it never shows keys or salts (ScramImage.describe).
+// UserScramCredentials handles DescribeUserScramCredentials (key 50, version 0). It never returns keys or salts (ScramImage.describe).
 func UserScramCredentials(im *image.Image, req *kmsg.DescribeUserSCRAMCredentialsRequest) *kmsg.DescribeUserSCRAMCredentialsResponse {
 	res := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
-	res.ErrorMessage = new(string) // Apache's default, not null
+	res.ErrorMessage = new(string) // empty rather than null, as in Apache Kafka
 	if len(req.Users) == 0 {
 		for _, user := range scramUsers(im) {
 			res.Results = append(res.Results, describeScram(im, user, 1))
@@ -34,7 +33,7 @@ func UserScramCredentials(im *image.Image, req *kmsg.DescribeUserSCRAMCredential
 	return res
 }
 
-// scramUsers are all users with a credential, once each, sorted.
+// scramUsers returns the sorted names of all users that have a credential.
 func scramUsers(im *image.Image) []string {
 	users := make(map[string]struct{})
 	for c := range im.ScramCredentials() {
@@ -43,10 +42,10 @@ func scramUsers(im *image.Image) []string {
 	return slices.Sorted(maps.Keys(users))
 }
 
-func describeScram(im *image.Image, user string, asked int) kmsg.DescribeUserSCRAMCredentialsResponseResult {
+func describeScram(im *image.Image, user string, requested int) kmsg.DescribeUserSCRAMCredentialsResponseResult {
 	r := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 	r.User = user
-	if asked > 1 {
+	if requested > 1 {
 		r.ErrorCode, r.ErrorMessage = Outcome(errors.New(errors.DuplicateResource,
 			"Cannot describe SCRAM credentials for the same user twice in a single request: %s", user))
 		return r

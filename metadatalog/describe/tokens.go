@@ -10,16 +10,15 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TokenReader is who asks for delegation tokens.
+// TokenReader is the principal that requests a list of delegation tokens.
 type TokenReader struct {
 	// Principal is "Type:name".
 	Principal string
-	// May reports whether it may do an operation on a resource.
+	// May reports whether the principal is authorized to perform an operation on a resource.
 	May func(operation kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) bool
 }
 
-// TokenOwner is whom a new token is for, as "Type:name": who asks for it, unless the request names
-// somebody else.
+// TokenOwner returns the owner of a new token as "Type:name". The owner is the requester unless the request names another principal.
 func TokenOwner(requester string, req *kmsg.CreateDelegationTokenRequest) string {
 	if req.OwnerPrincipalName == nil || *req.OwnerPrincipalName == "" {
 		return requester
@@ -31,36 +30,35 @@ func TokenOwner(requester string, req *kmsg.CreateDelegationTokenRequest) string
 	return kind + ":" + *req.OwnerPrincipalName
 }
 
-// DelegationTokens answers DescribeDelegationToken (key 41, versions 1 to 3): one's own tokens,
-// those that one may renew, and those that one is authorised to see
-// (DelegationTokenManager.filterToken). Null owners mean all owners, none mean nothing. secret is
-// what the tokens are made from; without it there are none.
-func DelegationTokens(im *image.Image, secret []byte, who TokenReader, req *kmsg.DescribeDelegationTokenRequest) *kmsg.DescribeDelegationTokenResponse {
+// DelegationTokens handles DescribeDelegationToken (key 41, versions 1 to 3). It returns the tokens that the principal owns, requested, may renew, or
+// is authorized to describe (DelegationTokenManager.filterToken). A null owner list matches all owners, and an empty list matches none. secret is the
+// key from which token HMACs are derived; without it, delegation tokens are disabled.
+func DelegationTokens(im *image.Image, secret []byte, reader TokenReader, req *kmsg.DescribeDelegationTokenRequest) *kmsg.DescribeDelegationTokenResponse {
 	res := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)
 	if len(secret) == 0 {
 		res.ErrorCode = int16(errors.DelegationTokenAuthDisabled)
 		return res
 	}
 	for token := range im.DelegationTokens() {
-		if askedFor(req, token) && who.sees(token) {
+		if matchesOwners(req, token) && reader.canDescribe(token) {
 			res.TokenDetails = append(res.TokenDetails, describedToken(secret, token))
 		}
 	}
 	return res
 }
 
-func askedFor(req *kmsg.DescribeDelegationTokenRequest, t *image.DelegationToken) bool {
+func matchesOwners(req *kmsg.DescribeDelegationTokenRequest, t *image.DelegationToken) bool {
 	return req.Owners == nil || slices.ContainsFunc(req.Owners, func(o kmsg.DescribeDelegationTokenRequestOwner) bool {
 		return concerns(t, o.PrincipalType+":"+o.PrincipalName)
 	})
 }
 
-// concerns is TokenInformation.ownerOrRenewer, which means the requester too.
+// concerns implements TokenInformation.ownerOrRenewer, which also includes the requester.
 func concerns(t *image.DelegationToken, principal string) bool {
 	return t.RenewedBy(principal) || t.Requester == principal
 }
 
-func (r TokenReader) sees(t *image.DelegationToken) bool {
+func (r TokenReader) canDescribe(t *image.DelegationToken) bool {
 	return concerns(t, r.Principal) ||
 		r.May(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken, t.TokenID) ||
 		r.May(kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser, t.Owner)

@@ -33,7 +33,7 @@ func TestDelegationTokens(t *testing.T) {
 	for _, c := range []struct {
 		principal string
 		owners    []kmsg.DescribeDelegationTokenRequestOwner
-		may       string // operation, type and name of the one thing that is allowed; or all
+		may       string // the only authorized operation, resource type and name, or "all"
 		want      string
 	}{
 		{"User:a", nil, "", "1 2"},
@@ -54,14 +54,14 @@ func TestDelegationTokens(t *testing.T) {
 		for _, d := range DelegationTokens(im, secret, reader, req).TokenDetails {
 			got = append(got, d.TokenID)
 			if !bytes.Equal(d.HMAC, image.TokenHMAC(secret, d.TokenID)) {
-				t.Errorf("token %s has a wrong password", d.TokenID)
+				t.Errorf("token %s has the wrong HMAC", d.TokenID)
 			}
 		}
 		if strings.Join(got, " ") != c.want {
-			t.Errorf("%s, owners %v: %v, want %s", c.principal, c.owners, got, c.want)
+			t.Errorf("%s, owners %v: got %v, want %s", c.principal, c.owners, got, c.want)
 		}
 		if res := DelegationTokens(im, nil, reader, req); res.ErrorCode != int16(errors.DelegationTokenAuthDisabled) || res.TokenDetails != nil {
-			t.Errorf("without a secret the answer is %+v", res)
+			t.Errorf("response without a secret: %+v", res)
 		}
 	}
 }

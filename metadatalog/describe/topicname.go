@@ -5,8 +5,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// TopicName refuses a name that Kafka refuses, with Apache's reason
-// (Topic.validate).
+// TopicName validates a topic name and returns the same error as Apache Kafka (Topic.validate).
 func TopicName(name string) *errors.Error {
 	reason := ""
 	switch {
@@ -15,7 +14,7 @@ func TopicName(name string) *errors.Error {
 	case name == "." || name == "..":
 		reason = "'" + name + "' is not allowed"
 	case len(name) > kafka.MaxTopicName:
-		// Java counts UTF-16 units; the difference shows in no name that is legal.
+		// Java counts UTF-16 code units, but that makes no difference for valid names.
 		return errors.New(errors.InvalidTopicException,
 			"Topic name is invalid: the length of '%s' is longer than the max allowed length %d", name, kafka.MaxTopicName)
 	case !legalTopicChars(name):

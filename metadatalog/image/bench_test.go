@@ -9,8 +9,7 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// BenchmarkReads looks topics up, goes through all, and compares two images, in a cluster
-// of 100,000 topics.
+// BenchmarkReads measures topic lookups, iteration and image comparison in a cluster with 100,000 topics.
 func BenchmarkReads(b *testing.B) {
 	const topics = 100_000
 	fold := func() (im *Image, names []string, ids []kafka.TopicID) {
@@ -43,7 +42,7 @@ func BenchmarkReads(b *testing.B) {
 			b.ReportAllocs()
 			for i := range b.N {
 				if !read(i) {
-					b.Fatal("something is missing")
+					b.Fatal("read returned the wrong result")
 				}
 			}
 		})

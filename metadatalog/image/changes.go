@@ -9,18 +9,15 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Changes is what happened between two images. Publishers see the log and
-// snapshots through it alike: after records of the log it is made of what they
-// touched (Delta.Changes), after the load of a snapshot of what is different
-// (Diff).
+// Changes describes the differences between two metadata images. It gives publishers the same view of log replay and of snapshot loads. After log
+// records it is built from the keys that the records touched (Delta.Changes); after a snapshot load it is built by comparing the images (Diff).
 //
-// All iterations are ordered by key and may be repeated; they are safe for
-// several readers.
+// All iterators are ordered by key, can be used repeatedly, and are safe for concurrent use.
 type Changes struct {
 	// Old and New are the images before and after.
 	Old, New *Image
 
-	all         bool // compare everything: what was touched is unknown
+	all         bool // the touched keys are unknown, so compare everything
 	brokers     map[kafka.BrokerID]struct{}
 	controllers map[kafka.NodeID]struct{}
 	topics      map[kafka.TopicID]struct{}
@@ -31,13 +28,12 @@ type Changes struct {
 	tokens      map[string]struct{}
 }
 
-// Change is one value before and after: Old is nil for a new one, New for one
-// that is gone.
+// Change holds a value before and after. Old is nil if the value was created, and New is nil if it was removed.
 type Change[V any] struct {
 	Old, New *V
 }
 
-// Either is the new value, or the old one of what is gone: what a change is of.
+// Either returns the new value, or the old value if it was removed.
 func (c Change[V]) Either() *V {
 	if c.New != nil {
 		return c.New
@@ -45,8 +41,7 @@ func (c Change[V]) Either() *V {
 	return c.Old
 }
 
-// TopicChange is a topic before and after. A topic that was deleted and made
-// again under its name is two changes, with different ids.
+// TopicChange holds a topic before and after. A topic that was deleted and recreated with the same name appears as two changes with different IDs.
 type TopicChange struct {
 	Change[Topic]
 }
@@ -57,14 +52,13 @@ type PartitionChange struct {
 	Change[Partition]
 }
 
-// FeatureChange is a feature's finalized level before and after, 0 for none.
+// FeatureChange holds a feature's finalized level before and after. 0 means that the feature is not finalized.
 type FeatureChange struct {
 	Name     string
 	Old, New int16
 }
 
-// Changes returns what the delta changed, between its base and next, the image
-// that Apply returned.
+// Changes returns the changes between the delta's base and next, which must be the image that Apply returned.
 func (d *Delta) Changes(next *Image) *Changes {
 	return &Changes{
 		Old:         d.base,
@@ -80,12 +74,11 @@ func (d *Delta) Changes(next *Image) *Changes {
 	}
 }
 
-// Extend makes c reach to the end of later, which must begin where c ends. It
-// costs what later touched. Changes that were given to readers must not be
-// extended.
+// Extend extends c with later, which must start where c ends. The cost is proportional to the keys that later touched. A Changes that has been handed
+// to readers must not be extended.
 func (c *Changes) Extend(later *Changes) {
 	if c.New != later.Old {
-		panic(fmt.Sprintf("image: changes up to offset %d are extended by those after offset %d", c.New.at.Offset, later.Old.at.Offset))
+		panic(fmt.Sprintf("image: cannot extend changes that end at offset %d with changes that start after offset %d", c.New.at.Offset, later.Old.at.Offset))
 	}
 	c.New = later.New
 	c.all = c.all || later.all
@@ -107,21 +100,20 @@ func union[K comparable](into *map[K]struct{}, more map[K]struct{}) {
 	maps.Copy(*into, more)
 }
 
-// Diff returns the differences between two images that may have nothing to do
-// with each other. Going through them takes time in the size of the images.
+// Diff returns the differences between two images, which may be unrelated. Iterating over them takes time proportional to the size of the images.
 func Diff(old, next *Image) *Changes { return &Changes{Old: old, New: next, all: true} }
 
-// Brokers are the registrations that were made, changed or removed.
+// Brokers yields the broker registrations that were added, changed or removed.
 func (c *Changes) Brokers() iter.Seq[Change[Broker]] {
 	return changed(c, c.Old.brokers, c.New.brokers, c.brokers, sameBroker)
 }
 
-// Controllers are the controller registrations that were made or changed.
+// Controllers yields the controller registrations that were added, changed or removed.
 func (c *Changes) Controllers() iter.Seq[Change[Controller]] {
 	return changed(c, c.Old.controllers, c.New.controllers, c.controllers, sameController)
 }
 
-// Topics are the topics that were made or deleted, or have changed partitions.
+// Topics yields the topics that were created or deleted, or whose partitions changed.
 func (c *Changes) Topics() iter.Seq[TopicChange] {
 	return func(yield func(TopicChange) bool) {
 		for t := range changed(c, c.Old.topics, c.New.topics, c.topics, sameTopic) {
@@ -132,34 +124,33 @@ func (c *Changes) Topics() iter.Seq[TopicChange] {
 	}
 }
 
-// Configs are the resources whose configuration was written. After records of
-// the log that includes one that was set to what it was: Apache's brokers
-// reload key stores on that.
+// Configs yields the resources whose configs were written. After log records, this includes a config that was set to its existing value, which makes
+// Apache Kafka brokers reload their key stores.
 func (c *Changes) Configs() iter.Seq[Change[ResourceConfig]] {
 	return changed(c, c.Old.configs, c.New.configs, c.configs, sameConfig)
 }
 
-// ClientQuotas are the entities whose quotas changed.
+// ClientQuotas yields the entities whose quotas changed.
 func (c *Changes) ClientQuotas() iter.Seq[Change[ClientQuota]] {
 	return changed(c, c.Old.quotas, c.New.quotas, c.quotas, sameQuota)
 }
 
-// ACLs are the access control entries that were made or removed.
+// ACLs yields the ACLs that were created or removed.
 func (c *Changes) ACLs() iter.Seq[Change[ACL]] {
 	return changed(c, c.Old.acls, c.New.acls, c.acls, sameValue[ACL])
 }
 
-// ScramCredentials are the credentials that were set or removed.
+// ScramCredentials yields the credentials that were set or removed.
 func (c *Changes) ScramCredentials() iter.Seq[Change[ScramCredential]] {
 	return changed(c, c.Old.scram, c.New.scram, c.scram, sameScram)
 }
 
-// DelegationTokens are the tokens that were made, renewed or removed.
+// DelegationTokens yields the tokens that were created, renewed or removed.
 func (c *Changes) DelegationTokens() iter.Seq[Change[DelegationToken]] {
 	return changed(c, c.Old.tokens, c.New.tokens, c.tokens, sameToken)
 }
 
-// Features are the features whose level changed, by name.
+// Features yields the features whose level changed, ordered by name.
 func (c *Changes) Features() iter.Seq[FeatureChange] {
 	return func(yield func(FeatureChange) bool) {
 		names := c.Old.Features()
@@ -173,13 +164,13 @@ func (c *Changes) Features() iter.Seq[FeatureChange] {
 	}
 }
 
-// ProducerIDs reports whether a block of producer ids was given out.
+// ProducerIDs reports whether a block of producer IDs was allocated.
 func (c *Changes) ProducerIDs() bool { return c.Old.producer.Next != c.New.producer.Next }
 
 // ZkMigrationState reports whether the state of the ZooKeeper migration changed.
 func (c *Changes) ZkMigrationState() bool { return c.Old.zkState != c.New.zkState }
 
-// Empty reports whether nothing changed but the position.
+// Empty reports whether nothing changed except the log position.
 func (c *Changes) Empty() bool {
 	return none(c.Brokers()) && none(c.Controllers()) && none(c.Topics()) && none(c.Configs()) &&
 		none(c.ClientQuotas()) && none(c.ACLs()) && none(c.ScramCredentials()) && none(c.DelegationTokens()) &&
@@ -193,8 +184,7 @@ func none[T any](seq iter.Seq[T]) bool {
 	return true
 }
 
-// Partitions are the partitions of the topic that were made, changed or
-// deleted with it, by number. It takes time in what changed.
+// Partitions yields the topic's partitions that were created, changed or deleted, ordered by number. It takes time proportional to the changes.
 func (t TopicChange) Partitions() iter.Seq[PartitionChange] {
 	return partitionChanges(t.Old, t.New)
 }
@@ -216,10 +206,10 @@ func changed[K comparable, V any](c *Changes, old, next table[K, *V], touched ma
 	}
 }
 
-// difference is every key whose values are not the same.
+// difference yields a change for every key whose values differ.
 func difference[K, V any](old, next table[K, *V], same func(a, b *V) bool) iter.Seq[Change[V]] {
 	return func(yield func(Change[V]) bool) {
-		for a, b := range old.beside(next) {
+		for a, b := range old.zip(next) {
 			if (a == nil || b == nil || a != b && !same(a, b)) && !yield(Change[V]{a, b}) {
 				return
 			}
@@ -227,8 +217,7 @@ func difference[K, V any](old, next table[K, *V], same func(a, b *V) bool) iter.
 	}
 }
 
-// partitionChanges walks the chunks of two topics, either of which may be nil,
-// and skips those that they share.
+// partitionChanges compares the chunks of two topics, either of which may be nil, and skips the chunks that they share.
 func partitionChanges(old, next *Topic) iter.Seq[PartitionChange] {
 	return func(yield func(PartitionChange) bool) {
 		a, b := chunksOf(old), chunksOf(next)
@@ -260,7 +249,7 @@ func chunksOf(t *Topic) []*chunk {
 	return t.chunks
 }
 
-// chunkChanges compares two chunks for the same numbers; one may be nil.
+// chunkChanges compares two chunks that cover the same partition numbers. One of them may be nil.
 func chunkChanges(before, after *chunk, yield func(PartitionChange) bool) bool {
 	var a, b []*Partition
 	var first kafka.PartitionID

@@ -9,9 +9,9 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestDeltasOfOneBaseAtOnce is for the race detector, and for what copy
-// on write would mix up if two deltas took nodes for their own.
-func TestDeltasOfOneBaseAtOnce(t *testing.T) {
+// TestConcurrentDeltasOnOneBase runs concurrent deltas on one base. It detects data races, and copy-on-write errors in which two deltas modify the same
+// node.
+func TestConcurrentDeltasOnOneBase(t *testing.T) {
 	old := base(t)
 	for n := range 200 {
 		old = mustFold(t, old, &record.TopicRecord{Name: fmt.Sprintf("t%d", n), TopicID: kafka.TopicID{1, byte(n)}})
@@ -34,12 +34,12 @@ func TestDeltasOfOneBaseAtOnce(t *testing.T) {
 				im = d.Apply(Position{Offset: im.At().Offset + 1})
 			}
 			if im.TopicCount() != old.TopicCount() || im.Partition(idA, 0).PartitionEpoch != 50 || im.TopicByName(fmt.Sprintf("new%d-49", g)) == nil {
-				t.Errorf("delta chain %d lost something: %d topics", g, im.TopicCount())
+				t.Errorf("delta chain %d lost changes: %d topics", g, im.TopicCount())
 			}
 		})
 	}
 	all.Wait()
 	if old.Hash() != hash {
-		t.Error("the base has changed")
+		t.Error("the base image was modified")
 	}
 }

@@ -8,77 +8,74 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Delta takes one image to the next: it replays records on top of a base, which
-// stays as it is. It costs what the records change, whatever the base's size.
+// Delta builds the next metadata image by replaying records on top of a base image, which is not modified. Its cost is proportional to what the
+// records change, not to the size of the base.
 //
-// A Delta has one user at a time. After an error of Replay its state is of no
-// use and it must be dropped; the base is untouched. Any number of deltas may
-// start from the same base, also at the same time.
+// A Delta is not safe for concurrent use. If Replay returns an error, the delta must be discarded; the base is unaffected. Any number of deltas may
+// start from the same base, including concurrently.
 type Delta struct {
 	base  *Image
 	owner *owner
 	done  bool
 
-	features     map[string]int16 // nil until the first change
-	zkState      int8
-	hasZk        bool
-	producer     ProducerIDs
-	hasClaimed   bool
-	partitions   int
-	topicsByName part[string, *Topic]
+	features       map[string]int16 // nil until the first change
+	zkState        int8
+	hasZk          bool
+	producer       ProducerIDs
+	hasProducerIDs bool
+	partitions     int
+	topicsByName   deltaTable[string, *Topic]
 
-	brokers     part[kafka.BrokerID, *Broker]
-	controllers part[kafka.NodeID, *Controller]
-	topics      part[kafka.TopicID, *Topic]
-	configs     part[Resource, *ResourceConfig]
-	quotas      part[QuotaEntity, *ClientQuota]
-	acls        part[kafka.UUID, *ACL]
-	scram       part[scramKey, *ScramCredential]
-	tokens      part[string, *DelegationToken]
+	brokers     deltaTable[kafka.BrokerID, *Broker]
+	controllers deltaTable[kafka.NodeID, *Controller]
+	topics      deltaTable[kafka.TopicID, *Topic]
+	configs     deltaTable[Resource, *ResourceConfig]
+	quotas      deltaTable[QuotaEntity, *ClientQuota]
+	acls        deltaTable[kafka.UUID, *ACL]
+	scram       deltaTable[scramKey, *ScramCredential]
+	tokens      deltaTable[string, *DelegationToken]
 
-	topic  *Topic // the last one that was written to: records of a topic follow each other
-	shared shared
+	topic    *Topic // last topic written; a topic's records are usually consecutive
+	interner interner
 }
 
-// NewDelta returns a delta without changes on top of base.
+// NewDelta returns an empty delta on top of base.
 func NewDelta(base *Image) *Delta {
 	return &Delta{
-		base:         base,
-		owner:        new(owner),
-		zkState:      base.zkState,
-		hasZk:        base.hasZk,
-		producer:     base.producer,
-		hasClaimed:   base.hasClaimed,
-		partitions:   base.partitions,
-		topicsByName: part[string, *Topic]{now: base.topicsByName},
-		brokers:      part[kafka.BrokerID, *Broker]{now: base.brokers},
-		controllers:  part[kafka.NodeID, *Controller]{now: base.controllers},
-		topics:       part[kafka.TopicID, *Topic]{now: base.topics},
-		configs:      part[Resource, *ResourceConfig]{now: base.configs},
-		quotas:       part[QuotaEntity, *ClientQuota]{now: base.quotas},
-		acls:         part[kafka.UUID, *ACL]{now: base.acls},
-		scram:        part[scramKey, *ScramCredential]{now: base.scram},
-		tokens:       part[string, *DelegationToken]{now: base.tokens},
+		base:           base,
+		owner:          new(owner),
+		zkState:        base.zkState,
+		hasZk:          base.hasZk,
+		producer:       base.producer,
+		hasProducerIDs: base.hasProducerIDs,
+		partitions:     base.partitions,
+		topicsByName:   deltaTable[string, *Topic]{now: base.topicsByName},
+		brokers:        deltaTable[kafka.BrokerID, *Broker]{now: base.brokers},
+		controllers:    deltaTable[kafka.NodeID, *Controller]{now: base.controllers},
+		topics:         deltaTable[kafka.TopicID, *Topic]{now: base.topics},
+		configs:        deltaTable[Resource, *ResourceConfig]{now: base.configs},
+		quotas:         deltaTable[QuotaEntity, *ClientQuota]{now: base.quotas},
+		acls:           deltaTable[kafka.UUID, *ACL]{now: base.acls},
+		scram:          deltaTable[scramKey, *ScramCredential]{now: base.scram},
+		tokens:         deltaTable[string, *DelegationToken]{now: base.tokens},
 	}
 }
 
-// NewSnapshotDelta returns a delta on top of the empty image, for the records of
-// a snapshot: a snapshot replaces everything. What it changed in comparison with
-// an older image is what Diff says.
+// NewSnapshotDelta returns a delta on top of the empty image, for loading a snapshot, which replaces all state. Use Diff to compare the result with
+// an older image.
 func NewSnapshotDelta() *Delta { return NewDelta(Empty()) }
 
-// Replay applies one record whose offset is unknown, as in a snapshot: a broker
-// counts as registered at its broker epoch. It keeps slices and strings of rec,
-// which must not be changed afterwards. The error names the record and says why
-// it cannot follow what the delta has seen (what Apache's controller dies of).
+// Replay applies one record whose offset is unknown, as in a snapshot. A broker's registration offset is then taken to be its broker epoch. The delta
+// retains slices and strings from rec, which must not be modified afterward. An error names the record and explains why it conflicts with the current
+// state; Apache Kafka's controller treats such a conflict as fatal.
 func (d *Delta) Replay(rec record.Record) error {
 	return d.ReplayAt(kafka.NoOffset, rec)
 }
 
-// ReplayAt is Replay for a record of the log, at its offset.
+// ReplayAt is like Replay for a log record with a known offset.
 func (d *Delta) ReplayAt(offset kafka.Offset, rec record.Record) error {
 	if d.done {
-		panic(fmt.Sprintf("image: %s at offset %d is replayed on a delta that was applied", rec.RecordName(), offset))
+		panic(fmt.Sprintf("image: %s at offset %d was replayed on a delta that has already been applied", rec.RecordName(), offset))
 	}
 	err := d.replay(offset, rec)
 	switch {
@@ -146,39 +143,38 @@ func (d *Delta) replayRest(rec record.Record) error {
 	case *record.DelegationTokenRecord:
 		d.setToken(r)
 	case *record.RemoveDelegationTokenRecord:
-		d.tokens.delete(r.TokenID) // Apache ignores an unknown one, too
+		d.tokens.delete(r.TokenID) // like Apache Kafka, ignore an unknown token
 	case *record.BeginTransactionRecord, *record.EndTransactionRecord, *record.AbortTransactionRecord:
-		return fmt.Errorf("a transaction marker is not state: whoever reads the log handles it")
+		return fmt.Errorf("transaction markers must be handled by the log reader and cannot be applied to an image")
 	default:
-		return fmt.Errorf("no rule for %T", rec)
+		return fmt.Errorf("unsupported record type %T", rec)
 	}
 	return nil
 }
 
-// Apply ends the delta and returns the image that it has led to. The parts that
-// were not changed are those of the base.
+// Apply finishes the delta and returns the resulting image, which shares all unchanged parts with the base.
 func (d *Delta) Apply(at Position) *Image {
 	if d.done {
-		panic(fmt.Sprintf("image: a delta on offset %d is applied twice", d.base.at.Offset))
+		panic(fmt.Sprintf("image: delta based on offset %d was applied twice", d.base.at.Offset))
 	}
 	d.done = true
 	next := &Image{
-		at:           at,
-		features:     d.base.features,
-		zkState:      d.zkState,
-		hasZk:        d.hasZk,
-		producer:     d.producer,
-		hasClaimed:   d.hasClaimed,
-		partitions:   d.partitions,
-		topicsByName: d.topicsByName.now,
-		brokers:      d.brokers.now,
-		controllers:  d.controllers.now,
-		topics:       d.topics.now,
-		configs:      d.configs.now,
-		quotas:       d.quotas.now,
-		acls:         d.acls.now,
-		scram:        d.scram.now,
-		tokens:       d.tokens.now,
+		at:             at,
+		features:       d.base.features,
+		zkState:        d.zkState,
+		hasZk:          d.hasZk,
+		producer:       d.producer,
+		hasProducerIDs: d.hasProducerIDs,
+		partitions:     d.partitions,
+		topicsByName:   d.topicsByName.now,
+		brokers:        d.brokers.now,
+		controllers:    d.controllers.now,
+		topics:         d.topics.now,
+		configs:        d.configs.now,
+		quotas:         d.quotas.now,
+		acls:           d.acls.now,
+		scram:          d.scram.now,
+		tokens:         d.tokens.now,
 	}
 	if d.features != nil {
 		next.features = d.features
@@ -186,8 +182,8 @@ func (d *Delta) Apply(at Position) *Image {
 	return next
 }
 
-// Fold replays messages, whose offsets run from first, on top of base. The
-// image's position is the last of them, or base itself if there are none.
+// Fold replays messages, whose offsets start at first, on top of base. The new image's position is the last message's offset. If there are no
+// messages, Fold returns base.
 func Fold(base *Image, first kafka.Offset, epoch kafka.LeaderEpoch, timestampMs int64, messages []record.Message) (*Image, error) {
 	if len(messages) == 0 {
 		return base, nil
@@ -202,15 +198,15 @@ func Fold(base *Image, first kafka.Offset, epoch kafka.LeaderEpoch, timestampMs 
 	return d.Apply(Position{Offset: last, Epoch: epoch, TimestampMs: timestampMs}), nil
 }
 
-// setFeature follows FeaturesDelta: level 0 takes a feature away, and
-// kraft.version is not state of the image (it is in control records).
+// setFeature follows Apache Kafka's FeaturesDelta. Level 0 removes a feature. kraft.version is not part of the image, because it is stored in control
+// records.
 func (d *Delta) setFeature(r *record.FeatureLevelRecord) error {
 	if r.Name == FeatureMetadataVersion && (r.FeatureLevel < int16(MV30IV1) || r.FeatureLevel > int16(MaxMetadataVersion)) {
-		return fmt.Errorf("metadata.version %d is unknown: this build knows %d (%s) to %d (%s); use a newer one",
+		return fmt.Errorf("metadata.version %d is unknown; this release supports %d (%s) to %d (%s), so upgrade kvorum",
 			r.FeatureLevel, MV30IV1, MV30IV1, MaxMetadataVersion, MaxMetadataVersion)
 	}
 	if r.FeatureLevel < 0 {
-		return fmt.Errorf("feature %s has the negative level %d", r.Name, r.FeatureLevel)
+		return fmt.Errorf("feature %s has negative level %d", r.Name, r.FeatureLevel)
 	}
 	if r.Name == FeatureKRaftVersion {
 		return nil
@@ -232,19 +228,18 @@ const maxZkState = 4
 
 func (d *Delta) setZkState(r *record.ZkMigrationStateRecord) error {
 	if r.ZkMigrationState < 0 || r.ZkMigrationState > maxZkState {
-		return fmt.Errorf("state %d is unknown (0 to %d are known)", r.ZkMigrationState, maxZkState)
+		return fmt.Errorf("unknown migration state %d (valid states are 0 to %d)", r.ZkMigrationState, maxZkState)
 	}
 	d.zkState, d.hasZk = r.ZkMigrationState, true
 	return nil
 }
 
-// setProducerIDs follows ProducerIdControlManager.replay: blocks of ids are
-// never given out twice.
+// setProducerIDs follows Apache Kafka's ProducerIdControlManager.replay. A block of producer IDs is never allocated twice.
 func (d *Delta) setProducerIDs(r *record.ProducerIDsRecord) error {
-	if d.hasClaimed && r.NextProducerID <= d.producer.Next {
-		return fmt.Errorf("next producer id %d is not above %d, which was given out before", r.NextProducerID, d.producer.Next)
+	if d.hasProducerIDs && r.NextProducerID <= d.producer.Next {
+		return fmt.Errorf("next producer ID %d is not greater than the previous value %d", r.NextProducerID, d.producer.Next)
 	}
 	d.producer = ProducerIDs{Next: r.NextProducerID, BrokerID: r.BrokerID, BrokerEpoch: r.BrokerEpoch}
-	d.hasClaimed = true
+	d.hasProducerIDs = true
 	return nil
 }

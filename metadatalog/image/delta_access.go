@@ -8,8 +8,7 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// setConfig sets or, with a null value, removes one key. A resource without
-// keys is not in the image (ConfigurationsDelta).
+// setConfig sets one config, or removes it if the value is null. A resource without configs is removed from the image (ConfigurationsDelta).
 func (d *Delta) setConfig(r *record.ConfigRecord) {
 	resource := Resource{ResourceType(r.ResourceType), r.ResourceName}
 	c := d.configs.get(resource)
@@ -32,7 +31,7 @@ func (d *Delta) setConfig(r *record.ConfigRecord) {
 	d.configs.set(resource, c)
 }
 
-// setQuota sets or removes one quota of an entity, as setConfig does.
+// setQuota sets or removes one quota of an entity, in the same way as setConfig.
 func (d *Delta) setQuota(r *record.ClientQuotaRecord) error {
 	entity, err := quotaEntity(r.Entity)
 	if err != nil {
@@ -59,7 +58,7 @@ func (d *Delta) setQuota(r *record.ClientQuotaRecord) error {
 	return nil
 }
 
-// quotaEntity reads the parts of an entity.
+// quotaEntity converts the parts of a record's entity to a QuotaEntity.
 func quotaEntity(parts []record.QuotaEntity) (QuotaEntity, error) {
 	var e QuotaEntity
 	for _, p := range parts {
@@ -75,7 +74,7 @@ func quotaEntity(parts []record.QuotaEntity) (QuotaEntity, error) {
 		case record.QuotaIP:
 			e.IP = name
 		default:
-			return e, fmt.Errorf("entity type %q is none of user, client-id, ip", p.EntityType)
+			return e, fmt.Errorf("invalid entity type %q: must be user, client-id or ip", p.EntityType)
 		}
 	}
 	if e == (QuotaEntity{}) {
@@ -84,10 +83,10 @@ func quotaEntity(parts []record.QuotaEntity) (QuotaEntity, error) {
 	return e, nil
 }
 
-// addACL refuses an id that exists: Apache's controller takes that for a fault.
+// addACL rejects a duplicate ID, which Apache Kafka's controller treats as a fault.
 func (d *Delta) addACL(r *record.AccessControlEntryRecord) error {
 	if d.acls.get(r.ID) != nil {
-		return fmt.Errorf("an access control entry with id %s exists already", r.ID)
+		return fmt.Errorf("ACL with ID %s already exists", r.ID)
 	}
 	d.acls.set(r.ID, &ACL{
 		ID:             r.ID,
@@ -104,7 +103,7 @@ func (d *Delta) addACL(r *record.AccessControlEntryRecord) error {
 
 func (d *Delta) removeACL(id kafka.UUID) error {
 	if d.acls.get(id) == nil {
-		return fmt.Errorf("there is no access control entry with id %s", id)
+		return fmt.Errorf("ACL with ID %s not found", id)
 	}
 	d.acls.delete(id)
 	return nil
@@ -140,7 +139,7 @@ func (d *Delta) removeScram(r *record.RemoveUserScramCredentialRecord) error {
 		return err
 	}
 	if d.scram.get(key) == nil {
-		return fmt.Errorf("user %s has no credential of mechanism %d", r.Name, r.Mechanism)
+		return fmt.Errorf("user %s has no credential for mechanism %d", r.Name, r.Mechanism)
 	}
 	d.scram.delete(key)
 	return nil

@@ -39,8 +39,7 @@ func (d *Delta) registerBroker(offset kafka.Offset, r *record.RegisterBrokerReco
 	return nil
 }
 
-// broker returns the registration that a record is about
-// (ClusterDelta.getBrokerOrThrow).
+// broker returns the registration that a record refers to (ClusterDelta.getBrokerOrThrow).
 func (d *Delta) broker(id kafka.BrokerID, epoch kafka.BrokerEpoch) (*Broker, error) {
 	b := d.brokers.get(id)
 	if b == nil {
@@ -60,7 +59,7 @@ func (d *Delta) unregisterBroker(r *record.UnregisterBrokerRecord) error {
 	return nil
 }
 
-// fenceBroker is for the records of metadata.version below 3.3-IV2.
+// fenceBroker applies the fencing records used before metadata.version 3.3-IV2.
 func (d *Delta) fenceBroker(id kafka.BrokerID, epoch kafka.BrokerEpoch, fenced bool) error {
 	b, err := d.broker(id, epoch)
 	if err != nil {
@@ -85,14 +84,14 @@ func (d *Delta) changeBroker(r *record.BrokerRegistrationChangeRecord) error {
 		next.Fenced = false
 	case 0:
 	default:
-		return fmt.Errorf("broker %d: the change of fenced is %d instead of -1, 0 or 1", r.BrokerID, r.Fenced)
+		return fmt.Errorf("broker %d: invalid fencing change %d: must be -1, 0 or 1", r.BrokerID, r.Fenced)
 	}
 	switch r.InControlledShutdown {
 	case changeShutdown:
 		next.InControlledShutdown = true
 	case 0:
 	default:
-		return fmt.Errorf("broker %d: the change of controlled shutdown is %d instead of 0 or 1", r.BrokerID, r.InControlledShutdown)
+		return fmt.Errorf("broker %d: invalid controlled shutdown change %d: must be 0 or 1", r.BrokerID, r.InControlledShutdown)
 	}
 	if len(r.LogDirs) > 0 {
 		next.Directories = sortedIDs(r.LogDirs)
@@ -122,7 +121,7 @@ func (d *Delta) unregisterController(id kafka.NodeID) error {
 	return nil
 }
 
-// orNil makes empty and absent the same, so that equal states are equal values.
+// orNil normalizes an empty slice to nil, so that equal states have equal values.
 func orNil[T any](s []T) []T {
 	if len(s) == 0 {
 		return nil
@@ -130,9 +129,8 @@ func orNil[T any](s []T) []T {
 	return slices.Clip(s)
 }
 
-// A registration's endpoints, features and directories are sets, and Apache
-// writes them into snapshots in the order of a hash map. The image keeps them
-// sorted, so that images that come from the log and from a snapshot are equal.
+// A registration's endpoints, features and directories are sets, which Apache Kafka writes to snapshots in hash map order. The image sorts them, so
+// that an image built from the log equals one loaded from a snapshot.
 
 func endpointName(e Endpoint) string  { return e.Name }
 func rangeName(f FeatureRange) string { return f.Name }
@@ -143,7 +141,7 @@ func sortedBy[T any](s []T, name func(T) string) []T {
 
 func sortedIDs(s []kafka.UUID) []kafka.UUID { return sortedCopy(s, kafka.UUID.Compare) }
 
-// sortedCopy keeps the difference between nil and empty.
+// sortedCopy returns s in sorted order, copying it if necessary. It preserves the difference between nil and empty.
 func sortedCopy[T any](s []T, compare func(a, b T) int) []T {
 	if slices.IsSortedFunc(s, compare) {
 		return s

@@ -31,14 +31,14 @@ func partitionRecord(id kafka.TopicID, n kafka.PartitionID, replicas ...kafka.Br
 	return &record.PartitionRecord{TopicID: id, PartitionID: n, Replicas: replicas, ISR: slices.Clone(replicas), Leader: replicas[0]}
 }
 
-// changeOf is a change that changes nothing but the partition epoch.
+// changeOf returns a change record that only increments the partition epoch.
 func changeOf(id kafka.TopicID, n kafka.PartitionID) *record.PartitionChangeRecord {
 	r := record.NewPartitionChangeRecord()
 	r.TopicID, r.PartitionID = id, n
 	return r
 }
 
-// base is two topics, a broker and one of everything else.
+// base returns an image with two topics, a broker, and one entry of several other kinds.
 func base(t testing.TB) *Image {
 	value := "1"
 	return mustFold(t, Empty(),
@@ -53,9 +53,8 @@ func base(t testing.TB) *Image {
 	)
 }
 
-// TestReplayRefuses has the records that cannot follow base, by Apache's rules,
-// and what the error must say.
-func TestReplayRefuses(t *testing.T) {
+// TestReplayRejectsInvalidRecords checks the errors for records that, by Apache Kafka's rules, cannot be applied to base.
+func TestReplayRejectsInvalidRecords(t *testing.T) {
 	tooMany := partitionRecord(idA, 0, 1, 2)
 	tooMany.Directories = make([]kafka.DirectoryID, 3)
 	tooMany.Directories[0] = kafka.DirectoryLost
@@ -67,33 +66,33 @@ func TestReplayRefuses(t *testing.T) {
 		rec  record.Record
 		want string
 	}{
-		{&record.TopicRecord{Name: "a", TopicID: kafka.TopicID{99}}, "topic a (YwAAAAAAAAAAAAAAAAAAAA) exists already, with id " + idA.String()},
-		{&record.TopicRecord{Name: "c", TopicID: idA}, "is that of topic a"},
-		{&record.RemoveTopicRecord{TopicID: kafka.TopicID{99}}, "no topic with id YwAAAAAAAAAAAAAAAAAAAA"},
-		{partitionRecord(kafka.TopicID{99}, 4, 1), "partition 4: there is no topic with id"},
-		{partitionRecord(idA, -1, 1), "the number is negative"},
+		{&record.TopicRecord{Name: "a", TopicID: kafka.TopicID{99}}, "topic a (YwAAAAAAAAAAAAAAAAAAAA) already exists with ID " + idA.String()},
+		{&record.TopicRecord{Name: "c", TopicID: idA}, "is already used by topic a"},
+		{&record.RemoveTopicRecord{TopicID: kafka.TopicID{99}}, "topic with ID YwAAAAAAAAAAAAAAAAAAAA not found"},
+		{partitionRecord(kafka.TopicID{99}, 4, 1), "partition 4: topic with ID YwAAAAAAAAAAAAAAAAAAAA not found"},
+		{partitionRecord(idA, -1, 1), "partition number is negative"},
 		{tooMany, "3 directories for 2 replicas"},
 		{changeOf(idA, 2), "topic a (" + idA.String() + ") has no partition 2"},
-		{changeOf(kafka.TopicID{99}, 0), "no topic with id"},
-		{unknownState, "partition 0 of topic a: leader recovery state 2 is unknown"},
+		{changeOf(kafka.TopicID{99}, 0), "topic with ID YwAAAAAAAAAAAAAAAAAAAA not found"},
+		{unknownState, "partition 0 of topic a: unknown leader recovery state 2"},
 		{shorter, "1 directories for 2 replicas"},
-		{&record.ClearElrRecord{TopicName: "zzz"}, "no topic zzz"},
+		{&record.ClearElrRecord{TopicName: "zzz"}, "topic zzz not found"},
 		{&record.UnregisterBrokerRecord{BrokerID: 2}, "broker 2 is not registered"},
 		{&record.UnregisterControllerRecord{ControllerID: 99}, "controller 99 is not registered"},
 		{&record.UnregisterBrokerRecord{BrokerID: 1, BrokerEpoch: 5}, "broker epoch 6, not 5"},
 		{&record.FenceBrokerRecord{ID: 1, Epoch: 7}, "broker epoch 6, not 7"},
 		{&record.UnfenceBrokerRecord{ID: 3}, "broker 3 is not registered"},
-		{&record.BrokerRegistrationChangeRecord{BrokerID: 1, BrokerEpoch: 6, Fenced: 2}, "fenced is 2"},
-		{&record.BrokerRegistrationChangeRecord{BrokerID: 1, BrokerEpoch: 6, InControlledShutdown: -1}, "controlled shutdown is -1"},
+		{&record.BrokerRegistrationChangeRecord{BrokerID: 1, BrokerEpoch: 6, Fenced: 2}, "invalid fencing change 2"},
+		{&record.BrokerRegistrationChangeRecord{BrokerID: 1, BrokerEpoch: 6, InControlledShutdown: -1}, "invalid controlled shutdown change -1"},
 		{&record.FeatureLevelRecord{Name: FeatureMetadataVersion, FeatureLevel: 34}, "metadata.version 34 is unknown"},
 		{&record.FeatureLevelRecord{Name: FeatureMetadataVersion, FeatureLevel: 0}, "metadata.version 0 is unknown"},
 		{&record.FeatureLevelRecord{Name: "x", FeatureLevel: -1}, "negative"},
-		{&record.ZkMigrationStateRecord{ZkMigrationState: 5}, "state 5 is unknown"},
-		{&record.ProducerIDsRecord{NextProducerID: 1000}, "next producer id 1000 is not above 1000"},
+		{&record.ZkMigrationStateRecord{ZkMigrationState: 5}, "unknown migration state 5"},
+		{&record.ProducerIDsRecord{NextProducerID: 1000}, "next producer ID 1000 is not greater than the previous value 1000"},
 		{&record.ClientQuotaRecord{Key: "k"}, "no entity"},
 		{&record.ClientQuotaRecord{Entity: []record.QuotaEntity{{EntityType: "group"}}, Key: "k"}, `entity type "group"`},
-		{&record.AccessControlEntryRecord{ID: kafka.UUID{1}}, "exists already"},
-		{&record.RemoveAccessControlEntryRecord{ID: kafka.UUID{2}}, "no access control entry"},
+		{&record.AccessControlEntryRecord{ID: kafka.UUID{1}}, "already exists"},
+		{&record.RemoveAccessControlEntryRecord{ID: kafka.UUID{2}}, "ACL with ID AgAAAAAAAAAAAAAAAAAAAA not found"},
 		{&record.UserScramCredentialRecord{Name: "u", Mechanism: 3}, "mechanism 3"},
 		{&record.RemoveUserScramCredentialRecord{Name: "alice", Mechanism: 2}, "user alice has no credential"},
 		{&record.BeginTransactionRecord{}, "transaction marker"},
@@ -104,10 +103,10 @@ func TestReplayRefuses(t *testing.T) {
 		hash := im.Hash()
 		err := NewDelta(im).ReplayAt(77, c.rec)
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.HasPrefix(err.Error(), "replay "+c.rec.RecordName()+" at offset 77: ") {
-			t.Errorf("%s: %v, want %q", c.rec.RecordName(), err, c.want)
+			t.Errorf("%s: got %v, want %q", c.rec.RecordName(), err, c.want)
 		}
 		if im.Hash() != hash {
-			t.Errorf("%s: the refused record has changed the base", c.rec.RecordName())
+			t.Errorf("%s: the rejected record modified the base image", c.rec.RecordName())
 		}
 	}
 }
@@ -139,7 +138,7 @@ func TestPartitionChangeMerges(t *testing.T) {
 			want.ISR = want.Replicas
 		}
 		if got := im.Partition(idA, 0); !samePartition(got, &want) {
-			t.Errorf("%s: %+v, want %+v", c.name, *got, want)
+			t.Errorf("%s: got %+v, want %+v", c.name, *got, want)
 		}
 		empty := changeOf(idA, 0)
 		empty.AddingReplicas, empty.RemovingReplicas, empty.ISR = []kafka.BrokerID{}, []kafka.BrokerID{}, []kafka.BrokerID{}
@@ -149,14 +148,14 @@ func TestPartitionChangeMerges(t *testing.T) {
 	}
 }
 
-func TestRemoveTopicTakesItsConfiguration(t *testing.T) {
+func TestRemoveTopicRemovesItsConfigs(t *testing.T) {
 	old := base(t)
 	im := mustFold(t, old, &record.RemoveTopicRecord{TopicID: idA}, &record.TopicRecord{Name: "a", TopicID: kafka.TopicID{12}})
 	if im.Config(Resource{ResourceTopic, "a"}) != nil || im.Topic(idA) != nil || im.TopicByName("a").ID != (kafka.TopicID{12}) || im.PartitionCount() != 1 {
 		t.Errorf("after the removal: %d partitions, %+v", im.PartitionCount(), im.TopicByName("a"))
 	}
 	if old.Config(Resource{ResourceTopic, "a"}) == nil || old.PartitionCount() != 3 {
-		t.Error("the old image has changed")
+		t.Error("the old image was modified")
 	}
 }
 
@@ -170,29 +169,29 @@ func TestRegisteredAt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b := d.Apply(Position{Offset: 40}).Broker(1); b.RegisteredAt != 40 || b.Epoch != 38 {
-		t.Errorf("by the log: registered at %d, epoch %d", b.RegisteredAt, b.Epoch)
+		t.Errorf("from the log: registered at %d, epoch %d", b.RegisteredAt, b.Epoch)
 	}
 	d = NewSnapshotDelta()
 	if err := d.Replay(&record.RegisterBrokerRecord{BrokerID: 1, BrokerEpoch: 38}); err != nil {
 		t.Fatal(err)
 	}
 	if b := d.Apply(Position{Offset: 40}).Broker(1); b.RegisteredAt != 38 {
-		t.Errorf("by a snapshot: registered at %d", b.RegisteredAt)
+		t.Errorf("from a snapshot: registered at %d", b.RegisteredAt)
 	}
 }
 
-// TestUntouchedIsShared: a change costs nothing of what it leaves alone.
+// TestUntouchedIsShared checks that a new image shares all unchanged data with the old one.
 func TestUntouchedIsShared(t *testing.T) {
 	old := base(t)
 	im := mustFold(t, old, changeOf(idA, 1))
 	if im.brokers != old.brokers || im.configs != old.configs || im.acls != old.acls || im.scram != old.scram {
-		t.Error("tables that did not change are copied")
+		t.Error("unchanged tables were copied")
 	}
 	if im.Topic(idB) != old.Topic(idB) || im.Partition(idA, 0) != old.Partition(idA, 0) {
-		t.Error("topics or partitions that did not change are copied")
+		t.Error("unchanged topics or partitions were copied")
 	}
 	if im.Partition(idA, 1) == old.Partition(idA, 1) || old.Partition(idA, 1).PartitionEpoch != 0 {
-		t.Error("the partition that changed is shared")
+		t.Error("the changed partition is shared with the old image")
 	}
 	var changes []kafka.PartitionID
 	for tc := range Diff(old, im).Topics() {
@@ -204,21 +203,21 @@ func TestUntouchedIsShared(t *testing.T) {
 		t.Errorf("changed partitions %v", changes)
 	}
 	if same, err := Fold(old, 100, 1, 1, nil); err != nil || same != old {
-		t.Error("the fold of nothing is another image")
+		t.Error("Fold without records did not return the base image")
 	}
 }
 
-// TestEqualSlicesAreShared is about memory: a million partitions must fit.
+// TestEqualSlicesAreShared checks slice interning, which a million partitions need in order to fit in memory.
 func TestEqualSlicesAreShared(t *testing.T) {
 	records := []record.Record{&record.TopicRecord{Name: "big", TopicID: idA}}
-	for n := range 3 * sharedAfter {
+	for n := range 3 * internAfter {
 		r := partitionRecord(idA, kafka.PartitionID(n), 1, 2, 3)
 		r.Directories = []kafka.DirectoryID{{1}, {2}, {3}}
 		r.AddingReplicas = []kafka.BrokerID{}
 		records = append(records, r)
 	}
 	im := mustFold(t, Empty(), records...)
-	a, b := im.Partition(idA, sharedAfter+1), im.Partition(idA, 3*sharedAfter-1)
+	a, b := im.Partition(idA, internAfter+1), im.Partition(idA, 3*internAfter-1)
 	if &a.Replicas[0] != &b.Replicas[0] || &a.Directories[0] != &b.Directories[0] || &b.ISR[0] != &b.Replicas[0] || b.Adding != nil {
 		t.Error("equal slices are not shared")
 	}
@@ -245,7 +244,7 @@ func TestDeltaIsUsedOnce(t *testing.T) {
 	}
 }
 
-// TestLookUpsDoNotAllocate: decisions and brokers look up on their hot paths.
+// TestLookUpsDoNotAllocate checks that lookups, which are on the hot paths of controllers and brokers, do not allocate.
 func TestLookUpsDoNotAllocate(t *testing.T) {
 	im := base(t)
 	r := Resource{ResourceTopic, "a"}
@@ -258,7 +257,7 @@ func TestLookUpsDoNotAllocate(t *testing.T) {
 	}
 }
 
-func TestMetadataVersionDecidesTheRecords(t *testing.T) {
+func TestRecordsFollowMetadataVersion(t *testing.T) {
 	im := mustFold(t, base(t), &record.RegisterControllerRecord{ControllerID: 1}, &record.DelegationTokenRecord{TokenID: "t"},
 		&record.ZkMigrationStateRecord{}, &record.FeatureLevelRecord{Name: "x", FeatureLevel: 1})
 	cordoned := &record.RegisterBrokerRecord{BrokerID: 2, LogDirs: []kafka.UUID{{5}}, CordonedLogDirs: []kafka.UUID{},

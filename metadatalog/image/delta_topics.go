@@ -7,36 +7,35 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// noLeaderChange is PartitionChangeRecord.Leader when the leader stays
-// (LeaderConstants.NO_LEADER_CHANGE).
+// noLeaderChange is the value of PartitionChangeRecord.Leader that leaves the leader unchanged (LeaderConstants.NO_LEADER_CHANGE).
 const noLeaderChange kafka.BrokerID = -2
 
 func (d *Delta) addTopic(r *record.TopicRecord) error {
 	if other := d.topicsByName.get(r.Name); other != nil {
-		return fmt.Errorf("topic %s (%s) exists already, with id %s", r.Name, r.TopicID, other.ID)
+		return fmt.Errorf("topic %s (%s) already exists with ID %s", r.Name, r.TopicID, other.ID)
 	}
 	if other := d.topics.get(r.TopicID); other != nil {
-		return fmt.Errorf("the id %s of topic %s is that of topic %s", r.TopicID, r.Name, other.Name)
+		return fmt.Errorf("ID %s of topic %s is already used by topic %s", r.TopicID, r.Name, other.Name)
 	}
 	d.setTopic(&Topic{ID: r.TopicID, Name: r.Name, owner: d.owner})
 	return nil
 }
 
-// setTopic makes t, which the delta owns, the topic's state.
+// setTopic stores t, which the delta must own.
 func (d *Delta) setTopic(t *Topic) {
 	d.topics.set(t.ID, t)
 	d.topicsByName.set(t.Name, t)
 	d.topic = t
 }
 
-// writableTopic returns a topic that the delta may write to.
+// writableTopic returns a copy of the topic that the delta owns and may modify.
 func (d *Delta) writableTopic(id kafka.TopicID) (*Topic, error) {
 	if d.topic != nil && d.topic.ID == id {
 		return d.topic, nil
 	}
 	t := d.topics.get(id)
 	if t == nil {
-		return nil, fmt.Errorf("there is no topic with id %s", id)
+		return nil, fmt.Errorf("topic with ID %s not found", id)
 	}
 	if own := t.ownedBy(d.owner); own != t {
 		d.setTopic(own)
@@ -46,11 +45,11 @@ func (d *Delta) writableTopic(id kafka.TopicID) (*Topic, error) {
 	return t, nil
 }
 
-// removeTopic takes the topic's configuration away with it (MetadataDelta).
+// removeTopic removes a topic together with its configs (MetadataDelta).
 func (d *Delta) removeTopic(id kafka.TopicID) error {
 	t := d.topics.get(id)
 	if t == nil {
-		return fmt.Errorf("there is no topic with id %s", id)
+		return fmt.Errorf("topic with ID %s not found", id)
 	}
 	d.topics.delete(id)
 	d.topicsByName.delete(t.Name)
@@ -69,7 +68,7 @@ func (d *Delta) putPartition(r *record.PartitionRecord) error {
 		return fmt.Errorf("partition %d: %w", r.PartitionID, err)
 	}
 	if r.PartitionID < 0 {
-		return fmt.Errorf("partition %d of topic %s: the number is negative", r.PartitionID, t.Name)
+		return fmt.Errorf("partition %d of topic %s: partition number is negative", r.PartitionID, t.Name)
 	}
 	p := &Partition{
 		Leader:         r.Leader,
@@ -87,9 +86,8 @@ func (d *Delta) putPartition(r *record.PartitionRecord) error {
 	return d.store(t, r.PartitionID, p)
 }
 
-// changePartition follows PartitionRegistration.merge: an absent field stays,
-// an empty one is set empty; the partition epoch goes up with every change, the
-// leader epoch with every change that names a leader, even the same one.
+// changePartition follows Apache Kafka's PartitionRegistration.merge. An absent field is unchanged, and an empty field is cleared. Every change
+// increments the partition epoch. Every change that names a leader, even the same leader, increments the leader epoch.
 func (d *Delta) changePartition(r *record.PartitionChangeRecord) error {
 	t, err := d.writableTopic(r.TopicID)
 	if err != nil {
@@ -118,24 +116,23 @@ func (d *Delta) changePartition(r *record.PartitionChangeRecord) error {
 	return d.store(t, r.PartitionID, &p)
 }
 
-// replace sets a field to what a change record says; nil means no change.
+// replace sets a field to the value from a change record. nil means no change.
 func replace[T any](field *[]T, change []T) {
 	if change != nil {
 		*field = change
 	}
 }
 
-// clearELR empties the eligible leader replicas of a topic, or of all topics if
-// name is empty, as a change of each partition that has any.
+// clearELR clears the ELR and last known ELR of a topic, or of all topics if name is empty. This counts as a change to each partition that had one.
 func (d *Delta) clearELR(name string) error {
 	if name != "" {
 		t := d.topicsByName.get(name)
 		if t == nil {
-			return fmt.Errorf("there is no topic %s", name)
+			return fmt.Errorf("topic %s not found", name)
 		}
 		return d.clearTopicELR(t)
 	}
-	var ids []kafka.TopicID // the table may not be written to while it is read
+	var ids []kafka.TopicID // the table must not be modified during iteration
 	for t := range d.topics.now.all() {
 		if t.hasELR() {
 			ids = append(ids, t.ID)
@@ -177,18 +174,17 @@ func (d *Delta) clearTopicELR(t *Topic) error {
 	return nil
 }
 
-// store checks and compacts the new state of a partition and puts it into t,
-// which the delta owns.
+// store validates and compacts a partition's new state and stores it in t, which the delta must own.
 func (d *Delta) store(t *Topic, id kafka.PartitionID, p *Partition) error {
 	switch p.Recovery {
 	case Recovered, Recovering:
 	default:
-		return fmt.Errorf("partition %d of topic %s: leader recovery state %d is unknown", id, t.Name, p.Recovery)
+		return fmt.Errorf("partition %d of topic %s: unknown leader recovery state %d", id, t.Name, p.Recovery)
 	}
 	if n := len(p.Directories); n != 0 && n != len(p.Replicas) {
 		return fmt.Errorf("partition %d of topic %s: %d directories for %d replicas", id, t.Name, n, len(p.Replicas))
 	}
-	d.shared.compact(p)
+	d.interner.compact(p)
 	before := t.count
 	t.setPartition(d.owner, id, p)
 	d.partitions += t.count - before

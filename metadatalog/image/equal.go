@@ -10,25 +10,22 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Equal reports whether two images hold the same state: what a snapshot holds
-// of them. Not compared are the position, the offset at which a broker was
-// registered, and the owner of the last block of producer ids, which a snapshot
-// does not keep.
+// Equal reports whether two images hold the same state, meaning the state that a snapshot preserves. It ignores the log position, broker registration
+// offsets and the owner of the last producer ID block.
 func (im *Image) Equal(other *Image) bool { return Diff(im, other).Empty() }
 
-// Hash is a digest of the state in the sense of Equal: nodes whose images are
-// at one offset have one hash. It is of use between nodes of one build; it
-// takes time in the size of the image.
+// Hash returns a digest of the state that Equal compares, so nodes whose images are at the same offset have the same hash. Hashes are comparable only
+// between nodes that run the same build. Hash takes time proportional to the size of the image.
 func (im *Image) Hash() [sha256.Size]byte {
 	h := sha256.New()
 	var buf []byte
 	for m := range im.Records(MaxMetadataVersion) {
 		if z, ok := m.Record.(*record.ZkMigrationStateRecord); ok && z.ZkMigrationState == 0 {
-			continue // seen or not, it is NONE
+			continue // an explicit NONE is the same as no record
 		}
 		var err error
 		if buf, err = m.Append(buf[:0]); err != nil {
-			panic(fmt.Sprintf("image: the state at offset %d holds what no record can: %v", im.at.Offset, err))
+			panic(fmt.Sprintf("image: the state at offset %d cannot be encoded as records: %v", im.at.Offset, err))
 		}
 		h.Write(buf)
 	}

@@ -16,8 +16,8 @@ const (
 	FeatureStreamsVersion     = "streams.version"
 )
 
-// FeatureLogRecovery appears only in the registration of a kvorum broker and is never finalized. It tells the
-// controller that the broker answers GetReplicaLogInfo. Apache Kafka's controllers accept unknown features at level 0.
+// FeatureLogRecovery appears only in the registration of a kvorum broker and is never finalized. It tells the controller that the broker supports
+// GetReplicaLogInfo. Apache Kafka controllers accept unknown features at level 0.
 const FeatureLogRecovery = "kvorum.log.recovery.version"
 
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
@@ -29,23 +29,22 @@ func HasFeature(features []FeatureRange, name string) bool {
 	return slices.ContainsFunc(features, func(f FeatureRange) bool { return f.Name == name })
 }
 
-// BrokerFeatures are the features that a broker of this binary registers with.
+// BrokerFeatures returns the features with which a kvorum broker registers.
 func BrokerFeatures() []FeatureRange {
 	return append(SupportedFeatures(), FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1})
 }
 
-// MetadataVersion is a level of metadata.version (MetadataVersion.java). It
-// decides at which version each record is written.
+// MetadataVersion is a level of metadata.version (MetadataVersion.java). It determines the version at which each record is written.
 type MetadataVersion int16
 
-// The levels that a rule depends on.
+// The levels on which kvorum's behavior depends.
 const (
 	MV30IV1 MetadataVersion = 1
 	MV32IV0 MetadataVersion = 3  // leader recovery state
 	MV33IV0 MetadataVersion = 4  // FeatureLevelRecord of metadata.version
 	MV33IV1 MetadataVersion = 5  // NoOpRecord
 	MV33IV2 MetadataVersion = 6  // BrokerRegistrationChangeRecord
-	MV33IV3 MetadataVersion = 7  // controlled shutdown; the least that 4.x accepts
+	MV33IV3 MetadataVersion = 7  // controlled shutdown; the minimum that 4.x accepts
 	MV34IV0 MetadataVersion = 8  // ZooKeeper migration
 	MV35IV2 MetadataVersion = 11 // SCRAM
 	MV36IV0 MetadataVersion = 12 // no leader epoch bump on ISR shrink
@@ -53,14 +52,14 @@ const (
 	MV36IV2 MetadataVersion = 14 // delegation tokens
 	MV37IV0 MetadataVersion = 15 // controller registration
 	MV37IV2 MetadataVersion = 17 // directory assignment (JBOD)
-	MV39IV0 MetadataVersion = 21 // the newest that 3.9 knows
+	MV39IV0 MetadataVersion = 21 // the latest that 3.9 supports
 	MV40IV1 MetadataVersion = 23 // eligible leader replicas
-	MV43IV0 MetadataVersion = 30 // cordoned directories; the newest that 4.3 knows
-	MV44IV1 MetadataVersion = 32 // hosts in ACLs may be ranges of addresses
-	MV44IV2 MetadataVersion = 33 // controllers are unregistered; the newest that 4.4 knows
+	MV43IV0 MetadataVersion = 30 // cordoned directories; the latest that 4.3 supports
+	MV44IV1 MetadataVersion = 32 // address ranges in ACL hosts
+	MV44IV2 MetadataVersion = 33 // controller unregistration; the latest that 4.4 supports
 )
 
-// MinMetadataVersion and MaxMetadataVersion bound what kvorum runs at.
+// MinMetadataVersion and MaxMetadataVersion are the lowest and highest levels that kvorum can run at.
 const (
 	MinMetadataVersion = MV33IV3
 	MaxMetadataVersion = MV44IV2
@@ -73,7 +72,7 @@ var metadataVersionNames = [...]string{
 	"4.4-IV0", "4.4-IV1", "4.4-IV2",
 }
 
-// String is Kafka's name of the level, such as "3.9-IV0".
+// String returns Kafka's name for the level, such as "3.9-IV0".
 func (v MetadataVersion) String() string {
 	if v > 0 && int(v) < len(metadataVersionNames) {
 		return metadataVersionNames[v]
@@ -81,8 +80,7 @@ func (v MetadataVersion) String() string {
 	return fmt.Sprintf("metadata.version %d", int16(v))
 }
 
-// ParseMetadataVersion reads a name such as "3.9-IV0", or a release such as
-// "3.9", which means the release's newest level.
+// ParseMetadataVersion parses a level name such as "3.9-IV0", or a release such as "3.9", which means that release's latest level.
 func ParseMetadataVersion(name string) (MetadataVersion, error) {
 	best := MetadataVersion(0)
 	for level, known := range metadataVersionNames {
@@ -102,7 +100,7 @@ func ParseMetadataVersion(name string) (MetadataVersion, error) {
 // Before reports whether v is an older level than other.
 func (v MetadataVersion) Before(other MetadataVersion) bool { return v < other }
 
-// RegisterBrokerVersion is the version of RegisterBrokerRecord at this level.
+// RegisterBrokerVersion returns the version of RegisterBrokerRecord at this level.
 func (v MetadataVersion) RegisterBrokerVersion() int16 {
 	switch {
 	case v >= MV43IV0:
@@ -117,8 +115,7 @@ func (v MetadataVersion) RegisterBrokerVersion() int16 {
 	return 0
 }
 
-// PartitionVersion is the version of PartitionRecord and PartitionChangeRecord
-// at this level.
+// PartitionVersion returns the version of PartitionRecord and PartitionChangeRecord at this level.
 func (v MetadataVersion) PartitionVersion() int16 {
 	switch {
 	case v >= MV40IV1:
@@ -129,15 +126,14 @@ func (v MetadataVersion) PartitionVersion() int16 {
 	return 0
 }
 
-// ELREnabled reports whether the image keeps eligible leader replicas
-// (KIP-966): the feature is finalized and metadata.version can carry it.
+// ELREnabled reports whether eligible leader replicas (KIP-966) are enabled: the feature is finalized and metadata.version supports it.
 func (im *Image) ELREnabled() bool {
 	return im.FeatureLevel(FeatureELRVersion) > 0 && im.MetadataVersion() >= MV40IV1
 }
 
-// SupportedFeatures are the features that this binary's nodes support, by name: what
-// they register with and answer in ApiVersions, and what UpdateFeatures may finalize. They are those of Kafka 4.4; metadata.version begins where 4.x
-// begins, because no older level is still run.
+// SupportedFeatures returns the features that kvorum nodes support, sorted by name. Nodes register with them and report them in ApiVersions, and
+// UpdateFeatures may finalize them. They match Apache Kafka 4.4. The minimum metadata.version is the same as in 4.x, because older levels are no
+// longer in use.
 func SupportedFeatures() []FeatureRange {
 	return []FeatureRange{
 		{Name: FeatureELRVersion, MaxSupportedVersion: 1},

@@ -4,14 +4,13 @@ package image
 type FeatureStep struct {
 	Name  string
 	Level int16
-	// From is the metadata.version from which on Kafka's new clusters have the level.
+	// From is the metadata.version from which new Apache Kafka clusters enable this level by default.
 	From MetadataVersion
-	// Needs is the least metadata.version that it can be set at.
+	// Needs is the minimum metadata.version that the level requires.
 	Needs MetadataVersion
 }
 
-// featureSteps are all levels above 0 that Kafka 4.4 knows (the enums of Feature.java), in the
-// order in which its tools name the features.
+// featureSteps lists all levels above 0 in Apache Kafka 4.4 (the enums in Feature.java), in the order in which its tools list the features.
 var featureSteps = []FeatureStep{
 	{FeatureKRaftVersion, 1, MV39IV0, 0},
 	{FeatureTransactionVersion, 1, 24, 0},
@@ -23,11 +22,11 @@ var featureSteps = []FeatureStep{
 	{FeatureStreamsVersion, 1, 29, 0},
 }
 
-// FeatureSteps returns them.
+// FeatureSteps returns all feature levels above 0.
 func FeatureSteps() []FeatureStep { return append([]FeatureStep(nil), featureSteps...) }
 
-// KafkaFeatures are the levels that new clusters of Kafka's have at a metadata.version, with 0
-// for what they do not have, in the order of its tools.
+// KafkaFeatures returns the default feature levels of a new Apache Kafka cluster at a metadata.version, in the order used by its tools. A disabled
+// feature has level 0.
 func KafkaFeatures(at MetadataVersion) []FeatureStep {
 	var out []FeatureStep
 	for _, s := range featureSteps {
@@ -45,11 +44,10 @@ func KafkaFeatures(at MetadataVersion) []FeatureStep {
 	return out
 }
 
-// lossyLevels are the levels of metadata.version that changed what records hold.
+// lossyLevels lists the metadata.version levels that changed the contents of records.
 var lossyLevels = [...]MetadataVersion{1, 3, 5, 6, 7, 8, 11, 13, 14, 15, 17, 23, 30, 32, 33}
 
-// Loses reports whether going down from v to another level would lose metadata
-// (MetadataVersion.checkIfMetadataChanged).
+// Loses reports whether downgrading from v to the given level would lose metadata (MetadataVersion.checkIfMetadataChanged).
 func (v MetadataVersion) Loses(to MetadataVersion) bool {
 	for _, l := range lossyLevels {
 		if to < l && l <= v {

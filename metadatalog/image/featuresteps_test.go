@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestKafkaFeatures: the levels are those that `kafka-features version-mapping` of Apache Kafka 4.4.0 prints.
+// TestKafkaFeatures compares the default levels with the output of `kafka-features version-mapping` in Apache Kafka 4.4.0.
 func TestKafkaFeatures(t *testing.T) {
 	for at, want := range map[MetadataVersion]string{
 		20: "kraft 0 transaction 0 group 0 eligible.leader.replicas 0 share 0 streams 0",
@@ -20,7 +20,7 @@ func TestKafkaFeatures(t *testing.T) {
 			got = append(got, fmt.Sprint(strings.TrimSuffix(s.Name, ".version"), " ", s.Level))
 		}
 		if text := strings.Join(got, " "); text != want {
-			t.Errorf("%s: %s, want %s", at, text, want)
+			t.Errorf("%s: got %s, want %s", at, text, want)
 		}
 	}
 }

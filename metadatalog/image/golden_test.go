@@ -13,14 +13,14 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// located is one record of a log or snapshot with its place.
+// located is a record from a log or snapshot, with its offset.
 type located struct {
 	record.Message
 	offset kafka.Offset
 	value  []byte
 }
 
-// readRecords decodes the data records of batches, a log or a checkpoint.
+// readRecords decodes the data records in the batches of a log or snapshot.
 func readRecords(t testing.TB, data []byte) (records []located) {
 	t.Helper()
 	for v, err := range batch.All(data) {
@@ -52,7 +52,7 @@ func readFile(t testing.TB, path string) []byte {
 
 const goldenLogs = "../../protocol/batch/testdata/golden"
 
-// goldenRuns are the controllers whose logs begin at offset 0.
+// goldenRuns lists the recorded controller runs whose logs start at offset 0.
 var goldenRuns = []string{"3.9.2-main", "3.9.2-old", "4.3.1-main", "4.3.1-old", "4.3.1-small"}
 
 func goldenLog(t testing.TB, run string) []located {
@@ -68,8 +68,7 @@ func goldenLog(t testing.TB, run string) []located {
 	return records
 }
 
-// foldLog folds the records below end. It leaves out the transaction markers:
-// no golden log aborts one.
+// foldLog folds the records below end. It skips transaction markers, because no golden log aborts a transaction.
 func foldLog(t testing.TB, base *Image, records []located, end kafka.Offset) *Image {
 	t.Helper()
 	d := NewDelta(base)
@@ -113,8 +112,7 @@ func TestGoldenLogsFold(t *testing.T) {
 	}
 }
 
-// group is the place of a record in the order of a snapshot; the records of a
-// topic are one group, so that only their order among topics is free.
+// group returns the rank of a record's type in snapshot order. Topic and partition records share a rank, because they are interleaved.
 func group(r record.Record) int {
 	order := []record.APIKey{record.KeyFeatureLevel, record.KeyZkMigrationState, record.KeyRegisterBroker,
 		record.KeyRegisterController, record.KeyTopic, record.KeyConfig, record.KeyClientQuota, record.KeyProducerIDs,
@@ -126,7 +124,7 @@ func group(r record.Record) int {
 	return slices.Index(order, key)
 }
 
-// normal sorts what Apache writes in the order of a hash map.
+// normal sorts the lists that Apache Kafka writes in hash map order.
 func normal(m record.Message) record.Message {
 	byName := func(a, b record.FeatureRange) int { return strings.Compare(a.Name, b.Name) }
 	endpoints := func(a, b record.Endpoint) int { return strings.Compare(a.Name, b.Name) }
@@ -144,7 +142,7 @@ func normal(m record.Message) record.Message {
 	return m
 }
 
-// encoded is the bytes of every record, as text, in order.
+// encoded returns the encoding of each record as text, in order.
 func encoded(t testing.TB, messages []record.Message) []string {
 	t.Helper()
 	out := make([]string, 0, len(messages))
@@ -158,8 +156,8 @@ func encoded(t testing.TB, messages []record.Message) []string {
 	return out
 }
 
-// TestGoldenCheckpoints compares three ways to one state: the log folded up to
-// a checkpoint's offset, the checkpoint folded, and the checkpoint's own bytes.
+// TestGoldenCheckpoints compares three forms of the same state: the log folded up to a snapshot's offset, the folded snapshot, and the snapshot's own
+// bytes.
 func TestGoldenCheckpoints(t *testing.T) {
 	for _, run := range goldenRuns {
 		files, err := filepath.Glob(filepath.Join("testdata/golden", run, "0*.checkpoint"))
@@ -171,7 +169,7 @@ func TestGoldenCheckpoints(t *testing.T) {
 			if _, err := fmt.Sscanf(filepath.Base(file), "%020d-", &end); err != nil {
 				t.Fatal(err)
 			}
-			if end > 0 { // 0-0 holds the voters only
+			if end > 0 { // snapshot 0-0 contains only the voters
 				t.Run(run+"/"+filepath.Base(file), func(t *testing.T) { checkCheckpoint(t, run, file, end) })
 			}
 		}
@@ -183,32 +181,32 @@ func checkCheckpoint(t *testing.T, run, file string, end kafka.Offset) {
 	snapshot := foldSnapshot(t, records)
 	log := goldenLog(t, run)
 	if log[0].offset > 10 {
-		t.Fatal("the log does not begin at offset 0")
+		t.Fatal("the log does not start at offset 0")
 	}
 	im := foldLog(t, Empty(), log, end)
 	for c := range Diff(snapshot, im).Topics() {
 		t.Errorf("topic differs: %+v %+v", c.Old, c.New)
 	}
 	if !im.Equal(snapshot) || im.Hash() != snapshot.Hash() {
-		t.Error("the fold of the log is not the fold of the checkpoint")
+		t.Error("the image from the log differs from the image from the snapshot")
 	}
 	var want []record.Message
 	for _, r := range records {
 		if _, zk := r.Record.(*record.ZkMigrationStateRecord); zk && !im.hasZk {
-			continue // Apache 3.9 writes NONE whether the log has said so or not
+			continue // Apache Kafka 3.9 writes NONE even if the log has no such record
 		}
 		want = append(want, r.Message)
 	}
 	got := slices.Collect(im.Records(0))
 	if !slices.IsSortedFunc(got, func(a, b record.Message) int { return group(a.Record) - group(b.Record) }) {
-		t.Error("our records are not in the order of Apache's snapshots")
+		t.Error("kvorum's records are not in Apache Kafka's snapshot order")
 	}
 	if !slices.IsSortedFunc(want, func(a, b record.Message) int { return group(a.Record) - group(b.Record) }) {
-		t.Error("Apache's records are not in the order that we take for theirs")
+		t.Error("Apache Kafka's records are not in the assumed snapshot order")
 	}
 	a, b := slices.Sorted(slices.Values(encoded(t, got))), slices.Sorted(slices.Values(encoded(t, want)))
 	if !slices.Equal(a, b) {
-		t.Errorf("%d records, Apache has %d", len(a), len(b))
+		t.Errorf("got %d records, Apache Kafka wrote %d", len(a), len(b))
 		for i := range min(len(a), len(b)) {
 			if a[i] != b[i] {
 				t.Fatalf("first difference:\n%s\n%s", a[i], b[i])

@@ -5,8 +5,7 @@ import (
 	"strings"
 )
 
-// The orders of the tables whose keys are structs. Images iterate in these
-// orders, so they decide the order of the records in a snapshot.
+// These functions order the tables that have struct keys. Images iterate in these orders, so they also determine the order of records in a snapshot.
 
 func compareResources(a, b Resource) int {
 	if c := cmp.Compare(a.Type, b.Type); c != 0 {
@@ -38,7 +37,7 @@ func compareEntities(a, b QuotaEntity) int {
 	return compareQuotaNames(a.IP, b.IP)
 }
 
-// compareQuotaNames puts an absent part first, then the default, then names.
+// compareQuotaNames sorts an absent part first, then the default entity, then names.
 func compareQuotaNames(a, b QuotaName) int {
 	if c := cmp.Compare(a.rank(), b.rank()); c != 0 {
 		return c

@@ -7,8 +7,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Layers are the node keys in effect on a node whose server.properties is static, and
-// what is stored for it and not taken (config.NewLayers).
+// Layers returns the configs in effect on a node, given its static server.properties. It also returns the dynamic configs that are stored for the
+// node but ignored (config.NewLayers).
 func (im *Image) Layers(id kafka.NodeID, static map[string]string) (layers config.Layers, ignored []string) {
 	stored := func(name string) map[string]string {
 		if c := im.Config(Resource{Type: ResourceBroker, Name: name}); c != nil {

@@ -11,8 +11,7 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// model is the fold once more, without any thought of cost: maps that are
-// written to in place. Its text form is compared with that of images.
+// model is a naive reimplementation of the fold, using mutable maps. Tests compare its text form with the text form of an image.
 type model struct {
 	features map[string]int16
 	brokers  map[kafka.BrokerID]Broker
@@ -38,7 +37,7 @@ func newModel() *model {
 	}
 }
 
-// replay reports whether the record fits; if not nothing has changed.
+// replay applies a record and reports whether it was valid. An invalid record changes nothing.
 func (m *model) replay(rec record.Record) bool {
 	switch r := rec.(type) {
 	case *record.TopicRecord:
@@ -265,7 +264,7 @@ func entityText(parts []record.QuotaEntity) string {
 	return strings.Join(words, ",")
 }
 
-// migratingIsNone gives nil for directories that say nothing.
+// migratingIsNone returns nil if every directory is DirectoryMigrating.
 func migratingIsNone(dirs []kafka.DirectoryID) []kafka.DirectoryID {
 	for _, d := range dirs {
 		if !d.IsZero() {
@@ -275,7 +274,7 @@ func migratingIsNone(dirs []kafka.DirectoryID) []kafka.DirectoryID {
 	return nil
 }
 
-// text is one line per fact, sorted.
+// text returns the model's state as sorted lines.
 func (m *model) text() string {
 	var out []string
 	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
@@ -335,7 +334,7 @@ func partitionText(p *Partition) string {
 		p.ELR, p.LastKnownELR, p.Adding, p.Removing, p.Leader, p.LeaderEpoch, p.PartitionEpoch, p.Recovery)
 }
 
-// imageText says the same of an image, through its readers.
+// imageText returns the same text for an image, using its accessors.
 func imageText(im *Image) string {
 	m := newModel()
 	m.features = im.Features()
@@ -353,7 +352,7 @@ func imageText(im *Image) string {
 			m.parts[t.ID][n] = *im.Partition(t.ID, n)
 		}
 		if len(m.parts[t.ID]) != t.PartitionCount() {
-			return "wrong count of partitions of " + t.Name
+			return "wrong partition count for " + t.Name
 		}
 		total += t.PartitionCount()
 	}

@@ -8,36 +8,32 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Topic is a topic and its partitions. Immutable.
+// Topic is a topic and its partitions. It is immutable.
 type Topic struct {
 	ID    kafka.TopicID
 	Name  string
 	owner *owner
 	count int
-	// chunks hold the partitions by ascending number. Partitions are numbered
-	// without gaps by every controller, so that chunk i is nearly always that of
-	// the partitions from i*chunkSize; a log with gaps is searched instead.
+	// chunks holds the partitions in ascending order. Every controller numbers partitions without gaps, so chunk i nearly always starts at partition
+	// i*chunkSize. If the log has gaps, lookups fall back to binary search.
 	chunks []*chunk
 }
 
-// chunkSize is the number of partitions in a chunk. A change of one partition
-// copies its chunk (at most 512 bytes) and the topic's list of chunks (2.5 KiB
-// for 20,000 partitions).
+// chunkSize is the number of partitions per chunk. Changing one partition copies its chunk (at most 512 bytes) and the topic's list of chunks (2.5
+// KiB for 20,000 partitions).
 const chunkSize = 64
 
-// chunk is the partitions first..first+chunkSize-1 of a topic, nil where there
-// is none. The slice ends with the last partition.
+// chunk holds partitions first to first+chunkSize-1 of a topic, with nil for a missing partition. The slice ends at the last partition that exists.
 type chunk struct {
 	first      kafka.PartitionID
 	owner      *owner
 	partitions []*Partition
 }
 
-// owner marks what a delta has made itself and may still write to. It is
-// compared by address only, so it must have a size.
+// owner marks the values that a delta created and may therefore still modify. It is compared by address, so it must not have zero size.
 type owner struct{ _ byte }
 
-// Partition returns a partition, nil if there is none of that number.
+// Partition returns a partition, or nil if it does not exist.
 func (t *Topic) Partition(id kafka.PartitionID) *Partition {
 	if id < 0 {
 		return nil
@@ -53,7 +49,7 @@ func (t *Topic) Partition(id kafka.PartitionID) *Partition {
 	return nil
 }
 
-// Partitions iterates by ascending number.
+// Partitions iterates over the partitions by ascending number.
 func (t *Topic) Partitions() iter.Seq2[kafka.PartitionID, *Partition] {
 	return func(yield func(kafka.PartitionID, *Partition) bool) {
 		for _, c := range t.chunks {
@@ -66,10 +62,10 @@ func (t *Topic) Partitions() iter.Seq2[kafka.PartitionID, *Partition] {
 	}
 }
 
-// PartitionCount is the number of partitions.
+// PartitionCount returns the number of partitions.
 func (t *Topic) PartitionCount() int { return t.count }
 
-// chunkIndex finds the chunk for a partition, or the place where it belongs.
+// chunkIndex returns the index of the chunk for a partition, or the index at which to insert that chunk.
 func (t *Topic) chunkIndex(id kafka.PartitionID) (int, bool) {
 	first := id - id%chunkSize
 	if i := int(id / chunkSize); i < len(t.chunks) && t.chunks[i].first == first {
@@ -80,8 +76,7 @@ func (t *Topic) chunkIndex(id kafka.PartitionID) (int, bool) {
 	})
 }
 
-// ownedBy returns the topic itself if o made it, else a copy that o may write
-// to. Its chunks are still shared.
+// ownedBy returns t if o owns it, and otherwise a copy that o may modify. The copy still shares its chunks with t.
 func (t *Topic) ownedBy(o *owner) *Topic {
 	if t.owner == o {
 		return t
@@ -92,7 +87,7 @@ func (t *Topic) ownedBy(o *owner) *Topic {
 	return &own
 }
 
-// setPartition writes one partition of a topic that o owns; id is not negative.
+// setPartition sets one partition of a topic that o owns. id must not be negative.
 func (t *Topic) setPartition(o *owner, id kafka.PartitionID, p *Partition) {
 	i, found := t.chunkIndex(id)
 	switch {

@@ -11,10 +11,8 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// TestFoldIsTheModel draws logs, some records of which do not fit, and compares
-// the fold with the model after each delta. Old images must stay what they
-// were, a snapshot must give the image again, and what a delta says that it
-// changed must be what is different.
+// TestFoldIsTheModel generates logs with some invalid records and compares the fold with the model after each delta. It also checks that old images
+// never change, that a snapshot reproduces the image, and that a delta's changes match the actual differences.
 func TestFoldIsTheModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type kept struct {
@@ -24,7 +22,7 @@ func TestFoldIsTheModel(t *testing.T) {
 		m, im := newModel(), Empty()
 		history := []kept{{im, imageText(im)}}
 		for range rapid.IntRange(1, 6).Draw(t, "deltas") {
-			records := drawFitting(t, m, im)
+			records := drawValid(t, m, im)
 			d := NewDelta(im)
 			for _, rec := range records {
 				if err := d.Replay(rec); err != nil {
@@ -44,15 +42,14 @@ func TestFoldIsTheModel(t *testing.T) {
 		}
 		for i, h := range history {
 			if imageText(h.im) != h.text {
-				t.Fatalf("image %d has changed after it was applied", i)
+				t.Fatalf("image %d was modified after it was applied", i)
 			}
 		}
 	})
 }
 
-// drawFitting draws records for a delta and gives those that fit to the model;
-// the image must refuse the others, too.
-func drawFitting(t *rapid.T, m *model, im *Image) (records []record.Record) {
+// drawValid draws records for a delta and returns those that the model accepts. The image must reject the others too.
+func drawValid(t *rapid.T, m *model, im *Image) (records []record.Record) {
 	for range rapid.IntRange(0, 25).Draw(t, "records") {
 		rec := drawRecord(t)
 		if m.replay(rec) {
@@ -66,7 +63,7 @@ func drawFitting(t *rapid.T, m *model, im *Image) (records []record.Record) {
 			}
 		}
 		if err := d.Replay(rec); err == nil || !strings.Contains(err.Error(), "replay "+rec.RecordName()) {
-			t.Fatalf("%s %+v does not fit, but: %v", rec.RecordName(), rec, err)
+			t.Fatalf("%s %+v is invalid, but Replay returned %v", rec.RecordName(), rec, err)
 		}
 	}
 	return records
@@ -93,7 +90,7 @@ func checkSnapshot(t *rapid.T, im *Image) {
 	}
 }
 
-// changesText says what has changed, without what was only touched.
+// changesText describes the changes, omitting entries that were touched but are equal.
 func changesText(c *Changes) string {
 	var b strings.Builder
 	for ch := range c.Brokers() {
@@ -178,12 +175,12 @@ func uuid(t *rapid.T) kafka.UUID { return kafka.UUID{1, 15: byte(small(t, "uuid"
 
 func word(t *rapid.T) string { return rapid.SampledFrom([]string{"", "a", "b", "c"}).Draw(t, "word") }
 
-// partitionNumber is small, or in another chunk.
+// partitionNumber draws a small partition number, one in another chunk, or an invalid one.
 func partitionNumber(t *rapid.T) kafka.PartitionID {
 	return rapid.SampledFrom([]kafka.PartitionID{0, 0, 0, 1, 1, 2, 63, 64, 130, -1}).Draw(t, "partition")
 }
 
-// drawRecord draws from few names and numbers, so that records meet.
+// drawRecord draws from a small set of names and numbers, so that records refer to the same objects.
 func drawRecord(t *rapid.T) record.Record {
 	switch small(t, "kind", 27) {
 	case 0, 1, 2:

@@ -9,11 +9,9 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Records returns the records that make up the image, in the order of Apache's
-// snapshots (MetadataImage.write) and, within a kind, ordered by key. Their
-// versions are those of mv, or of the image's own metadata.version if mv is 0;
-// what that version cannot carry is left out. The records share memory with the
-// image and must not be changed.
+// Records returns the records that make up the image, in the order of Apache Kafka's snapshots (MetadataImage.write) and by key within each record
+// type. It uses the record versions of mv, or of the image's own metadata.version if mv is 0, and omits anything that those versions cannot
+// represent. The records share memory with the image and must not be modified.
 func (im *Image) Records(mv MetadataVersion) iter.Seq[record.Message] {
 	if mv == 0 {
 		mv = im.MetadataVersion()
@@ -25,8 +23,7 @@ func (im *Image) Records(mv MetadataVersion) iter.Seq[record.Message] {
 	}
 }
 
-// writer turns the parts of an image into records. Its methods report whether
-// to go on.
+// writer converts the parts of an image to records. Its methods report whether iteration should continue.
 type writer struct {
 	mv    MetadataVersion
 	yield func(record.Message) bool
@@ -36,7 +33,7 @@ func (w *writer) put(rec record.Record, version int16) bool {
 	return w.yield(record.Message{Record: rec, Version: version})
 }
 
-// features writes metadata.version first: it decides how the rest is read.
+// features writes metadata.version first, because it determines how the remaining records are read.
 func (w *writer) features(im *Image) bool {
 	level := func(name string) bool {
 		return w.put(&record.FeatureLevelRecord{Name: name, FeatureLevel: im.features[name]}, 0)
@@ -65,7 +62,7 @@ func (w *writer) brokers(im *Image) bool {
 	return true
 }
 
-// record is the registration as a record of a version.
+// record returns the registration as a record of the given version.
 func (b *Broker) record(version int16) *record.RegisterBrokerRecord {
 	r := record.NewRegisterBrokerRecord()
 	r.BrokerID = b.ID
@@ -124,7 +121,7 @@ func (w *writer) topics(im *Image) bool {
 	return true
 }
 
-// record is the partition as a record of a version.
+// record returns the partition as a record of the given version.
 func (p *Partition) record(topic kafka.TopicID, id kafka.PartitionID, version int16) *record.PartitionRecord {
 	r := &record.PartitionRecord{
 		PartitionID:         id,
@@ -141,7 +138,7 @@ func (p *Partition) record(topic kafka.TopicID, id kafka.PartitionID, version in
 	if version >= 1 {
 		r.Directories = p.Directories
 		if r.Directories == nil {
-			r.Directories = make([]kafka.DirectoryID, len(p.Replicas)) // DirectoryMigrating each
+			r.Directories = make([]kafka.DirectoryID, len(p.Replicas)) // all DirectoryMigrating
 		}
 	}
 	if version >= 2 {
@@ -198,7 +195,7 @@ func (e QuotaEntity) parts() (parts []record.QuotaEntity) {
 }
 
 func (w *writer) producerIDs(im *Image) bool {
-	if !im.hasClaimed {
+	if !im.hasProducerIDs {
 		return true
 	}
 	r := record.NewProducerIDsRecord()

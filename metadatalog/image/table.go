@@ -6,44 +6,39 @@ import (
 	"slices"
 )
 
-// table is an ordered map from keys to immutable values. A table of an Image is
-// never written to; a Delta writes to its own (edit), which shares all nodes with
-// the first until it writes to them. So a change costs what it changes, and any
-// number of deltas may start from one image at the same time.
+// table is an ordered map from keys to immutable values. An Image's tables are never modified. A Delta modifies its own copy (see edit), which
+// shares each node with the original until that node is written. A change therefore copies only the nodes that it touches, and any number of
+// deltas may start from the same image concurrently.
 //
-// It is an interface because Image is in the types of many packages: Go compiles a
-// generic type in each package that sees it, once for each kind of table.
+// It is an interface because many packages have Image in their types, and Go would otherwise instantiate the generic type in each of them, once per
+// kind of table.
 type table[K, V any] interface {
-	// get returns a value, the zero value if the key has none.
+	// get returns the value for key, or the zero value if there is none.
 	get(key K) V
 	len() int
 	// all iterates over the values by ascending key.
 	all() iter.Seq[V]
-	// from iterates over the values by ascending key, beginning with the first that
-	// is not below key.
+	// from iterates over the values by ascending key, starting with the first key that is at least key.
 	from(key K) iter.Seq[V]
-	// beside walks this table and another one side by side: by ascending key, the
-	// value in each, the zero value in the one that has not the key.
-	beside(other table[K, V]) iter.Seq2[V, V]
-	// edit returns a table that may be written to, by one goroutine.
+	// zip iterates over this table and other together, by ascending key. It yields each table's value, or the zero value if a table lacks the key.
+	zip(other table[K, V]) iter.Seq2[V, V]
+	// edit returns a writable copy of the table, for use by one goroutine.
 	edit() table[K, V]
 	set(key K, value V)
 	delete(key K)
 	compare(a, b K) int
 }
 
-// tree is the table there is, a B-tree. It is our own because an image has nine: with
-// those of a library, which can do much more, this package took four times as long to
-// compile. V is a pointer, since all pointers share their code.
+// tree implements table as a B-tree. An image has nine tables, and with a general-purpose B-tree library this package took four times as long to
+// compile. V should be a pointer, because all pointer instantiations share their code.
 type tree[K, V any] struct {
 	order func(a, b K) int
-	owner *owner // of the nodes that may be written to
+	owner *owner // owner of the nodes that may be modified
 	root  *node[K, V]
 	count int
 }
 
-// node has one child more than entries, or none. The key stands beside the value so
-// that a search does not follow pointers.
+// node is either a leaf or has one more child than it has entries. Keys are stored next to the values, so that a search does not follow pointers.
 type node[K, V any] struct {
 	owner    *owner
 	entries  []entry[K, V]
@@ -55,9 +50,8 @@ type entry[K, V any] struct {
 	value V
 }
 
-// A node but the root has from minEntries to maxEntries. A change copies the nodes on
-// one path, so that small nodes make changes cheap: a path in a table of 100,000
-// entries is 2 KiB.
+// Every node except the root has between minEntries and maxEntries entries. A change copies the nodes on one path, so small nodes keep changes cheap:
+// a path in a table of 100,000 entries is 2 KiB.
 const (
 	minEntries = 3
 	maxEntries = 7
@@ -72,8 +66,7 @@ func (t *tree[K, V]) len() int { return t.count }
 
 func (t *tree[K, V]) compare(a, b K) int { return t.order(a, b) }
 
-// find returns the place of a key in a node, or where it belongs, which is also the
-// child to look for it in.
+// find returns the index of key in n. If key is absent, it returns the insertion index, which is also the index of the child to search.
 func (t *tree[K, V]) find(n *node[K, V], key K) (int, bool) {
 	low, high := 0, len(n.entries)
 	for low < high {
@@ -109,7 +102,7 @@ func (t *tree[K, V]) edit() table[K, V] {
 	return &own
 }
 
-// own returns a node that may be written to in n's place: n or its copy.
+// own returns n if it is writable, and otherwise a writable copy.
 func (t *tree[K, V]) own(n *node[K, V]) *node[K, V] {
 	if n.owner == t.owner {
 		return n
@@ -117,7 +110,7 @@ func (t *tree[K, V]) own(n *node[K, V]) *node[K, V] {
 	return &node[K, V]{t.owner, slices.Clone(n.entries), slices.Clone(n.children)}
 }
 
-// child makes a child of a node that may be written to one that may be, too.
+// child makes child i of the writable node n writable, and returns it.
 func (t *tree[K, V]) child(n *node[K, V], i int) *node[K, V] {
 	n.children[i] = t.own(n.children[i])
 	return n.children[i]
@@ -132,7 +125,7 @@ func (t *tree[K, V]) set(key K, value V) {
 	}
 }
 
-// put writes an entry below n, which may be left with one too many.
+// put inserts an entry into the subtree of n, which may be left with one entry too many.
 func (t *tree[K, V]) put(n *node[K, V], e entry[K, V]) {
 	i, found := t.find(n, e.key)
 	switch {
@@ -150,8 +143,8 @@ func (t *tree[K, V]) put(n *node[K, V], e entry[K, V]) {
 	}
 }
 
-// split divides a child in two, with its middle entry between them. Neither keeps the array
-// that it came from: through it, one would hold what later tables have changed in the other.
+// split splits child i of n in two and moves its middle entry up. Both halves get new arrays. With a shared array, one half would keep alive entries
+// that later tables have replaced in the other.
 func (t *tree[K, V]) split(n *node[K, V], i int) {
 	left := n.children[i]
 	middle := len(left.entries) / 2
@@ -174,28 +167,28 @@ func (t *tree[K, V]) delete(key K) {
 	}
 }
 
-// remove takes a key out of n and what is below, which may be left with one too few.
+// remove deletes a key from the subtree of n, which may be left with one entry too few.
 func (t *tree[K, V]) remove(n *node[K, V], key K) {
 	i, found := t.find(n, key)
 	switch {
 	case n.children != nil && found:
 		n.entries[i] = t.removeLast(t.child(n, i))
-		t.fill(n, i)
+		t.rebalance(n, i)
 	case n.children != nil:
 		t.remove(t.child(n, i), key)
-		t.fill(n, i)
+		t.rebalance(n, i)
 	case found:
 		n.entries = slices.Delete(n.entries, i, i+1)
 		t.count--
 	}
 }
 
-// removeLast takes the greatest entry out of n and what is below.
+// removeLast removes and returns the greatest entry in the subtree of n.
 func (t *tree[K, V]) removeLast(n *node[K, V]) entry[K, V] {
 	last := len(n.entries) - 1
 	if n.children != nil {
 		e := t.removeLast(t.child(n, last+1))
-		t.fill(n, last+1)
+		t.rebalance(n, last+1)
 		return e
 	}
 	e := n.entries[last]
@@ -204,9 +197,8 @@ func (t *tree[K, V]) removeLast(n *node[K, V]) entry[K, V] {
 	return e
 }
 
-// fill joins a child that has too few entries with its neighbour, and divides them again
-// if they are too many for one node.
-func (t *tree[K, V]) fill(n *node[K, V], i int) {
+// rebalance merges an underfull child with its neighbor, and splits the result if it is too large for one node.
+func (t *tree[K, V]) rebalance(n *node[K, V], i int) {
 	if len(n.children[i].entries) >= minEntries {
 		return
 	}
@@ -235,7 +227,7 @@ func (t *tree[K, V]) from(key K) iter.Seq[V] {
 	}
 }
 
-func (t *tree[K, V]) beside(other table[K, V]) iter.Seq2[V, V] {
+func (t *tree[K, V]) zip(other table[K, V]) iter.Seq2[V, V] {
 	return func(yield func(V, V) bool) {
 		c, d := t.begin(), other.(*tree[K, V]).begin()
 		a, b := c.next(), d.next()
@@ -256,25 +248,25 @@ func (t *tree[K, V]) beside(other table[K, V]) iter.Seq2[V, V] {
 	}
 }
 
-// cursor goes through a table by ascending key. Its path leads from the root to the next
-// entry; a table so deep that it ends does not fit into memory.
+// cursor iterates over a table by ascending key. Its path leads from the root to the next entry. A table too deep for the path would not fit in
+// memory.
 type cursor[K, V any] struct {
-	path  [16]place[K, V]
+	path  [16]pathStep[K, V]
 	depth int
 }
 
-// place is an entry of a node, or the node's end.
-type place[K, V any] struct {
+// pathStep is the position of an entry in a node, or the end of the node.
+type pathStep[K, V any] struct {
 	node *node[K, V]
 	at   int
 }
 
 func (c *cursor[K, V]) push(n *node[K, V], at int) {
-	c.path[c.depth] = place[K, V]{n, at}
+	c.path[c.depth] = pathStep[K, V]{n, at}
 	c.depth++
 }
 
-// enter goes down to the first entry of n and what is below.
+// enter descends to the first entry in the subtree of n.
 func (c *cursor[K, V]) enter(n *node[K, V]) {
 	for ; n.children != nil; n = n.children[0] {
 		c.push(n, 0)
@@ -287,7 +279,7 @@ func (t *tree[K, V]) begin() (c cursor[K, V]) {
 	return c
 }
 
-// seek returns a cursor at the first entry that is not below key.
+// seek returns a cursor at the first entry whose key is at least key.
 func (t *tree[K, V]) seek(key K) (c cursor[K, V]) {
 	for n := t.root; ; {
 		i, found := t.find(n, key)
@@ -299,7 +291,7 @@ func (t *tree[K, V]) seek(key K) (c cursor[K, V]) {
 	}
 }
 
-// next returns the next entry, nil at the end.
+// next returns the next entry, or nil at the end.
 func (c *cursor[K, V]) next() *entry[K, V] {
 	for c.depth > 0 {
 		p := &c.path[c.depth-1]
@@ -321,13 +313,13 @@ func (c *cursor[K, V]) rest(yield func(V) bool) {
 	}
 }
 
-// part is one table of a Delta: the base's until the first change, then its own.
-type part[K comparable, V any] struct {
+// deltaTable is one table of a Delta. It is the base's table until the first change, and the delta's own copy afterward.
+type deltaTable[K comparable, V any] struct {
 	now     table[K, V]
 	touched map[K]struct{} // nil until the first change
 }
 
-func (p *part[K, V]) touch(key K) {
+func (p *deltaTable[K, V]) touch(key K) {
 	if p.touched == nil {
 		p.touched = make(map[K]struct{}, 1)
 		p.now = p.now.edit()
@@ -335,14 +327,14 @@ func (p *part[K, V]) touch(key K) {
 	p.touched[key] = struct{}{}
 }
 
-func (p *part[K, V]) get(key K) V { return p.now.get(key) }
+func (p *deltaTable[K, V]) get(key K) V { return p.now.get(key) }
 
-func (p *part[K, V]) set(key K, value V) {
+func (p *deltaTable[K, V]) set(key K, value V) {
 	p.touch(key)
 	p.now.set(key, value)
 }
 
-func (p *part[K, V]) delete(key K) {
+func (p *deltaTable[K, V]) delete(key K) {
 	p.touch(key)
 	p.now.delete(key)
 }

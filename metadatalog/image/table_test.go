@@ -11,8 +11,7 @@ import (
 	"weak"
 )
 
-// TestTableIsAMap changes tables and maps alike. Tables that others began from stay as
-// they were.
+// TestTableIsAMap applies the same changes to tables and maps, and checks that editing a copy leaves the original table unchanged.
 func TestTableIsAMap(t *testing.T) {
 	type version struct {
 		table table[int, *int]
@@ -24,7 +23,7 @@ func TestTableIsAMap(t *testing.T) {
 		for len(versions) < 60 {
 			from := versions[max(0, len(versions)-1-rnd.IntN(3))]
 			next := version{from.table.edit(), maps.Clone(from.want)}
-			shrinks := len(versions) > 30 // so that nodes are joined up to the root
+			shrinks := len(versions) > 30 // so that merges propagate up to the root
 			for range rnd.IntN(100) {
 				key := rnd.IntN(600)
 				if rnd.IntN(10) < 3 == shrinks {
@@ -39,7 +38,7 @@ func TestTableIsAMap(t *testing.T) {
 		}
 		for i, v := range versions {
 			checkTable(t, v.table, v.want)
-			checkBeside(t, v.table, versions[i/2].table)
+			checkZip(t, v.table, versions[i/2].table)
 		}
 	}
 }
@@ -52,16 +51,16 @@ func checkTable(t *testing.T, have table[int, *int], want map[int]*int) {
 		values = append(values, want[key])
 	}
 	if got := slices.Collect(have.all()); !slices.Equal(got, values) || have.len() != len(want) {
-		t.Fatalf("%d values, and %d by count, instead of %d", len(got), have.len(), len(want))
+		t.Fatalf("got %d values and length %d, want %d", len(got), have.len(), len(want))
 	}
 	for key := range 600 {
 		if have.get(key) != want[key] {
-			t.Fatalf("another value for %d", key)
+			t.Fatalf("wrong value for key %d", key)
 		}
 		after, _ := slices.BinarySearch(keys, key)
 		for v := range have.from(key) {
 			if v != values[after] {
-				t.Fatalf("the first value from %d on is %d", key, *v)
+				t.Fatalf("from(%d) starts at %d", key, *v)
 			}
 			break
 		}
@@ -69,35 +68,35 @@ func checkTable(t *testing.T, have table[int, *int], want map[int]*int) {
 	checkNode(t, have.(*tree[int, *int]).root, true)
 }
 
-// checkNode returns how many nodes are on top of each other.
+// checkNode verifies the B-tree invariants of a subtree and returns its height.
 func checkNode(t *testing.T, n *node[int, *int], root bool) int {
 	t.Helper()
 	if size := len(n.entries); size > maxEntries || size < minEntries && !root {
-		t.Fatalf("a node of %d entries", size)
+		t.Fatalf("invalid node size: %d entries", size)
 	}
 	if n.children == nil {
 		return 1
 	}
 	if len(n.children) != len(n.entries)+1 {
-		t.Fatalf("%d children of %d entries", len(n.children), len(n.entries))
+		t.Fatalf("node has %d children for %d entries", len(n.children), len(n.entries))
 	}
 	depth := checkNode(t, n.children[0], false)
 	for _, c := range n.children[1:] {
 		if checkNode(t, c, false) != depth {
-			t.Fatal("some leaves are deeper than others")
+			t.Fatal("leaves are at different depths")
 		}
 	}
 	return depth + 1
 }
 
-func checkBeside(t *testing.T, a, b table[int, *int]) {
+func checkZip(t *testing.T, a, b table[int, *int]) {
 	t.Helper()
 	var inA, inB []*int
 	last := -1
-	for x, y := range a.beside(b) {
+	for x, y := range a.zip(b) {
 		key := cmp.Or(x, y)
 		if x != nil && y != nil && *x != *y || *key <= last {
-			t.Fatalf("after %d comes %d, beside something else or out of order", last, *key)
+			t.Fatalf("after key %d, zip yielded key %d mismatched or out of order", last, *key)
 		}
 		if last = *key; x != nil {
 			inA = append(inA, x)
@@ -107,14 +106,13 @@ func checkBeside(t *testing.T, a, b table[int, *int]) {
 		}
 	}
 	if !slices.Equal(inA, slices.Collect(a.all())) || !slices.Equal(inB, slices.Collect(b.all())) {
-		t.Fatal("side by side two tables have other values than alone")
+		t.Fatal("zip and all yield different values")
 	}
 }
 
-// TestTableHoldsNoOldValues: when an earlier table is gone, so is what a later one has
-// changed.
+// TestTableHoldsNoOldValues checks that replaced values can be garbage collected once the old table is unreachable.
 func TestTableHoldsNoOldValues(t *testing.T) {
-	type value [4]int // small objects share their memory, and would be kept by others
+	type value [4]int // smaller objects share an allocation and could keep each other alive
 	const keys, changed = 1000, 500
 	now, old := func() (table[int, *value], []weak.Pointer[value]) {
 		first := newTable[int, *value](cmp.Compare[int]).edit()
@@ -133,7 +131,7 @@ func TestTableHoldsNoOldValues(t *testing.T) {
 	held := func(p weak.Pointer[value]) bool { return p.Value() != nil }
 	for deadline := time.Now().Add(20 * time.Second); slices.ContainsFunc(old, held); {
 		if time.Now().After(deadline) {
-			t.Fatalf("the old value of %d is still there", slices.IndexFunc(old, held))
+			t.Fatalf("the old value of key %d is still reachable", slices.IndexFunc(old, held))
 		}
 		runtime.GC()
 	}

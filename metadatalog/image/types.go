@@ -9,13 +9,13 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Endpoint is where a node listens.
+// Endpoint is a listener endpoint of a node.
 type Endpoint = record.Endpoint
 
 // FeatureRange is a range of feature levels that a node supports.
 type FeatureRange = record.FeatureRange
 
-// Broker is the registration of a broker. Immutable.
+// Broker is the registration of a broker. It is immutable.
 type Broker struct {
 	ID                   kafka.BrokerID
 	Epoch                kafka.BrokerEpoch
@@ -28,20 +28,18 @@ type Broker struct {
 	IsMigratingZkBroker  bool
 	// Directories are the broker's online log directories.
 	Directories []kafka.DirectoryID
-	// CordonedDirectories is nil until the broker reported them (KIP-1066).
+	// CordonedDirectories is nil until the broker has reported its cordoned directories (KIP-1066).
 	CordonedDirectories []kafka.DirectoryID
-	// RegisteredAt is the offset of the newest RegisterBrokerRecord: a broker is
-	// caught up when it has applied it. It may differ from Epoch. After a load
-	// from a snapshot it is the broker epoch.
+	// RegisteredAt is the offset of the latest RegisterBrokerRecord. A broker is caught up once it has applied that record. It may differ from Epoch,
+	// except after a snapshot load, which sets it to the broker epoch.
 	RegisteredAt kafka.Offset
 }
 
-// Active reports whether the broker may lead and be in an ISR: registered,
-// unfenced and not shutting down (BrokerRegistrations "isActive").
+// Active reports whether the broker may be a leader or ISR member: it is registered, unfenced and not in controlled shutdown (BrokerRegistrations
+// "isActive").
 func (b *Broker) Active() bool { return b != nil && !b.Fenced && !b.InControlledShutdown }
 
-// Endpoint is where others reach the broker on the listener of that name; false if it has
-// none, or b is nil.
+// Endpoint returns the broker's advertised endpoint for the named listener. It returns false if the broker has no such listener or b is nil.
 func (b *Broker) Endpoint(listener string) (kafka.Endpoint, bool) {
 	if b == nil {
 		return kafka.Endpoint{}, false
@@ -66,7 +64,7 @@ func (b *Broker) HasDirectory(dir kafka.DirectoryID) bool {
 	return len(b.Directories) == 0 || slices.Contains(b.Directories, dir)
 }
 
-// Controller is the registration of a controller (KIP-919). Immutable.
+// Controller is the registration of a controller (KIP-919). It is immutable.
 type Controller struct {
 	ID               kafka.NodeID
 	IncarnationID    kafka.UUID
@@ -78,19 +76,17 @@ type Controller struct {
 // RecoveryState is a partition's leader recovery state (KIP-704).
 type RecoveryState int8
 
-// The recovery states, and the value of a change record that changes nothing.
+// The recovery states. RecoveryNoChange appears only in change records.
 const (
 	Recovered        RecoveryState = 0
 	Recovering       RecoveryState = 1
 	RecoveryNoChange RecoveryState = -1
 )
 
-// Partition is the state of one partition. Immutable: its slices must not be
-// written to and may be shared between partitions.
+// Partition is the state of one partition. It is immutable; its slices may be shared with other partitions and must not be modified.
 type Partition struct {
 	Replicas []kafka.BrokerID
-	// Directories is aligned with Replicas; it may be nil, which reads as
-	// DirectoryMigrating for every replica.
+	// Directories is parallel to Replicas. nil means DirectoryMigrating for every replica.
 	Directories    []kafka.DirectoryID
 	ISR            []kafka.BrokerID
 	ELR            []kafka.BrokerID
@@ -103,8 +99,7 @@ type Partition struct {
 	Recovery       RecoveryState
 }
 
-// Directory is the directory of a replica; DirectoryMigrating if broker is not
-// a replica.
+// Directory returns the directory of the broker's replica, or DirectoryMigrating if the broker is not a replica.
 func (p *Partition) Directory(broker kafka.BrokerID) kafka.DirectoryID {
 	if i := slices.Index(p.Replicas, broker); i >= 0 && i < len(p.Directories) {
 		return p.Directories[i]
@@ -127,7 +122,7 @@ const (
 	ResourceGroup         ResourceType = 32
 )
 
-// Name is what Kafka's tools call the type, its number where it has no name.
+// Name returns the name that Kafka's tools use for the type, or its number if it has no name.
 func (t ResourceType) Name() string {
 	switch t {
 	case ResourceTopic:
@@ -144,14 +139,13 @@ func (t ResourceType) Name() string {
 	return strconv.Itoa(int(t))
 }
 
-// Resource names a configured resource; the cluster-wide broker default has
-// type ResourceBroker and an empty name.
+// Resource identifies a config resource. The cluster-wide broker default has type ResourceBroker and an empty name.
 type Resource struct {
 	Type ResourceType
 	Name string
 }
 
-// ResourceConfig is the stored configuration of one resource. Immutable.
+// ResourceConfig holds the dynamic configs of one resource. It is immutable.
 type ResourceConfig struct {
 	Resource Resource
 	values   map[string]string
@@ -164,7 +158,7 @@ func (c *ResourceConfig) Get(key string) (string, bool) {
 	return v, ok
 }
 
-// Len is the number of stored values; never 0 for a stored configuration.
+// Len returns the number of stored values, which is never 0 for a resource in an image.
 func (c *ResourceConfig) Len() int { return len(c.values) }
 
 // Values returns a copy of all stored values.
@@ -173,9 +167,8 @@ func (c *ResourceConfig) Values() map[string]string { return maps.Clone(c.values
 // Keys returns the names of the stored values in ascending order.
 func (c *ResourceConfig) Keys() []string { return slices.Sorted(maps.Keys(c.values)) }
 
-// QuotaEntity is the entity that quotas are given to, such as a user, a client
-// id of a user, or an address. Absent parts are unset; a part that is set with
-// an empty Default name is the default entity of its type.
+// QuotaEntity is the entity to which quotas apply, such as a user, a user's client ID, or an IP address. A part that is not Set is absent, and a part
+// with Default set is the default entity of its type.
 type QuotaEntity struct {
 	User, ClientID, IP QuotaName
 }
@@ -187,7 +180,7 @@ type QuotaName struct {
 	Name    string // empty if Default
 }
 
-// ClientQuota is the quotas of one entity. Immutable.
+// ClientQuota holds the quotas of one entity. It is immutable.
 type ClientQuota struct {
 	Entity QuotaEntity
 	values map[string]float64
@@ -206,8 +199,7 @@ func (q *ClientQuota) Values() map[string]float64 { return maps.Clone(q.values) 
 // Keys returns the quota names in ascending order.
 func (q *ClientQuota) Keys() []string { return slices.Sorted(maps.Keys(q.values)) }
 
-// ACL is one access control entry. The numbers are Kafka's (AclOperation,
-// AclPermissionType, ResourceType, PatternType codes). Immutable.
+// ACL is one ACL binding. The numeric fields use Kafka's codes (AclOperation, AclPermissionType, ResourceType, PatternType). It is immutable.
 type ACL struct {
 	ID             kafka.UUID
 	ResourceType   int8
@@ -222,13 +214,13 @@ type ACL struct {
 // ScramMechanism is 1 for SCRAM-SHA-256 and 2 for SCRAM-SHA-512.
 type ScramMechanism int8
 
-// The mechanisms.
+// The SCRAM mechanisms.
 const (
 	ScramSHA256 ScramMechanism = 1
 	ScramSHA512 ScramMechanism = 2
 )
 
-// ScramCredential is one SCRAM credential. Immutable; secret.
+// ScramCredential is one SCRAM credential. It is immutable and contains secrets.
 type ScramCredential struct {
 	User       string
 	Mechanism  ScramMechanism
@@ -244,17 +236,16 @@ type DelegationToken struct {
 	Owner               string
 	Requester           string
 	Renewers            []string
-	IssueTimestamp      int64 // milliseconds since 1970
+	IssueTimestamp      int64 // Unix milliseconds
 	MaxTimestamp        int64
 	ExpirationTimestamp int64
 }
 
-// ProducerIDs is the allocation state of producer ids.
+// ProducerIDs is the state of producer ID allocation.
 type ProducerIDs struct {
-	// Next is the first id that no block has yet; 0 if none was handed out.
+	// Next is the first ID that has not been allocated, or 0 if no block has been allocated.
 	Next kafka.ProducerID
-	// BrokerID and BrokerEpoch are those of the last block's owner, -1 after a
-	// load from a snapshot.
+	// BrokerID and BrokerEpoch identify the broker that received the last block. They are -1 after a snapshot load.
 	BrokerID    kafka.BrokerID
 	BrokerEpoch kafka.BrokerEpoch
 }

@@ -14,7 +14,7 @@ import (
 	"kvorum/snapshot"
 )
 
-// golden is one of Apache's checkpoints with the log that it was made from.
+// golden is an Apache Kafka snapshot and the log that it was taken from.
 type golden struct {
 	file      string
 	id        kafka.EpochOffset
@@ -40,8 +40,7 @@ func goldens(t testing.TB) (all []golden) {
 	return all
 }
 
-// TestGoldenLogFromAnySnapshot replays Apache's logs: a checkpoint with the rest of the
-// log gives the image that the whole log gives.
+// TestGoldenLogFromAnySnapshot checks on Apache Kafka's logs that a snapshot plus the rest of the log produces the same image as the whole log.
 func TestGoldenLogFromAnySnapshot(t *testing.T) {
 	for _, g := range goldens(t) {
 		whole := replay.New(nil)
@@ -64,7 +63,7 @@ func TestGoldenLogFromAnySnapshot(t *testing.T) {
 		must(t, err)
 		step := r.Load(s)
 		if !step.Changes.Empty() {
-			t.Errorf("%s: the snapshot is not the log up to it", g.file)
+			t.Errorf("%s: the snapshot differs from the log up to its offset", g.file)
 		}
 		if at := step.Image.At(); at.Offset != g.id.Offset-1 || at.Epoch != g.id.Epoch || at.TimestampMs == 0 {
 			t.Errorf("%s: position %+v", g.file, at)
@@ -73,12 +72,12 @@ func TestGoldenLogFromAnySnapshot(t *testing.T) {
 		must(t, err)
 		checkChain(t, append([]replay.Published{step}, steps...))
 		if r.Image().Hash() != whole.Image().Hash() || r.Image().At() != whole.Image().At() {
-			t.Errorf("%s: snapshot and rest give another image than the log", g.file)
+			t.Errorf("%s: the snapshot plus the rest of the log differs from the whole log", g.file)
 		}
 	}
 }
 
-// TestGoldenVoters loads each checkpoint and tells the observer of the voters.
+// TestGoldenVoters checks that loading a snapshot reports its voters to the observer.
 func TestGoldenVoters(t *testing.T) {
 	voters := 0
 	for _, g := range goldens(t) {
@@ -99,28 +98,28 @@ func TestGoldenVoters(t *testing.T) {
 	}
 }
 
-func TestReadSnapshotRefuses(t *testing.T) {
+func TestReadSnapshotRejectsCorruption(t *testing.T) {
 	g := goldens(t)[0]
 	var parts [][]byte
 	for v := range batch.All(g.data) {
 		parts = append(parts, v)
 	}
 	if len(parts) != 3 {
-		t.Fatalf("%d batches instead of header, data, footer", len(parts))
+		t.Fatalf("got %d batches, want header, data and footer", len(parts))
 	}
 	corrupt := slices.Clone(parts[1])
 	corrupt[len(corrupt)-3] ^= 1
 	for name, data := range map[string][]byte{
-		"without a footer": slices.Concat(parts[0], parts[1]),
-		"without a header": slices.Concat(parts[1], parts[2]),
-		"with two headers": slices.Concat(parts[0], parts[0], parts[1], parts[2]),
-		"beyond a footer":  slices.Concat(parts[0], parts[2], parts[1]),
-		"with a bad batch": slices.Concat(parts[0], corrupt, parts[2]),
-		"cut":              slices.Concat(parts[0], parts[1], parts[2][:20]),
-		"empty":            nil,
+		"without a footer":           slices.Concat(parts[0], parts[1]),
+		"without a header":           slices.Concat(parts[1], parts[2]),
+		"with two headers":           slices.Concat(parts[0], parts[0], parts[1], parts[2]),
+		"with data after the footer": slices.Concat(parts[0], parts[2], parts[1]),
+		"with a corrupt batch":       slices.Concat(parts[0], corrupt, parts[2]),
+		"truncated":                  slices.Concat(parts[0], parts[1], parts[2][:20]),
+		"empty":                      nil,
 	} {
 		if _, err := readMemory(g.id, data); err == nil {
-			t.Errorf("a snapshot %s was read", name)
+			t.Errorf("an invalid snapshot (%s) was accepted", name)
 		}
 	}
 }

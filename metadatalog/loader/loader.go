@@ -1,6 +1,5 @@
-// Package loader follows a metadata log and tells publishers of each new image. It also
-// reads images from snapshots, and saves them there. How records become images is decided
-// in metadatalog/replay.
+// Package loader follows a metadata log and delivers each new metadata image to publishers. It also loads images from snapshots and saves them as
+// snapshots. The logic that turns records into images is in metadatalog/replay.
 package loader
 
 import (
@@ -15,81 +14,74 @@ import (
 	"kvorum/snapshot"
 )
 
-// Publisher acts on new images. Publish is called by one goroutine at a time,
-// in the order of the log, and may take its time: the log waits for it. The
-// first call has everything as changes from the empty image. A publisher keeps
-// its own faults to itself; there is nobody to give them to. Publishers are
-// told apart by ==, so they are pointers.
+// Publisher acts on new metadata images. Publish is called by one goroutine at a time, in log order. It may block, and the loader waits for it. The
+// first call reports the whole image as changes from the empty image. A publisher must handle its own errors. Publishers are compared with ==, so
+// they should be pointers.
 type Publisher interface {
-	// Name is for messages, such as "replica manager".
+	// Name identifies the publisher in messages, for example "replica manager".
 	Name() string
-	// Publish is told what changed and what is now. All three are immutable.
+	// Publish receives the changes, the new image and its manifest. All three are immutable.
 	Publish(c *image.Changes, im *image.Image, m replay.Manifest)
 }
 
-// Source is where the followers of the cluster's state get it from: on a
-// controller the loader of its own store, on a broker that of its fetcher's, and
-// in a combined node one for both.
+// Source provides the cluster's metadata to components that follow it. On a controller it is the loader of the controller's own store, on a broker it
+// is the loader of the fetched log, and a combined node shares one for both roles.
 type Source interface {
-	// Image is the last published image, the empty one before the first. It is
-	// there for readers just before publishers are told.
+	// Image returns the last published image, or the empty image before the first publication. A new image becomes visible here just before the
+	// publishers are called.
 	Image() *image.Image
-	// AddPublisher makes p follow from here on. It returns when p has been given
-	// the first image, which waits until there is one, or with ctx's error.
+	// AddPublisher registers p. It blocks until an image is available and p has received it, or until ctx is done.
 	AddPublisher(ctx context.Context, p Publisher) error
-	// RemovePublisher returns when p will not be called any more.
+	// RemovePublisher unregisters p. Once it returns, p is not called again.
 	RemovePublisher(ctx context.Context, p Publisher) error
 }
 
-// Log is the committed log that a Loader follows: *metadatalog.Store.
+// Log is the committed log that a Loader follows. *metadatalog.Store implements it.
 type Log interface {
 	LogStart() kafka.Offset
 	EndOffset() kafka.Offset
-	// Read returns whole batches from the one at from on, nothing at the end.
+	// Read returns whole batches starting with the one that contains from, or nothing at the end of the log.
 	Read(from kafka.Offset, maxBytes int) ([]byte, error)
 	// WaitChanged returns a channel that is closed when EndOffset changes.
 	WaitChanged() <-chan struct{}
 }
 
-// Options are a Loader's.
+// Options configures a Loader.
 type Options struct {
-	// Log is followed to its end, and from there as it grows.
+	// Log is replayed to its end and then followed as it grows.
 	Log Log
-	// Snapshots are beside the log. The newest is read when the log begins after
-	// the offset that is needed; nil if there are none.
+	// Snapshots holds the log's snapshots, or is nil if there are none. The latest snapshot is loaded if the log starts after the next offset to replay.
 	Snapshots *snapshot.Dir
-	// Observe is told of control records; may be nil.
+	// Observe is called for each control record. It may be nil.
 	Observe replay.Observer
-	// Publishers are the first ones, in the order in which they are called.
+	// Publishers are the initial publishers, in the order in which they are called.
 	Publishers []Publisher
 }
 
-// readBytes is how much of the log is replayed between two publications. It
-// bounds what a step holds in memory beside the images; a batch of the metadata
-// log may be larger by itself (8 MiB).
+// readBytes is how much of the log is replayed between two publications. It bounds the memory that a step uses in addition to the images, although a
+// single metadata batch may be larger (up to 8 MiB).
 const readBytes = 1 << 20
 
-// Loader follows a log with a Replayer and calls publishers. Until it has been
-// at the log's end once it publishes nothing: the state of long ago would make
-// publishers act on what is no more.
+// Loader follows a log with a Replayer and calls the publishers. It publishes nothing until it has reached the end of the log once, so that
+// publishers do not act on outdated state.
 type Loader struct {
 	options Options
 	replay  *replay.Replayer
 	image   atomic.Pointer[image.Image]
 
 	requests   chan request
-	publishers []follower // owned by Run
-	caughtUp   bool       // the log's end was reached once
+	publishers []subscription // owned by Run
+	caughtUp   bool           // whether the end of the log has been reached once
 	done       chan struct{}
 }
 
 var _ Source = (*Loader)(nil)
 
-// follower is a publisher and whether it has had its first image.
-type follower struct {
+// subscription is a publisher and whether it has received its first image.
+type subscription struct {
 	Publisher
 	started bool
-	ready   chan<- struct{} // closed with the first image; may be nil
+	ready   chan<- struct{} // closed after the first image; may be nil
 }
 
 // request asks Run to add or to remove a publisher.
@@ -98,35 +90,35 @@ type request struct {
 	ready       chan<- struct{}
 }
 
-// ErrStopped is what a Loader's methods give after Run has ended.
+// ErrStopped is returned by a Loader's methods after Run has returned.
 var ErrStopped = errors.New("the metadata loader has stopped")
 
-// New returns a loader that Run starts.
+// New returns a loader. Call Run to start it.
 func New(o Options) *Loader {
 	l := &Loader{options: o, replay: replay.New(o.Observe), requests: make(chan request), done: make(chan struct{})}
 	for _, p := range o.Publishers {
-		l.publishers = append(l.publishers, follower{Publisher: p})
+		l.publishers = append(l.publishers, subscription{Publisher: p})
 	}
 	l.image.Store(l.replay.Image())
 	return l
 }
 
-// Image is the last published image; any goroutine may ask.
+// Image returns the last published image. It is safe for concurrent use.
 func (l *Loader) Image() *image.Image { return l.image.Load() }
 
-// AddPublisher makes p follow; see Source.
+// AddPublisher implements Source.
 func (l *Loader) AddPublisher(ctx context.Context, p Publisher) error {
 	ready := make(chan struct{})
-	return l.ask(ctx, request{add: p, ready: ready}, ready)
+	return l.submit(ctx, request{add: p, ready: ready}, ready)
 }
 
-// RemovePublisher ends what AddPublisher began; see Source.
+// RemovePublisher implements Source.
 func (l *Loader) RemovePublisher(ctx context.Context, p Publisher) error {
 	ready := make(chan struct{})
-	return l.ask(ctx, request{remove: p, ready: ready}, ready)
+	return l.submit(ctx, request{remove: p, ready: ready}, ready)
 }
 
-func (l *Loader) ask(ctx context.Context, r request, ready <-chan struct{}) error {
+func (l *Loader) submit(ctx context.Context, r request, ready <-chan struct{}) error {
 	select {
 	case l.requests <- r:
 	case <-l.done:
@@ -144,9 +136,8 @@ func (l *Loader) ask(ctx context.Context, r request, ready <-chan struct{}) erro
 	}
 }
 
-// Run follows the log until ctx ends, which gives nil, or until the log cannot
-// be applied: then the error names the offset, and the last published image
-// stays what it is. It is called once, in a goroutine that the caller owns.
+// Run follows the log until ctx is done, and then returns nil. If the log cannot be applied, it returns an error that names the offset, and the last
+// published image remains current. Call Run once, in a goroutine that the caller owns.
 func (l *Loader) Run(ctx context.Context) error {
 	defer close(l.done)
 	for {
@@ -164,7 +155,7 @@ func (l *Loader) Run(ctx context.Context) error {
 	}
 }
 
-// catchUp replays to the log's end.
+// catchUp replays the log to its end.
 func (l *Loader) catchUp(ctx context.Context) error {
 	for ctx.Err() == nil {
 		if l.replay.NextOffset() < l.options.Log.LogStart() {
@@ -175,13 +166,13 @@ func (l *Loader) catchUp(ctx context.Context) error {
 		}
 		end := l.options.Log.EndOffset()
 		if end < l.replay.NextOffset() {
-			return fmt.Errorf("replay the metadata log: it ends at offset %d, but was replayed up to %d: a committed record is lost",
+			return fmt.Errorf("replay the metadata log: the log ends at offset %d but was already replayed up to %d; committed records have been lost",
 				end, l.replay.NextOffset())
 		}
 		data, err := l.options.Log.Read(l.replay.NextOffset(), readBytes)
 		if err != nil {
 			if l.replay.NextOffset() < l.options.Log.LogStart() {
-				continue // the log's start moved between the two looks
+				continue // the log start offset advanced concurrently
 			}
 			return fmt.Errorf("replay the metadata log: %w", err)
 		}
@@ -199,16 +190,16 @@ func (l *Loader) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// loadSnapshot reads the newest snapshot that reaches the log's start. A
-// damaged one is passed over for an older one that does.
+// loadSnapshot loads the latest snapshot that ends at or after the log start offset. If that snapshot is corrupt, it falls back to an older one that
+// also qualifies.
 func (l *Loader) loadSnapshot() error {
 	start := l.options.Log.LogStart()
 	var list []snapshot.Info
 	if l.options.Snapshots != nil {
 		list = l.options.Snapshots.List()
 	}
-	var damage error
-	for _, info := range list { // newest first
+	var corrupt error
+	for _, info := range list { // latest first
 		if info.ID.Offset < start {
 			break
 		}
@@ -220,13 +211,12 @@ func (l *Loader) loadSnapshot() error {
 		if !errors.Is(err, snapshot.ErrDamaged) {
 			return err
 		}
-		damage = errors.Join(damage, err)
+		corrupt = errors.Join(corrupt, err)
 	}
-	if damage != nil {
-		return fmt.Errorf("the metadata log begins at offset %d, and no snapshot of what was before can be read: %w", start, damage)
+	if corrupt != nil {
+		return fmt.Errorf("the metadata log starts at offset %d, and no snapshot of the earlier records is readable: %w", start, corrupt)
 	}
-	return fmt.Errorf("the metadata log begins at offset %d, and there is no snapshot that reaches it "+
-		"(%d are there): copy one from another controller",
+	return fmt.Errorf("the metadata log starts at offset %d, but no snapshot covers the earlier records (%d found); copy a snapshot from another controller",
 		start, len(list))
 }
 
@@ -235,7 +225,7 @@ func (l *Loader) readSnapshot(id kafka.EpochOffset) (replay.Published, error) {
 	if err != nil {
 		return replay.Published{}, err
 	}
-	defer file.Close() // it was only read
+	defer file.Close() // opened read-only
 	s, err := ReadSnapshot(id, file)
 	if err != nil {
 		return replay.Published{}, err
@@ -243,7 +233,7 @@ func (l *Loader) readSnapshot(id kafka.EpochOffset) (replay.Published, error) {
 	return l.replay.Load(s), nil
 }
 
-// publish gives steps to those publishers that have begun.
+// publish delivers steps to the publishers that have received their first image.
 func (l *Loader) publish(steps []replay.Published) {
 	for _, s := range steps {
 		if l.caughtUp {
@@ -257,8 +247,7 @@ func (l *Loader) publish(steps []replay.Published) {
 	}
 }
 
-// startPublishers gives the first image to those that have had none, once there
-// is an image to give.
+// startPublishers delivers the first image to publishers that have not had one, once an image is available.
 func (l *Loader) startPublishers() {
 	im := l.replay.Image()
 	if im.At().Offset < 0 || !l.caughtUp {
@@ -279,10 +268,10 @@ func (l *Loader) startPublishers() {
 	}
 }
 
-// serve answers AddPublisher and RemovePublisher.
+// serve handles an AddPublisher or RemovePublisher request.
 func (l *Loader) serve(r request) {
 	if r.add != nil {
-		l.publishers = append(l.publishers, follower{Publisher: r.add, ready: r.ready})
+		l.publishers = append(l.publishers, subscription{Publisher: r.add, ready: r.ready})
 		l.startPublishers()
 		return
 	}

@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { testleak.Main(m) }
 
-// recorder is a publisher that writes down what it is told.
+// recorder is a publisher that records its calls.
 type recorder struct {
 	name string
 	to   chan replay.Published
@@ -35,7 +35,7 @@ func (r *recorder) Publish(c *image.Changes, im *image.Image, m replay.Manifest)
 	r.to <- replay.Published{Changes: c, Image: im, Manifest: m}
 }
 
-// until returns the steps up to the one at an offset.
+// until returns the published steps up to and including the one at offset.
 func (r *recorder) until(t *testing.T, offset kafka.Offset) (steps []replay.Published) {
 	t.Helper()
 	for {
@@ -66,7 +66,7 @@ func openStore(t *testing.T) *metadatalog.Store {
 	return s
 }
 
-// run starts a loader; the returned function stops it and gives Run's error.
+// runLoader starts a loader. The returned function stops it and returns Run's error.
 func runLoader(t *testing.T, o Options) (*Loader, func() error) {
 	t.Helper()
 	l := New(o)
@@ -94,18 +94,18 @@ func topic(n byte) record.Record {
 	return &record.TopicRecord{Name: fmt.Sprintf("t%d", n), TopicID: kafka.TopicID{1, n}}
 }
 
-// checkChain checks that each step begins where the one before ended.
+// checkChain checks that each step starts where the previous one ended.
 func checkChain(t testing.TB, steps []replay.Published) {
 	t.Helper()
 	for i, s := range steps {
 		if s.Changes.New != s.Image || i > 0 && s.Changes.Old != steps[i-1].Image {
-			t.Errorf("step %d does not lead from the step before to its image", i)
+			t.Errorf("step %d does not lead from the previous image to its own", i)
 		}
 	}
 }
 
-// made are the topics that steps made.
-func made(steps []replay.Published) string {
+// createdTopics returns the names of the topics created in steps.
+func createdTopics(steps []replay.Published) string {
 	var names []string
 	for _, s := range steps {
 		for c := range s.Changes.Topics() {
@@ -122,31 +122,31 @@ func TestLoaderFollows(t *testing.T) {
 	first := newRecorder("first")
 	l, stop := runLoader(t, Options{Log: store, Publishers: []Publisher{first}})
 	steps := first.until(t, 1)
-	if got := made(steps); got != "t1 t2" || steps[0].Manifest.Kind != replay.FromSnapshot {
-		t.Errorf("the first step is %q, %+v: want the whole state at once", got, steps[0].Manifest)
+	if got := createdTopics(steps); got != "t1 t2" || steps[0].Manifest.Kind != replay.FromSnapshot {
+		t.Errorf("the first step is %q, %+v; want the whole state in one step", got, steps[0].Manifest)
 	}
 	write(t, store, &record.BeginTransactionRecord{}, topic(3))
 	write(t, store, &record.EndTransactionRecord{})
 	steps = first.until(t, 4)
-	if got := made(steps); got != "t3" || steps[0].Manifest.Kind != replay.FromLog || steps[0].Manifest.Batches != 2 {
-		t.Errorf("then %q, %+v", got, steps[0].Manifest)
+	if got := createdTopics(steps); got != "t3" || steps[0].Manifest.Kind != replay.FromLog || steps[0].Manifest.Batches != 2 {
+		t.Errorf("the second step is %q, %+v", got, steps[0].Manifest)
 	}
 	second := newRecorder("second")
 	if err := l.AddPublisher(t.Context(), second); err != nil {
 		t.Fatal(err)
 	}
-	if got := made(second.until(t, 4)); got != "t1 t2 t3" {
-		t.Errorf("a later publisher is given %q", got)
+	if got := createdTopics(second.until(t, 4)); got != "t1 t2 t3" {
+		t.Errorf("a publisher added later received %q", got)
 	}
 	if err := l.RemovePublisher(t.Context(), first); err != nil {
 		t.Fatal(err)
 	}
 	write(t, store, topic(4))
-	if got := made(second.until(t, 5)); got != "t4" {
-		t.Errorf("the later publisher goes on with %q", got)
+	if got := createdTopics(second.until(t, 5)); got != "t4" {
+		t.Errorf("the publisher added later then received %q", got)
 	}
 	if len(first.to) != 0 {
-		t.Error("a removed publisher is still called")
+		t.Error("a removed publisher was still called")
 	}
 	if l.Image().At().Offset != 5 {
 		t.Errorf("image at %+v", l.Image().At())
@@ -155,11 +155,11 @@ func TestLoaderFollows(t *testing.T) {
 		t.Error(err)
 	}
 	if err := l.AddPublisher(t.Context(), first); err != ErrStopped {
-		t.Errorf("after the end: %v", err)
+		t.Errorf("AddPublisher after Run returned: got %v, want ErrStopped", err)
 	}
 }
 
-// dirWith makes a directory of snapshots that holds one.
+// dirWith creates a snapshot directory that contains one snapshot.
 func dirWith(t *testing.T, id kafka.EpochOffset, data []byte) *snapshot.Dir {
 	t.Helper()
 	dir := t.TempDir()
@@ -169,9 +169,9 @@ func dirWith(t *testing.T, id kafka.EpochOffset, data []byte) *snapshot.Dir {
 	return d
 }
 
-func TestLoaderBeginsWithASnapshot(t *testing.T) {
+func TestLoaderStartsFromSnapshot(t *testing.T) {
 	g := goldens(t)[0]
-	store := cutLog(t, g.id)
+	store := trimmedLog(t, g.id)
 	r := newRecorder("it")
 	_, stop := runLoader(t, Options{
 		Log:        store,
@@ -194,15 +194,15 @@ func TestLoaderBeginsWithASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if im := steps[len(steps)-1].Image; im.Hash() != whole.Image().Hash() {
-		t.Error("snapshot and rest give another image than the log")
+		t.Error("the snapshot plus the rest of the log differs from the whole log")
 	}
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
 }
 
-// cutLog is a log that begins at an offset.
-func cutLog(t *testing.T, at kafka.EpochOffset) *metadatalog.Store {
+// trimmedLog returns an empty log that starts at the given offset.
+func trimmedLog(t *testing.T, at kafka.EpochOffset) *metadatalog.Store {
 	t.Helper()
 	s := openStore(t)
 	if err := s.Reset(at, 0, nil); err != nil {
@@ -224,22 +224,22 @@ func TestLoaderErrors(t *testing.T) {
 			return Options{Log: s}
 		}, "at offset 1: replay TopicRecord at offset 1: topic t1"},
 		{"no snapshots", func(t *testing.T) Options {
-			return Options{Log: cutLog(t, kafka.EpochOffset{Offset: 10, Epoch: 1})}
-		}, "begins at offset 10, and there is no snapshot that reaches it (0 are there)"},
+			return Options{Log: trimmedLog(t, kafka.EpochOffset{Offset: 10, Epoch: 1})}
+		}, "starts at offset 10, but no snapshot covers the earlier records (0 found)"},
 		{"a snapshot that is too old", func(t *testing.T) Options {
 			g := goldens(t)[0]
 			after := kafka.EpochOffset{Offset: g.id.Offset + 1, Epoch: g.id.Epoch}
-			return Options{Log: cutLog(t, after), Snapshots: dirWith(t, g.id, g.data)}
-		}, "no snapshot that reaches it (1 are there)"},
-		{"a damaged snapshot", func(t *testing.T) Options {
+			return Options{Log: trimmedLog(t, after), Snapshots: dirWith(t, g.id, g.data)}
+		}, "no snapshot covers the earlier records (1 found)"},
+		{"a corrupt snapshot", func(t *testing.T) Options {
 			g := goldens(t)[0]
-			return Options{Log: cutLog(t, g.id), Snapshots: dirWith(t, g.id, g.data[:len(g.data)-80])}
-		}, "no snapshot of what was before can be read"},
+			return Options{Log: trimmedLog(t, g.id), Snapshots: dirWith(t, g.id, g.data[:len(g.data)-80])}
+		}, "no snapshot of the earlier records is readable"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			err := New(c.build(t)).Run(t.Context())
 			if err == nil || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("%v, want %q", err, c.want)
+				t.Errorf("got %v, want %q", err, c.want)
 			}
 		})
 	}

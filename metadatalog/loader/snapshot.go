@@ -10,15 +10,13 @@ import (
 	"kvorum/snapshot"
 )
 
-// SaveSnapshot writes the snapshot of an image into d: header, records, footer,
-// fsync and name. Its id is the offset after the image's last record, and that
-// record's epoch. h says what the image does not: kraft.version and voters; its
-// timestamp is set from the image. nowMs is the time in the batches.
+// SaveSnapshot durably writes a snapshot of im to d. The snapshot ID is the offset after the image's last record, with that record's epoch. h
+// supplies what the image lacks, kraft.version and the voters; its timestamp is taken from the image. nowMs is the timestamp of the batches.
 func SaveSnapshot(d *snapshot.Dir, im *image.Image, h snapshot.Header, nowMs int64) (kafka.EpochOffset, error) {
 	at := im.At()
 	id := kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}
 	if id.Offset <= 0 || id.Epoch < 0 {
-		return id, fmt.Errorf("write snapshot: the image contains no record (offset %d)", at.Offset)
+		return id, fmt.Errorf("write snapshot: the image contains no records (offset %d)", at.Offset)
 	}
 	h.LastContainedLogTimestampMs = at.TimestampMs
 	w, err := d.Create(id, h, nowMs)
@@ -32,8 +30,7 @@ func SaveSnapshot(d *snapshot.Dir, im *image.Image, h snapshot.Header, nowMs int
 	return id, w.Finish()
 }
 
-// writeImage writes the records that make up an image to w, at the versions of
-// its metadata.version. It does not finish w.
+// writeImage writes an image's records to w, using the record versions of its metadata.version. It does not finish w.
 func writeImage(w *snapshot.Writer, im *image.Image) error {
 	var value []byte
 	for m := range im.Records(0) {
@@ -48,8 +45,7 @@ func writeImage(w *snapshot.Writer, im *image.Image) error {
 	return w.Flush()
 }
 
-// ReadSnapshot reads an open snapshot file to its end, and does not close it; id is its
-// name. Errors are those of readImage.
+// ReadSnapshot reads the open snapshot with the given ID to its end, without closing it. See readImage for the errors.
 func ReadSnapshot(id kafka.EpochOffset, r *snapshot.Reader) (replay.Snapshot, error) {
 	im, err := readImage(id, r)
 	if err != nil {
@@ -59,11 +55,9 @@ func ReadSnapshot(id kafka.EpochOffset, r *snapshot.Reader) (replay.Snapshot, er
 	return replay.Snapshot{Image: im, KRaftVersion: h.KRaftVersion, Voters: h.Voters}, nil
 }
 
-// readImage reads a whole snapshot, to its footer, and returns its image at the
-// position that id says. Bytes that are no whole snapshot give
-// snapshot.ErrDamaged. A record that cannot be read or applied does not: its
-// checksum is right, so whoever wrote it is newer than this build or has a fault,
-// and an older snapshot would not help.
+// readImage reads a snapshot up to its footer and returns its image, positioned according to id. An incomplete or corrupt snapshot results in
+// snapshot.ErrDamaged. A record that cannot be decoded or applied does not: its checksum is valid, so its writer is a newer release or has a bug, and
+// an older snapshot would not help.
 func readImage(id kafka.EpochOffset, r *snapshot.Reader) (*image.Image, error) {
 	delta := image.NewSnapshotDelta()
 	decoder := new(record.Decoder)

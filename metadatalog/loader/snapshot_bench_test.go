@@ -13,9 +13,8 @@ import (
 	"kvorum/snapshot"
 )
 
-// BenchmarkLoadPartitions loads a snapshot of topics with 100 partitions of 3
-// replicas each. KVORUM_BENCH_PARTITIONS says how many partitions (10,000); the
-// figure of docs/reference/benchmarks.md is for 1,000,000.
+// BenchmarkLoadPartitions loads a snapshot of topics that each have 100 partitions with 3 replicas. KVORUM_BENCH_PARTITIONS sets the total number of
+// partitions (default 10,000). The figure in docs/reference/benchmarks.md is for 1,000,000.
 func BenchmarkLoadPartitions(b *testing.B) {
 	partitions := 10_000
 	if text := os.Getenv("KVORUM_BENCH_PARTITIONS"); text != "" {

@@ -19,7 +19,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// emptyDir is a directory for snapshots.
+// emptyDir returns an empty snapshot directory.
 func emptyDir(t testing.TB) *snapshot.Dir {
 	t.Helper()
 	d, err := snapshot.OpenDir(vfs.Default, t.TempDir())
@@ -27,8 +27,7 @@ func emptyDir(t testing.TB) *snapshot.Dir {
 	return d
 }
 
-// TestGoldenImages loads Apache's checkpoints as images, saves those, and loads
-// them again.
+// TestGoldenImages loads Apache Kafka's snapshots as images, saves the images, and loads them again.
 func TestGoldenImages(t *testing.T) {
 	files, err := filepath.Glob("../../snapshot/testdata/golden/*/*.checkpoint")
 	must(t, err)
@@ -54,7 +53,7 @@ func TestGoldenImages(t *testing.T) {
 		im2, err := readImage(id, again)
 		must(t, errors.Join(err, again.Close()))
 		if !im.Equal(im2) || im.At() != im2.At() {
-			t.Errorf("%s: the image is another one after a round trip", path)
+			t.Errorf("%s: the image changed in a round trip", path)
 		}
 		h, want := again.Header(), r.Header()
 		if h.LastContainedLogTimestampMs != want.LastContainedLogTimestampMs || (h.Voters == nil) != (want.Voters == nil) {
@@ -66,9 +65,8 @@ func TestGoldenImages(t *testing.T) {
 	}
 }
 
-// TestUnknownRecordIsNoDamage: a snapshot with a record that cannot be understood
-// stays where it is.
-func TestUnknownRecordIsNoDamage(t *testing.T) {
+// TestUnknownRecordIsNotCorruption checks that a snapshot with a record that cannot be decoded or applied is not treated as corrupt and stays in place.
+func TestUnknownRecordIsNotCorruption(t *testing.T) {
 	orphan, err := record.Message{Record: &record.PartitionRecord{TopicID: kafka.UUID{1}}}.Append(nil)
 	must(t, err)
 	for name, value := range map[string][]byte{"unknown type": []byte("\x01\xff\x01\x00\x00"), "partition without topic": orphan} {
@@ -76,12 +74,12 @@ func TestUnknownRecordIsNoDamage(t *testing.T) {
 		w, err := d.Create(kafka.EpochOffset{Offset: 20, Epoch: 1}, snapshot.Header{}, 2)
 		must(t, err)
 		must(t, errors.Join(w.Append(value), w.Finish()))
-		_, ok, damaged, err := d.LoadNewest(0, func(id kafka.EpochOffset, r *snapshot.Reader) error {
+		_, ok, corruptFiles, err := d.LoadNewest(0, func(id kafka.EpochOffset, r *snapshot.Reader) error {
 			_, err := readImage(id, r)
 			return err
 		})
-		if ok || err == nil || len(damaged) != 0 || errors.Is(err, snapshot.ErrDamaged) || len(d.List()) != 1 {
-			t.Errorf("%s: %v, %v, %v, %v", name, ok, damaged, err, d.List())
+		if ok || err == nil || len(corruptFiles) != 0 || errors.Is(err, snapshot.ErrDamaged) || len(d.List()) != 1 {
+			t.Errorf("%s: %v, %v, %v, %v", name, ok, corruptFiles, err, d.List())
 		}
 	}
 }
@@ -89,9 +87,9 @@ func TestUnknownRecordIsNoDamage(t *testing.T) {
 func TestSaveOfEmptyImage(t *testing.T) {
 	d := emptyDir(t)
 	if _, err := SaveSnapshot(d, image.Empty(), snapshot.Header{}, 0); err == nil {
-		t.Fatal("saved the image of no record")
+		t.Fatal("SaveSnapshot accepted an empty image")
 	}
 	if _, ok := d.Latest(); ok {
-		t.Fatal("a snapshot in an empty directory")
+		t.Fatal("found a snapshot in a directory that should be empty")
 	}
 }

@@ -15,39 +15,36 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// MetadataDir is the directory of the metadata log within a log directory. All
-// that kvorum keeps for itself lies in it: Apache's broker refuses to start on a
-// log directory with other unknown directories.
+// MetadataDir is the directory of the metadata log within a log directory. All kvorum-specific files are stored in it, because an Apache Kafka broker
+// refuses to start if a log directory contains unknown subdirectories.
 const MetadataDir = "__cluster_metadata-0"
 
-// identityFile holds what only kvorum needs to know of a controller.
+// identityFile holds a controller's kvorum-specific identity.
 const identityFile = "kvorum.node"
 
-// QuorumStateFile is where Apache's controllers keep their votes (KafkaMetadataLog).
+// QuorumStateFile is the file in which Apache Kafka controllers store their votes (KafkaMetadataLog).
 const QuorumStateFile = "quorum-state"
 
-// identityVersion is the newest format of identityFile that this build knows.
+// identityVersion is the latest format of identityFile that this build supports.
 const identityVersion = 1
 
-// Identity is what `kvorum storage format` decides for a controller, besides
-// meta.properties.
+// Identity is what `kvorum storage format` records for a controller in addition to meta.properties.
 type Identity struct {
-	// Version is the format of the file.
+	// Version is the file's format version.
 	Version int `json:"version"`
-	// Instance is drawn anew at every formatting, so that a directory that was
-	// wiped and formatted again is another raft replica than before.
+	// Instance is generated randomly at each formatting, so that a directory that was wiped and reformatted is a different Raft replica.
 	Instance uint64 `json:"formatting_instance"`
-	// Voters is the quorum as formatted: ids, directory ids and Kafka endpoints.
+	// Voters is the initial quorum: node IDs, directory IDs and Kafka endpoints.
 	Voters []Voter `json:"voters"`
-	// Joins is true where there are no Voters: the controller joins a quorum that runs.
+	// Joins is true if Voters is empty, which means that the controller joins a running quorum.
 	Joins bool `json:"joins,omitempty"`
-	// Removed is true of a controller that somebody has removed from its quorum: it does not
-	// ask for a vote by itself. Others is where the others took Raft messages then, as host:port.
+	// Removed is true if the controller was removed from its quorum, in which case it does not try to become a voter again automatically. Others holds
+	// the Raft addresses (host:port) of the other controllers at that time.
 	Removed bool                    `json:"removed,omitempty"`
 	Others  map[kafka.NodeID]string `json:"others,omitempty"`
-	// Bootstrap are the records that an empty log begins with, as value frames.
+	// Bootstrap holds the encoded records with which an empty log starts.
 	Bootstrap [][]byte `json:"bootstrap"`
-	// EpochBase is added to raft's term: above any epoch that an imported log saw.
+	// EpochBase is added to the Raft term, so that epochs are higher than any epoch in an imported log.
 	EpochBase kafka.LeaderEpoch `json:"epoch_base"`
 }
 
@@ -58,11 +55,11 @@ type Voter struct {
 	Host        string            `json:"host"`
 	Port        uint16            `json:"port"`
 	Listener    string            `json:"listener"`
-	// Raft is where it takes Raft messages, as host:port; "" where only the configuration says so.
+	// Raft is the voter's Raft address as host:port, or "" if it is known only from the configuration.
 	Raft string `json:"raft,omitempty"`
 }
 
-// KRaftVoters is the quorum as the log's control record.
+// KRaftVoters returns the initial quorum as a control record.
 func (i *Identity) KRaftVoters() record.KRaftVoters {
 	var out record.KRaftVoters
 	for _, v := range i.Voters {
@@ -80,7 +77,7 @@ func (i *Identity) KRaftVoters() record.KRaftVoters {
 	return out
 }
 
-// BootstrapRecords decodes the records that an empty log begins with.
+// BootstrapRecords decodes the records with which an empty log starts.
 func (i *Identity) BootstrapRecords() ([]record.Message, error) {
 	out := make([]record.Message, 0, len(i.Bootstrap))
 	for n, value := range i.Bootstrap {
@@ -93,37 +90,36 @@ func (i *Identity) BootstrapRecords() ([]record.Message, error) {
 	return out, nil
 }
 
-// ReadIdentity reads the identity of the controller whose metadata directory
-// metadataDir is.
+// ReadIdentity reads a controller's identity from its metadata directory.
 func ReadIdentity(metadataDir string) (*Identity, error) {
 	path := filepath.Join(metadataDir, identityFile)
 	text, err := readSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if _, err := os.Stat(filepath.Join(metadataDir, QuorumStateFile)); err == nil {
-			return nil, fmt.Errorf("%s: %w as a kvorum controller: it is one of Apache Kafka's, "+
-				"which `kvorum storage format --import` continues in a new directory (docs/migrate/kraft.md)", metadataDir, ErrNotFormatted)
+			return nil, fmt.Errorf("%s: %w as a kvorum controller; it belongs to an Apache Kafka controller, so run `kvorum storage format --import` to import it "+
+				"into a new directory (docs/migrate/kraft.md)", metadataDir, ErrNotFormatted)
 		}
-		return nil, fmt.Errorf("%s: %w as a kvorum controller: if this controller has lost its metadata log, run "+
-			"`kvorum storage replace-controller -c server.properties`, or `kvorum quorum recover` if a majority has (docs/operate/repair.md); "+
-			"for a new controller, run `kvorum storage format` on an empty directory", metadataDir, ErrNotFormatted)
+		return nil, fmt.Errorf("%s: %w as a kvorum controller; if this controller has lost its metadata log, run `kvorum storage replace-controller -c "+
+			"server.properties`, or `kvorum quorum recover` if a majority of controllers have lost theirs (docs/operate/repair.md); for a new controller, run "+
+			"`kvorum storage format` on an empty directory", metadataDir, ErrNotFormatted)
 	}
 	if err != nil {
 		return nil, err
 	}
 	var id Identity
 	if err := json.Unmarshal([]byte(text), &id); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w", path, err)
+		return nil, fmt.Errorf("%s is corrupt: %w", path, err)
 	}
 	if id.Version != identityVersion {
-		return nil, fmt.Errorf("%s has format %d and this kvorum knows %d: use a newer kvorum", path, id.Version, identityVersion)
+		return nil, fmt.Errorf("%s has format %d, but this release supports only format %d; use a newer kvorum release", path, id.Version, identityVersion)
 	}
 	if id.Instance == 0 || (len(id.Voters) == 0) != id.Joins {
-		return nil, fmt.Errorf("%s is damaged: no formatting instance or no voters", path)
+		return nil, fmt.Errorf("%s is corrupt: the formatting instance or the voters are missing", path)
 	}
 	return &id, nil
 }
 
-// WriteIdentity creates metadataDir and writes id into it durably.
+// WriteIdentity creates metadataDir and durably writes id to it.
 func WriteIdentity(metadataDir string, id *Identity) error {
 	if err := os.MkdirAll(metadataDir, 0o755); err != nil {
 		return fmt.Errorf("create the metadata directory: %w", err)
@@ -136,9 +132,8 @@ func WriteIdentity(metadataDir string, id *Identity) error {
 	return WriteFile(filepath.Join(metadataDir, identityFile), append(text, '\n'))
 }
 
-// ParseVoters reads the value of --initial-controllers:
-// ID@HOST:PORT:DIRECTORY-ID, separated by commas. listener is the name of the
-// controllers' listener.
+// ParseVoters parses the value of --initial-controllers, a comma-separated list of ID@HOST:PORT:DIRECTORY-ID. listener is the name of the controller
+// listener.
 func ParseVoters(text, listener string) ([]Voter, error) {
 	var voters []Voter
 	seen := map[kafka.NodeID]bool{}
@@ -148,7 +143,7 @@ func ParseVoters(text, listener string) ([]Voter, error) {
 			return nil, fmt.Errorf("initial controller %q: %w", item, err)
 		}
 		if seen[v.ID] {
-			return nil, fmt.Errorf("initial controller %q: id %d is named twice", item, v.ID)
+			return nil, fmt.Errorf("initial controller %q: duplicate ID %d", item, v.ID)
 		}
 		seen[v.ID] = true
 		v.Listener = listener
@@ -161,15 +156,15 @@ func parseVoter(item string) (v Voter, err error) {
 	id, rest, ok := strings.Cut(item, "@")
 	last := strings.LastIndexByte(rest, ':')
 	if !ok || last < 0 {
-		return v, errors.New("it is not ID@HOST:PORT:DIRECTORY-ID")
+		return v, errors.New("expected ID@HOST:PORT:DIRECTORY-ID")
 	}
 	address, directory := rest[:last], rest[last+1:]
 	colon := strings.LastIndexByte(address, ':')
 	if colon <= 0 {
-		return v, errors.New("it is not ID@HOST:PORT:DIRECTORY-ID")
+		return v, errors.New("expected ID@HOST:PORT:DIRECTORY-ID")
 	}
 	if _, err = fmt.Sscanf(id, "%d", &v.ID); err != nil || v.ID < 0 || fmt.Sprint(v.ID) != id {
-		return v, fmt.Errorf("id %q is not a number from 0 on", id)
+		return v, fmt.Errorf("ID %q is not a non-negative integer", id)
 	}
 	v.Host = strings.Trim(address[:colon], "[]")
 	if _, err = fmt.Sscanf(address[colon+1:], "%d", &v.Port); err != nil || v.Port == 0 || fmt.Sprint(v.Port) != address[colon+1:] {
@@ -179,13 +174,13 @@ func parseVoter(item string) (v Voter, err error) {
 		return v, err
 	}
 	if v.DirectoryID.Reserved() {
-		return v, fmt.Errorf("directory id %s is reserved", v.DirectoryID)
+		return v, fmt.Errorf("directory ID %s is reserved", v.DirectoryID)
 	}
 	return v, nil
 }
 
-// FormattingFile reports whether name is a file of the metadata directory that
-// formatting writes, so that finding it says nothing about a log.
+// FormattingFile reports whether name is a file that formatting writes to the metadata directory. The presence of such a file does not imply that a
+// log exists.
 func FormattingFile(name string) bool {
 	return name == identityFile || strings.HasPrefix(name, identityFile+".") && strings.HasSuffix(name, ".tmp")
 }

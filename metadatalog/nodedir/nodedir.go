@@ -1,10 +1,8 @@
-// Package nodedir reads and writes the small files that say whose directory a
-// directory is: meta.properties in every log directory, kvorum.node and the
-// formatting records beside the metadata log.
+// Package nodedir reads and writes the small files that identify the owner of a directory: meta.properties in every log directory, and kvorum.node,
+// with the bootstrap records, alongside the metadata log.
 //
-// `kvorum storage format` writes them once; every start checks them before
-// anything else is opened, so that a wiped, foreign or half-formatted directory
-// is refused instead of being mistaken for a fresh one.
+// `kvorum storage format` writes these files once. Every start checks them before opening anything else, so that a wiped, foreign or partially
+// formatted directory is rejected rather than mistaken for a new one.
 package nodedir
 
 import (
@@ -23,9 +21,8 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// MetaProperties is a directory's meta.properties (MetaProperties.java). Version
-// 0 was written by ZooKeeper-mode brokers, version 1 by KRaft nodes; the version
-// found is kept, so that a taken-over directory can go back.
+// MetaProperties is a directory's meta.properties (MetaProperties.java). ZooKeeper-mode brokers write version 0, and KRaft nodes write version 1. The
+// existing version is preserved, so that a directory taken over from Apache Kafka can be handed back.
 type MetaProperties struct {
 	Version     int
 	ClusterID   string
@@ -33,22 +30,21 @@ type MetaProperties struct {
 	DirectoryID kafka.DirectoryID // zero if the file has none (version 0)
 }
 
-// MetaFile is in each log directory that was formatted.
+// MetaFile is the file that marks a log directory as formatted.
 const MetaFile = "meta.properties"
 
-// LockFile is what a broker locks in each log directory, as Apache's do, and who formats
-// one in that of the metadata log.
+// LockFile is the file that a broker locks in each log directory, as Apache Kafka brokers do. Formatting locks it in the log directory that holds the
+// metadata log.
 const LockFile = ".lock"
 
 // StoreDir is the directory of the metadata store within MetadataDir.
 const StoreDir = "store"
 
-// maxFile bounds what is read of a small file: far above any real one, and a
-// limit for what somebody put in its place.
+// maxFile limits the size of the files that this package reads. It is far above any real size, and guards against an unrelated file with the same
+// name.
 const maxFile = 64 << 10
 
-// ErrNotFormatted is in the chain of ReadMeta's error when there is no
-// meta.properties.
+// ErrNotFormatted is wrapped by ReadMeta's error if meta.properties does not exist.
 var ErrNotFormatted = errors.New("the directory is not formatted")
 
 // ReadMeta reads dir's meta.properties.
@@ -56,8 +52,8 @@ func ReadMeta(dir string) (*MetaProperties, error) {
 	path := filepath.Join(dir, MetaFile)
 	text, err := readSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s: %w: run `kvorum storage format` first, or `kvorum storage replace-controller` if this is a controller "+
-			"that has lost its disk (docs/operate/repair.md)", dir, ErrNotFormatted)
+		return nil, fmt.Errorf("%s: %w; run `kvorum storage format` first, or `kvorum storage replace-controller` if this is a controller that has lost its disk "+
+			"(docs/operate/repair.md)", dir, ErrNotFormatted)
 	}
 	if err != nil {
 		return nil, err
@@ -88,7 +84,7 @@ func parseMeta(text string) (*MetaProperties, error) {
 		}
 	}
 	if m.Version < 0 || m.Version > 1 {
-		return nil, fmt.Errorf("version is %d and this kvorum knows 0 and 1: use a newer one", m.Version)
+		return nil, fmt.Errorf("version is %d, but this release supports only 0 and 1; use a newer kvorum release", m.Version)
 	}
 	id := values["node.id"]
 	if id == "" {
@@ -100,7 +96,7 @@ func parseMeta(text string) (*MetaProperties, error) {
 	if id != "" {
 		n, err := strconv.ParseInt(id, 10, 32)
 		if err != nil || n < 0 {
-			return nil, fmt.Errorf("node id %q is not a number from 0 on", id)
+			return nil, fmt.Errorf("node ID %q is not a non-negative integer", id)
 		}
 		m.NodeID = kafka.NodeID(n)
 	}
@@ -115,8 +111,7 @@ func parseMeta(text string) (*MetaProperties, error) {
 	return m, nil
 }
 
-// WriteMeta writes dir's meta.properties durably: the file and its name are on
-// disk when it returns.
+// WriteMeta durably writes dir's meta.properties. The file and its directory entry are on disk when it returns.
 func WriteMeta(dir string, m *MetaProperties) error {
 	var b strings.Builder
 	idKey := "node.id"
@@ -130,8 +125,7 @@ func WriteMeta(dir string, m *MetaProperties) error {
 	return WriteFile(filepath.Join(dir, MetaFile), []byte(b.String()))
 }
 
-// Unused reports whether a formatted directory holds nothing but what formatting has
-// written: no node has run on it.
+// Unused reports whether a formatted directory contains only the files written by formatting, which means that no node has run on it.
 func Unused(dir string) bool {
 	return onlyHas(dir, func(name string) bool {
 		return name == MetaFile || name == LockFile || name == "lost+found" ||
@@ -150,13 +144,13 @@ func readSmall(path string) (string, error) {
 		return "", err
 	}
 	if info.Size() > maxFile {
-		return "", fmt.Errorf("%s has %d bytes, far more than such a file has", path, info.Size())
+		return "", fmt.Errorf("%s is too large (%d bytes)", path, info.Size())
 	}
 	return textfile.ReadProperties(path)
 }
 
-// WriteFile replaces a file whole: temporary file, fsync, rename, fsync of the
-// directory. After a crash there is the old content or the new.
+// WriteFile atomically replaces a file: it writes a temporary file, fsyncs it, renames it and fsyncs the directory. After a crash, the file has
+// either the old or the new contents.
 func WriteFile(path string, content []byte) error {
 	if err := vfs.Replace(vfs.Default, path, content); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)

@@ -25,12 +25,12 @@ func TestMetaRoundTrip(t *testing.T) {
 	}
 	left, _ := filepath.Glob(filepath.Join(dir, "*.tmp"))
 	if len(left) > 0 {
-		t.Errorf("temporary files are left: %v", left)
+		t.Errorf("temporary files were left behind: %v", left)
 	}
 }
 
-func TestMetaOfApache(t *testing.T) {
-	// The shapes that Apache 3.9.2 and 4.3.1 write, and a ZooKeeper-mode broker's.
+func TestParseApacheKafkaMeta(t *testing.T) {
+	// The formats written by Apache Kafka 3.9.2 and 4.3.1, and by a ZooKeeper-mode broker.
 	for text, want := range map[string]MetaProperties{
 		"#\n#Mon Nov 02 10:00:00 UTC 2026\ncluster.id=AAAAAAAAAAAAAAAAAAAAAg\ndirectory.id=3u7K0ZQ2S1qxk0m1v8aJWw\nnode.id=1\n" +
 			"version=1\n": {Version: 1, ClusterID: "AAAAAAAAAAAAAAAAAAAAAg", NodeID: 1, DirectoryID: mustParse(t, "3u7K0ZQ2S1qxk0m1v8aJWw")},
@@ -51,8 +51,8 @@ func TestMetaErrors(t *testing.T) {
 		"version=x":                                                               "not a number",
 		"version=1\nnode.id=1":                                                    "cluster.id",
 		"version=1\ncluster.id=x":                                                 "node.id",
-		"version=1\ncluster.id=x\nnode.id=-4":                                     "from 0 on",
-		"version=1\ncluster.id=x\nnode.id=99999999999":                            "from 0 on",
+		"version=1\ncluster.id=x\nnode.id=-4":                                     "not a non-negative integer",
+		"version=1\ncluster.id=x\nnode.id=99999999999":                            "not a non-negative integer",
 		"version=1\ncluster.id=x\nnode.id=1\ndirectory.id=zz":                     "directory.id",
 		"version=1\ncluster.id=x\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ": "reserved",
 		"junk": "line 1",
@@ -84,21 +84,22 @@ func TestParseVoters(t *testing.T) {
 	}
 }
 
-// TestDirectoryOfApachesController: nobody is told to format what still holds a cluster.
-func TestDirectoryOfApachesController(t *testing.T) {
+// TestApacheKafkaControllerDirectory checks that the error for an Apache Kafka controller's directory recommends importing it, since it still holds a
+// cluster.
+func TestApacheKafkaControllerDirectory(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "quorum-state"), []byte("{}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ReadIdentity(dir); !errors.Is(err, ErrNotFormatted) || !strings.Contains(err.Error(), "--import") {
-		t.Errorf("the error does not say how the cluster goes on: %v", err)
+		t.Errorf("the error does not mention --import: %v", err)
 	}
 }
 
 func TestIdentityRoundTrip(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), MetadataDir)
 	if _, err := ReadIdentity(dir); err == nil || !strings.Contains(err.Error(), "storage format") {
-		t.Fatalf("ReadIdentity of nothing = %v", err)
+		t.Fatalf("ReadIdentity of a missing directory = %v", err)
 	}
 	id := &Identity{Instance: 1<<63 + 5, Voters: []Voter{{ID: 1, Host: "h", Port: 2, Listener: "C", DirectoryID: kafka.UUID{9}}},
 		Bootstrap: [][]byte{{1, 20, 0, 0}}, EpochBase: 7}
@@ -113,15 +114,15 @@ func TestIdentityRoundTrip(t *testing.T) {
 	if err != nil || len(records) != 1 || records[0].Record.RecordName() != "NoOpRecord" {
 		t.Fatalf("BootstrapRecords = %v, %v", records, err)
 	}
-	joins := &Identity{Instance: 5, Joins: true} // it has no voters
+	joins := &Identity{Instance: 5, Joins: true} // no voters
 	if err := WriteIdentity(dir, joins); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := ReadIdentity(dir); err != nil || !got.Joins || len(got.Voters) != 0 {
-		t.Fatalf("ReadIdentity of a controller that joins = %+v, %v", got, err)
+		t.Fatalf("ReadIdentity of a joining controller = %+v, %v", got, err)
 	}
-	for content, want := range map[string]string{`{"version":2}`: "newer", `{`: "damaged", `{"version":1}`: "damaged",
-		`{"version":1,"formatting_instance":5}`: "damaged"} {
+	for content, want := range map[string]string{`{"version":2}`: "newer", `{`: "corrupt", `{"version":1}`: "corrupt",
+		`{"version":1,"formatting_instance":5}`: "corrupt"} {
 		if err := os.WriteFile(filepath.Join(dir, identityFile), []byte(content), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -5,13 +5,13 @@ import (
 	"testing"
 )
 
-// arrays are those of metadata records, and what keeps each of them within a million elements: nodes of
-// Kafka 4.4 refuse to read more, and one such record would end them all.
+// arrays maps each array field of a metadata record to the reason why it stays within a million elements. Apache Kafka 4.4 nodes refuse to read
+// larger arrays, so one such record would stop all of them.
 var arrays = map[string]string{
-	"EndPoints":       "registrations have 1,000 at most (quorum/controller: maxRegistrationItems)",
-	"Features":        "the same",
-	"LogDirs":         "the same",
-	"CordonedLogDirs": "the same, and so have heartbeats",
+	"EndPoints":       "registrations have at most 1,000 (quorum/controller: maxRegistrationItems)",
+	"Features":        "same limit as EndPoints",
+	"LogDirs":         "same limit as EndPoints",
+	"CordonedLogDirs": "same limit as EndPoints, also in heartbeats",
 
 	"Replicas":               "registered brokers, each once (quorum/controller: manualReplicas, placeReplicas)",
 	"ISR":                    "replicas",
@@ -21,12 +21,11 @@ var arrays = map[string]string{
 	"EligibleLeaderReplicas": "replicas",
 	"LastKnownELR":           "replicas",
 
-	"Renewers": "requests have a million at most, of six bytes and more, and the record fits a batch of 8 MiB " +
-		"(quorum/core: TestRecordLargerThanABatch)",
-	"Entity": "a user, a client id, an address",
+	"Renewers": "requests have at most a million, each at least six bytes, and the record must fit in an 8 MiB batch (quorum/core: TestRecordLargerThanABatch)",
+	"Entity":   "at most a user, a client ID and an IP address",
 }
 
-// TestArraysHaveLimits: whoever gives a record another array has to say what keeps it short.
+// TestArraysHaveLimits checks that every array field in a record has a documented bound.
 func TestArraysHaveLimits(t *testing.T) {
 	found := map[string]bool{}
 	for key := range APIKey(100) {
@@ -39,7 +38,7 @@ func TestArraysHaveLimits(t *testing.T) {
 				continue
 			}
 			if found[f.Name] = true; arrays[f.Name] == "" {
-				t.Errorf("what keeps %s of %s within a million elements?", f.Name, r.RecordName())
+				t.Errorf("array %s of %s has no documented bound; add to arrays why it stays within a million elements", f.Name, r.RecordName())
 			}
 		}
 	}

@@ -5,30 +5,30 @@ import (
 	"unicode/utf8"
 )
 
-// Author is who has asked for the records that follow.
+// Author identifies the request that caused the records that follow it.
 //
-// Kafka has no record for that. So it travels as a tagged field of a NoOpRecord in front of them: all of Kafka's
-// versions skip what is in one, and a batch is there with its author or not at all.
+// Kafka has no record type for this, so the author is stored as a tagged field of a NoOpRecord that precedes those records. Every Apache Kafka
+// version ignores the contents of a NoOpRecord, and a batch is committed atomically with its author.
 type Author struct {
 	Principal string // Type:name
-	// Client is the address of who has asked, Forwarder that of the broker that has passed it on, if one has.
+	// Client is the client's address. Forwarder is the address of the broker that forwarded the request, if any.
 	Client, Forwarder string
 	ClientID          string
-	// Request is its key: Kafka's, or one of kvorum's own.
+	// Request is the request's API key, either Kafka's or a kvorum-specific one.
 	Request int16
-	// Records is how many of those that follow were asked for.
+	// Records is the number of following records that the request caused.
 	Records int
 }
 
 const (
-	// authorTag is far above what Kafka numbers from 0 on ("kv").
+	// authorTag ("kv" in ASCII) is far above Kafka's own tags, which are numbered from 0.
 	authorTag = 0x6b76
-	// maxAuthorText is how much of each text is kept: distinguished names of certificates fit, and who writes
-	// much changes little.
+	// maxAuthorText limits the length of each string. Certificate distinguished names fit, and a client that sends long strings has little effect on the
+	// log's size.
 	maxAuthorText = 512
 )
 
-// NoOp is the record that names the author.
+// NoOp returns the record that carries the author.
 func (a *Author) NoOp() *NoOpRecord {
 	b := appendString(nil, shortened(a.Principal))
 	b = appendString(b, shortened(a.Client))
@@ -39,7 +39,7 @@ func (a *Author) NoOp() *NoOpRecord {
 	return &NoOpRecord{UnknownTags: []TaggedField{{Tag: authorTag, Data: b}}}
 }
 
-// Author is who has asked for the records that follow, nil if this record does not say that.
+// Author returns the author of the records that follow, or nil if this record does not carry one.
 func (r *NoOpRecord) Author() *Author {
 	for _, f := range r.UnknownTags {
 		if f.Tag != authorTag {
@@ -48,14 +48,14 @@ func (r *NoOpRecord) Author() *Author {
 		d := &reader{b: f.Data}
 		a := &Author{Principal: d.string(), Client: d.string(), Forwarder: d.string(), ClientID: d.string(), Request: d.int16()}
 		a.Records = int(d.uvarint())
-		if d.err == nil { // what follows is of a newer version
+		if d.err == nil { // any remaining bytes belong to a newer version
 			return a
 		}
 	}
 	return nil
 }
 
-// shortened cuts a text between two letters.
+// shortened truncates s to maxAuthorText at a character boundary.
 func shortened(s string) string {
 	if len(s) <= maxAuthorText {
 		return strings.ToValidUTF8(s, "?")

@@ -6,8 +6,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// EncodeControls encodes control records for a control batch. An error means
-// that a record holds what Kafka's format cannot.
+// EncodeControls encodes control records for a control batch. It fails if a record holds a value that Kafka's format cannot represent.
 func EncodeControls(controls ...Control) ([]batch.ControlRecord, error) {
 	out := make([]batch.ControlRecord, len(controls))
 	for i, c := range controls {
@@ -20,7 +19,7 @@ func EncodeControls(controls ...Control) ([]batch.ControlRecord, error) {
 	return out, nil
 }
 
-// DecodeControls reads the records of a control batch. Errors name the offset.
+// DecodeControls decodes the records of a control batch. Errors include the offset.
 func DecodeControls(v batch.View) ([]Control, error) {
 	var controls []Control
 	it := v.MetadataRecords()

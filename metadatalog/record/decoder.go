@@ -6,17 +6,16 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Decoder reads many records, one after the other, as a snapshot holds them. It makes little
-// garbage: brokers and directories are the same for many partitions, and are in memory once.
-// Its zero value is ready. It has one user at a time.
+// Decoder decodes a long sequence of records, such as a snapshot, with few allocations. Many partitions have the same broker and directory lists, and
+// the Decoder shares one copy of each. The zero value is ready to use. It is not safe for concurrent use.
 type Decoder struct {
 	reader    reader
 	partition PartitionRecord
 	lists     lists
 }
 
-// Decode is the function Decode, but that the record is good until the next call only. What it
-// points to may be kept, and may not be changed: other records point there, too.
+// Decode is like the package-level Decode, but the record is valid only until the next call. The slices and strings that it references may be
+// retained, but must not be modified, because other records share them.
 func (d *Decoder) Decode(value []byte) (Message, error) {
 	d.reader = reader{b: value, lists: &d.lists}
 	return decode(&d.reader, func(k APIKey) Record {
@@ -28,11 +27,10 @@ func (d *Decoder) Decode(value []byte) (Message, error) {
 	})
 }
 
-// listSlots bounds the lists that are remembered, the newest for each hash: twelve brokers have
-// 1,320 lists of three.
+// listSlots bounds the number of cached lists, one per hash slot. Twelve brokers have 1,320 possible lists of three replicas.
 const listSlots = 1024
 
-// lists are arrays of brokers and of directories, by their bytes.
+// lists caches decoded broker and directory arrays, keyed by their encoding.
 type lists [listSlots]struct {
 	bytes string
 	list  any // []kafka.BrokerID or []kafka.UUID
@@ -40,9 +38,8 @@ type lists [listSlots]struct {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// shared reads an array of n elements of size bytes each, which r has, or finds the same one. It
-// is a []T.
-func shared[T kafka.BrokerID | kafka.UUID](r *reader, n, size int, element func(*reader) T) any {
+// internArray reads an array of n elements of size bytes each, or returns an equal cached array. r must have enough bytes. The result is a []T.
+func internArray[T kafka.BrokerID | kafka.UUID](r *reader, n, size int, element func(*reader) T) any {
 	bytes := r.b[:n*size]
 	slot := &r.lists[crc32.Checksum(bytes, castagnoli)%listSlots]
 	if _, ok := slot.list.([]T); ok && slot.bytes == string(bytes) {

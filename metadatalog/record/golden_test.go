@@ -11,7 +11,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// goldenFiles are logs and checkpoints of controllers of Apache Kafka.
+// goldenFiles returns logs and snapshots written by Apache Kafka controllers.
 func goldenFiles(t testing.TB) map[string][]byte {
 	t.Helper()
 	files := map[string][]byte{}
@@ -36,7 +36,7 @@ func goldenFiles(t testing.TB) map[string][]byte {
 	return files
 }
 
-// eachGolden calls f with key (nil for data records) and value of every record.
+// eachGolden calls f with the key (nil for data records) and value of every record.
 func eachGolden(t testing.TB, f func(where string, offset kafka.Offset, key, value []byte)) {
 	t.Helper()
 	for name, data := range goldenFiles(t) {
@@ -55,8 +55,7 @@ func eachGolden(t testing.TB, f func(where string, offset kafka.Offset, key, val
 	}
 }
 
-// TestGoldenRecords decodes every record that Apache wrote and encodes it again
-// to the same bytes.
+// TestGoldenRecords checks that every record written by Apache Kafka decodes and re-encodes to the same bytes.
 func TestGoldenRecords(t *testing.T) {
 	type kind struct {
 		name    string
@@ -72,7 +71,7 @@ func TestGoldenRecords(t *testing.T) {
 				t.Fatalf("%s offset %d: %v", where, offset, err)
 			}
 			if k := record.AppendControlKey(nil, c.ControlType()); !bytes.Equal(k, key) {
-				t.Errorf("%s offset %d: key %x instead of %x", where, offset, k, key)
+				t.Errorf("%s offset %d: got key %x, want %x", where, offset, k, key)
 			}
 			again, err = record.AppendControl(nil, c)
 			seen[kind{c.RecordName(), -1}]++
@@ -86,7 +85,7 @@ func TestGoldenRecords(t *testing.T) {
 			seen[kind{m.Record.RecordName(), m.Version}]++
 		}
 		if err != nil || !bytes.Equal(again, value) {
-			t.Errorf("%s offset %d: %x instead of %x (%v)", where, offset, again, value, err)
+			t.Errorf("%s offset %d: got %x, want %x (%v)", where, offset, again, value, err)
 		}
 	})
 	for _, want := range []kind{{"RegisterBrokerRecord", 1}, {"RegisterBrokerRecord", 2}, {"RegisterBrokerRecord", 3}, {"RegisterBrokerRecord", 4},

@@ -11,15 +11,13 @@ import (
 	"unicode"
 )
 
-// Redacted stands in JSON where a secret was.
+// Redacted replaces a secret in JSON output.
 const Redacted = "(redacted)"
 
-// AppendJSON appends a record as Kafka's dump-log prints it (the
-// RecordJsonConverter of each schema): {"type":"TOPIC_RECORD","version":0,
-// "data":{...}} with the schema's field names, ids in base64, bytes in base64,
-// and no tagged field that has its default. The fields named in hidden, which
-// are the outermost ones, are replaced by Redacted. Tagged fields that this
-// build does not know are in "unknownTaggedFields", by number in base64.
+// AppendJSON appends a record in the format of Apache Kafka's dump-log (each schema's RecordJsonConverter):
+// {"type":"TOPIC_RECORD","version":0,"data":{...}}. It uses the schema's field names, encodes IDs and bytes in base64, and omits tagged fields that
+// have their default value. The top-level fields named in hidden are replaced by Redacted. Unknown tagged fields appear in "unknownTaggedFields" with
+// their tag number and base64 data.
 func (m Message) AppendJSON(dst []byte, hidden ...string) []byte {
 	out := bytes.NewBuffer(dst)
 	fmt.Fprintf(out, `{"type":"%s","version":%d,"data":`, typeName(m.Record.RecordName()), m.Version)
@@ -28,15 +26,15 @@ func (m Message) AppendJSON(dst []byte, hidden ...string) []byte {
 	return out.Bytes()
 }
 
-// AppendControlJSON appends a control record's value as Kafka's dump-log prints
-// it: its fields only, the name is RecordName.
+// AppendControlJSON appends a control record's value in the format of Apache Kafka's dump-log. It writes only the fields; RecordName provides the
+// name.
 func AppendControlJSON(dst []byte, c Control) []byte {
 	out := bytes.NewBuffer(dst)
 	jsonStruct(out, reflect.ValueOf(c).Elem(), 0, nil)
 	return out.Bytes()
 }
 
-// typeName is the constant of MetadataRecordType: TopicRecord is TOPIC_RECORD.
+// typeName returns the MetadataRecordType constant for a record name: TopicRecord becomes TOPIC_RECORD.
 func typeName(name string) string {
 	var out strings.Builder
 	for i, r := range name {
@@ -48,12 +46,12 @@ func typeName(name string) string {
 	return out.String()
 }
 
-// jsonField is the content of the tag that the generator puts on a field.
+// jsonField is the parsed struct tag that the generator puts on a field.
 type jsonField struct {
 	name   string
 	since  int
 	tagged bool
-	def    string // of a tagged field: Kafka's default, "" for the type's
+	def    string // Kafka's default for a tagged field, or "" for the type's default
 }
 
 func parseJSONField(tag string) jsonField {
@@ -61,12 +59,12 @@ func parseJSONField(tag string) jsonField {
 	since, def, tagged := strings.Cut(rest, ",tag=")
 	n, err := strconv.Atoi(since)
 	if err != nil {
-		panic("record: generated tag " + tag)
+		panic("record: invalid generated tag " + tag)
 	}
 	return jsonField{name: name, since: n, tagged: tagged, def: def}
 }
 
-// isDefault reports whether a tagged field has the value that is not written.
+// isDefault reports whether a tagged field has its default value, which is omitted.
 func (f jsonField) isDefault(v reflect.Value) bool {
 	switch {
 	case f.def == "null":
@@ -118,7 +116,7 @@ func contains(list []string, name string) bool {
 func jsonValue(out *bytes.Buffer, v reflect.Value, version int16) {
 	text, isText := v.Interface().(fmt.Stringer)
 	switch {
-	case isText && v.Kind() == reflect.Array: // an id
+	case isText && v.Kind() == reflect.Array: // a UUID
 		fmt.Fprintf(out, "%q", text)
 	case v.Kind() == reflect.Slice && v.IsNil() && v.Type().Elem().Kind() != reflect.Uint8:
 		out.WriteString("[]") // nullable arrays are tagged, and null is their default
@@ -142,13 +140,12 @@ func jsonValue(out *bytes.Buffer, v reflect.Value, version int16) {
 	}
 }
 
-// jsonPlain writes a number, a text, bytes or null. Text is written without
-// escaping what only a browser minds.
+// jsonPlain writes a number, string, byte slice or null, without HTML escaping.
 func jsonPlain(out *bytes.Buffer, value any) {
 	e := json.NewEncoder(out)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(value); err != nil {
-		panic(fmt.Sprintf("record: JSON of %T: %v", value, err)) // the types of records.def have none that fails
+		panic(fmt.Sprintf("record: encode %T as JSON: %v", value, err)) // no type in records.def can fail to encode
 	}
-	out.Truncate(out.Len() - 1) // the encoder's line end
+	out.Truncate(out.Len() - 1) // remove the encoder's trailing newline
 }

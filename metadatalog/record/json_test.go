@@ -17,8 +17,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// dumped reads what Apache's dump-log printed of a log: the JSON of each record
-// by offset.
+// dumped parses the output of Apache Kafka's dump-log and returns each record's JSON by offset.
 func dumped(t *testing.T, path string) map[string]string {
 	t.Helper()
 	f, err := os.Open(path)
@@ -40,9 +39,8 @@ func dumped(t *testing.T, path string) map[string]string {
 	return records
 }
 
-// TestJSONIsApaches compares every record of the golden logs with what Apache's
-// own tool prints for it.
-func TestJSONIsApaches(t *testing.T) {
+// TestJSONMatchesApacheKafka compares the JSON of every record in the golden logs with the output of Apache Kafka's dump-log.
+func TestJSONMatchesApacheKafka(t *testing.T) {
 	for _, name := range []string{"3.9.2-main", "3.9.2-old", "4.3.1-main", "4.3.1-old"} {
 		want := dumped(t, "testdata/dump/"+name+".txt.gz")
 		log, err := os.ReadFile("../../protocol/batch/testdata/golden/" + name + "/00000000000000000000.log")
@@ -89,14 +87,14 @@ func compareJSON(t *testing.T, where, got, want string) {
 		t.Fatalf("%s: %v\n%s", where, err, got)
 	}
 	if err := json.Unmarshal([]byte(want), &w); err != nil {
-		t.Fatalf("%s: %v in what Apache printed: %s", where, err, want)
+		t.Fatalf("%s: %v in Apache Kafka's output: %s", where, err, want)
 	}
 	if !reflect.DeepEqual(g, w) {
 		t.Errorf("%s:\ngot  %s\nwant %s", where, got, want)
 	}
 }
 
-func TestJSONOfOddValues(t *testing.T) {
+func TestJSONEdgeCases(t *testing.T) {
 	name := "a\"b<\n"
 	for _, c := range []struct {
 		m      record.Message

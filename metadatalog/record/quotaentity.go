@@ -1,6 +1,6 @@
 package record
 
-// What a QuotaEntity's EntityType is (ClientQuotaEntity).
+// The values of QuotaEntity.EntityType (ClientQuotaEntity).
 const (
 	QuotaUser     = "user"
 	QuotaClientID = "client-id"

@@ -1,9 +1,7 @@
-// Package record holds every record of Kafka's metadata log as a typed value,
-// with a codec that writes the bytes that Apache Kafka writes (3.9 to 4.4).
+// Package record defines a Go type for every record in Kafka's metadata log, with a codec that is byte-compatible with Apache Kafka 3.9 to 4.4.
 //
-// It is the alphabet of the house: decisions produce records, Raft agrees on
-// them, the image is folded from them, snapshots list them. It is a leaf and
-// pure. The types and their codec are generated from records.def.
+// All metadata flows through these types: the controller produces records, Raft replicates them, the metadata image is folded from them, and
+// snapshots store them. The package is pure and sits in the lowest layer. The types and their codec are generated from records.def.
 package record
 
 import (
@@ -20,21 +18,19 @@ type APIKey int16
 // (org.apache.kafka.common.record.ControlRecordType).
 type ControlType int16
 
-// frameVersion is the version of the frame around every metadata record
-// (MetadataRecordSerde); 0 was the 2.8 preview's and is refused.
+// frameVersion is the version of the frame around every metadata record (MetadataRecordSerde). Version 0, from the Kafka 2.8 preview, is rejected.
 const frameVersion = 1
 
-// maxFrameNumber bounds the key and version of a frame; Kafka reads both as
-// unsigned varints and refuses what does not fit an int16.
+// maxFrameNumber is the maximum key and version in a frame. Kafka reads both as unsigned varints and rejects values that do not fit in an int16.
 const maxFrameNumber = 0x7fff
 
 // Record is one metadata record: a pointer to one of the generated types.
 type Record interface {
-	// APIKey is the type of the record.
+	// APIKey returns the record's type.
 	APIKey() APIKey
-	// RecordName is the record's name in Kafka's schemas, such as "TopicRecord".
+	// RecordName returns the record's name in Kafka's schemas, such as "TopicRecord".
 	RecordName() string
-	// HighestVersion is the newest version that this build can read and write.
+	// HighestVersion returns the latest version that this build can read and write.
 	HighestVersion() int16
 
 	appendBody(dst []byte, version int16) ([]byte, error)
@@ -43,25 +39,23 @@ type Record interface {
 
 // Control is one control record: a pointer to one of the generated types.
 type Control interface {
-	// ControlType is the type in the key of a control record.
+	// ControlType returns the type stored in the control record's key.
 	ControlType() ControlType
-	// RecordName is the record's name in Kafka's schemas.
+	// RecordName returns the record's name in Kafka's schemas.
 	RecordName() string
 
 	appendBody(dst []byte, version int16) ([]byte, error)
 	decodeBody(r *reader, version int16)
 }
 
-// Message is a record together with the version that it is written at (Kafka's
-// ApiMessageAndVersion). The version follows from the metadata.version of the
-// cluster, not from the binary.
+// Message is a record and the version at which it is written (Kafka's ApiMessageAndVersion). The version depends on the cluster's metadata.version,
+// not on the binary.
 type Message struct {
 	Record  Record
 	Version int16
 }
 
-// DecodeError says which record could not be read. Key and Version are -1
-// until they were read.
+// DecodeError reports a record that could not be decoded. Key and Version are -1 if decoding failed before they were read.
 type DecodeError struct {
 	Key     APIKey
 	Version int16
@@ -79,21 +73,20 @@ func (e *DecodeError) Error() string {
 func (e *DecodeError) Unwrap() error { return e.Err }
 
 var (
-	// ErrUnknownKey is in the chain of a DecodeError for a record type that this
-	// build does not know; the log was written by a newer Kafka or kvorum.
+	// ErrUnknownKey is wrapped by a DecodeError for a record type that this build does not support, which means that a newer Apache Kafka or kvorum
+	// wrote the log.
 	ErrUnknownKey = errors.New("unknown record type")
-	// ErrUnknownVersion is in the chain for a known type at an unknown version.
+	// ErrUnknownVersion is wrapped by the error for an unsupported version of a known record type.
 	ErrUnknownVersion = errors.New("unsupported record version")
-	// ErrTrailingBytes is in the chain when bytes follow the record.
-	ErrTrailingBytes = errors.New("bytes follow the record")
+	// ErrTrailingBytes is wrapped by the error for extra bytes after a record.
+	ErrTrailingBytes = errors.New("trailing bytes after the record")
 )
 
-// Append appends m's value frame (frame version, key, version, body) to dst. It
-// fails if the version does not exist or cannot carry a field that is set; dst
-// is then returned at its old length.
+// Append appends m's value frame (frame version, key, version, body) to dst. It fails if the version does not exist or cannot represent a field that
+// is set, and then returns dst at its original length.
 func (m Message) Append(dst []byte) ([]byte, error) {
 	if m.Version < 0 || m.Version > m.Record.HighestVersion() {
-		return dst, fmt.Errorf("write %s version %d: %w (0 to %d are known)",
+		return dst, fmt.Errorf("write %s version %d: %w (supported versions are 0 to %d)",
 			m.Record.RecordName(), m.Version, ErrUnknownVersion, m.Record.HighestVersion())
 	}
 	start := len(dst)
@@ -107,9 +100,8 @@ func (m Message) Append(dst []byte) ([]byte, error) {
 	return out, nil
 }
 
-// Decode reads the value of one data record of the metadata log. The result
-// does not alias value. Errors are *DecodeError; the caller knows the offset
-// and adds it.
+// Decode decodes the value of one data record in the metadata log. The result does not alias value. Errors have type *DecodeError; the caller should
+// add the offset.
 func Decode(value []byte) (Message, error) { return decode(&reader{b: value}, newRecord) }
 
 func decode(r *reader, empty func(APIKey) Record) (Message, error) {
@@ -132,7 +124,7 @@ func decode(r *reader, empty func(APIKey) Record) (Message, error) {
 		return fail(APIKey(key), int16(version), ErrUnknownKey)
 	}
 	if int16(version) > rec.HighestVersion() {
-		return fail(APIKey(key), int16(version), fmt.Errorf("%w (0 to %d are known)", ErrUnknownVersion, rec.HighestVersion()))
+		return fail(APIKey(key), int16(version), fmt.Errorf("%w (supported versions are 0 to %d)", ErrUnknownVersion, rec.HighestVersion()))
 	}
 	rec.decodeBody(r, int16(version))
 	if r.err != nil {
@@ -162,7 +154,7 @@ func AppendControl(dst []byte, c Control) ([]byte, error) {
 	return out, nil
 }
 
-// DecodeControl reads key and value of one control record of the metadata log.
+// DecodeControl decodes the key and value of one control record in the metadata log.
 func DecodeControl(key, value []byte) (Control, error) {
 	k := &reader{b: key}
 	keyVersion, t := k.int16(), ControlType(k.int16())

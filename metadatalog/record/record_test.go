@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// since reads from records.def at which version each record gained each field.
+// since reads from records.def the first version of each field of each record.
 func since(t testing.TB) map[string]map[string]int16 {
 	t.Helper()
 	text, err := os.ReadFile("records.def")
@@ -42,7 +42,7 @@ func since(t testing.TB) map[string]map[string]int16 {
 	return out
 }
 
-// withDefaults returns a record as Kafka's constructor makes it.
+// withDefaults returns a record with the defaults that Kafka's constructor sets.
 func withDefaults(k APIKey) Record {
 	switch k {
 	case KeyRegisterBroker:
@@ -57,7 +57,7 @@ func withDefaults(k APIKey) Record {
 	return newRecord(k)
 }
 
-// allKeys are the types that this build knows.
+// allKeys returns the record types that this build supports.
 func allKeys() (keys []APIKey) {
 	for k := range APIKey(200) {
 		if newRecord(k) != nil {
@@ -67,8 +67,7 @@ func allKeys() (keys []APIKey) {
 	return keys
 }
 
-// draw sets a field to any value that a record can hold. Empty arrays that may
-// not be null are nil, which is what they are read as.
+// draw sets a field to an arbitrary valid value. An empty non-nullable array is left nil, which is how it decodes.
 func draw(t *rapid.T, v reflect.Value, nullable bool) {
 	switch v.Kind() {
 	case reflect.Bool:
@@ -110,11 +109,11 @@ func draw(t *rapid.T, v reflect.Value, nullable bool) {
 			draw(t, v.Field(i), false)
 		}
 	default:
-		t.Fatalf("no way to draw a %s", v.Type())
+		t.Fatalf("cannot generate a value of type %s", v.Type())
 	}
 }
 
-// drawTags draws tags that no schema has.
+// drawTags draws tags that no schema defines.
 func drawTags(t *rapid.T, v reflect.Value) {
 	var tags []TaggedField
 	for tag := uint32(100); rapid.IntRange(0, 2).Draw(t, "tags") == 0; tag += rapid.Uint32Range(1, 300).Draw(t, "gap") {
@@ -125,7 +124,7 @@ func drawTags(t *rapid.T, v reflect.Value) {
 	}
 }
 
-// nullableArrays are the arrays that may be null; nil and empty differ there.
+// nullableArray reports whether an array may be null, in which case nil and empty differ.
 func nullableArray(name string, k APIKey) bool {
 	switch name {
 	case "CordonedLogDirs", "EligibleLeaderReplicas", "LastKnownELR":
@@ -134,8 +133,7 @@ func nullableArray(name string, k APIKey) bool {
 	return k == KeyPartitionChange
 }
 
-// TestRoundTrip writes every version of every record, with any values, and
-// reads it again.
+// TestRoundTrip encodes and decodes every version of every record with arbitrary values.
 func TestRoundTrip(t *testing.T) {
 	exists := since(t)
 	for _, k := range allKeys() {
@@ -153,7 +151,7 @@ func TestRoundTrip(t *testing.T) {
 					case !ok:
 						t.Fatalf("records.def does not have %s", field)
 					case at <= version && (v.Field(i).Type() == reflect.TypeFor[[]byte]() || rapid.IntRange(0, 4).Draw(t, "set") > 0):
-						// Bytes are always drawn: they are never nil when they were read.
+						// Byte fields are always drawn, because they never decode as nil.
 						draw(t, v.Field(i), nullableArray(field, k))
 					}
 				}
@@ -176,25 +174,25 @@ func checkRoundTrip(t *rapid.T, m Message) {
 		t.Fatalf("%+v was read as %+v", m.Record, got.Record)
 	}
 	d := new(Decoder)
-	for range 2 { // the second time with what it remembers
+	for range 2 { // the second pass uses the Decoder's cache
 		if got, err := d.Decode(b); err != nil || !reflect.DeepEqual(got, m) {
 			t.Fatalf("%+v was read as %+v by a Decoder: %v", m.Record, got.Record, err)
 		}
 	}
-	for n := range b { // every cut is an error, none a panic
+	for n := range b { // every truncation must return an error and not panic
 		if _, err := Decode(b[:n]); err == nil {
-			t.Fatalf("%x was read, cut from %x", b[:n], b)
+			t.Fatalf("Decode accepted %x, truncated from %x", b[:n], b)
 		}
 		if _, err := d.Decode(b[:n]); err == nil {
-			t.Fatalf("%x was read by a Decoder, cut from %x", b[:n], b)
+			t.Fatalf("Decoder accepted %x, truncated from %x", b[:n], b)
 		}
 	}
 	if _, err := Decode(append(b, 0)); !errors.Is(err, ErrTrailingBytes) {
-		t.Fatalf("with a byte more: %v", err)
+		t.Fatalf("with a trailing byte: %v", err)
 	}
 }
 
-// TestFieldsOfLaterVersions: a value that a version cannot carry is not lost.
+// TestFieldsOfLaterVersions checks that a value which a version cannot represent causes an error instead of being dropped.
 func TestFieldsOfLaterVersions(t *testing.T) {
 	exists, checked := since(t), 0
 	for _, k := range allKeys() {
@@ -244,14 +242,14 @@ func TestDefaultsAreNotWritten(t *testing.T) {
 	}
 }
 
-func TestAppendRefuses(t *testing.T) {
+func TestAppendRejectsInvalidRecords(t *testing.T) {
 	long := strings.Repeat("x", maxString+1)
 	for name, m := range map[string]Message{
 		"a version that is too new": {&TopicRecord{}, 1},
 		"a negative version":        {&TopicRecord{}, -1},
 		"a long string":             {&TopicRecord{Name: long}, 0},
 		"a long string in an array": {&RegisterBrokerRecord{EndPoints: []Endpoint{{Host: long}}}, 0},
-		"a long null string":        {&ConfigRecord{Value: &long}, 0},
+		"a long nullable string":    {&ConfigRecord{Value: &long}, 0},
 	} {
 		if out, err := m.Append([]byte{7}); err == nil || !bytes.Equal(out, []byte{7}) {
 			t.Errorf("%s was written: %v", name, err)
@@ -259,7 +257,7 @@ func TestAppendRefuses(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsInvalidValues(t *testing.T) {
 	for _, c := range []struct {
 		name, value string
 		want        error
@@ -268,18 +266,18 @@ func TestDecodeRefuses(t *testing.T) {
 		{"nothing", "", errShort, ""},
 		{"frame version 0", "\x00\x02\x00", nil, "frame version is 0 instead of 1"},
 		{"frame version 2", "\x02\x02\x00", nil, "frame version is 2 instead of 1"},
-		{"a key of no record", "\x01\x06\x00\x00", ErrUnknownKey, "key 6 version 0"},
+		{"an unknown key", "\x01\x06\x00\x00", ErrUnknownKey, "key 6 version 0"},
 		{"a key above int16", "\x01\x80\x80\x02\x00", nil, "must not exceed"},
 		{"a key of six bytes", "\x01\x80\x80\x80\x80\x80\x01\x00", nil, "five bytes"},
 		{"a number above 32 bits", "\x01\xff\xff\xff\xff\x7f\x00", nil, "five bytes"},
-		{"a version of no record", "\x01\x14\x01\x00", ErrUnknownVersion, "NoOpRecord (key 20) version 1"},
-		{"a byte too many", "\x01\x14\x00\x00\x00", ErrTrailingBytes, "1 bytes follow"},
-		{"a null string", "\x01\x0c\x00\x00\x00\x00\x00", nil, "may not be null"},
-		{"an array that cannot be", "\x01\x0e\x00\xff\xff\xff\xff\x0f", errShort, "ClientQuotaRecord"},
+		{"an unknown version", "\x01\x14\x01\x00", ErrUnknownVersion, "NoOpRecord (key 20) version 1"},
+		{"a trailing byte", "\x01\x14\x00\x00\x00", ErrTrailingBytes, "1 trailing bytes"},
+		{"a null string", "\x01\x0c\x00\x00\x00\x00\x00", nil, "non-nullable string is null"},
+		{"an impossible array length", "\x01\x0e\x00\xff\xff\xff\xff\x0f", errShort, "ClientQuotaRecord"},
 		{"tags out of order", "\x01\x14\x00\x02\x05\x00\x04\x00", nil, "tagged field 4 follows tagged field 5"},
-		{"a tag twice", "\x01\x14\x00\x02\x05\x00\x05\x00", nil, "tagged field 5 follows tagged field 5"},
-		{"a known tag with bytes left", "\x01\x17\x00\x01\x00\x03\x02a\x00", nil, "left over"},
-		{"a tag that is cut", "\x01\x14\x00\x01\x05\x09", errShort, ""},
+		{"a duplicate tag", "\x01\x14\x00\x02\x05\x00\x05\x00", nil, "tagged field 5 follows tagged field 5"},
+		{"a known tag with trailing bytes", "\x01\x17\x00\x01\x00\x03\x02a\x00", nil, "left over"},
+		{"a truncated tag", "\x01\x14\x00\x01\x05\x09", errShort, ""},
 	} {
 		m, err := Decode([]byte(c.value))
 		var d *DecodeError
@@ -307,18 +305,18 @@ func TestControlRoundTrip(t *testing.T) {
 				t.Fatalf("%+v was read as %+v, %v", c, got, err)
 			}
 			if _, err := DecodeControl(key, append(slices.Clone(b), 1)); !errors.Is(err, ErrTrailingBytes) {
-				t.Fatalf("with a byte more: %v", err)
+				t.Fatalf("with a trailing byte: %v", err)
 			}
 			for n := range b {
 				if _, err := DecodeControl(key, b[:n]); err == nil {
-					t.Fatalf("%x was read, cut from %x", b[:n], b)
+					t.Fatalf("DecodeControl accepted %x, truncated from %x", b[:n], b)
 				}
 			}
 		})
 	}
 	for name, key := range map[string]string{"unknown type": "\x00\x00\x00\x09", "short key": "\x00\x00\x00", "negative version": "\xff\xff\x00\x02"} {
 		if _, err := DecodeControl([]byte(key), []byte{0, 0, 0}); err == nil {
-			t.Errorf("%s was read", name)
+			t.Errorf("%s was accepted", name)
 		}
 	}
 }
@@ -338,8 +336,7 @@ func TestDecodeDoesNotAlias(t *testing.T) {
 	}
 }
 
-// FuzzDecode: any bytes are read or refused; what is read can be written, and
-// reads as the same.
+// FuzzDecode checks that arbitrary bytes are either rejected or decode to a record that survives a round trip.
 func FuzzDecode(f *testing.F) {
 	for _, k := range allKeys() {
 		for version := range withDefaults(k).HighestVersion() + 1 {
@@ -394,7 +391,7 @@ func FuzzDecodeControl(f *testing.F) {
 	})
 }
 
-// partitionChange is the record of which there are most.
+// partitionChange returns an instance of the most frequent record type.
 func partitionChange() Message {
 	r := NewPartitionChangeRecord()
 	r.PartitionID, r.Leader, r.ISR = 3, 1, []kafka.BrokerID{1, 2, 3}

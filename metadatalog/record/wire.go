@@ -9,12 +9,11 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// maxString is the longest string that Kafka's generated writers accept.
+// maxString is the maximum string length that Kafka's generated writers accept.
 const maxString = 0x7fff
 
-// TaggedField is a tagged field that this build's schema does not know. It is
-// kept as it came and written again, so that a record survives a round trip
-// through an older kvorum.
+// TaggedField is a tagged field that is not in this build's schema. It is preserved and written back unchanged, so that a record survives a round
+// trip through an older kvorum.
 type TaggedField struct {
 	Tag  uint32
 	Data []byte
@@ -23,12 +22,12 @@ type TaggedField struct {
 // errShort is wrapped into a DecodeError by Decode and DecodeControl.
 var errShort = errors.New("the value ends in the middle of a field")
 
-// reader walks one record value. The first error sticks, later reads return
-// zero values, so that generated code needs no error checks per field.
+// reader decodes one record value. The first error is sticky and later reads return zero values, so generated code does not need to check every
+// field.
 type reader struct {
 	b     []byte
 	err   error
-	lists *lists // nil: arrays are not shared
+	lists *lists // if nil, arrays are not shared
 }
 
 func (r *reader) fail(err error) {
@@ -63,7 +62,7 @@ func (r *reader) uvarint() uint32 {
 			return uint32(v)
 		}
 	}
-	r.fail(errors.New("a variable-length number is longer than five bytes"))
+	r.fail(errors.New("varint is longer than five bytes"))
 	return 0
 }
 
@@ -106,9 +105,8 @@ func (r *reader) uuid() (u kafka.UUID) {
 	return u
 }
 
-// length reads a compact length: the number of elements or bytes, or -1 for
-// null. Each element takes at least minSize bytes of what is left, so a length
-// that cannot be true is refused before anything is allocated for it.
+// length reads a compact length: the number of elements or bytes, or -1 for null. Each element needs at least minSize of the remaining bytes, so an
+// impossible length is rejected before any allocation.
 func (r *reader) length(minSize int) int {
 	n := int64(r.uvarint()) - 1
 	if r.err != nil {
@@ -127,7 +125,7 @@ func (r *reader) nullableString() *string {
 		return nil
 	}
 	if n > maxString {
-		r.fail(fmt.Errorf("a string of %d bytes is longer than %d", n, maxString))
+		r.fail(fmt.Errorf("string of %d bytes exceeds the limit of %d", n, maxString))
 		return nil
 	}
 	s := string(r.take(n))
@@ -137,7 +135,7 @@ func (r *reader) nullableString() *string {
 func (r *reader) string() string {
 	s := r.nullableString()
 	if s == nil {
-		r.fail(errors.New("a string that may not be null is null"))
+		r.fail(errors.New("non-nullable string is null"))
 		return ""
 	}
 	return *s
@@ -146,20 +144,18 @@ func (r *reader) string() string {
 func (r *reader) bytes() []byte {
 	n := r.length(1)
 	if n < 0 {
-		r.fail(errors.New("a byte field that may not be null is null"))
+		r.fail(errors.New("non-nullable bytes field is null"))
 		return nil
 	}
 	return append([]byte{}, r.take(n)...)
 }
 
-// array reads the elements of an array. A null array is nil where null is
-// allowed; an empty one is nil where it is not, so that equal records are equal
-// values.
+// array reads an array. A nullable array is nil if it is null. A non-nullable array is nil if it is empty, so that equal records have equal values.
 func array[T any](r *reader, nullable bool, minSize int, element func(*reader) T) []T {
 	n := r.length(minSize)
 	if n < 0 {
 		if !nullable {
-			r.fail(errors.New("an array that may not be null is null"))
+			r.fail(errors.New("non-nullable array is null"))
 		}
 		return nil
 	}
@@ -167,11 +163,11 @@ func array[T any](r *reader, nullable bool, minSize int, element func(*reader) T
 		return nil
 	}
 	if r.lists != nil && n > 0 {
-		switch element := any(element).(type) { // those of which partitions have the same
+		switch element := any(element).(type) { // array types that partitions often have in common
 		case func(*reader) kafka.BrokerID:
-			return shared(r, n, minSize, element).([]T)
+			return internArray(r, n, minSize, element).([]T)
 		case func(*reader) kafka.UUID:
-			return shared(r, n, minSize, element).([]T)
+			return internArray(r, n, minSize, element).([]T)
 		}
 	}
 	return elements(r, n, element)
@@ -185,8 +181,8 @@ func elements[T any](r *reader, n int, element func(*reader) T) []T {
 	return out
 }
 
-// tags reads the tagged-field section. known decodes the tags that the schema
-// has at this version and reports whether it took the tag; the others are kept.
+// tags reads the tagged-field section. known decodes a tag that the schema defines at this version and reports whether it did. tags returns the
+// remaining, unknown tags.
 func (r *reader) tags(known func(tag uint32, f *reader) bool) (unknown []TaggedField) {
 	previous := int64(-1)
 	for n := r.uvarint(); n > 0 && r.err == nil; n-- {
@@ -250,7 +246,7 @@ func appendBytes(dst []byte, v []byte) []byte {
 	return append(dst, v...)
 }
 
-// appendArray writes a compact array; nil is null where nullable.
+// appendArray writes a compact array. If the array is nullable, nil is written as null.
 func appendArray[T any](dst []byte, nullable bool, v []T, element func([]byte, T) []byte) []byte {
 	if v == nil && nullable {
 		return append(dst, 0)
@@ -262,15 +258,14 @@ func appendArray[T any](dst []byte, nullable bool, v []T, element func([]byte, T
 	return dst
 }
 
-// tagWriter writes the tagged-field section of one struct, known and unknown
-// tags in ascending order.
+// tagWriter writes the tagged-field section of one struct, merging known and unknown tags in ascending order.
 type tagWriter struct {
 	dst     []byte
 	unknown []TaggedField
 }
 
-// value writes one known tag whose value append produces. The size in front of
-// it is not known before it is written, so the value is moved to make room.
+// value writes one known tag whose value is produced by appendValue. The size prefix is unknown until the value has been written, so the value is
+// then shifted to make space for it.
 func (w *tagWriter) value(tag uint32, appendValue func([]byte) []byte) {
 	w.flush(tag)
 	w.dst = appendUvarint(w.dst, tag)
@@ -284,7 +279,7 @@ func (w *tagWriter) value(tag uint32, appendValue func([]byte) []byte) {
 	copy(w.dst[start:], head[:n])
 }
 
-// flush writes the unknown tags below a known one.
+// flush writes the unknown tags that are lower than the given tag.
 func (w *tagWriter) flush(below uint32) {
 	for len(w.unknown) > 0 && w.unknown[0].Tag < below {
 		f := w.unknown[0]
@@ -300,10 +295,10 @@ func (w *tagWriter) finish() []byte {
 	return w.dst
 }
 
-// checkStrings refuses strings that Kafka's writers refuse.
+// checkString rejects a string that Kafka's writers would reject.
 func checkString(field string, v string) error {
 	if len(v) > maxString {
-		return fmt.Errorf("%s has %d bytes, more than the %d that a record can hold", field, len(v), maxString)
+		return fmt.Errorf("%s has %d bytes, which exceeds the limit of %d", field, len(v), maxString)
 	}
 	return nil
 }

@@ -13,8 +13,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// cluster writes the records of a cluster with topics of perTopic partitions
-// and three replicas each, as a controller would, and gives it batch by batch.
+// cluster generates the batches that a controller would write for a cluster whose topics each have perTopic partitions with three replicas.
 type cluster struct {
 	topics, perTopic, brokers int
 }
@@ -72,9 +71,8 @@ func (c cluster) partition(rnd *rand.Rand, t, p int) *record.PartitionRecord {
 
 var large = []cluster{{1_000, 1_000, 12}, {100_000, 10, 100}}
 
-// BenchmarkLoad replays a million partitions. "live-MiB" is the image alone,
-// "peak-MiB" what the process took from the system meanwhile, the log's bytes
-// included.
+// BenchmarkLoad replays a million partitions. "live-MiB" is the size of the image alone, and "peak-MiB" is the memory that the process obtained from
+// the system, including the log's bytes.
 func BenchmarkLoad(b *testing.B) {
 	for _, c := range large {
 		data := c.batches(b)
@@ -105,8 +103,7 @@ func BenchmarkLoad(b *testing.B) {
 	}
 }
 
-// BenchmarkOneMore adds one topic of six partitions to an empty cluster and to
-// large ones; a change costs what it changes.
+// BenchmarkOneMore adds one topic with six partitions to an empty cluster and to large ones. The cost should not depend on the cluster's size.
 func BenchmarkOneMore(b *testing.B) {
 	for _, c := range append([]cluster{{0, 0, 12}}, large...) {
 		r, one := c.oneMore(b)
@@ -129,7 +126,7 @@ func (c cluster) oneMore(tb testing.TB) (*Replayer, []byte) {
 		tb.Fatal(err)
 	}
 	rnd := rand.New(rand.NewPCG(1, 2))
-	log := logOf{end: r.NextOffset()}
+	log := logBuilder{end: r.NextOffset()}
 	records := []record.Record{&record.TopicRecord{Name: "one-more", TopicID: kafka.TopicID{7, 7}}}
 	for p := range 6 {
 		one := cluster{brokers: 12}.partition(rnd, 0, p)
@@ -140,9 +137,8 @@ func (c cluster) oneMore(tb testing.TB) (*Replayer, []byte) {
 	return r, log.data
 }
 
-// TestOneMoreCostsWhatItChanges compares the bytes that one more topic takes in
-// an empty and in a large cluster.
-func TestOneMoreCostsWhatItChanges(t *testing.T) {
+// TestTopicCreationCostIsIndependentOfClusterSize compares the bytes allocated to add one topic to an empty cluster and to a large one.
+func TestTopicCreationCostIsIndependentOfClusterSize(t *testing.T) {
 	cost := func(c cluster) uint64 {
 		r, one := c.oneMore(t)
 		const trials = 200
@@ -163,7 +159,7 @@ func TestOneMoreCostsWhatItChanges(t *testing.T) {
 	}
 }
 
-// BenchmarkOneChange changes one partition of a topic with very many.
+// BenchmarkOneChange changes one partition of topics with up to a million partitions.
 func BenchmarkOneChange(b *testing.B) {
 	for _, n := range []int{1, 20_000, 1_000_000} {
 		c := cluster{1, n, 12}
@@ -173,7 +169,7 @@ func BenchmarkOneChange(b *testing.B) {
 		}
 		change := record.NewPartitionChangeRecord()
 		change.TopicID, change.PartitionID, change.Leader = topicID(0), kafka.PartitionID(n/2), 3
-		log := logOf{end: r.NextOffset()}
+		log := logBuilder{end: r.NextOffset()}
 		log.add(b, change)
 		b.Run(c.String(), func(b *testing.B) {
 			b.ReportAllocs()
@@ -187,8 +183,8 @@ func BenchmarkOneChange(b *testing.B) {
 	}
 }
 
-// BenchmarkCatchUp replays what a node finds behind its snapshot: 30,000 topics that were made and
-// deleted, each in a batch of its own, beside 100,000 that stay. It is fed a MiB at a time, as at a start.
+// BenchmarkCatchUp replays the log after a snapshot of 100,000 topics: 30,000 topics that are created and deleted, each in its own batch. It feeds 1
+// MiB at a time, as at startup.
 func BenchmarkCatchUp(b *testing.B) {
 	c := cluster{100_000, 1, 3}
 	r := New(nil)
@@ -196,11 +192,11 @@ func BenchmarkCatchUp(b *testing.B) {
 		b.Fatal(err)
 	}
 	var feeds [][]byte
-	rnd, log := rand.New(rand.NewPCG(3, 4)), logOf{end: r.NextOffset()}
+	rnd, log := rand.New(rand.NewPCG(3, 4)), logBuilder{end: r.NextOffset()}
 	for range 30_000 {
 		t := c.topics + rnd.IntN(1<<23)
 		p := c.partition(rnd, t, 0)
-		p.Directories = nil // they need a newer version than the log's
+		p.Directories = nil // directories need a later record version than this log uses
 		log.add(b, topic(t), p)
 		log.add(b, &record.RemoveTopicRecord{TopicID: topicID(t)})
 		if len(log.data) > 1<<20 {

@@ -17,13 +17,13 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// logOf builds a log in the tests: batches one after the other.
-type logOf struct {
+// logBuilder builds a test log from consecutive batches.
+type logBuilder struct {
 	data []byte
 	end  kafka.Offset
 }
 
-func (l *logOf) add(t testing.TB, records ...record.Record) {
+func (l *logBuilder) add(t testing.TB, records ...record.Record) {
 	t.Helper()
 	var values [][]byte
 	for _, r := range records {
@@ -37,7 +37,7 @@ func (l *logOf) add(t testing.TB, records ...record.Record) {
 	l.end += kafka.Offset(len(records))
 }
 
-func (l *logOf) addControl(t testing.TB, controls ...record.Control) {
+func (l *logBuilder) addControl(t testing.TB, controls ...record.Control) {
 	t.Helper()
 	var records []batch.ControlRecord
 	for _, c := range controls {
@@ -61,8 +61,8 @@ func begin() *record.BeginTransactionRecord { return &record.BeginTransactionRec
 func end() *record.EndTransactionRecord     { return &record.EndTransactionRecord{} }
 func abort() *record.AbortTransactionRecord { return &record.AbortTransactionRecord{} }
 
-// story is what steps show: per step the offset and the topics that it made.
-func story(steps []Published) string {
+// summarize describes each step by its offset and the topics that it created, changed or deleted.
+func summarize(steps []Published) string {
 	var lines []string
 	for _, s := range steps {
 		var names []string
@@ -81,37 +81,37 @@ func story(steps []Published) string {
 	return strings.Join(lines, "; ")
 }
 
-// TestTransactions feeds logs batch by batch and as a whole.
+// TestTransactions feeds each log both batch by batch and in one call.
 func TestTransactions(t *testing.T) {
 	type b = []record.Record
 	for _, c := range []struct {
 		name          string
 		batches       []b
-		single, whole string // the story by single batches, and in one Feed
+		single, whole string // expected summary when fed batch by batch, and in one call
 		err           string
 	}{
 		{"plain", []b{{topic(1), topic(2)}, {topic(3)}}, "1: +t1 +t2; 2: +t3", "2: +t1 +t2 +t3", ""},
-		{"nothing but position", []b{{&record.NoOpRecord{}}}, "0:", "0:", ""},
+		{"position only", []b{{&record.NoOpRecord{}}}, "0:", "0:", ""},
 		{"in one batch", []b{{begin(), topic(1), end()}}, "2: +t1", "2: +t1", ""},
-		{"over batches", []b{{begin(), topic(1)}, {topic(2)}, {topic(3), end()}}, "4: +t1 +t2 +t3", "4: +t1 +t2 +t3", ""},
+		{"across batches", []b{{begin(), topic(1)}, {topic(2)}, {topic(3), end()}}, "4: +t1 +t2 +t3", "4: +t1 +t2 +t3", ""},
 		{"records before it in the batch", []b{{topic(1), begin(), topic(2)}, {end()}}, "0: +t1; 3: +t2", "0: +t1; 3: +t2", ""},
-		{"records before it in a batch before", []b{{topic(1)}, {begin(), topic(2)}, {end()}}, "0: +t1; 3: +t2", "0: +t1; 3: +t2", ""},
+		{"records before it in an earlier batch", []b{{topic(1)}, {begin(), topic(2)}, {end()}}, "0: +t1; 3: +t2", "0: +t1; 3: +t2", ""},
 		{"records after it", []b{{begin(), topic(1), end(), topic(2)}}, "3: +t1 +t2", "3: +t1 +t2", ""},
 		{"two in one batch", []b{{begin(), topic(1), end(), begin(), topic(2), end()}}, "2: +t1; 5: +t2", "2: +t1; 5: +t2", ""},
 		{"aborted", []b{{topic(1)}, {begin(), topic(2)}, {topic(3), abort()}}, "0: +t1; 4:", "0: +t1; 4:", ""},
 		{"aborted, then more", []b{{begin(), topic(1), abort(), topic(2)}}, "3: +t2", "3: +t2", ""},
-		{"aborted and made again", []b{{begin(), topic(1)}, {abort()}, {begin(), topic(1), end()}}, "2:; 5: +t1", "2:; 5: +t1", ""},
+		{"aborted and retried", []b{{begin(), topic(1)}, {abort()}, {begin(), topic(1), end()}}, "2:; 5: +t1", "2:; 5: +t1", ""},
 		{"still open", []b{{topic(1)}, {begin(), topic(2)}}, "0: +t1", "0: +t1", ""},
 		{"nested", []b{{topic(1)}, {begin(), begin()}}, "0: +t1", "0: +t1",
 			"BeginTransactionRecord at offset 2: the transaction that began at offset 1 is still open"},
-		{"end of none", []b{{topic(1)}, {end()}}, "0: +t1", "0: +t1", "EndTransactionRecord at offset 1: no transaction is open"},
-		{"abort of none", []b{{topic(1), abort()}}, "", "", "AbortTransactionRecord at offset 1: no transaction is open"},
+		{"end without begin", []b{{topic(1)}, {end()}}, "0: +t1", "0: +t1", "EndTransactionRecord at offset 1: no transaction is open"},
+		{"abort without begin", []b{{topic(1), abort()}}, "", "", "AbortTransactionRecord at offset 1: no transaction is open"},
 		{"bad record after good ones", []b{{topic(1)}, {topic(2), topic(1)}}, "0: +t1", "0: +t1", "replay TopicRecord at offset 2: topic t1"},
 		{"bad record in a transaction", []b{{begin(), topic(1)}, {topic(1)}}, "", "", "offset 2"},
 		{"bad record after an end in the batch", []b{{begin(), topic(1)}, {end(), topic(2), begin(), topic(2)}}, "", "", "offset 5"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var log logOf
+			var log logBuilder
 			single := New(nil)
 			var steps []Published
 			var err error
@@ -123,8 +123,8 @@ func TestTransactions(t *testing.T) {
 				steps = append(steps, more...)
 			}
 			check := func(how string, r *Replayer, steps []Published, want string, err error) {
-				if got := story(steps); got != want {
-					t.Errorf("%s: %q, want %q", how, got, want)
+				if got := summarize(steps); got != want {
+					t.Errorf("%s: got %q, want %q", how, got, want)
 				}
 				if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 					t.Errorf("%s: error %v, want %q", how, err, c.err)
@@ -137,32 +137,32 @@ func TestTransactions(t *testing.T) {
 			check("batch by batch", single, steps, c.single, err)
 			whole := New(nil)
 			steps, err = whole.Feed(log.data)
-			check("at once", whole, steps, c.whole, err)
+			check("in one call", whole, steps, c.whole, err)
 			if !whole.Image().Equal(single.Image()) || whole.NextOffset() != single.NextOffset() {
-				t.Errorf("at once and batch by batch differ: next offset %d and %d", whole.NextOffset(), single.NextOffset())
+				t.Errorf("feeding in one call and batch by batch differ: next offsets %d and %d", whole.NextOffset(), single.NextOffset())
 			}
-			if err != nil { // the same batch gives the same error, and no step
+			if err != nil { // feeding the batch again returns the same error and no steps
 				again, err2 := whole.Feed(log.data)
 				if len(again) != 0 || err2 == nil || err2.Error() != err.Error() {
-					t.Errorf("fed again: %d steps, %v instead of %v", len(again), err2, err)
+					t.Errorf("fed again: got %d steps and %v, want %v", len(again), err2, err)
 				}
 			}
 		})
 	}
 }
 
-// checkChain checks that each step begins where the one before ended.
+// checkChain checks that each step starts where the previous one ended.
 func checkChain(t testing.TB, steps []Published) {
 	t.Helper()
 	for i, s := range steps {
 		if s.Changes.New != s.Image || i > 0 && s.Changes.Old != steps[i-1].Image {
-			t.Errorf("step %d does not lead from the step before to its image", i)
+			t.Errorf("step %d does not lead from the previous image to its own", i)
 		}
 	}
 }
 
 func TestControlRecordsMoveThePosition(t *testing.T) {
-	var log logOf
+	var log logBuilder
 	log.addControl(t, &record.LeaderChange{LeaderID: 3}, &record.KRaftVersion{KRaftVersion: 1})
 	log.add(t, begin(), topic(1))
 	log.addControl(t, &record.LeaderChange{LeaderID: 4})
@@ -173,8 +173,8 @@ func TestControlRecordsMoveThePosition(t *testing.T) {
 		seen = append(seen, fmt.Sprintf("%d %d %s", o, e, c.RecordName()))
 	})
 	steps, err := r.Feed(log.data)
-	if err != nil || story(steps) != "1:; 6: +t1" {
-		t.Errorf("%q, %v", story(steps), err)
+	if err != nil || summarize(steps) != "1:; 6: +t1" {
+		t.Errorf("%q, %v", summarize(steps), err)
 	}
 	if want := []string{"0 7 LeaderChange", "1 7 KRaftVersion", "4 7 LeaderChange", "6 7 LeaderChange"}; !slices.Equal(seen, want) {
 		t.Errorf("observed %q, want %q", seen, want)
@@ -184,8 +184,8 @@ func TestControlRecordsMoveThePosition(t *testing.T) {
 	}
 }
 
-func TestFeedRefuses(t *testing.T) {
-	var log logOf
+func TestFeedRejectsInvalidBatches(t *testing.T) {
+	var log logBuilder
 	log.add(t, topic(1), topic(2))
 	first := slices.Clone(log.data)
 	log.add(t, topic(3))
@@ -199,8 +199,8 @@ func TestFeedRefuses(t *testing.T) {
 		want error
 		text string
 	}{
-		{"a gap", log.data[len(first):], nil, "at offset 0: the next batch is from offset 2 to 2"},
-		{"a cut batch", log.data[:len(log.data)-1], batch.ErrShort, "at offset 2"},
+		{"a gap", log.data[len(first):], nil, "at offset 0: the next batch is not contiguous: it has offsets 2 to 2"},
+		{"a truncated batch", log.data[:len(log.data)-1], batch.ErrShort, "at offset 2"},
 		{"a wrong checksum", corrupt, batch.ErrCorrupt, "at offset 2"},
 		{"a compressed batch", compressed, nil, "at offset 0"},
 	} {
@@ -214,15 +214,14 @@ func TestFeedRefuses(t *testing.T) {
 	if _, err := r.Feed(first); err != nil {
 		t.Fatal(err)
 	}
-	if steps, err := r.Feed(log.data); err != nil || story(steps) != "2: +t3" {
-		t.Errorf("a batch that was applied is not skipped: %q, %v", story(steps), err)
+	if steps, err := r.Feed(log.data); err != nil || summarize(steps) != "2: +t3" {
+		t.Errorf("an already applied batch was not skipped: %q, %v", summarize(steps), err)
 	}
 }
 
-// Batches of one Feed share a delta. A bad one among them must take nothing of the others with it,
-// and leave nothing of itself.
-func TestABadBatchAmongGoodOnesFailsAlone(t *testing.T) {
-	var log logOf
+// The batches of one Feed share a delta. A bad batch must not discard the changes of earlier batches or leave any of its own.
+func TestBadBatchDoesNotAffectEarlierBatches(t *testing.T) {
+	var log logBuilder
 	log.add(t, topic(1))
 	log.addControl(t, &record.KRaftVersion{KRaftVersion: 1})
 	log.add(t, topic(2))
@@ -234,12 +233,12 @@ func TestABadBatchAmongGoodOnesFailsAlone(t *testing.T) {
 	r := New(func(offset kafka.Offset, _ kafka.LeaderEpoch, _ record.Control) { observed = append(observed, offset) })
 	for _, want := range []string{"2: +t1 +t2; 6: +t3 +t4", ""} {
 		steps, err := r.Feed(log.data)
-		if err == nil || !strings.Contains(err.Error(), "at offset 8") || story(steps) != want || r.NextOffset() != 7 {
-			t.Errorf("steps %q, next offset %d, %v; want %q, 7 and an error at offset 8", story(steps), r.NextOffset(), err, want)
+		if err == nil || !strings.Contains(err.Error(), "at offset 8") || summarize(steps) != want || r.NextOffset() != 7 {
+			t.Errorf("steps %q, next offset %d, %v; want %q, 7 and an error at offset 8", summarize(steps), r.NextOffset(), err, want)
 		}
 	}
 	if !slices.Equal(observed, []kafka.Offset{1}) {
-		t.Errorf("control records are told at %v, want once at 1", observed)
+		t.Errorf("control records were observed at %v, want once at 1", observed)
 	}
 }
 
@@ -258,7 +257,7 @@ func readGolden(t testing.TB, pattern string) []byte {
 	return data
 }
 
-func TestGoldenLogCutAnywhere(t *testing.T) {
+func TestGoldenLogSplitAnywhere(t *testing.T) {
 	log := readGolden(t, filepath.Join(goldenLogs, "4.3.1-main", "*.log"))
 	var batches [][]byte
 	for v := range batch.All(log) {
@@ -287,12 +286,12 @@ func TestGoldenLogCutAnywhere(t *testing.T) {
 			i += n
 		}
 		if r.Image().Hash() != whole.Image().Hash() || r.Image().At() != whole.Image().At() {
-			t.Fatal("another image")
+			t.Fatal("the image differs from the image of the whole log")
 		}
 	})
 }
 
-// checkChanges compares what the log touched with what is different.
+// checkChanges compares the changes reported from the log with a full comparison of the images.
 func checkChanges(t *rapid.T, c *image.Changes) {
 	touched := map[kafka.TopicID]int{}
 	for tc := range c.Topics() {
@@ -306,13 +305,13 @@ func checkChanges(t *rapid.T, c *image.Changes) {
 			n++
 		}
 		if touched[topicIDOf(tc)] != n {
-			t.Fatalf("topic %s: %d changed partitions by the log, %d by comparison", topicIDOf(tc), touched[topicIDOf(tc)], n)
+			t.Fatalf("topic %s: %d changed partitions according to the log, %d according to Diff", topicIDOf(tc), touched[topicIDOf(tc)], n)
 		}
 		delete(touched, topicIDOf(tc))
 	}
 	for id, n := range touched {
 		if n > 0 {
-			t.Fatalf("topic %s: the log has %d changed partitions, comparison none", id, n)
+			t.Fatalf("topic %s: %d changed partitions according to the log, none according to Diff", id, n)
 		}
 	}
 }
@@ -324,8 +323,7 @@ func topicIDOf(c image.TopicChange) kafka.TopicID {
 	return c.Old.ID
 }
 
-// FuzzFeed: whatever the bytes, there is an image or an error, and what was
-// applied does not depend on how it was cut.
+// FuzzFeed checks that arbitrary bytes produce an image or an error, and that the result does not depend on how the input is split.
 func FuzzFeed(f *testing.F) {
 	for _, run := range []string{"3.9.2-main", "4.3.1-old"} {
 		var head []byte // whole logs make slow seeds
@@ -336,7 +334,7 @@ func FuzzFeed(f *testing.F) {
 		}
 		f.Add(head)
 	}
-	var log logOf
+	var log logBuilder
 	log.add(f, begin(), topic(1))
 	log.add(f, topic(2), abort(), topic(3))
 	f.Add(log.data)
@@ -354,7 +352,7 @@ func FuzzFeed(f *testing.F) {
 			}
 		}
 		if whole.NextOffset() != single.NextOffset() || whole.Image().At() != single.Image().At() || !whole.Image().Equal(single.Image()) {
-			t.Fatalf("cut differently: next offsets %d and %d (%v)", whole.NextOffset(), single.NextOffset(), err)
+			t.Fatalf("the result depends on how the input is split: next offsets %d and %d (%v)", whole.NextOffset(), single.NextOffset(), err)
 		}
 	})
 }

@@ -1,9 +1,7 @@
-// Package replay turns committed batches of the metadata log into images, and
-// images into what publishers act on.
+// Package replay turns committed batches of the metadata log into metadata images and the changes that publishers act on.
 //
-// It stands between the log and everything that follows the cluster's state:
-// batches and the image of a snapshot go in, and (changes, image) come out, for a
-// controller as for a broker. Package loader has the files and the goroutine.
+// It sits between the log and every component that follows the cluster's metadata, on controllers and brokers alike. Its inputs are batches and
+// snapshot images, and its outputs are (changes, image) pairs. File I/O and the goroutine are in package loader.
 package replay
 
 import (
@@ -16,73 +14,68 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Kind says where an image came from.
+// Kind is the source of an image.
 type Kind int8
 
-// The kinds.
+// The sources of an image.
 const (
-	FromLog      Kind = iota // records of the log were added
-	FromSnapshot             // everything was replaced, or is new to the publisher
+	FromLog      Kind = iota // log records were applied
+	FromSnapshot             // the whole state was replaced, or is new to the publisher
 )
 
-// Manifest describes what led to an image.
+// Manifest describes how an image was produced.
 type Manifest struct {
 	Kind Kind
-	// Batches and Bytes are those of the log that were read for it, transactions
-	// that were aborted included.
+	// Batches and Bytes count the log data that was read for the image, including aborted transactions.
 	Batches int
 	Bytes   int64
 }
 
-// Published is one step that publishers see. All of it is immutable.
+// Published is one update for publishers. All of its fields are immutable.
 type Published struct {
-	// Changes lead to Image from what was published before.
+	// Changes leads from the previously published image to Image.
 	Changes  *image.Changes
 	Image    *image.Image
 	Manifest Manifest
 }
 
-// Snapshot is what a snapshot says.
+// Snapshot is the contents of a snapshot.
 type Snapshot struct {
-	// Image is at the snapshot's last record.
+	// Image is positioned at the last log record that the snapshot covers.
 	Image *image.Image
-	// KRaftVersion and Voters are nil where the snapshot has none.
+	// KRaftVersion and Voters are nil if the snapshot does not contain them.
 	KRaftVersion *record.KRaftVersion
 	Voters       *record.KRaftVoters
 }
 
-// Observer is told of each control record of the log and of snapshots, in
-// order, when its batch has been applied: the leader of an epoch, kraft.version,
-// the voters, a snapshot's header. offset is its place in the log, or in the
-// snapshot's own count.
+// Observer is called for control records, in order, after their batch has been applied. It receives every control record in the log (leader changes,
+// kraft.version and voters), and the kraft.version and voters of a loaded snapshot. offset is the record's offset in the log, or within the snapshot
+// file.
 type Observer func(offset kafka.Offset, epoch kafka.LeaderEpoch, c record.Control)
 
-// Replayer is the state of a replay: the last image that was published, and
-// what follows it that may not be published yet. It has one user at a time and
-// reads no clock.
+// Replayer holds the state of a log replay: the last published image, and later changes that cannot be published yet. It is not safe for concurrent
+// use and reads no clock.
 //
-// A batch is applied whole or not at all. Records of a metadata transaction
-// (KIP-868) are published at its end, together, or never if it is aborted.
+// Each batch is applied atomically. The records of a metadata transaction (KIP-868) are published together when it ends, or never if it is aborted.
 type Replayer struct {
 	observe Observer
 	state
 }
 
-// state is copied to try batches.
+// state is copied so that batches can be applied tentatively.
 type state struct {
-	next      kafka.Offset // where the log goes on
+	next      kafka.Offset // next offset to replay
 	published *image.Image
 	current   *image.Image
-	pending   *image.Changes // from published to current; nil if they are one
-	manifest  Manifest       // of pending
+	pending   *image.Changes // changes from published to current; nil if they are the same
+	manifest  Manifest       // describes pending
 
 	inTransaction bool
 	began         kafka.Offset // the open transaction's first offset
-	before        *image.Image // current, before it
+	before        *image.Image // value of current before the open transaction
 }
 
-// New returns a Replayer that begins with an empty image at offset 0. observe
-// may be nil.
+// New returns a Replayer that starts with an empty image at offset 0. observe may be nil.
 func New(observe Observer) *Replayer {
 	if observe == nil {
 		observe = func(kafka.Offset, kafka.LeaderEpoch, record.Control) {}
@@ -91,54 +84,52 @@ func New(observe Observer) *Replayer {
 	return &Replayer{observe: observe, state: state{published: empty, current: empty}}
 }
 
-// Image is the last image that was published.
+// Image returns the last published image.
 func (r *Replayer) Image() *image.Image { return r.published }
 
-// NextOffset is the offset of the batch that Feed expects.
+// NextOffset returns the base offset of the batch that Feed expects next.
 func (r *Replayer) NextOffset() kafka.Offset { return r.next }
 
-// InTransaction reports whether a metadata transaction is open, and where it
-// began. While one is, the image stands still, and no snapshot may be taken of
-// what is beyond it.
+// InTransaction reports whether a metadata transaction is open, and the offset at which it began. While it is open, the published image does not
+// advance, and no snapshot may include later records.
 func (r *Replayer) InTransaction() (began kafka.Offset, open bool) {
 	return r.began, r.inTransaction
 }
 
-// Feed applies whole committed batches that continue at NextOffset, and returns
-// the steps to publish: mostly one, none while a transaction is open, more when
-// one begins. A batch that lies before NextOffset is skipped.
+// Feed applies whole committed batches starting at NextOffset, skipping any that lie before it, and returns the steps to publish. There is usually
+// one step, none while a transaction is open, and an additional one when a transaction begins.
 //
-// At an error the batches before the bad one have been applied and are in the
-// steps, NextOffset is that batch's, and the same batch gives the same error
-// again. Feed keeps nothing of batches.
+// On error, the batches before the failing one have been applied and are included in the steps. NextOffset is the failing batch's base offset, and
+// feeding that batch again returns the same error. Feed does not retain batches.
 func (r *Replayer) Feed(batches []byte) ([]Published, error) {
 	var steps []Published
-	// A bad batch spoils the delta that it shares with those before it. One by one they get as far as they can.
-	for _, most := range []int{math.MaxInt, 1} {
+	// A bad batch invalidates the delta that it shares with the preceding batches. After an error, retry one batch at a time to apply as many as
+	// possible.
+	for _, limit := range []int{math.MaxInt, 1} {
 		var err error
 		for err == nil && len(batches) > 0 {
-			batches, steps, err = r.feedRun(batches, most, steps)
+			batches, steps, err = r.feedRun(batches, limit, steps)
 		}
-		if err != nil && most == 1 {
+		if err != nil && limit == 1 {
 			return r.flush(steps), fmt.Errorf("replay the metadata log at offset %d: %w", r.next, err)
 		}
 	}
 	return r.flush(steps), nil
 }
 
-// feedRun applies at most so many batches to a copy of the state and then takes the copy; it returns
-// the batches that are left. A control batch ends the run, since the observer is told of it then.
-func (r *Replayer) feedRun(batches []byte, most int, steps []Published) ([]byte, []Published, error) {
+// feedRun applies up to limit batches to a copy of the state, commits the copy if all succeed, and returns the remaining batches. A control batch
+// ends the run, so that the observer is called at that point.
+func (r *Replayer) feedRun(batches []byte, limit int, steps []Published) ([]byte, []Published, error) {
 	w, rest := run{state: r.state}, batches
 	for v, err := range batch.All(batches) {
 		if err == nil {
-			err = w.take(v)
+			err = w.applyBatch(v)
 		}
 		if err != nil {
 			return batches, steps, err
 		}
 		rest = rest[v.Size():]
-		if most--; most == 0 || w.controls != nil {
+		if limit--; limit == 0 || w.controls != nil {
 			break
 		}
 	}
@@ -150,7 +141,7 @@ func (r *Replayer) feedRun(batches []byte, most int, steps []Published) ([]byte,
 	return rest, append(steps, w.steps...), nil
 }
 
-// flush publishes what is pending, unless a transaction is open.
+// flush publishes the pending changes, unless a transaction is open.
 func (s *state) flush(steps []Published) []Published {
 	if s.pending == nil || s.inTransaction {
 		return steps
@@ -160,9 +151,8 @@ func (s *state) flush(steps []Published) []Published {
 	return steps
 }
 
-// Load replaces the state by that of a snapshot. The step's changes are in comparison
-// with the last published image; what a transaction had not published is dropped. The
-// observer is told of kraft.version and the voters.
+// Load replaces the state with a snapshot. The returned changes are relative to the last published image, and the unpublished records of an open
+// transaction are discarded. The observer is called with the snapshot's kraft.version and voters.
 func (r *Replayer) Load(s Snapshot) Published {
 	step := Published{Changes: image.Diff(r.published, s.Image), Image: s.Image, Manifest: Manifest{Kind: FromSnapshot}}
 	r.state = state{next: s.Image.At().Offset + 1, published: s.Image, current: s.Image}

@@ -9,24 +9,23 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// run is batches being applied to a copy of the state. They share a delta as far as transactions let
-// them: nobody sees the images between them, and each would copy its way through the tables.
-// At an error the run is dropped.
+// run applies a sequence of batches to a copy of the state. The batches share one delta as far as transactions allow, because the intermediate images
+// are never published and each would repeat the copy-on-write work. On error the run is discarded.
 type run struct {
 	state
-	delta    *image.Delta   // on top of current; nil while no record follows that
-	at       image.Position // of the last record that was taken
+	delta    *image.Delta   // on top of current; nil until a record follows current
+	at       image.Position // position of the last applied record
 	steps    []Published
-	controls []record.Control // of the last batch, if it is a control batch
+	controls []record.Control // records of the last batch, if it is a control batch
 }
 
-// take applies a batch, or passes over one that was applied before.
-func (w *run) take(v batch.View) (err error) {
+// applyBatch applies a batch, or skips it if it has already been applied.
+func (w *run) applyBatch(v batch.View) (err error) {
 	if v.EndOffset() <= w.next {
 		return nil
 	}
 	if v.BaseOffset() != w.next {
-		return fmt.Errorf("the next batch is from offset %d to %d", v.BaseOffset(), v.LastOffset())
+		return fmt.Errorf("the next batch is not contiguous: it has offsets %d to %d", v.BaseOffset(), v.LastOffset())
 	}
 	if err := v.CheckCRC(); err != nil {
 		return err
@@ -37,20 +36,20 @@ func (w *run) take(v batch.View) (err error) {
 	if !v.Control() {
 		return w.apply(v)
 	}
-	w.reach(v, v.LastOffset())
+	w.advance(v, v.LastOffset())
 	w.controls, err = record.DecodeControls(v)
 	return err
 }
 
-// reach moves the position to a record of a batch.
-func (w *run) reach(v batch.View, offset kafka.Offset) {
+// advance moves the position to the given record of a batch.
+func (w *run) advance(v batch.View, offset kafka.Offset) {
 	if w.delta == nil {
 		w.delta = image.NewDelta(w.current)
 	}
 	w.at = image.Position{Offset: offset, Epoch: v.Epoch(), TimestampMs: v.MaxTimestamp()}
 }
 
-// end makes the records that were taken part of the current image.
+// end merges the applied records into the current image.
 func (w *run) end() {
 	if w.delta == nil {
 		return
@@ -60,8 +59,8 @@ func (w *run) end() {
 	if w.pending == nil {
 		w.pending = changes
 	} else {
-		// If the run fails, the old value still ends where it did. The keys that
-		// this adds to its sets are those of values that did not change there.
+		// Extend a copy, so that the original still ends at the same image if the run fails. The key sets are shared, but the extra keys are harmless
+		// because their values are unchanged in the original's images.
 		merged := *w.pending
 		merged.Extend(changes)
 		w.pending = &merged
@@ -69,7 +68,7 @@ func (w *run) end() {
 	w.current, w.delta = next, nil
 }
 
-// apply replays the records of a data batch. Errors name the offset.
+// apply replays the records of a data batch. Errors include the offset.
 func (w *run) apply(v batch.View) error {
 	it := v.MetadataRecords()
 	for it.Next() {
@@ -82,7 +81,7 @@ func (w *run) apply(v batch.View) error {
 		if err != nil {
 			return fmt.Errorf("%s at offset %d: %w", m.Record.RecordName(), offset, err)
 		}
-		if w.reach(v, offset); marker {
+		if w.advance(v, offset); marker {
 			continue
 		}
 		if err := w.delta.ReplayAt(offset, m.Record); err != nil {
@@ -92,7 +91,7 @@ func (w *run) apply(v batch.View) error {
 	return it.Err()
 }
 
-// mark acts on a record that begins or ends a transaction, and reports whether it is one.
+// mark handles a transaction marker and reports whether rec is one.
 func (w *run) mark(rec record.Record, offset kafka.Offset) (marker bool, err error) {
 	switch rec.(type) {
 	case *record.BeginTransactionRecord:
@@ -105,8 +104,7 @@ func (w *run) mark(rec record.Record, offset kafka.Offset) (marker bool, err err
 	return false, nil
 }
 
-// beginTransaction publishes what came before the transaction
-// (MetadataBatchLoader.replay), so that an abort has something to return to.
+// beginTransaction publishes everything before the transaction (MetadataBatchLoader.replay), so that an abort can roll back to that image.
 func (w *run) beginTransaction(offset kafka.Offset) error {
 	if w.inTransaction {
 		return fmt.Errorf("the transaction that began at offset %d is still open", w.began)
@@ -125,8 +123,7 @@ func (w *run) endTransaction() error {
 	return nil
 }
 
-// abortTransaction goes back to the image before the transaction. The position
-// moves on.
+// abortTransaction rolls back to the image from before the transaction. The position still advances.
 func (w *run) abortTransaction() error {
 	if !w.inTransaction {
 		return fmt.Errorf("no transaction is open")

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// message is one record, control record or struct of records.def.
+// message is one record, control record or struct in records.def.
 type message struct {
 	kind    string // record, control, struct
 	key     int
@@ -22,12 +22,12 @@ type field struct {
 	typ      string // element type for an array
 	array    bool
 	since    int
-	tag      int // -1: not tagged
+	tag      int // -1 if not tagged
 	nullable bool
-	def      string // Kafka's default, "" for that of the type
+	def      string // Kafka's default, or "" for the type's default
 }
 
-// parse reads the definitions. Errors name the line.
+// parse parses the definitions. Errors include the line number.
 func parse(text string) ([]message, error) {
 	var messages []message
 	scanner := bufio.NewScanner(strings.NewReader(text))
@@ -55,7 +55,7 @@ func addMessage(messages []message, words []string) ([]message, error) {
 		return append(messages, message{kind: "struct", name: words[1]}), nil
 	}
 	if (words[0] != "record" && words[0] != "control") || len(words) != 4 {
-		return nil, fmt.Errorf("cannot read %q", words)
+		return nil, fmt.Errorf("invalid definition %q", words)
 	}
 	key, err := strconv.Atoi(words[1])
 	if err != nil {
@@ -64,14 +64,14 @@ func addMessage(messages []message, words []string) ([]message, error) {
 	low, high, ok := strings.Cut(words[3], "-")
 	highest, err := strconv.Atoi(high)
 	if !ok || low != "0" || err != nil {
-		return nil, fmt.Errorf("versions %q are not 0-N", words[3])
+		return nil, fmt.Errorf("invalid version range %q: expected 0-N", words[3])
 	}
 	return append(messages, message{kind: words[0], key: key, name: words[2], highest: highest}), nil
 }
 
 func addField(messages []message, words []string) error {
 	if len(messages) == 0 || len(words) < 3 {
-		return fmt.Errorf("cannot read field %q", words)
+		return fmt.Errorf("invalid field %q", words)
 	}
 	f := field{name: words[0], tag: -1}
 	f.typ, f.array = strings.TrimPrefix(words[1], "[]"), strings.HasPrefix(words[1], "[]")

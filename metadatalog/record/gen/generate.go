@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// wireType is how one type of records.def looks in Go and on the wire.
+// wireType describes how one type in records.def is represented in Go and on the wire.
 type wireType struct {
 	goType string // the Go type
 	method string // the reader's method
 	write  string // the append function
-	conv   string // the conversion between both, "" when the types are the same
-	min    int    // the fewest bytes that a value takes
+	conv   string // the type to convert to for encoding, or "" if no conversion is needed
+	min    int    // minimum encoded size in bytes
 }
 
 var wireTypes = map[string]wireType{
@@ -76,7 +76,7 @@ func keyConst(m message) string {
 }
 
 func (g *generator) keys(messages []message, kind, typ, prefix string) {
-	g.p("// The %s values that Kafka 3.9 to 4.3 know.\nconst (", typ)
+	g.p("// The %s values defined by Apache Kafka 3.9 to 4.4.\nconst (", typ)
 	for _, m := range messages {
 		if m.kind == kind {
 			g.p("%s %s = %d", keyConst(m), typ, m.key)
@@ -87,7 +87,7 @@ func (g *generator) keys(messages []message, kind, typ, prefix string) {
 
 func (g *generator) constructors(messages []message) {
 	g.p("func keyName(k APIKey) string {\nif r := newRecord(k); r != nil {\nreturn r.RecordName()\n}\nreturn \"\"\n}\n")
-	g.p("// newRecord returns an empty record of the type, nil if the type is unknown.")
+	g.p("// newRecord returns an empty record of the type, or nil if the type is unknown.")
 	g.p("func newRecord(k APIKey) Record {\nswitch k {")
 	for _, m := range messages {
 		if m.kind == "record" {
@@ -95,7 +95,7 @@ func (g *generator) constructors(messages []message) {
 		}
 	}
 	g.p("}\nreturn nil\n}\n")
-	g.p("// newControl returns an empty control record of the type, nil if it is unknown.")
+	g.p("// newControl returns an empty control record of the type, or nil if the type is unknown.")
 	g.p("func newControl(t ControlType) Control {\nswitch t {")
 	for _, m := range messages {
 		if m.kind == "control" {
@@ -108,7 +108,7 @@ func (g *generator) constructors(messages []message) {
 func (g *generator) message(m message) {
 	switch m.kind {
 	case "struct":
-		g.p("// %s is a part of several records.", m.name)
+		g.p("// %s is a struct that is nested in records.", m.name)
 	case "record":
 		g.p("// %s is metadata record type %d, versions 0 to %d.", m.name, m.key, m.highest)
 	case "control":
@@ -118,25 +118,25 @@ func (g *generator) message(m message) {
 	for _, f := range m.fields {
 		g.p("%s %s `kafka:%q`%s", f.name, goType(f), fieldTag(f), fieldComment(m, f))
 	}
-	g.p("// UnknownTags are tagged fields that this build does not know, in ascending order.")
+	g.p("// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.")
 	g.p("UnknownTags []TaggedField\n}\n")
 	recv := "r *" + m.name
 	switch m.kind {
 	case "record":
-		g.p("// APIKey is the type of the record.\nfunc (%s) APIKey() APIKey { return %s }\n", recv, keyConst(m))
-		g.p("// HighestVersion is the newest version that this build knows.\nfunc (%s) HighestVersion() int16 { return %d }\n", recv, m.highest)
+		g.p("// APIKey returns the record's type.\nfunc (%s) APIKey() APIKey { return %s }\n", recv, keyConst(m))
+		g.p("// HighestVersion returns the latest supported version.\nfunc (%s) HighestVersion() int16 { return %d }\n", recv, m.highest)
 	case "control":
-		g.p("// ControlType is the type of the record.\nfunc (%s) ControlType() ControlType { return %s }\n", recv, keyConst(m))
+		g.p("// ControlType returns the record's type.\nfunc (%s) ControlType() ControlType { return %s }\n", recv, keyConst(m))
 	}
 	if m.kind != "struct" {
-		g.p("// RecordName is its name in Kafka's schemas.\nfunc (%s) RecordName() string { return %q }\n", recv, schemaName(m.name))
+		g.p("// RecordName returns the record's name in Kafka's schemas.\nfunc (%s) RecordName() string { return %q }\n", recv, schemaName(m.name))
 	}
 	g.constructor(m)
 	g.encoder(m)
 	g.decoder(m)
 }
 
-// schemaName undoes the one place where Go's spelling of a name differs.
+// schemaName converts a Go name back to Kafka's spelling, which differs only for ProducerIds.
 func schemaName(name string) string { return strings.ReplaceAll(name, "ProducerIDs", "ProducerIds") }
 
 func fieldComment(m message, f field) string {
@@ -156,8 +156,8 @@ func fieldComment(m message, f field) string {
 	return " // " + strings.Join(notes, "; ")
 }
 
-// fieldTag is what the JSON form needs to know of a field: its name in Kafka's
-// JSON, the first version, and for a tagged field its default, which is left out.
+// fieldTag returns the struct tag used for JSON output: the field's name in Kafka's JSON, its first version and, for a tagged field, the default
+// value to omit.
 func fieldTag(f field) string {
 	tag := fmt.Sprintf("%s,%d", jsonName(f.name), f.since)
 	if f.tag >= 0 {
@@ -166,8 +166,7 @@ func fieldTag(f field) string {
 	return tag
 }
 
-// jsonName is a field's name in Kafka's JSON: that of the schema, which spells
-// initialisms as words, with a small first letter.
+// jsonName returns a field's name in Kafka's JSON. That is the schema name, which spells initialisms as words, with a lower-case first letter.
 func jsonName(name string) string {
 	for _, initialism := range [][2]string{{"ID", "Id"}, {"ISR", "Isr"}, {"ELR", "Elr"}} {
 		name = strings.ReplaceAll(name, initialism[0], initialism[1])
@@ -189,8 +188,7 @@ func goType(f field) string {
 	return t
 }
 
-// constructor writes NewX for a message with a default that Go's zero value is
-// not.
+// constructor writes NewX for a message whose defaults differ from Go's zero value.
 func (g *generator) constructor(m message) {
 	var defaults []string
 	for _, f := range m.fields {
@@ -201,11 +199,11 @@ func (g *generator) constructor(m message) {
 	if len(defaults) == 0 {
 		return
 	}
-	g.p("// New%s returns a record with Kafka's defaults, which the zero value has not.", m.name)
+	g.p("// New%s returns a record with Kafka's defaults, which differ from the zero value.", m.name)
 	g.p("func New%s() *%s {\nreturn &%s{%s}\n}\n", m.name, m.name, m.name, strings.Join(defaults, ", "))
 }
 
-// isDefault is a Go expression that is true when the field has its default.
+// isSet returns a Go expression that is true if the field does not have its default value.
 func (g *generator) isSet(f field) string {
 	v := "r." + f.name
 	switch {
@@ -225,7 +223,7 @@ func (g *generator) isSet(f field) string {
 	return v + " != 0"
 }
 
-// appendElement is a function expression that appends one element of an array.
+// appendElement returns a function expression that appends one array element.
 func appendElement(f field) string {
 	w, ok := wireTypes[f.typ]
 	switch {
@@ -237,7 +235,7 @@ func appendElement(f field) string {
 	return w.write
 }
 
-// appendExpr is an expression that appends the field's value to dst.
+// appendExpr returns an expression that appends the field's value to dst.
 func appendExpr(f field) string {
 	w, ok := wireTypes[f.typ]
 	v := "r." + f.name
@@ -282,7 +280,7 @@ func (g *generator) encoder(m message) {
 	}
 }
 
-// checks writes what must hold before anything is written.
+// checks writes the validation code that runs before anything is encoded.
 func (g *generator) checks(m message) {
 	for _, f := range m.fields {
 		if f.since > 0 && f.since <= m.highest {
@@ -344,7 +342,7 @@ func (g *generator) tagCondition(f field) string {
 	return g.isSet(f)
 }
 
-// readExpr is an expression that reads the field's value from the reader src.
+// readExpr returns an expression that reads the field's value from the reader src.
 func (g *generator) readExpr(f field, src string) string {
 	w, ok := wireTypes[f.typ]
 	element := ""
@@ -369,7 +367,7 @@ func (g *generator) readExpr(f field, src string) string {
 	return src + "." + w.method + "()"
 }
 
-// minSize is the fewest bytes that a value of the type takes on the wire.
+// minSize returns the minimum encoded size of a value of the type.
 func (g *generator) minSize(typ string) int {
 	if w, ok := wireTypes[typ]; ok {
 		return w.min

@@ -23,7 +23,7 @@ func TestGeneratedFileIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
-		t.Error("records_gen.go is not what records.def generates: run go generate ./metadatalog/record")
+		t.Error("records_gen.go is out of date; run go generate ./metadatalog/record")
 	}
 }
 
