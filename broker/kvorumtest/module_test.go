@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestInAnotherModule checks that the example in docs/get-started/go-tests.md compiles in another module. It downloads nothing, because that module
-// has the same dependencies as this one. It does not link, which would take longer than all other tests in this package.
+// TestInAnotherModule checks that the example in docs/get-started/go-tests.md compiles in another module, with the go.mod lines that the page shows.
+// It does not link, which would take longer than all other tests in this package.
 func TestInAnotherModule(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -20,28 +20,43 @@ func TestInAnotherModule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	readme, err := os.ReadFile(filepath.Join(root, "README.md"))
-	if err != nil {
-		t.Fatal(err)
+	blocks := map[string][]string{} // by language
+	for _, m := range regexp.MustCompile("(?s)```(\\w+)\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		blocks[m[1]] = append(blocks[m[1]], strings.ReplaceAll(m[2], "../kvorum", filepath.ToSlash(root)))
 	}
-	for _, line := range []string{"require kvorum v0.0.0", "kvorum => ../kvorum"} {
-		if !strings.Contains(string(page), line) || !strings.Contains(string(readme), line) {
-			t.Errorf("README.md and docs/get-started/go-tests.md must both contain %s", line)
+	if len(blocks["go"]) == 0 || len(blocks["gomod"]) != 2 || len(blocks["sh"]) != 1 {
+		t.Fatalf("the page should have an example, the required and the optional go.mod lines, and one block of commands; it has %q", blocks)
+	}
+	example, required, optional, tidy := blocks["go"][0], blocks["gomod"][0], blocks["gomod"][1], blocks["sh"][0]
+
+	// Without the optional replacements, Go downloads the four original modules and recompiles Pebble and dragonboat against them. Like other tests that
+	// download software, this one therefore runs only if KVORUM_PEERS enables it.
+	t.Run("required", func(t *testing.T) {
+		if mode := os.Getenv("KVORUM_PEERS"); mode != "on" && mode != "required" {
+			t.Skip("skipped: set KVORUM_PEERS=on or KVORUM_PEERS=required to run tests that download modules")
 		}
-	}
-	blocks := regexp.MustCompile("(?s)```(?:go)?\n(.*?)```").FindAllStringSubmatch(string(page), 2)
-	lines := strings.ReplaceAll(blocks[1][1], "../kvorum", filepath.ToSlash(root))
+		runInModule(t, example, required, tidy+"go build ./...")
+	})
+	// With the replacements, the module has the same dependencies as this one, so nothing is downloaded.
+	t.Run("optional", func(t *testing.T) {
+		runInModule(t, example, required+optional, "GOPROXY=off GOSUMDB=off go build -mod=mod ./...")
+	})
+}
+
+// runInModule runs shell commands in a new module that has one source file and the given go.mod directives.
+func runInModule(t *testing.T, source, directives, commands string) {
+	t.Helper()
 	dir := t.TempDir()
-	for name, text := range map[string]string{"orders.go": blocks[0][1], "go.mod": "module orders\n\ngo 1.26.0\n\n" + lines} {
+	for name, text := range map[string]string{"orders.go": source, "go.mod": "module orders\n\ngo 1.26.0\n\n" + directives} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o666); err != nil {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-mod=mod", "./...")
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", commands)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "GOSUMDB=off") // keeps the caller's GOFLAGS, so that the build cache is reused
+	cmd.Env = append(os.Environ(), "GOWORK=off") // keeps the caller's GOFLAGS, so that the build cache is reused
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("%s: %v\n%s", commands, err, out)
 	}
 }
 
