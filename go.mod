@@ -81,9 +81,9 @@ require (
 	golang.org/x/exp v0.0.0-20230626212559-97b1e661b5df // indirect
 )
 
-// What dragonboat and pebble import for features that kvorum does not use. It took more than
-// a third of a first build's processor time, and 1.6 MB of the binary. Each package says what
-// it does instead.
+// Dragonboat and Pebble import these modules for features that kvorum does not use. The originals
+// add 1.6 MB to the binary and account for more than a third of the CPU time of a clean build.
+// The package comment of each replacement describes its behavior.
 replace (
 	github.com/DataDog/zstd => ./internal/zstd
 	github.com/cockroachdb/errors => ./internal/errors

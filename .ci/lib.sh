@@ -1,15 +1,15 @@
-# Shared by the scripts of .ci; sourced, never run. The caller has set strict mode and stands in the repository's root.
+# Functions shared by the scripts in .ci. Source this file from the repository root, with strict mode enabled.
 
-# The linter, by version, so that every machine reports the same findings.
+# The linter version is pinned, so that every machine reports the same findings.
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
 # Tests that run on one goroutine and are slow with the race detector.
 sequential='CrashImages|CrashKeepsPrefix|CrashWhileASegmentIsShortened|HugeBatch|ValidateLargeRecords'
 
-# times are the durations of the stages that ended well, for the end.
+# times holds the durations of the stages that passed, for the final summary.
 times=()
 
-# stage NAME COMMAND...: runs one stage, prints its name before and its duration after it; the first failure ends the script.
+# stage NAME COMMAND... runs one stage and prints its name and duration. If the command fails, the script exits.
 stage() {
   local name=$1 began=$SECONDS
   shift
@@ -24,7 +24,8 @@ stage() {
   fi
 }
 
-# in_memory: has temporary files in memory, where that has 16 GB to spare: tests sync, make and delete so many small files that a disk takes a third of their time.
+# in_memory puts temporary files in /dev/shm if at least 16 GiB of memory is available. The tests create, sync and delete so many small files that disk I/O
+# otherwise takes a third of their time.
 in_memory() {
   [[ -w /dev/shm && $(awk '/^MemAvailable/ { print int($2 / 2 ^ 20) }' /proc/meminfo) -ge 16 ]] || return 0
   TMPDIR=$(mktemp -d /dev/shm/kvorum.XXXXXX)
@@ -32,20 +33,20 @@ in_memory() {
   trap 'rm -rf "$TMPDIR"' EXIT
 }
 
-# install COMMAND PACKAGE: installs a system package when the command it brings is missing.
+# install COMMAND PACKAGE installs the system package if the command is missing.
 install() {
   command -v "$1" > /dev/null && return 0
-  command -v apt-get > /dev/null || { echo "$1 is missing and this system has no apt-get: install $2 by hand" >&2; return 1; }
+  command -v apt-get > /dev/null || { echo "$1 not found and apt-get is not available: install $2 manually" >&2; return 1; }
   local root=()
   [[ $(id -u) == 0 ]] || root=(sudo)
   "${root[@]}" apt-get update -qq
   DEBIAN_FRONTEND=noninteractive "${root[@]}" apt-get install -y -qq --no-install-recommends "$2" > /dev/null
 }
 
-# tools: what the other stages need beyond Go itself: a C compiler for the race detector, Java and Maven for the Apache peers, what runs the clients that are
-# written in other languages (integration/clients fetches those themselves), Prometheus, Chromium, and a KDC with what kcat needs for it.
+# tools installs what the other stages need in addition to Go: a C compiler for the race detector, Java and Maven for Apache Kafka, the runtimes of clients in
+# other languages, Prometheus, Chromium, a KDC, and the GSSAPI module for kcat. integration/clients downloads the client libraries itself.
 tools() {
-  command -v go > /dev/null || { echo "go is missing: install the version that go.mod names" >&2; return 1; }
+  command -v go > /dev/null || { echo "go not found: install the version specified in go.mod" >&2; return 1; }
   install git git && install cc gcc && install javac default-jdk-headless && install mvn maven
   install ip iproute2
   install python3 python3 && install node nodejs && install npm npm && install kcat kcat
@@ -57,20 +58,21 @@ tools() {
   java -version 2>&1 | head -n 1
 }
 
-# formatted: fails and names the files that gofmt would change.
+# formatted fails if gofmt would change any files, and lists them.
 formatted() {
   local changed
   changed=$(git ls-files -z '*.go' | grep -zv '/testdata/' | xargs -0 gofmt -l)
   [[ -z $changed ]] || { printf 'gofmt would change:\n%s\n' "$changed" >&2; return 1; }
 }
 
-# packages: every package but the integration rooms, which start processes and have a stage of their own.
+# packages lists every package except the integration suites, which start processes and have their own stage.
 packages() { go list ./... | grep -v '/integration\(/\|$\)'; }
 
-# with PATTERN: the packages of which a test file has a line like this, but for the integration rooms.
+# with PATTERN lists the packages outside integration/ that have a test file matching the pattern.
 with() { git grep -lE "$1" -- '*_test.go' | grep -v '^integration/\|/testdata/' | xargs -n 1 dirname | sort -u | sed 's|^|./|'; }
 
-# concurrent: the packages in which something runs at the same time. internal/lint lets no package that is pure start a goroutine, so that only its tests may.
+# concurrent lists the packages that can run goroutines. internal/lint forbids goroutines in pure packages, so a pure package is listed only if its tests use
+# concurrency.
 concurrent() {
   local pure
   pure=$(sed -nE 's/.*pure\("([^"]+)".*/kvorum\/\1/p' internal/lint/layers.go)
@@ -78,7 +80,7 @@ concurrent() {
   with '^\s+go |"sync"|errgroup' | sed 's|^\.|kvorum|' | grep -xF "$pure"
 }
 
-# changed: the packages with a Go file that main does not have so, committed or not; those of integration/ are left to .ci/run.
+# changed lists the packages with Go files that differ from main, including uncommitted changes. It omits integration/, which .ci/run covers.
 changed() {
   { git diff --name-only --diff-filter=d "$(git merge-base HEAD main)" -- '*.go'; git ls-files --others --exclude-standard -- '*.go'; } |
     sed '/^integration\/\|\/testdata\//d' | xargs -r -n 1 dirname | sort -u | sed 's|^|./|'
