@@ -2,12 +2,13 @@ package answers
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// transactionQuestions are answered before anybody asks a coordinator: alice may use the id x, and not y.
-func (a *asker) transactionQuestions() []question {
+// transactionCalls returns requests that the broker completes without consulting a transaction coordinator. The user alice may use transactional ID
+// x, but not y.
+func (a *recorder) transactionCalls() []apiCall {
 	add := func(id string) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := &kmsg.AddPartitionsToTxnRequest{TransactionalID: id}
-			for _, name := range these {
+			for _, name := range accessTopics {
 				req.Topics = append(req.Topics, kmsg.AddPartitionsToTxnRequestTopic{Topic: name, Partitions: []int32{0, 1}})
 			}
 			return req
@@ -16,14 +17,14 @@ func (a *asker) transactionQuestions() []question {
 	commit := func(id, group string) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := &kmsg.TxnOffsetCommitRequest{TransactionalID: id, Group: group, Generation: -1}
-			for _, name := range these[1:] {
+			for _, name := range accessTopics[1:] {
 				req.Topics = append(req.Topics, kmsg.TxnOffsetCommitRequestTopic{Topic: name,
 					Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{LeaderEpoch: -1}}})
 			}
 			return req
 		}
 	}
-	return []question{
+	return []apiCall{
 		{"", only(0, 3), add("x")},
 		{" of another", only(3), add("y")},
 		{" of brokers", only(5), func() kmsg.Request {

@@ -1,9 +1,9 @@
 package answers
 
-// differences are the steps, or single answers, in which kvorum's differ from
-// Apache's, and why. A single answer that differs no more fails the test.
+// differences lists the steps, or single versions of a step, for which kvorum's response differs from Apache Kafka's, with the reason. The test fails
+// if a listed single response no longer differs.
 var differences = map[string]string{
-	"Produce without a key, v8":  "the texts about refused records are our own",
-	"Produce without a key, v13": "the texts about refused records are our own",
-	"DescribeQuorum, v2":         "the controllers say null where Apache says the empty text",
+	"Produce without a key, v8":  "kvorum words the errors for rejected records differently",
+	"Produce without a key, v13": "kvorum words the errors for rejected records differently",
+	"DescribeQuorum, v2":         "kvorum's controllers return null where Apache Kafka returns an empty string",
 }

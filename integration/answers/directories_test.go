@@ -12,26 +12,25 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestDirectories moves replicas between two log directories (KIP-113): what is
-// refused, a directory for a partition that comes later, a move that ends, and one
-// that is given up in the middle.
+// TestDirectories moves replicas between two log directories (KIP-113). It covers rejected requests, a preferred directory for a partition that does
+// not exist yet, a move that completes, and a move that is canceled while in progress.
 func TestDirectories(t *testing.T) {
-	story{
-		properties:  map[string]string{"replica.fetch.max.bytes": "65536"}, // a move in many steps
-		directories: 2, ask: (*asker).directories, golden: "testdata/apache-4.3.1-directories.txt",
+	scenario{
+		properties:  map[string]string{"replica.fetch.max.bytes": "65536"}, // makes a move take many fetches
+		directories: 2, run: (*recorder).directories, golden: "testdata/apache-4.3.1-directories.txt",
 	}.compare(t)
 }
 
-func (a *asker) directories() {
+func (a *recorder) directories() {
 	first, second := a.dirs[0], a.dirs[1]
 	a.step("AlterReplicaLogDirs of what comes later", only(1, 2), moves(to(second, "early", 0), to(second, "early", 1)))
-	a.ask(2, moves(to(first, "moved", 0, 1)))
-	made, err := a.send(7, createSmall("early", "moved", strings.Repeat("l", 249)))
+	a.request(2, moves(to(first, "moved", 0, 1)))
+	created, err := a.send(7, createSmall("early", "moved", strings.Repeat("l", 249)))
 	if err != nil {
 		a.Fatal(err)
 	}
 	var names []string
-	for _, t := range made.(*kmsg.CreateTopicsResponse).Topics {
+	for _, t := range created.(*kmsg.CreateTopicsResponse).Topics {
 		if t.ErrorCode != 0 {
 			a.Fatalf("%+v", t)
 		}
@@ -42,46 +41,48 @@ func (a *asker) directories() {
 		return !slices.ContainsFunc(r.(*kmsg.MetadataResponse).Topics, func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode != 0 })
 	})
 	a.until("the logs", 4, logDirs("early"),
-		func(r kmsg.Response) bool { return len(places(r, "early", 0)) == 1 && len(places(r, "early", 1)) == 1 })
+		func(r kmsg.Response) bool {
+			return len(replicaLocations(r, "early", 0)) == 1 && len(replicaLocations(r, "early", 1)) == 1
+		})
 	a.step("DescribeLogDirs after the topics were made", only(4), logDirs("early"))
 
-	for range 20 { // 2 MB, which both makes write in the same batches
+	for range 20 { // 2 MB, which both implementations store in the same batches
 		if _, err := a.send(8, a.produceTo(-1, "moved", 0, records(false, batch.None, strings.Repeat("x", 100_000)))()); err != nil {
 			a.Fatal(err)
 		}
 	}
-	a.moved("moved", 0, first)
+	a.moveAndWait("moved", 0, first)
 	a.step("AlterReplicaLogDirs that is refused", only(1, 2), moves(
 		to("/nowhere", "moved", 0), to(second, "moved", 9), to(second, "unknown", 0), to(second, strings.Repeat("l", 249), 0), to("", "moved", 1),
 	))
 	a.step("AlterReplicaLogDirs of a long name, wherever it is", only(2), moves(to(first, strings.Repeat("l", 249), 0)))
 	a.step("AlterReplicaLogDirs to where it is", only(1, 2), moves(to(first, "moved", 0)))
 	a.step("AlterReplicaLogDirs", only(2), moves(to(second, "moved", 0)))
-	a.moved("moved", 0, second)
-	a.step("DescribeLogDirs after a move", since(1, 5), logDirs("moved"))
+	a.moveAndWait("moved", 0, second)
+	a.step("DescribeLogDirs after a move", versionRange(1, 5), logDirs("moved"))
 	a.note("the records after a move", a.fetched("moved", 20))
 
 	a.throttle("1")
 	a.step("AlterReplicaLogDirs with a throttle", only(2), moves(to(first, "moved", 0)))
-	a.until("a future replica", 4, logDirs("moved"), func(r kmsg.Response) bool { return len(places(r, "moved", 0)) == 2 })
-	a.note("the move that is throttled", places(a.ask(4, logDirs("moved")), "moved", 0))
+	a.until("a future replica", 4, logDirs("moved"), func(r kmsg.Response) bool { return len(replicaLocations(r, "moved", 0)) == 2 })
+	a.note("the move that is throttled", replicaLocations(a.request(4, logDirs("moved")), "moved", 0))
 	a.step("AlterReplicaLogDirs once more", only(2), moves(to(first, "moved", 0)))
-	a.note("the move that was asked for twice", places(a.ask(4, logDirs("moved")), "moved", 0))
+	a.note("the move that was asked for twice", replicaLocations(a.request(4, logDirs("moved")), "moved", 0))
 	a.step("AlterReplicaLogDirs that gives a move up", only(2), moves(to(second, "moved", 0)))
-	a.until("no future replica", 4, logDirs("moved"), func(r kmsg.Response) bool { return len(places(r, "moved", 0)) == 1 })
+	a.until("the future replica to be removed", 4, logDirs("moved"), func(r kmsg.Response) bool { return len(replicaLocations(r, "moved", 0)) == 1 })
 	a.step("DescribeLogDirs after a move was given up", only(4), logDirs("moved"))
 	a.throttle("9223372036854775807")
 	a.step("AlterReplicaLogDirs after all", only(2), moves(to(first, "moved", 0)))
-	a.moved("moved", 0, first)
+	a.moveAndWait("moved", 0, first)
 	a.step("DescribeLogDirs at the end", only(4), logDirs("moved"))
 	a.note("the records at the end", a.fetched("moved", 20))
 }
 
-// fetched fetches each of the batches, of one record, and returns their sums.
-func (a *asker) fetched(topic string, batches int64) (sums []string) {
+// fetched fetches each single-record batch and returns a line with the batch's checksum for each.
+func (a *recorder) fetched(topic string, batches int64) (sums []string) {
 	a.Helper()
 	for offset := range batches {
-		r := a.ask(12, a.fetchOf(topic, 0, offset, func(r *kmsg.FetchRequest) { r.MaxBytes = 1 })).(*kmsg.FetchResponse)
+		r := a.request(12, a.fetchOf(topic, 0, offset, func(r *kmsg.FetchRequest) { r.MaxBytes = 1 })).(*kmsg.FetchResponse)
 		p := r.Topics[0].Partitions[0]
 		sums = append(sums, fmt.Sprintf("%02d: error %d, %d bytes, %x", offset, p.ErrorCode, len(p.RecordBatches),
 			sha256.Sum256(p.RecordBatches)))
@@ -89,17 +90,16 @@ func (a *asker) fetched(topic string, batches int64) (sums []string) {
 	return sums
 }
 
-// moved waits until a replica is in a directory and nowhere else; if it never was
-// anywhere else, it is moved there first.
-func (a *asker) moved(topic string, partition int32, dir string) {
+// moveAndWait requests a move of the replica to dir, and waits until the replica is in that directory only.
+func (a *recorder) moveAndWait(topic string, partition int32, dir string) {
 	a.Helper()
-	a.ask(2, moves(to(dir, topic, partition)))
+	a.request(2, moves(to(dir, topic, partition)))
 	want := []string{fmt.Sprintf("%q: there", dir)}
-	a.until("replica in "+dir, 4, logDirs(topic), func(r kmsg.Response) bool { return slices.Equal(places(r, topic, partition), want) })
+	a.until("replica in "+dir, 4, logDirs(topic), func(r kmsg.Response) bool { return slices.Equal(replicaLocations(r, topic, partition), want) })
 }
 
-// places says where a replica is, and where it is going to be.
-func places(r kmsg.Response, topic string, partition int32) (at []string) {
+// replicaLocations returns the log directories of a partition's current replica and future replica.
+func replicaLocations(r kmsg.Response, topic string, partition int32) (at []string) {
 	for _, dir := range r.(*kmsg.DescribeLogDirsResponse).Dirs {
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
@@ -146,17 +146,17 @@ func createSmall(names ...string) kmsg.Request {
 	return req
 }
 
-// throttle bounds the bytes per second of all moves.
-func (a *asker) throttle(rate string) {
+// throttle limits the total rate of moves between log directories, in bytes per second.
+func (a *recorder) throttle(rate string) {
 	a.Helper()
-	resp := a.ask(1, func() kmsg.Request {
+	resp := a.request(1, func() kmsg.Request {
 		return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 			ResourceType: 4, ResourceName: "1",
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "replica.alter.log.dirs.io.max.bytes.per.second", Value: &rate}},
 		}}}
 	})
 	if r := resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; r.ErrorCode != 0 {
-		a.Fatalf("the throttle: %+v", r)
+		a.Fatalf("set the throttle: %+v", r)
 	}
 	a.until("the throttle", 4, func() kmsg.Request {
 		return &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{

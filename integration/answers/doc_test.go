@@ -1,5 +1,4 @@
-// Package answers asks one node of Apache's and one of kvorum's the same
-// questions over a raw connection, and compares the answers field by field. What
-// Apache's node answered is kept in testdata; ids, addresses and times, which
-// differ from run to run, are replaced by what they are.
+// Package answers sends the same requests to an Apache Kafka node and a kvorum node over a raw connection, and compares the responses field by field.
+// Apache Kafka's responses are recorded in testdata, keyed by step title, so a title cannot change without its recording. IDs, addresses and times
+// vary from run to run and are replaced with placeholders.
 package answers

@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// transient are fields whose values differ from run to run.
+// transient maps the fields whose values vary from run to run to their placeholders.
 var transient = map[string]string{
 	"FinalizedFeaturesEpoch": "<epoch>", "SessionID": "<session>", "ClusterID": "<cluster>", "ProducerID": "<id>",
 	"TotalBytes": "<bytes>", "UsableBytes": "<bytes>", "LastFetchTimestamp": "<time>",
@@ -17,8 +17,8 @@ var transient = map[string]string{
 	"PartitionEpoch": "<n>",
 }
 
-// dump writes a response with one field to the line. Elements of arrays that come
-// in the order of a hash table in Apache come in the order of their text.
+// dump formats a response with one field per line. It sorts array elements by their text, because Apache Kafka returns many arrays in hash table
+// order.
 func dump(resp any, hidden func(string) string) string {
 	d := dumper{hidden: hidden}
 	d.dumpStruct(&d.out, reflect.ValueOf(resp).Elem(), "  ")
@@ -44,7 +44,7 @@ func (d *dumper) dumpStruct(b *strings.Builder, v reflect.Value, indent string) 
 	}
 }
 
-// zero reports whether a transient field says nothing: 0, -1 or empty.
+// zero reports whether a transient field is unset: 0, -1 or empty.
 func zero(v reflect.Value) bool { return v.IsZero() || v.CanInt() && v.Int() == -1 }
 
 func (d *dumper) dumpValue(b *strings.Builder, name string, v reflect.Value, indent string) {
@@ -83,7 +83,7 @@ func (d *dumper) dumpValue(b *strings.Builder, name string, v reflect.Value, ind
 	}
 }
 
-// plain is a value without the names that kmsg gives to enumerations.
+// plain returns a value for printing, without the names that kmsg gives to enumerations.
 func plain(v reflect.Value) any {
 	switch {
 	case v.CanInt():

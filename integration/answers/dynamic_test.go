@@ -13,38 +13,36 @@ import (
 	"kvorum/config"
 )
 
-// TestDynamicKeys asks for a change of each key that Apache's brokers take at run time,
-// of one broker and of all. What kvorum takes it follows (config.TestEveryDynamicKey);
-// the rest it refuses, and says so.
-func TestDynamicKeys(t *testing.T) {
+// TestDynamicConfigs requests a change of each broker config, both for one broker and cluster-wide, and compares the result with Apache Kafka's.
+// kvorum applies every change that it accepts (see TestEveryDynamicKey in package config) and rejects the others with an error.
+func TestDynamicConfigs(t *testing.T) {
 	const golden = "testdata/apache-4.3.1-dynamic.txt"
-	story{properties: map[string]string{}, directories: 1, ask: (*asker).dynamic, golden: golden, differences: notFollowed(golden)}.compare(t)
+	scenario{properties: map[string]string{}, directories: 1, run: (*recorder).dynamic, golden: golden, differences: unsupportedChanges(golden)}.compare(t)
 }
 
-// notFollowed are the changes that Apache's broker takes and kvorum's refuses.
-func notFollowed(golden string) map[string]string {
-	recorded, _ := os.ReadFile(golden) // there is none before the first -update
-	taken, known := answersOf(string(recorded)), map[string]string{}
+// unsupportedChanges returns the config changes that Apache Kafka accepts and kvorum rejects.
+func unsupportedChanges(golden string) map[string]string {
+	recorded, _ := os.ReadFile(golden) // the file does not exist before the first -update
+	taken, known := parseTranscript(string(recorded)), map[string]string{}
 	for _, k := range config.Keys(config.ScopeBroker) {
 		value := changed(k)
 		if strings.Contains(taken[k.Name+"="+value], "error 0") && (config.Layers{}).Follows(k.Name, value) != nil {
-			known[k.Name+"="+value] = "kvorum does not do that, and says so"
+			known[k.Name+"="+value] = "kvorum does not support the change and rejects it"
 		}
 	}
 	return known
 }
 
-// dynamic asks without changing anything: what one change allows would not depend on
-// the one before.
-func (a *asker) dynamic() {
+// dynamic sends each change with ValidateOnly, so that no result depends on an earlier change.
+func (a *recorder) dynamic() {
 	for _, k := range config.Keys(config.ScopeBroker) {
 		value := changed(k)
-		if real := map[string]string{"cordoned.log.dirs": a.dirs[0], "listeners": a.elsewhere()}[k.Name]; real != "" {
+		if real := map[string]string{"cordoned.log.dirs": a.dirs[0], "listeners": a.movedListeners()}[k.Name]; real != "" {
 			value = real
 		}
 		var lines []string
 		for _, broker := range []string{"1", ""} {
-			resp := a.ask(1, func() kmsg.Request {
+			resp := a.request(1, func() kmsg.Request {
 				req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 				req.ValidateOnly = true
 				r := kmsg.NewIncrementalAlterConfigsRequestResource()
@@ -59,9 +57,9 @@ func (a *asker) dynamic() {
 	}
 }
 
-// elsewhere are the node's listeners, the first of them at another address.
-func (a *asker) elsewhere() string {
-	described := a.ask(1, func() kmsg.Request {
+// movedListeners returns the node's listeners config with the first listener on a different address.
+func (a *recorder) movedListeners() string {
+	described := a.request(1, func() kmsg.Request {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
 			ConfigNames: []string{"listeners"}}}
@@ -74,7 +72,7 @@ func (a *asker) elsewhere() string {
 	return strings.Replace(*described.Resources[0].Configs[0].Value, host, "127.0.0.99", 1)
 }
 
-// changed is another value than the default, which a broker could take.
+// changed returns a non-default value for the config that a broker could accept.
 func changed(k *config.Key) string {
 	if value, ok := map[string]string{
 		"compression.type": "zstd", "log.message.timestamp.type": "LogAppendTime", "log.cleanup.policy": "compact", "log.cleaner.threads": "2",

@@ -10,48 +10,48 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestAnswersToGroupsAreApaches asks what members of consumer groups and of Kafka Streams ask, right
-// and wrong, and what is asked about their groups.
-func TestAnswersToGroupsAreApaches(t *testing.T) {
-	story{
+// TestGroupResponsesMatchApacheKafka sends valid and invalid requests from members of consumer groups and streams groups, and admin requests about
+// those groups.
+func TestGroupResponsesMatchApacheKafka(t *testing.T) {
+	scenario{
 		properties: map[string]string{
 			"offsets.topic.num.partitions": "1", "group.consumer.max.size": "3", "group.streams.max.size": "3",
-			// Assignments are made at once, with the answer.
+			// Compute assignments immediately, so that they are in the heartbeat response.
 			"group.consumer.assignment.interval.ms": "0", "group.consumer.assignor.offload.enable": "false",
 			"group.streams.assignment.interval.ms": "0", "group.streams.assignor.offload.enable": "false",
 			"group.streams.initial.rebalance.delay.ms": "0",
-			// Where nobody has set them, kvorum tells members to come sooner than Apache (docs/internals/design/0015-heartbeat-intervals.md).
+			// kvorum's default heartbeat intervals are shorter than Apache Kafka's (docs/internals/design/0015-heartbeat-intervals.md).
 			"group.consumer.heartbeat.interval.ms": "5000", "group.streams.heartbeat.interval.ms": "5000",
 		},
-		directories: 1, ask: (*asker).newGroups, version: peer.V44, golden: "testdata/apache-4.4.0-groups.txt", draws: 12, differences: map[string]string{
-			"StreamsGroupHeartbeat with a wrong group of topics": "Apache's coordinator fails on it, and says nothing more",
+		directories: 1, run: (*recorder).newGroups, version: peer.V44, golden: "testdata/apache-4.4.0-groups.txt", attempts: 12, differences: map[string]string{
+			"StreamsGroupHeartbeat with a wrong group of topics": "Apache Kafka's coordinator fails on this request and gives no details",
 		},
 	}.compare(t)
 }
 
-func (a *asker) newGroups() {
-	a.makeTopics("a", "b")
+func (a *recorder) newGroups() {
+	a.createTopics("a", "b")
 	find := func() kmsg.Request {
 		return &kmsg.FindCoordinatorRequest{CoordinatorKey: "c", CoordinatorKeys: []string{"c"}}
 	}
 	a.until("the coordinator", 3, find, func(r kmsg.Response) bool { return r.(*kmsg.FindCoordinatorResponse).ErrorCode == 0 })
-	a.until("its groups", 5, listed(), func(r kmsg.Response) bool { return r.(*kmsg.ListGroupsResponse).ErrorCode == 0 })
+	a.until("the coordinator to load its groups", 5, listed(), func(r kmsg.Response) bool { return r.(*kmsg.ListGroupsResponse).ErrorCode == 0 })
 	a.consumerErrors()
 	a.consumerGroup()
 	a.streamsErrors()
 	a.streamsGroup()
-	a.kinds()
+	a.wrongGroupTypes()
 }
 
-// makeTopics makes topics of two partitions each, and waits until the broker has them.
-func (a *asker) makeTopics(names ...string) {
+// createTopics creates topics with two partitions each, and waits until they are in the broker's metadata.
+func (a *recorder) createTopics(names ...string) {
 	req := &kmsg.CreateTopicsRequest{TimeoutMillis: 30_000}
 	for _, name := range names {
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions, t.ReplicationFactor = name, 2, 1
 		req.Topics = append(req.Topics, t)
 	}
-	a.ask(7, func() kmsg.Request { return req })
+	a.request(7, func() kmsg.Request { return req })
 	a.until("the topics", 12, metadataOf(names...), func(r kmsg.Response) bool {
 		a.topicIDs = map[string][16]byte{}
 		for _, t := range r.(*kmsg.MetadataResponse).Topics {
@@ -69,8 +69,8 @@ func listed(types ...string) func() kmsg.Request {
 	return func() kmsg.Request { return &kmsg.ListGroupsRequest{TypesFilter: types} }
 }
 
-// beat is a heartbeat of a consumer, as the changes make it.
-func beat(group, member string, epoch int32, changes ...func(*kmsg.ConsumerGroupHeartbeatRequest)) func() kmsg.Request {
+// consumerHeartbeat builds a ConsumerGroupHeartbeat request and applies the given changes to it.
+func consumerHeartbeat(group, member string, epoch int32, changes ...func(*kmsg.ConsumerGroupHeartbeatRequest)) func() kmsg.Request {
 	return func() kmsg.Request {
 		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 		req.Group, req.MemberID, req.MemberEpoch = group, member, epoch
@@ -84,13 +84,13 @@ func beat(group, member string, epoch int32, changes ...func(*kmsg.ConsumerGroup
 	}
 }
 
-type consumerBeat = kmsg.ConsumerGroupHeartbeatRequest
+type consumerHeartbeatRequest = kmsg.ConsumerGroupHeartbeatRequest
 
 func text(s string) *string { return &s }
 
-// owning says which partitions of which topics the member has.
-func (a *asker) owning(topics map[string][]int32) func(*consumerBeat) {
-	return func(r *consumerBeat) {
+// owning sets the partitions that the member reports as owned.
+func (a *recorder) owning(topics map[string][]int32) func(*consumerHeartbeatRequest) {
+	return func(r *consumerHeartbeatRequest) {
 		r.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		for name, partitions := range topics {
 			r.Topics = append(r.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: a.topicIDs[name], Partitions: partitions})
@@ -98,73 +98,75 @@ func (a *asker) owning(topics map[string][]int32) func(*consumerBeat) {
 	}
 }
 
-// keeping says that the member has what an answer has told it.
-func keeping(answer *kmsg.ConsumerGroupHeartbeatResponse) func(*consumerBeat) {
-	return func(r *consumerBeat) {
+// keeping makes the member report the assignment in the given response as owned.
+func keeping(resp *kmsg.ConsumerGroupHeartbeatResponse) func(*consumerHeartbeatRequest) {
+	return func(r *consumerHeartbeatRequest) {
 		r.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
-		for _, t := range answer.Assignment.Topics {
+		for _, t := range resp.Assignment.Topics {
 			r.Topics = append(r.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: t.TopicID, Partitions: t.Partitions})
 		}
 	}
 }
 
-func instance(id string) func(*consumerBeat) { return func(r *consumerBeat) { r.InstanceID = &id } }
+func instance(id string) func(*consumerHeartbeatRequest) {
+	return func(r *consumerHeartbeatRequest) { r.InstanceID = &id }
+}
 
-// consumerErrors are heartbeats that no group takes.
-func (a *asker) consumerErrors() {
+// consumerErrors sends invalid heartbeats.
+func (a *recorder) consumerErrors() {
 	for _, c := range []struct {
 		what   string
 		group  string
 		member string
 		epoch  int32
-		change func(*consumerBeat)
+		change func(*consumerHeartbeatRequest)
 	}{
 		{"without a group", "", "m", 0, nil},
 		{"without a member", "e", "", 1, nil},
 		{"of an empty instance", "e", "m", 0, instance("")},
-		{"of an empty rack", "e", "m", 0, func(r *consumerBeat) { r.RackID = text("") }},
+		{"of an empty rack", "e", "m", 0, func(r *consumerHeartbeatRequest) { r.RackID = text("") }},
 		{"of nobody", "e", "m", 1, nil},
 		{"of nobody who leaves", "e", "m", -1, nil},
 		{"of no instance that leaves", "e", "m", -2, instance("i")},
 		{"that leaves without an instance", "e", "m", -2, nil},
 		{"of an epoch that cannot be", "e", "m", -3, nil},
-		{"without a timeout", "e", "m", 0, func(r *consumerBeat) { r.RebalanceTimeoutMillis = -1 }},
-		{"without a subscription", "e", "m", 0, func(r *consumerBeat) { r.SubscribedTopicNames = nil }},
-		{"without a list of partitions", "e", "m", 0, func(r *consumerBeat) { r.Topics = nil }},
+		{"without a timeout", "e", "m", 0, func(r *consumerHeartbeatRequest) { r.RebalanceTimeoutMillis = -1 }},
+		{"without a subscription", "e", "m", 0, func(r *consumerHeartbeatRequest) { r.SubscribedTopicNames = nil }},
+		{"without a list of partitions", "e", "m", 0, func(r *consumerHeartbeatRequest) { r.Topics = nil }},
 		{"that joins with partitions", "e", "m", 0, a.owning(map[string][]int32{"a": {0}})},
-		{"with an unknown assignor", "e", "m", 0, func(r *consumerBeat) { r.ServerAssignor = text("best") }},
+		{"with an unknown assignor", "e", "m", 0, func(r *consumerHeartbeatRequest) { r.ServerAssignor = text("best") }},
 	} {
-		var changes []func(*consumerBeat)
+		var changes []func(*consumerHeartbeatRequest)
 		if c.change != nil {
 			changes = append(changes, c.change)
 		}
-		a.step("ConsumerGroupHeartbeat "+c.what, only(0, 1), beat(c.group, c.member, c.epoch, changes...))
+		a.step("ConsumerGroupHeartbeat "+c.what, only(0, 1), consumerHeartbeat(c.group, c.member, c.epoch, changes...))
 	}
 	a.step("ConsumerGroupHeartbeat with a wrong expression", only(1),
-		beat("e", "m", 0, func(r *consumerBeat) { r.SubscribedTopicRegex = text("a[") }))
+		consumerHeartbeat("e", "m", 0, func(r *consumerHeartbeatRequest) { r.SubscribedTopicRegex = text("a[") }))
 }
 
-// consumerGroup lets members come, share, and leave.
-func (a *asker) consumerGroup() {
-	a.step("ConsumerGroupHeartbeat, m1 joins", only(1), beat("c", "m1", 0))
-	a.step("ConsumerGroupHeartbeat, m1 joins once more", only(1), beat("c", "m1", 0))
-	a.step("ConsumerGroupHeartbeat, m1 has everything", only(1), beat("c", "m1", 2, a.owning(map[string][]int32{"a": {0, 1}, "b": {0, 1}})))
-	a.step("ConsumerGroupHeartbeat, m1 is alive", only(0, 1), beat("c", "m1", 2))
-	a.step("ConsumerGroupHeartbeat, m2 joins", only(1), beat("c", "m2", 0, func(r *consumerBeat) { r.RackID = text("r") }))
-	left := a.step("ConsumerGroupHeartbeat, m1 is to give", only(1), beat("c", "m1", 2)).(*kmsg.ConsumerGroupHeartbeatResponse)
+// consumerGroup makes members join a consumer group, rebalance, and leave.
+func (a *recorder) consumerGroup() {
+	a.step("ConsumerGroupHeartbeat, m1 joins", only(1), consumerHeartbeat("c", "m1", 0))
+	a.step("ConsumerGroupHeartbeat, m1 joins once more", only(1), consumerHeartbeat("c", "m1", 0))
+	a.step("ConsumerGroupHeartbeat, m1 has everything", only(1), consumerHeartbeat("c", "m1", 2, a.owning(map[string][]int32{"a": {0, 1}, "b": {0, 1}})))
+	a.step("ConsumerGroupHeartbeat, m1 is alive", only(0, 1), consumerHeartbeat("c", "m1", 2))
+	a.step("ConsumerGroupHeartbeat, m2 joins", only(1), consumerHeartbeat("c", "m2", 0, func(r *consumerHeartbeatRequest) { r.RackID = text("r") }))
+	left := a.step("ConsumerGroupHeartbeat, m1 is to give", only(1), consumerHeartbeat("c", "m1", 2)).(*kmsg.ConsumerGroupHeartbeatResponse)
 	a.describeConsumers("ConsumerGroupDescribe while m1 gives")
 	a.offsetsOf("c", "m1", 2)
-	a.step("ConsumerGroupHeartbeat, m1 has given", only(1), beat("c", "m1", 2, keeping(left)))
-	a.step("ConsumerGroupHeartbeat whose answer was lost", only(1), beat("c", "m1", 2, keeping(left)))
-	a.step("ConsumerGroupHeartbeat, m2 gets", only(1), beat("c", "m2", 3))
-	a.step("ConsumerGroupHeartbeat of an epoch of the future", only(1), beat("c", "m2", 7))
-	a.step("ConsumerGroupHeartbeat of an epoch of the past", only(1), beat("c", "m1", 1))
-	a.step("ConsumerGroupHeartbeat, s joins", only(1), beat("c", "s", 0, instance("i")))
-	a.step("ConsumerGroupHeartbeat of a fourth", only(1), beat("c", "m4", 0))
-	a.step("ConsumerGroupHeartbeat of one instance more", only(1), beat("c", "t", 0, instance("i")))
-	a.step("ConsumerGroupHeartbeat of another's instance", only(1), beat("c", "t", 4, instance("i")))
-	a.step("ConsumerGroupHeartbeat, s is away", only(1), beat("c", "s", -2, instance("i")))
-	a.step("ConsumerGroupHeartbeat, t is the instance", only(1), beat("c", "t", 0, instance("i")))
+	a.step("ConsumerGroupHeartbeat, m1 has given", only(1), consumerHeartbeat("c", "m1", 2, keeping(left)))
+	a.step("ConsumerGroupHeartbeat whose answer was lost", only(1), consumerHeartbeat("c", "m1", 2, keeping(left)))
+	a.step("ConsumerGroupHeartbeat, m2 gets", only(1), consumerHeartbeat("c", "m2", 3))
+	a.step("ConsumerGroupHeartbeat of an epoch of the future", only(1), consumerHeartbeat("c", "m2", 7))
+	a.step("ConsumerGroupHeartbeat of an epoch of the past", only(1), consumerHeartbeat("c", "m1", 1))
+	a.step("ConsumerGroupHeartbeat, s joins", only(1), consumerHeartbeat("c", "s", 0, instance("i")))
+	a.step("ConsumerGroupHeartbeat of a fourth", only(1), consumerHeartbeat("c", "m4", 0))
+	a.step("ConsumerGroupHeartbeat of one instance more", only(1), consumerHeartbeat("c", "t", 0, instance("i")))
+	a.step("ConsumerGroupHeartbeat of another's instance", only(1), consumerHeartbeat("c", "t", 4, instance("i")))
+	a.step("ConsumerGroupHeartbeat, s is away", only(1), consumerHeartbeat("c", "s", -2, instance("i")))
+	a.step("ConsumerGroupHeartbeat, t is the instance", only(1), consumerHeartbeat("c", "t", 0, instance("i")))
 	a.describeConsumers("ConsumerGroupDescribe of three")
 	a.step("DescribeGroups of a consumer group", only(5, 6), func() kmsg.Request { return &kmsg.DescribeGroupsRequest{Groups: []string{"c"}} })
 	a.step("ListGroups of both", only(4, 5), listed())
@@ -175,7 +177,7 @@ func (a *asker) consumerGroup() {
 			{Topic: "a", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}}}}}
 	})
 	a.step("DeleteGroups with members", only(2), func() kmsg.Request { return &kmsg.DeleteGroupsRequest{Groups: []string{"c"}} })
-	a.step("ConsumerGroupHeartbeat, m1 leaves", only(1), beat("c", "m1", -1))
+	a.step("ConsumerGroupHeartbeat, m1 leaves", only(1), consumerHeartbeat("c", "m1", -1))
 	a.step("LeaveGroup of a consumer", only(5), func() kmsg.Request {
 		m := kmsg.NewLeaveGroupRequestMember()
 		m.MemberID = "m2"
@@ -184,14 +186,14 @@ func (a *asker) consumerGroup() {
 	a.describeConsumers("ConsumerGroupDescribe of one")
 }
 
-func (a *asker) describeConsumers(what string) {
+func (a *recorder) describeConsumers(what string) {
 	a.step(what, only(0, 1), func() kmsg.Request {
 		return &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"c", "nobody", ""}, IncludeAuthorizedOperations: true}
 	})
 }
 
-// offsetsOf commits and reads offsets of a member by the right epoch and by wrong ones.
-func (a *asker) offsetsOf(group, member string, epoch int32) {
+// offsetsOf commits and fetches offsets with the member's current epoch and with invalid epochs and members.
+func (a *recorder) offsetsOf(group, member string, epoch int32) {
 	for _, c := range []struct {
 		what   string
 		member string
@@ -224,8 +226,8 @@ func (a *asker) offsetsOf(group, member string, epoch int32) {
 	}
 }
 
-// kinds asks groups of one kind for what members of another do.
-func (a *asker) kinds() {
+// wrongGroupTypes sends requests for one group type to groups of another type.
+func (a *recorder) wrongGroupTypes() {
 	join := func(group, kind string) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := kmsg.NewPtrJoinGroupRequest()
@@ -236,8 +238,8 @@ func (a *asker) kinds() {
 	}
 	a.step("JoinGroup of Connect in a consumer group", only(9), join("c", "connect"))
 	a.step("JoinGroup in a Streams group", only(9), join("s", "consumer"))
-	a.step("StreamsGroupHeartbeat in a consumer group", only(0), work("c", "w", 0))
-	a.step("ConsumerGroupHeartbeat in a Streams group", only(1), beat("s", "m", 0))
+	a.step("StreamsGroupHeartbeat in a consumer group", only(0), streamsHeartbeat("c", "w", 0))
+	a.step("ConsumerGroupHeartbeat in a Streams group", only(1), consumerHeartbeat("s", "m", 0))
 	describe := func() kmsg.Request { return &kmsg.StreamsGroupDescribeRequest{Groups: []string{"c"}} }
 	a.step("StreamsGroupDescribe of a consumer group", only(0), describe)
 	a.step("ConsumerGroupDescribe of a Streams group", only(1), func() kmsg.Request { return &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"s"}} })

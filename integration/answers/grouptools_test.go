@@ -10,33 +10,33 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestToolsSeeGroupsAsApaches has Apache's tools of 4.4 show and change groups of the newer
-// protocols, which have a member each.
-func TestToolsSeeGroupsAsApaches(t *testing.T) {
+// TestGroupToolsMatchApacheKafka uses the Apache Kafka 4.4 tools to describe and alter a consumer protocol group and a streams group, each with one
+// member.
+func TestGroupToolsMatchApacheKafka(t *testing.T) {
 	tools := peer.Require(t, peer.V44).StartDriver(t)
-	story{
+	scenario{
 		properties: map[string]string{
 			"offsets.topic.num.partitions":          "1",
 			"group.consumer.max.session.timeout.ms": "900000", "group.consumer.session.timeout.ms": "900000",
 			"group.streams.max.session.timeout.ms": "900000", "group.streams.session.timeout.ms": "900000",
 			"group.streams.initial.rebalance.delay.ms": "0",
 		},
-		directories: 1, ask: func(a *asker) { a.useTools(tools) }, version: peer.V44, golden: "testdata/apache-4.4.0-grouptools.txt",
+		directories: 1, run: func(a *recorder) { a.useTools(tools) }, version: peer.V44, golden: "testdata/apache-4.4.0-grouptools.txt",
 		differences: map[string]string{
-			"kafka-streams-groups --describe --group s --state --verbose": "the assignor's name comes with version 1 of StreamsGroupDescribe",
+			"kafka-streams-groups --describe --group s --state --verbose": "the assignor name requires version 1 of StreamsGroupDescribe",
 		},
 	}.compare(t)
 }
 
-func (a *asker) useTools(d *peer.Driver) {
-	a.makeTopics("a", "b")
+func (a *recorder) useTools(d *peer.Driver) {
+	a.createTopics("a", "b")
 	find := func() kmsg.Request {
 		return &kmsg.FindCoordinatorRequest{CoordinatorKey: "c", CoordinatorKeys: []string{"c"}}
 	}
 	a.until("the coordinator", 3, find, func(r kmsg.Response) bool { return r.(*kmsg.FindCoordinatorResponse).ErrorCode == 0 })
-	a.until("a consumer", 1, beat("c", "m", 0, instance("i")),
+	a.until("a consumer to join", 1, consumerHeartbeat("c", "m", 0, instance("i")),
 		func(r kmsg.Response) bool { return r.(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode == 0 })
-	a.until("a member of Streams", 0, work("s", "w", 0),
+	a.until("a streams member to join", 0, streamsHeartbeat("s", "w", 0),
 		func(r kmsg.Response) bool { return r.(*kmsg.StreamsGroupHeartbeatResponse).ErrorCode == 0 })
 	for _, c := range []struct {
 		tool peer.Tool
@@ -69,7 +69,7 @@ func (a *asker) useTools(d *peer.Driver) {
 		}
 		var lines []string
 		for line := range strings.Lines(out.Stdout + out.Stderr) {
-			// Columns are as wide as the longest address, and stacks are of no interest.
+			// Collapse whitespace, because column widths depend on the longest address, and drop stack traces.
 			if words := strings.Fields(line); len(words) > 0 && words[0] != "at" && words[0] != "..." {
 				lines = append(lines, strings.Join(words, " "))
 			}

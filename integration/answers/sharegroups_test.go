@@ -10,56 +10,56 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestShareGroupAnswersAreApaches asks about share groups: what members and admins of Kafka 4.4 do.
-func TestShareGroupAnswersAreApaches(t *testing.T) {
-	story{
+// TestShareGroupResponsesMatchApacheKafka sends the share group requests that Kafka 4.4 members and admin clients use.
+func TestShareGroupResponsesMatchApacheKafka(t *testing.T) {
+	scenario{
 		properties: map[string]string{
 			"offsets.topic.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1",
 			"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
-			// Where nobody has set it, kvorum tells members to come sooner than Apache (docs/internals/design/0015-heartbeat-intervals.md).
+			// kvorum's default heartbeat interval is shorter than Apache Kafka's (docs/internals/design/0015-heartbeat-intervals.md).
 			"group.share.heartbeat.interval.ms": "5000",
 		},
-		directories: 1, ask: (*asker).shareGroups, version: peer.V44, golden: "testdata/apache-4.4.0-sharegroups.txt", differences: map[string]string{
-			"DescribeShareGroupOffsets of topics, v0": "Apache's broker fails on a topic that is not there, and hangs up",
-			"DescribeShareGroupOffsets of topics, v1": "Apache's broker fails on a topic that is not there, and hangs up",
+		directories: 1, run: (*recorder).shareGroups, version: peer.V44, golden: "testdata/apache-4.4.0-sharegroups.txt", differences: map[string]string{
+			"DescribeShareGroupOffsets of topics, v0": "Apache Kafka fails on an unknown topic and closes the connection",
+			"DescribeShareGroupOffsets of topics, v1": "Apache Kafka fails on an unknown topic and closes the connection",
 		},
 	}.compare(t)
 }
 
-// shareBeat is a heartbeat of a member of the group s.
-func shareBeat(member string, epoch int32, topics ...string) func() kmsg.Request {
+// shareHeartbeat builds a heartbeat request for a member of share group s.
+func shareHeartbeat(member string, epoch int32, topics ...string) func() kmsg.Request {
 	return func() kmsg.Request {
 		return &kmsg.ShareGroupHeartbeatRequest{GroupID: "s", MemberID: member, MemberEpoch: epoch, SubscribedTopicNames: topics}
 	}
 }
 
-func (a *asker) shareGroups() {
-	made := a.ask(7, func() kmsg.Request { return createSmall("jobs") }).(*kmsg.CreateTopicsResponse).Topics[0]
-	a.hide = append(a.hide, kafka.UUID(made.TopicID).String(), "<id of jobs>")
-	a.ids()["jobs"] = made.TopicID
+func (a *recorder) shareGroups() {
+	created := a.request(7, func() kmsg.Request { return createSmall("jobs") }).(*kmsg.CreateTopicsResponse).Topics[0]
+	a.hide = append(a.hide, kafka.UUID(created.TopicID).String(), "<id of jobs>")
+	a.ids()["jobs"] = created.TopicID
 	a.until("records", 13, a.produceTo(-1, "jobs", 0, records(false, batch.None, "x", "y", "z")), func(r kmsg.Response) bool {
 		return r.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode == 0
 	})
 	a.until("the coordinator", 4, coordinators(0, "s"), func(r kmsg.Response) bool {
 		return r.(*kmsg.FindCoordinatorResponse).Coordinators[0].ErrorCode == 0
 	})
-	a.until("the group", 1, shareBeat("m", 4, "jobs"), func(r kmsg.Response) bool {
-		return r.(*kmsg.ShareGroupHeartbeatResponse).ErrorCode == 69 // it has loaded
+	a.until("the group", 1, shareHeartbeat("m", 4, "jobs"), func(r kmsg.Response) bool {
+		return r.(*kmsg.ShareGroupHeartbeatResponse).ErrorCode == 69 // GROUP_ID_NOT_FOUND: the coordinator has loaded
 	})
-	a.step("ShareGroupHeartbeat of nobody", only(1), shareBeat("m", 4))
-	a.step("ShareGroupHeartbeat of a member that leaves no group", only(1), shareBeat("m", -1))
-	a.step("ShareGroupHeartbeat without topics", only(1), shareBeat("m", 0))
-	a.step("ShareGroupHeartbeat with a long id", only(1), shareBeat("0123456789012345678901234567890123456", 0, "jobs"))
-	a.step("ShareGroupHeartbeat without an id", only(1), shareBeat("", 0, "jobs"))
+	a.step("ShareGroupHeartbeat of nobody", only(1), shareHeartbeat("m", 4))
+	a.step("ShareGroupHeartbeat of a member that leaves no group", only(1), shareHeartbeat("m", -1))
+	a.step("ShareGroupHeartbeat without topics", only(1), shareHeartbeat("m", 0))
+	a.step("ShareGroupHeartbeat with a long id", only(1), shareHeartbeat("0123456789012345678901234567890123456", 0, "jobs"))
+	a.step("ShareGroupHeartbeat without an id", only(1), shareHeartbeat("", 0, "jobs"))
 	epoch := int32(0)
-	a.until("something to read", 1, func() kmsg.Request { return shareBeat("m", epoch, "jobs")() }, func(r kmsg.Response) bool {
-		beat := r.(*kmsg.ShareGroupHeartbeatResponse)
-		epoch = beat.MemberEpoch
-		return beat.ErrorCode == 0 && len(beat.Assignment.TopicPartitions) > 0
+	a.until("an assignment", 1, func() kmsg.Request { return shareHeartbeat("m", epoch, "jobs")() }, func(r kmsg.Response) bool {
+		resp := r.(*kmsg.ShareGroupHeartbeatResponse)
+		epoch = resp.MemberEpoch
+		return resp.ErrorCode == 0 && len(resp.Assignment.TopicPartitions) > 0
 	})
-	a.step("ShareGroupHeartbeat", only(1), shareBeat("m", epoch))
-	a.step("ShareGroupHeartbeat with all", only(1), shareBeat("m", epoch, "jobs"))
-	a.step("ShareGroupHeartbeat from the future", only(1), shareBeat("m", epoch+7))
+	a.step("ShareGroupHeartbeat", only(1), shareHeartbeat("m", epoch))
+	a.step("ShareGroupHeartbeat with all", only(1), shareHeartbeat("m", epoch, "jobs"))
+	a.step("ShareGroupHeartbeat from the future", only(1), shareHeartbeat("m", epoch+7))
 	a.step("ShareGroupDescribe", only(1), shareDescribe("s"))
 	a.step("ShareGroupDescribe of none", only(1), shareDescribe("none"))
 	a.step("ShareGroupDescribe without a name", only(1), shareDescribe(""))
@@ -87,7 +87,7 @@ func (a *asker) shareGroups() {
 	a.step("AlterShareGroupOffsets with a member", only(0), alter(1))
 	a.step("DeleteShareGroupOffsets with a member", only(0), forget("jobs"))
 	a.step("DeleteGroups with a member", only(2), func() kmsg.Request { return &kmsg.DeleteGroupsRequest{Groups: []string{"s"}} })
-	a.step("ShareGroupHeartbeat that leaves", only(1), shareBeat("m", -1))
+	a.step("ShareGroupHeartbeat that leaves", only(1), shareHeartbeat("m", -1))
 	a.step("AlterShareGroupOffsets", only(0), alter(1))
 	a.step("DescribeShareGroupOffsets after that", only(1), offsets())
 	a.step("DeleteShareGroupOffsets", only(0), forget("jobs"))

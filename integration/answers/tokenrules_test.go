@@ -8,23 +8,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// tokens: alice may make some for bob, and mallory may do nothing with others'.
-func (a *asker) tokens() {
-	made := a.makeTokens()
+// tokens runs the delegation token scenario. The user alice may create tokens for bob, and mallory has no access to other users' tokens.
+func (a *recorder) tokens() {
+	created := a.createTokens()
 	a.describeTokens()
-	a.endToken(made)
+	a.renewAndExpireToken(created)
 	a.as("root")
 	a.token("a token for a group", tokenFor("Group", "bob"))
 }
 
-// makeTokens returns the one that bob may renew.
-func (a *asker) makeTokens() *kmsg.CreateDelegationTokenResponse {
+// createTokens creates several tokens and returns the token that bob may renew.
+func (a *recorder) createTokens() *kmsg.CreateDelegationTokenResponse {
 	a.as("root")
 	for _, entry := range []string{"User:alice 7 3 User:bob 13", "User:somebody 6 3 * 8", "User:somebody 7 3 * 13"} {
 		a.allow(entry)
 	}
 	a.as("mallory")
-	a.until("the entries", 3, func() kmsg.Request { return tokenFor("User", "root") },
+	a.until("the ACLs to take effect", 3, func() kmsg.Request { return tokenFor("User", "root") },
 		func(r kmsg.Response) bool { return r.(*kmsg.CreateDelegationTokenResponse).ErrorCode == 65 })
 
 	a.as("alice")
@@ -33,7 +33,7 @@ func (a *asker) makeTokens() *kmsg.CreateDelegationTokenResponse {
 	}
 	own := tokenFor("", "")
 	own.Renewers = []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "User", PrincipalName: "bob"}}
-	made := a.token("a token that somebody else renews", own).(*kmsg.CreateDelegationTokenResponse)
+	created := a.token("a token that somebody else renews", own).(*kmsg.CreateDelegationTokenResponse)
 	a.token("a token for bob", tokenFor("User", "bob"))
 	a.token("a token for carol", tokenFor("User", "carol"))
 	groups := tokenFor("", "")
@@ -42,11 +42,11 @@ func (a *asker) makeTokens() *kmsg.CreateDelegationTokenResponse {
 	a.as("root")
 	a.until("the tokens", 3, func() kmsg.Request { return &kmsg.DescribeDelegationTokenRequest{} },
 		func(r kmsg.Response) bool { return len(r.(*kmsg.DescribeDelegationTokenResponse).TokenDetails) == 4 })
-	a.untilIn(tokenLogin(made.TokenID, made.HMAC))
-	return made
+	a.waitForAuth(tokenMechanism(created.TokenID, created.HMAC))
+	return created
 }
 
-func (a *asker) describeTokens() {
+func (a *recorder) describeTokens() {
 	for _, user := range []string{"alice", "bob", "mallory", "root"} {
 		a.as(user)
 		a.token("all tokens, to "+user, &kmsg.DescribeDelegationTokenRequest{Version: 3})
@@ -56,15 +56,15 @@ func (a *asker) describeTokens() {
 	}
 }
 
-// endToken renews a token, logs in by it, and ends it.
-func (a *asker) endToken(made *kmsg.CreateDelegationTokenResponse) {
-	renew, expire := &kmsg.RenewDelegationTokenRequest{Version: 2, HMAC: made.HMAC, RenewTimeMillis: -1},
-		&kmsg.ExpireDelegationTokenRequest{Version: 2, HMAC: made.HMAC, ExpiryPeriodMillis: -1}
+// renewAndExpireToken renews a token, authenticates with it, and expires it.
+func (a *recorder) renewAndExpireToken(created *kmsg.CreateDelegationTokenResponse) {
+	renew, expire := &kmsg.RenewDelegationTokenRequest{Version: 2, HMAC: created.HMAC, RenewTimeMillis: -1},
+		&kmsg.ExpireDelegationTokenRequest{Version: 2, HMAC: created.HMAC, ExpiryPeriodMillis: -1}
 	a.as("alice")
-	a.until("the token at the controller", 2, func() kmsg.Request { return renew },
+	a.until("the controller to know the token", 2, func() kmsg.Request { return renew },
 		func(r kmsg.Response) bool { return r.(*kmsg.RenewDelegationTokenResponse).ErrorCode == 0 })
-	a.talk("who has come in by a token", tokenLogin(made.TokenID, made.HMAC), tokenFor("User", "bob"), renew, expire,
-		&kmsg.DescribeDelegationTokenRequest{Version: 3}, clusterOf())
+	a.exchange("who has come in by a token", tokenMechanism(created.TokenID, created.HMAC), tokenFor("User", "bob"), renew, expire,
+		&kmsg.DescribeDelegationTokenRequest{Version: 3}, describeCluster())
 	a.as("")
 	a.token("a token without a login", tokenFor("User", "bob"))
 	for _, user := range []string{"mallory", "root", "bob"} {
@@ -77,11 +77,11 @@ func (a *asker) endToken(made *kmsg.CreateDelegationTokenResponse) {
 	a.token("no token that is renewed", &kmsg.RenewDelegationTokenRequest{Version: 2, HMAC: []byte("x")})
 	a.token("no token that is ended", &kmsg.ExpireDelegationTokenRequest{Version: 2, HMAC: []byte("x")})
 	a.token("a token that is ended by alice", expire)
-	a.until("the end of the token", 2, func() kmsg.Request { return renew },
+	a.until("the token to expire", 2, func() kmsg.Request { return renew },
 		func(r kmsg.Response) bool { return r.(*kmsg.RenewDelegationTokenResponse).ErrorCode == 62 })
 }
 
-// tokenFor asks for a token for somebody, or for oneself.
+// tokenFor builds a request for a token owned by the given principal, or by the requester if name is empty.
 func tokenFor(kind, name string) *kmsg.CreateDelegationTokenRequest {
 	req := &kmsg.CreateDelegationTokenRequest{Version: 3, MaxLifetimeMillis: -1}
 	if name != "" {
@@ -90,15 +90,15 @@ func tokenFor(kind, name string) *kmsg.CreateDelegationTokenRequest {
 	return req
 }
 
-// token asks about tokens, and writes the answer down.
-func (a *asker) token(name string, req kmsg.Request) kmsg.Response {
+// token sends a delegation token request and records a summary of the response.
+func (a *recorder) token(name string, req kmsg.Request) kmsg.Response {
 	a.Helper()
-	resp := a.ask(req.GetVersion(), func() kmsg.Request { return req })
-	a.note(name, []string{toldOfToken(resp)})
+	resp := a.request(req.GetVersion(), func() kmsg.Request { return req })
+	a.note(name, []string{summarizeTokenResponse(resp)})
 	return resp
 }
 
-func toldOfToken(resp kmsg.Response) string {
+func summarizeTokenResponse(resp kmsg.Response) string {
 	switch r := resp.(type) {
 	case *kmsg.CreateDelegationTokenResponse:
 		return fmt.Sprintf("error %d, for %s:%s, by %s:%s, to be renewed within %s, ends in %s, %d bytes", r.ErrorCode, r.PrincipalType,

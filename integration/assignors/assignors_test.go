@@ -12,23 +12,23 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// groups are drawn, each of which changes a few times.
+// groups is the number of random groups to generate. Each group changes a few times.
 const groups = 1000
 
-// TestAssignmentsAreApaches: each new target of a thousand groups is what Apache's assignor
-// makes of the same group.
-func TestAssignmentsAreApaches(t *testing.T) {
+// TestAssignmentsMatchApacheKafka checks that every target assignment of 1,000 random consumer groups equals the assignment that Apache Kafka's
+// assignor computes for the same group.
+func TestAssignmentsMatchApacheKafka(t *testing.T) {
 	driver := peer.Require(t, peer.V44).StartDriver(t)
 	for seed := range uint64(groups) {
 		r := rand.New(rand.NewPCG(seed, 848))
 		names := slices.Sorted(maps.Keys(assignor.Named))
 		name := names[r.IntN(len(names))]
-		g, counts := draw(r)
+		g, counts := randomGroup(r)
 		for range 1 + r.IntN(4) {
 			change(r, g, counts)
 			g.AsJava()
 			var theirs map[string]map[string][]int32
-			if err := driver.Do(t.Context(), "assign", question(name, g, counts), &theirs); err != nil {
+			if err := driver.Do(t.Context(), "assign", javaInput(name, g, counts), &theirs); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			for i, topics := range assignor.Named[name](g) {
@@ -38,7 +38,7 @@ func TestAssignmentsAreApaches(t *testing.T) {
 					ours[topic.ID.String()] = topic.Partitions
 				}
 				if a, b := fmt.Sprint(ours), fmt.Sprint(theirs[m.ID]); a != b && len(ours)+len(theirs[m.ID]) > 0 {
-					t.Fatalf("seed %d: %s gives %s of %d members %s, Apache's gives it %s", seed, name, m.ID, len(g.Members), a, b)
+					t.Fatalf("seed %d: assignor %s, member %s of %d: got %s, Apache Kafka assigns %s", seed, name, m.ID, len(g.Members), a, b)
 				}
 				m.Target = topics
 			}
@@ -46,9 +46,9 @@ func TestAssignmentsAreApaches(t *testing.T) {
 	}
 }
 
-// draw makes a group without members, and topics. There are fewer than twelve: with so many
-// the order in which Java walks over them is another one before Java 19.
-func draw(r *rand.Rand) (*assignor.Group, map[kafka.TopicID]int32) {
+// randomGroup returns an empty group and the partition counts of its topics. It generates fewer than 12 topics, because with 12 or more the iteration
+// order in Java differs between Java 19 and earlier versions.
+func randomGroup(r *rand.Rand) (*assignor.Group, map[kafka.TopicID]int32) {
 	counts := map[kafka.TopicID]int32{}
 	for range 1 + r.IntN(11) {
 		var id kafka.TopicID
@@ -60,7 +60,7 @@ func draw(r *rand.Rand) (*assignor.Group, map[kafka.TopicID]int32) {
 	return &assignor.Group{Alike: r.IntN(2) == 0, Count: func(id kafka.TopicID) int32 { return counts[id] }}, counts
 }
 
-// change has members come and go, and subscribe to other topics.
+// change randomly removes and adds members and changes their subscriptions.
 func change(r *rand.Rand, g *assignor.Group, counts map[kafka.TopicID]int32) {
 	g.Members = slices.DeleteFunc(g.Members, func(assignor.Member) bool { return r.IntN(4) == 0 })
 	for range 1 + r.IntN(8) {
@@ -84,8 +84,8 @@ func change(r *rand.Rand, g *assignor.Group, counts map[kafka.TopicID]int32) {
 	}
 }
 
-// question is the group for the Java side.
-func question(name string, g *assignor.Group, counts map[kafka.TopicID]int32) peer.Args {
+// javaInput encodes the group for the Java side.
+func javaInput(name string, g *assignor.Group, counts map[kafka.TopicID]int32) peer.Args {
 	type topic struct {
 		ID         kafka.TopicID `json:"id"`
 		Partitions []int32       `json:"partitions"`
@@ -98,11 +98,11 @@ func question(name string, g *assignor.Group, counts map[kafka.TopicID]int32) pe
 	}
 	members := make([]member, 0, len(g.Members))
 	for _, m := range g.Members {
-		asked := member{ID: m.ID, Instance: m.Instance, Topics: m.Topics}
+		encoded := member{ID: m.ID, Instance: m.Instance, Topics: m.Topics}
 		for _, t := range m.Target {
-			asked.Target = append(asked.Target, topic(t))
+			encoded.Target = append(encoded.Target, topic(t))
 		}
-		members = append(members, asked)
+		members = append(members, encoded)
 	}
 	return peer.Args{"assignor": name, "alike": g.Alike, "counts": counts, "members": members}
 }

@@ -1,3 +1,3 @@
-// Package assignors compares who gets which partitions of a consumer group, and which tasks of a
-// group of Kafka Streams, with what the assignors of Apache's coordinator say.
+// Package assignors compares kvorum's assignors with the assignors of Apache Kafka's group coordinator. It covers partition assignment in consumer
+// groups and share groups, and task assignment in streams groups.
 package assignors

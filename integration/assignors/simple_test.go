@@ -12,46 +12,46 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestSharesAreApaches: each new target of a thousand share groups is what Apache's assignor makes
-// of the same group.
-func TestSharesAreApaches(t *testing.T) {
+// TestShareAssignmentsMatchApacheKafka checks that every target assignment of 1,000 random share groups equals the assignment that Apache Kafka's
+// assignor computes for the same group.
+func TestShareAssignmentsMatchApacheKafka(t *testing.T) {
 	kit := peer.Require(t, peer.V44)
-	var questions bytes.Buffer
-	var ours []map[string]map[string][]int32 // an answer for each question
-	lines := json.NewEncoder(&questions)
+	var inputs bytes.Buffer
+	var ours []map[string]map[string][]int32 // kvorum's assignment for each input line
+	lines := json.NewEncoder(&inputs)
 	for seed := range uint64(groups) {
 		r := rand.New(rand.NewPCG(seed, 932))
-		g, counts := draw(r)
+		g, counts := randomGroup(r)
 		for range 1 + r.IntN(4) {
 			change(r, g, counts)
 			g.AsJava()
-			if err := lines.Encode(question("simple", g, counts)); err != nil {
+			if err := lines.Encode(javaInput("simple", g, counts)); err != nil {
 				t.Fatal(err)
 			}
-			answer := map[string]map[string][]int32{}
+			assignment := map[string]map[string][]int32{}
 			for i, topics := range assignor.Simple(g, func(id kafka.TopicID) []int32 { return upTo(counts[id]) }) {
 				m := &g.Members[i]
-				answer[m.ID] = map[string][]int32{}
+				assignment[m.ID] = map[string][]int32{}
 				for _, topic := range topics {
-					answer[m.ID][topic.ID.String()] = topic.Partitions
+					assignment[m.ID][topic.ID.String()] = topic.Partitions
 				}
 				m.Target = topics
 			}
-			ours = append(ours, answer)
+			ours = append(ours, assignment)
 		}
 	}
-	out, err := kit.Program(t.Context(), "programs/Simple.java", &questions)
+	out, err := kit.Program(t.Context(), "programs/Simple.java", &inputs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers := json.NewDecoder(bytes.NewReader(out))
+	outputs := json.NewDecoder(bytes.NewReader(out))
 	for i, our := range ours {
 		var theirs map[string]map[string][]int32
-		if err := answers.Decode(&theirs); err != nil {
-			t.Fatalf("answer %d of %d: %v", i, len(ours), err)
+		if err := outputs.Decode(&theirs); err != nil {
+			t.Fatalf("decode assignment %d of %d: %v", i, len(ours), err)
 		}
 		if a, b := fmt.Sprint(our), fmt.Sprint(theirs); a != b {
-			t.Fatalf("change %d: simple gives %d members\n%s\nand Apache's\n%s", i, len(our), a, b)
+			t.Fatalf("change %d: the simple assignment for %d members is\n%s\nbut Apache Kafka assigns\n%s", i, len(our), a, b)
 		}
 	}
 }

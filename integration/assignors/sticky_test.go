@@ -13,46 +13,46 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestTasksAreApaches: each new target of a thousand groups of Kafka Streams is what Apache's
-// assignor makes of the same group.
-func TestTasksAreApaches(t *testing.T) {
+// TestTaskAssignmentsMatchApacheKafka checks that every target assignment of 1,000 random streams groups equals the assignment that Apache Kafka's
+// assignor computes for the same group.
+func TestTaskAssignmentsMatchApacheKafka(t *testing.T) {
 	kit := peer.Require(t, peer.V44)
-	var questions bytes.Buffer
-	var ours []map[string][2][]string // an answer for each question
-	lines := json.NewEncoder(&questions)
+	var inputs bytes.Buffer
+	var ours []map[string][2][]string // kvorum's assignment for each input line
+	lines := json.NewEncoder(&inputs)
 	for seed := range uint64(groups) {
-		a := drawApplication(rand.New(rand.NewPCG(seed, 1071)))
+		a := randomApplication(rand.New(rand.NewPCG(seed, 1071)))
 		for range 1 + a.r.IntN(4) {
 			a.change()
-			if err := lines.Encode(a.question()); err != nil {
+			if err := lines.Encode(a.javaInput()); err != nil {
 				t.Fatal(err)
 			}
-			answer := map[string][2][]string{}
+			assignment := map[string][2][]string{}
 			for i, roles := range streams.Sticky(a.workers, a.work, a.standbys) {
 				w := &a.workers[i]
 				w.Has = roles
-				answer[w.ID] = [2][]string{names(roles[streams.Active]), names(roles[streams.Standby])}
+				assignment[w.ID] = [2][]string{names(roles[streams.Active]), names(roles[streams.Standby])}
 			}
-			ours = append(ours, answer)
+			ours = append(ours, assignment)
 		}
 	}
-	out, err := kit.Program(t.Context(), "programs/Sticky.java", &questions)
+	out, err := kit.Program(t.Context(), "programs/Sticky.java", &inputs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	answers := json.NewDecoder(bytes.NewReader(out))
+	outputs := json.NewDecoder(bytes.NewReader(out))
 	for i, our := range ours {
 		var theirs map[string][2][]string
-		if err := answers.Decode(&theirs); err != nil {
-			t.Fatalf("answer %d of %d: %v", i, len(ours), err)
+		if err := outputs.Decode(&theirs); err != nil {
+			t.Fatalf("decode assignment %d of %d: %v", i, len(ours), err)
 		}
 		if a, b := fmt.Sprint(our), fmt.Sprint(theirs); a != b {
-			t.Fatalf("change %d: sticky gives %d members\n%s\nand Apache's\n%s", i, len(our), a, b)
+			t.Fatalf("change %d: the sticky assignment for %d members is\n%s\nbut Apache Kafka assigns\n%s", i, len(our), a, b)
 		}
 	}
 }
 
-// application is a group of Kafka Streams that changes.
+// application is a streams group whose membership changes randomly.
 type application struct {
 	r        *rand.Rand
 	workers  []streams.Worker
@@ -60,8 +60,8 @@ type application struct {
 	standbys int
 }
 
-// drawApplication makes a group without members, and its subtopologies.
-func drawApplication(r *rand.Rand) *application {
+// randomApplication returns an empty group with random subtopologies.
+func randomApplication(r *rand.Rand) *application {
 	a := &application{r: r, standbys: r.IntN(3)}
 	for n := range 1 + r.IntN(4) {
 		a.work = append(a.work, streams.Work{Subtopology: fmt.Sprint(n), Tasks: 1 + r.Int32N(20), Stateful: r.IntN(3) > 0})
@@ -69,8 +69,7 @@ func drawApplication(r *rand.Rand) *application {
 	return a
 }
 
-// change has members come and go. Some that come have states on their disks, and so have all
-// that are there.
+// change randomly removes and adds members. It also gives both new and existing members random task offsets, which represent local state on disk.
 func (a *application) change() {
 	a.workers = slices.DeleteFunc(a.workers, func(streams.Worker) bool { return a.r.IntN(4) == 0 })
 	for range 1 + a.r.IntN(8) {
@@ -86,8 +85,8 @@ func (a *application) change() {
 	}
 }
 
-// question is the group for the Java side.
-func (a *application) question() any {
+// javaInput encodes the group for the Java side.
+func (a *application) javaInput() any {
 	type member struct {
 		ID      string           `json:"id"`
 		Process string           `json:"process"`
@@ -107,7 +106,7 @@ func (a *application) question() any {
 
 func name(t streams.Task) string { return fmt.Sprintf("%s_%d", t.Subtopology, t.Partition) }
 
-// names are tasks in the order of their names.
+// names returns the sorted names of the tasks.
 func names(tasks []streams.Task) []string {
 	set := map[string]bool{}
 	for _, t := range tasks {

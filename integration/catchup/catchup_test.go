@@ -23,48 +23,48 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// awayRecords is how many metadata records go by while a broker is off.
-const awayRecords = 50_000
+// offlineRecords is the number of metadata records that are written while a broker is offline.
+const offlineRecords = 50_000
 
-// patience bounds each wait for what takes a moment.
-const patience = 2 * time.Minute
+// timeout limits each wait for a condition.
+const timeout = 2 * time.Minute
 
-// TestBrokerCatchesUpByLog stops a broker, writes 50,000 records and starts it
-// again: it must serve what was made meanwhile, from the log alone.
+// TestBrokerCatchesUpByLog stops a broker, writes 50,000 metadata records, and restarts the broker. The broker must catch up from the log alone and
+// serve the latest metadata.
 func TestBrokerCatchesUpByLog(t *testing.T) {
-	away(t, nil, func(t *testing.T, metrics string) {
+	runCatchUp(t, nil, func(t *testing.T, metrics string) {
 		if start := metric(t, metrics, "kafka_raft_log_start_offset"); start != 0 {
-			t.Errorf("the log starts at %d: this test is about one that was not cut", start)
+			t.Errorf("log start offset is %d, want 0: this test needs a log that was not truncated", start)
 		}
 	})
 }
 
-// TestBrokerCatchesUpBySnapshot does the same with a log that is cut meanwhile,
-// so that the broker's own end lies below its start.
+// TestBrokerCatchesUpBySnapshot is like TestBrokerCatchesUpByLog, but the controller truncates its log while the broker is offline. The broker's log
+// end offset is then below the controller's log start offset.
 func TestBrokerCatchesUpBySnapshot(t *testing.T) {
 	small := map[string]string{"metadata.log.max.record.bytes.between.snapshots": "100000", "metadata.max.retention.bytes": "200000"}
-	away(t, small, func(t *testing.T, metrics string) {
-		deadline := time.Now().Add(patience)
-		for metric(t, metrics, "kafka_raft_log_start_offset") < awayRecords/2 {
+	runCatchUp(t, small, func(t *testing.T, metrics string) {
+		deadline := time.Now().Add(timeout)
+		for metric(t, metrics, "kafka_raft_log_start_offset") < offlineRecords/2 {
 			if time.Now().After(deadline) {
-				t.Fatalf("the log still starts at %d", metric(t, metrics, "kafka_raft_log_start_offset"))
+				t.Fatalf("log start offset is still %d", metric(t, metrics, "kafka_raft_log_start_offset"))
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
 	})
 }
 
-// node is a broker of either make, and where clients find it.
+// node is an Apache Kafka or kvorum broker and its client address.
 type node struct {
 	cluster.Server
 	address string
 }
 
-// makes are the makes of brokers, and how one is started on a quorum.
-var makes = map[string]func(ctx context.Context, t *testing.T, q *cluster.Quorum) node{
+// implementations maps each broker implementation to a function that starts such a broker against a quorum.
+var implementations = map[string]func(ctx context.Context, t *testing.T, q *cluster.Quorum) node{
 	string(peer.V39): func(ctx context.Context, t *testing.T, q *cluster.Quorum) node { return apache(ctx, t, q, peer.V39) },
 	string(peer.V43): func(ctx context.Context, t *testing.T, q *cluster.Quorum) node { return apache(ctx, t, q, peer.V43) },
-	"kvorum":         func(ctx context.Context, t *testing.T, q *cluster.Quorum) node { return ours(ctx, t, q, nil) },
+	"kvorum":         func(ctx context.Context, t *testing.T, q *cluster.Quorum) node { return kvorum(ctx, t, q, nil) },
 }
 
 func apache(ctx context.Context, t *testing.T, q *cluster.Quorum, v peer.Version) node {
@@ -73,14 +73,14 @@ func apache(ctx context.Context, t *testing.T, q *cluster.Quorum, v peer.Version
 	return node{b, b.Listener}
 }
 
-func ours(ctx context.Context, t *testing.T, q *cluster.Quorum, properties map[string]string) node {
+func kvorum(ctx context.Context, t *testing.T, q *cluster.Quorum, properties map[string]string) node {
 	b := q.StartKvorumBrokers(ctx, t, 1, properties)[0]
 	return node{b, b.Client}
 }
 
-// away is the story of the first two tests; meanwhile runs while the broker is off.
-func away(t *testing.T, properties map[string]string, meanwhile func(t *testing.T, metrics string)) {
-	for name, start := range makes {
+// runCatchUp is the scenario of the two catch-up tests. It calls whileOffline while the broker is stopped.
+func runCatchUp(t *testing.T, properties map[string]string, whileOffline func(t *testing.T, metrics string)) {
+	for name, start := range implementations {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
@@ -91,23 +91,23 @@ func away(t *testing.T, properties map[string]string, meanwhile func(t *testing.
 			broker := start(ctx, t, q)
 			createTopic(ctx, t, q.Addresses[0], "before")
 			broker.Stop(t)
-			writeRecords(ctx, t, q.Addresses[0], awayRecords)
-			meanwhile(t, metrics)
+			writeRecords(ctx, t, q.Addresses[0], offlineRecords)
+			whileOffline(t, metrics)
 			broker.Start(t)
 			broker.WaitReady(ctx, t)
 			createTopic(ctx, t, q.Addresses[0], "after")
-			knows(ctx, t, broker.address, "before", "after")
-			if cut := properties != nil; cut != hasFetched(t, snapshots(t, broker)) {
-				t.Errorf("the broker's snapshots are %v, want one that it fetched: %v", snapshots(t, broker), cut)
+			waitForTopics(ctx, t, broker.address, "before", "after")
+			if truncated := properties != nil; truncated != hasFetched(t, snapshots(t, broker)) {
+				t.Errorf("broker has snapshots %v, want a fetched snapshot: %v", snapshots(t, broker), truncated)
 			}
 		})
 	}
 }
 
-// metadataDir is where a broker keeps the metadata log.
+// metadataDir returns the directory of a broker's metadata log.
 func metadataDir(b node) string { return filepath.Join(b.DataDir(), "__cluster_metadata-0") }
 
-// snapshots are the paths of a broker's snapshots.
+// snapshots returns the paths of a broker's snapshots.
 func snapshots(t *testing.T, b node) []string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(metadataDir(b), "*.checkpoint"))
@@ -117,39 +117,38 @@ func snapshots(t *testing.T, b node) []string {
 	return paths
 }
 
-// TestBrokerStartsFromItsOwnSnapshot: kvorum's broker makes snapshots and cuts its
-// log, is killed, and starts from what it has.
+// TestBrokerStartsFromItsOwnSnapshot checks that a kvorum broker that has taken snapshots and truncated its metadata log restarts from its local
+// state after it is killed.
 func TestBrokerStartsFromItsOwnSnapshot(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
-	broker := ours(ctx, t, q, map[string]string{"metadata.log.max.record.bytes.between.snapshots": "100000",
+	broker := kvorum(ctx, t, q, map[string]string{"metadata.log.max.record.bytes.between.snapshots": "100000",
 		"metadata.max.retention.bytes": "200000"})
 	createTopic(ctx, t, q.Addresses[0], "before")
-	writeRecords(ctx, t, q.Addresses[0], awayRecords)
-	for deadline := time.Now().Add(patience); !hasFetched(t, snapshots(t, broker)); time.Sleep(50 * time.Millisecond) {
+	writeRecords(ctx, t, q.Addresses[0], offlineRecords)
+	for deadline := time.Now().Add(timeout); !hasFetched(t, snapshots(t, broker)); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("after %d records the broker's snapshots are %v", awayRecords, snapshots(t, broker))
+			t.Fatalf("after %d records the broker's snapshots are %v", offlineRecords, snapshots(t, broker))
 		}
 	}
 	broker.Kill()
 	broker.Start(t)
 	broker.WaitReady(ctx, t)
 	createTopic(ctx, t, q.Addresses[0], "after")
-	knows(ctx, t, broker.address, "before", "after")
+	waitForTopics(ctx, t, broker.address, "before", "after")
 	broker.Stop(t)
 }
 
-// TestBrokerWithoutItsMetadata: the metadata log is gone from a directory of
-// kvorum's broker, whose other logs are there; it fetches the metadata anew and
-// serves the records that it has.
+// TestBrokerWithoutItsMetadata deletes the metadata log of a kvorum broker and keeps its partition logs. The broker must fetch the metadata again and
+// serve its existing records.
 func TestBrokerWithoutItsMetadata(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
-	broker := ours(ctx, t, q, nil)
+	broker := kvorum(ctx, t, q, nil)
 	createTopic(ctx, t, q.Addresses[0], "before")
-	knows(ctx, t, broker.address, "before")
+	waitForTopics(ctx, t, broker.address, "before")
 	c := client(t, broker.address)
 	const records = 20
 	for i := range records {
@@ -164,7 +163,7 @@ func TestBrokerWithoutItsMetadata(t *testing.T) {
 	broker.Start(t)
 	broker.WaitReady(ctx, t)
 	createTopic(ctx, t, q.Addresses[0], "after")
-	knows(ctx, t, broker.address, "before", "after")
+	waitForTopics(ctx, t, broker.address, "before", "after")
 	reader, err := kgo.NewClient(kgo.SeedBrokers(broker.address), kgo.ConsumeTopics("before"))
 	if err != nil {
 		t.Fatal(err)
@@ -180,22 +179,21 @@ func TestBrokerWithoutItsMetadata(t *testing.T) {
 	broker.Stop(t)
 }
 
-// hasFetched reports whether one of the snapshots is far into the log: the
-// broker makes none of its own that early.
+// hasFetched reports whether one of the snapshots ends far into the log. A broker with the default config does not take a snapshot of its own that
+// early.
 func hasFetched(t *testing.T, snapshots []string) bool {
 	t.Helper()
 	for _, path := range snapshots {
 		name := filepath.Base(path)
 		end, err := strconv.ParseInt(regexp.MustCompile(`^\d{20}`).FindString(name), 10, 64)
-		if err == nil && end > awayRecords/2 {
+		if err == nil && end > offlineRecords/2 {
 			return true
 		}
 	}
 	return false
 }
 
-// writeRecords changes client quotas until n records are written: nothing else
-// gives a broker so many records with so little to do for each.
+// writeRecords alters client quotas until n metadata records are written. Quota changes are the cheapest records for a broker to apply.
 func writeRecords(ctx context.Context, t *testing.T, controller string, n int) {
 	t.Helper()
 	const each = 1000
@@ -229,7 +227,7 @@ func createTopic(ctx context.Context, t *testing.T, controller, name string) {
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 3, 1
 	req.Topics = append(req.Topics, topic)
 	client := client(t, controller)
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
 		resp, err := client.SeedBrokers()[0].Request(ctx, req)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
@@ -237,15 +235,15 @@ func createTopic(ctx context.Context, t *testing.T, controller, name string) {
 		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 			return
 		}
-		if time.Now().After(deadline) { // a broker that was paused has to come back
+		if time.Now().After(deadline) { // a broker that was paused needs time to come back
 			t.Fatalf("create topic %s: %v", name, err)
 		}
 	}
 }
 
-// knows waits until a broker has metadata of the topics: it has fetched their
-// records before their creation was acknowledged, and publishes them soon after.
-func knows(ctx context.Context, t *testing.T, broker string, names ...string) {
+// waitForTopics waits until a broker's metadata includes the topics. The broker has fetched their records before the creation was acknowledged, and
+// publishes them shortly afterward.
+func waitForTopics(ctx context.Context, t *testing.T, broker string, names ...string) {
 	t.Helper()
 	req := kmsg.NewPtrMetadataRequest()
 	for _, name := range names {
@@ -254,7 +252,7 @@ func knows(ctx context.Context, t *testing.T, broker string, names ...string) {
 		req.Topics = append(req.Topics, topic)
 	}
 	client := client(t, broker)
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
 		resp, err := client.SeedBrokers()[0].Request(ctx, req)
 		if err == nil {
 			for _, topic := range resp.(*kmsg.MetadataResponse).Topics {
@@ -267,7 +265,7 @@ func knows(ctx context.Context, t *testing.T, broker string, names ...string) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("after the broker has caught up: %v", err)
+			t.Fatalf("metadata after the broker caught up: %v", err)
 		}
 	}
 }
@@ -282,7 +280,7 @@ func client(t *testing.T, address string) *kgo.Client {
 	return c
 }
 
-// metric reads one value of a controller's metrics.
+// metric returns the value of one controller metric.
 func metric(t *testing.T, address, name string) int64 {
 	t.Helper()
 	resp, err := http.Get("http://" + address + "/metrics")
@@ -296,7 +294,7 @@ func metric(t *testing.T, address, name string) int64 {
 	}
 	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindSubmatch(text)
 	if found == nil {
-		t.Fatalf("no metric %s in\n%s", name, text)
+		t.Fatalf("metric %s not found in\n%s", name, text)
 	}
 	v, err := strconv.ParseFloat(string(found[1]), 64)
 	if err != nil {

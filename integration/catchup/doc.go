@@ -1,5 +1,3 @@
-// Package catchup tests that a broker, of Apache's make or of kvorum's, that was off
-// while the metadata log grew, or was cut by a snapshot, catches up from kvorum's
-// controllers, and that kvorum's starts from its own snapshot, or without any
-// metadata of its own.
+// Package catchup tests that an Apache Kafka or kvorum broker catches up from kvorum's controllers after it was offline while the metadata log grew
+// or was truncated to a snapshot. It also tests that a kvorum broker starts from its own snapshot, and without any local metadata.
 package catchup

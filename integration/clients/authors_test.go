@@ -8,7 +8,7 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// checkAuthor: the metadata log says of a client's topic who it was that used it first, and so had it made.
+// checkAuthor checks that the metadata log records which client created the topic.
 func checkAuthor(ctx context.Context, t *testing.T, node *cluster.Single, topic string) {
 	t.Helper()
 	out, err := output(ctx, nil, cluster.Binary(t), "metadata", "blame", "/topics/"+topic, "-o", "json", "--bootstrap-controller", node.ControllerListener)
@@ -26,9 +26,9 @@ func checkAuthor(ctx context.Context, t *testing.T, node *cluster.Single, topic 
 	}
 	for _, c := range changes {
 		if c.Author == nil || c.Author.Principal != "User:ANONYMOUS" || c.Author.Client == "" || c.Author.Request != "CreateTopics" {
-			t.Errorf("%s was made by %+v", topic, c.Author)
+			t.Errorf("topic %s has unexpected author %+v", topic, c.Author)
 			continue
 		}
-		t.Logf("%s was made by %+v", topic, *c.Author)
+		t.Logf("topic %s was created by %+v", topic, *c.Author)
 	}
 }

@@ -16,29 +16,28 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// count is how many records each client writes with each codec.
+// count is the number of records that each client produces with each codec.
 const count = 100
 
-// patience bounds what one client does, and its installation before.
-const patience = 10 * time.Minute
+// timeout limits one client's run, including its installation.
+const timeout = 10 * time.Minute
 
-// allCodecs are Kafka's, by the names of compression.type.
+// allCodecs lists Kafka's compression codecs by their compression.type names.
 var allCodecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// seen is what a client reports: the values that it read in its group, and the
-// sum of the offsets that it then found committed.
-type seen struct {
+// result is a client's report: the values that it consumed in its group, and the sum of the group's committed offsets afterward.
+type result struct {
 	Values    []string `json:"values"`
 	Committed int      `json:"committed"`
 }
 
-// job is what a client is asked to do.
+// job describes the work for one client.
 type job struct {
 	bootstrap, topic, group string
 	codecs                  []string
 }
 
-// want returns the values of a job, sorted.
+// want returns the sorted values that the job produces.
 func (j job) want() []string {
 	var out []string
 	for _, codec := range j.codecs {
@@ -50,11 +49,11 @@ func (j job) want() []string {
 	return out
 }
 
-// clients are all that are tried, in the order in which they write.
+// clients lists the clients under test, in the order in which they run.
 var clients = []struct {
 	name   string
 	codecs []string
-	run    func(context.Context, *testing.T, job) (seen, error)
+	run    func(context.Context, *testing.T, job) (result, error)
 }{
 	{"franz-go", allCodecs, franz},
 	{"kafka-go", allCodecs, segment},
@@ -65,15 +64,14 @@ var clients = []struct {
 	{"java", allCodecs, java},
 }
 
-// TestClients lets every client write and read its own topic, and two of them all
-// topics.
+// TestClients has each client produce to and consume from its own topic. franz-go and the Java client also consume every topic.
 func TestClients(t *testing.T) {
 	peer.Wanted(t)
 	ctx := context.Background()
 	node := single(ctx, t)
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			j := job{node.Bootstrap, c.name, "group-" + c.name, c.codecs}
 			got, err := c.run(ctx, t, j)
@@ -82,9 +80,9 @@ func TestClients(t *testing.T) {
 			}
 			j.check(t, c.name, got.Values)
 			if got.Committed != len(j.want()) {
-				t.Errorf("%s committed up to %d of %d records", c.name, got.Committed, len(j.want()))
+				t.Errorf("%s committed %d of %d records", c.name, got.Committed, len(j.want()))
 			}
-			if os.Getenv("KVORUM_BROKER") != "apache" { // whose controllers do not write it down
+			if os.Getenv("KVORUM_BROKER") != "apache" { // Apache Kafka's controllers do not record authors
 				checkAuthor(ctx, t, node, c.name)
 			}
 			for reader, read := range map[string]func(context.Context, *testing.T, job) ([]string, error){"franz-go": franzRead, "java": javaRead} {
@@ -99,18 +97,17 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// check compares what was read with what was written, each record once.
+// check verifies that the consumer received each produced record exactly once.
 func (j job) check(t *testing.T, reader string, values []string) {
 	t.Helper()
 	got := slices.Sorted(slices.Values(values))
 	if want := j.want(); !slices.Equal(got, want) {
-		t.Errorf("%s read %d records from %s of the %d written, %d of them different", reader, len(got), j.topic, len(want),
+		t.Errorf("%s consumed %d records from %s, want %d; %d are distinct", reader, len(got), j.topic, len(want),
 			len(slices.Compact(got)))
 	}
 }
 
-// single starts the node that KVORUM_BROKER names: kvorum's by default, or
-// Apache's.
+// single starts a node of the implementation that KVORUM_BROKER selects: kvorum by default, or Apache Kafka.
 func single(ctx context.Context, t *testing.T) *cluster.Single {
 	t.Helper()
 	s := formatted(ctx, t)
@@ -118,7 +115,7 @@ func single(ctx context.Context, t *testing.T) *cluster.Single {
 	return s
 }
 
-// formatted is single before the start.
+// formatted is like single, but does not start the node.
 func formatted(ctx context.Context, t *testing.T) *cluster.Single {
 	t.Helper()
 	if os.Getenv("KVORUM_BROKER") == "apache" {
@@ -128,8 +125,8 @@ func formatted(ctx context.Context, t *testing.T) *cluster.Single {
 	return cluster.FormatSingleKvorum(ctx, t, nil)
 }
 
-// external runs a program that prints a line of JSON.
-func external(ctx context.Context, env []string, name string, args ...string) (got seen, err error) {
+// external runs a program that prints its result as one line of JSON.
+func external(ctx context.Context, env []string, name string, args ...string) (got result, err error) {
 	out, err := output(ctx, env, name, args...)
 	if err != nil {
 		return got, err
@@ -137,7 +134,7 @@ func external(ctx context.Context, env []string, name string, args ...string) (g
 	return got, json.Unmarshal(out, &got)
 }
 
-// output is what a program prints; its errors are in err.
+// output runs a program and returns its standard output. If the program fails, the error includes its standard error.
 func output(ctx context.Context, env []string, name string, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), env...)
@@ -148,21 +145,21 @@ func output(ctx context.Context, env []string, name string, args ...string) ([]b
 	return out, err
 }
 
-// arguments are those of every program.
+// arguments returns the command line that all client programs accept.
 func (j job) arguments(program string) []string {
 	return append([]string{program, j.bootstrap, j.topic, j.group, fmt.Sprint(count)}, j.codecs...)
 }
 
-func librdkafka(ctx context.Context, t *testing.T, j job) (seen, error) {
+func librdkafka(ctx context.Context, t *testing.T, j job) (result, error) {
 	return external(ctx, nil, peer.Python(t), j.arguments(program(t, "client.py"))...)
 }
 
-func kafkajs(ctx context.Context, t *testing.T, j job) (seen, error) {
+func kafkajs(ctx context.Context, t *testing.T, j job) (result, error) {
 	return external(ctx, []string{"NODE_PATH=" + nodeModules(t)}, "node", j.arguments(program(t, "client.js"))...)
 }
 
-// kcat writes by its producer's mode and reads in its group's.
-func kcat(ctx context.Context, t *testing.T, j job) (got seen, err error) {
+// kcat produces in kcat's producer mode and consumes in its consumer group mode.
+func kcat(ctx context.Context, t *testing.T, j job) (got result, err error) {
 	if _, err := exec.LookPath("kcat"); err != nil {
 		peer.Available(t, "kcat", err)
 	}
@@ -178,14 +175,14 @@ func kcat(ctx context.Context, t *testing.T, j job) (got seen, err error) {
 		}
 		cmd.Stdin = strings.NewReader(lines.String())
 		if out, err := cmd.CombinedOutput(); err != nil {
-			return got, fmt.Errorf("write with %s: %w: %s", codec, err, out)
+			return got, fmt.Errorf("produce with %s: %w: %s", codec, err, out)
 		}
 	}
 	cmd := exec.CommandContext(ctx, "kcat", "-b", j.bootstrap, "-X", "auto.offset.reset=earliest", "-c", fmt.Sprint(count*len(j.codecs)),
 		"-f", "%s\n", "-q", "-G", j.group, j.topic)
 	out, err := cmd.Output()
 	if err != nil {
-		return got, fmt.Errorf("read: %w", err)
+		return got, fmt.Errorf("consume: %w", err)
 	}
 	got.Values = strings.Fields(string(out))
 	got.Committed, err = committed(ctx, j)

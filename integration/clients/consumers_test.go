@@ -7,12 +7,11 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestConsumerProtocol lets clients read in groups of the new protocol (KIP-848): librdkafka
-// what it has written, and Java the same, first in a group of its own and then in
-// librdkafka's, which has committed everything but the newest records.
+// TestConsumerProtocol runs consumers with the consumer group protocol (KIP-848). librdkafka consumes the records that it produced. The Java client
+// consumes the same records in a group of its own, and then joins librdkafka's group, which has committed all but the latest records.
 func TestConsumerProtocol(t *testing.T) {
 	peer.Wanted(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	j := job{single(ctx, t).Bootstrap, "orders", "billing", []string{"none", "lz4"}}
 	got, err := external(ctx, []string{"GROUP_PROTOCOL=consumer"}, peer.Python(t), j.arguments(program(t, "client.py"))...)
@@ -21,7 +20,7 @@ func TestConsumerProtocol(t *testing.T) {
 	}
 	j.check(t, "librdkafka", got.Values)
 	if got.Committed != len(j.want()) {
-		t.Errorf("librdkafka committed up to %d of %d records", got.Committed, len(j.want()))
+		t.Errorf("librdkafka committed %d of %d records", got.Committed, len(j.want()))
 	}
 	driver := peer.Require(t, peer.V43).StartDriver(t)
 	read := func(j job) {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// create makes a job's topic by franz-go, for clients that cannot.
+// create creates a job's topic with franz-go, for clients that cannot create topics.
 func create(ctx context.Context, j job) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(j.bootstrap))
 	if err != nil {
@@ -24,7 +24,7 @@ func create(ctx context.Context, j job) error {
 	return err
 }
 
-// committed is the sum of a group's committed offsets.
+// committed returns the sum of a group's committed offsets.
 func committed(ctx context.Context, j job) (sum int, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(j.bootstrap))
 	if err != nil {
@@ -39,7 +39,7 @@ func committed(ctx context.Context, j job) (sum int, err error) {
 	return sum, nil
 }
 
-func franz(ctx context.Context, t *testing.T, j job) (got seen, err error) {
+func franz(ctx context.Context, t *testing.T, j job) (got result, err error) {
 	if err := create(ctx, j); err != nil {
 		return got, err
 	}
@@ -72,7 +72,7 @@ func franz(ctx context.Context, t *testing.T, j job) (got seen, err error) {
 	return got, err
 }
 
-// franzRead reads a job's topic in its group and commits.
+// franzRead consumes a job's topic in the job's group and commits the offsets.
 func franzRead(ctx context.Context, _ *testing.T, j job) (values []string, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(j.bootstrap), kgo.ConsumeTopics(j.topic), kgo.ConsumerGroup(j.group), kgo.DisableAutoCommit())
 	if err != nil {
@@ -82,14 +82,14 @@ func franzRead(ctx context.Context, _ *testing.T, j job) (values []string, err e
 	for len(values) < len(j.want()) {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return nil, fmt.Errorf("read, %d records came: %w", len(values), err)
+			return nil, fmt.Errorf("consume failed after %d records: %w", len(values), err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
 	}
 	return values, client.CommitUncommittedOffsets(ctx)
 }
 
-func segment(ctx context.Context, _ *testing.T, j job) (got seen, err error) {
+func segment(ctx context.Context, _ *testing.T, j job) (got result, err error) {
 	client := &segmentio.Client{Addr: segmentio.TCP(j.bootstrap)}
 	resp, err := client.CreateTopics(ctx,
 		&segmentio.CreateTopicsRequest{Topics: []segmentio.TopicConfig{{Topic: j.topic, NumPartitions: 3, ReplicationFactor: 1}}})
@@ -121,7 +121,7 @@ func segment(ctx context.Context, _ *testing.T, j job) (got seen, err error) {
 	for len(got.Values) < len(j.want()) {
 		m, err := r.FetchMessage(ctx)
 		if err != nil {
-			return got, fmt.Errorf("read, %d records came: %w", len(got.Values), err)
+			return got, fmt.Errorf("consume failed after %d records: %w", len(got.Values), err)
 		}
 		got.Values, last = append(got.Values, string(m.Value)), append(last, m)
 	}
@@ -132,7 +132,7 @@ func segment(ctx context.Context, _ *testing.T, j job) (got seen, err error) {
 	return got, err
 }
 
-func shopify(ctx context.Context, _ *testing.T, j job) (got seen, err error) {
+func shopify(ctx context.Context, _ *testing.T, j job) (got result, err error) {
 	codecs := map[string]sarama.CompressionCodec{
 		"none": sarama.CompressionNone, "gzip": sarama.CompressionGZIP, "snappy": sarama.CompressionSnappy, "lz4": sarama.CompressionLZ4,
 		"zstd": sarama.CompressionZSTD,
@@ -175,9 +175,9 @@ func shopify(ctx context.Context, _ *testing.T, j job) (got seen, err error) {
 	return got, err
 }
 
-// reader is sarama's handler of a group's member: it ends when all have come.
+// reader is a sarama consumer group handler that forwards the consumed values to a channel.
 type reader struct {
-	values chan string // has room for every record, so that a claim never waits
+	values chan string // buffered for every record, so that ConsumeClaim never blocks
 }
 
 func (*reader) Setup(sarama.ConsumerGroupSession) error   { return nil }
@@ -206,9 +206,9 @@ func saramaRead(ctx context.Context, j job, config *sarama.Config) (values []str
 		case v := <-r.values:
 			values = append(values, v)
 		case err := <-ended:
-			return nil, fmt.Errorf("the group ended after %d records: %w", len(values), err)
+			return nil, fmt.Errorf("group session ended after %d records: %w", len(values), err)
 		}
 	}
-	cancel() // the session's end commits what is marked
+	cancel() // ending the session commits the marked offsets
 	return values, errors.Join(<-ended, group.Close())
 }

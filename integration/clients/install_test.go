@@ -9,7 +9,7 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// kafkaJS is the version that is fetched.
+// kafkaJS is the package version to download.
 const kafkaJS = "kafkajs@2.2.4"
 
 //go:embed programs
@@ -29,7 +29,7 @@ func program(t *testing.T, name string) string {
 	return path
 }
 
-// nodeModules returns a directory of modules that has kafkajs.
+// nodeModules returns a node_modules directory that contains kafkajs.
 func nodeModules(t *testing.T) string {
 	t.Helper()
 	dir, err := peer.Installed(kafkaJS, []string{"node", "npm"}, func(dir string) error {

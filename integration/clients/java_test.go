@@ -7,8 +7,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// java writes by Apache's own producer and reads by its consumer.
-func java(ctx context.Context, t *testing.T, j job) (got seen, err error) {
+// java produces and consumes with Apache Kafka's Java client.
+func java(ctx context.Context, t *testing.T, j job) (got result, err error) {
 	driver := peer.Require(t, peer.V43).StartDriver(t)
 	if err := create(ctx, j); err != nil {
 		return got, err

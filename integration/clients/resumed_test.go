@@ -15,12 +15,11 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestResumed has a transaction committed by another client than the one that began it, and once
-// more, as Flink does it after a restart: of the transaction it knows no more than its producer's
-// id and epoch. Both protocols of transactions can do that.
-func TestResumed(t *testing.T) {
+// TestCommitResumedTransaction commits a transaction twice from a client other than the client that began it, as Flink does after a restart. The
+// second client knows only the producer ID and epoch of the transaction. Both transaction protocol versions support this.
+func TestCommitResumedTransaction(t *testing.T) {
 	peer.Wanted(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
 	for name, protocol := range map[string]*kversion.Versions{"transaction.version 1": kversion.V3_8_0(), "transaction.version 2": nil} {
@@ -52,14 +51,13 @@ func TestResumed(t *testing.T) {
 				}
 			}
 			if values, err := readCommitted(ctx, j, 1); err != nil || !slices.Equal(values, []string{"prepared"}) {
-				t.Errorf("%q is committed: %v", values, err)
+				t.Errorf("committed values are %q, error %v", values, err)
 			}
 		})
 	}
 }
 
-// end asks for the end of a transaction until that is decided: the coordinator may be busy with
-// the end that it has been told of before.
+// end sends EndTxn and retries on CONCURRENT_TRANSACTIONS, because the coordinator may still be completing the previous EndTxn.
 func end(ctx context.Context, client *kgo.Client, req *kmsg.EndTxnRequest) error {
 	for {
 		res, err := req.RequestWith(ctx, client)

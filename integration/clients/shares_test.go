@@ -17,8 +17,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestShareConsumers has franz-go and Java read a topic in one share group, of three brokers of which one is killed: each
-// record is accepted by one of them, or its broker dies with the answer, and none is lost.
+// TestShareConsumers has franz-go and the Java client consume a topic in one share group, on three brokers, one of which is killed. No record may be
+// lost. Each record must be accepted by one of the clients, or be in doubt because its broker died before responding.
 func TestShareConsumers(t *testing.T) {
 	const records = 4000
 	kit := peer.Require(t, peer.V44)
@@ -41,7 +41,7 @@ func TestShareConsumers(t *testing.T) {
 	if _, err := kadm.NewClient(producer).CreateTopic(ctx, 6, 3, nil, "jobs"); err != nil {
 		t.Fatal(err)
 	}
-	if err := beginEarliest(ctx, producer, "workers"); err != nil {
+	if err := resetToEarliest(ctx, producer, "workers"); err != nil {
 		t.Fatal(err)
 	}
 
@@ -49,10 +49,10 @@ func TestShareConsumers(t *testing.T) {
 	accepted := map[string]int{}
 	by := map[string]int{}
 	done, both := make(chan struct{}), make(chan struct{})
-	accept := func(who, value string) {
+	accept := func(client, value string) {
 		mu.Lock()
 		defer mu.Unlock()
-		if by[who]++; by[who] == 1 && len(by) == 2 {
+		if by[client]++; by[client] == 1 && len(by) == 2 {
 			close(both)
 		}
 		if !strings.HasPrefix(value, "job-") {
@@ -95,7 +95,7 @@ func TestShareConsumers(t *testing.T) {
 		if i == records/2 {
 			nodes[2].Process().Kill()
 		}
-		time.Sleep(time.Millisecond) // so that consumers are at it when the broker dies
+		time.Sleep(time.Millisecond) // keeps the consumers busy when the broker dies
 	}
 	nodes[2].Start(t)
 	select {
@@ -109,7 +109,7 @@ func TestShareConsumers(t *testing.T) {
 	}
 }
 
-// awaitBoth produces records until each client has accepted one: a JVM takes its time to start.
+// awaitBoth produces records until each client has accepted one, because a JVM is slow to start.
 func awaitBoth(ctx context.Context, producer *kgo.Client, both <-chan struct{}) {
 	for ctx.Err() == nil {
 		producer.Produce(ctx, kgo.StringRecord("wake up"), nil)
@@ -121,8 +121,8 @@ func awaitBoth(ctx context.Context, producer *kgo.Client, both <-chan struct{}) 
 	}
 }
 
-// beginEarliest has a share group begin with the first record.
-func beginEarliest(ctx context.Context, client *kgo.Client, group string) error {
+// resetToEarliest configures a share group to start at the earliest offset.
+func resetToEarliest(ctx context.Context, client *kgo.Client, group string) error {
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeGroupConfig, group
 	r.Configs = []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")}}

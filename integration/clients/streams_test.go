@@ -11,13 +11,13 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestStreams counts records by their keys with Kafka Streams, exactly once, while the node is
-// killed and comes back: every number of every key comes once, one after the other.
+// TestStreams counts records by key with Kafka Streams and exactly-once semantics while the node is killed and restarted. Each count of each key must
+// appear exactly once, in order.
 func TestStreams(t *testing.T) {
 	peer.Wanted(t)
 	for _, protocol := range []string{"classic", "streams"} {
 		t.Run(protocol, func(t *testing.T) {
-			t.Parallel() // they wait most of the time
+			t.Parallel() // the subtests mostly wait
 			countByStreams(t, protocol)
 		})
 	}
@@ -25,7 +25,7 @@ func TestStreams(t *testing.T) {
 
 func countByStreams(t *testing.T, protocol string) {
 	const keys, each = 5, 60
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
 	in, out := job{bootstrap: node.Bootstrap, topic: "in"}, job{bootstrap: node.Bootstrap, topic: "out"}
@@ -55,7 +55,7 @@ func countByStreams(t *testing.T, protocol string) {
 			}
 			fetches.EachRecord(func(r *kgo.Record) {
 				if last[string(r.Key)]++; string(r.Value) != fmt.Sprint(last[string(r.Key)]) {
-					t.Errorf("record %d of %s is %s", last[string(r.Key)], r.Key, r.Value)
+					t.Errorf("record %d of %s has count %s", last[string(r.Key)], r.Key, r.Value)
 				}
 			})
 			n = 0

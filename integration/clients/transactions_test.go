@@ -18,8 +18,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// producers abort a transaction and commit one that has the values of a job. Where a job has a
-// group, the offset count of partition 0 is committed with them, and a later one is not.
+// producers lists the transactional clients. Each aborts one transaction and commits another that contains the job's values. If the job has a group,
+// the committed transaction sets the offset of partition 0 to count. The aborted transaction has a higher offset, which must not take effect.
 var producers = []struct {
 	name, group string
 	run         func(context.Context, *testing.T, *peer.Driver, job) error
@@ -33,13 +33,13 @@ var producers = []struct {
 	}},
 }
 
-// TestTransactions lets every client that has transactions use them; two of them read what
-// was committed, and nothing else.
+// TestTransactions runs transactions with every client that supports them. franz-go and the Java client must then consume exactly the committed
+// records.
 func TestTransactions(t *testing.T) {
 	driver, node := peer.Require(t, peer.V43).StartDriver(t), single(t.Context(), t)
 	for _, p := range producers {
 		t.Run(p.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			j := job{node.Bootstrap, p.name, p.group, allCodecs[:1]}
 			if err := create(ctx, j); err != nil {
@@ -50,7 +50,7 @@ func TestTransactions(t *testing.T) {
 			}
 			if p.group != "" {
 				if at, err := committed(kadm.RequireStable(ctx), j); err != nil || at != count {
-					t.Errorf("the group's offset is %d, and %d was committed: %v", at, count, err)
+					t.Errorf("committed offset is %d, want %d: %v", at, count, err)
 				}
 			}
 			values, err := readCommitted(ctx, j, len(j.want()))
@@ -68,11 +68,11 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-// TestEdges lets librdkafka run into what ends otherwise than well: producers that are fenced, die
-// or lose their records, and transactions of nothing but offsets or of nothing but aborted records.
-func TestEdges(t *testing.T) {
+// TestTransactionEdgeCases runs librdkafka through edge cases: producers that are fenced, die or have their records deleted, and transactions that
+// contain only offsets or only aborted records.
+func TestTransactionEdgeCases(t *testing.T) {
 	peer.Wanted(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
 	if err := programTransactions(ctx, nil, peer.Python(t), program(t, "edges.py"), node.Bootstrap); err != nil {
@@ -147,8 +147,8 @@ func saramaTransactions(_ context.Context, _ *testing.T, _ *peer.Driver, j job) 
 	return producer.Close()
 }
 
-// javaTransactions only commits: what is aborted before it is franz-go's, by the same
-// transactional id, whose producer is fenced so.
+// javaTransactions only commits with the Java client. The aborted transaction comes from a franz-go producer with the same transactional ID, which
+// the Java producer fences.
 func javaTransactions(ctx context.Context, _ *testing.T, driver *peer.Driver, j job) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(j.bootstrap), kgo.TransactionalID("java"), kgo.DefaultProduceTopic(j.topic))
 	if err != nil {
@@ -166,34 +166,33 @@ func javaTransactions(ctx context.Context, _ *testing.T, driver *peer.Driver, j 
 		return err
 	}
 	if err := client.EndTransaction(ctx, kgo.TryCommit); err == nil {
-		return errors.New("a producer commits that another one has fenced")
+		return errors.New("a fenced producer committed its transaction")
 	}
 	return nil
 }
 
-// readCommitted reads that many committed records, or some more.
-func readCommitted(ctx context.Context, j job, most int) (values []string, err error) {
+// readCommitted consumes at least n committed records.
+func readCommitted(ctx context.Context, j job, n int) (values []string, err error) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(j.bootstrap), kgo.ConsumeTopics(j.topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	for len(values) < most {
+	for len(values) < n {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return nil, fmt.Errorf("read, %d records came: %w", len(values), err)
+			return nil, fmt.Errorf("consume failed after %d records: %w", len(values), err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
 	}
 	return values, nil
 }
 
-// TestReadProcessWrite copies a topic record by record, with every third transaction
-// aborted, and the node restarted in the middle: each record is there once, and the group has
-// read all.
+// TestReadProcessWrite copies a topic in transactions, aborts every third transaction, and restarts the node partway through. The target topic must
+// have each record exactly once, and the group must have consumed all records.
 func TestReadProcessWrite(t *testing.T) {
 	peer.Wanted(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
 	in := job{node.Bootstrap, "in", "copier", allCodecs[:1]}
@@ -211,10 +210,10 @@ func TestReadProcessWrite(t *testing.T) {
 	out.check(t, "franz-go", values)
 }
 
-// TestJavaCopies does the same by the Java clients of both protocols, each on a topic of its own.
-func TestJavaCopies(t *testing.T) {
+// TestJavaReadProcessWrite is like TestReadProcessWrite, but uses the Java clients of both transaction protocol versions, each on its own topics.
+func TestJavaReadProcessWrite(t *testing.T) {
 	peer.Wanted(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
 	var copying errgroup.Group
@@ -225,14 +224,14 @@ func TestJavaCopies(t *testing.T) {
 		}
 		driver := peer.Require(t, v).StartDriver(t)
 		copying.Go(func() error {
-			var told struct{ Copied, Aborted, Failed int }
+			var stats struct{ Copied, Aborted, Failed int }
 			err := driver.Do(ctx, "copy", peer.Args{"bootstrap": node.Bootstrap, "topic": in.topic, "to": out.topic, "count": count,
-				"transactionalId": "copier-" + string(v), "group": "copier-" + string(v)}, &told)
-			t.Logf("%s: %+v", v, told)
+				"transactionalId": "copier-" + string(v), "group": "copier-" + string(v)}, &stats)
+			t.Logf("%s: %+v", v, stats)
 			return err
 		})
 	}
-	// Some transactions on, the node dies.
+	// Kill the node after a few transactions.
 	if _, err := readCommitted(ctx, job{node.Bootstrap, "out-" + string(peer.V43), "", nil}, count/4); err != nil {
 		t.Fatal(err)
 	}
@@ -251,8 +250,7 @@ func TestJavaCopies(t *testing.T) {
 	}
 }
 
-// copyRecords copies the committed records of a job to a topic, by one transaction for some
-// of them each, until the group has read all.
+// copyRecords copies a job's committed records to another topic, a few records per transaction, until the group has consumed all of them.
 func copyRecords(ctx context.Context, t *testing.T, node *cluster.Single, in job, to string) error {
 	s, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(in.bootstrap), kgo.TransactionalID("copier"), kgo.ConsumeTopics(in.topic),
 		kgo.ConsumerGroup(in.group), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic(to))
@@ -284,19 +282,19 @@ func copyRecords(ctx context.Context, t *testing.T, node *cluster.Single, in job
 			copied += fetches.NumRecords()
 		}
 	}
-	// The end of a transaction is answered before its marker has made its offsets the group's.
+	// The coordinator responds to EndTxn before the transaction marker makes the offsets visible in the group.
 	return cluster.Until(ctx, time.Minute, func(ctx context.Context) error { return caughtUp(ctx, s.Client(), in) })
 }
 
-// caughtUp says whether a group has offsets after the last record of each partition.
+// caughtUp returns an error unless the group's offsets are past the last record of each partition.
 func caughtUp(ctx context.Context, client *kgo.Client, in job) error {
 	lags, err := kadm.NewClient(client).Lag(ctx, in.group)
 	if err != nil {
 		return err
 	}
 	for _, p := range lags[in.group].Lag.Sorted() {
-		if p.Lag > 1 { // the marker may be behind it
-			return fmt.Errorf("the group has not read %d records of partition %d", p.Lag, p.Partition)
+		if p.Lag > 1 { // a transaction marker may follow the last record
+			return fmt.Errorf("the group has a lag of %d records on partition %d", p.Lag, p.Partition)
 		}
 	}
 	return nil

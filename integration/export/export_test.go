@@ -1,5 +1,5 @@
-// Package export proves with Apache's own programs that a cluster can come from
-// Apache's controllers to kvorum's and go back: brokers run on through both.
+// Package export uses Apache Kafka's own programs to test that a cluster can move from Apache Kafka's controllers to kvorum's controllers and back.
+// The brokers keep running in both directions.
 package export
 
 import (
@@ -25,21 +25,21 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// patience bounds the wait for a broker that finds its controllers anew.
-const patience = 3 * time.Minute
+// timeout limits the wait for a broker to reconnect to the new controllers.
+const timeout = 3 * time.Minute
 
-// snapshots makes controllers of both makes write checkpoints often.
+// snapshots makes both kvorum's and Apache Kafka's controllers take snapshots often.
 var snapshots = map[string]string{"metadata.log.max.record.bytes.between.snapshots": "4000"}
 
-// TestExport: Apache's tools read what kvorum's controllers kept, and an Apache
-// controller that starts on it leads the cluster, whose broker goes on.
+// TestExport checks that Apache Kafka's tools can read metadata exported from kvorum's controllers. It also checks that an Apache Kafka controller
+// starts from the export and leads the cluster while the broker keeps running.
 func TestExport(t *testing.T) {
 	for _, run := range []struct {
 		release string
 		readers []peer.Version
 	}{
 		{"3.9-IV0", peer.Versions},
-		{"4.3-IV0", []peer.Version{peer.V43}}, // 3.9's tools do not know its records
+		{"4.3-IV0", []peer.Version{peer.V43}}, // the 3.9 tools cannot decode 4.3 records
 	} {
 		t.Run(run.release, func(t *testing.T) {
 			ctx := t.Context()
@@ -54,7 +54,7 @@ func TestExport(t *testing.T) {
 
 			apache := &peer.Node{Kit: kit, ID: 1, ClusterID: q.ClusterID, Dir: filepath.Join(t.TempDir(), "apache-1"), Controller: q.Addresses[0],
 				Bootstrap: q.Addresses}
-			apache.Format(ctx, t, d) // writes its properties; what it formats is replaced
+			apache.Format(ctx, t, d) // writes the properties file; the formatted directory is replaced below
 			if err := os.RemoveAll(apache.DataDir()); err != nil {
 				t.Fatal(err)
 			}
@@ -64,30 +64,29 @@ func TestExport(t *testing.T) {
 			}
 			apache.Start(t)
 			apache.WaitReady(ctx, t)
-			goesOn(ctx, t, broker, apache.Controller)
+			awaitServing(ctx, t, broker, apache.Controller)
 		})
 	}
 }
 
-// awaitCheckpoint waits for a checkpoint of what the cluster has become: a controller writes
-// them beside everything else.
+// awaitCheckpoint waits for a snapshot other than the bootstrap snapshot. A controller writes snapshots in the background.
 func awaitCheckpoint(t *testing.T, n *cluster.Node) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
 		found, _ := filepath.Glob(filepath.Join(n.DataDir(), "__cluster_metadata-0", "0*.checkpoint"))
 		if slices.ContainsFunc(found, func(path string) bool { return !strings.HasPrefix(filepath.Base(path), "00000000000000000000-") }) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%v has no checkpoint but %q", n, found)
+			t.Fatalf("%v has no snapshot past offset 0, only %q", n, found)
 		}
 	}
 }
 
-// readByTools reads every file of an exported log with one release's tools.
+// readByTools reads every file of an exported log with the tools of one Apache Kafka release.
 func readByTools(ctx context.Context, t *testing.T, kit *peer.Kit, dir string) {
 	t.Helper()
-	complaint := regexp.MustCompile(`(?i)exception|error|isvalid: false|corrupt|mismatch|non-consecutive|could not`)
+	errorPattern := regexp.MustCompile(`(?i)exception|error|isvalid: false|corrupt|mismatch|non-consecutive|could not`)
 	logs, _ := filepath.Glob(filepath.Join(dir, "*.log"))
 	checkpoints, _ := filepath.Glob(filepath.Join(dir, "*.checkpoint"))
 	if len(logs) == 0 || len(checkpoints) == 0 {
@@ -95,26 +94,25 @@ func readByTools(ctx context.Context, t *testing.T, kit *peer.Kit, dir string) {
 	}
 	files := append(logs, checkpoints[len(checkpoints)-1])
 	out, err := kit.Run(ctx, peer.DumpLog, "--cluster-metadata-decoder", "--files", strings.Join(files, ","))
-	if err != nil || out.Exit != 0 || complaint.MatchString(out.Stdout+out.Stderr) || !strings.Contains(out.Stdout, `"name":"before-19"`) {
+	if err != nil || out.Exit != 0 || errorPattern.MatchString(out.Stdout+out.Stderr) || !strings.Contains(out.Stdout, `"name":"before-19"`) {
 		t.Errorf("dump-log of %s: %v\n%v", kit.Version, err, out)
 	}
 	index, _ := filepath.Glob(filepath.Join(dir, "*.*index"))
 	out, err = kit.Run(ctx, peer.DumpLog, "--index-sanity-check", "--files", strings.Join(index, ","))
-	if err != nil || out.Exit != 0 || complaint.MatchString(out.Stdout+out.Stderr) {
+	if err != nil || out.Exit != 0 || errorPattern.MatchString(out.Stdout+out.Stderr) {
 		t.Errorf("dump-log of %s on the indexes: %v\n%v", kit.Version, err, out)
 	}
 	for _, file := range files {
 		out, err := shell(ctx, kit, file)
-		if err != nil || out.Exit != 0 || complaint.MatchString(ownLines.ReplaceAllString(out.Stderr, "")) ||
+		if err != nil || out.Exit != 0 || errorPattern.MatchString(benignErrors.ReplaceAllString(out.Stderr, "")) ||
 			!strings.Contains(out.Stdout, "before-0") {
 			t.Errorf("metadata-shell of %s on %s: %v\n%v", kit.Version, filepath.Base(file), err, out)
 		}
 	}
 }
 
-// shell lists the topics in a file. On a busy machine metadata-shell may run its
-// command before it has loaded the file, and prints nothing or waits for ever, also
-// with the files of Apache's controllers: such a run is repeated.
+// shell lists the topics in a file with metadata-shell. On a busy machine, metadata-shell may run the command before it has loaded the file, and then
+// prints nothing or hangs. This also happens with files from Apache Kafka's controllers, so shell retries such a run.
 func shell(ctx context.Context, kit *peer.Kit, file string) (out peer.Output, err error) {
 	for range 8 {
 		limited, cancel := context.WithTimeout(ctx, 30*time.Second)
@@ -128,14 +126,12 @@ func shell(ctx context.Context, kit *peer.Kit, file string) (out peer.Output, er
 	return out, err
 }
 
-// ownLines are what metadata-shell says, as an error, of every file that Apache's
-// controllers write, too.
-var ownLines = regexp.MustCompile(`(?m)^.*ERROR Ignoring control record with type (KRAFT_VERSION|KRAFT_VOTERS|SNAPSHOT_HEADER|SNAPSHOT_FOOTER)` +
+// benignErrors matches the errors that metadata-shell also logs for every file written by Apache Kafka's controllers.
+var benignErrors = regexp.MustCompile(`(?m)^.*ERROR Ignoring control record with type (KRAFT_VERSION|KRAFT_VOTERS|SNAPSHOT_HEADER|SNAPSHOT_FOOTER)` +
 	` at offset \d+ \(org.apache.kafka.metadata.util.SnapshotFileReader\)$`)
 
-// TestImport: Apache's controller stops, kvorum's goes on with its metadata at the same
-// endpoint, and the broker of 3.9, which is not restarted, follows it. TestFromApacheKRaft
-// (integration/leaving) does that with three controllers of 4.3.
+// TestImport stops an Apache Kafka controller and starts a kvorum controller with the imported metadata at the same endpoint. The 3.9 broker must
+// follow the new controller without a restart. TestFromApacheKRaft in integration/leaving does the same with three 4.3 controllers.
 func TestImport(t *testing.T) {
 	ctx := t.Context()
 	kit := peer.Require(t, peer.V43)
@@ -147,7 +143,7 @@ func TestImport(t *testing.T) {
 	old, n := q.Controllers[0].(*peer.Node), plan(t, q)[0]
 	format := []string{"storage", "format", "-t", q.ClusterID, "-c", n.PropertiesFile(), "--import", old.DataDir()}
 	if out, err := n.run(format...); err == nil || !strings.Contains(out, "stop every controller") {
-		t.Errorf("an import from a running controller: %v\n%s", err, out)
+		t.Errorf("import from a running controller: %v\n%s", err, out)
 	}
 	old.Stop(t)
 	if out, err := n.run(format...); err != nil {
@@ -155,16 +151,15 @@ func TestImport(t *testing.T) {
 	}
 	n.Start(t)
 	n.WaitReady(ctx, t)
-	goesOn(ctx, t, broker, q.Addresses...)
+	awaitServing(ctx, t, broker, q.Addresses...)
 	after := topicIDs(ctx, t, broker.Listener)
 	if !maps.Equal(before, after) {
-		t.Errorf("the topics were %v and are %v", before, after)
+		t.Errorf("topics changed from %v to %v", before, after)
 	}
 }
 
-// TestImportStatic is TestImport for a quorum of kraft.version 0, with a log of an
-// old metadata.version and a broker that knows its controller by its own
-// configuration.
+// TestImportStatic is like TestImport for a static quorum (kraft.version 0). The log has an old metadata.version, and the broker finds the controller
+// through its own controller.quorum.voters.
 func TestImportStatic(t *testing.T) {
 	ctx := t.Context()
 	kit := peer.Require(t, peer.V39)
@@ -188,7 +183,7 @@ func TestImportStatic(t *testing.T) {
 	n := plan(t, q)[0]
 	if out, err := n.run("storage", "format", "-c", n.PropertiesFile(), "--import", old.DataDir()); err == nil ||
 		!strings.Contains(out, "controller.quorum.voters") {
-		t.Errorf("without the voters: %v\n%s", err, out)
+		t.Errorf("import without controller.quorum.voters: %v\n%s", err, out)
 	}
 	properties, err := os.ReadFile(n.PropertiesFile())
 	if err != nil {
@@ -204,18 +199,18 @@ func TestImportStatic(t *testing.T) {
 	}
 	n.Start(t)
 	n.WaitReady(ctx, t)
-	goesOn(ctx, t, broker, q.Addresses...)
-	// The broker finds what the import has written when it starts anew.
+	awaitServing(ctx, t, broker, q.Addresses...)
+	// After a restart, the broker must be able to load the records that the import wrote.
 	broker.Stop(t)
 	broker.Start(t)
 	broker.WaitReady(ctx, t)
 	after := topicIDs(ctx, t, broker.Listener)
 	if !maps.Equal(before, after) {
-		t.Errorf("the topics were %v and are %v", before, after)
+		t.Errorf("topics changed from %v to %v", before, after)
 	}
 }
 
-// node is a kvorum controller whose directory is made by an import.
+// node is a kvorum controller whose directory is created by an import.
 type node struct{ *cluster.Node }
 
 func (n node) run(args ...string) (string, error) {
@@ -223,7 +218,7 @@ func (n node) run(args ...string) (string, error) {
 	return string(out), err
 }
 
-// plan makes the controllers that replace a quorum's.
+// plan returns the kvorum controllers that replace the controllers of q.
 func plan(t *testing.T, q *cluster.Quorum) (nodes []node) {
 	for _, n := range q.Successors(t) {
 		nodes = append(nodes, node{n})
@@ -231,12 +226,11 @@ func plan(t *testing.T, q *cluster.Quorum) (nodes []node) {
 	return nodes
 }
 
-// goesOn waits until a topic can be created through a broker that was never
-// restarted, whose partitions have a leader: the broker has followed the new
-// controllers and is not fenced.
-func goesOn(ctx context.Context, t *testing.T, broker *peer.Node, controllers ...string) {
+// awaitServing waits until a topic can be created through a broker that was not restarted, and all partitions have a leader. This shows that the
+// broker follows the new controllers and is not fenced.
+func awaitServing(ctx context.Context, t *testing.T, broker *peer.Node, controllers ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	began := time.Now()
 	for n := 0; ; n++ {
@@ -245,13 +239,13 @@ func goesOn(ctx context.Context, t *testing.T, broker *peer.Node, controllers ..
 			break
 		}
 		if ctx.Err() != nil || !broker.Running() {
-			t.Fatalf("no topic can be created by the controllers %v after %v: %v\n%s", controllers, patience, err, broker.Process().Tail())
+			t.Fatalf("cannot create a topic with controllers %v after %v: %v\n%s", controllers, timeout, err, broker.Process().Tail())
 		}
-		time.Sleep(100 * time.Millisecond) // between two questions
+		time.Sleep(100 * time.Millisecond) // poll interval
 	}
-	t.Logf("the broker goes on after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("the broker is serving again after %v", time.Since(began).Round(time.Millisecond))
 	if !broker.Running() {
-		t.Fatalf("the broker has ended:\n%s", broker.Process().Tail())
+		t.Fatalf("the broker exited:\n%s", broker.Process().Tail())
 	}
 	client := admin(t, broker.Listener)
 	for ctx.Err() == nil {
@@ -262,7 +256,7 @@ func goesOn(ctx context.Context, t *testing.T, broker *peer.Node, controllers ..
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-	t.Errorf("a partition has no leader after %v", patience)
+	t.Errorf("a partition has no leader after %v", timeout)
 }
 
 func allLed(topics kadm.TopicDetails) bool {
@@ -300,7 +294,7 @@ func createTopic(ctx context.Context, address, name string) error {
 
 func createTopics(ctx context.Context, t *testing.T, address, prefix string, count int) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for n := range count {
 		for {
 			err := createTopic(ctx, address, fmt.Sprintf("%s-%d", prefix, n))
@@ -310,7 +304,7 @@ func createTopics(ctx context.Context, t *testing.T, address, prefix string, cou
 			if time.Now().After(deadline) {
 				t.Fatal(err)
 			}
-			time.Sleep(50 * time.Millisecond) // between two questions
+			time.Sleep(50 * time.Millisecond) // poll interval
 		}
 	}
 }
@@ -327,17 +321,16 @@ func produce(ctx context.Context, t *testing.T, address, topic string) {
 	}
 }
 
-// topicIDs lists the ids of the topics before-0 to before-19, for which it waits: a
-// broker learns of them after the controller has answered.
+// topicIDs returns the IDs of topics before-0 to before-19. It waits for them, because a broker learns of a topic after the controller has responded.
 func topicIDs(ctx context.Context, t *testing.T, address string) map[string]string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	client := admin(t, address)
 	for {
 		topics, err := client.ListTopics(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("the topics are %v: %v", topics.Names(), err)
+			t.Fatalf("timed out waiting for 20 topics, got %v: %v", topics.Names(), err)
 		}
 		ids := map[string]string{}
 		for name, topic := range topics {
@@ -348,7 +341,7 @@ func topicIDs(ctx context.Context, t *testing.T, address string) map[string]stri
 		if len(ids) == 20 {
 			return ids
 		}
-		time.Sleep(50 * time.Millisecond) // between two questions
+		time.Sleep(50 * time.Millisecond) // poll interval
 	}
 }
 

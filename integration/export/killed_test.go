@@ -20,8 +20,8 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// TestExportOfKilledControllers: what controllers have acknowledged before all of them
-// were killed is in the export, or the export says to start them once, and then it is.
+// TestExportOfKilledControllers kills all controllers and checks that no acknowledged change is lost. Either the export contains the changes, or it
+// asks the operator to start the controllers once, after which it contains them.
 func TestExportOfKilledControllers(t *testing.T) {
 	const changes = 300
 	ctx := t.Context()
@@ -43,10 +43,10 @@ func TestExportOfKilledControllers(t *testing.T) {
 		}
 		return changes, nil
 	}
-	for made, elections := 0, 0; made < changes; elections++ {
+	for done, elections := 0, 0; done < changes; elections++ {
 		var err error
-		if made, err = change(made); err != nil && elections == 10 {
-			t.Fatalf("change %d: %v", made, err)
+		if done, err = change(done); err != nil && elections == 10 {
+			t.Fatalf("change %d: %v", done, err)
 		}
 	}
 	for _, c := range q.Controllers {
@@ -69,7 +69,7 @@ func TestExportOfKilledControllers(t *testing.T) {
 			t.Errorf("export of %s: %v", dir, err)
 		}
 	}
-	t.Logf("%d of 3 exports ask for a start", refused)
+	t.Logf("%d of 3 exports require the controllers to be started first", refused)
 	if got := exported(t, longest, true); got != changes {
 		t.Errorf("the longest log has %d of %d acknowledged changes", got, changes)
 	}
@@ -83,21 +83,21 @@ func TestExportOfKilledControllers(t *testing.T) {
 	}
 	for _, c := range q.Controllers {
 		if got := exported(t, c.(*cluster.Node).DataDir(), false); got != changes {
-			t.Errorf("after a start and a stop %v has %d of %d changes", c, got, changes)
+			t.Errorf("after a restart and a clean shutdown, %v has %d of %d changes", c, got, changes)
 		}
 	}
 }
 
-// awaitCurrent waits until every controller has the whole log.
+// awaitCurrent waits until every controller has replicated the whole log.
 func awaitCurrent(ctx context.Context, t *testing.T, q *cluster.Quorum) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
-		status, err := operator.Quorum(ctx, strings.Join(q.Addresses, ","), patience)
+	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
+		status, err := operator.Quorum(ctx, strings.Join(q.Addresses, ","), timeout)
 		if err == nil && !slices.ContainsFunc(status.Voters, func(v operator.QuorumReplica) bool { return v.Lag != 0 }) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("not all controllers are current: %+v, %v", status, err)
+			t.Fatalf("timed out waiting for all controllers to catch up: %+v, %v", status, err)
 		}
 	}
 }
@@ -118,12 +118,12 @@ func export(t *testing.T, dir string, pending bool) (*operator.ExportResult, err
 	e := &operator.Export{Source: dir, To: filepath.Join(t.TempDir(), "out"), NodeID: 1, TakePending: pending}
 	r, err := e.Run()
 	if err == nil && r.QuorumEpoch < r.LastEpoch+1000 {
-		t.Errorf("the next epochs are above %d, the last one was %d: brokers may have seen higher ones", r.QuorumEpoch, r.LastEpoch)
+		t.Errorf("quorum epoch %d is too close to the last epoch %d: brokers may have seen higher epochs", r.QuorumEpoch, r.LastEpoch)
 	}
 	return r, err
 }
 
-// exported counts the quotas in an export.
+// exported returns the number of client quotas in an export of dir.
 func exported(t *testing.T, dir string, pending bool) (quotas int) {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "out")

@@ -15,39 +15,38 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// records is how many records each client writes and reads.
+// records is the number of records that each client produces and consumes.
 const records = 30
 
 // createByFranz creates a topic with franz-go and prints the outcome.
-func (s *story) createByFranz(topic string, partitions int32) {
+func (s *scenario) createByFranz(topic string, partitions int32) {
 	_, err := s.admin.CreateTopic(s.ctx, partitions, 3, nil, topic)
 	s.must(err)
 	_, err = s.admin.CreateTopic(s.ctx, partitions, 3, nil, topic)
-	s.say("franz-go creates %s: ok; again: %v", topic, err)
+	s.printf("franz-go creates %s: ok; again: %v", topic, err)
 }
 
 // deleteByFranz deletes a topic with franz-go.
-func (s *story) deleteByFranz(topic string) {
+func (s *scenario) deleteByFranz(topic string) {
 	_, err := s.admin.DeleteTopic(s.ctx, topic)
 	s.must(err)
-	s.say("franz-go deletes %s: ok", topic)
+	s.printf("franz-go deletes %s: ok", topic)
 }
 
 // createBySegment creates a topic with kafka-go and prints the outcome.
-func (s *story) createBySegment(topic string, partitions int) {
-	client := &segment.Client{Addr: segment.TCP(s.bootstrap...), Timeout: patience}
+func (s *scenario) createBySegment(topic string, partitions int) {
+	client := &segment.Client{Addr: segment.TCP(s.bootstrap...), Timeout: timeout}
 	req := &segment.CreateTopicsRequest{Topics: []segment.TopicConfig{{Topic: topic, NumPartitions: partitions, ReplicationFactor: 3}}}
 	resp, err := client.CreateTopics(s.ctx, req)
 	s.must(err)
 	s.must(resp.Errors[topic])
 	resp, err = client.CreateTopics(s.ctx, req)
 	s.must(err)
-	s.say("kafka-go creates %s: ok; again: %v", topic, errors.Is(resp.Errors[topic], segment.TopicAlreadyExists))
+	s.printf("kafka-go creates %s: ok; again: %v", topic, errors.Is(resp.Errors[topic], segment.TopicAlreadyExists))
 }
 
-// stepClients: each client writes and reads its own topic in a group; Java in a
-// transaction too.
-func (s *story) stepClients() {
+// stepClients has each client produce to its own topic and consume it in a group. The Java client also produces in a transaction.
+func (s *scenario) stepClients() {
 	s.java("produce", peer.Args{"topic": "java", "prefix": "plain", "count": records})
 	s.java("produce", peer.Args{"topic": "java", "prefix": "transaction", "count": records,
 		"properties": map[string]string{"transactional.id": "tx"}})
@@ -71,20 +70,20 @@ func named(prefix string) []string {
 	return out
 }
 
-// consumed prints how many records came, and fails unless they are those written.
-func (s *story) consumed(client string, got, want []string) {
+// consumed prints the number of consumed records, and fails the test if they differ from the produced records.
+func (s *scenario) consumed(client string, got, want []string) {
 	s.Helper()
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		s.Errorf("%s wrote\n%s\nand read\n%s", client, strings.Join(want, " "), strings.Join(got, " "))
+		s.Errorf("%s produced\n%s\nbut consumed\n%s", client, strings.Join(want, " "), strings.Join(got, " "))
 	}
-	s.say("%s wrote and read %d records in a group", client, len(got))
+	s.printf("%s wrote and read %d records in a group", client, len(got))
 }
 
-// franz writes idempotently and reads as a group with franz-go.
-func (s *story) franz() {
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+// franz produces idempotently and consumes in a group with franz-go.
+func (s *scenario) franz() {
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	producer, err := kgo.NewClient(kgo.SeedBrokers(s.bootstrap...), kgo.DefaultProduceTopic("franz"))
 	s.must(err)
@@ -105,9 +104,9 @@ func (s *story) franz() {
 	s.consumed("franz-go", values, named("franz"))
 }
 
-// segment writes and reads as a group with kafka-go.
-func (s *story) segment() {
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+// segment produces and consumes in a group with kafka-go.
+func (s *scenario) segment() {
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	writer := &segment.Writer{Addr: segment.TCP(s.bootstrap...), Topic: "segment", RequiredAcks: segment.RequireAll,
 		BatchTimeout: time.Millisecond}

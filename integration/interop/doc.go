@@ -1,5 +1,3 @@
-// Package interop runs one story of real clients and tools, step by step, on
-// clusters whose controllers are Apache's and on clusters whose controllers are
-// kvorum's, and compares what they print. What Apache's cluster printed is kept
-// in testdata, arranged by package printed.
+// Package interop runs one scenario of real clients and tools against clusters with Apache Kafka's controllers and clusters with kvorum's
+// controllers, and compares the output. The output for Apache Kafka's controllers is recorded in testdata, normalized by package printed.
 package interop

@@ -12,61 +12,60 @@ import (
 	"kvorum/integration/kit/printed"
 )
 
-// stepQuorum: what Apache's tool says about the quorum, asked of a controller
-// and of a broker.
-func (s *story) stepQuorum() {
+// stepQuorum describes the quorum with Apache Kafka's tool, through a controller and through a broker.
+func (s *scenario) stepQuorum() {
 	controllers := strings.Join(s.quorum.Addresses, ",")
 	s.toolBy(asPrinted, peer.MetadataQuorum, "--bootstrap-controller", controllers, "describe", "--status")
 	s.toolBy(asPrinted, peer.MetadataQuorum, "--bootstrap-server", s.bootstrap[0], "describe", "--status")
 	s.toolBy(printed.Replication, peer.MetadataQuorum, "--bootstrap-controller", controllers, "describe", "--replication")
 	s.toolBy(printed.Replication, peer.MetadataQuorum, "--bootstrap-server", s.bootstrap[0], "describe", "--replication")
-	var answers []string
+	var responses []string
 	for _, address := range s.quorum.Addresses {
 		top, partition, err := peer.DescribeQuorum(s.ctx, address)
 		s.must(err)
-		answers = append(answers, fmt.Sprintf("answer %v, partition %v", top, partition))
+		responses = append(responses, fmt.Sprintf("answer %v, partition %v", top, partition))
 	}
-	slices.Sort(answers)
-	s.say("DescribeQuorum asked of each controller, by error: %s", strings.Join(answers, "; "))
+	slices.Sort(responses)
+	s.printf("DescribeQuorum asked of each controller, by error: %s", strings.Join(responses, "; "))
 	s.tool(peer.Cluster, "cluster-id")
 	var d struct {
 		Cluster string
 		Nodes   []int
 	}
 	s.must(s.do("describe-cluster", nil, &d))
-	s.say("java describe-cluster: the formatted id %v, nodes %v", d.Cluster == s.quorum.ClusterID, d.Nodes)
+	s.printf("java describe-cluster: the formatted id %v, nodes %v", d.Cluster == s.quorum.ClusterID, d.Nodes)
 }
 
 var shareLevels = regexp.MustCompile(`(share\.version\s+SupportedMinVersion: 0\s+SupportedMaxVersion: )2`)
 
-// supportedBy43 makes of what controllers support what those of 4.3 do, of which the golden files tell. The
-// tools have no name for the newest level; those of 3.9 have none for that of 4.3 either, and write tabs.
+// supportedBy43 rewrites the feature ranges that the controllers support to the ranges of Kafka 4.3, which the golden files contain. The tools have
+// no name for the latest metadata version. The 3.9 tools have no name for the 4.3 version either, and separate columns with tabs.
 func supportedBy43(text string) string {
 	text = shareLevels.ReplaceAllString(text, "${1}1")
 	return strings.NewReplacer("SupportedMaxVersion: UNKNOWN 33     ", "SupportedMaxVersion: 4.3-IV0        ",
 		"SupportedMaxVersion: UNKNOWN 33\t", "SupportedMaxVersion: UNKNOWN 30\t", "versions 7-33", "versions 7-30").Replace(text)
 }
 
-// stepFeatures: what is finalized, and which changes are refused.
-func (s *story) stepFeatures() {
-	if s.brokers[0].Kit == s.brokers[1].Kit { // a broker answers with what it supports itself, and any broker may be asked
+// stepFeatures describes the finalized features and tries invalid feature updates.
+func (s *scenario) stepFeatures() {
+	if s.brokers[0].Kit == s.brokers[1].Kit { // a broker reports its own supported ranges, and the tool may query any broker
 		s.tool(peer.Features, "describe")
 	}
 	s.toolBy(supportedBy43, peer.Features, "--bootstrap-controller", strings.Join(s.quorum.Addresses, ","), "describe")
-	s.toolBy(supportedBy43, peer.Features, s.at(peer.Features, []string{"upgrade", "--feature", "metadata.version=9999"})...)
-	s.toolBy(supportedBy43, peer.Features, s.at(peer.Features, []string{"downgrade", "--feature", "metadata.version=1"})...)
+	s.toolBy(supportedBy43, peer.Features, s.withBootstrap(peer.Features, []string{"upgrade", "--feature", "metadata.version=9999"})...)
+	s.toolBy(supportedBy43, peer.Features, s.withBootstrap(peer.Features, []string{"downgrade", "--feature", "metadata.version=1"})...)
 	s.tool(peer.Features, "upgrade", "--feature", "no.such.feature=1")
 }
 
-// stepCreate: topics by three clients, and what is refused.
-func (s *story) stepCreate() {
+// stepCreate creates topics with three clients and tries invalid creations.
+func (s *scenario) stepCreate() {
 	s.java("create-topic", peer.Args{
 		"topic": "java", "assignment": [][]int{{11, 12, 13}, {12, 13, 11}, {13, 11, 12}},
 		"configs": map[string]string{"retention.ms": "86400000", "min.insync.replicas": "2"},
 	})
 	s.createByFranz("franz", 2)
 	s.createBySegment("segment", 2)
-	for _, refused := range []peer.Args{
+	for _, invalid := range []peer.Args{
 		{"topic": "java"},
 		{"topic": "too-many-replicas", "replication": 9},
 		{"topic": "no-partitions", "partitions": 0},
@@ -81,17 +80,17 @@ func (s *story) stepCreate() {
 		{"topic": "on-nobody", "assignment": [][]int{{99}}},
 		{"topic": "uneven", "assignment": [][]int{{11, 12}, {11}}},
 	} {
-		s.java("create-topic", refused)
+		s.java("create-topic", invalid)
 	}
 	s.java("create-topic", peer.Args{"topic": "only-asked", "partitions": 4, "replication": 3, "validateOnly": true})
-	s.knownTopics("franz", "java", "segment")
-	s.knownPartition("java", 11, 11, 12, 13)
+	s.awaitTopics("franz", "java", "segment")
+	s.awaitPartition("java", 11, 11, 12, 13)
 	s.tool(peer.Topics, "--describe", "--topic", "java")
 	s.toolSorted(peer.Topics, "--list", "--exclude-internal")
 }
 
-// stepConfigs: topic, broker and cluster configurations, and what is refused.
-func (s *story) stepConfigs() {
+// stepConfigs alters topic, broker and cluster-wide configs and tries invalid changes.
+func (s *scenario) stepConfigs() {
 	for _, change := range []peer.Args{
 		{"type": "topic", "name": "java", "set": map[string]string{"max.message.bytes": "2097152"}, "delete": []string{"retention.ms"}},
 		{"type": "topic", "name": "java", "append": map[string]string{"cleanup.policy": "compact"}},
@@ -105,7 +104,7 @@ func (s *story) stepConfigs() {
 	} {
 		s.java("alter-config", change)
 	}
-	s.knownConfigs("java", 3)
+	s.awaitConfigs("java", 3)
 	s.toolSorted(peer.Configs, "--describe", "--entity-type", "topics", "--entity-name", "java")
 	s.toolSorted(peer.Configs, "--describe", "--entity-type", "topics", "--entity-name", "franz")
 	s.toolSorted(peer.Configs, "--describe", "--entity-type", "brokers", "--entity-name", "11")
@@ -114,22 +113,22 @@ func (s *story) stepConfigs() {
 	s.tool(peer.Configs, "--alter", "--entity-type", "brokers", "--entity-default", "--delete-config", "log.retention.ms")
 }
 
-// stepACLs: Apache's tool adds, lists and removes.
-func (s *story) stepACLs() {
+// stepACLs adds, lists and removes ACLs with Apache Kafka's tool.
+func (s *scenario) stepACLs() {
 	s.toolACLs("--list")
 	s.toolACLs("--add", "--allow-principal", "User:alice", "--operation", "Read", "--operation", "Describe", "--topic", "java")
 	s.toolACLs("--add", "--deny-principal", "User:mallory", "--deny-host", "10.0.0.1", "--operation", "All", "--topic", "pre",
 		"--resource-pattern-type", "prefixed")
 	s.toolACLs("--add", "--allow-principal", "User:alice", "--producer", "--topic", "franz", "--transactional-id", "tx")
-	s.knownACLs(8)
+	s.awaitACLs(8)
 	s.toolACLs("--list")
 	s.toolACLs("--remove", "--force", "--allow-principal", "User:alice", "--operation", "Read", "--topic", "java")
-	s.knownACLs(7)
+	s.awaitACLs(7)
 	s.toolACLs("--list", "--topic", "java")
 }
 
-// stepUsers: SCRAM credentials and client quotas.
-func (s *story) stepUsers() {
+// stepUsers alters and describes SCRAM credentials and client quotas.
+func (s *scenario) stepUsers() {
 	s.tool(peer.Configs, "--alter", "--entity-type", "users", "--entity-name", "alice", "--add-config",
 		"SCRAM-SHA-256=[iterations=8192,password=alice-secret]")
 	s.tool(peer.Configs, "--alter", "--entity-type", "users", "--entity-name", "alice", "--add-config",
@@ -140,7 +139,7 @@ func (s *story) stepUsers() {
 		"--add-config", "request_percentage=50")
 	s.tool(peer.Configs, "--alter", "--entity-type", "ips", "--entity-name", "10.0.0.1", "--add-config", "connection_creation_rate=7")
 	s.tool(peer.Configs, "--alter", "--entity-type", "clients", "--entity-name", "c", "--add-config", "no_such_quota=7")
-	s.knownQuotas(2)
+	s.awaitQuotas(2)
 	s.toolSorted(peer.Configs, "--describe", "--entity-type", "users")
 	s.toolSorted(peer.Configs, "--describe", "--entity-type", "users", "--entity-name", "alice", "--entity-type", "clients",
 		"--entity-default")
@@ -149,13 +148,13 @@ func (s *story) stepUsers() {
 	s.tool(peer.Configs, "--alter", "--entity-type", "users", "--entity-name", "bob", "--delete-config", "SCRAM-SHA-256")
 }
 
-// stepPartitions: more partitions, and what is refused.
-func (s *story) stepPartitions() {
+// stepPartitions adds partitions and tries invalid partition counts.
+func (s *scenario) stepPartitions() {
 	s.java("add-partitions", peer.Args{"topic": "franz", "partitions": 4})
 	s.java("add-partitions", peer.Args{"topic": "franz", "partitions": 4})
 	s.java("add-partitions", peer.Args{"topic": "franz", "partitions": 2})
 	s.java("add-partitions", peer.Args{"topic": "no-such-topic", "partitions": 2})
-	s.knownPartitions("franz", 4)
+	s.awaitPartitions("franz", 4)
 }
 
 // topicDescription is the result of the Java client's describe-topic.
@@ -167,28 +166,28 @@ type topicDescription struct {
 	}
 }
 
-func (s *story) topic(name string) (d topicDescription, err error) {
+func (s *scenario) topic(name string) (d topicDescription, err error) {
 	err = s.do("describe-topic", peer.Args{"topic": name}, &d)
 	return d, err
 }
 
-// stepReassign: by the Java client, and by Apache's tool with its file.
-func (s *story) stepReassign() {
+// stepReassign reassigns a partition with the Java client, and then with Apache Kafka's tool and a reassignment file.
+func (s *scenario) stepReassign() {
 	s.java("reassign", peer.Args{"topic": "java", "partition": 0, "replicas": []int{13, 12}})
-	s.until("the reassignment to end", func() (bool, error) {
+	s.until("the reassignment to complete", func() (bool, error) {
 		var r struct{ Reassignments map[string]any }
 		err := s.do("list-reassignments", nil, &r)
 		return len(r.Reassignments) == 0, err
 	})
-	s.knownPartition("java", 0, 12, 13)
-	for _, refused := range []peer.Args{
+	s.awaitPartition("java", 0, 12, 13)
+	for _, invalid := range []peer.Args{
 		{"topic": "java", "partition": 0, "replicas": []int{99}},
 		{"topic": "java", "partition": 0, "replicas": []int{11, 11}},
 		{"topic": "java", "partition": 0, "replicas": []int{}},
 		{"topic": "java", "partition": 77, "replicas": []int{11}},
-		{"topic": "java", "partition": 0}, // cancels nothing
+		{"topic": "java", "partition": 0}, // cancels a reassignment that does not exist
 	} {
-		s.java("reassign", refused)
+		s.java("reassign", invalid)
 	}
 	file := filepath.Join(s.TempDir(), "reassign.json")
 	plan := `{"version":1,"partitions":[{"topic":"java","partition":0,"replicas":[13,11,12]}]}`
@@ -202,24 +201,24 @@ func (s *story) stepReassign() {
 		return out
 	}
 	out := run("--execute")
-	s.say("$ reassign-partitions --execute\n%s%s", hide(out.Stdout), out.Stderr)
-	s.knownPartition("java", 0, 11, 12, 13)
-	s.until("the tool to see the end", func() (bool, error) {
+	s.printf("$ reassign-partitions --execute\n%s%s", hide(out.Stdout), out.Stderr)
+	s.awaitPartition("java", 0, 11, 12, 13)
+	s.until("the tool to report completion", func() (bool, error) {
 		out = run("--verify", "--preserve-throttles")
 		return strings.Contains(out.Stdout, "is completed"), nil
 	})
-	s.say("$ reassign-partitions --verify\n%s%s", hide(out.Stdout), out.Stderr)
+	s.printf("$ reassign-partitions --verify\n%s%s", hide(out.Stdout), out.Stderr)
 }
 
-// stepElect: the preferred leader takes over; a second election is not needed.
-func (s *story) stepElect() {
+// stepElect elects the preferred leader, and checks that a second election is reported as not needed.
+func (s *scenario) stepElect() {
 	d, err := s.topic("java")
 	s.must(err)
-	s.say("the replicas of java-0 are %v", d.Partitions[0].Replicas)
+	s.printf("the replicas of java-0 are %v", d.Partitions[0].Replicas)
 	if d.Partitions[0].Leader != 13 {
 		s.must(s.do("elect", peer.Args{"election": "preferred", "topic": "java", "partition": 0}, nil))
 	}
-	s.knownPartition("java", 13, 11, 12, 13)
+	s.awaitPartition("java", 13, 11, 12, 13)
 	s.java("elect", peer.Args{"election": "preferred", "topic": "java", "partition": 0})
 	s.java("elect", peer.Args{"election": "unclean", "topic": "java", "partition": 0})
 	s.java("elect", peer.Args{"election": "preferred", "topic": "java", "partition": 9})
@@ -227,30 +226,30 @@ func (s *story) stepElect() {
 	s.tool(peer.Topics, "--describe", "--topic", "java")
 }
 
-// stepBroker: a broker's controlled shutdown moves its leaders and shrinks the
-// ISRs; when it is back, they are whole again.
-func (s *story) stepBroker() {
+// stepBroker checks that a controlled shutdown moves the broker's leaderships and shrinks the ISRs, and that the broker rejoins the ISRs after a
+// restart.
+func (s *scenario) stepBroker() {
 	last := s.brokers[2]
 	last.Stop(s.T)
 	s.bootstrap = s.bootstrap[:2]
-	s.knownPartition("java", 11, 11, 12)
+	s.awaitPartition("java", 11, 11, 12)
 	s.tool(peer.Topics, "--describe", "--topic", "java")
 	s.java("produce", peer.Args{"topic": "java", "prefix": "without-13", "count": 20})
 	last.Start(s.T)
 	last.WaitReady(s.ctx, s.T)
 	s.bootstrap = append(s.bootstrap, last.Listener)
-	s.knownPartition("java", 0, 11, 12, 13)
+	s.awaitPartition("java", 0, 11, 12, 13)
 	var d struct{ Nodes []int }
 	s.must(s.do("describe-cluster", nil, &d))
-	s.say("java describe-cluster: nodes %v", d.Nodes)
+	s.printf("java describe-cluster: nodes %v", d.Nodes)
 }
 
-// stepDelete: topics go; what is asked of them afterwards is refused.
-func (s *story) stepDelete() {
+// stepDelete deletes topics and checks that later requests for them fail.
+func (s *scenario) stepDelete() {
 	s.java("delete-topic", peer.Args{"topic": "segment"})
 	s.java("delete-topic", peer.Args{"topic": "no-such-topic"})
 	s.deleteByFranz("franz")
-	s.knownTopics("java")
+	s.awaitTopics("java")
 	s.java("describe-topic", peer.Args{"topic": "segment"})
 	s.tool(peer.Topics, "--describe", "--topic", "segment")
 	s.tool(peer.Cluster, "unregister", "--id", "99")

@@ -1,3 +1,2 @@
-// Package join lets kvorum's broker join controllers as a process of its own: those
-// of kvorum and those of Apache Kafka.
+// Package join tests a kvorum broker that runs as a separate process and joins kvorum's controllers or Apache Kafka's controllers.
 package join

@@ -18,11 +18,10 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// brokerID is kvorum's broker; the controllers and Apache's brokers count from
-// below.
+// brokerID is the node ID of the kvorum broker. Controllers and Apache Kafka brokers have lower IDs.
 const brokerID = 77
 
-// startBroker formats and starts kvorum's broker on a quorum.
+// startBroker formats a kvorum broker and starts it against a quorum.
 func startBroker(ctx context.Context, t *testing.T, q *cluster.Quorum) *cluster.Node {
 	t.Helper()
 	address := loopback.Address(t)
@@ -47,7 +46,7 @@ func startBroker(ctx context.Context, t *testing.T, q *cluster.Quorum) *cluster.
 	return n
 }
 
-// use creates a topic on the broker alone, writes to it and reads it in a group.
+// use creates a topic on the only broker, produces to it, and consumes it in a group.
 func use(ctx context.Context, t *testing.T, address, topic string) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic),
@@ -57,8 +56,8 @@ func use(ctx context.Context, t *testing.T, address, topic string) {
 	}
 	defer c.Close()
 	req := kadm.NewClient(c)
-	// The answer means that this broker knows the topic and leads it. An election may take
-	// the first answer, and the client asks again.
+	// When the response arrives, this broker knows the topic and leads it. A controller election can lose the first response, and the client's retry
+	// then finds that the topic exists.
 	if _, err := req.CreateTopic(ctx, 3, 1, nil, topic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		t.Fatal(err)
 	}
@@ -80,8 +79,8 @@ func use(ctx context.Context, t *testing.T, address, topic string) {
 	}
 }
 
-// TestJoinKvorum: a broker of its own on three controllers, of which the active one
-// is killed; the broker goes on, makes topics by the next one, and starts again.
+// TestJoinKvorum runs a separate broker with three controllers and kills the active controller. The broker must keep serving, create topics through
+// the new active controller, and restart.
 func TestJoinKvorum(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
@@ -97,8 +96,7 @@ func TestJoinKvorum(t *testing.T) {
 	b.Stop(t)
 }
 
-// TestJoinApache: the same broker on controllers of Apache Kafka, which serve
-// records before they are committed.
+// TestJoinApache runs the same broker with Apache Kafka's controllers, which serve metadata records before they are committed.
 func TestJoinApache(t *testing.T) {
 	kit := peer.Require(t, peer.Versions[len(peer.Versions)-1])
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -9,8 +9,8 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// authors: the metadata log says who has made the topic of each broker, whichever make had passed it on.
-func (w *world) authors(q *cluster.Quorum) {
+// authors checks that the metadata log records the author of each topic, regardless of which broker implementation forwarded the request.
+func (w *fixture) authors(q *cluster.Quorum) {
 	for i, by := range w.nodes {
 		topic := fmt.Sprintf("/topics/each-%d", i)
 		out, err := exec.CommandContext(w.ctx, cluster.Binary(w), "metadata", "blame", topic, "-o", "json", "--bootstrap-controller",
@@ -21,12 +21,12 @@ func (w *world) authors(q *cluster.Quorum) {
 		}
 		w.must(json.Unmarshal(out, &changes))
 		if len(changes) != 1+len(w.nodes) {
-			w.Errorf("%s by %s: %d changes", topic, by.name, len(changes))
+			w.Errorf("%s created through %s: unexpected number of changes %d", topic, by.name, len(changes))
 		}
 		for _, c := range changes {
 			if c.Author == nil || c.Author.Principal != "User:ANONYMOUS" || c.Author.Client == "" || c.Author.Forwarder == "" ||
 				c.Author.Request != "CreateTopics" {
-				w.Errorf("%s by %s was made by %+v", topic, by.name, c.Author)
+				w.Errorf("%s created through %s: unexpected author %+v", topic, by.name, c.Author)
 			}
 		}
 	}

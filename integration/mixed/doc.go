@@ -1,3 +1,3 @@
-// Package mixed puts brokers of Apache Kafka 3.9.2, of 4.3.1 and of kvorum's into
-// one cluster of kvorum's controllers, and lets clients use all of them.
+// Package mixed runs Apache Kafka 3.9.2, Apache Kafka 4.3.1 and kvorum brokers in one cluster with kvorum's controllers, and has clients use all of
+// them.
 package mixed

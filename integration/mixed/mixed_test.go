@@ -19,24 +19,24 @@ import (
 )
 
 const (
-	patience = 3 * time.Minute
-	records  = 30
+	timeout = 3 * time.Minute
+	records = 30
 )
 
-// stateTopics have a replica on each broker, and enough partitions for each to lead some.
+// stateTopics configures the internal topics with a replica on each broker, and with enough partitions for each broker to lead some.
 var stateTopics = map[string]string{
 	"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "6",
 	"transaction.state.log.replication.factor": "3", "transaction.state.log.num.partitions": "6", "transaction.state.log.min.isr": "2",
 }
 
-// node is a broker of any make.
+// node is an Apache Kafka or kvorum broker.
 type node struct {
 	name, address string
 	id            int32
 }
 
-// world is the cluster and its clients.
-type world struct {
+// fixture is the cluster and its clients.
+type fixture struct {
 	*testing.T
 	ctx    context.Context
 	driver *peer.Driver
@@ -44,14 +44,14 @@ type world struct {
 	admin  *kadm.Client
 }
 
-// TestMixed: one broker of each make. Topics live on each of them alone and on all
-// three, groups are led by each, and each takes changes of the cluster.
+// TestMixed runs one broker of each implementation. It places partitions on each broker alone and on all three, has each broker coordinate groups,
+// and sends metadata changes through each broker.
 func TestMixed(t *testing.T) {
 	kits := []*peer.Kit{peer.Require(t, peer.V39), peer.Require(t, peer.V43)}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	w := &world{T: t, ctx: ctx, driver: kits[1].StartDriver(t)}
-	// A broker of 3.9 runs with levels that it knows.
+	w := &fixture{T: t, ctx: ctx, driver: kits[1].StartDriver(t)}
+	// A 3.9 broker needs feature levels that it supports.
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "3.9-IV0"})
 	for _, b := range q.Brokers(ctx, t, w.driver, stateTopics, kits...) {
 		w.nodes = append(w.nodes, node{b.String(), b.Listener, b.ID})
@@ -60,10 +60,10 @@ func TestMixed(t *testing.T) {
 		w.nodes = append(w.nodes, node{b.String(), b.Client, b.ID})
 	}
 	for _, n := range w.nodes {
-		w.until(n.name+" sees all", func() error {
+		w.until(n.name+" to list all brokers", func() error {
 			ids, err := peer.Brokers(ctx, n.address)
 			if err == nil && len(ids) != len(w.nodes) {
-				err = fmt.Errorf("it sees %v", ids)
+				err = fmt.Errorf("it lists %v", ids)
 			}
 			return err
 		})
@@ -78,14 +78,14 @@ func TestMixed(t *testing.T) {
 	w.transactions(olderClients)
 }
 
-func (w *world) addresses() (all []string) {
+func (w *fixture) addresses() (all []string) {
 	for _, n := range w.nodes {
 		all = append(all, n.address)
 	}
 	return all
 }
 
-func (w *world) client(seeds []string, options ...kgo.Opt) *kgo.Client {
+func (w *fixture) client(seeds []string, options ...kgo.Opt) *kgo.Client {
 	w.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(50 * time.Millisecond)},
 		options...)...)
@@ -94,29 +94,29 @@ func (w *world) client(seeds []string, options ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-func (w *world) must(err error) {
+func (w *fixture) must(err error) {
 	w.Helper()
 	if err != nil {
 		w.Fatal(err)
 	}
 }
 
-// until repeats a check until it has no error.
-func (w *world) until(what string, check func() error) {
+// until repeats a check until it succeeds.
+func (w *fixture) until(what string, check func() error) {
 	w.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
 		err := check()
 		if err == nil {
 			return
 		}
 		if time.Now().After(deadline) {
-			w.Fatalf("%s: after %v: %v", what, patience, err)
+			w.Fatalf("waiting for %s: timed out after %v: %v", what, timeout, err)
 		}
 	}
 }
 
-// create makes a topic by one broker, partition i on the brokers replicas[i].
-func (w *world) create(by node, name string, replicas ...[]int32) {
+// create creates a topic through the given broker, with partition i on the brokers in replicas[i].
+func (w *fixture) create(by node, name string, replicas ...[]int32) {
 	w.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -126,10 +126,10 @@ func (w *world) create(by node, name string, replicas ...[]int32) {
 			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: on})
 	}
 	req.Topics = append(req.Topics, topic)
-	w.until("topic "+name+" by "+by.name, func() error {
+	w.until("topic "+name+" through "+by.name, func() error {
 		return peer.Ask(w.ctx, by.address, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
-			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // the answer before was lost
+			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // the response to an earlier attempt was lost
 				return err
 			}
 			return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
@@ -137,9 +137,9 @@ func (w *world) create(by node, name string, replicas ...[]int32) {
 	})
 }
 
-// topics: by each broker a topic with a partition on every broker. franz-go writes
-// it knowing that broker alone, and Java reads it knowing that broker alone.
-func (w *world) topics() {
+// topics creates a topic through each broker, with one partition on every broker. franz-go produces to the topic and the Java client consumes it,
+// both bootstrapping from that broker only.
+func (w *fixture) topics() {
 	began := time.Now()
 	for i, by := range w.nodes {
 		topic := fmt.Sprintf("each-%d", i)
@@ -148,13 +148,13 @@ func (w *world) topics() {
 		var read struct{ Values []string }
 		w.must(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": by.address, "topic": topic, "group": "java-" + topic, "count": len(want)},
 			&read))
-		w.same(topic+" by "+by.name, read.Values, want)
+		w.checkValues(topic+" through "+by.name, read.Values, want)
 	}
 	w.Logf("topics on each broker: %v", time.Since(began).Round(time.Millisecond))
 }
 
-// write writes records to a topic and returns their values.
-func (w *world) write(c *kgo.Client, topic string) (values []string) {
+// write produces records to a topic and returns their values.
+func (w *fixture) write(c *kgo.Client, topic string) (values []string) {
 	w.Helper()
 	for i := range records {
 		value := fmt.Sprintf("%s-%d", topic, i)
@@ -164,18 +164,17 @@ func (w *world) write(c *kgo.Client, topic string) (values []string) {
 	return values
 }
 
-func (w *world) same(what string, got, want []string) {
+func (w *fixture) checkValues(what string, got, want []string) {
 	w.Helper()
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		w.Errorf("%s: read %v, want %v", what, got, want)
+		w.Errorf("%s: consumed %v, want %v", what, got, want)
 	}
 }
 
-// groups: for each broker a group that it coordinates. What the group commits is
-// there by every broker that a client begins with.
-func (w *world) groups() {
+// groups runs, for each broker, a group that the broker coordinates. The committed offsets must be visible through every bootstrap broker.
+func (w *fixture) groups() {
 	began := time.Now()
 	missing := map[int32]string{}
 	for _, n := range w.nodes {
@@ -201,8 +200,8 @@ func (w *world) groups() {
 	w.Logf("groups on each broker: %v", time.Since(began).Round(time.Millisecond))
 }
 
-// group reads a topic of every broker by two members, and commits.
-func (w *world) group(name string) {
+// group consumes, with two members, a topic that has a partition on every broker, and commits the offsets.
+func (w *fixture) group(name string) {
 	w.Helper()
 	const topic = "each-0"
 	var members []*kgo.Client
@@ -217,13 +216,13 @@ func (w *world) group(name string) {
 			fetches := m.PollFetches(ctx)
 			cancel()
 			fetches.EachRecord(func(r *kgo.Record) { seen[string(r.Value)] = true })
-			// In a rebalance nothing is committed, and who gets the partition reads it again.
+			// A commit fails during a rebalance, and the partition's next owner consumes the records again.
 			if err := m.CommitUncommittedOffsets(w.ctx); err != nil {
 				return err
 			}
 		}
 		if sum, err := w.committed(w.admin, name); len(seen) < records || sum != records {
-			return fmt.Errorf("%d of %d records, %d are committed: %w", len(seen), records, sum, err)
+			return fmt.Errorf("consumed %d of %d records, committed %d: %w", len(seen), records, sum, err)
 		}
 		return nil
 	})
@@ -232,26 +231,25 @@ func (w *world) group(name string) {
 	}
 	for _, n := range w.nodes {
 		if sum, err := w.committed(kadm.NewClient(w.client([]string{n.address})), name); err != nil || sum != records {
-			w.Errorf("%s says that %s has committed %d records of %d: %v", n.name, name, sum, records, err)
+			w.Errorf("%s reports that %s committed %d of %d records: %v", n.name, name, sum, records, err)
 		}
 	}
 }
 
-// committed is how many records a group has committed.
-func (w *world) committed(admin *kadm.Client, group string) (sum int64, err error) {
+// committed returns the sum of a group's committed offsets.
+func (w *fixture) committed(admin *kadm.Client, group string) (sum int64, err error) {
 	offsets, err := admin.FetchOffsets(w.ctx, group)
 	offsets.Each(func(o kadm.OffsetResponse) { sum += o.At })
 	return sum, errors.Join(err, offsets.Error())
 }
 
-// changes: each broker takes each kind of change, and Apache's tools of 4.3.1 show
-// it by each other one.
-func (w *world) changes() {
+// changes sends each kind of metadata change through each broker, and checks with the Apache Kafka 4.3.1 tools that every broker reports the result.
+func (w *fixture) changes() {
 	began := time.Now()
 	for i, by := range w.nodes {
 		topic := fmt.Sprintf("each-%d", i)
 		admin := kadm.NewClient(w.client([]string{by.address}))
-		// The client sends what needs the controller to any broker, so to this one.
+		// The client sends controller requests to any broker, in this case the bootstrap broker.
 		results, err := admin.CreatePartitions(w.ctx, 1, topic)
 		w.must(errors.Join(err, results.Error()))
 		altered, err := admin.AlterTopicConfigs(w.ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: kadm.StringPtr("7777777")}}, topic)
@@ -260,7 +258,7 @@ func (w *world) changes() {
 			w.must(a.Err)
 		}
 		for _, other := range w.nodes {
-			w.until(other.name+" to show what "+by.name+" took", func() error {
+			w.until(other.name+" to report the changes made through "+by.name, func() error {
 				out, err := w.driver.Tool(w.ctx, peer.Topics, "--bootstrap-server", other.address, "--describe", "--topic", topic)
 				if err == nil && (!strings.Contains(out.Stdout, "PartitionCount: 4") || !strings.Contains(out.Stdout, "retention.ms=7777777")) {
 					err = errors.New(out.String())
@@ -269,11 +267,11 @@ func (w *world) changes() {
 			})
 		}
 	}
-	w.Logf("changes by each broker: %v", time.Since(began).Round(time.Millisecond))
+	w.Logf("changes through each broker: %v", time.Since(began).Round(time.Millisecond))
 }
 
-// replicas: a topic on all three, led by each in turn, written with acks=all.
-func (w *world) replicas() {
+// replicas produces with acks=all to a topic that is replicated on all three brokers, each of which leads one partition.
+func (w *fixture) replicas() {
 	began := time.Now()
 	a, b, c := w.nodes[0].id, w.nodes[1].id, w.nodes[2].id
 	w.create(w.nodes[2], "all", []int32{a, b, c}, []int32{b, c, a}, []int32{c, a, b})
@@ -283,7 +281,7 @@ func (w *world) replicas() {
 		topics, err := w.admin.ListTopics(w.ctx, "all")
 		for _, p := range topics["all"].Partitions {
 			if len(p.ISR) != len(w.nodes) {
-				err = errors.Join(err, fmt.Errorf("partition %d has the ISR %v", p.Partition, p.ISR))
+				err = errors.Join(err, fmt.Errorf("partition %d has ISR %v", p.Partition, p.ISR))
 			}
 		}
 		return err
@@ -291,6 +289,6 @@ func (w *world) replicas() {
 	var read struct{ Values []string }
 	w.must(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": w.nodes[2].address, "topic": "all", "group": "java-all", "count": len(want)},
 		&read))
-	w.same("the topic on all brokers", read.Values, want)
+	w.checkValues("the topic on all brokers", read.Values, want)
 	w.Logf("a topic on all brokers: %v", time.Since(began).Round(time.Millisecond))
 }

@@ -22,9 +22,9 @@ import (
 // it would report its local start offset as the log start offset, and Apache Kafka would delete the remote segments.
 func TestTieredTopicIsNotOpened(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	w := &world{T: t, ctx: ctx, driver: kit.StartDriver(t)}
+	w := &fixture{T: t, ctx: ctx, driver: kit.StartDriver(t)}
 	// A controller validates these configs, but does not load the classes.
 	q := cluster.StartApache(ctx, t, kit, w.driver, cluster.Options{Size: 1, Properties: map[string]string{
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "unused",
@@ -34,7 +34,7 @@ func TestTieredTopicIsNotOpened(t *testing.T) {
 	_, err := w.admin.CreateTopic(ctx, 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "tiered")
 	w.must(err)
 
-	w.until("the partition has no leader", func() error {
+	w.until("the partition to have no leader", func() error {
 		topics, err := w.admin.ListTopics(ctx, "tiered")
 		if p, ok := topics["tiered"].Partitions[0]; err == nil && (!ok || p.Leader >= 0) {
 			err = fmt.Errorf("the topic is %+v", topics["tiered"])
@@ -44,7 +44,7 @@ func TestTieredTopicIsNotOpened(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(broker.DataDir(), "tiered-0")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the broker has created a directory for the partition (%v)", err)
 	}
-	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{broker.Client}, Timeout: patience})
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{broker.Client}, Timeout: timeout})
 	w.must(err)
 	defer c.Close()
 	health, err := c.Health(ctx)

@@ -19,13 +19,13 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestTransactions does what TestMixed does with transactions in a cluster of the newest
-// features, where leaders add partitions to transactions (KIP-890).
+// TestTransactions runs the transaction part of TestMixed in a cluster with the latest feature levels, in which partition leaders add partitions to
+// transactions (KIP-890).
 func TestTransactions(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	w := &world{T: t, ctx: ctx, driver: kit.StartDriver(t)}
+	w := &fixture{T: t, ctx: ctx, driver: kit.StartDriver(t)}
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
 	for _, b := range q.Brokers(ctx, t, w.driver, stateTopics, kit) {
 		w.nodes = append(w.nodes, node{b.String(), b.Listener, b.ID})
@@ -37,10 +37,9 @@ func TestTransactions(t *testing.T) {
 	w.transactions()
 }
 
-// transactions: every broker coordinates transactions with partitions on all brokers and with the
-// offsets of a group on each of them. Then the coordinators move from broker to broker, while a
-// producer goes on.
-func (w *world) transactions(options ...kgo.Opt) {
+// transactions has every broker coordinate transactions that span partitions on all brokers and commit offsets for a group on each broker. It then
+// moves the coordinators from broker to broker while a producer keeps running.
+func (w *fixture) transactions(options ...kgo.Opt) {
 	began := time.Now()
 	w.create(w.nodes[0], "copied", []int32{w.nodes[0].id}, []int32{w.nodes[1].id}, []int32{w.nodes[2].id})
 	var want []string
@@ -62,7 +61,7 @@ func (w *world) transactions(options ...kgo.Opt) {
 	var read struct{ Values []string }
 	w.must(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": w.nodes[1].address, "topic": "copied", "group": "java-copied", "count": len(want),
 		"properties": map[string]string{"isolation.level": "read_committed"}}, &read))
-	w.same("committed records", read.Values, want)
+	w.checkValues("committed records", read.Values, want)
 	for group, at := range offsets {
 		found, err := w.admin.FetchOffsets(kadm.RequireStable(w.ctx), group)
 		if o, _ := found.Lookup("copied", 0); err != nil || o.At != at {
@@ -74,22 +73,22 @@ func (w *world) transactions(options ...kgo.Opt) {
 		ends, failed := w.admin.ListEndOffsets(w.ctx, "copied")
 		stable.Each(func(o kadm.ListedOffset) {
 			if end, _ := ends.Lookup(o.Topic, o.Partition); end.Offset != o.Offset {
-				err = errors.Join(err, fmt.Errorf("partition %d ends at %d, and is stable up to %d", o.Partition, end.Offset, o.Offset))
+				err = errors.Join(err, fmt.Errorf("partition %d has end offset %d and last stable offset %d", o.Partition, end.Offset, o.Offset))
 			}
 		})
 		return errors.Join(err, failed)
 	})
-	w.Logf("transactions by each broker: %v", time.Since(began).Round(time.Millisecond))
+	w.Logf("transactions on each broker: %v", time.Since(began).Round(time.Millisecond))
 }
 
-// coordinated is a name whose coordinator is a broker.
-func (w *world) coordinated(prefix string, by node, find func(...string) kadm.FindCoordinatorResponses) (name string) {
+// coordinated returns a group ID or transactional ID whose coordinator is the given broker.
+func (w *fixture) coordinated(prefix string, by node, find func(...string) kadm.FindCoordinatorResponses) (name string) {
 	w.Helper()
 	names := make([]string, 50)
 	for i := range names {
 		names[i] = fmt.Sprintf("%s-%d", prefix, i)
 	}
-	w.until("something that "+by.name+" coordinates", func() error {
+	w.until("an ID that "+by.name+" coordinates", func() error {
 		var failed error
 		for id, found := range find(names...) {
 			if failed = errors.Join(failed, found.Err); found.Err == nil && found.NodeID == by.id {
@@ -97,13 +96,13 @@ func (w *world) coordinated(prefix string, by node, find func(...string) kadm.Fi
 				return nil
 			}
 		}
-		return errors.Join(errors.New("there is none"), failed)
+		return errors.Join(errors.New("no candidate maps to this broker"), failed)
 	})
 	return name
 }
 
-// transaction writes a record to each partition, and an offset of a group.
-func (w *world) transaction(c *kgo.Client, value, id, group string, at int64, how kgo.TransactionEndTry) {
+// transaction runs a transaction that produces a record to each partition and commits an offset for a group.
+func (w *fixture) transaction(c *kgo.Client, value, id, group string, at int64, how kgo.TransactionEndTry) {
 	w.Helper()
 	w.must(c.BeginTransaction())
 	for p := range int32(3) {
@@ -113,8 +112,7 @@ func (w *world) transaction(c *kgo.Client, value, id, group string, at int64, ho
 	w.must(c.EndTransaction(w.ctx, how))
 }
 
-// commitOffset commits an offset of a group with the client's transaction, as a producer does that is
-// no member of the group.
+// commitOffset commits a group's offset in the client's transaction, as a producer that is not a member of the group would.
 func commitOffset(ctx context.Context, c *kgo.Client, id, group string, at int64) error {
 	producer, epoch, err := c.ProducerID(ctx)
 	if err != nil {
@@ -135,7 +133,7 @@ func commitOffset(ctx context.Context, c *kgo.Client, id, group string, at int64
 	if err != nil {
 		return err
 	}
-	topic.Topic, topic.TopicID, partition.Offset = "copied", topics["copied"].ID, at // versions from 6 on go by the id
+	topic.Topic, topic.TopicID, partition.Offset = "copied", topics["copied"].ID, at // versions 6 and later use the topic ID
 	topic.Partitions = append(topic.Partitions, partition)
 	commit.Topics = append(commit.Topics, topic)
 	done, err := commit.RequestWith(ctx, c)
@@ -148,18 +146,17 @@ func commitOffset(ctx context.Context, c *kgo.Client, id, group string, at int64
 	return nil
 }
 
-// coordinatorsMove has each broker in turn coordinate all transactions, and returns what a producer
-// has committed meanwhile.
-func (w *world) coordinatorsMove(options []kgo.Opt) (committed []string) {
+// coordinatorsMove makes each broker in turn the coordinator of all transactions, and returns the values that a producer committed during the moves.
+func (w *fixture) coordinatorsMove(options []kgo.Opt) (committed []string) {
 	w.Helper()
-	c := w.client(w.addresses(), append(options, kgo.TransactionalID("goes on"), kgo.DefaultProduceTopic("copied"))...)
+	c := w.client(w.addresses(), append(options, kgo.TransactionalID("continuous"), kgo.DefaultProduceTopic("copied"))...)
 	ctx, stop := context.WithCancel(w.ctx)
 	defer stop()
 	var ended sync.WaitGroup
 	var mu sync.Mutex
 	ended.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
-			value, how := fmt.Sprint("goes on ", n), kgo.TransactionEndTry(n%4 != 0)
+			value, how := fmt.Sprint("continuous ", n), kgo.TransactionEndTry(n%4 != 0)
 			err := c.BeginTransaction()
 			if err == nil {
 				err = c.ProduceSync(w.ctx, kgo.StringRecord(value)).FirstErr()
@@ -202,11 +199,11 @@ func (w *world) coordinatorsMove(options []kgo.Opt) (committed []string) {
 		mu.Lock()
 		before := len(committed)
 		mu.Unlock()
-		w.until("commits at "+w.nodes[i].name, func() error {
+		w.until("commits on "+w.nodes[i].name, func() error {
 			mu.Lock()
 			defer mu.Unlock()
 			if len(committed) < before+3 && !w.Failed() {
-				return fmt.Errorf("there are %d", len(committed)-before)
+				return fmt.Errorf("only %d new commits", len(committed)-before)
 			}
 			return nil
 		})
@@ -216,5 +213,5 @@ func (w *world) coordinatorsMove(options []kgo.Opt) (committed []string) {
 	return committed
 }
 
-// olderClients speak the protocol of clusters before Kafka 4.0.
+// olderClients limits a client to the protocol versions from before Kafka 4.0.
 var olderClients = kgo.MaxVersions(kversion.V3_9_0())

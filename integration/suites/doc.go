@@ -1,6 +1,4 @@
-// Package suites runs the integration tests that clients' authors wrote against
-// their clients, franz-go's, kafka-go's and the transactional ones of
-// confluent-kafka-go, with one node of kvorum in Kafka's place. What must pass is
-// what passes against Apache Kafka 4: those lists are recorded in testdata, with
-// the exceptions and their reasons.
+// Package suites runs the integration tests of third-party clients against a kvorum node instead of Kafka. It covers the tests of franz-go and
+// kafka-go, and the transaction tests of confluent-kafka-go. Every test that passes against Apache Kafka 4 must pass against kvorum. The lists of
+// those tests are recorded in testdata, along with the exceptions and their reasons.
 package suites

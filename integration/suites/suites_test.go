@@ -23,35 +23,33 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// update runs the suites against Apache's node and records what passes.
-var update = flag.Bool("update", false, "run the suites against Apache Kafka and record what passes there")
+// update makes the test run the suites against Apache Kafka and record which tests pass.
+var update = flag.Bool("update", false, "run the suites against Apache Kafka and record which tests pass")
 
 const (
-	// patience bounds one suite, testPatience one of its tests.
-	patience     = 20 * time.Minute
-	testPatience = 4 * time.Minute
-	// attempts is how often a test is run that passes on a quiet machine: its authors gave it
-	// deadlines of seconds, which are not ours to change.
+	// timeout limits one suite, and testTimeout limits one of its tests.
+	timeout     = 20 * time.Minute
+	testTimeout = 4 * time.Minute
+	// attempts is the maximum number of runs of a test that is expected to pass. The upstream tests have deadlines of a few seconds, which a busy
+	// machine can miss and which kvorum cannot change.
 	attempts = 5
 )
 
-// suite is one module's tests.
+// suite is the test suite of one client module.
 type suite struct {
-	name, module, dir string // dir is the package's, below the module's
+	name, module, dir string // dir is the package directory, relative to the module
 	env               []string
-	// only are the tests that are run, "" for all; left are those that are not: of what
-	// the module does without a broker, and of KIP-932.
-	only, left string
-	// omit are the module's files that its tests do without, and files are added to them.
+	// only matches the tests to run; "" means all. skip matches the tests to exclude: tests that do not use a broker, and tests of KIP-932.
+	only, skip string
+	// omit matches the module's files that its tests do not need, and files holds files to add.
 	omit  string
 	files map[string]string
-	// replaced is what stands in the sources, by what has its place: the address that they
-	// name by the node's, for which NODE stands.
+	// replaced maps text in the module's sources to its replacement. In a replacement, NODE stands for the node's address.
 	replaced   map[string]string
 	properties map[string]string
-	// list is the name of the lists in testdata, where it is not the suite's.
+	// list is the base name of the lists in testdata, if it differs from the suite's name.
 	list string
-	// brokers is how many there are, with as many controllers; 0 is one node.
+	// brokers is the number of brokers and also of controllers. Zero means a single combined node.
 	brokers int
 }
 
@@ -59,41 +57,39 @@ var suites = []suite{
 	{
 		name: "kgo", module: "github.com/twmb/franz-go", dir: "pkg/kgo",
 		env:  []string{"KGO_TEST_RF=1", "KGO_TEST_RECORDS=12000"},
-		left: "Share",
+		skip: "Share",
 	},
 	{
 		// The module's other integration tests start containers.
 		name: "confluent-kafka-go", module: "github.com/confluentinc/confluent-kafka-go/v2@v2.14.1", dir: "kafka",
-		only: "^TestTransactional(Producer|SendOffsets)$", left: "^$",
+		only: "^TestTransactional(Producer|SendOffsets)$", skip: "^$",
 		omit:  `^/(schemaregistry|kafka/integration_test\.go)|_(darwin|musl|windows)[_.]`,
 		files: map[string]string{"kafka/testconf.json": `{"Brokers": "NODE"}`},
-		// Flush(-1) waits for nothing: the test passes where the broker is slower than linger.ms.
+		// Flush(-1) does not wait, so the test would pass only if the broker were slower than linger.ms.
 		replaced: map[string]string{"Flush(-1)": "Flush(60000)"},
 	},
 	{
 		name: "kafka-go", module: "github.com/segmentio/kafka-go", dir: ".",
 		replaced:   map[string]string{"localhost:9092": "NODE", "127.0.0.1:9092": "NODE", `TCP("localhost")`: `TCP("NODE")`},
 		env:        []string{"KAFKA_VERSION=3.9.0"},
-		left:       "SASL|Scram",
+		skip:       "SASL|Scram",
 		properties: map[string]string{"auto.create.topics.enable": "true", "delete.topic.enable": "true"},
 	},
 }
 
-// replicated is run with KVORUM_SUITES=replicated: it takes minutes more than the
-// suite on one node, which has passed before.
+// replicated runs only with KVORUM_SUITES=replicated, because it takes several minutes longer than the single-node suite, which runs first.
 var replicated = suite{
 	name: "kgo-replicated", list: "kgo", module: "github.com/twmb/franz-go", dir: "pkg/kgo", brokers: 3,
 	env:  []string{"KGO_TEST_RF=3", "KGO_TEST_RECORDS=12000"},
-	left: "Share",
+	skip: "Share",
 }
 
-// TestReplicated runs franz-go's suite on three brokers with every topic on all of
-// them.
+// TestReplicated runs franz-go's suite against three brokers with replication factor 3.
 func TestReplicated(t *testing.T) {
 	if os.Getenv("KVORUM_SUITES") != "replicated" {
 		t.Skip("set KVORUM_SUITES=replicated to run it")
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	s := &replicated
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: s.brokers})
@@ -104,14 +100,13 @@ func TestReplicated(t *testing.T) {
 	s.compare(t, s.run(ctx, t, strings.Join(seeds, ",")))
 }
 
-// TestSuites runs each suite against kvorum, or with -update against Apache. Their tests wait most of the time, so that the
-// suites run side by side.
+// TestSuites runs each suite against kvorum or, with -update, against Apache Kafka. The suites run in parallel because their tests mostly wait.
 func TestSuites(t *testing.T) {
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			peer.Wanted(t)
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			if *update {
 				kit := peer.Require(t, peer.V44)
@@ -127,23 +122,22 @@ func TestSuites(t *testing.T) {
 	}
 }
 
-// outcome is how one test of a suite ended, and what it printed.
+// outcome is the result and output of one test in a suite.
 type outcome struct {
 	action string // pass, fail or skip
-	output string // of the whole run
+	output string // output of the whole top-level test
 }
 
-// run compiles the suite's tests from a copy of the module and runs them one by
-// one, since a test that panics ends its process.
+// run compiles the suite's tests from a copy of the module and runs them one at a time, because a test that panics ends its process.
 func (s *suite) run(ctx context.Context, t *testing.T, bootstrap string) map[string]*outcome {
 	t.Helper()
 	dir := filepath.Join(s.copy(t, bootstrap), s.dir)
 	binary := filepath.Join(dir, "suite.test")
 	s.command(ctx, t, dir, "go", "test", "-c", "-o", binary, ".")
 	list := s.command(ctx, t, dir, binary, "-test.list", cmp.Or(s.only, "^Test"))
-	outcomes, left, passes := map[string]*outcome{}, regexp.MustCompile(s.left), s.passes(t)
+	outcomes, skip, passes := map[string]*outcome{}, regexp.MustCompile(s.skip), s.passes(t)
 	for _, name := range strings.Fields(string(list)) {
-		if left.MatchString(name) {
+		if skip.MatchString(name) {
 			continue
 		}
 		for attempt := 1; ; attempt++ {
@@ -155,14 +149,13 @@ func (s *suite) run(ctx context.Context, t *testing.T, bootstrap string) map[str
 			t.Logf("%s, attempt %d:\n%s", missed, attempt, outcomes[name].output)
 		}
 	}
-	// A subtest is left out by its whole name; one that has the node's address in its
-	// name is another one in every run.
-	maps.DeleteFunc(outcomes, func(name string, _ *outcome) bool { return left.MatchString(name) || strings.Contains(name, bootstrap) })
+	// Drop subtests that skip matches by their full name, and subtests with the node's address in their name, which changes in every run.
+	maps.DeleteFunc(outcomes, func(name string, _ *outcome) bool { return skip.MatchString(name) || strings.Contains(name, bootstrap) })
 	return outcomes
 }
 
-// missing returns the first of a test and its subtests that is to pass and has not, "" if all have. A subtest whose
-// neighbour panics does not even end.
+// missing returns the first of a test and its subtests that is expected to pass but did not, or "" if all passed. A subtest has no outcome at all if
+// a sibling panics.
 func missing(name string, passes map[string]bool, outcomes map[string]*outcome) string {
 	for _, wanted := range slices.Sorted(maps.Keys(passes)) {
 		if top, _, _ := strings.Cut(wanted, "/"); top != name {
@@ -175,17 +168,17 @@ func missing(name string, passes map[string]bool, outcomes map[string]*outcome) 
 	return ""
 }
 
-// one runs one test and adds what came of it to the outcomes.
+// one runs a single test and adds its results to outcomes.
 func (s *suite) one(ctx context.Context, t *testing.T, binary, bootstrap, name string, outcomes map[string]*outcome) {
 	t.Helper()
-	cmd := exec.CommandContext(ctx, binary, "-test.v=test2json", "-test.timeout", testPatience.String(), "-test.run", "^"+name+"$",
-		"-test.skip", s.left)
+	cmd := exec.CommandContext(ctx, binary, "-test.v=test2json", "-test.timeout", testTimeout.String(), "-test.run", "^"+name+"$",
+		"-test.skip", s.skip)
 	cmd.Dir, cmd.Env = filepath.Dir(binary), s.environment(bootstrap)
-	out, _ := cmd.CombinedOutput() // how it ended is in the output
+	out, _ := cmd.CombinedOutput() // the result is parsed from the output
 	collect(name, string(out), outcomes)
 }
 
-// passes are the tests that are to pass.
+// passes returns the tests that are expected to pass.
 func (s *suite) passes(t *testing.T) map[string]bool {
 	t.Helper()
 	text, err := os.ReadFile(s.file())
@@ -216,19 +209,19 @@ func (s *suite) command(ctx context.Context, t *testing.T, dir, name string, arg
 	return out
 }
 
-// ended finds the lines that tell how a test ended, which -test.v=test2json marks.
-var ended = regexp.MustCompile(`\x16 *--- (PASS|FAIL|SKIP): (\S+) \(`)
+// resultLine matches the lines that report a test's result, which -test.v=test2json marks.
+var resultLine = regexp.MustCompile(`\x16 *--- (PASS|FAIL|SKIP): (\S+) \(`)
 
-// collect adds what the run of one test printed to the outcomes. One that panicked or took too long has no such line.
+// collect parses the output of one test run into outcomes. A test that panicked or timed out has no result line, and counts as failed.
 func collect(name, printed string, outcomes map[string]*outcome) {
-	said := printed[:min(len(printed), 8<<10)] // the beginning tells why
-	outcomes[name] = &outcome{action: "fail", output: said}
-	for _, m := range ended.FindAllStringSubmatch(printed, -1) {
-		outcomes[m[2]] = &outcome{action: strings.ToLower(m[1]), output: said}
+	head := printed[:min(len(printed), 8<<10)] // the start of the output shows the cause
+	outcomes[name] = &outcome{action: "fail", output: head}
+	for _, m := range resultLine.FindAllStringSubmatch(printed, -1) {
+		outcomes[m[2]] = &outcome{action: strings.ToLower(m[1]), output: head}
 	}
 }
 
-// copy copies the module's sources, with what the suite replaces in them.
+// copy copies the module's sources and applies the suite's replacements.
 func (s *suite) copy(t *testing.T, bootstrap string) string {
 	t.Helper()
 	from, to, omitted := s.source(t), t.TempDir(), regexp.MustCompile(cmp.Or(s.omit, "^$"))
@@ -264,7 +257,7 @@ func (s *suite) copy(t *testing.T, bootstrap string) string {
 	return to
 }
 
-// source returns the directory of the module's sources. Of a module that nothing else here needs, the suite names the version.
+// source returns the directory of the module's sources. If kvorum does not otherwise depend on the module, the suite specifies the version.
 func (s *suite) source(t *testing.T) string {
 	t.Helper()
 	var module struct{ Dir, Error string }
@@ -275,7 +268,7 @@ func (s *suite) source(t *testing.T) string {
 	return module.Dir
 }
 
-// replace changes a source as the suite says.
+// replace applies the suite's replacements to one source file.
 func (s *suite) replace(text []byte, bootstrap string) []byte {
 	for from, to := range s.replaced {
 		text = bytes.ReplaceAll(text, []byte(from), []byte(strings.ReplaceAll(to, "NODE", bootstrap)))
@@ -301,8 +294,8 @@ func (s *suite) record(t *testing.T, outcomes map[string]*outcome) {
 	}
 }
 
-// compare fails for each recorded test that did not pass, unless it is an
-// exception; and for an exception that passes, since its reason is gone.
+// compare reports an error for each recorded test that did not pass and is not an exception. It also reports each exception that passes, because the
+// exception is then obsolete.
 func (s *suite) compare(t *testing.T, outcomes map[string]*outcome) {
 	t.Helper()
 	text, err := os.ReadFile(s.file())
@@ -320,16 +313,15 @@ func (s *suite) compare(t *testing.T, outcomes map[string]*outcome) {
 		case o.action == "pass" && !excepted:
 			passed++
 		case o.action == "pass":
-			t.Errorf("%s passes, and is an exception because: %s", name, reason)
+			t.Errorf("%s passes, but is listed as an exception: %s", name, reason)
 		case !excepted:
-			t.Errorf("%s passes against Apache and here: %s\n%s", name, o.action, o.output)
+			t.Errorf("%s passes against Apache Kafka, but its result here is: %s\n%s", name, o.action, o.output)
 		}
 	}
 	t.Logf("%d tests passed, %d are exceptions", passed, len(exceptions))
 }
 
-// exceptions reads testdata/NAME.exceptions: a test's name, a space and the
-// reason on each line.
+// exceptions reads testdata/NAME.exceptions. Each line has a test name, a space and the reason.
 func (s *suite) exceptions(t *testing.T) map[string]string {
 	t.Helper()
 	out := map[string]string{}
@@ -340,7 +332,7 @@ func (s *suite) exceptions(t *testing.T) map[string]string {
 	for line := range strings.Lines(string(text)) {
 		name, reason, ok := strings.Cut(strings.TrimSpace(line), " ")
 		if !ok {
-			t.Fatalf("an exception without a reason: %q", line)
+			t.Fatalf("exception without a reason: %q", line)
 		}
 		out[name] = reason
 	}

@@ -1,5 +1,4 @@
-// Package takeover starts kvorum on log directories that Apache's broker wrote, and
-// Apache's broker on what kvorum left there: kvorum's storage by itself, and whole
-// brokers that take turns in one cluster. Every record has to be served by both,
-// and Apache's dump-log must find nothing wrong.
+// Package takeover starts kvorum on log directories written by an Apache Kafka broker, and an Apache Kafka broker on log directories written by
+// kvorum. It tests both kvorum's storage layer alone and whole brokers that take turns in one cluster. Both implementations must serve every record,
+// and Apache Kafka's dump-log tool must find no errors.
 package takeover

@@ -34,13 +34,13 @@ type row struct {
 	tombstone  bool
 }
 
-// content is every record of every partition, by topic-partition.
+// content holds all records, keyed by topic-partition.
 type content map[string][]row
 
 var codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// TestApacheAndBack: Apache writes, kvorum reads it and writes, Apache reads it
-// all and writes, is killed, and kvorum recovers it.
+// TestApacheAndBack passes one log directory back and forth. Apache Kafka writes to it, and kvorum reads it and appends. Apache Kafka then reads
+// everything, writes more and is killed, and kvorum recovers the directory.
 func TestApacheAndBack(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -54,17 +54,17 @@ func TestApacheAndBack(t *testing.T) {
 	node.Stop(t)
 
 	dirs := open(t, node)
-	compare(t, "kvorum on Apache's directory", before, read(t, dirs))
+	compare(t, "kvorum reading Apache Kafka's directory", before, read(t, dirs))
 	extend(t, dirs)
 	ours := read(t, dirs)
-	compacted(t, dirs)
-	renew(t, dirs, "bare")
+	compact(t, dirs)
+	recreate(t, dirs, "bare")
 	if err := dirs.Close(dirs.PreviousEpoch()); err != nil {
 		t.Fatal(err)
 	}
 	dump(ctx, t, driver, node.DataDir())
 	if names, err := os.ReadDir(filepath.Join(node.DataDir(), "bare-0")); err != nil || len(names) != 1 {
-		t.Fatalf("in the directory of a new log: %v, %v", names, err)
+		t.Fatalf("the directory of a new log contains %v, want one file: %v", names, err)
 	}
 
 	start(ctx, t, node)
@@ -75,16 +75,16 @@ func TestApacheAndBack(t *testing.T) {
 			after[name] = fold(after[name])
 		}
 	}
-	compare(t, "Apache on kvorum's directory", ours, after)
-	complaints(t, node)
+	compare(t, "Apache Kafka reading kvorum's directory", ours, after)
+	checkNoRepairs(t, node)
 	produce(ctx, t, node.Listener, "second")
 	last := consume(ctx, t, node.Listener)
 	node.Kill()
 
 	dirs = open(t, node)
-	compare(t, "kvorum after a kill of Apache", last, read(t, dirs))
+	compare(t, "kvorum after Apache Kafka was killed", last, read(t, dirs))
 	if l, err := dirs.Get(kafka.TopicPartition{Topic: "bare"}); err != nil || len(readLog(t, l)) != 1 {
-		t.Fatalf("the log that Apache began in our directory: %v", err)
+		t.Fatalf("read the log that Apache Kafka wrote to the partition directory created by kvorum: %v", err)
 	}
 	if err := dirs.Close(kafka.NoBrokerEpoch); err != nil {
 		t.Fatal(err)
@@ -92,8 +92,7 @@ func TestApacheAndBack(t *testing.T) {
 	dump(ctx, t, driver, node.DataDir())
 }
 
-// format makes a node of Apache's that is controller and broker. It compacts
-// nothing, so that what is compacted is kvorum's work.
+// format formats a combined Apache Kafka node. Its log cleaner is disabled, so any compaction is done by kvorum.
 func format(ctx context.Context, t *testing.T, kit *peer.Kit, driver *peer.Driver) *peer.Node {
 	t.Helper()
 	cluster, err := kafka.RandomUUID(rand.Reader)
@@ -119,7 +118,7 @@ func start(ctx context.Context, t *testing.T, node *peer.Node) {
 	node.WaitReady(ctx, t)
 }
 
-// produce makes the topics, if they are not there, and writes with every codec.
+// produce creates the topics if they do not exist, and produces with every codec.
 func produce(ctx context.Context, t *testing.T, bootstrap, round string) {
 	t.Helper()
 	bare := newClient(t, bootstrap)
@@ -128,7 +127,7 @@ func produce(ctx context.Context, t *testing.T, bootstrap, round string) {
 		t.Fatal(err)
 	}
 	if r := bare.ProduceSync(ctx, &kgo.Record{Topic: "bare", Value: []byte(round)}); r.FirstErr() != nil || r[0].Record.Offset != 0 {
-		t.Fatalf("the first record of a new log is at %d, %v", r[0].Record.Offset, r.FirstErr())
+		t.Fatalf("the first record of a new log has offset %d, error %v", r[0].Record.Offset, r.FirstErr())
 	}
 	for _, codec := range codecs {
 		client := newClient(t, bootstrap, kgo.ProducerBatchCompression(compression(codec)))
@@ -158,7 +157,7 @@ func produce(ctx context.Context, t *testing.T, bootstrap, round string) {
 	}
 }
 
-// send produces without waiting; Flush tells of errors that matter.
+// send produces asynchronously. The caller must call Flush afterward.
 func send(ctx context.Context, client *kgo.Client, r *kgo.Record) {
 	client.Produce(ctx, r, nil)
 }
@@ -180,9 +179,8 @@ func compression(codec string) kgo.CompressionCodec {
 	}[codec]
 }
 
-// renew takes the log of a topic's only partition out and makes it anew: nothing is
-// in its directory but partition.metadata.
-func renew(t *testing.T, dirs *storage.Dirs, topic string) {
+// recreate deletes and recreates the log of a topic's only partition. The new directory contains only partition.metadata.
+func recreate(t *testing.T, dirs *storage.Dirs, topic string) {
 	t.Helper()
 	p := kafka.TopicPartition{Topic: topic}
 	l, err := dirs.Get(p)
@@ -197,7 +195,7 @@ func renew(t *testing.T, dirs *storage.Dirs, topic string) {
 	}
 }
 
-// transactions commits one and aborts one, and commits offsets of a group.
+// transactions commits two transactions and aborts one, and commits an offset for a group.
 func transactions(ctx context.Context, t *testing.T, bootstrap string) {
 	t.Helper()
 	client := newClient(t, bootstrap, kgo.TransactionalID("takeover"))
@@ -223,7 +221,7 @@ func transactions(ctx context.Context, t *testing.T, bootstrap string) {
 	}
 }
 
-// consume reads every partition of every topic to its end.
+// consume consumes every partition of every topic to its end.
 func consume(ctx context.Context, t *testing.T, bootstrap string) content {
 	t.Helper()
 	client := newClient(t, bootstrap)
@@ -249,7 +247,7 @@ func consume(ctx context.Context, t *testing.T, bootstrap string) content {
 	for !finished(ends, at) {
 		fetches := reader.PollFetches(ctx)
 		if err := errors.Join(ctx.Err(), fetches.Err()); err != nil {
-			t.Fatalf("consume, at %v: %v", at, err)
+			t.Fatalf("consume at offsets %v: %v", at, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			name := fmt.Sprintf("%s-%d", r.Topic, r.Partition)
@@ -278,7 +276,7 @@ func names() []string {
 	return list
 }
 
-// open opens the node's data directory as a broker of ours does.
+// open opens the node's log directory as a kvorum broker does.
 func open(t *testing.T, node *peer.Node) *storage.Dirs {
 	t.Helper()
 	directories, err := storage.Identify([]string{node.DataDir()}, 1, node.ClusterID, rand.Reader)
@@ -303,7 +301,7 @@ func open(t *testing.T, node *peer.Node) *storage.Dirs {
 	return dirs
 }
 
-// read reads every log of the topics, past the high watermark too.
+// read reads every log of the test topics, including records above the high watermark.
 func read(t *testing.T, dirs *storage.Dirs) content {
 	t.Helper()
 	all := content{}
@@ -370,7 +368,7 @@ func appendRows(t *testing.T, rows []row, v batch.View) []row {
 	return rows
 }
 
-// extend appends to every log as a leader does.
+// extend appends to every log as the partition leader.
 func extend(t *testing.T, dirs *storage.Dirs) {
 	t.Helper()
 	for _, s := range dirs.All() {
@@ -395,14 +393,14 @@ func extend(t *testing.T, dirs *storage.Dirs) {
 	}
 }
 
-// compacted lets the cleaner run until the compacted logs are small.
-func compacted(t *testing.T, dirs *storage.Dirs) {
+// compact runs the log cleaner until the compacted logs have shrunk.
+func compact(t *testing.T, dirs *storage.Dirs) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); dirs.Run(ctx) }()
 	defer func() { cancel(); <-done }()
-	deadline := time.Now().Add(turnPatience)
+	deadline := time.Now().Add(timeout)
 	for _, codec := range codecs {
 		l, err := dirs.Get(kafka.TopicPartition{Topic: "compacted-" + codec})
 		if err != nil {
@@ -417,7 +415,7 @@ func compacted(t *testing.T, dirs *storage.Dirs) {
 	}
 }
 
-// fold is what a compacted topic means: the last value of each key.
+// fold reduces the records of a compacted topic to the latest value of each key.
 func fold(rows []row) []row {
 	last := map[string]row{}
 	for _, r := range rows {
@@ -436,7 +434,7 @@ func compare(t *testing.T, what string, want, got content) {
 		}
 		for i := range want[name] {
 			if got[name][i] != want[name][i] {
-				t.Fatalf("%s: %s has %.200v at place %d, want %.200v", what, name, got[name][i], i, want[name][i])
+				t.Fatalf("%s: %s has %.200v at index %d, want %.200v", what, name, got[name][i], i, want[name][i])
 			}
 		}
 	}
@@ -445,7 +443,7 @@ func compare(t *testing.T, what string, want, got content) {
 	}
 }
 
-// dump lets Apache's tool read every file of the topics.
+// dump checks every file of the test topics with Apache Kafka's dump-log tool.
 func dump(ctx context.Context, t *testing.T, driver *peer.Driver, dir string) {
 	t.Helper()
 	var files []string
@@ -456,8 +454,8 @@ func dump(ctx context.Context, t *testing.T, driver *peer.Driver, dir string) {
 		}
 		files = append(files, found...)
 	}
-	// Logs of other topics are as Apache left them; the tool fails on those after a
-	// kill, whose indexes are still of their full size.
+	// The logs of internal topics are as Apache Kafka left them. The tool fails on them after a kill, because their indexes still have the preallocated
+	// size.
 	files = slices.DeleteFunc(files, func(f string) bool { return strings.HasPrefix(filepath.Base(filepath.Dir(f)), "__") })
 	if len(files) < 100 {
 		t.Fatalf("only %d files in %s", len(files), dir)
@@ -471,21 +469,21 @@ func dump(ctx context.Context, t *testing.T, driver *peer.Driver, dir string) {
 		if _, after, found := strings.Cut(line, "Non-consecutive offsets in "); found {
 			file = after
 		}
-		// The first record of a segment that does not begin at 0 follows -1, it says.
+		// For a segment that does not start at offset 0, the tool reports that the first record follows offset -1.
 		if strings.Contains(line, "is followed by") && !strings.Contains(line, "-1 is") && !strings.Contains(file, "compacted") {
-			t.Errorf("dump-log says of %s: %.400s", file, line)
+			t.Errorf("dump-log reports for %s: %.400s", file, line)
 		}
 		for _, bad := range []string{"isvalid: false", "Mismatches in", "orrupt", "timestamp mismatch", "out of order", "Index entry",
 			"Exception"} {
 			if strings.Contains(line, bad) {
-				t.Errorf("dump-log says: %.400s", line)
+				t.Errorf("dump-log reports: %.400s", line)
 			}
 		}
 	}
 }
 
-// complaints looks for what Apache's broker says of files that it had to repair.
-func complaints(t *testing.T, node *peer.Node) {
+// checkNoRepairs checks that the Apache Kafka broker did not log that it had to repair any file.
+func checkNoRepairs(t *testing.T, node *peer.Node) {
 	t.Helper()
 	text, err := os.ReadFile(node.LogFile())
 	if err != nil {
@@ -494,7 +492,7 @@ func complaints(t *testing.T, node *peer.Node) {
 	for line := range strings.Lines(string(text)) {
 		for _, bad := range []string{"orrupt", "stray", "Rebuilding", "rebuilding", "Failed to load producer snapshot"} {
 			if strings.Contains(line, bad) {
-				t.Errorf("the broker says: %.400s", line)
+				t.Errorf("the broker logged: %.400s", line)
 			}
 		}
 	}

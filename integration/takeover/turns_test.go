@@ -16,25 +16,23 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// turnPatience bounds what a broker that has just started is asked for.
-const turnPatience = 3 * time.Minute
+// timeout limits requests to a broker that has just started.
+const timeout = 3 * time.Minute
 
-// turn is one broker's time on the directory, and how it ends.
+// turn is one broker's run on the log directory, which ends with a kill or a clean shutdown.
 type turn struct {
 	name   string
 	broker cluster.Server
 	kill   bool
 }
 
-// TestBrokersOfAllMakesTakeTurns: brokers of Apache's 3.9.2 and 4.3.1 and of kvorum's take turns as the
-// same broker of one cluster, on one log directory. Each finds every record and
-// every committed offset of those before it, some of which were killed, and adds
-// its own.
-func TestBrokersOfAllMakesTakeTurns(t *testing.T) {
+// TestBrokerImplementationsTakeTurns runs Apache Kafka 3.9.2, Apache Kafka 4.3.1 and kvorum in turn as the same broker of one cluster, on one log
+// directory. Some turns end with a kill. Each broker must find all records and committed offsets from the earlier turns, and then adds its own.
+func TestBrokerImplementationsTakeTurns(t *testing.T) {
 	kit39, kit43 := peer.Require(t, peer.V39), peer.Require(t, peer.V43)
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
-	// a killed broker's id is free after it
+	// A killed broker's ID can be reused after its session times out.
 	session := map[string]string{"broker.session.timeout.ms": "6000", "broker.heartbeat.interval.ms": "500"}
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, ReleaseVersion: "3.9-IV0", Properties: session})
 	old := q.FormatBrokers(ctx, t, kit43.StartDriver(t), map[string]string{"broker.heartbeat.interval.ms": "500"}, kit39)[0]
@@ -43,13 +41,13 @@ func TestBrokersOfAllMakesTakeTurns(t *testing.T) {
 	ours := q.SameBroker(t, old, nil)
 	w := &written{T: t, ctx: ctx, address: old.Listener}
 	for i, next := range []turn{
-		{"Apache 3.9.2", old, false},
+		{"Apache Kafka 3.9.2", old, false},
 		{"kvorum", ours, true},
-		{"Apache 4.3.1", &current, true},
+		{"Apache Kafka 4.3.1", &current, true},
 		{"kvorum", ours, false},
-		{"Apache 4.3.1", &current, false},
+		{"Apache Kafka 4.3.1", &current, false},
 		{"kvorum", ours, true},
-		{"Apache 3.9.2", old, true},
+		{"Apache Kafka 3.9.2", old, true},
 		{"kvorum", ours, false},
 	} {
 		began := time.Now()
@@ -67,21 +65,21 @@ func TestBrokersOfAllMakesTakeTurns(t *testing.T) {
 	}
 }
 
-// written is what all turns wrote and committed.
+// written tracks the records and offsets from all turns.
 type written struct {
 	*testing.T
 	ctx     context.Context
 	address string
-	values  []string // of the topic's only partition, by offset
+	values  []string // record values in the topic's only partition, indexed by offset
 	commits int64
 }
 
 const turnsTopic, turnsGroup = "turns", "turns-group"
 
-// write adds idempotent records with every codec and a commit of the group.
+// write produces records idempotently with every codec, and commits an offset for the group.
 func (w *written) write(turn int) {
 	w.Helper()
-	ctx, cancel := context.WithTimeout(w.ctx, turnPatience)
+	ctx, cancel := context.WithTimeout(w.ctx, timeout)
 	defer cancel()
 	for _, codec := range codecs {
 		c := newClient(w.T, w.address, kgo.ProducerBatchCompression(compression(codec)))
@@ -110,13 +108,13 @@ func (w *written) write(turn int) {
 	}
 }
 
-// check reads everything back.
+// check verifies all records and the group's committed offset.
 func (w *written) check(name string) {
 	w.Helper()
 	if len(w.values) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(w.ctx, turnPatience)
+	ctx, cancel := context.WithTimeout(w.ctx, timeout)
 	defer cancel()
 	c := newClient(w.T, w.address, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{turnsTopic: {0: kgo.NewOffset().AtStart()}}),
 		kgo.FetchMaxWait(100*time.Millisecond))
@@ -128,7 +126,7 @@ func (w *written) check(name string) {
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if r.Offset != int64(at) || at >= len(w.values) || string(r.Value) != w.values[at] {
-				w.Fatalf("%s has %.40s at offset %d, where %d of %d is due", name, r.Value, r.Offset, at, len(w.values))
+				w.Fatalf("%s has %.40s at offset %d, want record %d of %d", name, r.Value, r.Offset, at, len(w.values))
 			}
 			at++
 		})
@@ -138,6 +136,6 @@ func (w *written) check(name string) {
 		w.Fatal(err)
 	}
 	if got, _ := committed.Lookup(turnsTopic, 0); got.At != w.commits {
-		w.Fatalf("%s says that the group is at %d, want %d", name, got.At, w.commits)
+		w.Fatalf("%s reports committed offset %d, want %d", name, got.At, w.commits)
 	}
 }

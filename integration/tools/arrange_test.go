@@ -11,8 +11,8 @@ import (
 	"kvorum/integration/kit/printed"
 )
 
-// normalise replaces what differs between two runs of one command.
-func (s *story) normalise(text string) string {
+// normalize replaces the values that vary between runs of a command.
+func (s *scenario) normalize(text string) string {
 	host, port, _ := strings.Cut(s.bootstrap, ":")
 	text = strings.ReplaceAll(text, host+" "+port, "<host> <port>")
 	if s.config != "" {
@@ -26,17 +26,16 @@ func (s *story) normalise(text string) string {
 		{`"/[^"]*"`, `"<path>"`},
 		{`\S*/file\.json`, "FILE"},
 		{`(log.dirs=)/[^ }]*`, "$1<path>"},
-		{`(?m)^\s*kvorum\..*\n`, ""}, // keys of kvorum's own
+		{`(?m)^\s*kvorum\..*\n`, ""}, // kvorum's own configs
 		{`console-consumer-\d+`, "console-consumer-<n>"},
-		{`Request Request\(.* needs \w+ permission\.`, "Cluster authorization failed."}, // Apache's brokers print the request
+		{`Request Request\(.* needs \w+ permission\.`, "Cluster authorization failed."}, // Apache Kafka's brokers include the request in the message
 	} {
 		text = regexp.MustCompile(r.what).ReplaceAllString(text, r.with)
 	}
 	return printed.Normalise(text)
 }
 
-// rates replaces every figure of a performance test: only the words and the
-// number of records stay.
+// rates replaces every measurement of a performance test, leaving only the text and the number of records.
 func rates(text string) string {
 	return regexp.MustCompile(`\d+\.\d+|\d+ (ms|records/sec)|-?\d{4,}`).ReplaceAllStringFunc(text, func(n string) string {
 		if n == "3000" {
@@ -46,15 +45,14 @@ func rates(text string) string {
 	})
 }
 
-// progress is rates without the lines that say how far a long test is.
+// progress is like rates, but also drops the periodic progress lines of a long test.
 func progress(text string) string {
 	lines := slices.DeleteFunc(strings.Split(text, "\n"),
 		func(l string) bool { return strings.Contains(l, "max latency") && !strings.Contains(l, "99.9th") })
 	return rates(strings.Join(lines, "\n"))
 }
 
-// csv replaces the figures of the consumer's performance test, whose columns are
-// times and rates, but for the one that counts the records.
+// csv replaces the times and rates in the output of the consumer performance test. It keeps the column with the record count.
 func csv(text string) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	for i, line := range lines {
@@ -71,7 +69,7 @@ func csv(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// fields puts the fields of JSON in the order of their names: that of Java's depends on the JVM.
+// fields sorts the fields of a JSON value by name, because their order in Java's output depends on the JVM.
 func fields(text []byte) string {
 	numbers := json.NewDecoder(bytes.NewReader(text))
 	numbers.UseNumber()
@@ -86,9 +84,8 @@ func fields(text []byte) string {
 	return string(ordered)
 }
 
-// events makes the JSON lines of the verifiable clients comparable: how the records
-// fall into polls is chance, so the counts of records_consumed are added up, and
-// of the commits only the last of each partition stays. The lines come in any order.
+// events normalizes the JSON lines of the verifiable producer and consumer. The split of records across polls is random, so events adds up the
+// records_consumed counts and keeps only the last commit for each partition. It returns the lines in no particular order.
 func events(text string) string {
 	var lines []string
 	consumed, committed := 0, map[string]string{}
@@ -129,8 +126,7 @@ func events(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// columns puts one blank between the columns of a table, whose widths depend on
-// ids, and sorts the rows below the head.
+// columns separates table columns with a single space, because their widths depend on IDs, and sorts the rows below the header.
 func columns(text string) string {
 	lines := strings.Split(strings.TrimSpace(text), "\n")
 	for i, line := range lines {
@@ -140,8 +136,8 @@ func columns(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// logDirs prints a line for each partition: they come in any order. It sorts the elements of the lists of partitions, which come in any
-// order, and hides the sizes of the disk.
+// logDirs normalizes the output of kafka-log-dirs to one sorted line per partition, because partitions are listed in any order. It also hides the
+// sizes.
 func logDirs(text string) string {
 	at := strings.IndexByte(text, '{')
 	var d struct {
@@ -162,7 +158,7 @@ func logDirs(text string) string {
 		for _, dir := range b.LogDirs {
 			for _, p := range dir.Partitions {
 				if p["size"] != 0.0 {
-					p["size"] = "bytes" // how records fell into batches, and members' ids are in it
+					p["size"] = "bytes" // the size depends on batching and on member IDs
 				}
 				line, _ := json.Marshal(p)
 				lines = append(lines, fmt.Sprintf("broker %d: %s", b.Broker, line))
@@ -174,8 +170,7 @@ func logDirs(text string) string {
 	return text[:at] + strings.Join(lines, "\n")
 }
 
-// producers makes the table of a partition's producers comparable: the ids come
-// from blocks, and the rows are in the order of a hash table.
+// producers normalizes the table of a partition's producers. Producer IDs depend on block allocation, and the rows are in hash table order.
 func producers(text string) string {
 	lines := strings.Split(columns(text), "\n")
 	for i, line := range lines[1:] {

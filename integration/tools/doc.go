@@ -1,5 +1,4 @@
-// Package tools runs one story of Apache's command line tools on a single node of
-// Apache's and on one of kvorum's, and compares what they print, ids, rates and
-// times apart. What Apache's node led to is kept in testdata; where kvorum's node
-// leads to something else, the list of differences says what and why.
+// Package tools runs one scenario of Apache Kafka's command-line tools against a single Apache Kafka node and a single kvorum node, and compares the
+// output, ignoring IDs, rates and times. The output for Apache Kafka is recorded in testdata. A list of known differences states where the output for
+// kvorum differs, and why.
 package tools

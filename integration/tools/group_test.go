@@ -9,13 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// staticMember is the instance id of the member that leaves only when told to.
+// staticMember is the instance ID of the static member, which leaves the group only when it is removed explicitly.
 const staticMember = "static"
 
-// join lets two members of a group, one of them static, read a topic of three
-// partitions, and returns when both have partitions and have committed; the
-// function that it returns lets them leave.
-func (s *story) join(group, topic string) (leave func()) {
+// join starts a group of two members, one of them static, on a topic with three partitions. It returns when both have an assignment and the group has
+// committed offsets. The returned function makes the members leave.
+func (s *scenario) join(group, topic string) (leave func()) {
 	s.Helper()
 	var members []*kgo.Client
 	for _, instance := range []string{"", staticMember} {
@@ -63,9 +62,8 @@ func (s *story) join(group, topic string) (leave func()) {
 	}
 }
 
-// timed writes records that are a millisecond apart to the first partition of a
-// topic, in two batches.
-func (s *story) timed(topic string, first int64) {
+// timed produces records with timestamps one millisecond apart to partition 0 of a topic, in two batches.
+func (s *scenario) timed(topic string, first int64) {
 	s.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
@@ -80,19 +78,19 @@ func (s *story) timed(topic string, first int64) {
 	}
 }
 
-// until repeats a question until its answer is yes.
-func (s *story) until(what string, ask func(context.Context) (bool, error)) {
+// until polls until check reports true.
+func (s *scenario) until(what string, check func(context.Context) (bool, error)) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	for {
-		ok, err := ask(ctx)
+		ok, err := check(ctx)
 		if ok && err == nil {
 			return
 		}
 		if ctx.Err() != nil {
-			s.Fatalf("waited %v for %s: %v", patience, what, err)
+			s.Fatalf("timed out after %v waiting for %s: %v", timeout, what, err)
 		}
-		time.Sleep(20 * time.Millisecond) // between two questions
+		time.Sleep(20 * time.Millisecond) // poll interval
 	}
 }

@@ -18,9 +18,9 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestShareGroupsToolIsApaches: `kvorum compat kafka-share-groups` prints what Apache's tool does.
-// Each has a share group of its own, so that both can change it.
-func TestShareGroupsToolIsApaches(t *testing.T) {
+// TestShareGroupsToolMatchesApacheKafka checks that `kvorum compat kafka-share-groups` prints the same output as Apache Kafka's tool. Each tool has
+// its own share group, so that both can make changes.
+func TestShareGroupsToolMatchesApacheKafka(t *testing.T) {
 	kit := peer.Require(t, peer.V44)
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
@@ -44,7 +44,7 @@ func TestShareGroupsToolIsApaches(t *testing.T) {
 	}
 	const theirs, ours = "jobs-1", "jobs-2"
 	for _, group := range []string{theirs, ours} {
-		shareBeat(ctx, t, client, group, 0)
+		shareHeartbeat(ctx, t, client, group, 0)
 	}
 	binary := cluster.Binary(t)
 	for _, words := range []string{
@@ -67,14 +67,14 @@ func TestShareGroupsToolIsApaches(t *testing.T) {
 	} {
 		if words == "leave" {
 			for _, group := range []string{theirs, ours} {
-				shareBeat(ctx, t, client, group, -1)
+				shareHeartbeat(ctx, t, client, group, -1)
 			}
 			continue
 		}
 		args := func(group string) []string {
 			return append([]string{"--bootstrap-server", node.Bootstrap}, strings.Fields(strings.ReplaceAll(words, "GROUP", group))...)
 		}
-		said, err := driver.Tool(ctx, peer.ShareGroups, args(theirs)...)
+		apache, err := driver.Tool(ctx, peer.ShareGroups, args(theirs)...)
 		if err != nil {
 			t.Fatalf("%s: %v", words, err)
 		}
@@ -85,16 +85,16 @@ func TestShareGroupsToolIsApaches(t *testing.T) {
 		if err != nil && !errors.As(err, new(*exec.ExitError)) {
 			t.Fatalf("kvorum: %v", err)
 		}
-		want, got := tableOf(said.Stdout), tableOf(string(out))
-		if said.Exit == 0 && want != got || (said.Exit != 0) != (cmd.ProcessState.ExitCode() != 0) {
-			t.Errorf("%s: Apache's tool says (%d)\n%s\n%s\nand kvorum's (%d)\n%s\n%s", words, said.Exit, want, said.Stderr,
+		want, got := tableOf(apache.Stdout), tableOf(string(out))
+		if apache.Exit == 0 && want != got || (apache.Exit != 0) != (cmd.ProcessState.ExitCode() != 0) {
+			t.Errorf("%s: Apache Kafka's tool (exit status %d):\n%s\n%s\nkvorum (exit status %d):\n%s\n%s", words, apache.Exit, want, apache.Stderr,
 				cmd.ProcessState.ExitCode(), got, stderr.String())
 		}
 	}
 	node.Stop(t)
 }
 
-// tableOf is what a tool printed, but for blanks, the order of lines, and the number of the group.
+// tableOf normalizes a tool's output, ignoring whitespace, line order and the group's number.
 func tableOf(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
@@ -106,10 +106,10 @@ func tableOf(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// shareBeat has the member m join a share group until it has something to read, or leave it with -1.
-func shareBeat(ctx context.Context, t *testing.T, client *kgo.Client, group string, epoch int32) {
+// shareHeartbeat joins member m to a share group and sends heartbeats until it has an assignment. With epoch -1, the member leaves the group.
+func shareHeartbeat(ctx context.Context, t *testing.T, client *kgo.Client, group string, epoch int32) {
 	t.Helper()
-	for ; ; time.Sleep(50 * time.Millisecond) { // the coordinator is found, loads and makes its topics meanwhile
+	for ; ; time.Sleep(50 * time.Millisecond) { // retries until the coordinator is found, has loaded and has created its topics
 		q := &kmsg.ShareGroupHeartbeatRequest{GroupID: group, MemberID: "m", MemberEpoch: epoch}
 		if epoch == 0 {
 			q.SubscribedTopicNames = []string{"jobs"}

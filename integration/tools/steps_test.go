@@ -8,8 +8,8 @@ import (
 	"kvorum/integration/kit/printed"
 )
 
-// topics: created, changed, described and refused.
-func (s *story) topics() {
+// topics creates, alters and describes topics, including invalid requests.
+func (s *scenario) topics() {
 	for _, c := range []command{
 		{tool: peer.Topics, args: "--create --topic a --partitions 3 --replication-factor 1"},
 		{tool: peer.Topics, args: "--describe --topic a", until: "Partition: 2"},
@@ -43,8 +43,8 @@ func (s *story) topics() {
 	}
 }
 
-// clients: what the console, the verifiable and the performance clients say.
-func (s *story) clients() {
+// clients runs the console, verifiable and performance test clients.
+func (s *scenario) clients() {
 	var lines strings.Builder
 	for i := range 20 {
 		fmt.Fprintf(&lines, "k%d:v%d\n", i%5, i)
@@ -74,8 +74,8 @@ func (s *story) clients() {
 	}
 }
 
-// offsets: of the partitions, and records deleted below one.
-func (s *story) offsets() {
+// offsets lists partition offsets and deletes records below an offset.
+func (s *scenario) offsets() {
 	s.timed("b", 1700000000000)
 	for _, c := range []command{
 		{tool: peer.GetOffsets, args: "--topic b --time -1"},
@@ -102,8 +102,8 @@ func (s *story) offsets() {
 	}
 }
 
-// groups: with members and without.
-func (s *story) groups() {
+// groups lists, describes and deletes groups with and without members.
+func (s *scenario) groups() {
 	leave := s.join("live", "a")
 	for _, c := range []command{
 		{tool: peer.ConsumerGroups, args: "--list", sorted: true},
@@ -138,8 +138,8 @@ func (s *story) groups() {
 	leave()
 }
 
-// reset: the offsets of a group without members.
-func (s *story) reset() {
+// reset resets and deletes the offsets of a group without members.
+func (s *scenario) reset() {
 	for _, c := range []command{
 		{tool: peer.ConsumerGroups, args: "--reset-offsets --group verifiable --to-earliest --topic a --dry-run", arrange: columns},
 		{tool: peer.ConsumerGroups, args: "--reset-offsets --group verifiable --to-offset 1 --topic a:2 --execute", arrange: columns},
@@ -165,8 +165,8 @@ func (s *story) reset() {
 	}
 }
 
-// configs: of topics, brokers, users, clients and the rest.
-func (s *story) configs() {
+// configs alters and describes the configs of topics, brokers, users, clients and other entities.
+func (s *scenario) configs() {
 	for _, c := range []command{
 		{tool: peer.Configs, args: "--alter --entity-type topics --entity-name a --add-config retention.ms=3600000,segment.bytes=2097152"},
 		{tool: peer.Configs, args: "--describe --entity-type topics --entity-name a", until: "segment.bytes"},
@@ -214,8 +214,8 @@ func (s *story) configs() {
 	}
 }
 
-// node: what the tools say of the cluster, its one node and its directories.
-func (s *story) node() {
+// node runs the tools that describe the cluster, its only node and the node's log directories.
+func (s *scenario) node() {
 	for _, c := range []command{
 		{tool: peer.BrokerAPIVersions},
 		{tool: peer.Cluster, args: "cluster-id"},
@@ -240,8 +240,8 @@ func (s *story) node() {
 	}
 }
 
-// reassign: on one node there is little to move to.
-func (s *story) reassign() {
+// reassign runs kafka-reassign-partitions. With a single node, most reassignments are no-ops or invalid.
+func (s *scenario) reassign() {
 	const here = `{"version":1,"partitions":[{"topic":"a","partition":0,"replicas":[1],"log_dirs":["any"]}]}`
 	for _, c := range []command{
 		{tool: peer.Reassign, args: "--list"},
@@ -265,8 +265,8 @@ func (s *story) reassign() {
 	}
 }
 
-// transactions: the producers of a partition, and what the coordinator knows.
-func (s *story) transactions() {
+// transactions describes a partition's producers and looks for hanging transactions.
+func (s *scenario) transactions() {
 	for _, c := range []command{
 		{tool: peer.Transactions, args: "describe-producers --topic a --partition 0", arrange: producers},
 		{tool: peer.Transactions, args: "find-hanging --broker-id 1"},
@@ -275,8 +275,8 @@ func (s *story) transactions() {
 	}
 }
 
-// end: topics go.
-func (s *story) end() {
+// end deletes topics.
+func (s *scenario) end() {
 	for _, c := range []command{
 		{tool: peer.Topics, args: "--delete --topic with.dot"},
 		{tool: peer.Topics, args: "--delete --topic no-such-topic"},

@@ -14,18 +14,18 @@ import (
 	"kvorum/integration/kit/printed"
 )
 
-// update writes what the tools print on Apache's node to testdata.
-var update = flag.Bool("update", false, "write what the tools print on a node of Apache's into testdata")
+// update makes the tests write the tool output for Apache Kafka to testdata.
+var update = flag.Bool("update", false, "record the tool output for Apache Kafka in testdata")
 
 const (
 	golden = "testdata/apache-4.3.1.txt"
-	// patience bounds the wait for something that takes a moment.
-	patience = 2 * time.Minute
+	// timeout limits each tool run and each wait for a change.
+	timeout = 2 * time.Minute
 )
 
-// TestToolsPrintTheSame tells the story on kvorum's node and compares it with the one that is
-// on record; -update, or KVORUM_APACHE=all, tells it on Apache's node.
-func TestToolsPrintTheSame(t *testing.T) {
+// TestToolOutputMatchesApacheKafka runs the scenario against a kvorum node and compares the output with the recording. With -update or
+// KVORUM_APACHE=all, it also runs the scenario against Apache Kafka.
+func TestToolOutputMatchesApacheKafka(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	ctx := context.Background()
 	driver := kit.StartDriver(t)
@@ -33,48 +33,48 @@ func TestToolsPrintTheSame(t *testing.T) {
 		"transaction.state.log.num.partitions": "4"}
 	t.Run("apache", func(t *testing.T) {
 		if !*update && os.Getenv("KVORUM_APACHE") != "all" {
-			t.Skip("skipped: what the tools print on Apache's node is recorded; KVORUM_APACHE=all runs it again")
+			t.Skip("skipped: the tool output for Apache Kafka is recorded; set KVORUM_APACHE=all to check the recording")
 		}
-		said := tell(ctx, t, kit, driver, cluster.FormatSingleApache(ctx, t, kit, driver, properties))
+		transcript := runSteps(ctx, t, kit, driver, cluster.FormatSingleApache(ctx, t, kit, driver, properties))
 		if !*update {
-			compare(t, golden, said, nil)
-		} else if err := os.WriteFile(golden, []byte(said), 0o644); err != nil {
+			compare(t, golden, transcript, nil)
+		} else if err := os.WriteFile(golden, []byte(transcript), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	})
 	t.Run("kvorum", func(t *testing.T) {
-		compare(t, golden, tell(ctx, t, kit, driver, cluster.FormatSingleKvorum(ctx, t, properties)), differences)
+		compare(t, golden, runSteps(ctx, t, kit, driver, cluster.FormatSingleKvorum(ctx, t, properties)), differences)
 	})
 }
 
-// tell starts a node and runs the steps in order; each builds on those before it.
-func tell(ctx context.Context, t *testing.T, kit *peer.Kit, driver *peer.Driver, node *cluster.Single) string {
+// runSteps starts a node, runs the steps in order, and returns the transcript. Each step depends on the earlier steps.
+func runSteps(ctx context.Context, t *testing.T, kit *peer.Kit, driver *peer.Driver, node *cluster.Single) string {
 	t.Helper()
 	node.StartReady(ctx, t)
-	s := &story{T: t, ctx: ctx, kit: kit, driver: driver, bootstrap: node.Bootstrap}
-	s.tell([]step{
-		{"topics", (*story).topics},
-		{"clients", (*story).clients},
-		{"offsets", (*story).offsets},
-		{"groups", (*story).groups},
-		{"reset", (*story).reset},
-		{"configs", (*story).configs},
-		{"node", (*story).node},
-		{"reassign", (*story).reassign},
-		{"transactions", (*story).transactions},
-		{"end", (*story).end},
+	s := &scenario{T: t, ctx: ctx, kit: kit, driver: driver, bootstrap: node.Bootstrap}
+	s.runSteps([]step{
+		{"topics", (*scenario).topics},
+		{"clients", (*scenario).clients},
+		{"offsets", (*scenario).offsets},
+		{"groups", (*scenario).groups},
+		{"reset", (*scenario).reset},
+		{"configs", (*scenario).configs},
+		{"node", (*scenario).node},
+		{"reassign", (*scenario).reassign},
+		{"transactions", (*scenario).transactions},
+		{"end", (*scenario).end},
 	})
 	node.Stop(t)
-	return s.said.String()
+	return s.transcript.String()
 }
 
-// step is a part of a story.
+// step is a named part of a scenario.
 type step struct {
 	name string
-	run  func(*story)
+	run  func(*scenario)
 }
 
-func (s *story) tell(steps []step) {
+func (s *scenario) runSteps(steps []step) {
 	for _, step := range steps {
 		began := time.Now()
 		s.part, s.count = step.name, 0
@@ -83,18 +83,17 @@ func (s *story) tell(steps []step) {
 	}
 }
 
-// difference is one that is known: the lines of printed.Difference, and why.
+// difference is a known difference: the lines from printed.Difference, and the reason.
 type difference struct{ why, lines string }
 
-// compare compares command by command. What is known to differ must differ in
-// just those lines.
-func compare(t *testing.T, golden, said string, known map[string]difference) {
+// compare compares a transcript with the golden file, command by command. A command with a known difference must differ in exactly the listed lines.
+func compare(t *testing.T, golden, transcript string, known map[string]difference) {
 	t.Helper()
 	text, err := os.ReadFile(golden)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, got := commands(string(text)), commands(said)
+	want, got := commands(string(text)), commands(transcript)
 	for name, recorded := range want {
 		lines := ""
 		if got[name] != recorded {
@@ -102,16 +101,16 @@ func compare(t *testing.T, golden, said string, known map[string]difference) {
 			_, lines, _ = strings.Cut(lines, "\n") // the first line is the command
 		}
 		if allowed := strings.TrimSpace(known[name].lines); lines != allowed {
-			t.Errorf("%s: %s\nnot (-) or only (+) what Apache's node leads to:\n%s\nknown:\n%s", name, firstLine(recorded), lines, allowed)
+			t.Errorf("%s: %s\noutput differs from Apache Kafka's (- missing, + extra):\n%s\nknown difference:\n%s", name, firstLine(recorded), lines, allowed)
 		}
 		delete(got, name)
 	}
 	for name := range got {
-		t.Errorf("%s is not on record", name)
+		t.Errorf("%s is missing from the recording", name)
 	}
 	for name := range known {
 		if want[name] == "" {
-			t.Errorf("the list of differences names %s, which is no command of the story", name)
+			t.Errorf("the known differences list %s, which is not a command in the scenario", name)
 		}
 	}
 }
@@ -121,7 +120,7 @@ func firstLine(text string) string {
 	return line
 }
 
-// commands returns what each command printed, its own line included, by its name.
+// commands splits a transcript into the command line and output of each command, keyed by name.
 func commands(text string) map[string]string {
 	out := map[string]string{}
 	for _, part := range strings.Split(text, "=== ")[1:] {
@@ -131,76 +130,76 @@ func commands(text string) map[string]string {
 	return out
 }
 
-// story is one run: a node, and what the tools printed.
-type story struct {
+// scenario is one run of the test: a node and the transcript of the tools' output.
+type scenario struct {
 	*testing.T
-	ctx       context.Context
-	kit       *peer.Kit
-	driver    *peer.Driver
-	bootstrap string
-	config    string // the file by which the tools log in, empty where they need not
-	hmac      string // of a token: what HMAC in the arguments stands for
-	part      string // the name of the step
-	count     int    // of the commands in it
-	said      strings.Builder
+	ctx        context.Context
+	kit        *peer.Kit
+	driver     *peer.Driver
+	bootstrap  string
+	config     string // client properties file for authentication; empty if none is needed
+	hmac       string // delegation token HMAC that replaces HMAC in arguments
+	part       string // name of the current step
+	count      int    // number of commands run in the current step
+	transcript strings.Builder
 }
 
-func (s *story) must(err error) {
+func (s *scenario) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
 	}
 }
 
-// command is one call of a tool.
+// command is one invocation of a tool.
 type command struct {
 	tool    peer.Tool
-	args    string              // by blanks
-	file    string              // what FILE in the arguments holds
-	stdin   string              // what the tool reads
-	arrange func(string) string // makes what it printed comparable, besides normalise
-	sorted  bool                // the lines come in any order
-	brief   bool                // of its errors only the first line counts: what follows is help, in another order each time
-	until   string              // repeat it until it prints this: the node knows of a change a moment after the answer
+	args    string              // separated by spaces
+	file    string              // content of the file that replaces FILE in args
+	stdin   string              // the tool's standard input
+	arrange func(string) string // normalizes the output, in addition to normalize
+	sorted  bool                // whether the lines can be in any order
+	brief   bool                // keep only the first line of stderr; the rest is usage text in varying order
+	until   string              // retry until the output contains this text, because the node applies a change after the response
 }
 
-// run runs a command and adds what it printed to the story.
-func (s *story) run(c command) {
+// run runs a command and adds its output to the transcript.
+func (s *scenario) run(c command) {
 	s.Helper()
 	began := time.Now()
 	out := s.attempt(c)
-	for deadline := time.Now().Add(patience); c.until != "" && !strings.Contains(out.Stdout, c.until) && time.Now().Before(deadline); {
-		time.Sleep(20 * time.Millisecond) // between two questions
+	for deadline := time.Now().Add(timeout); c.until != "" && !strings.Contains(out.Stdout, c.until) && time.Now().Before(deadline); {
+		time.Sleep(20 * time.Millisecond) // poll interval
 		out = s.attempt(c)
 	}
 	if c.until != "" && !strings.Contains(out.Stdout, c.until) {
-		s.Errorf("%s %s did not print %q within %v:\n%v", c.tool, c.args, c.until, patience, out)
+		s.Errorf("%s %s did not print %q within %v:\n%v", c.tool, c.args, c.until, timeout, out)
 	}
 	if took := time.Since(began); took > 3*time.Second {
 		s.Logf("%s %s took %v", c.tool, c.args, took.Round(time.Millisecond))
 	}
 	s.count++
-	fmt.Fprintf(&s.said, "=== %s %d\n$ %s %s\n", s.part, s.count, c.tool, c.args)
+	fmt.Fprintf(&s.transcript, "=== %s %d\n$ %s %s\n", s.part, s.count, c.tool, c.args)
 	stdout := out.Stdout
 	if c.arrange != nil {
 		stdout = c.arrange(stdout)
 	}
-	stdout = strings.TrimSpace(s.normalise(stdout))
+	stdout = strings.TrimSpace(s.normalize(stdout))
 	if c.sorted {
 		stdout = strings.TrimSpace(printed.Sorted(stdout))
 	}
-	fmt.Fprintln(&s.said, stdout)
+	fmt.Fprintln(&s.transcript, stdout)
 	stderr := strings.TrimSpace(out.Stderr)
 	if c.brief {
 		stderr = firstLine(stderr)
 	}
 	if stderr != "" || out.Exit != 0 {
-		fmt.Fprintf(&s.said, "exit %d, stderr: %s\n", out.Exit, s.normalise(stderr))
+		fmt.Fprintf(&s.transcript, "exit %d, stderr: %s\n", out.Exit, s.normalize(stderr))
 	}
 }
 
-// attempt runs a command once. --bootstrap-server goes where the tool wants it.
-func (s *story) attempt(c command) peer.Output {
+// attempt runs a command once. It inserts --bootstrap-server where the tool expects it.
+func (s *scenario) attempt(c command) peer.Output {
 	s.Helper()
 	args := strings.Fields(strings.ReplaceAll(c.args, "HMAC", s.hmac))
 	for i, a := range args {
@@ -214,16 +213,16 @@ func (s *story) attempt(c command) peer.Output {
 		at = append(at, "--command-config", s.config)
 	}
 	switch c.tool {
-	case peer.Cluster: // after its command
+	case peer.Cluster: // after the subcommand
 		args = append(args[:1:1], append(at, args[1:]...)...)
 	default:
 		args = append(at, args...)
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	var out peer.Output
 	var err error
-	if c.tool == peer.VerifiableProducer { // it says what became of the records when its JVM ends
+	if c.tool == peer.VerifiableProducer { // it prints its results only when its JVM exits
 		out, err = s.kit.Run(ctx, c.tool, args...)
 	} else {
 		out, err = s.driver.ToolWithInput(ctx, c.stdin, c.tool, args...)

@@ -19,7 +19,7 @@ import org.apache.kafka.coordinator.group.api.assignor.SubscribedTopicDescriber;
 import org.apache.kafka.coordinator.group.api.assignor.SubscriptionType;
 import org.apache.kafka.coordinator.group.assignor.SimpleAssignor;
 
-/** Apache's assignor of share groups: a group a line on stdin, who gets what a line on stdout. */
+/** Runs Apache Kafka's share group assignor. Reads one group per line from stdin and writes one assignment per line to stdout. */
 public final class Simple {
     private record Member(Set<Uuid> subscribedTopicIds, Map<Uuid, Set<Integer>> partitions) implements MemberSubscription, MemberAssignment {
         public Optional<String> rackId() {

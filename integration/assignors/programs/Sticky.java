@@ -17,11 +17,14 @@ import org.apache.kafka.coordinator.group.streams.assignor.GroupSpecImpl;
 import org.apache.kafka.coordinator.group.streams.assignor.MemberMetadataAndStateImpl;
 import org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor;
 
-/** Apache's assignor of Streams groups: a group a line on stdin, who gets what a line on stdout. A task is "subtopology_partition". */
+/**
+ * Runs Apache Kafka's streams group assignor. Reads one group per line from stdin and writes one assignment per line to stdout.
+ * A task is written as "subtopology_partition".
+ */
 public final class Sticky {
     private record Configs(int numStandbyReplicas, List<String> rackAwareAssignmentTags) implements AssignmentConfigs { }
 
-    /** Subtopologies in their order, with partitions and whether they have a state. */
+    /** The subtopologies in order, with their partition counts and whether they are stateful. */
     private record Topology(List<String> subtopologies, Map<String, Integer> partitions, Set<String> stateful) implements TopologyDescriber {
         public int maxNumInputPartitions(String id) {
             return partitions.get(id);
@@ -48,7 +51,7 @@ public final class Sticky {
             topology.partitions.put(id, w.path("Tasks").asInt());
             if (w.path("Stateful").asBoolean()) topology.stateful.add(id);
         });
-        Map<String, MemberMetadataAndStateImpl> members = new HashMap<>(); // as the coordinator's
+        Map<String, MemberMetadataAndStateImpl> members = new HashMap<>(); // the same map type as in the coordinator
         c.path("members").forEach(m -> {
             Map<String, Map<Integer, Long>> offsets = new HashMap<>();
             m.path("offsets").fields().forEachRemaining(e -> {

@@ -8,9 +8,11 @@ import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Reads a topic as a member of a share group until its input ends: BOOTSTRAP TOPIC GROUP. Every tenth record is released when it comes for the first
- * time, the others are accepted, and their values printed once that is answered. Where the broker died before it answered, nobody can say whether they
- * are accepted: they may not come again, and have "in doubt: " before them.
+ * Usage: Share.java BOOTSTRAP TOPIC GROUP
+ *
+ * Consumes a topic as a member of a share group until stdin is closed. It releases every tenth record on its first delivery and accepts the others.
+ * It prints the accepted values after the broker has responded to the acknowledgement. If the broker died before it responded, the outcome is unknown
+ * and the records might not be redelivered, so their values are printed with the prefix "in doubt: ".
  */
 public final class Share {
     public static void main(String[] args) throws Exception {
@@ -38,12 +40,12 @@ public final class Share {
                     consumer.acknowledge(r, release ? AcknowledgeType.RELEASE : AcknowledgeType.ACCEPT);
                     if (!release) accepted.add(r.value());
                 }
-                boolean[] taken = {true};
+                boolean[] committed = {true};
                 consumer.commitSync(Duration.ofSeconds(30)).forEach((partition, failure) -> failure.ifPresent(e -> {
-                    taken[0] = false;
+                    committed[0] = false;
                     System.err.println(partition + ": " + e);
                 }));
-                accepted.forEach(value -> System.out.println(taken[0] ? value : "in doubt: " + value));
+                accepted.forEach(value -> System.out.println(committed[0] ? value : "in doubt: " + value));
             }
         }
     }

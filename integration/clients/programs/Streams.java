@@ -10,7 +10,11 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 import org.apache.kafka.streams.state.Stores;
 
-/** Kafka Streams: Streams.java BOOTSTRAP IN OUT DIRECTORY PROTOCOL [KEY=VALUE...] writes each record of IN to OUT as how many of its key have come, until its input ends. */
+/**
+ * Usage: Streams.java BOOTSTRAP IN OUT DIRECTORY PROTOCOL [KEY=VALUE...]
+ *
+ * A Kafka Streams application that counts the records of topic IN by key and writes each updated count to topic OUT. It runs until stdin is closed.
+ */
 public final class Streams {
     public static void main(String[] args) throws Exception {
         Properties p = new Properties();

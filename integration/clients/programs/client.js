@@ -1,8 +1,8 @@
 // kafkajs: client.js BOOTSTRAP TOPIC GROUP COUNT CODEC...
 //
-// Creates TOPIC with three partitions, writes COUNT records with each codec by an
-// idempotent producer, reads them as a member of GROUP and commits, and prints
-// what it saw as one line of JSON.
+// Creates TOPIC with three partitions and produces COUNT records per codec with an
+// idempotent producer. Then consumes the records in GROUP, commits the offsets, and
+// prints the result as one line of JSON.
 const { Kafka, CompressionTypes, logLevel } = require('kafkajs')
 
 const [bootstrap, topic, group, n, ...codecs] = process.argv.slice(2)
@@ -30,16 +30,16 @@ async function main() {
   await consumer.connect()
   await consumer.subscribe({ topic, fromBeginning: true })
   await new Promise((resolve, reject) => {
-    setTimeout(() => reject(new Error(`only ${values.length} of ${want} records came`)), 60000).unref()
+    setTimeout(() => reject(new Error(`received only ${values.length} of ${want} records`)), 60000).unref()
     consumer.run({
       eachMessage: async ({ message }) => {
-        if (message.headers.codec.toString() !== message.value.toString().split('-')[1]) reject(new Error('the headers are wrong'))
+        if (message.headers.codec.toString() !== message.value.toString().split('-')[1]) reject(new Error('unexpected headers'))
         values.push(message.value.toString())
         if (values.length === want) resolve()
       },
     })
   })
-  await consumer.disconnect() // commits what was resolved
+  await consumer.disconnect() // commits the resolved offsets
   const offsets = await admin.fetchOffsets({ groupId: group, topics: [topic] })
   const committed = offsets[0].partitions.reduce((sum, p) => sum + Math.max(0, Number(p.offset)), 0)
   await admin.disconnect()

@@ -1,8 +1,9 @@
-"""librdkafka by confluent-kafka: client.py BOOTSTRAP TOPIC GROUP COUNT CODEC...
+"""librdkafka via confluent-kafka: client.py BOOTSTRAP TOPIC GROUP COUNT CODEC...
 
-Creates TOPIC with three partitions, writes COUNT records with each codec by an
-idempotent producer, reads them as a member of GROUP and commits, and prints what
-it saw as one line of JSON. The environment may name another GROUP_PROTOCOL than classic.
+Creates TOPIC with three partitions and produces COUNT records per codec with an
+idempotent producer. Then consumes the records in GROUP, commits the offsets, and prints
+the result as one line of JSON. The environment variable GROUP_PROTOCOL selects the group
+protocol; the default is classic.
 """
 import json
 import os
@@ -34,11 +35,11 @@ values, want = [], count * len(codecs)
 while len(values) < want:
     message = consumer.poll(60)
     if message is None:
-        sys.exit(f"only {len(values)} of {want} records came")
+        sys.exit(f"received only {len(values)} of {want} records")
     if message.error():
         sys.exit(str(message.error()))
     if message.headers() != [("codec", message.value().decode().split("-")[1].encode())]:
-        sys.exit(f"the headers are {message.headers()}")
+        sys.exit(f"unexpected headers {message.headers()}")
     values.append(message.value().decode())
 consumer.commit(asynchronous=False)
 committed = consumer.committed([TopicPartition(topic, p) for p in range(3)], 60)

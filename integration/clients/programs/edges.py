@@ -1,7 +1,7 @@
-"""librdkafka by confluent-kafka: what its users run into with transactions. edges.py BOOTSTRAP
+"""librdkafka via confluent-kafka: edges.py BOOTSTRAP
 
-All cases run at once, each with a topic and a transactional id of its own. What ends otherwise
-than a case says is printed, and the exit code is 1.
+Tests edge cases of transactions. The cases run concurrently, each with its own topic and
+transactional ID. If a case fails, the program prints the failure and exits with status 1.
 """
 import sys
 import time
@@ -12,20 +12,20 @@ from contextlib import suppress
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_INVALID, Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-patience = 120
+TIMEOUT = 120
 common = {"bootstrap.servers": sys.argv[1]}
 admin = AdminClient(common)
 
 
 def topic(name, config={}):
-    admin.create_topics([NewTopic(name, 1, 1, config=config)])[name].result(patience)
+    admin.create_topics([NewTopic(name, 1, 1, config=config)])[name].result(TIMEOUT)
     return name
 
 
 def producer(name, config={}):
-    """A producer of that transactional id, which has ended what the one before it left open."""
+    """Returns a producer with this transactional ID. Initializing it completes any transaction that its predecessor left open."""
     p = Producer({**common, "transactional.id": name, **config})
-    p.init_transactions(patience)
+    p.init_transactions(TIMEOUT)
     return p
 
 
@@ -36,16 +36,16 @@ def consumer(group, config={}):
 def write(p, name, values):
     for value in values:
         p.produce(name, value=value, partition=0)
-    expect(p.flush(patience) == 0, "records are left")
+    expect(p.flush(TIMEOUT) == 0, "flush left records unsent")
 
 
 def read(name):
-    """The committed values of a topic, up to its end."""
+    """Returns all committed values of a topic."""
     c, values = consumer("reader-of-" + name, {"enable.partition.eof": True}), []
     c.assign([TopicPartition(name, 0, OFFSET_BEGINNING)])
     while True:
-        message = c.poll(patience)
-        expect(message is not None, f"nothing comes after {len(values)} records")
+        message = c.poll(TIMEOUT)
+        expect(message is not None, f"timed out after {len(values)} records")
         if message.error() is None:
             values.append(message.value().decode())
         elif message.error().code() == KafkaError._PARTITION_EOF:
@@ -55,45 +55,45 @@ def read(name):
             raise KafkaException(message.error())
 
 
-def refused(call, *args):
-    """The error of a call that has to have one."""
+def expect_error(call, *args):
+    """Returns the error of a call that must fail."""
     try:
         call(*args)
     except KafkaException as e:
         return e.args[0]
-    raise AssertionError("there is no error")
+    raise AssertionError("the call succeeded, want an error")
 
 
-def expect(true, said):
-    if not true:
-        raise AssertionError(said)
+def expect(condition, message):
+    if not condition:
+        raise AssertionError(message)
 
 
 def fenced():
-    """Who has been fenced commits nothing, and hears that it is over, also where it writes on."""
-    for name, writes_on in ("fenced", False), ("fenced-and-writing", True):
+    """A fenced producer cannot commit and gets a fatal error, even if it continues to produce."""
+    for name, keeps_writing in ("fenced", False), ("fenced-and-writing", True):
         first = producer(topic(name))
         first.begin_transaction()
         write(first, name, ["early"])
         producer(name)
-        if writes_on:
-            with suppress(KafkaException):  # it may say so here already
+        if keeps_writing:
+            with suppress(KafkaException):  # the client may already report the error here
                 write(first, name, ["late"])
-        error = refused(first.commit_transaction, patience)
+        error = expect_error(first.commit_transaction, TIMEOUT)
         expect(error.code() == KafkaError._FENCED and error.fatal(), error)
-        expect(read(name) == [], "what was fenced is read")
+        expect(read(name) == [], "records of the fenced producer are visible")
 
 
 def too_long():
-    """A transaction.timeout.ms above the brokers' limit is refused at once."""
-    error = refused(producer, "too-long", {"transaction.timeout.ms": 2147483647})
+    """A transaction.timeout.ms above the broker's limit is rejected immediately."""
+    error = expect_error(producer, "too-long", {"transaction.timeout.ms": 2147483647})
     expect(error.code() == KafkaError.INVALID_TRANSACTION_TIMEOUT and error.fatal(), error)
 
 
-def impatient():
-    """init_transactions that is given up and asked again comes to an end, and gives one epoch that is good."""
+def init_retried():
+    """init_transactions eventually succeeds if it is retried after timeouts, and yields a valid epoch."""
     p = Producer({**common, "transactional.id": topic("impatient")})
-    ready, until = False, time.monotonic() + patience
+    ready, until = False, time.monotonic() + TIMEOUT
     while not ready:
         try:
             p.init_transactions(0.001)
@@ -102,99 +102,99 @@ def impatient():
             expect(e.args[0].retriable() and time.monotonic() < until, e)
     p.begin_transaction()
     write(p, "impatient", ["one"])
-    p.commit_transaction(patience)
+    p.commit_transaction(TIMEOUT)
     producer("impatient")
-    expect(read("impatient") == ["one"], "it is not committed")
+    expect(read("impatient") == ["one"], "the record was not committed")
 
 
 def deleted_records():
-    """A producer goes on whose records were all deleted, within a transaction and after it."""
+    """A producer continues after all of its records are deleted, both in the current transaction and in the next."""
     p = producer(topic("deleted-records"))
     p.begin_transaction()
     write(p, "deleted-records", ["deleted"] * 6)
-    p.commit_transaction(patience)
+    p.commit_transaction(TIMEOUT)
     p.begin_transaction()
     for f in admin.delete_records([TopicPartition("deleted-records", 0, 6)]).values():
-        f.result(patience)
+        f.result(TIMEOUT)
     write(p, "deleted-records", ["a", "b"])
-    p.commit_transaction(patience)
+    p.commit_transaction(TIMEOUT)
     p.begin_transaction()
     write(p, "deleted-records", ["c"])
-    p.commit_transaction(patience)
+    p.commit_transaction(TIMEOUT)
     producer("deleted-records")
-    expect(read("deleted-records") == ["a", "b", "c"], "others are read")
+    expect(read("deleted-records") == ["a", "b", "c"], "unexpected committed records")
 
 
 def deleted_topic():
-    """A transaction ends whose topic is deleted before, and the next one is not held up."""
+    """A transaction completes after its topic is deleted, and does not block the next transaction."""
     p = producer(topic("deleted-topic"))
     p.begin_transaction()
     write(p, "deleted-topic", ["gone"])
-    admin.delete_topics(["deleted-topic"])["deleted-topic"].result(patience)
-    p.commit_transaction(patience)
+    admin.delete_topics(["deleted-topic"])["deleted-topic"].result(TIMEOUT)
+    p.commit_transaction(TIMEOUT)
     p.begin_transaction()
     write(p, topic("after-the-deleted"), ["here"])
-    p.commit_transaction(patience)
+    p.commit_transaction(TIMEOUT)
     producer("deleted-topic")
-    expect(read("after-the-deleted") == ["here"], "it is not committed")
+    expect(read("after-the-deleted") == ["here"], "the record was not committed")
 
 
-def on_their_way():
-    """Who aborts with records on their way goes on, and they come too late."""
+def abort_in_flight():
+    """A producer that aborts with records in flight can continue, and those records are never committed."""
     name = topic("on-their-way")
     for n in range(5):
         p = producer(name, {"linger.ms": 0})
         p.begin_transaction()
         for _ in range(100):
             p.produce(name, value="aborted", partition=0)
-        p.abort_transaction(patience)
+        p.abort_transaction(TIMEOUT)
         p.begin_transaction()
         write(p, name, [str(n)])
-        p.commit_transaction(patience)
+        p.commit_transaction(TIMEOUT)
     producer(name)
-    expect(read(name) == [str(n) for n in range(5)], "others are read")
+    expect(read(name) == [str(n) for n in range(5)], "unexpected committed records")
 
 
 def offsets_alone():
-    """Offsets are committed with a transaction that has no records, and only so."""
+    """A transaction without records commits its offsets if, and only if, the transaction commits."""
     name = topic("offsets-alone")
     for group, offset, end in ("committed", 7, Producer.commit_transaction), ("aborted", 8, Producer.abort_transaction), \
             ("none", None, Producer.commit_transaction):
         p, c = producer("offsets-" + group), consumer(group)
         p.begin_transaction()
         if offset:
-            p.send_offsets_to_transaction([TopicPartition(name, 0, offset)], c.consumer_group_metadata(), patience)
-        end(p, patience)
+            p.send_offsets_to_transaction([TopicPartition(name, 0, offset)], c.consumer_group_metadata(), TIMEOUT)
+        end(p, TIMEOUT)
         want = offset if group == "committed" else OFFSET_INVALID
-        got = c.committed([TopicPartition(name, 0)], patience)[0].offset
-        expect(got == want, f"{group}: {got} is committed")
+        got = c.committed([TopicPartition(name, 0)], TIMEOUT)[0].offset
+        expect(got == want, f"{group}: committed offset is {got}, want {want}")
         c.close()
 
 
 def abandoned():
-    """Who dies before its end holds up a group's offsets for its transaction.timeout.ms, and no longer."""
+    """A producer that dies during a transaction blocks the group's offsets only until transaction.timeout.ms expires."""
     name, c, seconds = topic("abandoned"), consumer("abandoned"), 1
     while True:
         p = producer("abandoned", {"transaction.timeout.ms": seconds * 1000, "message.timeout.ms": seconds * 1000})
         p.begin_transaction()
         try:
-            p.send_offsets_to_transaction([TopicPartition(name, 0, 5)], c.consumer_group_metadata(), patience)
+            p.send_offsets_to_transaction([TopicPartition(name, 0, 5)], c.consumer_group_metadata(), TIMEOUT)
             break
         except KafkaException:  # a busy machine takes longer
             seconds *= 2
-            expect(seconds < patience, "offsets are never added")
-    got = c.committed([TopicPartition(name, 0)], patience)[0].offset
-    expect(got == OFFSET_INVALID, f"{got} is committed")
+            expect(seconds < TIMEOUT, "could not add offsets to the transaction")
+    got = c.committed([TopicPartition(name, 0)], TIMEOUT)[0].offset
+    expect(got == OFFSET_INVALID, f"committed offset is {got}, want none")
     c.close()
 
 
 def watermarks():
-    """The end is before an open transaction for those who read what is committed, and after it for others."""
+    """The end offset is before an open transaction for read_committed consumers, and after it for read_uncommitted consumers."""
     def ends():
         out = []
         for level in "read_committed", "read_uncommitted":
             c = consumer("watermarks", {"isolation.level": level})
-            out.append(c.get_watermark_offsets(TopicPartition(name, 0), patience)[1])
+            out.append(c.get_watermark_offsets(TopicPartition(name, 0), TIMEOUT)[1])
             c.close()
         return out
 
@@ -203,25 +203,25 @@ def watermarks():
     p = producer(name)
     p.begin_transaction()
     write(p, name, ["x"] * 10)
-    expect(ends() == [10, 20], f"{ends()} with an open transaction")
-    p.commit_transaction(patience)
+    expect(ends() == [10, 20], f"end offsets are {ends()} with an open transaction")
+    p.commit_transaction(TIMEOUT)
     producer(name)
-    expect(ends() == [21, 21], f"{ends()} after it")
+    expect(ends() == [21, 21], f"end offsets are {ends()} after the commit")
 
 
 def aborted_alone():
-    """Whole answers of nothing but aborted records are no error, and are passed over."""
+    """The consumer skips fetch responses that contain only aborted records, without an error."""
     name = topic("aborted-alone", {"max.message.bytes": "10000", "segment.bytes": "1048576"})
     p = producer(name, {"message.max.bytes": 10000})
     p.begin_transaction()
     write(p, name, ["x" * 1000] * 1000)
-    p.abort_transaction(patience)
+    p.abort_transaction(TIMEOUT)
     producer(name)
-    expect(read(name) == [], "what is aborted is read")
+    expect(read(name) == [], "aborted records are visible")
 
 
 def copied():
-    """A reader whose every third transaction is aborted, and who begins anew then, copies each record once."""
+    """A read-process-write loop copies each record exactly once, although it aborts every third transaction and restarts its consumer."""
     source, target, values = topic("source"), topic("target"), [str(i) for i in range(300)]
     write(Producer(common), source, values)
     p, c, left, n = producer("copied"), None, len(values), 0
@@ -236,18 +236,18 @@ def copied():
         for message in batch:
             expect(message.error() is None, message.error())
             p.produce(target, value=message.value())
-        p.send_offsets_to_transaction(c.position(c.assignment()), c.consumer_group_metadata(), patience)
+        p.send_offsets_to_transaction(c.position(c.assignment()), c.consumer_group_metadata(), TIMEOUT)
         if n % 3 == 0:
-            p.abort_transaction(patience)
+            p.abort_transaction(TIMEOUT)
             c.close()
             c = None
         else:
-            p.commit_transaction(patience)
+            p.commit_transaction(TIMEOUT)
             left -= len(batch)
         n += 1
     c.close()
     producer("copied")
-    expect(read(target) == values, "the copy is another one")
+    expect(read(target) == values, "the copy differs from the source")
 
 
 def run(case):
@@ -259,6 +259,6 @@ def run(case):
         return False
 
 
-cases = [fenced, too_long, impatient, deleted_records, deleted_topic, on_their_way, offsets_alone, abandoned, watermarks, aborted_alone, copied]
+cases = [fenced, too_long, init_retried, deleted_records, deleted_topic, abort_in_flight, offsets_alone, abandoned, watermarks, aborted_alone, copied]
 with ThreadPoolExecutor(len(cases)) as pool:
     sys.exit(not all(list(pool.map(run, cases))))

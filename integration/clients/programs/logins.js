@@ -1,8 +1,8 @@
-// kafkajs: logins.js ENTRIES
+// kafkajs: logins.js CASES
 //
-// ENTRIES is JSON: at which address, and by what login. At each of them a client writes records to a topic and
-// reads them in a group, and then tries to write where it may not. What it is told there, or what went wrong
-// before, comes out as a line of JSON for each entry.
+// CASES is a JSON array. Each entry has an address and an authentication method. For each entry, a client produces
+// records to a topic, consumes them in a group, and then tries to produce to a forbidden topic. The program prints
+// one line of JSON per entry, with the authorization error or with any unexpected error that occurred before it.
 const fs = require('fs')
 const { Kafka, logLevel } = require('kafkajs')
 
@@ -17,11 +17,11 @@ function connect(entry) {
   }
   return new Kafka({
     clientId: 'kafkajs', brokers: [entry.address], logLevel: logLevel.NOTHING, ssl, sasl: mechanism ? sasl : undefined,
-    connectionTimeout: 60000, authenticationTimeout: 60000, reauthenticationThreshold: 1000, // before the end of a login
+    connectionTimeout: 60000, authenticationTimeout: 60000, reauthenticationThreshold: 1000, // ms before the session expires
   })
 }
 
-async function enter(entry) {
+async function runCase(entry) {
   const kafka = connect(entry)
   const producer = kafka.producer()
   const consumer = kafka.consumer({ groupId: entry.name })
@@ -44,7 +44,7 @@ async function enter(entry) {
 
 async function main() {
   await Promise.all(JSON.parse(process.argv[2]).map(async (entry) => {
-    const outcome = await enter(entry).then((denied) => ({ denied }), (err) => ({ wrong: String(err.stack) }))
+    const outcome = await runCase(entry).then((denied) => ({ denied }), (err) => ({ wrong: String(err.stack) }))
     console.log(JSON.stringify({ name: entry.name, ...outcome }))
   }))
 }

@@ -1,8 +1,8 @@
-"""librdkafka by confluent-kafka: logins.py ENTRIES
+"""librdkafka via confluent-kafka: logins.py CASES
 
-ENTRIES is JSON: at which address, and by what login. At each of them a client writes records to a topic and
-reads them in a group, and then tries to write where it may not. What it is told there, or what went wrong
-before, comes out as a line of JSON for each entry.
+CASES is a JSON array. Each entry has an address and an authentication method. For each entry, a client produces
+records to a topic, consumes them in a group, and then tries to produce to a forbidden topic. The program prints
+one line of JSON per entry, with the authorization error or with any unexpected error that occurred before it.
 """
 import json
 import os
@@ -27,11 +27,11 @@ def settings(entry):
 
 
 def write(producer, topic, value):
-    """Returns the error of the record, None if it was written."""
-    told = []
-    producer.produce(topic, value=value, on_delivery=lambda err, _: told.append(err))
+    """Produces one record and returns its delivery error, or None on success."""
+    errors = []
+    producer.produce(topic, value=value, on_delivery=lambda err, _: errors.append(err))
     producer.flush()
-    return told[0]
+    return errors[0]
 
 
 def produce(entry):
@@ -56,7 +56,7 @@ def consume(entry):
     consumer.close()
 
 
-def enter(entry, reading):
+def run_case(entry, reading):
     outcome = {"name": entry["name"]}
     try:
         outcome["denied"] = produce(entry)
@@ -68,6 +68,6 @@ def enter(entry, reading):
 
 entries = json.loads(sys.argv[1])
 pool = ThreadPoolExecutor(2 * len(entries))
-for entering in [pool.submit(enter, one, pool.submit(consume, one)) for one in entries]:
-    entering.result()
-os._exit(0)  # some may still wait for records that could not be written
+for future in [pool.submit(run_case, one, pool.submit(consume, one)) for one in entries]:
+    future.result()
+os._exit(0)  # a consumer may still be waiting for records that could not be produced

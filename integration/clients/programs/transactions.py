@@ -1,7 +1,7 @@
-"""librdkafka by confluent-kafka: transactions.py BOOTSTRAP TOPIC GROUP COUNT CODEC...
+"""librdkafka via confluent-kafka: transactions.py BOOTSTRAP TOPIC GROUP COUNT CODEC...
 
-Aborts a transaction with a record in TOPIC, and commits one with COUNT records for each codec and
-with an offset of GROUP: COUNT in partition 0.
+Aborts a transaction that has one record in TOPIC. Then commits a transaction that has COUNT records
+per codec and sets the offset of GROUP for partition 0 to COUNT.
 """
 import sys
 

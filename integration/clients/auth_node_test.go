@@ -22,83 +22,83 @@ import (
 	"kvorum/internal/testoauth"
 )
 
-// entry is one way in for a client: by a login, over a version of TLS. There it writes to the topic Name,
-// reads in the group Name, and then writes to the topic Forbidden, which it may only see.
-type entry struct {
+// authCase is one combination of an authentication method and a TLS version for a client. The client produces to the topic Name, consumes in the
+// group Name, and then tries to produce to the topic Forbidden, which it may only describe.
+type authCase struct {
 	Name        string `json:"name"`
 	Address     string `json:"address"`
-	CA          string `json:"ca"`          // a PEM file
-	Certificate string `json:"certificate"` // the same, with the key; empty where the client logs in by SASL
+	CA          string `json:"ca"`          // path of a PEM file
+	Certificate string `json:"certificate"` // path of a PEM file with the private key; empty if the client uses SASL
 	Mechanism   string `json:"mechanism"`
 	User        string `json:"user"`
 	Password    string `json:"password"`
-	Token       string `json:"token"` // of OAUTHBEARER
+	Token       string `json:"token"` // for OAUTHBEARER
 	Forbidden   string `json:"forbidden"`
 	Records     int    `json:"records"`
-	Pause       int64  `json:"pause"` // after each of them, in milliseconds
+	Pause       int64  `json:"pause"` // pause after each record, in milliseconds
 
 	tls       *tls.Config
-	delegated bool   // User and Password are those of a delegation token
-	provider  string // where Java's clients get the tokens of OAUTHBEARER
+	delegated bool   // whether User and Password belong to a delegation token
+	provider  string // token endpoint from which Java clients get OAUTHBEARER tokens
 }
 
 const (
 	forbidden = "forbidden"
-	ownTopics = "login-" // and groups: how the names of entries begin
-	// There is one user, who has this name by each login.
+	ownTopics = "login-" // prefix of the case names, and so of their topics and groups
+	// There is a single user, which has the same name with every authentication method.
 	loginUser, loginPassword = testoauth.Client, "a password"
 )
 
-// versions are the listeners with SASL, which speak one version of TLS each.
+// versions lists the SASL listeners. Each accepts one TLS version.
 var versions = []struct{ listener, tls string }{{"tls12", "TLSv1.2"}, {"tls13", "TLSv1.3"}}
 
-// Beside each of them are others, with this after the name: one that wants certificates, and one where logins do
-// not end.
+// Each SASL listener has two companions, whose names have these suffixes. One requires client certificates, and the other has sessions that never
+// expire.
 const (
 	withCertificate = "cert"
-	lasting         = "lasting"
+	noExpiry        = "lasting"
 )
 
-// closed is a node that lets in nobody without a login, but for the listener that the test itself uses.
-type closed struct {
+// securedNode is a node that requires authentication on all listeners except the listener that the test itself uses.
+type securedNode struct {
 	*testing.T
 	provider      *testoauth.Provider
-	at            map[string]string // the addresses of the listeners
-	ca, own, keys string            // PEM files: the authority, the user's key pair and the node's
-	trusting      *tls.Config       // of clients
-	certificate   tls.Certificate   // of the user
+	at            map[string]string // listener addresses by name
+	ca, own, keys string            // PEM files: the CA, the user's key pair and the node's key pair
+	clientTLS     *tls.Config       // client TLS config
+	certificate   tls.Certificate   // the user's certificate
 	token         kadm.DelegationToken
 }
 
-// openEntries starts a node, and returns what there is for each client to try.
-func openEntries(ctx context.Context, t *testing.T, provider *testoauth.Provider, all []entrant) map[string][]entry {
+// setUpAuthCases starts a node and returns the cases to run, by client name.
+func setUpAuthCases(ctx context.Context, t *testing.T, provider *testoauth.Provider, all []authClient) map[string][]authCase {
 	t.Helper()
-	c := &closed{T: t, provider: provider, at: map[string]string{}}
-	c.certify()
+	c := &securedNode{T: t, provider: provider, at: map[string]string{}}
+	c.issueCertificates()
 	node := formatted(ctx, t)
 	c.configure(node.Server.(interface{ PropertiesFile() string }).PropertiesFile(),
 		fmt.Sprintf("PLAINTEXT://%s,CONTROLLER://%s", node.Bootstrap, node.ControllerListener))
 	node.StartReady(ctx, t)
 	super := c.admin(kgo.SeedBrokers(node.Bootstrap))
 	c.grant(ctx, super)
-	entries, topics := map[string][]entry{}, []string{forbidden}
+	cases, topics := map[string][]authCase{}, []string{forbidden}
 	for _, client := range all {
 		for _, login := range client.logins {
 			for _, v := range versions {
-				e := c.entry(ownTopics+client.name+"-"+login+"-"+v.tls, v.listener, login)
-				if client.name == "kcat" && login != byCertificate { // it gives up when its only broker ends a connection
-					e.Address = c.at[v.listener+lasting]
+				e := c.authCase(ownTopics+client.name+"-"+login+"-"+v.tls, v.listener, login)
+				if client.name == "kcat" && login != byCertificate { // kcat exits when its only broker closes a connection
+					e.Address = c.at[v.listener+noExpiry]
 				}
-				entries[client.name], topics = append(entries[client.name], e), append(topics, e.Name)
+				cases[client.name], topics = append(cases[client.name], e), append(topics, e.Name)
 			}
 		}
 	}
 	c.create(ctx, super, topics)
-	return entries
+	return cases
 }
 
-// certify makes key pairs for the node and the user.
-func (c *closed) certify() {
+// issueCertificates creates key pairs for the node and the user.
+func (c *securedNode) issueCertificates() {
 	c.Helper()
 	authority, dir := testcert.New(c, "authority"), c.TempDir()
 	file := func(name string, content []byte) string {
@@ -111,11 +111,11 @@ func (c *closed) certify() {
 	c.certificate = authority.Issue(c, pkix.Name{CommonName: loginUser}, time.Hour)
 	c.ca, c.own = file("ca.pem", authority.PEM()), file("user.pem", testcert.PEM(c, c.certificate))
 	c.keys = file("node.pem", testcert.PEM(c, authority.Issue(c, pkix.Name{CommonName: "node"}, time.Hour)))
-	c.trusting = &tls.Config{RootCAs: authority.Pool()}
+	c.clientTLS = &tls.Config{RootCAs: authority.Pool()}
 }
 
-// configure adds these listeners to a node's server.properties, of either make.
-func (c *closed) configure(path, listeners string) {
+// configure appends the secured listeners to the server.properties of a kvorum or Apache Kafka node.
+func (c *securedNode) configure(path, listeners string) {
 	c.Helper()
 	protocols := "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"
 	lines := []string{
@@ -128,7 +128,7 @@ func (c *closed) configure(path, listeners string) {
 	}
 	for _, v := range versions {
 		for kind, own := range map[string][]string{
-			"": loginLines, lasting: append([]string{"connections.max.reauth.ms=0"}, loginLines...), withCertificate: {"ssl.client.auth=required"},
+			"": loginLines, noExpiry: append([]string{"connections.max.reauth.ms=0"}, loginLines...), withCertificate: {"ssl.client.auth=required"},
 		} {
 			name, protocol := v.listener+kind, "SASL_SSL"
 			if kind == withCertificate {
@@ -155,7 +155,7 @@ func (c *closed) configure(path, listeners string) {
 
 const loginModules = "org.apache.kafka.common.security."
 
-// loginLines are what a listener with SASL needs, after its name.
+// loginLines holds the configs that a SASL listener needs, without the listener prefix.
 var loginLines = []string{
 	fmt.Sprintf(`plain.sasl.jaas.config=%splain.PlainLoginModule required user_%s="%s";`, loginModules, loginUser, loginPassword),
 	"scram-sha-256.sasl.jaas.config=" + loginModules + "scram.ScramLoginModule required;",
@@ -164,11 +164,11 @@ var loginLines = []string{
 	"oauthbearer.sasl.server.callback.handler.class=" + loginModules + "oauthbearer.OAuthBearerValidatorCallbackHandler",
 }
 
-// entry is a login at a listener.
-func (c *closed) entry(name, listener, login string) entry {
-	e := entry{
+// authCase returns the case for an authentication method on a listener.
+func (c *securedNode) authCase(name, listener, login string) authCase {
+	e := authCase{
 		Name: name, Address: c.at[listener], CA: c.ca, Mechanism: login, User: loginUser, Password: loginPassword,
-		Forbidden: forbidden, Records: loginRecords, Pause: loginPause.Milliseconds(), tls: c.trusting,
+		Forbidden: forbidden, Records: loginRecords, Pause: loginPause.Milliseconds(), tls: c.clientTLS,
 	}
 	switch login {
 	case config.OAuthBearer:
@@ -176,14 +176,14 @@ func (c *closed) entry(name, listener, login string) entry {
 	case byDelegation:
 		e.Mechanism, e.delegated, e.User, e.Password = config.ScramSHA512, true, c.token.TokenID, base64.StdEncoding.EncodeToString(c.token.HMAC)
 	case byCertificate:
-		e.Mechanism, e.Certificate, e.Address, e.tls = "", c.own, c.at[listener+withCertificate], c.trusting.Clone()
+		e.Mechanism, e.Certificate, e.Address, e.tls = "", c.own, c.at[listener+withCertificate], c.clientTLS.Clone()
 		e.tls.Certificates = []tls.Certificate{c.certificate}
 	}
 	return e
 }
 
-// admin is a client for the test itself.
-func (c *closed) admin(options ...kgo.Opt) *kadm.Client {
+// admin returns an admin client for the test's own use.
+func (c *securedNode) admin(options ...kgo.Opt) *kadm.Client {
 	c.Helper()
 	client, err := kgo.NewClient(options...)
 	if err != nil {
@@ -193,15 +193,15 @@ func (c *closed) admin(options ...kgo.Opt) *kadm.Client {
 	return kadm.NewClient(client)
 }
 
-// user is the user, by a password.
-func (c *closed) user() *kadm.Client {
+// user returns an admin client that authenticates as the user with a password.
+func (c *securedNode) user() *kadm.Client {
 	c.Helper()
 	login := scram.Auth{User: loginUser, Pass: loginPassword}.AsSha512Mechanism()
-	return c.admin(kgo.SeedBrokers(c.at[versions[1].listener]), kgo.DialTLSConfig(c.trusting), kgo.SASL(login))
+	return c.admin(kgo.SeedBrokers(c.at[versions[1].listener]), kgo.DialTLSConfig(c.clientTLS), kgo.SASL(login))
 }
 
-// soon repeats what a node may refuse until it knows of the last changes, as Apache's does.
-func (c *closed) soon(ctx context.Context, do func() error) {
+// retry calls do until it succeeds. An Apache Kafka node can reject a request until it has applied the latest metadata changes.
+func (c *securedNode) retry(ctx context.Context, do func() error) {
 	c.Helper()
 	for err := do(); err != nil; err = do() {
 		select {
@@ -212,53 +212,53 @@ func (c *closed) soon(ctx context.Context, do func() error) {
 	}
 }
 
-// grant makes the user, with what he may do and a delegation token.
-func (c *closed) grant(ctx context.Context, super *kadm.Client) {
+// grant creates the user, its ACLs and a delegation token.
+func (c *securedNode) grant(ctx context.Context, super *kadm.Client) {
 	c.Helper()
 	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
 		own := kadm.UpsertSCRAM{User: loginUser, Mechanism: mechanism, Iterations: 4096, Password: loginPassword}
-		made, err := super.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{own})
-		if err != nil || made.Error() != nil {
-			c.Fatal(err, made.Error())
+		results, err := super.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{own})
+		if err != nil || results.Error() != nil {
+			c.Fatal(err, results.Error())
 		}
 	}
-	for _, may := range []*kadm.ACLBuilder{
+	for _, acl := range []*kadm.ACLBuilder{
 		kadm.NewACLs().Topics(ownTopics).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead, kadm.OpWrite),
 		kadm.NewACLs().Groups(ownTopics).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead),
 		kadm.NewACLs().Topics(forbidden).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe),
 	} {
-		made, err := super.CreateACLs(ctx, may.Allow("User:"+loginUser).AllowHosts())
+		results, err := super.CreateACLs(ctx, acl.Allow("User:"+loginUser).AllowHosts())
 		if err != nil {
 			c.Fatal(err)
 		}
-		for _, one := range made {
+		for _, one := range results {
 			if one.Err != nil {
 				c.Fatal(one.Err)
 			}
 		}
 	}
 	user := c.user()
-	c.soon(ctx, func() (err error) {
-		c.token, err = user.CreateDelegationToken(ctx, kadm.CreateDelegationToken{MaxLifetime: -time.Millisecond}) // as long as tokens may live
+	c.retry(ctx, func() (err error) {
+		c.token, err = user.CreateDelegationToken(ctx, kadm.CreateDelegationToken{MaxLifetime: -time.Millisecond}) // the maximum lifetime that the broker allows
 		return err
 	})
 }
 
-// create makes the topics, and returns when the user sees them.
-func (c *closed) create(ctx context.Context, super *kadm.Client, topics []string) {
+// create creates the topics and waits until the user can list them.
+func (c *securedNode) create(ctx context.Context, super *kadm.Client, topics []string) {
 	c.Helper()
-	made, err := super.CreateTopics(ctx, 1, 1, nil, topics...)
+	results, err := super.CreateTopics(ctx, 1, 1, nil, topics...)
 	if err == nil {
-		err = made.Error()
+		err = results.Error()
 	}
 	if err != nil {
 		c.Fatal(err)
 	}
 	user := c.user()
-	c.soon(ctx, func() error {
-		seen, err := user.ListTopics(ctx, topics...)
+	c.retry(ctx, func() error {
+		listed, err := user.ListTopics(ctx, topics...)
 		if err == nil {
-			err = seen.Error()
+			err = listed.Error()
 		}
 		return err
 	})

@@ -13,8 +13,8 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// TestListenerKeys asks for changes of how a running broker's listener with TLS and logins is entered.
-func TestListenerKeys(t *testing.T) {
+// TestListenerConfigs requests dynamic changes to the security configs of a running broker's SASL_SSL listener.
+func TestListenerConfigs(t *testing.T) {
 	dir, authority := t.TempDir(), testcert.New(t, "authority")
 	pair := func(name string) []byte {
 		return testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: name}, time.Hour))
@@ -28,42 +28,42 @@ func TestListenerKeys(t *testing.T) {
 		}
 	}
 	file := func(name string) string { return filepath.Join(dir, name+".pem") }
-	story{
+	scenario{
 		properties: map[string]string{
 			"ssl.keystore.type": "PEM", "ssl.keystore.location": file("own"), "ssl.truststore.type": "PEM", "ssl.truststore.location": ca,
 			"sasl.enabled.mechanisms":                            "PLAIN,SCRAM-SHA-256",
 			"listener.name.login.plain.sasl.jaas.config":         `org.apache.kafka.common.security.plain.PlainLoginModule required user_a="s";`,
 			"listener.name.login.scram-sha-256.sasl.jaas.config": "org.apache.kafka.common.security.scram.ScramLoginModule required;",
 		},
-		directories: 1, logins: true, ask: func(a *asker) { a.listenerKeys(file) }, golden: "testdata/apache-4.3.1-listeners.txt",
+		directories: 1, logins: true, run: func(a *recorder) { a.listenerConfigs(file) }, golden: "testdata/apache-4.3.1-listeners.txt",
 		differences: listenerDifferences,
 	}.compare(t)
 }
 
-// listenerDifferences are those of TestListenerKeys.
+// listenerDifferences lists the known differences for TestListenerConfigs.
 var listenerDifferences = map[string]string{
-	"client certificates wanted":    atStart,
-	"rules for names":               atStart,
-	"rules for names that are none": atStart,
-	"another protocol":              atStart,
-	"other ciphers":                 atStart,
-	"mechanisms":                    atStart,
-	"sessions":                      atStart,
-	"sessions of a mechanism":       atStart,
-	"the login of all mechanisms":   "logins are by mechanism",
-	"a certificate with a password": "a password that nothing needs does no harm",
-	"a type of store that is none":  "stores are told apart by what is in them",
-	"users of PLAIN that are none":  "Apache's broker takes them, and lets nobody in after its next start",
-	"super users":                   inFile,
-	"everybody":                     inFile,
+	"client certificates wanted":    needsRestart,
+	"rules for names":               needsRestart,
+	"rules for names that are none": needsRestart,
+	"another protocol":              needsRestart,
+	"other ciphers":                 needsRestart,
+	"mechanisms":                    needsRestart,
+	"sessions":                      needsRestart,
+	"sessions of a mechanism":       needsRestart,
+	"the login of all mechanisms":   "kvorum requires a JAAS config per mechanism",
+	"a certificate with a password": "kvorum ignores a password that the keystore does not need",
+	"a type of store that is none":  "kvorum detects the store format from the content",
+	"users of PLAIN that are none":  "Apache Kafka accepts the value, and authentication fails for all users after the next restart",
+	"super users":                   fileOnly,
+	"everybody":                     fileOnly,
 }
 
 const (
-	atStart = "Apache's broker follows after its next start; kvorum's has it in server.properties, and says so"
-	inFile  = "Apache's broker takes it for a plug-in's, and does nothing"
+	needsRestart = "Apache Kafka applies the change after the next restart; kvorum rejects it and refers to server.properties"
+	fileOnly     = "Apache Kafka accepts it as a plugin config, with no effect"
 )
 
-func (a *asker) listenerKeys(file func(string) string) {
+func (a *recorder) listenerConfigs(file func(string) string) {
 	const login = "listener.name.login."
 	for _, c := range [][]string{
 		{"the certificate renewed", login + "ssl.keystore.location", file("next"), login + "ssl.keystore.type", "PEM"},
@@ -105,7 +105,7 @@ func (a *asker) listenerKeys(file func(string) string) {
 	} {
 		var lines []string
 		for _, broker := range []string{"1", ""} {
-			resp := a.ask(1, func() kmsg.Request {
+			resp := a.request(1, func() kmsg.Request {
 				r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: broker}
 				for i := 1; i < len(c); i += 2 {
 					r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c[i], Value: &c[i+1]})

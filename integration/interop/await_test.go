@@ -11,15 +11,14 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// A broker knows of a change a moment after the reply, and Apache's tools ask any
-// broker. So before a tool lists something, every running broker is asked by
-// itself until it knows.
+// A broker applies a metadata change shortly after the client gets the response, and Apache Kafka's tools may query any broker. Before a tool lists
+// something, the test therefore polls each running broker until it has applied the change.
 
-// everyBroker asks each running broker until all answer as wished.
-func (s *story) everyBroker(what string, known func(context.Context, *kgo.Broker) (bool, error)) {
+// everyBroker polls each running broker until known reports true for it.
+func (s *scenario) everyBroker(what string, known func(context.Context, *kgo.Broker) (bool, error)) {
 	s.Helper()
 	for _, address := range s.bootstrap {
-		s.until(fmt.Sprintf("%s to know %s", address, what), func() (ok bool, err error) {
+		s.until(fmt.Sprintf("%s to report %s", address, what), func() (ok bool, err error) {
 			err = peer.Ask(s.ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 				ok, err = known(ctx, b)
 				return err
@@ -29,8 +28,8 @@ func (s *story) everyBroker(what string, known func(context.Context, *kgo.Broker
 	}
 }
 
-// knownTopics waits until every broker has exactly these topics of its own.
-func (s *story) knownTopics(names ...string) {
+// awaitTopics waits until every broker has exactly these non-internal topics.
+func (s *scenario) awaitTopics(names ...string) {
 	s.Helper()
 	s.everyBroker(fmt.Sprintf("exactly the topics %v", names), func(ctx context.Context, b *kgo.Broker) (bool, error) {
 		topics, err := metadata(ctx, b)
@@ -45,11 +44,10 @@ func (s *story) knownTopics(names ...string) {
 	})
 }
 
-// knownPartition waits until every broker says that the first partition of a
-// topic has this leader (0 for any) and this ISR.
-func (s *story) knownPartition(topic string, leader int32, isr ...int32) {
+// awaitPartition waits until every broker reports the given leader (0 for any) and ISR for partition 0 of the topic.
+func (s *scenario) awaitPartition(topic string, leader int32, isr ...int32) {
 	s.Helper()
-	s.everyBroker(fmt.Sprintf("%s-0 with the leader %d and the ISR %v", topic, leader, isr),
+	s.everyBroker(fmt.Sprintf("%s-0 with leader %d and ISR %v", topic, leader, isr),
 		func(ctx context.Context, b *kgo.Broker) (bool, error) {
 			topics, err := metadata(ctx, b)
 			for _, t := range topics {
@@ -64,8 +62,8 @@ func (s *story) knownPartition(topic string, leader int32, isr ...int32) {
 		})
 }
 
-// knownPartitions waits until a topic has that many partitions on every broker.
-func (s *story) knownPartitions(topic string, n int) {
+// awaitPartitions waits until every broker reports n partitions for the topic.
+func (s *scenario) awaitPartitions(topic string, n int) {
 	s.Helper()
 	s.everyBroker(fmt.Sprintf("%d partitions of %s", n, topic), func(ctx context.Context, b *kgo.Broker) (bool, error) {
 		topics, err := metadata(ctx, b)
@@ -78,7 +76,7 @@ func (s *story) knownPartitions(topic string, n int) {
 	})
 }
 
-// metadata asks a broker for all topics.
+// metadata requests the metadata of all topics from a broker.
 func metadata(ctx context.Context, b *kgo.Broker) ([]kmsg.MetadataResponseTopic, error) {
 	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, b)
 	if err != nil {
@@ -87,10 +85,10 @@ func metadata(ctx context.Context, b *kgo.Broker) ([]kmsg.MetadataResponseTopic,
 	return resp.Topics, nil
 }
 
-// knownConfigs waits until a topic has that many values of its own.
-func (s *story) knownConfigs(topic string, n int) {
+// awaitConfigs waits until every broker reports n topic-level config overrides for the topic.
+func (s *scenario) awaitConfigs(topic string, n int) {
 	s.Helper()
-	s.everyBroker(fmt.Sprintf("%d values of %s", n, topic), func(ctx context.Context, b *kgo.Broker) (bool, error) {
+	s.everyBroker(fmt.Sprintf("%d config overrides for %s", n, topic), func(ctx context.Context, b *kgo.Broker) (bool, error) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		resource := kmsg.NewDescribeConfigsRequestResource()
 		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, topic
@@ -111,8 +109,8 @@ func (s *story) knownConfigs(topic string, n int) {
 	})
 }
 
-// knownACLs waits until every broker has that many entries.
-func (s *story) knownACLs(n int) {
+// awaitACLs waits until every broker has n ACLs.
+func (s *scenario) awaitACLs(n int) {
 	s.Helper()
 	s.everyBroker(fmt.Sprintf("%d ACLs", n), func(ctx context.Context, b *kgo.Broker) (bool, error) {
 		req := kmsg.NewPtrDescribeACLsRequest()
@@ -130,11 +128,11 @@ func (s *story) knownACLs(n int) {
 	})
 }
 
-// knownQuotas waits until every broker has quotas for that many entities. The
-// log has one order: who knows a quota knows the credentials before it.
-func (s *story) knownQuotas(n int) {
+// awaitQuotas waits until every broker has quotas for n entities. The metadata log is totally ordered, so a broker that has a quota also has the
+// credentials that were written before it.
+func (s *scenario) awaitQuotas(n int) {
 	s.Helper()
-	s.everyBroker(fmt.Sprintf("quotas of %d entities", n), func(ctx context.Context, b *kgo.Broker) (bool, error) {
+	s.everyBroker(fmt.Sprintf("quotas for %d entities", n), func(ctx context.Context, b *kgo.Broker) (bool, error) {
 		resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, b)
 		if err != nil {
 			return false, err

@@ -17,17 +17,16 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// closed is a node of either make with an authorizer, and with a listener for who logs in over
-// TLS; admin, a super user, has the password secret.
-type closed struct {
+// securedNode is a kvorum or Apache Kafka node with an authorizer and a SASL_SSL listener. The super user admin has the password "secret".
+type securedNode struct {
 	*cluster.Single
 	address string
-	config  string // a client's properties, by which one is admin
-	orders  string // the same for orders, who may do nothing
+	config  string // client properties file for the user admin
+	orders  string // client properties file for the user orders, which has no permissions
 }
 
-// startClosed gives a formatted node the listener, and starts it.
-func startClosed(ctx context.Context, t *testing.T, node *cluster.Single) *closed {
+// startSecured adds the SASL_SSL listener to a formatted node and starts the node.
+func startSecured(ctx context.Context, t *testing.T, node *cluster.Single) *securedNode {
 	t.Helper()
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	file := func(name string, content []byte) string {
@@ -39,7 +38,7 @@ func startClosed(ctx context.Context, t *testing.T, node *cluster.Single) *close
 	}
 	trusted := file("ca.pem", authority.PEM())
 	keys := file("broker.pem", testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, time.Hour)))
-	c := &closed{Single: node, address: loopback.Address(t)}
+	c := &securedNode{Single: node, address: loopback.Address(t)}
 	client := func(user string) string {
 		return file(user+".properties", fmt.Appendf(nil, "security.protocol=SASL_SSL\nssl.truststore.type=PEM\nssl.truststore.location=%s\n"+
 			"sasl.mechanism=PLAIN\nsasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=\"%s\" password=\"secret\";\n",
@@ -67,37 +66,36 @@ func startClosed(ctx context.Context, t *testing.T, node *cluster.Single) *close
 	return c
 }
 
-// chapter is a part of the story that is on record by itself.
-type chapter struct {
+// section is a part of the scenario that has its own golden file.
+type section struct {
 	golden string
 	steps  []step
-	denied bool // orders tells it
+	denied bool // whether it runs as the user orders
 }
 
-var chapters = []chapter{
-	{"testdata/apache-4.3.1-acls.txt", []step{{"acls", (*story).acls}, {"quotas", (*story).quotas}}, false},
-	{"testdata/apache-4.3.1-tokens.txt", []step{{"tokens", (*story).tokens}}, false},
-	{"testdata/apache-4.3.1-allowed.txt", []step{{"allowed", (*story).allowed}}, false},
-	{"testdata/apache-4.3.1-denied.txt", []step{{"denied", (*story).denied}}, true},
+var sections = []section{
+	{"testdata/apache-4.3.1-acls.txt", []step{{"acls", (*scenario).acls}, {"quotas", (*scenario).quotas}}, false},
+	{"testdata/apache-4.3.1-tokens.txt", []step{{"tokens", (*scenario).tokens}}, false},
+	{"testdata/apache-4.3.1-allowed.txt", []step{{"allowed", (*scenario).allowed}}, false},
+	{"testdata/apache-4.3.1-denied.txt", []step{{"denied", (*scenario).denied}}, true},
 }
 
-// TestToolsPrintTheSameOfAClosedNode is TestToolsPrintTheSame for the tools that are about who
-// may do what, and that have to log in.
-func TestToolsPrintTheSameOfAClosedNode(t *testing.T) {
+// TestToolOutputOnSecuredNode is like TestToolOutputMatchesApacheKafka, for tools that authenticate and for tools that manage authorization.
+func TestToolOutputOnSecuredNode(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	ctx := context.Background()
 	driver := kit.StartDriver(t)
-	tell := func(t *testing.T, node *cluster.Single) {
-		c := startClosed(ctx, t, node)
-		for _, part := range chapters {
-			s := &story{T: t, ctx: ctx, kit: kit, driver: driver, bootstrap: c.address, config: c.config}
+	runSteps := func(t *testing.T, node *cluster.Single) {
+		c := startSecured(ctx, t, node)
+		for _, part := range sections {
+			s := &scenario{T: t, ctx: ctx, kit: kit, driver: driver, bootstrap: c.address, config: c.config}
 			if part.denied {
 				s.config = c.orders
 			}
-			s.tell(part.steps)
+			s.runSteps(part.steps)
 			if !*update {
-				compare(t, part.golden, s.said.String(), nil)
-			} else if err := os.WriteFile(part.golden, []byte(s.said.String()), 0o644); err != nil {
+				compare(t, part.golden, s.transcript.String(), nil)
+			} else if err := os.WriteFile(part.golden, []byte(s.transcript.String()), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -105,29 +103,29 @@ func TestToolsPrintTheSameOfAClosedNode(t *testing.T) {
 	}
 	t.Run("apache", func(t *testing.T) {
 		if !*update && os.Getenv("KVORUM_APACHE") != "all" {
-			t.Skip("skipped: what the tools print on Apache's node is recorded; KVORUM_APACHE=all runs it again")
+			t.Skip("skipped: the tool output for Apache Kafka is recorded; set KVORUM_APACHE=all to check the recording")
 		}
-		tell(t, cluster.FormatSingleApache(ctx, t, kit, driver, nil))
+		runSteps(t, cluster.FormatSingleApache(ctx, t, kit, driver, nil))
 	})
 	t.Run("kvorum", func(t *testing.T) {
 		if *update {
-			t.Skip("skipped: Apache's node is on record")
+			t.Skip("skipped: -update records only Apache Kafka's output")
 		}
-		tell(t, cluster.FormatSingleKvorum(ctx, t, nil))
+		runSteps(t, cluster.FormatSingleKvorum(ctx, t, nil))
 	})
 }
 
-// entries arranges what the acls tool prints. It takes away what the tool says where it would
-// have ended before, if the test did not keep its JVM.
-func entries(text string) string {
+// aclOutput normalizes the output of kafka-acls. It removes the lines that the tool prints after the point where it would normally exit, which appear
+// only because the test keeps the JVM running.
+func aclOutput(text string) string {
 	return printed.Resources(regexp.MustCompile(`(?m)^(Error while executing ACL command: $|\s+at .*)\n?`).ReplaceAllString(text, ""))
 }
 
-// acls: added, listed and removed.
-func (s *story) acls() {
+// acls adds, lists and removes ACLs.
+func (s *scenario) acls() {
 	run := func(until string, all ...string) {
 		for _, args := range all {
-			s.run(command{tool: peer.ACLs, args: args, arrange: entries, brief: true, until: until})
+			s.run(command{tool: peer.ACLs, args: args, arrange: aclOutput, brief: true, until: until})
 		}
 	}
 	run("", "--list", "--add --allow-principal User:alice --operation Read --operation Describe --topic a")
@@ -163,8 +161,8 @@ func (s *story) acls() {
 	)
 }
 
-// quotas: what kafka-configs refuses of users, clients and addresses.
-func (s *story) quotas() {
+// quotas alters quotas and credentials of users, clients and IP addresses, mostly in ways that kafka-configs rejects.
+func (s *scenario) quotas() {
 	for _, args := range []string{
 		"--alter --entity-type users --entity-name alice --add-config producer_byte_rate=1024",
 		"--alter --entity-type users --entity-name alice --add-config no_such_quota=7",
@@ -184,8 +182,8 @@ func (s *story) quotas() {
 	}
 }
 
-// tokens: made, shown, renewed and ended.
-func (s *story) tokens() {
+// tokens creates, describes, renews and expires delegation tokens.
+func (s *scenario) tokens() {
 	hmac := regexp.MustCompile(`[A-Za-z0-9+/]{86}==`)
 	arrange := func(text string) string {
 		if found := hmac.FindString(text); found != "" {
@@ -193,7 +191,7 @@ func (s *story) tokens() {
 		}
 		text = hmac.ReplaceAllString(text, "<hmac>")
 		text = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d`).ReplaceAllString(text, "<time>")
-		return columns(printed.Normalise(text)) // which sorts the lines
+		return columns(printed.Normalise(text)) // columns also sorts the lines
 	}
 	for _, c := range []command{
 		{args: "--describe"},
@@ -216,8 +214,8 @@ func (s *story) tokens() {
 	}
 }
 
-// allowed: topics, by a login.
-func (s *story) allowed() {
+// allowed manages topics as an authenticated user with permissions.
+func (s *scenario) allowed() {
 	for _, c := range []command{
 		{tool: peer.Topics, args: "--create --topic orders --partitions 2"},
 		{tool: peer.Topics, args: "--list", until: "orders"},
@@ -233,8 +231,8 @@ func (s *story) allowed() {
 	}
 }
 
-// denied: the same by somebody who may do nothing.
-func (s *story) denied() {
+// denied runs similar commands as a user without permissions.
+func (s *scenario) denied() {
 	for _, c := range []command{
 		{tool: peer.Topics, args: "--list"},
 		{tool: peer.Topics, args: "--describe"},
@@ -248,13 +246,13 @@ func (s *story) denied() {
 		{tool: peer.Configs, args: "--describe --entity-type users --entity-name alice"},
 		{tool: peer.Configs, args: "--alter --entity-type users --entity-name alice --add-config SCRAM-SHA-256=[password=x]"},
 		{tool: peer.Configs, args: "--alter --entity-type clients --entity-name c --add-config producer_byte_rate=1"},
-		{tool: peer.ACLs, args: "--list", arrange: entries},
-		{tool: peer.ACLs, args: "--add --allow-principal User:orders --operation All --topic orders", arrange: entries},
-		{tool: peer.ACLs, args: "--remove --force --topic orders", arrange: entries},
+		{tool: peer.ACLs, args: "--list", arrange: aclOutput},
+		{tool: peer.ACLs, args: "--add --allow-principal User:orders --operation All --topic orders", arrange: aclOutput},
+		{tool: peer.ACLs, args: "--remove --force --topic orders", arrange: aclOutput},
 		{tool: peer.DelegationTokens, args: "--describe"},
 		{tool: peer.DelegationTokens, args: "--create --max-life-time-period -1 --owner-principal User:alice"},
 	} {
-		c.brief = c.tool != peer.Configs // it names the error in the second line
+		c.brief = c.tool != peer.Configs // kafka-configs prints the error on the second line
 		s.run(c)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func (a *asker) groups() {
+func (a *recorder) groups() {
 	find := func(kind int8, key string) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := kmsg.NewPtrFindCoordinatorRequest()
@@ -17,20 +17,20 @@ func (a *asker) groups() {
 	}
 	a.until("the coordinator", 3, find(0, "g"), func(r kmsg.Response) bool { return r.(*kmsg.FindCoordinatorResponse).ErrorCode == 0 })
 	list := func() kmsg.Request { return kmsg.NewPtrListGroupsRequest() }
-	a.until("the groups", 4, list, func(r kmsg.Response) bool { return r.(*kmsg.ListGroupsResponse).ErrorCode == 0 })
-	a.step("FindCoordinator", since(0, 6), find(0, "g"))
+	a.until("the groups to load", 4, list, func(r kmsg.Response) bool { return r.(*kmsg.ListGroupsResponse).ErrorCode == 0 })
+	a.step("FindCoordinator", versionRange(0, 6), find(0, "g"))
 	a.step("FindCoordinator of an unknown kind", only(3, 6), find(9, "g"))
 
 	heartbeat := func() kmsg.Request { return &kmsg.HeartbeatRequest{Group: "g", Generation: 1, MemberID: "m"} }
-	a.until("the groups of the coordinator", 4, heartbeat, func(r kmsg.Response) bool { return r.(*kmsg.HeartbeatResponse).ErrorCode == 25 })
-	a.step("Heartbeat of nobody", since(0, 4), heartbeat)
-	a.step("SyncGroup of nobody", since(0, 5), func() kmsg.Request {
+	a.until("the coordinator to load its groups", 4, heartbeat, func(r kmsg.Response) bool { return r.(*kmsg.HeartbeatResponse).ErrorCode == 25 })
+	a.step("Heartbeat of nobody", versionRange(0, 4), heartbeat)
+	a.step("SyncGroup of nobody", versionRange(0, 5), func() kmsg.Request {
 		kind, name := "consumer", "range"
 		return &kmsg.SyncGroupRequest{Group: "g", Generation: 1, MemberID: "m", ProtocolType: &kind, Protocol: &name}
 	})
 	a.step("SyncGroup without a protocol", only(5),
 		func() kmsg.Request { return &kmsg.SyncGroupRequest{Group: "g", Generation: 1, MemberID: "m"} })
-	a.step("LeaveGroup of nobody", since(0, 5), func() kmsg.Request {
+	a.step("LeaveGroup of nobody", versionRange(0, 5), func() kmsg.Request {
 		m := kmsg.NewLeaveGroupRequestMember()
 		m.MemberID = "m"
 		return &kmsg.LeaveGroupRequest{Group: "g", MemberID: "m", Members: []kmsg.LeaveGroupRequestMember{m}}
@@ -44,7 +44,7 @@ func (a *asker) groups() {
 			return req
 		}
 	}
-	a.step("JoinGroup of nobody", since(0, 9), join("g", "m", "consumer", 10_000))
+	a.step("JoinGroup of nobody", versionRange(0, 9), join("g", "m", "consumer", 10_000))
 	a.step("JoinGroup without a group", only(0, 9), join("", "", "consumer", 10_000))
 	a.step("JoinGroup with a short session", only(0, 9), join("g", "", "consumer", 1))
 
@@ -66,7 +66,7 @@ func (a *asker) groups() {
 			return req
 		}
 	}
-	a.step("OffsetCommit", since(2, 10), commit(-1, ""))
+	a.step("OffsetCommit", versionRange(2, 10), commit(-1, ""))
 	a.step("OffsetCommit of nobody", only(2, 8, 9, 10), commit(1, "m"))
 	fetch := func(all bool) func() kmsg.Request {
 		return func() kmsg.Request {
@@ -85,12 +85,12 @@ func (a *asker) groups() {
 			return req
 		}
 	}
-	a.step("OffsetFetch", since(1, 10), fetch(false))
-	a.step("OffsetFetch of all", since(2, 10), fetch(true))
-	a.step("DescribeGroups", since(0, 6), func() kmsg.Request {
+	a.step("OffsetFetch", versionRange(1, 10), fetch(false))
+	a.step("OffsetFetch of all", versionRange(2, 10), fetch(true))
+	a.step("DescribeGroups", versionRange(0, 6), func() kmsg.Request {
 		return &kmsg.DescribeGroupsRequest{Groups: []string{"g", "nobody"}, IncludeAuthorizedOperations: true}
 	})
-	a.step("ListGroups", since(0, 5), list)
+	a.step("ListGroups", versionRange(0, 5), list)
 	a.step("ListGroups by state", only(4, 5), func() kmsg.Request { return &kmsg.ListGroupsRequest{StatesFilter: []string{"Stable"}} })
 	a.step("OffsetDelete", only(0), func() kmsg.Request {
 		return &kmsg.OffsetDeleteRequest{Group: "g", Topics: []kmsg.OffsetDeleteRequestTopic{
@@ -102,16 +102,16 @@ func (a *asker) groups() {
 		return &kmsg.OffsetDeleteRequest{Group: "nobody",
 			Topics: []kmsg.OffsetDeleteRequestTopic{{Topic: "a", Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}}}}}
 	})
-	a.step("DeleteGroups", since(0, 2), func() kmsg.Request { return &kmsg.DeleteGroupsRequest{Groups: []string{"g", "nobody", ""}} })
+	a.step("DeleteGroups", versionRange(0, 2), func() kmsg.Request { return &kmsg.DeleteGroupsRequest{Groups: []string{"g", "nobody", ""}} })
 }
 
-func (a *asker) configs() {
+func (a *recorder) configs() {
 	describe := func(resources ...kmsg.DescribeConfigsRequestResource) func() kmsg.Request {
 		return func() kmsg.Request {
 			return &kmsg.DescribeConfigsRequest{Resources: resources, IncludeSynonyms: true}
 		}
 	}
-	a.step("DescribeConfigs of a topic", since(1, 4), describe(kmsg.DescribeConfigsRequestResource{ResourceType: 2, ResourceName: "compact"}))
+	a.step("DescribeConfigs of a topic", versionRange(1, 4), describe(kmsg.DescribeConfigsRequestResource{ResourceType: 2, ResourceName: "compact"}))
 	a.step("DescribeConfigs of some keys", only(4), describe(
 		kmsg.DescribeConfigsRequestResource{ResourceType: 4, ResourceName: "1",
 			ConfigNames: []string{"num.partitions", "log.retention.hours", "unknown.key"}},
@@ -159,7 +159,7 @@ func (a *asker) configs() {
 		}}
 	})
 	a.synonyms(describe)
-	a.step("AlterConfigs", since(0, 2), func() kmsg.Request {
+	a.step("AlterConfigs", versionRange(0, 2), func() kmsg.Request {
 		value := "86400000"
 		return &kmsg.AlterConfigsRequest{ValidateOnly: true, Resources: []kmsg.AlterConfigsRequestResource{
 			{ResourceType: 2, ResourceName: "a", Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: &value}}},
@@ -172,12 +172,12 @@ func (a *asker) configs() {
 		func() kmsg.Request { return &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{99}} })
 }
 
-func (a *asker) admin() {
-	a.step("CreatePartitions", since(0, 3), func() kmsg.Request {
+func (a *recorder) admin() {
+	a.step("CreatePartitions", versionRange(0, 3), func() kmsg.Request {
 		return &kmsg.CreatePartitionsRequest{TimeoutMillis: 30_000, ValidateOnly: true,
 			Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: 4}, {Topic: "compact", Count: 1}, {Topic: "unknown", Count: 2}}}
 	})
-	a.step("ElectLeaders", since(0, 2), func() kmsg.Request {
+	a.step("ElectLeaders", versionRange(0, 2), func() kmsg.Request {
 		return &kmsg.ElectLeadersRequest{TimeoutMillis: 30_000, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: "a", Partitions: []int32{0, 9}}}}
 	})
 	a.step("ListPartitionReassignments", only(0),
@@ -187,7 +187,7 @@ func (a *asker) admin() {
 			{Topic: "a", Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: 0, Replicas: []int32{9}}, {Partition: 1}}},
 		}}
 	})
-	a.step("DescribeQuorum", since(0, 2), func() kmsg.Request {
+	a.step("DescribeQuorum", versionRange(0, 2), func() kmsg.Request {
 		return &kmsg.DescribeQuorumRequest{Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata",
 			Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}}}}
 	})
@@ -195,7 +195,7 @@ func (a *asker) admin() {
 		return &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{{Topic: "a", Partitions: []int32{0, 9}},
 			{Topic: "unknown", Partitions: []int32{0}}}}
 	})
-	a.step("DescribeLogDirs", since(1, 5), func() kmsg.Request {
+	a.step("DescribeLogDirs", versionRange(1, 5), func() kmsg.Request {
 		return &kmsg.DescribeLogDirsRequest{Topics: []kmsg.DescribeLogDirsRequestTopic{{Topic: "a", Partitions: []int32{1, 9}},
 			{Topic: "compact", Partitions: []int32{0}}}}
 	})
@@ -216,13 +216,13 @@ func (a *asker) admin() {
 		return &kmsg.DescribeUserSCRAMCredentialsRequest{Users: []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: "u"}, {Name: "u"},
 			{Name: "v"}}}
 	})
-	a.step("DescribeAcls", since(1, 3), func() kmsg.Request {
+	a.step("DescribeAcls", versionRange(1, 3), func() kmsg.Request {
 		return &kmsg.DescribeACLsRequest{ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}
 	})
-	a.step("CreateDelegationToken", since(1, 3), func() kmsg.Request { return &kmsg.CreateDelegationTokenRequest{} })
+	a.step("CreateDelegationToken", versionRange(1, 3), func() kmsg.Request { return &kmsg.CreateDelegationTokenRequest{} })
 	a.step("RenewDelegationToken", only(1, 2), func() kmsg.Request { return &kmsg.RenewDelegationTokenRequest{} })
 	a.step("ExpireDelegationToken", only(1, 2), func() kmsg.Request { return &kmsg.ExpireDelegationTokenRequest{} })
-	a.step("DescribeDelegationToken", since(1, 3), func() kmsg.Request { return &kmsg.DescribeDelegationTokenRequest{} })
+	a.step("DescribeDelegationToken", versionRange(1, 3), func() kmsg.Request { return &kmsg.DescribeDelegationTokenRequest{} })
 	a.step("UpdateFeatures", only(0, 2), func() kmsg.Request {
 		return &kmsg.UpdateFeaturesRequest{TimeoutMillis: 30_000,
 			FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "x", MaxVersionLevel: 1, UpgradeType: 1}}}
@@ -230,8 +230,8 @@ func (a *asker) admin() {
 	a.step("UnregisterBroker", only(0), func() kmsg.Request { return &kmsg.UnregisterBrokerRequest{BrokerID: 9} })
 }
 
-func (a *asker) ends() {
-	a.step("DeleteTopics", since(1, 5), func() kmsg.Request {
+func (a *recorder) deleteTopics() {
+	a.step("DeleteTopics", versionRange(1, 5), func() kmsg.Request {
 		return &kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000, TopicNames: []string{"unknown", "bad/name"}}
 	})
 	a.step("DeleteTopics by id", only(6), func() kmsg.Request {
@@ -240,8 +240,8 @@ func (a *asker) ends() {
 	})
 }
 
-// synonyms sets one thing at every level, and sees which level says what.
-func (a *asker) synonyms(describe func(...kmsg.DescribeConfigsRequestResource) func() kmsg.Request) {
+// synonyms sets the same config at the topic, broker and cluster levels, and records the value and source that each level reports.
+func (a *recorder) synonyms(describe func(...kmsg.DescribeConfigsRequestResource) func() kmsg.Request) {
 	set := func(kind kmsg.ConfigResourceType, name string, pairs ...string) (r kmsg.IncrementalAlterConfigsRequestResource) {
 		r.ResourceType, r.ResourceName = kind, name
 		for pair := range slices.Chunk(pairs, 2) {
@@ -268,18 +268,18 @@ func (a *asker) synonyms(describe func(...kmsg.DescribeConfigsRequestResource) f
 		}}
 	}
 	levels := describe(topic("small"), topic("appendtime"), broker("1"))
-	a.until("every level", 4, levels, func(r kmsg.Response) bool { // what the broker follows
+	a.until("the configs at every level", 4, levels, func(r kmsg.Response) bool { // the broker has applied the changes
 		all := r.(*kmsg.DescribeConfigsResponse).Resources
 		return slices.ContainsFunc(all[1].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return *c.Value == "111111111" }) &&
 			slices.ContainsFunc(all[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool { return *c.Value == "555555555" })
 	})
-	a.step("DescribeConfigs at every level", since(1, 4), levels)
-	every := a.ask(4, describe(kmsg.DescribeConfigsRequestResource{ResourceType: 4, ResourceName: "1"})).(*kmsg.DescribeConfigsResponse)
+	a.step("DescribeConfigs at every level", versionRange(1, 4), levels)
+	every := a.request(4, describe(kmsg.DescribeConfigsRequestResource{ResourceType: 4, ResourceName: "1"})).(*kmsg.DescribeConfigsResponse)
 	for _, c := range every.Resources[0].Configs {
-		// Our own, and two that Apache's authorizer reads and its broker does not know.
+		// Skip kvorum's own configs, and two configs that Apache Kafka's authorizer reads but its broker does not define.
 		if !strings.HasPrefix(c.Name, "kvorum.") && c.Name != "super.users" && c.Name != "allow.everyone.if.no.acl.found" {
 			a.note("DescribeConfigs, key "+c.Name, strings.Split(strings.TrimSpace(dump(&c, a.hidden)), "\n"))
 		}
 	}
-	a.step("DescribeConfigs of all brokers", since(1, 4), describe(kmsg.DescribeConfigsRequestResource{ResourceType: 4, ResourceName: ""}))
+	a.step("DescribeConfigs of all brokers", versionRange(1, 4), describe(kmsg.DescribeConfigsRequestResource{ResourceType: 4, ResourceName: ""}))
 }

@@ -14,21 +14,21 @@ import (
 	"kvorum/internal/testoauth"
 )
 
-// javaEnters uses one JVM for all entries.
-func javaEnters(ctx context.Context, driver *peer.Driver, e entry) (denied, err error) {
+// runJavaAuth runs a case with the Java client. All cases share one JVM.
+func runJavaAuth(ctx context.Context, driver *peer.Driver, e authCase) (denied, err error) {
 	do := func(op, topic string, records int) func(context.Context) error {
 		args := peer.Args{"bootstrap": e.Address, "topic": topic, "group": e.Name, "prefix": "record", "count": records, "pause": e.Pause,
-			"timeoutMs": patience.Milliseconds(), "properties": e.java()}
+			"timeoutMs": timeout.Milliseconds(), "properties": e.java()}
 		return func(ctx context.Context) error { return driver.Do(ctx, op, args, nil) }
 	}
-	if err := meanwhile(ctx, do("produce", e.Name, e.Records), do("consume", e.Name, e.Records)); err != nil {
+	if err := concurrently(ctx, do("produce", e.Name, e.Records), do("consume", e.Name, e.Records)); err != nil {
 		return nil, err
 	}
 	return do("produce", e.Forbidden, 1)(ctx), nil
 }
 
-// java are the properties by which Apache's clients get in.
-func (e entry) java() map[string]string {
+// java returns the security properties for Apache Kafka's Java clients.
+func (e authCase) java() map[string]string {
 	p := map[string]string{"ssl.truststore.type": "PEM", "ssl.truststore.location": e.CA}
 	if e.Certificate != "" {
 		p["security.protocol"], p["ssl.keystore.type"], p["ssl.keystore.location"] = "SSL", "PEM", e.Certificate
@@ -50,8 +50,8 @@ func (e entry) java() map[string]string {
 	return p
 }
 
-// kcatEnters writes all records at once.
-func kcatEnters(ctx context.Context, e entry) (denied, err error) {
+// runKcatAuth runs a case with kcat, which produces all records without pausing.
+func runKcatAuth(ctx context.Context, e authCase) (denied, err error) {
 	kcat := func(ctx context.Context, stdin string, args ...string) (string, error) {
 		options := []string{
 			"security.protocol=sasl_ssl", "sasl.mechanisms=" + e.Mechanism, "sasl.username=" + e.User, "sasl.password=" + e.Password,
@@ -64,11 +64,11 @@ func kcatEnters(ctx context.Context, e entry) (denied, err error) {
 			all = append(all, "-X", option)
 		}
 		cmd := exec.CommandContext(ctx, "kcat", append(all, args...)...)
-		var out, said bytes.Buffer
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &said
+		var out, stderr bytes.Buffer
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &stderr
 		err := cmd.Run()
-		if err != nil || strings.Contains(said.String(), "Delivery failed") {
-			err = errors.Join(err, errors.New(said.String()))
+		if err != nil || strings.Contains(stderr.String(), "Delivery failed") {
+			err = errors.Join(err, errors.New(stderr.String()))
 		}
 		return out.String(), err
 	}
@@ -78,10 +78,10 @@ func kcatEnters(ctx context.Context, e entry) (denied, err error) {
 			return err
 		}
 	}
-	if err := meanwhile(ctx, write(e.Name, e.Records), func(ctx context.Context) error {
+	if err := concurrently(ctx, write(e.Name, e.Records), func(ctx context.Context) error {
 		out, err := kcat(ctx, "", "-q", "-c", fmt.Sprint(e.Records), "-f", `%s\n`, "-X", "auto.offset.reset=earliest", "-G", e.Name, e.Name)
 		if n := strings.Count(out, "\n"); err == nil && n != e.Records {
-			err = fmt.Errorf("%d records came", n)
+			err = fmt.Errorf("received %d records", n)
 		}
 		return err
 	}); err != nil {
@@ -90,13 +90,12 @@ func kcatEnters(ctx context.Context, e entry) (denied, err error) {
 	return write(e.Forbidden, 1)(ctx), nil
 }
 
-// script is a program in another language, by its path: it is given the entries as JSON, and prints an
-// outcome a line.
+// script is the path of a program in another language. The program takes the cases as a JSON argument and prints one outcome per line.
 type script string
 
-// enters runs it.
-func (s script) enters(interpreter string, env ...string) func(context.Context, []entry) ([]outcome, error) {
-	return func(ctx context.Context, all []entry) (outcomes []outcome, err error) {
+// runner returns a function that runs the script with the given interpreter.
+func (s script) runner(interpreter string, env ...string) func(context.Context, []authCase) ([]outcome, error) {
+	return func(ctx context.Context, all []authCase) (outcomes []outcome, err error) {
 		tasks, err := json.Marshal(all)
 		if err != nil {
 			return nil, err

@@ -6,15 +6,15 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// question is one that everybody is asked.
-type question struct {
-	what     string // after the API's name
+// apiCall is a request that the test sends as each principal.
+type apiCall struct {
+	what     string // appended to the API name in the step title
 	versions []int16
-	ask      func() kmsg.Request
+	request  func() kmsg.Request
 }
 
-// these are a topic that alice may use, one that she may not, and one that is not there.
-var these = []string{"mine", "secret", "none"}
+// accessTopics holds a topic that alice may use, a topic that she may not use, and a topic that does not exist.
+var accessTopics = []string{"mine", "secret", "none"}
 
 func coordinators(kind int8, keys ...string) func() kmsg.Request {
 	return func() kmsg.Request {
@@ -36,21 +36,21 @@ func commitTo(group string, topics ...string) func() kmsg.Request {
 	}
 }
 
-// questions change nothing but offsets of the group g.
-func (a *asker) questions() []question {
-	all := a.recordQuestions()
-	all = append(all, a.groupQuestions()...)
-	all = append(all, a.transactionQuestions()...)
-	all = append(all, a.topicQuestions()...)
-	return append(all, a.clusterQuestions()...)
+// apiCalls returns the requests to send as each principal. They change nothing except the offsets of group g.
+func (a *recorder) apiCalls() []apiCall {
+	all := a.recordCalls()
+	all = append(all, a.groupCalls()...)
+	all = append(all, a.transactionCalls()...)
+	all = append(all, a.topicCalls()...)
+	return append(all, a.clusterCalls()...)
 }
 
-func (a *asker) recordQuestions() []question {
-	return []question{
+func (a *recorder) recordCalls() []apiCall {
+	return []apiCall{
 		{"", only(9, 13), func() kmsg.Request {
 			req := kmsg.NewPtrProduceRequest()
 			req.Acks, req.TimeoutMillis = -1, 30_000
-			for _, name := range these {
+			for _, name := range accessTopics {
 				req.Topics = append(req.Topics, a.produceTo(-1, name, 0, records(false, batch.None, "x"))().(*kmsg.ProduceRequest).Topics...)
 			}
 			return req
@@ -60,7 +60,7 @@ func (a *asker) recordQuestions() []question {
 		{"", only(5), func() kmsg.Request {
 			req := kmsg.NewPtrListOffsetsRequest()
 			req.ReplicaID = -1
-			for _, name := range these {
+			for _, name := range accessTopics {
 				p := kmsg.NewListOffsetsRequestTopicPartition()
 				p.Timestamp = -2
 				req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
@@ -69,7 +69,7 @@ func (a *asker) recordQuestions() []question {
 		}},
 		{"", only(4), func() kmsg.Request {
 			req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-			for _, name := range these {
+			for _, name := range accessTopics {
 				p := kmsg.NewOffsetForLeaderEpochRequestTopicPartition()
 				req.Topics = append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: name,
 					Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{p}})
@@ -79,7 +79,7 @@ func (a *asker) recordQuestions() []question {
 		{"", only(2), func() kmsg.Request {
 			req := kmsg.NewPtrDeleteRecordsRequest()
 			req.TimeoutMillis = 30_000
-			for _, name := range these {
+			for _, name := range accessTopics {
 				req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: name,
 					Partitions: make([]kmsg.DeleteRecordsRequestTopicPartition, 1)})
 			}
@@ -87,7 +87,7 @@ func (a *asker) recordQuestions() []question {
 		}},
 		{"", only(0), func() kmsg.Request {
 			req := kmsg.NewPtrDescribeProducersRequest()
-			for _, name := range append([]string{"bad/name"}, these...) {
+			for _, name := range append([]string{"bad/name"}, accessTopics...) {
 				req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: name, Partitions: []int32{0}})
 			}
 			return req
@@ -105,11 +105,11 @@ func (a *asker) recordQuestions() []question {
 	}
 }
 
-func (a *asker) fetchAll(replica int32) func() kmsg.Request {
+func (a *recorder) fetchAll(replica int32) func() kmsg.Request {
 	return func() kmsg.Request {
-		req := a.fetchOf(these[0], 0, 0)().(*kmsg.FetchRequest)
+		req := a.fetchOf(accessTopics[0], 0, 0)().(*kmsg.FetchRequest)
 		req.ReplicaID = replica
-		for _, name := range these[1:] {
+		for _, name := range accessTopics[1:] {
 			req.Topics = append(req.Topics, a.fetchOf(name, 0, 0)().(*kmsg.FetchRequest).Topics...)
 		}
 		req.Topics[2].TopicID = [16]byte{1, 2}
@@ -117,17 +117,17 @@ func (a *asker) fetchAll(replica int32) func() kmsg.Request {
 	}
 }
 
-func (a *asker) groupQuestions() []question {
+func (a *recorder) groupCalls() []apiCall {
 	offsets := func(groups ...string) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := kmsg.NewPtrOffsetFetchRequest()
 			req.Group, req.Topics = groups[0], []kmsg.OffsetFetchRequestTopic{}
-			for _, name := range these {
+			for _, name := range accessTopics {
 				req.Topics = append(req.Topics, kmsg.OffsetFetchRequestTopic{Topic: name, Partitions: []int32{0}})
 			}
 			for _, id := range groups {
 				g := kmsg.OffsetFetchRequestGroup{Group: id, MemberEpoch: -1}
-				for _, name := range these {
+				for _, name := range accessTopics {
 					g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: name, TopicID: a.ids()[name], Partitions: []int32{0}})
 				}
 				req.Groups = append(req.Groups, g)
@@ -135,7 +135,7 @@ func (a *asker) groupQuestions() []question {
 			return req
 		}
 	}
-	return []question{
+	return []apiCall{
 		{"", only(3), coordinators(0, "h")},
 		{"", only(4, 6), coordinators(0, "g", "h")},
 		{" of a transaction", only(3, 6), coordinators(1, "y")},
@@ -154,8 +154,8 @@ func (a *asker) groupQuestions() []question {
 			m.MemberID = "m"
 			return &kmsg.LeaveGroupRequest{Group: "h", MemberID: "m", Members: []kmsg.LeaveGroupRequestMember{m}}
 		}},
-		{"", only(2, 8), commitTo("g", these...)},
-		{" in another group", only(2, 8), commitTo("h", these...)},
+		{"", only(2, 8), commitTo("g", accessTopics...)},
+		{" in another group", only(2, 8), commitTo("h", accessTopics...)},
 		{"", only(1, 7, 8), offsets("g", "h")},
 		{" in another group", only(1, 7), offsets("h")},
 		{" of all", only(7, 8), func() kmsg.Request {
@@ -164,7 +164,7 @@ func (a *asker) groupQuestions() []question {
 		}},
 		{"", only(0), func() kmsg.Request {
 			req := &kmsg.OffsetDeleteRequest{Group: "g"}
-			for _, name := range these {
+			for _, name := range accessTopics {
 				req.Topics = append(req.Topics, kmsg.OffsetDeleteRequestTopic{Topic: name,
 					Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)})
 			}
@@ -179,7 +179,7 @@ func (a *asker) groupQuestions() []question {
 	}
 }
 
-func (a *asker) topicQuestions() []question {
+func (a *recorder) topicCalls() []apiCall {
 	value := "86400000"
 	create := func() kmsg.Request {
 		req := createSmall("new-one", "secret", "none").(*kmsg.CreateTopicsRequest)
@@ -195,7 +195,7 @@ func (a *asker) topicQuestions() []question {
 			return req
 		}
 	}
-	return []question{
+	return []apiCall{
 		{"", only(4, 8, 12), func() kmsg.Request {
 			req := metadataOf("mine", "secret", "none", "new-none", "__consumer_offsets")().(*kmsg.MetadataRequest)
 			req.IncludeTopicAuthorizedOperations, req.IncludeClusterAuthorizedOperations = true, true
@@ -213,14 +213,16 @@ func (a *asker) topicQuestions() []question {
 		{"", only(0), described("mine", "secret", "none", "__consumer_offsets")},
 		{" of all", only(0), described()},
 		{"", only(4, 6), create},
-		{"", only(5), func() kmsg.Request { return &kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000, TopicNames: these[1:]} }},
+		{"", only(5), func() kmsg.Request {
+			return &kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000, TopicNames: accessTopics[1:]}
+		}},
 		{" by id", only(6), func() kmsg.Request {
 			return &kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000,
 				Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: a.ids()["secret"]}, {TopicID: [16]byte{1, 2}}}}
 		}},
 		{"", only(3), func() kmsg.Request {
 			req := &kmsg.CreatePartitionsRequest{TimeoutMillis: 30_000, ValidateOnly: true}
-			for _, name := range these {
+			for _, name := range accessTopics {
 				req.Topics = append(req.Topics, kmsg.CreatePartitionsRequestTopic{Topic: name, Count: 4})
 			}
 			return req
@@ -233,7 +235,7 @@ func (a *asker) topicQuestions() []question {
 						kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: []string{key}})
 				}
 			}
-			add(2, "retention.ms", these...)
+			add(2, "retention.ms", accessTopics...)
 			add(4, "num.partitions", "1")
 			add(32, "consumer.session.timeout.ms", "g", "h")
 			return req
@@ -244,7 +246,7 @@ func (a *asker) topicQuestions() []question {
 				req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name,
 					Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}}})
 			}
-			for _, name := range these {
+			for _, name := range accessTopics {
 				add(2, name, "retention.ms", value)
 			}
 			add(4, "1", "log.cleaner.threads", "2")
@@ -254,7 +256,7 @@ func (a *asker) topicQuestions() []question {
 		}},
 		{"", only(2), func() kmsg.Request {
 			req := &kmsg.AlterConfigsRequest{ValidateOnly: true}
-			for _, name := range these {
+			for _, name := range accessTopics {
 				req.Resources = append(req.Resources, kmsg.AlterConfigsRequestResource{ResourceType: 2, ResourceName: name,
 					Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: &value}}})
 			}
@@ -263,9 +265,9 @@ func (a *asker) topicQuestions() []question {
 	}
 }
 
-func (a *asker) clusterQuestions() []question {
+func (a *recorder) clusterCalls() []apiCall {
 	user, filter := "u", "nobody"
-	return []question{
+	return []apiCall{
 		{"", only(0, 2), func() kmsg.Request {
 			req := kmsg.NewPtrDescribeClusterRequest()
 			req.IncludeClusterAuthorizedOperations = true
@@ -275,7 +277,7 @@ func (a *asker) clusterQuestions() []question {
 		{"", only(2, 3), func() kmsg.Request {
 			return &kmsg.DescribeACLsRequest{ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}
 		}},
-		{"", only(3), func() kmsg.Request { // one that is there
+		{"", only(3), func() kmsg.Request { // an ACL that already exists
 			return &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{ResourceType: 2, ResourceName: "mine",
 				ResourcePatternType: 3, Principal: "User:alice", Host: "*", Operation: 2, PermissionType: 3}}}
 		}},

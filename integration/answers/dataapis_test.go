@@ -7,8 +7,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// since are all versions from one to another.
-func since(first, last int16) (all []int16) {
+// versionRange returns all versions from first to last, inclusive.
+func versionRange(first, last int16) (all []int16) {
 	for v := first; v <= last; v++ {
 		all = append(all, v)
 	}
@@ -17,8 +17,8 @@ func since(first, last int16) (all []int16) {
 
 func only(v ...int16) []int16 { return v }
 
-// story asks everything, in this order; later steps see what earlier ones did.
-func (a *asker) story() {
+// allAPIs runs the main scenario. The order matters, because later steps see the effects of earlier steps.
+func (a *recorder) allAPIs() {
 	a.topics()
 	a.metadata()
 	a.produce()
@@ -27,10 +27,10 @@ func (a *asker) story() {
 	a.groups()
 	a.configs()
 	a.admin()
-	a.ends()
+	a.deleteTopics()
 }
 
-func (a *asker) topics() {
+func (a *recorder) topics() {
 	create := func() kmsg.Request {
 		req := kmsg.NewPtrCreateTopicsRequest()
 		req.TimeoutMillis = 30_000
@@ -54,11 +54,11 @@ func (a *asker) topics() {
 		add("badconfig", 1, 1, "retention.ms", "x")
 		return req
 	}
-	made, err := a.send(7, create())
+	created, err := a.send(7, create())
 	if err != nil {
 		a.Fatal(err)
 	}
-	for _, t := range made.(*kmsg.CreateTopicsResponse).Topics {
+	for _, t := range created.(*kmsg.CreateTopicsResponse).Topics {
 		if t.ErrorCode == 0 {
 			a.hide = append(a.hide, kafka.UUID(t.TopicID).String(), "<id of "+t.Topic+">")
 			a.ids()[t.Topic] = t.TopicID
@@ -73,16 +73,16 @@ func (a *asker) topics() {
 		return true
 	})
 	for topic, partitions := range map[string]int32{"a": 3, "compact": 1, "appendtime": 1, "small": 1} {
-		for p := range partitions { // Apache's broker tells of a topic before it leads it
+		for p := range partitions { // an Apache Kafka broker lists a topic in its metadata before it becomes the leader
 			a.until("the leader", 12, a.fetchOf(topic, p, 0),
 				func(r kmsg.Response) bool { return r.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode == 0 })
 		}
 	}
-	a.step("CreateTopics again", since(2, 7), create)
+	a.step("CreateTopics again", versionRange(2, 7), create)
 }
 
-// ids are the ids of the topics by name.
-func (a *asker) ids() map[string][16]byte {
+// ids returns the map from topic name to topic ID.
+func (a *recorder) ids() map[string][16]byte {
 	if a.topicIDs == nil {
 		a.topicIDs = map[string][16]byte{}
 	}
@@ -99,8 +99,8 @@ func metadataOf(names ...string) func() kmsg.Request {
 	}
 }
 
-func (a *asker) metadata() {
-	a.step("Metadata of topics", since(4, 13), metadataOf("a", "compact", "unknown", "bad/name", "a"))
+func (a *recorder) metadata() {
+	a.step("Metadata of topics", versionRange(4, 13), metadataOf("a", "compact", "unknown", "bad/name", "a"))
 	a.step("Metadata of all", only(0, 1, 5, 8, 13), func() kmsg.Request {
 		req := kmsg.NewPtrMetadataRequest()
 		req.IncludeClusterAuthorizedOperations, req.IncludeTopicAuthorizedOperations = true, true
@@ -112,7 +112,7 @@ func (a *asker) metadata() {
 	a.step("Metadata by id", only(12, 13), func() kmsg.Request {
 		return &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{TopicID: a.ids()["a"]}, {TopicID: [16]byte{1, 2}}}}
 	})
-	a.step("DescribeCluster", since(0, 2), func() kmsg.Request {
+	a.step("DescribeCluster", versionRange(0, 2), func() kmsg.Request {
 		req := kmsg.NewPtrDescribeClusterRequest()
 		req.IncludeClusterAuthorizedOperations, req.IncludeFencedBrokers = true, true
 		return req
@@ -139,7 +139,7 @@ func (a *asker) metadata() {
 		describe(2, &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "b"}, "a"))
 }
 
-// timestamp is that of every record.
+// timestamp is the timestamp of every record.
 const timestamp = 1_700_000_000_000
 
 func records(keys bool, codec batch.Codec, values ...string) []byte {
@@ -155,7 +155,7 @@ func records(keys bool, codec batch.Codec, values ...string) []byte {
 	return b.AppendTo(nil, 0, 0)
 }
 
-func (a *asker) produceTo(acks int16, topic string, partition int32, data []byte) func() kmsg.Request {
+func (a *recorder) produceTo(acks int16, topic string, partition int32, data []byte) func() kmsg.Request {
 	return func() kmsg.Request {
 		req := kmsg.NewPtrProduceRequest()
 		req.Acks, req.TimeoutMillis = acks, 30_000
@@ -166,18 +166,18 @@ func (a *asker) produceTo(acks int16, topic string, partition int32, data []byte
 	}
 }
 
-func (a *asker) produce() {
+func (a *recorder) produce() {
 	one := records(false, batch.None, "x")
-	damaged := append([]byte{}, one...)
-	damaged[len(damaged)-1] ^= 1
+	corrupt := append([]byte{}, one...)
+	corrupt[len(corrupt)-1] ^= 1
 	old := append([]byte{}, one...)
 	old[16] = 1
-	a.step("Produce", since(3, 13), a.produceTo(-1, "a", 0, records(false, batch.None, "x", "y")))
+	a.step("Produce", versionRange(3, 13), a.produceTo(-1, "a", 0, records(false, batch.None, "x", "y")))
 	a.step("Produce acks=1", only(7), a.produceTo(1, "a", 0, one))
 	a.step("Produce acks=2", only(7, 13), a.produceTo(2, "a", 0, one))
 	a.step("Produce unknown topic", only(3, 9, 12), a.produceTo(-1, "unknown", 0, one))
 	a.step("Produce unknown partition", only(9, 13), a.produceTo(-1, "a", 9, one))
-	a.step("Produce damaged", only(3, 9, 13), a.produceTo(-1, "a", 0, damaged))
+	a.step("Produce damaged", only(3, 9, 13), a.produceTo(-1, "a", 0, corrupt))
 	a.step("Produce old format", only(9), a.produceTo(-1, "a", 0, old))
 	a.step("Produce two batches", only(9, 13), a.produceTo(-1, "a", 0, append(append([]byte{}, one...), one...)))
 	a.step("Produce nothing", only(9), a.produceTo(-1, "a", 0, []byte{}))
@@ -193,7 +193,7 @@ func (a *asker) produce() {
 	})
 }
 
-func (a *asker) fetchOf(topic string, partition int32, offset int64, change ...func(*kmsg.FetchRequest)) func() kmsg.Request {
+func (a *recorder) fetchOf(topic string, partition int32, offset int64, change ...func(*kmsg.FetchRequest)) func() kmsg.Request {
 	return func() kmsg.Request {
 		req := kmsg.NewPtrFetchRequest()
 		req.MaxBytes, req.SessionEpoch, req.MaxWaitMillis = 1<<20, -1, 0
@@ -207,9 +207,9 @@ func (a *asker) fetchOf(topic string, partition int32, offset int64, change ...f
 	}
 }
 
-func (a *asker) fetch() {
+func (a *recorder) fetch() {
 	committed := func(r *kmsg.FetchRequest) { r.IsolationLevel = 1 }
-	a.step("Fetch", since(4, 18), a.fetchOf("a", 0, 20))
+	a.step("Fetch", versionRange(4, 18), a.fetchOf("a", 0, 20))
 	a.step("Fetch committed", only(4, 12, 18), a.fetchOf("a", 0, 20, committed))
 	a.step("Fetch empty partition", only(4, 18), a.fetchOf("a", 1, 0, committed))
 	a.step("Fetch beyond the end", only(4, 12, 18), a.fetchOf("a", 0, 1000))
@@ -239,7 +239,7 @@ func (a *asker) fetch() {
 	a.step("Fetch in a session, end", only(12), next(-1))
 }
 
-func (a *asker) offsets() {
+func (a *recorder) offsets() {
 	list := func(at int64, partitions ...int32) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := kmsg.NewPtrListOffsetsRequest()
@@ -255,7 +255,7 @@ func (a *asker) offsets() {
 			return req
 		}
 	}
-	a.step("ListOffsets latest", since(1, 11), list(-1, 0, 1, 9))
+	a.step("ListOffsets latest", versionRange(1, 11), list(-1, 0, 1, 9))
 	a.step("ListOffsets earliest", only(1, 11), list(-2, 0))
 	a.step("ListOffsets max timestamp", only(6, 7, 11), list(-3, 0, 1))
 	a.step("ListOffsets earliest local", only(7, 8), list(-4, 0))
@@ -265,7 +265,7 @@ func (a *asker) offsets() {
 	a.step("ListOffsets by time", only(1, 11), list(timestamp, 0, 1))
 	a.step("ListOffsets by a late time", only(1, 11), list(timestamp+1, 0))
 	a.step("ListOffsets twice", only(1, 11), list(-1, 0, 0))
-	a.step("OffsetForLeaderEpoch", since(2, 4), func() kmsg.Request {
+	a.step("OffsetForLeaderEpoch", versionRange(2, 4), func() kmsg.Request {
 		req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 		t := kmsg.NewOffsetForLeaderEpochRequestTopic()
 		t.Topic = "a"
@@ -277,7 +277,7 @@ func (a *asker) offsets() {
 		req.Topics = append(req.Topics, t)
 		return req
 	})
-	a.step("DeleteRecords", since(0, 2), func() kmsg.Request {
+	a.step("DeleteRecords", versionRange(0, 2), func() kmsg.Request {
 		req := kmsg.NewPtrDeleteRecordsRequest()
 		req.TimeoutMillis = 30_000
 		req.Topics = []kmsg.DeleteRecordsRequestTopic{
@@ -293,8 +293,8 @@ func (a *asker) offsets() {
 		req.ProducerID, req.ProducerEpoch = -1, -1
 		return req
 	}
-	a.until("producer ids", 5, id, func(r kmsg.Response) bool { return r.(*kmsg.InitProducerIDResponse).ErrorCode == 0 })
-	a.step("InitProducerId", since(0, 5), id)
+	a.until("producer IDs", 5, id, func(r kmsg.Response) bool { return r.(*kmsg.InitProducerIDResponse).ErrorCode == 0 })
+	a.step("InitProducerId", versionRange(0, 5), id)
 	a.step("InitProducerId with half an id", only(4), func() kmsg.Request {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.ProducerID, req.ProducerEpoch = 5, -1

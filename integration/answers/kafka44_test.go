@@ -9,18 +9,18 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestNewestAnswersAreApaches asks what Kafka 4.4 has changed.
-func TestNewestAnswersAreApaches(t *testing.T) {
-	story{
+// TestKafka44ResponsesMatchApacheKafka covers the requests that changed in Kafka 4.4.
+func TestKafka44ResponsesMatchApacheKafka(t *testing.T) {
+	scenario{
 		properties:  map[string]string{"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:ANONYMOUS"},
-		directories: 1, ask: (*asker).newest, version: peer.V44, golden: "testdata/apache-4.4.0.txt", differences: map[string]string{
-			"CreateAcls with wrong ranges, v3": "the texts about what is no range are our own",
+		directories: 1, run: (*recorder).kafka44, version: peer.V44, golden: "testdata/apache-4.4.0.txt", differences: map[string]string{
+			"CreateAcls with wrong ranges, v3": "kvorum words the errors for invalid CIDR ranges differently",
 		},
 	}.compare(t)
 }
 
-func (a *asker) newest() {
-	cluster := a.ask(0, func() kmsg.Request { return kmsg.NewPtrDescribeClusterRequest() }).(*kmsg.DescribeClusterResponse).ClusterID
+func (a *recorder) kafka44() {
+	cluster := a.request(0, func() kmsg.Request { return kmsg.NewPtrDescribeClusterRequest() }).(*kmsg.DescribeClusterResponse).ClusterID
 	other := "AAAAAAAAAAAAAAAAAAAAAQ"
 	for _, meant := range []struct {
 		name    string

@@ -22,7 +22,7 @@ import (
 	"kvorum/config"
 )
 
-// loginCounter counts what franz-go does on its connections.
+// loginCounter counts franz-go's connections and SASL handshakes.
 type loginCounter struct{ connects, logins atomic.Int64 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.
@@ -37,11 +37,11 @@ func (l *loginCounter) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, 
 	}
 }
 
-// franzEnters sees to it that the client logs in again on a connection, too.
-func franzEnters(ctx context.Context, e entry) (denied, err error) {
-	seen := &loginCounter{}
+// runFranzAuth runs a case with franz-go. It also ensures that the client re-authenticates on an existing connection.
+func runFranzAuth(ctx context.Context, e authCase) (denied, err error) {
+	counter := &loginCounter{}
 	options := []kgo.Opt{kgo.SeedBrokers(e.Address), kgo.DialTLSConfig(e.tls), kgo.ConsumeTopics(e.Name), kgo.ConsumerGroup(e.Name),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.WithHooks(seen)}
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.WithHooks(counter)}
 	if e.Mechanism != "" {
 		options = append(options, kgo.SASL(map[string]sasl.Mechanism{
 			config.Plain:       plain.Auth{User: e.User, Pass: e.Password}.AsMechanism(),
@@ -70,15 +70,15 @@ func franzEnters(ctx context.Context, e entry) (denied, err error) {
 			}
 		}
 	})
-	for err == nil && e.Mechanism != "" && seen.logins.Load() <= seen.connects.Load() { // a busy machine may have missed each end
+	for err == nil && e.Mechanism != "" && counter.logins.Load() <= counter.connects.Load() { // on a busy machine, the client may have missed every session expiry
 		time.Sleep(loginPause)
 		err = client.Ping(ctx)
 	}
 	return denied, err
 }
 
-// segmentEnters has a client that does not log in again: it connects anew when its login has ended.
-func segmentEnters(ctx context.Context, e entry) (denied, err error) {
+// runSegmentAuth runs a case with kafka-go, which does not re-authenticate. It reconnects when its session expires.
+func runSegmentAuth(ctx context.Context, e authCase) (denied, err error) {
 	var login segmentsasl.Mechanism
 	switch e.Mechanism {
 	case config.Plain:
@@ -99,7 +99,7 @@ func segmentEnters(ctx context.Context, e entry) (denied, err error) {
 	defer w.Close()
 	r := segmentio.NewReader(segmentio.ReaderConfig{
 		Brokers: []string{e.Address}, Topic: e.Name, GroupID: e.Name, StartOffset: segmentio.FirstOffset, MaxWait: 100 * time.Millisecond,
-		Dialer: &segmentio.Dialer{TLS: e.tls, SASLMechanism: login, Timeout: patience},
+		Dialer: &segmentio.Dialer{TLS: e.tls, SASLMechanism: login, Timeout: timeout},
 	})
 	defer r.Close()
 	return e.use(ctx, func(ctx context.Context, topic, value string) error {
@@ -112,7 +112,7 @@ func segmentEnters(ctx context.Context, e entry) (denied, err error) {
 		for {
 			m, err := r.FetchMessage(ctx)
 			if known := segmentio.Error(0); errors.As(err, &known) && known.Temporary() {
-				continue // it leaves to others to try again while groups are loaded
+				continue // kafka-go leaves retries to the caller while the coordinator loads groups
 			}
 			if err != nil || string(m.Value) == last {
 				return err
@@ -121,7 +121,7 @@ func segmentEnters(ctx context.Context, e entry) (denied, err error) {
 	})
 }
 
-// conversation is the login by SCRAM that sarama leaves to others.
+// conversation implements the SCRAM exchange, which sarama leaves to the application.
 type conversation struct {
 	hash xdg.HashGeneratorFcn
 	*xdg.ClientConversation
@@ -136,7 +136,7 @@ func (c *conversation) Begin(user, password, authorize string) error {
 	return err
 }
 
-// token is one of OAuth.
+// token is an OAuth access token.
 type token string
 
 // Token implements sarama.AccessTokenProvider.
@@ -144,7 +144,7 @@ func (t token) Token() (*sarama.AccessToken, error) {
 	return &sarama.AccessToken{Token: string(t)}, nil
 }
 
-func saramaEnters(ctx context.Context, e entry) (denied, err error) {
+func runSaramaAuth(ctx context.Context, e authCase) (denied, err error) {
 	c := sarama.NewConfig()
 	c.Version, c.Producer.Return.Successes, c.Consumer.Offsets.Initial = sarama.V3_6_0_0, true, sarama.OffsetOldest
 	c.Net.TLS.Enable, c.Net.TLS.Config = true, e.tls
@@ -172,7 +172,7 @@ func saramaEnters(ctx context.Context, e entry) (denied, err error) {
 	}, func(ctx context.Context, last string) error {
 		reading, done := context.WithCancel(ctx)
 		defer done()
-		for reading.Err() == nil { // it returns when the group changes, too
+		for reading.Err() == nil { // Consume also returns on a rebalance
 			if err := group.Consume(reading, []string{e.Name}, until{last, done}); err != nil {
 				return err
 			}
@@ -181,7 +181,7 @@ func saramaEnters(ctx context.Context, e entry) (denied, err error) {
 	})
 }
 
-// until is a member of a group that is done when it has read a value.
+// until is a consumer group handler that calls done when it receives the given value.
 type until struct {
 	value string
 	done  func()
