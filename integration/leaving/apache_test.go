@@ -21,50 +21,51 @@ import (
 	"kvorum/migration/kraft"
 )
 
-// TestFromApacheKRaft: a closed cluster of Apache Kafka 4.3 with controllers of its own comes
-// to kvorum under load, back, and once more. The controllers are stopped, kvorum's
-// import what a majority of them kept and go on at the same endpoints, with the files that the
-// plan gives them, and an export gives it back; each time verify says that nothing is missing. At
-// the end kvorum's brokers take over one directory after the other. No client and, for the
-// controllers, no broker is restarted, and at no moment may anybody do what was denied.
+// TestFromApacheKRaft migrates a secured Apache Kafka 4.3 cluster with dedicated controllers to kvorum under load, back to Apache Kafka, and to
+// kvorum again.
+//
+// To migrate, the test stops the controllers and imports the logs of a majority into kvorum's controllers. These start at the same endpoints, with
+// the configs from the plan. To go back, it exports the metadata. After each move, `kvorum migrate kraft verify` must report that nothing is missing.
+// Finally, kvorum's brokers take over the log directories one at a time.
+//
+// No client is restarted, and no broker is restarted for a change of controllers. An operation that the ACLs deny must never be allowed.
 func TestFromApacheKRaft(t *testing.T) {
-	e := closeKRaft(t)
+	e := secureKRaft(t)
 	m, c, adm := startKRaft(t, e)
 	createTopic(m.ctx, t, adm, "orders")
-	rights := (&closedCluster{Cluster: c, authority: e.authority}).rights(m.ctx, t, adm)
+	aclProbe := (&securedCluster{Cluster: c, authority: e.authority}).aclProbe(m.ctx, t, adm)
 	token := newToken(m.ctx, t, adm)
 	m.fromApache(c, adm)
-	rights.check(m.ctx, t)
+	aclProbe.check(m.ctx, t)
 	token.check(m.ctx, t, c, adm)
 }
 
-// TestFromOtherApacheKRaft is the same for an open cluster, and for one that certificates alone
-// close. It runs in .ci/soak.
+// TestFromOtherApacheKRaft is like TestFromApacheKRaft for an unsecured cluster and for a cluster that uses only mutual TLS. It runs in .ci/soak.
 func TestFromOtherApacheKRaft(t *testing.T) {
 	if os.Getenv("KVORUM_CLOSED_ROUNDS") == "" {
-		t.Skip("skipped: TestFromApacheKRaft has gone the same way; KVORUM_CLOSED_ROUNDS=1 runs it")
+		t.Skip("skipped: TestFromApacheKRaft covers the same steps; set KVORUM_CLOSED_ROUNDS=1 to run it")
 	}
-	for name, entrance := range map[string]func(*testing.T) *kraftEntrance{
-		"open": func(*testing.T) *kraftEntrance { return &kraftEntrance{} }, "certificates": certifyKRaft,
+	for name, security := range map[string]func(*testing.T) *kraftSecurity{
+		"open": func(*testing.T) *kraftSecurity { return &kraftSecurity{} }, "certificates": mutualTLSKRaft,
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, c, adm := startKRaft(t, entrance(t))
+			m, c, adm := startKRaft(t, security(t))
 			m.fromApache(c, adm)
 		})
 	}
 }
 
-// startKRaft starts Apache's three controllers and three brokers, and fills them.
-func startKRaft(t *testing.T, e *kraftEntrance) (*kraftMove, *Cluster, *kadm.Client) {
+// startKRaft starts three Apache Kafka controllers and three brokers, and populates the cluster.
+func startKRaft(t *testing.T, e *kraftSecurity) (*kraftMigration, *Cluster, *kadm.Client) {
 	t.Helper()
 	kit := peer.Require(t, peer.V43)
 	d := kit.StartDriver(t)
-	m := &kraftMove{t: t, ctx: peer.Entering(t.Context(), e.toBrokers...), within: peer.Entering(t.Context(), e.toControllers...), entrance: e,
+	m := &kraftMigration{t: t, ctx: peer.Entering(t.Context(), e.toBrokers...), controllerCtx: peer.Entering(t.Context(), e.toControllers...), security: e,
 		binary: cluster.Binary(t)}
-	m.q = cluster.StartApache(m.within, t, kit, d, cluster.Options{Size: 3, Properties: e.controllers, Scram: e.scram})
+	m.q = cluster.StartApache(m.controllerCtx, t, kit, d, cluster.Options{Size: 3, Properties: e.controllers, Scram: e.scram})
 	properties := map[string]string{"min.insync.replicas": "2", "offsets.topic.num.partitions": "5"}
 	maps.Copy(properties, e.brokers)
-	c := &Cluster{Brokers: m.q.Brokers(m.ctx, t, d, properties, kit, kit, kit), Entrance: e.toBrokers}
+	c := &Cluster{Brokers: m.q.Brokers(m.ctx, t, d, properties, kit, kit, kit), ClientOpts: e.toBrokers}
 	adm := kadm.NewClient(c.Client(t, kgo.MetadataMinAge(50*time.Millisecond)))
 	createTopic(m.ctx, t, adm, "load")
 	filler := &filler{ctx: m.ctx, t: t, adm: adm}
@@ -75,11 +76,11 @@ func startKRaft(t *testing.T, e *kraftEntrance) (*kraftMove, *Cluster, *kadm.Cli
 	return m, c, adm
 }
 
-// fromApache goes all the way, under load.
-func (m *kraftMove) fromApache(c *Cluster, adm *kadm.Client) {
+// fromApache runs the whole migration under load.
+func (m *kraftMigration) fromApache(c *Cluster, adm *kadm.Client) {
 	m.t.Helper()
 	t, ctx := m.t, m.ctx
-	w, follower := startWriter(t, c, "load"), startFollower(t, c, "load")
+	w, groupConsumer := startWriter(t, c, "load"), startGroupConsumer(t, c, "load")
 	m.w = w
 	m.plan(c)
 	before := describe(ctx, t, c)
@@ -95,8 +96,8 @@ func (m *kraftMove) fromApache(c *Cluster, adm *kadm.Client) {
 	createTopic(ctx, t, adm, "by-kvorum")
 	deleteTopic(ctx, t, adm, "by-apache")
 	if out, err := m.run(slices.Concat([]string{"migrate", "kraft", "verify", m.apache(0).DataDir(), "--bootstrap-controller", m.addresses()},
-		m.entrance.options)...); err == nil || !strings.Contains(out, "missing   /topics/by-apache\n") {
-		t.Errorf("verify of a cluster that has lost a topic: %v\n%s", err, out)
+		m.security.options)...); err == nil || !strings.Contains(out, "missing   /topics/by-apache\n") {
+		t.Errorf("verify after a topic was deleted: %v\n%s", err, out)
 	}
 
 	began := time.Now()
@@ -105,39 +106,39 @@ func (m *kraftMove) fromApache(c *Cluster, adm *kadm.Client) {
 	}
 	m.phase("three brokers taken over", began)
 	createTopic(ctx, t, adm, "without-java")
-	same(t, before, describe(ctx, t, c))
+	checkUnchanged(t, before, describe(ctx, t, c))
 	w.check(ctx, t, c, "load")
-	follower.check(ctx, t, w.written)
+	groupConsumer.check(ctx, t, w.written)
 }
 
-// kraftMove moves a cluster between the controllers of both makes.
-type kraftMove struct {
+// kraftMigration moves a cluster between Apache Kafka's controllers and kvorum's controllers.
+type kraftMigration struct {
 	t *testing.T
-	// ctx is for questions to brokers, and within for those to controllers.
-	ctx, within context.Context
-	entrance    *kraftEntrance
-	q           *cluster.Quorum // of Apache's
-	w           *writer
-	binary      string
-	files       []map[string]string // of kvorum's controllers, as the plan has them
-	kvorums     []*cluster.Node     // that run, or ran last
+	// ctx carries the credentials for requests to brokers, and controllerCtx the credentials for requests to controllers.
+	ctx, controllerCtx context.Context
+	security           *kraftSecurity
+	q                  *cluster.Quorum // Apache Kafka's controllers
+	w                  *writer
+	binary             string
+	files              []map[string]string // configs of kvorum's controllers, from the plan
+	kvorums            []*cluster.Node     // kvorum's controllers that are running or ran last
 }
 
-func (m *kraftMove) phase(name string, began time.Time) {
+func (m *kraftMigration) phase(name string, began time.Time) {
 	m.t.Helper()
-	m.t.Logf("%-40s %8v, longest gap of the producer %v", name, time.Since(began).Round(time.Millisecond), m.w.gap().Round(time.Millisecond))
+	m.t.Logf("%-40s %8v, longest producer gap %v", name, time.Since(began).Round(time.Millisecond), m.w.gap().Round(time.Millisecond))
 }
 
-func (m *kraftMove) apache(i int) *peer.Node { return m.q.Controllers[i].(*peer.Node) }
+func (m *kraftMigration) apache(i int) *peer.Node { return m.q.Controllers[i].(*peer.Node) }
 
-func (m *kraftMove) addresses() string { return strings.Join(m.q.Addresses, ",") }
+func (m *kraftMigration) addresses() string { return strings.Join(m.q.Addresses, ",") }
 
-func (m *kraftMove) run(args ...string) (string, error) {
+func (m *kraftMigration) run(args ...string) (string, error) {
 	out, err := exec.CommandContext(m.ctx, m.binary, args...).CombinedOutput()
 	return string(out), err
 }
 
-func (m *kraftMove) must(args ...string) string {
+func (m *kraftMigration) must(args ...string) string {
 	m.t.Helper()
 	out, err := m.run(args...)
 	if err != nil {
@@ -146,73 +147,73 @@ func (m *kraftMove) must(args ...string) string {
 	return out
 }
 
-// plan: nothing stands in the way, and every controller has its lines. In a closed cluster
-// a profile has the two ways in.
-func (m *kraftMove) plan(c *Cluster) {
+// plan checks that the migration plan has no blockers and includes the config lines for every controller. For a secured cluster, it uses a profile
+// that holds the client configs for both brokers and controllers.
+func (m *kraftMigration) plan(c *Cluster) {
 	m.t.Helper()
 	args := []string{"migrate", "kraft", "plan", "--check", "--to-kvorum-brokers", "-o", "json"}
-	if m.entrance.files == nil {
+	if m.security.files == nil {
 		args = append(args, "--bootstrap-controller", m.addresses())
 	} else {
 		m.t.Setenv("XDG_CONFIG_HOME", m.t.TempDir())
 		m.must("profile", "create", "closed", "--brokers", c.Brokers[0].Listener, "--controllers", m.addresses(),
-			"--command-config", m.entrance.files[0], "--controller-config", m.entrance.files[1])
+			"--command-config", m.security.files[0], "--controller-config", m.security.files[1])
 	}
 	var p kraft.Plan
 	kvorum(m.ctx, m.t, 0, &p, args...)
 	if p.ClusterID != m.q.ClusterID || p.KRaftVersion != 1 || len(p.Controllers) != 3 || len(p.Brokers) != 3 || p.Counts.Topics < 7 ||
 		p.Counts.Users == 0 || p.Counts.Quotas == 0 || len(p.Steps[0].Nodes) != 3 {
-		m.t.Errorf("the plan is %+v", p)
+		m.t.Errorf("unexpected plan %+v", p)
 	}
 	for i, n := range p.Steps[0].Nodes {
 		if want := "listeners=CONTROLLER://" + m.q.Addresses[i]; !slices.Contains(n.Add, want) {
-			m.t.Errorf("the plan's lines for %s do not have %s: %q", n.Node, want, n.Add)
+			m.t.Errorf("the plan's config lines for %s do not include %s: %q", n.Node, want, n.Add)
 		}
-		m.files = append(m.files, m.entrance.fill(m.t, n.Add))
+		m.files = append(m.files, m.security.fill(m.t, n.Add))
 	}
 }
 
-// verify: the running controllers have everything that a stopped one had.
-func (m *kraftMove) verify(stopped string) {
+// verify checks that the running controllers have all the metadata in a stopped controller's directory.
+func (m *kraftMigration) verify(stopped string) {
 	m.t.Helper()
 	args := []string{"migrate", "kraft", "verify", stopped, "--bootstrap-controller", m.addresses()}
-	if m.entrance.files != nil {
-		args = append(args, "--command-config", m.entrance.files[1])
+	if m.security.files != nil {
+		args = append(args, "--command-config", m.security.files[1])
 	}
 	m.must(args...)
 }
 
-// toKvorum puts kvorum's controllers in the place of Apache's.
-func (m *kraftMove) toKvorum() {
+// toKvorum replaces Apache Kafka's controllers with kvorum's controllers.
+func (m *kraftMigration) toKvorum() {
 	m.t.Helper()
 	began := time.Now()
 	for _, n := range m.q.Controllers {
 		n.Stop(m.t)
 	}
 	var imports []string
-	for i := range 2 { // the third has lost its disk: the others are a majority
+	for i := range 2 { // the third controller has lost its disk; the other two are a majority
 		imports = append(imports, "--import", m.apache(i).DataDir())
 	}
 	m.kvorums = m.q.Successors(m.t, m.files...)
 	digests := map[string]bool{}
 	for _, n := range m.kvorums {
-		said := m.must(append([]string{"storage", "format", "-t", m.q.ClusterID, "-c", n.PropertiesFile(), "-o", "json"}, imports...)...)
-		digests[regexp.MustCompile(`"digest": "\w+"`).FindString(said)] = true
+		output := m.must(append([]string{"storage", "format", "-t", m.q.ClusterID, "-c", n.PropertiesFile(), "-o", "json"}, imports...)...)
+		digests[regexp.MustCompile(`"digest": "\w+"`).FindString(output)] = true
 	}
 	if len(digests) != 1 || digests[""] {
-		m.t.Errorf("the controllers imported %v", digests)
+		m.t.Errorf("the controllers' import digests are %v, want one digest", digests)
 	}
 	for _, n := range m.kvorums {
 		n.Start(m.t)
 	}
 	for _, n := range m.kvorums {
-		n.WaitReady(m.within, m.t)
+		n.WaitReady(m.controllerCtx, m.t)
 	}
-	m.phase("kvorum's controllers go on", began)
+	m.phase("switched to kvorum controllers", began)
 }
 
-// toApache gives Apache's controllers what kvorum's have, and starts them.
-func (m *kraftMove) toApache() {
+// toApache exports the metadata of kvorum's controllers to Apache Kafka's controllers, and starts those.
+func (m *kraftMigration) toApache() {
 	m.t.Helper()
 	began := time.Now()
 	for _, n := range m.kvorums {
@@ -230,14 +231,14 @@ func (m *kraftMove) toApache() {
 		n.Start(m.t)
 	}
 	for _, n := range m.q.Controllers {
-		n.WaitReady(m.within, m.t)
+		n.WaitReady(m.controllerCtx, m.t)
 	}
-	m.phase("Apache's controllers go on", began)
+	m.phase("switched to Apache Kafka controllers", began)
 	m.verify(from)
 }
 
-// longest is the directory of the kvorum controller whose log ends last.
-func (m *kraftMove) longest() (dir string) {
+// longest returns the directory of the kvorum controller with the highest log end offset.
+func (m *kraftMigration) longest() (dir string) {
 	m.t.Helper()
 	best := -1
 	for _, n := range m.kvorums {

@@ -22,13 +22,12 @@ import (
 	"kvorum/migration/znode"
 )
 
-// TestBenchMigration migrates the same cluster of Kafka 3.9.2 under the same load twice, to
-// Apache's own controllers (KIP-866) and to kvorum's, and prints both sides' figures, which
-// docs/reference/benchmarks.md keeps. All of them are taken from outside, in the same way for both: by
-// clients of the brokers, and in ZooKeeper. `make bench-migration` runs it: a quarter of an hour.
+// TestBenchMigration migrates the same Kafka 3.9.2 cluster under the same load twice: to Apache Kafka's controllers (KIP-866) and to kvorum's
+// controllers. It prints the results for both, which docs/reference/benchmarks.md records. All measurements are taken externally and in the same way
+// for both, through clients of the brokers and through ZooKeeper. Run it with `make bench-migration`; it takes about 15 minutes.
 func TestBenchMigration(t *testing.T) {
 	if os.Getenv("KVORUM_BENCH") == "" {
-		t.Skip("skipped: make bench-migration runs it")
+		t.Skip("skipped: run it with make bench-migration")
 	}
 	kit := peer.Require(t, peer.V39)
 	var apache, ours figures
@@ -36,13 +35,13 @@ func TestBenchMigration(t *testing.T) {
 		driver := kit.StartDriver(t)
 		b := &benchmark{t: t, ctx: t.Context(), controllers: func(b *benchmark) *cluster.Quorum {
 			return b.c.apacheControllers(b.ctx, b.t, kit, driver)
-		}, back: (*benchmark).backByHand}
+		}, rollBack: (*benchmark).rollBackManually}
 		apache = b.run()
 	})
 	t.Run("kvorum", func(t *testing.T) {
 		b := &benchmark{t: t, ctx: t.Context(), controllers: func(b *benchmark) *cluster.Quorum {
 			return b.c.Controllers(b.ctx, b.t, 3, standardAuthorizer())
-		}, back: (*benchmark).backByCommand}
+		}, rollBack: (*benchmark).rollBackByCommand}
 		ours = b.run()
 	})
 	t.Logf("load average %s\n%s", loadAverage(), table(ours, apache))
@@ -53,7 +52,7 @@ func standardAuthorizer() map[string]string {
 		"super.users": "User:ANONYMOUS"}
 }
 
-// apacheControllers formats and starts three controllers of Apache's that take this cluster over.
+// apacheControllers formats and starts three Apache Kafka controllers to migrate this cluster to.
 func (c *Cluster) apacheControllers(ctx context.Context, t testing.TB, kit *peer.Kit, d *peer.Driver) *cluster.Quorum {
 	t.Helper()
 	meta, err := kadm.NewClient(c.Client(t)).BrokerMetadata(ctx)
@@ -70,7 +69,7 @@ func (c *Cluster) apacheControllers(ctx context.Context, t testing.TB, kit *peer
 		d, cluster.Options{Size: 3, FirstID: firstController, ClusterID: meta.Cluster, Properties: properties, Static: true})
 }
 
-// figures are one side's, each with all of its samples, in the order in which they came.
+// figures holds the samples of each measurement for one implementation. The names are in the order in which they were first measured.
 type figures struct {
 	names   []string
 	samples map[string][]time.Duration
@@ -86,7 +85,7 @@ func (f *figures) add(name string, d time.Duration) {
 	f.samples[name] = append(f.samples[name], d)
 }
 
-// median is the one in the middle, the higher of two; 0 without any.
+// median returns the median sample, the higher of the two middle samples for an even count, or 0 if there are none.
 func (f *figures) median(name string) time.Duration {
 	sorted := slices.Sorted(slices.Values(f.samples[name]))
 	if len(sorted) == 0 {
@@ -95,10 +94,10 @@ func (f *figures) median(name string) time.Duration {
 	return sorted[len(sorted)/2]
 }
 
-// table is both sides' figures: medians, how the one is to the other, and every sample.
+// table formats the results of both implementations as a Markdown table with the medians, their ratio, and every sample.
 func table(ours, apache figures) string {
 	var out strings.Builder
-	fmt.Fprintln(&out, "| | kvorum | Apache 3.9.2 | ratio | kvorum, each | Apache, each |\n|---|---|---|---|---|---|")
+	fmt.Fprintln(&out, "| | kvorum | Apache Kafka 3.9.2 | ratio | kvorum samples | Apache Kafka samples |\n|---|---|---|---|---|---|")
 	seconds := func(ds []time.Duration) string {
 		var all []string
 		for _, d := range ds {
@@ -123,7 +122,7 @@ func table(ours, apache figures) string {
 	return out.String()
 }
 
-// loadAverage is the machine's, "unknown" where it cannot be read.
+// loadAverage returns the machine's load average, or "unknown" if it cannot be read.
 func loadAverage() string {
 	text, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
@@ -132,12 +131,12 @@ func loadAverage() string {
 	return strings.TrimSpace(string(text))
 }
 
-// benchmark is one side's run.
+// benchmark is the run for one implementation.
 type benchmark struct {
 	t           *testing.T
-	ctx         context.Context // of the test
+	ctx         context.Context // the test's context
 	controllers func(*benchmark) *cluster.Quorum
-	back        func(*benchmark)
+	rollBack    func(*benchmark)
 
 	c *Cluster
 	q *cluster.Quorum
@@ -162,16 +161,16 @@ func (b *benchmark) run() figures {
 	b.t.Cleanup(b.z.Close)
 	b.w, b.p = startWriter(b.t, b.c, "load"), startProber(b.t, b.c)
 
-	for range 2 { // as many samples as the rolls to migration mode have
-		b.roll(adm, "roll in ZooKeeper mode, no migration", func(i int) { b.c.inZooKeeperMode(b.ctx, b.t, i) })
+	for range 2 { // as many samples as the rolling restarts to migration mode produce
+		b.roll(adm, "rolling restart in ZooKeeper mode, no migration", func(i int) { b.c.inZooKeeperMode(b.ctx, b.t, i) })
 	}
 	b.migrate(adm)
 	b.failovers()
-	b.back(b)
-	b.migrate(adm) // a second sample, and the way to the end
-	b.roll(adm, "roll to KRaft mode", func(i int) { b.c.inKRaftMode(b.ctx, b.t, i) })
+	b.rollBack(b)
+	b.migrate(adm) // takes a second sample, and prepares for finalization
+	b.roll(adm, "rolling restart to KRaft mode", func(i int) { b.c.inKRaftMode(b.ctx, b.t, i) })
 	b.end()
-	b.roll(adm, "roll in KRaft mode, no migration", func(i int) {
+	b.roll(adm, "rolling restart in KRaft mode, no migration", func(i int) {
 		b.c.Brokers[i].Stop(b.t)
 		b.c.Brokers[i].Start(b.t)
 		b.c.Brokers[i].WaitReady(b.ctx, b.t)
@@ -181,17 +180,17 @@ func (b *benchmark) run() figures {
 	return b.figures
 }
 
-// measured notes the longest gaps of the producer and of CreateTopics since began.
-func (b *benchmark) measured(name string, began time.Time) {
-	b.p.answered(b.t, time.Now())
+// recordGaps records the longest gaps in successful produce and CreateTopics requests since began.
+func (b *benchmark) recordGaps(name string, began time.Time) {
+	b.p.awaitSuccess(b.t, time.Now())
 	gap, create := b.w.gap(), b.p.gap(began)
-	b.add("producer's longest gap: "+name, gap)
-	b.add("CreateTopics' longest gap: "+name, create)
-	b.t.Logf("%s took %.1f s: longest gap of the producer %.2f s, of CreateTopics %.2f s", name, time.Since(began).Seconds(), gap.Seconds(),
+	b.add("longest producer gap: "+name, gap)
+	b.add("longest CreateTopics gap: "+name, create)
+	b.t.Logf("%s took %.1f s: longest producer gap %.2f s, longest CreateTopics gap %.2f s", name, time.Since(began).Seconds(), gap.Seconds(),
 		create.Seconds())
 }
 
-// roll restarts one broker after the other, each when all replicas are in sync.
+// roll restarts the brokers one at a time. It waits for all replicas to be in sync before each restart.
 func (b *benchmark) roll(adm *kadm.Client, name string, restart func(i int)) {
 	for i := range b.c.Brokers {
 		inSync(b.ctx, b.t, adm)
@@ -199,14 +198,14 @@ func (b *benchmark) roll(adm *kadm.Client, name string, restart func(i int)) {
 		began := time.Now()
 		restart(i)
 		inSync(b.ctx, b.t, adm)
-		b.measured(name, began)
+		b.recordGaps(name, began)
 	}
 }
 
-// migrate starts controllers, restarts the brokers for the migration, and waits for dual write.
+// migrate starts the controllers, restarts the brokers in migration mode, and waits for dual write.
 func (b *benchmark) migrate(adm *kadm.Client) {
 	b.q = b.controllers(b)
-	const name = "roll to migration mode"
+	const name = "rolling restart to migration mode"
 	for i := range b.c.Brokers {
 		inSync(b.ctx, b.t, adm)
 		b.w.gap()
@@ -215,16 +214,16 @@ func (b *benchmark) migrate(adm *kadm.Client) {
 		if i == len(b.c.Brokers)-1 {
 			claimed := b.claimed()
 			b.add("claim to dual write", b.written("claimed").Sub(claimed))
-			b.p.answered(b.t, time.Now())
-			b.add("CreateTopics' longest gap: from the claim to dual write", b.p.gap(claimed))
+			b.p.awaitSuccess(b.t, time.Now())
+			b.add("longest CreateTopics gap: from the claim to dual write", b.p.gap(claimed))
 		}
 		b.c.Brokers[i].WaitReady(b.ctx, b.t)
 		inSync(b.ctx, b.t, adm)
-		b.measured(name, began)
+		b.recordGaps(name, began)
 	}
 }
 
-// claimed waits until a KRaft controller has /controller.
+// claimed waits until a KRaft controller has claimed /controller.
 func (b *benchmark) claimed() time.Time {
 	waitUntil(b.t, "the claim", func() bool {
 		n, ok, err := b.z.Get(b.ctx, znode.ControllerPath)
@@ -236,8 +235,8 @@ func (b *benchmark) claimed() time.Time {
 	return time.Now()
 }
 
-// written asks for a topic until it is in ZooKeeper, and returns when that was: since the one
-// who has the claim writes ZooKeeper alone, dual write is at work then.
+// written retries the creation of a topic until the topic appears in ZooKeeper, and returns that time. Only the controller that holds the claim
+// writes to ZooKeeper, so after a claim this shows that dual write is active.
 func (b *benchmark) written(name string) time.Time {
 	b.t.Helper()
 	name = fmt.Sprint(name, "-", len(b.samples["claim to dual write"]), "-", len(b.samples["active controller killed to dual write"]))
@@ -258,7 +257,7 @@ func (b *benchmark) written(name string) time.Time {
 	return time.Now()
 }
 
-// failovers kills active controllers in dual write: three, or KVORUM_ROUNDS.
+// failovers kills the active controller during dual write three times, or KVORUM_ROUNDS times.
 func (b *benchmark) failovers() {
 	n := 3
 	if rounds, err := strconv.Atoi(os.Getenv("KVORUM_ROUNDS")); err == nil {
@@ -270,27 +269,26 @@ func (b *benchmark) failovers() {
 		began := time.Now()
 		active.Kill()
 		b.add("active controller killed to dual write", b.written("killed").Sub(began))
-		b.measured("active controller killed", began)
+		b.recordGaps("active controller killed", began)
 		active.Start(b.t)
 		active.WaitReady(b.ctx, b.t)
 	}
 }
 
-// backByCommand is kvorum's way back.
-func (b *benchmark) backByCommand() {
+// rollBackByCommand rolls back with `kvorum migrate rollback`.
+func (b *benchmark) rollBackByCommand() {
 	b.w.gap()
 	began := time.Now()
 	commands{b.ctx, b.t, b.q}.must("rollback", "--execute")
-	b.isBack(began)
+	b.awaitBrokerController(began)
 	for _, n := range b.q.Controllers {
 		n.Stop(b.t)
 	}
 }
 
-// backByHand is what an operator of Apache's does, as quickly as a program can: end the
-// controllers, raise /controller_epoch above their epoch (without which partitions may stay
-// without a leader), and delete /controller and /migration.
-func (b *benchmark) backByHand() {
+// rollBackManually performs the manual rollback procedure for Apache Kafka as fast as a program can. It kills the controllers, raises
+// /controller_epoch above their epoch, and deletes /controller and /migration. Without the higher epoch, partitions may be left without a leader.
+func (b *benchmark) rollBackManually() {
 	raw, _, err := client.Connect([]string{b.c.ZooKeeper.Address}, 10*time.Second, client.WithLogInfo(false))
 	if err != nil {
 		b.t.Fatal(err)
@@ -302,7 +300,7 @@ func (b *benchmark) backByHand() {
 			b.t.Fatal(err)
 		}
 	}
-	_, _, err = raw.Get("/kafka" + znode.ControllerPath) // connects
+	_, _, err = raw.Get("/kafka" + znode.ControllerPath) // establishes the connection before the measurement
 	must(err)
 	b.w.gap()
 	began := time.Now()
@@ -313,26 +311,26 @@ func (b *benchmark) backByHand() {
 	must(err)
 	must(raw.Delete("/kafka"+znode.ControllerPath, -1))
 	must(raw.Delete("/kafka"+znode.MigrationPath, -1))
-	b.isBack(began)
+	b.awaitBrokerController(began)
 }
 
-// isBack waits until a broker is the controller and makes topics.
-func (b *benchmark) isBack(began time.Time) {
-	waitUntil(b.t, "a broker in /controller", func() bool {
+// awaitBrokerController waits until a broker is the controller and creates topics.
+func (b *benchmark) awaitBrokerController(began time.Time) {
+	waitUntil(b.t, "a broker to claim /controller", func() bool {
 		n, ok, err := b.z.Get(b.ctx, znode.ControllerPath)
 		return err == nil && ok && strings.Contains(string(n.Data), `"kraftControllerEpoch":-1`)
 	})
 	b.written("rolled-back")
-	b.measured("rollback", began)
+	b.recordGaps("rollback", began)
 }
 
-// end restarts the controllers without the keys of the migration, the active one last.
+// end restarts the controllers without the migration configs, the active controller last.
 func (b *benchmark) end() {
 	b.w.gap()
 	began := time.Now()
 	last := b.q.Active(b.ctx, b.t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
-		finalized(b.ctx, b.t, b.q, i)
+		restartWithoutMigration(b.ctx, b.t, b.q, i)
 	}
-	b.measured("finalisation", began)
+	b.recordGaps("finalization", began)
 }

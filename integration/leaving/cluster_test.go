@@ -21,27 +21,26 @@ import (
 // Secret is the brokers' password.encoder.secret.
 const Secret = "a-secret-of-the-brokers"
 
-// Cluster is Apache Kafka 3.9 on ZooKeeper, below a chroot.
+// Cluster is an Apache Kafka 3.9 cluster that uses ZooKeeper with a chroot.
 type Cluster struct {
 	ZooKeeper *peer.ZooKeeper
 	Brokers   []*peer.Node
 	Connect   string // zookeeper.connect
-	// Taken are kvorum's brokers that have taken over, in the order in which they did.
-	Taken []*cluster.Node
-	// Entrance is how clients get into a closed cluster, Scram the user whom its controllers
-	// are formatted with; both are empty for an open one.
-	Entrance []kgo.Opt
-	Scram    string
+	// KvorumBrokers lists the kvorum brokers that have replaced Apache Kafka brokers, in that order.
+	KvorumBrokers []*cluster.Node
+	// ClientOpts holds the client options for a secured cluster, and Scram is the user that its controllers are formatted with. Both are empty for an
+	// unsecured cluster.
+	ClientOpts []kgo.Opt
+	Scram      string
 }
 
-// Start starts ZooKeeper and n brokers with ids from 1, all of them on loopback,
-// and waits until they serve.
+// Start starts ZooKeeper and n brokers on loopback addresses, with IDs starting at 1, and waits until the brokers are ready.
 func Start(ctx context.Context, t testing.TB, n int) *Cluster {
 	t.Helper()
 	return StartWith(ctx, t, n, nil)
 }
 
-// StartWith is Start with more properties for every broker.
+// StartWith is like Start, but adds the given properties to every broker.
 func StartWith(ctx context.Context, t testing.TB, n int, properties map[string]string) *Cluster {
 	t.Helper()
 	kit := peer.Require(t, peer.V39)
@@ -72,16 +71,15 @@ func StartWith(ctx context.Context, t testing.TB, n int, properties map[string]s
 	return c
 }
 
-// Client is a client of the brokers, closed when the test ends. It asks again where a
-// broker that dies hangs up on a new connection's first request, which kgo by itself
-// takes for a wrong configuration.
+// Client returns a client of the brokers that is closed when the test ends. The client retries if a dying broker closes a new connection during the
+// first request, which kgo treats as a misconfiguration by default.
 func (c *Cluster) Client(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	var seeds []string
 	for _, b := range c.Brokers {
 		seeds = append(seeds, b.Listener)
 	}
-	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.AlwaysRetryEOF()}, c.Entrance, opts)...)
+	client, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.AlwaysRetryEOF()}, c.ClientOpts, opts)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,14 +87,13 @@ func (c *Cluster) Client(t testing.TB, opts ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// Filled is what Fill has put into a cluster.
+// Filled counts what Fill has created in a cluster.
 type Filled struct {
 	Topics, Partitions, TopicConfigs, ACLs, Users, Quotas, BrokerConfigs, Passwords int
 }
 
-// Fill makes topics with configurations, ACLs of every pattern, users, quotas of
-// every kind of entity, dynamic broker configs with a password, a producer id
-// block and a consumer group.
+// Fill populates the cluster with topics and topic configs, ACLs of every pattern type, users, quotas for every entity type, dynamic broker configs
+// including a password, a producer ID block and a consumer group.
 func (c *Cluster) Fill(ctx context.Context, t testing.TB, topics int) Filled {
 	t.Helper()
 	client := c.Client(t)
@@ -110,7 +107,7 @@ func (c *Cluster) Fill(ctx context.Context, t testing.TB, topics int) Filled {
 	return f.done
 }
 
-// filler fills one cluster and counts.
+// filler populates one cluster and counts what it creates.
 type filler struct {
 	ctx  context.Context
 	t    testing.TB
@@ -118,10 +115,10 @@ type filler struct {
 	done Filled
 }
 
-// topicName is the name of the i-th topic.
+// topicName returns the name of the i-th topic.
 func topicName(i int) string { return fmt.Sprintf("topic-%03d", i) }
 
-// topics makes topics of three partitions; every third is compacted.
+// topics creates n topics with three partitions each. Every third topic is compacted.
 func (f *filler) topics(n, brokers int) {
 	f.t.Helper()
 	for i := range n {
@@ -132,7 +129,7 @@ func (f *filler) topics(n, brokers int) {
 		if i%3 == 1 {
 			configs = nil
 		}
-		waitUntil(f.t, "topic "+topicName(i)+" to be made", func() bool { // a broker that pauses may be missing
+		waitUntil(f.t, "topic "+topicName(i)+" to be created", func() bool { // a paused broker may be temporarily unregistered
 			_, err := f.adm.CreateTopic(f.ctx, 3, int16(min(3, brokers)), configs, topicName(i))
 			return err == nil || errors.Is(err, kerr.TopicAlreadyExists)
 		})
@@ -161,7 +158,7 @@ func (f *filler) acls() {
 		}
 		for _, r := range results {
 			if r.Err != nil {
-				f.t.Fatalf("create the ACL %+v: %v", r, r.Err)
+				f.t.Fatalf("create ACL %+v: %v", r, r.Err)
 			}
 		}
 		f.done.ACLs += len(results)
@@ -211,14 +208,14 @@ func (f *filler) quotas() {
 		}
 		for _, r := range results {
 			if r.Err != nil {
-				f.t.Fatalf("quota of %v: %v", q.entity, r.Err)
+				f.t.Fatalf("set quota for %v: %v", q.entity, r.Err)
 			}
 		}
 		f.done.Quotas++
 	}
 }
 
-// brokers sets the cluster's default, and a value and a password of one broker.
+// brokers sets a cluster-wide default, and a regular config and a password config for one broker.
 func (f *filler) brokers(b *peer.Node) {
 	f.t.Helper()
 	set := func(ids []int32, key, value string) {
@@ -240,8 +237,7 @@ func (f *filler) brokers(b *peer.Node) {
 	f.done.Passwords++
 }
 
-// group writes with an idempotent producer, which takes a block of producer ids,
-// and commits the offsets of a group.
+// group produces with an idempotent producer, which allocates a block of producer IDs, and commits offsets for a group.
 func (f *filler) group(c *Cluster) {
 	f.t.Helper()
 	producer := c.Client(f.t, kgo.DefaultProduceTopic(topicName(2)))

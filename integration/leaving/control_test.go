@@ -25,21 +25,20 @@ import (
 	"kvorum/protocol/link"
 )
 
-// TestTellBrokers: the control requests do in real brokers in ZooKeeper mode what
-// they are for. There are no KRaft controllers behind them: we claim ZooKeeper, and
-// then elect, create, delete and move by requests alone, each with the proof that a
-// client or the broker's disk gives.
-func TestTellBrokers(t *testing.T) {
+// TestControlRequests checks that control requests have the intended effect on real brokers in ZooKeeper mode. No KRaft controller is running. The
+// test claims ZooKeeper and then elects leaders, creates and deletes topics, and moves replicas with control requests alone. It verifies each change
+// through a client or on the broker's disk.
+func TestControlRequests(t *testing.T) {
 	ctx := t.Context()
 	c := StartWith(ctx, t, 2, map[string]string{
 		"zookeeper.metadata.migration.enable":      "true",
-		"controller.quorum.voters":                 "3001@" + loopback.Address(t), // nobody answers there
+		"controller.quorum.voters":                 "3001@" + loopback.Address(t), // nothing listens on this address
 		"controller.listener.names":                "CONTROLLER",
 		"listener.security.protocol.map":           "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"offsets.topic.replication.factor":         "2",
 		"transaction.state.log.replication.factor": "2",
 	})
-	b := &told{ctx: ctx, t: t, c: c}
+	b := &fakeController{ctx: ctx, t: t, c: c}
 	for _, topic := range []string{"elected", "deleted"} {
 		if _, err := kadm.NewClient(c.Client(t)).CreateTopic(ctx, 1, 2, nil, topic); err != nil {
 			t.Fatal(err)
@@ -53,25 +52,25 @@ func TestTellBrokers(t *testing.T) {
 	elected, deleted := b.im.TopicByName("elected"), b.im.TopicByName("deleted")
 	old := elected.Partition(0).Leader
 	b.publish(&record.PartitionChangeRecord{TopicID: elected.ID, Leader: 3 - old, LeaderRecoveryState: -1})
-	b.leads("elected", 3-old)
-	b.produce("elected", "after the election") // acks=all: the old leader follows
+	b.awaitLeader("elected", 3-old)
+	b.produce("elected", "after the election") // acks=all succeeds only if the old leader now follows
 
 	b.publish(&record.RemoveTopicRecord{TopicID: deleted.ID})
 	b.replicas("deleted-0")
 	if topics, err := kadm.NewClient(c.Client(t)).ListTopics(ctx, "deleted"); err != nil || topics.Has("deleted") {
-		t.Errorf("the deleted topic: %v, %v", topics, err)
+		t.Errorf("list the deleted topic: %v, %v", topics, err)
 	}
 
-	// Under the same name at once, with one replica, and then moved to the other broker.
+	// Immediately recreate the topic with one replica, and then move the replica to the other broker.
 	id := kafka.TopicID{0: 8, 15: 9}
 	b.publish(&record.TopicRecord{Name: "deleted", TopicID: id},
 		&record.PartitionRecord{TopicID: id, Replicas: []kafka.BrokerID{1}, ISR: []kafka.BrokerID{1}, Leader: 1})
-	b.leads("deleted", 1)
+	b.awaitLeader("deleted", 1)
 	b.replicas("deleted-0", 1)
 	b.produce("deleted", "again")
 	b.publish(&record.PartitionChangeRecord{TopicID: id, Replicas: []kafka.BrokerID{2}, ISR: []kafka.BrokerID{2}, Leader: 2,
 		LeaderRecoveryState: -1})
-	b.leads("deleted", 2)
+	b.awaitLeader("deleted", 2)
 	b.replicas("deleted-0", 2)
 	for _, st := range b.sender.Status() {
 		if st.Refused > 0 || st.Err != nil {
@@ -80,8 +79,8 @@ func TestTellBrokers(t *testing.T) {
 	}
 }
 
-// told is a cluster that we tell what to do.
-type told struct {
+// fakeController sends control requests to a cluster's brokers in place of a KRaft controller.
+type fakeController struct {
 	ctx    context.Context
 	t      *testing.T
 	c      *Cluster
@@ -89,9 +88,8 @@ type told struct {
 	sender *zkbroker.Sender
 }
 
-// claim reads ZooKeeper, takes /controller, and makes the image with the brokers
-// registered in it.
-func (b *told) claim() {
+// claim claims /controller, reads ZooKeeper, and builds a metadata image in which the brokers are registered.
+func (b *fakeController) claim() {
 	b.t.Helper()
 	client, err := zk.Open(b.ctx, zk.Config{Connect: b.c.Connect})
 	if err != nil {
@@ -128,8 +126,8 @@ func (b *told) claim() {
 	b.t.Cleanup(b.sender.Close)
 }
 
-// publish adds records and waits until both brokers have been told.
-func (b *told) publish(records ...record.Record) {
+// publish applies records to the image and waits until both brokers have received the result.
+func (b *fakeController) publish(records ...record.Record) {
 	b.t.Helper()
 	d := image.NewDelta(b.im)
 	for _, r := range records {
@@ -139,25 +137,25 @@ func (b *told) publish(records ...record.Record) {
 	}
 	b.im = d.Apply(image.Position{Offset: b.im.At().Offset + 1, Epoch: 50})
 	b.sender.Publish(b.im)
-	b.wait("the brokers to be told", func() bool {
+	b.wait("the brokers to receive the metadata", func() bool {
 		all := b.sender.Status()
 		return len(all) == 2 && !slices.ContainsFunc(all, func(s zkbroker.Status) bool { return s.Told < b.im.At().Offset })
 	})
 }
 
-func (b *told) wait(what string, done func() bool) {
+func (b *fakeController) wait(what string, done func() bool) {
 	b.t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			b.t.Fatalf("waited in vain for %s; %+v", what, b.sender.Status())
+			b.t.Fatalf("timed out waiting for %s; %+v", what, b.sender.Status())
 		}
 	}
 }
 
-// produce writes a record with acks=all.
-func (b *told) produce(topic, value string) {
+// produce produces a record with acks=all.
+func (b *fakeController) produce(topic, value string) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.ctx, patience)
+	ctx, cancel := context.WithTimeout(b.ctx, timeout)
 	defer cancel()
 	if err := b.c.Client(b.t, kgo.DisableIdempotentWrite()).ProduceSync(ctx,
 		&kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr(); err != nil {
@@ -165,15 +163,15 @@ func (b *told) produce(topic, value string) {
 	}
 }
 
-// leads waits until each broker says who leads.
-func (b *told) leads(topic string, leader kafka.BrokerID) {
+// awaitLeader waits until every broker reports the given leader for the topic.
+func (b *fakeController) awaitLeader(topic string, leader kafka.BrokerID) {
 	b.t.Helper()
 	for _, node := range b.c.Brokers {
 		client, err := kgo.NewClient(kgo.SeedBrokers(node.Listener))
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		b.wait("a leader in the eyes of "+node.String(), func() bool {
+		b.wait("the new leader in the metadata of "+node.String(), func() bool {
 			topics, err := kadm.NewClient(client).ListTopics(b.ctx, topic)
 			return err == nil && topics[topic].Partitions[0].Leader == int32(leader)
 		})
@@ -181,8 +179,8 @@ func (b *told) leads(topic string, leader kafka.BrokerID) {
 	}
 }
 
-// replicas waits until these brokers, and no others, have a partition's directory.
-func (b *told) replicas(partition string, brokers ...int32) {
+// replicas waits until exactly the given brokers have a directory for the partition.
+func (b *fakeController) replicas(partition string, brokers ...int32) {
 	b.t.Helper()
 	b.wait("the replicas of "+partition, func() bool {
 		var have []int32

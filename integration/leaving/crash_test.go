@@ -19,7 +19,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-// wipe removes everything below a path but the chroot.
+// wipe deletes a znode and its descendants, except the chroot itself.
 func (z *bareZooKeeper) wipe(t *testing.T, path string) {
 	t.Helper()
 	children, _, err := z.raw.Children(path)
@@ -36,30 +36,30 @@ func (z *bareZooKeeper) wipe(t *testing.T, path string) {
 	}
 }
 
-// point is where a controller dies: before the n-th write of a kind is carried out,
-// or after it, before the controller hears of it. n counts from 1.
-type point struct {
-	kind  string // "append" to the log, or "multi" of ZooKeeper
+// crashPoint is where a controller crashes: either before the n-th write of a kind is executed, or after the write but before the controller sees the
+// result. n starts at 1.
+type crashPoint struct {
+	kind  string // "append" to the metadata log, or a ZooKeeper "multi"
 	n     int
 	after bool
 }
 
-func (p point) String() string {
-	return fmt.Sprintf("%s the %s %d", map[bool]string{true: "after", false: "before"}[p.after], p.kind, p.n)
+func (p crashPoint) String() string {
+	return fmt.Sprintf("%s %s %d", map[bool]string{true: "after", false: "before"}[p.after], p.kind, p.n)
 }
 
-// death lets a controller die at a point, and counts the points on the way.
-type death struct {
+// crashInjector crashes a controller at a crashPoint, and counts the writes up to that point.
+type crashInjector struct {
 	mu      sync.Mutex
-	at      point
-	appends int // twice the number of batches: before and after
+	at      crashPoint
+	appends int // duplicated the number of batches, because append is called before and after each
 	multis  int
 	dead    chan struct{}
 	isDead  bool
 }
 
-// append is asked before and after each batch.
-func (d *death) append() bool {
+// append is called before and after each batch. It reports whether the controller has crashed.
+func (d *crashInjector) append() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.appends++
@@ -70,15 +70,15 @@ func (d *death) append() bool {
 	return d.isDead
 }
 
-func (d *death) die() {
+func (d *crashInjector) die() {
 	if !d.isDead {
 		d.isDead = true
 		close(d.dead)
 	}
 }
 
-// multi is asked before each transaction; answer says that its answer is to be lost.
-func (d *death) multi() (dead, answer bool) {
+// multi is called before each ZooKeeper transaction. dropResponse reports whether the transaction's response must be lost.
+func (d *crashInjector) multi() (dead, dropResponse bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.multis++
@@ -89,41 +89,40 @@ func (d *death) multi() (dead, answer bool) {
 	return d.isDead, here
 }
 
-func (d *death) lost() {
+func (d *crashInjector) lost() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.die()
 }
 
-func (d *death) happened() bool {
+func (d *crashInjector) happened() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.isDead
 }
 
-// gate stands between one controller and ZooKeeper, and knows where a transaction
-// begins. While shut, and when the controller has died, nothing comes through.
-type gate struct {
-	death   *death
-	address string
-	target  string
-	wait    sync.WaitGroup
+// crashProxy is a proxy between one controller and ZooKeeper that recognizes transactions. Once the controller has crashed, the proxy forwards
+// nothing until it is reopened.
+type crashProxy struct {
+	crashInjector *crashInjector
+	address       string
+	target        string
+	wait          sync.WaitGroup
 
 	mu     sync.Mutex
-	opened bool // again, for a controller that does not know that it is dead
+	opened bool // set by reopen, for a controller that does not know that it was replaced
 	conns  []net.Conn
 }
 
-// Of ZooKeeper's protocol: a frame is its length, xid and type; the type of a
-// transaction.
+// In ZooKeeper's protocol, a request frame starts with its length and a header of xid and type. multiType is the type of a transaction.
 const (
 	header    = 8
 	multiType = 14
 )
 
-func startGate(t *testing.T, target string, d *death) *gate {
+func startCrashProxy(t *testing.T, target string, d *crashInjector) *crashProxy {
 	t.Helper()
-	g := &gate{death: d, address: loopback.Address(t), target: target}
+	g := &crashProxy{crashInjector: d, address: loopback.Address(t), target: target}
 	l, err := net.Listen("tcp", g.address)
 	if err != nil {
 		t.Fatal(err)
@@ -137,11 +136,11 @@ func startGate(t *testing.T, target string, d *death) *gate {
 			g.wait.Go(func() { g.serve(c) })
 		}
 	})
-	t.Cleanup(func() { l.Close(); g.cut(); g.wait.Wait() })
+	t.Cleanup(func() { l.Close(); g.closeAll(); g.wait.Wait() })
 	return g
 }
 
-func (g *gate) cut() {
+func (g *crashProxy) closeAll() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, c := range g.conns {
@@ -150,20 +149,20 @@ func (g *gate) cut() {
 	g.conns = nil
 }
 
-// reopen lets a controller through that is dead for everybody else.
-func (g *gate) reopen() {
+// reopen reconnects a controller that all other nodes consider dead.
+func (g *crashProxy) reopen() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.opened = true
 }
 
-func (g *gate) shut() bool {
+func (g *crashProxy) shut() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.opened && g.death.happened()
+	return !g.opened && g.crashInjector.happened()
 }
 
-func (g *gate) serve(c net.Conn) {
+func (g *crashProxy) serve(c net.Conn) {
 	defer c.Close()
 	server, err := net.Dial("tcp", g.target)
 	if err != nil || g.shut() {
@@ -173,9 +172,9 @@ func (g *gate) serve(c net.Conn) {
 	g.mu.Lock()
 	g.conns = append(g.conns, c, server)
 	g.mu.Unlock()
-	lose := make(chan uint32, 1) // the xid whose answer is to be lost
+	lose := make(chan uint32, 1) // the xid whose response is dropped
 	g.wait.Go(func() {
-		defer g.cut()
+		defer g.closeAll()
 		var lost uint32
 		for first := true; ; first = false {
 			frame, err := readFrame(server)
@@ -187,7 +186,7 @@ func (g *gate) serve(c net.Conn) {
 			default:
 			}
 			if !first && lost != 0 && binary.BigEndian.Uint32(frame[4:]) == lost {
-				g.death.lost()
+				g.crashInjector.lost()
 			}
 			if _, err := c.Write(frame); err != nil || g.shut() {
 				return
@@ -199,13 +198,13 @@ func (g *gate) serve(c net.Conn) {
 		if err != nil {
 			return
 		}
-		if !first && len(frame) >= 4+header && binary.BigEndian.Uint32(frame[8:]) == multiType && !g.death.happened() {
-			dead, answer := g.death.multi()
+		if !first && len(frame) >= 4+header && binary.BigEndian.Uint32(frame[8:]) == multiType && !g.crashInjector.happened() {
+			dead, dropResponse := g.crashInjector.multi()
 			if dead {
-				g.cut()
+				g.closeAll()
 				return
 			}
-			if answer {
+			if dropResponse {
 				lose <- binary.BigEndian.Uint32(frame[4:])
 			}
 		}
@@ -218,7 +217,7 @@ func (g *gate) serve(c net.Conn) {
 	}
 }
 
-// readFrame reads a length and what it counts.
+// readFrame reads one length-prefixed frame, including the length.
 func readFrame(r io.Reader) ([]byte, error) {
 	frame := make([]byte, 4)
 	if _, err := io.ReadFull(r, frame); err != nil {
@@ -229,7 +228,7 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return frame, err
 }
 
-// changes are what happens in the cluster after the copy.
+// changes returns the metadata changes that happen after the copy.
 func changes() [][]record.Record {
 	id, text := kafka.TopicID{15: 77}, "7"
 	user := "crash"
@@ -242,12 +241,12 @@ func changes() [][]record.Record {
 	}
 }
 
-// life is what one controller does of a migration, until it is over or the
-// controller has died. It returns the changes that have not been made.
-func (l *metadataLog) life(t *testing.T, r *run.Runner, d *death, todo [][]record.Record) [][]record.Record {
+// runController applies the changes in todo while r runs the migration, until all are in ZooKeeper or the controller crashes. It returns the
+// remaining changes.
+func (l *metadataLog) runController(t *testing.T, r *run.Runner, d *crashInjector, todo [][]record.Record) [][]record.Record {
 	t.Helper()
 	for {
-		waitStatus(t, r, "dual write of everything, or its death", func(s run.Status) bool {
+		waitStatus(t, r, "dual write to catch up or the controller to crash", func(s run.Status) bool {
 			return d != nil && d.happened() || s.State == driver.DualWrite && s.Written == l.image().At().Offset
 		})
 		if d != nil && d.happened() || len(todo) == 0 {
@@ -258,39 +257,38 @@ func (l *metadataLog) life(t *testing.T, r *run.Runner, d *death, todo [][]recor
 	}
 }
 
-// TestControllerDiesAnywhere: a controller dies before and after its writes, to the
-// log and to ZooKeeper, from the claim to the last change in dual write. The
-// next one completes the migration with one copy, everything is in ZooKeeper, and the
-// first, which does not know that it is dead, can do nothing any more.
+// TestControllerDiesAnywhere crashes a controller before and after its writes to the metadata log and to ZooKeeper, from the claim to the last change
+// in dual write. The next controller must complete the migration with exactly one metadata copy, and ZooKeeper must end up with all changes. The
+// first controller does not know that it was replaced, and must no longer be able to write.
 func TestControllerDiesAnywhere(t *testing.T) {
 	z := startZooKeeper(t.Context(), t)
 	server, _, _ := strings.Cut(z.connect, "/")
-	migrate := func(t *testing.T, at point) *death {
+	migrate := func(t *testing.T, at crashPoint) *crashInjector {
 		ctx := t.Context()
 		z.wipe(t, "/kafka")
 		loadRecorded(t, z, "before")
-		d := &death{at: at, dead: make(chan struct{})}
-		g := startGate(t, server, d)
+		d := &crashInjector{at: at, dead: make(chan struct{})}
+		g := startCrashProxy(t, server, d)
 		l := newLog(t)
 		l.dies = d.append
 		first := l.runner(t, 3001, g.address+"/kafka")
 		l.elect(first)
-		todo := l.life(t, first, d, changes())
+		todo := l.runController(t, first, d, changes())
 		if !d.happened() {
 			return d
 		}
 		l.mu.Lock()
-		l.dies, l.leader = nil, nil // nobody tells it
+		l.dies, l.leader = nil, nil // the first controller is not notified
 		l.mu.Unlock()
 		began := time.Now()
 		second := l.runner(t, 3002, z.connect)
 		l.elect(second)
-		l.life(t, second, nil, todo)
+		l.runController(t, second, nil, todo)
 		took := time.Since(began)
 		direct := z.open(ctx, t)
 		compare(ctx, t, direct, l.image())
 		if l.copies != 1 {
-			t.Errorf("%d copies", l.copies)
+			t.Errorf("the metadata was copied %d times, want 1", l.copies)
 		}
 
 		g.reopen()
@@ -299,41 +297,40 @@ func TestControllerDiesAnywhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		first.Committed(run.Committed{Image: l.image(), Offset: l.image().At().Offset})
-		waitStatus(t, first, "the dead one to learn of it", func(s run.Status) bool { return s.State == driver.Stopped })
+		waitStatus(t, first, "the deposed controller to stop", func(s run.Status) bool { return s.State == driver.Stopped })
 		if after, _, err := direct.Get(ctx, znode.MigrationPath); err != nil || after.Version != before.Version {
-			t.Errorf("the dead controller has written: %s, %v", after.Data, err)
+			t.Errorf("the deposed controller wrote /migration: %s, %v", after.Data, err)
 		}
-		t.Logf("%v: done by the next one in %v", at, took)
+		t.Logf("%v: the next controller finished in %v", at, took)
 		return d
 	}
-	var whole *death
-	t.Run("nobody dies", func(t *testing.T) { whole = migrate(t, point{}) })
+	var complete *crashInjector
+	t.Run("no crash", func(t *testing.T) { complete = migrate(t, crashPoint{}) })
 	if t.Failed() {
 		return
 	}
-	t.Logf("%d batches and %d transactions", whole.appends/2, whole.multis)
-	if whole.appends/2 < 3 || whole.multis < 6 {
-		t.Errorf("too few to be the whole migration")
+	t.Logf("%d batches and %d transactions", complete.appends/2, complete.multis)
+	if complete.appends/2 < 3 || complete.multis < 6 {
+		t.Errorf("too few writes for a complete migration")
 	}
-	for _, p := range points(whole) {
+	for _, p := range points(complete) {
 		t.Run(strings.ReplaceAll(p.String(), " ", "-"), func(t *testing.T) { migrate(t, p) })
 	}
 }
 
-// points are three of all: /controller is ours and nobody has heard of it, the copy
-// is half written, and it is committed but ZooKeeper does not know. With
-// KVORUM_CRASHES=all they are all.
-func points(whole *death) []point {
+// points returns three crash points by default: /controller is claimed but the controller has not seen the response, the copy is half written, and
+// the copy is committed but not recorded in ZooKeeper. With KVORUM_CRASHES=all, it returns every point.
+func points(complete *crashInjector) []crashPoint {
 	if os.Getenv("KVORUM_CRASHES") != "all" {
-		return []point{{"multi", 1, true}, {"append", 2, true}, {"append", 3, true}}
+		return []crashPoint{{"multi", 1, true}, {"append", 2, true}, {"append", 3, true}}
 	}
-	var all []point
+	var all []crashPoint
 	add := func(kind string, n int) {
 		for i := range n {
-			all = append(all, point{kind, i + 1, false}, point{kind, i + 1, true})
+			all = append(all, crashPoint{kind, i + 1, false}, crashPoint{kind, i + 1, true})
 		}
 	}
-	add("append", whole.appends/2)
-	add("multi", whole.multis)
+	add("append", complete.appends/2)
+	add("multi", complete.multis)
 	return all
 }

@@ -24,7 +24,7 @@ import (
 	"kvorum/migration/znode"
 )
 
-// demo is the demonstration of a migration, for somebody who watches.
+// demo is a narrated migration for a person to watch.
 type demo struct {
 	commands
 	c      *Cluster
@@ -32,57 +32,56 @@ type demo struct {
 	z      *zk.Client
 	screen *screen
 	before description
-	tools  *peer.Driver // Apache's, 4.3.1's
+	tools  *peer.Driver // the Apache Kafka 4.3.1 tools
 
-	mu     sync.Mutex
-	load   *load // both set once, by the steps alone; nil before there is a cluster
-	group  *follower
-	moves  *transactions
-	asked  string   // the controllers that the screen asks, "" for none
-	none   string   // what it says without them
-	modes  []string // of the brokers
-	was    int      // records acknowledged when the screen last looked
-	wasAt  time.Time
-	topics int // made on the way
+	mu         sync.Mutex
+	load       *load // load and group are set once, by the steps; nil until the cluster is running
+	group      *groupConsumer
+	txns       *transactions
+	watched    string   // addresses of the controllers that the screen polls, or "" for none
+	idleStatus string   // status to show if there are no controllers to poll
+	modes      []string // mode of each broker
+	lastAcked  int      // records acknowledged at the previous screen update
+	lastUpdate time.Time
+	topics     int // topics created during the demo
 }
 
-// The ways in which a broker runs.
+// The modes in which a broker can run.
 const (
-	inZooKeeperWay = "ZooKeeper"
-	migratingWay   = "ZooKeeper, migrating"
-	inKRaftWay     = "KRaft (Apache)"
-	inKvorumWay    = "kvorum"
+	modeZooKeeper = "ZooKeeper"
+	modeMigrating = "ZooKeeper, migrating"
+	modeKRaft     = "KRaft (Apache Kafka)"
+	modeKvorum    = "kvorum"
 )
 
 const demoTopic = "orders"
 
-// TestDemo shows the whole way out of ZooKeeper, with real processes and under load:
-// a migration that is rolled back, a second one that goes to its end, two active
-// controllers killed on the way, and no Java at the end. `make demo-migration` runs
-// it; TestMigrate and TestGoBack are what CI runs of it.
+// TestDemo demonstrates a complete migration from ZooKeeper, with real processes and under load. It rolls back a first migration, completes a second,
+// kills the active controller twice, and ends with no JVM running. Run it with `make demo-migration`. In CI, TestMigrate and TestGoBack cover the
+// same steps.
 func TestDemo(t *testing.T) {
 	if os.Getenv("KVORUM_DEMO") == "" {
-		t.Skip("skipped: make demo-migration runs it")
+		t.Skip("skipped: run it with make demo-migration")
 	}
-	d := &demo{commands: commands{ctx: t.Context(), t: t}, none: "not begun", modes: slices.Repeat([]string{inZooKeeperWay}, 3)}
+	d := &demo{commands: commands{ctx: t.Context(), t: t}, idleStatus: "not started", modes: slices.Repeat([]string{modeZooKeeper}, 3)}
 	d.screen = newScreen(os.Stdout, d.live)
-	for _, part := range []func(){d.zooKeeper, d.plan, d.first, d.kill, d.back, d.second, d.kraft, d.kill, d.straight, d.end, d.takeOver,
-		d.verdict} {
+	for _, part := range []func(){d.zooKeeper, d.plan, d.firstMigration, d.kill, d.rollBack, d.secondMigration, d.kraft, d.kill, d.directToKvorum,
+		d.end, d.takeOver, d.report} {
 		part()
 	}
 	d.screen.close()
 }
 
-// live is what stands below: the migration, the brokers, the clients.
+// live returns the status rows at the bottom of the screen: the migration, the brokers and the clients.
 func (d *demo) live() [][2]string {
 	d.mu.Lock()
-	asked, state, modes := d.asked, d.none, slices.Clone(d.modes)
+	watched, state, modes := d.watched, d.idleStatus, slices.Clone(d.modes)
 	load, group := d.load, d.group
 	d.mu.Unlock()
-	if asked != "" {
-		p, _, err := admin.MigrationProgress(d.ctx, asked, time.Second)
+	if watched != "" {
+		p, _, err := admin.MigrationProgress(d.ctx, watched, time.Second)
 		if state = "no active controller"; err == nil && p.Active {
-			state = fmt.Sprintf("%s, metadata up to offset %d, ZooKeeper behind by %d", p.State, p.Offset, p.Lag)
+			state = fmt.Sprintf("%s, metadata offset %d, ZooKeeper lag %d", p.State, p.Offset, p.Lag)
 		}
 	}
 	for i := range modes {
@@ -94,17 +93,17 @@ func (d *demo) live() [][2]string {
 	}
 	acked, failed, gap := load.state()
 	d.mu.Lock()
-	rate := float64(acked-d.was) / max(time.Since(d.wasAt).Seconds(), 0.001)
-	d.was, d.wasAt = acked, time.Now()
+	rate := float64(acked-d.lastAcked) / max(time.Since(d.lastUpdate).Seconds(), 0.001)
+	d.lastAcked, d.lastUpdate = acked, time.Now()
 	d.mu.Unlock()
 	return append(rows,
-		[2]string{"producer", fmt.Sprintf("%d records acknowledged, %.0f/s, %d errors, longest gap of this phase %.2f s", acked, rate, failed,
+		[2]string{"producer", fmt.Sprintf("%d records acknowledged, %.0f/s, %d errors, longest gap in this phase %.2f s", acked, rate, failed,
 			gap.Seconds())},
-		[2]string{"group", fmt.Sprintf("%d records read, %d behind", group.count(), acked-group.count())})
+		[2]string{"group", fmt.Sprintf("%d records consumed, lag %d", group.count(), acked-group.count())})
 }
 
-// count is how many records the member has read, each once.
-func (f *follower) count() int {
+// count returns the number of distinct records that the consumer has received.
+func (f *groupConsumer) count() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.seen)
@@ -117,30 +116,30 @@ func (d *demo) phase(name, what string) {
 	d.screen.phase(name, what)
 }
 
-// done says how long a step took, and what it cost the producer.
+// done prints a completed step with its duration and the longest producer gap.
 func (d *demo) done(began time.Time, format string, args ...any) {
 	took := time.Since(began).Seconds()
-	d.screen.step("%s (%.1f s; longest gap of the producer %.2f s)", fmt.Sprintf(format, args...), took, d.load.gap().Seconds())
+	d.screen.step("%s (%.1f s; longest producer gap %.2f s)", fmt.Sprintf(format, args...), took, d.load.gap().Seconds())
 }
 
-func (d *demo) mode(i int, way string) {
+func (d *demo) mode(i int, name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.modes[i] = way
+	d.modes[i] = name
 }
 
-// topic makes a topic through the brokers, and says how long that took.
+// topic creates a topic through the brokers and prints the latency.
 func (d *demo) topic(name string) {
 	took := createTopic(d.ctx, d.t, d.adm, name)
 	d.topics++
-	d.screen.step("topic %s is made through a broker, answered after %.2f s", name, took.Seconds())
+	d.screen.step("created topic %s through a broker in %.2f s", name, took.Seconds())
 }
 
 func (d *demo) zooKeeper() {
 	d.phase("Kafka 3.9.2 on ZooKeeper",
-		"One ZooKeeper and three brokers of Apache Kafka 3.9.2, with 60 topics, ACLs, users, quotas and groups.\n"+
-			"An idempotent producer sends 1,000 records a second with acks=all, a group reads them, and another producer uses transactions.\n"+
-			"None of them is restarted to the end.")
+		"One ZooKeeper server and three Apache Kafka 3.9.2 brokers, with 60 topics, ACLs, users, quotas and groups.\n"+
+			"An idempotent producer sends 1,000 records per second with acks=all, a group consumes them, and a second producer uses transactions.\n"+
+			"No client is restarted during the demo.")
 	d.c = StartWith(d.ctx, d.t, 3, map[string]string{"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "5",
 		"min.insync.replicas":                      "2",
 		"transaction.state.log.replication.factor": "3", "transaction.state.log.num.partitions": "5", "transaction.state.log.min.isr": "2"})
@@ -160,8 +159,8 @@ func (d *demo) zooKeeper() {
 	d.tools = peer.Require(d.t, peer.V43).StartDriver(d.t)
 	maps.Copy(d.before, d.c.printed(d.ctx, d.t, d.tools, ""))
 	maps.DeleteFunc(d.before, func(what, _ string) bool { return strings.Contains(what, "deleted-in-between") })
-	group, load := startFollower(d.t, d.c, demoTopic), startLoad(d.t, d.c, demoTopic)
-	d.moves = startTransactions(d.ctx, d.t, d.c, d.adm)
+	group, load := startGroupConsumer(d.t, d.c, demoTopic), startLoad(d.t, d.c, demoTopic)
+	d.txns = startTransactions(d.ctx, d.t, d.c, d.adm)
 	d.mu.Lock()
 	d.group, d.load = group, load
 	d.mu.Unlock()
@@ -170,7 +169,7 @@ func (d *demo) zooKeeper() {
 }
 
 func (d *demo) plan() {
-	d.phase("Look", "kvorum migrate plan reads ZooKeeper and asks the brokers, and changes nothing.")
+	d.phase("Plan the migration", "kvorum migrate plan reads ZooKeeper and queries the brokers. It changes nothing.")
 	var plan migration.Plan
 	secret := filepath.Join(d.t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
@@ -178,83 +177,82 @@ func (d *demo) plan() {
 	}
 	kvorum(d.ctx, d.t, 0, &plan, "migrate", "plan", "--zookeeper", d.c.Connect, "--password-encoder-secret-file", secret, "-o", "json")
 	n := plan.Counts
-	d.screen.step("%d topics, %d partitions, %d ACLs, %d users' credentials, %d quotas, %d configs will be %d records of metadata", n.Topics,
+	d.screen.step("%d topics, %d partitions, %d ACLs, %d SCRAM credentials, %d quotas and %d configs will become %d metadata records", n.Topics,
 		n.Partitions, n.ACLs, n.Users, n.Quotas, n.TopicConfigs+n.BrokerConfigs, n.Records)
 	for _, f := range plan.Findings {
-		d.screen.step("it says: %s", f.Text)
+		d.screen.step("finding: %s", f.Text)
 	}
 }
 
-// migrateAll brings the brokers to a new quorum of controllers, one at a time, and waits
-// for dual write.
+// migrateAll starts a new controller quorum, restarts the brokers in migration mode one at a time, and waits for dual write.
 func (d *demo) migrateAll() {
 	began := time.Now()
 	d.q = d.c.Controllers(d.ctx, d.t, 3,
 		map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"})
-	d.ask(strings.Join(d.q.Addresses, ","), "")
-	d.done(began, "three of kvorum's controllers are formatted and started: they wait for the brokers")
+	d.watch(strings.Join(d.q.Addresses, ","), "")
+	d.done(began, "formatted and started three kvorum controllers, which now wait for the brokers")
 	for i := range d.c.Brokers {
 		began = time.Now()
 		d.c.Migrate(d.ctx, d.t, d.q, i)
-		d.mode(i, migratingWay)
+		d.mode(i, modeMigrating)
 		inSync(d.ctx, d.t, d.adm)
-		d.done(began, "broker %d is restarted with the keys of the migration, still on ZooKeeper", i+1)
+		d.done(began, "restarted broker %d with the migration configs, still in ZooKeeper mode", i+1)
 	}
 	began = time.Now()
-	p := d.status("dual write", in(driver.DualWrite))
-	d.done(began, "ZooKeeper is claimed and copied; the controllers lead, and write ZooKeeper, too (dual write, /controller_epoch %d)",
+	p := d.status("dual write", inState(driver.DualWrite))
+	d.done(began, "the controllers claimed ZooKeeper, copied its metadata, and now also write changes to ZooKeeper (dual write, /controller_epoch %d)",
 		p.ControllerEpoch)
 }
 
-// ask lets the screen ask controllers from now on; without any it says what else.
-func (d *demo) ask(controllers, otherwise string) {
+// watch sets the controllers that the screen polls. If controllers is empty, the screen shows otherwise as the status.
+func (d *demo) watch(controllers, otherwise string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.asked, d.none = controllers, otherwise
+	d.watched, d.idleStatus = controllers, otherwise
 }
 
-func (d *demo) first() {
-	d.phase("The brokers are restarted, one at a time",
-		"Each registers with the controllers and goes on with ZooKeeper; with the last of them the controllers copy it.")
+func (d *demo) firstMigration() {
+	d.phase("Rolling restart of the brokers",
+		"Each broker registers with the controllers and stays in ZooKeeper mode. After the last one, the controllers copy the metadata.")
 	d.migrateAll()
 	d.topic("made-in-dual-write")
 	inZooKeeper(d.ctx, d.t, d.z, "made-in-dual-write")
-	d.screen.step("it is in ZooKeeper, too: the way back is open")
+	d.screen.step("the topic is also in ZooKeeper, so rollback is still possible")
 }
 
 func (d *demo) kill() {
-	d.phase("kill -9 of the active controller", "Another one takes the claim over and goes on to write ZooKeeper.")
+	d.phase("Kill the active controller (kill -9)", "Another controller takes over the claim and continues to write to ZooKeeper.")
 	active := d.q.Controllers[d.q.Active(d.ctx, d.t)]
 	began := time.Now()
 	active.Kill()
-	d.status("dual write", in(driver.DualWrite))
-	d.done(began, "dual write again")
+	d.status("dual write", inState(driver.DualWrite))
+	d.done(began, "dual write resumed")
 	d.topic(fmt.Sprintf("made-after-kill-%d", d.topics))
 	active.Start(d.t)
 	active.WaitReady(d.ctx, d.t)
 }
 
-func (d *demo) back() {
-	d.phase("Back", "kvorum migrate rollback --execute gives ZooKeeper back; a broker is the controller a moment later.")
-	m := startMaker(d.t, d.c, "made-around-")
+func (d *demo) rollBack() {
+	d.phase("Roll back", "kvorum migrate rollback --execute releases ZooKeeper, and one of the brokers becomes the controller.")
+	m := startTopicCreator(d.t, d.c, "made-around-")
 	m.count(d.t, 3)
 	began := time.Now()
 	d.must("rollback", "--execute")
-	checkGivenBack(d.ctx, d.t, d.z)
+	checkRolledBack(d.ctx, d.t, d.z)
 	m.count(d.t, m.count(d.t, 0)+3)
 	longest := m.end()
-	d.topics += len(m.made)
-	d.done(began, "rolled back; for %.1f s at most nobody made topics", longest.Seconds())
-	d.ask("", "rolled back")
+	d.topics += len(m.created)
+	d.done(began, "rolled back; topic creation was unavailable for at most %.1f s", longest.Seconds())
+	d.watch("", "rolled back")
 	for _, n := range d.q.Controllers {
 		n.Stop(d.t)
 	}
 	for i := range d.c.Brokers {
 		began = time.Now()
 		d.c.inZooKeeperMode(d.ctx, d.t, i)
-		d.mode(i, inZooKeeperWay)
+		d.mode(i, modeZooKeeper)
 		inSync(d.ctx, d.t, d.adm)
-		d.done(began, "broker %d is restarted without the keys of the migration", i+1)
+		d.done(began, "restarted broker %d without the migration configs", i+1)
 	}
 	d.topic("made-in-between")
 	if _, err := d.adm.DeleteTopic(d.ctx, "deleted-in-between"); err != nil {
@@ -264,78 +262,77 @@ func (d *demo) back() {
 		_, ok, err := d.z.Get(d.ctx, znode.TopicPath("deleted-in-between"))
 		return err == nil && !ok
 	})
-	d.screen.step("and a topic is deleted, by the brokers' own controller")
+	d.screen.step("the ZooKeeper-mode controller deleted a topic")
 }
 
-func (d *demo) second() {
-	d.phase("Once more", "Controllers that were formatted anew; what was made and deleted in between has to come out right.")
+func (d *demo) secondMigration() {
+	d.phase("Migrate again", "The controllers are reformatted. The second migration must reflect the topics created and deleted since the rollback.")
 	d.migrateAll()
 	topics, err := d.adm.ListTopics(d.ctx)
 	if err != nil || !topics.Has("made-in-between") || topics.Has("deleted-in-between") {
 		d.t.Fatalf("after the second migration the topics are %v: %v", topics.Names(), err)
 	}
 	verify(d.ctx, d.t, d.c, d.q)
-	d.status("dual write", in(driver.DualWrite))
-	d.screen.step("kvorum migrate verify compared ZooKeeper with the metadata log, item by item: equal")
+	d.status("dual write", inState(driver.DualWrite))
+	d.screen.step("kvorum migrate verify found no differences between ZooKeeper and the metadata log")
 }
 
 func (d *demo) kraft() {
-	d.phase("Two brokers to KRaft mode", "The same Apache brokers on the same directories, without ZooKeeper. ZooKeeper is still written.")
+	d.phase("Restart two brokers in KRaft mode", "The same Apache Kafka brokers run on the same log directories, without ZooKeeper. Dual write continues.")
 	for i := range d.c.Brokers[1:] {
 		began := time.Now()
 		d.c.inKRaftMode(d.ctx, d.t, i+1)
-		d.mode(i+1, inKRaftWay)
+		d.mode(i+1, modeKRaft)
 		inSync(d.ctx, d.t, d.adm)
 		d.done(began, "broker %d is in KRaft mode", i+2)
 	}
 }
 
-func (d *demo) straight() {
-	d.phase("One broker straight to kvorum", "kvorum's broker starts on the directories of Apache's, with its id and its address.\n"+
-		"ACLs and users count there from its first moment, and it coordinates groups and transactions.")
-	d.take(0)
+func (d *demo) directToKvorum() {
+	d.phase("Move one broker directly to kvorum", "A kvorum broker starts on the Apache Kafka broker's log directories, with the same ID and address.\n"+
+		"It enforces ACLs and authenticates users from the start, and it coordinates groups and transactions.")
+	d.replaceBroker(0)
 }
 
-func (d *demo) take(i int) {
+func (d *demo) replaceBroker(i int) {
 	inSync(d.ctx, d.t, d.adm)
 	began := time.Now()
 	d.c.TakeOver(d.ctx, d.t, i)
-	d.mode(i, inKvorumWay)
+	d.mode(i, modeKvorum)
 	inSync(d.ctx, d.t, d.adm)
-	d.done(began, "broker %d is kvorum's", i+1)
+	d.done(began, "broker %d now runs kvorum", i+1)
 }
 
 func (d *demo) end() {
-	d.phase("The end of ZooKeeper", "kvorum migrate finalize --execute, then the controllers are restarted "+
-		"without the keys, and ZooKeeper is stopped.")
-	d.status("nobody in ZooKeeper mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 0 && in(driver.DualWrite)(p) })
+	d.phase("Finalize the migration", "Run kvorum migrate finalize --execute, restart the controllers without the migration configs, and stop ZooKeeper.")
+	d.status("no broker to be in ZooKeeper mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 0 && inState(driver.DualWrite)(p) })
 	began := time.Now()
 	d.must("finalize", "--execute", "--export", filepath.Join(d.t.TempDir(), "zookeeper.jsonl"))
-	d.done(began, "what ZooKeeper held is kept in a file, and the migration is finalized")
+	d.done(began, "backed up ZooKeeper to a file and finalized the migration")
 	last := d.q.Active(d.ctx, d.t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
-		finalized(d.ctx, d.t, d.q, i)
+		restartWithoutMigration(d.ctx, d.t, d.q, i)
 	}
-	d.ask("", "over: the metadata log is all there is")
-	d.done(began, "the controllers are restarted")
+	d.watch("", "finalized, metadata log only")
+	d.done(began, "restarted the controllers")
 	d.z.Close()
 	d.c.ZooKeeper.Stop(d.t)
-	d.screen.step("ZooKeeper is stopped")
+	d.screen.step("stopped ZooKeeper")
 	d.topic("made-without-zookeeper")
 }
 
 func (d *demo) takeOver() {
-	d.phase("The last of Java", "kvorum's brokers take the other two directories over.")
+	d.phase("Replace the remaining Apache Kafka brokers", "kvorum brokers take over the log directories of the other two brokers.")
 	for i := range d.c.Brokers[1:] {
-		d.take(i + 1)
+		d.replaceBroker(i + 1)
 	}
 	if left := d.java(); left > 0 {
-		d.t.Errorf("%d of Apache's processes still run", left)
+		d.t.Errorf("%d Apache Kafka processes are still running", left)
 	}
 	d.topic("made-without-java")
 }
 
-// java is how many of Apache's brokers run; ZooKeeper was stopped before.
+// java returns the number of Apache Kafka brokers that are still running. ZooKeeper was stopped earlier.
 func (d *demo) java() (left int) {
 	for _, b := range d.c.Brokers {
 		if b.Running() {
@@ -345,29 +342,29 @@ func (d *demo) java() (left int) {
 	return left
 }
 
-func (d *demo) verdict() {
-	d.phase("The verdict", "Everything is read back.")
-	d.moves.finish(d.t)
+func (d *demo) report() {
+	d.phase("Results", "All records and metadata are read back and checked.")
+	d.txns.finish(d.t)
 	after := describe(d.ctx, d.t, d.c)
 	maps.Copy(after, describeACLs(d.ctx, d.t, d.q.Addresses[d.q.Active(d.ctx, d.t)]))
 	maps.Copy(after, d.c.printed(d.ctx, d.t, d.tools, d.q.Addresses[d.q.Active(d.ctx, d.t)]))
 	v := d.load.end(context.WithoutCancel(d.ctx), d.t, d.c, demoTopic)
 	d.group.check(d.ctx, d.t, int64(v.acked))
-	d.moves.check(d.ctx, d.t, d.c)
-	same(d.t, d.before, after)
+	d.txns.check(d.ctx, d.t, d.c)
+	checkUnchanged(d.t, d.before, after)
 	for _, row := range [][2]string{
-		{"records acknowledged", fmt.Sprint(v.acked)}, {"lost", fmt.Sprint(v.lost)}, {"duplicated", fmt.Sprint(v.twice)},
-		{"errors at the producer", fmt.Sprint(len(v.errs))},
-		{"transactions read back: committed, aborted",
-			fmt.Sprintf("%d, %d", len(d.moves.committed)/perTransaction, len(d.moves.aborted)/perTransaction)},
-		{"longest gap of the producer", fmt.Sprintf("%.2f s", v.longest.Seconds())}, {"records read by the group", fmt.Sprint(d.group.count())},
-		{"topics made on the way", fmt.Sprint(d.topics)},
-		{"configs, ACLs, users, quotas, offsets as before, lines of Apache's tools included", fmt.Sprint(len(d.before))},
-		{"clients restarted", "0"}, {"processes of Java left", fmt.Sprint(d.java())},
+		{"records acknowledged", fmt.Sprint(v.acked)}, {"lost", fmt.Sprint(v.lost)}, {"duplicated", fmt.Sprint(v.duplicated)},
+		{"producer errors", fmt.Sprint(len(v.errs))},
+		{"transactions verified (committed, aborted)",
+			fmt.Sprintf("%d, %d", len(d.txns.committed)/perTransaction, len(d.txns.aborted)/perTransaction)},
+		{"longest producer gap", fmt.Sprintf("%.2f s", v.longest.Seconds())}, {"records consumed by the group", fmt.Sprint(d.group.count())},
+		{"topics created during the demo", fmt.Sprint(d.topics)},
+		{"metadata items and tool output lines unchanged", fmt.Sprint(len(d.before))},
+		{"clients restarted", "0"}, {"JVM processes still running", fmt.Sprint(d.java())},
 	} {
-		d.screen.say(fmt.Sprintf("       %-50s %s", row[0], row[1]))
+		d.screen.printLine(fmt.Sprintf("       %-50s %s", row[0], row[1]))
 	}
-	if v.lost+v.twice+len(v.errs) > 0 {
+	if v.lost+v.duplicated+len(v.errs) > 0 {
 		d.t.Errorf("%+v", v)
 	}
 }

@@ -1,3 +1,2 @@
-// Package leaving has real clusters of Apache Kafka 3.9 on a real ZooKeeper, and
-// what kvorum makes of them.
+// Package leaving tests migrations to kvorum from real Apache Kafka clusters, mainly Kafka 3.9 clusters on a real ZooKeeper.
 package leaving

@@ -15,8 +15,8 @@ import (
 	"kvorum/migration/znode"
 )
 
-// TestExport: the file of an export has every node as it is, binary ones too, says of which
-// offset it is, and is never written over.
+// TestExport checks that an export file contains every znode unchanged, including binary data, that it records the metadata offset, and that an
+// existing file is never overwritten.
 func TestExport(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
@@ -39,7 +39,7 @@ func TestExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got.Nodes != tree.Len() || got.Nodes < 30 || got.Offset != md.im.At().Offset || got.OffsetAfter != got.Offset {
-		t.Errorf("%+v of %d nodes at offset %d", got, tree.Len(), md.im.At().Offset)
+		t.Errorf("got %+v, want %d znodes at offset %d", got, tree.Len(), md.im.At().Offset)
 	}
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", info.Mode(), err)
@@ -60,17 +60,17 @@ func TestExport(t *testing.T) {
 			t.Fatal(err)
 		}
 		if line.Path == "" {
-			continue // the first and the last
+			continue // header or footer
 		}
 		found++
 		digest.Write(append(lines.Bytes(), '\n'))
 		n, ok := tree.Get(line.Path)
 		if !ok || n.Version != line.Version || string(n.Data) != line.Data+string(line.Base64) {
-			t.Errorf("%+v is %+v in ZooKeeper", line, n)
+			t.Errorf("exported %+v, but ZooKeeper has %+v", line, n)
 		}
 	}
 	if found != got.Nodes || hex.EncodeToString(digest.Sum(nil)) != got.SHA256 {
-		t.Errorf("%d nodes are in the file of %+v", found, got)
+		t.Errorf("the file has %d znodes, but the command reported %+v", found, got)
 	}
-	kvorumFails(ctx, t, "is there already", command...)
+	kvorumFails(ctx, t, "already exists", command...)
 }

@@ -27,73 +27,72 @@ import (
 	"kvorum/migration/znode"
 )
 
-// TestFaultsInDualWrite: what happens to ZooKeeper beside a migration of real brokers,
-// under an idempotent producer. After each fault the status has said what happened, and the
-// migration goes on and verifies; after the last one, which it cannot go on from, it goes
-// back. KVORUM_FAULTS=all keeps ZooKeeper away for 30 s and migrates once more at the end.
+// TestFaultsInDualWrite injects ZooKeeper faults during a migration of real brokers, while an idempotent producer is running. After each fault, the
+// status must report the problem, and the migration must continue and pass verification. The last fault is unrecoverable, so the test rolls back.
+// With KVORUM_FAULTS=all, ZooKeeper stays down for 30 s and the test migrates again at the end.
 func TestFaultsInDualWrite(t *testing.T) {
 	ctx := t.Context()
 	c := StartWith(ctx, t, 2, map[string]string{"offsets.topic.replication.factor": "2", "offsets.topic.num.partitions": "5",
 		"min.insync.replicas": "1"})
-	c.Fill(ctx, t, 20) // verify compares 60 items at least
+	c.Fill(ctx, t, 20) // runVerify requires at least 60 items
 	z, err := zk.Open(ctx, zk.Config{Connect: c.Connect})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(z.Close)
-	between := startRelay(t, c.ZooKeeper.Address) // the controllers' way to ZooKeeper
-	f := &faults{wayBack: wayBack{commands: commands{ctx: ctx, t: t}, c: c, z: z}, between: between, adm: kadm.NewClient(c.Client(t))}
+	proxy := startRelay(t, c.ZooKeeper.Address) // the controllers connect to ZooKeeper through this proxy
+	f := &faults{rollbackRun: rollbackRun{commands: commands{ctx: ctx, t: t}, c: c, z: z}, proxy: proxy, adm: kadm.NewClient(c.Client(t))}
 	f.topic("load")
 	w := startWriter(t, c, "load")
-	f.q = c.Controllers(ctx, t, 3, map[string]string{"zookeeper.connect": between.address + "/kafka", "kvorum.migration.start": "command"})
+	f.q = c.Controllers(ctx, t, 3, map[string]string{"zookeeper.connect": proxy.address + "/kafka", "kvorum.migration.start": "command"})
 	f.dualWrite()
 	for _, fault := range []struct {
-		name string
-		does func()
+		name   string
+		inject func()
 	}{
-		{"a foreign write", f.foreignWrite},
-		{"the session expires", f.sessionExpires},
-		{"ZooKeeper is slow", f.zooKeeperSlow},
-		{"ZooKeeper is gone", f.zooKeeperGone},
-		{"a second migration", f.secondMigration},
-		{"a broker takes the claim", f.brokerTakesTheClaim},
+		{"external write", f.foreignWrite},
+		{"session expiry", f.sessionExpires},
+		{"slow ZooKeeper", f.zooKeeperSlow},
+		{"ZooKeeper down", f.zooKeeperGone},
+		{"second migration", f.secondMigration},
+		{"a broker claims /controller", f.brokerTakesTheClaim},
 	} {
 		began := time.Now()
-		fault.does()
-		t.Logf("%s: %v, longest gap of the producer %v", fault.name, time.Since(began).Round(time.Millisecond), w.gap().Round(time.Millisecond))
+		fault.inject()
+		t.Logf("%s: %v, longest producer gap %v", fault.name, time.Since(began).Round(time.Millisecond), w.gap().Round(time.Millisecond))
 	}
 	w.check(ctx, t, c, "load")
 }
 
-// faults is a cluster in dual write.
+// faults injects faults into a cluster in dual write.
 type faults struct {
-	wayBack
-	between *relay
-	adm     *kadm.Client
+	rollbackRun
+	proxy *relay
+	adm   *kadm.Client
 }
 
-// allFaults says whether the faults take their time.
+// allFaults reports whether to run the slow variants of the faults.
 func allFaults() bool { return os.Getenv("KVORUM_FAULTS") == "all" }
 
-// topic makes a topic, with as many replicas as there are brokers.
+// topic creates a topic with a replica on each broker.
 func (f *faults) topic(name string) {
 	f.t.Helper()
-	waitUntil(f.t, "topic "+name+" to be made", func() bool {
+	waitUntil(f.t, "topic "+name+" to be created", func() bool {
 		_, err := f.adm.CreateTopic(f.ctx, 2, 2, nil, name)
 		return err == nil || strings.Contains(err.Error(), "TOPIC_ALREADY_EXISTS")
 	})
 }
 
-// goesOn checks that dual write is at work and that nothing is missing.
-func (f *faults) goesOn(topic string) {
+// checkDualWrite checks that dual write is working and that ZooKeeper matches the metadata log.
+func (f *faults) checkDualWrite(topic string) {
 	f.t.Helper()
 	inZooKeeper(f.ctx, f.t, f.z, topic)
 	f.status("dual write without an error", func(p *progress.Progress) bool { return mirrored(p) && p.Error == "" })
 	f.verify()
 }
 
-// foreignWrite lets somebody change a node behind our back: verify finds it, and the next
-// change of the same thing replaces it.
+// foreignWrite changes a znode from outside the controllers. Verification must detect the difference, and the next change to the same config must
+// overwrite it.
 func (f *faults) foreignWrite() {
 	path := znode.TopicConfigPath(topicName(0))
 	raw := f.raw()
@@ -107,22 +106,22 @@ func (f *faults) foreignWrite() {
 	out, err := exec.CommandContext(f.ctx, cluster.Binary(f.t), "migrate", "verify", "--zookeeper", f.c.Connect,
 		"--password-encoder-secret-file", secret, "--bootstrap-controller", strings.Join(f.q.Addresses, ",")).CombinedOutput()
 	if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 2 || !strings.Contains(string(out), path) {
-		f.t.Errorf("verify beside a foreign write: %v: %s", err, out)
+		f.t.Errorf("verify after an external write: %v: %s", err, out)
 	}
 	value := "7200000"
 	waitUntil(f.t, "a config to be changed", func() bool {
 		results, err := f.adm.AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "retention.ms", Value: &value}}, topicName(0))
 		return err == nil && results[0].Err == nil
 	})
-	waitUntil(f.t, "the node to be the metadata's again", func() bool {
+	waitUntil(f.t, "the znode to match the metadata again", func() bool {
 		n, ok, err := f.z.Get(f.ctx, path)
 		return err == nil && ok && strings.Contains(string(n.Data), value) && strings.Contains(string(n.Data), "compact")
 	})
 	f.topic("after-a-foreign-write")
-	f.goesOn("after-a-foreign-write")
+	f.checkDualWrite("after-a-foreign-write")
 }
 
-// raw is a connection to ZooKeeper that knows no fence.
+// raw returns a plain ZooKeeper connection that bypasses fencing.
 func (f *faults) raw() *client.Conn {
 	f.t.Helper()
 	raw, _, err := client.Connect([]string{f.c.ZooKeeper.Address}, 10*time.Second, client.WithLogInfo(false))
@@ -133,91 +132,88 @@ func (f *faults) raw() *client.Conn {
 	return raw
 }
 
-// sessionExpires cuts the controllers off from ZooKeeper until their session is gone there.
+// sessionExpires disconnects the controllers from ZooKeeper until their session expires.
 func (f *faults) sessionExpires() {
 	before := sessions(f.ctx, f.t, f.c.ZooKeeper.Address)
-	f.between.set(0, true)
-	f.topic("while-cut-off") // the quorum decides
-	p := f.status("the loss to be told", func(p *progress.Progress) bool { return p.Lag > 0 && strings.Contains(p.Error, "ZooKeeper") })
-	f.t.Logf("cut off: %s, %s", p.State, p.Error)
+	f.proxy.set(0, true)
+	f.topic("while-cut-off") // the quorum commits without ZooKeeper
+	p := f.status("the status to report the lost connection", func(p *progress.Progress) bool { return p.Lag > 0 && strings.Contains(p.Error, "ZooKeeper") })
+	f.t.Logf("disconnected: %s, %s", p.State, p.Error)
 	waitUntil(f.t, "a session to expire", func() bool {
 		now := sessions(f.ctx, f.t, f.c.ZooKeeper.Address)
 		return slices.ContainsFunc(before, func(id string) bool { return !slices.Contains(now, id) })
 	})
-	f.between.set(0, false)
-	f.goesOn("while-cut-off")
+	f.proxy.set(0, false)
+	f.checkDualWrite("while-cut-off")
 }
 
-// slowAnswer is short of the session's pings, and longer than everything that dual write
-// does for a topic takes otherwise.
-const slowAnswer = time.Second
+// responseDelay is short enough for the session's pings to succeed, and longer than the dual write of a topic normally takes.
+const responseDelay = time.Second
 
-// zooKeeperSlow holds each of ZooKeeper's answers to the controllers up: the quorum decides
-// as ever, the status says how far ZooKeeper is behind, and it gets there.
+// zooKeeperSlow delays each of ZooKeeper's responses to the controllers. The quorum must keep committing, the status must report the lag, and
+// ZooKeeper must catch up.
 func (f *faults) zooKeeperSlow() {
-	f.between.slow(slowAnswer)
+	f.proxy.slow(responseDelay)
 	topics := 0
 	name := func() string { return fmt.Sprint("while-slow-", topics) }
 	f.topic(name())
-	p := f.status("a lag", func(p *progress.Progress) bool {
-		if in(driver.DualWrite)(p) && p.Lag > 0 {
+	p := f.status("a ZooKeeper lag", func(p *progress.Progress) bool {
+		if inState(driver.DualWrite)(p) && p.Lag > 0 {
 			return true
 		}
-		topics++ // ZooKeeper may have got the one before while this test was paused
+		topics++ // ZooKeeper may have caught up while this test was paused
 		f.topic(name())
 		return false
 	})
 	f.t.Logf("slow: %s, %d records behind", p.State, p.Lag)
 	inZooKeeper(f.ctx, f.t, f.z, name())
-	f.between.slow(0)
-	f.goesOn(name())
+	f.proxy.slow(0)
+	f.checkDualWrite(name())
 }
 
-// zooKeeperGone stops ZooKeeper itself, for the brokers too.
+// zooKeeperGone stops the ZooKeeper server, which also affects the brokers.
 func (f *faults) zooKeeperGone() {
 	f.c.ZooKeeper.Stop(f.t)
 	f.topic("without-zookeeper")
-	f.status("the loss to be told", func(p *progress.Progress) bool { return p.Lag > 0 && strings.Contains(p.Error, "ZooKeeper") })
+	f.status("the status to report the lost connection", func(p *progress.Progress) bool { return p.Lag > 0 && strings.Contains(p.Error, "ZooKeeper") })
 	if allFaults() {
-		time.Sleep(30 * time.Second) // the fault itself
+		time.Sleep(30 * time.Second) // duration of the outage
 	}
 	f.c.ZooKeeper.Start(f.ctx, f.t)
-	f.goesOn("without-zookeeper")
+	f.checkDualWrite("without-zookeeper")
 }
 
-// secondMigration starts other controllers for the same cluster: they stop, and say who is
-// there already.
+// secondMigration starts a second controller quorum for the same cluster. It must stop and report that another quorum is already migrating.
 func (f *faults) secondMigration() {
 	second := commands{f.ctx, f.t, f.c.Controllers(f.ctx, f.t, 1, map[string]string{})}
-	p := second.status("the second migration to stop", in(driver.Stopped))
-	if !strings.Contains(p.Reason, "another quorum migrates this cluster") {
-		f.t.Errorf("the second migration stopped since %s", p.Reason)
+	p := second.status("the second migration to stop", inState(driver.Stopped))
+	if !strings.Contains(p.Reason, "another quorum is migrating or has migrated this cluster") {
+		f.t.Errorf("the second migration stopped for an unexpected reason: %s", p.Reason)
 	}
-	second.refused("another quorum migrates this cluster", "status")
+	second.mustFail("another quorum is migrating or has migrated this cluster", "status")
 	for _, n := range second.q.Controllers {
 		n.Stop(f.t)
 	}
 	f.topic("after-a-second")
-	f.goesOn("after-a-second")
+	f.checkDualWrite("after-a-second")
 }
 
-// brokerTakesTheClaim lets one of the brokers, whose controller is Apache's, take
-// /controller: somebody has deleted it. The migration stops at its next write, and is rolled
-// back.
+// brokerTakesTheClaim deletes /controller, so that one of the Apache Kafka brokers claims it and becomes the controller. The migration must stop at
+// its next write, and the test then rolls it back.
 func (f *faults) brokerTakesTheClaim() {
 	if err := f.raw().Delete("/kafka"+znode.ControllerPath, -1); err != nil {
 		f.t.Fatal(err)
 	}
-	waitUntil(f.t, "a broker in /controller", func() bool {
+	waitUntil(f.t, "a broker to claim /controller", func() bool {
 		n, ok, err := f.z.Get(f.ctx, znode.ControllerPath)
 		return err == nil && ok && strings.Contains(string(n.Data), `"kraftControllerEpoch":-1`)
 	})
 	f.write()
-	p := f.status("a stop", in(driver.Stopped))
-	f.t.Logf("beside a broker's claim: %s", p.Reason)
-	f.refused("another controller has claimed ZooKeeper", "status")
+	p := f.status("the migration to stop", inState(driver.Stopped))
+	f.t.Logf("after a broker claimed /controller: %s", p.Reason)
+	f.mustFail("another controller has claimed ZooKeeper", "status")
 	f.must("rollback", "--execute")
-	checkGivenBack(f.ctx, f.t, f.z)
+	checkRolledBack(f.ctx, f.t, f.z)
 	for _, n := range f.q.Controllers {
 		n.Stop(f.t)
 	}
@@ -227,25 +223,25 @@ func (f *faults) brokerTakesTheClaim() {
 		f.q = f.c.Controllers(f.ctx, f.t, 3, map[string]string{"kvorum.migration.start": "command"})
 		f.dualWrite()
 		f.topic("migrated-again")
-		f.goesOn("migrated-again")
+		f.checkDualWrite("migrated-again")
 	}
 }
 
-// write lets the quorum change something that ZooKeeper is to hold, by asking the active
-// controller itself: the brokers ask the one that has claimed.
+// write makes the quorum commit a change that must be written to ZooKeeper. It sends the request directly to the active controller, because the
+// brokers would forward it to the broker that claimed /controller.
 func (f *faults) write() {
 	f.t.Helper()
-	waitUntil(f.t, "a change by the quorum", func() bool {
+	waitUntil(f.t, "the quorum to commit a change", func() bool {
 		err := peer.Ask(f.ctx, f.q.Addresses[f.q.Active(f.ctx, f.t)], func(ctx context.Context, b *kgo.Broker) error {
 			req := kmsg.NewPtrCreateTopicsRequest()
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "unwritten", 1, 2
 			req.Topics = append(req.Topics, topic)
-			answer, err := b.Request(ctx, req)
+			resp, err := b.Request(ctx, req)
 			if err != nil {
 				return err
 			}
-			return kerr.ErrorForCode(answer.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
+			return kerr.ErrorForCode(resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
 		})
 		return err == nil || errors.Is(err, kerr.TopicAlreadyExists)
 	})

@@ -22,8 +22,8 @@ import (
 	"kvorum/migration/znode"
 )
 
-// bareZooKeeper is a ZooKeeper with the few nodes that a broker of Kafka's makes,
-// below a chroot, and a connection that knows no fence, as other programs are.
+// bareZooKeeper is a ZooKeeper server with a chroot and the few znodes that a Kafka broker creates. Its raw connection bypasses fencing, as other
+// programs would.
 type bareZooKeeper struct {
 	connect string
 	raw     *client.Conn
@@ -71,7 +71,7 @@ func (z *bareZooKeeper) open(ctx context.Context, t *testing.T) *zk.Client {
 	return c
 }
 
-// TestFence: what a claim does to ZooKeeper, and what it keeps another from doing.
+// TestFence checks what a claim writes to ZooKeeper, and that it fences other controllers.
 func TestFence(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
@@ -84,16 +84,16 @@ func TestFence(t *testing.T) {
 	}
 
 	z.create(t, znode.ControllerPath, `{"version":2,"brokerid":1,"timestamp":"1","kraftControllerEpoch":-1}`)
-	z.create(t, znode.MigrationPath, "") // as zookeeper-security-migration makes it
+	z.create(t, znode.MigrationPath, "") // empty, as zookeeper-security-migration creates it
 	one, err := claim(first, 3001, 9)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if one.ControllerEpoch.Value != 9 { // not 4: never below the KRaft epoch
+	if one.ControllerEpoch.Value != 9 { // not 4, because it is never below the KRaft epoch
 		t.Errorf("/controller_epoch is %d", one.ControllerEpoch.Value)
 	}
 	if again, err := claim(first, 3001, 9); err != nil || again.ControllerEpoch != one.ControllerEpoch {
-		t.Errorf("a claim that was carried out and is repeated: %+v, %v", again, err)
+		t.Errorf("repeat a successful claim: %+v, %v", again, err)
 	} else {
 		one = again
 	}
@@ -103,43 +103,43 @@ func TestFence(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A node that somebody else has changed: nothing of the transaction happens.
+	// If another client has changed a znode, the whole transaction fails.
 	var conflict *zk.ConflictError
 	err = first.Apply(ctx, one, append(create("/brokers/topics/b"),
 		znode.Write{Op: znode.Set, Path: "/brokers/topics/a", Data: []byte("y"), Version: 5}), nil)
 	if !errors.As(err, &conflict) || conflict.Write.Path != "/brokers/topics/a" {
-		t.Errorf("a node of another version: %v", err)
+		t.Errorf("write with the wrong znode version: %v", err)
 	}
 	if err := first.Apply(ctx, one, create("/brokers/topics/a"), nil); !errors.As(err, &conflict) {
-		t.Errorf("a node that exists: %v", err)
+		t.Errorf("create an existing znode: %v", err)
 	}
 
-	// A rival of a lower epoch is refused, one of a higher takes over, and from then on
-	// the first can neither write nor tell brokers anything.
+	// A claim with a lower epoch is rejected, and a claim with a higher epoch succeeds. After that, the first controller can neither write znodes nor
+	// notify brokers.
 	if _, err := claim(second, 3002, 8); !errors.Is(err, zk.ErrDeposed) {
-		t.Errorf("a claim of a lower epoch: %v", err)
+		t.Errorf("claim with a lower epoch: %v", err)
 	}
 	two, err := claim(second, 3002, 10)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if two.Migration.Value.Offset != 17 || two.Migration.Value.ControllerID != 3002 || two.ControllerEpoch.Value != 10 {
-		t.Errorf("the second claim got %+v", two)
+		t.Errorf("the second claim returned %+v", two)
 	}
 	if err := first.Apply(ctx, one, create("/brokers/topics/c"), nil); !errors.Is(err, zk.ErrDeposed) {
-		t.Errorf("a deposed controller's write: %v", err)
+		t.Errorf("write by a deposed controller: %v", err)
 	}
 	if err := first.Apply(ctx, one, nil, &m); !errors.Is(err, zk.ErrDeposed) {
-		t.Errorf("a deposed controller's /migration: %v", err)
+		t.Errorf("/migration update by a deposed controller: %v", err)
 	}
 	if err := first.Apply(ctx, one, []znode.Write{notice}, nil); !errors.Is(err, zk.ErrDeposed) {
-		t.Errorf("a deposed controller's notification: %v", err)
+		t.Errorf("notification by a deposed controller: %v", err)
 	}
 
-	// /migration that another program has written deposes too.
+	// A write to /migration by another program also deposes the controller.
 	z.set(t, znode.MigrationPath, string(m.Encode()))
 	if err := second.Apply(ctx, two, create("/brokers/topics/d"), nil); !errors.Is(err, zk.ErrDeposed) {
-		t.Errorf("/migration was changed: %v", err)
+		t.Errorf("write after /migration was changed: %v", err)
 	}
 
 	children, _, err := z.raw.Children("/kafka/brokers/topics")
@@ -156,9 +156,8 @@ func TestFence(t *testing.T) {
 	}
 }
 
-// TestManyPartitions writes an image of many partitions to ZooKeeper, reads it
-// again, and converts it: the same image. KVORUM_MIGRATION_PARTITIONS=100000 for
-// the size that kvorum promises; 2000 without.
+// TestManyPartitions writes an image with many partitions to ZooKeeper, reads it back, and checks that the conversion yields the same image. It uses
+// 2,000 partitions by default. Set KVORUM_MIGRATION_PARTITIONS=100000 for the size that kvorum supports.
 func TestManyPartitions(t *testing.T) {
 	ctx := t.Context()
 	count := 2000
@@ -200,18 +199,18 @@ func TestManyPartitions(t *testing.T) {
 	if len(problems) > 0 {
 		t.Fatal(problems[0])
 	}
-	t.Logf("%d nodes read in %v, %d records after %v", tree.Len(), read, len(messages), time.Since(start))
+	t.Logf("read %d znodes in %v, converted to %d records after %v", tree.Len(), read, len(messages), time.Since(start))
 	back, err := image.Fold(image.Empty(), 0, 1, 0, messages)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !back.Equal(im) {
-		t.Errorf("%d topics and %d partitions came back, %d and %d were written", back.TopicCount(), back.PartitionCount(), im.TopicCount(),
+		t.Errorf("read back %d topics and %d partitions, want %d and %d", back.TopicCount(), back.PartitionCount(), im.TopicCount(),
 			im.PartitionCount())
 	}
 }
 
-// manyPartitions is an image of topics of 50 partitions.
+// manyPartitions returns an image with count partitions, in topics of 50 partitions each.
 func manyPartitions(t *testing.T, count int) *image.Image {
 	t.Helper()
 	var messages []record.Message

@@ -13,11 +13,11 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestFetchMetadata: what is copied of a running controller, with a snapshot and without,
-// is what its directory has when it is stopped.
+// TestFetchMetadata checks that the metadata fetched from a running controller, with and without a snapshot, equals the metadata in the controller's
+// directory after it stops.
 func TestFetchMetadata(t *testing.T) {
 	ctx := t.Context()
-	for _, bytes := range []string{"20971520", "4096"} { // between two snapshots
+	for _, bytes := range []string{"20971520", "4096"} { // log bytes between snapshots
 		n := cluster.FormatSingleKvorum(ctx, t, map[string]string{"metadata.log.max.record.bytes.between.snapshots": bytes})
 		n.StartReady(ctx, t)
 		client, err := kgo.NewClient(kgo.SeedBrokers(n.Bootstrap))
@@ -43,19 +43,19 @@ func TestFetchMetadata(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !fetched.Image.Equal(stopped.Image) || fetched.Image.TopicCount() != 40 {
-			t.Errorf("%s bytes: at offset %d %d topics were fetched, and %d are on the disk", bytes, at, fetched.Image.TopicCount(),
+			t.Errorf("snapshot every %s bytes: at offset %d, fetched %d topics, but the disk has %d", bytes, at, fetched.Image.TopicCount(),
 				stopped.Image.TopicCount())
 		}
 	}
 }
 
-// fetched is a copy of a running controller's log, with a snapshot or without. One that is
-// due is made beside everything else, and may begin while the log is copied.
+// fetched returns a directory with a copy of a running controller's log, with or without a snapshot. It retries, because the controller writes
+// snapshots in the background and may start one while the log is being copied.
 func fetched(ctx context.Context, t *testing.T, controllers string, snapshot bool) (dir string) {
 	t.Helper()
-	waitUntil(t, fmt.Sprintf("the log to be fetched, with a snapshot: %t", snapshot), func() bool {
+	waitUntil(t, fmt.Sprintf("the log to be fetched (with a snapshot: %t)", snapshot), func() bool {
 		dir = t.TempDir()
-		err := admin.FetchMetadata(ctx, controllers, patience, dir)
+		err := admin.FetchMetadata(ctx, controllers, timeout, dir)
 		found, _ := filepath.Glob(filepath.Join(dir, "*.checkpoint"))
 		return err == nil && (len(found) > 0) == snapshot
 	})

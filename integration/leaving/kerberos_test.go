@@ -21,18 +21,18 @@ import (
 	"kvorum/security/login"
 )
 
-// ticketed is a cluster of one broker whose nodes log in by Kerberos, to each other and to ZooKeeper.
-type ticketed struct {
+// kerberosCluster is a single-broker cluster whose nodes use Kerberos to authenticate to each other and to ZooKeeper.
+type kerberosCluster struct {
 	*Cluster
-	node map[string]string // the keys of a node
-	jaas string            // the file by which a node logs in to ZooKeeper
+	node map[string]string // security configs of a node
+	jaas string            // JAAS file with which a node authenticates to ZooKeeper
 }
 
-// startTicketed starts it. Questions with the context that it returns are those of a node.
-func startTicketed(t *testing.T) (context.Context, *ticketed) {
+// startKerberosCluster starts the cluster. Requests made with the returned context authenticate as a node.
+func startKerberosCluster(t *testing.T) (context.Context, *kerberosCluster) {
 	t.Helper()
 	k, dir := kdc.Start(t), t.TempDir()
-	line := func(service string) string { // Java looks for the name of an address
+	line := func(service string) string { // Java resolves the address to a host name, so the keytab needs both
 		return jaas.Login{Module: config.KerberosModule, Options: map[string]string{
 			"useKeyTab": "true", "storeKey": "true", "keyTab": k.Keytab(service+"/127.0.0.1", service+"/localhost"), "principal": service + "/127.0.0.1@" + kdc.Realm,
 		}}.Line()
@@ -49,12 +49,12 @@ func startTicketed(t *testing.T) (context.Context, *ticketed) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &ticketed{Cluster: &Cluster{Entrance: []kgo.Opt{kgo.SASL(as.SASL())}}, jaas: file("Client", node), node: map[string]string{
+	c := &kerberosCluster{Cluster: &Cluster{ClientOpts: []kgo.Opt{kgo.SASL(as.SASL())}}, jaas: file("Client", node), node: map[string]string{
 		"inter.broker.listener.name": "SASL_PLAINTEXT", "sasl.kerberos.service.name": "kafka", "sasl.mechanism.inter.broker.protocol": "GSSAPI",
 		"listener.name.sasl_plaintext.gssapi.sasl.jaas.config": node, "listener.name.controller.gssapi.sasl.jaas.config": node,
 		"super.users": "User:kafka", "zookeeper.set.acl": "true",
 	}}
-	ctx := peer.Entering(t.Context(), c.Entrance...)
+	ctx := peer.Entering(t.Context(), c.ClientOpts...)
 	c.ZooKeeper = &peer.ZooKeeper{
 		Kit: peer.Require(t, peer.V39), Dir: filepath.Join(dir, "zookeeper"), Address: loopback.Address(t),
 		Options: []string{"-Djava.security.auth.login.config=" + file("Server", line("zookeeper"))},
@@ -79,13 +79,13 @@ func startTicketed(t *testing.T) (context.Context, *ticketed) {
 	return ctx, c
 }
 
-// TestMigrateByKerberos: a cluster leaves a ZooKeeper that lets in nobody without a ticket. It takes a
-// minute, and runs in .ci/soak.
+// TestMigrateByKerberos migrates a cluster from a ZooKeeper server that requires Kerberos authentication. The test takes about a minute and runs in
+// .ci/soak.
 func TestMigrateByKerberos(t *testing.T) {
 	if os.Getenv("KVORUM_CLOSED_ROUNDS") == "" {
-		t.Skip("skipped: it takes a minute; KVORUM_CLOSED_ROUNDS=1 runs it")
+		t.Skip("skipped: takes about a minute; set KVORUM_CLOSED_ROUNDS=1 to run it")
 	}
-	ctx, c := startTicketed(t)
+	ctx, c := startKerberosCluster(t)
 	adm := kadm.NewClient(c.Client(t))
 	create := func(name string) {
 		waitUntil(t, "topic "+name, func() bool {
@@ -101,7 +101,7 @@ func TestMigrateByKerberos(t *testing.T) {
 	})
 	q := c.Controllers(ctx, t, 1, properties)
 	c.Migrate(ctx, t, q, 0)
-	entered(t, q, "DUAL_WRITE", 1)
+	awaitState(t, q, "DUAL_WRITE", 1)
 	create("orders")
 	security, err := zk.ReadSecurity(&config.ZooKeeper{JAASFile: c.jaas}, "")
 	if err != nil {
@@ -114,7 +114,7 @@ func TestMigrateByKerberos(t *testing.T) {
 	defer z.Close()
 	inZooKeeper(ctx, t, z, "orders")
 	c.TakeOver(ctx, t, 0)
-	finalized(ctx, t, q, 0)
+	restartWithoutMigration(ctx, t, q, 0)
 	c.ZooKeeper.Stop(t)
 	create("after")
 }

@@ -18,20 +18,20 @@ import (
 	"kvorum/migration/zk"
 )
 
-// killer kills active controllers as they enter a state of the migration.
+// killer kills the active controller as it enters a given migration state.
 type killer struct {
-	t     testing.TB
-	q     *cluster.Quorum
-	seen  []int // how much of each controller's log is from before the last kill
-	kills int
-	drawn *rand.Rand
+	t      testing.TB
+	q      *cluster.Quorum
+	seen   []int // length of each controller's output at the last kill
+	kills  int
+	random *rand.Rand
 }
 
 func newKiller(t testing.TB, q *cluster.Quorum) *killer {
-	return &killer{t: t, q: q, seen: make([]int, len(q.Controllers)), drawn: rand.New(rand.NewPCG(1, 2))}
+	return &killer{t: t, q: q, seen: make([]int, len(q.Controllers)), random: rand.New(rand.NewPCG(1, 2))}
 }
 
-// log is what a controller has printed.
+// log returns a controller's log output.
 func (k *killer) log(i int) []byte {
 	k.t.Helper()
 	text, err := os.ReadFile(filepath.Join(k.q.Controllers[i].(*cluster.Node).Dir, "server.log"))
@@ -41,32 +41,31 @@ func (k *killer) log(i int) []byte {
 	return text
 }
 
-// in waits until a controller has entered a state since the last kill.
-func (k *killer) in(s driver.State) (controller int) {
+// inState waits until a controller has entered state s since the last kill, and returns the controller's index.
+func (k *killer) inState(s driver.State) (controller int) {
 	k.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(time.Millisecond) {
 		for i := range k.q.Controllers {
 			if text := k.log(i); bytes.Contains(text[min(k.seen[i], len(text)):], []byte("to="+s.String()+" ")) {
 				return i
 			}
 		}
 		if time.Now().After(deadline) {
-			k.t.Fatalf("no controller has entered %v after kill %d", s, k.kills)
+			k.t.Fatalf("no controller entered %v after kill %d", s, k.kills)
 		}
 	}
 }
 
-// kill kills the one that enters a state, a drawn time of at most delay after it,
-// and starts it again.
+// kill waits for a controller to enter state s, kills it after a random time of at most delay, and restarts it.
 func (k *killer) kill(s driver.State, delay time.Duration) {
 	k.t.Helper()
-	i := k.in(s)
+	i := k.inState(s)
 	if delay > 0 {
-		time.Sleep(time.Duration(k.drawn.Int64N(int64(delay)))) // the moment is drawn
+		time.Sleep(time.Duration(k.random.Int64N(int64(delay)))) // randomizes the moment of the kill
 	}
 	n := k.q.Controllers[i].(*cluster.Node)
 	for j := range k.q.Controllers {
-		k.seen[j] = len(k.log(j)) // before the kill: the next one may be quick
+		k.seen[j] = len(k.log(j)) // measured before the kill, because the next controller may take over quickly
 	}
 	n.Kill()
 	k.kills++
@@ -76,20 +75,19 @@ func (k *killer) kill(s driver.State, delay time.Duration) {
 	n.Start(k.t)
 }
 
-// lastState is the state that a log ends in.
+// lastState returns the last migration state in a controller's log output.
 func lastState(log []byte) string {
 	_, state, _ := strings.Cut(string(log[max(0, bytes.LastIndex(log, []byte(" to="))):]), " to=")
 	state, _, _ = strings.Cut(state, " ")
 	return state
 }
 
-// TestKilledAnywhere: the active controller of one migration of three brokers of
-// Kafka 3.9.2 is killed thirty times, in every state and at drawn moments of dual
-// write while topics are made, under an idempotent producer. For KVORUM_CRASHES=all;
-// TestGoBack has three kills for every run.
+// TestKilledAnywhere kills the active controller 30 times during one migration of three Kafka 3.9.2 brokers, while an idempotent producer is running.
+// It kills in every state, and at random moments of dual write while topics are being created. It runs only with KVORUM_CRASHES=all; TestGoBack
+// performs three kills in every run.
 func TestKilledAnywhere(t *testing.T) {
 	if os.Getenv("KVORUM_CRASHES") != "all" {
-		t.Skip("minutes: KVORUM_CRASHES=all")
+		t.Skip("skipped: takes several minutes; set KVORUM_CRASHES=all to run it")
 	}
 	ctx := t.Context()
 	c := StartWith(ctx, t, 3, map[string]string{"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "5",
@@ -104,7 +102,7 @@ func TestKilledAnywhere(t *testing.T) {
 	t.Cleanup(z.Close)
 	w := startWriter(t, c, "load")
 	q := c.Controllers(ctx, t, 3, nil)
-	k, b := newKiller(t, q), &wayBack{commands: commands{ctx, t, q}, c: c, z: z}
+	k, b := newKiller(t, q), &rollbackRun{commands: commands{ctx, t, q}, c: c, z: z}
 	k.kill(driver.WaitForBrokers, 0)
 	k.kill(driver.WaitForBrokers, 300*time.Millisecond)
 	c.Migrate(ctx, t, q, 0)
@@ -125,43 +123,42 @@ func TestKilledAnywhere(t *testing.T) {
 		k.inDualWrite(c, 2, fmt.Sprint("hybrid-", i, "-"))
 	}
 	b.verify()
-	b.status("KRaft mode", func(p *progress.Progress) bool { return len(p.KRaftMode) == 3 && in(driver.DualWrite)(p) })
+	b.status("KRaft mode", func(p *progress.Progress) bool { return len(p.KRaftMode) == 3 && inState(driver.DualWrite)(p) })
 	for i := range q.Controllers {
 		k.seen[i] = len(k.log(i))
 	}
-	finalized, kept := make(chan error, 1), filepath.Join(t.TempDir(), "kept.jsonl")
+	finalizeErr, backup := make(chan error, 1), filepath.Join(t.TempDir(), "kept.jsonl")
 	go func() {
-		out, err := b.migrate("finalize", "--execute", "--export", kept)
+		out, err := b.migrate("finalize", "--execute", "--export", backup)
 		if err != nil {
 			err = fmt.Errorf("%w: %s", err, out)
 		}
-		finalized <- err
+		finalizeErr <- err
 	}()
 	k.kill(driver.KRaft, 0)
-	if err := <-finalized; err != nil {
-		t.Errorf("finalize whose controller dies: %v", err)
+	if err := <-finalizeErr; err != nil {
+		t.Errorf("finalize while the controller is killed: %v", err)
 	}
-	b.status("the end", in(driver.KRaft))
+	b.status("the migration to be finalized", inState(driver.KRaft))
 	createTopic(ctx, t, adm, "finalized")
-	t.Logf("%d kills, longest gap of the producer %v", k.kills, w.gap())
+	t.Logf("%d kills, longest producer gap %v", k.kills, w.gap())
 	w.check(ctx, t, c, "load")
 }
 
-// inDualWrite kills n times while topics are made; every topic whose maker was told so
-// is there at the end.
+// inDualWrite kills the active controller n times while topics are being created. Every topic whose creation was acknowledged must exist afterward.
 func (k *killer) inDualWrite(c *Cluster, n int, prefix string) {
 	k.t.Helper()
 	t := k.t.(*testing.T)
-	m := startMaker(t, c, prefix)
+	m := startTopicCreator(t, c, prefix)
 	for range n {
 		k.kill(driver.DualWrite, 200*time.Millisecond)
 		began := time.Now()
-		k.in(driver.DualWrite)
+		k.inState(driver.DualWrite)
 		took := time.Since(began)
 		m.count(t, m.count(t, 0))
-		k.t.Logf("dual write again after %v, the next topic after %v", took, time.Since(began))
+		k.t.Logf("dual write resumed after %v, next topic created after %v", took, time.Since(began))
 	}
 	gap := m.end()
-	there(t.Context(), t, kadm.NewClient(c.Client(t)), m.made)
-	t.Logf("%d topics were made and are there, longest time without one %v", len(m.made), gap)
+	awaitTopics(t.Context(), t, kadm.NewClient(c.Client(t)), m.created)
+	t.Logf("all %d created topics exist, longest gap between creations %v", len(m.created), gap)
 }

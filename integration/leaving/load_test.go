@@ -11,8 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// load is an idempotent producer that sends a numbered record each millisecond with
-// acks=all, and never waits for one before it sends the next.
+// load is an idempotent producer that sends one numbered record per millisecond with acks=all, without waiting for acknowledgements.
 type load struct {
 	client *kgo.Client
 	stop   context.CancelFunc
@@ -21,9 +20,9 @@ type load struct {
 	mu      sync.Mutex
 	acked   map[uint64]bool
 	errs    []error
-	last    time.Time     // of an acknowledgement
-	longest time.Duration // between two, since gap was called
-	most    time.Duration // between two, ever
+	last    time.Time     // time of the last acknowledgement
+	longest time.Duration // longest interval between acknowledgements since the last call to gap
+	maxGap  time.Duration // longest interval between acknowledgements overall
 }
 
 func startLoad(t *testing.T, c *Cluster, topic string) *load {
@@ -39,9 +38,9 @@ func startLoad(t *testing.T, c *Cluster, topic string) *load {
 				func(_ *kgo.Record, err error) { l.note(n, err) })
 			<-ticks.C
 		}
-		_ = l.client.Flush(context.WithoutCancel(ctx)) // each record has its own error
+		_ = l.client.Flush(context.WithoutCancel(ctx)) // errors are reported per record
 	})
-	t.Cleanup(func() { cancel(); l.client.Close(); l.done.Wait() }) // the brokers of a test that failed may be gone
+	t.Cleanup(func() { cancel(); l.client.Close(); l.done.Wait() }) // if the test failed, the brokers may be gone
 	return l
 }
 
@@ -55,41 +54,40 @@ func (l *load) note(n uint64, err error) {
 	l.acked[n] = true
 	now := time.Now()
 	l.longest, l.last = max(l.longest, now.Sub(l.last)), now
-	l.most = max(l.most, l.longest)
+	l.maxGap = max(l.maxGap, l.longest)
 }
 
-// gap is the longest time without an acknowledgement since the last call.
+// gap returns the longest time without an acknowledgement since the last call.
 func (l *load) gap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	longest := max(l.longest, time.Since(l.last))
-	l.longest, l.most = 0, max(l.most, longest)
+	l.longest, l.maxGap = 0, max(l.maxGap, longest)
 	return longest
 }
 
-// state is how many records were acknowledged, how many were refused, and the
-// longest gap since gap was called.
+// state returns the numbers of acknowledged and failed records, and the longest gap since the last call to gap.
 func (l *load) state() (acked, failed int, gap time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.acked), len(l.errs), max(l.longest, time.Since(l.last))
 }
 
-// verdict is what became of the records of a load.
-type verdict struct {
-	acked, lost, twice int
-	errs               []error
-	longest            time.Duration // without an acknowledgement
+// loadResult summarizes what happened to the records of a load.
+type loadResult struct {
+	acked, lost, duplicated int
+	errs                    []error
+	longest                 time.Duration // longest time without an acknowledgement
 }
 
-// end stops the load and reads everything back.
-func (l *load) end(ctx context.Context, t *testing.T, c *Cluster, topic string) verdict {
+// end stops the load and reads all records back.
+func (l *load) end(ctx context.Context, t *testing.T, c *Cluster, topic string) loadResult {
 	t.Helper()
 	l.gap()
 	l.stop()
 	l.done.Wait()
 	seen := readBack(ctx, t, c, topic)
-	v := verdict{acked: len(l.acked), errs: l.errs, longest: l.most}
+	v := loadResult{acked: len(l.acked), errs: l.errs, longest: l.maxGap}
 	for n := range l.acked {
 		if seen[n] == 0 {
 			v.lost++
@@ -97,13 +95,13 @@ func (l *load) end(ctx context.Context, t *testing.T, c *Cluster, topic string) 
 	}
 	for _, times := range seen {
 		if times > 1 {
-			v.twice++
+			v.duplicated++
 		}
 	}
 	return v
 }
 
-// readBack reads a topic to its end, and counts how often each number is there.
+// readBack consumes a topic to its end and counts how often each record number occurs.
 func readBack(ctx context.Context, t *testing.T, c *Cluster, topic string, opts ...kgo.Opt) map[uint64]int {
 	t.Helper()
 	reader := c.Client(t, append(opts, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -112,22 +110,22 @@ func readBack(ctx context.Context, t *testing.T, c *Cluster, topic string, opts 
 	if err != nil {
 		t.Fatal(err)
 	}
-	left := map[int32]int64{} // the ends of the partitions that are not read to there yet
+	left := map[int32]int64{} // end offsets of the partitions that are not fully consumed yet
 	ends.Each(func(o kadm.ListedOffset) {
 		if o.Offset > 0 {
 			left[o.Partition] = o.Offset
 		}
 	})
 	seen := map[uint64]int{}
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	ctx, cancel := context.WithTimeout(ctx, 2*timeout)
 	defer cancel()
 	for len(left) > 0 {
 		fetches := reader.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("%s was not read up to %v", topic, left)
+			t.Fatalf("timed out consuming %s up to offsets %v", topic, left)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			if !r.Attrs.IsControl() { // the end of a transaction
+			if !r.Attrs.IsControl() { // control records are transaction markers
 				seen[binary.BigEndian.Uint64(r.Value)]++
 			}
 			if end, ok := left[r.Partition]; ok && r.Offset+1 >= end {

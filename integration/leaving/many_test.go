@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"testing"
 	"time"
@@ -16,17 +17,16 @@ import (
 	"kvorum/migration/driver"
 )
 
-// TestMigrateMany migrates three real brokers with as many partitions as
-// KVORUM_MIGRATION_PARTITIONS says (20000 for the figures), of one replica each, and
-// says how long each part took. It is no part of a usual run.
+// TestMigrateMany migrates three real brokers with KVORUM_MIGRATION_PARTITIONS partitions of replication factor 1, and logs how long each phase
+// takes. The published results use 20,000 partitions. The test is skipped if the variable is not set.
 func TestMigrateMany(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv("KVORUM_MIGRATION_PARTITIONS"))
 	if err != nil {
-		t.Skip("skipped: KVORUM_MIGRATION_PARTITIONS=20000 says how many")
+		t.Skip("skipped: set KVORUM_MIGRATION_PARTITIONS to a partition count, such as 20000, to run it")
 	}
 	const each = 500
 	if count < each || count%each != 0 {
-		t.Fatalf("KVORUM_MIGRATION_PARTITIONS=%d is no multiple of %d", count, each)
+		t.Fatalf("KVORUM_MIGRATION_PARTITIONS=%d is not a multiple of %d", count, each)
 	}
 	ctx := t.Context()
 	c := StartWith(ctx, t, 3, map[string]string{"zookeeper.session.timeout.ms": "18000", "offsets.topic.num.partitions": "5"})
@@ -38,7 +38,7 @@ func TestMigrateMany(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("%d partitions made on ZooKeeper in %v", count, time.Since(began))
+	t.Logf("created %d partitions in ZooKeeper mode in %v", count, time.Since(began))
 	q := c.Controllers(ctx, t, 3, map[string]string{"zookeeper.session.timeout.ms": "18000"})
 	com := commands{ctx, t, q}
 	began = time.Now()
@@ -46,28 +46,28 @@ func TestMigrateMany(t *testing.T) {
 		c.Migrate(ctx, t, q, i)
 	}
 	t.Logf("three brokers restarted in %v", time.Since(began))
-	com.status("dual write", in(driver.DualWrite))
+	com.status("dual write", inState(driver.DualWrite))
 	active := q.Controllers[q.Active(ctx, t)].(*cluster.Node)
-	steps(t, active)
+	logSteps(t, active)
 	t.Logf("CreateTopics took %v", createTopic(ctx, t, adm, "in-dual-write"))
-	partitions(ctx, t, adm, count+2) // and those of in-dual-write
+	awaitPartitions(ctx, t, adm, count+2) // plus the two partitions of in-dual-write
 	for _, n := range q.Controllers {
-		t.Logf("%v has %d MiB resident", n, n.(*cluster.Node).Process().ResidentBytes()>>20)
+		t.Logf("%v has an RSS of %d MiB", n, n.(*cluster.Node).Process().ResidentBytes()>>20)
 	}
 	began = time.Now()
 	active.Kill()
-	com.status("dual write", in(driver.DualWrite))
+	com.status("dual write", inState(driver.DualWrite))
 	t.Logf("failover to dual write took %v", time.Since(began))
 	t.Logf("CreateTopics took %v", createTopic(ctx, t, adm, "after-failover"))
 	began = time.Now()
 	t.Logf("rollback: %s in %v", com.must("rollback", "--execute"), time.Since(began))
 }
 
-// partitions waits until a broker tells so many: each in ZooKeeper mode is told of new ones
-// after they are made.
-func partitions(ctx context.Context, t *testing.T, adm *kadm.Client, want int) {
+// awaitPartitions waits until a broker reports the wanted number of partitions. A broker in ZooKeeper mode learns of new partitions after their
+// creation is acknowledged.
+func awaitPartitions(ctx context.Context, t *testing.T, adm *kadm.Client, want int) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(timeout); ; {
 		topics, err := adm.ListTopics(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -78,20 +78,21 @@ func partitions(ctx context.Context, t *testing.T, adm *kadm.Client, want int) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%d partitions are there, want %d", n, want)
+			t.Fatalf("got %d partitions, want %d", n, want)
 		}
 	}
 }
 
-// steps logs what a controller wrote of the steps of a migration, with their times.
-func steps(t *testing.T, n *cluster.Node) {
+// logSteps copies a controller's log lines about migration steps, with their timestamps, to the test log.
+func logSteps(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(n.Dir, "server.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
+	step := regexp.MustCompile(`migration state changed|migration step failed|migration from ZooKeeper|wrote metadata to ZooKeeper`)
 	for line := range bytes.Lines(text) {
-		if bytes.Contains(line, []byte("migration from ZooKeeper")) || bytes.Contains(line, []byte("ZooKeeper holds")) {
+		if step.Match(line) {
 			t.Logf("%s", bytes.TrimSpace(line))
 		}
 	}

@@ -29,33 +29,32 @@ import (
 	"kvorum/migration/znode"
 )
 
-// writer is an idempotent producer that writes one numbered record at a time,
-// with acks=all.
+// writer is an idempotent producer that sends one numbered record at a time, with acks=all.
 type writer struct {
 	client *kgo.Client
 	stop   context.CancelFunc
 	done   chan struct{}
 
 	mu      sync.Mutex
-	written int64 // acknowledged, each once
+	written int64 // number of acknowledged records
 	errs    []error
-	longest time.Duration // between two acknowledgements
+	longest time.Duration // longest interval between two acknowledgements
 	since   time.Time
 }
 
 func startWriter(t *testing.T, c *Cluster, topic string) *writer {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	w := &writer{client: c.Client(t, kgo.DefaultProduceTopic(topic), kgo.RecordDeliveryTimeout(2*patience)), stop: cancel,
+	w := &writer{client: c.Client(t, kgo.DefaultProduceTopic(topic), kgo.RecordDeliveryTimeout(2*timeout)), stop: cancel,
 		done: make(chan struct{}), since: time.Now()}
 	go func() {
 		defer close(w.done)
 		for ctx.Err() == nil {
 			w.one(ctx)
-			time.Sleep(5 * time.Millisecond) // the pace
+			time.Sleep(5 * time.Millisecond) // rate limit
 		}
 	}()
-	t.Cleanup(func() { cancel(); w.client.Close(); <-w.done }) // the brokers of a test that failed may be gone
+	t.Cleanup(func() { cancel(); w.client.Close(); <-w.done }) // if the test failed, the brokers may be gone
 	return w
 }
 
@@ -74,7 +73,7 @@ func (w *writer) one(ctx context.Context) {
 	w.since = now
 }
 
-// gap is the longest time without an acknowledgement since the last call.
+// gap returns the longest time without an acknowledgement since the last call.
 func (w *writer) gap() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -83,8 +82,8 @@ func (w *writer) gap() time.Duration {
 	return longest
 }
 
-// check stops writing, when there is something to lose, and reads everything back: each
-// number once.
+// check stops the writer once it has written enough records for a meaningful check. It then reads the topic back and checks that each number occurs
+// exactly once.
 func (w *writer) check(ctx context.Context, t *testing.T, c *Cluster, topic string) {
 	t.Helper()
 	waitUntil(t, "100 records to be written", func() bool {
@@ -98,27 +97,26 @@ func (w *writer) check(ctx context.Context, t *testing.T, c *Cluster, topic stri
 		t.Errorf("produce: %v", err)
 	}
 	seen := readBack(ctx, t, c, topic)
-	lost, twice := 0, 0
+	lost, duplicated := 0, 0
 	for i := range w.written {
 		switch seen[uint64(i)] {
 		case 0:
 			lost++
 		case 1:
 		default:
-			twice++
+			duplicated++
 		}
 	}
-	t.Logf("%d records were acknowledged, %d of them lost, %d there more than once", w.written, lost, twice)
-	if lost+twice > 0 {
-		t.Errorf("records acknowledged %d, lost %d, duplicated %d", w.written, lost, twice)
+	t.Logf("%d records acknowledged, %d lost, %d duplicated", w.written, lost, duplicated)
+	if lost+duplicated > 0 {
+		t.Errorf("records acknowledged %d, lost %d, duplicated %d", w.written, lost, duplicated)
 	}
 }
 
-// entered waits until the controllers have said n times, all of them together, that
-// they have entered a state.
-func entered(t *testing.T, q *cluster.Quorum, state string, n int) {
+// awaitState waits until the controllers have logged a transition to the state n times in total.
+func awaitState(t *testing.T, q *cluster.Quorum, state string, n int) {
 	t.Helper()
-	waitUntil(t, fmt.Sprintf("state %s, entered %d times", state, n), func() bool {
+	waitUntil(t, fmt.Sprintf("state %s to be entered %d times", state, n), func() bool {
 		count := 0
 		for _, c := range q.Controllers {
 			text, err := os.ReadFile(filepath.Join(c.(*cluster.Node).Dir, "server.log"))
@@ -131,8 +129,8 @@ func entered(t *testing.T, q *cluster.Quorum, state string, n int) {
 	})
 }
 
-// mirrored is done for status: dual write, with everything in ZooKeeper.
-func mirrored(p *progress.Progress) bool { return in(driver.DualWrite)(p) && p.Lag == 0 }
+// mirrored is a condition for commands.status that is true in dual write when ZooKeeper has no lag.
+func mirrored(p *progress.Progress) bool { return inState(driver.DualWrite)(p) && p.Lag == 0 }
 
 // inZooKeeper waits until ZooKeeper has a topic.
 func inZooKeeper(ctx context.Context, t *testing.T, z *zk.Client, topic string) {
@@ -143,8 +141,7 @@ func inZooKeeper(ctx context.Context, t *testing.T, z *zk.Client, topic string) 
 	})
 }
 
-// inKRaftMode restarts a broker with the properties of KRaft mode, on its directory, and
-// waits until all replicas are in sync again.
+// inKRaftMode restarts a broker in KRaft mode on its existing log directory, and waits until all replicas are in sync again.
 func (c *Cluster) inKRaftMode(ctx context.Context, t *testing.T, i int) {
 	t.Helper()
 	b := c.Brokers[i]
@@ -156,10 +153,10 @@ func (c *Cluster) inKRaftMode(ctx context.Context, t *testing.T, i int) {
 	b.WaitReady(ctx, t)
 	t.Logf("%v stopped in %v and started in KRaft mode in %v", b, stopped.Sub(began).Round(time.Millisecond),
 		time.Since(stopped).Round(time.Millisecond))
-	c.settled(ctx, t)
+	c.awaitInSync(ctx, t)
 }
 
-// createTopic asks until a topic is there, and returns how long that took.
+// createTopic retries until the topic exists, and returns how long that took.
 func createTopic(ctx context.Context, t *testing.T, adm *kadm.Client, name string) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -168,14 +165,14 @@ func createTopic(ctx context.Context, t *testing.T, adm *kadm.Client, name strin
 		if err == nil || strings.Contains(err.Error(), "TOPIC_ALREADY_EXISTS") {
 			return time.Since(began)
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > timeout {
 			t.Fatalf("create %s: %v", name, err)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
 }
 
-// deleteTopic asks until a topic is gone.
+// deleteTopic retries until the topic is deleted.
 func deleteTopic(ctx context.Context, t *testing.T, adm *kadm.Client, name string) {
 	t.Helper()
 	waitUntil(t, "topic "+name+" to be deleted", func() bool {
@@ -184,11 +181,9 @@ func deleteTopic(ctx context.Context, t *testing.T, adm *kadm.Client, name strin
 	})
 }
 
-// TestMigrate is the whole way of a real cluster: three brokers of Apache Kafka 3.9.2
-// in ZooKeeper mode are migrated to three of kvorum's controllers under load, the
-// active one is killed in dual write, the brokers are restarted in KRaft mode, the
-// migration is finalized, and kvorum's brokers take the directories over one by one,
-// until no Java is left. No client is restarted, a transactional one neither.
+// TestMigrate runs a complete migration of a real cluster under load. Three Apache Kafka 3.9.2 brokers in ZooKeeper mode migrate to three kvorum
+// controllers, and the active controller is killed during dual write. The brokers then restart in KRaft mode, the migration is finalized, and
+// kvorum's brokers take over the log directories one at a time until no JVM is left. No client is restarted, including the transactional producer.
 func TestMigrate(t *testing.T) {
 	ctx := t.Context()
 	c := StartWith(ctx, t, 3, map[string]string{"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "5",
@@ -204,11 +199,11 @@ func TestMigrate(t *testing.T) {
 	t.Cleanup(z.Close)
 	before := describe(ctx, t, c)
 	maps.Copy(before, describeACLs(ctx, t, c.Brokers[0].Listener))
-	tools := peer.Require(t, peer.V43).StartDriver(t) // 3.9's acls tool knows no controllers
+	tools := peer.Require(t, peer.V43).StartDriver(t) // kafka-acls 3.9 cannot connect to controllers
 	maps.Copy(before, c.printed(ctx, t, tools, ""))
-	w, follower, x := startWriter(t, c, "load"), startFollower(t, c, "load"), startTransactions(ctx, t, c, adm)
+	w, groupConsumer, x := startWriter(t, c, "load"), startGroupConsumer(t, c, "load"), startTransactions(ctx, t, c, adm)
 	phase := func(name string, began time.Time) {
-		t.Logf("%-40s %8v, longest gap of the producer %v", name, time.Since(began).Round(time.Millisecond), w.gap().Round(time.Millisecond))
+		t.Logf("%-40s %8v, longest producer gap %v", name, time.Since(began).Round(time.Millisecond), w.gap().Round(time.Millisecond))
 	}
 
 	began := time.Now()
@@ -222,23 +217,23 @@ func TestMigrate(t *testing.T) {
 	}
 	phase("brokers restarted for the migration", began)
 	began = time.Now()
-	m.status("dual write", in(driver.DualWrite))
+	m.status("dual write", inState(driver.DualWrite))
 	took := createTopic(ctx, t, adm, "in-dual-write")
 	inZooKeeper(ctx, t, z, "in-dual-write")
-	x.goesOn(t)
+	x.awaitProgress(t)
 	phase("dual write", began)
 	t.Logf("the first CreateTopics took %v", took)
 
 	active := q.Active(ctx, t)
 	began = time.Now()
 	q.Controllers[active].Kill()
-	m.status("dual write", in(driver.DualWrite))
-	x.goesOn(t)
+	m.status("dual write", inState(driver.DualWrite))
+	x.awaitProgress(t)
 	phase("failover to dual write", began)
-	t.Logf("CreateTopics after it took %v", createTopic(ctx, t, adm, "after-failover"))
+	t.Logf("CreateTopics after the failover took %v", createTopic(ctx, t, adm, "after-failover"))
 	inZooKeeper(ctx, t, z, "after-failover")
 	verify(ctx, t, c, q)
-	m.status("dual write", in(driver.DualWrite))
+	m.status("dual write", inState(driver.DualWrite))
 
 	began = time.Now()
 	for i := range c.Brokers[1:] {
@@ -246,8 +241,8 @@ func TestMigrate(t *testing.T) {
 	}
 	phase("two brokers restarted in KRaft mode", began)
 	began = time.Now()
-	c.takeOver(ctx, t, adm, 0) // straight from ZooKeeper mode
-	x.goesOn(t)
+	c.takeOver(ctx, t, adm, 0) // directly from ZooKeeper mode
+	x.awaitProgress(t)
 	phase("one broker taken over", began)
 	createTopic(ctx, t, adm, "hybrid")
 	inZooKeeper(ctx, t, z, "hybrid")
@@ -255,12 +250,12 @@ func TestMigrate(t *testing.T) {
 	began = time.Now()
 	last := q.Active(ctx, t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
-		finalized(ctx, t, q, i)
+		restartWithoutMigration(ctx, t, q, i)
 	}
 	createTopic(ctx, t, adm, "finalized")
-	phase("controllers restarted without the key", began)
+	phase("controllers restarted, migration disabled", began)
 	if _, ok, err := z.Get(ctx, znode.TopicPath("finalized")); ok || err != nil {
-		t.Errorf("ZooKeeper has a topic of after the end: %v, %v", ok, err)
+		t.Errorf("a topic created after finalization is in ZooKeeper: %v, %v", ok, err)
 	}
 	c.ZooKeeper.Stop(t)
 	began = time.Now()
@@ -271,23 +266,23 @@ func TestMigrate(t *testing.T) {
 	phase("two more brokers taken over", began)
 	for _, b := range c.Brokers {
 		if b.Running() {
-			t.Errorf("%v still runs", b)
+			t.Errorf("%v is still running", b)
 		}
 	}
 	createTopic(ctx, t, adm, "without-java")
 	after := describe(ctx, t, c)
 	maps.Copy(after, describeACLs(ctx, t, q.Addresses[q.Active(ctx, t)]))
 	maps.Copy(after, c.printed(ctx, t, tools, q.Addresses[q.Active(ctx, t)]))
-	same(t, before, after)
+	checkUnchanged(t, before, after)
 	w.check(ctx, t, c, "load")
-	follower.check(ctx, t, w.written)
+	groupConsumer.check(ctx, t, w.written)
 	x.check(ctx, t, c)
 }
 
-// finalized restarts a controller without the migration.
-func finalized(ctx context.Context, t *testing.T, q *cluster.Quorum, i int) {
+// restartWithoutMigration restarts a controller without the migration configs.
+func restartWithoutMigration(ctx context.Context, t *testing.T, q *cluster.Quorum, i int) {
 	t.Helper()
-	n := q.Controllers[i].(interface { // of either make
+	n := q.Controllers[i].(interface { // kvorum or Apache Kafka
 		cluster.Controller
 		PropertiesFile() string
 	})
@@ -309,24 +304,23 @@ func finalized(ctx context.Context, t *testing.T, q *cluster.Quorum, i int) {
 	n.WaitReady(ctx, t)
 }
 
-// verify stops the controllers, the active one last, lets the command compare that
-// one's log with ZooKeeper, and starts them again.
+// verify stops the controllers, the active controller last, and compares that controller's log with ZooKeeper. It then restarts the controllers.
 func verify(ctx context.Context, t *testing.T, c *Cluster, q *cluster.Quorum) {
 	t.Helper()
-	commands{ctx, t, q}.status("everything in ZooKeeper", mirrored)
+	commands{ctx, t, q}.status("dual write to catch up", mirrored)
 	active := q.Active(ctx, t)
 	for i, n := range q.Controllers {
 		if i != active {
 			n.Kill()
 		}
 	}
-	q.Controllers[active].Stop(t) // what is committed is on disk then
-	verifies(ctx, t, c, "--metadata", q.Controllers[active].(*cluster.Node).DataDir())
+	q.Controllers[active].Stop(t) // a clean shutdown leaves all committed records on disk
+	runVerify(ctx, t, c, "--metadata", q.Controllers[active].(*cluster.Node).DataDir())
 	q.Start(ctx, t)
 }
 
-// verifies lets the command compare ZooKeeper with a metadata log, which args name.
-func verifies(ctx context.Context, t *testing.T, c *Cluster, args ...string) {
+// runVerify runs `kvorum migrate verify` to compare ZooKeeper with the metadata log that args specify.
+func runVerify(ctx context.Context, t *testing.T, c *Cluster, args ...string) {
 	t.Helper()
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {

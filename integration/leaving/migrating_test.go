@@ -15,11 +15,10 @@ import (
 	"kvorum/migration/brokerconfig"
 )
 
-// firstController is the id of the first controller: brokers have those from 1.
+// firstController is the node ID of the first controller. Broker IDs start at 1.
 const firstController = 3001
 
-// Controllers formats and starts a quorum of n kvorum controllers that take this
-// cluster over.
+// Controllers formats and starts a quorum of n kvorum controllers to migrate this cluster to.
 func (c *Cluster) Controllers(ctx context.Context, t testing.TB, n int, properties map[string]string) *cluster.Quorum {
 	t.Helper()
 	meta, err := kadm.NewClient(c.Client(t)).BrokerMetadata(ctx)
@@ -40,36 +39,34 @@ func (c *Cluster) Controllers(ctx context.Context, t testing.TB, n int, properti
 	return cluster.StartKvorum(ctx, t, o)
 }
 
-// Migrate restarts broker i (its id is one more) in ZooKeeper mode with the keys of a
-// migration to q's controllers, and waits until it serves and all replicas are in sync.
+// Migrate restarts broker i (with ID i+1) in ZooKeeper mode with the configs for a migration to q. It waits until the broker is ready and all
+// replicas are in sync.
 func (c *Cluster) Migrate(ctx context.Context, t testing.TB, q *cluster.Quorum, i int) {
 	t.Helper()
 	c.beginMigrating(ctx, t, q, i)
 	c.Brokers[i].WaitReady(ctx, t)
-	c.settled(ctx, t)
+	c.awaitInSync(ctx, t)
 }
 
-// settled waits until all replicas are in sync, as one does before the next broker is
-// restarted: its partitions have another leader then.
-func (c *Cluster) settled(ctx context.Context, t testing.TB) {
+// awaitInSync waits until all replicas are in sync. A rolling restart does this before each broker, so that the broker's partitions can fail over.
+func (c *Cluster) awaitInSync(ctx context.Context, t testing.TB) {
 	t.Helper()
 	client := c.Client(t)
 	defer client.Close()
 	inSync(ctx, t, kadm.NewClient(client))
 }
 
-// beginMigrating is Migrate without the wait.
+// beginMigrating is like Migrate, but does not wait for the broker.
 func (c *Cluster) beginMigrating(ctx context.Context, t testing.TB, q *cluster.Quorum, i int) {
 	t.Helper()
 	b := c.Brokers[i]
 	b.Stop(t)
-	b.Configure(t) // ZooKeeper mode's, whatever it ran with
+	b.Configure(t) // resets the config to ZooKeeper mode, regardless of the previous mode
 	nextStep(ctx, t, b, brokerconfig.Migration, "--controllers", q.Voters())
 	b.Start(t)
 }
 
-// nextStep makes a broker's properties those of the next step, by the command that
-// operators use.
+// nextStep converts a broker's properties for the next migration step with `kvorum migrate broker-config`, as an operator would.
 func nextStep(ctx context.Context, t testing.TB, b *peer.Node, to brokerconfig.Target, args ...string) {
 	t.Helper()
 	file := b.PropertiesFile()
@@ -82,8 +79,7 @@ func nextStep(ctx context.Context, t testing.TB, b *peer.Node, to brokerconfig.T
 	}
 }
 
-// TakeOver stops broker i and starts kvorum's on its directories, with its id and
-// listener, and waits until it serves.
+// TakeOver stops broker i and starts a kvorum broker on its log directories, with the same ID and listener. It waits until the new broker is ready.
 func (c *Cluster) TakeOver(ctx context.Context, t testing.TB, i int) *cluster.Node {
 	t.Helper()
 	b := c.Brokers[i]
@@ -92,6 +88,6 @@ func (c *Cluster) TakeOver(ctx context.Context, t testing.TB, i int) *cluster.No
 	n := &cluster.Node{ID: b.ID, Binary: cluster.Binary(t), Dir: b.Dir, Client: b.Listener}
 	n.Start(t)
 	n.WaitReady(ctx, t)
-	c.Taken = append(c.Taken, n)
+	c.KvorumBrokers = append(c.KvorumBrokers, n)
 	return n
 }

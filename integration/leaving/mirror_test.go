@@ -26,22 +26,21 @@ import (
 	"kvorum/migration/znode"
 )
 
-// patience is how long these tests wait for what must come: a machine that does much else
-// takes a minute to start a JVM.
-const patience = 2 * time.Minute
+// timeout limits each wait in these tests. A busy machine can take a minute to start a JVM.
+const timeout = 2 * time.Minute
 
-// relay stands between a client and ZooKeeper, cuts connections and holds answers up.
+// relay is a proxy between a client and ZooKeeper that can drop connections and delay responses.
 type relay struct {
 	address, target string
 	wait            sync.WaitGroup
 
-	mu     sync.Mutex
-	random *rand.Rand
-	every  int           // on average one answer in so many is lost, with its connection; 0 for none
-	shut   bool          // nobody comes through
-	late   time.Duration // what each answer waits
-	open   []net.Conn
-	lost   int
+	mu        sync.Mutex
+	random    *rand.Rand
+	dropOneIn int           // on average, one response in this many is dropped with its connection; 0 for none
+	shut      bool          // whether all connections are rejected
+	latency   time.Duration // delay added to each response
+	open      []net.Conn
+	lost      int
 }
 
 func startRelay(t *testing.T, target string) *relay {
@@ -64,10 +63,10 @@ func startRelay(t *testing.T, target string) *relay {
 	return r
 }
 
-func (r *relay) set(every int, shut bool) {
+func (r *relay) set(dropOneIn int, shut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.every, r.shut = every, shut
+	r.dropOneIn, r.shut = dropOneIn, shut
 	if shut {
 		for _, c := range r.open {
 			c.Close()
@@ -76,18 +75,18 @@ func (r *relay) set(every int, shut bool) {
 	}
 }
 
-// slow lets every answer wait.
-func (r *relay) slow(late time.Duration) {
+// slow delays every response.
+func (r *relay) slow(latency time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.late = late
+	r.latency = latency
 }
 
-func (r *relay) holdUp() {
+func (r *relay) delay() {
 	r.mu.Lock()
-	late := r.late
+	latency := r.latency
 	r.mu.Unlock()
-	time.Sleep(late) // the fault itself
+	time.Sleep(latency) // the injected delay
 }
 
 func (r *relay) serve(c net.Conn) {
@@ -114,7 +113,7 @@ func (r *relay) serve(c net.Conn) {
 		if err != nil || !first && r.lose() {
 			return
 		}
-		r.holdUp()
+		r.delay()
 		if _, err := c.Write(buffer[:n]); err != nil {
 			return
 		}
@@ -124,14 +123,14 @@ func (r *relay) serve(c net.Conn) {
 func (r *relay) lose() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.every > 0 && r.random.IntN(r.every) == 0 {
+	if r.dropOneIn > 0 && r.random.IntN(r.dropOneIn) == 0 {
 		r.lost++
 		return true
 	}
 	return false
 }
 
-// metadata is an image that goes through what a cluster does.
+// metadata is a metadata image to which the tests apply typical cluster changes.
 type metadata struct {
 	t  *testing.T
 	im *image.Image
@@ -151,7 +150,7 @@ func (m *metadata) add(records ...record.Record) *image.Image {
 
 func topicID(i int) kafka.TopicID { return kafka.TopicID{0: 9, 14: byte(i >> 8), 15: byte(i)} }
 
-// step is the i-th change: of every kind, some of which undo earlier ones.
+// step applies the i-th change. The changes cover every kind of metadata, and some undo earlier changes.
 func (m *metadata) step(i int) *image.Image {
 	m.t.Helper()
 	name, text := fmt.Sprint("topic-", i/8), fmt.Sprint(i)
@@ -166,7 +165,7 @@ func (m *metadata) step(i int) *image.Image {
 		return m.add(records...)
 	case 1:
 		return m.add(&record.ConfigRecord{ResourceType: 2, ResourceName: name, Name: "retention.ms", Value: &text})
-	case 2: // more than one epoch at once
+	case 2: // several partition epochs in one batch
 		change := func(isr ...kafka.BrokerID) record.Record {
 			return &record.PartitionChangeRecord{PartitionID: 1, TopicID: id, ISR: isr, Leader: isr[0], LeaderRecoveryState: -1}
 		}
@@ -194,8 +193,8 @@ func (m *metadata) step(i int) *image.Image {
 	return m.add(&record.NoOpRecord{})
 }
 
-// checkMirrored reads ZooKeeper by itself: nothing is left to write, and the version
-// of every state is the partition epoch.
+// checkMirrored reads ZooKeeper independently of the Mirror. It checks that no write is outstanding and that the version of every partition state
+// znode equals the partition epoch.
 func checkMirrored(ctx context.Context, t *testing.T, c *zk.Client, im *image.Image) {
 	t.Helper()
 	tree, err := c.Read(ctx, nil)
@@ -204,7 +203,7 @@ func checkMirrored(ctx context.Context, t *testing.T, c *zk.Client, im *image.Im
 	}
 	nodes := convert.All(im, convert.WriteOptions{ControllerEpoch: 5, Secret: Secret, Random: func() (out [272]byte) { return out }}).Nodes
 	for _, w := range convert.Writes(tree, append(nodes, convert.Extra(tree, im, nodes)...)) {
-		t.Errorf("offset %d: %v %s %s is not done", im.At().Offset, w.Op, w.Path, w.Data)
+		t.Errorf("offset %d: missing write %v %s %s", im.At().Offset, w.Op, w.Path, w.Data)
 	}
 	for topic := range im.Topics() {
 		for id, p := range topic.Partitions() {
@@ -240,8 +239,8 @@ func apply(ctx context.Context, t *testing.T, m *mirror.Mirror, im *image.Image)
 	return report
 }
 
-// TestMirror: dual write to a real ZooKeeper, through changes of every kind, what
-// others do to its nodes, another controller's turn, and a rival.
+// TestMirror tests dual write to a real ZooKeeper with changes of every kind, external changes to znodes, a controller failover, and a deposed
+// controller.
 func TestMirror(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
@@ -254,7 +253,7 @@ func TestMirror(t *testing.T) {
 		md.step(i)
 	}
 	if r := apply(ctx, t, m, md.im); !r.Reconciled || r.Writes == 0 {
-		t.Errorf("the first: %+v", r)
+		t.Errorf("first apply: %+v", r)
 	}
 	checkMirrored(ctx, t, c, md.im)
 	for i := 8; i < 48; i++ {
@@ -269,34 +268,33 @@ func TestMirror(t *testing.T) {
 		t.Errorf("%d notifications, %v", len(changes), err)
 	}
 
-	// The next controller finds everything as it should be, and writes nothing.
+	// The next controller finds ZooKeeper up to date and writes nothing.
 	second := z.open(ctx, t)
 	m2 := claimed(ctx, t, second, 3002, 6)
 	if r := apply(ctx, t, m2, md.im); !r.Reconciled || r.Writes != 0 {
 		t.Errorf("after a failover: %+v", r)
 	}
 	if _, err := m.Apply(ctx, md.step(48)); !errors.Is(err, zk.ErrDeposed) {
-		t.Errorf("the deposed controller: %v", err)
+		t.Errorf("apply by the deposed controller: %v", err)
 	}
-	// Nodes that others have changed: what the image wants comes back. A change of
-	// theirs to a state that is written anyway costs nothing; a partition that nobody
-	// knows of makes it look at everything.
+	// After external changes, the Mirror restores what the image requires. An external change to a znode that is written anyway needs no extra work. An
+	// unknown partition znode triggers a full reconciliation.
 	apply(ctx, t, m2, md.im)
 	md.step(49)
 	z.set(t, znode.TopicConfigPath("topic-6"), `{"version":1,"config":{"retention.ms":"behind our back"}}`)
 	z.create(t, znode.PartitionPath("topic-2", 7), "")
 	apply(ctx, t, m2, md.im)
 	if r := apply(ctx, t, m2, md.add(&record.RemoveTopicRecord{TopicID: topicID(3)})); !r.Reconciled || r.Conflicts == 0 {
-		t.Errorf("a partition that nobody knows of: %+v", r)
+		t.Errorf("apply with an unknown partition znode: %+v", r)
 	}
 	checkMirrored(ctx, t, second, md.im)
 	if _, err := m2.Apply(ctx, image.Empty()); !errors.Is(err, mirror.ErrOlder) {
-		t.Errorf("an older image: %v", err)
+		t.Errorf("apply an older image: %v", err)
 	}
 }
 
-// TestMirrorComparesWithWhatWasRead: the first reconciliation after the copy compares with what
-// the copy has read, and reads nothing again unless a node was changed since.
+// TestMirrorComparesWithWhatWasRead checks that the first reconciliation after the copy uses the znodes that the copy read. It reads ZooKeeper again
+// only if a znode has changed since then.
 func TestMirrorComparesWithWhatWasRead(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
@@ -317,8 +315,8 @@ func TestMirrorComparesWithWhatWasRead(t *testing.T) {
 		}
 		return mirror.New(mirror.Config{Client: c, Fence: fence, Secret: Secret, Read: tree})
 	}
-	// A node that is as the image wants it is not looked at: what somebody has written to it
-	// since is there until the next change, as in all of dual write.
+	// A znode that matched the image when it was read is not read again. An external write to it stays until the next change, as at any other time
+	// during dual write.
 	configured := tree.Children(znode.TopicConfigsPath)
 	if len(configured) == 0 {
 		t.Fatal("no topic has a config")
@@ -326,27 +324,26 @@ func TestMirrorComparesWithWhatWasRead(t *testing.T) {
 	path := znode.TopicConfigPath(configured[0])
 	z.set(t, path, `{"version":1,"config":{"retention.ms":"behind our back"}}`)
 	if r := apply(ctx, t, read(6), md.im); !r.Reconciled || r.Writes != 0 || r.Conflicts != 0 {
-		t.Errorf("nothing was changed: %+v", r)
+		t.Errorf("apply without changes: %+v", r)
 	}
 	if n, _, err := c.Get(ctx, path); err != nil || !strings.Contains(string(n.Data), "behind our back") {
 		t.Errorf("%s is %s, %v", path, n.Data, err)
 	}
-	// One that the image wants otherwise than it was read, and that was changed since, is a
-	// conflict, and everything is looked at.
+	// If a znode differed from the image when it was read and has changed since then, the write conflicts and triggers a full reconciliation.
 	n, ok := tree.Get(path)
 	if !ok {
 		t.Fatalf("%s was not read", path)
 	}
 	tree.Add(path, znode.Node{Data: []byte(`{"version":1,"config":{"retention.ms":"old"}}`), Version: n.Version})
 	if r := apply(ctx, t, read(7), md.im); r.Conflicts != 1 || r.Writes == 0 {
-		t.Errorf("a node that was changed since: %+v", r)
+		t.Errorf("apply after a znode changed: %+v", r)
 	}
 	checkMirrored(ctx, t, c, md.im)
 }
 
-// TestMirrorLosesAnswers: answers of ZooKeeper are lost together with their
-// connections, then the session ends. Nothing is written twice, nothing is left out.
-func TestMirrorLosesAnswers(t *testing.T) {
+// TestMirrorSurvivesLostResponses drops ZooKeeper responses together with their connections, and then lets the session expire. No write may be
+// repeated or lost.
+func TestMirrorSurvivesLostResponses(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	server, _, _ := strings.Cut(z.connect, "/")
@@ -358,14 +355,14 @@ func TestMirrorLosesAnswers(t *testing.T) {
 	t.Cleanup(c.Close)
 	m := claimed(ctx, t, c, 3001, 5)
 	md := &metadata{t: t, im: image.Empty()}
-	r.set(30, false) // the library waits a second before it connects again
+	r.set(30, false) // the client library waits one second before it reconnects
 	for i := range 40 {
 		apply(ctx, t, m, md.step(i))
 	}
 	r.set(0, false)
-	t.Logf("%d connections were cut", r.lost)
+	t.Logf("%d connections were dropped", r.lost)
 	if r.lost == 0 {
-		t.Error("no answer was lost")
+		t.Error("no response was dropped")
 	}
 	direct := z.open(ctx, t)
 	checkMirrored(ctx, t, direct, md.im)
@@ -378,9 +375,9 @@ func TestMirrorLosesAnswers(t *testing.T) {
 		_, err := m.Apply(ctx, md.im)
 		done <- err
 	}()
-	for deadline := time.Now().Add(patience); len(sessions(ctx, t, server)) >= len(before); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); len(sessions(ctx, t, server)) >= len(before); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("the session did not end: %v, before %v", sessions(ctx, t, server), before)
+			t.Fatalf("the session did not expire: sessions are %v, were %v", sessions(ctx, t, server), before)
 		}
 	}
 	r.set(0, false)
@@ -390,8 +387,7 @@ func TestMirrorLosesAnswers(t *testing.T) {
 	checkMirrored(ctx, t, direct, md.im)
 }
 
-// sessions are the sessions that ZooKeeper has, as its four letters "cons" and
-// "dump" tell.
+// sessions returns the IDs of ZooKeeper's sessions, as reported by the four-letter command "dump".
 func sessions(ctx context.Context, t *testing.T, address string) []string {
 	t.Helper()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -411,9 +407,9 @@ func sessions(ctx context.Context, t *testing.T, address string) []string {
 	return slices.Compact(ids)
 }
 
-// TestMirrorPassesOverWhatZooKeeperCannotHold: a node that is too large, for the server or
-// for one request, and a name that is no node's, are named and hold nothing else up.
-func TestMirrorPassesOverWhatZooKeeperCannotHold(t *testing.T) {
+// TestMirrorSkipsUnstorableZNodes checks that the Mirror reports and skips a znode that is too large for the server or for one request, and a name
+// that is not a valid znode name. These must not block other writes.
+func TestMirrorSkipsUnstorableZNodes(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	c := z.open(ctx, t)
@@ -432,20 +428,20 @@ func TestMirrorPassesOverWhatZooKeeperCannotHold(t *testing.T) {
 			Host: "*", Operation: 3, PermissionType: 3})
 	began := time.Now()
 	r, err := m.Apply(ctx, md.im)
-	if took := time.Since(began); err != nil || len(r.Problems) != 3 || took > patience {
+	if took := time.Since(began); err != nil || len(r.Problems) != 3 || took > timeout {
 		t.Fatalf("%d problems after %v: %v, %v", len(r.Problems), took, r.Problems, err)
 	}
 	for topic, has := range map[string]bool{"topic-0": false, "topic-4": true, "topic-2": false} {
 		n, ok, err := c.Get(ctx, znode.TopicConfigPath(topic))
 		if err != nil || !ok || strings.Contains(string(n.Data), "throttled") != has {
-			t.Errorf("%s: the new config is there: want %t (%v)", topic, has, err)
+			t.Errorf("%s: wrong config in ZooKeeper, want the new config: %t (%v)", topic, has, err)
 		}
 	}
-	// It goes on, and what fits again is written.
+	// Dual write continues, and the configs are written once they fit.
 	md.add(config("topic-0", 5), config("topic-2", 5))
 	apply(ctx, t, m, md.im)
 	nodes, _, err := z.raw.Children("/kafka/kafka-acl/Topic")
 	if err != nil && !errors.Is(err, client.ErrNoNode) || slices.Contains(nodes, "team") {
-		t.Errorf("rules for a name with a slash: %v, %v", nodes, err)
+		t.Errorf("ACL znodes for a name with a slash: %v, %v", nodes, err)
 	}
 }

@@ -31,10 +31,9 @@ import (
 	"kvorum/migration/znode"
 )
 
-// TestPlanCountsWhatApacheSees: a real cluster of 60 topics with ACLs, users, quotas, a group and
-// configurations is read, counted and converted as what Apache's admin client
-// sees of it, and nothing in ZooKeeper changes by it.
-func TestPlanCountsWhatApacheSees(t *testing.T) {
+// TestPlanMatchesCluster runs plan and preflight against a real cluster with 60 topics, ACLs, users, quotas, a group and configs. The counts and the
+// converted metadata must match what an admin client sees, and the commands must not change ZooKeeper.
+func TestPlanMatchesCluster(t *testing.T) {
 	ctx := t.Context()
 	c := Start(ctx, t, 3)
 	filled := c.Fill(ctx, t, 60)
@@ -52,53 +51,53 @@ func TestPlanCountsWhatApacheSees(t *testing.T) {
 		t.Logf("%s: %s: %s", f.Check, f.Text, f.Do)
 		return f.Check == "old-clients" && strings.Contains(f.Text, "billing at /127.0.0.1 (group old)")
 	}) {
-		t.Errorf("nobody names the old client: %+v", plan.Findings)
+		t.Errorf("no finding reports the old client: %+v", plan.Findings)
 	}
 
 	preflight := []string{"migrate", "preflight", "--zookeeper", c.Connect, "-o", "json"}
-	var answer struct {
+	var result struct {
 		Passed bool
 		Stops  []migration.Finding
 	}
-	kvorum(ctx, t, 0, &answer, append(preflight, "--password-encoder-secret-file", secret)...)
-	if !answer.Passed || len(answer.Stops) > 0 {
-		t.Errorf("preflight stops on %+v", answer.Stops)
+	kvorum(ctx, t, 0, &result, append(preflight, "--password-encoder-secret-file", secret)...)
+	if !result.Passed || len(result.Stops) > 0 {
+		t.Errorf("unexpected preflight blockers %+v", result.Stops)
 	}
-	kvorum(ctx, t, 2, &answer, preflight...)
-	if answer.Passed || len(answer.Stops) != 1 || answer.Stops[0].Check != "password-secret" {
-		t.Errorf("without the secret preflight stops on %+v", answer.Stops)
+	kvorum(ctx, t, 2, &result, preflight...)
+	if result.Passed || len(result.Stops) != 1 || result.Stops[0].Check != "password-secret" {
+		t.Errorf("preflight without the secret: unexpected blockers %+v", result.Stops)
 	}
 
 	after := read(ctx, t, c)
-	// Brokers write by themselves when one has paused: what the commands change they change
-	// each time.
+	// The brokers themselves write to ZooKeeper after one of them pauses, so retry. If the commands wrote to ZooKeeper, they would do so on every
+	// attempt.
 	for tries := 1; ; tries++ {
-		same, why := sameTree(before, after)
-		if same {
+		equal, why := sameTree(before, after)
+		if equal {
 			break
 		}
 		if t.Logf("ZooKeeper has changed: %s", why); tries == 3 {
-			t.Fatal("kvorum migrate plan, or preflight, writes to ZooKeeper")
+			t.Fatal("kvorum migrate plan or preflight writes to ZooKeeper")
 		}
 		before = after
 		kvorum(ctx, t, 0, &plan, "migrate", "plan", "--zookeeper", c.Connect, "--password-encoder-secret-file", secret, "-o", "json")
-		kvorum(ctx, t, 0, &answer, append(preflight, "--password-encoder-secret-file", secret)...)
+		kvorum(ctx, t, 0, &result, append(preflight, "--password-encoder-secret-file", secret)...)
 		after = read(ctx, t, c)
 	}
 	checkConversion(ctx, t, c, znode.Decode(after), filled)
 
-	toBrokers(ctx, t, c, append(preflight, "--password-encoder-secret-file", secret, "--to-kvorum-brokers"))
+	checkOldFormatBlocks(ctx, t, c, append(preflight, "--password-encoder-secret-file", secret, "--to-kvorum-brokers"))
 
 	c.Brokers[2].Kill()
 	awaitBrokers(ctx, t, c, 2)
-	kvorum(ctx, t, 2, &answer, append(preflight, "--password-encoder-secret-file", secret)...)
-	if !slices.ContainsFunc(answer.Stops, func(f migration.Finding) bool { return f.Check == "broker-missing" }) {
-		t.Errorf("with a broker that died preflight stops on %+v", answer.Stops)
+	kvorum(ctx, t, 2, &result, append(preflight, "--password-encoder-secret-file", secret)...)
+	if !slices.ContainsFunc(result.Stops, func(f migration.Finding) bool { return f.Check == "broker-missing" }) {
+		t.Errorf("preflight with a dead broker: unexpected blockers %+v", result.Stops)
 	}
 }
 
-// joinAsOldClient makes a member of the group "old" that subscribes as clients from before
-// Kafka 2.4 do. It sends no heartbeats and goes after ten minutes: the command line may have to be built first.
+// joinAsOldClient adds a member to the group "old" that subscribes like a client from before Kafka 2.4. The member sends no heartbeats. Its session
+// lasts ten minutes, because the kvorum binary may have to be built first.
 func joinAsOldClient(ctx context.Context, t *testing.T, client *kgo.Client) {
 	t.Helper()
 	join := kmsg.NewPtrJoinGroupRequest()
@@ -107,12 +106,12 @@ func joinAsOldClient(ctx context.Context, t *testing.T, client *kgo.Client) {
 	protocol.Name, protocol.Metadata = "range", (&kmsg.ConsumerMemberMetadata{Version: 0, Topics: []string{topicName(1)}}).AppendTo(nil)
 	join.Protocols = []kmsg.JoinGroupRequestProtocol{protocol}
 	joined, err := join.RequestWith(ctx, client)
-	if err == nil && joined.ErrorCode != 0 { // the coordinator has given it an id first
+	if err == nil && joined.ErrorCode != 0 { // the first response only assigns a member ID
 		join.MemberID = joined.MemberID
 		joined, err = join.RequestWith(ctx, client)
 	}
 	if err != nil || joined.ErrorCode != 0 {
-		t.Fatalf("join a group: %+v, %v", joined, err)
+		t.Fatalf("JoinGroup: %+v, %v", joined, err)
 	}
 	sync := kmsg.NewPtrSyncGroupRequest()
 	sync.Group, sync.MemberID, sync.Generation, sync.ProtocolType, sync.Protocol = "old", joined.MemberID, joined.Generation,
@@ -121,12 +120,12 @@ func joinAsOldClient(ctx context.Context, t *testing.T, client *kgo.Client) {
 	own.MemberID, own.MemberAssignment = joined.MemberID, (&kmsg.ConsumerMemberAssignment{}).AppendTo(nil)
 	sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{own}
 	if synced, err := sync.RequestWith(ctx, client); err != nil || synced.ErrorCode != 0 {
-		t.Fatalf("join a group: %+v, %v", synced, err)
+		t.Fatalf("SyncGroup: %+v, %v", synced, err)
 	}
 }
 
-// toBrokers checks what stops the step to kvorum's brokers: records of an old format.
-func toBrokers(ctx context.Context, t *testing.T, c *Cluster, preflight []string) {
+// checkOldFormatBlocks checks that records in an old message format block the move to kvorum's brokers.
+func checkOldFormatBlocks(ctx context.Context, t *testing.T, c *Cluster, preflight []string) {
 	t.Helper()
 	adm := kadm.NewClient(c.Client(t))
 	if _, err := adm.CreateTopic(ctx, 1, 1, nil, "old"); err != nil {
@@ -134,7 +133,7 @@ func toBrokers(ctx context.Context, t *testing.T, c *Cluster, preflight []string
 	}
 	leader := int32(-1)
 	var names []string
-	waitUntil(t, "the topic of an old format to have a leader and a log", func() bool {
+	waitUntil(t, "the old-format topic to have a leader and a log", func() bool {
 		topics, err := adm.ListTopics(ctx, "old")
 		if p, ok := topics["old"].Partitions[0]; err == nil && ok && p.Leader > 0 {
 			leader = p.Leader
@@ -155,13 +154,13 @@ func toBrokers(ctx context.Context, t *testing.T, c *Cluster, preflight []string
 	}
 	b.Start(t)
 	b.WaitReady(ctx, t)
-	c.settled(ctx, t)
+	c.awaitInSync(ctx, t)
 	stops := func(exit int, args ...string) []string {
 		t.Helper()
-		var answer struct{ Stops []migration.Finding }
-		kvorum(ctx, t, exit, &answer, append(slices.Clone(preflight), args...)...)
+		var result struct{ Stops []migration.Finding }
+		kvorum(ctx, t, exit, &result, append(slices.Clone(preflight), args...)...)
 		var out []string
-		for _, f := range answer.Stops {
+		for _, f := range result.Stops {
 			out = append(out, f.Check)
 			t.Logf("%s: %s", f.Check, f.Text)
 		}
@@ -170,18 +169,17 @@ func toBrokers(ctx context.Context, t *testing.T, c *Cluster, preflight []string
 	}
 	want := []string{"message-format"}
 	if got := stops(2); !slices.Equal(got, want) {
-		t.Errorf("it stops on %v, and not on %v", got, want)
+		t.Errorf("got blockers %v, want %v", got, want)
 	}
 	if got := stops(0, "--allow", strings.Join(want, ",")); len(got) > 0 {
-		t.Errorf("it stops on %v, all of which are allowed", got)
+		t.Errorf("got blockers %v, although all are allowed", got)
 	}
 	if _, err := adm.DeleteTopics(ctx, "old"); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// messageV1 is a message of format 1 (KIP-32), which brokers from 0.10 wrote, at
-// offset 0.
+// messageV1 encodes a message at offset 0 in format 1 (KIP-32), which Kafka 0.10 introduced.
 func messageV1(key, value string, ms int64) []byte {
 	body := binary.BigEndian.AppendUint64([]byte{1, 0}, uint64(ms)) // magic, attributes, timestamp
 	for _, field := range []string{key, value} {
@@ -191,7 +189,7 @@ func messageV1(key, value string, ms int64) []byte {
 	return append(binary.BigEndian.AppendUint32(out, crc32.ChecksumIEEE(body)), body...)
 }
 
-// kvorum runs the binary, which must exit with a code, and reads its JSON.
+// kvorum runs the binary, checks its exit status, and decodes its JSON output.
 func kvorum(ctx context.Context, t *testing.T, exit int, into any, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, cluster.Binary(t), args...)
@@ -203,14 +201,14 @@ func kvorum(ctx context.Context, t *testing.T, exit int, into any, args ...strin
 		t.Fatal(err)
 	}
 	if got := cmd.ProcessState.ExitCode(); got != exit {
-		t.Fatalf("kvorum %s: exit %d instead of %d\n%s%s", strings.Join(args, " "), got, exit, &stdout, &stderr)
+		t.Fatalf("kvorum %s: exit status %d, want %d\n%s%s", strings.Join(args, " "), got, exit, &stdout, &stderr)
 	}
 	if err := json.Unmarshal(stdout.Bytes(), into); err != nil {
 		t.Fatalf("kvorum %s printed %s: %v", strings.Join(args, " "), &stdout, err)
 	}
 }
 
-// kvorumFails runs the binary, which must fail and say why.
+// kvorumFails runs the binary, which must fail with a message that contains why.
 func kvorumFails(ctx context.Context, t *testing.T, why string, args ...string) {
 	t.Helper()
 	if out, err := exec.CommandContext(ctx, cluster.Binary(t), args...).CombinedOutput(); err == nil || !strings.Contains(string(out), why) {
@@ -218,7 +216,7 @@ func kvorumFails(ctx context.Context, t *testing.T, why string, args ...string) 
 	}
 }
 
-// read reads ZooKeeper.
+// read returns the cluster's znode tree.
 func read(ctx context.Context, t *testing.T, c *Cluster) *znode.Tree {
 	t.Helper()
 	z, err := zk.Open(ctx, zk.Config{Connect: c.Connect})
@@ -233,8 +231,7 @@ func read(ctx context.Context, t *testing.T, c *Cluster) *znode.Tree {
 	return tree
 }
 
-// awaitBrokers waits until ZooKeeper has n brokers: the session of one that died
-// ends by itself.
+// awaitBrokers waits until n brokers are registered in ZooKeeper. The registration of a dead broker disappears when its session expires.
 func awaitBrokers(ctx context.Context, t *testing.T, c *Cluster, n int) {
 	t.Helper()
 	z, err := zk.Open(ctx, zk.Config{Connect: c.Connect})
@@ -255,7 +252,7 @@ func checkPlan(t *testing.T, p *migration.Plan, filled Filled) {
 			t.Errorf("blocker: %+v", f)
 		}
 	}
-	// __consumer_offsets, which the brokers made: 4 partitions and three configs.
+	// The brokers also created __consumer_offsets, with 4 partitions and 3 configs.
 	want := migration.Counts{
 		Topics: filled.Topics + 1, Partitions: filled.Partitions + 4, TopicConfigs: filled.TopicConfigs + 3, BrokerConfigs: filled.BrokerConfigs,
 		Passwords: filled.Passwords, Users: filled.Users, Quotas: filled.Quotas, ACLs: filled.ACLs,
@@ -267,7 +264,7 @@ func checkPlan(t *testing.T, p *migration.Plan, filled Filled) {
 	}
 	if sum := got.Topics + got.Partitions + got.TopicConfigs + got.BrokerConfigs + got.Users + got.Quotas + got.ACLs +
 		1; p.Counts.Records != sum {
-		t.Errorf("%d records instead of %d", p.Counts.Records, sum) // and one of the producer ids
+		t.Errorf("got %d records, want %d", p.Counts.Records, sum) // the extra record is for the producer IDs
 	}
 	if p.Phase != migration.PhaseZooKeeper || p.MetadataVersion != "3.9-IV0" || len(p.Brokers) != 3 {
 		t.Errorf("phase %s, metadata.version %s, brokers %+v", p.Phase, p.MetadataVersion, p.Brokers)
@@ -289,15 +286,15 @@ func checkPlan(t *testing.T, p *migration.Plan, filled Filled) {
 		"node.id=3", "password.encoder.secret",
 		"zookeeper.connect", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"} {
 		if !slices.ContainsFunc(lines, func(l string) bool { return strings.HasPrefix(l, line) }) {
-			t.Errorf("no line %s in %q", line, lines)
+			t.Errorf("line %s not found in %q", line, lines)
 		}
 	}
 }
 
-// sameTree compares two trees, but for what changes by itself.
+// sameTree reports whether two trees have the same paths, data and versions. If not, it describes the first difference.
 func sameTree(a, b *znode.Tree) (bool, string) {
 	if !reflect.DeepEqual(a.Paths(), b.Paths()) {
-		return false, "other nodes exist"
+		return false, "the sets of znodes differ"
 	}
 	for _, path := range a.Paths() {
 		x, _ := a.Get(path)
@@ -309,8 +306,7 @@ func sameTree(a, b *znode.Tree) (bool, string) {
 	return true, ""
 }
 
-// checkConversion folds the records of the copy, and compares the image with what
-// the brokers answer.
+// checkConversion folds the converted records into an image and compares the image with the metadata that the brokers report.
 func checkConversion(ctx context.Context, t *testing.T, c *Cluster, s *znode.Snapshot, filled Filled) {
 	t.Helper()
 	if err := s.Blocking(); err != nil {
@@ -341,7 +337,7 @@ func checkConversion(ctx context.Context, t *testing.T, c *Cluster, s *znode.Sna
 	for name, d := range topics {
 		topic := im.TopicByName(name)
 		if topic == nil || [16]byte(topic.ID) != [16]byte(d.ID) || topic.PartitionCount() != len(d.Partitions) {
-			t.Errorf("topic %s with id %v and %d partitions was converted to %+v", name, d.ID, len(d.Partitions), topic)
+			t.Errorf("topic %s with ID %v and %d partitions was converted to %+v", name, d.ID, len(d.Partitions), topic)
 			continue
 		}
 		for _, p := range d.Partitions {
@@ -363,7 +359,7 @@ func checkConversion(ctx context.Context, t *testing.T, c *Cluster, s *znode.Sna
 		}
 	}
 	if im.ACLCount() != filled.ACLs || im.ProducerIDs().Next < 1000 {
-		t.Errorf("%d ACLs of %d, next producer id %d", im.ACLCount(), filled.ACLs, im.ProducerIDs().Next)
+		t.Errorf("got %d ACLs, want %d; next producer ID %d", im.ACLCount(), filled.ACLs, im.ProducerIDs().Next)
 	}
 	password, _ := im.ConfigValue(image.Resource{Type: image.ResourceBroker, Name: "1"},
 		"listener.name.plaintext.scram-sha-256.sasl.jaas.config")

@@ -11,23 +11,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// probers is how many ask at once: a broker may hold one request for long, and answer
-// the next client at once.
+// probers is the number of concurrent probes. A broker may hold one request for a long time but respond to another client immediately.
 const probers = 3
 
-// prober asks all the time whether a topic could be made, and keeps when it was told yes.
+// prober continuously sends validate-only CreateTopics requests and records the time of each success.
 type prober struct {
 	stop context.CancelFunc
 	done sync.WaitGroup
 
-	mu  sync.Mutex
-	yes []time.Time
+	mu        sync.Mutex
+	successes []time.Time
 }
 
 func startProber(t *testing.T, c *Cluster) *prober {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	p := &prober{stop: cancel, yes: []time.Time{time.Now()}}
+	p := &prober{stop: cancel, successes: []time.Time{time.Now()}}
 	for range probers {
 		p.done.Go(func() {
 			try(ctx, c, func(ctx context.Context, adm *kadm.Client) bool {
@@ -44,9 +43,9 @@ func startProber(t *testing.T, c *Cluster) *prober {
 	return p
 }
 
-// try repeats a question, each time of at most a second, until the context ends. A client
-// that got no good answer is replaced by a new one, which is behind nobody's request.
-func try(ctx context.Context, c *Cluster, ask func(context.Context, *kadm.Client) (good bool)) {
+// try repeats a request, with a timeout of one second, until the context ends. After a failure it uses a new client, so that the next request does
+// not queue behind a stalled request.
+func try(ctx context.Context, c *Cluster, request func(context.Context, *kadm.Client) (good bool)) {
 	var seeds []string
 	for _, b := range c.Brokers {
 		seeds = append(seeds, b.Listener)
@@ -54,15 +53,15 @@ func try(ctx context.Context, c *Cluster, ask func(context.Context, *kadm.Client
 	for ctx.Err() == nil {
 		client, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(50*time.Millisecond), kgo.RetryTimeout(time.Second))
 		if err != nil {
-			panic(err) // the options are constants
+			panic(err) // cannot happen: the options are constant
 		}
 		adm := kadm.NewClient(client)
 		adm.SetTimeoutMillis(1000)
 		for good := true; good && ctx.Err() == nil; {
-			asked, cancel := context.WithTimeout(ctx, time.Second)
-			good = ask(asked, adm)
+			requestCtx, cancel := context.WithTimeout(ctx, time.Second)
+			good = request(requestCtx, adm)
 			cancel()
-			time.Sleep(50 * time.Millisecond) // the pace
+			time.Sleep(50 * time.Millisecond) // rate limit
 		}
 		client.Close()
 	}
@@ -71,32 +70,32 @@ func try(ctx context.Context, c *Cluster, ask func(context.Context, *kadm.Client
 func (p *prober) note() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.yes = append(p.yes, time.Now())
+	p.successes = append(p.successes, time.Now())
 }
 
-// gap is the longest time without a yes that ended after a moment, up to now.
+// gap returns the longest interval without a success among the intervals that end after since, including the current interval.
 func (p *prober) gap(since time.Time) (longest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, at := range p.yes[1:] {
+	for i, at := range p.successes[1:] {
 		if at.After(since) {
-			longest = max(longest, at.Sub(p.yes[i]))
+			longest = max(longest, at.Sub(p.successes[i]))
 		}
 	}
-	return max(longest, time.Since(p.yes[len(p.yes)-1]))
+	return max(longest, time.Since(p.successes[len(p.successes)-1]))
 }
 
-// answered waits for a yes after a moment.
-func (p *prober) answered(t *testing.T, after time.Time) {
+// awaitSuccess waits for a successful probe after the given time.
+func (p *prober) awaitSuccess(t *testing.T, after time.Time) {
 	t.Helper()
-	waitUntil(t, "CreateTopics to be answered", func() bool {
+	waitUntil(t, "CreateTopics to succeed", func() bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return slices.ContainsFunc(p.yes[max(0, len(p.yes)-1):], after.Before)
+		return slices.ContainsFunc(p.successes[max(0, len(p.successes)-1):], after.Before)
 	})
 }
 
-// end stops the questions.
+// end stops the probes.
 func (p *prober) end() {
 	p.stop()
 	p.done.Wait()

@@ -19,10 +19,9 @@ import (
 	"kvorum/migration/znode"
 )
 
-// TestBrokersRegister: brokers of Kafka 3.9.2 on ZooKeeper, restarted one at a time
-// with the keys of a migration, register with kvorum's controllers in ZooKeeper mode
-// and go on serving; with the last of them ZooKeeper is copied. A topic that is made
-// then through one of them is the controllers'.
+// TestBrokersRegister restarts Kafka 3.9.2 brokers with the migration configs, one at a time. Each broker must register with kvorum's controllers in
+// ZooKeeper mode and keep serving, and the metadata must be copied only after the last broker registers. After that, the controllers handle topic
+// creation through any broker.
 func TestBrokersRegister(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -32,30 +31,29 @@ func TestBrokersRegister(t *testing.T) {
 	q := c.Controllers(ctx, t, 3, nil)
 	for i := range c.Brokers {
 		if c.copied(ctx, t) {
-			t.Fatalf("ZooKeeper was copied before broker %d has registered", i+1)
+			t.Fatalf("the metadata was copied before broker %d registered", i+1)
 		}
 		c.Migrate(ctx, t, q, i)
 	}
-	waitUntil(t, "the copy", func() bool { return c.copied(ctx, t) })
+	waitUntil(t, "the metadata copy", func() bool { return c.copied(ctx, t) })
 	createTopic(ctx, t, adm, "after")
-	shown(ctx, t, q)
+	checkStatusOutput(ctx, t, q)
 	throughProfiles(ctx, t, c, q)
-	active := q.Controllers[q.Active(ctx, t)].(*cluster.Node) // it has all of it
+	active := q.Controllers[q.Active(ctx, t)].(*cluster.Node) // the active controller has the complete log
 	for _, controller := range q.Controllers {
 		controller.Stop(t)
 	}
-	got := story(ctx, t, active)
+	got := migrationEvents(ctx, t, active)
 	want := []string{
 		"state 2", "controllers ready", "broker 1", "broker 2", "broker 3", "begin ZK Migration", "topic before", "state 1", "end", "topic after",
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("the metadata log says\n%q\nand not\n%q", got, want)
+		t.Errorf("the metadata log has the events\n%q\nwant\n%q", got, want)
 	}
 }
 
-// shown checks what the command line says of the migration, and that it does not end
-// one whose brokers would be left behind.
-func shown(ctx context.Context, t testing.TB, q *cluster.Quorum) {
+// checkStatusOutput checks the output of `kvorum migrate status`, and that finalize is rejected while brokers are in ZooKeeper mode.
+func checkStatusOutput(ctx context.Context, t testing.TB, q *cluster.Quorum) {
 	t.Helper()
 	migrate := func(args ...string) (string, error) {
 		args = append([]string{"migrate"}, append(args, "--bootstrap-controller", strings.Join(q.Addresses, ","))...)
@@ -64,31 +62,31 @@ func shown(ctx context.Context, t testing.TB, q *cluster.Quorum) {
 	}
 	var p progress.Progress
 	for p.State != "DUAL_WRITE" || p.Lag > 0 || len(p.Told) < 3 {
-		out, err := migrate("status", "-o", "json") // which fails while there is no active controller
+		out, err := migrate("status", "-o", "json") // fails while no controller is active
 		if p = (progress.Progress{}); err == nil {
 			err = json.Unmarshal([]byte(out), &p)
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("no dual write: %v: %s", err, out)
+			t.Fatalf("timed out waiting for dual write: %v: %s", err, out)
 		}
 	}
 	if !p.Active || p.Log != "migration" || !slices.Equal(p.ZooKeeperMode, []kafka.BrokerID{1, 2, 3}) || len(p.KRaftMode) > 0 ||
 		p.Written != p.Offset || p.ControllerEpoch == 0 {
-		t.Errorf("in dual write the status is %+v", p)
+		t.Errorf("unexpected status in dual write: %+v", p)
 	}
-	if out, err := migrate("status"); err != nil || !strings.Contains(out, "yours: restart the brokers 1,2,3 in KRaft mode") ||
-		!strings.Contains(out, "TOLD UP TO") {
-		t.Errorf("the status says %v: %s", err, out)
+	if out, err := migrate("status"); err != nil || !strings.Contains(out, "operator: restart brokers 1,2,3 in KRaft mode") ||
+		!strings.Contains(out, "SYNCED OFFSET") {
+		t.Errorf("unexpected status output: %v: %s", err, out)
 	}
-	if out, err := migrate("finalize"); err != nil || !strings.Contains(out, "Nothing was changed") {
-		t.Errorf("finalize that is not to do anything: %v: %s", err, out)
+	if out, err := migrate("finalize"); err != nil || !strings.Contains(out, "No changes made") {
+		t.Errorf("finalize dry run: %v: %s", err, out)
 	}
-	if out, err := migrate("finalize", "--execute"); err == nil || !strings.Contains(out, "the brokers [1 2 3] are still in ZooKeeper mode") {
+	if out, err := migrate("finalize", "--execute"); err == nil || !strings.Contains(out, "brokers [1 2 3] are still in ZooKeeper mode") {
 		t.Errorf("finalize with brokers in ZooKeeper mode: %v: %s", err, out)
 	}
 }
 
-// copied says whether /migration has the offset of a copy.
+// copied reports whether /migration records the offset of a completed metadata copy.
 func (c *Cluster) copied(ctx context.Context, t testing.TB) bool {
 	t.Helper()
 	client, err := zk.Open(ctx, zk.Config{Connect: c.Connect})
@@ -104,9 +102,9 @@ func (c *Cluster) copied(ctx context.Context, t testing.TB) bool {
 	return s.Migration != nil && s.Migration.Value.Copied()
 }
 
-// story is what the metadata log of a stopped controller tells of a migration. What was
-// aborted, or told twice since an answer was late, is told once.
-func story(ctx context.Context, t testing.TB, n *cluster.Node) (out []string) {
+// migrationEvents returns the migration events in a stopped controller's metadata log. It omits aborted transactions, and merges events that were
+// repeated because a response was late.
+func migrationEvents(ctx context.Context, t testing.TB, n *cluster.Node) (out []string) {
 	t.Helper()
 	text, err := exec.CommandContext(ctx, n.Binary, "metadata", "dump", n.DataDir(), "-o", "json").Output()
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"kvorum/snapshot"
 )
 
-// checkpointed is a checkpoint file of an image.
+// checkpointed writes a snapshot of the image and returns the file's path.
 func checkpointed(t *testing.T, im *image.Image) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -35,8 +35,8 @@ func checkpointed(t *testing.T, im *image.Image) string {
 	return filepath.Join(dir, snapshot.Name(id))
 }
 
-// TestRestore: after the end of a migration ZooKeeper is brought to what the metadata log
-// has become, from what it still holds and from the export that was kept, by the command.
+// TestRestore checks that `kvorum migrate restore` updates ZooKeeper to match the metadata log after a finalized migration. It restores both from
+// ZooKeeper's remaining content and from the export taken at finalization.
 func TestRestore(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
@@ -55,12 +55,12 @@ func TestRestore(t *testing.T) {
 	mirrored := checkpointed(t, md.im)
 
 	dir := t.TempDir()
-	kept, secret := filepath.Join(dir, "kept.jsonl"), filepath.Join(dir, "secret")
+	backup, secret := filepath.Join(dir, "kept.jsonl"), filepath.Join(dir, "secret")
 	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var exported export.Export
-	kvorum(ctx, t, 0, &exported, "migrate", "export", "--zookeeper", z.connect, "--out", kept, "-o", "json")
+	kvorum(ctx, t, 0, &exported, "migrate", "export", "--zookeeper", z.connect, "--out", backup, "-o", "json")
 
 	md.add(&record.ZkMigrationStateRecord{ZkMigrationState: image.ZkPostMigration})
 	for i := 24; i < 37; i++ {
@@ -70,12 +70,12 @@ func TestRestore(t *testing.T) {
 		return append([]string{"migrate", "restore", "--zookeeper", z.connect, "--password-encoder-secret-file", secret, "--metadata", metadata,
 			"-o", "json"}, more...)
 	}
-	kvorumFails(ctx, t, "not of a migration that was finalized", restore(mirrored)...)
+	kvorumFails(ctx, t, "does not contain a finalized migration", restore(mirrored)...)
 	end := checkpointed(t, md.im)
 	if _, err := z.raw.Create("/kafka"+znode.BrokerPath(7), []byte("{}"), client.FlagEphemeral, client.WorldACL(client.PermAll)); err != nil {
 		t.Fatal(err)
 	}
-	kvorumFails(ctx, t, "broker 7 runs in ZooKeeper mode", restore(end, "--execute")...)
+	kvorumFails(ctx, t, "broker 7 is running in ZooKeeper mode", restore(end, "--execute")...)
 	if err := z.raw.Delete("/kafka"+znode.BrokerPath(7), -1); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func TestRestore(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	if ok, what := sameTree(before, readTree(ctx, t, z)); !ok {
-		t.Errorf("without --execute %s was changed", what)
+		t.Errorf("a dry run changed %s", what)
 	}
 	restored := func() {
 		t.Helper()
@@ -95,7 +95,7 @@ func TestRestore(t *testing.T) {
 		if !c.Equal() || c.Items < 20 {
 			t.Errorf("%d items were compared: %+v", c.Items, c.Differences)
 		}
-		checkGivenBack(ctx, t, direct)
+		checkRolledBack(ctx, t, direct)
 	}
 	kvorum(ctx, t, 0, &got, restore(end, "--execute")...)
 	if got.Written == 0 || got.Created > 0 {
@@ -103,28 +103,28 @@ func TestRestore(t *testing.T) {
 	}
 	restored()
 
-	// ZooKeeper has lost everything, or is another one.
+	// ZooKeeper has lost all its data, or is a different ensemble.
 	z.wipe(t, "/kafka")
 	if err := z.raw.Delete("/kafka", -1); err != nil {
 		t.Fatal(err)
 	}
-	kvorumFails(ctx, t, "name the file that the end of the migration has kept", restore(end)...)
-	text, err := os.ReadFile(kept)
+	kvorumFails(ctx, t, "specify the export that was saved when the migration was finalized", restore(end)...)
+	text, err := os.ReadFile(backup)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cut := filepath.Join(dir, "cut.jsonl")
-	if err := os.WriteFile(cut, text[:len(text)*2/3], 0o600); err != nil {
+	corrupt := filepath.Join(dir, "cut.jsonl")
+	if err := os.WriteFile(corrupt, text[:len(text)*2/3], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	kvorumFails(ctx, t, "line ", restore(end, "--export", cut)...)
-	if err := os.WriteFile(cut, []byte(strings.Replace(string(text), "retention.ms", "retention.sm", 1)), 0o600); err != nil {
+	kvorumFails(ctx, t, "line ", restore(end, "--export", corrupt)...)
+	if err := os.WriteFile(corrupt, []byte(strings.Replace(string(text), "retention.ms", "retention.sm", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	kvorumFails(ctx, t, "it was changed", restore(end, "--export", cut)...)
-	kvorum(ctx, t, 0, &got, restore(end, "--export", kept, "--execute")...)
+	kvorumFails(ctx, t, "the file was modified", restore(end, "--export", corrupt)...)
+	kvorum(ctx, t, 0, &got, restore(end, "--export", backup, "--execute")...)
 	if !got.FromExport || got.Created < exported.Nodes/2 || got.Written == 0 {
-		t.Errorf("%+v of an export of %d nodes", got, exported.Nodes)
+		t.Errorf("got %+v from an export of %d znodes", got, exported.Nodes)
 	}
 	restored()
 	if n, ok, err := direct.Get(ctx, znode.ClusterIDPath); err != nil || !ok || !strings.Contains(string(n.Data), recordedCluster) {

@@ -29,12 +29,11 @@ import (
 	"kvorum/protocol/link"
 )
 
-// recordedCluster is /cluster/id of the recorded trees.
+// recordedCluster is the cluster ID in /cluster/id of the recorded trees.
 const recordedCluster = "7RyY3jD5SWiPIBiocbCRNw"
 
-// loadRecorded puts a recorded tree into ZooKeeper, with the versions that its nodes
-// had. The one password is encrypted again under Secret: the recorded brokers' is
-// not kept anywhere.
+// loadRecorded loads a recorded tree into ZooKeeper, with the original znode versions. It re-encrypts the tree's only password with Secret, because
+// the secret of the recorded brokers was not saved.
 func loadRecorded(t *testing.T, z *bareZooKeeper, name string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "migration", "znode", "testdata", name+".jsonl"))
@@ -73,8 +72,7 @@ func loadRecorded(t *testing.T, z *bareZooKeeper, name string) {
 	}
 }
 
-// metadataLog is a metadata log without a quorum behind it: what its leader appends
-// is committed at once, and one runner at a time leads.
+// metadataLog is a fake metadata log without a quorum. It commits the leader's appends immediately, and one runner at a time is the leader.
 type metadataLog struct {
 	t testing.TB
 
@@ -83,17 +81,16 @@ type metadataLog struct {
 	next   kafka.Offset
 	epoch  kafka.LeaderEpoch
 	leader *run.Runner
-	open   []record.Message // of the open transaction, with its BeginTransaction
-	copies int              // times that the state became MIGRATION
-	// dies, if not nil, is asked before and after a batch is committed whether the
-	// leader is dead from then on.
+	open   []record.Message // records of the open transaction, including its BeginTransactionRecord
+	copies int              // number of transitions to state MIGRATION
+	// dies, if not nil, is called before and after a batch is committed. It reports whether the leader has crashed.
 	dies   func() bool
-	refuse func(batch []record.Message) error // nil for none
+	reject func(batch []record.Message) error // if not nil, can reject a batch
 }
 
 var errNotLeader = errors.New("not the leader of that epoch")
 
-// newLog is a log that waits for a migration, with the recorded brokers registered.
+// newLog returns a log in the pre-migration state, with the recorded brokers registered.
 func newLog(t testing.TB) *metadataLog {
 	l := &metadataLog{t: t, im: image.Empty()}
 	l.fold(&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(image.MV39IV0)},
@@ -106,7 +103,7 @@ func newLog(t testing.TB) *metadataLog {
 	return l
 }
 
-// fold commits records outside a transaction of the migration.
+// fold commits records that are not part of the migration's transaction.
 func (l *metadataLog) fold(records ...record.Record) {
 	var batch []record.Message
 	for _, r := range records {
@@ -122,7 +119,7 @@ func (l *metadataLog) commit(batch []record.Message) (err error) {
 		switch r := m.Record.(type) {
 		case *record.BeginTransactionRecord:
 			if l.open != nil {
-				return errors.New("a transaction in a transaction")
+				return errors.New("nested transaction")
 			}
 			l.open = []record.Message{m}
 		case *record.EndTransactionRecord:
@@ -161,15 +158,15 @@ func (l *metadataLog) one(m record.Message) (err error) {
 	return err
 }
 
-// Append is a run.Append.
+// Append implements run.Append.
 func (l *metadataLog) Append(ctx context.Context, e kafka.LeaderEpoch, batch []record.Message) (kafka.Offset, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.leader == nil || e != l.epoch || l.die() {
 		return 0, errNotLeader
 	}
-	if l.refuse != nil {
-		if err := l.refuse(batch); err != nil {
+	if l.reject != nil {
+		if err := l.reject(batch); err != nil {
 			return 0, err
 		}
 	}
@@ -180,11 +177,11 @@ func (l *metadataLog) Append(ctx context.Context, e kafka.LeaderEpoch, batch []r
 	if l.die() {
 		return 0, errNotLeader
 	}
-	l.tell()
+	l.notifyLeader()
 	return l.next - 1, nil
 }
 
-// die lets the leader die if it is to: it is not told.
+// die removes the leader, without notifying it, if dies reports a crash. It reports whether the log has no leader.
 func (l *metadataLog) die() bool {
 	if l.dies != nil && l.dies() {
 		l.leader = nil
@@ -192,15 +189,15 @@ func (l *metadataLog) die() bool {
 	return l.leader == nil
 }
 
-// add is what other writers of the controller commit.
+// add commits records on behalf of the controller's other components.
 func (l *metadataLog) add(records ...record.Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.fold(records...)
-	l.tell()
+	l.notifyLeader()
 }
 
-func (l *metadataLog) tell() {
+func (l *metadataLog) notifyLeader() {
 	if l.leader != nil {
 		l.leader.Committed(run.Committed{Image: l.im, Offset: l.next - 1, Open: l.open != nil})
 	}
@@ -214,7 +211,7 @@ func (l *metadataLog) elect(r *run.Runner) {
 	l.epoch++
 	l.fold(&record.NoOpRecord{})
 	l.leader = r
-	l.tell()
+	l.notifyLeader()
 	r.Elected(l.epoch, l.Append)
 }
 
@@ -245,7 +242,7 @@ func (l *metadataLog) runner(t testing.TB, node kafka.NodeID, connect string) *r
 	return r
 }
 
-// testOutput gives lines to a test.
+// testOutput is an io.Writer that writes to a test's output.
 type testOutput struct{ t testing.TB }
 
 func (o testOutput) Write(p []byte) (int, error) {
@@ -253,24 +250,24 @@ func (o testOutput) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// mirrored waits until a runner is in dual write and ZooKeeper holds the log.
+// mirrored waits until the runner is in dual write and ZooKeeper has caught up with the log.
 func (l *metadataLog) mirrored(t testing.TB, r *run.Runner) {
 	t.Helper()
-	waitStatus(t, r, "dual write of everything", func(s run.Status) bool {
+	waitStatus(t, r, "dual write to catch up", func(s run.Status) bool {
 		return s.State == driver.DualWrite && s.Written == l.image().At().Offset
 	})
 }
 
 func waitStatus(t testing.TB, r *run.Runner, what string, done func(run.Status) bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !done(r.Status()); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); !done(r.Status()); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited in vain for %s; %+v", what, r.Status())
+			t.Fatalf("timed out waiting for %s; %+v", what, r.Status())
 		}
 	}
 }
 
-// compare checks that ZooKeeper holds the image, and nothing else.
+// compare checks that ZooKeeper matches the image exactly.
 func compare(ctx context.Context, t testing.TB, z *zk.Client, im *image.Image) {
 	t.Helper()
 	tree, err := z.Read(ctx, nil)
@@ -282,13 +279,12 @@ func compare(ctx context.Context, t testing.TB, z *zk.Client, im *image.Image) {
 		t.Errorf("offset %d: %+v", c.Offset, d)
 	}
 	if c.Items < 40 {
-		t.Errorf("%d items were compared", c.Items)
+		t.Errorf("only %d items were compared", c.Items)
 	}
 }
 
-// TestWholeMigrationByRunners: a migration of the recorded cluster by runners and a real ZooKeeper,
-// from the first look to its end: the copy, dual write, a failover, ZooKeeper away
-// for a while, a rival and what a person does then, and the end.
+// TestWholeMigrationByRunners migrates the recorded cluster with runners and a real ZooKeeper. It covers the copy, dual write, a failover, a
+// temporary ZooKeeper outage, a competing controller and the operator's recovery from it, and finalization.
 func TestWholeMigrationByRunners(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
@@ -306,12 +302,12 @@ func TestWholeMigrationByRunners(t *testing.T) {
 	began := time.Now()
 	l.elect(first)
 	l.mirrored(t, first)
-	t.Logf("elected to dual write: %v", time.Since(began))
+	t.Logf("election to dual write: %v", time.Since(began))
 	compare(ctx, t, direct, l.image())
 	if l.copies != 1 {
-		t.Errorf("%d copies", l.copies)
+		t.Errorf("the metadata was copied %d times, want 1", l.copies)
 	}
-	sameButForUs(ctx, t, direct, before)
+	checkOnlyControllerChanged(ctx, t, direct, before)
 	id := kafka.TopicID{15: 77}
 	l.add(&record.TopicRecord{Name: "later", TopicID: id},
 		&record.PartitionRecord{TopicID: id, Replicas: []kafka.BrokerID{1}, ISR: []kafka.BrokerID{1}, Leader: 1})
@@ -323,33 +319,33 @@ func TestWholeMigrationByRunners(t *testing.T) {
 	l.elect(second)
 	l.mirrored(t, second)
 	t.Logf("failover: %v", time.Since(began))
-	waitStatus(t, first, "the deposed one to know it", func(s run.Status) bool {
+	waitStatus(t, first, "the deposed runner to become inactive", func(s run.Status) bool {
 		return !s.Leads && s.State == driver.Inactive && s.Written == kafka.NoOffset
 	})
 	relay.set(0, true)
 	l.add(&record.RemoveTopicRecord{TopicID: id})
-	waitStatus(t, second, "ZooKeeper to be missed", func(s run.Status) bool { return s.Action == "mirror" && s.Lag == 1 })
+	waitStatus(t, second, "dual write to stall", func(s run.Status) bool { return s.Action == "mirror" && s.Lag == 1 })
 	relay.set(0, false)
 	l.mirrored(t, second)
 	compare(ctx, t, direct, l.image())
 
-	// Somebody else claims, with a higher epoch: nothing is written until it is gone and
-	// a person says so.
+	// Another controller claims ZooKeeper with a higher epoch. The runner must write nothing until that claim is gone and the operator resumes the
+	// migration.
 	rival, err := direct.Claim(ctx, zk.Claim{ID: 9, Epoch: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.add(&record.ConfigRecord{ResourceType: 2, ResourceName: "orders", Name: "retention.ms", Value: new(string)})
-	waitStatus(t, second, "the rival to be noticed", func(s run.Status) bool {
+	waitStatus(t, second, "the runner to detect the other controller", func(s run.Status) bool {
 		return s.State == driver.Stopped && strings.Contains(s.Reason, "another controller")
 	})
 	l.add(&record.NoOpRecord{})
 	second.Resume()
-	waitStatus(t, second, "the rival to be noticed again", func(s run.Status) bool {
+	waitStatus(t, second, "the runner to detect the other controller again", func(s run.Status) bool {
 		return s.State == driver.Stopped && strings.Contains(s.Err, "controller 9 at epoch 1000")
 	})
 	if n, _, err := direct.Get(ctx, znode.MigrationPath); err != nil || n.Version != rival.Migration.Version {
-		t.Errorf("/migration of the rival is %s at version %d, %v", n.Data, n.Version, err)
+		t.Errorf("the other controller's /migration is %s at version %d, %v", n.Data, n.Version, err)
 	}
 	z.set(t, znode.ControllerPath, string(znode.Controller{ID: 3002, KRaftEpoch: 1}.Encode()))
 	second.Resume()
@@ -357,13 +353,13 @@ func TestWholeMigrationByRunners(t *testing.T) {
 	compare(ctx, t, direct, l.image())
 
 	l.add(&record.ZkMigrationStateRecord{ZkMigrationState: int8(driver.PostMigration)})
-	waitStatus(t, second, "the end", func(s run.Status) bool { return s.State == driver.KRaft && s.Action == "" })
+	waitStatus(t, second, "the migration to be finalized", func(s run.Status) bool { return s.State == driver.KRaft && s.Action == "" })
 	l.add(&record.NoOpRecord{})
 }
 
-// sameButForUs checks that the copy has changed nothing but the nodes that name the
-// controller: no state was written again, as Apache's reconciliation does.
-func sameButForUs(ctx context.Context, t *testing.T, z *zk.Client, before *znode.Tree) {
+// checkOnlyControllerChanged checks that the copy changed only the znodes that identify the controller. Unlike Apache Kafka's reconciliation, it must
+// not rewrite partition states.
+func checkOnlyControllerChanged(ctx context.Context, t *testing.T, z *zk.Client, before *znode.Tree) {
 	t.Helper()
 	after, err := z.Read(ctx, nil)
 	if err != nil {
@@ -379,9 +375,9 @@ func sameButForUs(ctx context.Context, t *testing.T, z *zk.Client, before *znode
 	}
 }
 
-// TestRunnerRefuses: what must not be claimed keeps its controller, and the status
-// says why.
-func TestRunnerRefuses(t *testing.T) {
+// TestRunnerRefusesUnsafeClaim checks that the runner leaves the existing controller in place if the cluster cannot be migrated, and that the status
+// reports the reason.
+func TestRunnerRefusesUnsafeClaim(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	loadRecorded(t, z, "before")
@@ -395,19 +391,19 @@ func TestRunnerRefuses(t *testing.T) {
 	id("another-cluster-of-them")
 	r := l.runner(t, 3001, z.connect)
 	l.elect(r)
-	waitStatus(t, r, "the other cluster to be seen", func(s run.Status) bool { return strings.Contains(s.Err, "another-cluster-of-them") })
+	waitStatus(t, r, "the cluster ID mismatch to be reported", func(s run.Status) bool { return strings.Contains(s.Err, "another-cluster-of-them") })
 	id(recordedCluster)
 	z.set(t, znode.TopicPath("orders"), "{")
-	waitStatus(t, r, "the bad node to be seen", func(s run.Status) bool { return strings.Contains(s.Err, znode.TopicPath("orders")) })
+	waitStatus(t, r, "the invalid znode to be reported", func(s run.Status) bool { return strings.Contains(s.Err, znode.TopicPath("orders")) })
 	l.add(&record.RegisterBrokerRecord{BrokerID: 2, BrokerEpoch: 9, IncarnationID: kafka.UUID{15: 2}, IsMigratingZkBroker: true, Fenced: true,
 		EndPoints: []record.Endpoint{{Name: "PLAINTEXT", Host: "127.0.0.1", Port: 9092, SecurityProtocol: 3}}})
-	waitStatus(t, r, "SASL_SSL to be seen", func(s run.Status) bool {
-		return strings.Contains(s.Err, "ZooKeeper is not claimed: broker 2: ") && strings.Contains(s.Err, "SASL_SSL")
+	waitStatus(t, r, "the SASL_SSL listener to be reported", func(s run.Status) bool {
+		return strings.Contains(s.Err, "not claiming ZooKeeper: broker 2: ") && strings.Contains(s.Err, "SASL_SSL")
 	})
 	if n, _, err := direct.Get(ctx, znode.ControllerPath); err != nil || n.Version != controller.Version {
 		t.Errorf("/controller is %s, %v", n.Data, err)
 	}
 	if at := l.image().At().Offset; r.Status().LogState != driver.PreMigration || at != 6 {
-		t.Errorf("the log is at %d, %+v", at, r.Status())
+		t.Errorf("the log is at offset %d, status %+v", at, r.Status())
 	}
 }

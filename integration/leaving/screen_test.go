@@ -8,11 +8,10 @@ import (
 	"time"
 )
 
-// screen is what somebody who watches the demonstration sees: what is said stands,
-// and below it the state of things, drawn anew all the time on a terminal and
-// printed now and then where there is none.
+// screen is the display of the demo. It prints the narration, followed by a live status. On a terminal it redraws the status continuously; otherwise
+// it prints the status periodically.
 type screen struct {
-	live  func() [][2]string // what it stands below: names and texts
+	live  func() [][2]string // returns the status rows as pairs of label and text
 	began time.Time
 	stop  chan struct{}
 	done  chan struct{}
@@ -20,12 +19,11 @@ type screen struct {
 	mu    sync.Mutex
 	to    *os.File
 	tty   bool
-	drawn int // lines of the state that stand below
+	drawn int // number of status lines currently on the screen
 }
 
 const (
-	// redraw is how often the state is drawn on a terminal, reprint how often it is
-	// printed where there is none.
+	// redraw is the status update interval on a terminal, and reprint is the interval for other outputs.
 	redraw, reprint = 300 * time.Millisecond, 10 * time.Second
 )
 
@@ -54,24 +52,24 @@ func (s *screen) run() {
 	}
 }
 
-// close leaves what stands there.
+// close stops the updates and leaves the output on the screen.
 func (s *screen) close() {
 	close(s.stop)
 	<-s.done
 }
 
-// phase begins a part: its name, and what happens in it.
+// phase prints the heading and description of a new phase.
 func (s *screen) phase(name, what string) {
-	s.say("")
-	s.say(s.bold(fmt.Sprintf("%s  %s", s.clock(), name)))
+	s.printLine("")
+	s.printLine(s.bold(fmt.Sprintf("%s  %s", s.clock(), name)))
 	for line := range strings.Lines(what) {
-		s.say("       " + strings.TrimRight(line, "\n"))
+		s.printLine("       " + strings.TrimRight(line, "\n"))
 	}
 }
 
-// step tells that something is done.
+// step prints a completed step.
 func (s *screen) step(format string, args ...any) {
-	s.say("     • " + fmt.Sprintf(format, args...))
+	s.printLine("     • " + fmt.Sprintf(format, args...))
 }
 
 func (s *screen) clock() string {
@@ -86,15 +84,15 @@ func (s *screen) bold(text string) string {
 	return "\x1b[1m" + text + "\x1b[0m"
 }
 
-// say prints lines that stay.
-func (s *screen) say(text string) {
+// printLine prints a permanent line above the status.
+func (s *screen) printLine(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.clear()
 	fmt.Fprintln(s.to, text)
 }
 
-// clear takes the state away; mu is held.
+// clear erases the status. The caller must hold mu.
 func (s *screen) clear() {
 	if s.drawn > 0 {
 		fmt.Fprintf(s.to, "\x1b[%dA\x1b[J", s.drawn)
@@ -102,9 +100,9 @@ func (s *screen) clear() {
 	}
 }
 
-// draw shows the state.
+// draw prints the status.
 func (s *screen) draw() {
-	rows := s.live() // asks processes: not under mu
+	rows := s.live() // sends requests, so it must not hold mu
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.tty {
@@ -118,7 +116,7 @@ func (s *screen) draw() {
 	s.clear()
 	fmt.Fprintln(s.to)
 	for _, r := range rows {
-		fmt.Fprintf(s.to, "  \x1b[36m%-10s\x1b[0m %.110s\n", r[0], r[1]) // a longer line would wrap, and not be cleared
+		fmt.Fprintf(s.to, "  \x1b[36m%-10s\x1b[0m %.110s\n", r[0], r[1]) // a longer line would wrap and not be erased
 	}
 	s.drawn = len(rows) + 1
 }

@@ -19,22 +19,21 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// takeOver puts kvorum's broker in the place of broker i, when every replica is in
-// sync, and waits until all are again.
+// takeOver waits until all replicas are in sync, replaces broker i with a kvorum broker, and waits until all replicas are in sync again.
 func (c *Cluster) takeOver(ctx context.Context, t *testing.T, adm *kadm.Client, i int) {
 	t.Helper()
 	inSync(ctx, t, adm)
 	began := time.Now()
 	n := c.TakeOver(ctx, t, i)
-	serves := time.Since(began)
+	ready := time.Since(began)
 	inSync(ctx, t, adm)
-	t.Logf("%v serves after %v, and is in sync after %v", n, serves.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+	t.Logf("%v was ready after %v and in sync after %v", n, ready.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }
 
 // inSync waits until every replica of every topic is in sync.
 func inSync(ctx context.Context, t testing.TB, adm *kadm.Client) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
 		topics, err := adm.ListTopicsWithInternal(ctx)
 		out := ""
 		topics.EachPartition(func(p kadm.PartitionDetail) {
@@ -51,8 +50,8 @@ func inSync(ctx context.Context, t testing.TB, adm *kadm.Client) {
 	}
 }
 
-// follower is a member of a group that reads numbered records all the time.
-type follower struct {
+// groupConsumer is a consumer group member that continuously consumes numbered records.
+type groupConsumer struct {
 	client *kgo.Client
 	stop   context.CancelFunc
 	done   chan struct{}
@@ -62,10 +61,10 @@ type follower struct {
 	errs []error
 }
 
-func startFollower(t *testing.T, c *Cluster, topic string) *follower {
+func startGroupConsumer(t *testing.T, c *Cluster, topic string) *groupConsumer {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	f := &follower{
+	f := &groupConsumer{
 		client: c.Client(t, kgo.ConsumerGroup("followers"), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 			kgo.AutoCommitInterval(time.Second)),
 		stop: cancel, done: make(chan struct{}), seen: map[uint64]int{},
@@ -88,44 +87,43 @@ func startFollower(t *testing.T, c *Cluster, topic string) *follower {
 	return f
 }
 
-// check waits until the member has read all of the numbers.
-func (f *follower) check(ctx context.Context, t *testing.T, n int64) {
+// check waits until the consumer has received records 0 to n-1, and then stops it.
+func (f *groupConsumer) check(ctx context.Context, t *testing.T, n int64) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(20 * time.Millisecond) {
 		f.mu.Lock()
-		missing, twice := int64(0), 0
+		missing, duplicated := int64(0), 0
 		for i := range n {
 			switch f.seen[uint64(i)] {
 			case 0:
 				missing++
 			case 1:
 			default:
-				twice++
+				duplicated++
 			}
 		}
 		errs := f.errs
 		f.mu.Unlock()
 		if missing == 0 {
-			t.Logf("the group's member has read %d records, %d of them more than once, and had %d errors: %v", n, twice, len(errs),
+			t.Logf("the consumer received %d records, %d of them more than once, and had %d errors: %v", n, duplicated, len(errs),
 				errs[:min(3, len(errs))])
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the group's member has not read %d of %d records; errors: %v", missing, n, errs)
+			t.Fatalf("the consumer is missing %d of %d records; errors: %v", missing, n, errs)
 		}
 	}
 	f.stop()
 	<-f.done
 }
 
-// description is what Apache's tools would show of a cluster, in lines.
+// description holds the metadata that Apache Kafka's tools would show for a cluster, one item per entry.
 type description map[string]string
 
-// describe asks for all that a migration must keep.
+// describe collects the metadata that a migration must preserve.
 func describe(ctx context.Context, t *testing.T, c *Cluster) description {
 	t.Helper()
-	// A new client, since kgo asks for a coordinator only once, and an old one may hold a
-	// connection whose broker has been restarted.
+	// Use a new client, because kgo looks up a coordinator only once, and an old client may hold a connection to a broker that has since restarted.
 	adm := kadm.NewClient(c.Client(t))
 	d := description{}
 	must := func(err error) {
@@ -164,7 +162,7 @@ func describe(ctx context.Context, t *testing.T, c *Cluster) description {
 	}
 	quotas, err := adm.DescribeClientQuotas(ctx, false, nil)
 	must(err)
-	for _, q := range quotas { // whose parts, too, come in any order
+	for _, q := range quotas { // entity components and values also arrive in any order
 		slices.SortFunc(q.Entity, func(a, b kadm.ClientQuotaEntityComponent) int { return strings.Compare(a.Type, b.Type) })
 		slices.SortFunc(q.Values, func(a, b kadm.ClientQuotaValue) int { return strings.Compare(a.Key, b.Key) })
 		d["quotas of "+q.Entity.String()] = fmt.Sprint(q.Values)
@@ -177,20 +175,20 @@ func describe(ctx context.Context, t *testing.T, c *Cluster) description {
 	return d
 }
 
-// describeACLs asks a controller for every ACL: kvorum's brokers have no authorizer to
-// ask.
+// describeACLs lists all ACLs through the node at address. After the migration, the tests pass a controller's address, because kvorum's brokers in
+// these tests have no authorizer to query.
 func describeACLs(ctx context.Context, t *testing.T, address string) description {
 	t.Helper()
 	d := description{}
-	ask := func(ctx context.Context, b *kgo.Broker) error {
+	request := func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrDescribeACLsRequest()
 		req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny,
 			kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-		answer, err := b.Request(ctx, req)
+		raw, err := b.Request(ctx, req)
 		if err != nil {
 			return err
 		}
-		resp := answer.(*kmsg.DescribeACLsResponse)
+		resp := raw.(*kmsg.DescribeACLsResponse)
 		for _, r := range resp.Resources {
 			for _, rule := range r.ACLs {
 				d[fmt.Sprint("ACL ", r.ResourceType, r.ResourceName, r.ResourcePatternType, rule)] = ""
@@ -198,17 +196,17 @@ func describeACLs(ctx context.Context, t *testing.T, address string) description
 		}
 		return kerr.ErrorForCode(resp.ErrorCode)
 	}
-	waitUntil(t, "the ACLs", func() bool { return peer.Ask(ctx, address, ask) == nil && len(d) > 0 })
+	waitUntil(t, "the ACLs", func() bool { return peer.Ask(ctx, address, request) == nil && len(d) > 0 })
 	return d
 }
 
-// same compares what was with what is now, and may have more topics.
-func same(t *testing.T, before, after description) {
+// checkUnchanged checks that every item in before has the same value in after. Additional items in after, such as new topics, are allowed.
+func checkUnchanged(t *testing.T, before, after description) {
 	t.Helper()
 	for _, what := range slices.Sorted(maps.Keys(before)) {
 		if got, ok := after[what]; !ok || got != before[what] {
-			t.Errorf("%s was %q and is %q (there: %v)", what, before[what], got, ok)
+			t.Errorf("%s was %q and is now %q (present: %v)", what, before[what], got, ok)
 		}
 	}
-	t.Logf("%d configs, assignments, ACLs, users, quotas and offsets are as before", len(before))
+	t.Logf("%d configs, assignments, ACLs, users, quotas and offsets are unchanged", len(before))
 }

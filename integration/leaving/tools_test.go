@@ -10,9 +10,8 @@ import (
 	"kvorum/integration/kit/printed"
 )
 
-// asked are questions of operators to Apache's tools about what Fill has made. The
-// answers must not change in a migration.
-var asked = []struct {
+// toolCommands lists commands of Apache Kafka's tools that describe what Fill has created. Their output must not change during a migration.
+var toolCommands = []struct {
 	tool peer.Tool
 	args string
 }{
@@ -28,24 +27,24 @@ var asked = []struct {
 	{peer.ACLs, "--list"},
 }
 
-// electable is what elections change in a line of the topics tool, and what follows.
+// electable matches the parts of a kafka-topics line that an election changes: the leader, and everything after the replicas.
 var electable = regexp.MustCompile(`\tLeader: \S+\t(Replicas: \S+).*`)
 
-// printed is what Apache's tools answer. ACLs are asked for at a controller, if there
-// is one to ask: kvorum's brokers have none.
+// printed returns the output of toolCommands. If controller is set, it lists the ACLs through that controller, because kvorum's brokers in these
+// tests have no authorizer to query.
 func (c *Cluster) printed(ctx context.Context, t *testing.T, d *peer.Driver, controller string) description {
 	t.Helper()
 	out := description{}
-	for _, q := range asked {
+	for _, q := range toolCommands {
 		to := []string{"--bootstrap-server", c.Brokers[0].Listener}
 		if q.tool == peer.ACLs && controller != "" {
 			to = []string{"--bootstrap-controller", controller}
 		}
-		answer, err := d.Tool(ctx, q.tool, append(to, strings.Fields(q.args)...)...)
-		if err != nil || answer.Exit != 0 || len(answer.Stdout) == 0 && !strings.HasSuffix(q.args, "ips") {
-			t.Fatalf("%s %s: %v %v", q.tool, q.args, answer, err)
+		result, err := d.Tool(ctx, q.tool, append(to, strings.Fields(q.args)...)...)
+		if err != nil || result.Exit != 0 || len(result.Stdout) == 0 && !strings.HasSuffix(q.args, "ips") {
+			t.Fatalf("%s %s: %v %v", q.tool, q.args, result, err)
 		}
-		text := electable.ReplaceAllString(answer.Stdout, "\t$1")
+		text := electable.ReplaceAllString(result.Stdout, "\t$1")
 		if q.tool == peer.ACLs {
 			text = printed.Resources(text)
 		}

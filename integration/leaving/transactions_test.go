@@ -14,29 +14,28 @@ import (
 
 const (
 	transactionsTopic = "transactions"
-	// perTransaction records are in each transaction, over all partitions.
+	// perTransaction is the number of records in each transaction, across all partitions.
 	perTransaction = 5
-	// abortEvery is which transactions are aborted.
+	// abortEvery means that every fourth transaction is aborted.
 	abortEvery = 4
 )
 
-// transactions are those of one transactional producer, which writes numbered
-// records, one transaction after the other. It is not restarted.
+// transactions is a transactional producer that writes numbered records in consecutive transactions. It is never restarted.
 type transactions struct {
 	client *kgo.Client
 	stop   context.CancelFunc
 	done   chan struct{}
 
-	commits, aborts atomic.Int64 // that have ended
+	commits, aborts atomic.Int64 // numbers of completed transactions
 
-	// Read after done.
+	// The fields below may be read only after done is closed.
 	next      uint64
 	committed map[uint64]bool
 	aborted   map[uint64]bool
 	errs      []error
 }
 
-// startTransactions makes the topic and begins.
+// startTransactions creates the topic and starts the producer.
 func startTransactions(ctx context.Context, t *testing.T, c *Cluster, adm *kadm.Client) *transactions {
 	t.Helper()
 	if _, err := adm.CreateTopic(ctx, 3, 3, nil, transactionsTopic); err != nil {
@@ -46,22 +45,22 @@ func startTransactions(ctx context.Context, t *testing.T, c *Cluster, adm *kadm.
 	x := &transactions{stop: cancel, done: make(chan struct{}), committed: map[uint64]bool{}, aborted: map[uint64]bool{},
 		client: c.Client(t, kgo.DefaultProduceTopic(transactionsTopic), kgo.TransactionalID("mover"), kgo.TransactionTimeout(10*time.Minute),
 			kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
-			// A coordinator may be away for as long as a broker takes to restart.
-			kgo.RetryTimeout(patience), kgo.RequestRetries(1000))}
+			// A coordinator may be unavailable for as long as a broker takes to restart.
+			kgo.RetryTimeout(timeout), kgo.RequestRetries(1000))}
 	go func() {
 		defer close(x.done)
 		for n := 1; ctx.Err() == nil; n++ {
 			if err := x.one(context.WithoutCancel(ctx), n%abortEvery == 0); err != nil {
 				x.errs = append(x.errs, err)
 			}
-			time.Sleep(20 * time.Millisecond) // the pace
+			time.Sleep(20 * time.Millisecond) // rate limit
 		}
 	}()
-	t.Cleanup(func() { cancel(); x.client.Close(); <-x.done }) // the brokers of a test that failed may be gone
+	t.Cleanup(func() { cancel(); x.client.Close(); <-x.done }) // if the test failed, the brokers may be gone
 	return x
 }
 
-// one writes a transaction and ends it.
+// one runs a single transaction, and commits or aborts it.
 func (x *transactions) one(ctx context.Context, abort bool) error {
 	if err := x.client.BeginTransaction(); err != nil {
 		return err
@@ -88,29 +87,28 @@ func (x *transactions) one(ctx context.Context, abort bool) error {
 	return nil
 }
 
-// goesOn waits until two more transactions of each kind have ended: the second one has
-// begun after the call.
-func (x *transactions) goesOn(t *testing.T) {
+// awaitProgress waits for two more commits and two more aborts. The second of each must have begun after the call.
+func (x *transactions) awaitProgress(t *testing.T) {
 	t.Helper()
 	commits, aborts := x.commits.Load()+2, x.aborts.Load()+2
-	waitUntil(t, "more transactions of both kinds", func() bool { return x.commits.Load() >= commits && x.aborts.Load() >= aborts })
+	waitUntil(t, "more commits and aborts", func() bool { return x.commits.Load() >= commits && x.aborts.Load() >= aborts })
 }
 
-// finish ends the producer after some more transactions.
+// finish stops the producer after a few more transactions.
 func (x *transactions) finish(t *testing.T) {
 	t.Helper()
-	x.goesOn(t)
+	x.awaitProgress(t)
 	x.stop()
 	<-x.done
 	x.client.Close()
 	for _, err := range x.errs {
-		t.Errorf("a transaction: %v", err)
+		t.Errorf("transaction failed: %v", err)
 	}
-	t.Logf("%d transactions are committed, %d aborted", len(x.committed)/perTransaction, len(x.aborted)/perTransaction)
+	t.Logf("%d transactions committed, %d aborted", len(x.committed)/perTransaction, len(x.aborted)/perTransaction)
 }
 
-// check reads the topic: who reads committed records gets those and no others, each
-// once; who reads all gets the aborted ones, too.
+// check consumes the topic. A read_committed consumer must get exactly the committed records, once each. A read_uncommitted consumer must also get
+// the aborted records.
 func (x *transactions) check(ctx context.Context, t *testing.T, c *Cluster) {
 	t.Helper()
 	committed := readBack(ctx, t, c, transactionsTopic, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -121,11 +119,11 @@ func (x *transactions) check(ctx context.Context, t *testing.T, c *Cluster) {
 			once = 1
 		}
 		if committed[n] != once || all[n] != 1 {
-			t.Fatalf("record %d, committed %t: it is there %d times for readers of committed records and %d times in all", n, x.committed[n],
+			t.Fatalf("record %d (committed: %t) occurs %d times with read_committed and %d times with read_uncommitted", n, x.committed[n],
 				committed[n], all[n])
 		}
 	}
 	if len(committed) != len(x.committed) {
-		t.Errorf("%d records are read as committed, %d were", len(committed), len(x.committed))
+		t.Errorf("consumed %d committed records, want %d", len(committed), len(x.committed))
 	}
 }

@@ -14,8 +14,7 @@ import (
 	"kvorum/snapshot"
 )
 
-// TestVerify: the command finds nothing in what a Mirror has written, and what
-// somebody else has done since.
+// TestVerify checks that `kvorum migrate verify` finds no differences in what a Mirror has written, and that it detects later external changes.
 func TestVerify(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)

@@ -16,10 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// passwordOf is what a user of these tests logs in with.
+// passwordOf returns the password of a test user.
 func passwordOf(user string) string { return "password-of-" + user }
 
-// users makes users.
+// users creates SCRAM users.
 func users(ctx context.Context, t *testing.T, adm *kadm.Client, names ...string) {
 	t.Helper()
 	for _, user := range names {
@@ -33,48 +33,47 @@ func users(ctx context.Context, t *testing.T, adm *kadm.Client, names ...string)
 	}
 }
 
-// rights are what each of some users may do with the topic orders. It asks all the time.
-type rights struct {
+// aclProbe continuously checks which operations several users may perform on the topic "orders".
+type aclProbe struct {
 	clients map[string]*kgo.Client
-	leader  func(context.Context) (int32, kadm.TopicID, error) // of the topic's first partition
-	want    map[string]bool                                    // by "USER DOES"
+	leader  func(context.Context) (int32, kadm.TopicID, error) // returns the leader of the topic's first partition
+	want    map[string]bool                                    // whether the operation is allowed, keyed by "USER OPERATION"
 	stop    context.CancelFunc
 	done    chan struct{}
 
-	mu    sync.Mutex
-	asked int
-	wrong []string
+	mu     sync.Mutex
+	checks int
+	wrong  []string
 }
 
-// deeds are what is tried; each is of no effect, or harmless. The error of one that is denied
-// is among denials.
-var deeds = map[string]func(ctx context.Context, r *rights, c *kgo.Client) error{
-	"writes": func(ctx context.Context, _ *rights, c *kgo.Client) error {
+// operations lists the operations to try. Each is harmless or has no effect. A denied operation fails with one of the errors in denials.
+var operations = map[string]func(ctx context.Context, r *aclProbe, c *kgo.Client) error{
+	"writes": func(ctx context.Context, _ *aclProbe, c *kgo.Client) error {
 		return c.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr()
 	},
-	"reads": func(ctx context.Context, r *rights, c *kgo.Client) error { return r.fetch(ctx, c) },
-	"describes": func(ctx context.Context, _ *rights, c *kgo.Client) error {
+	"reads": func(ctx context.Context, r *aclProbe, c *kgo.Client) error { return r.fetch(ctx, c) },
+	"describes": func(ctx context.Context, _ *aclProbe, c *kgo.Client) error {
 		topics, err := kadm.NewClient(c).ListTopics(ctx, "orders")
 		return errors.Join(err, topics["orders"].Err)
 	},
-	"sees configs": func(ctx context.Context, _ *rights, c *kgo.Client) error {
+	"describes configs": func(ctx context.Context, _ *aclProbe, c *kgo.Client) error {
 		configs, err := kadm.NewClient(c).DescribeTopicConfigs(ctx, "orders")
 		if err != nil {
 			return err
 		}
 		return configs[0].Err
 	},
-	"creates topics": func(ctx context.Context, _ *rights, c *kgo.Client) error {
+	"creates topics": func(ctx context.Context, _ *aclProbe, c *kgo.Client) error {
 		topics, err := kadm.NewClient(c).ValidateCreateTopics(ctx, 1, 1, nil, "orders-2")
 		return errors.Join(err, topics["orders-2"].Err)
 	},
-	"finds readers": func(ctx context.Context, _ *rights, c *kgo.Client) error {
+	"finds the coordinator": func(ctx context.Context, _ *aclProbe, c *kgo.Client) error {
 		return kadm.NewClient(c).FindGroupCoordinators(ctx, "readers")["readers"].Err
 	},
 }
 
-// fetch asks the leader for a record.
-func (r *rights) fetch(ctx context.Context, c *kgo.Client) error {
+// fetch fetches records from the leader.
+func (r *aclProbe) fetch(ctx context.Context, c *kgo.Client) error {
 	leader, id, err := r.leader(ctx)
 	if err != nil {
 		return err
@@ -85,20 +84,20 @@ func (r *rights) fetch(ctx context.Context, c *kgo.Client) error {
 	part.PartitionMaxBytes = 1000
 	topic.Topic, topic.TopicID, topic.Partitions = "orders", id, append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	answer, err := req.RequestWith(ctx, c.Broker(int(leader)))
+	resp, err := req.RequestWith(ctx, c.Broker(int(leader)))
 	if err != nil {
 		return err
 	}
-	if len(answer.Topics) == 0 || len(answer.Topics[0].Partitions) == 0 {
-		return errors.Join(kerr.ErrorForCode(answer.ErrorCode), errors.New("the answer has no partition"))
+	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return errors.Join(kerr.ErrorForCode(resp.ErrorCode), errors.New("the response has no partition"))
 	}
-	return kerr.ErrorForCode(answer.Topics[0].Partitions[0].ErrorCode)
+	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 var denials = []error{kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed}
 
-// rights makes users and ACLs, and asks from then on.
-func (c *closedCluster) rights(ctx context.Context, t *testing.T, adm *kadm.Client) *rights {
+// aclProbe creates users and ACLs, and starts probing in the background.
+func (c *securedCluster) aclProbe(ctx context.Context, t *testing.T, adm *kadm.Client) *aclProbe {
 	t.Helper()
 	names := []string{"alice", "bob", "carol", "dave"}
 	users(ctx, t, adm, names...)
@@ -117,7 +116,7 @@ func (c *closedCluster) rights(ctx context.Context, t *testing.T, adm *kadm.Clie
 		}
 	}
 	background, stop := context.WithCancel(ctx)
-	r := &rights{clients: map[string]*kgo.Client{}, want: map[string]bool{}, stop: stop, done: make(chan struct{})}
+	r := &aclProbe{clients: map[string]*kgo.Client{}, want: map[string]bool{}, stop: stop, done: make(chan struct{})}
 	r.leader = func(ctx context.Context) (int32, kadm.TopicID, error) {
 		topics, err := adm.ListTopics(ctx, "orders")
 		return topics["orders"].Partitions[0].Leader, topics["orders"].ID, err
@@ -125,33 +124,33 @@ func (c *closedCluster) rights(ctx context.Context, t *testing.T, adm *kadm.Clie
 	for _, name := range names {
 		r.clients[name] = c.user(t, name, kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(50*time.Millisecond))
 	}
-	allowed := []string{"alice writes", "alice describes", "bob reads", "bob describes", "bob finds readers",
-		"carol reads", "carol describes", "carol sees configs", "carol creates topics"}
+	allowed := []string{"alice writes", "alice describes", "bob reads", "bob describes", "bob finds the coordinator",
+		"carol reads", "carol describes", "carol describes configs", "carol creates topics"}
 	for name := range r.clients {
-		for deed := range deeds {
-			r.want[name+" "+deed] = slices.Contains(allowed, name+" "+deed)
+		for op := range operations {
+			r.want[name+" "+op] = slices.Contains(allowed, name+" "+op)
 		}
 	}
-	r.round(ctx, t) // ACLs have come to each broker, and it is as it should be
+	r.round(ctx, t) // waits until every broker enforces the ACLs
 	go func() {
 		defer close(r.done)
 		for background.Err() == nil {
-			r.ask(background)
+			r.probe(background)
 		}
 	}()
 	t.Cleanup(func() { stop(); <-r.done })
 	return r
 }
 
-// ask tries every deed once, and notes what is not as it should be. What fails for another
-// reason, as while a broker restarts, says nothing; the result has it.
-func (r *rights) ask(ctx context.Context) (unknown map[string]error) {
+// probe tries every operation once as every user and records wrong authorization decisions. An operation that fails for another reason, such as a
+// broker restart, is inconclusive, and probe returns its error.
+func (r *aclProbe) probe(ctx context.Context) (unknown map[string]error) {
 	unknown = map[string]error{}
 	for _, cell := range slices.Sorted(maps.Keys(r.want)) {
-		name, deed, _ := strings.Cut(cell, " ")
-		time.Sleep(20 * time.Millisecond) // the pace
+		name, op, _ := strings.Cut(cell, " ")
+		time.Sleep(20 * time.Millisecond) // rate limit
 		one, cancel := context.WithTimeout(ctx, 10*time.Second)
-		err := deeds[deed](one, r, r.clients[name])
+		err := operations[op](one, r, r.clients[name])
 		cancel()
 		denied := slices.ContainsFunc(denials, func(denial error) bool { return errors.Is(err, denial) })
 		if err != nil && !denied {
@@ -159,7 +158,7 @@ func (r *rights) ask(ctx context.Context) (unknown map[string]error) {
 			continue
 		}
 		r.mu.Lock()
-		if r.asked++; denied == r.want[cell] {
+		if r.checks++; denied == r.want[cell] {
 			r.wrong = append(r.wrong, time.Now().Format("15:04:05.000 ")+cell+map[bool]string{true: ": denied", false: ": allowed"}[denied])
 		}
 		r.mu.Unlock()
@@ -167,8 +166,8 @@ func (r *rights) ask(ctx context.Context) (unknown map[string]error) {
 	return unknown
 }
 
-// round waits until every deed has had an answer that says something, all of them right.
-func (r *rights) round(ctx context.Context, t *testing.T) {
+// round repeats probe until every operation has a conclusive and correct result.
+func (r *aclProbe) round(ctx context.Context, t *testing.T) {
 	t.Helper()
 	var wrong []string
 	var unknown map[string]error
@@ -176,29 +175,29 @@ func (r *rights) round(ctx context.Context, t *testing.T) {
 		r.mu.Lock()
 		r.wrong = nil
 		r.mu.Unlock()
-		unknown = r.ask(ctx)
+		unknown = r.probe(ctx)
 		if wrong = r.wrong; len(unknown)+len(wrong) == 0 {
 			return
 		}
 	}
-	t.Fatalf("rights are not as they were given: %q, and not known: %v", wrong, unknown)
+	t.Fatalf("wrong authorization decisions: %q; inconclusive: %v", wrong, unknown)
 }
 
-func (r *rights) answers() int {
+func (r *aclProbe) checkCount() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.asked
+	return r.checks
 }
 
-// check stops asking. All answers were right, and the last round has them all.
-func (r *rights) check(ctx context.Context, t *testing.T) {
+// check stops the probe. It checks that all decisions so far were correct, and that a final round is conclusive.
+func (r *aclProbe) check(ctx context.Context, t *testing.T) {
 	t.Helper()
-	waitUntil(t, "more answers about rights", func() bool { return r.answers() >= 2*len(r.want) })
+	waitUntil(t, "more authorization checks", func() bool { return r.checkCount() >= 2*len(r.want) })
 	r.stop()
 	<-r.done
-	t.Logf("%d answers about the rights of %d users", r.asked, len(r.clients))
+	t.Logf("%d authorization checks for %d users", r.checks, len(r.clients))
 	if len(r.wrong) > 0 {
-		t.Errorf("%d of %d answers were wrong: %q", len(r.wrong), r.asked, r.wrong[:min(20, len(r.wrong))])
+		t.Errorf("%d of %d authorization decisions were wrong: %q", len(r.wrong), r.checks, r.wrong[:min(20, len(r.wrong))])
 	}
 	r.round(ctx, t)
 }

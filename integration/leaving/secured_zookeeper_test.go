@@ -24,20 +24,20 @@ import (
 	"kvorum/migration/znode"
 )
 
-// zooKeeperPassword is that of the user kafka, by which brokers and controllers log in.
+// zooKeeperPassword is the password of the user kafka, which brokers and controllers use to authenticate to ZooKeeper.
 const zooKeeperPassword = `of "brokers" alone`
 
-// closedZooKeeper is a ZooKeeper that takes logins, by TCP and by TLS.
-type closedZooKeeper struct {
+// securedZooKeeper is a ZooKeeper server that accepts SASL authentication on a plaintext port and a TLS port.
+type securedZooKeeper struct {
 	*peer.ZooKeeper
-	// jaas is the JAAS file of who is the user kafka there.
+	// jaas is the path of the JAAS file for the user kafka.
 	jaas string
-	// properties are how brokers and controllers reach it by TLS, zookeeper.connect left out.
+	// properties holds the configs with which brokers and controllers connect over TLS, except zookeeper.connect.
 	properties map[string]string
-	encrypted  string // its address for TLS
+	encrypted  string // address of the TLS port
 }
 
-func startClosedZooKeeper(ctx context.Context, t *testing.T, authority *testcert.Authority) *closedZooKeeper {
+func startSecuredZooKeeper(ctx context.Context, t *testing.T, authority *testcert.Authority) *securedZooKeeper {
 	t.Helper()
 	dir := t.TempDir()
 	file := func(name, text string) string {
@@ -51,7 +51,7 @@ func startClosedZooKeeper(ctx context.Context, t *testing.T, authority *testcert
 	quoted := strings.ReplaceAll(zooKeeperPassword, `"`, `\"`)
 	ca := file("ca.pem", string(authority.PEM()))
 	keys := file("zookeeper.pem", string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "zookeeper"}, time.Hour))))
-	z := &closedZooKeeper{encrypted: loopback.Address(t), jaas: file("client.conf", fmt.Sprintf(login, "Client", `username="kafka" password="`+quoted+`"`))}
+	z := &securedZooKeeper{encrypted: loopback.Address(t), jaas: file("client.conf", fmt.Sprintf(login, "Client", `username="kafka" password="`+quoted+`"`))}
 	host, port, err := net.SplitHostPort(z.encrypted)
 	if err != nil {
 		t.Fatal(err)
@@ -71,8 +71,8 @@ func startClosedZooKeeper(ctx context.Context, t *testing.T, authority *testcert
 	return z
 }
 
-// open opens a session by the settings that brokers and controllers have.
-func (z *closedZooKeeper) open(ctx context.Context, t *testing.T, more string) *zk.Client {
+// open opens a session with the same configs as brokers and controllers, plus the lines in more.
+func (z *securedZooKeeper) open(ctx context.Context, t *testing.T, more string) *zk.Client {
 	t.Helper()
 	text := "zookeeper.connect=" + z.encrypted + "/kafka\nkvorum.zookeeper.jaas.file=" + z.jaas + "\n"
 	for key, value := range z.properties {
@@ -98,11 +98,11 @@ func (z *closedZooKeeper) open(ctx context.Context, t *testing.T, more string) *
 	return c
 }
 
-// TestClosedZooKeeper: with a login by SASL and zookeeper.set.acl=true all that is written is
-// closed to strangers as Apache's brokers close it, and what was open before stays so.
-func TestClosedZooKeeper(t *testing.T) {
+// TestSecuredZooKeeper checks that, with SASL and zookeeper.set.acl=true, every new znode gets the ACLs that Apache Kafka's brokers would set. Znodes
+// that were unrestricted before must stay unrestricted.
+func TestSecuredZooKeeper(t *testing.T) {
 	ctx := t.Context()
-	server := startClosedZooKeeper(ctx, t, testcert.New(t, "authority"))
+	server := startSecuredZooKeeper(ctx, t, testcert.New(t, "authority"))
 	before, rest := znode.NewTree(), znode.NewTree()
 	before.Add(znode.ControllerEpochPath, znode.Node{Data: []byte("3")})
 	for _, path := range []string{znode.TopicsPath, znode.TopicConfigsPath, znode.ConfigChangesPath, znode.LiteralACLChangesPath} {
@@ -121,20 +121,20 @@ func TestClosedZooKeeper(t *testing.T) {
 	}
 	checkMirrored(ctx, t, z, log.im)
 
-	stranger, _, err := client.Connect([]string{server.Address}, time.Minute, client.WithLogInfo(false))
+	anonymous, _, err := client.Connect([]string{server.Address}, time.Minute, client.WithLogInfo(false))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(stranger.Close)
+	t.Cleanup(anonymous.Close)
 	after, err := z.Read(ctx, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	secrets := 0
 	for _, path := range after.Paths() {
-		_, _, err := stranger.Get("/kafka" + path)
-		if refused := errors.Is(err, client.ErrNoAuth); refused != znode.Sensitive(path) || !refused && err != nil {
-			t.Errorf("a stranger reads %s: %v", path, err)
+		_, _, err := anonymous.Get("/kafka" + path)
+		if denied := errors.Is(err, client.ErrNoAuth); denied != znode.Sensitive(path) || !denied && err != nil {
+			t.Errorf("unauthenticated read of %s: unexpected result %v", path, err)
 		}
 		if znode.Sensitive(path) {
 			secrets++
@@ -142,24 +142,24 @@ func TestClosedZooKeeper(t *testing.T) {
 		if path == znode.ControllerEpochPath {
 			continue
 		}
-		if _, err := stranger.Set("/kafka"+path, nil, -1); !errors.Is(err, client.ErrNoAuth) {
-			t.Errorf("a stranger writes %s: %v", path, err)
+		if _, err := anonymous.Set("/kafka"+path, nil, -1); !errors.Is(err, client.ErrNoAuth) {
+			t.Errorf("unauthenticated write to %s: got %v, want ErrNoAuth", path, err)
 		}
-		if _, err := stranger.Create("/kafka"+path+"/strange", nil, 0, client.WorldACL(client.PermAll)); !errors.Is(err, client.ErrNoAuth) {
-			t.Errorf("a stranger writes below %s: %v", path, err)
+		if _, err := anonymous.Create("/kafka"+path+"/strange", nil, 0, client.WorldACL(client.PermAll)); !errors.Is(err, client.ErrNoAuth) {
+			t.Errorf("unauthenticated create under %s: got %v, want ErrNoAuth", path, err)
 		}
 	}
 	if secrets < 4 || after.Len() < 20 {
-		t.Errorf("%d nodes with secrets of %d", secrets, after.Len())
+		t.Errorf("only %d of %d znodes are sensitive", secrets, after.Len())
 	}
-	if acl, _, err := stranger.GetACL("/kafka" + znode.ControllerEpochPath); err != nil || fmt.Sprint(acl) != fmt.Sprint(client.WorldACL(client.PermAll)) {
-		t.Errorf("%s was open, and is %v, %v", znode.ControllerEpochPath, acl, err)
+	if acl, _, err := anonymous.GetACL("/kafka" + znode.ControllerEpochPath); err != nil || fmt.Sprint(acl) != fmt.Sprint(client.WorldACL(client.PermAll)) {
+		t.Errorf("%s was unrestricted, but now has ACL %v, error %v", znode.ControllerEpochPath, acl, err)
 	}
-	server.exported(ctx, t, after.Len())
+	server.checkExport(ctx, t, after.Len())
 }
 
-// entrance are the options by which commands get in: a broker's own files.
-func (z *closedZooKeeper) entrance(t *testing.T) []string {
+// commandFlags returns the flags with which commands authenticate to ZooKeeper, using a broker's own config files.
+func (z *securedZooKeeper) commandFlags(t *testing.T) []string {
 	t.Helper()
 	text := "broker.id=1\nlisteners=SASL_SSL://:9092\nzookeeper.connect=" + z.encrypted + "/kafka\n"
 	for key, value := range z.properties {
@@ -168,25 +168,25 @@ func (z *closedZooKeeper) entrance(t *testing.T) []string {
 	return []string{"--zookeeper-config", write(t, text), "--zookeeper-jaas-file", z.jaas}
 }
 
-// exported lets the command keep what is there.
-func (z *closedZooKeeper) exported(ctx context.Context, t *testing.T, nodes int) {
+// checkExport checks that `kvorum migrate export` exports all znodes.
+func (z *securedZooKeeper) checkExport(ctx context.Context, t *testing.T, nodes int) {
 	t.Helper()
 	var e export.Export
-	kvorum(ctx, t, 0, &e, append([]string{"migrate", "export", "--out", filepath.Join(t.TempDir(), "export"), "-o", "json"}, z.entrance(t)...)...)
+	kvorum(ctx, t, 0, &e, append([]string{"migrate", "export", "--out", filepath.Join(t.TempDir(), "export"), "-o", "json"}, z.commandFlags(t)...)...)
 	if e.Nodes != nodes {
-		t.Errorf("%d nodes were exported, of %d", e.Nodes, nodes)
+		t.Errorf("exported %d znodes, want %d", e.Nodes, nodes)
 	}
 }
 
-// hides makes sure that a stranger does not read a node.
-func (z *closedZooKeeper) hides(t *testing.T, path string) {
+// checkUnreadable checks that an unauthenticated client cannot read a znode.
+func (z *securedZooKeeper) checkUnreadable(t *testing.T, path string) {
 	t.Helper()
-	stranger, _, err := client.Connect([]string{z.Address}, time.Minute, client.WithLogInfo(false))
+	anonymous, _, err := client.Connect([]string{z.Address}, time.Minute, client.WithLogInfo(false))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer stranger.Close()
-	if data, _, err := stranger.Get("/kafka" + path); !errors.Is(err, client.ErrNoAuth) {
-		t.Errorf("a stranger reads %d bytes of %s, %v", len(data), path, err)
+	defer anonymous.Close()
+	if data, _, err := anonymous.Get("/kafka" + path); !errors.Is(err, client.ErrNoAuth) {
+		t.Errorf("unauthenticated client read %d bytes from %s, error %v", len(data), path, err)
 	}
 }

@@ -21,26 +21,24 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// kraftEntrance is how the nodes of a cluster in KRaft mode are closed, and how others get in;
-// that of an open one is empty.
-type kraftEntrance struct {
+// kraftSecurity holds the security configs of a KRaft cluster's nodes and clients. It is empty for an unsecured cluster.
+type kraftSecurity struct {
 	authority            *testcert.Authority
-	controllers, brokers map[string]string // more properties of each
-	scram                string            // the user whom the controllers are formatted with
+	controllers, brokers map[string]string // additional configs for each role
+	scram                string            // SCRAM user that the controllers are formatted with
 	toControllers        []kgo.Opt
 	toBrokers            []kgo.Opt
-	files                []string // client's properties: for brokers, and for controllers
-	options              []string // the second ones as options of commands
+	files                []string // client properties files: first for brokers, then for controllers
+	options              []string // the controller client configs as command-line flags
 }
 
-// closeKRaft closes all listeners by TLS and logins. As in clusters of Apache's, whose controllers
-// have no users before they have a quorum, those let in whom their own files name, here with a
-// certificate besides, and brokers log in to each other by SCRAM.
-func closeKRaft(t *testing.T) *kraftEntrance {
+// secureKRaft enables TLS and SASL on all listeners. Apache Kafka's controllers have no SCRAM users until they have a quorum, so the controllers
+// authenticate PLAIN users from their own config files, and also require a client certificate. Brokers authenticate to each other with SCRAM.
+func secureKRaft(t *testing.T) *kraftSecurity {
 	t.Helper()
 	const password = "known-to-controllers"
 	c := cluster.NewClosed(t)
-	e := &kraftEntrance{authority: c.Authority, brokers: c.Properties(), scram: c.Scram(), toBrokers: c.Client()}
+	e := &kraftSecurity{authority: c.Authority, brokers: c.Properties(), scram: c.Scram(), toBrokers: c.Client()}
 	e.toControllers = []kgo.Opt{kgo.DialTLSConfig(c.TLS), kgo.SASL(plain.Auth{User: cluster.ClosedUser, Pass: password}.AsMechanism())}
 	login := fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q user_%s=%q;",
 		cluster.ClosedUser, password, cluster.ClosedUser, password)
@@ -72,11 +70,11 @@ func closeKRaft(t *testing.T) *kraftEntrance {
 	return e
 }
 
-// certifyKRaft closes all listeners by certificates, which say who somebody is.
-func certifyKRaft(t *testing.T) *kraftEntrance {
+// mutualTLSKRaft enables mutual TLS on all listeners. The client certificate determines the principal.
+func mutualTLSKRaft(t *testing.T) *kraftSecurity {
 	t.Helper()
 	c := cluster.NewClosed(t)
-	e := &kraftEntrance{authority: c.Authority, controllers: map[string]string{}, brokers: map[string]string{}}
+	e := &kraftSecurity{authority: c.Authority, controllers: map[string]string{}, brokers: map[string]string{}}
 	e.toControllers = []kgo.Opt{kgo.DialTLSConfig(c.TLS)}
 	e.toBrokers = e.toControllers
 	properties := c.Properties()
@@ -84,7 +82,7 @@ func certifyKRaft(t *testing.T) *kraftEntrance {
 		for _, key := range []string{"ssl.keystore.type", "ssl.keystore.location", "ssl.truststore.type", "ssl.truststore.location", "authorizer.class.name"} {
 			of[key] = properties[key]
 		}
-		of["ssl.client.auth"], of["super.users"] = "required", "User:first;User:client" // the nodes' certificate, and that of c.TLS
+		of["ssl.client.auth"], of["super.users"] = "required", "User:first;User:client" // the nodes' certificate and the certificate in c.TLS
 		of["ssl.principal.mapping.rules"] = `RULE:^CN=(\\w+)$/$1/`
 		of["listener.security.protocol.map"] = "PLAINTEXT:SSL,CONTROLLER:SSL"
 	}
@@ -94,7 +92,7 @@ func certifyKRaft(t *testing.T) *kraftEntrance {
 	return e
 }
 
-// write makes a file that its owner alone can read.
+// write creates a file that only its owner can read, and returns the path.
 func write(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "client.properties")
@@ -104,53 +102,53 @@ func write(t *testing.T, text string) string {
 	return path
 }
 
-// fill does with a plan's lines what an operator does: where one stands for what nodes do not
-// tell, it takes that from their files.
-func (e *kraftEntrance) fill(t *testing.T, lines []string) map[string]string {
+// fill completes a plan's config lines as an operator would. The plan has placeholders for values that nodes do not report, and fill takes those
+// values from the nodes' config files.
+func (e *kraftSecurity) fill(t *testing.T, lines []string) map[string]string {
 	t.Helper()
 	file := map[string]string{}
 	for _, line := range lines {
 		key, value, _ := strings.Cut(line, "=")
 		switch value {
-		case "(as it is now)":
+		case "(same as the current value)":
 			value = e.controllers[key]
-		case "(the brokers')":
+		case "(same as the brokers)":
 			value = e.brokers[key]
 		}
 		if value == "" || strings.HasPrefix(value, "(") {
-			t.Errorf("nobody can fill in %q", line)
+			t.Errorf("cannot fill in the placeholder in %q", line)
 		}
 		file[key] = value
 	}
 	for _, key := range slices.Sorted(maps.Keys(e.controllers)) {
-		another := key == "listener.security.protocol.map" || strings.HasSuffix(key, "store.type") // which files say themselves
-		if !another && file[key] != e.controllers[key] {
-			t.Errorf("%s of a controller was %q, and is to be %q", key, e.controllers[key], file[key])
+		skip := key == "listener.security.protocol.map" || strings.HasSuffix(key, "store.type") // kvorum detects store types from the file content
+		if !skip && file[key] != e.controllers[key] {
+			t.Errorf("controller config %s was %q, but the plan sets %q", key, e.controllers[key], file[key])
 		}
 	}
 	return file
 }
 
-// token is a delegation token that was made before all else.
+// token is a delegation token that was created before the migration.
 type token kadm.DelegationToken
 
 func newToken(ctx context.Context, t *testing.T, adm *kadm.Client) token {
 	t.Helper()
-	made, err := adm.CreateDelegationToken(ctx, kadm.CreateDelegationToken{MaxLifetime: -time.Millisecond}) // as long as the cluster allows
+	created, err := adm.CreateDelegationToken(ctx, kadm.CreateDelegationToken{MaxLifetime: -time.Millisecond}) // the maximum lifetime that the cluster allows
 	if err != nil {
 		t.Fatal(err)
 	}
-	return token(made)
+	return token(created)
 }
 
-// check logs in with it, and has the controllers renew it.
+// check authenticates with the token and has the controllers renew it.
 func (d token) check(ctx context.Context, t *testing.T, c *Cluster, adm *kadm.Client) {
 	t.Helper()
 	auth := scram.Auth{User: d.TokenID, Pass: base64.StdEncoding.EncodeToString(d.HMAC), IsToken: true}
 	other := *c
-	other.Entrance = []kgo.Opt{c.Entrance[0], kgo.SASL(auth.AsSha512Mechanism())}
+	other.ClientOpts = []kgo.Opt{c.ClientOpts[0], kgo.SASL(auth.AsSha512Mechanism())}
 	client := other.Client(t)
-	waitUntil(t, "a login by the token", func() bool { return client.Ping(ctx) == nil })
+	waitUntil(t, "authentication with the token", func() bool { return client.Ping(ctx) == nil })
 	waitUntil(t, "the token to be renewed", func() bool {
 		_, err := adm.RenewDelegationToken(ctx, d.HMAC, -time.Millisecond)
 		return err == nil

@@ -26,38 +26,37 @@ import (
 	"kvorum/security"
 )
 
-// nodePassword is that of the user admin, as whom nodes log in to each other.
+// nodePassword is the password of the user admin, which nodes use to authenticate to each other.
 const nodePassword = "between-the-nodes"
 
-// closedCluster is a cluster of which nothing is open: brokers and clients log in by SCRAM over
-// TLS, and the brokers by SASL to a ZooKeeper whose nodes are theirs alone.
-type closedCluster struct {
+// securedCluster is a fully secured cluster. Brokers and clients authenticate with SCRAM over TLS. Brokers authenticate to ZooKeeper with SASL, and
+// ACLs restrict the znodes to the brokers.
+type securedCluster struct {
 	*Cluster
-	zooKeeper *closedZooKeeper
+	zooKeeper *securedZooKeeper
 	authority *testcert.Authority
-	// node are the keys by which a node gets into the others' listeners, and lets them in.
+	// node holds the configs with which a node authenticates to other nodes and accepts their connections.
 	node map[string]string
 }
 
-// as are the options of a client that is a user.
-func (c *closedCluster) as(user, password string) []kgo.Opt {
+// as returns the client options to authenticate as a user.
+func (c *securedCluster) as(user, password string) []kgo.Opt {
 	return []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: c.authority.Pool()}), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())}
 }
 
-// user is a client of a user of the tests'.
-func (c *closedCluster) user(t *testing.T, name string, opts ...kgo.Opt) *kgo.Client {
+// user returns a client that authenticates as one of the test users.
+func (c *securedCluster) user(t *testing.T, name string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	other := *c.Cluster
-	other.Entrance = c.as(name, passwordOf(name))
+	other.ClientOpts = c.as(name, passwordOf(name))
 	return other.Client(t, opts...)
 }
 
-// startClosed starts ZooKeeper and three brokers. Questions with the context that it returns
-// are those of the user admin.
-func startClosed(ctx context.Context, t *testing.T) (context.Context, *closedCluster) {
+// startSecured starts ZooKeeper and three brokers. Requests made with the returned context authenticate as the user admin.
+func startSecured(ctx context.Context, t *testing.T) (context.Context, *securedCluster) {
 	t.Helper()
-	c := &closedCluster{Cluster: &Cluster{}, authority: testcert.New(t, "authority")}
-	c.zooKeeper = startClosedZooKeeper(ctx, t, c.authority)
+	c := &securedCluster{Cluster: &Cluster{}, authority: testcert.New(t, "authority")}
+	c.zooKeeper = startSecuredZooKeeper(ctx, t, c.authority)
 	c.ZooKeeper, c.Connect = c.zooKeeper.ZooKeeper, c.zooKeeper.encrypted+"/kafka"
 	c.firstUser(ctx, t)
 	dir := t.TempDir()
@@ -76,8 +75,8 @@ func startClosed(ctx context.Context, t *testing.T) (context.Context, *closedClu
 		"inter.broker.listener.name":                            "SASL_SSL", "super.users": "User:admin",
 	}
 	maps.Copy(c.node, c.zooKeeper.properties)
-	c.Entrance = c.as("admin", nodePassword)
-	ctx = peer.Entering(ctx, c.Entrance...)
+	c.ClientOpts = c.as("admin", nodePassword)
+	ctx = peer.Entering(ctx, c.ClientOpts...)
 	for i := range 3 {
 		b := &peer.Node{
 			Kit: c.ZooKeeper.Kit, ID: int32(i + 1), Dir: filepath.Join(dir, fmt.Sprint("broker-", i+1)), Listener: loopback.Address(t), ZooKeeper: c.Connect,
@@ -100,8 +99,8 @@ func startClosed(ctx context.Context, t *testing.T) (context.Context, *closedClu
 	return ctx, c
 }
 
-// firstUser is whom brokers log in as, whose password is in ZooKeeper before they start.
-func (c *closedCluster) firstUser(ctx context.Context, t *testing.T) {
+// firstUser stores the SCRAM credential of the inter-broker user in ZooKeeper, which must happen before the brokers start.
+func (c *securedCluster) firstUser(ctx context.Context, t *testing.T) {
 	t.Helper()
 	credential, err := security.ParseAddScram("SCRAM-SHA-512=[name=admin,password="+nodePassword+"]", rand.Reader)
 	if err != nil {
@@ -115,10 +114,10 @@ func (c *closedCluster) firstUser(ctx context.Context, t *testing.T) {
 	}
 }
 
-// controllers starts three controllers that are as closed as the brokers.
-func (c *closedCluster) controllers(ctx context.Context, t *testing.T) *cluster.Quorum {
+// controllers starts three controllers with the same security configs as the brokers.
+func (c *securedCluster) controllers(ctx context.Context, t *testing.T) *cluster.Quorum {
 	t.Helper()
-	c.Scram = "SCRAM-SHA-512=[name=admin,password=" + nodePassword + "]" // ZooKeeper's are not copied before the brokers have come
+	c.Scram = "SCRAM-SHA-512=[name=admin,password=" + nodePassword + "]" // the users in ZooKeeper are copied only after the brokers have registered
 	p := maps.Clone(c.node)
 	maps.Copy(p, map[string]string{
 		"listener.security.protocol.map": "CONTROLLER:SASL_SSL,SASL_SSL:SASL_SSL", "sasl.mechanism.controller.protocol": "SCRAM-SHA-512",
@@ -129,25 +128,24 @@ func (c *closedCluster) controllers(ctx context.Context, t *testing.T) *cluster.
 	return c.Controllers(ctx, t, 3, p)
 }
 
-// TestMigrateClosed: a closed cluster leaves ZooKeeper under load. Nothing is lost, and at no
-// moment may anybody do what was denied, or is denied what was allowed. It takes minutes, and
-// runs in .ci/soak.
+// TestMigrateClosed migrates a secured cluster from ZooKeeper under load. No record may be lost, and every authorization decision must match the ACLs
+// throughout. The test takes several minutes and runs in .ci/soak.
 func TestMigrateClosed(t *testing.T) {
 	if os.Getenv("KVORUM_CLOSED_ROUNDS") == "" {
-		t.Skip("skipped: it takes minutes; KVORUM_CLOSED_ROUNDS=1 runs it")
+		t.Skip("skipped: takes several minutes; set KVORUM_CLOSED_ROUNDS=1 to run it")
 	}
-	ctx, c := startClosed(t.Context(), t)
+	ctx, c := startSecured(t.Context(), t)
 	adm := kadm.NewClient(c.Client(t, kgo.MetadataMinAge(50*time.Millisecond)))
 	for _, topic := range []string{"load", "orders"} {
 		if _, err := adm.CreateTopic(ctx, 3, 3, nil, topic); err != nil {
 			t.Fatal(err)
 		}
 	}
-	rights := c.rights(ctx, t, adm)
+	aclProbe := c.aclProbe(ctx, t, adm)
 	w := startWriter(t, c.Cluster, "load")
 	phase := func(name string, began time.Time) {
-		t.Logf("%-40s %8v, longest gap of the producer %v, %d answers about rights", name, time.Since(began).Round(time.Millisecond),
-			w.gap().Round(time.Millisecond), rights.answers())
+		t.Logf("%-40s %8v, longest producer gap %v, %d authorization checks", name, time.Since(began).Round(time.Millisecond),
+			w.gap().Round(time.Millisecond), aclProbe.checkCount())
 	}
 
 	began := time.Now()
@@ -155,7 +153,7 @@ func TestMigrateClosed(t *testing.T) {
 	for i := range c.Brokers {
 		c.Migrate(ctx, t, q, i)
 	}
-	entered(t, q, "DUAL_WRITE", 1)
+	awaitState(t, q, "DUAL_WRITE", 1)
 	phase("dual write", began)
 	c.newUser(ctx, t, adm)
 
@@ -168,38 +166,39 @@ func TestMigrateClosed(t *testing.T) {
 	c.finalize(ctx, t, q)
 	last := q.Active(ctx, t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
-		finalized(ctx, t, q, i)
+		restartWithoutMigration(ctx, t, q, i)
 	}
 	c.ZooKeeper.Stop(t)
 	createTopic(ctx, t, adm, "without-java")
 	phase("controllers without ZooKeeper", began)
-	rights.check(ctx, t)
+	aclProbe.check(ctx, t)
 	w.check(ctx, t, c.Cluster, "load")
 }
 
-// finalize ends the migration by the command, which keeps what ZooKeeper holds.
-func (c *closedCluster) finalize(ctx context.Context, t *testing.T, q *cluster.Quorum) {
+// finalize runs `kvorum migrate finalize`, which also backs up ZooKeeper.
+func (c *securedCluster) finalize(ctx context.Context, t *testing.T, q *cluster.Quorum) {
 	t.Helper()
 	login := write(t, "security.protocol=SASL_SSL\nssl.truststore.location="+c.node["ssl.truststore.location"]+"\nsasl.mechanism=SCRAM-SHA-512\n"+
 		"sasl.jaas.config="+c.node["listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config"]+"\n")
-	kept := filepath.Join(t.TempDir(), "kept.jsonl")
-	commands{ctx, t, q}.must(append([]string{"finalize", "--execute", "--command-config", login, "--export", kept}, c.zooKeeper.entrance(t)...)...)
-	if text, err := os.ReadFile(kept); err != nil || !strings.Contains(string(text), znode.TopicPath("orders")) {
-		t.Errorf("%d bytes are kept of ZooKeeper, without the topic orders; %v", len(text), err)
+	backup := filepath.Join(t.TempDir(), "kept.jsonl")
+	commands{ctx, t, q}.must(append([]string{"finalize", "--execute", "--command-config", login, "--export", backup}, c.zooKeeper.commandFlags(t)...)...)
+	if text, err := os.ReadFile(backup); err != nil || !strings.Contains(string(text), znode.TopicPath("orders")) {
+		t.Errorf("the ZooKeeper backup of %d bytes does not include topic orders: %v", len(text), err)
 	}
 }
 
-// newUser is made in dual write: she can log in, and ZooKeeper shows nobody her keys.
-func (c *closedCluster) newUser(ctx context.Context, t *testing.T, adm *kadm.Client) {
+// newUser creates a user during dual write. The user must be able to authenticate, and unauthenticated ZooKeeper clients must not be able to read the
+// credential.
+func (c *securedCluster) newUser(ctx context.Context, t *testing.T, adm *kadm.Client) {
 	t.Helper()
 	users(ctx, t, adm, "erin")
 	client := c.user(t, "erin")
-	waitUntil(t, "erin to log in", func() bool { return client.Ping(ctx) == nil })
+	waitUntil(t, "erin to authenticate", func() bool { return client.Ping(ctx) == nil })
 	path := znode.UserConfigsPath + "/erin"
 	z := c.zooKeeper.open(ctx, t, "")
 	waitUntil(t, path+" in ZooKeeper", func() bool {
 		_, ok, err := z.Get(ctx, path)
 		return ok && err == nil
 	})
-	c.zooKeeper.hides(t, path)
+	c.zooKeeper.checkUnreadable(t, path)
 }
