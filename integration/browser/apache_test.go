@@ -11,8 +11,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestApache opens every page about a node of Apache's: each has something to show, or says what such a cluster has not.
-func TestApache(t *testing.T) {
+// TestConsoleWithApacheKafka opens every page against an Apache Kafka node. Each page must show data or explain that the cluster lacks the feature.
+func TestConsoleWithApacheKafka(t *testing.T) {
 	b := launch(t)
 	kit := peer.Require(t, peer.V44)
 	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), nil)
@@ -35,17 +35,17 @@ func TestApache(t *testing.T) {
 	host, _, _ := strings.Cut(address, "?")
 	p := b.tab(t)
 	p.visit(address)
-	for path, holds := range map[string]string{
-		"": "healthy", "topics": "orders", "topics/orders": "leads", "topics/orders/records?from=start": "oat milk", "deleted": "There are none",
-		"groups": "billing", "groups/billing": "orders", "quorum": "leads", "quorum/changes?node=/topics": "/topics/orders",
+	for path, want := range map[string]string{
+		"": "healthy", "topics": "orders", "topics/orders": "leader", "topics/orders/records?from=start": "oat milk", "deleted": "No restorable topics",
+		"groups": "billing", "groups/billing": "orders", "quorum": "leader", "quorum/changes?node=/topics": "/topics/orders",
 		"quorum/diff?node=/topics": "/topics/orders", "security": "Quotas", "migration": "No migration",
 	} {
 		p.visit(host + path)
-		p.shows(holds)
-		p.fits("apache/" + path)
+		p.shows(want)
+		p.auditPage("apache/" + path)
 		if text := p.text("document.querySelector('main [role=alert]')?.textContent ?? ''"); text != "" {
 			t.Errorf("/%s: %s", path, text)
 		}
 	}
-	p.quiet(host)
+	p.checkNoErrors(host)
 }

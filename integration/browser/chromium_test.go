@@ -16,23 +16,23 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// patience bounds one answer of the browser, and the load of one page.
-const patience = 30 * time.Second
+// waitTimeout limits the wait for one browser response or one page load.
+const waitTimeout = 30 * time.Second
 
-// elsewhere is another address of this machine, which is another site for the browser.
-const elsewhere = "127.0.0.2"
+// crossSiteHost is a second loopback address, which the browser treats as a different site.
+const crossSiteHost = "127.0.0.2"
 
-// chromium is a browser without a window. It is driven over the DevTools protocol by two pipes, so that nobody else can.
+// chromium is a headless browser. It is controlled with the DevTools protocol over two pipes, so that no other process can connect to it.
 type chromium struct {
 	to io.Writer
 
 	mu      sync.Mutex
 	last    int
 	waiting map[int]chan message
-	tabs    map[string]*tab // by session
+	tabs    map[string]*tab // keyed by session ID
 }
 
-// message is one of the protocol, in either direction.
+// message is a DevTools protocol request, response or event.
 type message struct {
 	ID      int             `json:"id,omitempty"`
 	Method  string          `json:"method,omitempty"`
@@ -44,7 +44,7 @@ type message struct {
 	} `json:"error,omitempty"`
 }
 
-// launch starts a Chromium that knows no host but this one, by two addresses. It ends with the test.
+// launch starts a Chromium that can reach only 127.0.0.1 and crossSiteHost. The browser exits when the test ends.
 func launch(t testing.TB) *chromium {
 	t.Helper()
 	peer.Wanted(t)
@@ -52,11 +52,11 @@ func launch(t testing.TB) *chromium {
 	peer.Available(t, "chromium", err)
 	args := []string{
 		"--headless", "--remote-debugging-pipe", "--user-data-dir=" + filepath.Join(t.TempDir(), "profile"),
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE " + elsewhere,
+		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE " + crossSiteHost,
 		"--disable-background-networking", "--disable-component-update", "--disable-sync",
 		"--disable-quic", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--no-first-run", "--force-color-profile=srgb",
 	}
-	if os.Geteuid() == 0 { // as root it starts without its sandbox alone
+	if os.Geteuid() == 0 { // Chromium runs as root only without its sandbox.
 		args = append(args, "--no-sandbox")
 	}
 	in, to, err := os.Pipe()
@@ -68,7 +68,7 @@ func launch(t testing.TB) *chromium {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(path, append(args, "about:blank")...)
-	cmd.ExtraFiles = []*os.File{in, out} // 3 and 4
+	cmd.ExtraFiles = []*os.File{in, out} // file descriptors 3 and 4
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -78,9 +78,9 @@ func launch(t testing.TB) *chromium {
 	read := make(chan struct{})
 	go func() { defer close(read); c.read(from) }()
 	t.Cleanup(func() {
-		to.Close() // it ends by itself where nobody drives it
-		over := time.AfterFunc(patience, func() { _ = cmd.Process.Kill() })
-		_ = cmd.Wait() // how it ends does not matter
+		to.Close() // Chromium exits when its control pipe is closed.
+		over := time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() })
+		_ = cmd.Wait() // The exit status does not matter.
 		over.Stop()
 		<-read
 		from.Close()
@@ -88,7 +88,7 @@ func launch(t testing.TB) *chromium {
 	return c
 }
 
-// read hands out what the browser says, until it ends.
+// read dispatches the browser's responses and events until the browser exits.
 func (c *chromium) read(from io.Reader) {
 	for messages := bufio.NewReaderSize(from, 1<<20); ; {
 		text, err := messages.ReadBytes(0)
@@ -100,57 +100,57 @@ func (c *chromium) read(from io.Reader) {
 			break
 		}
 		c.mu.Lock()
-		answer, tab := c.waiting[m.ID], c.tabs[m.Session]
+		resp, tab := c.waiting[m.ID], c.tabs[m.Session]
 		delete(c.waiting, m.ID)
 		c.mu.Unlock()
 		switch {
-		case answer != nil:
-			answer <- m
+		case resp != nil:
+			resp <- m
 		case tab != nil:
-			tab.hear(&m)
+			tab.handleEvent(&m)
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, answer := range c.waiting {
-		close(answer)
+	for _, resp := range c.waiting {
+		close(resp)
 	}
 	c.waiting = nil
 }
 
-// send has the browser do something; what is answered is a channel's one message.
+// send sends a command to the browser. The returned channel receives the response.
 func (c *chromium) send(session, method string, params any) (chan message, error) {
 	text, err := json.Marshal(params)
 	if err != nil {
 		return nil, err
 	}
-	answer := make(chan message, 1)
+	resp := make(chan message, 1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.waiting == nil {
-		return nil, fmt.Errorf("%s: the browser has ended", method)
+		return nil, fmt.Errorf("%s: the browser has exited", method)
 	}
 	c.last++
-	c.waiting[c.last] = answer
+	c.waiting[c.last] = resp
 	text, err = json.Marshal(message{ID: c.last, Method: method, Session: session, Params: text})
 	if err == nil {
 		_, err = c.to.Write(append(text, 0))
 	}
-	return answer, err
+	return resp, err
 }
 
-// call is send, and waits for the answer.
+// call sends a command and waits for its response.
 func (c *chromium) call(t testing.TB, session, method string, params, result any) {
 	t.Helper()
-	answer, err := c.send(session, method, params)
+	resp, err := c.send(session, method, params)
 	if err != nil {
 		t.Fatal(err)
 	}
 	select {
-	case m, there := <-answer:
+	case m, found := <-resp:
 		switch {
-		case !there:
-			t.Fatalf("%s: the browser has ended", method)
+		case !found:
+			t.Fatalf("%s: the browser has exited", method)
 		case m.Error != nil:
 			t.Fatalf("%s: %s", method, m.Error.Message)
 		case result != nil:
@@ -158,13 +158,13 @@ func (c *chromium) call(t testing.TB, session, method string, params, result any
 				t.Fatalf("%s: %v", method, err)
 			}
 		}
-	case <-time.After(patience):
-		t.Fatalf("%s: no answer within %v", method, patience)
+	case <-time.After(waitTimeout):
+		t.Fatalf("%s: no response within %v", method, waitTimeout)
 	}
 }
 
-// said is what a page has written into the browser's log, in short.
-func said(m *message) string {
+// pageError summarizes an event that reports an error or a dialog. It returns "" for any other event.
+func pageError(m *message) string {
 	var p struct {
 		Type string
 		Args []struct {
@@ -178,7 +178,7 @@ func said(m *message) string {
 		}
 		Message string
 	}
-	_ = json.Unmarshal(m.Params, &p) // what is missing is empty
+	_ = json.Unmarshal(m.Params, &p) // Missing fields stay empty.
 	switch m.Method {
 	case "Log.entryAdded":
 		if p.Entry.Level != "error" {
@@ -193,7 +193,7 @@ func said(m *message) string {
 		}
 		return fmt.Sprint(p.Args)
 	case "Page.javascriptDialogOpening":
-		return "a dialog: " + p.Message
+		return "dialog: " + p.Message
 	}
 	return ""
 }

@@ -17,25 +17,25 @@ import (
 //go:embed testdata/audit.js
 var audit string
 
-// markup is what somebody writes wherever it may be shown.
+// markup is an HTML injection payload. The tests store it in every user-controlled value that the console displays.
 const markup = `"><img src=x onerror="alert(1)"><script>alert(2)</script>`
 
-// pages are all that the console has, as a shop uses them.
-var pages = []struct{ path, holds string }{
-	{"/", "healthy"}, {"/load", "What the cluster did"},
-	{"/topics", "page-views"}, {"/topics/orders", "leads"}, {"/topics/orders/records?q=onerror&from=start", markup},
+// pages lists every console page, with a text that the page contains for the shop cluster.
+var pages = []struct{ path, want string }{
+	{"/", "healthy"}, {"/load", "Cluster activity"},
+	{"/topics", "page-views"}, {"/topics/orders", "leader"}, {"/topics/orders/records?q=onerror&from=start", markup},
 	{"/topics/orders/change", "Delete this topic"}, {"/deleted", "Deleted topics"},
 	{"/groups", markup}, {"/groups/billing", "billing-1"}, {"/groups/GROUP", "payments"}, {"/groups/" + packers, "shipments-"}, {"/groups/" + counter, "0_0"},
-	{"/groups/GROUP/seek", "Show where it would go"},
+	{"/groups/GROUP/seek", "Preview reset"},
 	{"/quorum", "Controllers"}, {"/quorum/changes?node=/topics", "CreateTopics"}, {"/quorum/diff?node=/topics/orders", "leader"},
 	{"/security", markup}, {"/migration", "ZooKeeper"},
 }
 
-// group is the name of markup in an address.
+// group is markup escaped as a URL path segment, for the consumer group with that name.
 var group = strings.NewReplacer(`"`, "%22", ">", "%3E", "<", "%3C", " ", "%20", "=", "%3D", "(", "%28", ")", "%29", "/", "%2F").Replace(markup)
 
-// hostile has a user write markup as a record, the names of a group, a client and a user, and a quota.
-func (s *shop) hostile() {
+// injectMarkup stores markup in a record, a group ID, a client ID and a quota entity.
+func (s *shop) injectMarkup() {
 	s.Helper()
 	text := []byte(markup)
 	r := &kgo.Record{Topic: "orders", Key: text, Value: text, Headers: []kgo.RecordHeader{{Key: markup, Value: text}}}
@@ -52,21 +52,21 @@ func (s *shop) hostile() {
 	if _, err := s.admin.AlterClientQuotas(s.ctx, []kadm.AlterClientQuotaEntry{quota}); err != nil {
 		s.Fatal(err)
 	}
-	reader := s.program(markup, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))
+	reader := s.newClient(markup, kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))
 	reader.PollFetches(s.ctx)
 }
 
-// TestConsole opens every page, and does everything that can be done, while the shop is in use.
+// TestConsole opens every page and performs every action while the shop cluster is under load.
 func TestConsole(t *testing.T) {
 	b := launch(t)
 	s := openShop(t, 1)
-	s.trade(func(int) (int, time.Duration) { return 10, 50 * time.Millisecond })
-	s.hostile()
+	s.startTraffic(func(int) (int, time.Duration) { return 10, 50 * time.Millisecond })
+	s.injectMarkup()
 	s.newGroups()
-	s.untilRead("billing")
+	s.awaitCommit("billing")
 	t.Run("open", func(t *testing.T) { s.open(t, b) })
 	t.Run("login", func(t *testing.T) { s.login(t, b) })
-	t.Run("provider", func(t *testing.T) { s.byProvider(t, b) })
+	t.Run("provider", func(t *testing.T) { s.oauthLogin(t, b) })
 	s.migrating(b)
 }
 
@@ -80,15 +80,15 @@ func (s *shop) open(t *testing.T, b *chromium) {
 	for _, one := range pages {
 		path := strings.ReplaceAll(one.path, "GROUP", group)
 		p.visit(host + path[1:])
-		p.shows(one.holds)
-		p.fits(path)
+		p.shows(one.want)
+		p.auditPage(path)
 	}
 	p.actions(host)
-	p.quiet(host)
+	p.checkNoErrors(host)
 }
 
-// fits looks at the page as people see it: on a screen and a phone, with light and dark colors.
-func (p *tab) fits(path string) {
+// auditPage runs the accessibility and layout audit on the current page, at desktop size in light mode and at phone size in dark mode.
+func (p *tab) auditPage(path string) {
 	p.Helper()
 	for _, screen := range []struct {
 		name, colors string
@@ -101,15 +101,15 @@ func (p *tab) fits(path string) {
 		for _, text := range wrong {
 			p.Errorf("%s on a %s: %s", path, screen.name, text)
 		}
-		if dir := os.Getenv("KVORUM_BROWSER_PICTURES"); dir != "" { // of every page, for whoever works on them
-			p.keep(filepath.Join(dir, strings.Trim(regexp.MustCompile(`\W+`).ReplaceAllString(path, "-"), "-")+"."+screen.name+".png"))
+		if dir := os.Getenv("KVORUM_BROWSER_PICTURES"); dir != "" { // Save a screenshot of each page for visual review.
+			p.saveScreenshot(filepath.Join(dir, strings.Trim(regexp.MustCompile(`\W+`).ReplaceAllString(path, "-"), "-")+"."+screen.name+".png"))
 		}
 	}
 	p.size(1200, 800)
 }
 
-// keep writes a picture of the whole page into a file.
-func (p *tab) keep(file string) {
+// saveScreenshot writes a screenshot of the whole page to a file.
+func (p *tab) saveScreenshot(file string) {
 	p.Helper()
 	var high int
 	p.value("document.documentElement.scrollHeight", &high)
@@ -121,20 +121,19 @@ func (p *tab) keep(file string) {
 	}
 }
 
-// shows waits until the page has a text, and asks for the page again until then: a broker may know a moment later what
-// was changed.
+// shows reloads the page until it contains text. Reloading is needed because a change can take a moment to reach a broker.
 func (p *tab) shows(text string) {
 	p.Helper()
 	quoted, err := json.Marshal(text)
 	if err != nil {
 		p.Fatal(err)
 	}
-	for began := time.Now(); ; p.leads(func() { p.call("Page.reload", map[string]any{}, nil) }) {
-		var there bool
-		if p.value("document.body.textContent.includes("+string(quoted)+")", &there); there {
+	for began := time.Now(); ; p.awaitLoad(func() { p.call("Page.reload", map[string]any{}, nil) }) {
+		var found bool
+		if p.value("document.body.textContent.includes("+string(quoted)+")", &found); found {
 			return
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > waitTimeout {
 			p.Fatalf("%s does not show %s:\n%s", p.text("location.href"), text, p.text("document.body.innerText"))
 		}
 	}

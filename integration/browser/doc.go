@@ -1,4 +1,3 @@
-// Package browser opens the console in a real Chromium, against a real cluster that is in use: every page and every
-// action, by the keyboard alone. It also makes the pictures of the manual, and measures how soon pages of large clusters
-// show something.
+// Package browser tests the console in a real Chromium against a running cluster under load. It opens every page and performs every action using only
+// the keyboard. It also generates the screenshots for the manual and measures how quickly pages render on a large cluster.
 package browser

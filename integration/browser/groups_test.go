@@ -11,52 +11,52 @@ import (
 	"kvorum/internal/clock"
 )
 
-// Groups of the new protocols: who packs shares the shipments, and a program of Kafka Streams counts page views.
+// packers is a share group that consumes shipments, and counter is a Kafka Streams group that counts page views.
 const packers, counter = "packers", "counter"
 
-// newGroups has each of them work until the test ends.
+// newGroups runs one member of each group until the test ends.
 func (s *shop) newGroups() {
 	s.Helper()
 	ctx, stop := context.WithCancel(s.ctx)
 	var working sync.WaitGroup
 	s.Cleanup(func() { stop(); working.Wait() })
-	packer := s.program("packer-1", kgo.ShareGroup(packers), kgo.ConsumeTopics("shipments"))
+	packer := s.newClient("packer-1", kgo.ShareGroup(packers), kgo.ConsumeTopics("shipments"))
 	working.Go(func() {
 		for ctx.Err() == nil {
 			packer.PollFetches(ctx)
 		}
 	})
-	working.Go(func() { s.count(ctx) })
+	working.Go(func() { s.runStreamsMember(ctx) })
 }
 
-// count says to a Streams group that a member is alive, and that it does what it is told.
-func (s *shop) count(ctx context.Context) {
-	const alive = 300 * time.Millisecond
+// runStreamsMember sends heartbeats as a member of the Streams group, and reports each assigned task as active.
+func (s *shop) runStreamsMember(ctx context.Context) {
+	const interval = 300 * time.Millisecond
 	process, none := "counter-1", []kmsg.TaskIDs{}
-	client := s.program(process)
+	client := s.newClient(process)
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.ProcessID, req.RebalanceTimeoutMillis = counter, process, &process, int32(patience.Milliseconds())
+	req.Group, req.MemberID, req.ProcessID, req.RebalanceTimeoutMillis = counter, process, &process, int32(waitTimeout.Milliseconds())
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = none, none, none
 	req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"page-views"}}},
 	}
-	for clock.Rest(ctx, alive) {
+	for clock.Rest(ctx, interval) {
 		at := s.admin.FindGroupCoordinators(ctx, counter)[counter]
 		if at.Err != nil {
 			continue
 		}
-		answer, err := client.Broker(int(at.NodeID)).RetriableRequest(ctx, req) // which the client by itself does not know
+		resp, err := client.Broker(int(at.NodeID)).RetriableRequest(ctx, req) // franz-go cannot route this request to the coordinator by itself.
 		if err != nil {
 			continue
 		}
-		told := answer.(*kmsg.StreamsGroupHeartbeatResponse)
-		if told.ErrorCode != 0 {
-			s.Errorf("a program of Kafka Streams hears %d", told.ErrorCode)
+		heartbeat := resp.(*kmsg.StreamsGroupHeartbeatResponse)
+		if heartbeat.ErrorCode != 0 {
+			s.Errorf("StreamsGroupHeartbeat returned error code %d", heartbeat.ErrorCode)
 			return
 		}
-		req.MemberEpoch, req.Topology = told.MemberEpoch, nil
-		if told.ActiveTasks != nil {
-			req.ActiveTasks = told.ActiveTasks
+		req.MemberEpoch, req.Topology = heartbeat.MemberEpoch, nil
+		if heartbeat.ActiveTasks != nil {
+			req.ActiveTasks = heartbeat.ActiveTasks
 		}
 	}
 }

@@ -14,10 +14,10 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// What a large cluster has; one partition in each topic.
+// The size of the large cluster. Each topic has one partition.
 const manyTopics, manyGroups = 10_000, 1_000
 
-// BenchmarkLargeCluster measures when each page shows something, and when it has all come: the medians.
+// BenchmarkLargeCluster reports, for each page, the median time to the first contentful paint and to the end of the response.
 func BenchmarkLargeCluster(b *testing.B) {
 	browser := launch(b)
 	node := cluster.FormatSingleKvorum(b.Context(), b, nil)
@@ -46,7 +46,7 @@ func BenchmarkLargeCluster(b *testing.B) {
 			b.ReportMetric(0, "ns/op")
 		})
 	}
-	p.quiet(host)
+	p.checkNoErrors(host)
 }
 
 func median(all []float64) float64 {
@@ -67,9 +67,9 @@ func fillCluster(b *testing.B, address string) {
 		for i := range 1000 {
 			names = append(names, fmt.Sprintf("topic-%05d", from+i))
 		}
-		answers, err := admin.CreateTopics(b.Context(), 1, 1, nil, names...)
+		responses, err := admin.CreateTopics(b.Context(), 1, 1, nil, names...)
 		if err == nil {
-			err = answers.Error()
+			err = responses.Error()
 		}
 		if err != nil {
 			b.Fatal(err)

@@ -12,14 +12,14 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// proxy stands between a browser and a console, and can be gone for a while.
+// proxy is a reverse proxy between the browser and the console that a test can stop and restart.
 type proxy struct {
 	testing.TB
 	at     string
 	server *http.Server
 }
 
-// startProxy leads to the host of an address.
+// startProxy starts a proxy that forwards to the host of the URL to.
 func startProxy(t testing.TB, to string) *proxy {
 	t.Helper()
 	target, err := url.Parse(to)
@@ -39,20 +39,21 @@ func (p *proxy) start() {
 		p.Fatal(err)
 	}
 	p.server = &http.Server{Handler: p.server.Handler}
-	go func(s *http.Server) { _ = s.Serve(l) }(p.server) // ends with Close
+	go func(s *http.Server) { _ = s.Serve(l) }(p.server) // Serve returns when the server is closed.
 }
 
-// staysUpToDate has an open page hear of what is new, while somebody reads it and when the way to it breaks.
+// staysUpToDate checks the live updates of an open page. Updates must pause while text is selected, preserve the focus and expanded sections, and
+// resume after a connection failure.
 func (p *tab) staysUpToDate(address string) {
 	p.Helper()
-	way := startProxy(p, address)
+	front := startProxy(p, address)
 	_, token, _ := strings.Cut(address, "?")
-	host := "http://" + way.at + "/"
+	host := "http://" + front.at + "/"
 	p.visit(host + "?" + token)
 	p.visit(host + "topics/orders")
-	p.reach("main summary")
+	p.focus("main summary")
 	p.press(enterKey)
-	// late waits for what the page says of not being current.
+	// late waits until the stale-data banner satisfies a JavaScript condition, and returns the banner's text.
 	late := func(is string) string {
 		return p.text(`new Promise(done => {
 			const late = document.getElementById("late"), look = () => late.textContent` + is + ` && done(late.textContent);
@@ -66,11 +67,11 @@ func (p *tab) staysUpToDate(address string) {
 		getSelection().selectAllChildren(state);
 		return true;
 	})()`, new(bool))
-	if text := late(` !== ""`); !strings.Contains(text, "selected") {
-		p.Errorf("what is selected is not left alone: %s", text)
+	if text := late(` !== ""`); !strings.Contains(text, "paused while you select text") {
+		p.Errorf("the banner does not report that a selection pauses updates: %s", text)
 	}
-	way.server.Close()
-	late(`.includes("tried again")`)
+	front.server.Close()
+	late(`.includes("Retrying")`)
 	var now struct{ Before, Focused, Unfolded, Current, Late bool }
 	p.value(`(async () => {
 		const summary = document.activeElement, state = document.querySelector(".state"), before = state.textContent === "something else";
@@ -81,11 +82,11 @@ func (p *tab) staysUpToDate(address string) {
 			late: document.getElementById("late").textContent !== ""};
 	})()`, &now)
 	if !now.Before || !now.Focused || !now.Unfolded || !now.Current || !now.Late {
-		p.Errorf("a page that has brought itself up to date is not as its reader has left it, or hides that nothing newer comes: %+v", now)
+		p.Errorf("the update lost the user's state of the page, or hid the stale-data banner: %+v", now)
 	}
-	way.start()
+	front.start()
 	late(` === ""`)
 	p.visit("about:blank")
-	p.quietBut("net::ERR_")
-	p.quiet(host)
+	p.expectError("net::ERR_")
+	p.checkNoErrors(host)
 }

@@ -9,10 +9,10 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// migrating opens the page of a migration that has begun: its controller looks for a ZooKeeper, which is gone.
+// migrating opens the Migration page during a migration whose controller is waiting for an unreachable ZooKeeper.
 func (s *shop) migrating(b *chromium) {
 	s.Helper()
-	// It is open, other than the shop.
+	// Unlike the shop cluster, this controller is unsecured.
 	q := cluster.StartKvorum(s.Context(), s, cluster.Options{Size: 1, FirstID: 3001, Properties: map[string]string{
 		"zookeeper.metadata.migration.enable": "true", "zookeeper.connect": loopback.Address(s), "inter.broker.listener.name": "PLAINTEXT",
 	}})
@@ -25,7 +25,7 @@ func (s *shop) migrating(b *chromium) {
 	p.visit(address)
 	host, _, _ := strings.Cut(address, "?")
 	p.visit(host + "migration")
-	p.shows("The way back")
-	p.fits("/migrating")
-	p.quiet(host)
+	p.shows("Rollback")
+	p.auditPage("/migrating")
+	p.checkNoErrors(host)
 }

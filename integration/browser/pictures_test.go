@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// pictures are those of the manual.
+// pictures lists the screenshots in the manual.
 var pictures = []struct {
 	file, path, colors string
 	width, height      int
@@ -27,15 +27,15 @@ var pictures = []struct {
 	{"phone", "quorum", "dark", 390, 700},
 }
 
-// mostBytes is how large a picture may be: who reads the manual gets all of them.
-const mostBytes = 100_000
+// maxPictureBytes limits the size of a screenshot, because every reader of the manual downloads all of them.
+const maxPictureBytes = 100_000
 
-// TestPictures makes the pictures of the manual anew, in the directory that KVORUM_PICTURES names. The charts need some
-// minutes: `make pictures`.
+// TestPictures regenerates the manual's screenshots in the directory KVORUM_PICTURES. It takes several minutes to collect samples for the charts. Run
+// it with `make pictures`.
 func TestPictures(t *testing.T) {
 	dir := os.Getenv("KVORUM_PICTURES")
 	if dir == "" {
-		t.Skip("skipped: KVORUM_PICTURES names no directory for them")
+		t.Skip("skipped: set KVORUM_PICTURES to the output directory")
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -43,7 +43,7 @@ func TestPictures(t *testing.T) {
 	b := launch(t)
 	s := openShop(t, 3)
 	began := time.Now()
-	s.trade(func(int) (int, time.Duration) {
+	s.startTraffic(func(int) (int, time.Duration) {
 		busy := 1.2 + math.Sin(time.Since(began).Minutes()*1.7) + math.Sin(time.Since(began).Minutes()*5)/4
 		return int(20 * busy), 50 * time.Millisecond
 	})
@@ -57,17 +57,17 @@ func TestPictures(t *testing.T) {
 	address := s.console("--read-only=false")
 	p := b.tab(t)
 	p.visit(address)
-	time.Sleep(5 * time.Minute) // charts of nothing show nothing
+	time.Sleep(5 * time.Minute) // Collect samples for the charts.
 	for _, one := range pictures {
 		p.size(one.width, one.height)
 		p.colors(one.colors)
 		p.visit(strings.Split(address, "?")[0] + one.path)
-		p.value(`new Promise(done => (function look() { // charts come a moment later
+		p.value(`new Promise(done => (function look() { // Charts are rendered asynchronously.
 			document.querySelector(".plot:empty") ? setTimeout(look, 50) : requestAnimationFrame(() => done(true));
 		})())`, new(bool))
-		text := few(t, p.picture())
-		if len(text) > mostBytes {
-			t.Errorf("%s has %d bytes, more than %d", one.file, len(text), mostBytes)
+		text := quantize(t, p.picture())
+		if len(text) > maxPictureBytes {
+			t.Errorf("%s has %d bytes, want at most %d", one.file, len(text), maxPictureBytes)
 		}
 		if err := os.WriteFile(filepath.Join(dir, one.file+".png"), text, 0o600); err != nil {
 			t.Fatal(err)
@@ -75,8 +75,8 @@ func TestPictures(t *testing.T) {
 	}
 }
 
-// few writes a picture with its most frequent colors: pages have few, and the edges of letters many.
-func few(t *testing.T, text []byte) []byte {
+// quantize re-encodes a PNG with a palette of its most frequent colors. A page uses few colors, and the many others come from anti-aliased text.
+func quantize(t *testing.T, text []byte) []byte {
 	t.Helper()
 	full, err := png.Decode(bytes.NewReader(text))
 	if err != nil {

@@ -24,37 +24,37 @@ import (
 	"kvorum/internal/testoauth"
 )
 
-// shop is the closed cluster of an invented shop, whose programs write and read.
+// shop is the secured cluster of a fictional shop, with its producers and consumers.
 type shop struct {
 	testing.TB
 	ctx     context.Context
-	closed  *cluster.Closed
+	secured *cluster.Closed
 	brokers []*cluster.Node
 	client  *kgo.Client
 	admin   *kadm.Client
-	file    string // with a client's properties
-	// provider is by whom the shop's people log in, too.
+	file    string // path of the client properties file
+	// provider is the OAuth provider through which users can also log in.
 	provider *testoauth.Provider
 }
 
-// topics are the shop's, by their partitions; all have three replicas.
+// topics maps the shop's topics to their partition counts. All have replication factor 3.
 var topics = map[string]int32{"orders": 6, "payments": 3, "shipments": 3, "customers": 3, "page-views": 6, "invoices": 1}
 
-// anna works in the support, and may read orders.
+// anna is a support employee with permission to read the topic orders.
 const anna, annasPassword = "anna", "annas-own"
 
-// openShop starts it with so many controllers.
+// openShop starts the shop cluster with the given number of controllers.
 func openShop(t testing.TB, controllers int) *shop {
 	t.Helper()
-	s := &shop{TB: t, closed: cluster.NewClosed(t), file: filepath.Join(t.TempDir(), "client.properties")}
-	pair := s.closed.Authority.Issue(t, pkix.Name{CommonName: "shop"}, 300*24*time.Hour) // else the first page warns of its end
-	if err := os.WriteFile(s.closed.Keys, testcert.PEM(t, pair), 0o600); err != nil {
+	s := &shop{TB: t, secured: cluster.NewClosed(t), file: filepath.Join(t.TempDir(), "client.properties")}
+	pair := s.secured.Authority.Issue(t, pkix.Name{CommonName: "shop"}, 300*24*time.Hour) // A shorter validity would trigger an expiry warning.
+	if err := os.WriteFile(s.secured.Keys, testcert.PEM(t, pair), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.ctx = peer.Entering(t.Context(), s.closed.Client()...)
-	quorum := cluster.FormatKvorum(s.ctx, t, cluster.Options{Size: controllers, Properties: s.closed.Properties(), Scram: s.closed.Scram()})
-	properties := s.closed.Properties()
-	s.provider = testoauth.At(t, elsewhere, time.Hour)
+	s.ctx = peer.Entering(t.Context(), s.secured.Client()...)
+	quorum := cluster.FormatKvorum(s.ctx, t, cluster.Options{Size: controllers, Properties: s.secured.Properties(), Scram: s.secured.Scram()})
+	properties := s.secured.Properties()
+	s.provider = testoauth.At(t, crossSiteHost, time.Hour)
 	maps.Copy(properties, map[string]string{
 		"sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url": s.provider.Keys,
 		"sasl.oauthbearer.expected.issuer": s.provider.URL, "sasl.oauthbearer.expected.audience": testoauth.Audience,
@@ -66,16 +66,16 @@ func openShop(t testing.TB, controllers int) *shop {
 	}
 	quorum.Start(s.ctx, t)
 	quorum.RunKvorumBrokers(s.ctx, t, s.brokers)
-	s.client = s.program("checkout-1", kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	s.client = s.newClient("checkout-1", kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	s.admin = kadm.NewClient(s.client)
 	login := fmt.Sprintf("org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;",
 		cluster.ClosedUser, cluster.ClosedPassword)
 	text := "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=" + login +
-		"\nssl.truststore.type=PEM\nssl.truststore.location=" + s.closed.Trusted + "\n"
+		"\nssl.truststore.type=PEM\nssl.truststore.location=" + s.secured.Trusted + "\n"
 	if err := os.WriteFile(s.file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.furnish()
+	s.populate()
 	return s
 }
 
@@ -90,10 +90,10 @@ func addLine(t testing.TB, file, line string) {
 	}
 }
 
-// program is a client of the shop's.
-func (s *shop) program(id string, o ...kgo.Opt) *kgo.Client {
+// newClient returns a client of the shop cluster with the given client ID.
+func (s *shop) newClient(id string, o ...kgo.Opt) *kgo.Client {
 	s.Helper()
-	o = append(append(o, s.closed.Client()...), kgo.SeedBrokers(s.brokers[0].Client), kgo.ClientID(id))
+	o = append(append(o, s.secured.Client()...), kgo.SeedBrokers(s.brokers[0].Client), kgo.ClientID(id))
 	c, err := kgo.NewClient(o...)
 	if err != nil {
 		s.Fatal(err)
@@ -102,8 +102,8 @@ func (s *shop) program(id string, o ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// furnish makes topics, users, entries and quotas.
-func (s *shop) furnish() {
+// populate creates the topics, users, ACLs and quotas.
+func (s *shop) populate() {
 	s.Helper()
 	week, compact := "604800000", "compact"
 	for name, partitions := range topics {
@@ -141,7 +141,7 @@ func (s *shop) furnish() {
 	}
 }
 
-// order is a record as the shop writes it.
+// order returns the i-th sample order record.
 func order(i int, topic string) *kgo.Record {
 	goods := []string{"green tea", "oat milk", "dark bread", "plum jam"}
 	return &kgo.Record{Topic: topic, Key: fmt.Appendf(nil, "%d", 48210+i),
@@ -149,8 +149,8 @@ func order(i int, topic string) *kgo.Record {
 		Headers: []kgo.RecordHeader{{Key: "trace", Value: fmt.Appendf(nil, "%08x", i*2654435761)}}}
 }
 
-// trade has the programs write and read until the test ends: how many records at a time and how often, pace says.
-func (s *shop) trade(pace func(i int) (records int, pause time.Duration)) {
+// startTraffic runs producers and consumers until the test ends. pace returns the size of batch i and the pause that follows it.
+func (s *shop) startTraffic(pace func(i int) (records int, pause time.Duration)) {
 	s.Helper()
 	ctx, stop := context.WithCancel(s.ctx)
 	var working sync.WaitGroup
@@ -163,7 +163,7 @@ func (s *shop) trade(pace func(i int) (records int, pause time.Duration)) {
 				all = append(all, order(i*7+j, []string{"orders", "orders", "payments", "page-views", "shipments"}[j%5]))
 			}
 			if err := s.client.ProduceSync(ctx, all...).FirstErr(); err != nil && ctx.Err() == nil {
-				s.Errorf("write: %v", err)
+				s.Errorf("produce: %v", err)
 			}
 			select {
 			case <-ctx.Done():
@@ -172,7 +172,7 @@ func (s *shop) trade(pace func(i int) (records int, pause time.Duration)) {
 		}
 	})
 	for id, of := range map[string][2]string{"billing-1": {"billing", "orders"}, "billing-2": {"billing", "orders"}, "warehouse-1": {"warehouse", "shipments"}} {
-		c := s.program(id, kgo.ConsumerGroup(of[0]), kgo.ConsumeTopics(of[1]), kgo.AutoCommitInterval(500*time.Millisecond))
+		c := s.newClient(id, kgo.ConsumerGroup(of[0]), kgo.ConsumeTopics(of[1]), kgo.AutoCommitInterval(500*time.Millisecond))
 		working.Go(func() {
 			for ctx.Err() == nil {
 				c.PollFetches(ctx)
@@ -181,7 +181,7 @@ func (s *shop) trade(pace func(i int) (records int, pause time.Duration)) {
 	}
 }
 
-// console starts a console of this cluster, and returns the address that it prints.
+// console starts `kvorum console` for this cluster and returns the URL that it prints.
 func (s *shop) console(words ...string) string {
 	s.Helper()
 	_, port, _ := strings.Cut(loopback.Address(s), ":")
@@ -197,17 +197,17 @@ func (s *shop) console(words ...string) string {
 		if before, _, whole := strings.Cut(string(text), "\n"); whole {
 			address = before
 		} else if err == nil {
-			err = errors.New("it has printed no address yet")
+			err = errors.New("the console has not printed its URL yet")
 		}
 		return err
 	})
 	return address
 }
 
-// untilRead waits until a group has committed something.
-func (s *shop) untilRead(group string) {
+// awaitCommit waits until a group has committed an offset.
+func (s *shop) awaitCommit(group string) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
 	defer cancel()
 	for {
 		offsets, err := s.admin.FetchOffsets(ctx, group)
@@ -215,7 +215,7 @@ func (s *shop) untilRead(group string) {
 			return
 		}
 		if ctx.Err() != nil {
-			s.Fatalf("group %s has committed nothing: %v", group, err)
+			s.Fatalf("group %s has no committed offsets: %v", group, err)
 		}
 	}
 }

@@ -11,25 +11,25 @@ import (
 	"time"
 )
 
-// tab is an open page, and what was heard of it.
+// tab is a browser tab and the events recorded for it.
 type tab struct {
 	testing.TB
 	browser *chromium
 	session string
-	loaded  chan struct{} // has one element after a page was loaded
+	loaded  chan struct{} // receives a value after each page load
 
 	mu       sync.Mutex
-	at       string   // the address of the page, once it is loaded
-	coming   string   // that of the page that is loaded now
-	requests []string // addresses
-	problems []string // errors in the log, dialogs
+	at       string   // URL of the page, set when it has loaded
+	loading  string   // URL of the page that is loading
+	requests []string // requested URLs
+	problems []string // logged errors and opened dialogs
 }
 
-// tab opens an empty page.
+// tab opens a blank tab.
 func (c *chromium) tab(t testing.TB) *tab {
 	t.Helper()
 	var target struct{ TargetID, SessionID string }
-	// Each has cookies of its own.
+	// A separate browser context gives each tab its own cookies.
 	var context struct{ BrowserContextID string }
 	c.call(t, "", "Target.createBrowserContext", map[string]any{}, &context)
 	c.call(t, "", "Target.createTarget", map[string]any{"url": "about:blank", "browserContextId": context.BrowserContextID}, &target)
@@ -50,16 +50,16 @@ func (p *tab) call(method string, params, result any) {
 	p.browser.call(p.TB, p.session, method, params, result)
 }
 
-// hear notes what happens in the page.
-func (p *tab) hear(m *message) {
+// handleEvent records a DevTools event of the tab.
+func (p *tab) handleEvent(m *message) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if text := said(m); text != "" {
+	if text := pageError(m); text != "" {
 		p.problems = append(p.problems, text)
 	}
 	switch m.Method {
 	case "Page.loadEventFired":
-		p.at = p.coming
+		p.at = p.loading
 		select {
 		case p.loaded <- struct{}{}:
 		default:
@@ -67,9 +67,9 @@ func (p *tab) hear(m *message) {
 	case "Page.frameNavigated":
 		var n struct{ Frame struct{ URL string } }
 		if json.Unmarshal(m.Params, &n) == nil {
-			p.at, p.coming = "", n.Frame.URL
+			p.at, p.loading = "", n.Frame.URL
 		}
-	case "Page.javascriptDialogOpening": // else the page stands still
+	case "Page.javascriptDialogOpening": // An open dialog would block the page.
 		_, _ = p.browser.send(p.session, "Page.handleJavaScriptDialog", map[string]any{"accept": false})
 	case "Network.requestWillBeSent":
 		var r struct{ Request struct{ URL string } }
@@ -79,8 +79,8 @@ func (p *tab) hear(m *message) {
 	}
 }
 
-// leads waits for the page to which something leads.
-func (p *tab) leads(do func()) {
+// awaitLoad calls do and waits for the page load that it causes.
+func (p *tab) awaitLoad(do func()) {
 	p.Helper()
 	select {
 	case <-p.loaded:
@@ -89,13 +89,13 @@ func (p *tab) leads(do func()) {
 	do()
 	select {
 	case <-p.loaded:
-	case <-time.After(patience):
-		p.Fatalf("no page was loaded within %v of %s", patience, p.text("location.href"))
+	case <-time.After(waitTimeout):
+		p.Fatalf("no page loaded within %v; the browser is at %s", waitTimeout, p.text("location.href"))
 	}
 }
 
-// arrives waits until pages that lead on by themselves have come to an address.
-func (p *tab) arrives(address string) {
+// awaitURL waits until a chain of redirects has ended at address.
+func (p *tab) awaitURL(address string) {
 	p.Helper()
 	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		p.mu.Lock()
@@ -104,30 +104,30 @@ func (p *tab) arrives(address string) {
 		if at == address {
 			return
 		}
-		if time.Since(began) > patience {
-			p.Fatalf("the browser is at %s, and not at %s: %s", at, address, p.text("document.body.innerText"))
+		if time.Since(began) > waitTimeout {
+			p.Fatalf("the browser is at %s, want %s: %s", at, address, p.text("document.body.innerText"))
 		}
 	}
 }
 
 func (p *tab) visit(address string) {
 	p.Helper()
-	p.leads(func() { p.call("Page.navigate", map[string]any{"url": address}, nil) })
+	p.awaitLoad(func() { p.call("Page.navigate", map[string]any{"url": address}, nil) })
 }
 
-// value is what an expression of the page has, also one that is promised.
+// value evaluates a JavaScript expression in the page and decodes the result into to. It awaits a promise.
 func (p *tab) value(expression string, to any) {
 	p.Helper()
-	var answer struct {
+	var resp struct {
 		Result           struct{ Value json.RawMessage }
 		ExceptionDetails *struct{ Exception struct{ Description string } }
 	}
-	p.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &answer)
-	if answer.ExceptionDetails != nil {
-		p.Fatalf("%s: %s", expression, answer.ExceptionDetails.Exception.Description)
+	p.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true, "awaitPromise": true}, &resp)
+	if resp.ExceptionDetails != nil {
+		p.Fatalf("%s: %s", expression, resp.ExceptionDetails.Exception.Description)
 	}
-	if err := json.Unmarshal(answer.Result.Value, to); err != nil {
-		p.Fatalf("%s: %v in %s", expression, err, answer.Result.Value)
+	if err := json.Unmarshal(resp.Result.Value, to); err != nil {
+		p.Fatalf("%s: %v in %s", expression, err, resp.Result.Value)
 	}
 }
 
@@ -137,19 +137,19 @@ func (p *tab) text(expression string) (s string) {
 	return s
 }
 
-// size makes the window so large, as a phone's where it is narrow.
+// size sets the viewport size. A narrow viewport emulates a phone.
 func (p *tab) size(width, height int) {
 	p.Helper()
 	p.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 }
 
-// colors sets what people have chosen for their machine: light or dark.
+// colors sets the preferred color scheme, light or dark.
 func (p *tab) colors(scheme string) {
 	p.Helper()
 	p.call("Emulation.setEmulatedMedia", map[string]any{"features": []any{map[string]any{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 }
 
-// picture is what the window shows, as PNG.
+// picture returns a PNG screenshot of the viewport.
 func (p *tab) picture() []byte {
 	p.Helper()
 	var shot struct{ Data string }
@@ -161,7 +161,7 @@ func (p *tab) picture() []byte {
 	return text
 }
 
-// The keys by which everything is reached.
+// The keys that the tests navigate with.
 var (
 	tabKey   = map[string]any{"key": "Tab", "code": "Tab", "windowsVirtualKeyCode": 9}
 	enterKey = map[string]any{"key": "Enter", "code": "Enter", "windowsVirtualKeyCode": 13, "text": "\r"}
@@ -181,67 +181,67 @@ func (p *tab) key(does string, key map[string]any) {
 	p.call("Input.dispatchKeyEvent", event, nil)
 }
 
-// mostSteps is how many times somebody presses the key Tab before he gives up.
-const mostSteps = 60
+// maxTabPresses limits the number of Tab presses to reach an element.
+const maxTabPresses = 60
 
-// reach goes to an element by the key Tab, from wherever the focus is.
-func (p *tab) reach(selector string) {
+// focus presses Tab until the element that matches selector has the focus.
+func (p *tab) focus(selector string) {
 	p.Helper()
 	quoted, err := json.Marshal(selector)
 	if err != nil {
 		p.Fatal(err)
 	}
-	for range mostSteps {
-		p.key("keyDown", tabKey) // as if it were held: each event costs the time of a frame
-		var there bool
-		if p.value("document.activeElement.matches("+string(quoted)+")", &there); there {
+	for range maxTabPresses {
+		p.key("keyDown", tabKey) // Omit keyUp, as if the key were held down, because each event takes a frame.
+		var found bool
+		if p.value("document.activeElement.matches("+string(quoted)+")", &found); found {
 			return
 		}
 	}
-	p.Fatalf("%s: %d times Tab do not lead to %s: %s", p.text("location.href"), mostSteps, selector, p.text("document.body.innerText"))
+	p.Fatalf("%s: %d Tab presses did not reach %s: %s", p.text("location.href"), maxTabPresses, selector, p.text("document.body.innerText"))
 }
 
-// follow opens a link, or presses a button that leads to another page.
+// follow activates a link or button and waits for the next page.
 func (p *tab) follow(selector string) {
 	p.Helper()
-	p.reach(selector)
-	p.leads(func() { p.press(enterKey) })
+	p.focus(selector)
+	p.awaitLoad(func() { p.press(enterKey) })
 }
 
-// fill writes into a field, in the place of what is there.
+// fill replaces the content of a form field with text.
 func (p *tab) fill(selector, text string) {
 	p.Helper()
-	p.reach(selector)
+	p.focus(selector)
 	p.press(allKeys)
 	p.call("Input.insertText", map[string]any{"text": text}, nil)
 }
 
-// quietBut forgets the lines of the log that say with which status a page was refused, and fails the test if there is none.
-func (p *tab) quietBut(status string) {
+// expectError removes the browser log entries that contain status, and fails the test if there is none.
+func (p *tab) expectError(status string) {
 	p.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := len(p.problems)
 	p.problems = slices.DeleteFunc(p.problems, func(text string) bool { return strings.Contains(text, status) })
 	if len(p.problems) == n {
-		p.Errorf("no page was refused with %s", status)
+		p.Errorf("no request failed with %s", status)
 	}
 }
 
-// quiet fails the test if the page has complained, or has asked anybody but its own host, and those to which it was sent.
-func (p *tab) quiet(host string, sent ...string) {
+// checkNoErrors fails the test if the page logged an error, or sent a request to a host other than host and the redirect targets in sent.
+func (p *tab) checkNoErrors(host string, sent ...string) {
 	p.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, text := range p.problems {
-		p.Errorf("the browser's log has %s", text)
+		p.Errorf("error in the browser log: %s", text)
 	}
 	others := slices.DeleteFunc(slices.Clone(p.requests), func(url string) bool {
 		known := func(host string) bool { return strings.HasPrefix(url, host) }
 		return known(host) || slices.ContainsFunc(sent, known) || strings.HasPrefix(url, "data:") || url == "about:blank"
 	})
 	if len(others) > 0 {
-		p.Errorf("requests to others: %v", others)
+		p.Errorf("requests to other hosts: %v", others)
 	}
 	p.problems, p.requests = nil, nil
 }

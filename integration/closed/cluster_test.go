@@ -19,51 +19,51 @@ import (
 	"kvorum/security/login"
 )
 
-// patience bounds each wait for what takes seconds.
-const patience = 2 * time.Minute
+// waitTimeout limits each wait for an operation that normally takes seconds.
+const waitTimeout = 2 * time.Minute
 
-// three is a closed cluster of three nodes, made by the first commands of docs/operate/security.md.
-type three struct {
+// testCluster is a secured three-node cluster, created with the first commands in docs/operate/security.md.
+type testCluster struct {
 	*testing.T
 	*cluster.Shell
 	binary    string
-	hosts     []string // the nodes', as in their certificates
+	hosts     []string // node addresses, as listed in the certificates
 	firstPort int
 	nodes     []*process.Process
-	// reach are the flags by which commands get in.
-	reach string
+	// connectFlags holds the connection flags for kvorum commands.
+	connectFlags string
 }
 
-// The ports of a node, from its first one on.
+// The ports of a node, as offsets from its first port.
 const (
-	insidePort = iota
-	clientsPort
+	internalPort = iota
+	clientPort
 	controllerPort
 	raftPort
 	ports
 )
 
-func (c *three) at(node, port int) string {
+func (c *testCluster) at(node, port int) string {
 	return fmt.Sprintf("%s:%d", c.hosts[node], c.firstPort+port)
 }
 
-// newThree chooses the addresses of a cluster.
-func newThree(t *testing.T) *three {
+// newTestCluster allocates the addresses for a cluster.
+func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
-	c := &three{T: t, binary: cluster.Binary(t)}
+	c := &testCluster{T: t, binary: cluster.Binary(t)}
 	c.hosts, c.firstPort = loopback.Hosts(t, 3)
 	c.Shell = cluster.NewShell(t, c.binary, c.hosts, c.firstPort)
 	return c
 }
 
-// formatThree types the manual's commands, with addresses of this machine.
-func formatThree(ctx context.Context, t *testing.T) *three {
+// formatSecured formats a cluster by running the manual's commands with loopback addresses.
+func formatSecured(ctx context.Context, t *testing.T) *testCluster {
 	t.Helper()
-	c := newThree(t)
-	c.reach = "--command-config admin.properties --brokers " + c.all(clientsPort)
+	c := newTestCluster(t)
+	c.connectFlags = "--command-config admin.properties --brokers " + c.all(clientPort)
 	commands := manual.Read(t, "docs/operate/security.md").Section(t, "A new cluster")[0].Commands
 	if len(commands) != 3 {
-		t.Fatalf("the manual closes a cluster by %q", commands)
+		t.Fatalf("the manual creates a secured cluster with %q, want 3 commands", commands)
 	}
 	commands[2].Line += fmt.Sprint(" --first-port ", c.firstPort)
 	for _, command := range commands {
@@ -72,13 +72,13 @@ func formatThree(ctx context.Context, t *testing.T) *three {
 	return c
 }
 
-// all are the addresses of a port of every node.
-func (c *three) all(port int) string {
+// all returns the comma-separated addresses of the given port on all nodes.
+func (c *testCluster) all(port int) string {
 	return strings.Join([]string{c.at(0, port), c.at(1, port), c.at(2, port)}, ",")
 }
 
-// start starts the nodes and waits until all is well.
-func (c *three) start(ctx context.Context) {
+// start starts the nodes and waits until the cluster is healthy.
+func (c *testCluster) start(ctx context.Context) {
 	c.Helper()
 	c.nodes = make([]*process.Process, len(c.hosts))
 	for i := range c.hosts {
@@ -87,43 +87,43 @@ func (c *three) start(ctx context.Context) {
 	c.healthy(ctx)
 }
 
-// startNode starts a node in its directory, as on its machine.
-func (c *three) startNode(i int) {
+// startNode starts node i with its directory as the working directory.
+func (c *testCluster) startNode(i int) {
 	c.Helper()
 	c.nodes[i] = process.Start(c.T, process.Spec{
-		Name: fmt.Sprint("node ", i+1), Path: c.binary, Dir: c.place(i), Args: []string{"server", "--config", "server.properties"},
-		Log: filepath.Join(c.place(i), "server.log"),
+		Name: fmt.Sprint("node ", i+1), Path: c.binary, Dir: c.nodeDir(i), Args: []string{"server", "--config", "server.properties"},
+		Log: filepath.Join(c.nodeDir(i), "server.log"),
 	})
 }
 
-// place is the directory of a node.
-func (c *three) place(i int) string { return filepath.Join(c.Dir, fmt.Sprint("node-", i+1)) }
+// nodeDir returns the directory of node i.
+func (c *testCluster) nodeDir(i int) string { return filepath.Join(c.Dir, fmt.Sprint("node-", i+1)) }
 
-// healthy waits until the command that the manual names finds nothing wrong.
-func (c *three) healthy(ctx context.Context) {
+// healthy waits until `kvorum cluster health` passes and lists all brokers.
+func (c *testCluster) healthy(ctx context.Context) {
 	c.Helper()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
-		said, err := c.Shell.Run(ctx, "kvorum cluster health "+c.reach)
-		if err == nil && strings.Contains(said, "brokers 1,2,3") {
+		out, err := c.Shell.Run(ctx, "kvorum cluster health "+c.connectFlags)
+		if err == nil && strings.Contains(out, "brokers 1,2,3") {
 			return
 		}
 		if i := slices.IndexFunc(c.nodes, func(p *process.Process) bool { return !p.Running() }); i >= 0 || ctx.Err() != nil {
-			c.Fatalf("the cluster does not become healthy: %v\n%s", err, said)
+			c.Fatalf("the cluster did not become healthy: %v\n%s", err, out)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// client connects by properties to a port of the first node.
-func (c *three) client(ctx context.Context, port int, properties map[string]string, more ...kgo.Opt) (*kgo.Client, error) {
+// client connects to the given port of the first node with the given client properties.
+func (c *testCluster) client(ctx context.Context, port int, properties map[string]string, more ...kgo.Opt) (*kgo.Client, error) {
 	c.Helper()
 	settings, err := login.FromProperties(properties)
 	if err != nil {
 		c.Fatal(err)
 	}
-	client, _, err := admin.Access{Brokers: []string{c.at(0, port)}, Timeout: patience, Security: settings}.Open(ctx, more...)
+	client, _, err := admin.Access{Brokers: []string{c.at(0, port)}, Timeout: waitTimeout, Security: settings}.Open(ctx, more...)
 	if err == nil {
 		c.Cleanup(client.Close)
 	}

@@ -12,13 +12,13 @@ import (
 // TestReplicationDefaults checks that the replication defaults of `storage format --secure` apply to created, auto-created and
 // internal topics, and that a topic with one replica still accepts writes with acks=all.
 func TestReplicationDefaults(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	c := formatThree(ctx, t)
+	c := formatSecured(ctx, t)
 	c.start(ctx)
-	c.Must(ctx, "kvorum topic create created "+c.reach)
-	c.Must(ctx, "kvorum topic create single --replicas 1 "+c.reach)
-	client, err := c.client(ctx, clientsPort, c.Properties("admin.properties"), kgo.AllowAutoTopicCreation(), kgo.TransactionalID("defaults"),
+	c.Must(ctx, "kvorum topic create created "+c.connectFlags)
+	c.Must(ctx, "kvorum topic create single --replicas 1 "+c.connectFlags)
+	client, err := c.client(ctx, clientPort, c.Properties("admin.properties"), kgo.AllowAutoTopicCreation(), kgo.TransactionalID("defaults"),
 		kgo.MetadataMinAge(100*time.Millisecond), kgo.UnknownTopicRetries(-1))
 	if err != nil {
 		t.Fatal(err)

@@ -1,4 +1,3 @@
-// Package closed tests clusters that let in nobody whom they do not know: that the commands of
-// docs/operate/security.md make one, that others on the network learn nothing from it, and that a
-// cluster which runs becomes one while clients work.
+// Package closed tests secured clusters, which require TLS and authentication. It checks that the commands in docs/operate/security.md create such a
+// cluster, that its network traffic reveals no data, and that a running cluster can be secured while clients keep working.
 package closed

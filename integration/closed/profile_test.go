@@ -18,7 +18,7 @@ func TestCommandsThroughTheProfile(t *testing.T) {
 	ctx := t.Context()
 	d := cluster.StartReference(ctx, t)
 	if out := d.Must(ctx, "kvorum cluster health"); out != "healthy: 6 partitions, brokers 1,2,3\n" {
-		t.Errorf("health prints more than the README says:\n%s", out)
+		t.Errorf("the output of cluster health differs from the README:\n%s", out)
 	}
 	const flags = " -b 10.0.0.2:9092 --command-config admin.properties"
 	for _, c := range []struct{ line, want string }{
@@ -32,14 +32,14 @@ func TestCommandsThroughTheProfile(t *testing.T) {
 		{"kvorum metadata diff 1 now /topics", cluster.Topic},
 		{"kvorum metadata blame /topics/" + cluster.Topic + flags, "User:admin"},
 		{"kvorum migrate kraft verify backup/*.checkpoint", "items"},
-		{"! kvorum migrate status", "takes no part in a migration"},
+		{"! kvorum migrate status", "is not part of a migration"},
 	} {
 		if out := d.Must(ctx, c.line); !strings.Contains(out, c.want) {
 			t.Errorf("%s does not print %q:\n%s", c.line, c.want, out)
 		}
 	}
 	if timeline := consolePage(ctx, t, d, "/api/v1/quorum/changes"); !strings.Contains(timeline, cluster.Topic) {
-		t.Errorf("the console's timeline lacks the topic: %s", timeline)
+		t.Errorf("the console's metadata history lacks the topic: %s", timeline)
 	}
 	node := d.On(d.Nodes[0])
 	node.Must(ctx, "kvorum quorum status -c server.properties")
@@ -50,7 +50,7 @@ func TestCommandsThroughTheProfile(t *testing.T) {
 	d.Must(ctx, "kvorum acl create --allow User:ops --operation describe,alter,describe-configs cluster")
 	const asOps = "PASSWORD=secret kvorum metadata at now /topics -X user=ops -X pass=env:PASSWORD"
 	if out, err := d.Run(ctx, asOps); err == nil || !strings.Contains(out, "CLUSTER_ACTION") {
-		t.Errorf("a principal without CLUSTER_ACTION is not refused: %v\n%s", err, out)
+		t.Errorf("a principal without CLUSTER_ACTION was not rejected: %v\n%s", err, out)
 	}
 	d.Must(ctx, "kvorum acl create --allow User:ops --operation cluster-action cluster")
 	d.Await(ctx, asOps, cluster.Topic)

@@ -17,7 +17,7 @@ import (
 // TestSetAsideRecords loses acknowledged records by an unclean election on the reference cluster. It then finds, exports
 // and deletes them through the profile, and checks the ACLs that these commands require.
 func TestSetAsideRecords(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	d := cluster.StartReference(ctx, t)
 	d.Must(ctx, "kvorum topic create payments --partitions 1 --replicas 2 -c min.insync.replicas=1")
@@ -45,7 +45,7 @@ func TestSetAsideRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(copies) != 1 || copies[0].Broker != leader.ID || !copies[0].Committed || copies[0].StartOffset != 10 || copies[0].EndOffset != 20 {
-		t.Fatalf("the copies are %+v", copies)
+		t.Fatalf("unexpected set-aside copies: %+v", copies)
 	}
 	export := fmt.Sprintf("kvorum partitions set-aside export %s -f '%%v '", copies[0].ID)
 	remove := "kvorum partitions set-aside delete " + copies[0].ID
@@ -63,7 +63,7 @@ func TestSetAsideRecords(t *testing.T) {
 	denied(export+auditor, "not authorized to READ")
 	d.Must(ctx, "kvorum acl create --allow User:auditor --operation read topic:payments")
 	denied(remove+" --yes"+auditor, "not authorized to DELETE")
-	denied(remove, "nothing was changed")
+	denied(remove, "no changes made")
 	d.Must(ctx, remove+" --dry-run")
 	if got := d.Must(ctx, export+auditor); got != "11 12 13 14 15 16 17 18 19 20 " {
 		t.Fatalf("exported %q", got)

@@ -12,12 +12,12 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// TestEnvironmentsOfApachesImage: the services of files as people have them for Apache's
-// image serve, or name the variable that does not fit.
-func TestEnvironmentsOfApachesImage(t *testing.T) {
+// TestComposeFilesForApacheKafkaImage runs typical Compose files written for Apache Kafka's image. Each service must either start serving or exit with an
+// error that names the unsupported variable.
+func TestComposeFilesForApacheKafkaImage(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.yml")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no compose files: %v", err)
+		t.Fatalf("no Compose files found: %v", err)
 	}
 	for _, path := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".yml"), func(t *testing.T) {
@@ -30,63 +30,63 @@ func TestEnvironmentsOfApachesImage(t *testing.T) {
 			}
 			for host, want := range f.Outcome {
 				if want != "serves" {
-					ends(t, nodes[host], host, want)
+					expectExit(t, nodes[host], host, want)
 					continue
 				}
 				awaitLog(t, nodes[host], host, "msg=serving")
 				if f.Services[host].Environment["KAFKA_PROCESS_ROLES"] != "controller" {
-					carriesRecords(t, network.Address(host, "9092"))
+					checkRoundTrip(t, network.Address(host, "9092"))
 				}
 			}
 		})
 	}
 }
 
-// patience is for a machine that does much else.
-const patience = time.Minute
+// waitTimeout is generous because the test machine may be busy.
+const waitTimeout = time.Minute
 
-// ends waits until a node has ended, and looks for what it said.
-func ends(t *testing.T, p *process.Process, host, want string) {
+// expectExit waits until a node exits and checks that its log contains want.
+func expectExit(t *testing.T, p *process.Process, host, want string) {
 	t.Helper()
 	select {
 	case <-p.Done():
-	case <-time.After(patience):
-		t.Fatalf("%s still runs, want its end with %q", host, want)
+	case <-time.After(waitTimeout):
+		t.Fatalf("%s is still running, want an exit with %q", host, want)
 	}
-	if said := logOf(t, p); !strings.Contains(said, want) {
-		t.Errorf("%s does not say %q:\n%s", host, want, said)
+	if output := logOf(t, p); !strings.Contains(output, want) {
+		t.Errorf("the log of %s does not contain %q:\n%s", host, want, output)
 	}
 }
 
 func logOf(t *testing.T, p *process.Process) string {
 	t.Helper()
-	said, err := os.ReadFile(p.Log())
+	output, err := os.ReadFile(p.Log())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(said)
+	return string(output)
 }
 
 func awaitLog(t *testing.T, p *process.Process, host, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !strings.Contains(logOf(t, p), want); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !strings.Contains(logOf(t, p), want); time.Sleep(50 * time.Millisecond) {
 		if !p.Running() || time.Now().After(deadline) {
-			t.Fatalf("%s does not serve:\n%s", host, logOf(t, p))
+			t.Fatalf("%s did not start serving:\n%s", host, logOf(t, p))
 		}
 	}
 }
 
-// carriesRecords writes a record to a broker and reads it back.
-func carriesRecords(t *testing.T, broker string) {
+// checkRoundTrip produces a record to a broker and consumes it.
+func checkRoundTrip(t *testing.T, broker string) {
 	t.Helper()
 	kvorum(t, "", "topic", "create", "orders", "--replicas", "1", "-b", broker)
 	kvorum(t, "one order\n", "topic", "produce", "orders", "-b", broker)
 	if got := kvorum(t, "", "topic", "consume", "orders", "-n", "1", "-b", broker); !strings.Contains(got, "one order") {
-		t.Errorf("%s gives %q back", broker, got)
+		t.Errorf("consumed from %s: got %q, want the produced record", broker, got)
 	}
 }
 
-// kvorum runs a command that has to succeed.
+// kvorum runs a kvorum command and fails the test if the command fails.
 func kvorum(t *testing.T, input string, words ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), cluster.Binary(t), words...)

@@ -1,4 +1,3 @@
-// Package compose plays the services of compose files as processes on this machine, with
-// the environment that each would have, an address of its own and directories that stay:
-// what a file does is tested where there is no container engine.
+// Package compose runs the services of Docker Compose files as local processes, so that the files can be tested without a container engine. Each
+// service gets its container's environment, its own address and persistent directories.
 package compose

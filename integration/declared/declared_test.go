@@ -1,4 +1,4 @@
-// Package declared gives clusters of both makes what files declare: topics as code.
+// Package declared tests declarative configuration (topics as code) against both kvorum and Apache Kafka.
 package declared
 
 import (
@@ -17,8 +17,7 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// everything has values that brokers may write otherwise than people, and names that others take
-// apart.
+// everything declares values that brokers may format differently from the file, and names with characters that other tools treat as separators.
 const everything = `
 topics:
   a.b-C_1:
@@ -47,14 +46,14 @@ quotas:
 - {ip: 10.0.0.7, connection_creation_rate: 5}
 `
 
-// ownership is what is left of the files when everything shall go.
+// ownership is a file that deletes everything when applied with --prune.
 const ownership = `
 owns: {topics: ['a.*', 2024_01], users: ['*']}
 acls: [{deny: 'User:*', operations: alter, resources: cluster, delete: true}]
 quotas: [{user: <default>, delete: true}, {ip: 10.0.0.7, delete: true}]
 `
 
-// TestApplyTwice: the second time nothing changes, nor does it with what was exported.
+// TestApplyTwice checks that the diff is empty after a file is applied, both for that file and for an export of the cluster.
 func TestApplyTwice(t *testing.T) {
 	properties := map[string]string{"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:ANONYMOUS"}
 	t.Run("kvorum", func(t *testing.T) {
@@ -68,7 +67,7 @@ func TestApplyTwice(t *testing.T) {
 	})
 }
 
-// applyTwice applies, exports and prunes. forecast is what the plan must say about restoring a pruned topic.
+// applyTwice applies, exports and prunes. forecast is the text that the plan must contain about restoring a pruned topic.
 func applyTwice(t *testing.T, s *cluster.Single, forecast string) {
 	s.StartReady(t.Context(), t)
 	dir := t.TempDir()
@@ -95,11 +94,11 @@ func applyTwice(t *testing.T, s *cluster.Single, forecast string) {
 		t.Errorf("the plan does not contain %q:\n%s", forecast, plan)
 	}
 	if text := kvorum(t, s.Bootstrap, "export"); text != "{}\n" {
-		t.Errorf("after everything was deleted there is\n%s", text)
+		t.Errorf("export after pruning everything is not empty:\n%s", text)
 	}
 }
 
-// kvorum runs a command of this tree's binary, and returns what it prints.
+// kvorum runs a command with the binary built from this tree and returns its standard output.
 func kvorum(t *testing.T, broker, command string, args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// composeFile is what is played of one.
+// composeFile is the subset of a Compose file that these tests use.
 type composeFile struct {
 	Services map[string]struct {
 		Command     []string
@@ -16,42 +16,42 @@ type composeFile struct {
 	}
 }
 
-// TestCompose: the three nodes of the compose file form a cluster, started in any order,
-// and keep their records when all have been stopped and have new addresses.
+// TestCompose checks that the three nodes of the Compose file form a cluster regardless of start order, and keep their records after all of them
+// restart with new addresses.
 func TestCompose(t *testing.T) {
-	m, nodes := composed(t, 6)
-	m.order(nodes[0])
+	m, nodes := startCompose(t, 6)
+	m.produceOrder(nodes[0])
 	for _, c := range nodes {
 		m.stop(c)
 	}
-	m.move(nodes...)
+	m.assignAddresses(nodes...)
 	for _, c := range nodes {
 		m.start(c)
 	}
 	m.until(nodes[2], "cluster", "health")
-	m.finds(nodes[2])
+	m.checkOrder(nodes[2])
 }
 
-// TestLostVolume: a node whose volume is lost formats itself and does not vote again as if
-// nothing had been; with one command it is taken back in.
+// TestLostVolume checks that a node with a lost volume formats its storage but does not resume voting, and that one command adds it back to the
+// quorum.
 func TestLostVolume(t *testing.T) {
-	m, nodes := composed(t, 3)
-	m.order(nodes[0])
+	m, nodes := startCompose(t, 3)
+	m.produceOrder(nodes[0])
 	lost := nodes[0]
 	m.stop(lost)
 	volume := m.path(lost, lost.environment["KAFKA_LOG_DIRS"])
 	if err := os.RemoveAll(volume); err != nil {
 		t.Fatal(err)
 	}
-	m.ends(lost, "storage replace-controller")
-	m.says(lost, "replaced", "", "storage", "replace-controller")
+	m.expectExit(lost, "storage replace-controller")
+	m.expectOutput(lost, "replaced", "", "storage", "replace-controller")
 	m.start(lost)
 	m.until(lost, "cluster", "health")
-	m.finds(lost)
+	m.checkOrder(lost)
 }
 
-// composed starts the nodes of the compose file, and waits until they are a healthy cluster.
-func composed(t *testing.T, starts int) (*machine, []container) {
+// startCompose starts the nodes of the Compose file and waits until the cluster is healthy.
+func startCompose(t *testing.T, starts int) (*machine, []container) {
 	t.Helper()
 	text, err := os.ReadFile("../../deploy/compose/compose.yaml")
 	if err != nil {
@@ -72,8 +72,8 @@ func composed(t *testing.T, starts int) (*machine, []container) {
 		}
 		nodes = append(nodes, container{name: name, args: s.Command, environment: s.Environment})
 	}
-	m.certify(nodes...)
-	m.move(nodes...)
+	m.issueCertificate(nodes...)
+	m.assignAddresses(nodes...)
 	for _, c := range nodes {
 		m.start(c)
 	}

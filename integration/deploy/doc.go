@@ -1,4 +1,3 @@
-// Package deploy plays what is in the directory deploy as processes on this machine: each
-// container has a network namespace, its environment, the names of the others and
-// directories that stay. So the manifests are tested where there is no container engine.
+// Package deploy runs the manifests in the deploy directory as local processes, so that they can be tested without a container engine. Each container
+// gets a network namespace, its environment, name resolution for the other containers, and persistent directories.
 package deploy

@@ -15,31 +15,31 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// container is what an engine is told of one.
+// container is the specification of a container.
 type container struct {
-	name        string   // by which the others find it
-	args        []string // of kvorum
+	name        string   // host name
+	args        []string // arguments of kvorum
 	environment map[string]string
-	claims      map[string]string // the volumes that others may have as well: their names by where they are mounted
+	claims      map[string]string // names of persistent volumes, which containers can share, by mount path
 }
 
-// machine runs containers, each in a namespace with an address of its own.
+// machine runs containers, each in a network namespace with its own address.
 type machine struct {
 	*testing.T
 	network *network.Network
 	root    string
-	used    int            // addresses
-	at      map[string]int // the address that a container has now
+	used    int            // number of addresses assigned
+	at      map[string]int // index of each container's current address
 	running map[string]*process.Process
 }
 
-// newMachine has room for so many starts: each start of a container gets a new address.
+// newMachine returns a machine with enough addresses for the given number of container starts. Each start uses a new address.
 func newMachine(t *testing.T, starts int) *machine {
 	t.Helper()
 	return &machine{T: t, network: network.New(t, starts), root: t.TempDir(), at: map[string]int{}, running: map[string]*process.Process{}}
 }
 
-// path is where a container has a path of its own, or of a volume.
+// path returns the local path for a path inside a container or one of its volumes.
 func (m *machine) path(c container, path string) string {
 	for at, volume := range c.claims {
 		if inside, ok := strings.CutPrefix(path, at); ok {
@@ -49,8 +49,8 @@ func (m *machine) path(c container, path string) string {
 	return filepath.Join(m.root, c.name, path)
 }
 
-// move gives containers new addresses, and tells all of their names.
-func (m *machine) move(containers ...container) {
+// assignAddresses gives the containers new addresses and updates the shared hosts file.
+func (m *machine) assignAddresses(containers ...container) {
 	m.Helper()
 	for _, c := range containers {
 		m.at[c.name] = m.used
@@ -58,15 +58,15 @@ func (m *machine) move(containers ...container) {
 	}
 	hosts := "127.0.0.1 localhost\n"
 	for name, at := range m.at {
-		hosts += fmt.Sprintf("%s %s %[2]s.%s.svc\n", m.network.Address(at), name, namespace) // the second as Kubernetes has it
+		hosts += fmt.Sprintf("%s %s %[2]s.%s.svc\n", m.network.Address(at), name, namespace) // The second name is the Kubernetes form.
 	}
-	// The file is written in place: those that run have it mounted.
+	// Write the file in place, because running containers have it bind-mounted.
 	if err := os.WriteFile(filepath.Join(m.root, "hosts"), []byte(hosts), 0o644); err != nil {
 		m.Fatal(err)
 	}
 }
 
-// command is a command of kvorum's in a container, with nothing else in its environment.
+// command returns the command line that runs kvorum in a container, with only the container's environment.
 func (m *machine) command(c container, args []string) []string {
 	mounted := []string{"sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, filepath.Join(m.root, "hosts"), "env", "-i", "HOME=" + m.path(c, "/home")}
 	for name, value := range c.environment {
@@ -78,7 +78,7 @@ func (m *machine) command(c container, args []string) []string {
 	return slices.Concat(m.network.Wrap(m.at[c.name]), mounted, []string{cluster.Binary(m.T)}, args)
 }
 
-// start starts a container at the address that it has.
+// start starts a container at its current address.
 func (m *machine) start(c container) {
 	m.Helper()
 	if err := os.MkdirAll(m.path(c, "/"), 0o755); err != nil {
@@ -88,29 +88,29 @@ func (m *machine) start(c container) {
 	m.running[c.name] = process.Start(m.T, process.Spec{Name: c.name, Path: "/usr/bin/env", Args: command, Log: m.path(c, "log")})
 }
 
-// stop stops a container as an engine does.
+// stop stops a container gracefully, as a container engine does.
 func (m *machine) stop(c container) {
 	m.Helper()
 	if err := m.running[c.name].Stop(time.Minute); err != nil {
-		m.Errorf("%s ended with %v", c.name, err)
+		m.Errorf("%s exited with %v", c.name, err)
 	}
 }
 
-// ends starts a container that has to end by itself, and to say why.
-func (m *machine) ends(c container, why string) {
+// expectExit starts a container and checks that it exits with a message that contains why.
+func (m *machine) expectExit(c container, why string) {
 	m.Helper()
 	m.start(c)
 	select {
 	case <-m.running[c.name].Done():
-	case <-time.After(patience):
-		m.Fatalf("%s goes on, and should end with %q", c.name, why)
+	case <-time.After(waitTimeout):
+		m.Fatalf("%s is still running, want an exit with %q", c.name, why)
 	}
-	if said := m.running[c.name].Tail(); !strings.Contains(said, why) {
-		m.Errorf("%s ended without %q:\n%s", c.name, why, said)
+	if output := m.running[c.name].Tail(); !strings.Contains(output, why) {
+		m.Errorf("%s exited without printing %q:\n%s", c.name, why, output)
 	}
 }
 
-// run runs a command of kvorum's in a container.
+// run runs a kvorum command in a container.
 func (m *machine) run(c container, input string, args ...string) (string, error) {
 	command := m.command(c, args)
 	cmd := exec.CommandContext(m.Context(), command[0], command[1:]...)
@@ -122,13 +122,13 @@ func (m *machine) run(c container, input string, args ...string) (string, error)
 	return string(out), err
 }
 
-// patience is for a machine that does much else.
-const patience = 2 * time.Minute
+// waitTimeout is generous because the test machine may be busy.
+const waitTimeout = 2 * time.Minute
 
-// until runs a command until it succeeds, as a probe, and returns what it prints.
+// until retries a command until it succeeds, like a probe, and returns its output.
 func (m *machine) until(c container, args ...string) string {
 	m.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
 		out, err := m.run(c, "", args...)
 		if err == nil {
 			return out
@@ -139,31 +139,31 @@ func (m *machine) until(c container, args ...string) string {
 	}
 }
 
-// says runs a command that has to succeed and to print something.
-func (m *machine) says(c container, want, input string, args ...string) {
+// expectOutput runs a command that must succeed and print want.
+func (m *machine) expectOutput(c container, want, input string, args ...string) {
 	m.Helper()
 	if out, err := m.run(c, input, args...); err != nil || !strings.Contains(out, want) {
-		m.Fatalf("%s: kvorum %s says %q, want %q: %v", c.name, strings.Join(args, " "), out, want, err)
+		m.Fatalf("%s: kvorum %s printed %q, want %q: %v", c.name, strings.Join(args, " "), out, want, err)
 	}
 }
 
-// order writes a record to a new topic, which finds looks for.
-func (m *machine) order(c container) {
+// produceOrder creates a topic and produces the record that checkOrder expects.
+func (m *machine) produceOrder(c container) {
 	m.Helper()
-	m.says(c, "", "", "topic", "create", "orders", "--partitions", "6", "--replicas", "3")
-	m.says(c, "", "an order\n", "topic", "produce", "orders")
+	m.expectOutput(c, "", "", "topic", "create", "orders", "--partitions", "6", "--replicas", "3")
+	m.expectOutput(c, "", "an order\n", "topic", "produce", "orders")
 }
 
-// finds looks for what order has written. Leaders that are new may have to be asked again.
-func (m *machine) finds(c container) {
+// checkOrder consumes the record that produceOrder wrote. It retries, because a newly elected leader may not be ready.
+func (m *machine) checkOrder(c container) {
 	m.Helper()
 	if out := m.until(c, "topic", "consume", "orders", "-n", "1"); !strings.Contains(out, "an order") {
-		m.Errorf("%s finds %q in the place of an order", c.name, out)
+		m.Errorf("%s consumed %q, want the order", c.name, out)
 	}
 }
 
-// certify makes the controllers' certificate and gives it to them.
-func (m *machine) certify(controllers ...container) {
+// issueCertificate creates the controllers' Raft certificate and installs it in each controller.
+func (m *machine) issueCertificate(controllers ...container) {
 	m.Helper()
 	script, err := filepath.Abs("../../deploy/raft-certificate")
 	if err != nil {
@@ -181,12 +181,12 @@ func (m *machine) certify(controllers ...container) {
 		m.Fatalf("%s: %v: %s", script, err, out)
 	}
 	for _, c := range controllers {
-		m.giveCertificate(c)
+		m.installCertificate(c)
 	}
 }
 
-// giveCertificate gives a container the certificate that certify has made.
-func (m *machine) giveCertificate(c container) {
+// installCertificate copies the certificate that issueCertificate created into a container.
+func (m *machine) installCertificate(c container) {
 	m.Helper()
 	if err := os.CopyFS(m.path(c, "/certificates"), os.DirFS(filepath.Join(m.root, "certificates"))); err != nil {
 		m.Fatal(err)

@@ -14,10 +14,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// namespace is where the objects are.
+// namespace is the Kubernetes namespace of the objects.
 const namespace = "default"
 
-// manifest is what is played of a Kubernetes object.
+// manifest is the subset of a Kubernetes object that these tests use.
 type manifest struct {
 	Kind     string
 	Metadata struct{ Name string }
@@ -66,24 +66,24 @@ type podContainer struct {
 
 type command struct{ Command []string }
 
-// set is a StatefulSet: its pods, and what is run in each.
+// set is a StatefulSet: its pods and the commands that Kubernetes runs in each pod.
 type set struct {
-	pods            []container
-	started, before []string // the start-up probe, and what goes before a stop
+	pods                  []container
+	startupProbe, preStop []string // the startup probe and the preStop hook
 }
 
-// objects are the manifests of a directory.
+// objects holds the manifests of a directory.
 type objects struct {
 	all        []manifest
 	configMaps map[string]map[string]string
 }
 
-// readObjects reads all manifests, with NUMBER replaced in them.
+// readObjects reads all manifests, replacing the placeholder NUMBER with number.
 func readObjects(t *testing.T, number string) *objects {
 	t.Helper()
 	files, err := filepath.Glob("../../deploy/kubernetes/*.yaml")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("no manifests: %v", err)
+		t.Fatalf("no manifests found: %v", err)
 	}
 	o := &objects{configMaps: map[string]map[string]string{}}
 	for _, file := range files {
@@ -108,7 +108,7 @@ func readObjects(t *testing.T, number string) *objects {
 	return o
 }
 
-// find returns the object of a kind that has a name.
+// find returns the object with the given kind and name.
 func (o *objects) find(t *testing.T, kind, name string) *manifest {
 	t.Helper()
 	for i := range o.all {
@@ -120,12 +120,12 @@ func (o *objects) find(t *testing.T, kind, name string) *manifest {
 	return nil
 }
 
-// set is a StatefulSet with its pods.
+// set returns the named StatefulSet with its pods.
 func (o *objects) set(t *testing.T, name string) set {
 	t.Helper()
 	m := o.find(t, "StatefulSet", name)
 	c := &m.Spec.Template.Spec.Containers[0]
-	s := set{started: c.StartupProbe.Exec.Command, before: c.Lifecycle.PreStop.Exec.Command}
+	s := set{startupProbe: c.StartupProbe.Exec.Command, preStop: c.Lifecycle.PreStop.Exec.Command}
 	for i := range m.Spec.Replicas {
 		ordinal := fmt.Sprint(m.Spec.Ordinals.Start + i)
 		pod := name + "-" + ordinal
@@ -140,7 +140,7 @@ func (o *objects) set(t *testing.T, name string) set {
 	return s
 }
 
-// job is the pod of a Job.
+// job returns the pod of the named Job.
 func (o *objects) job(t *testing.T, name string) container {
 	t.Helper()
 	spec := &o.find(t, "Job", name).Spec.Template.Spec
@@ -154,7 +154,7 @@ func (o *objects) job(t *testing.T, name string) container {
 	return container{name: name, args: c.Args, environment: c.environment(name, "", o.configMaps), claims: c.mounted(claims)}
 }
 
-// mounted says where a container has which claims.
+// mounted returns the container's persistent volume claims by mount path.
 func (c *podContainer) mounted(claims map[string]string) map[string]string {
 	at := map[string]string{}
 	for _, v := range c.VolumeMounts {
@@ -165,7 +165,7 @@ func (c *podContainer) mounted(claims map[string]string) map[string]string {
 	return at
 }
 
-// environment is a pod's, as Kubernetes makes it.
+// environment returns a pod's environment variables, expanded as Kubernetes does.
 func (c *podContainer) environment(pod, ordinal string, configMaps map[string]map[string]string) map[string]string {
 	out := map[string]string{}
 	for _, from := range c.EnvFrom {

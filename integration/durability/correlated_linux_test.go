@@ -22,9 +22,8 @@ import (
 	"kvorum/internal/problem"
 )
 
-// TestCorrelatedFaults runs KVORUM_ROUNDS scenarios from KVORUM_SEED on, each on a new cluster. The
-// default of 15 rounds combines every stop with every fault. A round mostly waits for default
-// timeouts, so KVORUM_PARALLEL rounds run concurrently.
+// TestCorrelatedFaults runs KVORUM_ROUNDS scenarios, starting at KVORUM_SEED, each on a new cluster. The default of 15 rounds combines every kind of
+// stop with every fault. A round mostly waits for default timeouts, so KVORUM_PARALLEL rounds run concurrently.
 func TestCorrelatedFaults(t *testing.T) {
 	first, rounds := cluster.Number(t, "KVORUM_SEED", 1), cluster.Number(t, "KVORUM_ROUNDS", 15)
 	var total totals
@@ -53,7 +52,7 @@ type round struct {
 	load      *load
 	damaged   *cluster.Node // The victim.
 	survivors []*cluster.Node
-	journals  map[*cluster.Node]string // For powerloss.Lose.
+	journals  map[*cluster.Node]string // The journal directories for powerloss.Lose.
 	returned  map[*cluster.Node]bool   // The nodes that should be running again.
 	// repair is the section of the repair page that the victim needs before it can start, if any.
 	repair string
@@ -240,16 +239,16 @@ func (r *round) hasQuorum() bool {
 func (r *round) await(what string, condition func(context.Context) error) {
 	r.t.Helper()
 	r.operator.await(what, func(ctx context.Context) error {
-		if err := r.attend(); err != nil {
+		if err := r.repairVictim(); err != nil {
 			return err
 		}
 		return condition(ctx)
 	})
 }
 
-// attend does what the repair page says about a damaged disk. The only node that may exit by itself is
-// a controller with a damaged disk, and it has to name the procedure.
-func (r *round) attend() error {
+// repairVictim follows the repair page for a damaged disk. The only node that may exit on its own is a controller with a damaged disk, and its error
+// must name the procedure.
+func (r *round) repairVictim() error {
 	n := r.damaged
 	for exited := range r.returned {
 		if exited.Running() {
@@ -274,11 +273,11 @@ func (r *round) attend() error {
 	return nil
 }
 
-// electCommand matches the command with which health offers to give up an absent replica.
+// electCommand matches the unclean election command that `kvorum cluster health` suggests for an absent replica.
 var electCommand = regexp.MustCompile("kvorum partitions elect [^`\n]*--unclean[^`\n]*")
 
-// recover waits until every partition is online and in sync on all surviving brokers. That must
-// need no election by the operator, unless a machine never returns. It reports whether there was one.
+// recover waits until every partition is online and in sync on all surviving brokers. That must not require a manual election unless a machine never
+// returns. It reports whether it ran a manual election.
 func (r *round) recover() (elected bool) {
 	r.await("all partitions are online and in sync", func(ctx context.Context) error {
 		if err := r.liveBrokersAre(ctx, r.survivors); err != nil {
@@ -299,7 +298,7 @@ func (r *round) recover() (elected bool) {
 	return elected
 }
 
-// verifyHealth checks that health reports a lost machine or a forked history, and otherwise passes.
+// verifyHealth checks that `kvorum cluster health` reports a lost machine or a forked history, and otherwise passes.
 func (r *round) verifyHealth(forks map[int32]int64) {
 	r.await("health reflects the cluster's state", func(ctx context.Context) error {
 		out, err := r.Run(ctx, "kvorum cluster health -o json")

@@ -13,8 +13,7 @@ import (
 	"kvorum/internal/vfs/powerloss"
 )
 
-// prepareFault does what the scenario's fault needs while the cluster runs. The function that it
-// returns damages the victim's disk once all nodes are down.
+// prepareFault prepares the scenario's fault while the cluster is running. The returned function damages the victim's disk once all nodes are down.
 func (r *round) prepareFault() (damage func()) {
 	n := r.damaged
 	switch r.fault {
@@ -55,14 +54,14 @@ func (r *round) backUp(n *cluster.Node) {
 	r.await("the disk is copied", func(context.Context) error { return copyDisk(n) })
 }
 
-// loseUnsynced undoes a random part of what a node has not synced. The node then starts as after a reboot.
+// loseUnsynced discards a random part of the writes that a node has not fsynced. The node then starts as if after a reboot.
 func (r *round) loseUnsynced(n *cluster.Node) {
 	_, err := powerloss.Lose(r.journals[n], r.random)
 	r.check(err)
 }
 
-// truncateLogs cuts each partition's last segment at a random byte. After a clean shutdown, this
-// models a disk that acknowledged an fsync without performing it.
+// truncateLogs truncates each partition's last segment at a random byte. After a clean shutdown, this models a disk that acknowledged an fsync
+// without performing it.
 func (r *round) truncateLogs(n *cluster.Node) {
 	for _, dir := range slices.Concat(partitionDirs(r.t, n.DataDir(), cluster.Topic), partitionDirs(r.t, n.DataDir(), offsetsTopic)) {
 		segments := glob(r.t, dir, "*.log")

@@ -140,7 +140,7 @@ func (l *load) awaitGrowth(what string, counters []atomic.Int64) {
 	})
 }
 
-// crash limits what has to survive to the records and commits that the surviving disks hold.
+// crash limits the records and commits that must survive to the ones that the surviving disks hold.
 func (l *load) crash(disks []map[history.Position]string, commits map[string]int64) {
 	l.history.Crash(disks...)
 	for group := range groups {
@@ -205,7 +205,7 @@ func (l *load) readAll(ctx context.Context) (map[history.Position]string, error)
 // commit, and that the brokers' logs then become identical.
 func (l *load) verifyWritable(brokers []*cluster.Node) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.ctx, patience)
+	ctx, cancel := context.WithTimeout(l.ctx, waitTimeout)
 	defer cancel()
 	var records []*kgo.Record
 	for partition := range cluster.TopicPartitions {

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// patience limits each wait for the cluster. It is far below the five minutes after which the
-	// controller's periodic election would hide a missing trigger.
-	patience = time.Minute
+	// waitTimeout limits each wait for the cluster. It is far below the five minutes after which the controller's periodic election would hide a missing
+	// trigger.
+	waitTimeout = time.Minute
 	// requestTimeout limits one attempt within such a wait.
 	requestTimeout = 10 * time.Second
 	// defaultParallel is the number of clusters that run at a time, unless KVORUM_PARALLEL is set.
@@ -48,7 +48,7 @@ type operator struct {
 	admin       *kadm.Client
 	page        manual.Page
 	connections map[*cluster.Node]*kgo.Broker // They are reused because authentication is expensive.
-	// placeholders are the values of the words that the page writes in capitals.
+	// placeholders maps the page's upper-case placeholders to their values.
 	placeholders map[string]string
 }
 
@@ -75,11 +75,11 @@ func (o *operator) check(err error) {
 	}
 }
 
-// await waits until a condition returns no error. If it times out, the failure includes the output of health.
+// await waits until a condition returns no error. If it times out, the failure includes the output of `kvorum cluster health`.
 func (o *operator) await(what string, condition func(context.Context) error) {
 	o.t.Helper()
 	var last error
-	err := cluster.Until(o.ctx, patience, func(ctx context.Context) error {
+	err := cluster.Until(o.ctx, waitTimeout, func(ctx context.Context) error {
 		err := condition(ctx)
 		if ctx.Err() == nil || last == nil { // The error of an interrupted attempt explains nothing.
 			last = err

@@ -19,7 +19,7 @@ import (
 	"kvorum/integration/kit/manual"
 )
 
-// procedures has a test for each heading of the repair page under which there are commands.
+// procedures maps each heading of the repair page that has commands to its test.
 var procedures = map[string]func(*procedure){
 	lostBrokerDisk:                                   (*procedure).brokerDiskIsLost,
 	"A broker's disk is full":                        (*procedure).brokerDiskIsFull,
@@ -35,9 +35,8 @@ var procedures = map[string]func(*procedure){
 	"Recover the quorum from separate brokers":       (*procedure).recoverFromBrokers,
 }
 
-// TestRepairProcedures causes each failure of the repair page and runs the page's commands as they
-// are written. The cluster must then be healthy, with every acknowledged record and commit. The
-// test fails if the page has a block of commands that no procedure runs.
+// TestRepairProcedures causes each failure on the repair page and runs the page's commands verbatim. The cluster must then be healthy and have every
+// acknowledged record and commit. The test fails if the page has a command block that no procedure runs.
 func TestRepairProcedures(t *testing.T) {
 	page := manual.Read(t, repairPage)
 	for _, block := range page {
@@ -61,7 +60,7 @@ func TestRepairProcedures(t *testing.T) {
 	_ = running.Wait() // The procedures report through their subtests.
 }
 
-// procedure is one section of the repair page on a cluster that has records and committed offsets.
+// procedure runs one section of the repair page on a cluster that has records and committed offsets.
 type procedure struct {
 	*load
 	t      *testing.T
@@ -77,14 +76,14 @@ func (p *procedure) sixProcesses() *cluster.Deployment {
 	return cluster.FormatSixProcesses(p.t.Context(), p.t, cluster.Binary(p.t))
 }
 
-// start starts a cluster and writes to it.
+// start starts a cluster and the load.
 func (p *procedure) start(d *cluster.Deployment) {
 	d.Start(p.t.Context())
 	p.load = startLoad(newOperator(p.t, d))
 	p.awaitProgress()
 }
 
-// quiesce stops the load when every replica has every acknowledged record.
+// quiesce stops the load and waits until every replica has every acknowledged record.
 func (p *procedure) quiesce() {
 	p.stopProducers()
 	p.stopCommits()
@@ -104,7 +103,7 @@ func (p *procedure) verify() {
 	p.Must(p.ctx, "kvorum topic create after-repair")
 }
 
-// next takes the section's next block.
+// next removes the section's next block and returns its commands.
 func (p *procedure) next() []manual.Command {
 	p.t.Helper()
 	if len(p.blocks) == 0 {
@@ -146,7 +145,7 @@ func (p *procedure) repeat(n *cluster.Node) {
 	}
 }
 
-// awaitProblem waits until health exits with status 2, as it does when an operator opens the page.
+// awaitProblem waits until `kvorum cluster health` exits with status 2, which is what leads an operator to the page.
 func (p *procedure) awaitProblem() {
 	p.t.Helper()
 	p.await("health reports a problem", func(ctx context.Context) error {
@@ -176,7 +175,7 @@ func (p *procedure) brokerDiskIsLost() {
 	p.loseDisks(b)
 	p.awaitProblem()
 	if out := p.once(); !strings.Contains(out, p.placeholders["CLUSTER_ID"]) {
-		p.t.Errorf("the commands do not print the cluster id:\n%s", out)
+		p.t.Errorf("the commands do not print the cluster ID:\n%s", out)
 	}
 	p.once(b)
 	p.repeat(b)
@@ -195,7 +194,7 @@ func (p *procedure) brokerDiskIsFull() {
 	p.once()
 	p.awaitRecords()
 	p.once()
-	small.Free() // The filler stands for the records of the deleted topic.
+	small.Free() // Removing the filler file simulates the space freed by deleting the topic.
 	p.repeat(nil)
 }
 
@@ -253,7 +252,7 @@ func (p *procedure) metadataLogIsLost() {
 	n := p.Nodes[2]
 	p.removeMetadataLog(n)
 	p.awaitProblem()
-	_ = n.Process().Stop(patience) // A node without its metadata log may exit with an error.
+	_ = n.Process().Stop(waitTimeout) // A node without its metadata log may exit with an error.
 	p.removeMetadataLog(n)
 	p.once(n)
 	p.repeat(n)

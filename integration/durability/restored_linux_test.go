@@ -41,7 +41,7 @@ func (p *procedure) controllerWasMoved() {
 	for _, c := range p.next() {
 		p.await("the status names the missing controller", func(context.Context) error {
 			out, err := p.run(c, moved)
-			if !strings.Contains(out, "controller 1 is a copy, so it does not vote until the controllers [3] run") {
+			if !strings.Contains(out, "controller 1 is a copy, so it does not vote until controllers [3] are running") {
 				return errors.New(out)
 			}
 			return wantProblem(err)
@@ -79,7 +79,7 @@ func TestRestoredNodeReturnsFirst(t *testing.T) {
 	restored.Start(t)
 	lagging.Start(t)
 	p.await("the restored node waits for the intact one", func(ctx context.Context) error {
-		if out, _ := p.On(restored).Run(ctx, "kvorum quorum status -c server.properties"); !strings.Contains(out, "until the controllers [2] run") {
+		if out, _ := p.On(restored).Run(ctx, "kvorum quorum status -c server.properties"); !strings.Contains(out, "until controllers [2] are running") {
 			return errors.New(out)
 		}
 		return nil
@@ -100,7 +100,7 @@ func TestDivergedControllersAreRecovered(t *testing.T) {
 	lagging.Start(t)
 	p.awaitActiveController(restored)
 	intact.Start(t)
-	// Either side can win the next election, and the other side then finds its log contradicted.
+	// Either side can win the next election. The other side then detects that its log has diverged.
 	p.awaitExit("The controllers have diverged", p.Nodes...)
 	p.recoverWithLogOf(intact)
 	p.Must(p.ctx, "kvorum topic describe before-restore")

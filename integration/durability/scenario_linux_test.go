@@ -35,7 +35,7 @@ const (
 	neverReturns     fault = "gone"
 )
 
-// The lengths of these lists have no common divisor, so 30 consecutive rounds have each combination once.
+// The lengths of these lists are coprime, so 30 consecutive rounds cover each combination once.
 var (
 	topologies = []topology{reference, sixProcesses}
 	stopKinds  = []stopKind{cleanShutdown, killed, powerLoss}
@@ -80,7 +80,7 @@ func permutation(n, index int) []int {
 	return order
 }
 
-// String is the name of the round's subtest. It names nodes by their IDs.
+// String returns the name of the round's subtest, which identifies nodes by their IDs.
 func (s scenario) String() string {
 	order := ""
 	for _, node := range s.order {

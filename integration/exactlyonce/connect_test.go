@@ -26,31 +26,30 @@ import (
 
 const (
 	linesTopic  = "lines"
-	sourceTopic = "connect-offsets" // how far Connect has read its sources
-	// lineBytes is the length of a line of the file, so that its place tells its number.
+	sourceTopic = "connect-offsets" // stores Connect's source offsets
+	// lineBytes is the fixed length of a line in the file, so that a file position determines the line number.
 	lineBytes = 10
 )
 
-// source is a file that grows, and a worker of Kafka Connect that writes its lines to a topic.
+// source is a growing file and a Kafka Connect worker that writes the file's lines to a topic.
 type source struct {
-	*world
+	*testCluster
 	file       string
-	written    atomic.Int64 // lines
-	rest       string       // the worker's address
+	written    atomic.Int64 // envInt of lines
+	rest       string       // address of the worker's REST API
 	properties string
 	process    *process.Process
 }
 
-// TestConnect has Kafka Connect write a file to a topic exactly once (KIP-618), while nodes are
-// killed, and the worker now and then: each line has to be there once and in order, and the offset
-// that was committed with the last one has to be its end. 20 s for two rounds.
+// TestConnect runs an exactly-once source connector (KIP-618) that copies a file to a topic, while nodes and occasionally the worker are killed. Each
+// line must appear once and in order, and the committed source offset must be the end of the last line. Two rounds take 20 s.
 func TestConnect(t *testing.T) {
 	w := start(t)
 	w.create(linesTopic, 1)
-	s := &source{world: w, file: filepath.Join(t.TempDir(), "lines"), rest: loopback.Address(t)}
+	s := &source{testCluster: w, file: filepath.Join(t.TempDir(), "lines"), rest: loopback.Address(t)}
 	s.grow()
 	s.configure()
-	s.begin()
+	s.startWorker()
 	s.create()
 	w.topics = append(w.topics, sourceTopic)
 	live := w.follow(linesTopic)
@@ -58,9 +57,9 @@ func TestConnect(t *testing.T) {
 	for round := range n {
 		s.awaitLines(live)
 		w.kill()
-		if (round+1)%programEvery == 0 {
+		if (round+1)%killProgramEvery == 0 {
 			s.process.Kill()
-			s.begin()
+			s.startWorker()
 			workers++
 		}
 	}
@@ -68,11 +67,11 @@ func TestConnect(t *testing.T) {
 	s.process.Kill()
 	w.settle()
 	lines := s.check()
-	w.fail(linesTopic+", as a reader saw it", live.violations())
-	t.Logf("%d nodes and %d workers were killed: %d records acknowledged as lines of a file, each there once and in order", n, workers, lines)
+	w.fail(linesTopic+", as read during the test", live.violations())
+	t.Logf("killed %d nodes and %d workers: %d records acknowledged as lines of a file, each exactly once and in order", n, workers, lines)
 }
 
-// grow writes lines to the file until the test ends.
+// grow appends lines to the file until the test ends.
 func (s *source) grow() {
 	s.t.Helper()
 	file, err := os.Create(s.file)
@@ -93,7 +92,7 @@ func (s *source) grow() {
 				return
 			}
 			s.written.Add(10)
-			time.Sleep(10 * time.Millisecond) // a thousand lines a second
+			time.Sleep(10 * time.Millisecond) // 1,000 lines per second
 		}
 	})
 	s.t.Cleanup(func() {
@@ -116,7 +115,7 @@ func (s *source) configure() {
 		"status.storage.topic": "connect-status", "status.storage.partitions": "1", "status.storage.replication.factor": replicas,
 		"config.storage.topic": "connect-configs", "config.storage.replication.factor": replicas,
 		"plugin.path": s.kit.Jar(s.t, "connect-file"), "plugin.discovery": "service_load",
-		// A worker that was killed is missed sooner, and nobody waits for it to come back.
+		// Detect a killed worker quickly, and do not delay the rebalance for its return.
 		"session.timeout.ms": "6000", "heartbeat.interval.ms": "1000", "scheduled.rebalance.max.delay.ms": "0",
 	}
 	var text strings.Builder
@@ -129,13 +128,13 @@ func (s *source) configure() {
 	}
 }
 
-// begin starts the worker.
-func (s *source) begin() {
+// startWorker starts the Connect worker.
+func (s *source) startWorker() {
 	s.t.Helper()
 	s.process = s.kit.Start(s.t, "Kafka Connect", s.properties+".log", peer.ConnectDistributed, s.properties)
 }
 
-// create makes the connector.
+// create creates the connector.
 func (s *source) create() {
 	s.t.Helper()
 	config, err := json.Marshal(map[string]string{
@@ -145,16 +144,16 @@ func (s *source) create() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.await("Kafka Connect has the connector", func(ctx context.Context) error {
-		_, err := s.ask(ctx, http.MethodPut, "/connectors/lines/config", config)
+	s.await("Kafka Connect accepts the connector", func(ctx context.Context) error {
+		_, err := s.request(ctx, http.MethodPut, "/connectors/lines/config", config)
 		return err
 	})
 }
 
-// ask sends a request to the worker.
-func (s *source) ask(ctx context.Context, method, path string, body []byte) (string, error) {
+// request sends a request to the worker's REST API and returns the response body.
+func (s *source) request(ctx context.Context, method, path string, body []byte) (string, error) {
 	if !s.process.Running() {
-		s.t.Fatalf("the worker has ended: %v", s.process.Err())
+		s.t.Fatalf("the worker has exited: %v", s.process.Err())
 	}
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+s.rest+path, bytes.NewReader(body))
 	if err != nil {
@@ -173,28 +172,27 @@ func (s *source) ask(ctx context.Context, method, path string, body []byte) (str
 	return string(text), err
 }
 
-// awaitLines waits until a line is read that is written now. The task may not fail.
+// awaitLines waits until the consumer has read a line written after this call. It fails the test if the connector's task fails.
 func (s *source) awaitLines(live *numbers) {
 	s.t.Helper()
 	now := s.written.Load()
-	s.await("the lines come on", func(ctx context.Context) error {
+	s.await("new lines arrive", func(ctx context.Context) error {
 		if live.upTo(0) > now {
 			return nil
 		}
-		status, err := s.ask(ctx, http.MethodGet, "/connectors/lines/status", nil)
+		status, err := s.request(ctx, http.MethodGet, "/connectors/lines/status", nil)
 		if strings.Contains(status, `"FAILED"`) {
-			s.t.Fatalf("Kafka Connect has given up: %s", status)
+			s.t.Fatalf("the connector has failed: %s", status)
 		}
-		return fmt.Errorf("%d of %d have come; Kafka Connect says %s, %v", live.upTo(0), now, status, err)
+		return fmt.Errorf("consumed %d of %d lines; connector status: %s, %v", live.upTo(0), now, status, err)
 	})
 }
 
-// check compares the lines with the offset that was committed with them, and returns how many
-// there are.
+// check compares the lines in the topic with the committed source offset, and returns the number of lines.
 func (s *source) check() int64 {
 	s.t.Helper()
 	var all numbers
-	s.read(linesTopic, func(r *kgo.Record) { all.take(r.Partition, r.Offset, string(r.Value)) })
+	s.read(linesTopic, func(r *kgo.Record) { all.observe(r.Partition, r.Offset, string(r.Value)) })
 	s.fail(linesTopic, all.violations())
 	var committed struct{ Position int64 }
 	s.read(sourceTopic, func(r *kgo.Record) {
@@ -203,7 +201,7 @@ func (s *source) check() int64 {
 		}
 	})
 	if lines := all.upTo(0); lines*lineBytes != committed.Position {
-		s.t.Errorf("%d lines are there, and Kafka Connect has read the file up to byte %d, which is the end of line %d", lines, committed.Position,
+		s.t.Errorf("the topic has %d lines, but Kafka Connect committed file position %d, which is the end of line %d", lines, committed.Position,
 			committed.Position/lineBytes)
 	}
 	return all.upTo(0)

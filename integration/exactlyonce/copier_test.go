@@ -18,39 +18,38 @@ import (
 const (
 	inputTopic      = "input"
 	inputPartitions = 3
-	// ahead is how many records the input has at least in each partition that are not copied.
-	// A copier ends when it has copied what was there when it began.
-	ahead = 50_000
+	// minBacklog is the minimum number of uncopied records in each input partition. A copier exits once it has copied the records that existed when it
+	// started.
+	minBacklog = 50_000
 )
 
-// copying is what one group of copiers does: each is a TransactionalMessageCopier, which copies
-// records in transactions that hold the group's offsets, too, and aborts a third of them.
-type copying struct {
-	*world
-	name       string // of the group, and of the topic of the copies
+// copierGroup is a consumer group of TransactionalMessageCopiers. Each copier copies records in transactions that also commit the group's offsets,
+// and aborts a third of the transactions.
+type copierGroup struct {
+	*testCluster
+	name       string // name of both the group and the output topic
 	partitions []int32
 	copiers    []*copier
 	live       *numbers
 }
 
-// copier is one process after the other.
+// copier is one TransactionalMessageCopier, which is restarted whenever its process exits.
 type copier struct {
 	name, log string
 	args      []string
 	process   *process.Process
-	lives     int
+	starts    int
 }
 
-// TestTransactionalMessageCopier has Apache's copiers copy numbers while nodes are killed, and
-// copiers now and then: one that has a partition of its own, and two that share all as members
-// of a group. Each number has to be there once and in order, as far as the group has read.
-// 15 s for two rounds.
+// TestTransactionalMessageCopier runs Apache Kafka's copiers while nodes and occasionally copiers are killed. One copier is assigned a partition
+// manually, and two share all partitions as members of a group. Each number up to the group's committed offset must be copied once and in order. Two
+// rounds take 15 s.
 func TestTransactionalMessageCopier(t *testing.T) {
 	w := start(t)
 	w.create(inputTopic, inputPartitions)
-	in := &input{world: w}
+	in := &input{testCluster: w}
 	in.write(w.ctx)
-	all := []*copying{
+	all := []*copierGroup{
 		w.copy("alone", []int32{0}, 1),
 		w.copy("together", []int32{0, 1, 2}, 2, "--group-mode", "--use-group-metadata"),
 	}
@@ -58,7 +57,7 @@ func TestTransactionalMessageCopier(t *testing.T) {
 	for round := range n {
 		in.awaitCopies(all)
 		w.kill()
-		if (round+1)%programEvery == 0 {
+		if (round+1)%killProgramEvery == 0 {
 			c := all[w.random.IntN(len(all))]
 			c.copiers[w.random.IntN(len(c.copiers))].process.Kill()
 			programs++
@@ -75,20 +74,20 @@ func TestTransactionalMessageCopier(t *testing.T) {
 	for _, c := range all {
 		copies += c.check()
 	}
-	t.Logf("%d nodes and %d copiers were killed: %d records acknowledged as copies, each there once and in order", n, programs, copies)
+	t.Logf("killed %d nodes and %d copiers: %d records acknowledged as copies, each exactly once and in order", n, programs, copies)
 }
 
-// input is the topic that is copied: each partition counts from 0 on.
+// input is the topic that is copied. Each partition holds consecutive numbers starting at 0.
 type input struct {
-	*world
-	written int64 // to each partition
+	*testCluster
+	written int64 // records per partition
 }
 
-// write writes more of it.
+// write appends more numbers to each partition.
 func (in *input) write(ctx context.Context) {
 	in.t.Helper()
 	var records []*kgo.Record
-	for range 2 * ahead {
+	for range 2 * minBacklog {
 		for p := range int32(inputPartitions) {
 			records = append(records, &kgo.Record{Topic: inputTopic, Partition: p, Value: fmt.Append(nil, in.written)})
 		}
@@ -99,12 +98,12 @@ func (in *input) write(ctx context.Context) {
 	}
 }
 
-// awaitCopies waits until each partition is copied further than it is now.
-func (in *input) awaitCopies(all []*copying) {
+// awaitCopies waits until the committed offset of every copied partition has advanced.
+func (in *input) awaitCopies(all []*copierGroup) {
 	in.t.Helper()
 	for _, c := range all {
 		var before map[int32]int64
-		in.await("the copiers "+c.name+" come on", func(ctx context.Context) error {
+		in.await("the copiers "+c.name+" make progress", func(ctx context.Context) error {
 			for _, c := range all {
 				c.restart()
 			}
@@ -116,7 +115,7 @@ func (in *input) awaitCopies(all []*copying) {
 				before = offsets
 			}
 			for _, p := range c.partitions {
-				if in.written-offsets[p] < ahead {
+				if in.written-offsets[p] < minBacklog {
 					in.write(in.ctx)
 				}
 				if offsets[p] <= before[p] {
@@ -128,11 +127,11 @@ func (in *input) awaitCopies(all []*copying) {
 	}
 }
 
-// copy starts copiers of partitions.
-func (w *world) copy(name string, partitions []int32, copiers int, options ...string) *copying {
+// copy creates the output topic and starts a group of copiers for the given partitions.
+func (w *testCluster) copy(name string, partitions []int32, copiers int, options ...string) *copierGroup {
 	w.t.Helper()
 	w.create(name, inputPartitions)
-	c := &copying{world: w, name: name, partitions: partitions, live: w.follow(name)}
+	c := &copierGroup{testCluster: w, name: name, partitions: partitions, live: w.follow(name)}
 	for i := range copiers {
 		id := fmt.Sprintf("%s-%d", name, i)
 		c.copiers = append(c.copiers, &copier{name: id, log: filepath.Join(w.t.TempDir(), id+".log"), args: append([]string{
@@ -144,9 +143,8 @@ func (w *world) copy(name string, partitions []int32, copiers int, options ...st
 	return c
 }
 
-// restart starts the copiers that do not run: those that have copied all that there was, and those
-// that were killed. None may fail.
-func (c *copying) restart() {
+// restart starts each copier that is not running because it has finished its input or was killed. Any other exit fails the test.
+func (c *copierGroup) restart() {
 	c.t.Helper()
 	for _, one := range c.copiers {
 		if one.process != nil {
@@ -158,33 +156,33 @@ func (c *copying) restart() {
 			}
 		}
 		one.process = c.kit.Start(c.t, one.name, one.log, peer.TransactionalMessageCopier, one.args...)
-		one.lives++
+		one.starts++
 	}
 }
 
-// offsets are how far the group has read.
-func (c *copying) offsets(ctx context.Context) (map[int32]int64, error) {
+// offsets returns the group's committed offsets.
+func (c *copierGroup) offsets(ctx context.Context) (map[int32]int64, error) {
 	fetched, err := c.admin.FetchOffsets(ctx, c.name)
 	at := map[int32]int64{}
 	fetched.Each(func(o kadm.OffsetResponse) { at[o.Partition] = max(0, o.At) })
 	return at, errors.Join(err, fetched.Error())
 }
 
-// check compares the copies with the group's offsets, and returns how many there are.
-func (c *copying) check() (copies int64) {
+// check compares the output topic with the group's committed offsets, and returns the number of copied records.
+func (c *copierGroup) check() (copies int64) {
 	c.t.Helper()
 	var offsets map[int32]int64
-	c.await("the offsets of "+c.name+" are known", func(ctx context.Context) (err error) {
+	c.await("the offsets of "+c.name+" are fetched", func(ctx context.Context) (err error) {
 		offsets, err = c.offsets(ctx)
 		return err
 	})
 	var all numbers
-	c.read(c.name, func(r *kgo.Record) { all.take(r.Partition, r.Offset, string(r.Value)) })
+	c.read(c.name, func(r *kgo.Record) { all.observe(r.Partition, r.Offset, string(r.Value)) })
 	c.fail(c.name, all.violations())
-	c.fail(c.name+", as a reader saw it", c.live.violations())
+	c.fail(c.name+", as read during the test", c.live.violations())
 	for p := range int32(inputPartitions) {
 		if got := all.upTo(p); got != offsets[p] {
-			c.t.Errorf("%s: %d records of partition %d are copied, and the group is at %d", c.name, got, p, offsets[p])
+			c.t.Errorf("%s: %d records of partition %d were copied, but the committed offset is %d", c.name, got, p, offsets[p])
 		}
 		copies += all.upTo(p)
 	}

@@ -1,4 +1,3 @@
-// Package exactlyonce runs the programs of Apache's that promise to write everything exactly
-// once, while nodes of the cluster and the programs themselves are killed, and checks that they
-// keep the promise: the records that they write are numbers, which have to count up.
+// Package exactlyonce runs Apache Kafka's exactly-once applications against a cluster while nodes and the applications themselves are killed. The
+// applications write consecutive numbers, so any loss, duplicate or reordering is detectable.
 package exactlyonce

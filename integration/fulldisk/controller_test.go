@@ -26,26 +26,26 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// patience bounds each wait for what takes seconds.
-const patience = 2 * time.Minute
+// waitTimeout limits each wait for an operation that normally takes seconds.
+const waitTimeout = 2 * time.Minute
 
-// story is a quorum whose controllers have a small disk each.
-type story struct {
+// testCluster is a quorum in which each node has its own small disk.
+type testCluster struct {
 	t       *testing.T
 	ctx     context.Context
 	quorum  *cluster.Quorum
 	nodes   []*cluster.Node
 	disks   []*disk.Disk
-	health  []string // addresses of /health
-	changes int      // acknowledged ones
+	health  []string // addresses of the nodes' HTTP health endpoints
+	changes int      // number of acknowledged changes
 	began   time.Time
 }
 
-func begin(t *testing.T, size int) *story {
+func startCluster(t *testing.T, size int) *testCluster {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
 	t.Cleanup(cancel)
-	s := &story{t: t, ctx: ctx, began: time.Now(), quorum: cluster.FormatKvorum(ctx, t, cluster.Options{Size: size})}
+	s := &testCluster{t: t, ctx: ctx, began: time.Now(), quorum: cluster.FormatKvorum(ctx, t, cluster.Options{Size: size})}
 	health := loopback.Addresses(t, size)
 	for i, c := range s.quorum.Controllers {
 		s.add(c.(*cluster.Node), health[i])
@@ -53,8 +53,8 @@ func begin(t *testing.T, size int) *story {
 	return s
 }
 
-// add starts a formatted node on a small disk of its own.
-func (s *story) add(n *cluster.Node, health string) {
+// add moves a formatted node to its own small disk and starts it.
+func (s *testCluster) add(n *cluster.Node, health string) {
 	s.t.Helper()
 	f, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
 	if err != nil {
@@ -68,18 +68,18 @@ func (s *story) add(n *cluster.Node, health string) {
 	n.Start(s.t)
 }
 
-// wait polls until a thing is true.
-func (s *story) wait(what string, limit time.Duration, is func() bool) {
+// wait polls until the condition is true.
+func (s *testCluster) wait(what string, limit time.Duration, condition func() bool) {
 	s.t.Helper()
-	for began := time.Now(); !is(); time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); !condition(); time.Sleep(20 * time.Millisecond) {
 		if time.Since(began) > limit || s.ctx.Err() != nil {
-			s.t.Fatalf("not within %v: %s", limit, what)
+			s.t.Fatalf("timed out after %v waiting until %s", limit, what)
 		}
 	}
 }
 
-// active is the controller that says that it leads, -1 for none, except one.
-func (s *story) active(except int) int {
+// active returns the index of the controller that reports itself as leader, or -1 if there is none. It skips the index except.
+func (s *testCluster) active(except int) int {
 	for i, n := range s.nodes {
 		if i == except || !n.Running() {
 			continue
@@ -94,23 +94,21 @@ func (s *story) active(except int) int {
 	return -1
 }
 
-// awaitActive waits for a controller that leads, except one.
-func (s *story) awaitActive(except int) (leader int) {
+// awaitActive waits until a controller other than except is active, and returns its index.
+func (s *testCluster) awaitActive(except int) (leader int) {
 	s.t.Helper()
-	s.wait("a controller leads", patience, func() bool { leader = s.active(except); return leader >= 0 })
+	s.wait("a controller is active", waitTimeout, func() bool { leader = s.active(except); return leader >= 0 })
 	return leader
 }
 
-// parts is how many resources a change is made of, each with as long a value as a
-// string of the protocol can be.
+// parts is the number of resources in one change. Each has a value close to the protocol's maximum string length.
 const parts = 5
 
-// alter makes a change of some 150 KB, whoever leads, and waits until it is
-// acknowledged.
-func (s *story) alter() {
+// alter sends a metadata change of about 150 KB to each node in turn until one acknowledges it.
+func (s *testCluster) alter() {
 	s.t.Helper()
 	value := fmt.Sprintf("n%d,%s", s.changes, strings.Repeat("m", 30_000))
-	s.wait("a change is acknowledged", patience, func() bool {
+	s.wait("a change is acknowledged", waitTimeout, func() bool {
 		for _, n := range s.nodes {
 			if n.Running() && s.alterAt(n.Address, fmt.Sprint("c", s.changes), value) == nil {
 				return true
@@ -121,9 +119,8 @@ func (s *story) alter() {
 	s.changes++
 }
 
-// alterMany makes changes side by side: an answer waits up to a second for a broker that
-// does not follow.
-func (s *story) alterMany(changes int) {
+// alterMany makes changes concurrently, because each response waits up to a second for a broker that is not following the metadata log.
+func (s *testCluster) alterMany(changes int) {
 	s.t.Helper()
 	value := strings.Repeat("m", 30_000)
 	group, ctx := errgroup.WithContext(s.ctx)
@@ -143,7 +140,7 @@ func (s *story) alterMany(changes int) {
 	}
 }
 
-func (s *story) alterAt(address, name, value string) error {
+func (s *testCluster) alterAt(address, name, value string) error {
 	ctx, cancel := context.WithTimeout(s.ctx, 2*time.Second)
 	defer cancel()
 	return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
@@ -165,8 +162,8 @@ func (s *story) alterAt(address, name, value string) error {
 	})
 }
 
-// told is what /ready says.
-type told struct {
+// readiness is the response of /ready.
+type readiness struct {
 	status     int
 	Reasons    []string
 	Controller struct{ Offset int64 }
@@ -175,7 +172,7 @@ type told struct {
 	}
 }
 
-func (s *story) ready(i int) (h told) {
+func (s *testCluster) ready(i int) (h readiness) {
 	req, err := http.NewRequestWithContext(s.ctx, http.MethodGet, "http://"+s.health[i]+"/ready", nil)
 	if err != nil {
 		s.t.Fatal(err)
@@ -192,46 +189,45 @@ func (s *story) ready(i int) (h told) {
 	return h
 }
 
-// saysFull waits until a controller names its disk.
-func (s *story) saysFull(i int) {
+// awaitFull waits until node i reports its full disk on /ready.
+func (s *testCluster) awaitFull(i int) {
 	s.t.Helper()
-	s.wait("/ready names the disk", patience, func() bool {
+	s.wait("/ready reports the full disk", waitTimeout, func() bool {
 		h := s.ready(i)
 		return h.status == http.StatusServiceUnavailable && strings.Contains(strings.Join(h.Reasons, "\n"), "the disk of "+s.nodes[i].DataDir())
 	})
 }
 
-// endsWhenTold checks that a node ends by itself after SIGTERM, whatever its exit code.
-func (s *story) endsWhenTold(i int) {
+// checkExitsOnSIGTERM checks that a node exits after SIGTERM without being killed. Any exit status is accepted.
+func (s *testCluster) checkExitsOnSIGTERM(i int) {
 	s.t.Helper()
-	if err := s.nodes[i].Process().Stop(patience); err != nil && strings.Contains(err.Error(), "did not end") {
+	if err := s.nodes[i].Process().Stop(waitTimeout); err != nil && strings.Contains(err.Error(), "did not end") {
 		s.t.Error(err)
 	}
 }
 
-// quiet checks that a server's log is not flooded: beside what a start says there are two
-// lines a second at most.
-func (s *story) quiet(i int) {
+// checkLogRate checks that a node does not flood its log. Apart from startup messages, it may log at most two lines per second.
+func (s *testCluster) checkLogRate(i int) {
 	s.t.Helper()
 	text, err := os.ReadFile(filepath.Join(s.nodes[i].Dir, "server.log"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	if lines := strings.Count(string(text), "\n"); lines > 200+2*int(time.Since(s.began).Seconds()) {
-		s.t.Errorf("%s wrote %d lines, the last of them:\n%s", s.nodes[i], lines, text[max(0, len(text)-2000):])
+		s.t.Errorf("%s logged %d lines, ending with:\n%s", s.nodes[i], lines, text[max(0, len(text)-2000):])
 	}
 }
 
-func TestActiveController(t *testing.T) { fillOne(t, true) }
+func TestActiveControllerWithFullDisk(t *testing.T) { fillOne(t, true) }
 
-func TestFollower(t *testing.T) { fillOne(t, false) }
+func TestStandbyControllerWithFullDisk(t *testing.T) { fillOne(t, false) }
 
-// fillOne fills the disk of one controller of three, the active one or another.
+// fillOne fills the disk of one of three controllers, either the active controller or a standby.
 func fillOne(t *testing.T, active bool) {
 	if !disk.OwnMounts(t) {
 		return
 	}
-	s := begin(t, 3)
+	s := startCluster(t, 3)
 	s.alter()
 	full := s.awaitActive(-1)
 	if !active {
@@ -240,28 +236,28 @@ func fillOne(t *testing.T, active bool) {
 	s.disks[full].Fill()
 	began := time.Now()
 	s.awaitActive(full)
-	t.Logf("a controller with room leads after %v", time.Since(began))
-	for range 100 { // more than the full one can keep in its old files
+	t.Logf("a controller with free disk space is active after %v", time.Since(began))
+	for range 100 { // more than fits into the full controller's existing files
 		s.alter()
 	}
-	s.wait("a controller with room leads", patience, func() bool { leads := s.active(-1); return leads >= 0 && leads != full })
-	s.saysFull(full)
-	s.quiet(full)
+	s.wait("a controller with free disk space is active", waitTimeout, func() bool { leads := s.active(-1); return leads >= 0 && leads != full })
+	s.awaitFull(full)
+	s.checkLogRate(full)
 	if !s.nodes[full].Running() {
-		t.Fatalf("the full controller has ended:\n%s", s.nodes[full].Process().Tail())
+		t.Fatalf("the controller with the full disk has exited:\n%s", s.nodes[full].Process().Tail())
 	}
 	s.disks[full].Free()
-	s.wait("the controller has caught up and is ready", patience, func() bool {
+	s.wait("the controller has caught up and is ready", waitTimeout, func() bool {
 		h, other := s.ready(full), s.ready((full+1)%3)
 		return h.status == http.StatusOK && h.Controller.Offset >= other.Controller.Offset-10
 	})
-	s.nodes[(full+1)%3].Kill() // now it is needed
+	s.nodes[(full+1)%3].Kill() // The quorum now depends on the recovered controller.
 	s.alter()
-	s.holdsAll()
+	s.checkChanges()
 }
 
-// holdsAll asks the active controller for every change that was acknowledged.
-func (s *story) holdsAll() {
+// checkChanges checks that the active controller has every acknowledged change.
+func (s *testCluster) checkChanges() {
 	s.t.Helper()
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for i := range s.changes {
@@ -270,7 +266,7 @@ func (s *story) holdsAll() {
 		req.Resources = append(req.Resources, r)
 	}
 	held := map[string]string{}
-	s.wait("an answer about all changes", patience, func() bool {
+	s.wait("DescribeConfigs succeeds", waitTimeout, func() bool {
 		return peer.Ask(s.ctx, s.nodes[s.awaitActive(-1)].Address, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
 			if err != nil {
@@ -288,28 +284,28 @@ func (s *story) holdsAll() {
 	})
 	for i, r := range req.Resources {
 		if !strings.HasPrefix(held[r.ResourceName], fmt.Sprintf("n%d,", i)) {
-			s.t.Errorf("change %d of %d was acknowledged and is lost", i, s.changes)
+			s.t.Errorf("change %d of %d was acknowledged but is lost", i, s.changes)
 		}
 	}
 }
 
-// TestStartWithoutRoom starts a controller on a full disk: it says so, once, also by
-// HTTP, ends when it is told to, and serves when there is room.
-func TestStartWithoutRoom(t *testing.T) {
+// TestControllerStartsOnFullDisk starts a controller on a full disk. The controller must report the condition on /ready without flooding its log, exit on
+// SIGTERM, and start serving once disk space is freed.
+func TestControllerStartsOnFullDisk(t *testing.T) {
 	if !disk.OwnMounts(t) {
 		return
 	}
-	s := begin(t, 1)
+	s := startCluster(t, 1)
 	s.alter()
 	s.nodes[0].Stop(t)
 	s.disks[0].Fill()
 	s.nodes[0].Start(t)
-	s.saysFull(0)
-	s.endsWhenTold(0)
+	s.awaitFull(0)
+	s.checkExitsOnSIGTERM(0)
 	s.nodes[0].Start(t)
-	s.saysFull(0)
-	s.quiet(0)
+	s.awaitFull(0)
+	s.checkLogRate(0)
 	s.disks[0].Free()
 	s.alter()
-	s.holdsAll()
+	s.checkChanges()
 }

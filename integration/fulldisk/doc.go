@@ -1,5 +1,4 @@
-// Package fulldisk fills real, small file systems under running nodes: the others
-// go on, nothing that was acknowledged is lost, and the full one comes back by itself
-// when there is room. It needs a mount namespace of its own (unshare) and is skipped
-// where the system gives none.
+// Package fulldisk fills small, real file systems under running nodes. The other nodes must keep working, no acknowledged change may be lost, and the
+// affected node must recover by itself once disk space is freed. The tests need a mount namespace (unshare) and are skipped if the system does not
+// provide one.
 package fulldisk

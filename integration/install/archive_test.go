@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// delivered looks at what there is for a platform, also for one whose programs cannot run here: an archive with a program
-// that is linked for it without C, what belongs beside that, and the list of its modules.
-func delivered(t *testing.T, packages, platform string) {
+// checkArchive checks the release archive of a platform without running it, so that it also works for other platforms. The archive must contain a
+// binary built for the platform without cgo and the accompanying files, and its SBOM must list every module.
+func checkArchive(t *testing.T, packages, platform string) {
 	t.Helper()
 	dir, name := t.TempDir(), "*_"+strings.ReplaceAll(platform, "/", "_")
 	must(t, exec.Command("tar", "-xzf", one(t, packages, name+".tar.gz"), "--strip-components=1", "-C", dir))
@@ -34,16 +34,16 @@ func delivered(t *testing.T, packages, platform string) {
 		built[s.Key] = s.Value
 	}
 	if got := built["GOOS"] + "/" + built["GOARCH"]; got != platform || built["CGO_ENABLED"] != "0" {
-		t.Errorf("the program is for %s, with CGO_ENABLED=%s", got, built["CGO_ENABLED"])
+		t.Errorf("the binary is built for %s with CGO_ENABLED=%s", got, built["CGO_ENABLED"])
 	}
 	list, err := os.ReadFile(one(t, packages, name+".cdx.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range info.Deps {
-		own := m.Replace != nil || m.Version == "(devel)" // from a directory of the clone
+		own := m.Replace != nil || m.Version == "(devel)" // a module inside the repository
 		if !own && !strings.Contains(string(list), `"pkg:golang/`+m.Path+"@"+m.Version+`"`) {
-			t.Errorf("the list of modules lacks %s %s", m.Path, m.Version)
+			t.Errorf("the SBOM lacks %s %s", m.Path, m.Version)
 		}
 	}
 }

@@ -1,3 +1,3 @@
-// Package install installs what `make package` makes as people do: the Debian package in
-// an empty Debian, and the image without any system at all.
+// Package install tests the artifacts of `make package` as users install them: the Debian package in a minimal Debian system, and the container image
+// with nothing but its own file system.
 package install

@@ -11,14 +11,15 @@ import (
 	"testing"
 )
 
-// image is what an engine reads of an image before it runs it.
+// image is the part of a container image that an engine needs to run it.
 type image struct {
-	root                 string // its file system
+	root                 string // directory with the image's root file system
 	User                 string
 	Env, Entrypoint, Cmd []string
 }
 
-// unpack does what an engine does with an image, by the older of the two lists that the file has: a registry's tools read the other one.
+// unpack extracts an image as a container engine does. It uses manifest.json, the older of the archive's two indexes. Registry tools use the other
+// index.
 func unpack(t *testing.T, archive, dir string) image {
 	t.Helper()
 	found := image{root: filepath.Join(dir, "root")}
@@ -45,8 +46,8 @@ func unpack(t *testing.T, archive, dir string) image {
 
 var variable = regexp.MustCompile(`(?m)^ +-e (KAFKA_\S+)`)
 
-// documented are the variables of the command that docs/get-started/install.md has for a container.
-func documented(t *testing.T, tree string) []string {
+// documentedVariables returns the environment variables of the container command in docs/get-started/install.md.
+func documentedVariables(t *testing.T, tree string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(tree, "docs", "get-started", "install.md"))
 	if err != nil {

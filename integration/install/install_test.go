@@ -20,34 +20,34 @@ const lastRelease = "9e5e26f"
 
 // TestPackages builds the packages of the last release and of this commit in clones, then installs, uses, upgrades and removes them.
 //
-// It fetches a Debian and builds everything for each platform, so that it runs when it is asked for.
+// It downloads a Debian system and builds for every platform, so it runs only if KVORUM_PACKAGES is set.
 func TestPackages(t *testing.T) {
 	if os.Getenv("KVORUM_PACKAGES") == "" {
-		t.Skip("skipped: KVORUM_PACKAGES=1 makes packages and installs them (make test-package)")
+		t.Skip("skipped: set KVORUM_PACKAGES=1 to build and install the packages (make test-package)")
 	}
-	peer.Available(t, "an empty Debian", debianNeeds())
+	peer.Available(t, "a minimal Debian system", checkDebianPrerequisites())
 	work := t.TempDir()
-	root, made := filepath.Join(work, "debian"), make(chan error, 1)
+	root, bootstrapped := filepath.Join(work, "debian"), make(chan error, 1)
 	go func() {
 		_, err := output(exec.CommandContext(t.Context(), "mmdebstrap", "--quiet", "--variant=essential", "--include=adduser", "bookworm", root))
-		made <- err
+		bootstrapped <- err
 	}()
 	before := clone(t, filepath.Join(work, "before"))
 	must(t, exec.Command("git", "-C", before, "checkout", "--quiet", lastRelease))
 	this := clone(t, filepath.Join(work, "this"))
 	changeDefaults(t, this)
 	older, newer := makePackages(t, before, "PLATFORMS=linux/"+runtime.GOARCH), makePackages(t, this)
-	peer.Available(t, "an empty Debian", <-made)
+	peer.Available(t, "a minimal Debian system", <-bootstrapped)
 	t.Run("Debian", func(t *testing.T) {
-		play(t, "debian.sh", root, one(t, older, "*.deb"), one(t, newer, "*_"+runtime.GOARCH+".deb"))
+		runScript(t, "debian.sh", root, one(t, older, "*.deb"), one(t, newer, "*_"+runtime.GOARCH+".deb"))
 	})
 	t.Run("Image", func(t *testing.T) {
 		image := unpack(t, one(t, newer, "*_linux_"+runtime.GOARCH+".oci.tar"), filepath.Join(work, "image"))
 		command := strings.Join(append(image.Entrypoint, image.Cmd...), " ")
-		play(t, "image.sh", image.root, image.User, strings.Join(image.Env, " "), command, strings.Join(documented(t, this), " "))
+		runScript(t, "image.sh", image.root, image.User, strings.Join(image.Env, " "), command, strings.Join(documentedVariables(t, this), " "))
 	})
 	for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
-		t.Run(platform, func(t *testing.T) { delivered(t, newer, platform) })
+		t.Run(platform, func(t *testing.T) { checkArchive(t, newer, platform) })
 	}
 	t.Run("Checksums", func(t *testing.T) {
 		check := exec.Command("sha256sum", "--check", "--strict", "SHA256SUMS")
@@ -56,10 +56,10 @@ func TestPackages(t *testing.T) {
 	})
 }
 
-// debianNeeds says what this machine lacks to have a Debian in a directory.
-func debianNeeds() error {
+// checkDebianPrerequisites returns an error if this machine cannot bootstrap a Debian system in a directory.
+func checkDebianPrerequisites() error {
 	if os.Geteuid() != 0 {
-		return errors.New("only root can install packages, in a directory, too")
+		return errors.New("installing packages requires root, even into a directory")
 	}
 	for _, program := range []string{"mmdebstrap", "unshare", "ip", "make"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -69,7 +69,7 @@ func debianNeeds() error {
 	return nil
 }
 
-// clone clones this repository by a URL, with what is committed.
+// clone clones this repository through a file URL, so the clone contains only committed changes.
 func clone(t *testing.T, to string) string {
 	t.Helper()
 	top, err := output(exec.Command("git", "rev-parse", "--show-toplevel"))
@@ -80,7 +80,7 @@ func clone(t *testing.T, to string) string {
 	return to
 }
 
-// changeDefaults commits another configuration file for new installations, so that an upgrade has to choose between it and the operator's.
+// changeDefaults commits a change to the packaged config file, so that an upgrade must choose between the new file and the operator's.
 func changeDefaults(t *testing.T, tree string) {
 	t.Helper()
 	file := filepath.Join(tree, "packaging", "files", "server.properties")
@@ -95,14 +95,14 @@ func changeDefaults(t *testing.T, tree string) {
 		"commit", "--quiet", "--all", "--message=Other defaults"))
 }
 
-// makePackages runs make package, and returns the directory of the packages.
+// makePackages runs `make package` and returns the output directory.
 func makePackages(t *testing.T, tree string, variables ...string) string {
 	t.Helper()
 	must(t, exec.Command("make", append([]string{"-C", tree, "package"}, variables...)...))
 	return filepath.Join(tree, "dist")
 }
 
-// one is the file that matches.
+// one returns the only file in dir that matches pattern.
 func one(t *testing.T, dir, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(dir, pattern))
@@ -112,8 +112,9 @@ func one(t *testing.T, dir, pattern string) string {
 	return found[0]
 }
 
-// play runs a script of testdata where it has the ports of a machine for itself, and where nothing that it starts or mounts outlives it.
-func play(t *testing.T, script string, args ...string) {
+// runScript runs a testdata script in new network, mount and PID namespaces, so that all ports are free and none of its processes or mounts outlives
+// it.
+func runScript(t *testing.T, script string, args ...string) {
 	t.Helper()
 	command := append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child", "bash", filepath.Join("testdata", script)}, args...)
 	out, err := exec.CommandContext(t.Context(), "unshare", command...).CombinedOutput()
@@ -130,7 +131,7 @@ func must(t *testing.T, cmd *exec.Cmd) {
 	}
 }
 
-// output runs a command; its error has what the command said.
+// output runs a command and returns its standard output. An error includes the command's standard error.
 func output(cmd *exec.Cmd) (string, error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr

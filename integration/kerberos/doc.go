@@ -1,3 +1,3 @@
-// Package kerberos runs a cluster whose nodes and clients all log in by Kerberos, with the KDC of
-// MIT and clients of other makes.
+// Package kerberos tests a cluster in which all nodes and clients authenticate with Kerberos (SASL/GSSAPI), using the MIT KDC and several client
+// libraries.
 package kerberos

@@ -28,25 +28,25 @@ import (
 
 const (
 	topic = "tickets"
-	// patience bounds the whole test; a slow machine needs some of it.
-	patience = 10 * time.Minute
+	// testTimeout limits the whole test, and allows for a slow machine.
+	testTimeout = 10 * time.Minute
 )
 
-// line is how a principal logs in.
-func line(principal, keytab string) string {
+// jaasConfig returns the JAAS entry with which a principal authenticates using a keytab.
+func jaasConfig(principal, keytab string) string {
 	return jaas.Login{Module: config.KerberosModule, Options: map[string]string{
 		"useKeyTab": "true", "storeKey": "true", "keyTab": keytab, "principal": principal + "@" + kdc.Realm,
 	}}.Line()
 }
 
-// realm is a cluster of kvorum's controller and broker and of one of Apache's brokers, which know each
-// other and their clients by Kerberos, Kafka's default.
+// realm is a cluster of a kvorum controller, a kvorum broker and an Apache Kafka broker. Nodes and clients authenticate with GSSAPI, Kafka's default
+// SASL mechanism.
 type realm struct {
 	*testing.T
 	*kdc.KDC
 	java    *peer.Driver
 	brokers []string
-	keytab  string // of orders, who may do everything
+	keytab  string // keytab of the super user orders
 	client  []kgo.Opt
 }
 
@@ -55,13 +55,13 @@ func start(ctx context.Context, t *testing.T) *realm {
 	kit := peer.Require(t, peer.V43)
 	r := &realm{T: t, KDC: kdc.Start(t)}
 	r.java, r.keytab = kit.StartDriver(t), r.Keytab("orders")
-	service := line("kafka/127.0.0.1", r.Keytab("kafka/127.0.0.1", "kafka/localhost")) // Java looks for the name of an address
+	service := jaasConfig("kafka/127.0.0.1", r.Keytab("kafka/127.0.0.1", "kafka/localhost")) // Java resolves the address to a host name.
 	properties := map[string]string{
 		"listener.security.protocol.map":                   "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
 		"listener.name.plaintext.gssapi.sasl.jaas.config":  service,
 		"listener.name.controller.gssapi.sasl.jaas.config": service,
 		"sasl.kerberos.service.name":                       "kafka",
-		"sasl.mechanism.inter.broker.protocol":             "GSSAPI", // for the controllers, which do without where it is not set
+		"sasl.mechanism.inter.broker.protocol":             "GSSAPI", // Controllers do not use SASL unless this is set.
 		"authorizer.class.name":                            config.StandardAuthorizer, "super.users": "User:kafka;User:orders",
 	}
 	r.client = []kgo.Opt{kgo.SASL(r.login("orders", r.keytab, "kafka"))}
@@ -76,11 +76,11 @@ func start(ctx context.Context, t *testing.T) *realm {
 	return r
 }
 
-// login is how kvorum's commands and nodes log in with a service.
+// login returns the SASL mechanism with which kvorum's commands and nodes authenticate to a service.
 func (r *realm) login(principal, keytab, service string) sasl.Mechanism {
 	r.Helper()
 	as, err := login.FromProperties(map[string]string{
-		"security.protocol": "SASL_PLAINTEXT", "sasl.jaas.config": line(principal, keytab), "sasl.kerberos.service.name": service,
+		"security.protocol": "SASL_PLAINTEXT", "sasl.jaas.config": jaasConfig(principal, keytab), "sasl.kerberos.service.name": service,
 	})
 	if err != nil {
 		r.Fatal(err)
@@ -88,26 +88,26 @@ func (r *realm) login(principal, keytab, service string) sasl.Mechanism {
 	return as.SASL()
 }
 
-// file is a client's properties for Apache's tools.
+// file writes a client properties file for Apache Kafka's tools and returns its path.
 func (r *realm) file(principal, keytab string) string {
 	r.Helper()
 	path := filepath.Join(r.TempDir(), "client.properties")
-	text := "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI\nsasl.kerberos.service.name=kafka\nsasl.jaas.config=" + line(principal, keytab) + "\n"
+	text := "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI\nsasl.kerberos.service.name=kafka\nsasl.jaas.config=" + jaasConfig(principal, keytab) + "\n"
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		r.Fatal(err)
 	}
 	return path
 }
 
-// TestKerberos: clients of several makes write by their tickets to brokers of both, and one reads all of
-// it. Who may do nothing is known by its name, and those who have tickets go on when the KDC is gone.
+// TestKerberos produces with several client libraries, using Kerberos, to a kvorum and an Apache Kafka broker, and consumes all the records. It also
+// checks that a principal without ACLs is denied, and that clients with tickets keep working after the KDC has stopped.
 func TestKerberos(t *testing.T) {
 	peer.Wanted(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	r := start(ctx, t)
 	own := r.franz()
-	if _, err := kadm.NewClient(own).CreateTopic(ctx, 2, 2, nil, topic); err != nil { // each broker follows the other one
+	if _, err := kadm.NewClient(own).CreateTopic(ctx, 2, 2, nil, topic); err != nil { // Each broker replicates from the other.
 		t.Fatal(err)
 	}
 	var want []string
@@ -118,7 +118,7 @@ func TestKerberos(t *testing.T) {
 		"sarama": r.sarama, "kcat": r.kcat, "java": r.console,
 	} {
 		if err := write(ctx, name); err != nil {
-			t.Errorf("%s cannot write: %v", name, err)
+			t.Errorf("%s failed to produce: %v", name, err)
 		}
 		want = append(want, name)
 	}
@@ -128,52 +128,52 @@ func TestKerberos(t *testing.T) {
 	slices.Sort(got)
 	slices.Sort(want)
 	if err != nil || !slices.Equal(got, want) {
-		t.Errorf("Apache's consumer reads %q (%v), want %q; it says %s", got, err, want, out.Stderr)
+		t.Errorf("the console consumer read %q (%v), want %q; stderr: %s", got, err, want, out.Stderr)
 	}
 	out, err = r.java.Tool(ctx, peer.Topics, "--bootstrap-server", r.brokers[1], "--command-config", r.file("stranger", r.Keytab("stranger")),
 		"--describe", "--topic", topic)
 	if err != nil || out.Exit == 0 || strings.Contains(out.Stdout, topic+"\tTopicId") {
-		t.Errorf("a stranger sees the topic: %v, %s", err, out)
+		t.Errorf("a principal without ACLs can describe the topic: %v, %s", err, out)
 	}
 	r.commands(ctx)
-	r.mistakes(ctx)
+	r.checkMisconfigurations(ctx)
 	r.Kill()
 	if err := r.franz().ProduceSync(ctx, kgo.StringRecord("without a KDC")).FirstErr(); err != nil {
 		t.Errorf("without a KDC: %v", err)
 	}
-	r.fails(ctx, "orders", r.keytab, "kafka", "no KDC of "+kdc.Realm+" answers: ")
+	r.fails(ctx, "orders", r.keytab, "kafka", "no KDC for realm "+kdc.Realm+" is reachable: ")
 }
 
-// mistakes that people make have errors of their own.
-func (r *realm) mistakes(ctx context.Context) {
+// checkMisconfigurations checks that common Kerberos mistakes produce specific errors.
+func (r *realm) checkMisconfigurations(ctx context.Context) {
 	r.Helper()
 	renewed, removed := r.Keytab("renewed"), r.Keytab("removed")
 	r.Admin("change_password -randkey renewed")
 	r.Admin("delete_principal -force removed")
-	r.fails(ctx, "renewed", renewed, "kafka", "the client's key is not the one that it has; write a new keytab")
-	r.fails(ctx, "removed", removed, "kafka", "it does not know the client; make the principal")
-	r.fails(ctx, "orders", r.keytab, "kafak", "get a ticket for kafak/127.0.0.1: it does not know the service")
+	r.fails(ctx, "renewed", renewed, "kafka", "client key does not match the key in the KDC; export a new keytab")
+	r.fails(ctx, "removed", removed, "kafka", "client not found in the Kerberos database; create the principal")
+	r.fails(ctx, "orders", r.keytab, "kafak", "get a ticket for kafak/127.0.0.1: service not found in the Kerberos database")
 }
 
-// fails makes sure that there is no ticket, and that the error says why.
+// fails checks that getting a service ticket fails with an error that contains want.
 func (r *realm) fails(ctx context.Context, principal, keytab, service, want string) {
 	r.Helper()
 	if _, _, err := r.login(principal, keytab, service).Authenticate(ctx, "127.0.0.1"); err == nil || !strings.Contains(err.Error(), want) {
-		r.Errorf("%s has a ticket for %s: %v, want %q", principal, service, err, want)
+		r.Errorf("%s gets a ticket for %s: got %v, want an error with %q", principal, service, err, want)
 	}
 }
 
-// console is Apache's producer.
+// console produces a record with Apache Kafka's console producer.
 func (r *realm) console(ctx context.Context, name string) error {
 	out, err := r.java.ToolWithInput(ctx, name+"\n", peer.ConsoleProducer, "--bootstrap-server", r.brokers[1], "--topic", topic,
 		"--command-config", r.file("orders", r.keytab))
 	if err == nil && (out.Exit != 0 || strings.Contains(out.Stderr, "ERROR")) {
-		err = fmt.Errorf("it says %s", out)
+		err = fmt.Errorf("console producer failed: %s", out)
 	}
 	return err
 }
 
-// franz is a new client, with the tickets that there are.
+// franz returns a new franz-go client that reuses the cached tickets.
 func (r *realm) franz() *kgo.Client {
 	r.Helper()
 	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(r.brokers...), kgo.DefaultProduceTopic(topic)}, r.client...)...)
@@ -216,7 +216,7 @@ func (r *realm) kcat(ctx context.Context, name string) error {
 	return nil
 }
 
-// commands are kvorum's own, by the tickets of kinit.
+// commands checks that kvorum's commands authenticate with the ticket cache of kinit.
 func (r *realm) commands(ctx context.Context) {
 	r.Helper()
 	r.Kinit("orders", r.keytab)
@@ -226,15 +226,15 @@ func (r *realm) commands(ctx context.Context) {
 	}
 }
 
-// TestZooKeeper: a real one that lets in nobody without a ticket.
-func TestZooKeeper(t *testing.T) {
+// TestZooKeeperWithKerberos checks authentication against a real ZooKeeper that requires a Kerberos ticket.
+func TestZooKeeperWithKerberos(t *testing.T) {
 	peer.Wanted(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	k := kdc.Start(t)
 	file := func(name, section, principal, keytab string) string {
 		path := filepath.Join(t.TempDir(), name)
-		if err := os.WriteFile(path, []byte(section+" {\n"+line(principal, keytab)+"\n};\n"), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte(section+" {\n"+jaasConfig(principal, keytab)+"\n};\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return path

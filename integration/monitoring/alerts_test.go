@@ -23,24 +23,23 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// story is a cluster of three controllers and three brokers, each with a disk of its own,
-// under the eyes of Prometheus.
-type story struct {
+// testCluster is a cluster of three controllers and three brokers, each with its own disk, that Prometheus scrapes.
+type testCluster struct {
 	*prometheus
 	quorum  *cluster.Quorum
 	brokers []*cluster.Node
-	disks   []*disk.Disk // of the brokers
+	disks   []*disk.Disk // the brokers' disks
 	seeds   []string
 	targets []string
 	client  *kgo.Client
-	admin   *kadm.Client // by that client
-	changes int          // of 600 KB each, that were acknowledged
+	admin   *kadm.Client // uses client
+	changes int          // number of acknowledged 600 KB metadata changes
 }
 
-// begin starts the cluster.
-func begin(ctx context.Context, t *testing.T) *story {
+// startCluster starts the cluster and Prometheus.
+func startCluster(ctx context.Context, t *testing.T) *testCluster {
 	t.Helper()
-	s := &story{quorum: cluster.FormatKvorum(ctx, t, cluster.Options{Size: 3})}
+	s := &testCluster{quorum: cluster.FormatKvorum(ctx, t, cluster.Options{Size: 3})}
 	s.brokers = s.quorum.FormatKvorumBrokers(ctx, t, 3, nil)
 	for _, c := range s.quorum.Controllers {
 		disk.MoveTo(t, c.(*cluster.Node))
@@ -67,18 +66,18 @@ func begin(ctx context.Context, t *testing.T) *story {
 	return s
 }
 
-// watch gives a formatted node a port for Prometheus.
-func (s *story) watch(t *testing.T, n *cluster.Node) {
+// watch gives a formatted node a metrics listener and adds it to the scrape targets.
+func (s *testCluster) watch(t *testing.T, n *cluster.Node) {
 	t.Helper()
 	address := loopback.Address(t)
 	set(t, n, "kvorum.metrics.listener="+address)
 	s.targets = append(s.targets, address)
 }
 
-// run runs a command of kvorum's against the cluster, which may fail for now.
-func (s *story) run(command string) {
+// run runs a kvorum command against the cluster. A failure may be temporary, so it is only logged.
+func (s *testCluster) run(command string) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
 	defer cancel()
 	words := append(strings.Fields(command), "--brokers", strings.Join(s.seeds, ","))
 	if out, err := exec.CommandContext(ctx, s.brokers[0].Binary, words...).CombinedOutput(); err != nil {
@@ -86,38 +85,38 @@ func (s *story) run(command string) {
 	}
 }
 
-// TestAlerts makes the cause of each alert, and ends it.
+// TestAlerts triggers each alert and then removes its cause.
 func TestAlerts(t *testing.T) {
-	available(t)
+	requirePrometheus(t)
 	if !disk.OwnMounts(t) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 	defer cancel()
-	s := begin(ctx, t)
+	s := startCluster(ctx, t)
 	s.healthy()
 	s.controllersDie()
 	s.brokerDies()
-	s.recordsAreDamaged()
-	s.strangerJoins()
+	s.recordsAreCorrupt()
+	s.foreignNodeAppears()
 	s.diskFills()
 	s.resolves(nil)
 	_, rules := alerts(t)
 	for _, r := range rules {
 		if !s.fired[r.Alert] {
-			t.Errorf("%s has never fired", r.Alert)
+			t.Errorf("%s never fired", r.Alert)
 		}
 	}
 }
 
-// healthy waits until each query of the dashboard has something to show, and no alert fires.
-func (s *story) healthy() {
+// healthy waits until every dashboard query returns data and no alert is firing.
+func (s *testCluster) healthy() {
 	left, user := dashboard(s.T), reader(s.T, s.seeds[0])
-	defer user.Close() // while there is a coordinator to tell
-	s.wait("the dashboard has data", func() { use(s.ctx, s.T, user) }, func() (still []string, _ error) {
+	defer user.Close() // Leave the group while its coordinator is still running.
+	s.wait("the dashboard has data", func() { produceAndConsume(s.ctx, s.T, user) }, func() (still []string, _ error) {
 		var without []query
 		for _, q := range left {
-			if err := s.answers(q); err != nil {
+			if err := s.checkHasData(q); err != nil {
 				without, still = append(without, q), append(still, fmt.Sprintf("%s: %v: %s", q.from, err, q.expr))
 			}
 		}
@@ -127,8 +126,8 @@ func (s *story) healthy() {
 	s.resolves(nil)
 }
 
-// controllersDie kills active controllers until that is remarkable, and then a majority.
-func (s *story) controllersDie() {
+// controllersDie kills the active controller repeatedly until KvorumManyElections fires, and then kills a majority of the controllers.
+func (s *testCluster) controllersDie() {
 	s.fires(func() {
 		active := s.quorum.Controllers[s.quorum.Active(s.ctx, s.T)]
 		active.Kill()
@@ -146,8 +145,8 @@ func (s *story) controllersDie() {
 	s.resolves(nil, "KvorumNoActiveController", "KvorumBrokerWithoutController", "KvorumNodeDown")
 }
 
-// brokerDies kills a broker that has the only replicas of some partitions.
-func (s *story) brokerDies() {
+// brokerDies kills a broker that holds the only replica of some partitions.
+func (s *testCluster) brokerDies() {
 	b := s.brokers[2]
 	b.Kill()
 	s.fires(nil, "KvorumNodeDown", "KvorumBrokersFenced", "KvorumOfflinePartitions", "KvorumUnderMinISR", "KvorumUnderReplicated",
@@ -165,8 +164,8 @@ func (s *story) brokerDies() {
 	s.resolves(func() { s.run("partitions elect") }, "KvorumLeadersMoved")
 }
 
-// recordsAreDamaged changes a file under a leader, which is mended when others lead.
-func (s *story) recordsAreDamaged() {
+// recordsAreCorrupt corrupts a leader's log segment. The replica is repaired once leadership has moved to another broker.
+func (s *testCluster) recordsAreCorrupt() {
 	topics, err := s.admin.ListTopics(s.ctx, topic)
 	if err != nil {
 		s.Fatal(err)
@@ -174,62 +173,62 @@ func (s *story) recordsAreDamaged() {
 	leader := topics[topic].Partitions[0].Leader
 	for _, b := range s.brokers {
 		if b.ID == leader {
-			spoil(s.T, b.DataDir())
+			corruptFirstBatch(s.T, b.DataDir())
 		}
 	}
-	damaged := first(s.T, s.seeds[0])
-	s.fires(func() { readDamage(s.ctx, damaged) }, "KvorumRecordsDamaged")
+	damaged := firstPartitionConsumer(s.T, s.seeds[0])
+	s.fires(func() { readCorruptBatch(s.ctx, damaged) }, "KvorumRecordsDamaged")
 	s.run(fmt.Sprint("cluster maintenance start --broker ", leader))
 	s.resolves(nil, "KvorumRecordsDamaged")
 	s.run(fmt.Sprint("cluster maintenance stop --broker ", leader))
 }
 
-// strangerJoins starts a node that is a cluster by itself and is taken for one of this
-// cluster. Its certificates are about to end, and one of its log directories is read-only.
-func (s *story) strangerJoins() {
+// foreignNodeAppears starts a single-node cluster that Prometheus scrapes as part of this cluster. The node's certificates are about to expire, and
+// one of its log directories is read-only.
+func (s *testCluster) foreignNodeAppears() {
 	certificates, failing := s.TempDir(), filepath.Join(s.TempDir(), "failing")
 	properties := cluster.RaftTLS(s.T, certificates, time.Hour, "127.0.0.1")
 	properties["log.dirs"] = filepath.Join(s.TempDir(), "good") + "," + failing
-	stranger := cluster.FormatSingleKvorum(s.ctx, s.T, properties)
+	foreign := cluster.FormatSingleKvorum(s.ctx, s.T, properties)
 	own := s.targets
-	s.watch(s.T, stranger.Server.(*cluster.Node))
-	certify := secure(s.T, stranger)
+	s.watch(s.T, foreign.Server.(*cluster.Node))
+	certify := secure(s.T, foreign)
 	s.scrape(s.targets)
-	stranger.StartReady(s.ctx, s.T)
+	foreign.StartReady(s.ctx, s.T)
 	if err := syscall.Mount("none", failing, "tmpfs", syscall.MS_RDONLY, ""); err != nil {
 		s.Fatal(err)
 	}
-	admin := kadm.NewClient(client(s.T, stranger.Bootstrap))
-	if _, err := admin.CreateTopic(s.ctx, 4, 1, nil, topic); err != nil { // some of its partitions go there
+	admin := kadm.NewClient(client(s.T, foreign.Bootstrap))
+	if _, err := admin.CreateTopic(s.ctx, 4, 1, nil, topic); err != nil { // Some partitions are placed in the read-only directory.
 		s.Fatal(err)
 	}
 	s.fires(nil, "KvorumSeveralActiveControllers", "KvorumCertificateExpires", "KvorumListenerCertificateExpires", "KvorumLogDirectoryOffline")
 	certify(90 * 24 * time.Hour)
-	s.resolves(nil, "KvorumListenerCertificateExpires") // without a restart
-	stranger.Kill()
+	s.resolves(nil, "KvorumListenerCertificateExpires") // The certificate is reloaded without a restart.
+	foreign.Kill()
 	if err := syscall.Unmount(failing, syscall.MNT_DETACH); err != nil {
 		s.Fatal(err)
 	}
 	cluster.RaftTLS(s.T, certificates, 90*24*time.Hour, "127.0.0.1")
-	stranger.StartReady(s.ctx, s.T)
+	foreign.StartReady(s.ctx, s.T)
 	s.resolves(nil, "KvorumCertificateExpires", "KvorumLogDirectoryOffline")
-	stranger.Kill()
+	foreign.Kill()
 	s.scrape(own)
 }
 
-// diskFills takes all room from a broker, which then cannot follow the metadata log.
-func (s *story) diskFills() {
+// diskFills fills a broker's disk, so that the broker cannot follow the metadata log.
+func (s *testCluster) diskFills() {
 	s.disks[0].Fill()
-	for s.changes < 50 { // 30 MB: more than it keeps in memory
-		s.changeMuch()
+	for s.changes < 50 { // 30 MB, more than the broker buffers in memory
+		s.alterLargeConfigs()
 	}
 	s.fires(nil, "KvorumDiskLow", "KvorumDiskFull", "KvorumMetadataBehind")
 	s.disks[0].Free()
 	s.resolves(nil, "KvorumDiskLow", "KvorumDiskFull", "KvorumMetadataBehind")
 }
 
-// changeMuch tries to make a change of 600 KB, in parts that are nearly as long as a value may be.
-func (s *story) changeMuch() {
+// alterLargeConfigs attempts a 600 KB metadata change, made of values close to the maximum length.
+func (s *testCluster) alterLargeConfigs() {
 	s.Helper()
 	value := fmt.Sprint("n", s.changes, ",", strings.Repeat("m", 30_000))
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -249,6 +248,6 @@ func (s *story) changeMuch() {
 	case s.ctx.Err() != nil:
 		s.Fatal(err)
 	default:
-		s.Logf("a change of metadata: %v", err) // its turn comes again
+		s.Logf("metadata change failed: %v", err) // The caller retries.
 	}
 }

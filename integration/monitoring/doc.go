@@ -1,4 +1,3 @@
-// Package monitoring tries the files of deploy/monitoring: that nodes have every metric
-// that alerts and dashboard ask for, and, with a real Prometheus, that each alert fires
-// when its cause is there and ends with it.
+// Package monitoring tests the files in deploy/monitoring. It checks that nodes export every metric that the alerts and the dashboard query. With a
+// real Prometheus, it also checks that each alert fires when its cause occurs and resolves afterwards.
 package monitoring

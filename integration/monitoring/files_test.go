@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// files is where operators take them from.
+// files is the directory of the monitoring files that kvorum ships.
 const files = "../../deploy/monitoring"
 
 func read(t *testing.T, path string) []byte {
@@ -23,7 +23,7 @@ func read(t *testing.T, path string) []byte {
 	return text
 }
 
-// ruleFile is alerts.yml.
+// ruleFile is the structure of alerts.yml.
 type ruleFile struct {
 	Groups []struct {
 		Name  string
@@ -50,11 +50,10 @@ func alerts(t *testing.T) (f ruleFile, all []rule) {
 	return f, all
 }
 
-// query is what the dashboard or a rule asks Prometheus.
+// query is a PromQL query from the dashboard or from an alerting rule.
 type query struct{ from, expr, legend string }
 
-// dashboard reads the queries of dashboard.json, with its variables filled in as Grafana
-// does when all of everything is shown.
+// dashboard returns the queries in dashboard.json, with variables substituted as Grafana does when "All" is selected.
 func dashboard(t *testing.T) (queries []query) {
 	t.Helper()
 	var d struct {
@@ -84,11 +83,11 @@ func dashboard(t *testing.T) (queries []query) {
 	}
 	for _, q := range queries {
 		if strings.Contains(q.expr, "$") {
-			t.Errorf("%s has a variable that the dashboard has not: %s", q.from, q.expr)
+			t.Errorf("%s uses a variable that the dashboard does not define: %s", q.from, q.expr)
 		}
 	}
 	return queries
 }
 
-// labelValues is Grafana's question for the values of a label.
+// labelValues matches Grafana's label_values query.
 var labelValues = regexp.MustCompile(`^label_values\((.*), (\w+)\)$`)

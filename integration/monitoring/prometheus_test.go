@@ -24,7 +24,7 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// prometheus is a real one, with the files of deploy/monitoring.
+// prometheus is a real Prometheus server configured with the files in deploy/monitoring.
 type prometheus struct {
 	*testing.T
 	ctx     context.Context
@@ -34,7 +34,7 @@ type prometheus struct {
 	fired   map[string]bool // alerts that have fired
 }
 
-// startPrometheus checks the files as they are, and starts Prometheus with them.
+// startPrometheus validates the unmodified files with promtool and starts Prometheus.
 func startPrometheus(ctx context.Context, t *testing.T, targets []string) *prometheus {
 	t.Helper()
 	for _, check := range []string{"config prometheus.yml", "rules alerts.yml"} {
@@ -45,7 +45,7 @@ func startPrometheus(ctx context.Context, t *testing.T, targets []string) *prome
 		}
 	}
 	p := &prometheus{T: t, ctx: ctx, dir: t.TempDir(), address: loopback.Address(t), fired: map[string]bool{}}
-	p.quicken()
+	p.writeFastRules()
 	p.scrape(targets)
 	p.process = process.Start(t, process.Spec{
 		Name: "prometheus", Path: "prometheus", Log: filepath.Join(p.dir, "prometheus.log"),
@@ -57,9 +57,8 @@ func startPrometheus(ctx context.Context, t *testing.T, targets []string) *prome
 	return p
 }
 
-// quicken writes the alerts so that they fire as soon as their cause is there, and a
-// quarter of an hour is half a minute.
-func (p *prometheus) quicken() {
+// writeFastRules writes a copy of the alerting rules that fire immediately and use 30-second instead of 15-minute ranges.
+func (p *prometheus) writeFastRules() {
 	p.Helper()
 	f, _ := alerts(p.T)
 	for _, g := range f.Groups {
@@ -71,7 +70,7 @@ func (p *prometheus) quicken() {
 	p.write("alerts.yml", f)
 }
 
-// scrape writes prometheus.yml with other targets, and with a second between two looks.
+// scrape writes prometheus.yml with the given targets and a scrape interval of one second, and reloads Prometheus.
 func (p *prometheus) scrape(targets []string) {
 	p.Helper()
 	var c struct {
@@ -107,13 +106,13 @@ func (p *prometheus) write(name string, content any) {
 	}
 }
 
-// sample is what Prometheus answers of one series.
+// sample is one series in a query result.
 type sample struct {
 	Metric map[string]string
-	Value  [2]any // the time, and the value as a string
+	Value  [2]any // the timestamp, and the value as a string
 }
 
-// get asks the HTTP API.
+// get sends a request to the Prometheus HTTP API.
 func (p *prometheus) get(path string, data any) error {
 	ctx, cancel := context.WithTimeout(p.ctx, 10*time.Second)
 	defer cancel()
@@ -126,21 +125,21 @@ func (p *prometheus) get(path string, data any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	answer := struct {
+	body := struct {
 		Status, Error string
 		Data          any
 	}{Data: data}
-	if err := json.NewDecoder(resp.Body).Decode(&answer); err != nil {
+	if err := json.NewDecoder(resp.Body).Decode(&body); err != nil {
 		return fmt.Errorf("%s: %s: %w", path, resp.Status, err)
 	}
-	if answer.Status != "success" {
-		return fmt.Errorf("%s: %s", path, answer.Error)
+	if body.Status != "success" {
+		return fmt.Errorf("%s: %s", path, body.Error)
 	}
 	return nil
 }
 
-// answers says why a query has nothing to show, if it has not.
-func (p *prometheus) answers(q query) error {
+// checkHasData returns an error if a query returns no data, or lacks a label that its legend uses.
+func (p *prometheus) checkHasData(q query) error {
 	var data struct{ Result []sample }
 	if err := p.get("query?query="+url.QueryEscape(q.expr), &data); err != nil {
 		return err
@@ -158,7 +157,7 @@ func (p *prometheus) answers(q query) error {
 	return fmt.Errorf("no data in %d series", len(data.Result))
 }
 
-// firing are the alerts that fire, each with what it says.
+// firing returns the summary of each firing alert by name.
 func (p *prometheus) firing() (map[string]string, error) {
 	var data struct {
 		Alerts []struct {
@@ -174,68 +173,67 @@ func (p *prometheus) firing() (map[string]string, error) {
 		if a.State != "firing" {
 			continue
 		}
-		name, said := a.Labels["alertname"], a.Annotations["summary"]
+		name, summary := a.Labels["alertname"], a.Annotations["summary"]
 		if !p.fired[name] {
-			p.Logf("%s: %s", name, said)
+			p.Logf("%s: %s", name, summary)
 		}
-		if strings.Contains(said, "<") || strings.Contains(said, "no value") {
-			p.Errorf("%s says %q", name, said)
+		if strings.Contains(summary, "<") || strings.Contains(summary, "no value") {
+			p.Errorf("%s has an invalid summary: %q", name, summary)
 		}
-		p.fired[name], all[name] = true, said
+		p.fired[name], all[name] = true, summary
 	}
 	return all, nil
 }
 
-// wait looks until there is nothing left to wait for. meanwhile, if not nil, is done before each look.
-func (p *prometheus) wait(what string, meanwhile func(), left func() ([]string, error)) {
+// wait polls until left returns nothing. If beforePoll is not nil, wait calls it before each poll.
+func (p *prometheus) wait(what string, beforePoll func(), left func() ([]string, error)) {
 	p.Helper()
 	began := time.Now()
 	for ; ; time.Sleep(200 * time.Millisecond) {
-		if meanwhile != nil {
-			meanwhile()
+		if beforePoll != nil {
+			beforePoll()
 		}
 		still, err := left()
 		if err == nil && len(still) == 0 {
 			p.Logf("%s after %v", what, time.Since(began).Round(100*time.Millisecond))
 			return
 		}
-		if time.Since(began) > patience || p.ctx.Err() != nil {
-			p.Fatalf("%s: not within %v: %s, %v", what, patience, strings.Join(still, "\n"), err)
+		if time.Since(began) > waitTimeout || p.ctx.Err() != nil {
+			p.Fatalf("%s: timed out after %v: %s, %v", what, waitTimeout, strings.Join(still, "\n"), err)
 		}
 	}
 }
 
-// fires waits until each of these alerts has fired. Some look at half a minute, and need not
-// fire still when the last one does.
-func (p *prometheus) fires(meanwhile func(), names ...string) {
+// fires waits until each of the named alerts has fired. Some rules cover only 30 seconds, so the alerts need not fire at the same time.
+func (p *prometheus) fires(beforePoll func(), names ...string) {
 	p.Helper()
 	left := slices.Clone(names)
-	p.wait(strings.Join(names, ", ")+": firing", meanwhile, func() ([]string, error) {
+	p.wait(strings.Join(names, ", ")+": firing", beforePoll, func() ([]string, error) {
 		firing, err := p.firing()
 		left = slices.DeleteFunc(left, func(name string) bool { return firing[name] != "" })
 		return left, err
 	})
 }
 
-// resolves waits until none of these alerts fires, or none at all if there are no names.
-func (p *prometheus) resolves(meanwhile func(), names ...string) {
+// resolves waits until none of the named alerts is firing. Without names, it waits until no alert is firing.
+func (p *prometheus) resolves(beforePoll func(), names ...string) {
 	p.Helper()
 	what := "no alert fires"
 	if len(names) > 0 {
-		what = strings.Join(names, ", ") + ": quiet"
+		what = strings.Join(names, ", ") + ": resolved"
 	}
-	p.wait(what, meanwhile, func() ([]string, error) {
+	p.wait(what, beforePoll, func() ([]string, error) {
 		firing, err := p.firing()
 		still := slices.Sorted(maps.Keys(firing))
 		return slices.DeleteFunc(still, func(name string) bool { return len(names) > 0 && !slices.Contains(names, name) }), err
 	})
 }
 
-// legendLabel is a label in the name that the dashboard gives a series.
+// legendLabel matches a label in a dashboard series' legend format.
 var legendLabel = regexp.MustCompile(`{{(\w+)}}`)
 
-// available skips the test where there is no Prometheus, or fails it where it is required.
-func available(t *testing.T) {
+// requirePrometheus skips the test if Prometheus is not installed, or fails it if peers are required.
+func requirePrometheus(t *testing.T) {
 	t.Helper()
 	peer.Wanted(t)
 	for _, program := range []string{"prometheus", "promtool"} {

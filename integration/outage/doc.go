@@ -1,3 +1,3 @@
-// Package outage tests what the commands tell an operator while brokers hang or are
-// dead and controllers are gone: on running processes, as a shell sees it.
+// Package outage tests the output and exit status of kvorum's commands while brokers hang or are down and the controllers are unavailable. It runs
+// the commands as processes against a real cluster.
 package outage

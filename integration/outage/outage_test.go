@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// tooLong is what no command may take: it is many times what each needs, and half of
-	// the --timeout that they are given, so that one that waits for its timeout fails.
-	tooLong   = time.Minute
-	timeout   = "2m"
-	unhealthy = 2
+	// maxDuration limits each command. It is many times what a command needs, and half of the --timeout that is passed, so a command that waits for its
+	// timeout fails the test.
+	maxDuration = time.Minute
+	timeout     = "2m"
+	unhealthy   = 2
 )
 
 // operator runs commands against a cluster.
@@ -26,7 +26,7 @@ type operator struct {
 	binary, brokers, controllers string
 }
 
-func (o *operator) run(words ...string) (code int, said string) {
+func (o *operator) run(words ...string) (code int, output string) {
 	o.Helper()
 	switch words[0] {
 	case "quorum":
@@ -36,7 +36,7 @@ func (o *operator) run(words ...string) (code int, said string) {
 	default:
 		words = append(words, "--brokers", o.brokers, "--timeout", timeout)
 	}
-	ctx, cancel := context.WithTimeout(o.Context(), tooLong)
+	ctx, cancel := context.WithTimeout(o.Context(), maxDuration)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, o.binary, words...)
 	cmd.Env = append(os.Environ(), "XDG_CONFIG_HOME="+o.TempDir(), "KVORUM_PROFILE=")
@@ -48,39 +48,39 @@ func (o *operator) run(words ...string) (code int, said string) {
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// says runs a command, whose exit code and words are known.
-func (o *operator) says(code int, command string, words ...string) {
+// expect runs a command and checks its exit status and that its output contains each of the words.
+func (o *operator) expect(code int, command string, words ...string) {
 	o.Helper()
-	got, said := o.run(strings.Fields(command)...)
+	got, output := o.run(strings.Fields(command)...)
 	if got != code {
-		o.Errorf("%s: exit code %d, want %d:\n%s", command, got, code, said)
+		o.Errorf("%s: exit status %d, want %d:\n%s", command, got, code, output)
 	}
 	for _, w := range words {
-		if !strings.Contains(squeeze(said), w) {
-			o.Errorf("%s does not say %q:\n%s", command, w, said)
+		if !strings.Contains(squeeze(output), w) {
+			o.Errorf("the output of %s does not contain %q:\n%s", command, w, output)
 		}
 	}
 }
 
-// awaits runs a command until it says so.
-func (o *operator) awaits(code int, command string, words ...string) {
+// await repeats a command until it has the given exit status and its output contains each of the words.
+func (o *operator) await(code int, command string, words ...string) {
 	o.Helper()
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		got, said := o.run(strings.Fields(command)...)
+		got, output := o.run(strings.Fields(command)...)
 		missing := got != code
 		for _, w := range words {
-			missing = missing || !strings.Contains(squeeze(said), w)
+			missing = missing || !strings.Contains(squeeze(output), w)
 		}
 		if !missing {
 			return
 		}
 		if time.Now().After(deadline) {
-			o.Fatalf("%s: exit code %d, want %d and %q:\n%s", command, got, code, words, said)
+			o.Fatalf("%s: exit status %d, want %d and %q:\n%s", command, got, code, words, output)
 		}
 	}
 }
 
-// squeeze takes the width of columns away.
+// squeeze collapses the padding between columns to a single space.
 func squeeze(text string) string {
 	lines := strings.Split(text, "\n")
 	for i, l := range lines {
@@ -89,12 +89,12 @@ func squeeze(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// TestCommandsDuringAnOutage lets a broker hang, kills all controllers and then a broker, and brings the
-// controllers back, and reads at each step what the commands say.
+// TestCommandsDuringAnOutage pauses a broker, kills all controllers and then a broker, and restarts the controllers. It checks the output of the
+// commands at each step.
 func TestCommandsDuringAnOutage(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
-	// A broker that hangs is in its session for as long as the commands are asked about it.
+	// The long session timeout keeps a hanging broker's session alive while the commands report on it.
 	const long, short = "broker.session.timeout.ms=60000", "broker.session.timeout.ms=9000"
 	key, value, _ := strings.Cut(long, "=")
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, Properties: map[string]string{key: value}})
@@ -108,31 +108,31 @@ func TestCommandsDuringAnOutage(t *testing.T) {
 	}
 	o := &operator{T: t, binary: cluster.Binary(t), brokers: strings.Join(addresses, ","), controllers: strings.Join(q.Addresses, ",")}
 
-	o.says(0, "topic create copied --partitions 3 --replicas 3")
-	o.says(0, "topic create single --partitions 3 --replicas 1")
-	o.says(0, "topic create later --dry-run", "later: would create")
-	o.says(1, "topic create copied --dry-run", "it exists already")
-	o.awaits(0, "cluster health", "healthy: 6 partitions, brokers 101,102,103")
-	o.says(0, "compat kafka-get-offsets --topic single", "single:0:0\nsingle:1:0\nsingle:2:0\n")
+	o.expect(0, "topic create copied --partitions 3 --replicas 3")
+	o.expect(0, "topic create single --partitions 3 --replicas 1")
+	o.expect(0, "topic create later --dry-run", "later: would create")
+	o.expect(1, "topic create copied --dry-run", "topic already exists")
+	o.await(0, "cluster health", "healthy: 6 partitions, brokers 101,102,103")
+	o.expect(0, "compat kafka-get-offsets --topic single", "single:0:0\nsingle:1:0\nsingle:2:0\n")
 	own := o.ledBy("101")
 
 	brokers[0].Pause()
-	o.says(unhealthy, "cluster health", "brokers 102,103", "broker 101 ")
-	o.says(0, "topic list", "single 3 1")
-	o.says(unhealthy, "cluster log-dirs", "\n101 - 0 0 B - - the broker does not answer\n102 "+brokers[1].DataDir(),
+	o.expect(unhealthy, "cluster health", "brokers 102,103", "broker 101 ")
+	o.expect(0, "topic list", "single 3 1")
+	o.expect(unhealthy, "cluster log-dirs", "\n101 - 0 0 B - - the broker is not responding\n102 "+brokers[1].DataDir(),
 		"\n103 "+brokers[2].DataDir())
-	o.says(unhealthy, "cluster maintenance status --broker 101", "\n101 false ")
+	o.expect(unhealthy, "cluster maintenance status --broker 101", "\n101 false ")
 	brokers[0].Resume()
-	o.awaits(0, "cluster health", "healthy")
+	o.await(0, "cluster health", "healthy")
 
 	spare.Start(t)
-	o.awaits(0, "cluster health", "brokers 101,102,103,104")
-	o.says(1, "cluster unregister --broker 104", "stop it first")
+	o.await(0, "cluster health", "brokers 101,102,103,104")
+	o.expect(1, "cluster unregister --broker 104", "stop it first")
 	spare.Kill()
-	o.awaits(unhealthy, "cluster health", "broker 104 is down: it has no replicas")
-	o.says(1, "cluster unregister --broker 103", "stop it first")
-	o.says(0, "cluster unregister --broker 104")
-	o.awaits(0, "cluster health", "brokers 101,102,103\n")
+	o.await(unhealthy, "cluster health", "broker 104 is down: the broker has no replicas")
+	o.expect(1, "cluster unregister --broker 103", "stop it first")
+	o.expect(0, "cluster unregister --broker 104")
+	o.await(0, "cluster health", "brokers 101,102,103\n")
 
 	for _, c := range q.Controllers {
 		c.Kill()
@@ -145,55 +145,55 @@ func TestCommandsDuringAnOutage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	o.says(unhealthy, "quorum status", "no controller answers at "+q.Addresses[0]+" (connection refused)", "brokers go on serving")
+	o.expect(unhealthy, "quorum status", "no controller is reachable at "+q.Addresses[0]+" (connection refused)", "brokers keep serving")
 	for _, command := range []string{"topic create later", "topic delete single", "cluster maintenance start --broker 102"} {
-		o.says(1, command, "no controller is active")
+		o.expect(1, command, "no controller is active")
 	}
 	brokers[0].Kill()
-	o.says(unhealthy, "cluster health", "brokers 102,103\n", "no controller is active", "broker 101 does not answer", own)
-	o.says(0, "cluster brokers", "\n101 127.0.0.1 "+port(brokers[0].Client)+" - no answer ")
+	o.expect(unhealthy, "cluster health", "brokers 102,103\n", "no controller is active", "broker 101 is not responding", own)
+	o.expect(0, "cluster brokers", "\n101 127.0.0.1 "+port(brokers[0].Client)+" - no answer ")
 
 	q.Controllers[0].Start(t)
-	o.awaits(unhealthy, "quorum status", "no controller is active", "A majority of the controllers must be running")
-	o.says(unhealthy, "cluster health", "no controller is active")
+	o.await(unhealthy, "quorum status", "no controller is active", "A majority of the controllers must be running")
+	o.expect(unhealthy, "cluster health", "no controller is active")
 	for _, c := range q.Controllers[1:] {
 		c.Start(t)
 	}
-	o.awaits(unhealthy, "cluster health", "broker 101 is down", "1 partition is offline", own)
-	o.awaits(0, "topic describe single", strings.Replace(own, "-", " ", 1)+" - 101 - 101 - -\n")
-	o.says(0, "topic create later")
+	o.await(unhealthy, "cluster health", "broker 101 is down", "1 partition is offline", own)
+	o.await(0, "topic describe single", strings.Replace(own, "-", " ", 1)+" - 101 - 101 - -\n")
+	o.expect(0, "topic create later")
 
-	// Its disk is lost, too: an empty directory takes the place, by docs/operate/repair.md.
+	// The broker also loses its disk, which is replaced with an empty directory as in docs/operate/repair.md.
 	if err := os.RemoveAll(brokers[0].DataDir()); err != nil {
 		t.Fatal(err)
 	}
 	brokers[0].Format(ctx, t, q.ClusterID)
 	brokers[0].Start(t)
-	o.awaits(0, "cluster brokers", "\n101 127.0.0.1 "+port(brokers[0].Client)+" - up ")
-	// Its other partitions are copied again. Of the one that nobody else had it may be made
-	// leader by itself, as the last one that led it.
+	o.await(0, "cluster brokers", "\n101 127.0.0.1 "+port(brokers[0].Client)+" - up ")
+	// The broker's replicated partitions are copied again. For the partition with no other replica, the broker may be elected automatically because it
+	// was the last leader.
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		code, said := o.run("cluster", "health")
+		code, output := o.run("cluster", "health")
 		if code == 0 {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("not healthy on a new disk:\n%s", said)
+			t.Fatalf("the cluster did not become healthy with the new disk:\n%s", output)
 		}
 		o.run("partitions", "elect", "--unclean", "--topics", "single")
 	}
 }
 
-// ledBy is the partition of the topic single that a broker leads alone.
+// ledBy returns the partition of the topic single whose only replica is on the given broker.
 func (o *operator) ledBy(broker string) string {
 	o.Helper()
-	_, said := o.run("topic", "describe", "single")
-	for line := range strings.Lines(said) {
+	_, output := o.run("topic", "describe", "single")
+	for line := range strings.Lines(output) {
 		if words := strings.Fields(line); len(words) > 3 && words[3] == broker {
 			return words[0] + "-" + words[1]
 		}
 	}
-	o.Fatalf("broker %s leads no partition:\n%s", broker, said)
+	o.Fatalf("broker %s leads no partition:\n%s", broker, output)
 	return ""
 }
 

@@ -1,5 +1,4 @@
-// Package partition proves with Apache's own tools that the files of a partition
-// are Apache's: dump-log reads what the broker's storage wrote.
+// Package partition verifies that kvorum's partition files use Apache Kafka's format, by reading them with Apache Kafka's kafka-dump-log.
 package partition
 
 import (
@@ -20,8 +19,7 @@ import (
 
 const nowMs = 1_700_000_000_000
 
-// write fills a log with every codec, an idempotent producer and transactions,
-// over several segments.
+// write fills a log of several segments with batches of every codec, from an idempotent producer and from transactions.
 func write(t *testing.T, dir string) {
 	t.Helper()
 	c := storage.NewLogConfig(config.Layers{}, nil)
@@ -60,21 +58,21 @@ func write(t *testing.T, dir string) {
 	}
 }
 
-var complaint = regexp.MustCompile(`(?i).*(exception|error|isvalid: false|corrupt|mismatch|non-consecutive|could not).*`)
+var problemLine = regexp.MustCompile(`(?i).*(exception|error|isvalid: false|corrupt|mismatch|non-consecutive|could not).*`)
 
-// ownLines are what 4.3.1's dump-log says of every segment that does not begin at
-// offset 0, also of Apache's.
-var ownLines = regexp.MustCompile(`(?m)^Non-consecutive offsets in .*\n\s*-1 is followed by \d+$`)
+// knownFalseAlarm matches the warning that kafka-dump-log 4.3.1 prints for every segment that does not start at offset 0, even if Apache Kafka wrote
+// the segment.
+var knownFalseAlarm = regexp.MustCompile(`(?m)^Non-consecutive offsets in .*\n\s*-1 is followed by \d+$`)
 
-// TestDumpLog: dump-log of both releases reads segments down to their records,
-// indexes, transaction indexes and producer snapshots, and finds nothing wrong.
+// TestDumpLog checks that kafka-dump-log of both releases reads the records, indexes, transaction indexes and producer snapshots without reporting a
+// problem.
 func TestDumpLog(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir)
 	files := func(pattern string) []string {
 		list, err := filepath.Glob(filepath.Join(dir, pattern))
 		if err != nil || len(list) < 2 {
-			t.Fatalf("%d files %s: %v", len(list), pattern, err)
+			t.Fatalf("found %d files matching %s: %v", len(list), pattern, err)
 		}
 		return list
 	}
@@ -91,7 +89,7 @@ func TestDumpLog(t *testing.T) {
 				{nil, append(files("*.txnindex"), files("*.snapshot")...), "producerId: 10"},
 			} {
 				out, err := kit.Run(t.Context(), peer.DumpLog, append(run.args, "--files", strings.Join(run.files, ","))...)
-				wrong := complaint.FindString(ownLines.ReplaceAllString(out.Stdout+"\n"+out.Stderr, ""))
+				wrong := problemLine.FindString(knownFalseAlarm.ReplaceAllString(out.Stdout+"\n"+out.Stderr, ""))
 				if err != nil || out.Exit != 0 || wrong != "" || !strings.Contains(out.Stdout, run.want) {
 					t.Errorf("dump-log %v: %v, exit %d, %d bytes: %q\n%.1000s", run.args, err, out.Exit, len(out.Stdout), wrong, out.Stderr)
 				}

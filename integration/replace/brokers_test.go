@@ -13,15 +13,14 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestBrokersAcceptTheVoterSet replaces two controllers under Apache brokers of
-// both versions, and lets Apache's tool add one and remove one: a voter set that
-// the brokers do not accept ends their process.
+// TestBrokersAcceptTheVoterSet replaces two controllers while Apache Kafka brokers of both versions are running, and then adds and removes a
+// controller with Apache Kafka's tool. An Apache Kafka broker exits if it does not accept a voter set.
 func TestBrokersAcceptTheVoterSet(t *testing.T) {
 	kits := []*peer.Kit{peer.Require(t, peer.Versions[0]), peer.Require(t, peer.Versions[1])}
 	driver := kits[0].StartDriver(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	s := &story{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "3.9"})}
+	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "3.9"})}
 	brokers := s.q.Brokers(ctx, t, driver, nil, kits...)
 	for _, lost := range []*cluster.Node{s.node(0), s.node(1)} {
 		before := s.status(lost.ID)
@@ -31,7 +30,7 @@ func TestBrokersAcceptTheVoterSet(t *testing.T) {
 		lost.Start(t)
 		lost.WaitReady(ctx, t)
 		s.wait("the new directory is a healthy voter", func() bool {
-			q, err := s.ask()
+			q, err := s.describeQuorum()
 			return err == nil && q.directory(lost.ID) == now
 		})
 		s.seenByAll("after-"+now[:4], brokers)
@@ -54,17 +53,17 @@ func TestBrokersAcceptTheVoterSet(t *testing.T) {
 	}
 }
 
-// seenByAll makes a topic, and waits until each broker has it.
-func (s *story) seenByAll(name string, brokers []*peer.Node) {
+// seenByAll creates a topic and waits until every broker knows it.
+func (s *testCluster) seenByAll(name string, brokers []*peer.Node) {
 	s.t.Helper()
 	s.create(name)
 	for _, b := range brokers {
-		s.wait(b.String()+" sees what came after the voter set", func() bool { return b.Running() && s.sees(b.Listener, name) })
+		s.wait(b.String()+" has applied the metadata after the voter set change", func() bool { return b.Running() && s.hasTopic(b.Listener, name) })
 	}
 }
 
-// sees asks a broker for a topic's metadata.
-func (s *story) sees(broker, topic string) (found bool) {
+// hasTopic reports whether a broker's metadata includes a topic.
+func (s *testCluster) hasTopic(broker, topic string) (found bool) {
 	err := peer.Ask(s.ctx, broker, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
 		t := kmsg.NewMetadataRequestTopic()

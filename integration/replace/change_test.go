@@ -15,36 +15,36 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestControllersComeAndGo makes a lone controller three and one again while clients work, and kills
-// a node during each change. Each node has a broker, too. With KVORUM_ROUNDS there are five, as often
-// as it says, and Apache's tool changes them in turn with kvorum's.
-func TestControllersComeAndGo(t *testing.T) {
+// TestAddAndRemoveControllers grows a quorum of combined nodes from one voter to three and shrinks it again under load, killing a node during each
+// change. If KVORUM_ROUNDS is set, the quorum grows to five voters that many times, and the changes alternate between kvorum's command and Apache
+// Kafka's tool.
+func TestAddAndRemoveControllers(t *testing.T) {
 	rounds, size, kit := 1, 3, (*peer.Kit)(nil)
 	if text := os.Getenv("KVORUM_ROUNDS"); text != "" {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {
-			t.Fatalf("KVORUM_ROUNDS=%q is not a number above 0", text)
+			t.Fatalf("invalid KVORUM_ROUNDS=%q: must be a positive integer", text)
 		}
 		rounds, size, kit = n, 5, peer.Require(t, peer.V43)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(9+rounds)*time.Minute)
 	defer cancel()
 	first := cluster.StartKvorumCombined(ctx, t, 1, nil)[0]
-	s := &story{t: t, ctx: ctx, q: &cluster.Quorum{Addresses: []string{first.Address}, Controllers: []cluster.Controller{first}}}
+	s := &testCluster{t: t, ctx: ctx, q: &cluster.Quorum{Addresses: []string{first.Address}, Controllers: []cluster.Controller{first}}}
 	s.q.ClusterID = s.status(1).ClusterID
-	s.refused([]string{"has to run first"}, s.changing("add", 2)...)
-	s.refused([]string{"the only one"}, s.changing("remove", 1)...)
+	s.expectFailure([]string{"start it first"}, s.changeCommand("add", 2)...)
+	s.expectFailure([]string{"is the only voter"}, s.changeCommand("remove", 1)...)
 	ids, brokers := []int32{1}, []string{first.Client}
 	for id := int32(2); id <= int32(size); id++ {
 		ids, brokers = append(ids, id), append(brokers, s.join(id).Client)
 	}
 	l := s.startLoad(ids, brokers)
-	goesOn := func() {
+	awaitProgress := func() {
 		t.Helper()
-		s.goesOn("topics are created", &l.created, time.Now())
-		s.goesOn("records are written", &l.written, time.Now())
+		s.awaitProgress("topics are created", &l.created, time.Now())
+		s.awaitProgress("records are written", &l.written, time.Now())
 	}
-	goesOn()
+	awaitProgress()
 
 	turn := 0
 	change := func(verb string, id int32) {
@@ -54,7 +54,7 @@ func TestControllersComeAndGo(t *testing.T) {
 			by = nil
 		}
 		s.changeWhileOneDies(by, verb, id, turn)
-		goesOn()
+		awaitProgress()
 		turn++
 	}
 	for range rounds {
@@ -65,7 +65,7 @@ func TestControllersComeAndGo(t *testing.T) {
 		}
 		for voters := s.voters(); len(voters) > 1; voters = s.voters() {
 			id := voters[rand.IntN(len(voters))]
-			if turn%3 == 0 { // the active one goes, and another one goes on
+			if turn%3 == 0 { // Remove the active controller, so that another one must take over.
 				id = s.node(s.q.Active(ctx, t)).ID
 			}
 			change("remove", id)
@@ -76,27 +76,27 @@ func TestControllersComeAndGo(t *testing.T) {
 	last.Kill()
 	last.Start(t)
 	last.WaitReady(ctx, t)
-	goesOn()
+	awaitProgress()
 	l.finish()
 	l.check(ctx, t, brokers)
 	made, _, records := l.history.Counts()
 	t.Logf("%d topics created, %d records acknowledged", made, records)
-	if n := l.refused.Load(); n > 0 {
-		t.Errorf("%d records were refused", n)
+	if n := l.failed.Load(); n > 0 {
+		t.Errorf("%d records failed", n)
 	}
 	for _, c := range s.q.Controllers {
 		if c != last {
 			c.Stop(t)
 		}
 	}
-	last.Stop(t) // the others' brokers ask it for leave
+	last.Stop(t) // Stop it last, because the other brokers need it for their controlled shutdown.
 }
 
-// voters are the ids of the quorum's controllers, when all is well.
-func (s *story) voters() (ids []int32) {
+// voters waits until the quorum is healthy and returns the IDs of its voters.
+func (s *testCluster) voters() (ids []int32) {
 	s.t.Helper()
-	s.wait("a healthy quorum", func() bool {
-		q, err := s.ask()
+	s.wait("the quorum is healthy", func() bool {
+		q, err := s.describeQuorum()
 		ids = nil
 		for _, v := range q.Voters {
 			ids = append(ids, v.ID)
@@ -106,25 +106,25 @@ func (s *story) voters() (ids []int32) {
 	return ids
 }
 
-// join adds a node that follows without a vote.
-func (s *story) join(id int32) *cluster.Node {
+// join starts a node and waits until it is an observer of the quorum.
+func (s *testCluster) join(id int32) *cluster.Node {
 	s.t.Helper()
 	n := s.q.Join(s.ctx, s.t, id)
-	s.wait(n.String()+" follows the others", func() bool {
-		_, code := s.run(append(s.changing("add", id), "--dry-run")...)
+	s.wait(n.String()+" is an observer", func() bool {
+		_, code := s.run(append(s.changeCommand("add", id), "--dry-run")...)
 		return code == 0
 	})
 	return n
 }
 
-// changing is a command that changes the quorum.
-func (s *story) changing(verb string, id int32) []string {
+// changeCommand returns the arguments of the command that adds or removes a voter.
+func (s *testCluster) changeCommand(verb string, id int32) []string {
 	return []string{"quorum", verb, fmt.Sprint(id), "--bootstrap-controller", strings.Join(s.q.Addresses, ",")}
 }
 
-// changeWhileOneDies adds or removes a controller, by kvorum's command or by Apache's tool. At some
-// moment of it a node is killed, and starts again: the one that it is about, the active one, or any.
-func (s *story) changeWhileOneDies(kit *peer.Kit, verb string, id int32, turn int) {
+// changeWhileOneDies adds or removes a controller with kvorum's command or Apache Kafka's tool. At a random time during the change, it kills and
+// restarts a node: the affected controller, the active controller or a random one.
+func (s *testCluster) changeWhileOneDies(kit *peer.Kit, verb string, id int32, turn int) {
 	s.t.Helper()
 	victim := s.node(int(id) - 1)
 	switch turn % 3 {
@@ -135,26 +135,26 @@ func (s *story) changeWhileOneDies(kit *peer.Kit, verb string, id int32, turn in
 	}
 	var wait func() (string, int)
 	if kit == nil {
-		wait = s.launch(s.changing(verb, id)...)
+		wait = s.launch(s.changeCommand(verb, id)...)
 	} else {
 		wait = s.launchTool(kit, verb, s.node(int(id)-1))
 	}
 	began, pause := time.Now(), rand.N(1500*time.Millisecond)
-	time.Sleep(pause) // any moment will do
+	time.Sleep(pause) // Kill at a random time.
 	victim.Kill()
 	victim.Start(s.t)
 	out, code := wait()
-	what := fmt.Sprintf("%s %d by %s, with %s killed after %v", verb, id, map[bool]string{true: "kvorum", false: "Apache's tool"}[kit == nil], victim,
+	what := fmt.Sprintf("%s %d with %s, with %s killed after %v", verb, id, map[bool]string{true: "kvorum", false: "Apache Kafka's tool"}[kit == nil], victim,
 		pause.Round(time.Millisecond))
 	if code != 0 {
-		s.t.Fatalf("%s: exit code %d\n%s", what, code, out)
+		s.t.Fatalf("%s: exit status %d\n%s", what, code, out)
 	}
 	s.t.Logf("%s took %v", what, time.Since(began).Round(time.Millisecond))
 	victim.WaitReady(s.ctx, s.t)
 }
 
-// launchTool changes the quorum by kafka-metadata-quorum; see launch.
-func (s *story) launchTool(kit *peer.Kit, verb string, n *cluster.Node) func() (string, int) {
+// launchTool is like launch, but changes the quorum with kafka-metadata-quorum.
+func (s *testCluster) launchTool(kit *peer.Kit, verb string, n *cluster.Node) func() (string, int) {
 	s.t.Helper()
 	args := []string{"--bootstrap-controller", strings.Join(s.q.Addresses, ",")}
 	if verb == "add" {

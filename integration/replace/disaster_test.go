@@ -22,7 +22,7 @@ type disaster struct {
 	*cluster.Deployment
 	t       *testing.T
 	ctx     context.Context
-	records int // acknowledged in cluster.Topic
+	records int // envInt of records acknowledged in cluster.Topic
 }
 
 // startDisaster starts the reference cluster.
@@ -67,8 +67,8 @@ func (d *disaster) recover(arguments string) string {
 	return plan
 }
 
-// TestSurvivorStoppedAfterTheMajorityIsLost stops the active controller while it still believes that it leads. It logs
-// the controlled shutdown of its own broker, which is never committed.
+// TestSurvivorStoppedAfterTheMajorityIsLost stops the active controller while it still considers itself the leader. The controller appends the
+// controlled shutdown of its own broker, which is never committed.
 func TestSurvivorStoppedAfterTheMajorityIsLost(t *testing.T) {
 	d := startDisaster(t)
 	d.produce()
@@ -91,7 +91,7 @@ func TestSurvivorStoppedAfterTheMajorityIsLost(t *testing.T) {
 		}
 	}
 	if plan := d.recover(survivor.DataDir() + " --lost " + strings.Join(lost, ",")); strings.Contains(plan, "no leader") {
-		t.Errorf("the survivor has every record, but does not lead:\n%s", plan)
+		t.Errorf("the survivor has every record but is not the leader:\n%s", plan)
 	}
 	d.checkRecords()
 }
@@ -116,7 +116,7 @@ func TestCombinedNodesRecoverFromAnOutdatedBackup(t *testing.T) {
 	d.checkRecords()
 }
 
-// TestMetadataLogsDeletedWhileNodesRun deletes the metadata log of one combined node, and later those of all three.
+// TestMetadataLogsDeletedWhileNodesRun deletes the metadata log of one combined node, and later the metadata logs of all three.
 func TestMetadataLogsDeletedWhileNodesRun(t *testing.T) {
 	d := startDisaster(t)
 	d.produce()
@@ -187,7 +187,7 @@ func TestRecoveryElectsLeadersWithoutALostBroker(t *testing.T) {
 	d := &disaster{Deployment: cluster.FormatSixProcesses(ctx, t, cluster.Binary(t)), t: t, ctx: ctx}
 	d.Start(ctx)
 	d.produce()
-	for _, n := range d.Controllers { // The controllers go first, so that the leaders stay as they are.
+	for _, n := range d.Controllers { // Kill the controllers first, so that they cannot elect new leaders.
 		n.Kill()
 	}
 	for _, n := range d.Brokers {

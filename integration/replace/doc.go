@@ -1,3 +1,3 @@
-// Package replace tests that a controller whose disk is lost gets a new one, and that
-// controllers come and go: by the commands that an operator uses, on running processes.
+// Package replace tests replacing a controller's lost disk, adding and removing controllers, and quorum recovery. The tests run the operator's
+// commands against real processes.
 package replace

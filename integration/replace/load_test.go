@@ -19,24 +19,23 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// recordsTopic is written all the time. It has a partition led by each broker, with three replicas, of which
-// two have to have a record before it is acknowledged.
+// recordsTopic is written continuously. Each broker leads one of its partitions, with replication factor 3 and min.insync.replicas=2.
 const recordsTopic = "records"
 
-// load is two clients: one creates topics and deletes every third, one writes records.
+// load runs two workers. One creates topics and deletes every third topic, and the other produces records.
 type load struct {
 	history *history.History
 	client  *kgo.Client
 	admin   *kadm.Client
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	created atomic.Int64 // when the last creation began that was acknowledged, in nanoseconds
-	written atomic.Int64 // the same of a record
-	refused atomic.Int64 // records that the client has given up, whatever it tried again
+	created atomic.Int64 // start time of the last acknowledged topic creation, in Unix nanoseconds
+	written atomic.Int64 // start time of the last acknowledged produce request
+	failed  atomic.Int64 // envInt of records that failed despite the client's retries
 }
 
-// startLoad begins with the records' topic; the clients end with the test.
-func (s *story) startLoad(brokers []int32, addresses []string) *load {
+// startLoad creates recordsTopic and starts the workers, which stop when the test ends.
+func (s *testCluster) startLoad(brokers []int32, addresses []string) *load {
 	s.t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic(recordsTopic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100*time.Millisecond), kgo.AllowIdempotentProduceCancellation())
@@ -55,7 +54,7 @@ func (s *story) startLoad(brokers []int32, addresses []string) *load {
 				work(ctx, n)
 				select {
 				case <-ctx.Done():
-				case <-time.After(10 * time.Millisecond): // some load, on two cores that all nodes share
+				case <-time.After(10 * time.Millisecond): // Keep the load light, because all nodes share two cores.
 				}
 			}
 		})
@@ -67,7 +66,7 @@ func (s *story) startLoad(brokers []int32, addresses []string) *load {
 	return l
 }
 
-func (s *story) createRecords(client *kgo.Client, brokers []int32) {
+func (s *testCluster) createRecords(client *kgo.Client, brokers []int32) {
 	s.t.Helper()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -78,27 +77,27 @@ func (s *story) createRecords(client *kgo.Client, brokers []int32) {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: on})
 	}
 	req.Topics = append(req.Topics, topic)
-	s.wait("the topic of the records", func() bool {
+	s.wait("the records topic exists", func() bool {
 		resp, err := req.RequestWith(s.ctx, client)
 		return err == nil && (resp.Topics[0].ErrorCode == 0 || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code)
 	})
 }
 
-// finish ends the clients' work and waits for it.
+// finish stops the workers and waits for them.
 func (l *load) finish() {
 	l.stop()
 	l.running.Wait()
 }
 
 func (l *load) createTopic(ctx context.Context, n int) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // then it is a maybe
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second) // After a timeout, the outcome is unknown.
 	defer cancel()
 	name := fmt.Sprintf("topic-%d", n)
 	l.history.Created(name, history.Maybe, kafka.ZeroUUID)
 	began := time.Now()
 	response, err := l.admin.CreateTopic(ctx, 1, 1, nil, name)
 	if err != nil {
-		return // it may exist: a retry of the client's own may have found its first try's topic
+		return // The topic may exist, because a client retry may have found the topic from its first attempt.
 	}
 	l.history.Created(name, history.Acknowledged, kafka.TopicID(response.ID))
 	l.created.Store(began.UnixNano())
@@ -118,7 +117,7 @@ func (l *load) write(ctx context.Context, n int) {
 	record, err := l.client.ProduceSync(ctx, kgo.StringRecord(value)).First()
 	if err != nil {
 		if ctx.Err() == nil {
-			l.refused.Add(1)
+			l.failed.Add(1)
 		}
 		return
 	}
@@ -126,16 +125,16 @@ func (l *load) write(ctx context.Context, n int) {
 	l.written.Store(began.UnixNano())
 }
 
-// goesOn waits until something was acknowledged that began after a moment.
-func (s *story) goesOn(what string, last *atomic.Int64, since time.Time) {
+// awaitProgress waits until an operation that started after since has been acknowledged.
+func (s *testCluster) awaitProgress(what string, last *atomic.Int64, since time.Time) {
 	s.t.Helper()
 	s.wait(what, func() bool { return last.Load() > since.UnixNano() })
 }
 
-// check compares what the clients were told with what each broker has.
+// check compares the acknowledged operations with the state of each broker.
 func (l *load) check(ctx context.Context, t *testing.T, addresses []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for _, address := range addresses {
 		for {
@@ -147,12 +146,12 @@ func (l *load) check(ctx context.Context, t *testing.T, addresses []string) {
 			if ctx.Err() != nil {
 				t.Fatalf("%s: %v; %d violations, such as %v", address, err, len(violations), violations[:min(len(violations), 10)])
 			}
-			time.Sleep(100 * time.Millisecond) // a broker may be behind the last operations
+			time.Sleep(100 * time.Millisecond) // A broker may lag behind the latest operations.
 		}
 	}
 }
 
-// observe reads the topics that a broker knows, and all records.
+// observe reads a broker's list of topics and all records.
 func (l *load) observe(ctx context.Context, broker string) (o history.Observed, err error) {
 	o = history.Observed{Topics: map[string]kafka.TopicID{}, Records: map[history.Position]string{}}
 	client, err := kgo.NewClient(append(peer.Entry(ctx), kgo.SeedBrokers(broker), kgo.ConsumeTopics(recordsTopic),
@@ -178,7 +177,7 @@ func (l *load) observe(ctx context.Context, broker string) (o history.Observed, 
 	for missing > 0 {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return o, fmt.Errorf("read the records back, %d are missing: %w", missing, err)
+			return o, fmt.Errorf("read back the records, %d remaining: %w", missing, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			o.Records[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)

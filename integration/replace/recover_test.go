@@ -22,40 +22,38 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// TestAllControllersLost takes the disks of all controllers away under load, again and again, and begins
-// a new quorum with what brokers know. No broker is restarted for it, each goes on serving, and nothing
-// that was acknowledged is missing. Every other time a broker is lost with them.
+// TestAllControllersLost repeatedly removes the disks of all controllers under load and recovers the quorum from the brokers' metadata. The brokers
+// must keep serving without a restart, and nothing acknowledged may be lost. In about half of the rounds, a broker is lost too.
 //
-// KVORUM_RECOVERIES is how often, and KVORUM_SEED chooses the moments. Each time something else goes
-// wrong besides.
+// KVORUM_RECOVERIES sets the number of rounds, and KVORUM_SEED determines the timing. Each round injects a different additional fault.
 func TestAllControllersLost(t *testing.T) { loseControllers(t) }
 
-// TestAllControllersLostByOthers is the same with brokers of Apache's beside kvorum's.
-func TestAllControllersLostByOthers(t *testing.T) {
+// TestAllControllersLostWithApacheBrokers is like TestAllControllersLost, but the cluster has both Apache Kafka and kvorum brokers.
+func TestAllControllersLostWithApacheBrokers(t *testing.T) {
 	loseControllers(t, peer.Require(t, peer.V43), peer.Require(t, "4.4.0"))
 }
 
-// losses is a cluster that loses its controllers.
-type losses struct {
-	*story
+// recoveryTest is a cluster that repeatedly loses all controllers.
+type recoveryTest struct {
+	*testCluster
 	kvorum    []*cluster.Node
 	apache    []*peer.Node
-	addresses []string // of all brokers
+	addresses []string // addresses of all brokers
 	load      *load
 	round     int
 	random    *rand.Rand
-	killed    time.Time     // when the controllers were
-	gone      string        // the directories that are lost, which only the test can read
-	dead      *cluster.Node // a broker that is lost with them, nil for none
+	killed    time.Time     // when the controllers were killed
+	gone      string        // holds the lost directories, which only the test reads
+	dead      *cluster.Node // the broker lost together with the controllers, or nil
 }
 
 func loseControllers(t *testing.T, apache ...*peer.Kit) {
-	rounds, seed := number(t, "KVORUM_RECOVERIES"), number(t, "KVORUM_SEED")
+	rounds, seed := envInt(t, "KVORUM_RECOVERIES"), envInt(t, "KVORUM_SEED")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rounds)*10*time.Minute)
 	defer cancel()
-	l := &losses{
-		story:  &story{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"})},
-		random: rand.New(rand.NewPCG(uint64(seed), 5)),
+	l := &recoveryTest{
+		testCluster: &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"})},
+		random:      rand.New(rand.NewPCG(uint64(seed), 5)),
 	}
 	var ids []int32
 	if len(apache) > 0 {
@@ -69,9 +67,9 @@ func loseControllers(t *testing.T, apache ...*peer.Kit) {
 		ids, l.addresses = append(ids, b.ID), append(l.addresses, b.Listener)
 	}
 	l.load = l.startLoad(ids, l.addresses)
-	l.goesOn("a topic is created", &l.load.created, time.Now())
-	faults := []fault{l.twoRecoverAtOnce, l.controllerIsLeft, l.killedWhileItRecovers, l.brokerDies}
-	if len(apache) == 0 { // brokers of Apache's would follow the old controllers
+	l.awaitProgress("a topic is created", &l.load.created, time.Now())
+	faults := []fault{l.concurrentRecoveries, l.controllerSurvives, l.commandIsKilled, l.brokerDies}
+	if len(apache) == 0 { // Apache Kafka brokers would follow the old controllers.
 		faults = slices.Insert(faults, 1, l.oldControllersComeBack)
 	}
 	for n := range rounds {
@@ -80,25 +78,25 @@ func loseControllers(t *testing.T, apache ...*peer.Kit) {
 	l.load.finish()
 	l.load.check(ctx, t, l.addresses)
 	created, deleted, records := l.load.history.Counts()
-	t.Logf("%d times all controllers were lost, from seed %d: %d topics created, %d deleted, %d records acknowledged, none of it missing",
+	t.Logf("lost all controllers %d times with seed %d: %d topics created, %d deleted, %d records acknowledged, nothing lost",
 		rounds, seed, created, deleted, records)
 }
 
-// number is that of an environment variable, or 1.
-func number(t *testing.T, name string) int {
+// envInt returns the value of an integer environment variable, or 1 if it is not set.
+func envInt(t *testing.T, name string) int {
 	t.Helper()
 	n, err := strconv.Atoi(os.Getenv(name))
 	if err != nil && os.Getenv(name) != "" || n < 0 {
-		t.Fatalf("%s=%q is not a number above 0", name, os.Getenv(name))
+		t.Fatalf("invalid %s=%q: must be a positive integer", name, os.Getenv(name))
 	}
 	return max(1, n)
 }
 
-// fault is something that happens between the promise of the brokers and the start of the new quorum. It may
-// add to the copies that there are.
+// fault is an event between the brokers' recovery promise and the start of the new quorum. It returns the metadata copies for the recovery, to which
+// it may add.
 type fault func(to string, copies []string) []string
 
-// plan is what `quorum recover` prints, as far as the test compares it.
+// plan is the part of the output of `kvorum quorum recover` that the test checks.
 type plan struct {
 	Copies    []planCopy `json:"copies"`
 	TakenFrom string     `json:"taken_from"`
@@ -113,20 +111,20 @@ type planCopy struct {
 	EndOffset kafka.Offset `json:"end_offset"`
 }
 
-// lose loses all controllers, and begins a new quorum.
-func (l *losses) lose(n int, happens fault) {
+// lose runs one round: it loses all controllers and recovers the quorum.
+func (l *recoveryTest) lose(n int, inject fault) {
 	l.t.Helper()
-	time.Sleep(time.Duration(l.random.IntN(500)) * time.Millisecond) // so that each loss meets another moment
+	time.Sleep(time.Duration(l.random.IntN(500)) * time.Millisecond) // Vary the time of the loss.
 	l.killed = time.Now()
 	for i := range l.q.Controllers {
 		l.node(i).Kill()
 	}
 	l.gone = filepath.Join(l.t.TempDir(), "gone")
-	l.takeDisks(l.gone)
-	l.goesOn("records are acknowledged without controllers", &l.load.written, time.Now())
+	l.removeDisks(l.gone)
+	l.awaitProgress("records are acknowledged without controllers", &l.load.written, time.Now())
 
 	copies := []string{"--brokers=" + l.kvorum[0].Client}
-	for _, b := range l.apache { // they may know more than kvorum's, and do not tell it by themselves
+	for _, b := range l.apache { // They may have later metadata than the kvorum brokers, but cannot report it.
 		copies = append(copies, b.DataDir())
 	}
 	l.round, l.dead = n, nil
@@ -137,7 +135,7 @@ func (l *losses) lose(n int, happens fault) {
 	}
 	l.recover("plan", copies...)
 	to := filepath.Join(l.t.TempDir(), "new")
-	copies = happens(to, copies)
+	copies = inject(to, copies)
 	done := l.recover("execute", append(copies, "--to", to)...)
 	var imports []string
 	for _, dir := range done.Written {
@@ -148,9 +146,9 @@ func (l *losses) lose(n int, happens fault) {
 	}
 	began := time.Now()
 	l.startControllers()
-	l.goesOn("topics are created again", &l.load.created, began)
-	l.goesOn("records are acknowledged under the new controllers", &l.load.written, time.Now())
-	l.t.Logf("%d: topics were created again %v after the controllers were lost, %v after the new ones were started", n,
+	l.awaitProgress("topics are created again", &l.load.created, began)
+	l.awaitProgress("records are acknowledged under the new controllers", &l.load.written, time.Now())
+	l.t.Logf("round %d: topic creation resumed %v after the controllers were lost, %v after the new ones started", n,
 		time.Since(l.killed).Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 	l.compare(done)
 	if l.dead != nil {
@@ -158,15 +156,15 @@ func (l *losses) lose(n int, happens fault) {
 		l.dead.WaitReady(l.ctx, l.t)
 	}
 	for _, address := range l.addresses {
-		l.wait(address+" serves still", func() bool { return l.sees(address, recordsTopic) })
+		l.wait(address+" is still serving", func() bool { return l.hasTopic(address, recordsTopic) })
 	}
 	if err := os.RemoveAll(l.gone); err != nil {
 		l.t.Fatal(err)
 	}
 }
 
-// startControllers starts the new ones, and may take the power from one of them while they agree who they are.
-func (l *losses) startControllers() {
+// startControllers starts the new controllers, and sometimes kills and restarts one while they form the quorum.
+func (l *recoveryTest) startControllers() {
 	l.t.Helper()
 	for _, c := range l.q.Controllers {
 		c.Start(l.t)
@@ -182,8 +180,8 @@ func (l *losses) startControllers() {
 	}
 }
 
-// takeDisks moves the controllers' directories to where none of them finds them.
-func (l *losses) takeDisks(to string) {
+// removeDisks moves the controllers' log directories into the directory to, where the controllers cannot find them.
+func (l *recoveryTest) removeDisks(to string) {
 	l.t.Helper()
 	for i := range l.q.Controllers {
 		if err := os.MkdirAll(to, 0o755); err != nil {
@@ -195,26 +193,26 @@ func (l *losses) takeDisks(to string) {
 	}
 }
 
-func (l *losses) recover(verb string, args ...string) (p plan) {
+func (l *recoveryTest) recover(verb string, args ...string) (p plan) {
 	l.t.Helper()
 	out, code := l.run(append([]string{"quorum", "recover", verb, "-o", "json"}, args...)...)
 	if err := json.Unmarshal([]byte(out), &p); code != 0 || err != nil {
-		l.t.Fatalf("quorum recover %s: exit code %d, %v\n%s", verb, code, err, out)
+		l.t.Fatalf("quorum recover %s: exit status %d, %v\n%s", verb, code, err, out)
 	}
 	if l.dead == nil && len(p.Doubtful)+len(p.Offline) > 0 {
-		l.t.Errorf("all brokers answer, and partitions are in doubt (%v) or offline (%v)", p.Doubtful, p.Offline)
+		l.t.Errorf("all brokers respond, but partitions are in doubt (%v) or offline (%v)", p.Doubtful, p.Offline)
 	}
-	// Two replicas have each record, and only one is lost. Apache's do not tell how long their logs are.
+	// Each record is on at least two replicas, and only one broker is lost. Apache Kafka brokers do not report their log end offsets, so partitions can
+	// then be in doubt.
 	ours := func(partition string) bool { return strings.HasPrefix(partition, recordsTopic+"-") }
 	if l.dead != nil && (l.round == 0 && p.Moved == 0 || slices.ContainsFunc(p.Offline, ours) || len(l.apache) == 0 && slices.ContainsFunc(p.Doubtful, ours)) {
-		l.t.Errorf("broker %d is lost: %d partitions have other leaders, %v are in doubt, %v are offline", l.dead.ID, p.Moved, p.Doubtful, p.Offline)
+		l.t.Errorf("with broker %d lost, %d partitions get new leaders, %v are in doubt and %v are offline", l.dead.ID, p.Moved, p.Doubtful, p.Offline)
 	}
 	return p
 }
 
-// compare compares what the lost controllers had with what the new ones begin with: up to the end that the
-// plan has named it is the same.
-func (l *losses) compare(p plan) {
+// compare checks that the new quorum's initial metadata equals the lost controllers' metadata at the end offset that the plan reported.
+func (l *recoveryTest) compare(p plan) {
 	l.t.Helper()
 	taken := slices.IndexFunc(p.Copies, func(c planCopy) bool { return c.Path == p.TakenFrom })
 	end := p.Copies[taken].EndOffset
@@ -223,17 +221,17 @@ func (l *losses) compare(p plan) {
 	for i := range l.q.Controllers {
 		old := filepath.Join(l.gone, fmt.Sprint(i))
 		if _, err := os.Stat(old); err != nil {
-			continue // it is not lost
+			continue // This controller survived.
 		}
 		all := l.stateAt(old, admin.EndOfLog)
 		if all.Image.At().Offset < end-1 {
-			continue // it was behind
+			continue // This controller was lagging.
 		}
 		known := l.stateAt(old, end-1)
 		for _, path := range []string{"/topics", "/configs", "/brokers", "/acls", "/quotas", "/features"} {
 			l.differ(known, begun, path, func(d admin.Difference) {
 				if d.Before == nil || d.After == nil || l.dead == nil || !strings.Contains(d.Path+*d.Before, fmt.Sprint(l.dead.ID)) {
-					l.t.Errorf("the plan says nothing of it: %+v", d)
+					l.t.Errorf("difference that the plan does not report: %+v", d)
 				}
 			})
 		}
@@ -241,10 +239,10 @@ func (l *losses) compare(p plan) {
 		l.differ(all, known, "/topics", func(admin.Difference) { later++ })
 		lost = max(lost, later)
 	}
-	l.t.Logf("the lost controllers had %d changes of topics that no broker had heard of", lost)
+	l.t.Logf("the lost controllers had %d topic changes that had not reached any broker", lost)
 }
 
-func (l *losses) differ(a, b *admin.State, path string, each func(admin.Difference)) {
+func (l *recoveryTest) differ(a, b *admin.State, path string, each func(admin.Difference)) {
 	l.t.Helper()
 	err := admin.Diff(a, b, path, func(d admin.Difference) error {
 		each(d)
@@ -255,13 +253,13 @@ func (l *losses) differ(a, b *admin.State, path string, each func(admin.Differen
 	}
 }
 
-func (l *losses) stateAt(dir string, at kafka.Offset) *admin.State {
+func (l *recoveryTest) stateAt(dir string, at kafka.Offset) *admin.State {
 	l.t.Helper()
 	m, err := admin.OpenMetadata(dir)
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	defer m.Close() // only read
+	defer m.Close() // read-only
 	state, err := m.StateAt(at)
 	if err != nil {
 		l.t.Fatal(err)
@@ -269,19 +267,19 @@ func (l *losses) stateAt(dir string, at kafka.Offset) *admin.State {
 	return state
 }
 
-// twoRecoverAtOnce: one of them has to give up.
-func (l *losses) twoRecoverAtOnce(to string, copies []string) []string {
+// concurrentRecoveries starts two recoveries. The second is rejected until the first is aborted.
+func (l *recoveryTest) concurrentRecoveries(to string, copies []string) []string {
 	first := filepath.Join(l.t.TempDir(), "first")
 	l.recover("execute", append(copies, "--to", first)...)
-	l.refused([]string{"takes part in recovery", "recover abort"}, append([]string{"quorum", "recover", "execute", "--to", to}, copies...)...)
+	l.expectFailure([]string{"is already part of recovery", "recover abort"}, append([]string{"quorum", "recover", "execute", "--to", to}, copies...)...)
 	if out, code := l.run("quorum", "recover", "abort", first, copies[0]); code != 0 {
-		l.t.Fatalf("the first recovery is given up: exit code %d\n%s", code, out)
+		l.t.Fatalf("abort the first recovery: exit status %d\n%s", code, out)
 	}
 	return copies
 }
 
-// controllerIsLeft: one of them has its disk still, and goes on with it.
-func (l *losses) controllerIsLeft(_ string, copies []string) []string {
+// controllerSurvives gives one controller its disk back, and the controller keeps using that directory.
+func (l *recoveryTest) controllerSurvives(_ string, copies []string) []string {
 	i := l.random.IntN(len(l.q.Controllers))
 	if err := os.Rename(filepath.Join(l.gone, fmt.Sprint(i)), l.node(i).DataDir()); err != nil {
 		l.t.Fatal(err)
@@ -289,9 +287,9 @@ func (l *losses) controllerIsLeft(_ string, copies []string) []string {
 	return append(copies, l.node(i).DataDir())
 }
 
-// oldControllersComeBack: they are a majority, and go on with their log. Brokers that have promised do not
-// follow them.
-func (l *losses) oldControllersComeBack(to string, copies []string) []string {
+// oldControllersComeBack restarts the old controllers, which have a majority and continue their log. Brokers that have made a recovery promise must
+// not follow them.
+func (l *recoveryTest) oldControllersComeBack(to string, copies []string) []string {
 	l.recover("execute", append(copies, "--to", to)...)
 	for i := range l.q.Controllers {
 		if err := os.Rename(filepath.Join(l.gone, fmt.Sprint(i)), l.node(i).DataDir()); err != nil {
@@ -299,36 +297,36 @@ func (l *losses) oldControllersComeBack(to string, copies []string) []string {
 		}
 	}
 	l.q.Start(l.ctx, l.t)
-	if err := l.askFor("ghost"); err != nil {
-		l.t.Errorf("the old controllers create no topic, though they are a majority: %v", err)
+	if err := l.tryCreate("ghost"); err != nil {
+		l.t.Errorf("the old controllers have a majority but cannot create a topic: %v", err)
 	}
 	for i := range l.q.Controllers {
 		l.node(i).Kill()
 	}
 	for _, address := range l.addresses {
-		if l.sees(address, "ghost") {
-			l.t.Errorf("%s has followed the old controllers", address)
+		if l.hasTopic(address, "ghost") {
+			l.t.Errorf("%s followed the old controllers", address)
 		}
 	}
-	l.takeDisks(l.gone)
+	l.removeDisks(l.gone)
 	return copies
 }
 
-// killedWhileItRecovers: the command is killed at any moment, and is run again.
-func (l *losses) killedWhileItRecovers(to string, copies []string) []string {
-	time.Sleep(time.Until(l.killed.Add(recovery.MinSilence))) // it would wait for that
+// commandIsKilled kills the recovery command at a random time. The caller then runs it again.
+func (l *recoveryTest) commandIsKilled(to string, copies []string) []string {
+	time.Sleep(time.Until(l.killed.Add(recovery.MinSilence))) // The command would otherwise spend its time waiting for this.
 	ctx, cancel := context.WithTimeout(l.ctx, time.Duration(l.random.IntN(1000))*time.Millisecond)
 	defer cancel()
 	args := append([]string{"quorum", "recover", "execute", "--to", to}, copies...)
 	out, err := exec.CommandContext(ctx, l.node(0).Binary, args...).CombinedOutput()
 	if err != nil && ctx.Err() == nil {
-		l.t.Errorf("it was not killed, and fails: %v\n%s", err, out)
+		l.t.Errorf("the command failed without being killed: %v\n%s", err, out)
 	}
 	return copies
 }
 
-// brokerDies: one that has promised is killed, and goes on as who it was.
-func (l *losses) brokerDies(to string, copies []string) []string {
+// brokerDies kills a broker that has made a recovery promise. The broker must resume with its previous identity.
+func (l *recoveryTest) brokerDies(to string, copies []string) []string {
 	l.recover("execute", append(copies, "--to", to)...)
 	b := l.kvorum[0]
 	b.Kill()
@@ -337,14 +335,13 @@ func (l *losses) brokerDies(to string, copies []string) []string {
 	return copies
 }
 
-// TestCombinedNodesLost loses two of three nodes that are controller and broker. The third one goes on
-// with its partitions, and gives them to the others.
+// TestCombinedNodesLost loses two of three combined nodes. The survivor keeps its partitions, and the other nodes replicate them from it.
 func TestCombinedNodesLost(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // commands that name no brokers would take those of the user's profile
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir()) // Commands without --brokers would otherwise use the user's profile.
 	nodes := cluster.StartKvorumCombined(ctx, t, 3, nil)
-	s := &story{t: t, ctx: ctx, q: &cluster.Quorum{}}
+	s := &testCluster{t: t, ctx: ctx, q: &cluster.Quorum{}}
 	var ids []int32
 	var clients []string
 	for _, n := range nodes {
@@ -356,8 +353,8 @@ func TestCombinedNodesLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := s.startLoad(ids, clients)
-	s.goesOn("a topic is created", &l.created, time.Now())
-	s.goesOn("a record is written", &l.written, time.Now())
+	s.awaitProgress("a topic is created", &l.created, time.Now())
+	s.awaitProgress("a record is written", &l.written, time.Now())
 	l.finish()
 	for _, n := range nodes {
 		n.Kill()
@@ -369,10 +366,10 @@ func TestCombinedNodesLost(t *testing.T) {
 		}
 	}
 	to := filepath.Join(t.TempDir(), "new")
-	s.refused([]string{"do not respond"}, "quorum", "recover", "execute", left.DataDir(), "--to", to)
+	s.expectFailure([]string{"are not responding"}, "quorum", "recover", "execute", left.DataDir(), "--to", to)
 	out, code := s.run("quorum", "recover", "execute", left.DataDir(), "--lost", "1,3", "--to", to)
 	if code != 0 || !strings.Contains(out, "its copy was read") {
-		t.Fatalf("the recovery: exit code %d\n%s", code, out)
+		t.Fatalf("recovery: exit status %d\n%s", code, out)
 	}
 	for _, n := range nodes {
 		n.Format(ctx, t, meta.ClusterID, "--import", filepath.Join(to, "1"), "--import", filepath.Join(to, "2"), "--import", filepath.Join(to, "3"))

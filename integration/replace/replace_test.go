@@ -22,27 +22,27 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// patience bounds each wait for something that takes a second or two.
-const patience = 2 * time.Minute
+// waitTimeout limits each wait for an operation that normally takes a second or two.
+const waitTimeout = 2 * time.Minute
 
-// story is a quorum of three with a broker on it.
-type story struct {
+// testCluster is a quorum of controllers, optionally with a broker.
+type testCluster struct {
 	t      *testing.T
 	ctx    context.Context
 	q      *cluster.Quorum
 	broker *broker.Broker
 }
 
-// begin starts the quorum and its broker, which ends with the test.
-func begin(ctx context.Context, t *testing.T) *story {
+// startCluster starts three controllers and a broker, which stops when the test ends.
+func startCluster(ctx context.Context, t *testing.T) *testCluster {
 	t.Helper()
-	s := &story{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"})}
+	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"})}
 	s.startBroker(s.q.Addresses)
 	return s
 }
 
-// startBroker starts a broker that knows the controllers 1, 2, 3 and so on.
-func (s *story) startBroker(controllers []string) {
+// startBroker starts a broker with the given addresses for controllers 1, 2, 3 and so on.
+func (s *testCluster) startBroker(controllers []string) {
 	s.t.Helper()
 	s.q.Active(s.ctx, s.t)
 	var err error
@@ -59,12 +59,12 @@ func (s *story) startBroker(controllers []string) {
 	}
 }
 
-// TestLostDisk loses the disk of the active controller of three, replaces it, and
-// then kills each of the others in turn: the quorum must go on.
+// TestLostDisk loses the disk of the active controller out of three, replaces it, and then kills each of the other controllers in turn. The quorum
+// must stay available.
 func TestLostDisk(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	s := begin(ctx, t)
+	s := startCluster(ctx, t)
 	for i := range 20 {
 		s.create(fmt.Sprintf("before-%d", i))
 	}
@@ -84,13 +84,12 @@ func TestLostDisk(t *testing.T) {
 	lost.WaitReady(ctx, t)
 	began := time.Now()
 	s.wait("the new directory is a healthy voter", func() bool {
-		st, err := s.ask()
+		st, err := s.describeQuorum()
 		return err == nil && st.directory(lost.ID) == now
 	})
 	t.Logf("caught up and in the voter set %v after it was ready", time.Since(began).Round(time.Millisecond))
 
-	// Any two of the three go on, and each of them starts again though its own list
-	// of controllers names the lost directory.
+	// Any two of the three controllers form a majority, and each controller restarts although its own list of controllers still has the lost directory.
 	for i := range s.q.Controllers {
 		n := s.node(i)
 		if n == lost {
@@ -104,20 +103,21 @@ func TestLostDisk(t *testing.T) {
 		s.healthy()
 	}
 	s.replaceReformatted(s.node(int(lost.ID)%3), before)
-	if st, err := s.ask(); err != nil || st.directory(lost.ID) != now {
-		t.Errorf("in the end the quorum says %+v, %v; want directory %s of controller %d", st, err, now, lost.ID)
+	if st, err := s.describeQuorum(); err != nil || st.directory(lost.ID) != now {
+		t.Errorf("final quorum status: got %+v, %v; want directory %s for controller %d", st, err, now, lost.ID)
 	}
 	for _, c := range s.q.Controllers {
 		c.Stop(t)
 	}
 }
 
-// TestOldDirectory puts the directory of a controller back from a copy that is older
-// than what it has acknowledged since: it ends and says what to do, and that is right.
-func TestOldDirectory(t *testing.T) {
+// TestControllerWithOldDirectoryExits restores a controller's directory from a copy that lacks metadata that the controller has acknowledged. The
+// controller must exit
+// and name a remedy, and the remedy must work.
+func TestControllerWithOldDirectoryExits(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	s := begin(ctx, t)
+	s := startCluster(ctx, t)
 	n := s.node(0)
 	n.Stop(t)
 	old := filepath.Join(t.TempDir(), "copy")
@@ -131,13 +131,13 @@ func TestOldDirectory(t *testing.T) {
 	}
 	s.healthy()
 	n.Stop(t)
-	s.endOnCopy(n, old)
+	s.expectExitOnOldCopy(n, old)
 
 	if err := os.RemoveAll(n.DataDir()); err != nil {
 		t.Fatal(err)
 	}
 	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
-		t.Fatalf("the replacement: exit code %d\n%s", code, out)
+		t.Fatalf("replace-controller: exit status %d\n%s", code, out)
 	}
 	n.Start(t)
 	n.WaitReady(ctx, t)
@@ -148,10 +148,10 @@ func TestOldDirectory(t *testing.T) {
 	}
 }
 
-// endOnCopy starts a controller on a copy of its directory until it ends and says why. The
-// active controller knows what this one has acknowledged to it, but not what it has to
-// one before: after an election just then, as on a busy machine, the copy is caught up.
-func (s *story) endOnCopy(n *cluster.Node, old string) {
+// expectExitOnOldCopy starts a controller on an old copy of its directory, and checks that it exits with an explanation. The active controller knows
+// only what this controller has acknowledged to it, not to an earlier leader. If an election has just happened, as on a busy machine, the copy is
+// caught up instead, so the function retries.
+func (s *testCluster) expectExitOnOldCopy(n *cluster.Node, old string) {
 	s.t.Helper()
 	for range 5 {
 		if err := errors.Join(os.RemoveAll(n.DataDir()), os.CopyFS(n.DataDir(), os.DirFS(old))); err != nil {
@@ -160,9 +160,9 @@ func (s *story) endOnCopy(n *cluster.Node, old string) {
 		n.Start(s.t)
 		select {
 		case <-n.Process().Done():
-			for _, words := range []string{"put back from an old copy", "move the directory __cluster_metadata-0", "storage replace-controller"} {
-				if said := n.Process().Tail(); !strings.Contains(said, words) {
-					s.t.Errorf("it ended without %q:\n%s", words, said)
+			for _, words := range []string{"restored from an old copy", "Move the directory __cluster_metadata-0", "storage replace-controller"} {
+				if output := n.Process().Tail(); !strings.Contains(output, words) {
+					s.t.Errorf("the controller exited without printing %q:\n%s", words, output)
 				}
 			}
 			return
@@ -171,19 +171,18 @@ func (s *story) endOnCopy(n *cluster.Node, old string) {
 			n.Kill()
 		}
 	}
-	s.t.Fatal("a controller goes on though its directory is an old copy")
+	s.t.Fatal("the controller keeps running although its directory is an old copy")
 }
 
-// replaceReformatted loses another disk, which is formatted with the list that all
-// were formatted with at first: with the same directory id as before, and with the
-// directory of a controller that was replaced since. The command does the rest.
-func (s *story) replaceReformatted(n *cluster.Node, first quorumStatus) {
+// replaceReformatted loses another disk and reformats it with the original list of initial controllers. That list has this controller's old directory
+// ID, and the directory of a controller that has since been replaced. replace-controller must handle this state.
+func (s *testCluster) replaceReformatted(n *cluster.Node, first quorumStatus) {
 	s.t.Helper()
 	n.Kill()
 	s.loseDisk(n)
 	s.refuseReformatted(n, first)
 	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
-		s.t.Fatalf("the replacement by a formatted disk: exit code %d\n%s", code, out)
+		s.t.Fatalf("replace-controller on a formatted disk: exit status %d\n%s", code, out)
 	}
 	n.Start(s.t)
 	n.WaitReady(s.ctx, s.t)
@@ -191,22 +190,21 @@ func (s *story) replaceReformatted(n *cluster.Node, first quorumStatus) {
 	s.exists("before-0", "while-away")
 }
 
-func (s *story) node(i int) *cluster.Node { return s.q.Controllers[i].(*cluster.Node) }
+func (s *testCluster) node(i int) *cluster.Node { return s.q.Controllers[i].(*cluster.Node) }
 
-// run runs a command of kvorum and returns its output and exit code.
-func (s *story) run(args ...string) (string, int) {
+// run runs a kvorum command and returns its output and exit status.
+func (s *testCluster) run(args ...string) (string, int) {
 	s.t.Helper()
 	return s.launch(args...)()
 }
 
-// launch starts a command of kvorum. The function that it returns waits for the end, and returns the
-// output and the exit code.
-func (s *story) launch(args ...string) func() (string, int) {
+// launch starts a kvorum command. The returned function waits for the command and returns its output and exit status.
+func (s *testCluster) launch(args ...string) func() (string, int) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
 	cmd := exec.CommandContext(ctx, s.node(0).Binary, args...)
-	var out, complaint strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &complaint
+	var out, stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &stderr
 	if err := cmd.Start(); err != nil {
 		cancel()
 		s.t.Fatal(err)
@@ -216,27 +214,27 @@ func (s *story) launch(args ...string) func() (string, int) {
 		defer cancel()
 		err := cmd.Wait()
 		if ctx.Err() != nil {
-			s.t.Fatalf("kvorum %v did not end: %s%s", args, &out, &complaint)
+			s.t.Fatalf("kvorum %v timed out: %s%s", args, &out, &stderr)
 		}
 		if _, isExit := err.(*exec.ExitError); err != nil && !isExit {
 			s.t.Fatal(err)
 		}
-		return out.String() + complaint.String(), cmd.ProcessState.ExitCode()
+		return out.String() + stderr.String(), cmd.ProcessState.ExitCode()
 	}
 }
 
-// refused runs a command that must fail with all of the words.
-func (s *story) refused(words []string, args ...string) {
+// expectFailure runs a command that must fail and print each of the words.
+func (s *testCluster) expectFailure(words []string, args ...string) {
 	s.t.Helper()
 	out, code := s.run(args...)
 	for _, w := range words {
 		if code == 0 || !strings.Contains(out, w) {
-			s.t.Errorf("kvorum %s: exit code %d; it should fail with %q:\n%s", strings.Join(args, " "), code, w, out)
+			s.t.Errorf("kvorum %s: exit status %d, want a failure with %q:\n%s", strings.Join(args, " "), code, w, out)
 		}
 	}
 }
 
-// quorumStatus is what `kvorum quorum status -o json` prints.
+// quorumStatus is the output of `kvorum quorum status -o json`.
 type quorumStatus struct {
 	ClusterID string `json:"cluster_id"`
 	Voters    []struct {
@@ -255,41 +253,41 @@ func (q quorumStatus) directory(id int32) string {
 	return ""
 }
 
-// ask asks for the quorum's status; the error is that of an unhealthy one.
-func (s *story) ask() (q quorumStatus, err error) {
+// describeQuorum returns the quorum's status, or an error if the quorum is not healthy.
+func (s *testCluster) describeQuorum() (q quorumStatus, err error) {
 	s.t.Helper()
 	out, code := s.run("quorum", "status", "--bootstrap-controller", strings.Join(s.q.Addresses, ","), "-o", "json")
 	if code != 0 {
-		return q, fmt.Errorf("exit code %d: %s", code, out)
+		return q, fmt.Errorf("exit status %d: %s", code, out)
 	}
 	return q, json.Unmarshal([]byte(out), &q)
 }
 
-// status waits for a healthy quorum, with the directory of a controller in it.
-func (s *story) status(id int32) (q quorumStatus) {
+// status waits until the quorum is healthy and includes controller id, and returns its status.
+func (s *testCluster) status(id int32) (q quorumStatus) {
 	s.t.Helper()
-	s.wait("a healthy quorum", func() (ok bool) {
+	s.wait("the quorum is healthy", func() (ok bool) {
 		var err error
-		q, err = s.ask()
+		q, err = s.describeQuorum()
 		return err == nil && q.directory(id) != ""
 	})
 	return q
 }
 
-func (s *story) healthy() { s.t.Helper(); s.status(1) }
+func (s *testCluster) healthy() { s.t.Helper(); s.status(1) }
 
-func (s *story) wait(what string, done func() bool) {
+func (s *testCluster) wait(what string, done func() bool) {
 	s.t.Helper()
-	for deadline := time.Now().Add(patience); !done(); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			q, err := s.ask()
-			s.t.Fatalf("not so after %v: %s; the quorum is %+v, %v", patience, what, q, err)
+			q, err := s.describeQuorum()
+			s.t.Fatalf("timed out after %v waiting until %s; quorum status: %+v, %v", waitTimeout, what, q, err)
 		}
 	}
 }
 
-// askFor asks the active controller for a topic and returns its answer.
-func (s *story) askFor(name string) error {
+// tryCreate sends CreateTopics to the active controller and returns the topic's error.
+func (s *testCluster) tryCreate(name string) error {
 	s.t.Helper()
 	for s.ctx.Err() == nil {
 		var code int16
@@ -304,46 +302,45 @@ func (s *story) askFor(name string) error {
 			}
 			return err
 		})
-		answer := kerr.ErrorForCode(code)
-		if err == nil && answer != kerr.NotController && answer != kerr.RequestTimedOut {
-			return answer
+		topicErr := kerr.ErrorForCode(code)
+		if err == nil && topicErr != kerr.NotController && topicErr != kerr.RequestTimedOut {
+			return topicErr
 		}
-		time.Sleep(50 * time.Millisecond) // a change of the active controller
+		time.Sleep(50 * time.Millisecond) // The active controller is changing.
 	}
 	return s.ctx.Err()
 }
 
-// create makes a topic. It may have been made by a try whose answer was lost.
-func (s *story) create(name string) {
+// create creates a topic. TOPIC_ALREADY_EXISTS is accepted, because the response to an earlier attempt may have been lost.
+func (s *testCluster) create(name string) {
 	s.t.Helper()
-	if err := s.askFor(name); err != nil && err != kerr.TopicAlreadyExists {
+	if err := s.tryCreate(name); err != nil && err != kerr.TopicAlreadyExists {
 		s.t.Fatalf("create topic %s: %v", name, err)
 	}
 }
 
-func (s *story) exists(names ...string) {
+func (s *testCluster) exists(names ...string) {
 	s.t.Helper()
 	for _, name := range names {
-		if err := s.askFor(name); err != kerr.TopicAlreadyExists {
-			s.t.Errorf("topic %s is gone: creating it anew gives %v", name, err)
+		if err := s.tryCreate(name); err != kerr.TopicAlreadyExists {
+			s.t.Errorf("topic %s is lost: creating it again returned %v, want TOPIC_ALREADY_EXISTS", name, err)
 		}
 	}
 }
 
-// loseDisk takes the disk away; without one the server does not start.
-func (s *story) loseDisk(n *cluster.Node) {
+// loseDisk deletes a node's log directory and checks that the node then fails to start.
+func (s *testCluster) loseDisk(n *cluster.Node) {
 	s.t.Helper()
 	if err := os.RemoveAll(n.DataDir()); err != nil {
 		s.t.Fatal(err)
 	}
-	s.refused([]string{"storage format"}, "server", "--config", n.PropertiesFile())
+	s.expectFailure([]string{"storage format"}, "server", "--config", n.PropertiesFile())
 }
 
-// refuseRunning tries to replace a controller that runs, in its own directory and
-// in another one.
-func (s *story) refuseRunning(n *cluster.Node) {
+// refuseRunning checks that a running controller cannot be replaced, either in its own directory or in a new one.
+func (s *testCluster) refuseRunning(n *cluster.Node) {
 	s.t.Helper()
-	s.refused([]string{"has its place in the quorum already"}, "storage", "replace-controller", "-c", n.PropertiesFile())
+	s.expectFailure([]string{"is already a member of the quorum"}, "storage", "replace-controller", "-c", n.PropertiesFile())
 	text, err := os.ReadFile(n.PropertiesFile())
 	if err != nil {
 		s.t.Fatal(err)
@@ -353,26 +350,26 @@ func (s *story) refuseRunning(n *cluster.Node) {
 	if err := os.WriteFile(other, []byte(strings.ReplaceAll(string(text), n.DataDir(), data)), 0o644); err != nil {
 		s.t.Fatal(err)
 	}
-	s.refused([]string{"answers at", "stop it"}, "storage", "replace-controller", "-c", other)
+	s.expectFailure([]string{"is still running at", "stop it"}, "storage", "replace-controller", "-c", other)
 	if _, err := os.Stat(data); !os.IsNotExist(err) {
-		s.t.Errorf("the refused replacement left %s: %v", data, err)
+		s.t.Errorf("the rejected replacement left %s: %v", data, err)
 	}
 }
 
-// refuseReformatted formats the lost disk as at first: the server must not run on
-// it, and name the command.
-func (s *story) refuseReformatted(n *cluster.Node, q quorumStatus) {
+// refuseReformatted formats the lost disk with the original initial controllers. The server must fail to start on it, and name the replace-controller
+// command.
+func (s *testCluster) refuseReformatted(n *cluster.Node, q quorumStatus) {
 	s.t.Helper()
 	var voters []string
 	for _, v := range q.Voters {
 		voters = append(voters, fmt.Sprintf("%d@%s:%s", v.ID, v.Address, v.DirectoryID))
 	}
 	n.Format(s.ctx, s.t, s.q.ClusterID, "--initial-controllers", strings.Join(voters, ","), "--release-version", "4.3-IV0")
-	s.refused([]string{"kvorum storage replace-controller"}, "server", "--config", n.PropertiesFile())
+	s.expectFailure([]string{"kvorum storage replace-controller"}, "server", "--config", n.PropertiesFile())
 }
 
-// replace runs the command and returns the new directory's id.
-func (s *story) replace(n *cluster.Node, before quorumStatus) string {
+// replace runs `kvorum storage replace-controller` and returns the new directory ID.
+func (s *testCluster) replace(n *cluster.Node, before quorumStatus) string {
 	s.t.Helper()
 	var plan struct {
 		Old      string `json:"old_directory_id"`
@@ -384,7 +381,7 @@ func (s *story) replace(n *cluster.Node, before quorumStatus) string {
 	out, code := s.run(append(command, "--dry-run")...)
 	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || plan.Old != before.directory(n.ID) || !plan.Format ||
 		plan.Replaced {
-		s.t.Fatalf("the dry run: exit code %d, %v\n%s", code, err, out)
+		s.t.Fatalf("dry run: exit status %d, %v\n%s", code, err, out)
 	}
 	if _, err := os.Stat(n.DataDir()); !os.IsNotExist(err) {
 		s.t.Errorf("the dry run left %s: %v", n.DataDir(), err)
@@ -392,9 +389,9 @@ func (s *story) replace(n *cluster.Node, before quorumStatus) string {
 	began := time.Now()
 	out, code = s.run(command...)
 	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || plan.New == plan.Old || !plan.Replaced {
-		s.t.Fatalf("the replacement: exit code %d, %v\n%s", code, err, out)
+		s.t.Fatalf("replace-controller: exit status %d, %v\n%s", code, err, out)
 	}
 	s.t.Logf("replaced after %v", time.Since(began).Round(time.Millisecond))
-	s.refused([]string{"already"}, command...)
+	s.expectFailure([]string{"already"}, command...)
 	return plan.New
 }

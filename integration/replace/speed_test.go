@@ -18,23 +18,22 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestRecoverySpeed recovers a cluster of KVORUM_PARTITIONS partitions on two brokers, and says how long each
-// step takes.
+// TestRecoverySpeed recovers the quorum of a cluster with KVORUM_PARTITIONS partitions on two brokers, and logs the duration of each step.
 func TestRecoverySpeed(t *testing.T) {
 	if os.Getenv("KVORUM_PARTITIONS") == "" {
-		t.Skip("skipped: KVORUM_PARTITIONS says how many partitions to recover")
+		t.Skip("skipped: set KVORUM_PARTITIONS to the number of partitions to recover")
 	}
-	wanted := number(t, "KVORUM_PARTITIONS")
+	wanted := envInt(t, "KVORUM_PARTITIONS")
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	s := &story{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})}
+	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})}
 	brokers := s.q.StartKvorumBrokers(ctx, t, 2, nil)
 	const each = 5000
 	for n := range (wanted + each - 1) / each {
 		s.createMany(fmt.Sprintf("many-%d", n), min(each, wanted-n*each))
 	}
 	for _, b := range brokers {
-		s.wait(b.String()+" sees the last topic", func() bool { return s.sees(b.Client, fmt.Sprintf("many-%d", (wanted-1)/each)) })
+		s.wait(b.String()+" sees the last topic", func() bool { return s.hasTopic(b.Client, fmt.Sprintf("many-%d", (wanted-1)/each)) })
 	}
 	for i := range s.q.Controllers {
 		s.node(i).Kill()
@@ -42,7 +41,7 @@ func TestRecoverySpeed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(recovery.MinSilence) // execute would wait for that
+	time.Sleep(recovery.MinSilence) // Keep this wait out of the time measured for execute.
 	step := func(what string, do func()) {
 		began := time.Now()
 		do()
@@ -51,12 +50,12 @@ func TestRecoverySpeed(t *testing.T) {
 	command := func(verb string, args ...string) {
 		args = append([]string{"quorum", "recover", verb, "--timeout", "1m", "--brokers", brokers[0].Client}, args...)
 		if out, code := s.run(args...); code != 0 {
-			t.Fatalf("%v: exit code %d\n%s", args, code, out)
+			t.Fatalf("%v: exit status %d\n%s", args, code, out)
 		}
 	}
 	to := filepath.Join(t.TempDir(), "new")
 	step("plan", func() { command("plan") })
-	step("execute, and a topic is created", func() {
+	step("from execute to the first new topic", func() {
 		step("execute", func() { command("execute", "--to", to) })
 		step("format", func() {
 			for i := range s.q.Controllers {
@@ -68,10 +67,10 @@ func TestRecoverySpeed(t *testing.T) {
 	})
 }
 
-// createMany makes a topic of many partitions, each on one broker.
-func (s *story) createMany(name string, partitions int) {
+// createMany creates a topic with the given number of partitions and replication factor 1.
+func (s *testCluster) createMany(name string, partitions int) {
 	s.t.Helper()
-	s.wait("topic "+name, func() bool {
+	s.wait("topic "+name+" exists", func() bool {
 		err := peer.Ask(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
 			req := kmsg.NewPtrCreateTopicsRequest()
 			topic := kmsg.NewCreateTopicsRequestTopic()

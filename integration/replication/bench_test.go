@@ -13,8 +13,8 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// benchCluster starts three controllers and three brokers with a topic on all of
-// them, and a client that writes to it with acks=all.
+// benchCluster starts three controllers and three brokers, creates a topic with replication factor 3, and returns a client that produces to it with
+// acks=all.
 func benchCluster(b *testing.B, options ...kgo.Opt) *kgo.Client {
 	b.Helper()
 	ctx := context.Background()
@@ -35,8 +35,7 @@ func benchCluster(b *testing.B, options ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// BenchmarkProduce writes records of 1 KiB as fast as they are taken, client and
-// cluster on one machine.
+// BenchmarkProduce measures produce throughput with 1 KiB records. The client and the cluster share one machine.
 func BenchmarkProduce(b *testing.B) {
 	c := benchCluster(b, kgo.MaxBufferedRecords(50_000), kgo.ProducerBatchMaxBytes(1_000_000),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(5*time.Millisecond))
@@ -55,8 +54,7 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkProduceLatency writes 1,000 records a second, each at its time, and
-// reports how long the acknowledgements take.
+// BenchmarkProduceLatency produces 1,000 evenly spaced records per second and reports the acknowledgement latency.
 func BenchmarkProduceLatency(b *testing.B) {
 	c := benchCluster(b)
 	value := make([]byte, 1024)

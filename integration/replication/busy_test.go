@@ -11,29 +11,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// busyPrograms want a core each: the load average of the machine, if the test runs for some minutes.
-const busyPrograms = 20
+// busyProcesses is the number of CPU-bound processes, and thus the machine's load average after a few minutes.
+const busyProcesses = 20
 
-// TestBusyMachineFencesNobody: brokers get a small part of the processor, and are slow, but live. None of them is
-// taken for one that hangs, is dead, or has lost its session.
-func TestBusyMachineFencesNobody(t *testing.T) {
+// TestBusyMachineFencesNoBroker starves the brokers of CPU time, so that they are slow but alive. No broker may be fenced as hanging, as dead or for an
+// expired session.
+func TestBusyMachineFencesNoBroker(t *testing.T) {
 	length, err := time.ParseDuration(os.Getenv("KVORUM_BUSY"))
 	if err != nil {
-		t.Skip("skipped: it keeps the machine busy for as long as KVORUM_BUSY says (1h)")
+		t.Skip("skipped: set KVORUM_BUSY to how long the test may saturate the CPU, for example 1h")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), length+30*time.Minute)
 	defer cancel()
-	d := startDeath(ctx, t, nil)
+	d := startFencingCluster(ctx, t, nil)
 	d.start(ctx, t, 3)
 	d.topic(ctx, t)
-	d.awaitInSight(ctx, t)
+	d.awaitMonitored(ctx, t)
 	writer := newClient(t, kgo.SeedBrokers(d.seeds...), kgo.DefaultProduceTopic("t"))
-	for range busyPrograms {
+	for range busyProcesses {
 		spin := exec.CommandContext(ctx, "sh", "-c", "while :; do :; done")
 		if err := spin.Start(); err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = errors.Join(spin.Process.Kill(), spin.Wait()) }() // it ends by the signal, which Wait calls an error
+		defer func() { _ = errors.Join(spin.Process.Kill(), spin.Wait()) }() // Wait reports the kill as an error.
 	}
 	records := 0
 	for began := time.Now(); time.Since(began) < length; time.Sleep(10 * time.Millisecond) {
@@ -44,7 +44,7 @@ func TestBusyMachineFencesNobody(t *testing.T) {
 	}
 	hung, died, expired := logged(t, d.Quorum, hanging), logged(t, d.Quorum, onDeath), logged(t, d.Quorum, bySession)
 	if hung+died+expired > 0 {
-		t.Errorf("of live brokers %d were fenced because they seemed to hang, %d to be dead, and %d for their session", hung, died, expired)
+		t.Errorf("live brokers were fenced: %d as hanging, %d as dead, %d for an expired session", hung, died, expired)
 	}
-	t.Logf("%d records acknowledged in %v, beside %d programs that want all of the processor", records, length, busyPrograms)
+	t.Logf("%d records acknowledged in %v, alongside %d CPU-bound processes", records, length, busyProcesses)
 }

@@ -11,10 +11,9 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestCombinedNodesWithoutMajority kills all of five nodes that are controller and
-// broker, and starts the two that have a topic. They are no majority of controllers,
-// and go on with it: from what each of them had been told, which is on its disk. When
-// the others are back, nothing is lost and topics can be made again.
+// TestCombinedNodesWithoutMajority kills all five combined nodes and restarts only the two that host a topic. Although they are not a majority of the
+// controllers, they must serve the topic from the metadata on their own disks. When the other nodes return, nothing may be lost and topic creation
+// must work again.
 func TestCombinedNodesWithoutMajority(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
@@ -54,9 +53,9 @@ func TestCombinedNodesWithoutMajority(t *testing.T) {
 			n.Start(t)
 		}
 		p.more(ctx, 100)
-		t.Logf("two of five nodes: 100 records more %v after their start", time.Since(began).Round(time.Millisecond))
+		t.Logf("two of five nodes: 100 more records acknowledged %v after their start", time.Since(began).Round(time.Millisecond))
 		admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(ours...)))
-		askNeedsController(ctx, t, admin)
+		checkCreateTopicFails(ctx, t, admin)
 		for _, n := range without {
 			n.Start(t)
 		}
@@ -64,5 +63,5 @@ func TestCombinedNodesWithoutMajority(t *testing.T) {
 		p.more(ctx, 100)
 	}
 	p.finish(ctx, ours)
-	t.Logf("%d bytes are equal on both replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
+	t.Logf("%d bytes are identical on both replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
 }

@@ -1,4 +1,3 @@
-// Package replication tests that partitions are the same on all their replicas:
-// between brokers of kvorum's, and between those and Apache's, while brokers die
-// and leaders move.
+// Package replication tests that all replicas of a partition stay identical while brokers fail and leaders change, both among kvorum brokers and
+// between kvorum and Apache Kafka brokers.
 package replication

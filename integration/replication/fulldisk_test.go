@@ -23,8 +23,7 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// smallDisk gives a formatted broker a disk of its own, of so many MiB. Where the
-// system mounts nothing for us the test is skipped.
+// smallDisk moves a formatted broker to its own file system of the given size in MiB. It skips the test if mounting is not permitted.
 func smallDisk(t *testing.T, b *cluster.Node, mib int) {
 	t.Helper()
 	formatted := b.DataDir() + "-formatted"
@@ -36,7 +35,7 @@ func smallDisk(t *testing.T, b *cluster.Node, mib int) {
 	}
 	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", mib), "kvorum-test",
 		b.DataDir()).CombinedOutput(); err != nil {
-		t.Skipf("skipped: this system mounts no file system for us: %v %s", err, out)
+		t.Skipf("skipped: cannot mount a tmpfs: %v %s", err, out)
 	}
 	t.Cleanup(func() {
 		if out, err := exec.Command("umount", "-l", b.DataDir()).CombinedOutput(); err != nil {
@@ -48,7 +47,7 @@ func smallDisk(t *testing.T, b *cluster.Node, mib int) {
 	}
 }
 
-// fillUp writes a file until the disk is full; the returned function removes it.
+// fillUp writes a file until the disk is full. The returned function removes the file.
 func fillUp(t *testing.T, b *cluster.Node) (free func()) {
 	t.Helper()
 	path := filepath.Join(b.DataDir(), "filler")
@@ -73,7 +72,7 @@ func fillUp(t *testing.T, b *cluster.Node) (free func()) {
 	}
 }
 
-// watch gives a formatted node a port for health checks.
+// watch gives a formatted node a metrics listener for health checks, and returns its address.
 func watch(t *testing.T, n *cluster.Node) (address string) {
 	t.Helper()
 	address = loopback.Address(t)
@@ -88,34 +87,34 @@ func watch(t *testing.T, n *cluster.Node) (address string) {
 	return address
 }
 
-// awaitHealth waits until `kvorum cluster health` ends with an exit code, and says so of
-// the disk of a node, and until the node's own word fits.
+// awaitHealth waits until `kvorum cluster health` exits with status code and the node's /ready returns status ready. The health output, /ready and
+// the metrics must all agree on whether the node's disk is full.
 func awaitHealth(ctx context.Context, t *testing.T, n *cluster.Node, at string, code, ready int) {
 	t.Helper()
 	await(ctx, t, fmt.Sprintf("cluster health %d and /ready %d", code, ready), func(ctx context.Context) error {
 		cmd := exec.CommandContext(ctx, n.Binary, "cluster", "health", "--brokers", n.Client)
-		out, _ := cmd.CombinedOutput() // the code says it
-		named := strings.Contains(string(out), fmt.Sprintf("the disk of broker %d is full", n.ID)) && strings.Contains(string(out), n.DataDir())
+		out, _ := cmd.CombinedOutput() // The exit status is checked below.
+		named := strings.Contains(string(out), fmt.Sprintf("broker %d is low on disk space", n.ID)) && strings.Contains(string(out), n.DataDir())
 		if cmd.ProcessState.ExitCode() != code || named != (code != 0) {
 			return fmt.Errorf("cluster health: %d\n%s", cmd.ProcessState.ExitCode(), out)
 		}
-		status, body, err := visit(ctx, "http://"+at+"/ready")
+		status, body, err := httpGet(ctx, "http://"+at+"/ready")
 		if err == nil && (status != ready || strings.Contains(body, "the disk of "+n.DataDir()+" is ") != (ready != 200)) {
 			err = fmt.Errorf("/ready: %d %s", status, body)
 		}
 		if err != nil {
 			return err
 		}
-		_, body, err = visit(ctx, "http://"+at+"/metrics")
+		_, body, err = httpGet(ctx, "http://"+at+"/metrics")
 		if enough := strings.Contains(body, fmt.Sprintf("kvorum_disk_state{directory=%q} 0\n", n.DataDir())); err == nil &&
 			enough != (ready == 200) {
-			err = fmt.Errorf("the metrics say that the disk has enough room: %t", enough)
+			err = fmt.Errorf("kvorum_disk_state reports enough disk space: %t", enough)
 		}
 		return err
 	})
 }
 
-func visit(ctx context.Context, url string) (status int, body string, err error) {
+func httpGet(ctx context.Context, url string) (status int, body string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return 0, "", err
@@ -129,34 +128,32 @@ func visit(ctx context.Context, url string) (status int, body string, err error)
 	return resp.StatusCode, string(all), err
 }
 
-// refusal writes a record to a partition whose leader has a full disk, and returns how
-// soon that was refused.
-func refusal(ctx context.Context, t *testing.T, seeds []string, topic string, partition int32) time.Duration {
+// expectStorageError produces to a partition whose leader has a full disk, and returns how long the rejection took.
+func expectStorageError(ctx context.Context, t *testing.T, seeds []string, topic string, partition int32) time.Duration {
 	t.Helper()
 	c := newClient(t, kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite(),
 		kgo.RecordRetries(0), kgo.RequestTimeoutOverhead(20*time.Second))
 	began := time.Now()
 	err := c.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: partition, Value: []byte("refused")}).FirstErr()
 	if !errors.Is(err, kerr.KafkaStorageError) {
-		t.Errorf("a record for a leader with a full disk: %v", err)
+		t.Errorf("produce to a leader with a full disk: got %v, want KAFKA_STORAGE_ERROR", err)
 	}
 	return time.Since(began)
 }
 
-// TestFullDisk fills the only disk of a broker under load. The broker lives, says so, refuses
-// at once what it cannot write, and leaves the ISR of what others lead, which goes on without
-// it. When there is room again it goes on, and nothing acknowledged is lost.
+// TestFullDisk fills a broker's only disk under load. The broker must keep running, report the full disk and reject writes immediately. It must leave
+// the ISR of the partitions that other brokers lead, which stay available. Once disk space is freed, it must recover with nothing acknowledged lost.
 func TestFullDisk(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	// No leader changes: the one with the full disk is asked.
+	// The long session prevents leader changes, so that requests reach the broker with the full disk.
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: map[string]string{"broker.session.timeout.ms": longSession}})
 	brokers := q.FormatKvorumBrokers(ctx, t, 3, map[string]string{"replica.lag.time.max.ms": "2000"})
 	small := brokers[0]
 	smallDisk(t, small, 64)
 	at := watch(t, small)
 	q.RunKvorumBrokers(ctx, t, brokers)
-	t.Cleanup(small.Kill) // before its disk goes
+	t.Cleanup(small.Kill) // Kill the broker before its disk is unmounted.
 	seeds, dirs := addresses(brokers)
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
 	const topic, partitions = "t", 6
@@ -167,7 +164,7 @@ func TestFullDisk(t *testing.T) {
 	for range rounds(t, 1) {
 		p.more(ctx, 300)
 		free := fillUp(t, small)
-		await(ctx, t, "the broker leaves the ISR of what others lead", func(ctx context.Context) error {
+		await(ctx, t, "the broker leaves the ISR of the partitions that it follows", func(ctx context.Context) error {
 			topics, err := admin.ListTopics(ctx, topic)
 			if err != nil {
 				return err
@@ -186,7 +183,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		for _, part := range topics[topic].Partitions.Sorted() {
 			if part.Leader == small.ID {
-				t.Logf("partition %d is refused after %v", part.Partition, refusal(ctx, t, seeds, topic, part.Partition))
+				t.Logf("produce to partition %d was rejected after %v", part.Partition, expectStorageError(ctx, t, seeds, topic, part.Partition))
 			}
 		}
 		commit(ctx, t, admin, topic)
@@ -194,15 +191,15 @@ func TestFullDisk(t *testing.T) {
 		awaitISR(ctx, t, admin, topic, 3)
 		awaitHealth(ctx, t, small, at, 0, http.StatusOK)
 		if !small.Running() {
-			t.Fatal("the broker with the full disk has ended")
+			t.Fatal("the broker with the full disk has exited")
 		}
 		p.more(ctx, 300)
 	}
 	p.finish(ctx, seeds)
-	t.Logf("%d bytes are equal on all replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
+	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
 }
 
-// commit commits offsets of so many groups that every broker coordinates some.
+// commit commits offsets for enough groups that every broker coordinates some.
 func commit(ctx context.Context, t *testing.T, admin *kadm.Client, topic string) {
 	t.Helper()
 	for n := range 12 {
@@ -215,9 +212,8 @@ func commit(ctx context.Context, t *testing.T, admin *kadm.Client, topic string)
 	}
 }
 
-// TestFullCombinedNode has producers fill the only disk of a node that is controller and
-// broker. They are refused before it is full: so metadata goes on, a topic can be deleted,
-// and that makes room for the others by itself. A kill in between loses nothing.
+// TestFullCombinedNode lets producers fill the only disk of a combined node. Produce requests must be rejected before the disk is completely full, so
+// that metadata changes still work and deleting a topic frees space for the other topics. A kill while the disk is full must lose nothing.
 func TestFullCombinedNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -226,7 +222,7 @@ func TestFullCombinedNode(t *testing.T) {
 	smallDisk(t, node, 96)
 	at := watch(t, node)
 	single.StartReady(ctx, t)
-	t.Cleanup(node.Kill) // before its disk goes
+	t.Cleanup(node.Kill) // Kill the node before its disk is unmounted.
 	seeds := []string{single.Bootstrap}
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(seeds...)))
 	for _, topic := range []string{"kept", "filler"} {
@@ -236,14 +232,14 @@ func TestFullCombinedNode(t *testing.T) {
 	kept.more(ctx, 100)
 	filled := fillWithRecords(ctx, t, seeds, "filler")
 	awaitHealth(ctx, t, node, at, 2, http.StatusServiceUnavailable)
-	refusal(ctx, t, seeds, "kept", 0)
+	expectStorageError(ctx, t, seeds, "kept", 0)
 	node.Kill()
 	single.StartReady(ctx, t)
 	awaitHealth(ctx, t, node, at, 2, http.StatusServiceUnavailable)
 	if ends, err := admin.ListEndOffsets(ctx, "filler"); err != nil || ends["filler"][0].Offset < filled {
-		t.Errorf("%d records are acknowledged, and %v there: %v", filled, ends, err)
+		t.Errorf("%d records were acknowledged, but the end offsets are %v: %v", filled, ends, err)
 	}
-	create(ctx, t, admin, 1, 1, nil, "made") // while the disk is full
+	create(ctx, t, admin, 1, 1, nil, "made") // The disk is still full.
 	await(ctx, t, "a topic is deleted while the disk is full", func(ctx context.Context) error {
 		_, err := admin.DeleteTopic(ctx, "filler")
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
@@ -256,7 +252,7 @@ func TestFullCombinedNode(t *testing.T) {
 	kept.finish(ctx, seeds)
 }
 
-// fillWithRecords writes until the broker takes no more, and returns how many it took.
+// fillWithRecords produces until the broker rejects a record, and returns the number of accepted records.
 func fillWithRecords(ctx context.Context, t *testing.T, seeds []string, topic string) (taken int64) {
 	t.Helper()
 	c := newClient(t, kgo.SeedBrokers(seeds...), kgo.DisableIdempotentWrite(), kgo.RecordRetries(0),

@@ -11,9 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// group is a consumer of the group g that commits what it has read, until it is
-// stopped. An error of a fetch that the client does not try again by itself, or of a
-// commit within its patience, is the test's.
+// group is a consumer in the group g that commits what it has consumed until it is stopped. The test fails on a fetch error that the client does not
+// retry, and on a commit that still fails after the retry timeout.
 type group struct {
 	t      *testing.T
 	client *kgo.Client
@@ -25,13 +24,13 @@ type group struct {
 	gap     time.Duration
 }
 
-// startGroup begins to read.
+// startGroup starts the consumer.
 func startGroup(t *testing.T, seeds []string, topic string) *group {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	g := &group{t: t, stop: cancel}
 	g.client = newClient(t, kgo.SeedBrokers(seeds...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.RequestTimeoutOverhead(10*time.Second), kgo.RetryTimeout(patience))
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.RequestTimeoutOverhead(10*time.Second), kgo.RetryTimeout(waitTimeout))
 	g.work.Go(func() { g.run(ctx) })
 	return g
 }
@@ -40,16 +39,16 @@ func (g *group) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		fetches := g.client.PollRecords(ctx, 200)
 		if session := new(kgo.ErrGroupSession); errors.As(fetches.Err0(), &session) {
-			g.t.Logf("the group's member begins anew: %v", session.Err) // its coordinator's broker is down
+			g.t.Logf("the consumer is rejoining its group: %v", session.Err) // The coordinator's broker is down.
 			continue
 		}
 		if err := fetches.Err0(); err != nil && ctx.Err() == nil {
-			g.t.Errorf("the group reads: %v", err)
+			g.t.Errorf("consume: %v", err)
 			return
 		}
 		for _, e := range fetches.Errors() {
 			if ctx.Err() == nil {
-				g.t.Errorf("the group reads partition %d: %v", e.Partition, e.Err)
+				g.t.Errorf("consume partition %d: %v", e.Partition, e.Err)
 			}
 		}
 		if fetches.NumRecords() == 0 {
@@ -57,7 +56,7 @@ func (g *group) run(ctx context.Context) {
 		}
 		began := time.Now()
 		if err := g.client.CommitUncommittedOffsets(context.WithoutCancel(ctx)); err != nil {
-			g.t.Errorf("the group commits: %v", err)
+			g.t.Errorf("commit offsets: %v", err)
 			return
 		}
 		g.mu.Lock()
@@ -67,7 +66,7 @@ func (g *group) run(ctx context.Context) {
 	}
 }
 
-// done is how many commits were taken.
+// done returns the number of successful commits.
 func (g *group) done() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -80,15 +79,15 @@ func (g *group) more(ctx context.Context, n int) {
 	from := g.done()
 	await(ctx, g.t, "more commits", func(context.Context) error {
 		if now := g.done(); now < from+n && !g.t.Failed() {
-			return fmt.Errorf("%d of %d more commits are taken", now-from, n)
+			return fmt.Errorf("%d of %d more commits succeeded", now-from, n)
 		}
 		return nil
 	})
 }
 
-// finish ends the reading.
+// finish stops the consumer.
 func (g *group) finish() {
 	g.stop()
 	g.work.Wait()
-	g.t.Logf("%d commits, the longest wait for one was %v", g.done(), g.gap.Round(time.Millisecond))
+	g.t.Logf("%d commits, maximum latency %v", g.done(), g.gap.Round(time.Millisecond))
 }

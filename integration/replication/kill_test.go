@@ -13,8 +13,7 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// rounds is how often something is done: a few times, and for KVORUM_ROUNDS above
-// the 20 of CI so much more often.
+// rounds returns the number of repetitions for a test. It is few by default, and scales up if KVORUM_ROUNDS exceeds the CI value of 20.
 func rounds(t *testing.T, few int) int {
 	t.Helper()
 	text := os.Getenv("KVORUM_ROUNDS")
@@ -23,7 +22,7 @@ func rounds(t *testing.T, few int) int {
 	}
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
-		t.Fatalf("KVORUM_ROUNDS is %q and not a number of rounds", text)
+		t.Fatalf("invalid KVORUM_ROUNDS=%q: must be a positive integer", text)
 	}
 	return max(few, few*n/20)
 }
@@ -35,8 +34,8 @@ func addresses(brokers []*cluster.Node) (out, dirs []string) {
 	return out, dirs
 }
 
-// load is a producer's load on a topic of six partitions with replicas on three
-// brokers, of which two must be in sync; a broker's session is short.
+// load is a producer writing to a six-partition topic on three brokers, with replication factor 3, min.insync.replicas=2 and a short broker session
+// timeout.
 type load struct {
 	clusterID   string
 	brokers     []*cluster.Node
@@ -66,17 +65,15 @@ func (l *load) awaitISR(ctx context.Context, t *testing.T, size int) {
 	awaitISR(ctx, t, l.admin, loadTopic, size)
 }
 
-// finish ends the load and checks what is left of it: every record that was
-// acknowledged, once and in order, and the same bytes on all brokers.
+// finish stops the load. It checks that every acknowledged record exists once and in order, and that the replicas are byte-identical.
 func (l *load) finish(ctx context.Context, t *testing.T) {
 	t.Helper()
 	l.producer.finish(ctx, l.seeds)
-	t.Logf("%d bytes are equal on all replicas", cluster.SameBytes(ctx, t, l.dirs, loadTopic, loadPartitions))
+	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, l.dirs, loadTopic, loadPartitions))
 }
 
-// TestKilledBrokersComeBack kills one broker after the other under load. The
-// leaders move, the broker comes back into every ISR, no acknowledged record is
-// lost or doubled, and all replicas have the same bytes at the end.
+// TestKilledBrokersComeBack kills each broker in turn under load. Leadership must move, the broker must rejoin every ISR, no acknowledged record may
+// be lost or duplicated, and the replicas must end up identical.
 func TestKilledBrokersComeBack(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
@@ -97,10 +94,9 @@ func TestKilledBrokersComeBack(t *testing.T) {
 	l.finish(ctx, t)
 }
 
-// TestAllBrokersKilledAtOnce kills all brokers at the same moment, under load, and
-// pauses one for longer than its session: nothing acknowledged is lost, doubled or
-// out of order, and the replicas become one.
-func TestAllBrokersKilledAtOnce(t *testing.T) {
+// TestAllBrokersKilledSimultaneously kills all brokers simultaneously under load, and then pauses one for longer than its session timeout. No acknowledged
+// record may be lost, duplicated or reordered, and the replicas must end up identical.
+func TestAllBrokersKilledSimultaneously(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
 	l := startLoad(ctx, t, 1)
@@ -122,12 +118,12 @@ func TestAllBrokersKilledAtOnce(t *testing.T) {
 		paused.Pause()
 		began = time.Now()
 		l.awaitISR(ctx, t, 2)
-		t.Logf("round %d: %s is out %v after it was paused", round, paused, time.Since(began).Round(time.Millisecond))
+		t.Logf("round %d: %s left the ISR %v after it was paused", round, paused, time.Since(began).Round(time.Millisecond))
 		l.producer.more(ctx, 300)
 		paused.Resume()
 		began = time.Now()
 		l.awaitISR(ctx, t, 3)
-		t.Logf("round %d: %s is in sync %v after it goes on", round, paused, time.Since(began).Round(time.Millisecond))
+		t.Logf("round %d: %s is in sync %v after it resumed", round, paused, time.Since(began).Round(time.Millisecond))
 	}
 	l.finish(ctx, t)
 }

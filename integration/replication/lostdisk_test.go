@@ -7,11 +7,9 @@ import (
 	"time"
 )
 
-// TestALostDiskIsFilledAgain takes a broker's disk away under load and gives it an
-// empty one, formatted for the same broker. It is a stranger to every ISR then, though
-// the metadata names log directories that are gone, and gets all records from the
-// others.
-func TestALostDiskIsFilledAgain(t *testing.T) {
+// TestLostDiskIsReplicatedAgain replaces a broker's disk under load with an empty one that is formatted for the same broker ID. The broker must be
+// removed from every ISR and replicate all records from the other brokers, although the metadata still refers to the lost log directories.
+func TestLostDiskIsReplicatedAgain(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	l := startLoad(ctx, t, 1)

@@ -24,7 +24,7 @@ type lossyCluster struct {
 	t *testing.T
 }
 
-// lossRecords records of 100 KB fill four segments.
+// lossRecords is the number of 100 KB records that fill four segments.
 const lossRecords = 35
 
 func (c lossyCluster) must(err error) {
@@ -91,7 +91,7 @@ func (c lossyCluster) awaitComplete(ctx context.Context, topic string) {
 	}
 }
 
-// logFaults damage the replica of a stopped broker. The keys are topic names.
+// logFaults holds functions that damage the replica of a stopped broker. The keys are topic names.
 var logFaults = map[string]func(n *cluster.Node, topic string) error{
 	"directory": func(n *cluster.Node, topic string) error { return os.RemoveAll(partitionDir(n, topic)) },
 	"first":     func(n *cluster.Node, topic string) error { return os.Remove(segmentFiles(n, topic)[0]) },

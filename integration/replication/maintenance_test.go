@@ -20,7 +20,7 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// maintenance is what `kvorum cluster maintenance` says as JSON.
+// maintenance is the JSON output of `kvorum cluster maintenance`.
 type maintenance struct {
 	Replicas  int        `json:"replicas"`
 	Leads     int        `json:"leads"`
@@ -29,12 +29,12 @@ type maintenance struct {
 	Reordered []struct{} `json:"reordered"`
 }
 
-// TestMaintenance takes the leadership from one of three brokers, restarts it, and
-// gives its share back, by the command line.
+// TestMaintenance uses the command line to move leadership away from one of three brokers, restarts the broker, and gives it its share of leaders
+// back.
 func TestMaintenance(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	// No leader changes by itself, and what is answered all brokers know.
+	// These configs prevent automatic leader changes, and delay each response until all brokers have the change.
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: map[string]string{
 		"broker.session.timeout.ms": longSession, "kvorum.metadata.propagation.max.wait.ms": "10000",
 	}})
@@ -44,7 +44,7 @@ func TestMaintenance(t *testing.T) {
 	const topic, partitions = "t", 12
 	create(ctx, t, admin, partitions, 3, nil, topic)
 	awaitISRBy(ctx, t, seeds[1], topic, 3)
-	// One broker is asked, so that what it said once it goes on saying.
+	// Always use the same broker, so that the results are consistent over time.
 	run := func(wantCode int, words ...string) (m maintenance) {
 		t.Helper()
 		words = append([]string{"cluster", "maintenance"}, words...)
@@ -52,19 +52,19 @@ func TestMaintenance(t *testing.T) {
 		cmd := exec.CommandContext(ctx, cluster.Binary(t), words...)
 		out, err := cmd.Output()
 		var exit *exec.ExitError
-		said := ""
+		output := ""
 		if errors.As(err, &exit) {
-			said = string(exit.Stderr)
+			output = string(exit.Stderr)
 		}
 		if cmd.ProcessState == nil || cmd.ProcessState.ExitCode() != wantCode {
-			t.Fatalf("%v: %v, want exit code %d: %s%s", words, err, wantCode, out, said)
+			t.Fatalf("%v: %v, want exit status %d: %s%s", words, err, wantCode, out, output)
 		}
 		if wantCode != 1 {
 			if err := json.Unmarshal(out, &m); err != nil {
 				t.Fatalf("%v: %v: %s", words, err, out)
 			}
-		} else if !strings.Contains(said, "there is no broker") {
-			t.Errorf("%v: %s", words, said)
+		} else if !strings.Contains(output, "broker 77 not found") {
+			t.Errorf("%v: %s", words, output)
 		}
 		return m
 	}
@@ -73,39 +73,39 @@ func TestMaintenance(t *testing.T) {
 	run(2, "status", "--broker", id)
 	before := run(0, "start", "--broker", id, "--dry-run")
 	if before.Replicas != partitions || before.Leads != 4 || before.Preferred != 4 || len(before.Reordered) == 0 {
-		t.Errorf("before: %+v", before)
+		t.Errorf("dry run: %+v", before)
 	}
 	if again := run(0, "start", "--broker", id, "--dry-run"); again.Leads != before.Leads || len(again.Reordered) != len(before.Reordered) {
 		t.Errorf("the dry run changed %+v to %+v", before, again)
 	}
 	if after := run(0, "start", "--broker", id); after.Leads != 0 || after.Preferred != 0 || len(after.Reordered) != len(before.Reordered) {
-		t.Errorf("started: %+v", after)
+		t.Errorf("after maintenance start: %+v", after)
 	}
 	brokers[0].Stop(t)
 	brokers[0].Start(t)
 	brokers[0].WaitReady(ctx, t)
 	awaitISRBy(ctx, t, seeds[1], topic, 3)
 	if m := run(0, "status", "--broker", id); m.Leads != 0 {
-		t.Errorf("after its restart it leads: %+v", m)
+		t.Errorf("the broker leads partitions after its restart: %+v", m)
 	}
 	if m := run(0, "stop", "--broker", id); m.Preferred != 4 {
-		t.Errorf("stopped: %+v", m)
+		t.Errorf("after maintenance stop: %+v", m)
 	}
 	if m := run(2, "status", "--broker", id); m.Leads != 4 {
-		t.Errorf("after the stop it leads %+v", m)
+		t.Errorf("status after maintenance stop: %+v", m)
 	}
 	create(ctx, t, admin, 3, 1, nil, "single")
 	awaitISRBy(ctx, t, seeds[1], "single", 1)
 	if m := run(2, "start", "--broker", id); len(m.Alone) != 1 || m.Leads != 1 ||
 		!slices.ContainsFunc(m.Alone, func(p string) bool { return strings.HasPrefix(p, "single-") }) {
-		t.Errorf("with a partition of one replica: %+v", m)
+		t.Errorf("with a single-replica partition: %+v", m)
 	}
 }
 
-// awaitISRBy is awaitISR in the eyes of one broker.
+// awaitISRBy is like awaitISR, but uses the metadata of one specific broker.
 func awaitISRBy(ctx context.Context, t *testing.T, address, topic string, size int) {
 	t.Helper()
-	await(ctx, t, fmt.Sprintf("%s to know of %d replicas of %s in sync", address, size, topic), func(ctx context.Context) error {
+	await(ctx, t, fmt.Sprintf("%s to report an ISR of %d for %s", address, size, topic), func(ctx context.Context) error {
 		return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 			req := kmsg.NewPtrMetadataRequest()
 			req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}

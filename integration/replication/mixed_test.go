@@ -13,8 +13,7 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// lead makes a broker the preferred leader of all partitions of a topic, by a
-// reassignment to the same replicas in another order, and has it elected.
+// lead makes order[0] the leader of all partitions of a topic. It reorders the replicas with a reassignment and runs a preferred leader election.
 func lead(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, partitions int, order []int32) {
 	t.Helper()
 	reassign(ctx, t, admin, topic, partitions, order)
@@ -35,11 +34,9 @@ func lead(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, p
 	})
 }
 
-// TestMixedBrokers: two brokers of kvorum's and one of Apache's have the replicas
-// of the same partitions. The leaders move from one make to the other under load;
-// nothing is lost, and the bytes are equal at the end. Transactions begin where
-// Apache's broker leads and end where kvorum's do: each leader gives readers of
-// committed records the same ones. 12 s for both versions.
+// TestMixedBrokers replicates partitions across two kvorum brokers and one Apache Kafka broker, and moves leadership between the implementations
+// under load. No record may be lost, and the replicas must end up identical. Transactions begin while Apache Kafka leads and end while kvorum leads,
+// and every leader must return the same records to read_committed consumers. Both versions together take 12 s.
 func TestMixedBrokers(t *testing.T) {
 	for _, v := range []struct {
 		version peer.Version
@@ -69,7 +66,7 @@ func mixed(t *testing.T, kit *peer.Kit, release string) {
 		{apache.ID, ours[0].ID, ours[1].ID}, {ours[0].ID, apache.ID, ours[1].ID},
 		{apache.ID, ours[1].ID, ours[0].ID}, {ours[1].ID, ours[0].ID, apache.ID},
 	}
-	var open []string // the records of the transaction under way
+	var open []string // records of the open transaction
 	for move := range rounds(t, 5) {
 		order := orders[move%len(orders)]
 		lead(ctx, t, admin, topic, partitions, order)
@@ -95,6 +92,6 @@ func mixed(t *testing.T, kit *peer.Kit, release string) {
 	x.plain(ctx)
 	x.check(ctx, orders[(rounds(t, 5)-1)%len(orders)][0])
 	p.finish(ctx, seeds)
-	t.Logf("%d bytes are equal on all replicas, and %d of transactions", cluster.SameBytes(ctx, t, dirs, topic, partitions),
+	t.Logf("%d bytes are identical on all replicas, and %d in the transactional topic", cluster.SameBytes(ctx, t, dirs, topic, partitions),
 		cluster.SameBytes(ctx, t, dirs, "x", 1))
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// producer writes numbers to all partitions of a topic with acks=all and
-// idempotence, one record of each partition at a time, until it is stopped.
+// producer is an idempotent acks=all producer that writes numbers to all partitions of a topic until it is stopped. It has one record in flight per
+// partition.
 type producer struct {
 	t      *testing.T
 	client *kgo.Client
@@ -23,19 +23,18 @@ type producer struct {
 	done   sync.WaitGroup
 
 	mu   sync.Mutex
-	sent [][]attempt // by partition, in the order in which they were sent
-	n    int         // acknowledged
+	sent [][]attempt // by partition, in send order
+	n    int         // number of acknowledged records
 	gap  time.Duration
 }
 
-// attempt is a record that was sent. One that is not acknowledged may be there or
-// not.
+// attempt is a record that was sent. An unacknowledged record may or may not be in the log.
 type attempt struct {
 	value string
 	acked bool
 }
 
-// startProducer begins to write.
+// startProducer starts producing.
 func startProducer(t *testing.T, seeds []string, topic string, partitions int) *producer {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -52,14 +51,13 @@ func (p *producer) produce(ctx context.Context, partition int) {
 		value := strconv.Itoa(n)
 		r := &kgo.Record{Topic: p.topic, Partition: int32(partition), Value: []byte(value)}
 		began := time.Now()
-		// It is tried until it is written, so that the order is known.
+		// Retry until the record is written, so that the order is known.
 		err := p.client.ProduceSync(context.WithoutCancel(ctx), r).FirstErr()
 		if gaveUp := new(kgo.ErrFirstReadEOF); err != nil && !errors.As(err, &gaveUp) {
 			p.t.Errorf("record %d of partition %d: %v", n, partition, err)
 			return
 		}
-		// The client takes the end of a connection that has not answered yet, because
-		// its broker was killed, for a wrong protocol, and gives up.
+		// If a killed broker closes a connection before the first response, the client assumes a protocol mismatch and gives up on the record.
 		p.mu.Lock()
 		p.sent[partition] = append(p.sent[partition], attempt{value, err == nil})
 		if err == nil {
@@ -70,7 +68,7 @@ func (p *producer) produce(ctx context.Context, partition int) {
 	}
 }
 
-// written is how many records are acknowledged.
+// written returns the number of acknowledged records.
 func (p *producer) written() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,22 +87,21 @@ func (p *producer) more(ctx context.Context, n int) {
 	})
 }
 
-// finish stops writing and reads everything back: each partition must hold the
-// numbers that were acknowledged, once and in order, and no others but such as the
-// client gave up.
+// finish stops the producer and reads all records back. Each partition must hold the acknowledged numbers once and in order. The only other records
+// allowed are the ones that the client gave up on.
 func (p *producer) finish(ctx context.Context, seeds []string) {
 	p.t.Helper()
 	p.stop()
 	p.done.Wait()
-	p.t.Logf("%d records acknowledged, the longest wait for one was %v", p.written(), p.gap.Round(time.Millisecond))
+	p.t.Logf("%d records acknowledged, maximum latency %v", p.written(), p.gap.Round(time.Millisecond))
 	c := newClient(p.t, kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(p.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	got := make([][]string, len(p.sent))
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	for !p.allIn(got) {
+	for !p.readAll(got) {
 		fetches := c.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			p.t.Fatalf("while the %d records are read back: %v", p.written(), err)
+			p.t.Fatalf("read back %d records: %v", p.written(), err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) { got[r.Partition] = append(got[r.Partition], string(r.Value)) })
 	}
@@ -115,18 +112,18 @@ func (p *producer) finish(ctx context.Context, seeds []string) {
 			case i < len(got[n]) && got[n][i] == a.value:
 				i++
 			case a.acked:
-				p.t.Fatalf("partition %d: record %s is acknowledged and not at position %d, after %v", n, a.value,
+				p.t.Fatalf("partition %d: acknowledged record %s is not at position %d; nearby records: %v", n, a.value,
 					i, got[n][max(0, i-3):min(i+3, len(got[n]))])
 			}
 		}
 		if i < len(got[n]) {
-			p.t.Errorf("partition %d holds %v beyond what was written", n, got[n][i:min(i+5, len(got[n]))])
+			p.t.Errorf("partition %d has unexpected records %v", n, got[n][i:min(i+5, len(got[n]))])
 		}
 	}
 }
 
-// allIn reports whether the last acknowledged record of each partition was read.
-func (p *producer) allIn(got [][]string) bool {
+// readAll reports whether got includes the last acknowledged record of every partition.
+func (p *producer) readAll(got [][]string) bool {
 	for n, sent := range p.sent {
 		last := len(sent) - 1
 		for last >= 0 && !sent[last].acked {

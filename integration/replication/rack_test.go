@@ -15,7 +15,7 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// fetchedFrom counts the bytes of Fetch answers by broker.
+// fetchedFrom counts the bytes of Fetch responses by broker.
 type fetchedFrom struct {
 	mu    sync.Mutex
 	bytes map[int32]int
@@ -29,9 +29,8 @@ func (f *fetchedFrom) OnBrokerRead(m kgo.BrokerMetadata, key int16, n int, _, _ 
 	}
 }
 
-// TestNearestReplica: a consumer that says its rack is sent to the replica there and
-// reads all records from it; one in the leader's rack, in one that no broker is in,
-// or that does not say, reads from the leader (KIP-392).
+// TestNearestReplica tests fetching from followers (KIP-392). A consumer that specifies its rack must read all records from the replica in that rack.
+// A consumer in the leader's rack, in a rack without brokers, or without a rack must read from the leader.
 func TestNearestReplica(t *testing.T) {
 	ctx := t.Context()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: map[string]string{"broker.session.timeout.ms": longSession}})
@@ -85,13 +84,13 @@ func TestNearestReplica(t *testing.T) {
 		}
 		from.mu.Lock()
 		if from.bytes[want] < records*size {
-			t.Errorf("a consumer in rack %q read %v bytes by broker, where %d is its replica and %d leads", rack, from.bytes, want, leader)
+			t.Errorf("consumer in rack %q: bytes by broker are %v, want all records from broker %d (leader %d)", rack, from.bytes, want, leader)
 		}
 		from.mu.Unlock()
 	}
 }
 
-// appendProperty adds a line to the server.properties of a node that does not run.
+// appendProperty appends a line to the server.properties of a stopped node.
 func appendProperty(t *testing.T, n *cluster.Node, line string) {
 	t.Helper()
 	f, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)

@@ -17,8 +17,7 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// reassign asks for the same replicas, the first of them preferred, for all
-// partitions of a topic.
+// reassign starts a reassignment of all partitions of a topic to replicas. The first replica is the preferred leader.
 func reassign(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, partitions int, replicas []int32) {
 	t.Helper()
 	var req kadm.AlterPartitionAssignmentsReq
@@ -26,13 +25,12 @@ func reassign(ctx context.Context, t *testing.T, admin *kadm.Client, topic strin
 		req.Assign(topic, int32(p), replicas)
 	}
 	await(ctx, t, "reassignment", func(ctx context.Context) error {
-		answer, err := admin.AlterPartitionAssignments(ctx, req)
-		return errors.Join(err, answer.Error())
+		response, err := admin.AlterPartitionAssignments(ctx, req)
+		return errors.Join(err, response.Error())
 	})
 }
 
-// move gives all partitions of a topic other replicas and waits until they are
-// those and all in sync.
+// move reassigns all partitions of a topic and waits until the new replicas are all in sync.
 func move(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, partitions int, replicas []int32) {
 	t.Helper()
 	reassign(ctx, t, admin, topic, partitions, replicas)
@@ -56,17 +54,15 @@ func awaitGone(ctx context.Context, t *testing.T, b *cluster.Node, topic string,
 	await(ctx, t, fmt.Sprintf("no replica on %s", b), func(context.Context) error {
 		for p := range partitions {
 			if _, err := os.Stat(filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", topic, p))); !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("partition %d is there: %v", p, err)
+				return fmt.Errorf("the directory of partition %d still exists: %v", p, err)
 			}
 		}
 		return nil
 	})
 }
 
-// TestReassignment moves partitions of two replicas around three brokers under
-// load, leader and followers: nothing is lost, brokers that are left delete their
-// replicas, and the two that remain have equal bytes. Records that were deleted
-// are gone on every replica that leads afterwards.
+// TestReassignment moves the leaders and followers of two-replica partitions among three brokers under load. No record may be lost, removed brokers
+// must delete their replicas, and the final replicas must be identical. Deleted records must stay deleted when the other replica becomes the leader.
 func TestReassignment(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
@@ -87,7 +83,7 @@ func TestReassignment(t *testing.T) {
 	p.more(ctx, 100)
 	p.finish(ctx, seeds)
 	dirs := []string{brokers[last%3].DataDir(), brokers[(last+1)%3].DataDir()}
-	t.Logf("%d bytes are equal on both replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
+	t.Logf("%d bytes are identical on both replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
 
 	var to kadm.Offsets
 	for n := range partitions {
@@ -98,13 +94,13 @@ func TestReassignment(t *testing.T) {
 	slices.Reverse(order)
 	lead(ctx, t, admin, topic, partitions, order)
 	var starts kadm.ListedOffsets
-	await(ctx, t, "starts of the logs by their new leaders", func(ctx context.Context) (err error) {
+	await(ctx, t, "the log start offsets from the new leaders", func(ctx context.Context) (err error) {
 		starts, err = admin.ListStartOffsets(ctx, topic)
 		return errors.Join(err, starts.Error())
 	})
 	starts.Each(func(o kadm.ListedOffset) {
 		if o.Offset != 7 {
-			t.Errorf("partition %d begins at %d at its other replica", o.Partition, o.Offset)
+			t.Errorf("partition %d starts at offset %d on the new leader, want 7", o.Partition, o.Offset)
 		}
 	})
 }

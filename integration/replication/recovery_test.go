@@ -17,10 +17,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestLongestLogLeads: every replica of a partition has had an unclean shutdown, so that
-// none surely has what was committed. The first of the list was behind before, the last
-// leader has lost the end of its log, and the last of the list has all of it: that one
-// is to lead.
+// TestLongestLogLeads gives every replica of a partition an unclean shutdown, so that none is certain to have all committed records. The first
+// replica was lagging, the last leader has lost the end of its log, and the last replica has every record. The last replica must be elected.
 func TestLongestLogLeads(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -66,7 +64,7 @@ func TestLongestLogLeads(t *testing.T) {
 	})
 	awaitISR(ctx, t, admin, "t", 3)
 	reader := newClient(t, kgo.SeedBrokers(last.Client), kgo.ConsumeTopics("t"))
-	reading, stop := context.WithTimeout(ctx, patience)
+	reading, stop := context.WithTimeout(ctx, waitTimeout)
 	defer stop()
 	for n := 0; n < 60; {
 		fetches := reader.PollFetches(reading)
@@ -81,12 +79,11 @@ func TestLongestLogLeads(t *testing.T) {
 		})
 	}
 	if n := logged(t, q, "elected the replica with the best log"); n != 1 {
-		t.Errorf("%d unclean recoveries", n)
+		t.Errorf("got %d unclean recoveries, want 1", n)
 	}
 }
 
-// createOn creates a topic of one partition with these replicas, of which a write needs
-// two where there are so many.
+// createOn creates a single-partition topic with the given replicas. min.insync.replicas is 2, or 1 for a single replica.
 func createOn(ctx context.Context, t *testing.T, address, name string, replicas ...int32) {
 	t.Helper()
 	topic, least := kmsg.NewCreateTopicsRequestTopic(), fmt.Sprint(min(2, len(replicas)))
@@ -95,10 +92,10 @@ func createOn(ctx context.Context, t *testing.T, address, name string, replicas 
 	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: &least}}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = append(req.Topics, topic)
-	await(ctx, t, "topic "+name+" to be made", func(ctx context.Context) error {
+	await(ctx, t, "topic "+name+" to be created", func(ctx context.Context) error {
 		return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
-			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // the answer before was lost
+			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // The response to an earlier attempt was lost.
 				return err
 			}
 			return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
@@ -106,7 +103,7 @@ func createOn(ctx context.Context, t *testing.T, address, name string, replicas 
 	})
 }
 
-// halve is what a loss of power does to a log that was not synced.
+// halve truncates a segment to half its size, as a power loss can do to a log that was not fsynced.
 func halve(t *testing.T, log string) {
 	t.Helper()
 	info, err := os.Stat(log)

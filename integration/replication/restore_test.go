@@ -23,14 +23,14 @@ import (
 
 const (
 	restoredTopic, restoredPartitions = "orders", 10
-	// restoredMiB is how much is written, unless KVORUM_RESTORED_MIB says otherwise.
+	// restoredMiB is the amount of data written, unless KVORUM_RESTORED_MIB is set.
 	restoredMiB = 10
 )
 
-// TestDeletedTopicComesBack deletes a topic with three replicas, which a group reads, and has its name taken by
-// another one. One broker is killed, and every node started again. Then the topic is given back: all replicas are in
-// sync at once, and every record and the group's offsets are those from before. What is purged leaves no byte.
-func TestDeletedTopicComesBack(t *testing.T) {
+// TestDeletedTopicIsRestored deletes a topic with three replicas and committed offsets, and creates another topic with the same name. It kills one
+// broker, restarts every node, and restores the topic. All replicas must be in sync immediately, and the records and the group's offsets must be
+// unchanged. Purging the topic must remove all of its data.
+func TestDeletedTopicIsRestored(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
@@ -61,7 +61,7 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	if _, err := admin.DeleteTopic(ctx, restoredTopic); err != nil {
 		t.Fatal(err)
 	}
-	await(ctx, t, "the broker to have set its logs aside", func(context.Context) error {
+	await(ctx, t, "the broker to rename the deleted logs", func(context.Context) error {
 		if aside, err := filepath.Glob(filepath.Join(dirs[0], restoredTopic+"-*-delete")); err != nil || len(aside) < restoredPartitions {
 			return fmt.Errorf("%d of %d: %v", len(aside), restoredPartitions, err)
 		}
@@ -84,10 +84,10 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	awaitISR(ctx, t, admin, restoredTopic, 3)
 	t.Logf("all replicas are in sync after %v", time.Since(began).Round(time.Millisecond))
 	if after := contents(ctx, t, seeds); after != before {
-		t.Errorf("the contents were %s and are %s", before, after)
+		t.Errorf("the content hash changed from %s to %s", before, after)
 	}
-	t.Logf("all is read after %v", time.Since(began).Round(time.Millisecond))
-	t.Logf("%d bytes are equal on all replicas", cluster.SameBytes(ctx, t, dirs, restoredTopic, restoredPartitions))
+	t.Logf("all records read after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, dirs, restoredTopic, restoredPartitions))
 	await(ctx, t, "the group's offsets", func(ctx context.Context) error {
 		found, err := admin.FetchOffsets(ctx, "readers")
 		for p := range int32(restoredPartitions) {
@@ -99,10 +99,10 @@ func TestDeletedTopicComesBack(t *testing.T) {
 	})
 
 	kvorum("topic delete --purge " + restoredTopic)
-	await(ctx, t, "the records to be gone", func(context.Context) error {
+	await(ctx, t, "the partition directories to be removed", func(context.Context) error {
 		for _, dir := range dirs {
 			if left, err := filepath.Glob(filepath.Join(dir, restoredTopic+"-[1-9]*")); err != nil || len(left) > 0 {
-				return fmt.Errorf("there are %v: %v", left, err)
+				return fmt.Errorf("remaining: %v: %v", left, err)
 			}
 		}
 		return nil
@@ -124,7 +124,7 @@ func fillRestored(ctx context.Context, t *testing.T, client *kgo.Client) {
 		records := make([]*kgo.Record, 0, 64)
 		for i := range cap(records) {
 			value := make([]byte, 16<<10)
-			_, _ = random.Read(value) // it does not fail
+			_, _ = random.Read(value) // Read never fails.
 			records = append(records, &kgo.Record{Topic: restoredTopic, Partition: int32(i % restoredPartitions), Value: value})
 		}
 		if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
@@ -133,7 +133,7 @@ func fillRestored(ctx context.Context, t *testing.T, client *kgo.Client) {
 	}
 }
 
-// contents is a hash of every record of the topic with its place.
+// contents returns a hash of all records of the topic and their offsets.
 func contents(ctx context.Context, t *testing.T, seeds []string) string {
 	t.Helper()
 	reader := newClient(t, kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(restoredTopic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
@@ -155,7 +155,7 @@ func contents(ctx context.Context, t *testing.T, seeds []string) string {
 		}
 		fetched.EachRecord(func(r *kgo.Record) {
 			place := binary.BigEndian.AppendUint64(nil, uint64(r.Offset))
-			_, _ = sums[r.Partition].Write(append(place, r.Value...)) // it does not fail
+			_, _ = sums[r.Partition].Write(append(place, r.Value...)) // Write never fails.
 			left--
 		})
 	}

@@ -12,14 +12,13 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestThrottledMoves moves a partition to another broker while its leader, or its
-// new follower, is throttled to nearly nothing: it does not get there, another
-// partition does, and without the throttle it gets there too (KIP-73).
-func TestThrottledMoves(t *testing.T) {
+// TestThrottledReassignment reassigns a partition while its leader or its new follower is throttled to almost zero (KIP-73). The reassignment must stall
+// while an unthrottled partition completes, and must complete once the throttle is removed.
+func TestThrottledReassignment(t *testing.T) {
 	ctx := t.Context()
-	// A throttle is in force on all brokers when its change is answered, also where one pauses.
-	patiently := map[string]string{"kvorum.metadata.propagation.max.wait.ms": "10000"}
-	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: patiently})
+	// Delay each response until all brokers have applied the throttle, even if a broker stalls.
+	properties := map[string]string{"kvorum.metadata.propagation.max.wait.ms": "10000"}
+	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: properties})
 	brokers := q.StartKvorumBrokers(ctx, t, 3, nil)
 	seeds, dirs := addresses(brokers)
 	client := newClient(t, kgo.SeedBrokers(seeds...), kgo.ProducerBatchCompression(kgo.NoCompression()),
@@ -48,12 +47,12 @@ func TestThrottledMoves(t *testing.T) {
 		}
 		alterBroker(ctx, t, admin, side.broker.ID, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: rate})
 		awaitISR(ctx, t, admin, topic, 2)
-		t.Logf("%d bytes are equal on both replicas", cluster.SameBytes(ctx, t, dirs[:2], topic, 1))
+		t.Logf("%d bytes are identical on both replicas", cluster.SameBytes(ctx, t, dirs[:2], topic, 1))
 	}
 }
 
-// fill makes a topic with one replica on a broker and writes 8 MB into it: a
-// follower takes eight fetches for them, of which a throttle lets the first pass.
+// fill creates a topic with a single replica on broker and writes 8 MB to it. A follower needs eight fetches for this, and a throttle lets only the
+// first one through.
 func fill(ctx context.Context, t *testing.T, client *kgo.Client, admin *kadm.Client, topic string, broker int32) {
 	t.Helper()
 	create(ctx, t, admin, 1, 1, nil, topic)
@@ -69,22 +68,22 @@ func fill(ctx context.Context, t *testing.T, client *kgo.Client, admin *kadm.Cli
 
 func alterTopic(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, change kadm.AlterConfig) {
 	t.Helper()
-	answers, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{change}, topic)
-	checkAltered(t, answers, err)
+	responses, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{change}, topic)
+	checkAltered(t, responses, err)
 }
 
 func alterBroker(ctx context.Context, t *testing.T, admin *kadm.Client, id int32, change kadm.AlterConfig) {
 	t.Helper()
-	answers, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{change}, id)
-	checkAltered(t, answers, err)
+	responses, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{change}, id)
+	checkAltered(t, responses, err)
 }
 
-func checkAltered(t *testing.T, answers kadm.AlterConfigsResponses, err error) {
+func checkAltered(t *testing.T, responses kadm.AlterConfigsResponses, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			t.Fatalf("%s: %v: %s", strconv.Quote(a.Name), a.Err, a.ErrMessage)
 		}

@@ -11,25 +11,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// transactions are records of transactions in a topic of one partition, whose
-// coordinator is Apache's broker: kvorum's follow it and take over what they hold.
+// transactions writes transactions to a single-partition topic. The transaction coordinator is the Apache Kafka broker. The kvorum brokers replicate
+// the partition and later take over as leaders.
 type transactions struct {
 	t         *testing.T
 	seeds     []string
 	topic     string
 	client    *kgo.Client
 	n         int
-	committed []string // the values that readers of committed records get, in order
-	all       []string // and others
+	committed []string // values that read_committed consumers must get, in order
+	all       []string // values that read_uncommitted consumers must get
 }
 
-// onlyOnApache are the keys of Apache's broker with which it is the only coordinator
-// of transactions.
+// onlyOnApache holds the configs that make the Apache Kafka broker the only transaction coordinator.
 var onlyOnApache = map[string]string{
 	"transaction.state.log.num.partitions": "1", "transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1",
 }
 
-// startTransactions makes the topic of the coordinator on a broker, and a topic.
+// startTransactions creates __transaction_state on the broker coordinator, and creates the test topic.
 func startTransactions(ctx context.Context, t *testing.T, coordinator int32, admin *kadm.Client, seeds []string,
 	topic string) *transactions {
 	t.Helper()
@@ -41,8 +40,7 @@ func startTransactions(ctx context.Context, t *testing.T, coordinator int32, adm
 			kgo.DefaultProduceTopic(topic))}
 }
 
-// begin writes the records of a transaction and leaves it open. Its partition is led by
-// Apache's broker.
+// begin writes the records of a transaction and leaves the transaction open. The Apache Kafka broker must be the partition's leader.
 func (x *transactions) begin(ctx context.Context) (values []string) {
 	x.t.Helper()
 	await(ctx, x.t, "begin a transaction", func(context.Context) error { return x.client.BeginTransaction() })
@@ -58,7 +56,7 @@ func (x *transactions) begin(ctx context.Context) (values []string) {
 	return values
 }
 
-// end ends it.
+// end commits or aborts the open transaction.
 func (x *transactions) end(ctx context.Context, how kgo.TransactionEndTry, values []string) {
 	x.t.Helper()
 	if err := x.client.EndTransaction(ctx, how); err != nil {
@@ -69,7 +67,7 @@ func (x *transactions) end(ctx context.Context, how kgo.TransactionEndTry, value
 	}
 }
 
-// plain writes a record of no transaction, behind which a check sees whatever there is.
+// plain writes a non-transactional record. It marks the end of the log, so that check sees all earlier records.
 func (x *transactions) plain(ctx context.Context) {
 	x.t.Helper()
 	value := fmt.Sprint(x.n)
@@ -82,7 +80,7 @@ func (x *transactions) plain(ctx context.Context) {
 	x.all, x.committed = append(x.all, value), append(x.committed, value)
 }
 
-// check reads the topic from whoever leads it.
+// check consumes the topic from its current leader at both isolation levels and compares the records.
 func (x *transactions) check(ctx context.Context, leader int32) {
 	x.t.Helper()
 	for name, c := range map[string]struct {
@@ -92,8 +90,8 @@ func (x *transactions) check(ctx context.Context, leader int32) {
 		client := newClient(x.t, kgo.SeedBrokers(x.seeds...), kgo.ConsumeTopics(x.topic), kgo.FetchIsolationLevel(c.level),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond))
 		var got []string
-		await(ctx, x.t, fmt.Sprintf("%s records by broker %d", name, leader), func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, time.Second) // a look
+		await(ctx, x.t, fmt.Sprintf("%s records from broker %d", name, leader), func(ctx context.Context) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Second) // timeout of one poll
 			defer cancel()
 			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
 			if len(got) < len(c.want) {
@@ -103,7 +101,7 @@ func (x *transactions) check(ctx context.Context, leader int32) {
 		})
 		client.Close()
 		if !slices.Equal(got, c.want) {
-			x.t.Errorf("broker %d has %v as %s, want %v", leader, got, name, c.want)
+			x.t.Errorf("broker %d returned %v for read_%s, want %v", leader, got, name, c.want)
 		}
 	}
 }

@@ -21,31 +21,31 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// trimmed is a cluster of three brokers with topics whose records go away again. The
-// value of each record begins with its offset.
-type trimmed struct {
+// trimCluster is a three-broker cluster with topics whose records are removed by deletion, retention or compaction. Each record's value starts with
+// its offset.
+type trimCluster struct {
 	*testing.T
 	ctx     context.Context
 	brokers []*cluster.Node
 	admin   *kadm.Client
 	client  *kgo.Client
-	written map[string]int // records of each partition, by topic
+	written map[string]int // records per partition, by topic
 }
 
 const (
 	trimPartitions = 2
-	trimSegment    = 1 << 20 // the smallest that there may be
-	// padding makes 100 records a segment.
+	trimSegment    = 1 << 20 // the minimum segment.bytes
+	// padding sizes the records so that 100 fill a segment.
 	padding  = 10 << 10
-	trimKeys = 10 // of the compacted topic
+	trimKeys = 10 // number of keys in the compacted topic
 )
 
-func startTrimmed(t *testing.T) *trimmed {
+func startTrimCluster(t *testing.T) *trimCluster {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	t.Cleanup(cancel)
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
-	w := &trimmed{T: t, ctx: ctx, written: map[string]int{}}
+	w := &trimCluster{T: t, ctx: ctx, written: map[string]int{}}
 	w.brokers = q.StartKvorumBrokers(ctx,
 		t, 3, map[string]string{"log.initial.task.delay.ms": "100", "log.retention.check.interval.ms": "200", "log.cleaner.backoff.ms": "200"})
 	seeds, _ := addresses(w.brokers)
@@ -55,7 +55,7 @@ func startTrimmed(t *testing.T) *trimmed {
 	return w
 }
 
-func (w *trimmed) create(topic string, configs ...string) {
+func (w *trimCluster) create(topic string, configs ...string) {
 	w.Helper()
 	all := map[string]*string{"segment.bytes": kadm.StringPtr(fmt.Sprint(trimSegment)), "min.insync.replicas": kadm.StringPtr("2")}
 	for i := 0; i < len(configs); i += 2 {
@@ -66,7 +66,7 @@ func (w *trimmed) create(topic string, configs ...string) {
 }
 
 // fill writes n more records to each partition.
-func (w *trimmed) fill(topic string, n int) {
+func (w *trimCluster) fill(topic string, n int) {
 	w.Helper()
 	var records []*kgo.Record
 	for p := range trimPartitions {
@@ -82,10 +82,9 @@ func (w *trimmed) fill(topic string, n int) {
 	w.written[topic] += n
 }
 
-// readBy has a broker lead all partitions, and returns their starts and the offsets
-// that it holds. Each record must be the one that was written there, and the last must
-// be there.
-func (w *trimmed) readBy(b *cluster.Node, topic string) (starts []int64, held [][]int) {
+// readBy makes a broker the leader of all partitions, and returns their log start offsets and the offsets of their records. Each record must have the
+// value written at its offset, and the last record must be present.
+func (w *trimCluster) readBy(b *cluster.Node, topic string) (starts []int64, held [][]int) {
 	w.Helper()
 	order := []int32{b.ID}
 	for _, other := range w.brokers {
@@ -102,14 +101,14 @@ func (w *trimmed) readBy(b *cluster.Node, topic string) (starts []int64, held []
 	client := newClient(w.T, kgo.SeedBrokers(b.Client), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(w.ctx, patience)
+	ctx, cancel := context.WithTimeout(w.ctx, waitTimeout)
 	defer cancel()
 	held = make([][]int, trimPartitions)
 	last := func(p int) bool { return len(held[p]) > 0 && held[p][len(held[p])-1] == w.written[topic]-1 }
 	for !last(0) || !last(1) {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			w.Fatalf("read %s by %s, of which %d and %d records have come: %v", topic, b, len(held[0]), len(held[1]), err)
+			w.Fatalf("read %s from %s, after %d and %d records: %v", topic, b, len(held[0]), len(held[1]), err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			number, _, _ := strings.Cut(string(r.Value), " ")
@@ -122,18 +121,18 @@ func (w *trimmed) readBy(b *cluster.Node, topic string) (starts []int64, held []
 	return starts, held
 }
 
-// startsBy asks a broker where its logs begin, until it knows that it leads all of them.
-func (w *trimmed) startsBy(b *cluster.Node, topic string) (starts []int64) {
+// startsBy returns a broker's log start offsets. It retries until the broker knows that it leads all partitions.
+func (w *trimCluster) startsBy(b *cluster.Node, topic string) (starts []int64) {
 	w.Helper()
 	req := kmsg.NewPtrListOffsetsRequest()
-	asked := kmsg.NewListOffsetsRequestTopic()
-	asked.Topic = topic
+	reqTopic := kmsg.NewListOffsetsRequestTopic()
+	reqTopic.Topic = topic
 	for p := range trimPartitions {
 		one := kmsg.NewListOffsetsRequestTopicPartition()
-		one.Partition, one.Timestamp = int32(p), -2 // the log's start
-		asked.Partitions = append(asked.Partitions, one)
+		one.Partition, one.Timestamp = int32(p), -2 // the earliest offset
+		reqTopic.Partitions = append(reqTopic.Partitions, one)
 	}
-	req.Topics = append(req.Topics, asked)
+	req.Topics = append(req.Topics, reqTopic)
 	await(w.ctx, w.T, fmt.Sprintf("%s leads %s", b, topic), func(ctx context.Context) error {
 		starts = make([]int64, trimPartitions)
 		return peer.Ask(ctx, b.Client, func(ctx context.Context, b *kgo.Broker) error {
@@ -153,22 +152,22 @@ func (w *trimmed) startsBy(b *cluster.Node, topic string) (starts []int64) {
 	return starts
 }
 
-// whole reads a topic by each broker, from at least an offset on: without holes.
-func (w *trimmed) whole(topic string, least int64) {
+// checkContiguous reads a topic from each broker, and checks that each log starts at or after least and has no gaps.
+func (w *trimCluster) checkContiguous(topic string, least int64) {
 	w.Helper()
 	for _, b := range w.brokers {
 		starts, held := w.readBy(b, topic)
 		for p, offsets := range held {
 			if starts[p] < least || int64(offsets[0]) != starts[p] || len(offsets) != w.written[topic]-offsets[0] {
-				w.Errorf("%s, partition %d of %s: begins at %d, at least %d is wanted; %d records from %d on, of %d", b, p, topic, starts[p], least,
+				w.Errorf("%s, partition %d of %s: starts at %d, want at least %d; read %d records from offset %d, of %d written", b, p, topic, starts[p], least,
 					len(offsets), offsets[0], w.written[topic])
 			}
 		}
 	}
 }
 
-// compacted reads a topic by each broker: every key has its last value.
-func (w *trimmed) compacted(topic string) {
+// checkCompacted reads a topic from each broker, and checks that the log was compacted and that every key has its latest value.
+func (w *trimCluster) checkCompacted(topic string) {
 	w.Helper()
 	for _, b := range w.brokers {
 		_, held := w.readBy(b, topic)
@@ -178,15 +177,15 @@ func (w *trimmed) compacted(topic string) {
 			}
 			for i := w.written[topic] - trimKeys; i < w.written[topic]; i++ {
 				if !slices.Contains(offsets, i) {
-					w.Errorf("%s, partition %d of %s: the last value of key %d is gone", b, p, topic, i%trimKeys)
+					w.Errorf("%s, partition %d of %s: the latest value of key %d is lost", b, p, topic, i%trimKeys)
 				}
 			}
 		}
 	}
 }
 
-// bases are the first offsets of a partition's segments in a broker's directory.
-func (w *trimmed) bases(b *cluster.Node, topic string, partition int) (all []int) {
+// bases returns the base offsets of a partition's segments on a broker.
+func (w *trimCluster) bases(b *cluster.Node, topic string, partition int) (all []int) {
 	w.Helper()
 	names, err := filepath.Glob(filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", topic, partition), "*.log"))
 	if err != nil {
@@ -203,8 +202,8 @@ func (w *trimmed) bases(b *cluster.Node, topic string, partition int) (all []int
 	return all
 }
 
-// awaitBegins waits until no broker has a segment of a topic below an offset.
-func (w *trimmed) awaitBegins(topic string, from int, brokers ...*cluster.Node) {
+// awaitLogStart waits until none of the brokers has a segment of the topic with a base offset below from.
+func (w *trimCluster) awaitLogStart(topic string, from int, brokers ...*cluster.Node) {
 	w.Helper()
 	await(w.ctx, w.T, fmt.Sprintf("no segment of %s below %d", topic, from), func(context.Context) error {
 		var all error
@@ -219,9 +218,8 @@ func (w *trimmed) awaitBegins(topic string, from int, brokers ...*cluster.Node) 
 	})
 }
 
-// awaitSizes waits until the sizes of the segments of each partition on brokers are
-// such as a rule wants them.
-func (w *trimmed) awaitSizes(what, topic string, brokers []*cluster.Node, rule func(sizes []int64) bool) {
+// awaitSizes waits until the segment sizes of every partition on the brokers satisfy rule.
+func (w *trimCluster) awaitSizes(what, topic string, brokers []*cluster.Node, rule func(sizes []int64) bool) {
 	w.Helper()
 	await(w.ctx, w.T, topic+" is "+what, func(context.Context) error {
 		var all error
@@ -236,8 +234,8 @@ func (w *trimmed) awaitSizes(what, topic string, brokers []*cluster.Node, rule f
 	})
 }
 
-// sizes are those of the segments; one may go away meanwhile.
-func (w *trimmed) sizes(b *cluster.Node, topic string, partition int) (all []int64) {
+// sizes returns the sizes of a partition's segments, skipping any segment that is deleted concurrently.
+func (w *trimCluster) sizes(b *cluster.Node, topic string, partition int) (all []int64) {
 	for _, base := range w.bases(b, topic, partition) {
 		if info, err := os.Stat(filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", topic, partition), fmt.Sprintf("%020d.log", base))); err == nil {
 			all = append(all, info.Size())
@@ -253,21 +251,20 @@ func sum(sizes []int64) (total int64) {
 	return total
 }
 
-// awaitCompacted waits until hardly anything is left of the segments but the last.
-func (w *trimmed) awaitCompacted(topic string, brokers []*cluster.Node) {
+// awaitCompacted waits until all segments except the active one are nearly empty.
+func (w *trimCluster) awaitCompacted(topic string, brokers []*cluster.Node) {
 	w.Helper()
 	w.awaitSizes("compacted", topic, brokers, func(sizes []int64) bool { return sum(sizes[:len(sizes)-1]) < trimSegment/2 })
 }
 
-// awaitRetained waits until retention of the size of one segment takes no more: then
-// the logs begin where they do.
-func (w *trimmed) awaitRetained(topic string, brokers []*cluster.Node) {
+// awaitRetained waits until size-based retention of one segment has nothing more to delete, so that the log start offsets are stable.
+func (w *trimCluster) awaitRetained(topic string, brokers []*cluster.Node) {
 	w.Helper()
-	w.awaitSizes("as long as retention lets it", topic, brokers, func(sizes []int64) bool { return sum(sizes[1:]) < trimSegment })
+	w.awaitSizes("within its retention size", topic, brokers, func(sizes []int64) bool { return sum(sizes[1:]) < trimSegment })
 }
 
-// without does something while a broker is dead and out of every ISR.
-func (w *trimmed) without(b *cluster.Node, topic string, do func()) {
+// without calls do while a broker is down and out of every ISR.
+func (w *trimCluster) without(b *cluster.Node, topic string, do func()) {
 	w.Helper()
 	b.Kill()
 	awaitISR(w.ctx, w.T, w.admin, topic, 2)
@@ -276,12 +273,11 @@ func (w *trimmed) without(b *cluster.Node, topic string, do func()) {
 	awaitISR(w.ctx, w.T, w.admin, topic, 3)
 }
 
-// TestTrimmedReplicas: what DeleteRecords, retention and compaction take from a log is
-// gone on every replica that leads later, and nothing else is; also on one that was away
-// meanwhile, and on one whose log ends before that of its leader begins, which begins
-// again there (OFFSET_OUT_OF_RANGE). 6 s.
+// TestTrimmedReplicas checks that every replica that later becomes the leader lacks exactly the records that DeleteRecords, retention and compaction
+// removed. This includes a replica that was down at the time, and one whose log ends before the leader's log start offset and must restart there
+// (OFFSET_OUT_OF_RANGE). The test takes 6 s.
 func TestTrimmedReplicas(t *testing.T) {
-	w := startTrimmed(t)
+	w := startTrimCluster(t)
 	late := w.brokers[2]
 	w.create("deleted")
 	w.fill("deleted", 300)
@@ -293,26 +289,26 @@ func TestTrimmedReplicas(t *testing.T) {
 		}
 		deleteRecords(w.ctx, t, w.admin, to)
 	})
-	w.awaitBegins("deleted", 301, late) // with the batch of 350
+	w.awaitLogStart("deleted", 301, late) // The log starts with the batch that contains offset 350.
 	w.fill("deleted", 50)
-	w.whole("deleted", 350)
+	w.checkContiguous("deleted", 350)
 
-	// Retention by size, of logs whose segments begin at other offsets on each broker.
+	// Test size-based retention on logs whose segments start at different offsets on each broker.
 	if _, err := w.admin.AlterTopicConfigs(w.ctx,
 		[]kadm.AlterConfig{{Name: "retention.bytes", Value: kadm.StringPtr(fmt.Sprint(trimSegment))}}, "deleted"); err != nil {
 		t.Fatal(err)
 	}
 	w.fill("deleted", 300)
 	w.awaitRetained("deleted", w.brokers)
-	w.whole("deleted", 450)
+	w.checkContiguous("deleted", 450)
 
 	w.create("compacted", "cleanup.policy", "compact", "min.cleanable.dirty.ratio", "0.01")
 	w.without(late, "compacted", func() {
 		w.fill("compacted", 400)
 		w.awaitCompacted("compacted", w.brokers[:2])
 	})
-	w.compacted("compacted")
+	w.checkCompacted("compacted")
 	w.fill("compacted", 200)
 	w.awaitCompacted("compacted", w.brokers)
-	w.compacted("compacted")
+	w.checkCompacted("compacted")
 }

@@ -17,8 +17,8 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestUnreadableLogDelaysTheElection restarts every broker after a power loss, one of them with a log that cannot be
-// opened. Health must name the cause and a command that elects an intact replica, from which the corrupt one is repaired.
+// TestUnreadableLogDelaysTheElection restarts every broker after a power loss, one of them with a log that cannot be opened. `kvorum cluster health`
+// must name the cause and a command that elects an intact replica, from which the corrupt one is repaired.
 func TestUnreadableLogDelaysTheElection(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -45,7 +45,7 @@ func TestUnreadableLogDelaysTheElection(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	spoil(t, corrupt, 0, func(log []byte) { copy(log, bytes.Repeat([]byte{0xa5}, len(log))) })
+	corruptSegment(t, corrupt, 0, func(log []byte) { copy(log, bytes.Repeat([]byte{0xa5}, len(log))) })
 	halve(t, filepath.Join(behind.DataDir(), loadTopic+"-0", "00000000000000000000.log"))
 	for _, b := range brokers {
 		b.Start(t)

@@ -10,7 +10,7 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// clientConfig is what the clients of a test need to connect to its cluster.
+// clientConfig holds the settings that a test's clients need to connect to its cluster.
 type clientConfig struct {
 	bootstrap []string
 	// security, java and librdkafka are the TLS and SASL configs of each client library, the last

@@ -17,24 +17,23 @@ import (
 
 const (
 	fewDescriptors  = 512
-	manyPartitions  = 2_000 // three files each
-	idleConnections = 600   // more than there are descriptors
+	manyPartitions  = 2_000 // three files per partition
+	idleConnections = 600   // more than the file descriptor limit
 
-	descriptorsPatience = 8 * time.Minute
+	descriptorsTimeout = 8 * time.Minute
 )
 
-// TestFewDescriptors: a node that may open 512 files serves 2,000 partitions, whatever
-// clients connect and not say anything, and again after a kill: it loses no partition,
-// no log directory and no record to the limit.
-func TestFewDescriptors(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), descriptorsPatience)
+// TestLowFileDescriptorLimit checks that a node limited to 512 file descriptors serves 2,000 partitions, even with many idle connections and after a kill.
+// The limit must not cost it a partition, a log directory or a record.
+func TestLowFileDescriptorLimit(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), descriptorsTimeout)
 	defer cancel()
 	s := cluster.FormatSingleKvorum(ctx, t, nil)
 	node := s.Server.(*cluster.Node)
 	node.Wrap = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d; exec "$@"`, fewDescriptors), "sh"}
 	s.StartReady(ctx, t)
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.Bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("wide"),
-		kgo.UnknownTopicRetries(-1), kgo.ConnIdleTimeout(descriptorsPatience))
+		kgo.UnknownTopicRetries(-1), kgo.ConnIdleTimeout(descriptorsTimeout))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,29 +41,29 @@ func TestFewDescriptors(t *testing.T) {
 	if _, err := kadm.NewClient(client).CreateTopic(ctx, manyPartitions, 1, nil, "wide"); err != nil {
 		t.Fatal(err)
 	}
-	produceInACrowd(ctx, t, client, s.Bootstrap)
+	produceWithIdleConnections(ctx, t, client, s.Bootstrap)
 	readEach(ctx, t, s.Bootstrap, 2)
 	node.Kill()
 	s.StartReady(ctx, t)
-	produceInACrowd(ctx, t, client, s.Bootstrap)
+	produceWithIdleConnections(ctx, t, client, s.Bootstrap)
 	readEach(ctx, t, s.Bootstrap, 4)
 	text, err := os.ReadFile(node.Process().Log())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, trouble := range []string{"went offline", "partition failed", "panic"} {
+	for _, trouble := range []string{"went offline", "log directory is offline", "partition failed", "panic"} {
 		if strings.Contains(string(text), trouble) {
-			t.Errorf("the node's log says %q", trouble)
+			t.Errorf("the node's log contains %q", trouble)
 		}
 	}
-	if err := node.Process().Stop(descriptorsPatience); err != nil {
+	if err := node.Process().Stop(descriptorsTimeout); err != nil {
 		t.Error(err)
 	}
 }
 
-// produceInACrowd writes two records into each partition, the second while many
-// connections are made that say nothing; the node refuses what is too many of them.
-func produceInACrowd(ctx context.Context, t *testing.T, client *kgo.Client, address string) {
+// produceWithIdleConnections produces two records to each partition, the second while many idle connections are open. The node rejects the excess
+// connections.
+func produceWithIdleConnections(ctx context.Context, t *testing.T, client *kgo.Client, address string) {
 	t.Helper()
 	produceOneEach(ctx, t, client)
 	for range idleConnections {
@@ -74,10 +73,10 @@ func produceInACrowd(ctx context.Context, t *testing.T, client *kgo.Client, addr
 		}
 		defer func() { _ = c.Close() }()
 	}
-	produceOneEach(ctx, t, client) // over the connection that was there before
+	produceOneEach(ctx, t, client) // The client reuses its existing connection.
 }
 
-// produceOneEach writes a record into each partition.
+// produceOneEach produces one record to each partition.
 func produceOneEach(ctx context.Context, t *testing.T, client *kgo.Client) {
 	t.Helper()
 	records := make([]*kgo.Record, manyPartitions)
@@ -89,7 +88,7 @@ func produceOneEach(ctx context.Context, t *testing.T, client *kgo.Client) {
 	}
 }
 
-// readEach reads so many records from each partition, and no more.
+// readEach checks that each partition has exactly want records.
 func readEach(ctx context.Context, t *testing.T, bootstrap string, want int) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics("wide"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))

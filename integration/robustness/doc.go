@@ -1,10 +1,8 @@
-// Package robustness does to clusters what operators fear, while clients work, and
-// checks from the clients' side that nothing acknowledged was lost
+// Package robustness injects faults into clusters under load, and checks from the clients' side that nothing acknowledged was lost
 // (integration/kit/history).
 //
-// The traffic is traffic_test.go for controllers with Apache brokers, and node_test.go
-// for brokers of kvorum's; the faults are kill_test.go and faults_test.go, whose nodes
-// have network namespaces (integration/kit/network); six_test.go validates and reports. groups_test.go has the
-// members of groups of the newer protocols, and shares_test.go those of share groups.
-// ahead_test.go has producers that do not wait for answers.
+// traffic_test.go generates the load for controllers with Apache Kafka brokers, and node_test.go for kvorum brokers. kill_test.go and faults_test.go
+// inject the faults, the latter into nodes with their own network namespaces (integration/kit/network). testbed_test.go validates and reports
+// the results. groups_test.go tests groups that use the new protocols, and shares_test.go tests share groups. pipelining_test.go tests producers with
+// several requests in flight.
 package robustness

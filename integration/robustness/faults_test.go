@@ -11,14 +11,14 @@ import (
 	"kvorum/integration/kit/network"
 )
 
-// share is how often a fault happens for KVORUM_ROUNDS=200: in a full run. Other numbers
-// of rounds have their share, and at least one of each.
-type share struct {
+// weightedFault is a fault and the number of times it occurs in a full run (KVORUM_ROUNDS=200). Other runs scale the number, but include each fault
+// at least once.
+type weightedFault struct {
 	full int
 	do   func(*testbed)
 }
 
-var faultShare = []share{
+var faultMix = []weightedFault{
 	{300, (*testbed).killOne},
 	{50, (*testbed).killAll},
 	{100, (*testbed).pause},
@@ -27,29 +27,27 @@ var faultShare = []share{
 	{20, (*testbed).isolate},
 }
 
-// TestSix lets every kind of fault happen to three controllers and three brokers under
-// idempotent producers and a consumer group, in a drawn order, and checks that nothing
-// acknowledged is lost, doubled or out of order, that no committed offset goes back and
-// that the replicas are equal at the end. 85 s for KVORUM_ROUNDS=20.
-func TestSix(t *testing.T) { startSix(t).play(number(t, "KVORUM_ROUNDS", 2)) }
+// TestRandomFaults injects every kind of fault, in random order, into three controllers and three brokers under idempotent producers and a consumer group. It
+// checks that no acknowledged record is lost, duplicated or reordered, that no committed offset moves backward, and that the replicas end up
+// identical. It takes 85 s for KVORUM_ROUNDS=20.
+func TestRandomFaults(t *testing.T) { startDefaultTestbed(t).play(number(t, "KVORUM_ROUNDS", 2)) }
 
-// play lets the faults of so many rounds happen, and more of them, and checks what is left.
-func (s *testbed) play(rounds int, more ...share) {
+// play injects the faults for the given number of rounds, including the additional faults in more, and validates the result.
+func (s *testbed) play(rounds int, more ...weightedFault) {
 	s.t.Helper()
 	var plan []func(*testbed)
-	for _, f := range slices.Concat(faultShare, more) {
+	for _, f := range slices.Concat(faultMix, more) {
 		plan = append(plan, slices.Repeat([]func(*testbed){f.do}, max(1, f.full*rounds/200))...)
 	}
 	s.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for _, fault := range plan {
-		time.Sleep(s.upTo(150 * time.Millisecond)) // so that each fault meets another moment
+		time.Sleep(s.upTo(150 * time.Millisecond)) // Vary the timing of the faults.
 		fault(s)
 	}
 	s.validate()
 }
 
-// longest is how long a pause or a partition lasts at most: longer than a session.
-// KVORUM_LONGEST says otherwise, in seconds.
+// longest returns the maximum duration of a pause or a network partition, which exceeds the session timeout. KVORUM_LONGEST overrides it, in seconds.
 func (s *testbed) longest() time.Duration {
 	return time.Duration(number(s.t, "KVORUM_LONGEST", 3)) * time.Second
 }
@@ -60,10 +58,10 @@ func (s *testbed) upTo(d time.Duration) time.Duration {
 
 func (s *testbed) any() cluster.Server { return s.nodes[s.random.IntN(len(s.nodes))] }
 
-// killOne kills a node and starts it again a moment later.
+// killOne kills a random node and restarts it after a short delay.
 func (s *testbed) killOne() {
 	n, away := s.any(), s.upTo(600*time.Millisecond)
-	s.tell("kill", n.String(), func() {
+	s.inject("kill", n.String(), func() {
 		n.Kill()
 		time.Sleep(away)
 		n.Start(s.t)
@@ -71,10 +69,10 @@ func (s *testbed) killOne() {
 	})
 }
 
-// killAll kills all nodes and starts them in any order.
+// killAll kills all nodes and restarts them in random order.
 func (s *testbed) killAll() {
 	order := s.random.Perm(len(s.nodes))
-	s.tell("kill all", fmt.Sprintf("all, started in the order %v", order), func() {
+	s.inject("kill all", fmt.Sprintf("all, started in the order %v", order), func() {
 		for _, i := range order {
 			s.nodes[i].Kill()
 		}
@@ -87,23 +85,23 @@ func (s *testbed) killAll() {
 	})
 }
 
-// pause stops a node's threads for a while.
+// pause suspends a random node's process for a while.
 func (s *testbed) pause() {
 	n, length := s.any(), s.upTo(s.longest())
-	s.tell("pause", n.String(), func() {
+	s.inject("pause", n.String(), func() {
 		n.Pause()
 		time.Sleep(length)
 		n.Resume()
 	})
 }
 
-// cutOneWay drops what one node sends to another.
+// cutOneWay drops the packets that one node sends to another.
 func (s *testbed) cutOneWay() {
 	pair := s.random.Perm(len(s.nodes))[:2]
 	s.partition("one way", fmt.Sprintf("from %s to %s", s.nodes[pair[0]], s.nodes[pair[1]]), func() { s.network.Cut(pair[0], pair[1]) })
 }
 
-// cutToRing lets each node talk to two others only. A ring of three has no cuts, so three nodes form a chain.
+// cutToRing lets each node reach only two other nodes. A ring of three has no cuts, so three nodes form a chain instead.
 func (s *testbed) cutToRing() {
 	ring := s.random.Perm(len(s.nodes))
 	var names []string
@@ -122,7 +120,7 @@ func (s *testbed) cutToRing() {
 	})
 }
 
-// isolate cuts a node off from all others and from the clients.
+// isolate cuts a node off from all other nodes and from the clients.
 func (s *testbed) isolate() {
 	n := s.random.IntN(len(s.nodes))
 	s.partition("isolate", s.nodes[n].String(), func() {
@@ -137,23 +135,22 @@ func (s *testbed) isolate() {
 
 func (s *testbed) partition(kind, what string, cut func()) {
 	length := time.Second + s.upTo(s.longest()-time.Second)
-	s.tell(kind, what, func() {
+	s.inject(kind, what, func() {
 		cut()
 		time.Sleep(length)
 		s.network.Heal()
 	})
 }
 
-// TestRollingRestart stops and starts each of six nodes in order under load: no client
-// is told an error. 5 s.
-func TestRollingRestart(t *testing.T) { startSix(t).roll() }
+// TestRollingRestart restarts each of the six nodes with a clean shutdown under load. No client may see an error. It takes 5 s.
+func TestRollingRestart(t *testing.T) { startDefaultTestbed(t).roll() }
 
 func (s *testbed) roll() {
 	t := s.t
 	for range max(1, number(t, "KVORUM_ROUNDS", 1)/20) {
 		for _, n := range s.nodes {
 			s.awaitInSync()
-			s.tell("restart", n.String(), func() {
+			s.inject("restart", n.String(), func() {
 				n.Stop(t)
 				n.Start(t)
 				n.WaitReady(s.ctx, t)
@@ -161,7 +158,7 @@ func (s *testbed) roll() {
 		}
 	}
 	s.validate()
-	for _, e := range s.load.refused.errors {
+	for _, e := range s.load.writes.errors {
 		t.Error(e)
 	}
 }

@@ -19,15 +19,14 @@ import (
 const (
 	countedTopic = "counted"
 	countsTopic  = "counts-of-keys"
-	countsGroup  = "counts" // the application's id
+	countsGroup  = "counts" // application.id
 	countedKeys  = 40
-	// countsInstances are processes of the application.
+	// countsInstances is the number of application processes.
 	countsInstances = 2
 )
 
-// counts is an application of Kafka Streams that writes for each record how many of its key have
-// come, exactly once: the numbers of a key are 1, 2, 3 and so on if no two instances had its task
-// at a time, and no offset was lost.
+// counts is an exactly-once Kafka Streams application that emits the running count of each record's key. The counts of a key are 1, 2, 3 and so on,
+// unless two instances owned its task at the same time or a committed offset was lost.
 type counts struct {
 	*groups
 	instances []*peer.Running
@@ -38,7 +37,7 @@ type counts struct {
 	wrong []string
 }
 
-// count starts the application, and a reader of its counts.
+// count starts the application and a consumer of its output.
 func (g *groups) count(ctx context.Context) *counts {
 	g.t.Helper()
 	c := &counts{groups: g, last: map[string]int{}, instances: make([]*peer.Running, countsInstances)}
@@ -57,14 +56,14 @@ func (c *counts) start(i int) {
 	c.instances[i] = peer.StartStreams(c.t, peer.V44, filepath.Join("..", "clients", "programs", "Streams.java"), append(arguments, c.java...)...)
 }
 
-// restart kills an instance and starts it again.
+// restart kills an instance and restarts it.
 func (c *counts) restart(n int) {
 	c.t.Helper()
 	c.instances[n%countsInstances].Kill()
 	c.start(n % countsInstances)
 }
 
-// follow reads the counts as they come.
+// follow consumes and checks the counts continuously.
 func (c *counts) follow(ctx context.Context) {
 	client := c.client(kgo.ConsumeTopics(countsTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
@@ -84,7 +83,7 @@ func (c *counts) take(r *kgo.Record) {
 	c.last[key] = n
 }
 
-// total is how many records are counted.
+// total returns the number of records counted.
 func (c *counts) total() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,8 +93,7 @@ func (c *counts) total() (n int) {
 	return n
 }
 
-// check reads all counts once more, waits until every record is counted, and returns what was
-// wrong.
+// check consumes all counts again, waits until every record is counted, and returns the violations.
 func (c *counts) check() []string {
 	c.t.Helper()
 	ctx, cancel := context.WithCancel(c.ctx)

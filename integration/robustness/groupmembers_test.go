@@ -17,19 +17,19 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// readers are a group that reads the jobs.
+// readers is a consumer group that consumes jobsTopic.
 type readers struct {
 	group   string
 	members *history.Group
 	owners  *history.Owners
-	options []kgo.Opt // of those that are franz-go's
+	options []kgo.Opt // options for the franz-go members
 }
 
 func newReaders(group string, options ...kgo.Opt) *readers {
 	return &readers{group, history.NewGroup(), history.NewOwners(), options}
 }
 
-// join starts members of each make, and two of a classic group.
+// join starts Java, librdkafka and franz-go members of the consumer-protocol group, and two members of a classic group.
 func (g *groups) join(ctx context.Context, crashes int) {
 	g.t.Helper()
 	arguments := func(count string) []string {
@@ -38,23 +38,24 @@ func (g *groups) join(ctx context.Context, crashes int) {
 	java := slices.Concat(arguments("2"), []string{strconv.Itoa(crashes)}, g.java)
 	python := slices.Concat([]string{filepath.Join("programs", "members.py")}, arguments("1"), g.librdkafka)
 	g.programs = append(g.programs,
-		peer.Require(g.t, peer.V44).Follow(g.t, g.heard(), filepath.Join("programs", "Members.java"), java...),
-		peer.Follow(g.t, g.heard(), peer.Python(g.t), python...))
+		peer.Require(g.t, peer.V44).Follow(g.t, g.parseMemberOutput(), filepath.Join("programs", "Members.java"), java...),
+		peer.Follow(g.t, g.parseMemberOutput(), peer.Python(g.t), python...))
 	for member := range 2 {
 		g.running.Go(func() { g.franz(ctx, g.workers, member) })
 		g.running.Go(func() { g.franz(ctx, g.classics, member) })
 	}
 }
 
-// heard takes what a program of members prints: microseconds, member, what, partition, offset.
-func (g *groups) heard() func(line string) {
-	generations := map[string]int{} // of assignments, by member
+// parseMemberOutput returns a function that records a member program's output lines. Each line has a time in microseconds, a member, an event, a
+// partition and an offset.
+func (g *groups) parseMemberOutput() func(line string) {
+	generations := map[string]int{} // number of assignments, by member
 	return func(line string) {
 		words := strings.Fields(line)
 		var numbers [3]int64
 		for i, at := range []int{0, 3, 4} {
 			if at >= len(words) {
-				g.t.Errorf("a member says %q", line)
+				g.t.Errorf("invalid member output %q", line)
 				return
 			}
 			numbers[i], _ = strconv.ParseInt(words[at], 10, 64)
@@ -71,21 +72,21 @@ func (g *groups) heard() func(line string) {
 		case "committed":
 			g.workers.members.Committed(partition, numbers[2])
 		default:
-			g.t.Errorf("a member says %q", line)
+			g.t.Errorf("invalid member output %q", line)
 		}
 	}
 }
 
-// franz is a member of franz-go, which comes and goes.
+// franz runs a franz-go member that repeatedly joins and leaves the group.
 func (g *groups) franz(ctx context.Context, of *readers, member int) {
 	random := rand.New(rand.NewPCG(uint64(member), 4))
 	for life := 0; ctx.Err() == nil; life++ {
-		g.live(ctx, of, fmt.Sprintf("%s-franz%d-%d", of.group, member, life), time.Duration(3000+random.IntN(9000))*time.Millisecond)
+		g.runSession(ctx, of, fmt.Sprintf("%s-franz%d-%d", of.group, member, life), time.Duration(3000+random.IntN(9000))*time.Millisecond)
 	}
 }
 
-// live is one membership.
-func (g *groups) live(ctx context.Context, of *readers, name string, length time.Duration) {
+// runSession joins the group, consumes for the given time and leaves.
+func (g *groups) runSession(ctx context.Context, of *readers, name string, length time.Duration) {
 	var mu sync.Mutex
 	generation := 0
 	released := func(lost bool) func(context.Context, *kgo.Client, map[string][]int32) {
@@ -119,7 +120,7 @@ func (g *groups) live(ctx context.Context, of *readers, name string, length time
 		for _, r := range records {
 			of.members.Polled(name, now, history.Position{Partition: r.Partition, Offset: r.Offset})
 		}
-		commit, done := context.WithTimeout(context.WithoutCancel(ctx), operationPatience)
+		commit, done := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 		if len(records) > 0 && client.CommitRecords(commit, records...) == nil {
 			for _, r := range records {
 				of.members.Committed(r.Partition, r.Offset+1)

@@ -28,35 +28,34 @@ const (
 	workersGroup   = "workers"
 	classicsGroup  = "classics"
 	groupNodes     = 3
-	// groupSession is how long a member that says nothing has its partitions.
+	// groupSession is the session timeout of group members.
 	groupSession = 6 * time.Second
 	// unlimitedCrashes lets the Java consumers stop without leaving their group any number of times.
 	unlimitedCrashes = math.MaxInt32
 )
 
-// groups are a consumer group with members of three makes, a classic one, and an application of
-// Kafka Streams.
+// groups is a workload of a consumer-protocol group with members from three client libraries, a classic group, and a Kafka Streams application.
 type groups struct {
 	clientConfig
-	t        *testing.T
-	ctx      context.Context
-	replicas int         // of each topic
-	asking   *kgo.Client // of admin
-	admin    *kadm.Client
-	random   *rand.Rand
-	workers  *readers
-	classics *readers
-	counts   *counts
-	// full ends what is written, and done the members in this process.
-	full, done       context.CancelFunc
-	writing, running sync.WaitGroup
-	programs         []*peer.Running
-	described        atomic.Int64
+	t           *testing.T
+	ctx         context.Context
+	replicas    int         // replication factor of each topic
+	adminClient *kgo.Client // the client underlying admin
+	admin       *kadm.Client
+	random      *rand.Rand
+	workers     *readers
+	classics    *readers
+	counts      *counts
+	// stopProducing stops the producer, and stopConsuming stops the members in this process.
+	stopProducing, stopConsuming context.CancelFunc
+	writing, running             sync.WaitGroup
+	programs                     []*peer.Running
+	described                    atomic.Int64
 }
 
-// TestGroups kills, pauses and restarts nodes, most often the coordinator, under groups of the
-// newer protocols whose members come and go: no partition has two owners at a time, no committed
-// offset is lost, each record is counted once, and nobody stands still. 40 s for one round.
+// TestGroups kills, pauses and restarts nodes, usually a group coordinator, while members join and leave groups that use the new protocols. No
+// partition may have two owners at the same time, no committed offset may be lost, each record must be counted once, and no group may stall. One
+// round takes 40 s.
 func TestGroups(t *testing.T) {
 	peer.Require(t, peer.V44)
 	runGroupFaults(t, startCombined(t.Context(), t, groupProperties()), unlimitedCrashes)
@@ -79,19 +78,19 @@ func runGroupFaults(t *testing.T, c combined, crashes int) {
 		if round%4 == 3 {
 			g.counts.restart(round / 4)
 		}
-		g.await(fmt.Sprintf("the groups go on after a %s, round %d", kind, round+1), g.progress())
+		g.await(fmt.Sprintf("the groups make progress after a %s, round %d", kind, round+1), g.progress())
 	}
 	g.finish()
 	g.check(fmt.Sprintf("%d rounds %v", rounds, kinds))
 }
 
-// groupRounds is closedRounds with a default of at least two, because a round is a single fault.
+// groupRounds is like securedRounds but defaults to at least two, because a round is a single fault.
 func groupRounds(t *testing.T) int {
 	t.Helper()
-	return number(t, "KVORUM_CLOSED_ROUNDS", max(2, closedRounds(t)))
+	return number(t, "KVORUM_CLOSED_ROUNDS", max(2, securedRounds(t)))
 }
 
-// groupProperties are those of brokers whose members are away soon, and heard often.
+// groupProperties returns broker configs with short session timeouts and heartbeat intervals.
 func groupProperties() map[string]string {
 	p := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
 	for _, kind := range []string{"consumer", "streams", "share"} {
@@ -105,22 +104,22 @@ func groupProperties() map[string]string {
 	return p
 }
 
-// newGroups makes the topics. The contexts are of what is written, and of the members.
+// newGroups creates the topics. It returns one context for the producer and one for the members.
 func newGroups(t *testing.T, replicas int, c clientConfig, topics ...string) (g *groups, writing, working context.Context) {
 	t.Helper()
 	g = &groups{clientConfig: c, t: t, ctx: peer.Entering(t.Context(), c.security...), replicas: replicas,
 		random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 848))}
 	client := g.client()
-	g.asking, g.admin = client, kadm.NewClient(client)
+	g.adminClient, g.admin = client, kadm.NewClient(client)
 	min := fmt.Sprint(max(1, replicas-1))
 	for _, topic := range topics {
 		create(g.ctx, t, g.admin, jobsPartitions, int16(replicas), map[string]*string{"min.insync.replicas": &min}, topic)
 	}
-	writing, g.full = context.WithCancel(g.ctx)
-	working, g.done = context.WithCancel(g.ctx)
+	writing, g.stopProducing = context.WithCancel(g.ctx)
+	working, g.stopConsuming = context.WithCancel(g.ctx)
 	t.Cleanup(func() {
-		g.full()
-		g.done()
+		g.stopProducing()
+		g.stopConsuming()
 		g.writing.Wait()
 		g.running.Wait()
 		client.Close()
@@ -128,8 +127,8 @@ func newGroups(t *testing.T, replicas int, c clientConfig, topics ...string) (g 
 	return g, writing, working
 }
 
-// startGroups makes the topics and starts the members, and waits until they work. Each Java
-// consumer stops without leaving its group at most crashes times.
+// startGroups creates the topics, starts the members, and waits until they make progress. Each Java consumer stops without leaving its group at most
+// crashes times.
 func startGroups(t *testing.T, replicas int, c clientConfig, crashes int) *groups {
 	t.Helper()
 	g, writing, working := newGroups(t, replicas, c, jobsTopic, countedTopic, countsTopic)
@@ -139,20 +138,20 @@ func startGroups(t *testing.T, replicas int, c clientConfig, crashes int) *group
 	g.join(working, crashes)
 	g.running.Go(func() { g.describe(working) })
 	g.counts = g.count(working)
-	g.await("the groups begin", g.progress())
+	g.await("the groups start consuming", g.progress())
 	return g
 }
 
-// client is one that does not wait long for a node that is away. The caller closes it.
+// client returns a client with short timeouts for unavailable nodes. The caller must close it.
 func (g *groups) client(options ...kgo.Opt) *kgo.Client {
-	client, err := (&nodeLoad{bootstrap: g.bootstrap, enter: g.security}).client(options...)
+	client, err := (&nodeLoad{bootstrap: g.bootstrap, auth: g.security}).client(options...)
 	if err != nil {
-		panic(err) // the options are wrong
+		panic(err) // The options are invalid.
 	}
 	return client
 }
 
-// write writes jobs, and records to be counted.
+// write produces jobs, and records for the Kafka Streams application to count.
 func (g *groups) write(ctx context.Context) {
 	client := g.client(kgo.AllowIdempotentProduceCancellation())
 	defer client.Close()
@@ -162,15 +161,15 @@ func (g *groups) write(ctx context.Context) {
 			key := fmt.Appendf(nil, "key-%d", (n+i)%countedKeys)
 			records = append(records, &kgo.Record{Topic: jobsTopic, Value: key}, &kgo.Record{Topic: countedTopic, Key: key, Value: key})
 		}
-		client.ProduceSync(ctx, records...) // one that fails may be there, and is read then
+		client.ProduceSync(ctx, records...) // A failed record may still be in the log, and is then consumed too.
 		time.Sleep(jobsPause)
 	}
 }
 
-// fault lets something happen to a node, of three times two to n, and returns what.
+// fault pauses, restarts or kills a node, and returns the kind of fault. It picks n two times out of three, and otherwise a random node.
 func (g *groups) fault(nodes []*cluster.Node, n *cluster.Node) string {
 	g.t.Helper()
-	time.Sleep(time.Duration(g.random.Int64N(int64(time.Second)))) // so that each fault meets another moment
+	time.Sleep(time.Duration(g.random.Int64N(int64(time.Second)))) // Vary the timing of the faults.
 	away := time.Duration(g.random.Int64N(int64(time.Second)))
 	if g.random.IntN(3) == 0 {
 		n = nodes[g.random.IntN(len(nodes))]
@@ -178,7 +177,7 @@ func (g *groups) fault(nodes []*cluster.Node, n *cluster.Node) string {
 	switch kind := g.random.IntN(4); kind {
 	case 0:
 		n.Pause()
-		time.Sleep(4 * away) // longer than a broker's session, now and then
+		time.Sleep(4 * away) // This sometimes exceeds the broker session timeout.
 		n.Resume()
 		return "pause"
 	case 1:
@@ -195,7 +194,7 @@ func (g *groups) fault(nodes []*cluster.Node, n *cluster.Node) string {
 	}
 }
 
-// coordinator is the node that coordinates one of the groups.
+// coordinator returns the coordinator of a randomly chosen group.
 func (g *groups) coordinator(nodes []*cluster.Node) (n *cluster.Node) {
 	g.t.Helper()
 	group := []string{workersGroup, countsGroup}[g.random.IntN(2)]
@@ -203,7 +202,7 @@ func (g *groups) coordinator(nodes []*cluster.Node) (n *cluster.Node) {
 		found := g.admin.FindGroupCoordinators(ctx, group)[group]
 		i := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.ID == found.NodeID })
 		if found.Err != nil || i < 0 {
-			return errors.Join(found.Err, fmt.Errorf("it is node %d", found.NodeID))
+			return errors.Join(found.Err, fmt.Errorf("the coordinator is node %d", found.NodeID))
 		}
 		n = nodes[i]
 		return nil
@@ -211,23 +210,22 @@ func (g *groups) coordinator(nodes []*cluster.Node) (n *cluster.Node) {
 	return n
 }
 
-// await waits until something is so.
+// await waits until the condition returns no error.
 func (g *groups) await(what string, is func(context.Context) error) {
 	g.t.Helper()
-	if err := cluster.Until(g.ctx, recovery, is); err != nil {
-		g.t.Fatalf("not within %v: %s: %v", recovery, what, err)
+	if err := cluster.Until(g.ctx, recoveryTimeout, is); err != nil {
+		g.t.Fatalf("timed out after %v waiting until %s: %v", recoveryTimeout, what, err)
 	}
 }
 
-// progress asks whether the members have committed everything that was there when it was asked
-// first, and the application has counted it.
+// progress returns a condition that holds once all groups have committed every record that existed when the condition was first checked.
 func (g *groups) progress() func(context.Context) error {
 	var ends kadm.ListedOffsets
 	return func(ctx context.Context) (err error) {
 		if ends == nil {
 			if ends, err = g.admin.ListEndOffsets(ctx, jobsTopic, countedTopic); err != nil || ends.Error() != nil {
 				ends = nil
-				return errors.Join(err, errors.New("where the topics end is not known"))
+				return errors.Join(err, errors.New("cannot list the end offsets"))
 			}
 		}
 		offsets := g.admin.FetchManyOffsets(ctx, workersGroup, classicsGroup, countsGroup)
@@ -242,14 +240,14 @@ func (g *groups) progress() func(context.Context) error {
 	}
 }
 
-// describe asks the coordinator again and again who has what.
+// describe repeatedly describes the consumer group and checks that no partition is assigned to two members.
 func (g *groups) describe(ctx context.Context) {
 	client := g.client()
 	defer client.Close()
 	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 		resp, err := (&kmsg.ConsumerGroupDescribeRequest{Version: 1, Groups: []string{workersGroup}}).RequestWith(ctx, client)
 		if err != nil || len(resp.Groups) != 1 || kerr.ErrorForCode(resp.Groups[0].ErrorCode) != nil {
-			continue // there is no coordinator
+			continue // The coordinator is unavailable.
 		}
 		g.described.Add(1)
 		owner := map[int32]string{}
@@ -257,7 +255,7 @@ func (g *groups) describe(ctx context.Context) {
 			for _, topic := range m.Assignment.TopicPartitions {
 				for _, p := range topic.Partitions {
 					if owner[p] != "" {
-						g.t.Errorf("the coordinator says that %s and %s have partition %d in epoch %d", owner[p], m.MemberID, p, resp.Groups[0].Epoch)
+						g.t.Errorf("the coordinator assigned both %s and %s to partition %d in epoch %d", owner[p], m.MemberID, p, resp.Groups[0].Epoch)
 					}
 					owner[p] = m.MemberID
 				}
@@ -266,20 +264,20 @@ func (g *groups) describe(ctx context.Context) {
 	}
 }
 
-// finish ends what is written, waits until everything is read, and ends the members.
+// finish stops the producer, waits until all records are consumed, and stops the members.
 func (g *groups) finish() {
 	g.t.Helper()
-	g.full()
+	g.stopProducing()
 	g.writing.Wait()
-	g.await("the groups have read everything", g.progress())
-	g.done()
+	g.await("the groups have consumed all records", g.progress())
+	g.stopConsuming()
 	for _, p := range g.programs {
 		p.Stop()
 	}
 	g.running.Wait()
 }
 
-// check compares what the members were told with what is there.
+// check compares the members' histories with the final offsets.
 func (g *groups) check(what string) {
 	g.t.Helper()
 	violations, polled, committed, assigned, lost := g.counts.check(), 0, int64(0), 0, 0
@@ -293,16 +291,16 @@ func (g *groups) check(what string) {
 	for _, v := range violations[:min(len(violations), 20)] {
 		g.t.Error(v)
 	}
-	g.t.Logf("%s: %d records acknowledged as read by groups, %d polled; partitions were assigned %d times, and %d times lost; "+
-		"%d records counted by Kafka Streams; who has what was asked %d times; %d violations",
+	g.t.Logf("%s: %d records acknowledged as read by groups, %d polled; %d partition assignments, %d lost; %d records counted by Kafka Streams; group "+
+		"described %d times; %d violations",
 		what, committed, polled, assigned, lost, g.counts.total(), g.described.Load(), len(violations))
 }
 
-// offsets are where a group is at the end, and where the jobs end.
+// offsets returns a group's committed offsets and the end offsets of jobsTopic.
 func (g *groups) offsets(group string) (committed, ends map[int32]int64) {
 	g.t.Helper()
 	committed, ends = map[int32]int64{}, map[int32]int64{}
-	g.await("the end is known", func(ctx context.Context) error {
+	g.await("the final offsets are fetched", func(ctx context.Context) error {
 		listed, err := g.admin.ListEndOffsets(ctx, jobsTopic)
 		if err = errors.Join(err, listed.Error()); err != nil {
 			return err

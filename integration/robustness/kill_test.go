@@ -13,68 +13,67 @@ import (
 )
 
 const (
-	// defaultRounds is what a plain `go test` runs; KVORUM_ROUNDS says otherwise.
+	// defaultRounds is the number of rounds if KVORUM_ROUNDS is not set.
 	defaultRounds = 3
-	// recovery bounds the time from a kill to the next acknowledged creation and
-	// record: after it the test fails for liveness.
-	recovery = 3 * time.Minute
+	// recoveryTimeout limits the time from a kill to the next acknowledged topic creation and record. Exceeding it is a liveness failure.
+	recoveryTimeout = 3 * time.Minute
 )
 
 // TestKillActive kills the active controller in each round.
 func TestKillActive(t *testing.T) {
-	run(t, func(w *world, _ int) {
+	run(t, func(w *killTest, _ int) {
 		active := w.quorum.Active(w.ctx, t)
 		w.kill(active)
-		w.tr.untilAfter(t, w.killed, recovery)
+		w.tr.awaitAcksAfter(t, w.killed, recoveryTimeout)
 		w.failovers = append(w.failovers, time.Since(w.killed))
 		w.start(active)
 	})
 }
 
-// TestKillEach kills one controller after the other, whether it is active or not.
+// TestKillEach kills each controller in turn, whether or not it is active.
 func TestKillEach(t *testing.T) {
-	run(t, func(w *world, _ int) {
+	run(t, func(w *killTest, _ int) {
 		for victim := range w.quorum.Controllers {
 			w.kill(victim)
-			w.tr.untilAfter(t, w.killed, recovery)
+			w.tr.awaitAcksAfter(t, w.killed, recoveryTimeout)
 			w.failovers = append(w.failovers, time.Since(w.killed))
 			w.start(victim)
 		}
 	})
 }
 
-// TestKillAll kills all controllers at once and starts them again in any order.
+// TestKillAll kills all controllers together and restarts them in random order.
 func TestKillAll(t *testing.T) {
-	run(t, func(w *world, _ int) {
+	run(t, func(w *killTest, _ int) {
 		all := w.random.Perm(len(w.quorum.Controllers))
 		w.kill(all...)
 		w.start(all...)
-		w.tr.untilAfter(t, w.killed, recovery)
+		w.tr.awaitAcksAfter(t, w.killed, recoveryTimeout)
 		w.failovers = append(w.failovers, time.Since(w.killed))
 	})
 }
 
-// world is one test's cluster and clients.
-type world struct {
+// killTest holds one test's cluster and clients.
+type killTest struct {
 	t         *testing.T
 	ctx       context.Context
 	random    *rand.Rand
 	quorum    *cluster.Quorum
 	tr        *traffic
-	killed    time.Time       // when the last kill began
-	failovers []time.Duration // from a kill to the next acknowledged operations
+	killed    time.Time       // start time of the last kill
+	failovers []time.Duration // time from each kill to the next acknowledged operations
 }
 
-// kill kills controllers, one right after the other.
-func (w *world) kill(victims ...int) {
+// kill kills the given controllers in quick succession.
+func (w *killTest) kill(victims ...int) {
 	w.killed = time.Now()
 	for _, v := range victims {
 		w.quorum.Controllers[v].Kill()
 	}
 }
 
-// start starts controllers again and waits until they serve.
-func (w *world) start(victims ...int) {
+// start restarts the given controllers and waits until they are ready.
+func (w *killTest) start(victims ...int) {
 	for _, v := range victims {
 		w.quorum.Controllers[v].Start(w.t)
 	}
@@ -83,14 +82,12 @@ func (w *world) start(victims ...int) {
 	}
 }
 
-// run starts three controllers and three Apache brokers, runs rounds of faults
-// under traffic and checks the history. KVORUM_ROUNDS and KVORUM_SEED choose the
-// rounds; KVORUM_CONTROLLERS=apache puts Apache's controllers in kvorum's place,
-// to prove the harness.
-func run(t *testing.T, round func(w *world, n int)) {
+// run starts three controllers and three Apache Kafka brokers, runs rounds of faults under load, and checks the history. KVORUM_ROUNDS and
+// KVORUM_SEED determine the rounds. KVORUM_CONTROLLERS=apache uses Apache Kafka controllers instead of kvorum, to validate the harness.
+func run(t *testing.T, round func(w *killTest, n int)) {
 	kit := peer.Require(t, peer.V43)
 	rounds, seed := number(t, "KVORUM_ROUNDS", defaultRounds), number(t, "KVORUM_SEED", 1)
-	w := &world{t: t, ctx: context.Background(), random: rand.New(rand.NewPCG(uint64(seed), 0))}
+	w := &killTest{t: t, ctx: context.Background(), random: rand.New(rand.NewPCG(uint64(seed), 0))}
 	o := cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"}
 	var driver *peer.Driver
 	if os.Getenv("KVORUM_CONTROLLERS") == "apache" {
@@ -106,7 +103,7 @@ func run(t *testing.T, round func(w *world, n int)) {
 		bootstrap = append(bootstrap, b.Listener)
 	}
 	w.tr = startTraffic(t, bootstrap)
-	w.tr.untilAfter(t, time.Now(), recovery)
+	w.tr.awaitAcksAfter(t, time.Now(), recoveryTimeout)
 	for n := range rounds {
 		round(w, n)
 		for _, b := range brokers {
@@ -114,23 +111,22 @@ func run(t *testing.T, round func(w *world, n int)) {
 				t.Fatalf("%s died in round %d (seed %d)", b, n, seed)
 			}
 		}
-		time.Sleep(time.Duration(w.random.IntN(200)) * time.Millisecond) // so that the next kill meets another moment
+		time.Sleep(time.Duration(w.random.IntN(200)) * time.Millisecond) // Vary the timing of the kills.
 	}
-	w.tr.untilAfter(t, time.Now(), recovery)
+	w.tr.awaitAcksAfter(t, time.Now(), recoveryTimeout)
 	w.tr.finish()
 	w.check(bootstrap)
 	w.report(rounds, seed)
 }
 
-// check compares the history with each broker's view. A broker may lag behind
-// the last operations for a moment, so that a view is read again until it has no
-// violation, or patience ends.
-func (w *world) check(bootstrap []string) {
+// check compares the history with each broker's view. A broker may briefly lag behind the last operations, so check rereads its view until there are
+// no violations or the deadline passes.
+func (w *killTest) check(bootstrap []string) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.ctx, 2*recovery)
+	ctx, cancel := context.WithTimeout(w.ctx, 2*recoveryTimeout)
 	defer cancel()
 	for _, broker := range bootstrap {
-		deadline := time.Now().Add(recovery / 3)
+		deadline := time.Now().Add(recoveryTimeout / 3)
 		for {
 			violations := w.tr.history.Check(w.tr.observe(ctx, w.t, broker))
 			if len(violations) == 0 {
@@ -147,8 +143,8 @@ func (w *world) check(bootstrap []string) {
 	}
 }
 
-// report logs the counts, which .ci/soak keeps in docs/internals/runs.tsv.
-func (w *world) report(rounds, seed int) {
+// report logs the counts, which .ci/soak records in docs/internals/runs.tsv.
+func (w *killTest) report(rounds, seed int) {
 	created, deleted, records := w.tr.history.Counts()
 	slices.Sort(w.failovers)
 	w.t.Logf("%d rounds from seed %d: %d topics created, %d deleted, %d records acknowledged; "+

@@ -17,17 +17,16 @@ import (
 )
 
 const (
-	crowdMembers = 1000
-	// crowdBatch is the max.message.bytes of __consumer_offsets: so small that the targets of all
-	// members take several batches, as ten thousand members with longer lists take by default.
-	crowdBatch = "16384"
+	largeGroupMembers = 1000
+	// largeGroupBatchBytes is the max.message.bytes of __consumer_offsets. It is small enough that the target assignment spans several batches, as it
+	// would by default for 10,000 members with larger assignments.
+	largeGroupBatchBytes = "16384"
 )
 
-// TestLargeGroup gives each of a thousand consumers a new target, and takes the power away when some
-// of the batches are written that have them: the group is at rest again soon, and everything has an
-// owner. 15 s.
+// TestLargeGroup gives 1,000 consumers a new target assignment and simulates a power loss after only some of its batches are written. The group must
+// soon be stable again, with an owner for every partition. It takes 15 s.
 func TestLargeGroup(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), recovery)
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTimeout)
 	defer cancel()
 	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{"offsets.topic.num.partitions": "1"})
 	node.StartReady(ctx, t)
@@ -37,35 +36,35 @@ func TestLargeGroup(t *testing.T) {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	who := &crowd.Group{Address: node.Bootstrap, ID: "crowd", Patient: true, Topics: []string{"first", "second", "third"}}
+	group := &crowd.Group{Address: node.Bootstrap, ID: "crowd", Patient: true, Topics: []string{"first", "second", "third"}}
 	grow := func(topic string) {
-		create(ctx, t, admin, crowdMembers, 1, nil, topic)
-		who.Partitions += crowdMembers
+		create(ctx, t, admin, largeGroupMembers, 1, nil, topic)
+		group.Partitions += largeGroupMembers
 	}
 	grow("first")
-	if found := admin.FindGroupCoordinators(ctx, who.ID)[who.ID]; found.Err != nil {
+	if found := admin.FindGroupCoordinators(ctx, group.ID)[group.ID]; found.Err != nil {
 		t.Fatal(found.Err)
 	}
-	size := crowdBatch
+	size := largeGroupBatchBytes
 	if _, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "max.message.bytes", Value: &size}}, "__consumer_offsets"); err != nil {
 		t.Fatal(err)
 	}
-	for range crowdMembers {
-		if err := who.Add(ctx); err != nil {
+	for range largeGroupMembers {
+		if err := group.Add(ctx); err != nil {
 			t.Fatal(err)
 		}
 	}
-	defer who.Close()
+	defer group.Close()
 	settle := func(epoch int32) {
 		t.Helper()
-		if err := who.Settle(ctx, epoch); err != nil {
+		if err := group.Settle(ctx, epoch); err != nil {
 			t.Fatal(err)
 		}
 	}
 	settle(1)
-	for _, topic := range who.Topics[1:] {
+	for _, topic := range group.Topics[1:] {
 		log := filepath.Join(node.DataDir(), "__consumer_offsets-0", "00000000000000000000.log")
-		before, epoch := sizeOf(t, log), who.Members[0].Epoch
+		before, epoch := sizeOf(t, log), group.Members[0].Epoch
 		grow(topic)
 		settle(epoch + 1)
 		node.Kill()
@@ -73,8 +72,9 @@ func TestLargeGroup(t *testing.T) {
 		began := time.Now()
 		node.StartReady(ctx, t)
 		settle(epoch + 1)
-		t.Logf("%d members got their targets by %d batches, the last of which were lost: at rest %v after that, in epoch %d", crowdMembers, batches,
-			time.Since(began).Round(time.Millisecond), who.Members[0].Epoch)
+		t.Logf("the target assignment of %d members took %d batches, of which all but the first were lost; stable again after %v, in epoch %d", largeGroupMembers,
+			batches,
+			time.Since(began).Round(time.Millisecond), group.Members[0].Epoch)
 	}
 }
 
@@ -87,11 +87,11 @@ func sizeOf(t *testing.T, file string) int64 {
 	return info.Size()
 }
 
-// targetMember is the type of records that have a member's target.
+// targetMember is the type of the record that holds a member's target assignment.
 const targetMember = 7
 
-// loseTargets cuts a log after the first of the batches with targets that begin after an offset in
-// the file, as a loss of power may. It returns how many there were.
+// loseTargets truncates a log after the first target assignment batch that follows the file position from, as a power loss could. It returns the
+// number of target assignment batches.
 func loseTargets(t *testing.T, file string, from int64) (batches int) {
 	t.Helper()
 	data, err := os.ReadFile(file)
@@ -101,7 +101,7 @@ func loseTargets(t *testing.T, file string, from int64) (batches int) {
 	at, keep := from, int64(0)
 	for v, err := range batch.All(data[from:]) {
 		if err != nil {
-			break // the end of what is written
+			break // The written data ends here.
 		}
 		at += int64(v.Size())
 		records := v.Records()
@@ -116,10 +116,10 @@ func loseTargets(t *testing.T, file string, from int64) (batches int) {
 		}
 	}
 	if batches < 2 {
-		t.Fatalf("the targets of %d members were written in %d batches", crowdMembers, batches)
+		t.Fatalf("the target assignment of %d members took %d batches, want at least 2", largeGroupMembers, batches)
 	}
 	if err := os.Truncate(file, keep); err != nil {
-		t.Fatal(fmt.Errorf("cut the log: %w", err))
+		t.Fatal(fmt.Errorf("truncate the log: %w", err))
 	}
 	return batches
 }

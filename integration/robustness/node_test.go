@@ -25,31 +25,28 @@ const (
 	producers  = 3
 	members    = 2
 	nodeGroup  = "readers"
-	nodeKills  = 3 // of a plain `go test`; KVORUM_ROUNDS says otherwise
+	nodeKills  = 3 // number of kills if KVORUM_ROUNDS is not set
 	batchLimit = 20
-	// nodePause is between two batches of one producer: the histories of hundreds of
-	// rounds must fit into memory.
+	// nodePause is the pause between a producer's batches. It keeps the histories of hundreds of rounds small enough to fit in memory.
 	nodePause = 5 * time.Millisecond
 )
 
-// TestKillNode kills a node that is the whole cluster, again and again, under
-// idempotent producers and a consumer group whose members come and go, and checks
-// that nothing acknowledged was lost, doubled or put out of order.
-// KVORUM_BROKER=apache puts Apache's node in kvorum's place, to prove the harness.
+// TestKillNode repeatedly kills a single-node cluster under idempotent producers and a consumer group whose members join and leave. It checks that no
+// acknowledged record is lost, duplicated or reordered. KVORUM_BROKER=apache uses an Apache Kafka node instead of kvorum, to validate the harness.
 func TestKillNode(t *testing.T) {
 	ctx := context.Background()
 	rounds, seed := number(t, "KVORUM_ROUNDS", nodeKills), number(t, "KVORUM_SEED", 1)
 	random := rand.New(rand.NewPCG(uint64(seed), 1))
 	node := startSingle(ctx, t)
 	l := startNodeLoad(ctx, t, node.Bootstrap)
-	l.untilAfter(t, time.Now())
+	l.awaitAcksAfter(t, time.Now())
 	var recoveries []time.Duration
 	for range rounds {
-		time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond) // so that each kill meets another moment
+		time.Sleep(time.Duration(random.IntN(1000)) * time.Millisecond) // Vary the timing of the kills.
 		killed := time.Now()
 		node.Kill()
 		node.StartReady(ctx, t)
-		l.untilAfter(t, killed)
+		l.awaitAcksAfter(t, killed)
 		recoveries = append(recoveries, time.Since(killed))
 	}
 	l.finish()
@@ -63,7 +60,7 @@ func TestKillNode(t *testing.T) {
 		recoveries[len(recoveries)-1].Round(time.Millisecond))
 }
 
-// startSingle starts a node of kvorum's, or of Apache's.
+// startSingle starts a kvorum node, or an Apache Kafka node if KVORUM_BROKER=apache.
 func startSingle(ctx context.Context, t *testing.T) *cluster.Single {
 	t.Helper()
 	var s *cluster.Single
@@ -77,53 +74,51 @@ func startSingle(ctx context.Context, t *testing.T) *cluster.Single {
 	return s
 }
 
-// nodeLoad is the clients of TestKillNode and of those that have six nodes.
+// nodeLoad is the workload of TestKillNode and of the tests that use a testbed.
 type nodeLoad struct {
 	bootstrap []string
-	enter     []kgo.Opt // as a closed cluster wants it
+	auth      []kgo.Opt // TLS and SASL options for a secured cluster
 	history   *history.History
 	group     *history.Group
 	stop      context.CancelFunc
 	running   sync.WaitGroup
-	written   atomic.Pointer[time.Time] // when the last acknowledged record was sent
-	committed atomic.Pointer[time.Time] // when the last acknowledged commit was sent
-	refused   refusals
+	written   atomic.Pointer[time.Time] // send time of the last acknowledged record
+	committed atomic.Pointer[time.Time] // send time of the last acknowledged commit
+	writes    writeStats
 }
 
-// refusals are what producers were told to be wrong, and for how long nothing was
-// acknowledged to any of them.
-type refusals struct {
+// writeStats records the producers' errors, and the longest period in which no write was acknowledged.
+type writeStats struct {
 	sync.Mutex
-	errors []string // of writes, at most refusalsKept
-	// gap is the longest time in which nothing was acknowledged since it was set to
-	// 0, and acked when something last was.
+	errors []string // at most maxWriteErrors
+	// gap is the longest period without an acknowledgement since gap was last reset. acked is the time of the last acknowledgement.
 	gap   time.Duration
 	acked time.Time
 }
 
-const refusalsKept = 100
+const maxWriteErrors = 100
 
-// note notes the outcome of a write.
-func (r *refusals) note(err error) {
+// note records the outcome of a write.
+func (r *writeStats) note(err error) {
 	r.Lock()
 	defer r.Unlock()
 	if err == nil {
 		now := time.Now()
 		r.gap, r.acked = max(r.gap, now.Sub(r.acked)), now
-	} else if len(r.errors) < refusalsKept {
+	} else if len(r.errors) < maxWriteErrors {
 		r.errors = append(r.errors, err.Error())
 	}
 }
 
-// count is how many writes have failed, up to refusalsKept.
-func (r *refusals) count() int {
+// count returns the number of failed writes, up to maxWriteErrors.
+func (r *writeStats) count() int {
 	r.Lock()
 	defer r.Unlock()
 	return len(r.errors)
 }
 
-// takeGap returns the gap up to now, and begins anew.
-func (r *refusals) takeGap() time.Duration {
+// takeGap returns the longest gap so far, including the current one, and resets it.
+func (r *writeStats) takeGap() time.Duration {
 	r.Lock()
 	defer r.Unlock()
 	defer func() { r.gap = 0 }()
@@ -134,21 +129,20 @@ func (l *nodeLoad) client(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(l.options(options...)...)
 }
 
-// options are those of clients that do not wait long for a node that is silent, nor before
-// they ask again (by themselves 250 ms): what is measured is the cluster.
+// options returns client options with short timeouts and a retry backoff below the default of 250 ms, so that the tests measure the cluster rather
+// than the client.
 func (l *nodeLoad) options(more ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(l.bootstrap...), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
 		kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(5 * time.Second),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-	}, slices.Concat(l.enter, more)...)
+	}, slices.Concat(l.auth, more)...)
 }
 
-// startNodeLoad makes the records' topic, with as many replicas as there are brokers,
-// and starts the clients.
+// startNodeLoad creates recordsTopic with a replica on every broker, and starts the clients.
 func startNodeLoad(ctx context.Context, t *testing.T, bootstrap ...string) *nodeLoad {
 	t.Helper()
-	l := &nodeLoad{bootstrap: bootstrap, enter: peer.Entry(ctx), history: history.New(), group: history.NewGroup()}
+	l := &nodeLoad{bootstrap: bootstrap, auth: peer.Entry(ctx), history: history.New(), group: history.NewGroup()}
 	client, err := l.client()
 	if err != nil {
 		t.Fatal(err)
@@ -166,17 +160,16 @@ func startNodeLoad(ctx context.Context, t *testing.T, bootstrap ...string) *node
 	return l
 }
 
-// finish ends the clients' work and waits for it.
+// finish stops the clients and waits for them.
 func (l *nodeLoad) finish() {
 	l.stop()
 	l.running.Wait()
 }
 
-// produce sends numbered records by an idempotent producer, some at a time. A
-// record that failed is a Maybe, as its number is never sent again.
+// produce sends small batches of numbered records with an idempotent producer. The outcome of a failed record is unknown (history.Maybe), and its
+// number is never sent again.
 func (l *nodeLoad) produce(ctx context.Context, t *testing.T, sender int) {
-	// Only the end of the test cancels: with its nodes killed after a failure, the
-	// client would wait for them for ever.
+	// Allow cancellation, which happens only at the end of the test. If a failed test has killed its nodes, the client would otherwise wait forever.
 	client, err := l.client(kgo.DefaultProduceTopic(recordsTopic), kgo.ProducerLinger(time.Millisecond),
 		kgo.AllowIdempotentProduceCancellation())
 	if err != nil {
@@ -200,15 +193,14 @@ func (l *nodeLoad) produce(ctx context.Context, t *testing.T, sender int) {
 				l.written.Store(&began)
 			}
 			if ctx.Err() == nil {
-				l.refused.note(result.Err)
+				l.writes.note(result.Err)
 			}
 		}
 		time.Sleep(nodePause)
 	}
 }
 
-// consume is one member of the group: it polls and commits, and now and then
-// leaves and joins again, so that kills meet rebalances.
+// consume runs one member of the group. The member polls and commits, and periodically leaves and rejoins, so that kills coincide with rebalances.
 func (l *nodeLoad) consume(ctx context.Context, t *testing.T, member int) {
 	random := rand.New(rand.NewPCG(uint64(member), 3))
 	for life := 0; ctx.Err() == nil; life++ {
@@ -216,15 +208,15 @@ func (l *nodeLoad) consume(ctx context.Context, t *testing.T, member int) {
 		if member == 0 { // One member has to outlast the default group.initial.rebalance.delay.ms, or the group never consumes.
 			length += 20 * time.Second
 		}
-		if err := l.live(ctx, fmt.Sprintf("member%d-%d", member, life), length); err != nil {
+		if err := l.runSession(ctx, fmt.Sprintf("member%d-%d", member, life), length); err != nil {
 			t.Error(err)
 			return
 		}
 	}
 }
 
-// live is one membership.
-func (l *nodeLoad) live(ctx context.Context, name string, length time.Duration) error {
+// runSession joins the group, consumes for the given time and leaves.
+func (l *nodeLoad) runSession(ctx context.Context, name string, length time.Duration) error {
 	var generation atomic.Int64
 	client, err := l.client(
 		kgo.ConsumeTopics(recordsTopic), kgo.ConsumerGroup(nodeGroup), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
@@ -246,8 +238,8 @@ func (l *nodeLoad) live(ctx context.Context, name string, length time.Duration) 
 			l.group.Polled(name, int(generation.Load()), history.Position{Partition: r.Partition, Offset: r.Offset})
 			next[r.Partition], records = r.Offset+1, append(records, r)
 		})
-		// A commit that was sent is waited for, so that its outcome is known.
-		commitCtx, done := context.WithTimeout(context.WithoutCancel(ctx), operationPatience)
+		// Wait for a commit even after cancellation, so that its outcome is known.
+		commitCtx, done := context.WithTimeout(context.WithoutCancel(ctx), operationTimeout)
 		if len(records) > 0 && client.CommitRecords(commitCtx, records...) == nil {
 			for partition, offset := range next {
 				l.group.Committed(partition, offset)
@@ -260,18 +252,17 @@ func (l *nodeLoad) live(ctx context.Context, name string, length time.Duration) 
 	return nil
 }
 
-// untilAfter waits until a record and a commit that began after a moment have been
-// acknowledged.
-func (l *nodeLoad) untilAfter(t *testing.T, moment time.Time) {
+// awaitAcksAfter waits until a record and a commit that were sent after moment have been acknowledged.
+func (l *nodeLoad) awaitAcksAfter(t *testing.T, moment time.Time) {
 	t.Helper()
 	if l.waitAfter(moment) >= 0 {
 		return
 	}
-	t.Fatalf("no record and commit were acknowledged within %v; the last that were began at %v and %v, %v is the moment; the brokers say\n%s",
-		recovery, l.written.Load(), l.committed.Load(), moment, l.views(peer.Entering(t.Context(), l.enter...)))
+	t.Fatalf("no record and commit were acknowledged within %v; the last acknowledged ones were sent at %v and %v, want after %v; the brokers report:\n%s",
+		recoveryTimeout, l.written.Load(), l.committed.Load(), moment, l.views(peer.Entering(t.Context(), l.auth...)))
 }
 
-// views are what each broker says of its partitions.
+// views returns each broker's view of the partition leaders and ISRs.
 func (l *nodeLoad) views(ctx context.Context) string {
 	var all []string
 	for _, address := range l.bootstrap {
@@ -280,9 +271,9 @@ func (l *nodeLoad) views(ctx context.Context) string {
 	return strings.Join(all, "\n")
 }
 
-// waitAfter is untilAfter and returns how long that took, -1 if it took too long.
+// waitAfter is like awaitAcksAfter, but returns the time since moment, or -1 on a timeout.
 func (l *nodeLoad) waitAfter(moment time.Time) time.Duration {
-	for ; time.Since(moment) < recovery; time.Sleep(time.Millisecond) {
+	for ; time.Since(moment) < recoveryTimeout; time.Sleep(time.Millisecond) {
 		written, committed := l.written.Load(), l.committed.Load()
 		if written != nil && committed != nil && written.After(moment) && committed.After(moment) {
 			return time.Since(moment)
@@ -291,7 +282,7 @@ func (l *nodeLoad) waitAfter(moment time.Time) time.Duration {
 	return -1
 }
 
-// check reads everything back and compares it with the histories.
+// check reads all records and offsets back and compares them with the histories.
 func (l *nodeLoad) check(ctx context.Context, t *testing.T) {
 	t.Helper()
 	violations := l.violations(ctx, t)
@@ -299,14 +290,14 @@ func (l *nodeLoad) check(ctx context.Context, t *testing.T) {
 		t.Error(v)
 	}
 	if len(violations) > 20 {
-		t.Errorf("and %d violations more", len(violations)-20)
+		t.Errorf("and %d more violations", len(violations)-20)
 	}
 }
 
-// violations are what the histories and what is read back do not agree on.
+// violations returns the differences between the histories and what is read back.
 func (l *nodeLoad) violations(ctx context.Context, t *testing.T) []string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, recovery)
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	client, err := l.client()
 	if err != nil {
@@ -316,7 +307,7 @@ func (l *nodeLoad) violations(ctx context.Context, t *testing.T) []string {
 	admin := kadm.NewClient(client)
 	var listed kadm.ListedOffsets
 	var offsets kadm.OffsetResponses
-	for err = errors.New("not asked"); err != nil; time.Sleep(20 * time.Millisecond) { // a leader may change still
+	for err = errors.New("no attempt yet"); err != nil; time.Sleep(20 * time.Millisecond) { // A leader may still be changing.
 		listed, err = admin.ListEndOffsets(ctx, recordsTopic)
 		if err = errors.Join(err, listed.Error()); err == nil {
 			offsets, err = admin.FetchOffsets(ctx, nodeGroup)

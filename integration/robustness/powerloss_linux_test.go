@@ -17,44 +17,43 @@ import (
 	"kvorum/internal/vfs/powerloss"
 )
 
-// The counts of losses of power for KVORUM_ROUNDS=200, as in faultShare.
+// The numbers of power losses for KVORUM_ROUNDS=200, scaled as in faultMix.
 const (
 	loseOneFull     = 40
 	loseSeveralFull = 15
 	loseAllFull     = 15
 )
 
-// powered is a testbed whose nodes' disks lose what was not synced when their power is taken.
-type powered struct {
+// powerTestbed is a testbed whose nodes lose writes that were not fsynced when their power is cut.
+type powerTestbed struct {
 	*testbed
-	journals []string // by node
+	journals []string // journal directories, by node
 	lost     powerloss.Lost
 }
 
-// startPowered starts one, with a planted bug ("" for none), on disks that now and then
-// freeze for up to a time ("" for never).
-func startPowered(t *testing.T, m makeup, bug, freeze string) *powered {
+// startPowerTestbed starts a powerTestbed. bug names a planted bug, and freeze is the maximum duration of occasional disk stalls. An empty string
+// disables either.
+func startPowerTestbed(t *testing.T, m testbedOptions, bug, freeze string) *powerTestbed {
 	t.Helper()
 	// These tests require every acknowledged record, so each must be on a second broker. The reference cluster has
 	// this setting already. TestCorrelatedFaults (integration/durability) covers power loss with min.insync.replicas=1.
 	all := map[string]string{"min.insync.replicas": "2"}
 	maps.Copy(all, m.properties)
-	p := &powered{}
-	top := t.TempDir() // on the device of the nodes' directories
-	for host := range sixNodes {
+	p := &powerTestbed{}
+	top := t.TempDir() // on the same device as the nodes' directories
+	for host := range numNodes {
 		p.journals = append(p.journals, filepath.Join(top, fmt.Sprint(host)))
 	}
 	m.binary, m.properties = cluster.PlantedBinary(t), all
-	m.under = func(host int) []string {
+	m.wrap = func(host int) []string {
 		return []string{"env", "KVORUM_POWERLOSS=" + p.journals[host], "KVORUM_PLANTED=" + bug, "KVORUM_FREEZE=" + freeze}
 	}
 	p.testbed = startTestbed(t, m)
 	return p
 }
 
-// cutPower kills nodes, takes from the first of them what they had not synced, and
-// starts all in any order.
-func (p *powered) cutPower(nodes []int, losing int) {
+// cutPower kills the nodes, discards the unsynced writes of the first losing nodes, and restarts all of them in random order.
+func (p *powerTestbed) cutPower(nodes []int, losing int) {
 	var names []string
 	for i, n := range nodes {
 		names = append(names, p.nodes[n].String())
@@ -62,7 +61,7 @@ func (p *powered) cutPower(nodes []int, losing int) {
 			names[i] += " (only killed)"
 		}
 	}
-	p.tell("power", strings.Join(names, ", "), func() {
+	p.inject("power", strings.Join(names, ", "), func() {
 		for _, n := range nodes {
 			p.nodes[n].Kill()
 		}
@@ -73,7 +72,7 @@ func (p *powered) cutPower(nodes []int, losing int) {
 			}
 			p.lost.Files, p.lost.Bytes, p.lost.Names = p.lost.Files+lost.Files, p.lost.Bytes+lost.Bytes, p.lost.Names+lost.Names
 		}
-		time.Sleep(p.upTo(600 * time.Millisecond)) // so that some come back to others elected
+		time.Sleep(p.upTo(600 * time.Millisecond)) // Let some nodes return after new leaders were elected.
 		p.random.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 		for _, n := range nodes {
 			p.nodes[n].Start(p.t)
@@ -84,63 +83,60 @@ func (p *powered) cutPower(nodes []int, losing int) {
 	})
 }
 
-// loseOne takes the power from one node.
-func (p *powered) loseOne() { p.cutPower([]int{p.random.IntN(len(p.nodes))}, 1) }
+// loseOne cuts the power of one node.
+func (p *powerTestbed) loseOne() { p.cutPower([]int{p.random.IntN(len(p.nodes))}, 1) }
 
-// loseSeveral takes it from one broker and some controllers, and kills others.
-func (p *powered) loseSeveral() {
-	controllers := p.random.Perm(sixControllers)[:1+p.random.IntN(sixControllers)]
-	brokers := p.random.Perm(sixBrokers)[:1+p.random.IntN(sixBrokers)]
+// loseSeveral cuts the power of one broker and some controllers, and may kill other brokers.
+func (p *powerTestbed) loseSeveral() {
+	controllers := p.random.Perm(numControllers)[:1+p.random.IntN(numControllers)]
+	brokers := p.random.Perm(numBrokers)[:1+p.random.IntN(numBrokers)]
 	for i := range brokers {
-		brokers[i] += sixControllers
+		brokers[i] += numControllers
 	}
 	p.cutPower(slices.Concat(controllers, brokers), len(controllers)+1)
 }
 
-// flushed makes brokers fsync each batch before they count it: what it takes to lose all
-// page caches at once.
+// flushed makes brokers fsync each batch before acknowledging it, which is required to survive the simultaneous loss of all page caches.
 var flushed = map[string]string{"log.flush.interval.messages": "1"}
 
-// loseAll takes it from all.
-func (p *powered) loseAll() { p.cutPower(p.random.Perm(len(p.nodes)), len(p.nodes)) }
+// loseAll cuts the power of all nodes.
+func (p *powerTestbed) loseAll() { p.cutPower(p.random.Perm(len(p.nodes)), len(p.nodes)) }
 
-// TestPowerLoss takes the power from nodes under the load of TestSix, within the bound
-// under which nothing acknowledged may be lost: from fewer brokers at once than
-// min.insync.replicas, each time with all replicas in sync. 20 s for KVORUM_ROUNDS=20,
-// and the time to build the program that can.
+// TestPowerLoss cuts the power of nodes under the load of TestRandomFaults. It stays within the bound in which no acknowledged record may be lost: fewer than
+// min.insync.replicas brokers lose power at a time, and all replicas are in sync before each loss. It takes 20 s for KVORUM_ROUNDS=20, plus the time
+// to build the binary that simulates power loss.
 func TestPowerLoss(t *testing.T) {
 	rounds := number(t, "KVORUM_ROUNDS", 2)
 	share := func(full int) int { return max(1, full*rounds/200) }
-	plan := slices.Concat(slices.Repeat([]func(*powered){(*powered).loseOne}, share(loseOneFull)),
-		slices.Repeat([]func(*powered){(*powered).loseSeveral}, share(loseSeveralFull)))
-	startPowered(t, makeup{}, "", "").losePower(plan)
+	plan := slices.Concat(slices.Repeat([]func(*powerTestbed){(*powerTestbed).loseOne}, share(loseOneFull)),
+		slices.Repeat([]func(*powerTestbed){(*powerTestbed).loseSeveral}, share(loseSeveralFull)))
+	startPowerTestbed(t, testbedOptions{}, "", "").losePower(plan)
 }
 
 // TestReferencePowerLoss cuts the power of one node of the reference cluster at a time, and kills up to two others with it.
 func TestReferencePowerLoss(t *testing.T) {
-	loss := func(p *powered) { p.cutPower(p.random.Perm(len(p.nodes))[:1+p.random.IntN(len(p.nodes))], 1) }
-	startPowered(t, makeup{reference: true}, "", "").losePower(slices.Repeat([]func(*powered){loss}, max(2, closedRounds(t)/4)))
+	loss := func(p *powerTestbed) { p.cutPower(p.random.Perm(len(p.nodes))[:1+p.random.IntN(len(p.nodes))], 1) }
+	startPowerTestbed(t, testbedOptions{reference: true}, "", "").losePower(slices.Repeat([]func(*powerTestbed){loss}, max(2, securedRounds(t)/4)))
 }
 
-// TestPowerLossOfAll takes the power from all nodes at once, where each batch is fsynced
-// before it counts. Their disks freeze for longer than an election and a session take,
-// so that controllers change while brokers come back: after such a loss partitions
-// may stay without a leader. 20 s for one loss.
+// TestPowerLossOfAll cuts the power of all nodes simultaneously, with each batch fsynced before it is acknowledged. The disks stall for longer than
+// the election and session timeouts, so that the active controller changes while brokers return. This is the situation in which partitions risk
+// staying leaderless. One loss takes 20 s.
 func TestPowerLossOfAll(t *testing.T) {
-	startPowered(t, makeup{properties: flushed}, "", "2s").losePower(lossesOfAll(t))
+	startPowerTestbed(t, testbedOptions{properties: flushed}, "", "2s").losePower(lossesOfAll(t))
 }
 
 // TestReferencePowerLossOfAll is TestPowerLossOfAll on the reference cluster. The brokers keep their
 // defaults, and the topics that must survive the loss of every page cache have flush.messages=1.
 func TestReferencePowerLossOfAll(t *testing.T) {
-	p := startPowered(t, makeup{reference: true}, "", "2s")
+	p := startPowerTestbed(t, testbedOptions{reference: true}, "", "2s")
 	client, err := p.load.client()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
 	flush := []kadm.AlterConfig{{Name: "flush.messages", Value: kadm.StringPtr("1")}}
-	err = cluster.Until(p.ctx, recovery, func(ctx context.Context) error {
+	err = cluster.Until(p.ctx, recoveryTimeout, func(ctx context.Context) error {
 		responses, err := kadm.NewClient(client).AlterTopicConfigs(ctx, flush, recordsTopic, "__consumer_offsets")
 		for _, r := range responses {
 			err = errors.Join(err, r.Err)
@@ -150,43 +146,43 @@ func TestReferencePowerLossOfAll(t *testing.T) {
 	if err != nil {
 		t.Fatalf("set flush.messages: %v", err)
 	}
-	p.awaitInSync()                  // Each broker responds with the new config applied.
-	p.load.untilAfter(t, time.Now()) // The next append also flushes the records before it.
+	p.awaitInSync()                      // Each broker responds with the new config applied.
+	p.load.awaitAcksAfter(t, time.Now()) // The next append also flushes the records before it.
 	p.losePower(lossesOfAll(t))
 }
 
-func lossesOfAll(t *testing.T) []func(*powered) {
-	return slices.Repeat([]func(*powered){(*powered).loseAll}, max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200))
+func lossesOfAll(t *testing.T) []func(*powerTestbed) {
+	return slices.Repeat([]func(*powerTestbed){(*powerTestbed).loseAll}, max(1, loseAllFull*number(t, "KVORUM_ROUNDS", 2)/200))
 }
 
-// losePower plays the losses of a plan in any order.
-func (p *powered) losePower(plan []func(*powered)) {
+// losePower runs the power losses of a plan in random order and validates the result.
+func (p *powerTestbed) losePower(plan []func(*powerTestbed)) {
 	t := p.t
 	t.Helper()
 	p.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for _, fault := range plan {
 		p.awaitInSync()
-		time.Sleep(p.upTo(500 * time.Millisecond)) // so that there is something to lose
+		time.Sleep(p.upTo(500 * time.Millisecond)) // Let unsynced data accumulate.
 		fault(p)
 	}
 	p.validate()
-	t.Logf("%d losses of power changed %d files, by up to %d bytes, and undid %d changes of names", len(plan), p.lost.Files, p.lost.Bytes,
+	t.Logf("%d power losses changed %d files by up to %d bytes, and undid %d directory entry changes", len(plan), p.lost.Files, p.lost.Bytes,
 		p.lost.Names)
 	if p.lost.Files == 0 {
-		t.Error("no file lost anything: the nodes do not use the disk that can")
+		t.Error("no file lost any data: the nodes are not using the power loss file system")
 	}
 }
 
-// TestPowerLossFindsABug lets brokers go on as who they were after a loss of power: one
-// of them then leads without what it lost, and the history must tell. 10 s.
-func TestPowerLossFindsABug(t *testing.T) {
-	p := startPowered(t, makeup{}, "resume after a power loss", "")
+// TestPowerLossDetectsPlantedBug plants a bug that lets a broker resume its previous incarnation after a power loss. The broker then leads without the
+// records that it lost, and the history must detect that. It takes 10 s.
+func TestPowerLossDetectsPlantedBug(t *testing.T) {
+	p := startPowerTestbed(t, testbedOptions{}, "resume after a power loss", "")
 	for range 20 {
 		p.awaitInSync()
-		p.load.finish() // the later times nothing is written, and what is not synced may still be lost
-		brokers := p.random.Perm(sixBrokers)
+		p.load.finish() // Later iterations write nothing, but can still lose data that is not fsynced.
+		brokers := p.random.Perm(numBrokers)
 		for i := range brokers {
-			brokers[i] += sixControllers
+			brokers[i] += numControllers
 		}
 		for _, n := range brokers {
 			p.nodes[n].Kill()
@@ -207,5 +203,5 @@ func TestPowerLossFindsABug(t *testing.T) {
 			return
 		}
 	}
-	t.Error("brokers went on without what they had lost, and nothing was missing")
+	t.Error("the planted bug was not detected: brokers resumed after a power loss, but no record was missing")
 }

@@ -13,70 +13,70 @@ import (
 	"kvorum/integration/kit/history"
 )
 
-// franz is a member of franz-go, which comes and goes.
+// franz runs a franz-go member that repeatedly joins and leaves the share group.
 func (s *shares) franz(ctx context.Context, member int) {
 	random := rand.New(rand.NewPCG(uint64(member), 932))
 	for life := 0; ctx.Err() == nil; life++ {
-		m := &sharer{shares: s, name: fmt.Sprintf("franz%d-%d", member, life)}
-		m.live(ctx, time.Duration(3000+random.IntN(9000))*time.Millisecond)
+		m := &shareMember{shares: s, name: fmt.Sprintf("franz%d-%d", member, life)}
+		m.runSession(ctx, time.Duration(3000+random.IntN(9000))*time.Millisecond)
 	}
 }
 
-// sharer is one membership.
-type sharer struct {
+// shareMember is one session of a share group member.
+type shareMember struct {
 	*shares
 	name   string
 	client *kgo.Client
 
 	mu sync.Mutex
-	// taken says of the partitions of which an answer came since the last flush whether all of it was taken.
-	taken map[int32]bool
+	// accepted reports, for each partition with a result since the last flush, whether the broker accepted all acknowledgements.
+	accepted map[int32]bool
 }
 
-func (m *sharer) live(ctx context.Context, length time.Duration) {
+func (m *shareMember) runSession(ctx context.Context, length time.Duration) {
 	m.client = m.groups.client(kgo.ConsumeTopics(jobsTopic), kgo.ShareGroup(sharersGroup), kgo.ShareMaxRecords(100),
-		kgo.FetchMaxWait(100*time.Millisecond), kgo.ShareAckCallback(m.answered))
+		kgo.FetchMaxWait(100*time.Millisecond), kgo.ShareAckCallback(m.onAckResults))
 	defer m.client.Close()
 	ctx, cancel := context.WithTimeout(ctx, length)
 	defer cancel()
 	for {
 		records := m.client.PollRecords(ctx, 100).Records()
 		polled := time.Now()
-		if ctx.Err() != nil { // what it has now it leaves to others
+		if ctx.Err() != nil { // Leave the acquired records unacknowledged for other members.
 			m.note(records, func(*kgo.Record) history.Answer { return history.Silence }, polled, nil)
 			return
 		}
-		m.answer(records, polled)
+		m.acknowledge(records, polled)
 	}
 }
 
-// answered takes what the brokers say.
-func (m *sharer) answered(_ *kgo.Client, results kgo.ShareAckResults) {
+// onAckResults records the brokers' responses to acknowledgements.
+func (m *shareMember) onAckResults(_ *kgo.Client, results kgo.ShareAckResults) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, r := range results {
-		before, known := m.taken[r.Partition]
-		m.taken[r.Partition] = r.Err == nil && (before || !known)
+		before, known := m.accepted[r.Partition]
+		m.accepted[r.Partition] = r.Err == nil && (before || !known)
 	}
 }
 
-// flush sends the answers, and returns of which partitions they were taken.
-func (m *sharer) flush() map[int32]bool {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(m.ctx), operationPatience)
+// flush sends the pending acknowledgements and returns, by partition, whether they were accepted.
+func (m *shareMember) flush() map[int32]bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(m.ctx), operationTimeout)
 	defer cancel()
 	m.mu.Lock()
-	m.taken = map[int32]bool{}
+	m.accepted = map[int32]bool{}
 	m.mu.Unlock()
 	if m.client.FlushAcks(ctx) != nil {
 		return nil
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return maps.Clone(m.taken)
+	return maps.Clone(m.accepted)
 }
 
-// answer does with records what their letters say.
-func (m *sharer) answer(records []*kgo.Record, polled time.Time) {
+// acknowledge acknowledges each record as the letter in its value specifies.
+func (m *shareMember) acknowledge(records []*kgo.Record, polled time.Time) {
 	if len(records) == 0 {
 		return
 	}
@@ -92,26 +92,26 @@ func (m *sharer) answer(records []*kgo.Record, polled time.Time) {
 	}
 	status := map[history.Answer]kgo.AckStatus{history.Accept: kgo.AckAccept, history.Release: kgo.AckRelease, history.Reject: kgo.AckReject}
 	for _, r := range records {
-		r.Ack(status[fate(r)])
+		r.Ack(status[ackType(r)])
 	}
-	m.note(records, fate, polled, m.flush())
+	m.note(records, ackType, polled, m.flush())
 }
 
-// note notes what became of records.
-func (m *sharer) note(records []*kgo.Record, answer func(*kgo.Record) history.Answer, polled time.Time, taken map[int32]bool) {
+// note records the deliveries in the history.
+func (m *shareMember) note(records []*kgo.Record, ack func(*kgo.Record) history.Answer, polled time.Time, accepted map[int32]bool) {
 	now := time.Now()
 	for _, r := range records {
 		d := history.Delivery{Member: m.name, At: history.Position{Partition: r.Partition, Offset: r.Offset}, Count: int(r.DeliveryCount()),
-			Answer: answer(r), Polled: polled}
-		if taken[r.Partition] {
+			Answer: ack(r), Polled: polled}
+		if accepted[r.Partition] {
 			d.Confirmed = now
 		}
 		m.history.Delivered(d)
 	}
 }
 
-// fate is what a record is to come to in the end: see ShareMembers.java.
-func fate(r *kgo.Record) history.Answer {
+// ackType returns the final acknowledgement for a delivery. ShareMembers.java explains the letters.
+func ackType(r *kgo.Record) history.Answer {
 	switch {
 	case r.Value[0] == 'x' || r.Value[0] == 'r' && r.DeliveryCount() == 1:
 		return history.Release

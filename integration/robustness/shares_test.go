@@ -26,24 +26,23 @@ import (
 const (
 	sharersGroup = "sharers"
 	lettersTopic = "dlq.jobs"
-	// deliveries is how often a record is given out.
+	// deliveries is the delivery count limit in the unsecured clusters.
 	deliveries = 3
 	// defaultDeliveries is the default of group.share.delivery.count.limit.
 	defaultDeliveries = 5
-	// sharedLock is how long a member has a record.
+	// sharedLock is the record lock duration.
 	sharedLock = 3 * time.Second
 )
 
-// shares are a share group whose members accept, release, reject and renew: see ShareMembers.java.
+// shares is a share group whose members accept, release, reject and renew records, as described in ShareMembers.java.
 type shares struct {
 	*groups
 	history *history.Shares
-	begun   atomic.Bool // by a member of Java's
+	begun   atomic.Bool // set when a Java member has started
 }
 
-// TestShares kills, pauses and restarts nodes, most often one that leads what a share group reads, its
-// state or the group itself, under members that come and go: each record is accepted or becomes a dead
-// letter, and none comes again after that. 30 s for one round.
+// TestShares kills, pauses and restarts nodes while members join and leave a share group. The node is usually the leader of a consumed partition, of
+// the share state or of the group. Each record must be accepted or dead-lettered, and must not be delivered again afterwards. One round takes 30 s.
 func TestShares(t *testing.T) {
 	peer.Require(t, peer.V44)
 	runShareFaults(t, startCombined(t.Context(), t, shareProperties()), deliveries)
@@ -62,7 +61,7 @@ func runShareFaults(t *testing.T, c combined, deliveryLimit int) {
 	for round := range rounds {
 		kind := s.fault(c.nodes, s.leader(c.nodes))
 		kinds[kind]++
-		s.await(fmt.Sprintf("the share group goes on after a %s, round %d", kind, round+1), s.progress())
+		s.await(fmt.Sprintf("the share group makes progress after a %s, round %d", kind, round+1), s.progress())
 	}
 	s.finish()
 	s.check(fmt.Sprintf("%d rounds %v", rounds, kinds))
@@ -77,20 +76,20 @@ func shareProperties() map[string]string {
 	return p
 }
 
-// startShares makes the topics and the group, starts its members, and waits until they work.
+// startShares creates the topics, configures the group, starts its members, and waits until they make progress.
 func startShares(t *testing.T, replicas int, c clientConfig, deliveryLimit int) *shares {
 	t.Helper()
 	g, writing, working := newGroups(t, replicas, c, jobsTopic, lettersTopic)
 	s := &shares{groups: g, history: history.NewShares(deliveryLimit)}
-	s.raise()
+	s.enableDeadLetters()
 	s.configure(kmsg.ConfigResourceTypeTopic, lettersTopic, "errors.deadletterqueue.group.enable", "true")
 	s.configure(kmsg.ConfigResourceTypeGroupConfig, sharersGroup, "share.auto.offset.reset", "earliest")
 	s.configure(kmsg.ConfigResourceTypeGroupConfig, sharersGroup, "errors.deadletterqueue.topic.name", lettersTopic)
-	s.programs = append(s.programs, peer.Require(t, peer.V44).Follow(t, s.heard, filepath.Join("programs", "ShareMembers.java"),
+	s.programs = append(s.programs, peer.Require(t, peer.V44).Follow(t, s.parseMemberOutput, filepath.Join("programs", "ShareMembers.java"),
 		append([]string{strings.Join(c.bootstrap, ","), jobsTopic, sharersGroup, "2"}, c.java...)...))
-	s.await("Java has started", func(context.Context) error { // which takes long beside others' work
+	s.await("the Java members have started", func(context.Context) error { // The JVM starts slowly on a busy machine.
 		if !s.begun.Load() {
-			return errors.New("it says nothing")
+			return errors.New("no output yet")
 		}
 		return nil
 	})
@@ -98,16 +97,16 @@ func startShares(t *testing.T, replicas int, c clientConfig, deliveryLimit int) 
 		s.running.Go(func() { s.franz(working, member) })
 	}
 	s.writing.Go(func() { s.write(writing) })
-	s.await("all members work", func(context.Context) error {
+	s.await("all members make progress", func(context.Context) error {
 		if done := s.confirmed(); len(done) < 4 {
-			return fmt.Errorf("only %v do", done)
+			return fmt.Errorf("confirmed acknowledgements by member: %v", done)
 		}
 		return nil
 	})
 	return s
 }
 
-// confirmed is how many answers of each member were taken, in all its lives.
+// confirmed returns the number of confirmed acknowledgements of each member, summed over its sessions.
 func (s *shares) confirmed() map[string]int {
 	out := map[string]int{}
 	_, by := s.history.Counts()
@@ -118,13 +117,13 @@ func (s *shares) confirmed() map[string]int {
 	return out
 }
 
-// raise lets the cluster have dead letters.
-func (s *shares) raise() {
+// enableDeadLetters upgrades share.version to 2, which enables dead-letter topics.
+func (s *shares) enableDeadLetters() {
 	s.t.Helper()
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "share.version", MaxVersionLevel: 2, UpgradeType: 1}}
 	s.await("share.version is 2", func(ctx context.Context) error {
-		a, err := req.RequestWith(ctx, s.asking)
+		a, err := req.RequestWith(ctx, s.adminClient)
 		if err != nil {
 			return err
 		}
@@ -139,7 +138,7 @@ func (s *shares) configure(kind kmsg.ConfigResourceType, name, key, value string
 	r.ResourceType, r.ResourceName = kind, name
 	r.Configs = []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Value: &value}}
 	s.await(fmt.Sprintf("%s of %s is set", key, name), func(ctx context.Context) error {
-		a, err := (&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{r}}).RequestWith(ctx, s.asking)
+		a, err := (&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{r}}).RequestWith(ctx, s.adminClient)
 		if err != nil {
 			return err
 		}
@@ -147,37 +146,37 @@ func (s *shares) configure(kind kmsg.ConfigResourceType, name, key, value string
 	})
 }
 
-// write writes jobs, most of which are to be accepted; ShareMembers.java has the letters. Their number is odd, so that each
-// partition gets some of every kind.
+// write produces jobs, most of which members will accept. ShareMembers.java explains the letters. The pattern has an odd length, so that each
+// partition gets every kind of job.
 func (s *shares) write(ctx context.Context) {
 	client := s.client(kgo.AllowIdempotentProduceCancellation(), kgo.DefaultProduceTopic(jobsTopic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	defer client.Close()
 	for ctx.Err() == nil {
 		var records []*kgo.Record
-		for _, fate := range "aaraaanaajaaraaxa" {
-			records = append(records, kgo.StringRecord(string(fate)))
+		for _, letter := range "aaraaanaajaaraaxa" {
+			records = append(records, kgo.StringRecord(string(letter)))
 		}
-		client.ProduceSync(ctx, records...) // one that fails may be there, and is read then
+		client.ProduceSync(ctx, records...) // A failed record may still be in the log, and is then consumed too.
 		time.Sleep(2 * jobsPause)
 	}
 }
 
-// heard takes what the Java members print.
-func (s *shares) heard(line string) {
+// parseMemberOutput records one output line of the Java members.
+func (s *shares) parseMemberOutput(line string) {
 	if line == "begun" {
 		s.begun.Store(true)
 		return
 	}
 	words := strings.Fields(line)
 	if len(words) != 7 {
-		s.t.Errorf("a member says %q", line)
+		s.t.Errorf("invalid member output %q", line)
 		return
 	}
 	var numbers [7]int64
 	for _, i := range []int{1, 2, 3, 5, 6} {
 		n, err := strconv.ParseInt(words[i], 10, 64)
 		if err != nil {
-			s.t.Errorf("a member says %q", line)
+			s.t.Errorf("invalid member output %q", line)
 			return
 		}
 		numbers[i] = n
@@ -190,7 +189,7 @@ func (s *shares) heard(line string) {
 	s.history.Delivered(d)
 }
 
-// leader is the node that leads a partition of the jobs, of the groups or of the shares' state.
+// leader returns the leader of a random partition of jobsTopic, __consumer_offsets or __share_group_state.
 func (s *shares) leader(nodes []*cluster.Node) (n *cluster.Node) {
 	s.t.Helper()
 	topic := []string{jobsTopic, "__consumer_offsets", "__share_group_state"}[s.random.IntN(3)]
@@ -200,7 +199,7 @@ func (s *shares) leader(nodes []*cluster.Node) (n *cluster.Node) {
 		leader := topics[topic].Partitions[partition].Leader
 		i := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.ID == leader })
 		if err != nil || i < 0 {
-			return errors.Join(err, fmt.Errorf("it is node %d", leader))
+			return errors.Join(err, fmt.Errorf("the leader is node %d", leader))
 		}
 		n = nodes[i]
 		return nil
@@ -208,18 +207,18 @@ func (s *shares) leader(nodes []*cluster.Node) (n *cluster.Node) {
 	return n
 }
 
-// progress asks whether the group has finished everything that was there when it was asked first.
+// progress returns a condition that holds once the group has finished every record that existed when the condition was first checked.
 func (s *shares) progress() func(context.Context) error {
 	var ends kadm.ListedOffsets
 	return func(ctx context.Context) (err error) {
 		if ends == nil {
 			if ends, err = s.admin.ListEndOffsets(ctx, jobsTopic); err != nil || ends.Error() != nil {
 				ends = nil
-				return errors.Join(err, errors.New("where the topic ends is not known"))
+				return errors.Join(err, errors.New("cannot list the end offsets"))
 			}
 		}
 		group := kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: sharersGroup}
-		resp, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{group}}).RequestWith(ctx, s.asking)
+		resp, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{group}}).RequestWith(ctx, s.adminClient)
 		if err != nil {
 			return err
 		}
@@ -234,33 +233,33 @@ func (s *shares) progress() func(context.Context) error {
 			}
 		}
 		ends.Each(func(end kadm.ListedOffset) {
-			// What is finished behind the start is known by the lag alone until something else is written.
+			// The stored start offset may not advance until the next state write. Until then, only the lag shows that the records are finished.
 			if p, known := at[end.Partition]; !known || p.StartOffset < end.Offset && p.Lag != 0 {
-				err = errors.Join(err, fmt.Errorf("the group is at %d of %d in partition %d, %d behind", p.StartOffset, end.Offset, end.Partition, p.Lag))
+				err = errors.Join(err, fmt.Errorf("start offset %d, end offset %d in partition %d, lag %d", p.StartOffset, end.Offset, end.Partition, p.Lag))
 			}
 		})
 		return err
 	}
 }
 
-// finish ends what is written, waits until everything is finished, and ends the members.
+// finish stops the producer, waits until all records are finished, and stops the members.
 func (s *shares) finish() {
 	s.t.Helper()
-	s.full()
+	s.stopProducing()
 	s.writing.Wait()
-	s.await("the share group has finished everything", s.progress())
-	s.done()
+	s.await("the share group has finished all records", s.progress())
+	s.stopConsuming()
 	for _, p := range s.programs {
 		p.Stop()
 	}
 	s.running.Wait()
 }
 
-// check compares what the members did with what is there.
+// check compares the delivery history with the end offsets and the dead-letter topic.
 func (s *shares) check(what string) {
 	s.t.Helper()
 	ends := map[int32]int64{}
-	s.await("the end is known", func(ctx context.Context) error {
+	s.await("the end offsets are listed", func(ctx context.Context) error {
 		listed, err := s.admin.ListEndOffsets(ctx, jobsTopic)
 		listed.Each(func(o kadm.ListedOffset) { ends[o.Partition] = o.Offset })
 		return errors.Join(err, listed.Error())
@@ -274,9 +273,9 @@ func (s *shares) check(what string) {
 	for _, end := range ends {
 		records += end
 	}
-	answers, _ := s.history.Counts()
-	s.t.Logf("%s: %d records acknowledged, of which %d are dead letters; answers %v, confirmed ones by member %v; %d violations",
-		what, records, len(letters), answers, s.confirmed(), len(violations))
+	acks, _ := s.history.Counts()
+	s.t.Logf("%s: %d records acknowledged, of which %d were dead-lettered; acknowledgements by type %v, confirmed by member %v; %d violations",
+		what, records, len(letters), acks, s.confirmed(), len(violations))
 }
 
 // letters reads the dead-letter topic.
@@ -285,7 +284,7 @@ func (s *shares) letters() (out []history.DeadLetter) {
 	client := s.client(kgo.ConsumeTopics(lettersTopic), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
 	left := int64(0)
-	s.await("where the dead letters end is known", func(ctx context.Context) error {
+	s.await("the end offsets of the dead-letter topic are listed", func(ctx context.Context) error {
 		listed, err := s.admin.ListEndOffsets(ctx, lettersTopic)
 		left = 0
 		listed.Each(func(o kadm.ListedOffset) { left += o.Offset })
@@ -324,7 +323,7 @@ func (s *shares) letter(r *kgo.Record) (l history.DeadLetter) {
 			err = nil
 		}
 		if err != nil {
-			s.t.Errorf("a dead letter has the header %s=%s", h.Key, value)
+			s.t.Errorf("invalid dead-letter header %s=%s", h.Key, value)
 		}
 	}
 	return l

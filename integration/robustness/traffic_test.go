@@ -18,20 +18,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// The topic that records go to; it is made before the traffic begins.
+// recordsTopic receives the produced records. It is created before the load starts.
 const recordsTopic = "records"
 
 const (
 	partitions = 3
-	// operationPatience bounds one operation of a client; it is then a Maybe.
-	operationPatience = 20 * time.Second
-	// pause between two operations of one client: some load, on two cores that
-	// JVMs share.
+	// operationTimeout limits one client operation. After a timeout, the outcome is unknown (history.Maybe).
+	operationTimeout = 20 * time.Second
+	// pause is the delay between a client's operations. It keeps the load light, because several JVMs share two cores.
 	pause = 20 * time.Millisecond
 )
 
-// traffic is the clients of one test: one creates topics and deletes every third,
-// one produces.
+// traffic runs two workers. One creates topics and deletes every third topic, and the other produces records.
 type traffic struct {
 	history *history.History
 	admin   *kadm.Client
@@ -39,12 +37,11 @@ type traffic struct {
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	created atomic.Pointer[time.Time] // when the last acknowledged creation was asked for
-	written atomic.Pointer[time.Time] // when the last acknowledged record was sent
+	created atomic.Pointer[time.Time] // send time of the last acknowledged topic creation
+	written atomic.Pointer[time.Time] // send time of the last acknowledged record
 }
 
-// startTraffic makes the records' topic and starts the clients; they end with
-// finish, at the latest with the test.
+// startTraffic creates recordsTopic and starts the workers. They run until finish is called or the test ends.
 func startTraffic(t *testing.T, bootstrap []string) *traffic {
 	t.Helper()
 	client, err := kgo.NewClient(
@@ -79,11 +76,10 @@ func startTraffic(t *testing.T, bootstrap []string) *traffic {
 	return tr
 }
 
-// create makes a topic. An election may take the answer, and a broker that pauses may be
-// missing: sessions are short here.
+// create creates a topic. It retries, because an election can lose the response, and the short sessions can briefly fence a stalled broker.
 func create(ctx context.Context, t *testing.T, admin *kadm.Client, partitions int32, replicas int16, configs map[string]*string, name string) {
 	t.Helper()
-	for deadline := time.Now().Add(recovery); ; time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(recoveryTimeout); ; time.Sleep(50 * time.Millisecond) {
 		_, err := admin.CreateTopic(ctx, partitions, replicas, configs, name)
 		if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 			return
@@ -94,22 +90,22 @@ func create(ctx context.Context, t *testing.T, admin *kadm.Client, partitions in
 	}
 }
 
-// finish ends the clients' work and waits for it.
+// finish stops the workers and waits for them.
 func (tr *traffic) finish() {
 	tr.stop()
 	tr.running.Wait()
 }
 
-// createTopic creates one topic, and deletes it if it is a third one.
+// createTopic creates one topic, and deletes it if n is a multiple of 3.
 func (tr *traffic) createTopic(ctx context.Context, n int) {
-	ctx, cancel := context.WithTimeout(ctx, operationPatience)
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	name := fmt.Sprintf("topic-%d", n)
 	tr.history.Created(name, history.Maybe, kafka.ZeroUUID)
 	began := time.Now()
 	response, err := tr.admin.CreateTopic(ctx, 1, 1, nil, name)
 	if err != nil {
-		return // it may exist: a retry of the client's own may have found its first try's topic
+		return // The topic may exist, because a client retry may have found the topic from its first attempt.
 	}
 	tr.history.Created(name, history.Acknowledged, kafka.TopicID(response.ID))
 	tr.created.Store(&began)
@@ -122,7 +118,7 @@ func (tr *traffic) createTopic(ctx context.Context, n int) {
 	}
 }
 
-// produce writes one record with acks=all by an idempotent producer.
+// produce writes one record with an idempotent acks=all producer.
 func (tr *traffic) produce(ctx context.Context, n int) {
 	value := fmt.Sprintf("record-%d", n)
 	tr.history.Sent(value)
@@ -135,9 +131,8 @@ func (tr *traffic) produce(ctx context.Context, n int) {
 	tr.written.Store(&began)
 }
 
-// untilAfter waits until both a creation and a record that began after a moment
-// have been acknowledged.
-func (tr *traffic) untilAfter(t *testing.T, moment time.Time, within time.Duration) {
+// awaitAcksAfter waits until a topic creation and a record that were sent after moment have been acknowledged.
+func (tr *traffic) awaitAcksAfter(t *testing.T, moment time.Time, within time.Duration) {
 	t.Helper()
 	deadline := time.Now().Add(within)
 	for {
@@ -146,15 +141,14 @@ func (tr *traffic) untilAfter(t *testing.T, moment time.Time, within time.Durati
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("no creation and record were acknowledged within %v; the last that were began at %v and %v, %v is the moment", within, created,
+			t.Fatalf("no topic creation and record were acknowledged within %v; the last acknowledged ones were sent at %v and %v, want after %v", within, created,
 				written, moment)
 		}
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// observe reads what the cluster has: the topics as one broker knows them, and
-// all records.
+// observe reads one broker's list of topics, and all records.
 func (tr *traffic) observe(ctx context.Context, t *testing.T, broker string) history.Observed {
 	t.Helper()
 	o := history.Observed{Topics: map[string]kafka.TopicID{}, Records: map[history.Position]string{}}
@@ -181,7 +175,7 @@ func (tr *traffic) observe(ctx context.Context, t *testing.T, broker string) his
 	for missing > 0 {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			t.Fatalf("read the records back, %d are missing: %v", missing, err)
+			t.Fatalf("read back the records, %d remaining: %v", missing, err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			o.Records[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)

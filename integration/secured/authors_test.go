@@ -25,7 +25,7 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// author is a user with a client of his own, at an address of his own if the client can choose it.
+// author is a user with a specific client library, and with a distinct source address if the library can set one.
 type author struct {
 	user, host string
 	create     func(topic string) error
@@ -33,17 +33,16 @@ type author struct {
 
 func (a author) password() string { return "of-" + a.user }
 
-// dial connects from the author's address.
+// dial connects from the author's source address.
 func (a author) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(a.host)}}).DialContext(ctx, network, address)
 }
 
-// TestBlameNamesEveryClient: the metadata log says by which user a topic was made, and from where, whichever client he
-// has used.
+// TestBlameNamesEveryClient checks that the metadata log records the principal and the address that created a topic, for each client library.
 func TestBlameNamesEveryClient(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
-	w := newWorld(t)
-	b := w.quorum.StartKvorumBrokers(w.ctx, t, 1, w.closed.Properties())[0]
+	w := startCluster(t)
+	b := w.quorum.StartKvorumBrokers(w.ctx, t, 1, w.security.Properties())[0]
 	kvorum := func(a author, words ...string) ([]byte, error) {
 		return exec.CommandContext(w.ctx, cluster.Binary(t), append(words, "--command-config", w.loginFile(a.user, a.password()))...).Output()
 	}
@@ -56,12 +55,12 @@ func TestBlameNamesEveryClient(t *testing.T) {
 		out, err := kit.Run(w.ctx, peer.Topics, "--create", "--topic", topic, "--bootstrap-server", b.Client, "--command-config",
 			w.loginFile(java.user, java.password()))
 		if err == nil && out.Exit != 0 {
-			err = fmt.Errorf("exit code %d: %s", out.Exit, out)
+			err = fmt.Errorf("exit status %d: %s", out.Exit, out)
 		}
 		return err
 	}
 	authors := []author{command, java, w.franz(b.Client), w.segment(b.Client)}
-	w.admit(b.Client, authors)
+	w.createUsers(b.Client, authors)
 	for _, a := range authors {
 		topic := "by-" + a.user
 		if err := a.create(topic); err != nil {
@@ -76,18 +75,18 @@ func TestBlameNamesEveryClient(t *testing.T) {
 		var changes []struct {
 			Author *struct{ Principal, Client, Forwarder, Request string }
 		}
-		if err := json.Unmarshal(out, &changes); err != nil || len(changes) < 2 { // the topic, and its partition
+		if err := json.Unmarshal(out, &changes); err != nil || len(changes) < 2 { // There is one change for the topic and one for its partition.
 			t.Fatalf("%v: %s", err, out)
 		}
 		for _, c := range changes {
 			if c.Author == nil || c.Author.Principal != "User:"+a.user || c.Author.Client != a.host || c.Author.Request != "CreateTopics" {
-				t.Errorf("%s was made by %+v, not by %s from %s", topic, c.Author, a.user, a.host)
+				t.Errorf("%s: got author %+v, want %s from %s", topic, c.Author, a.user, a.host)
 			}
 		}
 	}
 }
 
-func (w *world) franz(broker string) author {
+func (w *testCluster) franz(broker string) author {
 	a := author{user: "franz", host: "127.0.0.3"}
 	a.create = func(topic string) error {
 		client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.SASL(scram.Auth{User: a.user, Pass: a.password()}.AsSha512Mechanism()),
@@ -96,7 +95,7 @@ func (w *world) franz(broker string) author {
 				if err != nil {
 					return nil, err
 				}
-				config := w.closed.TLS.Clone()
+				config := w.security.TLS.Clone()
 				config.ServerName = "127.0.0.1"
 				return tls.Client(conn, config), nil
 			}))
@@ -110,14 +109,14 @@ func (w *world) franz(broker string) author {
 	return a
 }
 
-func (w *world) segment(broker string) author {
+func (w *testCluster) segment(broker string) author {
 	a := author{user: "segment", host: "127.0.0.4"}
 	a.create = func(topic string) error {
 		mechanism, err := segmentscram.Mechanism(segmentscram.SHA512, a.user, a.password())
 		if err != nil {
 			return err
 		}
-		transport := &segment.Transport{Dial: a.dial, TLS: w.closed.TLS, SASL: mechanism}
+		transport := &segment.Transport{Dial: a.dial, TLS: w.security.TLS, SASL: mechanism}
 		defer transport.CloseIdleConnections()
 		resp, err := (&segment.Client{Addr: segment.TCP(broker), Transport: transport, Timeout: time.Minute}).CreateTopics(w.ctx, &segment.CreateTopicsRequest{
 			Topics: []segment.TopicConfig{{Topic: topic, NumPartitions: 1, ReplicationFactor: 1}}})
@@ -129,10 +128,10 @@ func (w *world) segment(broker string) author {
 	return a
 }
 
-// admit makes the users, who may then make topics.
-func (w *world) admit(broker string, authors []author) {
+// createUsers creates the authors as SCRAM users, with ACLs that allow them to create topics.
+func (w *testCluster) createUsers(broker string, authors []author) {
 	w.Helper()
-	client, err := kgo.NewClient(append(w.closed.Client(), kgo.SeedBrokers(broker))...)
+	client, err := kgo.NewClient(append(w.security.Client(), kgo.SeedBrokers(broker))...)
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -142,26 +141,27 @@ func (w *world) admit(broker string, authors []author) {
 	for _, a := range authors {
 		users = append(users, kadm.UpsertSCRAM{User: a.user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: a.password()})
 	}
-	if made, err := admin.AlterUserSCRAMs(w.ctx, nil, users); err != nil || made.Error() != nil {
-		w.Fatal(err, made.Error())
+	if created, err := admin.AlterUserSCRAMs(w.ctx, nil, users); err != nil || created.Error() != nil {
+		w.Fatal(err, created.Error())
 	}
 	rule := kadm.NewACLs().Allow("User:*").AllowHosts("*").Topics("*").ResourcePatternType(kadm.ACLPatternLiteral).
-		Operations(kmsg.ACLOperationCreate, kmsg.ACLOperationDescribe) // kafka-go waits until it sees the topic
-	made, err := admin.CreateACLs(w.ctx, rule)
-	if err != nil || len(made) != 2 || made[0].Err != nil || made[1].Err != nil {
-		w.Fatal(err, made)
+		Operations(kmsg.ACLOperationCreate, kmsg.ACLOperationDescribe) // kafka-go waits until it can describe the topic.
+	created, err := admin.CreateACLs(w.ctx, rule)
+	if err != nil || len(created) != 2 || created[0].Err != nil || created[1].Err != nil {
+		w.Fatal(err, created)
 	}
 }
 
-// loginFile is a Java client's file by which a user gets in, with a certificate that controllers want to see.
-func (w *world) loginFile(user, password string) string {
+// loginFile writes a Java client properties file for a user and returns its path. The file includes a client certificate, which the controllers
+// require.
+func (w *testCluster) loginFile(user, password string) string {
 	w.Helper()
 	dir := w.TempDir()
 	keys, file := filepath.Join(dir, "client.pem"), filepath.Join(dir, "client.properties")
-	pair := w.closed.Authority.Issue(w, pkix.Name{CommonName: user}, time.Hour)
+	pair := w.security.Authority.Issue(w, pkix.Name{CommonName: user}, time.Hour)
 	text := fmt.Sprintf("security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n"+
 		"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;\n"+
-		"ssl.truststore.type=PEM\nssl.truststore.location=%s\nssl.keystore.type=PEM\nssl.keystore.location=%s\n", user, password, w.closed.Trusted, keys)
+		"ssl.truststore.type=PEM\nssl.truststore.location=%s\nssl.keystore.type=PEM\nssl.keystore.location=%s\n", user, password, w.security.Trusted, keys)
 	for path, content := range map[string][]byte{keys: testcert.PEM(w, pair), file: []byte(text)} {
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			w.Fatal(err)

@@ -1,4 +1,3 @@
-// Package secured has what strangers, users and nodes with wrong certificates meet in a cluster in which
-// every connection has TLS and a login, and transactions there. integration/robustness has the faults of
-// such clusters.
+// Package secured tests clusters that use TLS and SASL on every connection: how they treat unauthenticated clients, users and nodes with wrong
+// certificates, and that transactions work. integration/robustness injects faults into such clusters.
 package secured

@@ -19,81 +19,79 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// world is a closed cluster with one controller.
-type world struct {
+// testCluster is a secured cluster with one controller.
+type testCluster struct {
 	*testing.T
 	ctx        context.Context
-	closed     *cluster.Closed
+	security   *cluster.Closed
 	quorum     *cluster.Quorum
 	controller *cluster.Node
-	raft       map[string]string // the files of the Raft port
+	raft       map[string]string // TLS configs of the Raft port
 }
 
-func newWorld(t *testing.T) *world {
+func startCluster(t *testing.T) *testCluster {
 	t.Helper()
-	w := formatted(t)
+	w := formatCluster(t)
 	w.quorum.Start(w.ctx, t)
 	return w
 }
 
-// formatted is newWorld before its start.
-func formatted(t *testing.T) *world {
+// formatCluster is like startCluster, but does not start the controller.
+func formatCluster(t *testing.T) *testCluster {
 	t.Helper()
-	w := &world{T: t, closed: cluster.NewClosed(t), raft: cluster.RaftTLS(t, t.TempDir(), 24*time.Hour, "127.0.0.1")}
-	w.ctx = peer.Entering(t.Context(), w.closed.Client()...)
-	properties := w.closed.Properties()
+	w := &testCluster{T: t, security: cluster.NewClosed(t), raft: cluster.RaftTLS(t, t.TempDir(), 24*time.Hour, "127.0.0.1")}
+	w.ctx = peer.Entering(t.Context(), w.security.Client()...)
+	properties := w.security.Properties()
 	maps.Copy(properties, w.raft)
 	properties["listener.name.controller.ssl.client.auth"] = "required"
-	w.quorum = cluster.FormatKvorum(w.ctx, t, cluster.Options{Size: 1, ReleaseVersion: "4.3-IV0", Properties: properties, Scram: w.closed.Scram()})
+	w.quorum = cluster.FormatKvorum(w.ctx, t, cluster.Options{Size: 1, ReleaseVersion: "4.3-IV0", Properties: properties, Scram: w.security.Scram()})
 	w.controller = w.quorum.Controllers[0].(*cluster.Node)
 	return w
 }
 
-// raftRefusesOthers: who may connect to a listener, as a client or as a node, may not take part
-// in Raft.
-func (w *world) raftRefusesOthers() {
+// checkRaftRejectsListenerCertificates checks that client and node certificates that are valid for the listeners cannot connect to the Raft port.
+func (w *testCluster) checkRaftRejectsListenerCertificates() {
 	w.Helper()
-	authority, err := os.ReadFile(w.raft["kvorum.raft.tls.ca.file"])
+	caPEM, err := os.ReadFile(w.raft["kvorum.raft.tls.ca.file"])
 	if err != nil {
 		w.Fatal(err)
 	}
 	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(authority)
-	node, err := tls.LoadX509KeyPair(w.closed.Keys, w.closed.Keys)
+	trusted.AppendCertsFromPEM(caPEM)
+	node, err := tls.LoadX509KeyPair(w.security.Keys, w.security.Keys)
 	if err != nil {
 		w.Fatal(err)
 	}
-	for _, shown := range []tls.Certificate{node, w.closed.TLS.Certificates[0]} {
+	for _, shown := range []tls.Certificate{node, w.security.TLS.Certificates[0]} {
 		config := &tls.Config{RootCAs: trusted, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &shown, nil }}
 		conn, err := (&tls.Dialer{Config: config}).DialContext(w.ctx, "tcp", w.controller.Properties["kvorum.raft.listener"])
-		if err == nil { // with TLS 1.3 the answer comes after the handshake
+		if err == nil { // With TLS 1.3, the rejection arrives after the handshake.
 			_, err = conn.Read(make([]byte, 1))
 			conn.Close()
 		}
 		if err == nil || !strings.Contains(err.Error(), "remote error: tls: unknown certificate authority") {
-			w.Errorf("the Raft port says to a certificate of the listeners' authority: %v", err)
+			w.Errorf("Raft port with a certificate from the listeners' CA: got %v, want an unknown CA alert", err)
 		}
 	}
 }
 
-// TestWrongCertificates: brokers that do not get in to their controller say why, and so does the
-// controller of each of them. They try again all the time, and neither fills its log. Certificates that are
-// right there are no good for the Raft port.
+// TestWrongCertificates checks that when a broker cannot connect to the controller because of its TLS configs, both the broker and the controller log
+// the reason. The brokers retry continuously, but neither side may flood its log. It also checks that the Raft port rejects listener certificates.
 func TestWrongCertificates(t *testing.T) {
-	w, other := newWorld(t), cluster.NewClosed(t)
-	over := filepath.Join(t.TempDir(), "over.pem")
-	pair := w.closed.Authority.Issue(t, pkix.Name{CommonName: "over"}, -time.Hour)
-	if err := os.WriteFile(over, testcert.PEM(t, pair), 0o600); err != nil {
+	w, other := startCluster(t), cluster.NewClosed(t)
+	expired := filepath.Join(t.TempDir(), "over.pem")
+	pair := w.security.Authority.Issue(t, pkix.Name{CommonName: "over"}, -time.Hour)
+	if err := os.WriteFile(expired, testcert.PEM(t, pair), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	cases := []struct{ key, value, broker, controller string }{
-		{"ssl.keystore.location", other.Keys, "it does not take this node's certificate", "certificate signed by unknown authority"},
-		{"ssl.keystore.location", over, "it does not take this node's certificate", "certificate has expired"},
+		{"ssl.keystore.location", other.Keys, "the peer rejected this node's certificate", "certificate signed by unknown authority"},
+		{"ssl.keystore.location", expired, "the peer rejected this node's certificate", "certificate has expired"},
 		{"ssl.truststore.location", other.Trusted, "the certificate of 127.0.0.1 is not trusted", "remote error: tls: bad certificate"},
-		{"listener.security.protocol.map", "PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT", "as a listener does that wants TLS", "the client speaks no TLS"},
+		{"listener.security.protocol.map", "PLAINTEXT:SASL_SSL,CONTROLLER:PLAINTEXT", "so the listener may require TLS", "the client does not use TLS"},
 	}
-	w.raftRefusesOthers()
-	brokers := w.quorum.FormatKvorumBrokers(w.ctx, t, len(cases), w.closed.Properties())
+	w.checkRaftRejectsListenerCertificates()
+	brokers := w.quorum.FormatKvorumBrokers(w.ctx, t, len(cases), w.security.Properties())
 	for i, b := range brokers {
 		setProperty(t, b, cases[i].key, cases[i].value)
 		b.Start(t)
@@ -101,21 +99,21 @@ func TestWrongCertificates(t *testing.T) {
 	controller := w.controller.Process().Log()
 	for i, b := range brokers {
 		for log, want := range map[string]string{b.Process().Log(): cases[i].broker, controller: cases[i].controller} {
-			until(t, fmt.Sprintf("%s says %q", log, want), func() bool { return lines(t, log, want) > 0 })
+			until(t, fmt.Sprintf("%s contains %q", log, want), func() bool { return lines(t, log, want) > 0 })
 		}
 	}
-	time.Sleep(3 * time.Second) // in which they try many times
+	time.Sleep(3 * time.Second) // The brokers retry many times during this period.
 	for i, b := range brokers {
-		const most = 5
+		const maxOccurrences = 5
 		for log, want := range map[string]string{b.Process().Log(): cases[i].broker, controller: cases[i].controller} {
-			if n := lines(t, log, want); n > most {
-				t.Errorf("%s says %d times %q", log, n, want)
+			if n := lines(t, log, want); n > maxOccurrences {
+				t.Errorf("%s has %d occurrences of %q", log, n, want)
 			}
 		}
 	}
 }
 
-// setProperty adds a line to a node's file; the last one of a key holds.
+// setProperty appends a config to a node's server.properties. The last value of a config takes effect.
 func setProperty(t *testing.T, n *cluster.Node, key, value string) {
 	t.Helper()
 	file, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
@@ -128,7 +126,7 @@ func setProperty(t *testing.T, n *cluster.Node, key, value string) {
 	}
 }
 
-// lines counts those of a log that have a text in them.
+// lines counts the occurrences of text in a log file.
 func lines(t *testing.T, log, text string) int {
 	t.Helper()
 	all, err := os.ReadFile(log)

@@ -12,14 +12,14 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// planted are texts that nobody on the network may read.
+// planted holds strings that must not appear in the network traffic.
 var planted = []string{"planted-topic", "planted-record", cluster.ClosedPassword}
 
-// tap is where others reach a node. It passes everything on, and reads it.
+// tap is a TCP proxy on a node's advertised address that inspects all traffic.
 type tap struct {
 	net.Listener
 	moved   atomic.Int64
-	read    atomic.Value // one of planted
+	read    atomic.Value // a planted string that was found
 	running sync.WaitGroup
 }
 
@@ -45,14 +45,14 @@ func newTap(t *testing.T, to string) *tap {
 			p.running.Go(func() { p.pass(far, near) })
 		}
 	})
-	t.Cleanup(func() { l.Close() }) // connections end with the nodes, which end later
+	t.Cleanup(func() { l.Close() }) // Open connections end when the nodes stop, which happens later.
 	return p
 }
 
 func (p *tap) pass(from, to net.Conn) {
 	defer from.Close()
 	defer to.Close()
-	var passed []byte // the end of it, in which a text may have begun
+	var passed []byte // tail of the traffic, in case a string spans two reads
 	for chunk := make([]byte, 64<<10); ; {
 		n, err := from.Read(chunk)
 		passed = append(passed, chunk[:n]...)
@@ -72,14 +72,13 @@ func (p *tap) pass(from, to net.Conn) {
 	}
 }
 
-// TestNothingInClear: who reads the network between clients, brokers and controllers finds no
-// record in it, no name of a topic and no password.
-func TestNothingInClear(t *testing.T) {
-	w := formatted(t)
+// TestNoPlaintextOnTheWire checks that the traffic between clients, brokers and controllers contains no record, topic name or password in plaintext.
+func TestNoPlaintextOnTheWire(t *testing.T) {
+	w := formatCluster(t)
 	taps := []*tap{newTap(t, w.controller.Address)}
 	setProperty(t, w.controller, "advertised.listeners", "CONTROLLER://"+taps[0].Addr().String())
 	w.quorum.Start(w.ctx, t)
-	brokers := w.quorum.FormatKvorumBrokers(w.ctx, t, 2, w.closed.Properties())
+	brokers := w.quorum.FormatKvorumBrokers(w.ctx, t, 2, w.security.Properties())
 	for _, b := range brokers {
 		p := newTap(t, b.Client)
 		taps = append(taps, p)
@@ -87,7 +86,7 @@ func TestNothingInClear(t *testing.T) {
 	}
 	w.quorum.RunKvorumBrokers(w.ctx, t, brokers)
 
-	client, err := kgo.NewClient(append(w.closed.Client(), kgo.SeedBrokers(taps[1].Addr().String()), kgo.AlwaysRetryEOF(), kgo.UnknownTopicRetries(-1),
+	client, err := kgo.NewClient(append(w.security.Client(), kgo.SeedBrokers(taps[1].Addr().String()), kgo.AlwaysRetryEOF(), kgo.UnknownTopicRetries(-1),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumeTopics(planted[0]), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	if err != nil {
@@ -95,7 +94,7 @@ func TestNothingInClear(t *testing.T) {
 	}
 	defer client.Close()
 	create(w.ctx, t, client, 2, 2, planted[0])
-	for partition := range int32(2) { // so that each broker leads one, and follows
+	for partition := range int32(2) { // Each broker leads one partition and follows the other.
 		record := &kgo.Record{Topic: planted[0], Partition: partition, Value: []byte(planted[1])}
 		if err := client.ProduceSync(w.ctx, record).FirstErr(); err != nil {
 			t.Fatal(err)
@@ -108,14 +107,14 @@ func TestNothingInClear(t *testing.T) {
 	})
 	for i, p := range taps {
 		if text := p.read.Load(); text != nil || p.moved.Load() == 0 {
-			t.Errorf("%d bytes went to node %d, and %v was to be read in them", p.moved.Load(), i, text)
+			t.Errorf("%d bytes of traffic to node %d, with plaintext %v; want traffic without plaintext", p.moved.Load(), i, text)
 		}
 	}
-	taps[1].wouldRead(t)
+	taps[1].checkDetectsPlaintext(t)
 }
 
-// wouldRead shows that a tap finds what is in clear.
-func (p *tap) wouldRead(t *testing.T) {
+// checkDetectsPlaintext checks that the tap detects a planted string that is sent in plaintext.
+func (p *tap) checkDetectsPlaintext(t *testing.T) {
 	t.Helper()
 	conn, err := net.Dial("tcp", p.Addr().String())
 	if err != nil {
@@ -125,5 +124,5 @@ func (p *tap) wouldRead(t *testing.T) {
 	if _, err := conn.Write([]byte("x" + planted[1])); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the tap reads what is in clear", func() bool { return p.read.Load() != nil })
+	until(t, "the tap detects plaintext", func() bool { return p.read.Load() != nil })
 }

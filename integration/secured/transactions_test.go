@@ -16,21 +16,20 @@ import (
 
 const partitions = 3
 
-// TestTransactions in a closed cluster with one of Apache's brokers and two of kvorum's.
+// TestTransactions runs transactions in a secured cluster with one Apache Kafka broker and two kvorum brokers.
 func TestTransactions(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
-	w := newWorld(t)
-	apache := w.quorum.Brokers(w.ctx, t, kit.StartDriver(t), w.closed.Properties(), kit)
-	brokers := w.quorum.StartKvorumBrokers(w.ctx, t, 2, w.closed.Properties())
-	w.transacts("orders", apache[0].Listener, brokers[0].Client, brokers[1].Client)
+	w := startCluster(t)
+	apache := w.quorum.Brokers(w.ctx, t, kit.StartDriver(t), w.security.Properties(), kit)
+	brokers := w.quorum.StartKvorumBrokers(w.ctx, t, 2, w.security.Properties())
+	w.checkTransactions("orders", apache[0].Listener, brokers[0].Client, brokers[1].Client)
 }
 
-// transacts has a user abort and commit transactions in a topic of its own, with a partition on each of
-// three brokers: each is told their ends by another one. The user may write to the topic and use one
-// transactional id, and no other.
-func (w *world) transacts(user string, seeds ...string) {
+// checkTransactions aborts and commits transactions as user, in a topic with a partition on each of three brokers, so that transaction markers are
+// sent between brokers. The user may write only to this topic and use only one transactional ID.
+func (w *testCluster) checkTransactions(user string, seeds ...string) {
 	w.Helper()
-	super, err := kgo.NewClient(append(w.closed.Client(), kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(user), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	super, err := kgo.NewClient(append(w.security.Client(), kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(user), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.AlwaysRetryEOF())...)
 	if err != nil {
 		w.Fatal(err)
@@ -38,8 +37,8 @@ func (w *world) transacts(user string, seeds ...string) {
 	defer super.Close()
 	create(w.ctx, w.T, super, partitions, 3, user)
 	admin := kadm.NewClient(super)
-	made, err := admin.AlterUserSCRAMs(w.ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: user}})
-	if err = errors.Join(err, made.Error()); err != nil {
+	created, err := admin.AlterUserSCRAMs(w.ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: user}})
+	if err = errors.Join(err, created.Error()); err != nil {
 		w.Fatal(err)
 	}
 	allowed, err := admin.CreateACLs(w.ctx, kadm.NewACLs().Topics(user).TransactionalIDs(user).ResourcePatternType(kadm.ACLPatternLiteral).
@@ -51,15 +50,15 @@ func (w *world) transacts(user string, seeds ...string) {
 		w.Fatal(err)
 	}
 	client := func(options ...kgo.Opt) *kgo.Client {
-		c, err := kgo.NewClient(append(options, kgo.DialTLSConfig(w.closed.TLS), kgo.AlwaysRetryEOF(),
+		c, err := kgo.NewClient(append(options, kgo.DialTLSConfig(w.security.TLS), kgo.AlwaysRetryEOF(),
 			kgo.SASL(scram.Auth{User: user, Pass: user}.AsSha512Mechanism()), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 		if err != nil {
 			w.Fatal(err)
 		}
 		return c
 	}
-	for _, seed := range seeds { // Apache's brokers learn of rights a moment later
-		until(w.T, seed+" knows what "+user+" may do", func() bool {
+	for _, seed := range seeds { // Apache Kafka brokers apply ACLs after a short delay.
+		until(w.T, seed+" has the ACLs of "+user, func() bool {
 			c := client(kgo.SeedBrokers(seed))
 			defer c.Close()
 			req := kmsg.NewPtrFindCoordinatorRequest()
@@ -68,12 +67,12 @@ func (w *world) transacts(user string, seeds ...string) {
 			return err == nil && res.Coordinators[0].ErrorCode == 0
 		})
 	}
-	begun := func(id string) (*kgo.Client, error) {
+	begin := func(id string) (*kgo.Client, error) {
 		c := client(kgo.SeedBrokers(seeds...), kgo.TransactionalID(id))
 		w.Cleanup(c.Close)
 		return c, c.BeginTransaction()
 	}
-	c, err := begun(user)
+	c, err := begin(user)
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -99,9 +98,9 @@ func (w *world) transacts(user string, seeds ...string) {
 		return len(read) >= partitions
 	})
 	if !slices.Equal(read, slices.Repeat([]string{"committed"}, partitions)) {
-		w.Errorf("committed are %v", read)
+		w.Errorf("unexpected committed records %v", read)
 	}
-	if _, err := begun("somebody else's"); !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
-		w.Errorf("%s uses the transactional id of somebody else: %v", user, err)
+	if _, err := begin("unauthorized"); !errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
+		w.Errorf("%s with an unauthorized transactional ID: got %v, want TRANSACTIONAL_ID_AUTHORIZATION_FAILED", user, err)
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// build is the binary of a commit and the commit, or why there is none.
+// build is the result of building a commit: the binary and the commit, or an error.
 type build struct {
 	binary, commit string
 	err            error
 }
 
-// built is what the tests of this package upgrade from.
+// built returns the build that this package's tests upgrade from.
 var built = sync.OnceValue(func() (b build) {
 	revision := os.Getenv("KVORUM_PREVIOUS")
 	if revision == "" {
@@ -29,9 +29,8 @@ var built = sync.OnceValue(func() (b build) {
 	return b
 })
 
-// previous builds the binary of the previous commit and returns its path and
-// the commit. KVORUM_PREVIOUS names another commit, or a kvorum that is built. Where there is none to be
-// had, the test is skipped.
+// previous builds the binary of the previous commit and returns its path and the commit. KVORUM_PREVIOUS can name another commit or an existing
+// kvorum binary. If the binary cannot be built, the test is skipped.
 func previous(t *testing.T) (binary, commit string) {
 	t.Helper()
 	peer.Wanted(t)

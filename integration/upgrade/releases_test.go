@@ -19,12 +19,11 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// releases are the commits whose data every later version has to open.
+// releases lists the commits whose data every later version must be able to open.
 var releases = []string{"9c5ee7c", "9e5e26f"}
 
-// TestDirectoriesOfReleasesOpenIntact fills six processes of each release and upgrades them in
-// three ways. Records, committed offsets, transactions and configs must be unchanged, the same
-// idempotent producer must continue, and the cluster must become healthy without an operator.
+// TestDirectoriesOfReleasesOpenIntact writes data to a six-process cluster of each release and upgrades it in three ways. Records, committed offsets,
+// transactions and configs must be unchanged, the same idempotent producer must continue, and the cluster must become healthy without an operator.
 func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 	peer.Wanted(t)
 	for _, release := range releases {
@@ -34,10 +33,10 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 				t.Skipf("skipped: nothing to upgrade from: %v", err)
 			}
 			peer.Available(t, "kvorum "+release, err)
-			for name, upgrade := range map[string]func(*released){
-				"rolling restart": (*released).roll,
-				"clean shutdown":  func(r *released) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
-				"crash":           func(r *released) { r.restartAll((*cluster.Node).Kill) },
+			for name, upgrade := range map[string]func(*releaseCluster){
+				"rolling restart": (*releaseCluster).roll,
+				"clean shutdown":  func(r *releaseCluster) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
+				"crash":           func(r *releaseCluster) { r.restartAll((*cluster.Node).Kill) },
 			} {
 				t.Run(name, func(t *testing.T) {
 					r := startRelease(t, binary)
@@ -54,25 +53,25 @@ func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 const (
 	group             = "readers"
 	committedOffset   = 7
-	segmentBytes      = "1048576" // The smallest that a topic accepts.
+	segmentBytes      = "1048576" // The minimum segment.bytes.
 	transactionsTopic = "transactions"
 )
 
-// released is a cluster that a release has formatted and filled.
-type released struct {
+// releaseCluster is a cluster that an earlier release has formatted and filled with data.
+type releaseCluster struct {
 	*cluster.Deployment
 	t             *testing.T
 	ctx           context.Context
 	producer      *kgo.Client
 	history       *history.History
 	written       int
-	transactional bool // Whether the release has transactions.
+	transactional bool // Whether the release supports transactions.
 }
 
-func startRelease(t *testing.T, binary string) *released {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+func startRelease(t *testing.T, binary string) *releaseCluster {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	t.Cleanup(cancel)
-	r := &released{Deployment: cluster.FormatSixProcesses(ctx, t, binary), t: t, ctx: ctx, history: history.New()}
+	r := &releaseCluster{Deployment: cluster.FormatSixProcesses(ctx, t, binary), t: t, ctx: ctx, history: history.New()}
 	r.Start(ctx)
 	r.producer = r.client(kgo.DefaultProduceTopic(cluster.Topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
@@ -88,8 +87,8 @@ func startRelease(t *testing.T, binary string) *released {
 	}
 	var offsets kadm.Offsets
 	offsets.AddOffset(cluster.Topic, 0, committedOffset, -1)
-	r.check(cluster.Until(ctx, patience, func(ctx context.Context) error { return admin.CommitAllOffsets(ctx, group, offsets) }))
-	if r.transactional = announces(ctx, t, r.Brokers[0].Client, kmsg.EndTxn); r.transactional {
+	r.check(cluster.Until(ctx, waitTimeout, func(ctx context.Context) error { return admin.CommitAllOffsets(ctx, group, offsets) }))
+	if r.transactional = supportsAPI(ctx, t, r.Brokers[0].Client, kmsg.EndTxn); r.transactional {
 		_, err := admin.CreateTopic(ctx, 1, 3, nil, transactionsTopic)
 		r.check(err)
 		r.transact("aborted", kgo.TryAbort)
@@ -99,19 +98,19 @@ func startRelease(t *testing.T, binary string) *released {
 	return r
 }
 
-func (r *released) check(err error) {
+func (r *releaseCluster) check(err error) {
 	r.t.Helper()
 	if err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func (r *released) client(options ...kgo.Opt) *kgo.Client {
+func (r *releaseCluster) client(options ...kgo.Opt) *kgo.Client {
 	return r.Client(append(options, kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100*time.Millisecond))...)
 }
 
 // write produces about 300 KB to each partition. The keys provide the size.
-func (r *released) write() {
+func (r *releaseCluster) write() {
 	r.t.Helper()
 	var records []*kgo.Record
 	for range 10 * cluster.TopicPartitions {
@@ -126,7 +125,7 @@ func (r *released) write() {
 	}
 }
 
-func (r *released) transact(value string, end kgo.TransactionEndTry) {
+func (r *releaseCluster) transact(value string, end kgo.TransactionEndTry) {
 	r.t.Helper()
 	client := r.client(kgo.TransactionalID("writer"), kgo.DefaultProduceTopic(transactionsTopic))
 	r.check(client.BeginTransaction())
@@ -135,7 +134,7 @@ func (r *released) transact(value string, end kgo.TransactionEndTry) {
 }
 
 // roll upgrades the controllers and then the brokers, one at a time, and writes after each.
-func (r *released) roll() {
+func (r *releaseCluster) roll() {
 	for _, n := range r.Nodes {
 		n.Stop(r.t)
 		n.Binary = cluster.Binary(r.t)
@@ -146,7 +145,7 @@ func (r *released) roll() {
 }
 
 // restartAll stops the brokers and then the controllers, and starts all with the new binary.
-func (r *released) restartAll(stop func(*cluster.Node)) {
+func (r *releaseCluster) restartAll(stop func(*cluster.Node)) {
 	for _, n := range slices.Backward(r.Nodes) {
 		stop(n)
 	}
@@ -156,7 +155,7 @@ func (r *released) restartAll(stop func(*cluster.Node)) {
 	}
 }
 
-func (r *released) verify() {
+func (r *releaseCluster) verify() {
 	r.write()
 	records := map[history.Position]string{}
 	for _, record := range r.consume(cluster.Topic, r.written) {
@@ -166,7 +165,7 @@ func (r *released) verify() {
 		r.t.Errorf("%d violations, such as %s", len(violations), violations[0])
 	}
 	var offsets kadm.OffsetResponses
-	r.check(cluster.Until(r.ctx, patience, func(ctx context.Context) (err error) {
+	r.check(cluster.Until(r.ctx, waitTimeout, func(ctx context.Context) (err error) {
 		offsets, err = kadm.NewClient(r.producer).FetchOffsets(ctx, group)
 		return errors.Join(err, offsets.Error())
 	}))
@@ -190,7 +189,7 @@ func (r *released) verify() {
 }
 
 // consume reads at least n committed records from the start of a topic.
-func (r *released) consume(topic string, n int) (records []*kgo.Record) {
+func (r *releaseCluster) consume(topic string, n int) (records []*kgo.Record) {
 	r.t.Helper()
 	client := r.client(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
 	for len(records) < n {

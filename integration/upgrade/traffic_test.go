@@ -18,37 +18,34 @@ import (
 )
 
 const (
-	// callPatience bounds one operation; it is then one that may have happened.
-	callPatience = 5 * time.Second
-	// pause between two operations of a client: some load on two cores.
+	// callTimeout limits one operation. After a timeout, the outcome is unknown.
+	callTimeout = 5 * time.Second
+	// pause is the delay between a client's operations. It keeps the load light on two cores.
 	pause = 5 * time.Millisecond
-	// operations are acknowledged between two steps of the roll, so that there is
-	// something to lose.
+	// operations is the number of operations acknowledged between two steps of the upgrade, so that each step has data that it could lose.
 	operations = 100
-	// quotaUsers are the users whose quotas change again and again.
+	// quotaUsers is the number of users whose quotas are changed repeatedly.
 	quotaUsers = 8
 )
 
-// traffic is two clients of the controllers: one creates topics and deletes every
-// third, one alters quotas.
+// traffic runs two clients of the controllers. One creates topics and deletes every third topic, and the other alters quotas.
 type traffic struct {
 	addresses []string
 	topics    *history.History
 
 	mu      sync.Mutex
 	quotas  map[string]quota // by user
-	defects []string         // answers that no restart explains
+	defects []string         // errors that a restart does not explain
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
-	created atomic.Pointer[time.Time] // when the last acknowledged creation was asked for
-	altered atomic.Pointer[time.Time] // the same of a quota
-	acked   atomic.Int64              // operations
+	created atomic.Pointer[time.Time] // send time of the last acknowledged topic creation
+	altered atomic.Pointer[time.Time] // send time of the last acknowledged quota change
+	acked   atomic.Int64              // number of acknowledged operations
 }
 
-// quota is what is known of a user's quota, whose values only grow: the last one
-// that was acknowledged and the last one that was asked for.
-type quota struct{ acked, asked float64 }
+// quota holds the last acknowledged and the last requested value of a user's quota. The values only increase.
+type quota struct{ acked, requested float64 }
 
 func startTraffic(t *testing.T, addresses []string) *traffic {
 	tr := &traffic{addresses: addresses, topics: history.New(), quotas: map[string]quota{}}
@@ -68,18 +65,18 @@ func startTraffic(t *testing.T, addresses []string) *traffic {
 	return tr
 }
 
-// finish ends the clients' work and waits for it.
+// finish stops the clients and waits for them.
 func (tr *traffic) finish() {
 	tr.stop()
 	tr.running.Wait()
 }
 
-// topic creates one topic, and deletes it if it is a third one.
+// topic creates one topic, and deletes it if n is a multiple of 3.
 func (tr *traffic) topic(ctx context.Context, l *link, n int) {
 	name := fmt.Sprintf("topic-%d", n)
 	began := time.Now()
 	req, resp := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrCreateTopicsResponse()
-	req.Version, req.TimeoutMillis = 7, int32(callPatience.Milliseconds())
+	req.Version, req.TimeoutMillis = 7, int32(callTimeout.Milliseconds())
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 3, 3
 	req.Topics = append(req.Topics, topic)
@@ -94,7 +91,7 @@ func (tr *traffic) topic(ctx context.Context, l *link, n int) {
 		return
 	}
 	remove, removed := kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrDeleteTopicsResponse()
-	remove.Version, remove.TimeoutMillis = 6, int32(callPatience.Milliseconds())
+	remove.Version, remove.TimeoutMillis = 6, int32(callTimeout.Milliseconds())
 	gone := kmsg.NewDeleteTopicsRequestTopic()
 	gone.Topic = &name
 	remove.Topics = append(remove.Topics, gone)
@@ -119,7 +116,7 @@ func (tr *traffic) quota(ctx context.Context, l *link, n int) {
 	op.Key, op.Value = quotaKey, value
 	entry.Entity, entry.Ops = append(entry.Entity, part), append(entry.Ops, op)
 	req.Entries = append(req.Entries, entry)
-	tr.note(user, func(q *quota) { q.asked = value })
+	tr.note(user, func(q *quota) { q.requested = value })
 	if !l.call(ctx, req, resp, func() int16 { return resp.Entries[0].ErrorCode }) {
 		return
 	}
@@ -136,24 +133,24 @@ func (tr *traffic) note(user string, change func(*quota)) {
 	tr.quotas[user] = q
 }
 
-// untilAfter waits until a creation and a quota that were asked for after a
-// moment have been acknowledged, and some more operations.
-func (tr *traffic) untilAfter(t *testing.T, moment time.Time) {
+// awaitAcksAfter waits until a topic creation and a quota change that were sent after moment have been acknowledged, along with a fixed number of
+// further operations.
+func (tr *traffic) awaitAcksAfter(t *testing.T, moment time.Time) {
 	t.Helper()
 	goal := tr.acked.Load() + operations
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(time.Millisecond) {
 		created, altered := tr.created.Load(), tr.altered.Load()
 		if tr.acked.Load() >= goal && created != nil && altered != nil && created.After(moment) && altered.After(moment) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("no %d operations were acknowledged within %v of %v; the last creation and quota began at %v and %v", operations, patience,
-				moment, created, altered)
+			t.Fatalf("fewer than %d operations were acknowledged within %v of %v; the last creation and quota change were sent at %v and %v",
+				operations, waitTimeout, moment, created, altered)
 		}
 	}
 }
 
-// check compares what was acknowledged with an image.
+// check compares the acknowledged operations with a metadata image and returns the violations.
 func (tr *traffic) check(im *image.Image) []string {
 	have := map[string]kafka.TopicID{}
 	for topic := range im.Topics() {
@@ -165,24 +162,23 @@ func (tr *traffic) check(im *image.Image) []string {
 		if set := im.ClientQuota(image.QuotaEntity{User: image.QuotaName{Set: true, Name: user}}); set != nil {
 			got, _ = set.Get(quotaKey)
 		}
-		if got < q.acked || got > q.asked {
-			violations = append(violations, fmt.Sprintf("lost-quota: %s was acknowledged %v, asked for up to %v, and has %v", user, q.acked,
-				q.asked, got))
+		if got < q.acked || got > q.requested {
+			violations = append(violations, fmt.Sprintf("lost-quota: %s: acknowledged %v, requested up to %v, found %v", user, q.acked,
+				q.requested, got))
 		}
 	}
 	return violations
 }
 
-// link is a client's connection to the controller that it takes for the active one.
+// link is a client's connection to the controller that it assumes to be active.
 type link struct {
 	*traffic
 	at   int
 	conn *broker.Conn
 }
 
-// call asks once and reports whether the answer was a success. A client that
-// could not reach the active controller goes to the next address. An answer that
-// no restart explains is a defect.
+// call sends a request once and reports whether it succeeded. After a failure, the client moves to the next address. A non-retriable error cannot be
+// explained by a restart and is recorded as a defect.
 func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response, code func() int16) bool {
 	if l.conn == nil {
 		conn, err := broker.Dial(ctx, l.addresses[l.at], "upgrade")
@@ -192,7 +188,7 @@ func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response, c
 		}
 		l.conn = conn
 	}
-	if err := l.conn.Call(req, resp, callPatience); err != nil {
+	if err := l.conn.Call(req, resp, callTimeout); err != nil {
 		l.next()
 		return false
 	}
@@ -202,7 +198,7 @@ func (l *link) call(ctx context.Context, req kmsg.Request, resp kmsg.Response, c
 	}
 	if !kerr.IsRetriable(err) {
 		l.mu.Lock()
-		l.defects = append(l.defects, fmt.Sprintf("refused: %s by %s: %v", kmsg.NameForKey(req.Key()), l.addresses[l.at], err))
+		l.defects = append(l.defects, fmt.Sprintf("rejected: %s by %s: %v", kmsg.NameForKey(req.Key()), l.addresses[l.at], err))
 		l.mu.Unlock()
 	}
 	l.next()

@@ -17,9 +17,9 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestTransactionsWhileBrokersRoll restarts three brokers of the previous commit one by one with this
-// one's binary. Transactions go on; where the previous commit has none they begin with the last
-// broker, and nobody is told of a coordinator before that, whose records the others would refuse.
+// TestTransactionsWhileBrokersRoll upgrades three brokers from the previous commit with a rolling restart, during which transactions must keep
+// working. If the previous commit does not support transactions, they must become available with the last broker. Until then no broker may return a
+// transaction coordinator, because the old brokers would reject its records.
 func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	before, commit := previous(t)
 	after := cluster.Binary(t)
@@ -33,7 +33,7 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	c.Start(t)
 	c.WaitReady(ctx, t)
 
-	served := announces(ctx, t, brokers[0].Client, kmsg.EndTxn)
+	served := supportsAPI(ctx, t, brokers[0].Client, kmsg.EndTxn)
 	t.Logf("%s serves transactions: %t", commit, served)
 	var seeds []string
 	for _, b := range brokers {
@@ -75,18 +75,18 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 		for ids := 0; ids < len(brokers); time.Sleep(10 * time.Millisecond) {
 			known, err := peer.Brokers(ctx, b.Client)
 			if ids = len(known); ctx.Err() != nil {
-				t.Fatalf("%v knows %v: %v", b, known, err)
+				t.Fatalf("%v knows only the brokers %v: %v", b, known, err)
 			}
 		}
 		if !served && i < len(brokers)-1 {
-			if code := coordinatorBy(ctx, t, b.Client); code != kerr.CoordinatorNotAvailable.Code {
-				t.Errorf("%v tells of a coordinator before all brokers serve transactions: code %d", b, code)
+			if code := findCoordinator(ctx, t, b.Client); code != kerr.CoordinatorNotAvailable.Code {
+				t.Errorf("%v returned a coordinator before all brokers support transactions: error code %d", b, code)
 			}
 		}
 	}
-	for !served && coordinatorBy(ctx, t, brokers[0].Client) != 0 {
+	for !served && findCoordinator(ctx, t, brokers[0].Client) != 0 {
 		if ctx.Err() != nil {
-			t.Fatal("transactions do not begin with the last broker")
+			t.Fatal("transactions are unavailable after the last broker was upgraded")
 		}
 	}
 	write()
@@ -94,7 +94,7 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	for len(got) < len(want) {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("of the committed records %v came %v", want, got)
+			t.Fatalf("timed out: want committed records %v, got %v", want, got)
 		}
 		fetches.EachRecord(func(r *kgo.Record) { got = append(got, string(r.Value)) })
 	}
@@ -104,8 +104,8 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	}
 }
 
-// announces reports whether a broker serves an API.
-func announces(ctx context.Context, t *testing.T, address string, api kmsg.Key) (served bool) {
+// supportsAPI reports whether a broker advertises an API.
+func supportsAPI(ctx context.Context, t *testing.T, address string, api kmsg.Key) (served bool) {
 	t.Helper()
 	err := peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrApiVersionsRequest()
@@ -122,8 +122,8 @@ func announces(ctx context.Context, t *testing.T, address string, api kmsg.Key) 
 	return served
 }
 
-// coordinatorBy is what a broker answers who asks for the coordinator of a transactional id.
-func coordinatorBy(ctx context.Context, t *testing.T, address string) (code int16) {
+// findCoordinator returns the error code of a FindCoordinator request for a transactional ID.
+func findCoordinator(ctx context.Context, t *testing.T, address string) (code int16) {
 	t.Helper()
 	err := peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrFindCoordinatorRequest()

@@ -14,24 +14,22 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// patience bounds the waits for what takes a moment.
-const patience = 2 * time.Minute
+// waitTimeout limits each wait for an operation that is normally quick.
+const waitTimeout = 2 * time.Minute
 
-// TestRollingUpgradeUnderLoad formats and starts three controllers with the previous commit's
-// binary and restarts them one by one with this one's while clients work. The first goes back and
-// comes again. Then the quorum can change, without another step, and from then on a binary that
-// cannot follow does not start in it.
+// TestRollingUpgradeUnderLoad formats and starts three controllers with the previous commit's binary and upgrades them one at a time under load. The
+// first controller is also downgraded and upgraded again. The voter set must then be changeable without any further step. After such a change, a
+// binary that does not support it must fail to start.
 func TestRollingUpgradeUnderLoad(t *testing.T) {
 	before, commit := previous(t)
 	after := cluster.Binary(t)
-	// Without no-op records the log has an end to compare, and no broker is to be missing since
-	// the machine has paused.
+	// Disable no-op records, so that the logs have a fixed end to compare. The long session keeps a stalled machine from fencing a broker.
 	q := cluster.StartKvorum(t.Context(), t, cluster.Options{Size: 3, Binary: before, Properties: map[string]string{
 		"metadata.max.idle.interval.ms": "0", "broker.session.timeout.ms": "60000",
 	}})
 	startBrokers(t, q)
 	tr := startTraffic(t, q.Addresses)
-	tr.untilAfter(t, time.Now())
+	tr.awaitAcksAfter(t, time.Now())
 	roll := func(c cluster.Controller, to string) {
 		n := c.(*cluster.Node)
 		acked, began := tr.acked.Load(), time.Now()
@@ -39,35 +37,35 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		n.Binary = to
 		n.Start(t)
 		n.WaitReady(t.Context(), t)
-		tr.untilAfter(t, time.Now())
-		t.Logf("%s restarted in %v, %d operations acknowledged meanwhile", n, time.Since(began).Round(time.Millisecond), tr.acked.Load()-acked)
+		tr.awaitAcksAfter(t, time.Now())
+		t.Logf("%s restarted in %v, with %d operations acknowledged in that time", n, time.Since(began).Round(time.Millisecond), tr.acked.Load()-acked)
 	}
-	t.Logf("the previous binary is of %s", commit)
+	t.Logf("upgrading from %s", commit)
 	roll(q.Controllers[0], after)
 	roll(q.Controllers[0], before)
 	for _, c := range q.Controllers {
 		roll(c, after)
 	}
-	change(t, q, false)
+	awaitChanged(t, q, false)
 	q.Join(t.Context(), t, 4)
 	kvorum(t, after, "quorum", "add", "4", "--bootstrap-controller", strings.Join(q.Addresses, ","))
-	change(t, q, true)
-	tr.untilAfter(t, time.Now())
-	staysOut(t, q.Controllers[0].(*cluster.Node), before)
+	awaitChanged(t, q, true)
+	tr.awaitAcksAfter(t, time.Now())
+	checkOldBinaryExits(t, q.Controllers[0].(*cluster.Node), before)
 	tr.finish()
 	end := waitEqualEnds(t, q)
 	for _, c := range q.Controllers {
 		c.Stop(t)
 	}
 	created, deleted, _ := tr.topics.Counts()
-	t.Logf("%d topics created, %d deleted; the log ends at %d on all", created, deleted, end)
+	t.Logf("%d topics created, %d deleted; all logs end at offset %d", created, deleted, end)
 	compare(t, q, tr, end)
 }
 
-// change waits until the quorum says whether it has changed.
-func change(t *testing.T, q *cluster.Quorum, want bool) {
+// awaitChanged waits until the Changed field of the quorum status equals want.
+func awaitChanged(t *testing.T, q *cluster.Quorum, want bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for ; ; time.Sleep(50 * time.Millisecond) {
 		status, err := admin.Quorum(ctx, strings.Join(q.Addresses, ","), 5*time.Second)
@@ -75,7 +73,7 @@ func change(t *testing.T, q *cluster.Quorum, want bool) {
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("the quorum does not say that it has changed: %t, but %+v, %v", want, status, err)
+			t.Fatalf("timed out waiting for quorum status with Changed=%t: got %+v, %v", want, status, err)
 		}
 	}
 }
@@ -88,9 +86,9 @@ func kvorum(t *testing.T, binary string, args ...string) {
 	}
 }
 
-// staysOut starts a controller with a binary that cannot follow a quorum that has changed: it ends, and
-// says so. One that can is not tried.
-func staysOut(t *testing.T, n *cluster.Node, binary string) {
+// checkOldBinaryExits starts a controller with a binary that does not support voter set changes, and checks that it exits with an explanation. It
+// does nothing if the binary supports them.
+func checkOldBinaryExits(t *testing.T, n *cluster.Node, binary string) {
 	t.Helper()
 	help, err := exec.CommandContext(t.Context(), binary, "quorum", "--help").Output()
 	if err != nil {
@@ -105,11 +103,11 @@ func staysOut(t *testing.T, n *cluster.Node, binary string) {
 	n.Start(t)
 	select {
 	case <-n.Process().Done():
-	case <-time.After(patience):
-		t.Fatal("a binary that cannot follow the quorum runs")
+	case <-time.After(waitTimeout):
+		t.Fatal("a binary that does not support voter set changes keeps running")
 	}
-	if said := n.Process().Tail(); !strings.Contains(said, "use the newer binary") {
-		t.Errorf("it ended without advice:\n%s", said)
+	if output := n.Process().Tail(); !strings.Contains(output, "use the newer binary") {
+		t.Errorf("the old binary exited without advising an upgrade:\n%s", output)
 	}
 	n.Binary = now
 	n.Start(t)
@@ -131,17 +129,16 @@ func startBrokers(t *testing.T, q *cluster.Quorum) {
 	for _, b := range all {
 		select {
 		case <-b.Unfenced():
-		case <-time.After(patience):
-			t.Fatalf("a broker was not unfenced within %v: %v", patience, b.Err())
+		case <-time.After(waitTimeout):
+			t.Fatalf("a broker was not unfenced within %v: %v", waitTimeout, b.Err())
 		}
 	}
 }
 
-// waitEqualEnds waits until the active controller knows that all logs end where
-// its own does, and returns that end.
+// waitEqualEnds waits until the active controller reports that every voter's log ends at the high watermark, and returns that offset.
 func waitEqualEnds(t *testing.T, q *cluster.Quorum) kafka.Offset {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for ; ; time.Sleep(50 * time.Millisecond) {
 		status, err := admin.Quorum(ctx, strings.Join(q.Addresses, ","), 5*time.Second)
@@ -153,13 +150,12 @@ func waitEqualEnds(t *testing.T, q *cluster.Quorum) kafka.Offset {
 			return status.HighWatermark
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("the logs do not end at one offset after %v: %+v, %v", patience, status, err)
+			t.Fatalf("the log end offsets still differ after %v: %+v, %v", waitTimeout, status, err)
 		}
 	}
 }
 
-// compare folds each controller's log on disk up to end: each must hold all that
-// was acknowledged, and all must hold the same.
+// compare folds each controller's on-disk log up to end. Each state must contain all acknowledged changes, and all states must be equal.
 func compare(t *testing.T, q *cluster.Quorum, tr *traffic, end kafka.Offset) {
 	t.Helper()
 	var first string
@@ -177,14 +173,14 @@ func compare(t *testing.T, q *cluster.Quorum, tr *traffic, end kafka.Offset) {
 			t.Fatal(err)
 		}
 		if state.OpenTransaction != kafka.NoOffset || len(state.Damaged) > 0 {
-			t.Errorf("%s: open transaction at %d, damaged checkpoints %v", n, state.OpenTransaction, state.Damaged)
+			t.Errorf("%s: open transaction at %d, corrupt checkpoints %v", n, state.OpenTransaction, state.Damaged)
 		}
 		for _, v := range tr.check(state.Image) {
 			t.Errorf("%s: %s", n, v)
 		}
 		for id := kafka.BrokerID(11); id <= 13; id++ {
 			if b := state.Image.Broker(id); b == nil || b.Fenced {
-				t.Errorf("%s: broker %d is gone or fenced: %+v", n, id, b)
+				t.Errorf("%s: broker %d is missing or fenced: %+v", n, id, b)
 			}
 		}
 		var tree strings.Builder

@@ -1,3 +1,3 @@
-// Package visible tests that what a client did by one broker of kvorum's is seen at
-// once by whoever asks another one.
+// Package visible tests read-your-writes consistency across brokers: a change made through one kvorum broker must be immediately visible on every
+// other broker.
 package visible

@@ -1,5 +1,5 @@
-# One node with what people add: settings of the JVM and its logs, of JMX, and lists of
-# variables in place of a map.
+# One node with common additions: JVM, Log4j and JMX settings, and an environment given as
+# a list instead of a map.
 x-kvorum: {kafka: serves}
 services:
   kafka:

@@ -1,7 +1,7 @@
-# What kvorum cannot do, and what other images call otherwise: the variable is named.
+# Unsupported setups and variables of other images. Each error must name the variable.
 x-kvorum:
   tls: "KAFKA_SSL_KEYSTORE_FILENAME: open /etc/kafka/secrets/kafka.keystore.jks: no such file or directory: mount the directory"
-  other-image: "KAFKA_CFG_PROCESS_ROLES: it is a variable of another image; use KAFKA_PROCESS_ROLES"
+  other-image: "KAFKA_CFG_PROCESS_ROLES: this variable belongs to a different container image; use KAFKA_PROCESS_ROLES"
   zookeeper: "KAFKA_PROCESS_ROLES is not set"
   no-cluster: "or set CLUSTER_ID"
   misspelt: "KAFKA_ADVERTISED_LISTENER: unknown variable; did you mean KAFKA_ADVERTISED_LISTENERS?"

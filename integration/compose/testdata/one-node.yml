@@ -1,4 +1,4 @@
-# One node for clients in containers and on the machine.
+# One node that serves clients in containers and on the host.
 x-kvorum: {queue: serves}
 services:
   queue:

@@ -1,8 +1,8 @@
-# Three nodes of both roles. Controllers have a port of their own for Raft, which nothing
-# here names.
+# Three combined nodes. kvorum's controllers need a separate Raft port, which this file does
+# not configure.
 x-kvorum:
-  kafka-1: "KAFKA_CONTROLLER_QUORUM_VOTERS names 3 controllers; KAFKA_KVORUM_RAFT_VOTERS must give the Raft address of each"
-  kafka-2: "KAFKA_CONTROLLER_QUORUM_VOTERS names 3 controllers; KAFKA_KVORUM_RAFT_VOTERS must give the Raft address of each"
+  kafka-1: "KAFKA_CONTROLLER_QUORUM_VOTERS lists 3 controllers; set KAFKA_KVORUM_RAFT_VOTERS to their Raft addresses"
+  kafka-2: "KAFKA_CONTROLLER_QUORUM_VOTERS lists 3 controllers; set KAFKA_KVORUM_RAFT_VOTERS to their Raft addresses"
 x-node: &node
   KAFKA_PROCESS_ROLES: broker,controller
   KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka-1:9093,2@kafka-2:9093,3@kafka-3:9093

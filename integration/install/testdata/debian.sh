@@ -1,5 +1,5 @@
-# debian.sh ROOT OLDER.deb NEWER.deb: what a machine lives through with the package, in the Debian that ROOT holds.
-# The test runs it in namespaces of its own.
+# debian.sh ROOT OLDER.deb NEWER.deb: installs, uses, upgrades, removes and purges the package in the Debian system at ROOT.
+# The test runs this script in new namespaces.
 set -euo pipefail
 root=$1 older=$2 newer=$3
 
@@ -10,15 +10,15 @@ cp "$newer" "$root/tmp/newer.deb"
 
 on_machine() { env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive chroot "$root" "$@"; }
 
-# said EXPECTED COMMAND...: fails where the command prints anything else.
-said() {
+# expect_output EXPECTED COMMAND...: fails unless the command prints exactly EXPECTED.
+expect_output() {
   local want=$1 got
   shift
-  got=$("$@") || { echo "$* failed and said: $got" >&2; return 1; }
-  [[ $got == "$want" ]] || { printf '%s said:\n%s\nand not:\n%s\n' "$*" "$got" "$want" >&2; return 1; }
+  got=$("$@") || { echo "$* failed with output: $got" >&2; return 1; }
+  [[ $got == "$want" ]] || { printf '%s printed:\n%s\nwant:\n%s\n' "$*" "$got" "$want" >&2; return 1; }
 }
 
-# start: what systemd does with the unit, as far as a directory can have it.
+# start: runs the unit's command as systemd would, as far as a chroot allows.
 start() {
   local command variables
   command=$(sed -n 's/^ExecStart=//p' "$root/lib/systemd/system/kvorum.service")
@@ -31,7 +31,7 @@ start() {
     kill -0 $node 2> /dev/null || break
     sleep 0.2
   done
-  echo "the service does not serve: $health" >&2
+  echo "the service did not become healthy: $health" >&2
   cat "$root/tmp/kvorum.log" >&2
   return 1
 }
@@ -41,13 +41,13 @@ stop() { kill -TERM $node && wait $node; }
 echo "== install"
 on_machine dpkg -i /tmp/older.deb < /dev/null
 on_machine kvorum version
-[[ ! -e $root/var/lib/kvorum/data ]] # nothing is formatted before somebody starts it
+[[ ! -e $root/var/lib/kvorum/data ]] # Storage is not formatted until the first start.
 
 echo "== use"
 start
 on_machine kvorum topic create orders
 echo first | on_machine kvorum topic produce orders
-said first on_machine kvorum topic consume orders -o :end -f '%v\n'
+expect_output first on_machine kvorum topic consume orders -o :end -f '%v\n'
 stop
 
 echo "== upgrade"
@@ -64,7 +64,7 @@ pages=$(grep -o 'docs/[a-z/-]*\.md' "$root/usr/share/doc/kvorum/monitoring/alert
 for page in $pages; do [[ -s $root/usr/share/doc/kvorum/$page ]]; done
 start
 echo second | on_machine kvorum topic produce orders
-said $'first\nsecond' on_machine kvorum topic consume orders -o :end -f '%v\n'
+expect_output $'first\nsecond' on_machine kvorum topic consume orders -o :end -f '%v\n'
 stop
 
 echo "== remove"

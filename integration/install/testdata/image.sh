@@ -1,9 +1,9 @@
-# image.sh ROOT USER ENVIRONMENT COMMAND VARIABLES: the image whose file system is in ROOT runs as one container with
-# VARIABLES, and as three that become a cluster. The test runs this in namespaces of its own, where each has an address.
+# image.sh ROOT USER ENVIRONMENT COMMAND VARIABLES: runs the image whose file system is in ROOT as one container with
+# VARIABLES, and as a cluster of three. The test runs this script in new namespaces, where each container has a loopback address.
 set -euo pipefail
 root=$1 user=$2 environment=$3 command=$4 variables=$5
 
-# What an engine adds to an image.
+# Set up what a container engine would provide.
 ip link set lo up
 mkdir -p "$root/proc" "$root/dev"
 mount -t proc proc "$root/proc"
@@ -14,26 +14,26 @@ enter=$(command -v chroot)
 settings=()
 # shellcheck disable=SC2086
 container() { env -i $environment "${settings[@]}" "$enter" --userspec="$user" "$root" "$@"; }
-# start runs the image's command in the background; exec, so that a signal reaches the node and no shell.
+# start runs the image's command in the background. It uses exec so that signals reach the node instead of a shell.
 # shellcheck disable=SC2086
 start() { exec env -i $environment "${settings[@]}" "$enter" --userspec="$user" "$root" $command; }
 kvorum() { container /usr/bin/kvorum "$@"; }
 
-# eventually COMMAND...: until it works; nodes take a moment to serve.
+# eventually COMMAND...: retries until the command succeeds, because nodes take a moment to start.
 eventually() {
-  local said
+  local output
   for _ in {1..150}; do
-    said=$("$@" 2>&1) && { echo "$said"; return; }
+    output=$("$@" 2>&1) && { echo "$output"; return; }
     sleep 0.2
   done
-  echo "$said" >&2
+  echo "$output" >&2
   tail -n 20 "$root"/../?.log >&2
   return 1
 }
 
 stop() { kill $(jobs -p) && wait; }
 
-echo "== one container that is told nothing"
+echo "== one container without configuration"
 start 2> "$root/../0.log" &
 eventually kvorum topic create greetings
 echo hello | kvorum topic produce greetings
@@ -50,12 +50,12 @@ echo hello | kvorum topic produce orders
 [[ $(kvorum topic consume greetings -o :end -f '%v\n') == hello ]]
 stop
 
-echo "== dev, for others than this address"
+echo "== dev, reachable from other addresses"
 command="/usr/bin/kvorum dev --ephemeral --listen 0.0.0.0 --advertise 127.0.0.2" start 2> "$root/../0.log" &
 eventually kvorum topic create orders -b 127.0.0.2:9092
 echo hello | kvorum topic produce orders -b 127.0.0.2:9092
 [[ $(kvorum topic consume orders -b 127.0.0.2:9092 -o :end -f '%v\n') == hello ]]
-grep -q 'everyone who reaches port 9092' "$root/../0.log"
+grep -q 'Any client that can reach port 9092' "$root/../0.log"
 stop
 
 echo "== three containers"

@@ -15,9 +15,10 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Consumers that come and go: Members.java BOOTSTRAP TOPIC GROUP COUNT CRASHES [KEY=VALUE...], until the input ends. Each consumer stops without leaving
- * the group at most CRASHES times. It prints what happens to them, a line each:
- * microseconds, member, what, partition, and the offset of what was polled or is next.
+ * Usage: Members.java BOOTSTRAP TOPIC GROUP COUNT CRASHES [KEY=VALUE...]
+ *
+ * Runs COUNT consumers that repeatedly join and leave a group until standard input is closed. Each consumer stops without leaving the group at most
+ * CRASHES times. Each event is printed as one line: time in microseconds, member, event, partition, and the polled or committed offset.
  */
 public final class Members {
     private static volatile boolean ended;
@@ -26,7 +27,7 @@ public final class Members {
         List<Thread> threads = new ArrayList<>();
         for (int i = 0; i < Integer.parseInt(args[3]); i++) {
             int member = i;
-            threads.add(new Thread(() -> live(args, member)));
+            threads.add(new Thread(() -> runMember(args, member)));
         }
         threads.forEach(Thread::start);
         while (System.in.read() >= 0) { }
@@ -34,12 +35,12 @@ public final class Members {
         for (Thread t : threads) t.join();
     }
 
-    private static synchronized void say(String member, String what, int partition, long offset) {
+    private static synchronized void log(String member, String event, int partition, long offset) {
         Instant now = Instant.now();
-        System.out.println(now.getEpochSecond() * 1_000_000 + now.getNano() / 1000 + " " + member + " " + what + " " + partition + " " + offset);
+        System.out.println(now.getEpochSecond() * 1_000_000 + now.getNano() / 1000 + " " + member + " " + event + " " + partition + " " + offset);
     }
 
-    private static void live(String[] args, int member) {
+    private static void runMember(String[] args, int member) {
         Random random = new Random(member);
         int crashes = Integer.parseInt(args[4]);
         Map<String, Object> configs = new HashMap<>(Map.of("bootstrap.servers", args[0], "group.id", args[2], "group.protocol", "consumer",
@@ -50,23 +51,23 @@ public final class Members {
             try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(configs, new StringDeserializer(), new StringDeserializer())) {
                 consumer.subscribe(List.of(args[1]), listener(name));
                 for (long until = System.currentTimeMillis() + 3000 + random.nextInt(9000); System.currentTimeMillis() < until && !ended; ) read(consumer, name);
-                // One of three dies without a word.
+                // One in three consumers stops without leaving the group, as in a crash.
                 if (random.nextInt(3) == 0 && crashes-- > 0) {
                     consumer.close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.REMAIN_IN_GROUP));
                 }
             } catch (KafkaException e) {
-                System.err.println(name + " begins anew after " + e);
+                System.err.println(name + " restarts after " + e);
             }
         }
     }
 
     private static void read(KafkaConsumer<String, String> consumer, String name) {
         ConsumerRecords<String, String> records = consumer.poll(Duration.ofMillis(100));
-        records.forEach(r -> say(name, "polled", r.partition(), r.offset()));
+        records.forEach(r -> log(name, "polled", r.partition(), r.offset()));
         if (records.isEmpty()) return;
         try {
             consumer.commitSync(records.nextOffsets());
-            records.nextOffsets().forEach((p, next) -> say(name, "committed", p.partition(), next.offset()));
+            records.nextOffsets().forEach((p, next) -> log(name, "committed", p.partition(), next.offset()));
         } catch (KafkaException e) {
             System.err.println(name + " cannot commit: " + e);
         }
@@ -75,15 +76,15 @@ public final class Members {
     private static ConsumerRebalanceListener listener(String name) {
         return new ConsumerRebalanceListener() {
             public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
-                partitions.forEach(p -> say(name, "assigned", p.partition(), 0));
+                partitions.forEach(p -> log(name, "assigned", p.partition(), 0));
             }
 
             public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
-                partitions.forEach(p -> say(name, "revoked", p.partition(), 0));
+                partitions.forEach(p -> log(name, "revoked", p.partition(), 0));
             }
 
             public void onPartitionsLost(Collection<TopicPartition> partitions) {
-                partitions.forEach(p -> say(name, "lost", p.partition(), 0));
+                partitions.forEach(p -> log(name, "lost", p.partition(), 0));
             }
         };
     }

@@ -14,9 +14,13 @@ import org.apache.kafka.common.TopicIdPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * Members of a share group that come and go: ShareMembers.java BOOTSTRAP TOPIC GROUP COUNT [KEY=VALUE...], until the input ends. The first letter of a record says what becomes
- * of it: a(ccept), r(elease when it comes for the first time), x (release always), j (reject), n (renew, then accept). For each delivery that is over there is a line:
- * member, partition, offset, count of deliveries, answer, and the microseconds when it was polled and confirmed; the last is 0 if it was not. It says "begun" when a member is ready to poll.
+ * Usage: ShareMembers.java BOOTSTRAP TOPIC GROUP COUNT [KEY=VALUE...]
+ *
+ * Runs COUNT share consumers that repeatedly join and leave a share group until standard input is closed. The first letter of a record's value selects
+ * its acknowledgement: a (accept), r (release the first delivery, then accept), x (always release), j (reject), n (renew, then accept).
+ *
+ * Each finished delivery is printed as one line: member, partition, offset, delivery count, acknowledgement, and the times in microseconds at which the
+ * record was polled and the acknowledgement was confirmed. The last field is 0 if it was not confirmed. A member prints "begun" when it is ready to poll.
  */
 public final class ShareMembers {
     private static volatile boolean ended;
@@ -25,7 +29,7 @@ public final class ShareMembers {
         List<Thread> threads = new ArrayList<>();
         for (int i = 0; i < Integer.parseInt(args[3]); i++) {
             int member = i;
-            threads.add(new Thread(() -> live(args, member)));
+            threads.add(new Thread(() -> runMember(args, member)));
         }
         threads.forEach(Thread::start);
         while (System.in.read() >= 0) { }
@@ -38,7 +42,7 @@ public final class ShareMembers {
         return now.getEpochSecond() * 1_000_000 + now.getNano() / 1000;
     }
 
-    private static void live(String[] args, int member) {
+    private static void runMember(String[] args, int member) {
         Random random = new Random(member);
         Map<String, Object> configs = new HashMap<>(Map.of("bootstrap.servers", args[0], "group.id", args[2],
                 "share.acknowledgement.mode", "explicit", "share.acquire.mode", member % 2 == 0 ? "batch_optimized" : "record_limit", "max.poll.records", 100,
@@ -51,26 +55,26 @@ public final class ShareMembers {
                 System.out.println("begun");
                 Map<String, Long> renewed = new HashMap<>();
                 for (long until = System.currentTimeMillis() + 3000 + random.nextInt(9000); System.currentTimeMillis() < until && !ended; ) read(consumer, name, renewed);
-                // What it has now it leaves to others.
+                // Leave the last acquired records unacknowledged for other members.
                 long polled = now();
-                for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofMillis(100))) say(name, r, "silence", polled, 0);
+                for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofMillis(100))) log(name, r, "silence", polled, 0);
             } catch (KafkaException e) {
-                System.err.println(name + " begins anew after " + e);
+                System.err.println(name + " restarts after " + e);
             }
         }
     }
 
-    /** Polls once, and answers. Renewed records come again with the next poll; they are here since they were first polled. */
+    /** Polls once and acknowledges the records. The next poll returns renewed records again, so renewed keeps the time of their first poll. */
     private static void read(KafkaShareConsumer<String, String> consumer, String name, Map<String, Long> renewed) {
         List<ConsumerRecord<String, String>> records = new ArrayList<>();
         consumer.poll(Duration.ofMillis(100)).forEach(records::add);
         if (records.isEmpty()) return;
         long polled = now();
-        Map<ConsumerRecord<String, String>, AcknowledgeType> answers = new HashMap<>();
+        Map<ConsumerRecord<String, String>, AcknowledgeType> acks = new HashMap<>();
         for (ConsumerRecord<String, String> r : records) {
-            AcknowledgeType answer = answer(r, renewed.containsKey(delivery(r)));
-            answers.put(r, answer);
-            consumer.acknowledge(r, answer);
+            AcknowledgeType ack = ackType(r, renewed.containsKey(delivery(r)));
+            acks.put(r, ack);
+            consumer.acknowledge(r, ack);
         }
         Map<TopicIdPartition, Optional<KafkaException>> results;
         try {
@@ -79,13 +83,13 @@ public final class ShareMembers {
             System.err.println(name + " cannot commit: " + e);
             results = Map.of();
         }
-        Map<Integer, Boolean> taken = new HashMap<>();
-        results.forEach((partition, failure) -> taken.put(partition.partition(), failure.isEmpty()));
+        Map<Integer, Boolean> accepted = new HashMap<>();
+        results.forEach((partition, failure) -> accepted.put(partition.partition(), failure.isEmpty()));
         long confirmed = now();
         for (ConsumerRecord<String, String> r : records) {
-            boolean ok = taken.getOrDefault(r.partition(), false);
+            boolean ok = accepted.getOrDefault(r.partition(), false);
             Long first = renewed.remove(delivery(r));
-            if (answers.get(r) != AcknowledgeType.RENEW) say(name, r, answers.get(r).toString(), first == null ? polled : first, ok ? confirmed : 0);
+            if (acks.get(r) != AcknowledgeType.RENEW) log(name, r, acks.get(r).toString(), first == null ? polled : first, ok ? confirmed : 0);
             else if (ok) renewed.put(delivery(r), polled);
         }
     }
@@ -94,7 +98,7 @@ public final class ShareMembers {
         return r.partition() + " " + r.offset() + " " + r.deliveryCount().orElse((short) 0);
     }
 
-    private static AcknowledgeType answer(ConsumerRecord<String, String> r, boolean renewed) {
+    private static AcknowledgeType ackType(ConsumerRecord<String, String> r, boolean renewed) {
         switch (r.value().charAt(0)) {
             case 'r': return r.deliveryCount().orElse((short) 0) == 1 ? AcknowledgeType.RELEASE : AcknowledgeType.ACCEPT;
             case 'x': return AcknowledgeType.RELEASE;
@@ -104,7 +108,7 @@ public final class ShareMembers {
         }
     }
 
-    private static synchronized void say(String member, ConsumerRecord<String, String> r, String answer, long polled, long confirmed) {
-        System.out.println(member + " " + delivery(r) + " " + answer + " " + polled + " " + confirmed);
+    private static synchronized void log(String member, ConsumerRecord<String, String> r, String ack, long polled, long confirmed) {
+        System.out.println(member + " " + delivery(r) + " " + ack + " " + polled + " " + confirmed);
     }
 }

@@ -1,6 +1,7 @@
-"""librdkafka by confluent-kafka: members.py BOOTSTRAP TOPIC GROUP COUNT [KEY=VALUE...]
+"""Usage: members.py BOOTSTRAP TOPIC GROUP COUNT [KEY=VALUE...]
 
-Consumers that come and go until the input ends. It prints what happens to them, as Members.java does.
+Runs COUNT librdkafka consumers that repeatedly join and leave a group until standard input is closed.
+Prints their events in the same format as Members.java.
 """
 import random
 import sys
@@ -12,48 +13,48 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 bootstrap, topic, group, count = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
 configs = dict(arg.split("=", 1) for arg in sys.argv[5:])
 ended = threading.Event()
-speaking = threading.Lock()
+output_lock = threading.Lock()
 
 
-def say(member, what, partition, offset=0):
-    with speaking:
-        print(time.time_ns() // 1000, member, what, partition, offset, flush=True)
+def log(member, event, partition, offset=0):
+    with output_lock:
+        print(time.time_ns() // 1000, member, event, partition, offset, flush=True)
 
 
 def read(consumer, name):
-    following = {}
+    next_offsets = {}
     for message in consumer.consume(500, 0.1):
         if message.error():
             print(name, message.error(), file=sys.stderr)
             continue
-        say(name, "polled", message.partition(), message.offset())
-        following[message.partition()] = message.offset() + 1
-    if not following:
+        log(name, "polled", message.partition(), message.offset())
+        next_offsets[message.partition()] = message.offset() + 1
+    if not next_offsets:
         return
     try:
-        for p in consumer.commit(offsets=[TopicPartition(topic, p, o) for p, o in following.items()], asynchronous=False):
+        for p in consumer.commit(offsets=[TopicPartition(topic, p, o) for p, o in next_offsets.items()], asynchronous=False):
             if p.error is None:
-                say(name, "committed", p.partition, p.offset)
+                log(name, "committed", p.partition, p.offset)
     except KafkaException as e:
         print(name, "cannot commit:", e, file=sys.stderr)
 
 
-def live(member):
-    draw, life = random.Random(member), 0
+def run_member(member):
+    rng, life = random.Random(member), 0
     while not ended.is_set():
         name = f"librdkafka{member}-{life}"
-        tell = lambda what: lambda _, partitions: [say(name, what, p.partition) for p in partitions]
+        callback = lambda event: lambda _, partitions: [log(name, event, p.partition) for p in partitions]
         consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "group.protocol": "consumer",
                              "auto.offset.reset": "earliest", "enable.auto.commit": False, **configs})
-        consumer.subscribe([topic], on_assign=tell("assigned"), on_revoke=tell("revoked"), on_lost=tell("lost"))
-        until = time.time() + draw.uniform(3, 12)
+        consumer.subscribe([topic], on_assign=callback("assigned"), on_revoke=callback("revoked"), on_lost=callback("lost"))
+        until = time.time() + rng.uniform(3, 12)
         while time.time() < until and not ended.is_set():
             read(consumer, name)
         consumer.close()
         life += 1
 
 
-threads = [threading.Thread(target=live, args=(member,)) for member in range(count)]
+threads = [threading.Thread(target=run_member, args=(member,)) for member in range(count)]
 for t in threads:
     t.start()
 sys.stdin.read()

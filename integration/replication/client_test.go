@@ -12,13 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// patience is how long a test waits for what has to come, also where much else runs.
-const patience = 3 * time.Minute
+// waitTimeout limits each wait, and allows for a busy machine.
+const waitTimeout = 3 * time.Minute
 
-// await waits until check is satisfied.
+// await waits until check returns no error.
 func await(ctx context.Context, t *testing.T, what string, check func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {
 		err := check(ctx)
@@ -27,14 +27,13 @@ func await(ctx context.Context, t *testing.T, what string, check func(context.Co
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatalf("%s: after %v: %v", what, patience, err)
-		case <-time.After(50 * time.Millisecond): // between two questions
+			t.Fatalf("%s: timed out after %v: %v", what, waitTimeout, err)
+		case <-time.After(50 * time.Millisecond): // poll interval
 		}
 	}
 }
 
-// newClient returns a client that learns of elections soon, and does not wait long
-// for a broker that is paused.
+// newClient returns a client that notices leader changes quickly and does not wait long for a paused broker.
 func newClient(t *testing.T, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{kgo.MetadataMinAge(50 * time.Millisecond), kgo.RequestTimeoutOverhead(2 * time.Second),
@@ -46,10 +45,10 @@ func newClient(t *testing.T, options ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// create makes a topic. A machine that pauses may lose the answer, or a broker for a while.
+// create creates a topic. It retries, because a stalled machine can lose a response or make a broker temporarily unavailable.
 func create(ctx context.Context, t *testing.T, admin *kadm.Client, partitions int32, replicas int16, configs map[string]*string, name string) {
 	t.Helper()
-	await(ctx, t, "topic "+name+" to be made", func(ctx context.Context) error {
+	await(ctx, t, "topic "+name+" to be created", func(ctx context.Context) error {
 		_, err := admin.CreateTopic(ctx, partitions, replicas, configs, name)
 		if errors.Is(err, kerr.TopicAlreadyExists) {
 			return nil
@@ -58,7 +57,7 @@ func create(ctx context.Context, t *testing.T, admin *kadm.Client, partitions in
 	})
 }
 
-// deleteRecords deletes what is below offsets, which all replicas have heard of then.
+// deleteRecords deletes the records below the given offsets. When it returns, all in-sync replicas know the new log start offsets.
 func deleteRecords(ctx context.Context, t *testing.T, admin *kadm.Client, to kadm.Offsets) {
 	t.Helper()
 	await(ctx, t, "records to be deleted", func(ctx context.Context) error {
@@ -67,7 +66,7 @@ func deleteRecords(ctx context.Context, t *testing.T, admin *kadm.Client, to kad
 	})
 }
 
-// awaitISR waits until every partition of a topic has so many replicas in sync.
+// awaitISR waits until every partition of a topic has a leader and an ISR of the given size.
 func awaitISR(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, size int) {
 	t.Helper()
 	await(ctx, t, fmt.Sprintf("%d replicas of each partition of %s in sync", size, topic), func(ctx context.Context) error {

@@ -20,8 +20,7 @@ import (
 	"kvorum/config"
 )
 
-// steps are the settings that the manual has for closing a cluster that runs: one block for each
-// round of restarts.
+// steps returns the properties blocks of the manual's procedure for securing a running cluster, one per rolling restart.
 func steps(t *testing.T) (all []string) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/operate/security.md")
@@ -31,7 +30,7 @@ func steps(t *testing.T) (all []string) {
 	_, section, found := strings.Cut(string(page), "\n## Close a cluster that runs\n")
 	section, _, ended := strings.Cut(section, "\n## ")
 	if !found || !ended {
-		t.Fatal("docs/operate/security.md does not say how a cluster that runs is closed")
+		t.Fatal("docs/operate/security.md has no section on securing a running cluster")
 	}
 	for _, block := range regexp.MustCompile("(?s)```properties\n(.*?)```").FindAllStringSubmatch(section, -1) {
 		all = append(all, block[1])
@@ -39,22 +38,22 @@ func steps(t *testing.T) (all []string) {
 	return all
 }
 
-// TestClosedWhileItRuns closes an open cluster by the steps of the manual. Clients write and read
-// all the time, first by the open port and then by the closed one, and no request of theirs fails
-// for good.
-func TestClosedWhileItRuns(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*patience)
+// TestEnableSecurityOnRunningCluster enables TLS and authentication on a running cluster by following the manual. Clients produce and consume
+// throughout, first on
+// the plaintext port and then on the secured port, and no request may fail permanently.
+func TestEnableSecurityOnRunningCluster(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
 	defer cancel()
 	rounds := steps(t)
 	if len(rounds) != 3 {
-		t.Fatalf("the manual has %d steps with settings", len(rounds))
+		t.Fatalf("the manual has %d properties blocks, want 3", len(rounds))
 	}
-	c := newThree(t)
-	settings := c.formatOpen(ctx)
+	c := newTestCluster(t)
+	settings := c.formatUnsecured(ctx)
 	c.start(ctx)
 	const topic = "orders"
-	c.Must(ctx, "kvorum topic create "+topic+" --partitions 3 --replicas 3 -c min.insync.replicas=2 "+c.reach)
-	open := c.work(ctx, c.manualPort(9092), nil, topic, 0)
+	c.Must(ctx, "kvorum topic create "+topic+" --partitions 3 --replicas 3 -c min.insync.replicas=2 "+c.connectFlags)
+	plaintext := c.startWorkload(ctx, c.manualPort(9092), nil, topic, 0)
 	c.roll(ctx, settings, rounds[0])
 	for _, user := range []string{"admin", topic} {
 		c.Must(ctx, "kvorum compat kafka-configs --alter --entity-type users --entity-name "+user+
@@ -67,25 +66,24 @@ func TestClosedWhileItRuns(t *testing.T) {
 			"sasl.jaas.config": `ScramLoginModule required username="` + user + `" password="secret";`,
 		}
 	}
-	closed := c.work(ctx, c.manualPort(9095), login(topic), topic, 1)
-	open.end()
+	secured := c.startWorkload(ctx, c.manualPort(9095), login(topic), topic, 1)
+	plaintext.end()
 	c.roll(ctx, settings, rounds[1])
-	c.reach = "--brokers " + c.all(c.manualPort(9095)) + " --command-config " + c.write("admin.properties", login("admin"))
+	c.connectFlags = "--brokers " + c.all(c.manualPort(9095)) + " --command-config " + c.write("admin.properties", login("admin"))
 	c.roll(ctx, settings, rounds[2])
-	closed.end()
+	secured.end()
 	if _, err := c.client(ctx, c.manualPort(9092), nil); err == nil {
-		t.Error("the open port is still there")
+		t.Error("the plaintext port still accepts connections")
 	}
 }
 
-// manualPort is a port of the manual's, from this cluster's first one on.
-func (c *three) manualPort(port int) int { return port - 9091 }
+// manualPort converts a port number in the manual to an offset from this cluster's first port.
+func (c *testCluster) manualPort(port int) int { return port - 9091 }
 
-// formatOpen makes the open cluster of three that README has, with Raft's certificates, and
-// returns its settings.
-func (c *three) formatOpen(ctx context.Context) map[string]string {
+// formatUnsecured formats the README's three-node cluster with plaintext listeners and Raft certificates, and returns its configs.
+func (c *testCluster) formatUnsecured(ctx context.Context) map[string]string {
 	c.Helper()
-	c.reach = "--brokers " + c.all(c.manualPort(9092))
+	c.connectFlags = "--brokers " + c.all(c.manualPort(9092))
 	c.Must(ctx, "kvorum tls init")
 	c.Must(ctx, "kvorum tls issue --node 1@10.0.0.1,2@10.0.0.2,3@10.0.0.3")
 	settings := map[string]string{
@@ -103,27 +101,27 @@ func (c *three) formatOpen(ctx context.Context) map[string]string {
 	clusterID := id()
 	for i := range c.hosts {
 		c.configure(i, settings)
-		c.Must(ctx, fmt.Sprintf("cp %[1]s/ca.pem %[1]s/listeners-ca.pem", c.place(i)))
+		c.Must(ctx, fmt.Sprintf("cp %[1]s/ca.pem %[1]s/listeners-ca.pem", c.nodeDir(i)))
 		c.Must(ctx, fmt.Sprintf("env -C %s %s storage format -c server.properties -t %s --initial-controllers %s",
-			c.place(i), c.binary, clusterID, strings.Join(voters, ",")))
+			c.nodeDir(i), c.binary, clusterID, strings.Join(voters, ",")))
 	}
 	return settings
 }
 
-// configure writes a node's server.properties: what the manual has for node 1 to 3 and for HOST.
-func (c *three) configure(i int, settings map[string]string) {
+// configure writes the server.properties of node i, replacing HOST and the manual's addresses with this cluster's addresses.
+func (c *testCluster) configure(i int, settings map[string]string) {
 	c.Helper()
 	text := fmt.Sprintf("node.id=%d\n", i+1)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		text += key + "=" + c.Localize(strings.ReplaceAll(settings[key], "HOST", c.hosts[i])) + "\n"
 	}
-	if err := os.WriteFile(filepath.Join(c.place(i), "server.properties"), []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(c.nodeDir(i), "server.properties"), []byte(text), 0o600); err != nil {
 		c.Fatal(err)
 	}
 }
 
-// roll changes the settings of all nodes, and restarts one after the other.
-func (c *three) roll(ctx context.Context, settings map[string]string, lines string) {
+// roll applies the properties in lines to all nodes with a rolling restart.
+func (c *testCluster) roll(ctx context.Context, settings map[string]string, lines string) {
 	c.Helper()
 	changed, err := config.Parse(lines)
 	if err != nil {
@@ -133,31 +131,31 @@ func (c *three) roll(ctx context.Context, settings map[string]string, lines stri
 	for i := range c.hosts {
 		c.configure(i, settings)
 		began := time.Now()
-		if err := c.nodes[i].Stop(patience); err != nil {
+		if err := c.nodes[i].Stop(waitTimeout); err != nil {
 			c.Fatalf("stop node %d: %v", i+1, err)
 		}
 		stopped := time.Now()
 		c.startNode(i)
 		c.healthy(ctx)
-		c.Logf("node %d: %v to stop, %v until all is well", i+1, stopped.Sub(began), time.Since(stopped))
+		c.Logf("node %d: %v to stop, %v until the cluster was healthy", i+1, stopped.Sub(began), time.Since(stopped))
 	}
 }
 
-// allow lets a user write and read the topic of that name, and nobody else.
-func (c *three) allow(ctx context.Context, user string) {
+// allow creates ACLs that let only user produce to and consume from the topic of the same name.
+func (c *testCluster) allow(ctx context.Context, user string) {
 	c.Helper()
 	client, err := c.client(ctx, c.manualPort(9092), nil)
 	if err != nil {
 		c.Fatal(err)
 	}
-	entries := kadm.NewACLs().Topics(user).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpWrite).Allow("User:" + user).AllowHosts()
-	if made, err := kadm.NewClient(client).CreateACLs(ctx, entries); err != nil || len(made) != 2 || made[0].Err != nil {
-		c.Fatalf("%+v, %v", made, err)
+	acls := kadm.NewACLs().Topics(user).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead, kadm.OpWrite).Allow("User:" + user).AllowHosts()
+	if created, err := kadm.NewClient(client).CreateACLs(ctx, acls); err != nil || len(created) != 2 || created[0].Err != nil {
+		c.Fatalf("%+v, %v", created, err)
 	}
 }
 
-// write writes a file of client's properties, and returns its path.
-func (c *three) write(name string, properties map[string]string) string {
+// write writes a client properties file and returns its path.
+func (c *testCluster) write(name string, properties map[string]string) string {
 	c.Helper()
 	text := ""
 	for key, value := range properties {
@@ -170,18 +168,18 @@ func (c *three) write(name string, properties map[string]string) string {
 	return path
 }
 
-// work is a client that writes one record after the other, and one that reads them.
-type work struct {
-	*three
+// workload is a synchronous producer and a consumer that reads its records.
+type workload struct {
+	*testCluster
 	written, read atomic.Int64
 	stop          chan struct{}
-	done          chan error // of both
+	done          chan error // receives the result of each client
 }
 
-// work begins some, on a partition of its own.
-func (c *three) work(ctx context.Context, port int, properties map[string]string, topic string, partition int32) *work {
+// startWorkload starts a workload on a partition that no other workload uses.
+func (c *testCluster) startWorkload(ctx context.Context, port int, properties map[string]string, topic string, partition int32) *workload {
 	c.Helper()
-	w := &work{three: c, stop: make(chan struct{}), done: make(chan error, 2)}
+	w := &workload{testCluster: c, stop: make(chan struct{}), done: make(chan error, 2)}
 	writer, err := c.client(ctx, port, properties, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		c.Fatal(err)
@@ -199,7 +197,7 @@ func (c *three) work(ctx context.Context, port int, properties map[string]string
 			default:
 			}
 			if err := writer.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: partition, Value: []byte("x")}).FirstErr(); err != nil {
-				w.done <- fmt.Errorf("after %d records that were written: %w", w.written.Load(), err)
+				w.done <- fmt.Errorf("after producing %d records: %w", w.written.Load(), err)
 				return
 			}
 			w.written.Add(1)
@@ -207,11 +205,11 @@ func (c *three) work(ctx context.Context, port int, properties map[string]string
 	}()
 	go func() {
 		for {
-			within, cancel := context.WithTimeout(ctx, time.Second) // there may be no more to read
+			within, cancel := context.WithTimeout(ctx, time.Second) // There may be no more records.
 			fetched := reader.PollFetches(within)
 			cancel()
 			if err := fetched.Err(); err != nil && !errors.Is(err, context.DeadlineExceeded) {
-				w.done <- fmt.Errorf("after %d records that were read: %w", w.read.Load(), err)
+				w.done <- fmt.Errorf("after consuming %d records: %w", w.read.Load(), err)
 				return
 			}
 			w.read.Add(int64(fetched.NumRecords()))
@@ -228,22 +226,22 @@ func (c *three) work(ctx context.Context, port int, properties map[string]string
 	return w
 }
 
-// end ends the work when all is read that was written.
-func (w *work) end() {
+// end stops the producer and waits until the consumer has read every record.
+func (w *workload) end() {
 	w.Helper()
 	close(w.stop)
 	for range 2 {
 		select {
 		case err := <-w.done:
 			if err != nil {
-				w.Errorf("a client fails: %v", err)
+				w.Errorf("client failed: %v", err)
 			}
-		case <-time.After(patience):
-			w.Fatalf("%d records were written, and %d read", w.written.Load(), w.read.Load())
+		case <-time.After(waitTimeout):
+			w.Fatalf("timed out with %d records produced and %d consumed", w.written.Load(), w.read.Load())
 		}
 	}
 	if w.written.Load() == 0 {
-		w.Error("nothing was written")
+		w.Error("no records were produced")
 	}
-	w.Logf("%d records were written and read", w.written.Load())
+	w.Logf("%d records produced and consumed", w.written.Load())
 }

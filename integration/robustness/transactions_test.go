@@ -22,33 +22,32 @@ const (
 	copiesTopic  = "copies"
 	copiersGroup = "copiers"
 	copierCount  = 2
-	// copiesOfEach are written to as many partitions.
+	// copiesOfEach is the number of copies of each order. Each copy goes to a different partition.
 	copiesOfEach = 2
-	// copierTimeout is the transaction.timeout.ms of copiers, which leave transactions open
-	// now and then.
+	// copierTimeout is the copiers' transaction.timeout.ms. They occasionally abandon an open transaction.
 	copierTimeout = 10 * time.Second
 	ordersPause   = 20 * time.Millisecond
 )
 
-// copiers read orders and copy them by transactions, in which they commit how far they have
-// read. Readers follow the copies.
+// copiers is a consume-transform-produce workload. Each copier consumes orders and copies them in transactions that also commit its offsets.
+// Consumers read the copies at both isolation levels.
 type copiers struct {
 	*testbed
 	history *history.Transactions
 	admin   *kadm.Client
-	// full ends the orders, and done the rest.
-	full, done context.CancelFunc
-	ordering   sync.WaitGroup
-	running    sync.WaitGroup
-	abandoned  atomic.Int64
+	// stopProducing stops the producer of orders, and stopConsuming stops the other clients.
+	stopProducing, stopConsuming context.CancelFunc
+	ordering                     sync.WaitGroup
+	running                      sync.WaitGroup
+	abandoned                    atomic.Int64
 }
 
-// TestCopiers lets the faults of TestSix happen under copiers, and checks that every
-// transaction is there as a whole or not at all, that offsets and copies are committed
-// together, that readers of committed records get those and nothing else, and that no
-// transaction hangs. 20 s for KVORUM_ROUNDS=1.
-func TestCopiers(t *testing.T) {
-	c := startCopiers(startSix(t))
+// TestTransactionsUnderFaults injects the faults of TestRandomFaults under a transactional workload. It checks that every transaction is atomic, that
+// offsets and copies are
+// committed together, that read_committed consumers get exactly the committed records, and that no transaction hangs. It takes 20 s for
+// KVORUM_ROUNDS=1.
+func TestTransactionsUnderFaults(t *testing.T) {
+	c := startCopiers(startDefaultTestbed(t))
 	c.play(number(t, "KVORUM_ROUNDS", 1))
 	c.finish()
 	c.check()
@@ -60,14 +59,14 @@ func startCopiers(s *testbed) *copiers {
 	client := c.client()
 	c.admin = kadm.NewClient(client)
 	for _, topic := range []string{ordersTopic, copiesTopic} {
-		create(s.ctx, s.t, c.admin, partitions, sixBrokers, nil, topic)
+		create(s.ctx, s.t, c.admin, partitions, numBrokers, nil, topic)
 	}
-	ordering, full := context.WithCancel(s.ctx)
-	working, done := context.WithCancel(s.ctx)
-	c.full, c.done = full, done
+	ordering, stopProducing := context.WithCancel(s.ctx)
+	working, stopConsuming := context.WithCancel(s.ctx)
+	c.stopProducing, c.stopConsuming = stopProducing, stopConsuming
 	s.t.Cleanup(func() {
-		c.full()
-		c.done()
+		c.stopProducing()
+		c.stopConsuming()
 		c.ordering.Wait()
 		c.running.Wait()
 		client.Close()
@@ -81,16 +80,16 @@ func startCopiers(s *testbed) *copiers {
 	return c
 }
 
-// client is one that the caller closes.
+// client returns a new client, which the caller must close.
 func (c *copiers) client(options ...kgo.Opt) *kgo.Client {
 	client, err := c.load.client(options...)
 	if err != nil {
-		panic(err) // the options are wrong
+		panic(err) // The options are invalid.
 	}
 	return client
 }
 
-// order writes records. One that fails may be there, and is copied then.
+// order produces orders. A record whose request failed may still be in the log, and is then copied too.
 func (c *copiers) order(ctx context.Context) {
 	client := c.client(kgo.DefaultProduceTopic(ordersTopic), kgo.AllowIdempotentProduceCancellation())
 	defer client.Close()
@@ -104,19 +103,18 @@ func (c *copiers) order(ctx context.Context) {
 	}
 }
 
-// copy is one copier, which comes and goes: its transactional id stays.
+// copy runs one copier, and restarts it repeatedly with the same transactional ID.
 func (c *copiers) copy(ctx context.Context, copier int) {
 	random := rand.New(rand.NewPCG(uint64(copier), 5))
 	for life := 0; ctx.Err() == nil; life++ {
-		if err := c.live(ctx, copier, life, random); err != nil {
-			c.t.Logf("copier %d begins anew after %v", copier, err) // it was fenced, or a broker has gone
+		if err := c.runSession(ctx, copier, life, random); err != nil {
+			c.t.Logf("copier %d restarts after: %v", copier, err) // The copier was fenced, or a broker failed.
 		}
 	}
 }
 
-// live copies until something fails, or for a while. It may leave with a transaction open,
-// which its next life ends.
-func (c *copiers) live(ctx context.Context, copier, life int, random *rand.Rand) error {
+// runSession copies records until an error occurs or a random time has passed. It may leave a transaction open, which the next session aborts.
+func (c *copiers) runSession(ctx context.Context, copier, life int, random *rand.Rand) error {
 	s, err := kgo.NewGroupTransactSession(c.load.options(
 		kgo.TransactionalID(fmt.Sprint("copier", copier)), kgo.TransactionTimeout(copierTimeout), kgo.ConsumerGroup(copiersGroup),
 		kgo.ConsumeTopics(ordersTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic(copiesTopic),
@@ -136,8 +134,8 @@ func (c *copiers) live(ctx context.Context, copier, life int, random *rand.Rand)
 		if err := s.Begin(); err != nil {
 			return fmt.Errorf("begin %s: %w", name, err)
 		}
-		// What has begun is ended, so that its outcome is known.
-		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), recovery)
+		// Finish a started transaction even after cancellation, so that its outcome is known.
+		ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoveryTimeout)
 		err := c.copyAll(ending, s, name, orders, random.IntN(20))
 		cancel()
 		if err != nil {
@@ -147,10 +145,9 @@ func (c *copiers) live(ctx context.Context, copier, life int, random *rand.Rand)
 	return nil
 }
 
-var errAbandoned = errors.New("it has left its transaction open")
+var errAbandoned = errors.New("transaction abandoned")
 
-// copyAll copies orders in a transaction that has begun, and ends it: one of twenty is
-// aborted, one is left as it is.
+// copyAll copies orders in the open transaction and commits it. One in twenty transactions is aborted instead, and one in twenty is left open.
 func (c *copiers) copyAll(ctx context.Context, s *kgo.GroupTransactSession, name string, orders []*kgo.Record, chance int) error {
 	produced := kgo.AbortingFirstErrPromise(s.Client())
 	for _, r := range orders {
@@ -179,7 +176,7 @@ func (c *copiers) copyAll(ctx context.Context, s *kgo.GroupTransactSession, name
 	return nil
 }
 
-// follow reads the copies from their beginning on.
+// follow consumes the copies from the beginning and records them in the history.
 func (c *copiers) follow(ctx context.Context, name string, committed bool) {
 	client := c.client(kgo.ConsumeTopics(copiesTopic), kgo.FetchIsolationLevel(isolation(committed)), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
@@ -201,24 +198,23 @@ func isolation(committed bool) kgo.IsolationLevel {
 	return kgo.ReadUncommitted()
 }
 
-// finish ends the orders, waits until all are copied and no transaction is open, and ends the
-// copiers.
+// finish stops producing orders, waits until all orders are copied, stops the copiers, and waits until no transaction is open.
 func (c *copiers) finish() {
 	c.t.Helper()
-	c.full()
+	c.stopProducing()
 	c.ordering.Wait()
 	c.await("the copiers have read all orders", func(ctx context.Context) error {
 		ends, offsets, err := c.progress(ctx)
 		for p, end := range ends {
 			if offsets[p] < end {
-				err = fmt.Errorf("they are at %d of %d in partition %d", offsets[p], end, p)
+				err = fmt.Errorf("committed offset %d, end offset %d in partition %d", offsets[p], end, p)
 			}
 		}
 		return err
 	})
-	c.done()
+	c.stopConsuming()
 	c.running.Wait()
-	c.await("every last stable offset is at the end", func(ctx context.Context) error {
+	c.await("every last stable offset has reached the end offset", func(ctx context.Context) error {
 		topics := []string{copiesTopic, ordersTopic, "__consumer_offsets"}
 		ends, err := c.admin.ListEndOffsets(ctx, topics...)
 		if err = errors.Join(err, ends.Error()); err != nil {
@@ -228,22 +224,22 @@ func (c *copiers) finish() {
 		err = errors.Join(err, stable.Error())
 		stable.Each(func(o kadm.ListedOffset) {
 			if end, _ := ends.Lookup(o.Topic, o.Partition); o.Offset != end.Offset {
-				err = fmt.Errorf("that of %s-%d is %d, and the end %d", o.Topic, o.Partition, o.Offset, end.Offset)
+				err = fmt.Errorf("%s-%d has last stable offset %d and end offset %d", o.Topic, o.Partition, o.Offset, end.Offset)
 			}
 		})
 		return err
 	})
 }
 
-// await waits until something is so.
+// await waits until the condition returns no error.
 func (c *copiers) await(what string, is func(context.Context) error) {
 	c.t.Helper()
-	if err := cluster.Until(c.ctx, recovery, is); err != nil {
-		c.t.Fatalf("not within %v: %s: %v\n%s", recovery, what, err, c.report())
+	if err := cluster.Until(c.ctx, recoveryTimeout, is); err != nil {
+		c.t.Fatalf("timed out after %v waiting until %s: %v\n%s", recoveryTimeout, what, err, c.report())
 	}
 }
 
-// progress is where the orders end, and how far the copiers have come.
+// progress returns the end offsets of the orders topic and the copiers' committed offsets.
 func (c *copiers) progress(ctx context.Context) (ends, offsets map[int32]int64, err error) {
 	ends, offsets = map[int32]int64{}, map[int32]int64{}
 	listed, err := c.admin.ListEndOffsets(ctx, ordersTopic)
@@ -275,15 +271,15 @@ func (c *copiers) check() {
 		c.t.Error(v)
 	}
 	transactions, copies := c.history.Counts()
-	c.t.Logf("%d records acknowledged as copies of %d, by %d transactions, %d were abandoned, %d copies in all; %d violations",
+	c.t.Logf("%d records acknowledged as copies of %d orders in %d transactions; %d transactions abandoned, %d copies in total; %d violations",
 		len(o.Committed), len(o.Read), transactions, c.abandoned.Load(), copies, len(violations))
 }
 
-// committed are the copies that a reader of committed records gets.
+// committed returns the copies that a read_committed consumer gets.
 func (c *copiers) committed() map[history.Position]history.Copy {
 	c.t.Helper()
 	all := map[history.Position]history.Copy{}
-	ctx, cancel := context.WithTimeout(c.ctx, recovery)
+	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
 	ends, err := c.admin.ListCommittedOffsets(ctx, copiesTopic)
 	if err = errors.Join(err, ends.Error()); err != nil {
@@ -296,11 +292,11 @@ func (c *copiers) committed() map[history.Position]history.Copy {
 	for left[0] || left[1] || left[2] {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err0(); err != nil {
-			c.t.Fatalf("read the copies, %d came: %v", len(all), err)
+			c.t.Fatalf("read the copies, after %d records: %v", len(all), err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if !r.Attrs.IsControl() {
-				is, _ := history.ParseCopy(string(r.Value)) // what is none is unsent
+				is, _ := history.ParseCopy(string(r.Value)) // The history reports an unparsable record as never sent.
 				all[history.Position{Partition: r.Partition, Offset: r.Offset}] = is
 			}
 			end, _ := ends.Lookup(r.Topic, r.Partition)

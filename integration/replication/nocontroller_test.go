@@ -21,25 +21,23 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// leastAlone is for how long at least there is load without a controller: ten
-// seconds, or KVORUM_ALONE (10m).
-func leastAlone(t *testing.T) time.Duration {
+// minOutage returns the minimum time for which the load runs without controllers: KVORUM_ALONE (for example 10m), or 10 seconds by default.
+func minOutage(t *testing.T) time.Duration {
 	length := os.Getenv("KVORUM_ALONE")
 	if length == "" {
 		return 10 * time.Second
 	}
 	d, err := time.ParseDuration(length)
 	if err != nil || d <= 0 {
-		t.Fatalf("KVORUM_ALONE=%s is no length of time: %v", length, err)
+		t.Fatalf("invalid KVORUM_ALONE=%s: must be a positive duration: %v", length, err)
 	}
 	return d
 }
 
-// TestAllControllersGone kills all controllers under load. Nobody who writes, reads,
-// commits offsets or transactions, or asks what there is, has an error; what needs a
-// controller is told so in time. A broker that is killed meanwhile, and one that is stopped, serve again
-// from their own copies of the metadata log. When the controllers are back everything
-// heals by itself, nothing acknowledged is lost, and the replicas are equal.
+// TestAllControllersGone kills all controllers under load. Producing, consuming, offset commits, transactions and describe requests must keep
+// working, and requests that need a controller must fail promptly. Brokers that are killed or stopped during the outage must serve again from their
+// own copies of the metadata log. When the controllers return, the cluster must recover by itself, with nothing acknowledged lost and with identical
+// replicas.
 func TestAllControllersGone(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Minute)
 	defer cancel()
@@ -69,39 +67,39 @@ func TestAllControllersGone(t *testing.T) {
 	for _, c := range q.Controllers {
 		c.Kill()
 	}
-	gone, least := time.Now(), leastAlone(t)
-	askNeedsController(ctx, t, admin)
+	gone, least := time.Now(), minOutage(t)
+	checkCreateTopicFails(ctx, t, admin)
 	for round := 0; round < rounds(t, 1) || time.Since(gone) < least; round++ {
 		p.more(ctx, 300)
 		g.more(ctx, 5)
-		askEverybody(ctx, t, seeds, topic)
+		checkBrokerRequests(ctx, t, seeds, topic)
 
 		killed := brokers[round%len(brokers)]
 		killed.Kill()
-		restartAlone(ctx, t, killed, topic)
+		restartWithoutController(ctx, t, killed, topic)
 		p.more(ctx, 300)
 		g.more(ctx, 5)
 		x.more(ctx, t)
 
 		stopped := brokers[(round+1)%len(brokers)]
 		stopped.Stop(t)
-		restartAlone(ctx, t, stopped, topic)
+		restartWithoutController(ctx, t, stopped, topic)
 		p.more(ctx, 300)
 		g.more(ctx, 5)
-		askEverybody(ctx, t, seeds, topic)
+		checkBrokerRequests(ctx, t, seeds, topic)
 	}
 	t.Logf("without any controller for %v: %d records acknowledged, %d offsets committed", time.Since(gone).Round(time.Second),
 		p.written(), g.done())
 
-	t.Logf("what broker %d counts:\n%s", damaged.ID, unanswered(ctx, metrics[0]))
+	t.Logf("unanswered controller requests of broker %d:\n%s", damaged.ID, unanswered(ctx, metrics[0]))
 	damaged.Kill()
 	if err := os.WriteFile(filepath.Join(damaged.DataDir(), "kvorum-isr-journal"), []byte("0\n1\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	damaged.Start(t)
-	stayFenced(ctx, t, damaged, metrics[0], "kvorum-isr-journal: the file is damaged")
+	stayFenced(ctx, t, damaged, metrics[0], "kvorum-isr-journal: corrupt file")
 	fresh.Start(t)
-	stayFenced(ctx, t, fresh, metrics[1], "it does not say as which incarnation of the broker it was written")
+	stayFenced(ctx, t, fresh, metrics[1], "directory does not record which broker incarnation wrote it")
 	for _, c := range q.Controllers {
 		c.Start(t)
 	}
@@ -120,16 +118,16 @@ func TestAllControllersGone(t *testing.T) {
 		})
 	}
 	if n := logged(t, q, bySession); n > 0 {
-		t.Errorf("%d brokers were fenced because their session expired: a broker that restarted waited for that of its own last run", n)
+		t.Errorf("%d brokers were fenced because their session expired: a restarted broker waited for the session of its previous process", n)
 	}
-	t.Logf("after the start of the controllers: a topic made %v, all replicas in sync %v, brokers that had to wait for a controller ready %v",
+	t.Logf("time from the controllers' start: topic created %v, all replicas in sync %v, waiting brokers ready %v",
 		made.Round(time.Millisecond), inSync.Round(time.Millisecond), time.Since(back).Round(time.Millisecond))
 	p.more(ctx, 300)
 	g.more(ctx, 5)
 	g.finish()
 	x.finish(ctx, t)
 	p.finish(ctx, seeds)
-	t.Logf("%d bytes are equal on all replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
+	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, dirs, topic, partitions))
 }
 
 // addProperty adds a line to a node's server.properties.
@@ -144,7 +142,7 @@ func addProperty(t *testing.T, b *cluster.Node, key, value string) {
 	}
 }
 
-// get asks a node's HTTP port.
+// get sends a GET request to a node's HTTP listener and returns the status and body.
 func get(ctx context.Context, address, path string) (int, string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+path, nil)
 	if err != nil {
@@ -159,7 +157,7 @@ func get(ctx context.Context, address, path string) (int, string) {
 	return resp.StatusCode, fmt.Sprint(string(text), err)
 }
 
-// unanswered are the metrics of requests that no controller has answered.
+// unanswered returns the metric lines that count requests to which no controller responded.
 func unanswered(ctx context.Context, address string) string {
 	_, text := get(ctx, address, "/metrics")
 	var found []string
@@ -171,11 +169,10 @@ func unanswered(ctx context.Context, address string) string {
 	return strings.Join(found, "")
 }
 
-// stayFenced waits until a broker that has started says why it does not serve without
-// a controller.
+// stayFenced waits until a started broker reports on /ready why it cannot serve without a controller.
 func stayFenced(ctx context.Context, t *testing.T, b *cluster.Node, metrics, why string) {
 	t.Helper()
-	await(ctx, t, b.String()+" says why it does not serve", func(ctx context.Context) error {
+	await(ctx, t, b.String()+" reports why it is not serving", func(ctx context.Context) error {
 		code, text := get(ctx, metrics, "/ready")
 		if code != http.StatusServiceUnavailable || !strings.Contains(text, why) {
 			return fmt.Errorf("%d %s", code, text)
@@ -184,9 +181,8 @@ func stayFenced(ctx context.Context, t *testing.T, b *cluster.Node, metrics, why
 	})
 }
 
-// restartAlone starts a broker while there is no controller and waits until it leads
-// and writes what it led.
-func restartAlone(ctx context.Context, t *testing.T, b *cluster.Node, topic string) {
+// restartWithoutController starts a broker during the controller outage and waits until it serves a fetch for a partition that it leads.
+func restartWithoutController(ctx context.Context, t *testing.T, b *cluster.Node, topic string) {
 	t.Helper()
 	began := time.Now()
 	b.Start(t)
@@ -210,14 +206,14 @@ func restartAlone(ctx context.Context, t *testing.T, b *cluster.Node, topic stri
 			}
 		}
 		if own < 0 {
-			return fmt.Errorf("it leads none of %v", topics[topic].Partitions)
+			return fmt.Errorf("the broker leads none of %v", topics[topic].Partitions)
 		}
 		return fetchFrom(ctx, c, b.ID, topics[topic].ID, own)
 	})
-	t.Logf("%s: Metadata %v after its exec, and reads %v after", b, served.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+	t.Logf("%s: served Metadata %v and Fetch %v after its start", b, served.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
 }
 
-// fetchFrom reads from the start of a partition of one broker.
+// fetchFrom fetches from the start of a partition on the given broker.
 func fetchFrom(ctx context.Context, c *kgo.Client, broker int32, topic kadm.TopicID, partition int32) error {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes, req.MinBytes, req.MaxWaitMillis, req.ReplicaID = 1<<10, 1, 100, -1
@@ -241,30 +237,29 @@ func fetchFrom(ctx context.Context, c *kgo.Client, broker int32, topic kadm.Topi
 	return errors.Join(errors.New("no records"), kerr.ErrorForCode(resp.ErrorCode), err)
 }
 
-// askNeedsController asks for what only a controller can do: it is refused, and not
-// as if it never could be.
-func askNeedsController(ctx context.Context, t *testing.T, admin *kadm.Client) {
+// checkCreateTopicFails checks that a request that needs a controller fails with a retriable error.
+func checkCreateTopicFails(ctx context.Context, t *testing.T, admin *kadm.Client) {
 	t.Helper()
 	admin.SetTimeoutMillis(1000)
 	defer admin.SetTimeoutMillis(15_000)
-	await(ctx, t, "an answer without controllers", func(ctx context.Context) error {
+	await(ctx, t, "a CreateTopics response without controllers", func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		defer cancel()
 		_, err := admin.CreateTopic(ctx, 1, 3, nil, "never")
 		if err != nil && !errors.As(err, new(*kerr.Error)) {
-			return err // the client's own: the machine has paused for longer than it waits
+			return err // A client-side error means that the machine stalled for longer than the client's timeout.
 		}
 		if err == nil || !kerr.IsRetriable(err) {
-			t.Errorf("a topic is made without controllers: %v, which is no error that a client tries again after", err)
+			t.Errorf("CreateTopics without controllers: got %v, want a retriable error", err)
 		}
 		t.Logf("CreateTopics without controllers: %v", err)
 		return nil
 	})
 }
 
-// askEverybody asks each broker what needs no controller, and what it has asked one for
-// before: ids for new producers.
-func askEverybody(ctx context.Context, t *testing.T, seeds []string, topic string) {
+// checkBrokerRequests sends each broker the requests that need no controller. This includes InitProducerId, which uses producer IDs that the broker
+// reserved earlier.
+func checkBrokerRequests(ctx context.Context, t *testing.T, seeds []string, topic string) {
 	t.Helper()
 	for _, seed := range seeds {
 		client := newClient(t, kgo.SeedBrokers(seed), kgo.RequestTimeoutOverhead(20*time.Second))
@@ -275,24 +270,24 @@ func askEverybody(ctx context.Context, t *testing.T, seeds []string, topic strin
 			err = kerr.ErrorForCode(resp.(*kmsg.InitProducerIDResponse).ErrorCode)
 		}
 		if err != nil {
-			t.Errorf("InitProducerId of %s: %v", seed, err)
+			t.Errorf("InitProducerId to %s: %v", seed, err)
 		}
 		admin := kadm.NewClient(client)
 		m, err := admin.Metadata(ctx, topic)
 		if err != nil || len(m.Brokers) != len(seeds) {
-			t.Errorf("Metadata of %s: %v, brokers %v", seed, err, m.Brokers)
+			t.Errorf("Metadata to %s: %v, brokers %v", seed, err, m.Brokers)
 		}
 		if _, err := admin.DescribeTopicConfigs(ctx, topic); err != nil {
-			t.Errorf("DescribeConfigs of %s: %v", seed, err)
+			t.Errorf("DescribeConfigs to %s: %v", seed, err)
 		}
 		if _, err := admin.DescribeGroups(ctx, "g"); err != nil {
-			t.Errorf("DescribeGroups of %s: %v", seed, err)
+			t.Errorf("DescribeGroups to %s: %v", seed, err)
 		}
 		if _, err := admin.ListEndOffsets(ctx, topic); err != nil {
-			t.Errorf("ListOffsets of %s: %v", seed, err)
+			t.Errorf("ListOffsets to %s: %v", seed, err)
 		}
 		if _, err := admin.DescribeAllLogDirs(ctx, nil); err != nil {
-			t.Errorf("DescribeLogDirs of %s: %v", seed, err)
+			t.Errorf("DescribeLogDirs to %s: %v", seed, err)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// transactors write in transactions while there is no controller: one that has always one under
-// way, and new ones.
+// transactors are the transactional producers that run during the controller outage: one long-lived producer that always has an open transaction, and
+// new producers.
 type transactors struct {
 	seeds          []string
 	topic          string
@@ -29,7 +29,7 @@ func (x *transactors) producer(t *testing.T, id string, seeds ...string) *kgo.Cl
 	return newClient(t, kgo.SeedBrokers(seeds...), kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute), kgo.DefaultProduceTopic(x.topic))
 }
 
-// write begins a transaction and writes in it.
+// write begins a transaction and produces three records in it.
 func (x *transactors) write(ctx context.Context, t *testing.T, c *kgo.Client) {
 	t.Helper()
 	err := c.BeginTransaction()
@@ -38,7 +38,7 @@ func (x *transactors) write(ctx context.Context, t *testing.T, c *kgo.Client) {
 		x.written++
 	}
 	if err != nil {
-		t.Fatalf("write in a transaction: %v", err)
+		t.Fatalf("produce in a transaction: %v", err)
 	}
 }
 
@@ -49,7 +49,7 @@ func (x *transactors) commit(ctx context.Context, t *testing.T, c *kgo.Client) {
 	}
 }
 
-// more commits what is under way and goes on, and has a new producer begin at each broker.
+// more commits the open transaction and begins another. It then runs one transaction with a new producer bootstrapped from each broker.
 func (x *transactors) more(ctx context.Context, t *testing.T) {
 	t.Helper()
 	x.commit(ctx, t, x.known)
@@ -62,7 +62,7 @@ func (x *transactors) more(ctx context.Context, t *testing.T) {
 	}
 }
 
-// finish commits the last transaction and reads what was committed in all of them.
+// finish commits the last transaction and checks the number of committed records.
 func (x *transactors) finish(ctx context.Context, t *testing.T) {
 	t.Helper()
 	x.commit(ctx, t, x.known)
@@ -71,11 +71,11 @@ func (x *transactors) finish(ctx context.Context, t *testing.T) {
 	for n < x.written {
 		n += len(reader.PollFetches(ctx).Records())
 		if ctx.Err() != nil {
-			t.Fatalf("of %d records in transactions %d were committed", x.written, n)
+			t.Fatalf("produced %d records in transactions, but read only %d as committed", x.written, n)
 		}
 	}
 	if n > x.written {
-		t.Errorf("%d records were written in transactions, and %d read", x.written, n)
+		t.Errorf("produced %d records in transactions, but read %d", x.written, n)
 	}
-	t.Logf("without controllers: %d new transactional ids, %d records in transactions", x.begun, x.written)
+	t.Logf("without controllers: %d new transactional IDs, %d records in transactions", x.begun, x.written)
 }

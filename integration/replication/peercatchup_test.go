@@ -13,20 +13,18 @@ import (
 	"kvorum/integration/kit/loopback"
 )
 
-// TestPeersBringALaggardUp: a broker is killed, the metadata goes on without it, and
-// then all controllers are killed. When the broker starts it learns from the others
-// what it has missed, and serves by that; if what it has missed is that it was fenced,
-// it does not serve.
-func TestPeersBringALaggardUp(t *testing.T) {
+// TestLaggingBrokerCatchesUpFromPeers kills a broker, changes the metadata, and then kills all controllers. The restarted broker must fetch the missed metadata
+// from the other brokers and serve from it. If that metadata shows that the broker was fenced, the broker must not serve.
+func TestLaggingBrokerCatchesUpFromPeers(t *testing.T) {
 	for _, c := range []struct{ name, fence string }{{"unfenced", "false"}, {"fenced", "true"}} {
-		t.Run(c.name, func(t *testing.T) { laggard(t, c.fence) })
+		t.Run(c.name, func(t *testing.T) { testLaggingBroker(t, c.fence) })
 	}
 }
 
-func laggard(t *testing.T, fence string) {
+func testLaggingBroker(t *testing.T, fence string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	d := startDeath(ctx, t, map[string]string{"broker.session.timeout.ms": longSession, "kvorum.broker.fence.on.death": fence})
+	d := startFencingCluster(ctx, t, map[string]string{"broker.session.timeout.ms": longSession, "kvorum.broker.fence.on.death": fence})
 	brokers := d.FormatKvorumBrokers(ctx, t, 3, nil)
 	late := brokers[2]
 	metrics := loopback.Address(t)
@@ -38,20 +36,20 @@ func laggard(t *testing.T, fence string) {
 	p := startProducer(t, d.seeds, "t", 6)
 	p.more(ctx, 100)
 	if fence == "true" {
-		d.awaitInSight(ctx, t)
+		d.awaitMonitored(ctx, t)
 	}
 	late.Kill()
 	admin := d.admin(t, 0)
 	if fence == "true" {
 		awaitFenced(ctx, t, admin, "t", late.ID)
 	}
-	create(ctx, t, admin, 3, 2, nil, "later") // of which the broker does not hear
+	create(ctx, t, admin, 3, 2, nil, "later") // The killed broker misses this change.
 	d.Controllers[0].Kill()
 	late.Start(t)
 	if fence == "true" {
-		stayFenced(ctx, t, late, metrics, "it is fenced in its copy of the metadata log")
+		stayFenced(ctx, t, late, metrics, "the broker is fenced in its copy of the metadata log")
 	} else {
-		awaitKnows(ctx, t, late, "later")
+		awaitTopic(ctx, t, late, "later")
 		p.more(ctx, 100)
 	}
 	d.Controllers[0].Start(t)
@@ -60,8 +58,8 @@ func laggard(t *testing.T, fence string) {
 	p.finish(ctx, d.seeds)
 }
 
-// awaitKnows waits until a broker serves and knows a topic.
-func awaitKnows(ctx context.Context, t *testing.T, b *cluster.Node, topic string) {
+// awaitTopic waits until a broker is serving and its metadata includes a topic.
+func awaitTopic(ctx context.Context, t *testing.T, b *cluster.Node, topic string) {
 	t.Helper()
 	began := time.Now()
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(b.Client)))

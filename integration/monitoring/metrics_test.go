@@ -25,13 +25,13 @@ import (
 	"kvorum/internal/testcert"
 )
 
-// patience bounds each wait for what takes seconds.
-const patience = 2 * time.Minute
+// waitTimeout limits each wait for an operation that normally takes seconds.
+const waitTimeout = 2 * time.Minute
 
-// labels are those of a metric.
+// labels is the set of a metric's label names.
 type labels map[string]bool
 
-// exposed are the metrics that a node shows, and those that Prometheus adds.
+// exposed returns the metrics that a node exports, plus the metrics and labels that Prometheus adds.
 func exposed(ctx context.Context, t *testing.T, address string) map[string]labels {
 	t.Helper()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", nil)
@@ -74,23 +74,23 @@ func exposed(ctx context.Context, t *testing.T, address string) map[string]label
 	return all
 }
 
-// What a query names. Prometheus reads the queries properly, in TestAlerts; this is for
-// machines without it.
+// These expressions extract the metrics and labels from a query. They are an approximation for machines without Prometheus. TestAlerts has Prometheus
+// parse the queries.
 var (
 	selector = regexp.MustCompile(`\b((?:kafka|kvorum|process)_\w+|up|ALERTS)\b(?:\{([^}]*)\})?`)
 	matcher  = regexp.MustCompile(`(\w+) *(?:=|!=|!~)`)
 	grouping = regexp.MustCompile(`\bby \(([^)]*)\)`)
 )
 
-// missing are the metrics and labels of a query that are not there.
-func missing(q query, there map[string]labels) (missing []string) {
+// missing returns the metrics and labels that a query uses but that are not exported.
+func missing(q query, present map[string]labels) (missing []string) {
 	var by []string
 	for _, m := range grouping.FindAllStringSubmatch(q.expr, -1) {
 		by = append(by, strings.Split(m[1], ", ")...)
 	}
 	for _, m := range selector.FindAllStringSubmatch(q.expr, -1) {
 		name, wanted := m[1], slices.Clone(by)
-		if there[name] == nil {
+		if present[name] == nil {
 			missing = append(missing, fmt.Sprintf("%s, for %s", name, q.from))
 			continue
 		}
@@ -98,7 +98,7 @@ func missing(q query, there map[string]labels) (missing []string) {
 			wanted = append(wanted, l[1])
 		}
 		for _, l := range wanted {
-			if !there[name][l] {
+			if !present[name][l] {
 				missing = append(missing, fmt.Sprintf("the label %s of %s, for %s", l, name, q.from))
 			}
 		}
@@ -106,9 +106,9 @@ func missing(q query, there map[string]labels) (missing []string) {
 	return missing
 }
 
-// TestNames: a node has every metric, with the labels, that the alerts and the dashboard ask for.
-func TestNames(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+// TestQueriedMetricsAreExported checks that a node exports every metric and label that the alerts and the dashboard query.
+func TestQueriedMetricsAreExported(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)
 	defer cancel()
 	_, rules := alerts(t)
 	queries := dashboard(t)
@@ -122,28 +122,28 @@ func TestNames(t *testing.T) {
 	secure(t, node)
 	node.StartReady(ctx, t)
 	user := reader(t, node.Bootstrap)
-	use(ctx, t, user)
-	spoil(t, node.DataDir())
-	damaged := first(t, node.Bootstrap)
+	produceAndConsume(ctx, t, user)
+	corruptFirstBatch(t, node.DataDir())
+	damaged := firstPartitionConsumer(t, node.Bootstrap)
 	var absent []string
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		use(ctx, t, user)
-		readDamage(ctx, damaged)
-		there := exposed(ctx, t, address)
+		produceAndConsume(ctx, t, user)
+		readCorruptBatch(ctx, damaged)
+		present := exposed(ctx, t, address)
 		absent = nil
 		for _, q := range queries {
-			absent = append(absent, missing(q, there)...)
+			absent = append(absent, missing(q, present)...)
 		}
 		if len(absent) == 0 {
 			return
 		}
-		if time.Since(began) > patience {
-			t.Fatalf("a node does not show\n%s", strings.Join(absent, "\n"))
+		if time.Since(began) > waitTimeout {
+			t.Fatalf("the node does not export\n%s", strings.Join(absent, "\n"))
 		}
 	}
 }
 
-// set adds lines to the settings of a formatted node.
+// set appends lines to the server.properties of a formatted node.
 func set(t *testing.T, n *cluster.Node, lines ...string) {
 	t.Helper()
 	f, err := os.OpenFile(n.PropertiesFile(), os.O_APPEND|os.O_WRONLY, 0)
@@ -156,8 +156,8 @@ func set(t *testing.T, n *cluster.Node, lines ...string) {
 	}
 }
 
-// secure gives a formatted node one more listener, which shows a certificate that ends in an
-// hour, and returns what gives it one that ends at another time.
+// secure adds a TLS listener to a formatted node, with a certificate that expires in an hour. The returned function replaces the certificate with one
+// that has the given lifetime.
 func secure(t *testing.T, n *cluster.Single) (certify func(life time.Duration)) {
 	t.Helper()
 	keys, authority := filepath.Join(t.TempDir(), "listener.pem"), testcert.New(t, "authority")
@@ -185,15 +185,15 @@ func client(t *testing.T, bootstrap string, o ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// reader is a client that writes, and reads in a group.
+// reader returns a client that both produces and consumes in a group.
 func reader(t *testing.T, bootstrap string) *kgo.Client {
 	t.Helper()
 	return client(t, bootstrap, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConsumeTopics(topic), kgo.ConsumerGroup("readers"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 }
 
-// use writes a record to the first partition, and reads for a moment.
-func use(ctx context.Context, t *testing.T, c *kgo.Client) {
+// produceAndConsume produces a record to partition 0, polls briefly and commits the offsets.
+func produceAndConsume(ctx context.Context, t *testing.T, c *kgo.Client) {
 	t.Helper()
 	if err := c.ProduceSync(ctx, &kgo.Record{Value: []byte("an order")}).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -202,51 +202,51 @@ func use(ctx context.Context, t *testing.T, c *kgo.Client) {
 	defer cancel()
 	c.PollFetches(ctx)
 	if err := c.CommitUncommittedOffsets(ctx); err != nil {
-		t.Logf("commit offsets: %v", err) // its turn comes again
+		t.Logf("commit offsets: %v", err) // The caller retries.
 	}
 }
 
-// first is a client that reads the first partition from its beginning.
-func first(t *testing.T, bootstrap string) *kgo.Client {
+// firstPartitionConsumer returns a client that consumes partition 0 from the beginning.
+func firstPartitionConsumer(t *testing.T, bootstrap string) *kgo.Client {
 	t.Helper()
 	return client(t, bootstrap, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 }
 
-// readDamage lets the broker come across it.
-func readDamage(ctx context.Context, c *kgo.Client) {
+// readCorruptBatch fetches records so that the broker detects the corrupt batch.
+func readCorruptBatch(ctx context.Context, c *kgo.Client) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	c.PollFetches(ctx)
 }
 
-// spoil damages the first batch of the topic's first partition in a data directory.
-func spoil(t *testing.T, dataDir string) {
+// corruptFirstBatch corrupts the first batch of the topic's partition 0 in a log directory.
+func corruptFirstBatch(t *testing.T, dataDir string) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(dataDir, topic+"-0", "00000000000000000000.log"), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt([]byte{0xff, 0xff, 0xff, 0xff}, 8); err != nil { // the batch's length
+	if _, err := f.WriteAt([]byte{0xff, 0xff, 0xff, 0xff}, 8); err != nil { // the batch length field
 		t.Fatal(err)
 	}
 }
 
-// TestTexts: each alert says what to do by commands that there are, and the manual has it.
-func TestTexts(t *testing.T) {
+// TestAlertDescriptions checks that each alert's description suggests commands that exist, and that the manual lists every alert.
+func TestAlertDescriptions(t *testing.T) {
 	binary := cluster.Binary(t)
 	_, rules := alerts(t)
 	manual := regexp.MustCompile("(?m)^\\| `(Kvorum\\w+)` ").FindAllStringSubmatch(string(read(t, "../../docs/operate/monitoring.md")), -1)
-	var named, there []string
+	var named, present []string
 	for _, m := range manual {
 		named = append(named, m[1])
 	}
 	placeholders := strings.NewReplacer("ID", "1", "TOPIC", topic)
 	for _, r := range rules {
-		there = append(there, r.Alert)
+		present = append(present, r.Alert)
 		commands := regexp.MustCompile("`([a-z]+ [^`]+)`").FindAllStringSubmatch(r.Annotations["description"], -1)
 		if r.Annotations["summary"] == "" || r.Annotations["manual"] == "" || r.Labels["severity"] == "" || len(commands) == 0 {
-			t.Errorf("%s lacks a text, a command or a severity", r.Alert)
+			t.Errorf("%s lacks a summary, a manual link, a command or a severity", r.Alert)
 		}
 		for _, c := range commands {
 			words := strings.Fields(placeholders.Replace(c[1]))
@@ -258,7 +258,7 @@ func TestTexts(t *testing.T) {
 			}
 		}
 	}
-	if !slices.Equal(named, there) {
-		t.Errorf("docs/operate/monitoring.md has\n%s\nand alerts.yml\n%s", strings.Join(named, "\n"), strings.Join(there, "\n"))
+	if !slices.Equal(named, present) {
+		t.Errorf("docs/operate/monitoring.md lists\n%s\nbut alerts.yml has\n%s", strings.Join(named, "\n"), strings.Join(present, "\n"))
 	}
 }

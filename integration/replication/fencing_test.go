@@ -20,18 +20,17 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// longSession is longer than a test waits for anything: what happens within it does
-// not happen because a session has expired.
+// longSession is a session timeout that exceeds every wait in these tests, so that session expiry cannot explain an observed event.
 const longSession = "600000"
 
-// onDeath and bySession are what the active controller logs when it fences a broker.
+// The reasons that the active controller logs when it fences a broker.
 const (
-	onDeath   = "every listener of it refused twice"
-	hanging   = "its process stands still"
+	onDeath   = "all of its listeners refused connections twice"
+	hanging   = "its process is hanging"
 	bySession = "no heartbeat for"
 )
 
-// logged counts the lines with a text in the logs of all controllers.
+// logged counts the occurrences of text in the logs of all controllers.
 func logged(t *testing.T, q *cluster.Quorum, text string) (n int) {
 	t.Helper()
 	for _, c := range q.Controllers {
@@ -44,11 +43,11 @@ func logged(t *testing.T, q *cluster.Quorum, text string) (n int) {
 	return n
 }
 
-// awaitFenced waits until a broker has left every ISR and leads nothing.
+// awaitFenced waits until a broker has left every ISR and leads no partition.
 func awaitFenced(ctx context.Context, t *testing.T, admin *kadm.Client, topic string, id int32) {
 	t.Helper()
 	await(ctx, t, fmt.Sprintf("broker %d fenced", id), func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // the client may have asked the one that hangs
+		ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond) // The request may have gone to the hanging broker.
 		defer cancel()
 		topics, err := admin.ListTopics(ctx, topic)
 		if err != nil {
@@ -63,35 +62,35 @@ func awaitFenced(ctx context.Context, t *testing.T, admin *kadm.Client, topic st
 	})
 }
 
-// death is a quorum with brokers of ours and a topic on all of them.
-type death struct {
+// fencingCluster is a quorum with kvorum brokers and a topic replicated on all of them.
+type fencingCluster struct {
 	*cluster.Quorum
-	metrics string // the address of the controller's
+	metrics string // address of the controller's metrics listener
 	brokers []*cluster.Node
 	seeds   []string
 }
 
-// startDeath starts one controller. fence.on.death and the session are its own.
-func startDeath(ctx context.Context, t *testing.T, properties map[string]string) *death {
+// startFencingCluster starts one controller with the given configs, such as kvorum.broker.fence.on.death and the session timeout.
+func startFencingCluster(ctx context.Context, t *testing.T, properties map[string]string) *fencingCluster {
 	t.Helper()
-	d := &death{metrics: loopback.Address(t)}
+	d := &fencingCluster{metrics: loopback.Address(t)}
 	p := map[string]string{"kvorum.metrics.listener": d.metrics}
 	maps.Copy(p, properties)
 	d.Quorum = cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: p})
 	return d
 }
 
-// start starts brokers of ours.
-func (d *death) start(ctx context.Context, t *testing.T, n int) {
+// start starts n kvorum brokers.
+func (d *fencingCluster) start(ctx context.Context, t *testing.T, n int) {
 	t.Helper()
 	d.brokers = d.StartKvorumBrokers(ctx, t, n, nil)
 	d.seeds, _ = addresses(d.brokers)
 }
 
-// awaitInSight waits until the controller would notice the death of each broker.
-func (d *death) awaitInSight(ctx context.Context, t *testing.T) {
+// awaitMonitored waits until the controller is monitoring all three brokers, so that it would detect the death of any of them.
+func (d *fencingCluster) awaitMonitored(ctx context.Context, t *testing.T) {
 	t.Helper()
-	await(ctx, t, "all brokers in sight of the controller", func(ctx context.Context) error {
+	await(ctx, t, "the controller monitors all brokers", func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.metrics+"/metrics", nil)
 		if err != nil {
 			return err
@@ -103,43 +102,40 @@ func (d *death) awaitInSight(ctx context.Context, t *testing.T) {
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
 		if err == nil && !strings.Contains(string(text), "\nkvorum_controller_brokers_in_sight 3\n") {
-			err = errors.New("not all three")
+			err = errors.New("kvorum_controller_brokers_in_sight is not 3")
 		}
 		return err
 	})
 }
 
-func (d *death) topic(ctx context.Context, t *testing.T) {
+func (d *fencingCluster) topic(ctx context.Context, t *testing.T) {
 	t.Helper()
 	admin, min := kadm.NewClient(newClient(t, kgo.SeedBrokers(d.seeds...))), "2"
 	create(ctx, t, admin, 6, 3, map[string]*string{"min.insync.replicas": &min}, "t")
 	awaitISR(ctx, t, admin, "t", 3)
 }
 
-// kill kills a broker that is in sight and returns when every partition has a new
-// leader.
-func (d *death) kill(ctx context.Context, t *testing.T, id int32, kill func(), witness int) {
+// kill waits until all brokers are monitored, injects a fault into broker id, and returns when every partition has a new leader.
+func (d *fencingCluster) kill(ctx context.Context, t *testing.T, id int32, kill func(), witness int) {
 	t.Helper()
-	d.awaitInSight(ctx, t)
+	d.awaitMonitored(ctx, t)
 	admin, began := d.admin(t, witness), time.Now()
 	kill()
 	awaitFenced(ctx, t, admin, "t", id)
 	t.Logf("new leaders %v after the fault of broker %d", time.Since(began).Round(time.Millisecond), id)
 }
 
-// admin asks one broker, which is to live: a client that waits for a dead one would
-// measure that.
-func (d *death) admin(t *testing.T, broker int) *kadm.Client {
+// admin returns a client bootstrapped from one broker, which must stay alive. Otherwise the test would measure the client's wait for a dead broker.
+func (d *fencingCluster) admin(t *testing.T, broker int) *kadm.Client {
 	return kadm.NewClient(newClient(t, kgo.SeedBrokers(d.seeds[broker%len(d.seeds)])))
 }
 
-// TestKilledBrokerIsFencedAtOnce kills brokers with sessions that outlive the test:
-// their partitions have new leaders because the process is proven to be gone. One
-// that restarts is in sync again at once, whether it was fenced before or not.
-func TestKilledBrokerIsFencedAtOnce(t *testing.T) {
+// TestKilledBrokerIsFencedImmediately kills brokers whose sessions outlast the test. Their partitions must get new leaders because the controller proves
+// that the process is dead. A restarted broker must rejoin the ISR immediately, whether or not it was fenced first.
+func TestKilledBrokerIsFencedImmediately(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	d := startDeath(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
+	d := startFencingCluster(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
 	d.start(ctx, t, 3)
 	d.topic(ctx, t)
 	for round := range rounds(t, 3) {
@@ -149,13 +145,13 @@ func TestKilledBrokerIsFencedAtOnce(t *testing.T) {
 		b.Start(t)
 		awaitISR(ctx, t, admin, "t", 3)
 		t.Logf("in sync %v after its start", time.Since(began).Round(time.Millisecond))
-		d.awaitInSight(ctx, t)
+		d.awaitMonitored(ctx, t)
 		began = time.Now()
 		b.Kill()
 		b.Start(t)
 		b.WaitReady(ctx, t)
 		awaitISR(ctx, t, admin, "t", 3)
-		t.Logf("in sync %v after a kill and a start at once", time.Since(began).Round(time.Millisecond))
+		t.Logf("in sync %v after a kill and an immediate restart", time.Since(began).Round(time.Millisecond))
 	}
 	if n := logged(t, d.Quorum, bySession); n > 0 {
 		t.Errorf("%d brokers were fenced because their session expired", n)
@@ -165,18 +161,17 @@ func TestKilledBrokerIsFencedAtOnce(t *testing.T) {
 	}
 }
 
-// TestKilledBrokerThatANewControllerHasNotHeard: heartbeats are so rare that the
-// controller, when it is back, hears none before a broker is killed. It has dialled
-// it, and that is enough.
-func TestKilledBrokerThatANewControllerHasNotHeard(t *testing.T) {
+// TestKilledBrokerIsFencedBeforeFirstHeartbeat makes heartbeats so rare that a restarted controller receives none before a broker is killed. The
+// controller's own connection to the broker must suffice to detect the death.
+func TestKilledBrokerIsFencedBeforeFirstHeartbeat(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	d := startDeath(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
+	d := startFencingCluster(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
 	d.brokers = d.StartKvorumBrokers(ctx,
 		t, 3, map[string]string{"broker.heartbeat.interval.ms": "100000", "broker.session.timeout.ms": longSession})
 	d.seeds, _ = addresses(d.brokers)
 	d.topic(ctx, t)
-	d.awaitInSight(ctx, t)
+	d.awaitMonitored(ctx, t)
 	d.Controllers[0].Kill()
 	d.Controllers[0].Start(t)
 	d.kill(ctx, t, d.brokers[0].ID, d.brokers[0].Kill, 1)
@@ -185,19 +180,18 @@ func TestKilledBrokerThatANewControllerHasNotHeard(t *testing.T) {
 	}
 }
 
-// TestPausedBrokerIsNotProvenDead: the kernel of a paused process keeps its sockets.
-// Where hanging brokers are left to their sessions it is fenced when that expires, and for no
-// other reason.
+// TestPausedBrokerIsNotProvenDead pauses a broker, whose sockets the kernel keeps open. With hang detection disabled, the broker must be fenced only
+// when its session expires.
 func TestPausedBrokerIsNotProvenDead(t *testing.T) {
 	fencedBySession(t, map[string]string{"broker.session.timeout.ms": "6000", "kvorum.broker.hang.timeout.ms": "0"}, (*cluster.Node).Pause)
 }
 
-// TestHangingBrokerIsFenced: the partitions of a broker that stands still have other leaders
-// long before its session ends. When it goes on it is in sync again, and nothing is lost.
+// TestHangingBrokerIsFenced checks that the partitions of a hanging broker get new leaders long before its session expires. When the broker resumes,
+// it must rejoin the ISR with nothing lost.
 func TestHangingBrokerIsFenced(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	d := startDeath(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
+	d := startFencingCluster(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
 	d.start(ctx, t, 3)
 	d.topic(ctx, t)
 	for round := range rounds(t, 1) {
@@ -213,12 +207,11 @@ func TestHangingBrokerIsFenced(t *testing.T) {
 		awaitISR(ctx, t, admin, "t", 3)
 	}
 	if hung, died, expired := logged(t, d.Quorum, hanging), logged(t, d.Quorum, onDeath), logged(t, d.Quorum, bySession); hung < rounds(t, 1) || died+expired > 0 {
-		t.Errorf("%d brokers were fenced because they hung, %d on proof of death and %d because their session expired", hung, died, expired)
+		t.Errorf("brokers fenced: %d as hanging, %d on proof of death, %d for an expired session", hung, died, expired)
 	}
 }
 
-// TestFencingOnDeathIsOff: without the key a killed broker is fenced when its session
-// expires.
+// TestFencingOnDeathIsOff checks that with kvorum.broker.fence.on.death=false, a killed broker is fenced when its session expires.
 func TestFencingOnDeathIsOff(t *testing.T) {
 	fencedBySession(t, map[string]string{"broker.session.timeout.ms": "6000", "kvorum.broker.fence.on.death": "false"}, (*cluster.Node).Kill)
 }
@@ -226,11 +219,11 @@ func TestFencingOnDeathIsOff(t *testing.T) {
 func fencedBySession(t *testing.T, properties map[string]string, fault func(*cluster.Node)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	d := startDeath(ctx, t, properties)
+	d := startFencingCluster(ctx, t, properties)
 	d.start(ctx, t, 3)
 	d.topic(ctx, t)
 	if properties["kvorum.broker.fence.on.death"] != "false" {
-		d.awaitInSight(ctx, t)
+		d.awaitMonitored(ctx, t)
 	}
 	b, began := d.brokers[0], time.Now()
 	fault(b)
@@ -241,13 +234,12 @@ func fencedBySession(t *testing.T, properties map[string]string, fault func(*clu
 	}
 }
 
-// TestKilledApacheBrokerIsFencedAtOnce: the proof does not depend on whose broker it
-// is.
-func TestKilledApacheBrokerIsFencedAtOnce(t *testing.T) {
+// TestKilledApacheBrokerIsFencedImmediately checks that death detection also works for an Apache Kafka broker.
+func TestKilledApacheBrokerIsFencedImmediately(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
-	d := startDeath(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
+	d := startFencingCluster(ctx, t, map[string]string{"broker.session.timeout.ms": longSession})
 	apache := d.Brokers(ctx, t, kit.StartDriver(t), nil, kit)[0]
 	d.start(ctx, t, 2)
 	d.topic(ctx, t)

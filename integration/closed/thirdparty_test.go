@@ -9,19 +9,20 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestOthersReadTheFiles: openssl, librdkafka and Java take what the manual's commands make as it
-// is.
-func TestOthersReadTheFiles(t *testing.T) {
+// TestThirdPartyToolsAcceptGeneratedFiles checks that openssl, librdkafka and the Java tools accept the certificates and properties files that the
+// manual's commands
+// generate, without conversion.
+func TestThirdPartyToolsAcceptGeneratedFiles(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
-	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)
 	defer cancel()
-	c := formatThree(ctx, t)
+	c := formatSecured(ctx, t)
 	c.start(ctx)
 	c.Must(ctx, "kvorum tls issue --client orders")
 	c.Must(ctx, "kvorum tls renew node-2")
 	c.Must(ctx, "openssl verify -CAfile client-orders/ca.pem node-1/listener.pem node-2/listener.pem client-orders/client.pem")
 	c.Must(ctx, "openssl verify -CAfile node-1/raft-ca.pem node-1/raft.pem node-2/raft.pem")
-	c.Must(ctx, "kcat -L -b "+c.all(insidePort)+" -X security.protocol=ssl -X ssl.ca.location=client-orders/ca.pem "+
+	c.Must(ctx, "kcat -L -b "+c.all(internalPort)+" -X security.protocol=ssl -X ssl.ca.location=client-orders/ca.pem "+
 		"-X ssl.certificate.location=client-orders/client.pem -X ssl.key.location=client-orders/client.pem")
 	orders := c.write("orders.properties", map[string]string{
 		"security.protocol": "SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": filepath.Join(c.Dir, "client-orders", "ca.pem"),
@@ -33,9 +34,9 @@ func TestOthersReadTheFiles(t *testing.T) {
 		words  string
 		want   string
 	}{
-		{filepath.Join(c.Dir, "admin.properties"), clientsPort, "--create --topic orders", "Created topic orders"},
-		{filepath.Join(c.Dir, "admin.properties"), clientsPort, "--list", "orders"},
-		{orders, insidePort, "--list", ""}, // it gets in, and may see no topic
+		{filepath.Join(c.Dir, "admin.properties"), clientPort, "--create --topic orders", "Created topic orders"},
+		{filepath.Join(c.Dir, "admin.properties"), clientPort, "--list", "orders"},
+		{orders, internalPort, "--list", ""}, // The client authenticates but is not authorized for any topic.
 	} {
 		out, err := kit.Run(ctx, peer.Topics, append(strings.Fields(as.words), "--bootstrap-server", c.all(as.port), "--command-config", as.config)...)
 		if got := strings.TrimSpace(out.Stdout); err != nil || out.Exit != 0 || !strings.Contains(got, as.want) || as.want == "" && got != "" {

@@ -18,24 +18,24 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// File is what is played of a compose file.
+// File is the subset of a Compose file that this package supports.
 type File struct {
 	Services map[string]Service `yaml:"services"`
-	// Outcome is x-kvorum: what comes of a service, as Play's tests read it.
+	// Outcome is the x-kvorum extension. It maps each service to its expected result: "serves", or part of an error message.
 	Outcome map[string]string `yaml:"x-kvorum"`
 }
 
-// Service is what is played of a service.
+// Service is the subset of a service definition that this package supports.
 type Service struct {
 	Command     []string    `yaml:"command"`
 	Ports       []string    `yaml:"ports"`
 	Environment Environment `yaml:"environment"`
 }
 
-// Environment is a map of variables, or a list of NAME=VALUE.
+// Environment holds a service's environment variables, given as a map or as a list of NAME=VALUE.
 type Environment map[string]string
 
-// UnmarshalYAML reads both forms.
+// UnmarshalYAML decodes either form.
 func (e *Environment) UnmarshalYAML(node *yaml.Node) error {
 	if node.Kind != yaml.SequenceNode {
 		return node.Decode((*map[string]string)(e))
@@ -52,7 +52,7 @@ func (e *Environment) UnmarshalYAML(node *yaml.Node) error {
 	return nil
 }
 
-// Read reads a compose file.
+// Read parses a Compose file.
 func Read(t testing.TB, path string) *File {
 	t.Helper()
 	text, err := os.ReadFile(path)
@@ -66,19 +66,19 @@ func Read(t testing.TB, path string) *File {
 	return &f
 }
 
-// networks counts those of this process.
+// networks counts the networks that this process has created.
 var networks atomic.Uint32
 
-// Network is the loopback addresses of the services of one file.
+// Network holds the loopback addresses of the services of one Compose file.
 type Network struct {
 	t         testing.TB
 	addresses map[string]string
-	ports     map[string]string // those of the file, and what each is here on all addresses
+	ports     map[string]string // maps each port in the file to the local port used on all addresses
 	root      string
 }
 
-// Connect gives each host an address of its own, so that all may have the same ports, and
-// a directory in the place of its root.
+// Connect gives each host its own loopback address, so that all hosts can use the same ports, and a directory that stands in for its root file
+// system.
 func Connect(t testing.TB, hosts []string) *Network {
 	t.Helper()
 	n := &Network{t: t, addresses: make(map[string]string), ports: make(map[string]string), root: t.TempDir()}
@@ -89,10 +89,10 @@ func Connect(t testing.TB, hosts []string) *Network {
 	return n
 }
 
-// Hosts are the names of a file's services.
+// Hosts returns the names of the file's services.
 func (f *File) Hosts() []string { return slices.Collect(maps.Keys(f.Services)) }
 
-// Address is where a port of a host is found.
+// Address returns the local address for a host's port.
 func (n *Network) Address(host, port string) string {
 	n.t.Helper()
 	if n.ports[port] == "" {
@@ -101,10 +101,10 @@ func (n *Network) Address(host, port string) string {
 	return n.addresses[host] + ":" + n.ports[port]
 }
 
-// Path is where a host has a path of its own.
+// Path returns the local path for a path inside a host's container.
 func (n *Network) Path(host, path string) string { return filepath.Join(n.root, host, path) }
 
-// Start runs a service as its container would: only with its own variables.
+// Start runs a service with only its own environment variables, as in a container.
 func (n *Network) Start(t testing.TB, host string, s Service) *process.Process {
 	t.Helper()
 	log := n.Path(host, "log")
@@ -117,19 +117,18 @@ func (n *Network) Start(t testing.TB, host string, s Service) *process.Process {
 	}
 	environment := []string{"-i"}
 	for name, value := range s.Environment {
-		environment = append(environment, name+"="+n.place(host, s, value))
+		environment = append(environment, name+"="+n.localize(host, s, value))
 	}
 	return process.Start(t, process.Spec{
 		Name: host, Path: "/usr/bin/env", Args: slices.Concat(environment, []string{cluster.Binary(t)}, command), Log: log,
 	})
 }
 
-// address is one with a port, as the values of variables have it.
+// address matches host:port in the value of an environment variable.
 var address = regexp.MustCompile(`([A-Za-z0-9.-]*):([0-9]+)\b`)
 
-// place says of a value in a container what is the same here: addresses of services,
-// ports that the machine forwards, and paths.
-func (n *Network) place(host string, s Service, value string) string {
+// localize rewrites the service addresses, published ports and paths in an environment variable's value to their local equivalents.
+func (n *Network) localize(host string, s Service, value string) string {
 	if strings.HasPrefix(value, "/") {
 		return n.Path(host, value)
 	}

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// patience bounds what has to come; a slow machine needs some of it.
-const patience = 2 * time.Minute
+// waitTimeout limits each wait, and allows for a slow machine.
+const waitTimeout = 2 * time.Minute
 
-// create makes a topic, also where a broker is fenced for a moment.
+// create creates a topic. It retries, because a broker may be briefly fenced.
 func create(ctx context.Context, t *testing.T, client *kgo.Client, partitions int32, replicas int16, name string) {
 	t.Helper()
-	until(t, "there is a topic", func() bool {
+	until(t, "the topic exists", func() bool {
 		_, err := kadm.NewClient(client).CreateTopic(ctx, partitions, replicas, nil, name)
 		return err == nil || errors.Is(err, kerr.TopicAlreadyExists)
 	})
@@ -25,9 +25,9 @@ func create(ctx context.Context, t *testing.T, client *kgo.Client, partitions in
 
 func until(t *testing.T, what string, reached func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !reached(); time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !reached(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %v", what, patience)
+			t.Fatalf("%s: timed out after %v", what, waitTimeout)
 		}
 	}
 }

@@ -16,9 +16,8 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestDamagedReplicasAreRepaired damages two replicas of a broker that is stopped, under
-// load: a batch in the middle of one, and all of another's file. The broker repairs both by
-// itself, and no record is lost or doubled.
+// TestDamagedReplicasAreRepaired corrupts two replicas of a stopped broker under load: one batch in the first, and the whole segment file in the
+// second. The broker must repair both by itself, and no record may be lost or duplicated.
 func TestDamagedReplicasAreRepaired(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -27,14 +26,14 @@ func TestDamagedReplicasAreRepaired(t *testing.T) {
 	b := l.brokers[1]
 	b.Stop(t)
 	l.producer.more(ctx, 200)
-	spoil(t, b, 0, func(log []byte) { copy(log[8:], "\xff\xff\xff\xff") }) // the first batch's length
-	spoil(t, b, 1, func(log []byte) { copy(log, bytes.Repeat([]byte{0xa5}, len(log))) })
+	corruptSegment(t, b, 0, func(log []byte) { copy(log[8:], "\xff\xff\xff\xff") }) // the length field of the first batch
+	corruptSegment(t, b, 1, func(log []byte) { copy(log, bytes.Repeat([]byte{0xa5}, len(log))) })
 	b.Start(t)
 	b.WaitReady(ctx, t)
 	l.producer.more(ctx, 200)
 	reader := newClient(t, kgo.SeedBrokers(l.seeds...))
 	for partition := range int32(2) {
-		await(ctx, t, fmt.Sprintf("records of partition %d from the first on at %s", partition, b), func(ctx context.Context) error {
+		await(ctx, t, fmt.Sprintf("the first records of partition %d on %s", partition, b), func(ctx context.Context) error {
 			return readFirst(ctx, reader, b.ID, partition)
 		})
 	}
@@ -42,8 +41,8 @@ func TestDamagedReplicasAreRepaired(t *testing.T) {
 	l.finish(ctx, t)
 }
 
-// spoil changes the only segment of a partition of the load.
-func spoil(t *testing.T, b *cluster.Node, partition int, change func(log []byte)) {
+// corruptSegment applies change to the only segment of a partition of loadTopic.
+func corruptSegment(t *testing.T, b *cluster.Node, partition int, change func(log []byte)) {
 	t.Helper()
 	path := filepath.Join(b.DataDir(), fmt.Sprintf("%s-%d", loadTopic, partition), "00000000000000000000.log")
 	log, err := os.ReadFile(path)
@@ -56,8 +55,7 @@ func spoil(t *testing.T, b *cluster.Node, partition int, change func(log []byte)
 	}
 }
 
-// readFirst reads a partition of the load from its first record on, from one broker,
-// whoever leads.
+// readFirst fetches from the start of a partition of loadTopic on the given broker, which need not be the leader.
 func readFirst(ctx context.Context, c *kgo.Client, broker, partition int32) error {
 	topics, err := kmsg.NewPtrMetadataRequest(), error(nil)
 	name := loadTopic
@@ -76,16 +74,16 @@ func readFirst(ctx context.Context, c *kgo.Client, broker, partition int32) erro
 	if err != nil {
 		return err
 	}
-	answer := resp.(*kmsg.FetchResponse)
-	if len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("the answer is of %d topics: %w", len(answer.Topics), kerr.ErrorForCode(answer.ErrorCode))
+	response := resp.(*kmsg.FetchResponse)
+	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return fmt.Errorf("the response has %d topics: %w", len(response.Topics), kerr.ErrorForCode(response.ErrorCode))
 	}
-	got := answer.Topics[0].Partitions[0]
+	got := response.Topics[0].Partitions[0]
 	if err := kerr.ErrorForCode(got.ErrorCode); err != nil {
 		return err
 	}
 	if len(got.RecordBatches) == 0 {
-		return fmt.Errorf("there are no records")
+		return fmt.Errorf("the response has no records")
 	}
 	return nil
 }

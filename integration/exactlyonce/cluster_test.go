@@ -21,34 +21,32 @@ import (
 
 const (
 	nodes = 3
-	// recovery bounds each wait: for a JVM among others on two cores, and for a client's
-	// request that no longer comes back.
-	recovery = 3 * time.Minute
-	// longestDown is how long a node that was killed is away at most, beside its start.
-	longestDown = 500 * time.Millisecond
-	// Every so many rounds a program is killed, too.
-	programEvery = 3
+	// waitTimeout limits each wait. It allows for a JVM that competes with others for two cores, and for a client request that never gets a response.
+	waitTimeout = 3 * time.Minute
+	// maxDowntime is the longest delay before a killed node is restarted.
+	maxDowntime = 500 * time.Millisecond
+	// An application is also killed every killProgramEvery rounds.
+	killProgramEvery = 3
 )
 
-// world is a cluster whose nodes are killed and come back.
-type world struct {
+// testCluster is a cluster whose nodes are killed and restarted.
+type testCluster struct {
 	t         *testing.T
 	ctx       context.Context
-	kit       *peer.Kit // of the programs
+	kit       *peer.Kit // the Apache Kafka release that provides the applications
 	nodes     []cluster.Server
 	bootstrap []string
 	client    *kgo.Client
 	admin     *kadm.Client
 	random    *rand.Rand
-	topics    []string // that have transactions
+	topics    []string // topics that contain transactions
 }
 
-// start starts three nodes of kvorum that are controller and broker each, or one of Apache's for
-// KVORUM_BROKER=apache. That one may leave a transaction open for ever when it is killed: its
-// coordinator has it as committed, and the partitions have no marker.
-func start(t *testing.T) *world {
+// start starts three combined kvorum nodes, or one Apache Kafka node if KVORUM_BROKER=apache. A killed Apache Kafka node can leave a hanging
+// transaction, which its coordinator considers committed although the partitions have no marker.
+func start(t *testing.T) *testCluster {
 	t.Helper()
-	w := &world{t: t, ctx: t.Context(), kit: peer.Require(t, peer.V43), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 6)),
+	w := &testCluster{t: t, ctx: t.Context(), kit: peer.Require(t, peer.V43), random: rand.New(rand.NewPCG(uint64(envInt(t, "KVORUM_SEED", 1)), 6)),
 		topics: []string{"__consumer_offsets"}}
 	if os.Getenv("KVORUM_BROKER") == "apache" {
 		s := cluster.FormatSingleApache(w.ctx, t, w.kit, w.kit.StartDriver(t), nil)
@@ -64,16 +62,16 @@ func start(t *testing.T) *world {
 	return w
 }
 
-var number = cluster.Number
+var envInt = cluster.Number
 
-// rounds are those of closed clusters: KVORUM_CLOSED_ROUNDS, by default a tenth of the others'.
+// rounds returns KVORUM_CLOSED_ROUNDS, which defaults to a tenth of KVORUM_ROUNDS.
 func rounds(t *testing.T) int {
 	t.Helper()
-	return number(t, "KVORUM_CLOSED_ROUNDS", max(1, number(t, "KVORUM_ROUNDS", 20)/10))
+	return envInt(t, "KVORUM_CLOSED_ROUNDS", max(1, envInt(t, "KVORUM_ROUNDS", 20)/10))
 }
 
-// connect returns a client that does not wait long for a node that is away. It ends with the test.
-func (w *world) connect(options ...kgo.Opt) *kgo.Client {
+// connect returns a client with short timeouts for unavailable nodes. The client is closed when the test ends.
+func (w *testCluster) connect(options ...kgo.Opt) *kgo.Client {
 	w.t.Helper()
 	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(w.bootstrap...), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
@@ -86,13 +84,13 @@ func (w *world) connect(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// create makes a topic that one node may leave.
-func (w *world) create(topic string, partitions int32) {
+// create creates a topic that tolerates the loss of one node.
+func (w *testCluster) create(topic string, partitions int32) {
 	w.t.Helper()
 	w.topics = append(w.topics, topic)
 	replicas := int16(len(w.nodes))
 	inSync := fmt.Sprint(max(1, replicas-1))
-	w.await("the topic "+topic+" is there", func(ctx context.Context) error {
+	w.await("the topic "+topic+" exists", func(ctx context.Context) error {
 		_, err := w.admin.CreateTopic(ctx, partitions, replicas, map[string]*string{"min.insync.replicas": &inSync}, topic)
 		if errors.Is(err, kerr.TopicAlreadyExists) {
 			return nil
@@ -101,28 +99,28 @@ func (w *world) create(topic string, partitions int32) {
 	})
 }
 
-// kill kills a node, and starts it again a moment later.
-func (w *world) kill() {
+// kill kills a random node and restarts it after a short delay.
+func (w *testCluster) kill() {
 	w.t.Helper()
 	n := w.nodes[w.random.IntN(len(w.nodes))]
 	n.Kill()
-	time.Sleep(time.Duration(w.random.Int64N(int64(longestDown))))
+	time.Sleep(time.Duration(w.random.Int64N(int64(maxDowntime))))
 	n.Start(w.t)
 	n.WaitReady(w.ctx, w.t)
 }
 
-// await waits until something is so.
-func (w *world) await(what string, is func(context.Context) error) {
+// await waits until the condition returns no error.
+func (w *testCluster) await(what string, condition func(context.Context) error) {
 	w.t.Helper()
-	if err := cluster.Until(w.ctx, recovery, is); err != nil {
-		ctx, cancel := context.WithTimeout(w.ctx, recovery)
+	if err := cluster.Until(w.ctx, waitTimeout, condition); err != nil {
+		ctx, cancel := context.WithTimeout(w.ctx, waitTimeout)
 		defer cancel()
-		w.t.Fatalf("not within %v: %s: %v\nreaders of committed records stand still: %v", recovery, what, err, w.standing(ctx))
+		w.t.Fatalf("timed out after %v waiting until %s: %v\nopen transactions: %v", waitTimeout, what, err, w.checkStable(ctx))
 	}
 }
 
-// follow checks the numbers of a topic while they come, as a reader of committed records sees them.
-func (w *world) follow(topic string) *numbers {
+// follow checks a topic's numbers continuously with a read_committed consumer.
+func (w *testCluster) follow(topic string) *numbers {
 	w.t.Helper()
 	client := w.connect(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond))
 	ctx, cancel := context.WithCancel(w.ctx)
@@ -130,7 +128,7 @@ func (w *world) follow(topic string) *numbers {
 	var running sync.WaitGroup
 	running.Go(func() {
 		for ctx.Err() == nil {
-			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { n.take(r.Partition, r.Offset, string(r.Value)) })
+			client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { n.observe(r.Partition, r.Offset, string(r.Value)) })
 		}
 	})
 	w.t.Cleanup(func() {
@@ -140,10 +138,10 @@ func (w *world) follow(topic string) *numbers {
 	return &n
 }
 
-// read hands out all committed records of a topic in which no transaction is open.
-func (w *world) read(topic string, take func(*kgo.Record)) {
+// read calls observe for each committed record of a topic. The topic must have no open transaction.
+func (w *testCluster) read(topic string, observe func(*kgo.Record)) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.ctx, recovery)
+	ctx, cancel := context.WithTimeout(w.ctx, waitTimeout)
 	defer cancel()
 	ends, err := w.admin.ListEndOffsets(ctx, topic)
 	if err = errors.Join(err, ends.Error()); err != nil {
@@ -155,16 +153,16 @@ func (w *world) read(topic string, take func(*kgo.Record)) {
 			left[o.Partition] = o.Offset
 		}
 	})
-	// The last record of a partition may be the marker of a transaction's end.
+	// The last record of a partition may be a transaction marker.
 	client := w.connect(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	for len(left) > 0 {
 		fetches := client.PollFetches(ctx)
 		if ctx.Err() != nil {
-			w.t.Fatalf("read %s: the partitions %v were not read up to these ends within %v", topic, left, recovery)
+			w.t.Fatalf("read %s: did not reach the end offsets %v within %v", topic, left, waitTimeout)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if !r.Attrs.IsControl() {
-				take(r)
+				observe(r)
 			}
 			if r.Offset+1 >= left[r.Partition] {
 				delete(left, r.Partition)
@@ -173,22 +171,21 @@ func (w *world) read(topic string, take func(*kgo.Record)) {
 	}
 }
 
-// settle ends what programs that were killed have left open, as their next lives would, and waits
-// until no transaction is open.
-func (w *world) settle() {
+// settle aborts the transactions that killed applications left open, as their restarted instances would, and waits until no transaction is open.
+func (w *testCluster) settle() {
 	w.t.Helper()
-	w.await("all transactions are ended", func(ctx context.Context) error {
+	w.await("all transactions have ended", func(ctx context.Context) error {
 		listed, err := w.admin.ListTransactions(ctx, nil, nil)
 		for id := range listed {
-			err = errors.Join(err, w.takeOver(ctx, id))
+			err = errors.Join(err, w.fence(ctx, id))
 		}
 		return err
 	})
-	w.await("every last stable offset is at the end", w.standing)
+	w.await("every last stable offset has reached the end offset", w.checkStable)
 }
 
-// standing names the partitions whose last stable offset is not at their end.
-func (w *world) standing(ctx context.Context) error {
+// checkStable returns an error for each partition whose last stable offset is below its end offset.
+func (w *testCluster) checkStable(ctx context.Context) error {
 	ends, err := w.admin.ListEndOffsets(ctx, w.topics...)
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return err
@@ -197,14 +194,14 @@ func (w *world) standing(ctx context.Context) error {
 	err = errors.Join(err, stable.Error())
 	stable.Each(func(o kadm.ListedOffset) {
 		if end, _ := ends.Lookup(o.Topic, o.Partition); o.Offset != end.Offset {
-			err = errors.Join(err, fmt.Errorf("%s-%d is stable up to %d of %d", o.Topic, o.Partition, o.Offset, end.Offset))
+			err = errors.Join(err, fmt.Errorf("%s-%d has last stable offset %d and end offset %d", o.Topic, o.Partition, o.Offset, end.Offset))
 		}
 	})
 	return err
 }
 
-// takeOver begins anew with a transactional id, which aborts what is open.
-func (w *world) takeOver(ctx context.Context, id string) error {
+// fence reinitializes a transactional ID, which aborts its open transaction.
+func (w *testCluster) fence(ctx context.Context, id string) error {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = &id, 60_000, -1, -1
 	resp, err := req.RequestWith(ctx, w.client)
@@ -212,15 +209,15 @@ func (w *world) takeOver(ctx context.Context, id string) error {
 		return err
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return fmt.Errorf("take over %s: %w", id, err)
+		return fmt.Errorf("InitProducerId for %s: %w", id, err)
 	}
 	return nil
 }
 
-// fail reports what was wrong with a topic.
-func (w *world) fail(topic string, wrong []string) {
+// fail reports the violations found in a topic.
+func (w *testCluster) fail(topic string, problems []string) {
 	w.t.Helper()
-	for _, what := range wrong {
+	for _, what := range problems {
 		w.t.Errorf("%s: %s", topic, what)
 	}
 }

@@ -16,9 +16,8 @@ import (
 	"kvorum/internal/vfs/powerloss"
 )
 
-// TestPowerLossOfTheOnlyNode takes the power from a node that is all of its cluster, again and again
-// right after it has acknowledged a topic. Its broker has acted on records that only raft's log had
-// on the disk, and none may be missing. 5 s.
+// TestPowerLossOfTheOnlyNode repeatedly cuts the power of a single-node cluster right after it has acknowledged a topic creation. Its broker has
+// acted on metadata records that were durable only in the Raft log, and none of them may be lost. It takes 5 s.
 func TestPowerLossOfTheOnlyNode(t *testing.T) {
 	journal := filepath.Join(t.TempDir(), "journal")
 	node := cluster.FormatSingleOf(t.Context(), t, cluster.PlantedBinary(t), nil)
@@ -31,13 +30,13 @@ func TestPowerLossOfTheOnlyNode(t *testing.T) {
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	random := rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 7))
-	made, changed := 0, 0
+	created, changed := 0, 0
 	for range max(3, number(t, "KVORUM_ROUNDS", 3)/10) {
 		for range 1 + random.IntN(30) {
-			if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, fmt.Sprintf("topic-%d", made)); err != nil {
+			if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, fmt.Sprintf("topic-%d", created)); err != nil {
 				t.Fatal(err)
 			}
-			made++
+			created++
 		}
 		node.Kill()
 		lost, err := powerloss.Lose(journal, random)
@@ -46,22 +45,22 @@ func TestPowerLossOfTheOnlyNode(t *testing.T) {
 		}
 		changed += lost.Files
 		node.StartReady(t.Context(), t)
-		there := topicsAt(t, node.Bootstrap)
-		for i := range made {
-			if name := fmt.Sprintf("topic-%d", i); !there[name] {
-				t.Errorf("%s was acknowledged, and is gone after a loss of power", name)
+		exists := topicsAt(t, node.Bootstrap)
+		for i := range created {
+			if name := fmt.Sprintf("topic-%d", i); !exists[name] {
+				t.Errorf("%s was acknowledged but is missing after a power loss", name)
 			}
 		}
 	}
 	if changed == 0 {
-		t.Error("no file lost anything: the node does not use the disk that can")
+		t.Error("no file lost any data: the node is not using the power loss file system")
 	}
 }
 
-// topicsAt asks a node which topics there are: a client may answer by what it has heard before.
+// topicsAt lists a node's topics with a direct Metadata request, which bypasses the client's metadata cache.
 func topicsAt(t *testing.T, address string) map[string]bool {
 	t.Helper()
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	err := peer.Ask(t.Context(), address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
 		resp, err := req.RequestWith(ctx, b)
@@ -69,12 +68,12 @@ func topicsAt(t *testing.T, address string) map[string]bool {
 			return err
 		}
 		for _, topic := range resp.Topics {
-			there[*topic.Topic] = topic.ErrorCode == 0
+			exists[*topic.Topic] = topic.ErrorCode == 0
 		}
 		return nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return there
+	return exists
 }

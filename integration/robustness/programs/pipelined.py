@@ -1,7 +1,7 @@
-"""librdkafka by confluent-kafka: ahead.py BOOTSTRAP TOPIC PARTITIONS [KEY=VALUE...]
+"""Usage: pipelined.py BOOTSTRAP TOPIC PARTITIONS [KEY=VALUE...]
 
-Writes 0, 1, 2... to each partition by an idempotent producer that has as many requests ahead as it may,
-until its input ends. Prints how many each has, once all are acknowledged.
+Produces 0, 1, 2... to each partition until standard input is closed, using an idempotent librdkafka producer
+with the maximum number of requests in flight. Prints the number of records per partition once all are acknowledged.
 """
 import sys
 import threading
@@ -25,5 +25,5 @@ while not over.is_set() and not failed:
     time.sleep(0.001 if len(producer) < 10000 else 0.1)
 left = producer.flush(120)
 if failed or left:
-    sys.exit(f"{len(failed)} records were not delivered, and {left} are left: {failed[:1]}")
+    sys.exit(f"{len(failed)} records failed and {left} are still queued: {failed[:1]}")
 print(count)

@@ -14,15 +14,14 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestAStaleLeaderSendsNobodyBack: a leader stands still while another one is elected and gets
-// records, and is then the first of all nodes that comes back. A consumer that has read further
-// than it knows may not hear that its offset is out of range: it would begin anew.
-func TestAStaleLeaderSendsNobodyBack(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), recovery)
+// TestStaleLeaderDoesNotResetConsumer pauses a leader while a new leader is elected and accepts records. It then kills all nodes and restarts only the
+// stale leader. A consumer whose offset is beyond that leader's log must not get OFFSET_OUT_OF_RANGE, because it would reset its offset.
+func TestStaleLeaderDoesNotResetConsumer(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTimeout)
 	defer cancel()
 	d := cluster.StartReference(ctx, t)
 	ctx, nodes := d.Context(ctx), d.Nodes
-	load := &nodeLoad{bootstrap: d.Bootstrap(), enter: d.Security}
+	load := &nodeLoad{bootstrap: d.Bootstrap(), auth: d.Security}
 	client, err := load.client(kgo.DefaultProduceTopic(ordersTopic), kgo.AllowIdempotentProduceCancellation())
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +45,7 @@ func TestAStaleLeaderSendsNobodyBack(t *testing.T) {
 	stale := nodes[topics[ordersTopic].Partitions[0].Leader-1]
 	stale.Pause()
 	var next int64
-	for range 10 { // the first one may have reached it still
+	for range 10 { // The first record may still have reached the paused leader.
 		next = write() + 1
 	}
 	for _, n := range nodes {
@@ -55,11 +54,11 @@ func TestAStaleLeaderSendsNobodyBack(t *testing.T) {
 	stale.Start(t)
 	stale.WaitReady(ctx, t)
 	if err := fetchOne(ctx, stale.Client, topics[ordersTopic].ID, next); !errors.Is(err, kerr.NotLeaderForPartition) {
-		t.Errorf("%s leads by what was true before it stood still, and says of offset %d: %v", stale, next, err)
+		t.Errorf("fetch from the stale leader %s at offset %d: got %v, want NOT_LEADER_OR_FOLLOWER", stale, next, err)
 	}
 }
 
-// fetchOne asks a broker for the records of a partition from an offset on.
+// fetchOne fetches partition 0 from a broker at the given offset and returns the partition's error.
 func fetchOne(ctx context.Context, address string, id kadm.TopicID, offset int64) error {
 	return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		q := kmsg.NewPtrFetchRequest()

@@ -15,7 +15,7 @@ import (
 // unknownTopic is UNKNOWN_TOPIC_OR_PARTITION.
 const unknownTopic = 3
 
-func millis() int32 { return int32(patience.Milliseconds()) }
+func millis() int32 { return int32(requestTimeout.Milliseconds()) }
 
 func createTopic(c *broker.Conn, name string, partitions int32) error {
 	req, resp := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrCreateTopicsResponse()
@@ -23,7 +23,7 @@ func createTopic(c *broker.Conn, name string, partitions int32) error {
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, partitions, 1
 	req.Topics = append(req.Topics, topic)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return err
 	}
 	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
@@ -35,7 +35,7 @@ func createPartitions(c *broker.Conn, name string, partitions int32) error {
 	topic := kmsg.NewCreatePartitionsRequestTopic()
 	topic.Topic, topic.Count = name, partitions
 	req.Topics = append(req.Topics, topic)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return err
 	}
 	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
@@ -47,7 +47,7 @@ func deleteTopic(c *broker.Conn, name string) error {
 	topic := kmsg.NewDeleteTopicsRequestTopic()
 	topic.Topic = &name
 	req.Topics = append(req.Topics, topic)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return err
 	}
 	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
@@ -62,20 +62,20 @@ func alterConfig(c *broker.Conn, topic, key, value string) error {
 	resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeTopic, topic
 	resource.Configs = append(resource.Configs, config)
 	req.Resources = append(req.Resources, resource)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return err
 	}
 	return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
 }
 
-// describeConfig returns a value of a topic.
+// describeConfig returns the value of a topic config.
 func describeConfig(c *broker.Conn, topic, key string) (string, error) {
 	req, resp := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewPtrDescribeConfigsResponse()
 	req.Version = 4
 	resource := kmsg.NewDescribeConfigsRequestResource()
 	resource.ResourceType, resource.ResourceName, resource.ConfigNames = kmsg.ConfigResourceTypeTopic, topic, []string{key}
 	req.Resources = append(req.Resources, resource)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return "", err
 	}
 	if len(resp.Resources) != 1 || len(resp.Resources[0].Configs) != 1 || resp.Resources[0].Configs[0].Value == nil {
@@ -91,20 +91,20 @@ func alterQuota(c *broker.Conn, user string, rate float64) error {
 	entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: "user", Name: &user})
 	entry.Ops = append(entry.Ops, kmsg.AlterClientQuotasRequestEntryOp{Key: "producer_byte_rate", Value: 1 + rate})
 	req.Entries = append(req.Entries, entry)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return err
 	}
 	return kerr.ErrorForCode(resp.Entries[0].ErrorCode)
 }
 
-// describeQuota returns the rate that alterQuota was given.
+// describeQuota returns the rate that was passed to alterQuota.
 func describeQuota(c *broker.Conn, user string) (string, error) {
 	req, resp := kmsg.NewPtrDescribeClientQuotasRequest(), kmsg.NewPtrDescribeClientQuotasResponse()
 	req.Version = 1
 	component := kmsg.NewDescribeClientQuotasRequestComponent()
 	component.EntityType, component.MatchType, component.Match = "user", 0, &user
 	req.Components = append(req.Components, component)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return "", err
 	}
 	if len(resp.Entries) != 1 || len(resp.Entries[0].Values) != 1 {
@@ -113,25 +113,25 @@ func describeQuota(c *broker.Conn, user string) (string, error) {
 	return fmt.Sprint(resp.Entries[0].Values[0].Value - 1), nil
 }
 
-// known is what a broker says of a topic: the leaders by partition, -1 for none.
-type known struct {
+// topicMetadata is a broker's metadata for a topic: the error code, and the leader of each partition, or -1 if it has none.
+type topicMetadata struct {
 	code    int16
 	leaders []int32
 }
 
-func leadersOf(c *broker.Conn, name string) (k known, err error) {
+func leadersOf(c *broker.Conn, name string) (k topicMetadata, err error) {
 	req, resp := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrMetadataResponse()
 	req.Version, req.AllowAutoTopicCreation = 12, false
 	topic := kmsg.NewMetadataRequestTopic()
 	topic.Topic = &name
 	req.Topics = append(req.Topics, topic)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return k, err
 	}
 	if len(resp.Topics) != 1 {
-		return k, fmt.Errorf("Metadata of one topic was answered for %d", len(resp.Topics))
+		return k, fmt.Errorf("Metadata for one topic returned %d topics", len(resp.Topics))
 	}
-	k = known{code: resp.Topics[0].ErrorCode, leaders: make([]int32, len(resp.Topics[0].Partitions))}
+	k = topicMetadata{code: resp.Topics[0].ErrorCode, leaders: make([]int32, len(resp.Topics[0].Partitions))}
 	for _, p := range resp.Topics[0].Partitions {
 		if k.leaders[p.Partition] = p.Leader; p.ErrorCode != 0 {
 			k.leaders[p.Partition] = -1
@@ -149,11 +149,11 @@ func produce(c *broker.Conn, name string, partition int32) (code int16, err erro
 	part.Records = batch.AppendData(nil, 0, kafka.LeaderEpoch(0), time.Now().UnixMilli(), [][]byte{[]byte("record")})
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	if err := c.Call(req, resp, patience); err != nil {
+	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return 0, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return 0, fmt.Errorf("Produce to one partition was answered for %d topics", len(resp.Topics))
+		return 0, fmt.Errorf("Produce to one partition returned %d topics", len(resp.Topics))
 	}
 	return resp.Topics[0].Partitions[0].ErrorCode, nil
 }

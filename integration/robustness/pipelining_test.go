@@ -18,28 +18,28 @@ import (
 )
 
 const (
-	aheadPartitions = 2 // of each producer
-	aheadKills      = 4
+	pipelinedPartitions = 2 // partitions per producer
+	pipelinedKills      = 4
 )
 
-// TestProducersAreAhead kills the leaders of producers that send more before they have answers, and checks
-// that each partition has every record once and in order.
-func TestProducersAreAhead(t *testing.T) {
+// TestPipelinedProducers kills partition leaders while idempotent producers have several requests in flight, and checks that each partition has every
+// record once and in order.
+func TestPipelinedProducers(t *testing.T) {
 	python := peer.Python(t)
 	session := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
 	killLeadersOfPipelinedProducers(t, python, startCombined(t.Context(), t, session))
 }
 
-// TestReferenceProducersAreAhead is TestProducersAreAhead on the reference cluster.
-func TestReferenceProducersAreAhead(t *testing.T) {
+// TestReferencePipelinedProducers is TestPipelinedProducers on the reference cluster.
+func TestReferencePipelinedProducers(t *testing.T) {
 	python := peer.Python(t)
 	killLeadersOfPipelinedProducers(t, python, startCombinedReference(t.Context(), t))
 }
 
 func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
-	ctx, cancel := context.WithTimeout(peer.Entering(t.Context(), c.security...), 2*recovery)
+	ctx, cancel := context.WithTimeout(peer.Entering(t.Context(), c.security...), 2*recoveryTimeout)
 	defer cancel()
-	load := &nodeLoad{bootstrap: c.bootstrap, enter: c.security}
+	load := &nodeLoad{bootstrap: c.bootstrap, auth: c.security}
 	client, err := load.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(10_000))
 	if err != nil {
 		t.Fatal(err)
@@ -49,12 +49,12 @@ func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
 	min := "2"
 	topics := []string{"by-librdkafka", "by-franz-go"}
 	for _, topic := range topics {
-		create(ctx, t, admin, aheadPartitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
+		create(ctx, t, admin, pipelinedPartitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
 	}
 	written := make([]func() int, len(topics))
-	written[0] = writeAheadByLibrdkafka(ctx, t, python, c.clientConfig, topics[0])
-	written[1] = writeAhead(ctx, t, client, topics[1])
-	for round := range aheadKills {
+	written[0] = produceWithLibrdkafka(ctx, t, python, c.clientConfig, topics[0])
+	written[1] = produceWithFranz(ctx, t, client, topics[1])
+	for round := range pipelinedKills {
 		time.Sleep(2 * time.Second)
 		found, err := admin.ListTopics(ctx, topics[round%len(topics)])
 		if err != nil {
@@ -71,10 +71,10 @@ func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
 	}
 }
 
-// writeAheadByLibrdkafka writes until stop, which returns how many records each partition has.
-func writeAheadByLibrdkafka(ctx context.Context, t *testing.T, python string, c clientConfig, topic string) (stop func() int) {
+// produceWithLibrdkafka produces until stop is called. stop returns the number of records per partition.
+func produceWithLibrdkafka(ctx context.Context, t *testing.T, python string, c clientConfig, topic string) (stop func() int) {
 	t.Helper()
-	arguments := []string{filepath.Join("programs", "ahead.py"), strings.Join(c.bootstrap, ","), topic, fmt.Sprint(aheadPartitions)}
+	arguments := []string{filepath.Join("programs", "pipelined.py"), strings.Join(c.bootstrap, ","), topic, fmt.Sprint(pipelinedPartitions)}
 	cmd := exec.CommandContext(ctx, python, append(arguments, c.librdkafka...)...)
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, os.Stderr
@@ -98,8 +98,8 @@ func writeAheadByLibrdkafka(ctx context.Context, t *testing.T, python string, c 
 	}
 }
 
-// writeAhead is the same by franz-go.
-func writeAhead(ctx context.Context, t *testing.T, client *kgo.Client, topic string) (stop func() int) {
+// produceWithFranz is like produceWithLibrdkafka, but uses franz-go.
+func produceWithFranz(ctx context.Context, t *testing.T, client *kgo.Client, topic string) (stop func() int) {
 	done, count := make(chan struct{}), make(chan int)
 	go func() {
 		n := 0
@@ -110,7 +110,7 @@ func writeAhead(ctx context.Context, t *testing.T, client *kgo.Client, topic str
 				return
 			case <-time.After(time.Millisecond):
 			}
-			for p := range int32(aheadPartitions) {
+			for p := range int32(pipelinedPartitions) {
 				client.Produce(ctx, &kgo.Record{Topic: topic, Partition: p, Value: fmt.Append(nil, n)}, func(_ *kgo.Record, err error) {
 					if err != nil {
 						t.Errorf("franz-go: %v", err)
@@ -129,7 +129,7 @@ func writeAhead(ctx context.Context, t *testing.T, client *kgo.Client, topic str
 	}
 }
 
-// wantNumbers reads a topic whose partitions are to have 0, 1, 2... up to a count.
+// wantNumbers checks that each partition of a topic holds exactly the numbers from 0 to count-1.
 func wantNumbers(ctx context.Context, t *testing.T, load *nodeLoad, topic string, count int) {
 	t.Helper()
 	client, err := load.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
@@ -141,9 +141,9 @@ func wantNumbers(ctx context.Context, t *testing.T, load *nodeLoad, topic string
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%s: %d records for each partition", topic, count)
-	var next [aheadPartitions]int
-	for left := aheadPartitions * count; left > 0 && !t.Failed(); {
+	t.Logf("%s: %d records per partition", topic, count)
+	var next [pipelinedPartitions]int
+	for left := pipelinedPartitions * count; left > 0 && !t.Failed(); {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("%s: %d records are missing: %v", topic, left, err)
@@ -158,7 +158,7 @@ func wantNumbers(ctx context.Context, t *testing.T, load *nodeLoad, topic string
 	}
 	ends.Each(func(e kadm.ListedOffset) {
 		if e.Offset != int64(count) {
-			t.Errorf("%s-%d ends at %d, %d records were written", topic, e.Partition, e.Offset, count)
+			t.Errorf("%s-%d ends at offset %d, want %d", topic, e.Partition, e.Offset, count)
 		}
 	})
 }
