@@ -140,7 +140,7 @@ func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits disksp
 func freeOf(d *kmsg.DescribeLogDirsResponseDir) string {
 	free := fmt.Sprintf("%s of %s free", diskspace.Size(d.UsableBytes), diskspace.Size(d.TotalBytes))
 	if d.UsableBytes == 0 {
-		free += ", or out of inodes (`df -i`),"
+		free += " (or out of inodes: see `df -i`)"
 	}
 	return free
 }

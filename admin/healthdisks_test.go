@@ -50,7 +50,7 @@ func TestControllerDiskFinding(t *testing.T) {
 	d := kmsg.NewDescribeLogDirsResponseDir()
 	d.Dir, d.TotalBytes = "/meta", 500<<30
 	for usable, want := range map[int64]string{
-		100 << 30: "", 1 << 20: "controller 2 is low on disk space: 1.0 MiB of 500.0 GiB free for /meta", 0: "or out of inodes (`df -i`)",
+		100 << 30: "", 1 << 20: "controller 2 is low on disk space: 1.0 MiB of 500.0 GiB free for /meta", 0: "(or out of inodes: see `df -i`)",
 	} {
 		d.UsableBytes = usable
 		f := controllerDiskFinding(2, &d, diskspace.Limits{MinFree: 64 << 20, Reserve: 32 << 20})

@@ -25,7 +25,7 @@ func (h *Health) checkLatentProblems(ctx context.Context, c *Cluster, topics kad
 	}
 	if len(throttled) > 0 {
 		h.Findings = append(h.Findings, Finding{
-			Of: OfPartitions, Problem: "throttled without a reassignment", Partitions: throttled,
+			Of: OfPartitions, Problem: "throttled and not moving", Partitions: throttled,
 			Meaning: "a replica that falls behind catches up only at the throttled rate, and may never catch up",
 			Remedy:  "remove the replication throttle unless it is intentional",
 			Advice:  []Advice{{Step: EndThrottle}},
@@ -42,7 +42,7 @@ func (h *Health) checkLatentProblems(ctx context.Context, c *Cluster, topics kad
 		wanted, _ := strconv.Atoi(f.Value)
 		if have := len(h.Brokers) + len(h.Missing); f.Key == "offsets.topic.replication.factor" && wanted > have {
 			h.Findings = append(h.Findings, Finding{
-				Of: OfGroups, Problem: "consumer groups are unavailable", Partitions: []string{},
+				Of: OfGroups, Problem: "no consumer group can begin", Partitions: []string{},
 				Meaning: fmt.Sprintf("%s does not exist yet and cannot be created: its replication factor of %d exceeds the broker count of %d",
 					kafka.OffsetsTopic, wanted, have),
 				Remedy: "start more brokers, or lower offsets.topic.replication.factor on all brokers to the broker count",

@@ -43,7 +43,7 @@ func TestWildcardThrottlesArePreserved(t *testing.T) {
 	if err := c.Throttle(ctx, []admin.Move{{Topic: "b", Partition: 1, From: []int32{1, 2}, To: []int32{1, 3}}}, 1000); err != nil {
 		t.Fatal(err)
 	}
-	wantProblems(ctx, t, c, "throttled without a reassignment: b-1")
+	wantProblems(ctx, t, c, "throttled and not moving: b-1")
 	if err := c.UnthrottleAll(ctx); err != nil {
 		t.Fatal(err)
 	}

@@ -137,11 +137,11 @@ func (s *QuorumStatus) change(add bool, id kafka.NodeID, now time.Time) (*VoterC
 	}
 	switch {
 	case plan.nonVoter && s.follows(id, now):
-		return nil, advise(ShowQuorum, "controller %d is not a voter but is still running: stop it, then remove it again to unregister it", id)
+		return nil, advise(ShowQuorum, "controller %d is not a voter but is still running: stop it, then repeat the removal to unregister it", id)
 	case plan.nonVoter:
 	case add && voter >= 0 && slices.Contains(behind, fmt.Sprint(id)):
 		return nil, fmt.Errorf("controller %d is already a voter, with directory %s, but is lagging or unreachable: start it or, if its disk is lost, replace "+
-			"the controller (docs/operate/repair.md#a-controllers-disk-is-lost)", id, s.Voters[voter].DirectoryID)
+			"the controller (docs/operate/repair.md#controller-disk-failure)", id, s.Voters[voter].DirectoryID)
 	case add && voter >= 0:
 		return nil, fmt.Errorf("controller %d is already a voter, with directory %s", id, s.Voters[voter].DirectoryID)
 	case add && !s.follows(id, now):

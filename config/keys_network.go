@@ -17,14 +17,16 @@ var networkKeys = table(ScopeNode, []Key{
 	{Name: "early.start.listeners", Type: List, Default: unset, Valid: listOf(emptyAllowed), Effect: Refused,
 		Doc: "Listeners that can start before the authorizer is ready; kvorum opens its listeners once the metadata image is loaded."},
 	{Name: "max.connections", Type: Int, Default: is("2147483647"), Valid: atLeast(0), Scopes: clusterWide, Effect: OnController,
-		Doc: "Maximum number of open connections per listener. It is capped at one eighth of the process's file descriptor limit and at 10,000."},
+		Doc: "Maximum number of open connections across all of the broker's listeners. It is capped at one eighth of the process's file descriptor limit and " +
+			"at 10,000."},
 	{Name: "max.connections.per.ip", Type: Int, Default: is("2147483647"), Valid: atLeast(0), Scopes: clusterWide, Effect: OnController,
 		Doc: "Maximum number of connections from one IP address."},
 	{Name: "max.connections.per.ip.overrides", Type: String, Default: is(""), Scopes: clusterWide, Effect: OnController,
 		Doc: "Per-host overrides of max.connections.per.ip, as a list of host:limit with IP addresses or host names. The node fails to start if a host name does " +
 			"not exist in DNS."},
 	{Name: "max.connection.creation.rate", Type: Int, Default: is("2147483647"), Valid: atLeast(0), Scopes: clusterWide,
-		Effect: OnController, Doc: "Maximum number of new connections per second that a listener accepts. Further connections wait. The default is no limit."},
+		Effect: OnController, Doc: "Maximum number of new connections per second that the broker accepts across all of its listeners. Further connections wait. " +
+			"The default is no limit."},
 	{Name: "connections.max.idle.ms", Type: Long, Default: is("600000"), Effect: OnController,
 		Doc: "Time without a request after which an idle connection is closed."},
 	{Name: "connections.max.reauth.ms", Type: Long, Default: is("0"), Effect: OnController,

@@ -45,8 +45,8 @@ func TestDynamicListenerSecurity(t *testing.T) {
 	}
 	for key, want := range map[string]string{
 		"listener.name.inside.ssl.keystore.key":               "are both set",
-		"listener.name.inside.plain.sasl.jaas.config":         "does not end with a semicolon",
-		"listener.name.inside.scram-sha-512.sasl.jaas.config": "does not end with a semicolon",
+		"listener.name.inside.plain.sasl.jaas.config":         "missing semicolon at the end of the entry",
+		"listener.name.inside.scram-sha-512.sasl.jaas.config": "missing semicolon at the end of the entry",
 	} {
 		if _, err := n.Entrances(set(map[string]string{key: "M required a=hunter2"})); err == nil || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "hunter2") {

@@ -84,7 +84,7 @@ func TestInvalidPeerAuthentication(t *testing.T) {
 		{"listener.name.inside.scram-sha-512.sasl.jaas.config", "ScramLoginModule required;",
 			"listener INSIDE: this node has no user name and password to authenticate with; set " +
 				"listener.name.inside.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="},
-		{"listener.name.inside.scram-sha-512.sasl.jaas.config", `M required username="a" password=hunter2`, "does not end with a semicolon"},
+		{"listener.name.inside.scram-sha-512.sasl.jaas.config", `M required username="a" password=hunter2`, "missing semicolon at the end of the entry"},
 		{"kvorum.raft.tls.ca.file", "t", "kvorum.raft.tls.ca.file=t is also a listener's truststore"},
 		{"inter.broker.listener.name", "CONTROLLER", "CONTROLLER is not one of the broker's listeners"},
 		{"security.inter.broker.protocol", "SSL", "security.inter.broker.protocol=SSL conflicts with inter.broker.listener.name=INSIDE, which uses SASL_SSL"},

@@ -35,7 +35,7 @@ func TestListenerSASL(t *testing.T) {
 		"sasl.enabled.mechanisms=X": "listener SSL: SASL mechanism X is not supported by this release; set sasl.enabled.mechanisms to one or more of PLAIN",
 		"sasl.enabled.mechanisms=":  "sasl.enabled.mechanisms is empty, so no client could authenticate",
 		saslListener:                "listener SSL: PLAIN has no users; set listener.name.ssl.plain.sasl.jaas.config=",
-		saslListener + "listener.name.ssl.plain.sasl.jaas.config=M required a=b":                              "does not end with a semicolon",
+		saslListener + "listener.name.ssl.plain.sasl.jaas.config=M required a=b":                              "missing semicolon at the end of the entry",
 		saslListener + "listener.name.ssl.plain.sasl.jaas.config=PlainLoginModule required password=hunter2;": "defines no users; add them as user_NAME",
 		saslListener + "listener.name.ssl.plain.sasl.jaas.config=LdapLoginModule required user_base=hunter2;": "kvorum cannot load other Java classes",
 	} {

@@ -66,7 +66,7 @@ func (e *Everywhere) Served(ctx context.Context, brokers map[kafka.BrokerID]kafk
 		}
 		if err != nil {
 			e.retryAt = time.Now().Add(AskedWithin)
-			e.Logger.Info(e.What+" are unavailable until all brokers support them", "broker", id, "error", err)
+			e.Logger.Info("feature is unavailable until all brokers support it", "feature", e.What, "broker", id, "error", err)
 			return false
 		}
 		e.epochs[id] = epoch

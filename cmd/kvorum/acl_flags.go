@@ -22,7 +22,7 @@ func (w *aclFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVar(&w.allow, "allow", nil, "principal to allow, such as User:orders (repeatable)")
 	flags.StringArrayVar(&w.deny, "deny", nil, "principal to deny, which overrides any ACL that allows it (repeatable)")
-	flags.StringArrayVar(&w.hosts, "host", nil, "client IP address that the ACL applies to (repeatable; default: all)")
+	flags.StringArrayVar(&w.hosts, "host", nil, "client IP address, or CIDR range if metadata.version is 4.4-IV1 or later (repeatable; default: all)")
 	w.aclOperationFlags.add(cmd)
 }
 

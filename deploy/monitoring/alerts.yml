@@ -24,7 +24,7 @@ groups:
           description: >-
             Either a controller was formatted as a separate quorum, or two clusters share the same `cluster` label. To see each controller's
             quorum, run `kvorum quorum status -c server.properties --bootstrap-controller HOST:9093` on a node, once per controller.
-          manual: docs/operate/cluster.md#format
+          manual: docs/operate/cluster.md#storage-formatting
 
       - alert: KvorumBrokerWithoutController
         expr: kvorum_broker_seconds_since_controller > 10 or kvorum_broker_waits_for_controller == 1
@@ -36,7 +36,7 @@ groups:
             The broker is serving from its last known metadata. If it has just started, it may not be serving at all. Run
             `kvorum quorum status -c server.properties` on its host to see whether there is no active controller or the broker cannot reach
             it.
-          manual: docs/operate/failover.md#all-controllers-are-gone
+          manual: docs/operate/failover.md#controller-outage
 
       - alert: KvorumOfflinePartitions
         expr: max by (cluster) (kafka_controller_offline_partitions_count) > 0
@@ -47,7 +47,7 @@ groups:
           description: >-
             These partitions have no leader, so clients cannot produce to or consume from them. `kvorum cluster health` lists the partitions
             and the brokers to start.
-          manual: docs/operate/failover.md#no-eligible-replica-is-left
+          manual: docs/operate/failover.md#offline-partitions
 
       - alert: KvorumUnderMinISR
         expr: sum by (cluster) (kafka_replica_manager_under_min_isr_partition_count) > 0
@@ -58,7 +58,7 @@ groups:
           description: >-
             Producers with acks=all cannot write to these partitions. `kvorum cluster health` lists the partitions and the brokers that are
             down or lagging.
-          manual: docs/operate/monitoring.md#is-the-cluster-healthy
+          manual: docs/operate/monitoring.md#cluster-health
 
       - alert: KvorumDiskFull
         expr: kvorum_disk_state > 0
@@ -69,7 +69,7 @@ groups:
           description: >-
             A broker rejects writes to this directory, and a controller gives up leadership. `kvorum cluster log-dirs --topics` shows disk
             usage by topic. Delete old records with `kvorum topic trim TOPIC --offset @-24h`, or grow the file system.
-          manual: docs/operate/repair.md#a-brokers-disk-is-full
+          manual: docs/operate/repair.md#broker-disk-full
 
       - alert: KvorumLogDirectoryOffline
         expr: kafka_log_manager_offline_log_directory_count > 0
@@ -80,7 +80,7 @@ groups:
           description: >-
             I/O to the directory failed, and the broker took its replicas in that directory offline. `kvorum cluster log-dirs` shows which
             directory failed. Repair or replace the disk, then restart the broker.
-          manual: docs/operate/repair.md#a-brokers-disk-is-lost
+          manual: docs/operate/repair.md#broker-disk-failure
 
       - alert: KvorumNodeDown
         expr: up{job="kvorum"} == 0
@@ -102,7 +102,7 @@ groups:
           description: >-
             These brokers are registered but are down or still starting. `kvorum cluster brokers` lists them. If a broker is permanently
             gone, remove it with `kvorum cluster unregister --broker ID`.
-          manual: docs/operate/monitoring.md#is-the-cluster-healthy
+          manual: docs/operate/monitoring.md#cluster-health
 
       - alert: KvorumUnderReplicated
         expr: sum by (cluster) (kafka_replica_manager_under_replicated_partitions) > 0
@@ -113,7 +113,7 @@ groups:
           description: >-
             Further broker failures could make records unavailable or lose them. `kvorum cluster health` lists the brokers that are down or
             lagging.
-          manual: docs/operate/monitoring.md#is-the-cluster-healthy
+          manual: docs/operate/monitoring.md#cluster-health
 
       - alert: KvorumDiskLow
         expr: kvorum_disk_free_bytes / kvorum_disk_total_bytes < 0.15
@@ -124,7 +124,7 @@ groups:
           description: >-
             Free up disk space before the disk fills. `kvorum cluster log-dirs --topics` shows disk usage by topic. Reduce retention.ms for
             the largest topics, or reassign replicas to other brokers with `kvorum partitions balance --by bytes`.
-          manual: docs/operate/repair.md#a-brokers-disk-is-full
+          manual: docs/operate/repair.md#broker-disk-full
 
       - alert: KvorumMetadataBehind
         expr: >-
@@ -137,7 +137,7 @@ groups:
           description: >-
             A lagging broker does not see new topics or leader changes, and a lagging controller cannot take over. Possible causes are a
             full disk, a network problem or clock skew. Check the node's log, and run `kvorum quorum status` to see the lag of each node.
-          manual: docs/operate/repair.md#a-controllers-disk-is-full
+          manual: docs/operate/repair.md#controller-disk-full
 
       - alert: KvorumManyElections
         expr: max by (cluster) (round(increase(kafka_controller_new_active_controllers_count[15m]))) > 3
@@ -147,7 +147,7 @@ groups:
           description: >-
             Controllers are crashing, or their hosts, disks or network are so slow that heartbeats time out. `journalctl -u kvorum` on their
             hosts shows restarts and elections, and `kvorum quorum status` shows the lag of each controller.
-          manual: docs/operate/failover.md#the-active-controller-stops
+          manual: docs/operate/failover.md#controller-failover
 
       - alert: KvorumRecordsDamaged
         expr: count by (cluster, instance, topic) (kvorum_log_damaged_position) > 0
@@ -158,7 +158,7 @@ groups:
           description: >-
             A follower repairs corrupt records automatically, but a leader does not. Move leadership off the broker with
             `kvorum cluster maintenance start --broker ID`. When this alert clears, run `kvorum cluster maintenance stop --broker ID`.
-          manual: docs/operate/repair.md#stored-records-are-damaged
+          manual: docs/operate/repair.md#corrupt-log-segments
 
       - alert: KvorumRecordsSetAside
         expr: sum by (cluster, instance) (kvorum_set_aside_copies{committed="true"}) > 0
@@ -179,7 +179,7 @@ groups:
           description: >-
             Leadership is unbalanced, so some brokers carry extra load. If `kvorum cluster health` reports no problems,
             auto.leader.rebalance.enable is false. Run `kvorum partitions elect` to elect the preferred leaders.
-          manual: docs/reference/cli.md#what-you-want-to-do
+          manual: docs/reference/cli.md#commands-by-task
 
       - alert: KvorumCertificateExpires
         expr: kvorum_raft_certificate_expiration_timestamp_seconds - time() < 14 * 24 * 3600
@@ -200,4 +200,4 @@ groups:
           description: >-
             Once it expires, clients and other nodes cannot connect to this listener. Replace the file at ssl.keystore.location; the node
             reloads it automatically. If the certificate was created with `kvorum tls issue`, renew it with `kvorum tls renew node-ID`.
-          manual: docs/operate/security.md#certificates-end
+          manual: docs/operate/security.md#certificate-renewal

@@ -61,7 +61,7 @@ func formatSecured(ctx context.Context, t *testing.T) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
 	c.connectFlags = "--command-config admin.properties --brokers " + c.all(clientPort)
-	commands := manual.Read(t, "docs/operate/security.md").Section(t, "A new cluster")[0].Commands
+	commands := manual.Read(t, "docs/operate/security.md").Section(t, "Creating a secured cluster")[0].Commands
 	if len(commands) != 3 {
 		t.Fatalf("the manual creates a secured cluster with %q, want 3 commands", commands)
 	}

@@ -27,7 +27,7 @@ func steps(t *testing.T) (all []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, found := strings.Cut(string(page), "\n## Close a cluster that runs\n")
+	_, section, found := strings.Cut(string(page), "\n## Enabling TLS and authentication on a running cluster\n")
 	section, _, ended := strings.Cut(section, "\n## ")
 	if !found || !ended {
 		t.Fatal("docs/operate/security.md has no section on securing a running cluster")

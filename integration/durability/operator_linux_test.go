@@ -32,9 +32,9 @@ const (
 
 const (
 	repairPage         = "docs/operate/repair.md"
-	lostBrokerDisk     = "A broker's disk is lost"
-	lostControllerDisk = "A controller's disk is lost"
-	lostMetadataLog    = "A controller's metadata log is lost"
+	lostBrokerDisk     = "Broker disk failure"
+	lostControllerDisk = "Controller disk failure"
+	lostMetadataLog    = "Lost metadata log on one controller"
 	lostAllMetadata    = "All nodes have lost their metadata"
 )
 

@@ -21,18 +21,18 @@ import (
 
 // procedures maps each heading of the repair page that has commands to its test.
 var procedures = map[string]func(*procedure){
-	lostBrokerDisk:                                   (*procedure).brokerDiskIsLost,
-	"A broker's disk is full":                        (*procedure).brokerDiskIsFull,
-	"Stored records are damaged":                     (*procedure).recordsAreCorrupt,
-	"A topic was deleted by mistake":                 (*procedure).topicWasDeleted,
-	"A controller is down":                           (*procedure).controllerIsDown,
-	lostControllerDisk:                               (*procedure).controllerDiskIsLost,
-	lostMetadataLog:                                  (*procedure).metadataLogIsLost,
-	"No controller is active":                        (*procedure).noControllerIsActive,
-	"The disks of most controllers are lost":         (*procedure).mostDisksAreLost,
+	lostBrokerDisk:                    (*procedure).brokerDiskIsLost,
+	"Broker disk full":                (*procedure).brokerDiskIsFull,
+	"Corrupt log segments":            (*procedure).recordsAreCorrupt,
+	"Topic undelete":                  (*procedure).topicWasDeleted,
+	"Controller down":                 (*procedure).controllerIsDown,
+	lostControllerDisk:                (*procedure).controllerDiskIsLost,
+	lostMetadataLog:                   (*procedure).metadataLogIsLost,
+	"No controller is active":         (*procedure).noControllerIsActive,
+	"Loss of the controller majority": (*procedure).mostDisksAreLost,
 	"A controller was moved or restored from a copy": (*procedure).controllerWasMoved,
-	lostAllMetadata:                                  (*procedure).allMetadataIsLost,
-	"Recover the quorum from separate brokers":       (*procedure).recoverFromBrokers,
+	lostAllMetadata: (*procedure).allMetadataIsLost,
+	"Recover the quorum from separate brokers": (*procedure).recoverFromBrokers,
 }
 
 // TestRepairProcedures causes each failure on the repair page and runs the page's commands verbatim. The cluster must then be healthy and have every

@@ -49,11 +49,11 @@ func StartReference(ctx context.Context, t testing.TB) *Deployment {
 }
 
 // FormatReference formats the reference cluster: three combined nodes with TLS and SASL. It runs
-// the commands in the README's section "Three machines" and changes only their addresses. Without
+// the commands in the README's section "Three-node cluster" and changes only their addresses. Without
 // places, the nodes run on loopback addresses.
 func FormatReference(ctx context.Context, t testing.TB, binary string, places []Place) *Deployment {
 	t.Helper()
-	blocks := manual.Read(t, "README.md").Section(t, "Three machines")
+	blocks := manual.Read(t, "README.md").Section(t, "Three-node cluster")
 	if len(blocks) != 3 || len(blocks[1].Commands) != 1 {
 		t.Fatalf("the README should have three blocks, to format, start and use the cluster; it has %q", blocks)
 	}
