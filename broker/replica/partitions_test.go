@@ -118,7 +118,7 @@ func TestALongPollIsWokenByAnAppend(t *testing.T) {
 	}
 }
 
-func TestALongPollWaitsForMinBytes(t *testing.T) {
+func TestLongPollWaitsForMinBytes(t *testing.T) {
 	w := newWorld(t)
 	w.createLocalTopic("orders", 1)
 	one := len(someRecords(1))

@@ -26,8 +26,8 @@ func quorumBackup() *cobra.Command {
 			"configs such as keystore passwords. The files are readable only by their owner. Protect copies as\n" +
 			"you would protect passwords.\n\n" +
 			"The principal must be a super user or have CLUSTER_ACTION on the cluster.",
-		Example: "  kvorum quorum backup /backup/$(date +%F)\n  kvorum quorum backup /backup/$(date +%F) -b host1:9092\n" +
-			"  kvorum quorum backup /backup/$(date +%F) --bootstrap-controller host1:9093",
+		Example: "  kvorum quorum backup /backup/$(date +%F-%H%M%S)\n  kvorum quorum backup /backup/$(date +%F-%H%M%S) -b host1:9092\n" +
+			"  kvorum quorum backup /backup/$(date +%F-%H%M%S) --bootstrap-controller host1:9093",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			w, err := from.routesFor(cmd, protocol.KeyReadMetadataLog, "")
 			if err != nil {
