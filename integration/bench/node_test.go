@@ -25,11 +25,11 @@ import (
 // serverJVM are the options that Apache's kafka-server-start.sh gives a broker. The
 // tests' own are for many small nodes on one machine.
 var serverJVM = []string{"-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
-	"-XX:+ExplicitGCInvokesConcurrent"}
+	"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15"}
 
 // nodeProperties are the same on both sides. What a round has written is gone from
 // the disk before the next one but one, and ten minutes of load do not fill it.
-var nodeProperties = map[string]string{"log.segment.delete.delay.ms": "1000", "log.retention.check.interval.ms": "1000"}
+var nodeProperties = map[string]string{"log.segment.delete.delay.ms": "1000", "transaction.state.log.num.partitions": "4"}
 
 // propertiesOf are nodeProperties for a kvorum program. This tree's keeps nothing of deleted topics, as Apache's nodes; others may
 // not know the key.

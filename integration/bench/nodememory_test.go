@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
 )
 
 // TestNodeMemory keeps one node saturated by a producer and a consumer for ten
@@ -18,7 +20,9 @@ func TestNodeMemory(t *testing.T) {
 	if full && os.Getenv("KVORUM_BENCH_MEMORY") == "" {
 		t.Skip("skipped: make bench-memory runs the ten minutes of it")
 	}
-	node := formatNode(t, kvorum)
+	properties := propertiesOf(t, cluster.Binary(t))
+	properties["log.retention.check.interval.ms"] = "1000"
+	node := cluster.FormatSingleKvorum(t.Context(), t, properties)
 	node.StartReady(t.Context(), t)
 	keep := "268435456" // bytes of each of six partitions: twenty minutes would fill the disk
 	segment := "67108864"

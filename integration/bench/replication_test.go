@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 )
 
 // six is a cluster of three controllers and three brokers of one make, each a
@@ -20,21 +19,32 @@ type six struct {
 	side    side
 	quorum  *cluster.Quorum
 	brokers []cluster.Server
-	ids     []int32  // of the brokers
-	clients []string // the brokers' listeners
+	ids     []int32       // of the brokers
+	clients []string      // the brokers' listeners
+	startup time.Duration // from process start to the first acknowledged record
 }
 
-// benchSix runs a benchmark on six nodes of kvorum and then of Apache, the short
-// form on kvorum's alone: six JVMs cost a minute.
-func benchSix(t *testing.T, run func(t *testing.T, c *six)) {
-	for _, s := range []side{kvorum, apache} {
-		t.Run(string(s), func(t *testing.T) {
-			if s == apache && !full {
-				t.Skip("skipped: only KVORUM_BENCH=1 runs it on Apache's nodes")
-			}
-			run(t, formatSix(t, s))
-		})
+func (c *six) implementation() side { return c.side }
+
+// comparedSides returns both implementations. The smoke test runs kvorum only, because starting the JVMs takes up to a minute.
+func comparedSides() []side {
+	if full {
+		return []side{kvorum, apache}
 	}
+	return []side{kvorum}
+}
+
+// startClusters starts a six-node cluster of each implementation and creates a topic with replication factor 3 on it.
+func startClusters(t *testing.T, topic string, partitions int32) (both []*six) {
+	t.Helper()
+	for _, s := range comparedSides() {
+		c := formatSix(t, s)
+		c.startup = c.start(t)
+		createOn(t, c.clients[0], topic, partitions, 3)
+		c.awaitISR(t, topic)
+		both = append(both, c)
+	}
+	return both
 }
 
 func formatSix(t *testing.T, s side) *six {
@@ -46,9 +56,6 @@ func formatSix(t *testing.T, s side) *six {
 	for _, n := range c.quorum.FormatBrokers(t.Context(), t, kit.StartDriver(t), nodeProperties, kit, kit, kit) {
 		n.JVM = serverJVM
 		c.brokers, c.ids, c.clients = append(c.brokers, n), append(c.ids, n.ID), append(c.clients, n.Listener)
-	}
-	for _, n := range c.quorum.Controllers {
-		n.(*peer.Node).JVM = serverJVM
 	}
 	return c
 }
@@ -132,106 +139,177 @@ func (c *six) awaitISR(t *testing.T, topic string) kadm.TopicDetail {
 	}
 }
 
-// TestReplication measures three controllers and three brokers under records with
-// three replicas, acknowledged by all.
+// TestReplication measures three controllers and three brokers with replication factor 3 and acks=all. The faults come last, because a restarted
+// JVM is cold again.
 func TestReplication(t *testing.T) {
-	benchSix(t, func(t *testing.T, c *six) {
-		noteDuration(t, c.side, "from formatted disks to the first record with 3 replicas", "2 s", c.start(t))
-		createOn(t, c.clients[0], "steady", 6, 3)
-		c.awaitISR(t, "steady")
-		c.noteIdle(t)
-		noteResident(t, c.side, "six nodes resident, idle", "400 MiB", c.processes()...)
-		c.noteSteady(t, "steady", "acknowledged at 1000/s by 3 replicas, p50 / p99")
-		c.killBrokers(t, "steady")
-		c.hangBrokers(t, "steady")
-		c.killControllers(t, "steady")
-		c.ahead(t)
-		c.rates(t)
+	both := startClusters(t, "steady", 6)
+	for _, c := range both {
+		noteDuration(t, c.side, "Cold start: process start to the first acknowledged record", "", c.startup)
+	}
+	for _, c := range both {
+		noteResident(t, c.side, "RSS of all six nodes after startup", "", c.processes()...)
+		if full {
+			noteLatency(t, c.side, "Cold start: produce latency in the first 10 s at 1,000 records/s", steady(t, c.clients[0], "steady", 1000, 10*time.Second))
+		}
+	}
+	compareLatency(t, both, clusterWarmup, "Produce latency at 1,000 records/s")
+	compareIdleCPU(t, both)
+	compareThroughput(t, both)
+	compareSmallBatches(t, both)
+	for _, c := range both {
+		noteResident(t, c.side, "RSS of all six nodes after the throughput rounds", "", c.processes()...)
+	}
+	compareWithIdlePartitions(t, both)
+	for _, fault := range []func(*six, *testing.T, string){(*six).killControllers, (*six).hangBrokers, (*six).killBrokers} {
+		for _, c := range both {
+			fault(c, t, "steady")
+		}
+	}
+	for _, c := range both {
 		c.catchUp(t)
-		noteResident(t, c.side, "six nodes resident after these rates", "800 MiB", c.processes()...)
-		time.Sleep(sizes.removal) // gigabytes of deleted files go meanwhile, which holds up who fsyncs on the same disk
-		c.createTopics(t)
-	})
+	}
 }
 
-// TestReplicationBesideIdle measures what partitions in which nothing happens cost the records of others.
-func TestReplicationBesideIdle(t *testing.T) {
-	benchSix(t, func(t *testing.T, c *six) {
-		c.start(t)
-		createOn(t, c.clients[0], "steady", 6, 3)
+// compareWithIdlePartitions measures produce latency while the brokers also host many partitions without traffic.
+func compareWithIdlePartitions(t *testing.T, both []*six) {
+	t.Helper()
+	for _, c := range both {
 		createOn(t, c.clients[0], "idle", int32(sizes.idlePartitions), 3)
 		writeEach(t, c.clients[0], "idle", sizes.idlePartitions)
 		c.awaitISR(t, "idle")
-		settleDisk()
-		c.noteSteady(t, "steady", fmt.Sprintf("acknowledged at 1000/s beside %d idle partitions, p50 / p99", sizes.idlePartitions))
-	})
-}
-
-// noteIdle notes what the nodes of each role take when nothing happens.
-func (c *six) noteIdle(t *testing.T) {
-	t.Helper()
-	cores := idleCores(t, c.processes()...)
-	brokers, controllers, active := cores[:len(c.brokers)], cores[len(c.brokers):], c.quorum.Active(t.Context(), t)
-	noteIdle(t, c.side, "a broker, idle", brokers...)
-	noteIdle(t, c.side, "the active controller, idle", controllers[active])
-	noteIdle(t, c.side, "another controller, idle", slices.Delete(controllers, active, active+1)...)
-}
-
-// noteSteady notes how long a thousand records a second wait for three replicas.
-func (c *six) noteSteady(t *testing.T, topic, name string) {
-	t.Helper()
-	all := steady(t, c.clients[0], topic, 1000, sizes.steady)
-	p50, p99 := quantile(all, 0.5), quantile(all, 0.99)
-	note(t, c.side, name, "p99 15 ms", p99.Seconds(), short(p50)+" / "+short(p99))
-}
-
-// ahead measures a producer that sends little at a time to one partition, and does not wait for an
-// answer before it sends more: franz-go has five requests ahead.
-func (c *six) ahead(t *testing.T) {
-	t.Helper()
-	createOn(t, c.clients[0], "ahead", 1, 3)
-	c.awaitISR(t, "ahead")
-	var rate []float64
-	total := sizes.replicatedBytes / 64
-	for range sizes.turns {
-		began := time.Now()
-		produceBytes(t, c.clients[0], "ahead", 100, total, kgo.ProducerBatchMaxBytes(2<<10))
-		rate = append(rate, float64(total/100)/time.Since(began).Seconds())
 	}
-	least, median, most := spread(rate)
-	note(t, c.side, "records of 100 B in batches of 2 KiB, 5 requests ahead", "", median, fmt.Sprintf("%.0f/s (%.0f-%.0f)", median, least, most))
+	settleDisk()
+	compareLatency(t, both, nodeWarmup, fmt.Sprintf("Produce latency at 1,000 records/s with %d idle partitions", sizes.idlePartitions))
+	for _, c := range both {
+		removeOn(t, c.clients[0], "idle")
+	}
+	time.Sleep(sizes.removal) // deleting the logs delays every fsync on the same disk
+	settleDisk()
 }
 
-// rates measures how fast records get on three disks, and what that costs.
-func (c *six) rates(t *testing.T) {
+// compareIdleCPU records the CPU usage of each role without client load. It samples both clusters during the same interval.
+func compareIdleCPU(t *testing.T, both []*six) {
 	t.Helper()
+	var nodes []running
+	for _, c := range both {
+		nodes = append(nodes, c.processes()...)
+	}
+	all := idleCores(t, nodes...)
+	for i, c := range both {
+		cores := all[6*i : 6*i+6]
+		brokers, controllers, active := cores[:len(c.brokers)], cores[len(c.brokers):], c.quorum.Active(t.Context(), t)
+		noteIdle(t, c.side, "a broker", brokers...)
+		noteIdle(t, c.side, "the active controller", controllers[active])
+		noteIdle(t, c.side, "a standby controller", slices.Delete(controllers, active, active+1)...)
+	}
+}
+
+// compareLatency measures the produce latency at 1,000 records/s.
+func compareLatency(t *testing.T, both []*six, w warmup, name string) {
+	t.Helper()
+	rounds := compare(t, name, both, w, func(c *six) ([]time.Duration, float64) {
+		latencies := steady(t, c.clients[0], "steady", 1000, sizes.steady)
+		return latencies, latencyCost(latencies)
+	})
+	for _, c := range both {
+		noteLatency(t, c.side, name, slices.Concat(rounds[c.side]...))
+	}
+}
+
+// noteLatency records the p50 and the p99 of latencies in a row each.
+func noteLatency(t *testing.T, s side, name string, latencies []time.Duration) {
+	t.Helper()
+	noteDuration(t, s, name+", p50", "", quantile(latencies, 0.5))
+	noteDuration(t, s, name+", p99", "", quantile(latencies, 0.99))
+}
+
+// notePerSecond records the median rate of the rounds, with the minimum and the maximum.
+func notePerSecond(t *testing.T, s side, name string, rates []float64) {
+	t.Helper()
+	least, median, most := spread(rates)
+	note(t, s, name, "", median, fmt.Sprintf("%.0f/s (%.0f-%.0f)", median, least, most))
+}
+
+// column returns one value from the result of each round.
+func column[R, V any](rounds []R, value func(R) V) (values []V) {
+	for _, r := range rounds {
+		values = append(values, value(r))
+	}
+	return values
+}
+
+// sample is the rate of one round and the CPU time that the nodes used per unit of work.
+type sample struct{ rate, cpu float64 }
+
+func (s sample) getRate() float64 { return s.rate }
+func (s sample) getCPU() float64  { return s.cpu }
+
+// compareSmallBatches measures a producer that pipelines small batches to one partition. franz-go keeps five requests in flight.
+func compareSmallBatches(t *testing.T, both []*six) {
+	t.Helper()
+	const row = "Produce throughput, 100 B records in 2 KiB batches, one partition"
+	for _, c := range both {
+		createOn(t, c.clients[0], "pipelined", 1, 3)
+		c.awaitISR(t, "pipelined")
+	}
+	total := sizes.replicatedBytes / 64
+	rates := compare(t, row, both, nextWarmup, func(c *six) (float64, float64) {
+		start := time.Now()
+		produceBytes(t, c.clients[0], "pipelined", 100, total, kgo.ProducerBatchMaxBytes(2<<10))
+		seconds := time.Since(start).Seconds()
+		return float64(total/100) / seconds, seconds
+	})
+	for _, c := range both {
+		notePerSecond(t, c.side, row, rates[c.side])
+	}
+}
+
+// compareThroughput measures the produce throughput and its cost in CPU time. Each round writes to a new topic.
+func compareThroughput(t *testing.T, both []*six) {
+	t.Helper()
+	const row = "Produce throughput, 1 KiB records"
 	var memory pages
-	var rate, cpu []float64
 	total := sizes.replicatedBytes
-	for round := range sizes.turns + 1 {
-		topic := fmt.Sprintf("bytes-%d", round)
+	rounds := compare(t, row, both, nodeWarmup, func(c *six) (sample, float64) {
+		topic := name()
 		createOn(t, c.clients[0], topic, 6, 3)
 		c.awaitISR(t, topic)
+		defer removeOn(t, c.clients[0], topic)
 		memory.use(t)
 		settleDisk()
-		before, began := c.cpuSeconds(t), time.Now()
+		before, start := c.cpuSeconds(t), time.Now()
 		produceBytes(t, c.clients[0], topic, 1024, total)
-		if round > 0 { // the first one warms up
-			rate = append(rate, float64(total)/time.Since(began).Seconds())
-			cpu = append(cpu, (c.cpuSeconds(t)-before)/(float64(total)/1e9))
-		}
-		removeOn(t, c.clients[0], topic)
+		seconds := time.Since(start).Seconds()
+		return sample{float64(total) / seconds, (c.cpuSeconds(t) - before) / (float64(total) / 1e9)}, seconds
+	})
+	for _, c := range both {
+		noteRate(t, c.side, row, "", 1024, column(rounds[c.side], sample.getRate))
+		noteCPU(t, c.side, "CPU time of all six nodes, produce 1 KiB records", "", column(rounds[c.side], sample.getCPU))
 	}
-	noteRate(t, c.side, "produce 1024 B to 3 replicas, acks=all", "1 : 2.5", 1024, rate)
-	noteCPU(t, c.side, "processor time of all six, produce 1024 B", "0.4 of Apache's", cpu)
 }
 
-// createTopics creates topics of one partition with three replicas.
-func (c *six) createTopics(t *testing.T) {
+// TestReplicationTopics measures the creation of topics with one partition and replication factor 3. It has its own clusters, because the
+// thousands of topics that it leaves behind would affect the other measurements.
+func TestReplicationTopics(t *testing.T) {
+	both := startClusters(t, "steady", 6)
+	compareCreation(t, both, clusterWarmup, 3, func(c *six) []string { return c.clients }, 1, 32)
+}
+
+// compareCreation measures topic creation with each of the given numbers of requests in flight. The first measurement warms up within w.
+func compareCreation[S subject](t *testing.T, both []S, w warmup, replicas int16, addresses func(S) []string, inFlight ...int) {
 	t.Helper()
-	for _, outstanding := range []int{1, 32} {
-		r := createTopics(t, c.clients, 3, outstanding, sizes.one, 1<<30)
-		r.note(t, c.side, fmt.Sprintf("topics with 3 replicas created, %d outstanding", outstanding), "500/s", "")
+	for _, n := range inFlight {
+		row := fmt.Sprintf("Topic creation, %d in flight", n)
+		rounds := compare(t, row, both, w, func(s S) (created, float64) {
+			r := createTopics(t, addresses(s), replicas, n, sizes.one, 1<<30)
+			return r, 1e3 / r.rate()
+		})
+		for _, s := range both {
+			of := s.implementation()
+			notePerSecond(t, of, row, column(rounds[of], created.rate))
+			noteLatency(t, of, row, slices.Concat(column(rounds[of], func(r created) []time.Duration { return r.took })...))
+		}
+		w = nextWarmup
 	}
 }
 

@@ -115,12 +115,12 @@ func init() {
 	sizes.one, sizes.many, sizes.calls = 10*time.Second, 15*time.Second, 3
 	sizes.kills = map[side]int{kvorum: 100, apache: 10}
 	sizes.unsaved = 230_000 // of some 250,000 that are the 20 MiB between two snapshots
-	sizes.quiet, sizes.idle, sizes.starts = 10*time.Minute, 15*time.Second, 10
+	sizes.quiet, sizes.idle, sizes.starts = 10*time.Minute, 10*time.Second, 10
 	sizes.partitions, sizes.rounds, sizes.timingQuiet = 1_000_000, 3000, time.Minute
-	sizes.bytes, sizes.turns, sizes.logins, sizes.steady, sizes.nodePartitions = 3<<30, 3, 1500, 20*time.Second, 5000
+	sizes.bytes, sizes.turns, sizes.logins, sizes.steady, sizes.nodePartitions = 1<<30, 5, 750, 4*time.Second, 5000
 	sizes.restartPartitions, sizes.restartBytes = 6000, 6_700_000_000
 	sizes.grow, sizes.topics, sizes.load = time.Minute, 6000, 10*time.Minute
-	sizes.replicatedBytes, sizes.replicatedPartitions, sizes.removal = 1<<30, 30_000, 90*time.Second
+	sizes.replicatedBytes, sizes.replicatedPartitions, sizes.removal = 512<<20, 30_000, 20*time.Second
 	sizes.provisionPartitions = 10_000
 	sizes.pairs, sizes.pairBytes, sizes.authors = 20, 768<<20, 2*time.Second
 	sizes.groupMembers, sizes.groupPartitions, sizes.groupChanges, sizes.quietMembers, sizes.heartbeats = 1000, 10_000, 3, 10_000, 20*time.Second
@@ -129,8 +129,8 @@ func init() {
 	sizes.sharedRecords = 1_000_000
 	sizes.readers, sizes.readerChanges, sizes.readerDeaths = []int{2, 10, 100}, 10, 2
 	sizes.requests, sizes.requestTurn = []small{{pairs: 16, rate: 100}, {pairs: 500, rate: 10}}, 5*time.Second
-	sizes.brokerKills, sizes.controllerKills = map[side]int{kvorum: 10, apache: 3}, map[side]int{kvorum: 20, apache: 5}
-	sizes.hangs, sizes.watched, sizes.idlePartitions = 3, time.Minute, 3000
+	sizes.brokerKills, sizes.controllerKills = map[side]int{kvorum: 10, apache: 3}, map[side]int{kvorum: 3, apache: 3}
+	sizes.hangs, sizes.watched, sizes.idlePartitions = 3, 20*time.Second, 3000
 	if d, err := time.ParseDuration(os.Getenv("KVORUM_BENCH_LOAD")); err == nil {
 		sizes.quiet = d
 	}
@@ -155,7 +155,13 @@ func (s side) format(t *testing.T, o cluster.Options) *cluster.Quorum {
 		return cluster.FormatKvorum(t.Context(), t, o)
 	}
 	kit := requireApache(t)
-	return cluster.FormatApache(t.Context(), t, kit, kit.StartDriver(t), o)
+	q := cluster.FormatApache(t.Context(), t, kit, kit.StartDriver(t), o)
+	if full { // the smoke test keeps the options that start a JVM fastest
+		for _, n := range q.Controllers {
+			n.(*peer.Node).JVM = serverJVM
+		}
+	}
+	return q
 }
 
 // brokers starts three bench brokers and waits until they are unfenced.

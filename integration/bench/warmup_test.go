@@ -1,0 +1,134 @@
+package bench
+
+import (
+	"math"
+	"slices"
+	"testing"
+	"time"
+)
+
+// warmup bounds how long a side runs a workload before the measured rounds start.
+type warmup struct{ min, max time.Duration }
+
+var (
+	// clusterWarmup is for the first workload on six nodes. Six JVMs that share two cores need about three minutes to compile their hot paths.
+	clusterWarmup = warmup{3 * time.Minute, 5 * time.Minute}
+	// nodeWarmup is for the first workload on a single node or on a controller quorum.
+	nodeWarmup = warmup{time.Minute, 3 * time.Minute}
+	// nextWarmup is for a further workload on nodes that have already been warmed up.
+	nextWarmup = warmup{30 * time.Second, 2 * time.Minute}
+)
+
+// minImprovement is the fraction by which the cost of a round must fall for the warm-up to continue.
+const minImprovement = 0.05
+
+// done reports whether the warm-up is over, given its duration so far and the cost of each round (lower is better).
+func (w warmup) done(elapsed time.Duration, costs []float64) bool {
+	return elapsed >= w.max || elapsed >= w.min && !improving(costs)
+}
+
+// improving reports whether the last quarter of the rounds was cheaper than the quarter before it, by their medians. A window has at least two
+// rounds and grows with the warm-up, so that neither an outlier nor a short plateau ends a long warm-up.
+func improving(costs []float64) bool {
+	n, window := len(costs), max(2, len(costs)/4)
+	if n < 2*window {
+		return true
+	}
+	return medianOf(costs[n-window:]) < (1-minImprovement)*medianOf(costs[n-2*window:n-window])
+}
+
+func medianOf(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
+
+// subject is a running node or cluster of one implementation.
+type subject interface {
+	implementation() side
+	cpuSeconds(t *testing.T) float64
+}
+
+// compare warms up each subject with a workload and then runs the measured rounds, whose results it returns. The round function runs the workload
+// once and returns its result and its cost (lower is better). The smoke test skips the warm-up.
+//
+// The subjects alternate, and the order is reversed after each round, so that changes in the speed of the machine affect both equally. The subject
+// that is not measured stays up without client load. Suspending its processes would expire broker sessions and trigger elections, so compare logs
+// the CPU time that it uses instead.
+func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup, round func(S) (R, float64)) map[side][]R {
+	t.Helper()
+	if full {
+		for _, s := range subjects {
+			warmUp(t, name, s.implementation(), w, func() float64 {
+				_, cost := round(s)
+				return cost
+			})
+		}
+	}
+	results, costs := map[side][]R{}, map[side][]float64{}
+	idleCPU, idleTime := map[side]float64{}, map[side]float64{}
+	order := slices.Clone(subjects)
+	for range sizes.turns {
+		for i, s := range order {
+			other := order[len(order)-1-i]
+			before, start := other.cpuSeconds(t), time.Now()
+			result, cost := round(s)
+			idleCPU[other.implementation()] += other.cpuSeconds(t) - before
+			idleTime[other.implementation()] += time.Since(start).Seconds()
+			results[s.implementation()] = append(results[s.implementation()], result)
+			costs[s.implementation()] = append(costs[s.implementation()], cost)
+		}
+		slices.Reverse(order)
+	}
+	if full && len(subjects) > 1 {
+		for _, s := range subjects {
+			of := s.implementation()
+			t.Logf("%s: %s: measured costs %.3g; %.2f cores used during the other side's rounds", of, name, costs[of], idleCPU[of]/idleTime[of])
+		}
+	}
+	return results
+}
+
+// warmUp repeats a round until its cost stops falling. The minimum duration gives the JIT compiler time to work and does not apply to kvorum.
+func warmUp(t *testing.T, name string, s side, w warmup, round func() (cost float64)) {
+	t.Helper()
+	if s == kvorum {
+		w.min = 0
+	}
+	var costs []float64
+	start := time.Now()
+	for !w.done(time.Since(start), costs) {
+		costs = append(costs, round())
+	}
+	t.Logf("%s: %s: warm-up took %v, still improving: %t, costs %.3g", s, name, time.Since(start).Round(time.Second), improving(costs), costs)
+}
+
+// latencyCost is the geometric mean of p50 and p99 in milliseconds, so that a warm-up continues while either improves.
+func latencyCost(latencies []time.Duration) float64 {
+	return 1e3 * math.Sqrt(quantile(latencies, 0.5).Seconds()*quantile(latencies, 0.99).Seconds())
+}
+
+func TestWarmupEndsWhenRoundsStopImproving(t *testing.T) {
+	w := warmup{min: time.Minute, max: 5 * time.Minute}
+	for _, c := range []struct {
+		name    string
+		elapsed time.Duration
+		costs   []float64
+		want    bool
+	}{
+		{"no rounds", 0, nil, false},
+		{"too few rounds", 2 * time.Minute, []float64{1, 1, 1}, false},
+		{"plateau before the minimum", 59 * time.Second, []float64{1, 1, 1, 1}, false},
+		{"plateau at the minimum", time.Minute, []float64{1, 1, 1, 1}, true},
+		{"improving", 2 * time.Minute, []float64{100, 100, 94, 94}, false},
+		{"improvement below the threshold", 2 * time.Minute, []float64{100, 100, 96, 96}, true},
+		{"getting worse", 2 * time.Minute, []float64{1, 1, 2, 2}, true},
+		{"short plateau in a long warm-up", 2 * time.Minute, []float64{20, 19, 18, 17, 16, 15, 14, 13, 12, 11, 10, 9, 8, 8, 8, 8}, false},
+		{"slow outlier while improving", 2 * time.Minute, []float64{20, 19, 18, 17, 16, 15, 14, 13, 12, 11, 10, 90}, false},
+		{"fast outlier on a plateau", 2 * time.Minute, []float64{20, 15, 10, 8, 8, 8, 8, 8, 8, 8, 8, 1}, true},
+		{"improving at the maximum", 5 * time.Minute, []float64{8, 4, 2, 1}, true},
+	} {
+		if got := w.done(c.elapsed, c.costs); got != c.want {
+			t.Errorf("%s: done(%v, %v) = %t, want %t", c.name, c.elapsed, c.costs, got, c.want)
+		}
+	}
+}
