@@ -180,7 +180,7 @@ func (n *Node) Start(t testing.TB) {
 	}
 	jvm := n.JVM
 	if jvm == nil {
-		jvm = n.Kit.small
+		jvm = n.Kit.nodeJVM()
 	}
 	command := slices.Concat(n.Wrap, []string{"java"}, n.Kit.javaArgsWith(slices.Concat(jvm, n.Options), "kafka.Kafka", n.PropertiesFile()))
 	n.proc = process.Start(t, process.Spec{Name: n.String(), Path: command[0], Log: n.LogFile(), Args: command[1:]})
