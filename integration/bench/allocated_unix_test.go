@@ -7,8 +7,7 @@ import (
 	"syscall"
 )
 
-// allocatedOf is what a file takes of the disk, which is less than its size where
-// it has holes, as preallocated indexes have.
+// allocatedOf returns the disk space that a file occupies. It is less than the size of a sparse file, such as a preallocated index.
 func allocatedOf(info fs.FileInfo) int64 {
 	if s, ok := info.Sys().(*syscall.Stat_t); ok {
 		return int64(s.Blocks) * 512

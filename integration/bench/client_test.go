@@ -13,24 +13,23 @@ import (
 	"kvorum/integration/kit/broker"
 )
 
-// client asks the active controller, which it finds among the addresses. An
-// election in between costs time, not the benchmark: on a busy machine it may
-// happen, and is counted where that is the question.
+// client sends requests to the active controller, which it finds by trying each address. An election, which can happen on a busy machine, delays a
+// request but does not fail the benchmark.
 type client struct {
 	addresses []string
 	at        int
 	conn      *broker.Conn
 }
 
-// do repeats a question until a controller answers as the active one.
-func (c *client) do(ctx context.Context, ask func(*broker.Conn) error) error {
+// do retries a request until the active controller responds.
+func (c *client) do(ctx context.Context, request func(*broker.Conn) error) error {
 	var err error
-	for began := time.Now(); time.Since(began) < time.Minute; {
+	for started := time.Now(); time.Since(started) < time.Minute; {
 		if c.conn == nil {
 			c.conn, err = broker.Dial(ctx, c.addresses[c.at], "bench")
 		}
 		if err == nil {
-			if err = ask(c.conn); !elsewhere(err) {
+			if err = request(c.conn); !shouldTryNext(err) {
 				return err
 			}
 		}
@@ -38,12 +37,11 @@ func (c *client) do(ctx context.Context, ask func(*broker.Conn) error) error {
 		c.at, err = (c.at+1)%len(c.addresses), nil
 		time.Sleep(time.Millisecond)
 	}
-	return fmt.Errorf("no controller answered as the active one: %w", err)
+	return fmt.Errorf("timed out waiting for an active controller: %w", err)
 }
 
-// elsewhere tells that an error is of a connection, or of a controller that is
-// not active.
-func elsewhere(err error) bool {
+// shouldTryNext reports whether err is a connection error or comes from a controller that is not active.
+func shouldTryNext(err error) bool {
 	var known *kerr.Error
 	if err == nil {
 		return false
@@ -58,7 +56,7 @@ func (c *client) close() {
 	}
 }
 
-// quorum is what the active controller says of the metadata log.
+// quorum returns the state of the metadata log as reported by the active controller.
 func (c *client) quorum(t *testing.T) (p kmsg.DescribeQuorumResponseTopicPartition) {
 	t.Helper()
 	err := c.do(t.Context(), func(conn *broker.Conn) (err error) {

@@ -14,11 +14,11 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestCommitsGroups compares what groups of the classic protocol cost, as TestCommits does: members join, commit offsets and leave.
-// It fails where they surely take more processor time than before, or commit more slowly.
+// TestCommitsGroups compares classic consumer groups with the baseline: members join, commit offsets and leave. It fails on a statistically
+// significant increase in CPU time or decrease in commit throughput.
 func TestCommitsGroups(t *testing.T) {
-	before, now := other(t), cluster.Binary(t)
-	nodes := map[string]loaded{}
+	before, now := baselineBinary(t), cluster.Binary(t)
+	nodes := map[string]target{}
 	for which, binary := range map[string]string{"before": before, "now": now} {
 		properties := propertiesOf(t, binary)
 		properties["group.initial.rebalance.delay.ms"] = "200"
@@ -26,28 +26,28 @@ func TestCommitsGroups(t *testing.T) {
 		createOn(t, nodes[which].bootstrap, "classic", int32(sizes.classicMembers), 1)
 	}
 	cpu, rate := map[string][]float64{}, map[string][]float64{}
-	inTurns(sizes.pairs+1, "now", "before", func(pair int, which string) {
+	alternate(sizes.pairs+1, "now", "before", func(pair int, which string) {
 		seconds, commits := nodes[which].classic(t, fmt.Sprint("classic-", pair))
-		if pair > 0 { // else it warms up
+		if pair > 0 { // the first pair is a warm-up
 			cpu[which], rate[which] = append(cpu[which], max(1e-9, seconds)), append(rate[which], commits)
 		}
 	})
-	compareTimes(t, "classic groups, processor time", cpu["now"], cpu["before"])
+	compareTimes(t, "classic groups, CPU time", cpu["now"], cpu["before"])
 	low, middle, high := interval(rate["now"], rate["before"])
-	t.Logf("classic groups, commits a second: %.3f times (95 %%: %.3f to %.3f)", middle, low, high)
-	if full && high < slowest {
-		t.Error("classic groups commit offsets more slowly than before")
+	t.Logf("classic groups, offset commit throughput: ratio %.3f (95%% CI %.3f to %.3f)", middle, low, high)
+	if full && high < minRatio {
+		t.Error("classic groups commit offsets more slowly than in the baseline")
 	}
 }
 
-// classic has a group with a member for each partition, who all commit. It returns the node's processor time for all that, and
-// the commits of a second.
-func (l loaded) classic(t *testing.T, group string) (cpuSeconds, commits float64) {
+// classic runs a group with one member per partition, in which every member commits offsets. It returns the node's CPU time and the number of commits
+// per second.
+func (l target) classic(t *testing.T, group string) (cpuSeconds, commits float64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	before := l.cpuSeconds(t)
-	var settled atomic.Int32 // members with one partition
+	var settled atomic.Int32 // number of members that own exactly one partition
 	all := make(chan struct{})
 	clients := make([]*kgo.Client, sizes.classicMembers)
 	for i := range clients {
@@ -74,7 +74,7 @@ func (l loaded) classic(t *testing.T, group string) (cpuSeconds, commits float64
 	case <-ctx.Done():
 		t.Fatalf("%d of %d members have a partition", settled.Load(), len(clients))
 	}
-	began := time.Now()
+	started := time.Now()
 	var committing errgroup.Group
 	for i, client := range clients {
 		committing.Go(func() (failed error) {
@@ -93,6 +93,6 @@ func (l loaded) classic(t *testing.T, group string) (cpuSeconds, commits float64
 	if err := committing.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	commits = float64(len(clients)*sizes.classicCommits) / time.Since(began).Seconds()
+	commits = float64(len(clients)*sizes.classicCommits) / time.Since(started).Seconds()
 	return l.cpuSeconds(t) - before, commits
 }

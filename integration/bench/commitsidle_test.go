@@ -7,11 +7,11 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestCommitsIdle compares the processor time of six nodes that have nothing to do, those of both commits
-// beside each other. It fails where they surely take more than before.
+// TestCommitsIdle compares the CPU time of six idle nodes with the baseline. Both clusters are sampled during the same intervals. The test fails on a
+// statistically significant increase.
 func TestCommitsIdle(t *testing.T) {
-	clusters := map[string]loaded{"before": startSix(t, other(t)), "now": startSix(t, cluster.Binary(t))}
-	time.Sleep(sizes.idle) // what their start has left to do is done
+	clusters := map[string]target{"before": startSix(t, baselineBinary(t)), "now": startSix(t, cluster.Binary(t))}
+	time.Sleep(sizes.idle) // let background work from startup finish
 	taken, sum := map[string][]float64{}, map[string]float64{}
 	for turn := range sizes.pairs + 1 {
 		for which, nodes := range clusters {
@@ -23,5 +23,5 @@ func TestCommitsIdle(t *testing.T) {
 		}
 		time.Sleep(sizes.idle)
 	}
-	compareTimes(t, "six idle nodes, processor time of "+sizes.idle.String(), taken["now"], taken["before"])
+	compareTimes(t, "six idle nodes, CPU time in "+sizes.idle.String(), taken["now"], taken["before"])
 }

@@ -17,103 +17,121 @@ import (
 	"kvorum/snapshot"
 )
 
-// TestControllers measures three controllers with three bench brokers. The
-// requests go to the active controller's listener.
+// controllers is a running quorum of one implementation.
+type controllers struct {
+	side side
+	*cluster.Quorum
+}
+
+func (c controllers) implementation() side { return c.side }
+
+func (c controllers) cpuSeconds(t *testing.T) (sum float64) {
+	for _, n := range c.Controllers {
+		sum += cpuSeconds(t, n.(running))
+	}
+	return sum
+}
+
+// TestControllers measures three controllers with three stub brokers. The requests go directly to the active controller. Concurrent topic creation
+// runs last, because it leaves different numbers of topics on the two quorums, which would distort the failover times.
 func TestControllers(t *testing.T) {
-	bench(t, func(t *testing.T, s side, format func(cluster.Options) *cluster.Quorum) {
-		q := format(cluster.Options{Size: 3})
+	var both []controllers
+	for _, s := range availableSides(t) {
+		q := s.format(t, cluster.Options{Size: 3})
 		q.Start(t.Context(), t)
 		brokers(t, q)
-		memory(t, s, q)
-		q.Active(t.Context(), t)
-		creation(t, s, q, 1, sizes.one)
-		creation(t, s, q, 64, sizes.many)
-		largeCall(t, s, q, 9000)
-		largeCall(t, s, q, 20_000)
-		spurious(t, s, "elections without a kill under load", q, sizes.quiet)
-		failover(t, s, "active killed to the next topic created, min / p50 / worst", q, sizes.kills[s])
-	})
-}
-
-// memory reads the active controller's resident memory when it has had nothing
-// to do but heartbeats for a while.
-func memory(t *testing.T, s side, q *cluster.Quorum) {
-	t.Helper()
+		both = append(both, controllers{s, q})
+	}
 	time.Sleep(sizes.idle)
-	noteResident(t, s, "active controller resident, idle", "60 MiB", q.Controllers[q.Active(t.Context(), t)].(running))
+	for _, c := range both {
+		noteRSS(t, c.side, "RSS of the active controller after startup", c.Controllers[c.Active(t.Context(), t)].(running))
+	}
+	for _, c := range both {
+		countElections(t, c.side, "Elections under load without a fault", c.Quorum, sizes.electionLoad)
+	}
+	addresses := func(c controllers) []string { return c.Addresses }
+	compareCreation(t, both, nextWarmup, 3, addresses, 1)
+	compareLargeTopics(t, both)
+	for _, c := range both {
+		failover(t, c.side, "Active controller killed, until a topic is created", c.Quorum, sizes.kills[c.side])
+	}
+	compareCreation(t, both, nodeWarmup, 3, addresses, 64)
 }
 
-// names makes topic names that no other benchmark of the run has.
+// names counts the generated topic names, which keeps them unique within the run.
 var names atomic.Int64
 
 func name() string { return fmt.Sprintf("topic-%d", names.Add(1)) }
 
-// creation creates topics of one partition on three brokers for a while, over as
-// many connections as there may be requests outstanding.
-func creation(t *testing.T, s side, q *cluster.Quorum, outstanding int, d time.Duration) {
+// compareLargeTopics measures the creation of one topic with many partitions. Apache Kafka rejects the larger of the two topics.
+func compareLargeTopics(t *testing.T, both []controllers) {
 	t.Helper()
-	r := createTopics(t, q.Addresses, 3, outstanding, d, 1<<30)
-	target, p50 := "", "3 ms"
-	if outstanding > 1 {
-		target, p50 = "5,000/s", ""
+	const row = "Creation of a topic with 9000 partitions"
+	rounds := compare(t, row, both, nextWarmup, func(c controllers) (time.Duration, float64) {
+		took, err := c.createAndDelete(t, 9000)
+		if err != nil {
+			t.Fatalf("create a topic with 9000 partitions: %v", err)
+		}
+		return took, took.Seconds()
+	})
+	for _, c := range both {
+		noteDuration(t, c.side, row, quantile(rounds[c.side], 0.5))
 	}
-	r.note(t, s, fmt.Sprintf("topics created, %d outstanding", outstanding), target, p50)
-}
-
-// largeCall creates topics of many partitions, each in one call.
-func largeCall(t *testing.T, s side, q *cluster.Quorum, partitions int32) {
-	t.Helper()
-	row, target := fmt.Sprintf("one topic of %d partitions", partitions), ""
-	if partitions == 20_000 {
-		target = "1 s"
-	}
-	c := client{addresses: q.Addresses}
-	defer c.close()
-	var took []time.Duration
-	for range sizes.calls {
-		topic, start := name(), time.Now()
-		err := c.do(t.Context(), func(conn *broker.Conn) error { return create(conn, topic, partitions, callPatience) })
-		if refused := (*refusal)(nil); errors.As(err, &refused) {
-			note(t, s, row, target, 0, "refused: "+refused.message)
-			return
+	for _, c := range both {
+		const row = "Creation of a topic with 20000 partitions"
+		took, err := c.createAndDelete(t, 20_000)
+		if rejected := (*responseError)(nil); errors.As(err, &rejected) {
+			note(t, c.side, row, 0, "rejected: "+rejected.message)
+			continue
 		}
 		if err != nil {
-			t.Fatalf("create a topic of %d partitions: %v", partitions, err)
+			t.Fatalf("create a topic with 20000 partitions: %v", err)
 		}
-		took = append(took, time.Since(start))
-		err = c.do(t.Context(), func(conn *broker.Conn) error { return remove(conn, topic) })
-		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // an election took the answer
-			t.Fatalf("delete a topic of %d partitions: %v", partitions, err)
-		}
+		noteDuration(t, c.side, row, took)
 	}
-	noteDuration(t, s, row, target, quantile(took, 0.5))
 }
 
-// spurious creates and deletes topics for a while and counts the epochs that
-// begin although nobody killed a controller.
-func spurious(t *testing.T, s side, row string, q *cluster.Quorum, d time.Duration) {
+// createAndDelete creates a topic, deletes it, and returns the duration and the error of the creation.
+func (c controllers) createAndDelete(t *testing.T, partitions int32) (time.Duration, error) {
+	t.Helper()
+	active := client{addresses: c.Addresses}
+	defer active.close()
+	topic, start := name(), time.Now()
+	if err := active.do(t.Context(), func(conn *broker.Conn) error { return create(conn, topic, partitions, requestTimeout) }); err != nil {
+		return 0, err
+	}
+	took := time.Since(start)
+	err := active.do(t.Context(), func(conn *broker.Conn) error { return remove(conn, topic) })
+	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // the response to an earlier attempt can be lost in an election
+		t.Fatalf("delete a topic with %d partitions: %v", partitions, err)
+	}
+	return took, nil
+}
+
+// countElections creates and deletes topics for the duration d and counts the elections that occur without a fault.
+func countElections(t *testing.T, s side, row string, q *cluster.Quorum, d time.Duration) {
 	t.Helper()
 	watch := client{addresses: q.Addresses}
 	defer watch.close()
-	before, began := watch.quorum(t).LeaderEpoch, time.Now()
+	before, started := watch.quorum(t).LeaderEpoch, time.Now()
 	topics := churn(t, q, d)
-	note(t, s, row, "0 in 10 minutes", 0, fmt.Sprintf("%d in %v, %d topics created and deleted",
-		watch.quorum(t).LeaderEpoch-before, time.Since(began).Round(time.Second), topics))
+	note(t, s, row, 0, fmt.Sprintf("%d in %v, %d topics created and deleted",
+		watch.quorum(t).LeaderEpoch-before, time.Since(started).Round(time.Second), topics))
 }
 
-// churn creates and deletes topics for a while, and returns how many.
+// churn creates and deletes topics from 16 clients for the duration d and returns the number of topics.
 func churn(t *testing.T, q *cluster.Quorum, d time.Duration) int64 {
 	const clients = 16
 	var wait sync.WaitGroup
 	var topics atomic.Int64
-	began := time.Now()
+	started := time.Now()
 	for range clients {
 		wait.Go(func() {
 			c := client{addresses: q.Addresses}
 			defer c.close()
-			for time.Since(began) < d {
+			for time.Since(started) < d {
 				topic := name()
-				err := c.do(t.Context(), func(conn *broker.Conn) error { return create(conn, topic, 1, callPatience) })
+				err := c.do(t.Context(), func(conn *broker.Conn) error { return create(conn, topic, 1, requestTimeout) })
 				if err == nil {
 					err = c.do(t.Context(), func(conn *broker.Conn) error { return remove(conn, topic) })
 				}
@@ -127,30 +145,30 @@ func churn(t *testing.T, q *cluster.Quorum, d time.Duration) int64 {
 	return topics.Load()
 }
 
-// TestFailoverWithMostToRead has kvorum's kills of TestControllers where they take longest: just before a snapshot
-// is due, so that each controller that is started again has the longest log to read.
-func TestFailoverWithMostToRead(t *testing.T) {
+// TestFailoverWithLongestLogTail measures the worst case of kvorum's controller failover. It kills controllers just before a snapshot is due, so that
+// each restarted controller has the longest possible log to replay.
+func TestFailoverWithLongestLogTail(t *testing.T) {
 	q := kvorum.format(t, cluster.Options{Size: 3})
 	q.Start(t.Context(), t)
 	brokers(t, q)
 	q.Active(t.Context(), t)
 	createTopics(t, q.Addresses, 3, 64, sizes.many, 100_000)
-	for unsaved(t, q) < sizes.unsaved {
+	for logTail(t, q) < sizes.logTail {
 		churn(t, q, 100*time.Millisecond)
 	}
 	var took []time.Duration
 	for range sizes.kills[kvorum] {
 		took = append(took, kill(t, q))
 	}
-	if left := unsaved(t, q); full && left < sizes.unsaved { // a small quorum may make one at any time
-		t.Fatalf("a snapshot was made meanwhile: %d records follow it", left)
+	if left := logTail(t, q); full && left < sizes.logTail { // the small quorum of the smoke test can take a snapshot at any time
+		t.Fatalf("a snapshot was taken during the measurement: only %d records follow it", left)
 	}
-	t.Logf("active killed to the next topic created, min / p50 / worst: %v / %v / %v (%d)",
+	t.Logf("active controller killed, until a topic is created, min / median / max: %v / %v / %v (%d)",
 		short(slices.Min(took)), short(quantile(took, 0.5)), short(slices.Max(took)), len(took))
 }
 
-// unsaved counts the records that follow the newest snapshot of any controller.
-func unsaved(t *testing.T, q *cluster.Quorum) int64 {
+// logTail returns the number of records after the latest snapshot of any controller.
+func logTail(t *testing.T, q *cluster.Quorum) int64 {
 	t.Helper()
 	var saved int64
 	for _, c := range q.Controllers {
@@ -168,34 +186,34 @@ func unsaved(t *testing.T, q *cluster.Quorum) int64 {
 	return watch.quorum(t).HighWatermark - saved
 }
 
-// failover kills the active controller and creates a topic on what is left.
+// failover kills the active controller the given number of times and records the failover times.
 func failover(t *testing.T, s side, row string, q *cluster.Quorum, kills int) {
 	t.Helper()
 	var took []time.Duration
 	for range kills {
 		took = append(took, kill(t, q))
 	}
-	noteSpread(t, s, row, "worst 0.6 s", took)
+	noteSpread(t, s, row, took)
 }
 
-// kill kills the active controller, and starts it again when a topic was created without it. It returns how long that took.
+// kill kills the active controller and returns the time until the remaining controllers create a topic. It restarts the controller before it returns.
 func kill(t *testing.T, q *cluster.Quorum) time.Duration {
 	t.Helper()
 	active := q.Active(t.Context(), t)
 	left := slices.Delete(slices.Clone(q.Addresses), active, active+1)
-	began := time.Now()
+	started := time.Now()
 	q.Controllers[active].Kill()
-	if err := createAnywhere(t, left, began); err != nil {
-		t.Fatalf("after the active controller was killed: %v", err)
+	if err := createAnywhere(t, left, started); err != nil {
+		t.Fatalf("create a topic after killing the active controller: %v", err)
 	}
-	took := time.Since(began)
+	took := time.Since(started)
 	q.Controllers[active].Start(t)
 	q.Controllers[active].WaitReady(t.Context(), t)
 	return took
 }
 
-// createAnywhere asks one controller after the other until one creates a topic.
-func createAnywhere(t *testing.T, addresses []string, began time.Time) (err error) {
+// createAnywhere tries the controllers in rotation until one of them creates a topic.
+func createAnywhere(t *testing.T, addresses []string, started time.Time) (err error) {
 	topic, conns := name(), make([]*broker.Conn, len(addresses))
 	defer func() {
 		for _, c := range conns {
@@ -204,7 +222,7 @@ func createAnywhere(t *testing.T, addresses []string, began time.Time) (err erro
 			}
 		}
 	}()
-	for i := 0; time.Since(began) < time.Minute; i = (i + 1) % len(addresses) {
+	for i := 0; time.Since(started) < time.Minute; i = (i + 1) % len(addresses) {
 		if conns[i] == nil {
 			if conns[i], err = broker.Dial(t.Context(), addresses[i], "bench"); err != nil {
 				conns[i] = nil
@@ -214,7 +232,7 @@ func createAnywhere(t *testing.T, addresses []string, began time.Time) (err erro
 		err = create(conns[i], topic, 1, 5*time.Second)
 		var known *kerr.Error
 		switch {
-		case err == nil || errors.Is(err, kerr.TopicAlreadyExists): // of an attempt that was answered otherwise
+		case err == nil || errors.Is(err, kerr.TopicAlreadyExists): // an earlier attempt may have succeeded despite its error
 			return nil
 		case !errors.As(err, &known):
 			conns[i].Close()

@@ -1,12 +1,10 @@
-// Package bench measures kvorum and Apache Kafka 4.4.0 side by side, from one
-// run on one machine. Of the controllers: topic creation, failover, start, memory,
-// large images and read-your-writes. Of one node (TestNode...): rates, latency,
-// start, topics, partitions, restart, memory, and with TLS 1.3 rates and logins. Of
-// three brokers (TestReplication...): rates, failover, transactions.
-// TestCommits compares kvorum with itself as it was at another commit.
+// Package bench compares kvorum with Apache Kafka 4.4.0 on one machine. The TestNode benchmarks measure a single combined node, and the
+// TestReplication benchmarks measure clusters with replication factor 3. The TestCommits benchmarks compare kvorum with a build of another commit.
+// The remaining benchmarks measure the controllers and the resources to provision.
 //
-// `make bench` runs it in full and writes the tables into docs/reference/benchmarks.md, `make
-// bench-node` and `make bench-memory` the parts that their names say. A
-// plain `go test` runs each benchmark once in a small form, which shows that it
-// works and says nothing about speed.
+// A comparison warms up both implementations with the measured workload and then alternates between them. Rows that include JVM startup are labeled
+// "Cold start".
+//
+// `make bench` runs the benchmarks at full size and writes the tables into docs/reference/benchmarks.md. Without KVORUM_BENCH=1, `go test` runs each
+// benchmark once as a small smoke test, whose figures are meaningless.
 package bench

@@ -12,151 +12,110 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/crowd"
-	"kvorum/integration/kit/peer"
 )
 
-// TestNodeGroups measures what consumer groups of the newer protocol cost a node of each make,
-// the short form kvorum's alone. Both run all the time and take turns.
+// TestNodeGroups measures consumer groups that use the consumer rebalance protocol (KIP-848) on one node.
 func TestNodeGroups(t *testing.T) {
-	var both []contender
-	for _, s := range []side{kvorum, apache} {
-		if s == apache && !full {
-			continue
-		}
-		node := formatGroupNode(t, s)
-		node.StartReady(t.Context(), t)
-		both = append(both, contender{side: s, node: node})
-	}
-	t.Run("changes", func(t *testing.T) { measureChanges(t, both) })
+	// The consumers send no heartbeats while the other node is measured, so their sessions must outlast its warm-up.
+	both := startNodesWith(t, map[string]string{"group.consumer.max.session.timeout.ms": "600000", "group.consumer.session.timeout.ms": "600000"})
+	t.Run("changes", func(t *testing.T) { measureRebalances(t, both) })
 	t.Run("heartbeats", func(t *testing.T) { measureHeartbeats(t, both) })
 }
 
-func formatGroupNode(t *testing.T, s side) *cluster.Single {
-	// Consumers say nothing while it is the other node's turn.
-	properties := map[string]string{"group.consumer.max.session.timeout.ms": "600000", "group.consumer.session.timeout.ms": "600000"}
-	if s == kvorum {
-		return cluster.FormatSingleKvorum(t.Context(), t, properties)
-	}
-	kit := requireApache(t)
-	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties)
-	node.Server.(*peer.Node).JVM = serverJVM
-	return node
-}
-
-// assignmentInterval is that of group.consumer.assignment.interval.ms by default, and a bit more.
+// assignmentInterval is slightly longer than the default of group.consumer.assignment.interval.ms.
 const assignmentInterval = 1100 * time.Millisecond
 
-// groupTopics are so many that each has a tenth of the partitions.
+// groupTopics is the number of topics over which a group's partitions are spread.
 const groupTopics = 10
 
-// measureChanges measures how long it takes from one consumer who comes or goes until every other
-// one is at the group's new epoch and every partition has an owner.
-func measureChanges(t *testing.T, both []contender) {
+// measureRebalances measures a rebalance, from the moment one consumer joins or leaves until every member has the new group epoch and every
+// partition has an owner. Each round has one join and one leave.
+func measureRebalances(t *testing.T, both []testNode) {
 	t.Helper()
-	members, partitions := sizes.groupMembers, sizes.groupPartitions
-	took, cpu, together := map[side][]time.Duration{}, map[side][]float64{}, map[side]time.Duration{}
-	crowds := map[side]*crowd.Group{}
+	groups := map[side]*crowd.Group{}
 	for _, c := range both {
-		crowds[c.side] = gather(t, c, "crowd", members, partitions, 0)
-		began := time.Now()
-		settle(t, crowds[c.side])
-		together[c.side] = time.Since(began)
+		groups[c.side] = newGroup(t, c, "crowd", sizes.groupMembers, sizes.groupPartitions, 0)
+		settle(t, groups[c.side])
 	}
-	for range sizes.groupChanges + 1 {
-		for _, c := range both {
-			who := crowds[c.side]
-			for _, do := range []func(context.Context) error{who.Join, who.Remove} {
-				time.Sleep(assignmentInterval) // so that the change does not have to wait for it
-				before := c.loaded().cpuSeconds(t)
-				d, err := who.Change(within(t), do)
-				if err != nil {
-					t.Fatalf("%s: %v", c.side, err)
-				}
-				took[c.side] = append(took[c.side], d)
-				cpu[c.side] = append(cpu[c.side], c.loaded().cpuSeconds(t)-before)
+	type round struct {
+		took []time.Duration
+		cpu  float64 // seconds per rebalance
+	}
+	row := fmt.Sprintf("Rebalance of %d consumers and %d partitions", sizes.groupMembers, sizes.groupPartitions)
+	rounds := compare(t, row, both, nodeWarmup, func(c testNode) (r round, cost float64) {
+		group := groups[c.side]
+		for _, change := range []func(context.Context) error{group.Join, group.Remove} {
+			time.Sleep(assignmentInterval) // otherwise the coordinator delays the new assignment
+			before := c.cpuSeconds(t)
+			d, err := group.Change(groupContext(t), change)
+			if err != nil {
+				t.Fatalf("%s: %v", c.side, err)
 			}
+			r.took, r.cpu, cost = append(r.took, d), r.cpu+(c.cpuSeconds(t)-before)/2, cost+d.Seconds()
 		}
-		slices.Reverse(both)
-	}
+		return r, cost
+	})
 	for _, c := range both {
-		what := fmt.Sprintf("a consumer comes or goes, of %d with %d partitions", members, partitions)
-		noteSpread(t, c.side, what+": all at the new epoch, least / median / most", "half of Apache's", took[c.side][2:])
-		_, median, _ := spread(cpu[c.side][2:])
-		note(t, c.side, "the node's processor time for it", "", median, fmt.Sprintf("%.0f ms", median*1000))
-		noteDuration(t, c.side, fmt.Sprintf("%d consumers come at once", members), "", together[c.side])
-		crowds[c.side].Close()
-	}
-	if len(both) == 2 {
-		notePairs(t, "the same, change by change: Apache's time for one of kvorum's", "2 at least", took)
-		notePairs(t, "the same of processor time", "", cpu)
+		noteSpread(t, c.side, row, slices.Concat(column(rounds[c.side], func(r round) []time.Duration { return r.took })...))
+		cpu := medianOf(column(rounds[c.side], func(r round) float64 { return r.cpu }))
+		note(t, c.side, "CPU time per rebalance", cpu, fmt.Sprintf("%.0f ms", cpu*1000))
+		groups[c.side].Close()
 	}
 }
 
-// notePairs notes by how much Apache's node takes longer for a change than kvorum's has just before or after
-// it. The first two changes warm up.
-func notePairs[T time.Duration | float64](t *testing.T, what, target string, of map[side][]T) {
-	t.Helper()
-	var times []float64
-	for i, own := range of[kvorum][2:] {
-		if own > 0 {
-			times = append(times, float64(of[apache][2+i])/float64(own))
-		}
-	}
-	if len(times) == 0 {
-		return
-	}
-	least, median, most := spread(times)
-	note(t, kvorum, what, target, 0, fmt.Sprintf("%.3g (%.3g-%.3g)", median, least, most))
-}
-
-// measureHeartbeats measures the processor time of consumers who have nothing to say, each five
-// seconds as by default.
-func measureHeartbeats(t *testing.T, both []contender) {
+// measureHeartbeats measures the CPU usage and the latency of heartbeats in stable groups, at the default heartbeat interval.
+func measureHeartbeats(t *testing.T, both []testNode) {
 	t.Helper()
 	const groups = 10
+	members := map[side][]*crowd.Member{}
 	for _, c := range both {
-		var crowds []*crowd.Group
-		var all []*crowd.Member
 		for i := range groups {
-			who := gather(t, c, fmt.Sprint("quiet-", i), sizes.quietMembers/groups, groupTopics, quietSharing)
-			settle(t, who)
-			crowds, all = append(crowds, who), append(all, who.Members...)
+			group := newGroup(t, c, fmt.Sprint("quiet-", i), sizes.heartbeatMembers/groups, groupTopics, membersPerConnection)
+			defer group.Close()
+			settle(t, group)
+			members[c.side] = append(members[c.side], group.Members...)
 		}
-		beatFor(t, all, sizes.heartbeats/4)
-		before := c.loaded().cpuSeconds(t)
-		late := beatFor(t, all, sizes.heartbeats)
-		cores := (c.loaded().cpuSeconds(t) - before) / sizes.heartbeats.Seconds()
-		note(t, c.side, fmt.Sprintf("heartbeats of %d consumers", sizes.quietMembers), "0.2 cores", cores, fmt.Sprintf("%.3f cores", cores))
-		noteDuration(t, c.side, "the answer to one, p99", "", quantile(late, 0.99))
-		for _, who := range crowds {
-			who.Close()
-		}
+	}
+	type round struct {
+		cores     float64
+		latencies []time.Duration
+	}
+	row := fmt.Sprintf("CPU usage, heartbeats of %d consumers", sizes.heartbeatMembers)
+	rounds := compare(t, row, both, nextWarmup, func(c testNode) (round, float64) {
+		before := c.cpuSeconds(t)
+		latencies := sendHeartbeats(t, members[c.side], sizes.heartbeats)
+		cores := (c.cpuSeconds(t) - before) / sizes.heartbeats.Seconds()
+		return round{cores, latencies}, cores
+	})
+	for _, c := range both {
+		cores := medianOf(column(rounds[c.side], func(r round) float64 { return r.cores }))
+		note(t, c.side, row, cores, fmt.Sprintf("%.3f cores", cores))
+		noteLatency(t, c.side, "Heartbeat latency", slices.Concat(column(rounds[c.side], func(r round) []time.Duration { return r.latencies })...))
 	}
 }
 
-// quietSharing members share a connection: a node that may open 20,000 files takes 2,500.
-const quietSharing = 5
+// membersPerConnection is the number of members per connection. A node with a limit of 20,000 file descriptors accepts 2,500 connections.
+const membersPerConnection = 5
 
-// beatInterval is that of group.consumer.heartbeat.interval.ms by default.
-const beatInterval = 5 * time.Second
+// heartbeatInterval is Apache Kafka's default for group.consumer.heartbeat.interval.ms.
+const heartbeatInterval = 5 * time.Second
 
-// beatFor has each consumer send its heartbeats for a while, and returns how long answers took.
-func beatFor(t *testing.T, all []*crowd.Member, length time.Duration) (took []time.Duration) {
+// sendHeartbeats sends the heartbeats of all members for the given duration and returns their latencies.
+func sendHeartbeats(t *testing.T, all []*crowd.Member, length time.Duration) (took []time.Duration) {
 	t.Helper()
 	var working errgroup.Group
 	shares := slices.Collect(slices.Chunk(all, max(1, len(all)/crowd.Workers)))
 	times := make([][]time.Duration, len(shares))
 	for i, share := range shares {
 		working.Go(func() error {
-			began := time.Now()
+			started := time.Now()
 			for n := 0; ; n++ {
-				due := began.Add(beatInterval * time.Duration(n) / time.Duration(len(share)))
-				if due.Sub(began) >= length {
+				due := started.Add(heartbeatInterval * time.Duration(n) / time.Duration(len(share)))
+				if due.Sub(started) >= length {
 					return nil
 				}
-				time.Sleep(time.Until(due)) // that is the rate
+				time.Sleep(time.Until(due)) // spread the heartbeats evenly over the interval
 				sent := time.Now()
 				if err := share[n%len(share)].Beat(); err != nil {
 					return err
@@ -171,63 +130,63 @@ func beatFor(t *testing.T, all []*crowd.Member, length time.Duration) (took []ti
 	return slices.Concat(times...)
 }
 
-// within bounds what a group does.
-func within(t *testing.T) context.Context {
+// groupContext returns a context with the timeout for a group operation.
+func groupContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// settle has all members join. Their coordinator may have to load its groups first.
-func settle(t *testing.T, who *crowd.Group) {
+// settle joins all members to the group. It tolerates a coordinator that is still loading its groups.
+func settle(t *testing.T, consumers *crowd.Group) {
 	t.Helper()
-	who.Patient = true
-	defer func() { who.Patient = false }()
-	if err := who.Settle(within(t), 1); err != nil {
+	consumers.Patient = true
+	defer func() { consumers.Patient = false }()
+	if err := consumers.Settle(groupContext(t), 1); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// gather makes a group's topics and its consumers, who have not joined yet.
-func gather(t *testing.T, on contender, group string, members, partitions, sharing int) *crowd.Group {
+// newGroup creates the topics and the consumers of a group. The consumers do not join yet.
+func newGroup(t *testing.T, on testNode, group string, members, partitions, sharing int) *crowd.Group {
 	t.Helper()
-	who := &crowd.Group{Address: on.node.Bootstrap, ID: group, Partitions: partitions, Sharing: sharing}
+	consumers := &crowd.Group{Address: on.node.Bootstrap, ID: group, Partitions: partitions, Sharing: sharing}
 	for i := range groupTopics {
-		who.Topics = append(who.Topics, fmt.Sprintf("%s-%d", group, i))
-		createOn(t, on.node.Bootstrap, who.Topics[i], int32(partitions/groupTopics), 1)
+		consumers.Topics = append(consumers.Topics, fmt.Sprintf("%s-%d", group, i))
+		createOn(t, on.node.Bootstrap, consumers.Topics[i], int32(partitions/groupTopics), 1)
 	}
-	awaitTopics(t, on.node.Bootstrap, who)
+	awaitTopics(t, on.node.Bootstrap, consumers)
 	for range members {
-		if err := who.Add(t.Context()); err != nil {
+		if err := consumers.Add(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return who
+	return consumers
 }
 
-// awaitTopics waits until the node has all topics of a group, and a coordinator for it.
-func awaitTopics(t *testing.T, address string, who *crowd.Group) {
+// awaitTopics waits until every partition of the group's topics has a leader and the group has a coordinator.
+func awaitTopics(t *testing.T, address string, consumers *crowd.Group) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(address))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, admin := within(t), kadm.NewClient(client)
+	ctx, admin := groupContext(t), kadm.NewClient(client)
 	for {
-		topics, err := admin.ListTopics(ctx, who.Topics...)
+		topics, err := admin.ListTopics(ctx, consumers.Topics...)
 		led := 0
 		topics.EachPartition(func(p kadm.PartitionDetail) {
 			if p.Leader >= 0 {
 				led++
 			}
 		})
-		if err = errors.Join(err, admin.FindGroupCoordinators(ctx, who.ID)[who.ID].Err); err == nil && led == who.Partitions {
+		if err = errors.Join(err, admin.FindGroupCoordinators(ctx, consumers.ID)[consumers.ID].Err); err == nil && led == consumers.Partitions {
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("%s has %d of %d partitions: %v", who.ID, led, who.Partitions, err)
+			t.Fatalf("group %s: %d of %d partitions have a leader: %v", consumers.ID, led, consumers.Partitions, err)
 		}
-		time.Sleep(50 * time.Millisecond) // between two questions
+		time.Sleep(50 * time.Millisecond) // poll interval
 	}
 }

@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// imageCost is what a child process measured.
+// imageCost holds the measurements of a child process.
 type imageCost struct {
-	Load      time.Duration // of the snapshot
-	PeakBytes int64         // resident, at most, when it was loaded
-	Create    time.Duration // median of one more topic: decide, append, fold, publish
-	Allocated float64       // bytes, of one more topic
+	Load      time.Duration // time to load the snapshot
+	PeakBytes int64         // peak RSS after loading
+	Create    time.Duration // median time to create one more topic: decide, append, fold and publish
+	Allocated float64       // bytes allocated to create one more topic
 }
 
-// TestImage measures a large image in processes of their own: one writes the
-// snapshot, one loads it, and one does the same for an image without topics.
+// TestImage measures a large metadata image and compares it with an image without topics. Separate child processes write and load each snapshot, so
+// that the peak RSS covers only the load.
 func TestImage(t *testing.T) {
 	full, empty := t.TempDir(), t.TempDir()
 	child(t, "write", full, sizes.partitions, nil)
@@ -26,16 +26,17 @@ func TestImage(t *testing.T) {
 	var f, e imageCost
 	child(t, "load", full, sizes.partitions, &f)
 	child(t, "load", empty, 0, &e)
-	of := fmt.Sprintf("image of %d partitions, RF 3: ", sizes.partitions)
-	noteDuration(t, kvorum, of+"load from a snapshot", "6 s", f.Load)
-	note(t, kvorum, of+"peak resident memory of the load", "1.2 GiB", 0, fmt.Sprintf("%d MiB", f.PeakBytes>>20))
-	note(t, kvorum, of+"time of one more topic, on it / on an empty image", "2 : 1", 0,
+	of := fmt.Sprintf("Image of %d partitions: ", sizes.partitions)
+	noteDuration(t, kvorum, of+"snapshot load time", f.Load)
+	note(t, kvorum, of+"peak RSS during the load", 0, fmt.Sprintf("%d MiB", f.PeakBytes>>20))
+	note(t, kvorum, of+"time to create a topic / the same on an empty image", 0,
 		fmt.Sprintf("%s / %s = %.2f", short(f.Create), short(e.Create), float64(f.Create)/float64(e.Create)))
-	note(t, kvorum, of+"bytes allocated by one more topic, on it / on an empty image", "2 : 1", 0,
+
+	note(t, kvorum, of+"bytes allocated to create a topic / the same on an empty image", 0,
 		fmt.Sprintf("%.0f / %.0f = %.2f", f.Allocated, e.Allocated, f.Allocated/e.Allocated))
 }
 
-// child runs this test binary as one of the processes of TestImage.
+// child runs this test binary as a child process of TestImage and decodes its output into out.
 func child(t *testing.T, work, dir string, partitions int, out any) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])

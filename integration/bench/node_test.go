@@ -22,17 +22,12 @@ import (
 	"kvorum/integration/kit/process"
 )
 
-// serverJVM are the options that Apache's kafka-server-start.sh gives a broker. The
-// tests' own are for many small nodes on one machine.
-var serverJVM = []string{"-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
-	"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15"}
-
-// nodeProperties are the same on both sides. What a round has written is gone from
-// the disk before the next one but one, and ten minutes of load do not fill it.
+// nodeProperties are the broker configs of both implementations. The short deletion delay frees the disk space of a round soon after it ends. The
+// transaction log has as many partitions as the test kit gives to Apache Kafka.
 var nodeProperties = map[string]string{"log.segment.delete.delay.ms": "1000", "transaction.state.log.num.partitions": "4"}
 
-// propertiesOf are nodeProperties for a kvorum program. This tree's keeps nothing of deleted topics, as Apache's nodes; others may
-// not know the key.
+// propertiesOf returns nodeProperties for a kvorum binary. For this tree's binary it disables the retention of deleted topics, which Apache Kafka
+// does not have. A binary of another commit may not know that config.
 func propertiesOf(t *testing.T, binary string) map[string]string {
 	properties := maps.Clone(nodeProperties)
 	if binary == cluster.Binary(t) {
@@ -41,66 +36,84 @@ func propertiesOf(t *testing.T, binary string) map[string]string {
 	return properties
 }
 
-// benchNode runs a benchmark on one combined node of kvorum and then of Apache. The
-// short form is for kvorum alone: TestNodeTraffic shows that Apache's side works, and
-// each start of a JVM costs ten seconds.
+// benchNode runs a benchmark on a combined kvorum node and then on a combined Apache Kafka node. The smoke test runs kvorum only, because each JVM
+// start takes ten seconds and TestNodeTraffic already covers Apache Kafka.
 func benchNode(t *testing.T, run func(t *testing.T, s side, node *cluster.Single)) {
 	for _, s := range []side{kvorum, apache} {
 		t.Run(string(s), func(t *testing.T) {
 			if s == apache && !full {
-				t.Skip("skipped: only KVORUM_BENCH=1 runs it on Apache's node")
+				t.Skip("skipped: Apache Kafka runs only with KVORUM_BENCH=1")
 			}
 			run(t, s, formatNode(t, s))
 		})
 	}
 }
 
-func formatNode(t *testing.T, s side) *cluster.Single {
+func formatNode(t *testing.T, s side) *cluster.Single { return formatNodeWith(t, s, nil) }
+
+// formatNodeWith formats a combined node with configs in addition to nodeProperties.
+func formatNodeWith(t *testing.T, s side, extra map[string]string) *cluster.Single {
 	if s == kvorum {
-		return cluster.FormatSingleKvorum(t.Context(), t, propertiesOf(t, cluster.Binary(t)))
+		properties := propertiesOf(t, cluster.Binary(t))
+		maps.Copy(properties, extra)
+		return cluster.FormatSingleKvorum(t.Context(), t, properties)
 	}
-	kit := requireApache(t)
-	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), nodeProperties)
-	node.Server.(*peer.Node).JVM = serverJVM
+	kit, properties := requireApache(t), maps.Clone(nodeProperties)
+	maps.Copy(properties, extra)
+	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties)
+	node.Server.(*peer.Node).JVM = peer.ServerJVM // also in the smoke test, which checks that the JVM accepts the options
 	return node
 }
 
-// contender is one of two nodes that run at once. One is asked at a time, in turns,
-// so that the machine's moods fall on both; the other one is idle meanwhile.
-type contender struct {
-	side   side
-	node   *cluster.Single
-	closed closed
+// startNodesWith starts a combined node of each compared implementation with additional configs.
+func startNodesWith(t *testing.T, extra map[string]string) (both []testNode) {
+	for _, s := range comparedSides() {
+		node := formatNodeWith(t, s, extra)
+		node.StartReady(t.Context(), t)
+		both = append(both, testNode{side: s, node: node})
+	}
+	return both
 }
 
-func (c contender) loaded() loaded { return loaded{c.node.Bootstrap, 1, []running{c.node}} }
+// testNode is a running combined node of one implementation.
+type testNode struct {
+	side         side
+	node         *cluster.Single
+	tlsListeners tlsListeners
+}
 
-// startBoth starts a node of each make, of kvorum alone where Apache cannot run.
-func startBoth(t *testing.T, k *keys) []contender {
+func (c testNode) implementation() side { return c.side }
+
+func (c testNode) cpuSeconds(t *testing.T) float64 { return cpuSeconds(t, c.node) }
+
+func (c testNode) target() target { return target{c.node.Bootstrap, 1, []running{c.node}} }
+
+// availableSides returns both implementations, or only kvorum if Apache Kafka cannot run here.
+func availableSides(t *testing.T) []side {
 	sides := []side{kvorum}
 	t.Run("peer", func(t *testing.T) {
 		requireApache(t)
 		sides = append(sides, apache)
 	})
-	return startSides(t, k, sides...)
+	return sides
 }
 
-// startSides starts a node of each side; without keys none has TLS.
-func startSides(t *testing.T, k *keys, sides ...side) (both []contender) {
+// startSides starts a combined node of each side. If k is not nil, the nodes also have TLS listeners.
+func startSides(t *testing.T, k *keys, sides ...side) (both []testNode) {
 	for _, s := range sides {
 		node := formatNode(t, s)
-		var listeners closed
+		var listeners tlsListeners
 		if k != nil {
-			listeners = k.close(t, node)
+			listeners = k.addListeners(t, node)
 		}
 		node.StartReady(t.Context(), t)
-		both = append(both, contender{s, node, listeners})
+		both = append(both, testNode{s, node, listeners})
 	}
 	return both
 }
 
-// firstOf is firstRecord for a cluster of one.
-func firstOf(ctx context.Context, bootstrap string) error {
+// produceFirst produces one record to an auto-created topic on a single node, retrying until the node is ready.
+func produceFirst(ctx context.Context, bootstrap string) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 2 * time.Millisecond }),
 		kgo.AllowAutoTopicCreation(), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1))
@@ -111,7 +124,7 @@ func firstOf(ctx context.Context, bootstrap string) error {
 	return client.ProduceSync(ctx, &kgo.Record{Topic: "first", Value: []byte("record")}).FirstErr()
 }
 
-// adminOf is a client, which the caller closes.
+// adminOf returns an admin client, which the caller must close.
 func adminOf(t *testing.T, bootstrap string) *kadm.Client {
 	t.Helper()
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(bootstrap))
@@ -127,14 +140,14 @@ func createOn(t *testing.T, bootstrap, topic string, partitions int32, replicas 
 	defer admin.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	// Nobody else takes this name: if it is there, an election took the first answer.
+	// The name is unique, so TOPIC_ALREADY_EXISTS means that the response to an earlier attempt was lost in an election.
 	_, err := admin.CreateTopic(ctx, partitions, replicas, nil, topic)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		t.Fatal(err)
 	}
 }
 
-// randomBytes is a value that does not compress, the same in every run.
+// randomBytes returns n incompressible bytes, which are the same in every run.
 func randomBytes(n int) []byte {
 	var seed [32]byte
 	value := make([]byte, n)
@@ -161,22 +174,22 @@ func writeEach(t *testing.T, bootstrap, topic string, partitions int) {
 	}
 }
 
-// running is what has a process.
+// running is a node with a process.
 type running interface{ Process() *process.Process }
 
-// cpuSeconds is the processor time that a node's process has used.
+// cpuSeconds returns the user and system CPU time that a node's process has used.
 func cpuSeconds(t *testing.T, node running) float64 {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", node.Process().PID()))
 	if err != nil {
-		t.Skip("skipped: this system does not tell a process's processor time")
+		t.Skip("skipped: this system does not report the CPU time of a process")
 	}
 	_, rest, _ := strings.Cut(string(text), ") ")
 	fields := strings.Fields(rest)
 	user, err1 := strconv.ParseFloat(fields[11], 64)
 	system, err2 := strconv.ParseFloat(fields[12], 64)
 	if err1 != nil || err2 != nil {
-		t.Fatalf("/proc/pid/stat has %q and %q", fields[11], fields[12])
+		t.Fatalf("invalid utime %q or stime %q in /proc/PID/stat", fields[11], fields[12])
 	}
 	return (user + system) / 100 // USER_HZ
 }

@@ -10,21 +10,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"kvorum/integration/kit/cluster"
 )
 
-// TestNodeMemory keeps one node saturated by a producer and a consumer for ten
-// minutes and reads its resident memory after two of them and at the end.
+// TestNodeMemory saturates one node with a producer and a consumer for ten minutes and samples its RSS every two minutes.
 func TestNodeMemory(t *testing.T) {
 	if full && os.Getenv("KVORUM_BENCH_MEMORY") == "" {
-		t.Skip("skipped: make bench-memory runs the ten minutes of it")
+		t.Skip("skipped: takes ten minutes; run make bench-memory")
 	}
-	properties := propertiesOf(t, cluster.Binary(t))
-	properties["log.retention.check.interval.ms"] = "1000"
-	node := cluster.FormatSingleKvorum(t.Context(), t, properties)
+	node := formatNodeWith(t, kvorum, map[string]string{"log.retention.check.interval.ms": "1000"})
 	node.StartReady(t.Context(), t)
-	keep := "268435456" // bytes of each of six partitions: twenty minutes would fill the disk
+	keep := "268435456" // bytes per partition; without retention the load would fill the disk
 	segment := "67108864"
 	admin, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap))
 	if err != nil {
@@ -42,11 +37,11 @@ func TestNodeMemory(t *testing.T) {
 	work.Go(func() { saturate(ctx, t, node.Bootstrap, "load") })
 	work.Go(func() { drain(ctx, t, node.Bootstrap, "load") })
 
-	began := time.Now()
+	started := time.Now()
 	read := func(at time.Duration) float64 {
-		time.Sleep(time.Until(began.Add(at)))
+		time.Sleep(time.Until(started.Add(at)))
 		mib := float64(node.Process().ResidentBytes()) / (1 << 20)
-		note(t, kvorum, fmt.Sprintf("resident after %v under load", at.Round(time.Second/10)), "", mib, fmt.Sprintf("%.0f MiB", mib))
+		note(t, kvorum, fmt.Sprintf("RSS after %v under load", at.Round(time.Second/10)), mib, fmt.Sprintf("%.0f MiB", mib))
 		return mib
 	}
 	early := read(sizes.load / 5)
@@ -54,10 +49,10 @@ func TestNodeMemory(t *testing.T) {
 		read(sizes.load * time.Duration(i) / 5)
 	}
 	ratio := read(sizes.load) / early
-	note(t, kvorum, "the last to the first", "1.1", 0, fmt.Sprintf("%.2f", ratio))
+	note(t, kvorum, "Ratio of the last sample to the first", 0, fmt.Sprintf("%.2f", ratio))
 }
 
-// saturate writes records of 1 KiB as fast as they are taken.
+// saturate produces 1 KiB records as fast as the node accepts them.
 func saturate(ctx context.Context, t *testing.T, bootstrap, topic string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.ProducerBatchMaxBytes(1_000_000))
@@ -70,13 +65,13 @@ func saturate(ctx context.Context, t *testing.T, bootstrap, topic string) {
 	for ctx.Err() == nil {
 		client.Produce(ctx, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil && ctx.Err() == nil {
-				t.Errorf("a record was not acknowledged: %v", err)
+				t.Errorf("produce: %v", err)
 			}
 		})
 	}
 }
 
-// drain reads what comes; what retention takes away before it is read is skipped.
+// drain consumes the topic until ctx is done. It skips records that retention has already deleted.
 func drain(ctx context.Context, t *testing.T, bootstrap, topic string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics(topic))
 	if err != nil {

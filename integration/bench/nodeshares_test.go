@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -12,57 +11,41 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
-
-	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 )
 
-// sharedPartitions are read by sharingConsumers, which are one group.
+// One share group of sharingConsumers members consumes a topic with sharedPartitions partitions.
 const (
 	sharedPartitions = 8
 	sharingConsumers = 8
 )
 
-// TestNodeShares measures how fast a share group of eight consumers gets and accepts what is in a topic, on a node of each make:
-// both run and take turns, the short form on kvorum's alone.
+// TestNodeShares measures how fast a share group consumes and acknowledges the records of a topic on one node.
 func TestNodeShares(t *testing.T) {
 	properties := map[string]string{
 		"group.coordinator.rebalance.protocols":            "classic,consumer,streams,share",
 		"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
 	}
-	both := []contender{{side: kvorum, node: cluster.FormatSingleKvorum(t.Context(), t, properties)}}
-	if full {
-		kit := requireApache(t)
-		node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties)
-		node.Server.(*peer.Node).JVM = serverJVM
-		both = append(both, contender{side: apache, node: node})
-	}
-	for _, c := range both {
-		c.node.StartReady(t.Context(), t)
-	}
+	both := startNodesWith(t, properties)
+	w := nodeWarmup
 	for _, size := range []int{100, 1024} {
-		rates, cpu := map[side][]float64{}, map[side][]float64{}
-		for round := range sizes.turns + 1 {
-			for _, c := range both {
-				rate, seconds := c.share(t, fmt.Sprintf("shared-%d-%d", size, round), size, sizes.sharedRecords)
-				if round > 0 { // else it warms up
-					rates[c.side], cpu[c.side] = append(rates[c.side], rate), append(cpu[c.side], seconds*1e6/float64(sizes.sharedRecords))
-				}
-			}
-			slices.Reverse(both)
+		row := fmt.Sprintf("Share group of %d consumers, %d B records", sharingConsumers, size)
+		rounds := compare(t, row, both, w, func(c testNode) (sample, float64) {
+			topic := name()
+			defer removeAndWait(t, c.node.Bootstrap, topic)
+			rate, cpu := c.share(t, topic, size, sizes.sharedRecords)
+			return sample{rate, cpu * 1e6 / float64(sizes.sharedRecords)}, 1e6 / rate
+		})
+		for _, c := range both {
+			notePerSecond(t, c.side, row, column(rounds[c.side], sample.getRate))
+			cpu := medianOf(column(rounds[c.side], sample.getCPU))
+			note(t, c.side, fmt.Sprintf("CPU time per million records, %d B records", size), cpu, fmt.Sprintf("%.2f s", cpu))
 		}
-		for s := range rates {
-			least, median, most := spread(rates[s])
-			note(t, s, fmt.Sprintf("a share group of %d, %d B", sharingConsumers, size), "2 times Apache's", median,
-				fmt.Sprintf("%.0f/s (%.0f-%.0f)", median, least, most))
-			_, median, _ = spread(cpu[s])
-			note(t, s, fmt.Sprintf("processor time for a million shared records, %d B", size), "", median, fmt.Sprintf("%.1f s", median))
-		}
+		w = nextWarmup
 	}
 }
 
-// share fills a topic, and has a new group read it. It returns the records of a second, and the processor time of the node.
-func (c contender) share(t *testing.T, topic string, size, records int) (rate, cpu float64) {
+// share fills a topic and consumes it with a new share group. It returns the records per second and the node's CPU time while consuming.
+func (c testNode) share(t *testing.T, topic string, size, records int) (rate, cpu float64) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -84,16 +67,16 @@ func (c contender) share(t *testing.T, topic string, size, records int) (rate, c
 	if err := writer.Flush(ctx); err != nil {
 		t.Fatal(err)
 	}
-	beginEarliest(ctx, t, writer, topic)
+	resetToEarliest(ctx, t, writer, topic)
 	return c.accept(ctx, t, topic, records)
 }
 
-// accept has the group of a topic's name read it.
-func (c contender) accept(ctx context.Context, t *testing.T, topic string, records int) (rate, cpu float64) {
+// accept consumes and acknowledges the records of a topic with the share group of the same name.
+func (c testNode) accept(ctx context.Context, t *testing.T, topic string, records int) (rate, cpu float64) {
 	t.Helper()
 	ctx, done := context.WithCancel(ctx)
 	defer done()
-	var began, accepted atomic.Int64
+	var started, accepted atomic.Int64
 	before := cpuSeconds(t, c.node)
 	var all errgroup.Group
 	for range sharingConsumers {
@@ -108,10 +91,10 @@ func (c contender) accept(ctx context.Context, t *testing.T, topic string, recor
 				if err := context.Cause(ctx); err != nil {
 					return nil
 				}
-				began.CompareAndSwap(0, time.Now().UnixNano())
+				started.CompareAndSwap(0, time.Now().UnixNano())
 				got := int64(f.NumRecords())
 				if now := accepted.Add(got); now >= int64(records) && now-got < int64(records) {
-					rate = float64(records) / time.Since(time.Unix(0, began.Load())).Seconds()
+					rate = float64(records) / time.Since(time.Unix(0, started.Load())).Seconds()
 					done()
 				}
 			}
@@ -122,13 +105,13 @@ func (c contender) accept(ctx context.Context, t *testing.T, topic string, recor
 		t.Fatal(err)
 	}
 	if rate == 0 {
-		t.Fatalf("%d of %d records were read", accepted.Load(), records)
+		t.Fatalf("consumed %d records, want %d", accepted.Load(), records)
 	}
 	return rate, cpuSeconds(t, c.node) - before
 }
 
-// beginEarliest has a share group begin with the first record.
-func beginEarliest(ctx context.Context, t *testing.T, client *kgo.Client, group string) {
+// resetToEarliest sets share.auto.offset.reset=earliest for a group.
+func resetToEarliest(ctx context.Context, t *testing.T, client *kgo.Client, group string) {
 	t.Helper()
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeGroupConfig, group

@@ -12,101 +12,101 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestNodeStart measures from the start of a formatted node's process to the first
-// acknowledged record of a new topic, and its memory once it is idle.
+// TestNodeStart measures the time from the start of a formatted node's process to the first acknowledged record of a new topic, and then the RSS
+// and CPU usage of the idle node.
 func TestNodeStart(t *testing.T) {
-	benchNode(t, func(t *testing.T, s side, node *cluster.Single) {
-		var took []time.Duration
-		for i := range sizes.starts {
-			if i > 0 {
+	sides := comparedSides()
+	took, nodes := map[side][]time.Duration{}, make([]running, len(sides))
+	for round := range sizes.starts {
+		for i, s := range sides {
+			node := formatNode(t, s)
+			took[s], nodes[i] = append(took[s], startToFirst(t, node)), node
+			if round < sizes.starts-1 {
 				node.Kill()
-				node = formatNode(t, s)
 			}
-			took = append(took, startToFirst(t, node))
 		}
-		noteSpread(t, s, "start on a formatted directory to the first acknowledged record, min / p50 / worst", "30 ms", took)
-		noteIdle(t, s, "the node, idle", idleCores(t, node)...)
-		noteResident(t, s, "resident, idle", "50 MiB", node)
-	})
+	}
+	for i, cores := range idleCores(t, nodes...) {
+		noteSpread(t, sides[i], "Cold start: process start to the first acknowledged record", took[sides[i]])
+		noteRSS(t, sides[i], "RSS after startup, idle", nodes[i])
+		noteIdle(t, sides[i], "the node after startup", cores)
+	}
 }
 
-// idleCores returns what each of some nodes takes when nobody asks them for anything.
+// idleCores returns the CPU usage of each node, in cores, without client load.
 func idleCores(t *testing.T, nodes ...running) []float64 {
 	t.Helper()
-	time.Sleep(sizes.idle) // what their start has left to do is done
+	time.Sleep(sizes.idle) // let background work from startup or earlier load finish
 	cores := make([]float64, len(nodes))
 	for i, n := range nodes {
 		cores[i] = cpuSeconds(t, n)
 	}
-	time.Sleep(sizes.watched)
+	time.Sleep(sizes.idleInterval)
 	for i, n := range nodes {
-		cores[i] = (cpuSeconds(t, n) - cores[i]) / sizes.watched.Seconds()
+		cores[i] = (cpuSeconds(t, n) - cores[i]) / sizes.idleInterval.Seconds()
 	}
 	return cores
 }
 
-// noteIdle notes the most of what idle nodes take.
+// noteIdle records the CPU usage of the busiest of the idle nodes.
 func noteIdle(t *testing.T, s side, name string, cores ...float64) {
 	t.Helper()
 	busiest := slices.Max(cores)
-	note(t, s, "processor time of "+name, "0.5 % of a core", busiest, fmt.Sprintf("%.2f %% of a core", 100*busiest))
+	note(t, s, "Idle CPU usage of "+name, busiest, fmt.Sprintf("%.2f %% of a core", 100*busiest))
 }
 
-// startToFirst starts the node and returns how long it took from there to the
-// first acknowledged record.
+// startToFirst starts the node and returns the time until it acknowledges the first record.
 func startToFirst(t *testing.T, node *cluster.Single) time.Duration {
 	t.Helper()
-	began := time.Now()
+	started := time.Now()
 	node.Start(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	if err := firstOf(ctx, node.Bootstrap); err != nil {
+	if err := produceFirst(ctx, node.Bootstrap); err != nil {
 		t.Fatal(err)
 	}
-	return time.Since(began)
+	return time.Since(started)
 }
 
-// noteResident notes the resident memory of nodes together.
-func noteResident(t *testing.T, s side, name, target string, nodes ...running) {
+// noteRSS records the total RSS of the nodes.
+func noteRSS(t *testing.T, s side, name string, nodes ...running) {
 	t.Helper()
 	mib := 0.0
 	for _, n := range nodes {
 		mib += float64(n.Process().ResidentBytes()) / (1 << 20)
 	}
-	note(t, s, name, target, mib, fmt.Sprintf("%.0f MiB", mib))
+	note(t, s, name, mib, fmt.Sprintf("%.0f MiB", mib))
 }
 
-// TestNodePartitions measures topics of many partitions, and what they cost in
-// memory when nothing happens in them.
+// TestNodePartitions measures the creation of a topic with many partitions on a node that has just started, and the RSS with idle partitions.
 func TestNodePartitions(t *testing.T) {
 	n := sizes.nodePartitions
 	benchNode(t, func(t *testing.T, s side, node *cluster.Single) {
 		node.StartReady(t.Context(), t)
-		began := time.Now()
+		started := time.Now()
 		createOn(t, node.Bootstrap, "many", int32(n), 1)
-		noteDuration(t, s, fmt.Sprintf("one topic of %d partitions", n), "100 ms for 5,000", time.Since(began))
+		noteDuration(t, s, fmt.Sprintf("Cold start: creation of a topic with %d partitions", n), time.Since(started))
 		writeEach(t, node.Bootstrap, "many", n)
-		noteDuration(t, s, fmt.Sprintf("the same until each of the %d leaders has taken a record", n), "2 s", time.Since(began))
+		noteDuration(t, s, fmt.Sprintf("Cold start: creation until all %d partitions have acknowledged a record", n), time.Since(started))
 		createOn(t, node.Bootstrap, "more", int32(n), 1)
 		writeEach(t, node.Bootstrap, "more", n)
 		time.Sleep(sizes.idle)
-		noteResident(t, s, fmt.Sprintf("resident with %d idle partitions that have a record each", 2*n), "300 MiB for 10,000", node)
+		noteRSS(t, s, fmt.Sprintf("RSS with %d idle partitions of one record each", 2*n), node)
 	})
 }
 
-// TestNodeRestart measures how long a node with data in many partitions takes to
-// come back, after a clean shutdown and after it was killed.
+// TestNodeRestart measures the restart of a node with data in many partitions, after a clean shutdown and after SIGKILL.
 func TestNodeRestart(t *testing.T) {
 	n, total := sizes.restartPartitions, sizes.restartBytes
 	benchNode(t, func(t *testing.T, s side, node *cluster.Single) {
 		node.StartReady(t.Context(), t)
 		createOn(t, node.Bootstrap, "many", int32(n), 1)
 		produceBytes(t, node.Bootstrap, "many", 1024, total, kgo.RecordPartitioner(kgo.UniformBytesPartitioner(64<<10, false, false, nil)))
-		settleDisk()
-		what := fmt.Sprintf("restart with %d partitions, %.1f GB, to the first acknowledged record: ", n, float64(total)/1e9)
+		syncDisks()
+		what := fmt.Sprintf("Cold start: restart with %d partitions and %.1f GB to the first acknowledged record, ", n, float64(total)/1e9)
 		node.Stop(t)
-		noteDuration(t, s, what+"clean", "1 s for 6,000", startToFirst(t, node))
+		noteDuration(t, s, what+"after a clean shutdown", startToFirst(t, node))
 		node.Kill()
-		noteDuration(t, s, what+"killed", "2 s", startToFirst(t, node))
+		noteDuration(t, s, what+"after SIGKILL", startToFirst(t, node))
 	})
 }

@@ -3,6 +3,7 @@ package bench
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -10,35 +11,43 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/integration/kit/broker"
-	"kvorum/integration/kit/cluster"
 )
 
-// TestNodeTopics measures how fast a client creates topics of one partition on one
-// node, with one and with many requests outstanding, once more when there are
-// thousands of topics, and on a new node with all of them on one connection.
+// TestNodeTopics measures the creation of topics with one partition on one node. Each request in flight has its own connection, except in the
+// last measurement.
 func TestNodeTopics(t *testing.T) {
-	const outstanding = 32
-	benchNode(t, func(t *testing.T, s side, node *cluster.Single) {
-		node.StartReady(t.Context(), t)
-		at := []string{node.Bootstrap}
-		one := createTopics(t, at, 1, 1, sizes.one, 1<<30)
-		one.note(t, s, "topics created on one node, 1 outstanding", "1,500/s", "3 ms")
-		many := createTopics(t, at, 1, outstanding, sizes.one, 1<<30)
-		many.note(t, s, fmt.Sprintf("topics created on one node, %d outstanding", outstanding), "1,000/s", "")
-		have := len(one.took) + len(many.took)
-		have += len(createTopics(t, at, 1, outstanding, sizes.grow, sizes.topics-have).took)
-		last := createTopics(t, at, 1, outstanding, sizes.one, 1<<30)
-		note(t, s, fmt.Sprintf("the same where there are %d topics, as far as a minute makes so many", sizes.topics), "no slower", last.rate(),
-			fmt.Sprintf("%.0f/s at %d", last.rate(), have))
-		node.Kill()
-		node = formatNode(t, s)
-		node.StartReady(t.Context(), t)
-		rate := createOverOne(t, node.Bootstrap, outstanding, sizes.one/2)
-		note(t, s, fmt.Sprintf("topics created over one connection, %d outstanding", outstanding), "2,500/s", rate, fmt.Sprintf("%.0f/s", rate))
+	const inFlight = 32
+	both := startNodesWith(t, nil)
+	compareCreation(t, both, nodeWarmup, 1, func(c testNode) []string { return []string{c.node.Bootstrap} }, 1, inFlight)
+	row := fmt.Sprintf("Topic creation, %d in flight on one connection", inFlight)
+	rates := compare(t, row, both, nextWarmup, func(c testNode) (float64, float64) {
+		rate := createOnOneConnection(t, c.node.Bootstrap, inFlight, sizes.one/2)
+		return rate, 1e3 / rate
 	})
+	for _, c := range both {
+		notePerSecond(t, c.side, row, rates[c.side])
+	}
 }
 
-// created is a run of topic creations.
+// compareCreation measures topic creation with each of the given numbers of requests in flight. The first measurement warms up within w.
+func compareCreation[S subject](t *testing.T, both []S, w warmup, replicas int16, addresses func(S) []string, inFlight ...int) {
+	t.Helper()
+	for _, n := range inFlight {
+		row := fmt.Sprintf("Topic creation, %d in flight", n)
+		rounds := compare(t, row, both, w, func(s S) (created, float64) {
+			r := createTopics(t, addresses(s), replicas, n, sizes.one, 1<<30)
+			return r, 1e3 / r.rate()
+		})
+		for _, s := range both {
+			of := s.implementation()
+			notePerSecond(t, of, row, column(rounds[of], created.rate))
+			noteLatency(t, of, row, slices.Concat(column(rounds[of], func(r created) []time.Duration { return r.took })...))
+		}
+		w = nextWarmup
+	}
+}
+
+// created holds the latencies and the duration of a run of topic creations.
 type created struct {
 	took    []time.Duration
 	elapsed time.Duration
@@ -46,33 +55,25 @@ type created struct {
 
 func (r created) rate() float64 { return float64(len(r.took)) / r.elapsed.Seconds() }
 
-func (r created) note(t *testing.T, s side, name, target, p50 string) {
-	t.Helper()
-	note(t, s, name, target, r.rate(), fmt.Sprintf("%.0f/s", r.rate()))
-	noteDuration(t, s, name+", p50", p50, quantile(r.took, 0.5))
-	noteDuration(t, s, name+", p99", "", quantile(r.took, 0.99))
-}
-
-// createTopics creates topics of one partition for a while, at most so many, over
-// as many connections to the first address that answers as there may be requests
-// outstanding.
-func createTopics(t *testing.T, addresses []string, replicas int16, outstanding int, length time.Duration, most int) (r created) {
+// createTopics creates topics with one partition until the duration has passed or it has created limit topics. Each request in flight has its own
+// connection to the first address that responds.
+func createTopics(t *testing.T, addresses []string, replicas int16, inFlight int, length time.Duration, limit int) (r created) {
 	t.Helper()
 	var wait sync.WaitGroup
-	took := make([][]time.Duration, outstanding)
-	failed := make([]error, outstanding)
-	began := time.Now()
-	for i := range outstanding {
+	took := make([][]time.Duration, inFlight)
+	failed := make([]error, inFlight)
+	started := time.Now()
+	for i := range inFlight {
 		wait.Go(func() {
 			conn := client{addresses: addresses}
 			defer conn.close()
-			for len(took[i]) < most/outstanding && time.Since(began) < length && failed[i] == nil {
+			for len(took[i]) < limit/inFlight && time.Since(started) < length && failed[i] == nil {
 				start := time.Now()
 				topic := name()
 				failed[i] = conn.do(t.Context(), func(b *broker.Conn) error {
-					err := createReplicated(b, topic, 1, replicas, callPatience)
+					err := createReplicated(b, topic, 1, replicas, requestTimeout)
 					if errors.Is(err, kerr.TopicAlreadyExists) {
-						return nil // nobody else takes this name: we did, and an election took the answer
+						return nil // the name is unique, so the response to an earlier attempt was lost in an election
 					}
 					return err
 				})
@@ -81,9 +82,9 @@ func createTopics(t *testing.T, addresses []string, replicas int16, outstanding 
 		})
 	}
 	wait.Wait()
-	r.elapsed = time.Since(began)
+	r.elapsed = time.Since(started)
 	if err := errors.Join(failed...); err != nil {
-		t.Fatalf("create topics with %d outstanding: %v", outstanding, err)
+		t.Fatalf("create topics with %d requests in flight: %v", inFlight, err)
 	}
 	for _, one := range took {
 		r.took = append(r.took, one...)

@@ -13,25 +13,25 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// server is a node whose needs are counted.
+// server is a node whose resource usage is measured.
 type server interface {
 	running
 	DataDir() string
 }
 
-// needs are what nodes use: the mean of several alike.
-type needs struct {
-	resident, disk, descriptors float64 // bytes, bytes in the file system, number
-	cpu                         float64 // processor seconds since the start
+// usage is the mean resource usage of several nodes with the same role.
+type usage struct {
+	resident, disk, descriptors float64 // RSS in bytes, disk space in bytes, open file descriptors
+	cpu                         float64 // CPU seconds since startup
 }
 
-func needsOf[S server](t *testing.T, nodes []S) (n needs) {
+func usageOf[S server](t *testing.T, nodes []S) (n usage) {
 	t.Helper()
 	for _, s := range nodes {
 		pid := s.Process().PID()
 		open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
 		if err != nil {
-			t.Skip("skipped: this system does not tell a process's descriptors")
+			t.Skip("skipped: this system does not report the file descriptors of a process")
 		}
 		n.resident += float64(s.Process().ResidentBytes())
 		n.descriptors += float64(len(open))
@@ -39,10 +39,10 @@ func needsOf[S server](t *testing.T, nodes []S) (n needs) {
 		n.cpu += cpuSeconds(t, s)
 	}
 	of := float64(len(nodes))
-	return needs{n.resident / of, n.disk / of, n.descriptors / of, n.cpu / of}
+	return usage{n.resident / of, n.disk / of, n.descriptors / of, n.cpu / of}
 }
 
-// allocated is what the files below a directory take of the disk, holes apart.
+// allocated returns the disk space that the files under dir occupy, excluding holes.
 func allocated(t *testing.T, dir string) (bytes float64) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
@@ -53,7 +53,7 @@ func allocated(t *testing.T, dir string) (bytes float64) {
 			}
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			return nil // deleted meanwhile
+			return nil // deleted during the walk
 		}
 		return err
 	})
@@ -63,21 +63,20 @@ func allocated(t *testing.T, dir string) (bytes float64) {
 	return bytes
 }
 
-// provision is the table of docs/operate/sizing.md.
+// provision builds the table for docs/operate/sizing.md.
 type provision struct{ strings.Builder }
 
 func (p *provision) row(what, controller, broker string) {
 	fmt.Fprintf(p, "| %s | %s | %s |\n", what, controller, broker)
 }
 
-// both writes a row of the same measure of both kinds of node.
+// both writes a row with the same measurement for a controller and a broker.
 func (p *provision) both(what, format string, controller, broker float64) {
 	p.row(what, fmt.Sprintf(format, controller), fmt.Sprintf(format, broker))
 }
 
-// TestProvision measures what three controllers and three brokers need for what is
-// put on them: partitions of three replicas with a record each, and records. It
-// writes the table of docs/operate/sizing.md into its log (`make bench-provision`).
+// TestProvision measures the resources that three controllers and three brokers use per partition and per byte of traffic, with replication factor 3.
+// It logs the table for docs/operate/sizing.md (`make bench-provision`).
 func TestProvision(t *testing.T) {
 	c := formatSix(t, kvorum)
 	c.start(t)
@@ -89,13 +88,13 @@ func TestProvision(t *testing.T) {
 		brokers = append(brokers, n)
 	}
 	var table provision
-	table.row("each of three", "controller", "broker")
+	table.row("Per node", "controller", "broker")
 	table.row("---", "---", "---")
 	time.Sleep(sizes.idle)
-	c0, b0 := needsOf(t, controllers), needsOf(t, brokers)
+	c0, b0 := usageOf(t, controllers), usageOf(t, brokers)
 	const mib = 1 << 20
-	table.both("resident, without topics", "%.0f MiB", c0.resident/mib, b0.resident/mib)
-	table.both("descriptors, without topics", "%.0f", c0.descriptors, b0.descriptors)
+	table.both("RSS without topics", "%.0f MiB", c0.resident/mib, b0.resident/mib)
+	table.both("File descriptors without topics", "%.0f", c0.descriptors, b0.descriptors)
 
 	n := sizes.provisionPartitions
 	for i := range n / 1000 {
@@ -105,29 +104,29 @@ func TestProvision(t *testing.T) {
 		writeEach(t, c.clients[0], topic, 1000)
 	}
 	time.Sleep(sizes.idle)
-	c1, b1 := needsOf(t, controllers), needsOf(t, brokers)
+	c1, b1 := usageOf(t, controllers), usageOf(t, brokers)
 	time.Sleep(sizes.idle)
-	c2, b2 := needsOf(t, controllers), needsOf(t, brokers)
+	c2, b2 := usageOf(t, controllers), usageOf(t, brokers)
 	per := float64(n) / 1000
-	table.both("memory for 1,000 partitions", "%.1f MiB", (c1.resident-c0.resident)/mib/per, (b1.resident-b0.resident)/mib/per)
-	table.both("descriptors for 1,000 partitions", "%.0f", (c1.descriptors-c0.descriptors)/per, (b1.descriptors-b0.descriptors)/per)
-	table.both("disk for 1,000 partitions with a record each", "%.2f MiB", (c1.disk-c0.disk)/mib/per, (b1.disk-b0.disk)/mib/per)
-	table.both("processor for 1,000 partitions without traffic", "%.4f cores", (c2.cpu-c1.cpu)/sizes.idle.Seconds()/per,
+	table.both("Memory per 1,000 partitions", "%.1f MiB", (c1.resident-c0.resident)/mib/per, (b1.resident-b0.resident)/mib/per)
+	table.both("File descriptors per 1,000 partitions", "%.0f", (c1.descriptors-c0.descriptors)/per, (b1.descriptors-b0.descriptors)/per)
+	table.both("Disk space per 1,000 partitions with one record each", "%.2f MiB", (c1.disk-c0.disk)/mib/per, (b1.disk-b0.disk)/mib/per)
+	table.both("CPU per 1,000 idle partitions", "%.4f cores", (c2.cpu-c1.cpu)/sizes.idle.Seconds()/per,
 		(b2.cpu-b1.cpu)/sizes.idle.Seconds()/per)
 
 	createOn(t, c.clients[0], "bytes", 6, 3)
 	c.awaitISR(t, "bytes")
 	const record = 1024
 	mb := float64(sizes.replicatedBytes) / 1e6
-	c3, b3 := needsOf(t, controllers), needsOf(t, brokers)
+	c3, b3 := usageOf(t, controllers), usageOf(t, brokers)
 	produceBytes(t, c.clients[0], "bytes", record, sizes.replicatedBytes)
-	c4, b4 := needsOf(t, controllers), needsOf(t, brokers)
+	c4, b4 := usageOf(t, controllers), usageOf(t, brokers)
 	consumeBytes(t, c.clients[0], "bytes", sizes.replicatedBytes/record)
-	c5, b5 := needsOf(t, controllers), needsOf(t, brokers)
-	table.both("processor for 100 MB/s written with three replicas to all three brokers", "%.3f cores", 100*(c4.cpu-c3.cpu)/mb,
+	c5, b5 := usageOf(t, controllers), usageOf(t, brokers)
+	table.both("CPU per 100 MB/s produced to the cluster with replication factor 3", "%.3f cores", 100*(c4.cpu-c3.cpu)/mb,
 		100*(b4.cpu-b3.cpu)/mb)
-	table.both("processor for 100 MB/s read from all three brokers", "%.3f cores", 100*(c5.cpu-c4.cpu)/mb, 100*(b5.cpu-b4.cpu)/mb)
-	table.both("disk for each byte written with three replicas", "%.3f bytes", (c4.disk-c3.disk)/mb/1e6, (b4.disk-b3.disk)/mb/1e6)
-	table.both("resident after it", "%.0f MiB", c5.resident/mib, b5.resident/mib)
+	table.both("CPU per 100 MB/s consumed from the cluster", "%.3f cores", 100*(c5.cpu-c4.cpu)/mb, 100*(b5.cpu-b4.cpu)/mb)
+	table.both("Disk space per byte produced with replication factor 3", "%.3f bytes", (c4.disk-c3.disk)/mb/1e6, (b4.disk-b3.disk)/mb/1e6)
+	table.both("RSS after the traffic", "%.0f MiB", c5.resident/mib, b5.resident/mib)
 	t.Logf("%d partitions, %.0f MB of records of %d bytes\n\n%s", n, mb, record, table.String())
 }

@@ -16,9 +16,9 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// TestAddController adds controllers to three that create topics as fast as they can, and notes the
-// longest time in which none was created while one was added. A machine has such times without any
-// change, too: the longest of each as long a while before a change is beside it.
+// TestAddController adds voters to a quorum of three controllers that is creating topics at full speed, and records the longest pause in topic
+// creation during each addition. Pauses also occur without a quorum change, so it records the longest pause in an equally long interval before each
+// change.
 func TestAddController(t *testing.T) {
 	q := kvorum.format(t, cluster.Options{Size: 3})
 	q.Start(t.Context(), t)
@@ -31,8 +31,8 @@ func TestAddController(t *testing.T) {
 	defer l.end()
 	time.Sleep(sizes.many)
 
-	access := admin.Access{Brokers: voters, Timeout: callPatience}
-	took := 100 * time.Millisecond // the last change
+	access := admin.Access{Brokers: voters, Timeout: requestTimeout}
+	took := 100 * time.Millisecond // duration of the previous change
 	change := func(add bool, id kafka.NodeID) (before, during time.Duration) {
 		t.Helper()
 		plan, err := access.PlanVoterChange(t.Context(), add, id)
@@ -42,11 +42,11 @@ func TestAddController(t *testing.T) {
 		l.longest()
 		time.Sleep(took)
 		before = l.longest()
-		began := time.Now()
+		started := time.Now()
 		if err := access.ChangeVoters(t.Context(), plan, true); err != nil {
-			t.Fatalf("controller %d, to be added: %t: %v", id, add, err)
+			t.Fatalf("change voter %d (add=%t): %v", id, add, err)
 		}
-		took = time.Since(began)
+		took = time.Since(started)
 		return before, l.longest()
 	}
 	var without, with []time.Duration
@@ -59,13 +59,13 @@ func TestAddController(t *testing.T) {
 			without, with = append(without, before), append(with, during)
 		}
 	}
-	const row = "longest time without a new topic, 64 outstanding, min / p50 / worst: "
-	noteSpread(t, kvorum, row+"nothing else happens", "", without)
-	noteSpread(t, kvorum, row+"a controller is added", "50 ms", with)
+	const row = "Longest pause in topic creation, 64 in flight, "
+	noteSpread(t, kvorum, row+"without a quorum change", without)
+	noteSpread(t, kvorum, row+"while a controller is added", with)
 }
 
-// creating creates topics all the time, and knows for how long none was.
-type creating struct {
+// creationLoad creates topics continuously and tracks the longest pause between two creations.
+type creationLoad struct {
 	running sync.WaitGroup
 	ended   atomic.Bool
 
@@ -74,16 +74,16 @@ type creating struct {
 	worst time.Duration
 }
 
-func startCreation(t *testing.T, addresses []string, outstanding int) *creating {
-	l := &creating{last: time.Now()}
-	for range outstanding {
+func startCreation(t *testing.T, addresses []string, inFlight int) *creationLoad {
+	l := &creationLoad{last: time.Now()}
+	for range inFlight {
 		l.running.Go(func() {
 			c := client{addresses: addresses}
 			defer c.close()
 			for !l.ended.Load() {
 				topic := name()
-				err := c.do(t.Context(), func(conn *broker.Conn) error { return create(conn, topic, 1, callPatience) })
-				if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // an election took the answer
+				err := c.do(t.Context(), func(conn *broker.Conn) error { return create(conn, topic, 1, requestTimeout) })
+				if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // the response to an earlier attempt can be lost in an election
 					t.Errorf("create %s: %v", topic, err)
 					return
 				}
@@ -94,15 +94,15 @@ func startCreation(t *testing.T, addresses []string, outstanding int) *creating 
 	return l
 }
 
-func (l *creating) created() {
+func (l *creationLoad) created() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	l.worst, l.last = max(l.worst, now.Sub(l.last)), now
 }
 
-// longest is the longest time without a new topic since it was asked last.
-func (l *creating) longest() time.Duration {
+// longest returns the longest pause since the previous call.
+func (l *creationLoad) longest() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	worst := max(l.worst, time.Since(l.last))
@@ -110,7 +110,7 @@ func (l *creating) longest() time.Duration {
 	return worst
 }
 
-func (l *creating) end() {
+func (l *creationLoad) end() {
 	l.ended.Store(true)
 	l.running.Wait()
 }

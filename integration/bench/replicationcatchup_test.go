@@ -12,37 +12,37 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// catchUp measures how fast a broker gets what was written while it was away, and,
-// on kvorum's side, how fast the kernel alone copies the same files over a connection.
-func (c *six) catchUp(t *testing.T) {
+// catchUp measures how fast a restarted broker replicates the records that it missed. As a reference, it also measures how fast the kernel alone
+// copies kvorum's segments over a loopback connection.
+func (c *testCluster) catchUp(t *testing.T) {
 	t.Helper()
 	const topic = "missed"
 	total := 2 * sizes.replicatedBytes
 	createOn(t, c.clients[0], topic, 6, 3)
 	c.awaitISR(t, topic)
-	away := c.brokers[2]
-	away.Kill()
+	restarted := c.brokers[2]
+	restarted.Kill()
 	produceBytes(t, c.clients[0], topic, 1024, total)
-	settleDisk()
+	syncDisks()
 	before := c.cpuSecondsOf(t, c.brokers[:2])
-	away.Start(t)
-	away.WaitReady(t.Context(), t)
-	began := time.Now()
+	restarted.Start(t)
+	restarted.WaitReady(t.Context(), t)
+	started := time.Now()
 	c.awaitISR(t, topic)
-	took := time.Since(began)
+	took := time.Since(started)
 	cpu := c.cpuSecondsOf(t, c.brokers) - before
-	noteRate(t, c.side, "a broker that was away catches up", "disk or network", 1024, []float64{float64(total) / took.Seconds()})
-	noteCPU(t, c.side, "processor time of three brokers, catching up", "", []float64{cpu / (float64(total) / 1e9)})
+	noteRate(t, c.side, "Cold start: catch-up throughput of a restarted broker", 1024, []float64{float64(total) / took.Seconds()})
+	noteCPU(t, c.side, "Cold start: CPU time of the three brokers during the catch-up", []float64{cpu / (float64(total) / 1e9)})
 	if c.side == kvorum {
-		settleDisk()
+		syncDisks()
 		bytes, took := copyLogs(t, c.brokers[0].DataDir(), topic)
-		noteRate(t, c.side, "the same files copied by the kernel over a loopback connection", "", 1024,
+		noteRate(t, c.side, "Reference: kernel copy of the same segments over loopback", 1024,
 			[]float64{float64(bytes) / took.Seconds()})
 	}
 	removeOn(t, c.clients[0], topic)
 }
 
-func (c *six) cpuSecondsOf(t *testing.T, nodes []cluster.Server) (sum float64) {
+func (c *testCluster) cpuSecondsOf(t *testing.T, nodes []cluster.Server) (sum float64) {
 	t.Helper()
 	for _, n := range nodes {
 		sum += cpuSeconds(t, n)
@@ -50,15 +50,14 @@ func (c *six) cpuSecondsOf(t *testing.T, nodes []cluster.Server) (sum float64) {
 	return sum
 }
 
-// copyLogs sends the segments of a topic through a connection into new files, one
-// after the other, with sendfile and splice.
+// copyLogs copies the segments of a topic sequentially through a TCP connection into new files, using sendfile and splice.
 func copyLogs(t *testing.T, dataDir, topic string) (bytes int64, took time.Duration) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(dataDir, topic+"-*", "*.log"))
 	if err != nil || len(logs) == 0 {
 		t.Fatalf("no segments of %s in %s: %v", topic, dataDir, err)
 	}
-	to, began := t.TempDir(), time.Now()
+	to, started := t.TempDir(), time.Now()
 	for _, path := range logs {
 		n, err := copyOver(path, filepath.Join(to, filepath.Base(filepath.Dir(path))))
 		if err != nil {
@@ -66,7 +65,7 @@ func copyLogs(t *testing.T, dataDir, topic string) (bytes int64, took time.Durat
 		}
 		bytes += n
 	}
-	return bytes, time.Since(began)
+	return bytes, time.Since(started)
 }
 
 func copyOver(from, to string) (int64, error) {

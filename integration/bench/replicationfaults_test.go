@@ -15,10 +15,9 @@ import (
 	"kvorum/integration/kit/broker"
 )
 
-// killBrokers kills the leader of a topic's first partition and measures until
-// every partition that it led has acknowledged a record that was sent after the
-// kill.
-func (c *six) killBrokers(t *testing.T, topic string) {
+// killBrokers repeatedly kills the leader of the topic's first partition. It measures the time until every partition that the broker led has
+// acknowledged a record sent after the kill.
+func (c *testCluster) killBrokers(t *testing.T, topic string) {
 	t.Helper()
 	var took []time.Duration
 	for range sizes.brokerKills[c.side] {
@@ -28,11 +27,11 @@ func (c *six) killBrokers(t *testing.T, topic string) {
 		c.brokers[victim].Start(t)
 		c.brokers[victim].WaitReady(t.Context(), t)
 	}
-	noteSpread(t, c.side, "broker killed until its partitions take records again, min / p50 / worst", "1 s", took)
+	noteSpread(t, c.side, "Six nodes: broker killed", took)
 }
 
-// led are the partitions of a topic that one of the brokers leads.
-func (c *six) led(d kadm.TopicDetail, broker int) (led []int32) {
+// led returns the partitions of a topic that the broker at the given index leads.
+func (c *testCluster) led(d kadm.TopicDetail, broker int) (led []int32) {
 	for _, p := range d.Partitions {
 		if c.index(p.Leader) == broker {
 			led = append(led, p.Partition)
@@ -41,9 +40,8 @@ func (c *six) led(d kadm.TopicDetail, broker int) (led []int32) {
 	return led
 }
 
-// killBroker kills a broker and writes to each partition that it led, until all
-// have taken a record.
-func (c *six) killBroker(t *testing.T, victim int, topic string, led []int32) time.Duration {
+// killBroker kills a broker and returns the time until each of the partitions in led has acknowledged a record.
+func (c *testCluster) killBroker(t *testing.T, victim int, topic string, led []int32) time.Duration {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -51,31 +49,31 @@ func (c *six) killBroker(t *testing.T, victim int, topic string, led []int32) ti
 	write := func(partition int32) error {
 		return client.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: partition, Value: []byte("record")}).FirstErr()
 	}
-	for _, p := range led { // the client knows the leader and has a connection
+	for _, p := range led { // let the client find the leaders and connect before the kill
 		if err := write(p); err != nil {
 			t.Fatal(err)
 		}
 	}
-	began := time.Now()
+	started := time.Now()
 	c.brokers[victim].Kill()
 	var writing sync.WaitGroup
 	for _, p := range led {
 		writing.Go(func() {
-			for write(p) != nil && ctx.Err() == nil { // the client gives up what was cut off
+			for write(p) != nil && ctx.Err() == nil { // the client fails a record whose request was interrupted
 			}
 		})
 	}
 	writing.Wait()
 	if ctx.Err() != nil {
-		t.Fatalf("partitions %v of %s take no records after their leader was killed", led, topic)
+		t.Fatalf("timed out producing to partitions %v of %s after their leader was killed", led, topic)
 	}
-	return time.Since(began)
+	return time.Since(started)
 }
 
-// hangBrokers has the processes of leaders stand still, while the kernel goes on to take connections for them, and measures
-// until the partitions that each led take records again from a client that asks who leads them. Nobody has to twice: who comes
-// back from such a pause is given more time.
-func (c *six) hangBrokers(t *testing.T, topic string) {
+// hangBrokers suspends leaders with SIGSTOP, so that the kernel still accepts connections for them. It measures the time until the partitions of each
+// leader accept records from a client that polls the metadata. Each broker is suspended only once, because kvorum gives a broker that has recovered
+// from a pause a longer timeout.
+func (c *testCluster) hangBrokers(t *testing.T, topic string) {
 	t.Helper()
 	var took []time.Duration
 	hung := map[int32]bool{}
@@ -89,10 +87,10 @@ func (c *six) hangBrokers(t *testing.T, topic string) {
 			}
 		}
 	}
-	noteSpread(t, c.side, "broker stands still (SIGSTOP) until its partitions take records again, min / p50 / worst", "2 s", took)
+	noteSpread(t, c.side, "Six nodes: broker hangs (SIGSTOP)", took)
 }
 
-func (c *six) hangBroker(t *testing.T, victim int, topic string, led []int32) time.Duration {
+func (c *testCluster) hangBroker(t *testing.T, victim int, topic string, led []int32) time.Duration {
 	t.Helper()
 	other := c.clients[(victim+1)%len(c.clients)]
 	conn, err := broker.Dial(t.Context(), other, "bench")
@@ -100,26 +98,26 @@ func (c *six) hangBroker(t *testing.T, victim int, topic string, led []int32) ti
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	began := time.Now()
+	started := time.Now()
 	c.brokers[victim].Pause()
 	defer c.brokers[victim].Resume()
 	for slices.ContainsFunc(leaders(t, conn, topic), func(id int32) bool { return id < 0 || c.index(id) == victim }) {
-		if time.Since(began) > time.Minute {
-			t.Fatalf("a minute after broker %d stood still it still leads partitions %v of %s", c.ids[victim], led, topic)
+		if time.Since(started) > time.Minute {
+			t.Fatalf("broker %d still leads partitions %v of %s a minute after it was suspended", c.ids[victim], led, topic)
 		}
 		time.Sleep(time.Millisecond)
 	}
-	// Any broker may be asked for a producer id, also the one that does not answer.
+	// Disable idempotence, because the client could send InitProducerId to the suspended broker.
 	client := c.client(t, kgo.SeedBrokers(other), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite())
 	for _, p := range led {
 		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Partition: p, Value: []byte("record")}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return time.Since(began)
+	return time.Since(started)
 }
 
-// leaders are those of a topic's partitions, by what one broker knows.
+// leaders returns the leaders of a topic's partitions according to the metadata of one broker.
 func leaders(t *testing.T, c *broker.Conn, topic string) (ids []int32) {
 	t.Helper()
 	for _, p := range metadata(t, c, topic).Partitions {
@@ -128,24 +126,24 @@ func leaders(t *testing.T, c *broker.Conn, topic string) (ids []int32) {
 	return ids
 }
 
-// pulse writes a thousand records a second and keeps when each was acknowledged.
-type pulse struct {
+// ackRecorder produces 1,000 records per second and records the time of each acknowledgement.
+type ackRecorder struct {
 	mu    sync.Mutex
 	acked []time.Time
 	stop  context.CancelFunc
 	done  sync.WaitGroup
 }
 
-func (c *six) pulse(t *testing.T, topic string) *pulse {
+func (c *testCluster) ackRecorder(t *testing.T, topic string) *ackRecorder {
 	ctx, cancel := context.WithCancel(t.Context())
-	p := &pulse{stop: cancel}
+	p := &ackRecorder{stop: cancel}
 	client := c.client(t, kgo.DefaultProduceTopic(topic))
 	p.done.Go(func() {
 		defer func() { _ = client.Flush(t.Context()) }()
 		for tick := time.NewTicker(time.Millisecond); ctx.Err() == nil; <-tick.C {
 			client.Produce(t.Context(), &kgo.Record{Value: []byte("record")}, func(_ *kgo.Record, err error) {
 				if err != nil && t.Context().Err() == nil {
-					t.Errorf("a record was not acknowledged: %v", err)
+					t.Errorf("produce: %v", err)
 				}
 				p.mu.Lock()
 				defer p.mu.Unlock()
@@ -156,8 +154,8 @@ func (c *six) pulse(t *testing.T, topic string) *pulse {
 	return p
 }
 
-// gap is the longest time without an acknowledgement between two moments.
-func (p *pulse) gap(from, to time.Time) (longest time.Duration) {
+// gap returns the longest interval without an acknowledgement between from and to.
+func (p *ackRecorder) gap(from, to time.Time) (longest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	last := from
@@ -169,75 +167,74 @@ func (p *pulse) gap(from, to time.Time) (longest time.Duration) {
 	return max(longest, to.Sub(last))
 }
 
-func (p *pulse) close() {
+func (p *ackRecorder) close() {
 	p.stop()
 	p.done.Wait()
 }
 
-// killControllers kills the active controller under records and compares the
-// longest gap between acknowledgements after it with that of as long a time before.
-func (c *six) killControllers(t *testing.T, topic string) {
+// killControllers kills the active controller under produce load. It records the longest gap between acknowledgements after the kill and in an
+// equally long window before it.
+func (c *testCluster) killControllers(t *testing.T, topic string) {
 	t.Helper()
 	const window = 3 * time.Second
 	c.awaitISR(t, topic)
-	p := c.pulse(t, topic)
+	p := c.ackRecorder(t, topic)
 	defer p.close()
-	var quiet, after []time.Duration
+	var reference, after []time.Duration
 	for range sizes.controllerKills[c.side] {
 		active := c.quorum.Controllers[c.quorum.Active(t.Context(), t)]
 		before := time.Now()
-		time.Sleep(window) // what is compared is this long
+		time.Sleep(window) // the reference window
 		killed := time.Now()
 		active.Kill()
 		time.Sleep(window)
-		quiet, after = append(quiet, p.gap(before, killed)), append(after, p.gap(killed, time.Now()))
+		reference, after = append(reference, p.gap(before, killed)), append(after, p.gap(killed, time.Now()))
 		active.Start(t)
 		active.WaitReady(t.Context(), t)
 	}
-	noteSpread(t, c.side, "longest gap between acknowledgements, 1000/s, 3 s without a kill, min / p50 / worst", "", quiet)
-	noteSpread(t, c.side, "the same when the active controller is killed", "p50 50 ms", after)
+	noteSpread(t, c.side, "Six nodes: longest gap between acknowledgements, no fault", reference)
+	noteSpread(t, c.side, "Six nodes: longest gap between acknowledgements, active controller killed", after)
 }
 
-// TestReplicationPartitions measures how soon the partitions that a killed broker
-// led, a third of very many, have other leaders and take records. Apache's brokers
-// are left out: so many logs take them hours on this machine.
+// TestReplicationPartitions measures the failover of a killed broker that leads a third of a very large number of partitions. It omits Apache Kafka,
+// whose brokers need hours to create that many logs on two cores.
 func TestReplicationPartitions(t *testing.T) {
 	n := sizes.replicatedPartitions
 	c := formatSix(t, kvorum)
 	c.start(t)
-	began := time.Now()
+	started := time.Now()
 	var topics []string
 	for len(topics) < 10 {
 		topics = append(topics, fmt.Sprintf("many-%d", len(topics)))
 		createOn(t, c.clients[0], topics[len(topics)-1], int32(n/10), 3)
 	}
-	noteDuration(t, kvorum, fmt.Sprintf("%d partitions with 3 replicas in 10 topics created", n), "", time.Since(began))
+	noteDuration(t, kvorum, fmt.Sprintf("%d partitions in 10 topics: creation", n), time.Since(started))
 	for _, topic := range topics {
 		c.awaitISR(t, topic)
 	}
-	noteDuration(t, kvorum, "the same until all are in sync", "", time.Since(began))
-	noteResident(t, kvorum, fmt.Sprintf("three brokers resident with %d replicas each", n), "", c.processes()[:3]...)
+	noteDuration(t, kvorum, "Creation until every ISR is complete", time.Since(started))
+	noteRSS(t, kvorum, fmt.Sprintf("RSS of three brokers with %d replicas each", n), c.processes()[:3]...)
 	admin := kadm.NewClient(c.client(t, kgo.SeedBrokers(c.clients[0], c.clients[1])))
 	victim := c.ids[2]
 	led, err := ledBy(t.Context(), admin, victim)
 	if err != nil {
 		t.Fatal(err)
 	}
-	began = time.Now()
+	started = time.Now()
 	c.brokers[2].Kill()
 	for left := led; len(left) > 0 || err != nil; {
-		if time.Since(began) > 2*time.Minute {
-			t.Fatalf("two minutes after the kill broker %d leads %d partitions: %v", victim, len(left), err)
+		if time.Since(started) > 2*time.Minute {
+			t.Fatalf("broker %d still leads %d partitions two minutes after it was killed: %v", victim, len(left), err)
 		}
 		left, err = ledBy(t.Context(), admin, victim)
 	}
-	row := fmt.Sprintf("broker killed until the %d partitions that it led have other leaders", len(led))
-	noteDuration(t, kvorum, row, "3 s for 10,000", time.Since(began))
+	row := fmt.Sprintf("Broker killed, until its %d partitions have new leaders", len(led))
+	noteDuration(t, kvorum, row, time.Since(started))
 	writeTo(t, c, led)
-	noteDuration(t, kvorum, "the same until each has taken a record", "", time.Since(began))
+	noteDuration(t, kvorum, "Broker killed, until each of its partitions has acknowledged a record", time.Since(started))
 }
 
-// ledBy are the partitions that a broker leads, by a broker's metadata.
+// ledBy returns the partitions that the given broker leads or that have no leader, according to the metadata of any broker.
 func ledBy(ctx context.Context, admin *kadm.Client, id int32) (led []kadm.Partition, err error) {
 	topics, err := admin.ListTopics(ctx)
 	if err = errors.Join(err, topics.Error()); err != nil {
@@ -254,7 +251,7 @@ func ledBy(ctx context.Context, admin *kadm.Client, id int32) (led []kadm.Partit
 }
 
 // writeTo writes one record to each of the partitions.
-func writeTo(t *testing.T, c *six, partitions []kadm.Partition) {
+func writeTo(t *testing.T, c *testCluster, partitions []kadm.Partition) {
 	t.Helper()
 	var records []*kgo.Record
 	for _, p := range partitions {

@@ -18,33 +18,32 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// small is a load of small requests: each pair is a producer that sends a record of 200 B
-// in a request of its own at a steady rate, and a consumer that waits for it, on a partition
-// of their own. A second has 2 * pairs * rate requests.
-type small struct {
+// smallWorkload is a workload of small requests. Each pair has its own partition, with a producer that sends one 200 B record per request at a fixed rate and
+// a consumer that long-polls for the records. The workload generates 2 * pairs * rate requests per second.
+type smallWorkload struct {
 	topic string
 	pairs int
-	rate  int // records a second of each pair
+	rate  int // records per second and pair
 }
 
 const smallValue = 200 // bytes
 
-// smallPatience bounds a request; a consumer waits for smallWait at most.
+// smallTimeout is the request timeout, and smallWait is the maximum wait of a fetch.
 const (
-	smallPatience = 30 * time.Second
-	smallWait     = 500 * time.Millisecond // fetch.max.wait.ms of Apache's consumer
+	smallTimeout = 30 * time.Second
+	smallWait    = 500 * time.Millisecond // default fetch.max.wait.ms of the Java consumer
 )
 
-// cost is what a turn of small requests gave.
+// cost is the result of one round of small requests.
 type cost struct {
-	perRequest float64 // processor seconds of the node
-	cores      float64 // the same for each second
-	rate       float64 // requests a second that were answered
+	perRequest float64 // CPU seconds of the node per request
+	cores      float64 // CPU seconds of the node per second
+	rate       float64 // completed requests per second
 	took       []time.Duration
 }
 
-// run puts the load on a node and measures it for so long, once all consumers read.
-func (s small) run(t *testing.T, l loaded, length time.Duration) cost {
+// run runs the workload on a node. The measurement starts after all consumers are fetching and lasts for the given duration.
+func (s smallWorkload) run(t *testing.T, l target, length time.Duration) cost {
 	t.Helper()
 	createOn(t, l.bootstrap, s.topic, int32(s.pairs), 1)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -65,14 +64,14 @@ func (s small) run(t *testing.T, l loaded, length time.Duration) cost {
 	}
 	for p := range s.pairs {
 		work.Go(func() {
-			c := smallClient{partition: int32(p), topic: s.topic, answered: &requests}
+			c := smallClient{partition: int32(p), topic: s.topic, completed: &requests}
 			if err := c.consume(ctx, l.bootstrap, func() { reading.Add(1) }); err != nil && ctx.Err() == nil {
 				t.Errorf("consumer %d: %v", p, err)
 				cancel()
 			}
 		})
 		work.Go(func() {
-			c := smallClient{partition: int32(p), topic: s.topic, answered: &requests}
+			c := smallClient{partition: int32(p), topic: s.topic, completed: &requests}
 			if err := c.produce(ctx, l.bootstrap, time.Second/time.Duration(s.rate), note); err != nil && ctx.Err() == nil {
 				t.Errorf("producer %d: %v", p, err)
 				cancel()
@@ -84,12 +83,12 @@ func (s small) run(t *testing.T, l loaded, length time.Duration) cost {
 	}
 	sleep(ctx, length/4)
 	counted.Store(true)
-	n, cpu, began := requests.Load(), l.cpuSeconds(t), time.Now()
+	n, cpu, started := requests.Load(), l.cpuSeconds(t), time.Now()
 	for sleep(ctx, length); ctx.Err() == nil && acknowledged.Load() == 0; {
-		time.Sleep(time.Millisecond) // the machine is busy
+		time.Sleep(time.Millisecond) // on a busy machine, wait for at least one acknowledgement
 	}
 	c := cost{cores: l.cpuSeconds(t) - cpu, rate: float64(requests.Load() - n)}
-	seconds := time.Since(began).Seconds()
+	seconds := time.Since(started).Seconds()
 	counted.Store(false)
 	cancel()
 	work.Wait()
@@ -108,26 +107,26 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// smallClient is one connection. It costs little beside the node, which shares its cores.
+// smallClient is a minimal client with one connection. It uses little CPU time, because it shares the cores with the node.
 type smallClient struct {
 	topic     string
 	partition int32
-	answered  *atomic.Int64
+	completed *atomic.Int64
 	conn      *broker.Conn
 }
 
-// produce sends a record each interval until ctx ends, as an idempotent producer, and says how
-// long each took.
+// produce sends one record per interval as an idempotent producer until ctx is done, and passes each latency to note.
 func (c *smallClient) produce(ctx context.Context, address string, interval time.Duration, note func(time.Duration)) (err error) {
 	if c.conn, err = broker.Dial(ctx, address, "bench"); err != nil {
 		return err
 	}
 	defer c.conn.Close()
 	id := kmsg.NewPtrInitProducerIDResponse()
-	ask := kmsg.NewPtrInitProducerIDRequest()
-	ask.Version = 4
-	for err = kerr.CoordinatorLoadInProgress; kerr.IsRetriable(err); sleep(ctx, time.Millisecond) { // Apache's node has just started
-		if err = c.conn.Call(ask, id, smallPatience); err == nil {
+	initReq := kmsg.NewPtrInitProducerIDRequest()
+	initReq.Version = 4
+	for err = kerr.CoordinatorLoadInProgress; kerr.IsRetriable(err); sleep(ctx, time.Millisecond) {
+		// an Apache Kafka node that has just started returns retriable errors
+		if err = c.conn.Call(initReq, id, smallTimeout); err == nil {
 			err = kerr.ErrorForCode(id.ErrorCode)
 		}
 	}
@@ -135,7 +134,7 @@ func (c *smallClient) produce(ctx context.Context, address string, interval time
 		return err
 	}
 	req, resp := kmsg.NewPtrProduceRequest(), kmsg.NewPtrProduceResponse()
-	req.Version, req.Acks, req.TimeoutMillis = 9, -1, int32(smallPatience.Milliseconds())
+	req.Version, req.Acks, req.TimeoutMillis = 9, -1, int32(smallTimeout.Milliseconds())
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: c.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: c.partition}}}}
 	part := &req.Topics[0].Partitions[0]
 	records, value := batch.NewBuilder(batch.Compression{}), randomBytes(smallValue)
@@ -149,12 +148,12 @@ func (c *smallClient) produce(ctx context.Context, address string, interval time
 		records.SetProducer(kafka.ProducerID(id.ProducerID), id.ProducerEpoch, sequence, false)
 		records.Add(time.Now().UnixMilli(), nil, value)
 		part.Records = records.AppendTo(part.Records[:0], 0, -1)
-		began := time.Now()
-		if err := c.conn.Call(req, resp, smallPatience); err != nil {
+		started := time.Now()
+		if err := c.conn.Call(req, resp, smallTimeout); err != nil {
 			return err
 		}
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-			return errors.New("Produce to one partition was answered for another number")
+			return errors.New("the Produce response does not contain exactly one partition")
 		}
 		if err := kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); kerr.IsRetriable(err) && sequence == 0 {
 			sequence-- // the node does not lead the partition yet
@@ -162,12 +161,12 @@ func (c *smallClient) produce(ctx context.Context, address string, interval time
 		} else if err != nil {
 			return err
 		}
-		c.answered.Add(1)
-		note(time.Since(began))
+		c.completed.Add(1)
+		note(time.Since(started))
 	}
 }
 
-// consume reads its partition in a fetch session, as clients do, until ctx ends.
+// consume fetches from the partition with a fetch session, as standard clients do, until ctx is done.
 func (c *smallClient) consume(ctx context.Context, address string, reading func()) (err error) {
 	if c.conn, err = broker.Dial(ctx, address, "bench"); err != nil {
 		return err
@@ -177,22 +176,22 @@ func (c *smallClient) consume(ctx context.Context, address string, reading func(
 	part.Partition, part.PartitionMaxBytes = c.partition, 1<<20
 	req, resp := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 12, 0, 1, 50<<20
-	req.SessionEpoch = -1 // none, until the partition is there
+	req.SessionEpoch = -1 // no session until the partition exists
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: c.topic, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	for {
 		last := ctx.Err() != nil
 		if last {
-			req.SessionEpoch, req.MaxWaitMillis, req.Topics = -1, 0, nil // the node has places for 1,000 sessions
+			req.SessionEpoch, req.MaxWaitMillis, req.Topics = -1, 0, nil // close the session, because the node caches only 1,000
 		}
-		if err := errors.Join(c.conn.Call(req, resp, smallPatience), kerr.ErrorForCode(resp.ErrorCode)); err != nil || last {
+		if err := errors.Join(c.conn.Call(req, resp, smallTimeout), kerr.ErrorForCode(resp.ErrorCode)); err != nil || last {
 			return err
 		}
-		got := new(kmsg.FetchResponseTopicPartition) // nothing new
+		got := new(kmsg.FetchResponseTopicPartition) // an incremental response omits a partition without changes
 		if len(resp.Topics) == 1 && len(resp.Topics[0].Partitions) == 1 {
 			got = &resp.Topics[0].Partitions[0]
 		}
 		if err := kerr.ErrorForCode(got.ErrorCode); kerr.IsRetriable(err) && req.MaxWaitMillis == 0 {
-			sleep(ctx, time.Millisecond) // the node does not lead it yet
+			sleep(ctx, time.Millisecond) // the node does not lead the partition yet
 			continue
 		} else if err != nil {
 			return err
@@ -202,7 +201,7 @@ func (c *smallClient) consume(ctx context.Context, address string, reading func(
 			req.MaxWaitMillis = int32(smallWait.Milliseconds())
 		}
 		if req.SessionID = resp.SessionID; req.SessionID == 0 {
-			req.SessionEpoch = 0 // begin one
+			req.SessionEpoch = 0 // request a new session
 		} else {
 			req.SessionEpoch++
 		}
@@ -212,10 +211,10 @@ func (c *smallClient) consume(ctx context.Context, address string, reading func(
 		for rest := got.RecordBatches; len(rest) > 0; {
 			v, after, err := batch.Next(rest)
 			if err != nil {
-				return fmt.Errorf("a fetched batch: %w", err)
+				return fmt.Errorf("decode a fetched batch: %w", err)
 			}
 			req.Topics[0].Partitions[0].FetchOffset, rest = int64(v.EndOffset()), after
 		}
-		c.answered.Add(1)
+		c.completed.Add(1)
 	}
 }

@@ -20,33 +20,32 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// TestOneController measures from the start of a lone controller's process until
-// it says that it leads; all starts but the first are on a log that is there.
+// TestOneController measures the time from the start of a single controller's process until the controller is active. Every start but the first finds
+// an existing log.
 func TestOneController(t *testing.T) {
 	bench(t, func(t *testing.T, s side, format func(cluster.Options) *cluster.Quorum) {
 		q := format(cluster.Options{Size: 1})
 		var took []time.Duration
 		for range sizes.starts {
-			began := time.Now()
+			started := time.Now()
 			q.Controllers[0].Start(t)
-			if err := leads(t.Context(), q.Addresses[0]); err != nil {
+			if err := awaitActive(t.Context(), q.Addresses[0]); err != nil {
 				t.Fatal(err)
 			}
-			took = append(took, time.Since(began))
+			took = append(took, time.Since(started))
 			q.Controllers[0].Kill()
 		}
-		noteSpread(t, s, "one controller, from exec to active, min / p50 / worst", "0.2 s", took)
+		noteSpread(t, s, "Cold start: single controller, process start until active", took)
 	})
 }
 
-// TestOneVoterElects measures, within this process, how long Raft takes to elect
-// the only voter of a new quorum.
+// TestOneVoterElects measures, in this process, how long Raft takes to elect the only voter of a new quorum.
 func TestOneVoterElects(t *testing.T) {
 	var took []time.Duration
 	for range sizes.starts {
 		took = append(took, elect(t))
 	}
-	noteSpread(t, kvorum, "one voter elects itself, min / p50 / worst", "20 ms", took)
+	noteSpread(t, kvorum, "Election of a single voter", took)
 }
 
 func elect(t *testing.T) time.Duration {
@@ -69,34 +68,33 @@ func elect(t *testing.T) time.Duration {
 		t.Fatal(err)
 	}
 	defer host.Close()
-	began, patience := time.Now(), time.After(time.Minute)
+	started, timeout := time.Now(), time.After(time.Minute)
 	for {
 		select {
 		case l := <-host.Leadership():
 			if l.Self {
-				return time.Since(began)
+				return time.Since(started)
 			}
-		case <-patience:
+		case <-timeout:
 			t.Fatal("the only voter was not elected within a minute")
 		}
 	}
 }
 
-// TestFirstRecord measures from the start of three controllers and three Apache
-// brokers on formatted disks to the first acknowledged record of a topic with
-// three replicas.
+// TestFirstRecord measures the time from the start of three formatted controllers and three Apache Kafka brokers to the first acknowledged record
+// with replication factor 3.
 func TestFirstRecord(t *testing.T) {
 	bench(t, func(t *testing.T, s side, format func(cluster.Options) *cluster.Quorum) {
 		if s != kvorum && !full {
-			// Six Apache processes that start at once on two cores now and then do not find each other
-			// within their own minute: that is no finding about kvorum.
-			t.Skip("skipped: Apache's own cluster is started by the full run only")
+			// Six Apache Kafka processes that start concurrently on two cores occasionally exceed their one-minute registration timeout. That failure would be
+			// unrelated to kvorum.
+			t.Skip("skipped: Apache Kafka's controllers run only with KVORUM_BENCH=1")
 		}
 		kit := requireApache(t)
 		q := format(cluster.Options{Size: 3})
 		nodes := q.FormatBrokers(t.Context(), t, kit.StartDriver(t), nil, kit, kit, kit)
 		var bootstrap []string
-		began := time.Now()
+		started := time.Now()
 		for _, c := range q.Controllers {
 			c.Start(t)
 		}
@@ -109,7 +107,7 @@ func TestFirstRecord(t *testing.T) {
 		if err := firstRecord(ctx, bootstrap); err != nil {
 			t.Fatal(err)
 		}
-		noteDuration(t, s, "3 controllers + 3 Apache brokers, from formatted disks to the first record", "", time.Since(began))
+		noteDuration(t, s, "Cold start: three controllers and three Apache Kafka brokers, until the first acknowledged record", time.Since(started))
 	})
 }
 
@@ -131,16 +129,16 @@ func firstRecord(ctx context.Context, bootstrap []string) error {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-	return fmt.Errorf("no topic was created: %w", last)
+	return fmt.Errorf("timed out creating a topic: %w", last)
 }
 
-// TestTimings compares Raft timings: a dead controller is to be found soon, and a
-// busy one not to be thought dead.
+// TestTimings compares Raft timing configs. A short election timeout detects a failed controller sooner, but is more likely to depose a controller
+// that is only busy. The last timing is the default, in which 0 heartbeat ticks means a third of the election ticks.
 func TestTimings(t *testing.T) {
 	if !full {
-		t.Skip("skipped: failover is measured at the default timing; KVORUM_BENCH=1 compares others")
+		t.Skip("skipped: comparing Raft timings requires KVORUM_BENCH=1")
 	}
-	for _, timing := range [][3]int{{5, 20, 2}, {10, 20, 2}, {10, 30, 3}} {
+	for _, timing := range [][3]int{{5, 20, 2}, {10, 20, 2}, {10, 30, 0}} {
 		label := fmt.Sprintf("%d/%d/%d", timing[0], timing[1], timing[2])
 		t.Run(label, func(t *testing.T) {
 			q := kvorum.format(t, cluster.Options{Size: 3, Properties: map[string]string{
@@ -150,8 +148,8 @@ func TestTimings(t *testing.T) {
 			}})
 			q.Start(t.Context(), t)
 			brokers(t, q)
-			spurious(t, kvorum, "elections without a kill under load, timing "+label, q, sizes.timingQuiet)
-			failover(t, kvorum, "failover at timing "+label+", min / p50 / worst", q, sizes.kills[kvorum])
+			countElections(t, kvorum, "Elections under load without a fault, timing "+label, q, sizes.timingLoad)
+			failover(t, kvorum, "Controller failover, timing "+label, q, sizes.kills[kvorum])
 		})
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -14,40 +13,37 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// streamsLines are more than a round reads.
+// streamsLines is the number of input records, which is more than one round consumes.
 const streamsLines = 4_000_000
 
-// measureStreams measures how many lines a second Kafka Streams counts the words of, exactly
-// once and with a commit each 100 ms. The lines are there before it begins.
-func measureStreams(t *testing.T, both []*six) {
+// measureStreams measures the throughput of a Kafka Streams word count with exactly-once semantics and a commit interval of 100 ms. The input is
+// produced in advance.
+func measureStreams(t *testing.T, both []*testCluster) {
 	t.Helper()
 	if !full {
-		return // integration/clients shows that it works
+		return // integration/clients covers Kafka Streams
 	}
 	for _, c := range both {
-		createOn(t, c.clients[0], "lines", writtenAtOnce, 3)
-		createOn(t, c.clients[0], "counts", writtenAtOnce, 3)
+		createOn(t, c.clients[0], "lines", transactionPartitions, 3)
+		createOn(t, c.clients[0], "counts", transactionPartitions, 3)
 		c.awaitISR(t, "lines")
 		c.writeLines(t)
 	}
-	rates := map[side][]float64{}
-	for round := range sizes.turns {
-		for _, c := range both {
-			t.Run(fmt.Sprintf("streams-%d-%s", round, c.side), func(t *testing.T) {
-				rates[c.side] = append(rates[c.side], c.countWords(t, fmt.Sprint("words-", round)))
-			})
+	const row = "Kafka Streams word count, exactly-once, input records"
+	rates := compare(t, row, both, nodeWarmup, func(c *testCluster) (rate, cost float64) {
+		group := name()
+		if !t.Run(group, func(t *testing.T) { rate = c.countWords(t, group) }) { // the subtest stops the application when it ends
+			t.FailNow()
 		}
-		slices.Reverse(both)
-	}
+		return rate, 1e3 / rate
+	})
 	for _, c := range both {
-		least, median, most := spread(rates[c.side])
-		note(t, c.side, "lines of Kafka Streams, exactly once, a commit each 100 ms", "1.5 times Apache's", median,
-			fmt.Sprintf("%.0f/s (%.0f-%.0f)", median, least, most))
+		notePerSecond(t, c.side, row, rates[c.side])
 	}
 }
 
 // writeLines writes lines of five words each.
-func (c *six) writeLines(t *testing.T) {
+func (c *testCluster) writeLines(t *testing.T) {
 	t.Helper()
 	client := c.client(t, kgo.DefaultProduceTopic("lines"), kgo.ProducerLinger(10*time.Millisecond), kgo.MaxBufferedRecords(200_000))
 	written, random := kgo.AbortingFirstErrPromise(client), rand.New(rand.NewPCG(1, 2))
@@ -61,9 +57,8 @@ func (c *six) writeLines(t *testing.T) {
 	client.Close()
 }
 
-// countWords runs the program until it is warm and a while longer, and returns how many lines
-// a second it committed in that while.
-func (c *six) countWords(t *testing.T, group string) float64 {
+// countWords runs the application and returns the number of input records that it commits per second after its warm-up.
+func (c *testCluster) countWords(t *testing.T, group string) float64 {
 	t.Helper()
 	program, err := filepath.Abs(filepath.Join("programs", "WordCount.java"))
 	if err != nil {
@@ -81,16 +76,15 @@ func (c *six) countWords(t *testing.T, group string) float64 {
 	return float64(lines-before) / to.Sub(from).Seconds()
 }
 
-// awaitCommit waits until a group has committed more lines, and returns when that was, and how
-// many.
+// awaitCommit waits until the group has committed more than before records. It returns the time and the new count.
 func awaitCommit(t *testing.T, admin *kadm.Client, group string, before int64) (time.Time, int64) {
 	t.Helper()
-	for began := time.Now(); time.Since(began) < 2*time.Minute; time.Sleep(5 * time.Millisecond) {
+	for started := time.Now(); time.Since(started) < 2*time.Minute; time.Sleep(5 * time.Millisecond) {
 		if lines := committedLines(t, admin, group); lines > before {
 			return time.Now(), lines
 		}
 	}
-	t.Fatalf("Kafka Streams has committed nothing after %d lines for two minutes", before)
+	t.Fatalf("Kafka Streams has not committed for two minutes after %d records", before)
 	return time.Time{}, 0
 }
 
@@ -98,7 +92,7 @@ func committedLines(t *testing.T, admin *kadm.Client, group string) (lines int64
 	t.Helper()
 	offsets, err := admin.FetchOffsets(t.Context(), group)
 	if err != nil {
-		return 0 // the group is not there yet
+		return 0 // the group does not exist yet
 	}
 	for _, o := range offsets["lines"] {
 		lines += max(0, o.At)

@@ -2,4 +2,4 @@
 
 package bench
 
-func settleDisk() {}
+func syncDisks() {}

@@ -4,6 +4,5 @@ package bench
 
 import "golang.org/x/sys/unix"
 
-// settleDisk writes what is dirty to the disk, so that the next one to be measured
-// does not pay for the one before.
-func settleDisk() { unix.Sync() }
+// syncDisks flushes dirty pages to disk, so that a round does not pay for the writes of the previous round.
+func syncDisks() { unix.Sync() }

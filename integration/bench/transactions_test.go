@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,72 +11,49 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// TestReplicationTransactions measures transactions on three controllers and three brokers of
-// each make, which all run and take turns, the short form on kvorum's alone.
+// TestReplicationTransactions measures transactions on three controllers and three brokers.
 func TestReplicationTransactions(t *testing.T) {
-	var both []*six
-	for _, s := range []side{kvorum, apache} {
-		if s == apache && !full {
-			continue
-		}
-		c := formatSix(t, s)
-		c.start(t)
-		createOn(t, c.clients[0], "transactions", writtenAtOnce, 3)
-		c.awaitISR(t, "transactions")
-		both = append(both, c)
-	}
-	measureCommits(t, both)
-	measureStreams(t, both)
-	both[0].measureOverhead(t)
+	both := startClusters(t, "transactions", transactionPartitions)
+	t.Run("commits", func(t *testing.T) { measureCommits(t, both) })
+	t.Run("streams", func(t *testing.T) { measureStreams(t, both) })
+	t.Run("overhead", both[0].measureOverhead)
 }
 
-// A transaction of the benchmark has so many records on so many partitions.
+// Each transaction writes recordsPerTransaction records to transactionPartitions partitions.
 const (
-	recordsOfOne  = 10
-	writtenAtOnce = 3
+	recordsPerTransaction = 10
+	transactionPartitions = 3
 )
 
-// measureCommits has producers commit one transaction after the other, each as fast as it can.
-// A commit is what the caller waits for: the records' acknowledgement and the answer to EndTxn.
-func measureCommits(t *testing.T, both []*six) {
+// measureCommits measures producers that commit transactions back to back. The commit latency covers the acknowledgement of the records and the
+// EndTxn response. The busiest workload runs first, because it warms up the JVMs fastest.
+func measureCommits(t *testing.T, both []*testCluster) {
 	t.Helper()
-	for _, n := range []struct {
-		producers int
-		target    string
-	}{{1, "5 times Apache's"}, {16, ""}, {64, "2 times Apache's"}} {
-		rates, took, cpu := map[side][]float64{}, map[side][]time.Duration{}, map[side][]float64{}
-		for round := range sizes.turns + 1 {
-			for _, c := range both {
-				commits, seconds := c.commit(t, n.producers)
-				if round == 0 {
-					continue // it warms up
-				}
-				rates[c.side] = append(rates[c.side], float64(len(commits))/sizes.transactions.Seconds())
-				cpu[c.side] = append(cpu[c.side], seconds*1000/float64(len(commits)))
-				took[c.side] = append(took[c.side], commits...)
-			}
-			slices.Reverse(both)
-		}
-		for _, c := range both {
-			least, median, most := spread(rates[c.side])
-			note(t, c.side, fmt.Sprintf("transactions, producers: %d", n.producers), n.target, median,
-				fmt.Sprintf("%.0f/s (%.0f-%.0f)", median, least, most))
-			p50, p99 := quantile(took[c.side], 0.5), quantile(took[c.side], 0.99)
-			target := ""
-			if n.producers == 1 {
-				target = "5 ms / 20 ms"
-			}
-			note(t, c.side, fmt.Sprintf("a commit, producers: %d, p50 / p99", n.producers), target, p50.Seconds(), short(p50)+" / "+short(p99))
-			_, median, _ = spread(cpu[c.side])
-			note(t, c.side, fmt.Sprintf("processor time of all six for a transaction, producers: %d", n.producers), "", median, fmt.Sprintf("%.2f ms", median))
-		}
+	type round struct {
+		sample
+		latencies []time.Duration
 	}
-	slices.SortFunc(both, func(a, b *six) int { return -strings.Compare(string(a.side), string(b.side)) }) // kvorum first
+	w := clusterWarmup
+	for _, producers := range []int{64, 16, 1} {
+		workload := fmt.Sprintf("producers: %d", producers)
+		rounds := compare(t, workload, both, w, func(c *testCluster) (round, float64) {
+			commits, cpu := c.commit(t, producers)
+			rate := float64(len(commits)) / sizes.transactions.Seconds()
+			return round{sample{rate, cpu * 1e3 / float64(len(commits))}, commits}, 1e3 / rate
+		})
+		for _, c := range both {
+			r := rounds[c.side]
+			notePerSecond(t, c.side, "Transactions, "+workload, column(r, round.getRate))
+			noteLatency(t, c.side, "Commit latency, "+workload, slices.Concat(column(r, func(r round) []time.Duration { return r.latencies })...))
+			cpu := medianOf(column(r, round.getCPU))
+			note(t, c.side, "CPU time of all six nodes per transaction, "+workload, cpu, fmt.Sprintf("%.2f ms", cpu))
+		}
+		w = nextWarmup
+	}
 }
 
-// commit has so many producers commit for a while. It returns how long each commit took, and
-// what processor time they have cost the nodes.
-func (c *six) commit(t *testing.T, producers int) (commits []time.Duration, cpu float64) {
+// commit runs the given number of transactional producers for one round. It returns the commit latencies and the CPU time of the nodes.
+func (c *testCluster) commit(t *testing.T, producers int) (commits []time.Duration, cpu float64) {
 	t.Helper()
 	clients, took := make([]*kgo.Client, producers), make([][]time.Duration, producers)
 	each := func(do func(i int) error) {
@@ -89,16 +65,16 @@ func (c *six) commit(t *testing.T, producers int) (commits []time.Duration, cpu 
 			t.Fatal(err)
 		}
 	}
-	each(func(i int) (err error) { // connections and producer ids are not what is measured
+	each(func(i int) (err error) { // connect and obtain a producer ID before the measurement
 		if clients[i], err = c.transactional(fmt.Sprint("producer-", i)); err == nil {
 			_, err = transact(t.Context(), clients[i])
 		}
 		return err
 	})
-	before, began := c.cpuSeconds(t), time.Now()
+	before, started := c.cpuSeconds(t), time.Now()
 	each(func(i int) error {
 		defer clients[i].Close()
-		for time.Since(began) < sizes.transactions {
+		for time.Since(started) < sizes.transactions {
 			d, err := transact(t.Context(), clients[i])
 			if err != nil {
 				return err
@@ -110,9 +86,9 @@ func (c *six) commit(t *testing.T, producers int) (commits []time.Duration, cpu 
 	return slices.Concat(took...), c.cpuSeconds(t) - before
 }
 
-// transactional is a client that comes again as soon as Java's, where a transaction has not ended
-// yet; by default it would after seconds.
-func (c *six) transactional(id string, more ...kgo.Opt) (*kgo.Client, error) {
+// transactional returns a transactional client that retries as quickly as the Java client if the previous transaction has not completed. The default
+// backoff of franz-go grows to seconds.
+func (c *testCluster) transactional(id string, more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.clients...), kgo.TransactionalID(id), kgo.DefaultProduceTopic("transactions"),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.MetadataMinAge(10 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression())}, more...)...)
@@ -126,10 +102,10 @@ func transact(ctx context.Context, client *kgo.Client) (time.Duration, error) {
 		return 0, err
 	}
 	written := kgo.AbortingFirstErrPromise(client)
-	for i := range recordsOfOne {
-		client.Produce(ctx, &kgo.Record{Partition: int32(i % writtenAtOnce), Value: smallRecord}, written.Promise())
+	for i := range recordsPerTransaction {
+		client.Produce(ctx, &kgo.Record{Partition: int32(i % transactionPartitions), Value: smallRecord}, written.Promise())
 	}
-	began := time.Now()
+	started := time.Now()
 	if err := client.Flush(ctx); err != nil {
 		return 0, err
 	}
@@ -137,21 +113,20 @@ func transact(ctx context.Context, client *kgo.Client) (time.Duration, error) {
 		return 0, err
 	}
 	err := client.EndTransaction(ctx, kgo.TryCommit)
-	return time.Since(began), err
+	return time.Since(started), err
 }
 
-// measureOverhead compares the processor time that records cost with and without transactions,
-// of which each takes a tenth of a second.
-func (c *six) measureOverhead(t *testing.T) {
+// measureOverhead compares the CPU time of producing with and without transactions. Each transaction lasts 100 ms.
+func (c *testCluster) measureOverhead(t *testing.T) {
 	t.Helper()
-	var memory pages
+	var memory pageCache
 	with, without := []float64{}, []float64{}
-	inTurns(sizes.transactionPairs+1, true, false, func(pair int, transactional bool) {
+	alternate(sizes.transactionPairs+1, true, false, func(pair int, transactional bool) {
 		topic := fmt.Sprintf("overhead-%d-%t", pair, transactional)
 		createOn(t, c.clients[0], topic, 6, 3)
 		c.awaitISR(t, topic)
-		memory.use(t)
-		settleDisk()
+		memory.fill(t)
+		syncDisks()
 		before := c.cpuSeconds(t)
 		if transactional {
 			c.produceTransactions(t, topic)
@@ -160,7 +135,7 @@ func (c *six) measureOverhead(t *testing.T) {
 		}
 		took := (c.cpuSeconds(t) - before) / (float64(sizes.transactionBytes) / 1e9)
 		switch {
-		case pair == 0: // it warms up
+		case pair == 0: // the first pair is a warm-up
 		case transactional:
 			with = append(with, took)
 		default:
@@ -169,16 +144,16 @@ func (c *six) measureOverhead(t *testing.T) {
 		removeOn(t, c.clients[0], topic)
 	})
 	if !full {
-		return // it takes less processor time than the system counts
+		return // the smoke test uses too little CPU time to measure
 	}
 	low, middle, high := interval(with, without)
 	_, median, _ := spread(with)
-	note(t, c.side, "processor time of all six, produce 1024 B in transactions", "", median, fmt.Sprintf("%.2f s/GB", median))
-	note(t, c.side, "the same to that without transactions (95 %)", "1.05", 0, fmt.Sprintf("%.3f (%.3f-%.3f)", middle, low, high))
+	note(t, c.side, "CPU time of all six nodes, produce 1 KiB records in transactions", median, fmt.Sprintf("%.2f s/GB", median))
+	note(t, c.side, "CPU time relative to idempotent produce (95% confidence interval)", 0, fmt.Sprintf("%.3f (%.3f-%.3f)", middle, low, high))
 }
 
-// produceTransactions is produceBytes in transactions.
-func (c *six) produceTransactions(t *testing.T, topic string) {
+// produceTransactions is like produceBytes, but commits a transaction every 100 ms.
+func (c *testCluster) produceTransactions(t *testing.T, topic string) {
 	t.Helper()
 	client, err := c.transactional("overhead", kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(1_000_000), kgo.MaxBufferedRecords(200_000),
 		kgo.RecordPartitioner(kgo.UniformBytesPartitioner(1_000_000, false, false, nil)))
@@ -192,7 +167,7 @@ func (c *six) produceTransactions(t *testing.T, topic string) {
 			t.Fatal(err)
 		}
 		written := kgo.AbortingFirstErrPromise(client)
-		for began := time.Now(); left > 0 && time.Since(began) < 100*time.Millisecond; left-- {
+		for started := time.Now(); left > 0 && time.Since(started) < 100*time.Millisecond; left-- {
 			client.Produce(t.Context(), &kgo.Record{Value: value}, written.Promise())
 		}
 		if err := client.Flush(t.Context()); err != nil {

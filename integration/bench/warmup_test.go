@@ -14,9 +14,9 @@ var (
 	// clusterWarmup is for the first workload on six nodes. Six JVMs that share two cores need about three minutes to compile their hot paths.
 	clusterWarmup = warmup{3 * time.Minute, 5 * time.Minute}
 	// nodeWarmup is for the first workload on a single node or on a controller quorum.
-	nodeWarmup = warmup{time.Minute, 3 * time.Minute}
+	nodeWarmup = warmup{time.Minute, 2 * time.Minute}
 	// nextWarmup is for a further workload on nodes that have already been warmed up.
-	nextWarmup = warmup{30 * time.Second, 2 * time.Minute}
+	nextWarmup = warmup{30 * time.Second, time.Minute}
 )
 
 // minImprovement is the fraction by which the cost of a round must fall for the warm-up to continue.
@@ -27,10 +27,10 @@ func (w warmup) done(elapsed time.Duration, costs []float64) bool {
 	return elapsed >= w.max || elapsed >= w.min && !improving(costs)
 }
 
-// improving reports whether the last quarter of the rounds was cheaper than the quarter before it, by their medians. A window has at least two
+// improving reports whether the last third of the rounds was cheaper than the third before it, by their medians. A window has at least two
 // rounds and grows with the warm-up, so that neither an outlier nor a short plateau ends a long warm-up.
 func improving(costs []float64) bool {
-	n, window := len(costs), max(2, len(costs)/4)
+	n, window := len(costs), max(2, len(costs)/3)
 	if n < 2*window {
 		return true
 	}
@@ -67,7 +67,7 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 	results, costs := map[side][]R{}, map[side][]float64{}
 	idleCPU, idleTime := map[side]float64{}, map[side]float64{}
 	order := slices.Clone(subjects)
-	for range sizes.turns {
+	for range sizes.measuredRounds {
 		for i, s := range order {
 			other := order[len(order)-1-i]
 			before, start := other.cpuSeconds(t), time.Now()
@@ -123,6 +123,7 @@ func TestWarmupEndsWhenRoundsStopImproving(t *testing.T) {
 		{"improvement below the threshold", 2 * time.Minute, []float64{100, 100, 96, 96}, true},
 		{"getting worse", 2 * time.Minute, []float64{1, 1, 2, 2}, true},
 		{"short plateau in a long warm-up", 2 * time.Minute, []float64{20, 19, 18, 17, 16, 15, 14, 13, 12, 11, 10, 9, 8, 8, 8, 8}, false},
+		{"plateau for half of the rounds", 2 * time.Minute, []float64{200, 150, 100, 90, 90, 90, 25, 25, 25, 25, 25, 25}, false},
 		{"slow outlier while improving", 2 * time.Minute, []float64{20, 19, 18, 17, 16, 15, 14, 13, 12, 11, 10, 90}, false},
 		{"fast outlier on a plateau", 2 * time.Minute, []float64{20, 15, 10, 8, 8, 8, 8, 8, 8, 8, 8, 1}, true},
 		{"improving at the maximum", 5 * time.Minute, []float64{8, 4, 2, 1}, true},

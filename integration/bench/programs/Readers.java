@@ -11,8 +11,8 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /**
- * Has consumers of the newer protocol come and go: BOOTSTRAP TOPIC GROUP MEMBERS PARTITIONS CHANGES. It prints for each change what has happened and
- * how many milliseconds it took until every partition had a reader again, and every reader its share.
+ * Adds and removes members of a KIP-848 consumer group. Arguments: BOOTSTRAP TOPIC GROUP MEMBERS PARTITIONS CHANGES. For each change, it prints the
+ * kind of change and the milliseconds until every partition had an owner and every consumer had its share.
  */
 public final class Readers {
     private static final Map<TopicPartition, Reader> owners = new ConcurrentHashMap<>();
@@ -53,7 +53,7 @@ public final class Readers {
         }
     }
 
-    /** Waits until all partitions have readers, and each reader its share; returns the time since then in ms. */
+    /** Waits until every partition has an owner and every consumer has its share. Returns the milliseconds elapsed from since. */
     private static long settle(List<Reader> readers, int partitions, long since) throws InterruptedException {
         synchronized (Readers.class) {
             int least = partitions / readers.size();
@@ -72,7 +72,7 @@ public final class Readers {
         }
         System.out.println("began " + settle(readers, partitions, began));
         for (int i = 0; i < Integer.parseInt(args[5]); i++) {
-            Thread.sleep(2000 + (long) (Math.random() * 5000)); // heartbeats are not in step with this
+            Thread.sleep(2000 + (long) (Math.random() * 5000)); // keep the change out of phase with the heartbeats
             began = System.nanoTime();
             Reader last = new Reader(args[0], args[1], args[2]);
             readers.add(last);

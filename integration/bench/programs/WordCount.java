@@ -10,13 +10,13 @@ import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
 import org.apache.kafka.streams.state.Stores;
 
-/** Counts words exactly once: WordCount.java BOOTSTRAP ID DIRECTORY reads the lines of the topic lines and writes to counts, until its input ends. */
+/** Counts the words of the topic "lines" into "counts", exactly once, until standard input is closed. Arguments: BOOTSTRAP ID DIRECTORY. */
 public final class WordCount {
     public static void main(String[] args) throws Exception {
         Properties p = new Properties();
         p.putAll(Map.of("bootstrap.servers", args[0], "application.id", args[1], "state.dir", args[2], "processing.guarantee", "exactly_once_v2",
             "commit.interval.ms", "100", "replication.factor", "3",
-            "statestore.cache.max.bytes", "0")); // else a commit that comes late saves work: each key is written once for it
+            "statestore.cache.max.bytes", "0")); // the cache writes each key once per commit, so slow commits would save work
         StreamsBuilder b = new StreamsBuilder();
         b.stream("lines", Consumed.with(Serdes.String(), Serdes.String()))
             .flatMapValues(line -> List.of(line.split(" ")))

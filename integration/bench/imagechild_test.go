@@ -25,7 +25,7 @@ import (
 	"kvorum/snapshot"
 )
 
-// childMain does the work of one of TestImage's processes, if this is one.
+// childMain runs the task of a TestImage child process and reports whether this process is such a child.
 func childMain() bool {
 	words := strings.SplitN(os.Getenv("KVORUM_BENCH_CHILD"), " ", 3)
 	if len(words) != 3 {
@@ -49,7 +49,7 @@ func childMain() bool {
 
 const (
 	imageBrokers  = 7
-	topicSize     = 100 // partitions
+	topicSize     = 100 // partitions per topic
 	snapshotEpoch = 1
 )
 
@@ -57,7 +57,7 @@ func snapshotID(partitions int) kafka.EpochOffset {
 	return kafka.EpochOffset{Offset: kafka.Offset(partitions + partitions/topicSize + 100), Epoch: snapshotEpoch}
 }
 
-// writeSnapshot writes what a cluster of seven brokers and many topics is.
+// writeSnapshot writes the metadata snapshot of a cluster with seven brokers and the given number of partitions.
 func writeSnapshot(path string, partitions int) (err error) {
 	dir, err := snapshot.OpenDir(vfs.Default, path)
 	if err != nil {
@@ -104,8 +104,7 @@ func writeSnapshot(path string, partitions int) (err error) {
 
 func directory(broker int) kafka.UUID { return kafka.UUID{2, byte(broker), 7: 1} }
 
-// loadSnapshot loads the snapshot as a controller does, makes it active, and lets
-// it create topics.
+// loadSnapshot loads the snapshot into a controller core, activates the core, and creates topics on it.
 func loadSnapshot(path string, partitions int) (cost imageCost, err error) {
 	dir, err := snapshot.OpenDir(vfs.Default, path)
 	if err != nil {
@@ -117,16 +116,16 @@ func loadSnapshot(path string, partitions int) (cost imageCost, err error) {
 	}
 	defer r.Close()
 	c := newCore()
-	began := time.Now()
+	started := time.Now()
 	read, err := loader.ReadSnapshot(snapshotID(partitions), r)
 	if err != nil {
 		return cost, err
 	}
 	c.step(quorum.Loaded{Snapshot: read})
-	cost.Load = time.Since(began)
+	cost.Load = time.Since(started)
 	cost.PeakBytes = peakBytes()
 	if got := c.state.Image.PartitionCount(); got != partitions {
-		return cost, fmt.Errorf("the image has %d partitions instead of %d", got, partitions)
+		return cost, fmt.Errorf("the image has %d partitions, want %d", got, partitions)
 	}
 	c.lead()
 	runtime.GC()
@@ -134,8 +133,7 @@ func loadSnapshot(path string, partitions int) (cost imageCost, err error) {
 	return cost, nil
 }
 
-// core is a controller's loop without a shell: what it appends is committed at
-// once.
+// core is a controller core without a shell. Every append commits immediately.
 type core struct {
 	core  *quorum.Core
 	now   int64
@@ -153,7 +151,7 @@ func newCore() *core {
 	})}
 }
 
-// step takes an event and does the effects until there are none.
+// step feeds an event to the core and executes the resulting effects until none remain.
 func (c *core) step(ev quorum.Event) {
 	out, err := c.core.Step(c.now, ev)
 	if err != nil {
@@ -187,9 +185,8 @@ func (c *core) lead() {
 	}
 }
 
-// createTopics creates topics of one partition on three brokers and returns the
-// median time and the mean of the bytes allocated. Making the request counts on
-// both sides of the comparison alike.
+// createTopics creates n topics with one partition and replication factor 3. It returns the median latency and the mean number of bytes allocated.
+// The allocations include the request, which is the same for both images.
 func (c *core) createTopics(n int) (median time.Duration, allocated float64) {
 	took := make([]time.Duration, 0, n)
 	var before, after runtime.MemStats
@@ -201,9 +198,9 @@ func (c *core) createTopics(n int) (median time.Duration, allocated float64) {
 		topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "new-"+strconv.Itoa(i), 1, 3
 		req.Topics = append(req.Topics, topic)
 		c.reply = nil
-		began := time.Now()
+		started := time.Now()
 		c.step(quorum.Request{ID: uint64(i + 1), Body: req, DeadlineMs: c.now + 1000})
-		took = append(took, time.Since(began))
+		took = append(took, time.Since(started))
 		resp := c.reply.(*kmsg.CreateTopicsResponse)
 		if code := resp.Topics[0].ErrorCode; code != 0 {
 			panic(fmt.Sprintf("CreateTopics: error %d", code))
@@ -214,7 +211,7 @@ func (c *core) createTopics(n int) (median time.Duration, allocated float64) {
 	return took[n/2], float64(after.TotalAlloc-before.TotalAlloc) / float64(n)
 }
 
-// peakBytes is the most resident memory that this process has had.
+// peakBytes returns the peak RSS of this process.
 func peakBytes() int64 {
 	text, _ := os.ReadFile("/proc/self/status")
 	for line := range strings.Lines(string(text)) {

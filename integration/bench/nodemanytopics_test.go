@@ -13,8 +13,7 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestNodeManyTopics measures a node of kvorum with 20,000 topics (KVORUM_BENCH=1): what people wait for, and what
-// it takes when nothing happens.
+// TestNodeManyTopics measures the health check, the idle CPU usage and the restart of a kvorum node with 20,000 topics.
 func TestNodeManyTopics(t *testing.T) {
 	batches, batch := 2, 100
 	if full {
@@ -33,31 +32,31 @@ func TestNodeManyTopics(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	began := time.Now()
+	started := time.Now()
 	health := exec.CommandContext(t.Context(), cluster.Binary(t), "cluster", "health", "-b", node.Bootstrap)
-	if out, err := health.CombinedOutput(); !strings.Contains(string(out), " partitions") { // healthy or not
+	if out, err := health.CombinedOutput(); !strings.Contains(string(out), " partitions") { // printed whether or not the cluster is healthy
 		t.Fatalf("%v: %s", err, out)
 	}
 	many := fmt.Sprintf("%d topics", batches*batch)
-	noteDuration(t, kvorum, many+": cluster health", "1 s", time.Since(began))
-	noteIdle(t, kvorum, "a node with "+many+", idle", idleCores(t, node)...)
+	noteDuration(t, kvorum, many+": `kvorum cluster health`", time.Since(started))
+	noteIdle(t, kvorum, "a node with "+many, idleCores(t, node)...)
 	node.Stop(t)
-	noteDuration(t, kvorum, many+": restart to the first record", "1 s", startToFirst(t, node))
+	noteDuration(t, kvorum, many+": restart to the first acknowledged record", startToFirst(t, node))
 }
 
-// createOverOne creates topics over one connection for a while, and returns how many a second.
-func createOverOne(t *testing.T, bootstrap string, outstanding int, length time.Duration) float64 {
+// createOnOneConnection creates topics over a single connection for the given duration and returns the rate per second.
+func createOnOneConnection(t *testing.T, bootstrap string, inFlight int, length time.Duration) float64 {
 	t.Helper()
 	admin := adminOf(t, bootstrap)
 	defer admin.Close()
 	var topics atomic.Int64
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
-	began := time.Now()
+	started := time.Now()
 	var work sync.WaitGroup
-	for range outstanding {
+	for range inFlight {
 		work.Go(func() {
-			for ; ctx.Err() == nil && time.Since(began) < length; topics.Add(1) {
+			for ; ctx.Err() == nil && time.Since(started) < length; topics.Add(1) {
 				if _, err := admin.CreateTopic(ctx, 1, 1, nil, name()); err != nil {
 					cancel(err)
 				}
@@ -68,5 +67,5 @@ func createOverOne(t *testing.T, bootstrap string, outstanding int, length time.
 	if err := context.Cause(ctx); err != nil {
 		t.Fatal(err)
 	}
-	return float64(topics.Load()) / time.Since(began).Seconds()
+	return float64(topics.Load()) / time.Since(started).Seconds()
 }

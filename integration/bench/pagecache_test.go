@@ -10,23 +10,20 @@ import (
 	"testing"
 )
 
-// pages brings a machine to where one is that has run for a while: nearly all of
-// its memory holds cached files, and whoever needs a page gets one that has been in
-// use. A virtual machine may have given free pages back to its host; the first
-// write to each then costs a fault there, several times what the write itself
-// costs, and differs from round to round.
-type pages struct {
+// pageCache fills the free memory with page cache, as on a machine that has been running for a while. A virtual machine may return free pages to its
+// host. The first write to such a page then causes a page fault in the host, which costs several times as much as the write and varies between
+// rounds.
+type pageCache struct {
 	file *os.File
 	read int64
 }
 
-// spare is what is left free.
+// spare is the number of bytes that are left free.
 const spare = 1 << 30
 
-// use reads as much of a file without content as there is free memory. The short
-// form and systems that do not tell their free memory do without. KVORUM_BENCH_COLD skips
-// it too, for hosts that reclaim cached pages as fast as they are read.
-func (p *pages) use(t *testing.T) {
+// fill reads a sparse file until only spare bytes of memory are free. It does nothing in the smoke test, on systems that do not report their free
+// memory, and if KVORUM_BENCH_COLD is set. That variable is for hosts that reclaim cached pages as fast as they are read.
+func (p *pageCache) fill(t *testing.T) {
 	t.Helper()
 	n := freeMemory() - spare
 	if !full || n <= 0 || os.Getenv("KVORUM_BENCH_COLD") != "" {
@@ -56,7 +53,7 @@ func (p *pages) use(t *testing.T) {
 	}
 }
 
-// freeMemory is how many bytes nobody uses, 0 where the system does not say.
+// freeMemory returns the unused memory in bytes, or 0 if the system does not report it.
 func freeMemory() int64 {
 	text, _ := os.ReadFile("/proc/meminfo")
 	for line := range strings.Lines(string(text)) {

@@ -20,46 +20,45 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestNodeReaders measures how long partitions stand unread when a consumer of the newer protocol
-// comes, leaves or dies, and a share group does not read a new partition: as the coordinator tells
-// them to come, and each five seconds, as Apache's does.
-func TestNodeReaders(t *testing.T) {
+// TestNodeRebalanceDowntime measures how long partitions go unconsumed when a member of a KIP-848 consumer group joins, leaves or crashes, and how long a share
+// group takes to consume a new partition. It runs with kvorum's adaptive heartbeat interval and with Apache Kafka's fixed interval of five seconds.
+func TestNodeRebalanceDowntime(t *testing.T) {
 	if full && os.Getenv("KVORUM_BENCH_READERS") == "" {
-		t.Skip("skipped: make bench-readers runs the ten minutes of it")
+		t.Skip("skipped: takes ten minutes; run make bench-readers")
 	}
-	for _, pace := range []string{"", "5000"} {
-		if pace != "" && !full {
+	for _, interval := range []string{"", "5000"} {
+		if interval != "" && !full {
 			continue
 		}
 		for _, members := range sizes.readers {
-			t.Run(fmt.Sprintf("%d-each-%s", members, pace), func(t *testing.T) {
-				t.Parallel() // they wait most of the time
-				node := readersNode(t, pace)
+			t.Run(fmt.Sprintf("%d-each-%s", members, interval), func(t *testing.T) {
+				t.Parallel() // the subtests spend most of their time waiting
+				node := readersNode(t, interval)
 				t.Run("franz-go", func(t *testing.T) { (&readers{node: node, members: members}).measure(t) })
 				t.Run("java", func(t *testing.T) { javaReaders(t, node, members) })
 			})
 		}
-		t.Run("share-each-"+pace, func(t *testing.T) {
+		t.Run("share-each-"+interval, func(t *testing.T) {
 			t.Parallel()
-			shareNewPartitions(t, readersNode(t, pace))
+			shareNewPartitions(t, readersNode(t, interval))
 		})
 	}
 }
 
-// readersNode is a node whose groups have a heartbeat interval, or none of their own: "".
-func readersNode(t *testing.T, pace string) *cluster.Single {
+// readersNode starts a node with the given group heartbeat interval in milliseconds, or with the default if it is "".
+func readersNode(t *testing.T, interval string) *cluster.Single {
 	t.Helper()
 	properties := map[string]string{"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1"}
-	if pace != "" {
-		properties["group.consumer.heartbeat.interval.ms"], properties["group.share.heartbeat.interval.ms"] = pace, pace
+	if interval != "" {
+		properties["group.consumer.heartbeat.interval.ms"], properties["group.share.heartbeat.interval.ms"] = interval, interval
 	}
 	node := cluster.FormatSingleKvorum(t.Context(), t, properties)
 	node.StartReady(t.Context(), t)
 	return node
 }
 
-// tellReaders prints how long a kind of change took.
-func tellReaders(t *testing.T, took map[string][]time.Duration) {
+// logDurations logs the minimum, median and maximum duration of each kind of change.
+func logDurations(t *testing.T, took map[string][]time.Duration) {
 	t.Helper()
 	for _, what := range slices.Sorted(maps.Keys(took)) {
 		all := slices.Sorted(slices.Values(took[what]))
@@ -67,7 +66,7 @@ func tellReaders(t *testing.T, took map[string][]time.Duration) {
 	}
 }
 
-// javaReaders has Java's consumers do it.
+// javaReaders runs the measurement with Java consumers.
 func javaReaders(t *testing.T, node *cluster.Single, members int) {
 	kit := peer.Require(t, peer.V44)
 	createOn(t, node.Bootstrap, "java", int32(2*members), 1)
@@ -87,29 +86,29 @@ func javaReaders(t *testing.T, node *cluster.Single, members int) {
 	}, "programs/Readers.java", node.Bootstrap, "java", "java", fmt.Sprint(members), fmt.Sprint(2*members), fmt.Sprint(sizes.readerChanges))
 	select {
 	case <-ended:
-	case <-within(t).Done():
-		t.Error("Java's consumers have not ended")
+	case <-groupContext(t).Done():
+		t.Error("timed out waiting for the Java consumers to finish")
 	}
 	all.Lock()
 	defer all.Unlock()
-	tellReaders(t, took)
+	logDurations(t, took)
 }
 
-// readers are consumers of franz-go that share a topic of two partitions for each.
+// readers is a group of franz-go consumers on a topic with two partitions per member.
 type readers struct {
-	node    *cluster.Single
-	members int
-	all     []*kgo.Client
-	lines   *lines // of the last one
+	node        *cluster.Single
+	members     int
+	all         []*kgo.Client
+	connections *connections // connections of the consumer that joined last
 
-	mu     sync.Mutex
-	owners map[int32]*kgo.Client
-	news   chan struct{} // has one slot
+	mu      sync.Mutex
+	owners  map[int32]*kgo.Client
+	changed chan struct{} // signals an assignment change; has capacity 1
 }
 
 func (r *readers) measure(t *testing.T) {
 	createOn(t, r.node.Bootstrap, "go", int32(2*r.members), 1)
-	r.owners, r.news = map[int32]*kgo.Client{}, make(chan struct{}, 1)
+	r.owners, r.changed = map[int32]*kgo.Client{}, make(chan struct{}, 1)
 	for range r.members - 1 {
 		r.join(t)
 	}
@@ -121,20 +120,20 @@ func (r *readers) measure(t *testing.T) {
 			end = change{"died", r.die}
 		}
 		for _, c := range []change{{"joined", r.join}, end} {
-			time.Sleep(2*time.Second + rand.N(5*time.Second)) // heartbeats are not in step with this
-			began := time.Now()
+			time.Sleep(2*time.Second + rand.N(5*time.Second)) // a random delay keeps the change out of phase with the heartbeats
+			started := time.Now()
 			c.do(t)
 			r.settle(t)
-			took[c.what] = append(took[c.what], time.Since(began))
+			took[c.what] = append(took[c.what], time.Since(started))
 		}
 	}
 	for len(r.all) > 0 {
 		r.leave(t)
 	}
-	tellReaders(t, took)
+	logDurations(t, took)
 }
 
-// change is what a consumer does.
+// change is a named change of the group membership.
 type change struct {
 	what string
 	do   func(*testing.T)
@@ -149,7 +148,7 @@ func (r *readers) join(t *testing.T) {
 				of(c, n)
 			}
 			select {
-			case r.news <- struct{}{}:
+			case r.changed <- struct{}{}:
 			default:
 			}
 		}
@@ -159,8 +158,8 @@ func (r *readers) join(t *testing.T) {
 			delete(r.owners, n)
 		}
 	})
-	r.lines = &lines{}
-	c, err := kgo.NewClient(kgo.Dialer(r.lines.dial), kgo.SeedBrokers(r.node.Bootstrap), kgo.ConsumerGroup("go"), kgo.ConsumeTopics("go"),
+	r.connections = &connections{}
+	c, err := kgo.NewClient(kgo.Dialer(r.connections.dial), kgo.SeedBrokers(r.node.Bootstrap), kgo.ConsumerGroup("go"), kgo.ConsumeTopics("go"),
 		kgo.ServerSideBalancer(), kgo.OnPartitionsAssigned(note(func(c *kgo.Client, n int32) { r.owners[n] = c })),
 		kgo.OnPartitionsRevoked(gone), kgo.OnPartitionsLost(gone))
 	if err != nil {
@@ -175,26 +174,26 @@ func (r *readers) leave(*testing.T) {
 	r.all = r.all[:last]
 }
 
-// die has the last one end as a crash does: nobody hears of it any more, nor does it.
+// die simulates a crash of the last consumer by closing its connections and rejecting new ones.
 func (r *readers) die(t *testing.T) {
 	last := len(r.all) - 1
 	dead := r.all[last]
 	r.all = r.all[:last]
-	r.lines.cut()
+	r.connections.cut()
 	t.Cleanup(dead.Close)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.owners, func(_ int32, c *kgo.Client) bool { return c == dead })
 }
 
-// lines are the connections of a consumer.
-type lines struct {
+// connections tracks the connections of a consumer.
+type connections struct {
 	mu   sync.Mutex
 	dead bool
 	all  []net.Conn
 }
 
-func (l *lines) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (l *connections) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, network, address)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -206,7 +205,7 @@ func (l *lines) dial(ctx context.Context, network, address string) (net.Conn, er
 	return c, err
 }
 
-func (l *lines) cut() {
+func (l *connections) cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.dead = true
@@ -217,15 +216,15 @@ func (l *lines) cut() {
 	}
 }
 
-// settle waits until all partitions have readers, and each reader its share.
+// settle waits until every partition has an owner and every consumer has its share of the partitions.
 func (r *readers) settle(t *testing.T) {
 	t.Helper()
-	ctx := within(t)
+	ctx := groupContext(t)
 	for !r.settled() {
 		select {
-		case <-r.news:
+		case <-r.changed:
 		case <-ctx.Done():
-			t.Fatalf("%d of %d partitions have readers", len(r.owners), 2*r.members)
+			t.Fatalf("timed out with %d of %d partitions assigned", len(r.owners), 2*r.members)
 		}
 	}
 }
@@ -237,15 +236,14 @@ func (r *readers) settled() bool {
 	for _, c := range r.owners {
 		owned[c]++
 	}
-	starves := func(c *kgo.Client) bool { return owned[c] < 2*r.members/len(r.all) }
-	return len(r.owners) == 2*r.members && !slices.ContainsFunc(r.all, starves)
+	underassigned := func(c *kgo.Client) bool { return owned[c] < 2*r.members/len(r.all) }
+	return len(r.owners) == 2*r.members && !slices.ContainsFunc(r.all, underassigned)
 }
 
-// shareNewPartitions gives a topic partitions while a share group reads it, and measures when the first
-// record of each is read.
+// shareNewPartitions adds partitions to a topic that a share group consumes, and measures the time until the first record of each is consumed.
 func shareNewPartitions(t *testing.T, node *cluster.Single) {
 	createOn(t, node.Bootstrap, "jobs", 1, 1)
-	ctx := within(t)
+	ctx := groupContext(t)
 	c, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap), kgo.ConsumeTopics("jobs"), kgo.ShareGroup("workers"), kgo.DefaultProduceTopic("jobs"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond), kgo.MetadataMaxAge(200*time.Millisecond))
 	if err != nil {
@@ -263,7 +261,7 @@ func shareNewPartitions(t *testing.T, node *cluster.Single) {
 				return
 			}
 			if ctx.Err() != nil {
-				t.Fatalf("%s is not read", value)
+				t.Fatalf("timed out waiting for record %s", value)
 			}
 		}
 	}
@@ -277,7 +275,7 @@ func shareNewPartitions(t *testing.T, node *cluster.Single) {
 			}
 		}
 	}
-	for ready := false; !ready; { // a new group begins with the records that come
+	for ready := false; !ready; { // a new share group starts at the latest offset
 		write(0, "ready")
 		short, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 		ready = c.PollFetches(short).NumRecords() > 0
@@ -286,14 +284,14 @@ func shareNewPartitions(t *testing.T, node *cluster.Single) {
 	var took []time.Duration
 	for n := range int32(sizes.readerChanges) {
 		time.Sleep(2*time.Second + rand.N(5*time.Second))
-		began := time.Now()
+		started := time.Now()
 		if _, err := kadm.NewClient(c).CreatePartitions(ctx, 1, "jobs"); err != nil {
 			t.Fatal(err)
 		}
 		value := strings.Repeat("x", int(n)+1)
 		write(n+1, value)
 		read(value)
-		took = append(took, time.Since(began))
+		took = append(took, time.Since(started))
 	}
-	tellReaders(t, map[string][]time.Duration{"read a new partition": took})
+	logDurations(t, map[string][]time.Duration{"read a new partition": took})
 }

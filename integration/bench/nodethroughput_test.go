@@ -1,0 +1,245 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// TestNodeTraffic measures the latency and throughput of one node, first in plaintext and then with TLS.
+func TestNodeTraffic(t *testing.T) {
+	k := generateKeys(t)
+	both := startSides(t, k, availableSides(t)...)
+	t.Run("plaintext", func(t *testing.T) {
+		measureLatency(t, both)
+		measureRates(t, both)
+	})
+	t.Run("tls", func(t *testing.T) {
+		measureTLSThroughput(t, both, k)
+		measureAuthentication(t, both, k)
+	})
+}
+
+// measureRates measures the produce and consume throughput of one node and its CPU time per gigabyte. The franz-go client runs on the same cores.
+// The record values are random, so they do not compress.
+func measureRates(t *testing.T, both []testNode) {
+	t.Helper()
+	plaintext := func(c testNode) string { return c.node.Bootstrap }
+	compareTransfers(t, both, "1 KiB records", 1024, sizes.bytes, plaintext)
+	compareTransfers(t, both, "100 B records", 100, sizes.bytes/6, plaintext)
+	for _, c := range both {
+		noteRSS(t, c.side, "RSS after the throughput rounds", c.node)
+	}
+}
+
+// compareTransfers produces and then consumes total bytes in each round, through the given listener of each node.
+func compareTransfers(t *testing.T, both []testNode, workload string, size, total int, listener func(testNode) string, options ...kgo.Opt) {
+	t.Helper()
+	var memory pageCache
+	rounds := compare(t, workload, both, nextWarmup, func(c testNode) (r rates, cost float64) {
+		memory.fill(t)
+		c.target().transferBy(t, &r, name(), size, total, listener(c), options...)
+		return r, float64(total)/r.produce[0] + float64(total)/r.consume[0]
+	})
+	for _, c := range both {
+		r := rounds[c.side]
+		noteRate(t, c.side, "Produce throughput, "+workload, size, column(r, func(r rates) float64 { return r.produce[0] }))
+		noteCPU(t, c.side, "CPU time, produce "+workload, column(r, func(r rates) float64 { return r.produceCPU[0] }))
+		noteRate(t, c.side, "Consume throughput, "+workload, size, column(r, func(r rates) float64 { return r.consume[0] }))
+		noteCPU(t, c.side, "CPU time, consume "+workload, column(r, func(r rates) float64 { return r.consumeCPU[0] }))
+	}
+}
+
+// rates holds the results of one side's rounds: the throughput in bytes per second and the CPU time in seconds per gigabyte.
+type rates struct {
+	produce, consume       []float64
+	produceCPU, consumeCPU []float64
+}
+
+// target is a node or cluster under test, with the replication factor of its topics.
+type target struct {
+	bootstrap string
+	replicas  int16
+	processes []running
+}
+
+func (l target) cpuSeconds(t *testing.T) (sum float64) {
+	t.Helper()
+	for _, p := range l.processes {
+		sum += cpuSeconds(t, p)
+	}
+	return sum
+}
+
+// transfer creates a topic, produces and consumes total bytes, appends the results to r, and deletes the topic.
+func (l target) transfer(t *testing.T, r *rates, topic string, size, total int) {
+	t.Helper()
+	l.transferBy(t, r, topic, size, total, l.bootstrap)
+}
+
+// transferBy is like transfer, but produces and consumes through the listener at address with the given client options.
+func (l target) transferBy(t *testing.T, r *rates, topic string, size, total int, address string, options ...kgo.Opt) {
+	t.Helper()
+	createOn(t, l.bootstrap, topic, 6, l.replicas)
+	syncDisks()
+	gigabytes := float64(total) / 1e9
+	cpu, started := l.cpuSeconds(t), time.Now()
+	produceBytes(t, address, topic, size, total, options...)
+	r.produce = append(r.produce, float64(total)/time.Since(started).Seconds())
+	r.produceCPU = append(r.produceCPU, (l.cpuSeconds(t)-cpu)/gigabytes)
+	cpu, started = l.cpuSeconds(t), time.Now()
+	consumeBytes(t, address, topic, total/size, options...)
+	r.consume = append(r.consume, float64(total)/time.Since(started).Seconds())
+	r.consumeCPU = append(r.consumeCPU, (l.cpuSeconds(t)-cpu)/gigabytes)
+	removeAndWait(t, l.bootstrap, topic)
+}
+
+// noteRate records the median throughput of the rounds, with the minimum and the maximum. Small records are reported in millions per second.
+func noteRate(t *testing.T, s side, name string, size int, all []float64) {
+	t.Helper()
+	lowest, median, highest := spread(all)
+	text := fmt.Sprintf("%.0f MB/s (%.0f-%.0f)", median/1e6, lowest/1e6, highest/1e6)
+	if size < 1024 {
+		per := float64(size) * 1e6
+		text = fmt.Sprintf("%.2f M/s (%.2f-%.2f)", median/per, lowest/per, highest/per)
+	}
+	note(t, s, name, median, text)
+}
+
+func noteCPU(t *testing.T, s side, name string, all []float64) {
+	t.Helper()
+	lowest, median, highest := spread(all)
+	note(t, s, name, median, fmt.Sprintf("%.2f s/GB (%.2f-%.2f)", median, lowest, highest))
+}
+
+func spread(all []float64) (lowest, median, highest float64) {
+	all = slices.Sorted(slices.Values(all))
+	return all[0], all[len(all)/2], all[len(all)-1]
+}
+
+// measureLatency measures the produce latency at fixed rates.
+func measureLatency(t *testing.T, both []testNode) {
+	t.Helper()
+	for _, c := range both {
+		createOn(t, c.node.Bootstrap, "steady", 6, 1)
+	}
+	w := nodeWarmup
+	for _, rate := range []int{1000, 5000} {
+		syncDisks()
+		row := fmt.Sprintf("Produce latency at %d records/s", rate)
+		rounds := compare(t, row, both, w, func(c testNode) ([]time.Duration, float64) {
+			latencies := steady(t, c.node.Bootstrap, "steady", rate, sizes.steady)
+			return latencies, latencyCost(latencies)
+		})
+		for _, c := range both {
+			noteLatency(t, c.side, row, slices.Concat(rounds[c.side]...))
+		}
+		w = nextWarmup
+	}
+}
+
+func removeOn(t *testing.T, bootstrap, topic string) {
+	t.Helper()
+	admin := adminOf(t, bootstrap)
+	defer admin.Close()
+	if _, err := admin.DeleteTopic(t.Context(), topic); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		t.Fatal(err)
+	}
+}
+
+// removeAndWait deletes a topic and waits for the brokers to delete its files, so that the deletion does not slow down the next round.
+func removeAndWait(t *testing.T, bootstrap, topic string) {
+	t.Helper()
+	removeOn(t, bootstrap, topic)
+	if full {
+		time.Sleep(1500 * time.Millisecond) // longer than log.segment.delete.delay.ms in nodeProperties
+	}
+}
+
+// produceBytes produces total bytes in records of the given size. The options in more override the defaults.
+func produceBytes(t *testing.T, bootstrap, topic string, size, total int, more ...kgo.Opt) {
+	t.Helper()
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic),
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.ProducerBatchMaxBytes(1_000_000), kgo.MaxBufferedRecords(200_000),
+		kgo.RecordPartitioner(kgo.UniformBytesPartitioner(1_000_000, false, false, nil))}, more...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	value := randomBytes(size)
+	var first error
+	var once sync.Once
+	for range total / size {
+		client.Produce(t.Context(), &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
+			if err != nil {
+				once.Do(func() { first = err })
+			}
+		})
+	}
+	if err := client.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if first != nil {
+		t.Fatal(first)
+	}
+}
+
+func consumeBytes(t *testing.T, bootstrap, topic string, records int, more ...kgo.Opt) {
+	t.Helper()
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap), kgo.ConsumeTopics(topic), kgo.FetchMaxBytes(50 << 20),
+		kgo.FetchMaxPartitionBytes(10 << 20)}, more...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	for records > 0 {
+		fetches := client.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			t.Fatalf("consume: %d records are missing: %v", records, err)
+		}
+		records -= fetches.NumRecords()
+	}
+}
+
+// steady produces 1 KiB records at a fixed rate and returns the latency of each acknowledgement.
+func steady(t *testing.T, bootstrap, topic string, rate int, length time.Duration) []time.Duration {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap), kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	value := randomBytes(1024)
+	var mu sync.Mutex
+	var took []time.Duration
+	started, sent := time.Now(), 0
+	for elapsed := time.Duration(0); elapsed < length; elapsed = time.Since(started) {
+		for due := int(elapsed.Seconds() * float64(rate)); sent < due; sent++ {
+			at := time.Now()
+			client.Produce(t.Context(), &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
+				mu.Lock()
+				defer mu.Unlock()
+				if err != nil {
+					t.Errorf("produce: %v", err)
+				}
+				took = append(took, time.Since(at))
+			})
+		}
+		time.Sleep(200 * time.Microsecond)
+	}
+	if err := client.Flush(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return slices.Clone(took[len(took)/5:]) // discard the first fifth, in which the client connects
+}
