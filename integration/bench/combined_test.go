@@ -58,6 +58,7 @@ func (c *testCluster) killCombined(t *testing.T, distance int) (took []time.Dura
 		if len(led) == 0 {
 			t.Fatalf("node %d leads no partition of %s", c.ids[victim], topic)
 		}
+		awaitIdleMachine(t)
 		took = append(took, c.killBroker(t, victim, topic, led))
 		c.brokers[victim].Start(t)
 		c.brokers[victim].WaitReady(t.Context(), t)

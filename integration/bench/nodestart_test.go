@@ -20,6 +20,7 @@ func TestNodeStart(t *testing.T) {
 	for round := range sizes.starts {
 		for i, s := range sides {
 			node := formatNode(t, s)
+			awaitIdleMachine(t)
 			took[s], nodes[i] = append(took[s], startToFirst(t, node)), node
 			if round < sizes.starts-1 {
 				node.Kill()

@@ -18,21 +18,28 @@ type testCluster struct {
 	side    side
 	quorum  *cluster.Quorum
 	brokers []cluster.Server
-	ids     []int32       // broker IDs
-	clients []string      // addresses of the brokers' client listeners
-	startup time.Duration // from process start to the first acknowledged record
+	ids     []int32  // broker IDs
+	clients []string // addresses of the brokers' client listeners
 }
 
 func (c *testCluster) implementation() side { return c.side }
 
-// startClusters starts a six-node cluster of each implementation and creates a topic with replication factor 3 on it.
+// startCluster starts a six-node cluster and creates a topic with replication factor 3 on it. It also returns the startup time.
+func startCluster(t *testing.T, s side, topic string, partitions int32) (*testCluster, time.Duration) {
+	t.Helper()
+	c := formatSix(t, s)
+	awaitIdleMachine(t)
+	startup := c.start(t)
+	createOn(t, c.clients[0], topic, partitions, 3)
+	c.awaitISR(t, topic)
+	return c, startup
+}
+
+// startClusters calls startCluster for each compared implementation.
 func startClusters(t *testing.T, topic string, partitions int32) (both []*testCluster) {
 	t.Helper()
 	for _, s := range comparedSides() {
-		c := formatSix(t, s)
-		c.startup = c.start(t)
-		createOn(t, c.clients[0], topic, partitions, 3)
-		c.awaitISR(t, topic)
+		c, _ := startCluster(t, s, topic, partitions)
 		both = append(both, c)
 	}
 	return both
@@ -131,11 +138,11 @@ func (c *testCluster) awaitISR(t *testing.T, topic string) kadm.TopicDetail {
 // TestReplication measures three controllers and three brokers with replication factor 3 and acks=all. The faults come last, because a restarted
 // JVM is cold again.
 func TestReplication(t *testing.T) {
-	both := startClusters(t, "steady", 6)
-	for _, c := range both {
-		noteDuration(t, c.side, "Cold start: process start to the first acknowledged record", c.startup)
-	}
-	for _, c := range both {
+	var both []*testCluster
+	for _, s := range comparedSides() {
+		c, startup := startCluster(t, s, "steady", 6)
+		both = append(both, c)
+		noteDuration(t, c.side, "Cold start: process start to the first acknowledged record", startup)
 		noteRSS(t, c.side, "RSS of all six nodes after startup", c.processes()...)
 		if full {
 			noteLatency(t, c.side, "Cold start: produce latency in the first 10 s at 1,000 records/s", steady(t, c.clients[0], "steady", 1000, 10*time.Second))
@@ -151,10 +158,12 @@ func TestReplication(t *testing.T) {
 	compareWithIdlePartitions(t, both)
 	for _, fault := range []func(*testCluster, *testing.T, string){(*testCluster).killControllers, (*testCluster).hangBrokers, (*testCluster).killBrokers} {
 		for _, c := range both {
+			awaitIdleMachine(t)
 			fault(c, t, "steady")
 		}
 	}
 	for _, c := range both {
+		awaitIdleMachine(t)
 		c.catchUp(t)
 	}
 }

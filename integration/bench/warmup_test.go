@@ -71,7 +71,9 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 		for i, s := range order {
 			other := order[len(order)-1-i]
 			before, start := other.cpuSeconds(t), time.Now()
-			result, cost := round(s)
+			var result R
+			var cost float64
+			undisturbed(t, measuredInterference, func() { result, cost = round(s) })
 			idleCPU[other.implementation()] += other.cpuSeconds(t) - before
 			idleTime[other.implementation()] += time.Since(start).Seconds()
 			results[s.implementation()] = append(results[s.implementation()], result)
@@ -95,11 +97,13 @@ func warmUp(t *testing.T, name string, s side, w warmup, round func() (cost floa
 		w.min = 0
 	}
 	var costs []float64
-	start := time.Now()
-	for !w.done(time.Since(start), costs) {
-		costs = append(costs, round())
+	var elapsed time.Duration
+	for !w.done(elapsed, costs) {
+		var cost float64
+		elapsed += undisturbed(t, warmupInterference, func() { cost = round() })
+		costs = append(costs, cost)
 	}
-	t.Logf("%s: %s: warm-up took %v, still improving: %t, costs %.3g", s, name, time.Since(start).Round(time.Second), improving(costs), costs)
+	t.Logf("%s: %s: warm-up took %v, still improving: %t, costs %.3g", s, name, elapsed.Round(time.Second), improving(costs), costs)
 }
 
 // latencyCost is the geometric mean of p50 and p99 in milliseconds, so that a warm-up continues while either improves.

@@ -1,0 +1,73 @@
+package bench
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Limits on the CPU usage of unrelated processes, in cores, above which a round is discarded and repeated.
+const (
+	warmupInterference   = 0.5
+	measuredInterference = 0.08
+)
+
+// undisturbed repeats a round until unrelated processes use at most limit cores during it, and returns the duration of that round. It fails the
+// test if the machine stays busy for ten minutes. The smoke test runs the round once.
+func undisturbed(t *testing.T, limit float64, round func()) time.Duration {
+	t.Helper()
+	if !full {
+		round()
+		return 0
+	}
+	for first := time.Now(); time.Since(first) < 10*time.Minute; {
+		before, start := unrelatedCPU(), time.Now()
+		round()
+		took := time.Since(start)
+		cores := (unrelatedCPU() - before) / took.Seconds()
+		if cores <= limit {
+			return took
+		}
+		t.Logf("repeating a round: unrelated processes used %.2f cores", cores)
+	}
+	t.Fatalf("unrelated processes have used more than %.2f cores for ten minutes; run the benchmarks on an idle machine", limit)
+	return 0
+}
+
+// awaitIdleMachine waits for a second without unrelated load. It precedes measurements that cannot be repeated, such as a cold start.
+func awaitIdleMachine(t *testing.T) {
+	t.Helper()
+	if full {
+		undisturbed(t, measuredInterference, func() { time.Sleep(time.Second) })
+	}
+}
+
+// unrelatedCPU returns the CPU seconds used by user processes outside this process's session, including their terminated children. It returns 0 on
+// systems without /proc.
+func unrelatedCPU() (seconds float64) {
+	session, _ := processStat("/proc/self/stat")
+	paths, _ := filepath.Glob("/proc/[0-9]*/stat")
+	for _, path := range paths {
+		if s, cpu := processStat(path); s != session && s != "0" { // kernel threads are in session 0
+			seconds += cpu
+		}
+	}
+	return seconds
+}
+
+// processStat returns the session ID and the CPU seconds from a /proc/PID/stat file, or zero values if the process has exited.
+func processStat(path string) (session string, seconds float64) {
+	text, _ := os.ReadFile(path)
+	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
+	if len(fields) < 15 {
+		return "", 0
+	}
+	for _, field := range fields[11:15] { // utime, stime, cutime and cstime
+		ticks, _ := strconv.ParseFloat(field, 64)
+		seconds += ticks / 100 // USER_HZ
+	}
+	return fields[3], seconds
+}
