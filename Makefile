@@ -31,7 +31,7 @@ bench-memory:
 
 # Latency, throughput and failover with replication factor 3. Takes about 20 minutes.
 bench-replication:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplication(Combined)?$$' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplication(Failover|Combined)?$$' ./integration/bench
 
 # Transactions and Kafka Streams on six nodes. Takes about 20 minutes.
 bench-transactions:

@@ -29,7 +29,7 @@ var figures struct {
 }
 
 // tables lists the generated tables of docs/reference/benchmarks.md. A run rewrites only the tables for which it has figures.
-var tables = []string{"controllers", "node", "tls", "memory", "replication", "transactions", "groups", "requests"}
+var tables = []string{"controllers", "node", "tls", "memory", "replication", "failover", "transactions", "groups", "requests"}
 
 // tableOf returns the table that holds the figures of a test.
 func tableOf(t testing.TB) string {
@@ -46,6 +46,8 @@ func tableOf(t testing.TB) string {
 		return "node"
 	case strings.HasPrefix(t.Name(), "TestReplicationTransactions"):
 		return "transactions"
+	case strings.HasPrefix(t.Name(), "TestReplicationFailover"), strings.HasPrefix(t.Name(), "TestReplicationCombined"):
+		return "failover"
 	case strings.HasPrefix(t.Name(), "TestReplication"):
 		return "replication"
 	}

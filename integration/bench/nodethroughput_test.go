@@ -17,10 +17,8 @@ import (
 func TestNodeTraffic(t *testing.T) {
 	k := generateKeys(t)
 	both := startSides(t, k, availableSides(t)...)
-	t.Run("plaintext", func(t *testing.T) {
-		measureLatency(t, both)
-		measureRates(t, both)
-	})
+	t.Run("throughput", func(t *testing.T) { measureRates(t, both) })
+	t.Run("latency", func(t *testing.T) { measureLatency(t, both) })
 	t.Run("tls", func(t *testing.T) {
 		measureTLSThroughput(t, both, k)
 		measureAuthentication(t, both, k)
@@ -32,18 +30,19 @@ func TestNodeTraffic(t *testing.T) {
 func measureRates(t *testing.T, both []testNode) {
 	t.Helper()
 	plaintext := func(c testNode) string { return c.node.Bootstrap }
-	compareTransfers(t, both, "1 KiB records", 1024, sizes.bytes, plaintext)
-	compareTransfers(t, both, "100 B records", 100, sizes.bytes/6, plaintext)
+	compareTransfers(t, both, nodeWarmup, "1 KiB records", 1024, sizes.bytes, plaintext)
+	compareTransfers(t, both, nextWarmup, "100 B records", 100, sizes.bytes/6, plaintext)
 	for _, c := range both {
 		noteRSS(t, c.side, "RSS after the throughput rounds", c.node)
 	}
 }
 
 // compareTransfers produces and then consumes total bytes in each round, through the given listener of each node.
-func compareTransfers(t *testing.T, both []testNode, workload string, size, total int, listener func(testNode) string, options ...kgo.Opt) {
+func compareTransfers(t *testing.T, both []testNode, w warmup, workload string, size, total int, listener func(testNode) string,
+	options ...kgo.Opt) {
 	t.Helper()
 	var memory pageCache
-	rounds := compare(t, workload, both, nextWarmup, func(c testNode) (r rates, cost float64) {
+	rounds := compare(t, workload, both, w, func(c testNode) (r rates, cost float64) {
 		memory.fill(t)
 		c.target().transferBy(t, &r, name(), size, total, listener(c), options...)
 		return r, float64(total)/r.produce[0] + float64(total)/r.consume[0]

@@ -78,7 +78,7 @@ func (k *keys) addListeners(t *testing.T, node *cluster.Single) tlsListeners {
 // measureTLSThroughput measures the produce and consume throughput over TLS 1.3.
 func measureTLSThroughput(t *testing.T, both []testNode, k *keys) {
 	t.Helper()
-	compareTransfers(t, both, "1 KiB records over TLS", 1024, sizes.bytes/3, func(c testNode) string { return c.tlsListeners.serverOnly },
+	compareTransfers(t, both, nodeWarmup, "1 KiB records over TLS", 1024, sizes.bytes/3, func(c testNode) string { return c.tlsListeners.serverOnly },
 		kgo.DialTLSConfig(&tls.Config{RootCAs: k.trusted, MinVersion: tls.VersionTLS13}))
 }
 

@@ -135,8 +135,8 @@ func (c *testCluster) awaitISR(t *testing.T, topic string) kadm.TopicDetail {
 	}
 }
 
-// TestReplication measures three controllers and three brokers with replication factor 3 and acks=all. The faults come last, because a restarted
-// JVM is cold again.
+// TestReplication measures three controllers and three brokers with replication factor 3 and acks=all. Latency is measured after throughput, when
+// the JVMs are warmest. The controller kills come last, because a restarted JVM is cold again.
 func TestReplication(t *testing.T) {
 	var both []*testCluster
 	for _, s := range comparedSides() {
@@ -148,23 +148,22 @@ func TestReplication(t *testing.T) {
 			noteLatency(t, c.side, "Cold start: produce latency in the first 10 s at 1,000 records/s", steady(t, c.clients[0], "steady", 1000, 10*time.Second))
 		}
 	}
-	compareLatency(t, both, clusterWarmup, "Produce latency at 1,000 records/s")
+	for _, c := range both {
+		if full {
+			warmUp(t, "initial load", c.side, clusterWarmup, func() float64 { return latencyCost(steady(t, c.clients[0], "steady", 1000, sizes.steady)) })
+		}
+	}
 	compareIdleCPU(t, both)
 	compareThroughput(t, both)
-	compareSmallBatches(t, both)
 	for _, c := range both {
 		noteRSS(t, c.side, "RSS of all six nodes after the throughput rounds", c.processes()...)
 	}
+	compareLatency(t, both, nodeWarmup, "Produce latency at 1,000 records/s")
 	compareWithIdlePartitions(t, both)
-	for _, fault := range []func(*testCluster, *testing.T, string){(*testCluster).killControllers, (*testCluster).hangBrokers, (*testCluster).killBrokers} {
-		for _, c := range both {
-			awaitIdleMachine(t)
-			fault(c, t, "steady")
-		}
-	}
+	compareSmallBatches(t, both)
 	for _, c := range both {
 		awaitIdleMachine(t)
-		c.catchUp(t)
+		c.killControllers(t, "steady")
 	}
 }
 

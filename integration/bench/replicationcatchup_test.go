@@ -24,6 +24,7 @@ func (c *testCluster) catchUp(t *testing.T) {
 	restarted.Kill()
 	produceBytes(t, c.clients[0], topic, 1024, total)
 	syncDisks()
+	awaitIdleMachine(t)
 	before := c.cpuSecondsOf(t, c.brokers[:2])
 	restarted.Start(t)
 	restarted.WaitReady(t.Context(), t)

@@ -15,6 +15,19 @@ import (
 	"kvorum/integration/kit/broker"
 )
 
+// TestReplicationFailover measures broker failover on six nodes. It has no warm-up, because every killed JVM restarts cold and Apache Kafka's
+// failover time is determined by broker.session.timeout.ms.
+func TestReplicationFailover(t *testing.T) {
+	for _, s := range comparedSides() {
+		t.Run(string(s), func(t *testing.T) {
+			c, _ := startCluster(t, s, "steady", 6)
+			c.hangBrokers(t, "steady")
+			c.killBrokers(t, "steady")
+			c.catchUp(t)
+		})
+	}
+}
+
 // killBrokers repeatedly kills the leader of the topic's first partition. It measures the time until every partition that the broker led has
 // acknowledged a record sent after the kill.
 func (c *testCluster) killBrokers(t *testing.T, topic string) {
@@ -23,6 +36,7 @@ func (c *testCluster) killBrokers(t *testing.T, topic string) {
 	for range sizes.brokerKills[c.side] {
 		d := c.awaitISR(t, topic)
 		victim := c.index(d.Partitions[0].Leader)
+		awaitIdleMachine(t)
 		took = append(took, c.killBroker(t, victim, topic, c.led(d, victim)))
 		c.brokers[victim].Start(t)
 		c.brokers[victim].WaitReady(t.Context(), t)
