@@ -170,6 +170,8 @@ func command(of string) string {
 		return "go test ./integration/bench"
 	case of == "controllers" || slices.ContainsFunc(figures.rows, func(f *figure) bool { return f.table != of }):
 		return "make bench"
+	case of == "failover":
+		return "make bench-replication"
 	case of == "tls":
 		return "make bench-closed"
 	}
