@@ -19,7 +19,7 @@ bench:
 
 # All single-node benchmarks. Takes about 45 minutes and 20 GB of disk space.
 bench-node:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v -run 'TestNode' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v -run 'TestNodeLifecycle' ./integration/bench
 
 # TLS throughput and the CPU time of authentication on one node. Takes about five minutes.
 bench-closed:
@@ -39,7 +39,7 @@ bench-transactions:
 
 # Rebalances of 1,000 consumers, heartbeats of 10,000 consumers, and share groups. Takes about ten minutes.
 bench-groups:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNode(Groups|Shares)$$' ./integration/bench
+	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNodeLifecycle(Groups|Shares)$$' ./integration/bench
 
 # How long partitions go unconsumed when consumers join, leave or crash. Runs eight mostly idle nodes in parallel for about ten minutes.
 bench-readers:

@@ -133,11 +133,11 @@ func (r *analyzer) round(ctx context.Context) error {
 					if !p.unread() {
 						return nil
 					}
-					answer := fetchPartition(ctx, r.cluster.client.Broker(int(topic.Partitions[p.Partition].Leader)), g.request(p.at))
-					if more, err := r.take(p, answer); err != nil {
+					response := fetchPartition(ctx, r.cluster.client.Broker(int(topic.Partitions[p.Partition].Leader)), g.request(p.at))
+					if more, err := r.take(p, response); err != nil {
 						return err
 					} else if !more {
-						clock.Rest(ctx, 100*time.Millisecond)
+						clock.Sleep(ctx, 100*time.Millisecond)
 						return nil
 					}
 				}
@@ -152,19 +152,19 @@ func (r *analyzer) round(ctx context.Context) error {
 const maxEmptyResponses = 50
 
 // take counts the records in a fetch response. more is false if the response made no progress, in which case the leader may have changed.
-func (r *analyzer) take(p *analyzedPart, answer *kmsg.FetchResponseTopicPartition) (more bool, err error) {
+func (r *analyzer) take(p *analyzedPart, response *kmsg.FetchResponseTopicPartition) (more bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := p.at
 	switch {
-	case answer == nil:
+	case response == nil:
 		err = errors.New("no response from the partition leader")
-	case kerr.ErrorForCode(answer.ErrorCode) == kerr.OffsetOutOfRange && answer.LogStartOffset > p.at:
-		p.at = min(answer.LogStartOffset, p.End) // deleted since the read started
-	case answer.ErrorCode != 0:
-		err = kerr.ErrorForCode(answer.ErrorCode)
+	case kerr.ErrorForCode(response.ErrorCode) == kerr.OffsetOutOfRange && response.LogStartOffset > p.at:
+		p.at = min(response.LogStartOffset, p.End) // deleted since the read started
+	case response.ErrorCode != 0:
+		err = kerr.ErrorForCode(response.ErrorCode)
 	default:
-		err = r.batches(p, answer.RecordBatches)
+		err = r.batches(p, response.RecordBatches)
 	}
 	r.count.Offsets += p.at - before
 	if p.at > before {

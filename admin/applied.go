@@ -134,7 +134,7 @@ func (f *follower) await(ctx context.Context, end kafka.Offset) {
 			f.err = errOlderState // the wait timed out
 		case kafka.Offset(resp.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch)+1 >= end:
 			return
-		case !clock.Rest(ctx, appliedPollInterval):
+		case !clock.Sleep(ctx, appliedPollInterval):
 			f.err = errOlderState
 		}
 	}

@@ -42,11 +42,11 @@ func (c *Cluster) Authorizer(ctx context.Context) *Authorizer {
 }
 
 func authorizerOf(resp *kmsg.DescribeConfigsResponse) *Authorizer {
-	told := configValues(resp)
-	if len(told) < len(authorizerKeys) {
+	reported := configValues(resp)
+	if len(reported) < len(authorizerKeys) {
 		return nil
 	}
-	return &Authorizer{SuperUsers: principals(told["super.users"]), AllowEveryone: told["allow.everyone.if.no.acl.found"] == "true"}
+	return &Authorizer{SuperUsers: principals(reported["super.users"]), AllowEveryone: reported["allow.everyone.if.no.acl.found"] == "true"}
 }
 
 // principals parses the value of super.users.
@@ -106,17 +106,17 @@ func (a *Authorizer) Rule(entries []ACL, principal, host string, things []ACL) [
 	rules, acls := security.NewRules(a.SuperUsers, a.AllowEveryone), indexed(entries)
 	rulings := make([]Ruling, len(things))
 	for i, t := range things {
-		answer := rules.Authorize(acls, security.Question{
+		response := rules.Authorize(acls, security.Action{
 			Principal: principal, Host: host, Operation: int8(t.Operation), ResourceType: int8(t.Type), Resource: t.Name,
 			Secured: true, // a named principal has authenticated with SASL or a certificate
 		})
-		r := Ruling{Operation: t.Operation, Type: t.Type, Name: t.Name, Allowed: answer.Allowed, By: ByNothing}
+		r := Ruling{Operation: t.Operation, Type: t.Type, Name: t.Name, Allowed: response.Allowed, By: ByNothing}
 		switch {
-		case answer.SuperUser:
+		case response.SuperUser:
 			r.By = BySuper
-		case answer.By != nil:
-			r.By, r.ACL = ByACL, ofImage(answer.By)
-		case answer.Allowed:
+		case response.By != nil:
+			r.By, r.ACL = ByACL, ofImage(response.By)
+		case response.Allowed:
 			r.By = ByDefault
 		}
 		rulings[i] = r

@@ -166,12 +166,12 @@ func (c *Cluster) AlterBrokerConfigs(ctx context.Context, broker int32, set map[
 	if dryRun {
 		alter = c.admin.ValidateAlterBrokerConfigs
 	}
-	answers, err := alter(ctx, changes, oneBroker(broker)...)
+	responses, err := alter(ctx, changes, oneBroker(broker)...)
 	if err != nil {
 		return fmt.Errorf("alter the configs of %s: %w", nameOf(broker), c.orNoBroker(ctx, broker, err))
 	}
 	var all []error
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			all = append(all, fmt.Errorf("alter the configs of %s: %w", nameOf(broker), refused(a.Err, a.ErrMessage)))
 		}

@@ -17,14 +17,14 @@ func TestConsumeToleratesNewTopic(t *testing.T) {
 	for p := range int32(10 * maxUnknownTopicErrors) {
 		topic.Partitions = append(topic.Partitions, kgo.FetchPartition{Partition: p, Err: kerr.UnknownTopicID})
 	}
-	answers := kgo.Fetches{{Topics: []kgo.FetchTopic{topic}}}
+	responses := kgo.Fetches{{Topics: []kgo.FetchTopic{topic}}}
 	r := &reading{Consume: &Consume{}, unknown: map[topicPartition]int{}}
 	for i := range maxUnknownTopicErrors {
-		if err := r.failure(t.Context(), nil, answers); err != nil {
+		if err := r.failure(t.Context(), nil, responses); err != nil {
 			t.Fatalf("response %d: %v", i+1, err)
 		}
 	}
-	if err := r.failure(t.Context(), nil, answers); !errors.Is(err, kerr.UnknownTopicID) {
+	if err := r.failure(t.Context(), nil, responses); !errors.Is(err, kerr.UnknownTopicID) {
 		t.Errorf("after %d responses: got %v, want UNKNOWN_TOPIC_ID", maxUnknownTopicErrors+1, err)
 	}
 }

@@ -156,5 +156,5 @@ func Pause(ctx context.Context, fetches kgo.Fetches) {
 	if fetches.NumRecords() > 0 || len(fetches.Errors()) == 0 {
 		return
 	}
-	clock.Rest(ctx, errorBackoff)
+	clock.Sleep(ctx, errorBackoff)
 }

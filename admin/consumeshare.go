@@ -17,12 +17,12 @@ const maxShareRecords = 500
 func (c *Cluster) consumeShared(ctx context.Context, o *Consume, topics []string,
 	each func(*kgo.FetchPartition, *kgo.Record) error, polled func() error,
 ) error {
-	most := maxShareRecords
+	maximum := maxShareRecords
 	if o.Count > 0 {
-		most = min(most, o.Count)
+		maximum = min(maximum, o.Count)
 	}
 	client, err := kgo.NewClient(c.access.options(kgo.ShareGroup(o.Group), kgo.ConsumeTopics(topics...),
-		kgo.ShareMaxRecords(int32(most)), kgo.ShareMaxRecordsStrict())...)
+		kgo.ShareMaxRecords(int32(maximum)), kgo.ShareMaxRecordsStrict())...)
 	if err != nil {
 		return err
 	}

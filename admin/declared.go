@@ -169,7 +169,7 @@ func (c *Cluster) DeclaredMoves(ctx context.Context, p *declared.Plan) ([]Move, 
 	}
 	for _, t := range p.Topics {
 		for i, replicas := range t.Placement {
-			if _, there := m.Topics[t.Name].Partitions[int32(i)]; there {
+			if _, exists := m.Topics[t.Name].Partitions[int32(i)]; exists {
 				add(wanted, t.Name, int32(i), replicas)
 			}
 		}
@@ -201,7 +201,7 @@ func (c *Cluster) awaitPartitions(ctx context.Context, p *declared.Plan) error {
 		}), err
 	}
 	for deadline := time.Now().Add(enough); ; {
-		if wait, err := missing(); err != nil || !wait || time.Now().After(deadline) || !clock.Rest(ctx, 100*time.Millisecond) {
+		if wait, err := missing(); err != nil || !wait || time.Now().After(deadline) || !clock.Sleep(ctx, 100*time.Millisecond) {
 			return err
 		}
 	}

@@ -27,8 +27,7 @@ type dialer struct {
 }
 
 // unresponsiveBackoff is how long an unresponsive address is skipped. Other brokers serve requests during that time, and a long-running client
-// eventually retries
-// the address.
+// eventually retries the address.
 const unresponsiveBackoff = 3 * responseTimeout
 
 func newDialer(security *login.Settings) *dialer {

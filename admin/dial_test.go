@@ -23,11 +23,11 @@ func TestSilentHandshake(t *testing.T) {
 		}
 		ours, theirs := net.Pipe()
 		go func() { _, _ = io.Copy(io.Discard, theirs) }()
-		d, began := newDialer(security), time.Now()
+		d, start := newDialer(security), time.Now()
 		const address = "broker:9092"
-		_, err = d.secure(context.Background(), address, &deadlineConn{Conn: ours, owner: d, address: address, until: began.Add(responseTimeout)})
-		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != responseTimeout {
-			t.Errorf("the handshake ended after %s with %v", time.Since(began), err)
+		_, err = d.secure(context.Background(), address, &deadlineConn{Conn: ours, owner: d, address: address, until: start.Add(responseTimeout)})
+		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(start) != responseTimeout {
+			t.Errorf("the handshake ended after %s with %v", time.Since(start), err)
 		}
 		if !time.Now().Before(d.silent[address]) {
 			t.Error("the broker was not marked as unresponsive")

@@ -87,12 +87,12 @@ func (c *Cluster) Elect(ctx context.Context, plan []Election, unclean bool) erro
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := c.admin.ElectLeaders(ctx, how, set)
+	responses, err := c.admin.ElectLeaders(ctx, how, set)
 	if err != nil {
 		return fmt.Errorf("elect leaders: %w", err)
 	}
 	failed := Failures{}
-	for topic, partitions := range answers {
+	for topic, partitions := range responses {
 		for id, r := range partitions {
 			if r.Err != nil && !errors.Is(r.Err, kerr.ElectionNotNeeded) {
 				name := nameOfPartition(topic, id)

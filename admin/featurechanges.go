@@ -111,18 +111,18 @@ func (c *Cluster) ChangeFeatures(ctx context.Context, changes []FeatureChange, d
 
 // FeaturesRefused returns the error in an UpdateFeatures response, or nil if the update succeeded.
 func FeaturesRefused(resp *kmsg.UpdateFeaturesResponse) error {
-	said := func(text *string) string {
+	reported := func(text *string) string {
 		if text == nil {
 			return ""
 		}
 		return *text
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return refused(err, said(resp.ErrorMessage))
+		return refused(err, reported(resp.ErrorMessage))
 	}
 	for _, r := range resp.Results { // Apache Kafka before 4.0
 		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-			return refused(err, said(r.ErrorMessage))
+			return refused(err, reported(r.ErrorMessage))
 		}
 	}
 	return nil
@@ -179,8 +179,8 @@ func (a Access) NodeAddress(ctx context.Context, controllers bool, id int32) (st
 	case id == ActiveController:
 		id = got.known.ControllerID
 	}
-	address, there := addressesOf(got.known)[kafka.NodeID(id)]
-	if !there {
+	address, exists := addressesOf(got.known)[kafka.NodeID(id)]
+	if !exists {
 		return "", fmt.Errorf("node %d not found in the cluster metadata from %s", id, got.from)
 	}
 	return address, nil

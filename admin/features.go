@@ -221,7 +221,7 @@ func (n *NodeFeatures) query(ctx context.Context, a Access, address string) {
 // stateOf returns the state of a feature according to the nodes that responded.
 func stateOf(name string, level int16, nodes []NodeFeatures) FeatureState {
 	f := FeatureState{Name: name, Level: LevelOf(name, level), Next: levelsAbove(name, level)}
-	latest, least := level, int16(-1)
+	latest, minimum := level, int16(-1)
 	if len(f.Next) > 0 {
 		latest = f.Next[len(f.Next)-1].Level.Number
 	}
@@ -233,21 +233,21 @@ func stateOf(name string, level int16, nodes []NodeFeatures) FeatureState {
 		if n.Supported == nil {
 			continue
 		}
-		most := n.Supported[name].Max
-		if least < 0 || most < least {
-			least = most
+		maximum := n.Supported[name].Max
+		if minimum < 0 || maximum < minimum {
+			minimum = maximum
 		}
-		if most < latest {
-			behind[most] = append(behind[most], fmt.Sprintf("%s %d", n.Role, n.ID))
+		if maximum < latest {
+			behind[maximum] = append(behind[maximum], fmt.Sprintf("%s %d", n.Role, n.ID))
 		}
 		if n.Unserved(name) {
 			f.UnservedBy = append(f.UnservedBy, n.ID)
 		}
 	}
-	f.Highest = LevelOf(name, max(level, least))
+	f.Highest = LevelOf(name, max(level, minimum))
 	var all []string
-	for _, most := range slices.Sorted(maps.Keys(behind)) {
-		all = append(all, fmt.Sprintf("%s: highest supported level is %s", strings.Join(behind[most], ", "), LevelOf(name, most)))
+	for _, maximum := range slices.Sorted(maps.Keys(behind)) {
+		all = append(all, fmt.Sprintf("%s: highest supported level is %s", strings.Join(behind[maximum], ", "), LevelOf(name, maximum)))
 	}
 	f.InTheWay = strings.Join(all, "; ")
 	return f

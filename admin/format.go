@@ -110,7 +110,7 @@ func (f *Format) lock() (io.Closer, error) {
 		return nil, fmt.Errorf("create log directory: %w", err)
 	}
 	lock, err := vfs.Default.Lock(filepath.Join(f.MetadataLogDir, nodedir.LockFile))
-	if refused := (*fs.PathError)(nil); errors.As(err, &refused) {
+	if rejected := (*fs.PathError)(nil); errors.As(err, &rejected) {
 		return nil, fmt.Errorf("log directory %s is not writable: %w", f.MetadataLogDir, err)
 	}
 	if err != nil {

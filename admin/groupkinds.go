@@ -69,12 +69,12 @@ func (c *Cluster) requestNewerGroup(ctx context.Context, name string) (Group, as
 func describeConsumers(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = []string{g.Name}
-	answer, err := coordinator.RetriableRequest(ctx, req)
+	response, err := coordinator.RetriableRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	reads := assigned{}
-	for _, d := range answer.(*kmsg.ConsumerGroupDescribeResponse).Groups {
+	for _, d := range response.(*kmsg.ConsumerGroupDescribeResponse).Groups {
 		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
 			return nil, err
 		}
@@ -96,12 +96,12 @@ func describeConsumers(ctx context.Context, coordinator *kgo.Broker, g *Group) (
 func describeStreams(ctx context.Context, coordinator *kgo.Broker, g *Group) (assigned, error) {
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
 	req.Groups = []string{g.Name}
-	answer, err := coordinator.RetriableRequest(ctx, req)
+	response, err := coordinator.RetriableRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
 	reads := assigned{}
-	for _, d := range answer.(*kmsg.StreamsGroupDescribeResponse).Groups {
+	for _, d := range response.(*kmsg.StreamsGroupDescribeResponse).Groups {
 		if err := kerr.ErrorForCode(d.ErrorCode); err != nil {
 			return nil, err
 		}
@@ -164,7 +164,7 @@ func (c *Cluster) addOffsets(ctx context.Context, g *Group, reads assigned) erro
 	for _, t := range all.Sorted() {
 		for _, p := range t.Partitions {
 			at, read := fetched.Fetched.Lookup(t.Topic, p)
-			if _, there := topics[t.Topic].Partitions[p]; !there && !read && topics[t.Topic].Err == nil {
+			if _, exists := topics[t.Topic].Partitions[p]; !exists && !read && topics[t.Topic].Err == nil {
 				continue // the topics of a Streams task may have different partition counts
 			}
 			o := GroupOffset{Topic: t.Topic, Partition: p, Committed: -1, Start: -1, End: -1, Lag: -1}

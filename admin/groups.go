@@ -180,8 +180,8 @@ func groupOf(l kadm.DescribedGroupLag) Group {
 		if p.End.Err != nil {
 			o.End = -1
 		}
-		if refused := new(kerr.Error); errors.As(p.Err, &refused) {
-			o.Error = refused.Error()
+		if rejected := new(kerr.Error); errors.As(p.Err, &rejected) {
+			o.Error = rejected.Error()
 		} else if p.Err != nil { // kadm found no such partition with a leader
 			o.Error = errNoLeader.Error()
 		}
@@ -214,12 +214,12 @@ func classicGroup(d *kadm.DescribedGroup) Group {
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := deleteEach(ctx, names, c.admin.DeleteGroups)
+	responses, err := deleteEach(ctx, names, c.admin.DeleteGroups)
 	if err != nil {
 		return fmt.Errorf("delete groups %s: %w", strings.Join(names, ", "), err)
 	}
 	failed := Failures{}
-	for _, r := range answers.Sorted() {
+	for _, r := range responses.Sorted() {
 		if r.Err != nil {
 			failed[r.Group] = groupError("delete", r.Group, r.Err)
 		}
@@ -234,8 +234,8 @@ func deleteEach(
 ) (kadm.DeleteGroupResponses, error) {
 	all, left := kadm.DeleteGroupResponses{}, slices.Clone(names)
 	return withRetry(ctx, func() (kadm.DeleteGroupResponses, error) {
-		answers, err := send(ctx, left...)
-		maps.Copy(all, answers)
+		responses, err := send(ctx, left...)
+		maps.Copy(all, responses)
 		left = slices.DeleteFunc(left, func(name string) bool { _, answered := all[name]; return answered })
 		return all, err
 	})

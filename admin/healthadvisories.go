@@ -48,15 +48,15 @@ func (h *Health) checkSingleReplicas(topics kadm.TopicDetails) {
 	var names, partitions []string
 	replicas := min(safeReplicas, len(h.Brokers))
 	for _, t := range topics.Sorted() {
-		single, most := []string{}, 0
+		single, maximum := []string{}, 0
 		for _, p := range t.Partitions.Sorted() {
-			if most = max(most, len(p.Replicas)); len(p.Replicas) == 1 {
+			if maximum = max(maximum, len(p.Replicas)); len(p.Replicas) == 1 {
 				single = append(single, nameOfPartition(p.Topic, p.Partition))
 			}
 		}
 		if len(single) > 0 && !isStateTopic(t.Topic) {
 			// The recommended step sets the replication factor of every partition, and must not lower any.
-			names, partitions, replicas = append(names, t.Topic), append(partitions, single...), max(replicas, most)
+			names, partitions, replicas = append(names, t.Topic), append(partitions, single...), max(replicas, maximum)
 		}
 	}
 	if len(names) == 0 {
@@ -105,15 +105,15 @@ func (h *Health) checkMinISR(topics kadm.TopicDetails, weak []string, overridden
 
 // checkEmptyBrokers warns about brokers without replicas in a cluster that has partitions.
 func (h *Health) checkEmptyBrokers(topics kadm.TopicDetails) {
-	replicas, most := map[int32]int{}, 0
+	replicas, maximum := map[int32]int{}, 0
 	topics.EachPartition(func(p kadm.PartitionDetail) {
 		for _, id := range p.Replicas {
 			replicas[id]++
-			most = max(most, replicas[id])
+			maximum = max(maximum, replicas[id])
 		}
 	})
 	empty := slices.DeleteFunc(slices.Clone(h.Brokers), func(id int32) bool { return replicas[id] > 0 })
-	if len(empty) == 0 || most == 0 {
+	if len(empty) == 0 || maximum == 0 {
 		return
 	}
 	f := Finding{
@@ -121,7 +121,7 @@ func (h *Health) checkEmptyBrokers(topics kadm.TopicDetails) {
 		Meaning: "existing partitions are not reassigned automatically, so the other brokers carry all of the load",
 		Remedy:  "create topics or add partitions, because no broker has a replica to spare",
 	}
-	if most > 1 {
+	if maximum > 1 {
 		f.Remedy, f.Advice = "rebalance the partitions, unless the broker is being decommissioned", []Advice{{Step: Rebalance}}
 	}
 	h.Warnings = append(h.Warnings, f)

@@ -31,7 +31,7 @@ func (h *Health) checkLatentProblems(ctx context.Context, c *Cluster, topics kad
 			Advice:  []Advice{{Step: EndThrottle}},
 		})
 	}
-	if _, there := topics[kafka.OffsetsTopic]; there || len(h.Brokers) == 0 {
+	if _, exists := topics[kafka.OffsetsTopic]; exists || len(h.Brokers) == 0 {
 		return nil
 	}
 	configs, err := c.BrokerConfigs(ctx, h.Brokers[0])
@@ -70,7 +70,7 @@ func (c *Cluster) staleThrottles(ctx context.Context, topics kadm.TopicDetails, 
 		if moving, err := c.Moves(ctx); err != nil || len(moving) > 0 {
 			return nil, err
 		}
-		if !clock.Rest(ctx, 500*time.Millisecond) {
+		if !clock.Sleep(ctx, 500*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}

@@ -33,7 +33,7 @@ type quorumView struct {
 func (c *Cluster) inspectQuorum(ctx context.Context) quorumView {
 	seed := c.access.Brokers[0]
 	found := c.quorumThrough(ctx, seed)
-	if found.finding == nil || !clock.Rest(ctx, time.Second) {
+	if found.finding == nil || !clock.Sleep(ctx, time.Second) {
 		return found
 	}
 	var other describedQuorum

@@ -103,10 +103,10 @@ func Diff(before, after *State, path string, each func(Difference) error) error 
 		return err
 	}
 	err = leavesAt(after, path, func(at, value string) error {
-		was, there := old[at]
+		was, exists := old[at]
 		delete(old, at)
 		switch {
-		case !there:
+		case !exists:
 			return each(Difference{Path: at, After: &value})
 		case was != value:
 			return each(Difference{Path: at, Before: &was, After: &value})

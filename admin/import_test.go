@@ -219,7 +219,7 @@ func TestImportErrors(t *testing.T) {
 	if err := nodedir.WriteMeta(replaced, &nodedir.MetaProperties{Version: 1, ClusterID: oldCluster, NodeID: 2, DirectoryID: directoryID(22)}); err != nil {
 		t.Fatal(err)
 	}
-	damaged := oldController(t, 2, 7, func(l *oldLog) {
+	corrupt := oldController(t, 2, 7, func(l *oldLog) {
 		l.begin().records(4, topic("b"))
 		l.data[200] ^= 1
 	})
@@ -242,7 +242,7 @@ func TestImportErrors(t *testing.T) {
 		{"source is not a voter", 1, append(slices.Clone(dirs), oldController(t, 4, 1, func(l *oldLog) { l.begin() })),
 			"belongs to node 4, which is not one of the voters"},
 		{"a replaced disk", 1, []string{dirs[0], replaced}, "was replaced"},
-		{"corrupt log", 1, []string{dirs[0], damaged}, "batch is corrupt"},
+		{"corrupt log", 1, []string{dirs[0], corrupt}, "batch is corrupt"},
 		{"unknown quorum-state version", 1, []string{dirs[0], odd}, "unsupported version"},
 		{"nothing", 1, []string{oldController(t, 1, 0, func(*oldLog) {}), oldController(t, 2, 0, func(*oldLog) {})}, "nothing to import"},
 		{"too old", 1, []string{oldController(t, 1, 0, level(4)), oldController(t, 2, 0, level(4))}, "metadata.version is 3.3-IV0"},

@@ -188,7 +188,7 @@ func (s *source) readCheckpoints(found []checkpoint) error {
 	})
 	for _, c := range found {
 		s.highest = max(s.highest, c.id.Epoch)
-		if err := verifyCheckpoint(c); errors.Is(err, snapshot.ErrDamaged) {
+		if err := verifyCheckpoint(c); errors.Is(err, snapshot.ErrCorrupt) {
 			s.notes = append(s.notes, err.Error()+": skipping this checkpoint")
 			continue
 		} else if err != nil {
@@ -217,7 +217,7 @@ func verifyCheckpoint(c checkpoint) error {
 		return fmt.Errorf("%s: %w", c.path, err)
 	}
 	if r.Epoch() != c.id.Epoch {
-		return fmt.Errorf("%s: %w: its batches have epoch %d", c.path, snapshot.ErrDamaged, r.Epoch())
+		return fmt.Errorf("%s: %w: its batches have epoch %d", c.path, snapshot.ErrCorrupt, r.Epoch())
 	}
 	return nil
 }

@@ -54,18 +54,18 @@ func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	began := time.Now()
+	start := time.Now()
 	state, err := currentState(ctx, k.quorum())
 	if err != nil {
 		return nil, err
 	}
-	f := &kraft.Facts{ClusterID: quorum.ClusterID, Image: state.Image, KRaftVersion: state.KRaftVersion, ReadTime: time.Since(began)}
+	f := &kraft.Facts{ClusterID: quorum.ClusterID, Image: state.Image, KRaftVersion: state.KRaftVersion, ReadTime: time.Since(start)}
 	f.Controllers = k.voterConfigs(ctx, quorum.Voters)
 	var ids []kafka.BrokerID
 	for b := range state.Image.Brokers() {
 		ids = append(ids, b.ID)
 	}
-	f.Asked = queryCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids)
+	f.ClusterFacts = queryCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids)
 	return kraft.NewPlan(f), ctx.Err()
 }
 

@@ -118,18 +118,18 @@ func restoreLeadership(all []*assignment, broker int32, live []int32) {
 	donors := slices.Sorted(maps.Keys(from))
 	for {
 		// Take from the broker with the most preferred leaderships, so that all brokers contribute.
-		most := broker
+		maximum := broker
 		for _, id := range donors {
-			if len(from[id]) > 0 && first[id] > max(first[most], first[broker]+1) {
-				most = id
+			if len(from[id]) > 0 && first[id] > max(first[maximum], first[broker]+1) {
+				maximum = id
 			}
 		}
-		if most == broker {
+		if maximum == broker {
 			return
 		}
-		p := from[most][0]
-		from[most] = from[most][1:]
-		first[most]--
+		p := from[maximum][0]
+		from[maximum] = from[maximum][1:]
+		first[maximum]--
 		first[broker]++
 		i := slices.Index(p.replicas, broker)
 		p.replicas = slices.Insert(slices.Delete(p.replicas, i, i+1), 0, broker)

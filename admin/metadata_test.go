@@ -280,7 +280,7 @@ func TestCorruptCheckpointIsSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := openMetadata(t, dir).StateAt(EndOfLog)
-	if err != nil || len(s.Damaged) != 1 || !errors.Is(s.Damaged[0], snapshot.ErrDamaged) || s.Image.TopicByName("t-unclean") == nil {
+	if err != nil || len(s.Damaged) != 1 || !errors.Is(s.Damaged[0], snapshot.ErrCorrupt) || s.Image.TopicByName("t-unclean") == nil {
 		t.Errorf("%+v, %v", s, err)
 	}
 }

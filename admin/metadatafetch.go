@@ -118,7 +118,7 @@ func (f *metadataFetch) nextController(ctx context.Context, err error) error {
 	if f.failing.IsZero() {
 		f.failing = time.Now()
 	}
-	if time.Since(f.failing) > f.access.Timeout || !clock.Rest(ctx, fetchPause) {
+	if time.Since(f.failing) > f.access.Timeout || !clock.Sleep(ctx, fetchPause) {
 		return err
 	}
 	return nil

@@ -82,7 +82,7 @@ func (m *Metadata) loadCheckpoint(s *State, r *replay.Replayer, at kafka.Offset)
 		if err == nil {
 			return nil
 		}
-		if m.alone || !errors.Is(err, snapshot.ErrDamaged) {
+		if m.alone || !errors.Is(err, snapshot.ErrCorrupt) {
 			return err
 		}
 		s.Damaged = append(s.Damaged, err)

@@ -115,7 +115,7 @@ func (m *Migration) readZooKeeper(ctx context.Context, f *migration.Facts) (*zno
 	}
 	f.ReadTime, f.Nodes, f.Snapshot = time.Since(start), tree.Len(), znode.Decode(tree)
 	for _, path := range tree.Paths() {
-		if n, _ := tree.Get(path); len(n.Data) > zk.DefaultNode {
+		if n, _ := tree.Get(path); len(n.Data) > zk.DefaultMaxNodeBytes {
 			f.Large = append(f.Large, fmt.Sprintf("%s (%d bytes)", path, len(n.Data)))
 		}
 	}
@@ -128,7 +128,7 @@ func (m *Migration) onlyInLog(ctx context.Context, tree *znode.Tree) ([]string, 
 	if err != nil {
 		return nil, err
 	}
-	return mirror.Unheld(tree, state.Image, m.PasswordSecret), nil
+	return mirror.Unmirrored(tree, state.Image, m.PasswordSecret), nil
 }
 
 // convert generates the records that the migration would write, and keeps only their count and the conversion problems.
@@ -159,13 +159,13 @@ func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
 	if m.Bootstrap == "" {
 		a.Brokers = listenerAddresses(f.Snapshot, securityProtocolOf(m.Security))
 	}
-	f.Asked = queryCluster(ctx, a, ids)
+	f.ClusterFacts = queryCluster(ctx, a, ids)
 }
 
 // queryCluster queries the brokers for facts that are not in the metadata. A failed request is recorded in place of its result. access.Timeout limits
 // each request, and three times that limits all of them together.
-func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migration.Asked {
-	fail := func(err error) (a migration.Asked) {
+func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migration.ClusterFacts {
+	fail := func(err error) (a migration.ClusterFacts) {
 		for _, id := range ids {
 			a.Brokers = append(a.Brokers, migration.BrokerFacts{ID: id, Err: err})
 		}
@@ -184,7 +184,7 @@ func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migr
 	defer cancel()
 	adm := kadm.NewClient(client)
 	versions, versionsErr := adm.ApiVersions(limited)
-	var a migration.Asked
+	var a migration.ClusterFacts
 	for _, id := range ids {
 		facts := queryBroker(limited, adm, id)
 		if v, ok := versions[int32(id)]; ok && versionsErr == nil {

@@ -22,7 +22,7 @@ const requestLogger = "kafka.request.logger"
 func queryClients(ctx context.Context, client *kgo.Client, brokers []kafka.BrokerID) (f migration.ClientFacts) {
 	for _, id := range brokers {
 		if level, ok := requestLogLevel(ctx, client, id); ok && !slices.Contains([]string{"INFO", "DEBUG", "TRACE", "ALL"}, level) {
-			f.Silent = append(f.Silent, id)
+			f.RequestLogDisabled = append(f.RequestLogDisabled, id)
 		}
 	}
 	groups, err := kadm.NewClient(client).DescribeGroups(ctx)

@@ -162,7 +162,7 @@ func (m *Migration) writeBack(ctx context.Context, z *zk.Client, tree *znode.Tre
 			floor = max(floor, state.ControllerEpoch)
 		}
 	}
-	fence, err := z.Claim(ctx, zk.Claim{ID: restorer, Epoch: epoch, NowMs: 0, Floor: floor, Over: true})
+	fence, err := z.Claim(ctx, zk.Claim{ID: restorer, Epoch: epoch, NowMs: 0, Floor: floor, Force: true})
 	if err != nil {
 		return 0, err
 	}

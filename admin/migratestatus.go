@@ -106,7 +106,7 @@ func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAct
 		left := time.Until(deadline)
 		a.Timeout = max(left, time.Second)
 		retry, err := a.alterMigration(ctx, action)
-		if !retry || left <= 0 || !clock.Rest(ctx, alterPause) {
+		if !retry || left <= 0 || !clock.Sleep(ctx, alterPause) {
 			return err
 		}
 	}
@@ -164,7 +164,7 @@ func (a Access) queryNode(ctx context.Context, peer, address string, req kmsg.Re
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
 	conn, err := link.Open(ctx, kafka.Endpoint{Host: at.Host, Port: at.Port}, link.Options{
-		Dial: link.Through(a.Security), ClientID: clientID, Peer: peer, MaxAnswer: maxResponseBytes,
+		Dial: link.DialWith(a.Security), ClientID: clientID, Peer: peer, MaxResponse: maxResponseBytes,
 	})
 	if err != nil {
 		return nil, err

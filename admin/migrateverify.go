@@ -45,7 +45,7 @@ func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison
 	for try := 1; ; try++ {
 		c, err := m.compare(ctx, z, path)
 		retry := errors.Is(err, errZooKeeperChanged) || err == nil && path == "" && !c.Equal()
-		if !retry || try == verifyTries || !clock.Rest(ctx, verifyPause) {
+		if !retry || try == verifyTries || !clock.Sleep(ctx, verifyPause) {
 			return c, err
 		}
 	}

@@ -214,12 +214,12 @@ func (c *Cluster) begin(ctx context.Context, moves, begun []Move) error {
 func (c *Cluster) reassign(ctx context.Context, req kadm.AlterPartitionAssignmentsReq) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := c.admin.AlterPartitionAssignments(ctx, req)
+	responses, err := c.admin.AlterPartitionAssignments(ctx, req)
 	if err != nil {
 		return fmt.Errorf("reassign partitions: %w", err)
 	}
 	var all []error
-	for _, r := range answers.Sorted() {
+	for _, r := range responses.Sorted() {
 		if r.Err != nil {
 			all = append(all, fmt.Errorf("reassign %s-%d: %w", r.Topic, r.Partition, refused(r.Err, r.ErrMessage)))
 		}

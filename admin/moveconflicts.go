@@ -44,7 +44,7 @@ func (c *Cluster) overtaken(ctx context.Context, next, begun []Move) error {
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
-		if !clock.Rest(ctx, 100*time.Millisecond) {
+		if !clock.Sleep(ctx, 100*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

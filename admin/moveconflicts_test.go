@@ -13,7 +13,7 @@ import (
 // state.
 func TestOutdatedPlansAreRejected(t *testing.T) {
 	ctx, _, c := twoTopics(t, 1, 3)
-	refused := func(what string, err error, words ...string) {
+	rejected := func(what string, err error, words ...string) {
 		t.Helper()
 		if !errors.Is(err, admin.ErrOvertaken) {
 			t.Fatalf("%s: %v", what, err)
@@ -37,20 +37,20 @@ func TestOutdatedPlansAreRejected(t *testing.T) {
 
 	// Another client reassigns the partition that the first step moved.
 	finish(ctx, t, c, start(ctx, t, c, "a", 0, 0, 2, 1))
-	refused("completed step was reverted", c.Continue(ctx, moves, later, 1), "a-0", "reassigned to 1,3", "is now on 2,1")
+	rejected("completed step was reverted", c.Continue(ctx, moves, later, 1), "a-0", "reassigned to 1,3", "is now on 2,1")
 
 	// Another client reassigns the partition of the next step.
 	finish(ctx, t, c, start(ctx, t, c, "a", 1, 0, 3, 1))
-	refused("reassigned after planning", c.Begin(ctx, later), "a-1", "at planning time was on 1,2", "is now on 3,1")
+	rejected("reassigned after planning", c.Begin(ctx, later), "a-1", "at planning time was on 1,2", "is now on 3,1")
 	start(ctx, t, c, "a", 1, slowRate, 2, 1)
-	refused("being reassigned", c.Begin(ctx, later), "a-1", "at planning time was on 1,2", "being reassigned from", "to 2,1")
+	rejected("being reassigned", c.Begin(ctx, later), "a-1", "at planning time was on 1,2", "being reassigned from", "to 2,1")
 	moving, err := c.Moves(ctx)
 	if err != nil || len(moving) != 1 || !slices.Equal(moving[0].Move().To, []int32{2, 1}) {
 		t.Errorf("the other reassignment changed to %+v: %v", moving, err)
 	}
 	seen := slices.Clone(moving)
 	start(ctx, t, c, "a", 1, slowRate, 3, 2)
-	refused("canceling a superseded reassignment", c.CancelMoves(ctx, seen), "reassigned to 2,1", "to 3,2")
+	rejected("canceling a superseded reassignment", c.CancelMoves(ctx, seen), "reassigned to 2,1", "to 3,2")
 	if err := c.UnthrottleAll(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -61,5 +61,5 @@ func TestOutdatedPlansAreRejected(t *testing.T) {
 	finish(ctx, t, c, start(ctx, t, c, "a", 1, 0, 1, 2))
 	finish(ctx, t, c, start(ctx, t, c, "b", 0, 0, 1, 2))
 	finish(ctx, t, c, start(ctx, t, c, "b", 1, 0, 1, 2))
-	refused("target broker was drained", c.Begin(ctx, onto), "a-0", "targets broker 3, which was drained after planning")
+	rejected("target broker was drained", c.Begin(ctx, onto), "a-0", "targets broker 3, which was drained after planning")
 }

@@ -181,7 +181,7 @@ func (c *Cluster) Undone(ctx context.Context, moves []Move) ([]Move, error) {
 		if len(undone) == 0 || time.Now().After(deadline) {
 			return undone, nil
 		}
-		if !clock.Rest(ctx, 200*time.Millisecond) {
+		if !clock.Sleep(ctx, 200*time.Millisecond) {
 			return nil, ctx.Err()
 		}
 	}

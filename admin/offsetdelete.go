@@ -75,13 +75,13 @@ func (c *Cluster) DeleteOffsets(ctx context.Context, group string, plan []Seek) 
 	for _, s := range plan {
 		set.Add(s.Topic, s.Partition)
 	}
-	answers, err := c.admin.DeleteOffsets(ctx, group, set)
+	responses, err := c.admin.DeleteOffsets(ctx, group, set)
 	if err != nil {
 		return groupError("delete offsets of", group, err)
 	}
 	failed := Failures{}
 	for _, s := range plan {
-		if err, _ := answers.Lookup(s.Topic, s.Partition); err != nil {
+		if err, _ := responses.Lookup(s.Topic, s.Partition); err != nil {
 			failed[nameOfPartition(s.Topic, s.Partition)] = deleteOffsetError(group, s, err)
 		}
 	}

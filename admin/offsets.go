@@ -38,8 +38,7 @@ func (c *Cluster) bounds(ctx context.Context, committed bool, topics ...string) 
 }
 
 // listOffsetsWithRetry calls list and retries on OFFSET_NOT_AVAILABLE, as the Java client does. A newly elected leader does not know its high
-// watermark for a few
-// milliseconds, until its followers have fetched.
+// watermark for a few milliseconds, until its followers have fetched.
 func listOffsetsWithRetry(
 	ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error), topics ...string,
 ) (found kadm.ListedOffsets, err error) {
@@ -47,7 +46,7 @@ func listOffsetsWithRetry(
 		if found, err = list(ctx, topics...); err == nil {
 			err = found.Error()
 		}
-		if !errors.Is(err, kerr.OffsetNotAvailable) || !clock.Rest(ctx, 50*time.Millisecond) {
+		if !errors.Is(err, kerr.OffsetNotAvailable) || !clock.Sleep(ctx, 50*time.Millisecond) {
 			return found, err
 		}
 	}

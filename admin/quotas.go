@@ -111,12 +111,12 @@ func (c *Cluster) AlterQuota(ctx context.Context, of QuotaEntity, set map[string
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := alter(ctx, []kadm.AlterClientQuotaEntry{entry})
+	responses, err := alter(ctx, []kadm.AlterClientQuotaEntry{entry})
 	if err != nil {
 		return fmt.Errorf("alter the quota of %s: %w", of, err)
 	}
 	var failed []error
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			failed = append(failed, fmt.Errorf("alter the quota of %s: %w", of, refused(a.Err, a.ErrMessage)))
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/sorting"
 	"kvorum/protocol"
 )
@@ -68,7 +68,7 @@ func (c *Cluster) addRebalances(ctx context.Context, groups []Group) {
 
 func rebalancesOf(tags *kmsg.Tags) []GroupRebalance {
 	text, ok := protocol.Tagged(tags, protocol.TagRebalances)
-	var reported []past.Rebalance
+	var reported []rebalancelog.Rebalance
 	if !ok || json.Unmarshal(text, &reported) != nil {
 		return nil
 	}
@@ -86,7 +86,7 @@ func rebalancesOf(tags *kmsg.Tags) []GroupRebalance {
 func (h *Health) checkGroups(ctx context.Context, c *Cluster, brokers []BrokerInfo) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	reported := make([][]past.Circle, len(brokers))
+	reported := make([][]rebalancelog.RebalanceLoop, len(brokers))
 	eachBroker(brokers, func(i int, b *BrokerInfo) {
 		if b.State != BrokerUp {
 			return // checkBrokerStates reports it
@@ -103,28 +103,28 @@ func (h *Health) checkGroups(ctx context.Context, c *Cluster, brokers []BrokerIn
 		}
 	})
 	all := slices.Concat(reported...)
-	sorting.By(all, func(a, b past.Circle) int { return strings.Compare(a.Group, b.Group) })
+	sorting.By(all, func(a, b rebalancelog.RebalanceLoop) int { return strings.Compare(a.Group, b.Group) })
 	for _, circle := range all {
 		h.Warnings = append(h.Warnings, rebalanceLoopFinding(&circle))
 	}
 }
 
-func rebalanceLoopFinding(c *past.Circle) Finding {
+func rebalanceLoopFinding(c *rebalancelog.RebalanceLoop) Finding {
 	f := Finding{
 		Of: OfGroups, Problem: fmt.Sprintf("group %s is rebalancing repeatedly", c.Group), Partitions: []string{},
 		Meaning: fmt.Sprintf("%d rebalances since %s, %d of them caused by %s, which %s; consumption slows or stops during a rebalance",
-			c.Rebalances, time.UnixMilli(c.SinceMs).Format(time.TimeOnly), c.Blamed, c.Cause.Who(), c.Cause.Did()),
+			c.Rebalances, time.UnixMilli(c.SinceMs).Format(time.TimeOnly), c.Blamed, c.Cause.MemberName(), c.Cause.Description()),
 		Advice: []Advice{{Step: ShowRebalances}},
 	}
 	switch {
-	case c.Cause.Why == past.TooSlow, c.Cause.Why == past.Left && (c.Returns || strings.Contains(c.Cause.Detail, "poll timeout")):
+	case c.Cause.Why == rebalancelog.RebalanceTimeout, c.Cause.Why == rebalancelog.Left && (c.Returns || strings.Contains(c.Cause.Detail, "poll timeout")):
 		f.Remedy = "the consumer takes longer than max.poll.interval.ms to process the records of one poll: raise max.poll.interval.ms or lower max.poll.records"
-	case c.Cause.Why == past.TimedOut:
+	case c.Cause.Why == rebalancelog.TimedOut:
 		f.Remedy = "the consumer's process or network stalls for longer than the session timeout, or the consumer crashes and restarts: check its log. For long " +
 			"pauses, raise session.timeout.ms (a group config with the newer protocols)"
-	case c.Cause.Why == past.Changed:
+	case c.Cause.Why == rebalancelog.Changed:
 		f.Remedy = "the consumer keeps changing its subscription: keep its topics fixed, or give each application its own group"
-	case c.Cause.Why == past.Asked:
+	case c.Cause.Why == rebalancelog.LeaderRequested:
 		f.Remedy = "the consumer is the group leader and keeps requesting a new assignment: check its log for the reason"
 	default:
 		f.Remedy = "the consumer keeps joining and leaving: reuse one consumer instead of creating a new one for each poll; if it crashes, check its log"

@@ -24,8 +24,8 @@ type RecoveryBroker struct {
 	// Fenced reports whether the broker was already fenced before the quorum was lost.
 	Fenced bool `json:"fenced"`
 
-	address string           // the address at which it responded
-	answer  *recovery.Answer // nil for an Apache Kafka broker or a combined node
+	address string             // the address at which it responded
+	answer  *recovery.Response // nil for an Apache Kafka broker or a combined node
 	// stopped is true if the broker's log directory was specified. lostMetadata is true if that directory has no metadata log, so the broker may have
 	// applied any number of records that no copy has.
 	stopped, lostMetadata bool
@@ -132,8 +132,8 @@ func (a Access) queryBrokerOffset(ctx context.Context, b *image.Broker) Recovery
 		return result
 	}
 	result.Offset, result.address = at.offset, at.address
-	if answer, _, err := a.sendRecovery(ctx, at.address, recovery.Question{Do: recovery.Look}); err == nil {
-		result.answer = &answer
+	if response, _, err := a.sendRecovery(ctx, at.address, recovery.Request{Do: recovery.Look}); err == nil {
+		result.answer = &response
 	}
 	return result
 }

@@ -39,13 +39,13 @@ func (a Access) queryLogEnds(ctx context.Context, p *RecoveryPlan) logEnds {
 				break
 			}
 			group.Go(func() error {
-				answer, _, err := a.sendRecovery(ctx, b.address, recovery.Question{Do: recovery.Ends, Logs: logs})
+				response, _, err := a.sendRecovery(ctx, b.address, recovery.Request{Do: recovery.Ends, Logs: logs})
 				if err != nil {
 					return nil // an Apache Kafka or unresponsive broker reports no log ends
 				}
 				lock.Lock()
 				defer lock.Unlock()
-				ends.add(b.ID, answer.Logs)
+				ends.add(b.ID, response.Logs)
 				return nil
 			})
 		}
@@ -126,9 +126,9 @@ func (p *RecoveryPlan) settle() {
 }
 
 // partition returns a partition's initial state in the new quorum, its outcome, and whether it may have lost acknowledged records.
-func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.PartitionRecord, recovery.Fate, bool) {
+func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.PartitionRecord, recovery.Outcome, bool) {
 	minISR := 1
-	if p.brokerStates.Concern(old.Replicas) {
+	if p.brokerStates.Affects(old.Replicas) {
 		minISR = minISROf(p.image, p.image.Topic(old.TopicID).Name)
 	}
 	if p.committed != nil {

@@ -34,14 +34,14 @@ type RecoveryState struct {
 	// Recovery is the ID of the recovery that the broker has given its promise to, or zero if there is none.
 	Recovery kafka.UUID `json:"recovery"`
 
-	answer recovery.Answer
+	answer recovery.Response
 }
 
 // sendRecovery sends a RecoverQuorum request to a kvorum broker.
-func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Question) (answer recovery.Answer, data []byte, err error) {
+func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Request) (response recovery.Response, data []byte, err error) {
 	text, err := json.Marshal(q)
 	if err != nil {
-		return answer, nil, err
+		return response, nil, err
 	}
 	subject := ""
 	if q.Do.Changes() {
@@ -49,35 +49,35 @@ func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Que
 	}
 	resp, err := a.queryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyRecoverQuorum, subject, text))
 	if err != nil {
-		return answer, nil, err
+		return response, nil, err
 	}
 	body := resp.(*protocol.DocumentResponse)
 	switch code := errors.Code(body.ErrorCode); {
 	case code == errors.None:
-		err = json.Unmarshal(body.Document, &answer)
+		err = json.Unmarshal(body.Document, &response)
 	case body.ErrorMessage != nil && code != errors.ClusterAuthorizationFailed:
 		err = stderrors.New(*body.ErrorMessage)
 	default:
 		err = code.Err()
 	}
-	return answer, body.Data, err
+	return response, body.Data, err
 }
 
 // RecoveryStates returns the recovery state of every broker.
 func (a Access) RecoveryStates(ctx context.Context) ([]RecoveryState, error) {
-	_, states, err := a.queryBrokers(ctx, recovery.Question{Do: recovery.Look})
+	_, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Look})
 	return states, err
 }
 
 // GiveUpRecovery releases the brokers' promises to a recovery. The brokers then follow the previous controllers again, and never follow the
 // controllers that this recovery created.
 func (a Access) GiveUpRecovery(ctx context.Context, id kafka.UUID) ([]RecoveryState, error) {
-	_, states, err := a.queryBrokers(ctx, recovery.Question{Do: recovery.Release, Recovery: id})
+	_, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Release, Recovery: id})
 	return states, err
 }
 
 // queryBrokers sends q to every broker and returns the cluster ID and the results.
-func (a Access) queryBrokers(ctx context.Context, q recovery.Question) (cluster string, states []RecoveryState, err error) {
+func (a Access) queryBrokers(ctx context.Context, q recovery.Request) (cluster string, states []RecoveryState, err error) {
 	c, err := Connect(ctx, a)
 	if err != nil {
 		return "", nil, err
@@ -102,14 +102,14 @@ func (a Access) queryBrokers(ctx context.Context, q recovery.Question) (cluster 
 	return described.ClusterID, states, group.Wait()
 }
 
-func (s *RecoveryState) query(ctx context.Context, a Access, q recovery.Question) {
-	answer, _, err := a.sendRecovery(ctx, s.Address, q)
+func (s *RecoveryState) query(ctx context.Context, a Access, q recovery.Request) {
+	response, _, err := a.sendRecovery(ctx, s.Address, q)
 	if err != nil {
 		s.Error, s.EndOffset = err.Error(), kafka.NoOffset
 		return
 	}
-	s.answer = answer
-	s.EndOffset, s.LastEpoch, s.SilentMs, s.Recovery = answer.End.Offset, answer.End.Epoch, answer.SilentMs, answer.Promise.Recovery
+	s.answer = response
+	s.EndOffset, s.LastEpoch, s.SilentMs, s.Recovery = response.End.Offset, response.End.Epoch, response.SilentMs, response.Promise.Recovery
 }
 
 const (
@@ -121,7 +121,7 @@ const (
 
 // fetchCopy downloads the metadata of the most up-to-date broker into dir.
 func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string, from *RecoveryState, err error) {
-	cluster, states, err := a.queryBrokers(ctx, recovery.Question{Do: recovery.Look})
+	cluster, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Look})
 	if err != nil {
 		return "", "", nil, err
 	}
@@ -140,7 +140,7 @@ func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string
 			"Apache Kafka brokers: %s", cmp.Or(strings.Join(why, "; "), "no brokers found"))
 	}
 	for deadline := time.Now().Add(copyTimeout); !from.answer.Complete(); {
-		if from.query(ctx, a, recovery.Question{Do: recovery.Copy}); from.Error != "" || time.Now().After(deadline) || ctx.Err() != nil {
+		if from.query(ctx, a, recovery.Request{Do: recovery.Copy}); from.Error != "" || time.Now().After(deadline) || ctx.Err() != nil {
 			return "", "", nil, fmt.Errorf("broker %d did not write a complete metadata snapshot: %s", from.ID, cmp.Or(from.Error, "it is still receiving new metadata"))
 		}
 	}
@@ -150,7 +150,7 @@ func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string
 
 // readSnapshot copies the latest snapshot of a broker to a file.
 func (a Access) readSnapshot(ctx context.Context, from *RecoveryState, path string) error {
-	q := recovery.Question{Do: recovery.Read, Snapshot: from.answer.Snapshot}
+	q := recovery.Request{Do: recovery.Read, Snapshot: from.answer.Snapshot}
 	for q.Position < min(from.answer.Size, maxSnapshotBytes) {
 		_, data, err := a.sendRecovery(ctx, from.Address, q)
 		if err == nil && len(data) == 0 {

@@ -97,7 +97,7 @@ func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
 			return nil, err
 		}
 	}
-	clock.Rest(ctx, plan.silenceLeft())
+	clock.Sleep(ctx, plan.silenceLeft())
 	if err := a.takePromises(ctx, plan.Brokers, b); err != nil {
 		return nil, err
 	}
@@ -156,19 +156,19 @@ func (p *RecoveryPlan) silenceLeft() (left time.Duration) {
 // takePromises obtains a promise from every kvorum broker that responded. Requiring all of them ensures that at most one of two concurrent recoveries
 // succeeds.
 func (a Access) takePromises(ctx context.Context, brokers []RecoveryBroker, b *recoveryManifest) error {
-	var refused []error
+	var rejected []error
 	for _, broker := range brokers {
 		if broker.answer == nil {
 			continue
 		}
-		q := recovery.Question{Do: recovery.Give, Recovery: b.Recovery, Epoch: b.Epoch}
+		q := recovery.Request{Do: recovery.Give, Recovery: b.Recovery, Epoch: b.Epoch}
 		if _, _, err := a.sendRecovery(ctx, broker.address, q); err != nil {
-			refused = append(refused, fmt.Errorf("broker %d: %w", broker.ID, err))
+			rejected = append(rejected, fmt.Errorf("broker %d: %w", broker.ID, err))
 		}
 	}
-	if len(refused) > 0 {
+	if len(rejected) > 0 {
 		return advise(GiveUpRecovery, "no controller directory was written, because not all brokers joined recovery %s: %w", b.Recovery,
-			errors.Join(refused...))
+			errors.Join(rejected...))
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func (r *Replace) quorum(ctx context.Context) (*QuorumStatus, error) {
 		if err == nil || r.Bootstrap == "" {
 			return status, err
 		}
-		if !clock.Rest(ctx, quorumRetryBackoff) {
+		if !clock.Sleep(ctx, quorumRetryBackoff) {
 			return nil, err
 		}
 	}

@@ -51,17 +51,17 @@ func firstSuccess[T any](ctx context.Context, addresses []string, send func(cont
 		got T
 		err error
 	}
-	answers := make(chan answer, len(addresses))
+	responses := make(chan answer, len(addresses))
 	for i, address := range addresses {
 		go func() {
 			got, err := send(ctx, address)
-			answers <- answer{i, got, err}
+			responses <- answer{i, got, err}
 		}()
 	}
 	var best T
 	found, failed := false, make([]error, len(addresses))
 	for range addresses {
-		switch a := <-answers; {
+		switch a := <-responses; {
 		case a.err != nil:
 			failed[a.of] = a.err
 		case found:

@@ -64,8 +64,8 @@ func (c *Cluster) mark(ctx context.Context, m kadm.TxnMarkers) error {
 // Mark writes a transaction marker directly to partitions, bypassing the coordinator. It returns the error of the first partition that fails.
 func Mark(ctx context.Context, by *kadm.Client, m kadm.TxnMarkers) error {
 	m.CoordinatorEpoch = max(0, m.CoordinatorEpoch) // -1 for a producer without an earlier marker
-	answers, err := by.WriteTxnMarkers(ctx, m)
-	for _, p := range answers.SortedPartitions() {
+	responses, err := by.WriteTxnMarkers(ctx, m)
+	for _, p := range responses.SortedPartitions() {
 		if err == nil {
 			err = p.Err
 		}

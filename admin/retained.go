@@ -17,7 +17,7 @@ import (
 )
 
 // queryRetained queries every broker for its retained topics. Brokers that do not respond and Apache Kafka brokers count as retaining nothing.
-func (a Access) queryRetained(ctx context.Context, q protocol.DeletedQuestion, subject string) (*retainedTopics, error) {
+func (a Access) queryRetained(ctx context.Context, q protocol.DeletedTopicsQuery, subject string) (*retainedTopics, error) {
 	c, err := Connect(ctx, a)
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func (a Access) queryRetained(ctx context.Context, q protocol.DeletedQuestion, s
 	if err != nil {
 		return nil, err
 	}
-	retained, failed := make([][]storage.Kept, len(described.Brokers)), make([]error, len(described.Brokers))
+	retained, failed := make([][]storage.RetainedLog, len(described.Brokers)), make([]error, len(described.Brokers))
 	var group errgroup.Group
 	group.SetLimit(nodeConcurrency)
 	for i, b := range described.Brokers {
@@ -70,7 +70,7 @@ func (a Access) queryRetained(ctx context.Context, q protocol.DeletedQuestion, s
 // maxRetainedPartitions is the largest partition count that is accepted from a broker's report.
 const maxRetainedPartitions = 200_000
 
-func (k *retainedTopics) add(broker kafka.BrokerID, logs []storage.Kept) {
+func (k *retainedTopics) add(broker kafka.BrokerID, logs []storage.RetainedLog) {
 	byID := map[kafka.TopicID]*DeletedTopic{}
 	for _, t := range k.topics {
 		byID[t.ID] = t

@@ -19,7 +19,7 @@ func withRetry[T any](ctx context.Context, send func() (T, error), retriable ...
 	for {
 		resp, err := send()
 		transient := brokerIsGone(err) || slices.ContainsFunc(retriable, func(p error) bool { return errors.Is(err, p) })
-		if !transient || !clock.Rest(ctx, 100*time.Millisecond) {
+		if !transient || !clock.Sleep(ctx, 100*time.Millisecond) {
 			return resp, err
 		}
 	}

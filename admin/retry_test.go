@@ -53,25 +53,25 @@ func TestRetriesUnknownBroker(t *testing.T) {
 func TestGroupsAreDeletedOnce(t *testing.T) {
 	exists := map[string]bool{"a": true, "b": true}
 	gone := true
-	answers, err := admin.DeleteEach(t.Context(), []string{"a", "b"}, func(_ context.Context, names ...string) (kadm.DeleteGroupResponses, error) {
-		answers := kadm.DeleteGroupResponses{}
+	responses, err := admin.DeleteEach(t.Context(), []string{"a", "b"}, func(_ context.Context, names ...string) (kadm.DeleteGroupResponses, error) {
+		responses := kadm.DeleteGroupResponses{}
 		for _, name := range names {
 			if name == "b" && gone {
 				continue
 			}
-			answers[name] = kadm.DeleteGroupResponse{Group: name}
+			responses[name] = kadm.DeleteGroupResponse{Group: name}
 			if !exists[name] {
-				answers[name] = kadm.DeleteGroupResponse{Group: name, Err: kerr.GroupIDNotFound}
+				responses[name] = kadm.DeleteGroupResponse{Group: name, Err: kerr.GroupIDNotFound}
 			}
 			delete(exists, name)
 		}
 		if gone {
 			gone = false
-			return answers, &kadm.ShardErrors{Name: "DeleteGroups", Errs: []kadm.ShardError{{Err: errors.New("unknown broker")}}}
+			return responses, &kadm.ShardErrors{Name: "DeleteGroups", Errs: []kadm.ShardError{{Err: errors.New("unknown broker")}}}
 		}
-		return answers, nil
+		return responses, nil
 	})
-	if err != nil || len(answers) != 2 || answers.Error() != nil {
-		t.Errorf("deleting two existing groups: got %v, %v", answers, err)
+	if err != nil || len(responses) != 2 || responses.Error() != nil {
+		t.Errorf("deleting two existing groups: got %v, %v", responses, err)
 	}
 }

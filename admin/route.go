@@ -48,10 +48,10 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 		if !slices.Contains(a.Brokers, found.address) { // The given brokers are isolated.
 			a.Brokers = []string{found.address}
 		}
-		if address, refused := a.forwarder(ctx, key); address != "" {
+		if address, rejected := a.forwarder(ctx, key); address != "" {
 			a.Brokers = slices.Concat([]string{address}, slices.DeleteFunc(slices.Clone(a.Brokers), func(b string) bool { return b == address }))
 			return a, nil
-		} else if refused {
+		} else if rejected {
 			notForwarded = &brokerError{kerr.ClusterAuthorizationFailed, "reading the metadata log through a broker requires a super user, " +
 				"or an ACL that allows CLUSTER_ACTION on the cluster", errors.ClusterAuthorizationFailed.Err()}
 		}
@@ -76,7 +76,7 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 
 // forwarder returns the first of the brokers that forwards a request for this principal. If there is none, refused
 // reports whether a broker knows the request and denied access.
-func (a Access) forwarder(ctx context.Context, key protocol.Key) (address string, refused bool) {
+func (a Access) forwarder(ctx context.Context, key protocol.Key) (address string, rejected bool) {
 	address, failed := firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (string, error) {
 		serves, err := a.servesOwn(ctx, address, a.Timeout, key)
 		switch {

@@ -122,9 +122,9 @@ func (c *Cluster) targets(ctx context.Context, group string, old map[string]map[
 func (c *Cluster) committed(ctx context.Context, group string) (map[string]map[int32]int64, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := withRetry(ctx, func() (kadm.OffsetResponses, error) { return c.admin.FetchOffsets(ctx, group) })
+	responses, err := withRetry(ctx, func() (kadm.OffsetResponses, error) { return c.admin.FetchOffsets(ctx, group) })
 	if err == nil {
-		err = answers.Error()
+		err = responses.Error()
 	}
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		if shared, err := c.committedShares(ctx, group); err == nil && len(shared) > 0 {
@@ -135,7 +135,7 @@ func (c *Cluster) committed(ctx context.Context, group string) (map[string]map[i
 		return nil, fmt.Errorf("fetch the offsets of group %s: %w", group, err)
 	}
 	found := map[string]map[int32]int64{}
-	answers.Each(func(r kadm.OffsetResponse) { add(found, r.Topic, r.Partition, r.At) })
+	responses.Each(func(r kadm.OffsetResponse) { add(found, r.Topic, r.Partition, r.At) })
 	return found, nil
 }
 

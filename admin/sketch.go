@@ -40,7 +40,7 @@ func (d *distinct) add(hash uint64) {
 	if len(d.smallest) == maxDistinctHashes && hash >= d.smallest[0] {
 		return
 	}
-	if _, there := d.kept[hash]; there {
+	if _, exists := d.kept[hash]; exists {
 		return
 	}
 	if d.kept == nil {

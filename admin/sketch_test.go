@@ -66,7 +66,7 @@ func TestSizes(t *testing.T) {
 	for n := range int64(1000) {
 		s.add(n)
 	}
-	if median, most := s.below(0.5), s.below(1); median < 499 || median > 563 || most != 999 {
-		t.Errorf("got median %d and maximum %d", median, most)
+	if median, maximum := s.below(0.5), s.below(1); median < 499 || median > 563 || maximum != 999 {
+		t.Errorf("got median %d and maximum %d", median, maximum)
 	}
 }

@@ -178,11 +178,11 @@ func (c *Cluster) alterTopic(ctx context.Context, topic string, changes []kadm.A
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := c.admin.AlterTopicConfigs(ctx, changes, topic)
+	responses, err := c.admin.AlterTopicConfigs(ctx, changes, topic)
 	if err != nil {
 		return fmt.Errorf("alter the configs of topic %s: %w", topic, err)
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil && !errors.Is(a.Err, kerr.UnknownTopicOrPartition) {
 			return fmt.Errorf("alter the configs of topic %s: %w", topic, refused(a.Err, a.ErrMessage))
 		}

@@ -95,9 +95,9 @@ func set(ctx context.Context, t *testing.T, c *admin.Cluster, configs map[string
 		changes = append(changes, kadm.AlterConfig{Name: key, Value: &value})
 	}
 	_, a := c.Admin()
-	answers, err := a.AlterTopicConfigs(ctx, changes, topics...)
-	if err != nil || len(answers) != len(topics) || answers[0].Err != nil {
-		t.Fatalf("%+v: %v", answers, err)
+	responses, err := a.AlterTopicConfigs(ctx, changes, topics...)
+	if err != nil || len(responses) != len(topics) || responses[0].Err != nil {
+		t.Fatalf("%+v: %v", responses, err)
 	}
 }
 

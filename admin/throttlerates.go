@@ -182,7 +182,7 @@ func (c *Cluster) alterRates(ctx context.Context, wanted map[int32]map[string]*s
 		if err != nil {
 			return err
 		}
-		if len(silent) == 0 || !clock.Rest(ctx, 200*time.Millisecond) {
+		if len(silent) == 0 || !clock.Sleep(ctx, 200*time.Millisecond) {
 			return errors.Join(slices.Collect(maps.Values(silent))...)
 		}
 		m, err := c.metadata(ctx)

@@ -48,11 +48,11 @@ func (c *Cluster) CreateToken(ctx context.Context, n NewToken) (Token, error) {
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	made, err := c.admin.CreateDelegationToken(ctx, req)
+	created, err := c.admin.CreateDelegationToken(ctx, req)
 	if err != nil {
 		return Token{}, tokenError("create a delegation token", err)
 	}
-	return tokenOf(made), nil
+	return tokenOf(created), nil
 }
 
 // Tokens returns the delegation tokens that the caller may describe. If owners are given, it returns only their tokens.

@@ -54,7 +54,7 @@ func (t *Topics) Offsets(ctx context.Context, topics []Topic) {
 // high watermark it does not know until its followers have fetched.
 func listOffsets(ctx context.Context, leader *kgo.Broker, of leaderPartitions, timestamp int64, found func(*Partition, int64)) {
 	for range 20 {
-		if of = requestOffsets(ctx, leader, of, timestamp, found); len(of) == 0 || !clock.Rest(ctx, 50*time.Millisecond) {
+		if of = requestOffsets(ctx, leader, of, timestamp, found); len(of) == 0 || !clock.Sleep(ctx, 50*time.Millisecond) {
 			return
 		}
 	}

@@ -121,12 +121,12 @@ func (t *Topics) createEach(ctx context.Context, topics []NewTopic, dryRun bool)
 			configs[key] = &value
 		}
 		within, cancel := t.cluster.within(ctx)
-		answers, err := create(within, int32(n.Partitions), int16(n.ReplicationFactor), configs, n.Name)
+		responses, err := create(within, int32(n.Partitions), int16(n.ReplicationFactor), configs, n.Name)
 		cancel()
 		if err != nil {
 			return fmt.Errorf("create topic %s: %w", n.Name, err)
 		}
-		errs[n.Name] = refused(answers[n.Name].Err, answers[n.Name].ErrMessage)
+		errs[n.Name] = refused(responses[n.Name].Err, responses[n.Name].ErrMessage)
 	}
 	return topicFailures("create", errs)
 }
@@ -172,11 +172,11 @@ func (t *Topics) AlterConfigs(ctx context.Context, name string, set map[string]s
 	}
 	within, cancel := t.cluster.within(ctx)
 	defer cancel()
-	answers, err := alter(within, changes, name)
+	responses, err := alter(within, changes, name)
 	if err != nil {
 		return fmt.Errorf("alter configs of topic %s: %w", name, err)
 	}
-	for _, r := range answers {
+	for _, r := range responses {
 		if r.Err != nil {
 			return fmt.Errorf("alter configs of topic %s: %w", name, refusedTopic(name, refused(r.Err, r.ErrMessage)))
 		}

@@ -24,15 +24,15 @@ type Totals struct {
 
 // offsetsOf fetches the committed offsets of groups.
 func (c *Cluster) offsetsOf(ctx context.Context, groups ...string) kadm.FetchOffsetsResponses {
-	answers, _ := withRetry(ctx, func() (kadm.FetchOffsetsResponses, error) {
-		answers := c.admin.FetchManyOffsets(ctx, groups...)
+	responses, _ := withRetry(ctx, func() (kadm.FetchOffsetsResponses, error) {
+		responses := c.admin.FetchManyOffsets(ctx, groups...)
 		var all error // joined, so that a permanent error does not hide a retriable one
-		for _, a := range answers {
+		for _, a := range responses {
 			all = errors.Join(all, a.Err)
 		}
-		return answers, all
+		return responses, all
 	})
-	return answers // each response carries its own error
+	return responses // each response carries its own error
 }
 
 // Totals queries all partition leaders and group coordinators. It omits the partitions and groups that are unavailable.

@@ -121,7 +121,7 @@ func (c *Cluster) fence(ctx context.Context, id string) error {
 		if err == nil {
 			err = kerr.ErrorForCode(res.ErrorCode)
 		}
-		if !errors.Is(err, kerr.ConcurrentTransactions) || !clock.Rest(ctx, 50*time.Millisecond) {
+		if !errors.Is(err, kerr.ConcurrentTransactions) || !clock.Sleep(ctx, 50*time.Millisecond) {
 			return err
 		}
 	}

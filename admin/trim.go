@@ -54,12 +54,12 @@ func (c *Cluster) Trim(ctx context.Context, plan []Trimmed) error {
 	}
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := c.admin.DeleteRecords(ctx, offsets)
+	responses, err := c.admin.DeleteRecords(ctx, offsets)
 	if err != nil {
 		return fmt.Errorf("delete records: %w", err)
 	}
 	failed := Failures{}
-	answers.Each(func(r kadm.DeleteRecordsResponse) {
+	responses.Each(func(r kadm.DeleteRecordsResponse) {
 		if r.Err != nil {
 			name := nameOfPartition(r.Topic, r.Partition)
 			failed[name] = fmt.Errorf("delete records from %s: %w", name, r.Err)

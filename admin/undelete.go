@@ -36,7 +36,7 @@ type DeletedTopic struct {
 
 type retainedLog struct {
 	broker kafka.BrokerID
-	storage.Kept
+	storage.RetainedLog
 }
 
 // end returns the log end offset, as far as the broker knew it. For a log that the broker had not opened since startup, that is the recovery point or
@@ -54,7 +54,7 @@ type retainedTopics struct {
 
 // DeletedTopics returns the deleted topics that can be restored, sorted by name.
 func (a Access) DeletedTopics(ctx context.Context) ([]*DeletedTopic, error) {
-	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
+	k, err := a.queryRetained(ctx, protocol.DeletedTopicsQuery{Do: protocol.ListDeleted}, "")
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (a Access) DeletedTopics(ctx context.Context) ([]*DeletedTopic, error) {
 
 // PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers.
 func (a Access) PurgeTopic(ctx context.Context, nameOrID string) (*DeletedTopic, error) {
-	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
+	k, err := a.queryRetained(ctx, protocol.DeletedTopicsQuery{Do: protocol.ListDeleted}, "")
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (a Access) PurgeTopic(ctx context.Context, nameOrID string) (*DeletedTopic,
 
 // purge returns the brokers that confirmed the purge.
 func (a Access) purge(ctx context.Context, id kafka.TopicID, name string) ([]kafka.BrokerID, error) {
-	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.PurgeDeleted, TopicID: id}, name)
+	k, err := a.queryRetained(ctx, protocol.DeletedTopicsQuery{Do: protocol.PurgeDeleted, TopicID: id}, name)
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ const (
 // RestoreTopic restores a deleted topic, given its name or ID. It may return the topic together with an error: the retained topic was then found, but
 // restoring it or ending its open transactions failed.
 func (a Access) RestoreTopic(ctx context.Context, nameOrID string, how Restoration) (*DeletedTopic, error) {
-	k, err := a.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.ListDeleted}, "")
+	k, err := a.queryRetained(ctx, protocol.DeletedTopicsQuery{Do: protocol.ListDeleted}, "")
 	if err != nil {
 		return nil, err
 	}
@@ -256,7 +256,7 @@ const retainedSyncTimeout = 30 * time.Second
 // hold prevents the brokers from removing a topic's retained logs, and waits until those logs are fsynced.
 func (k *retainedTopics) hold(ctx context.Context, id kafka.TopicID) (*retainedTopics, error) {
 	for deadline := time.Now().Add(retainedSyncTimeout); ; {
-		held, err := k.access.queryRetained(ctx, protocol.DeletedQuestion{Do: protocol.HoldDeleted, TopicID: id}, "")
+		held, err := k.access.queryRetained(ctx, protocol.DeletedTopicsQuery{Do: protocol.HoldDeleted, TopicID: id}, "")
 		if err != nil {
 			return nil, err
 		}
@@ -266,7 +266,7 @@ func (k *retainedTopics) hold(ctx context.Context, id kafka.TopicID) (*retainedT
 				safe = safe && (t.ID != id || !slices.ContainsFunc(logs, func(l retainedLog) bool { return !l.Synced }))
 			}
 		}
-		if safe || time.Now().After(deadline) || !clock.Rest(ctx, brokerPollInterval) {
+		if safe || time.Now().After(deadline) || !clock.Sleep(ctx, brokerPollInterval) {
 			return held, ctx.Err()
 		}
 	}

@@ -29,7 +29,7 @@ func (a Access) unregister(ctx context.Context, id kafka.NodeID, controllers boo
 			}
 			return errors.Code(resp.ErrorCode), resp.ErrorMessage, nil
 		})
-		if code := errors.CodeOf(err); code != errors.NotController && code != errors.NotLeaderOrFollower || !clock.Rest(ctx, quorumRetryBackoff) {
+		if code := errors.CodeOf(err); code != errors.NotController && code != errors.NotLeaderOrFollower || !clock.Sleep(ctx, quorumRetryBackoff) {
 			return err
 		}
 	}

@@ -94,9 +94,9 @@ func (c *Cluster) DeleteUser(ctx context.Context, user string) error {
 func (c *Cluster) alterUser(ctx context.Context, user string, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
-	answers, err := c.admin.AlterUserSCRAMs(ctx, remove, set)
+	responses, err := c.admin.AlterUserSCRAMs(ctx, remove, set)
 	if err != nil {
 		return err
 	}
-	return refused(answers[user].Err, answers[user].ErrMessage)
+	return refused(responses[user].Err, responses[user].ErrMessage)
 }

@@ -73,7 +73,7 @@ func (a Access) PlanVoterChanges(ctx context.Context, add bool, ids []kafka.Node
 
 // planAfter plans a change that follows the given earlier changes.
 func (a Access) planAfter(ctx context.Context, before []*VoterChange, add bool, id kafka.NodeID) (*VoterChange, error) {
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		status, err := a.Quorum(ctx)
 		wait := electionWait
 		if err == nil {
@@ -86,7 +86,7 @@ func (a Access) planAfter(ctx context.Context, before []*VoterChange, add bool, 
 			}
 			wait = status.retryWindow(add, id)
 		}
-		if time.Since(began) >= wait || !clock.Rest(ctx, quorumRetryBackoff) {
+		if time.Since(start) >= wait || !clock.Sleep(ctx, quorumRetryBackoff) {
 			return nil, err
 		}
 	}
@@ -211,7 +211,7 @@ func (a Access) changeVoters(ctx context.Context, plan *VoterChange, controllers
 		case code != errors.UnknownServerError && code != errors.NotController && code != errors.NotLeaderOrFollower:
 			return controllerError(err)
 		}
-		if !clock.Rest(ctx, quorumRetryBackoff) {
+		if !clock.Sleep(ctx, quorumRetryBackoff) {
 			return err
 		}
 	}

@@ -69,7 +69,7 @@ func (c *Cluster) WatchGroup(ctx context.Context, name string, each func(GroupEv
 				return err
 			}
 		}
-		if !clock.Rest(ctx, watchInterval) {
+		if !clock.Sleep(ctx, watchInterval) {
 			return nil
 		}
 	}

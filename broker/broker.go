@@ -54,7 +54,7 @@ type Broker struct {
 	// identity is the incarnation that this broker starts as, and incarnationFiles persists it. waitReason is the reason why the broker waits for a
 	// controller instead of serving without a quorum.
 	identity         incarnation.Start
-	incarnationFiles *lifecycle.Memories
+	incarnationFiles *lifecycle.IncarnationFiles
 	waitReason       atomic.Pointer[string]
 	// failed receives the first fatal error.
 	failed    chan error
@@ -135,7 +135,7 @@ func (b *Broker) Run(ctx context.Context) error {
 	group.Go(func() error {
 		select {
 		case <-ctx.Done():
-			b.registrar.Tell(core.StopWanted{})
+			b.registrar.Notify(core.ShutdownRequested{})
 		case err := <-b.failed:
 			return err
 		case <-work.Done():
@@ -184,7 +184,7 @@ var errSlowStart = errors.New("startup took longer than server.max.startup.time.
 func (b *Broker) awaitRunning(ctx context.Context) error {
 	alone := b.startsWithoutQuorum(ctx)
 	if alone {
-		b.replicas.Distrust()
+		b.replicas.MarkUnconfirmed()
 	} else if err := b.waitConfirmed(ctx); err != nil {
 		return err
 	}
@@ -202,7 +202,7 @@ func (b *Broker) awaitRunning(ctx context.Context) error {
 		}
 		return fmt.Errorf("follow the metadata log: %w", err)
 	}
-	b.registrar.Tell(core.Ready{Alone: alone})
+	b.registrar.Notify(core.Ready{WithoutQuorum: alone})
 	if err := b.registrar.Wait(ctx, core.Running); err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (b *Broker) catchUp(ctx context.Context) {
 func awaitCommitted(ctx context.Context, active replica.Controller, visible *metadata.Visible) {
 	queryCtx, cancel := context.WithTimeout(ctx, settleTime+responseTimeout)
 	defer cancel()
-	for pause := settleTime; clock.Rest(queryCtx, pause); pause = settleTime / 2 {
+	for pause := settleTime; clock.Sleep(queryCtx, pause); pause = settleTime / 2 {
 		if end := committedEnd(queryCtx, active); end > 0 {
 			_ = visible.Wait(ctx, func(im *image.Image) bool { return im.At().Offset >= end-1 }) // fails only if ctx is canceled
 			return

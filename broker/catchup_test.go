@@ -39,7 +39,7 @@ func TestCatchUpWaitsForCommittedMetadata(t *testing.T) {
 				t.Fatalf("caught up before offset %d was visible", offset)
 			default:
 			}
-			visible.Show(image.NewDelta(image.Empty()).Apply(image.Position{Offset: offset}))
+			visible.Publish(image.NewDelta(image.Empty()).Apply(image.Position{Offset: offset}))
 		}
 		<-caughtUp
 	})

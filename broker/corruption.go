@@ -15,7 +15,7 @@ var corruptionMetrics = []metric[int64]{
 }
 
 // corruption exports the partitions with corrupt files. It does so even if per-partition metrics are disabled.
-func (c collector) corruption(out chan<- prometheus.Metric, all []storage.Damage) {
+func (c collector) corruption(out chan<- prometheus.Metric, all []storage.Corruption) {
 	for _, d := range all {
 		at := d.Position
 		if d.Segment < 0 {

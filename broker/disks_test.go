@@ -28,12 +28,12 @@ func TestLogDirsShareDiskReserve(t *testing.T) {
 	}
 	b := &Broker{cfg: Config{Node: &config.Node{LogDirs: dirs[1:], DiskReserve: 1 << 20}, Disk: disk}, logger: logger}
 	b.openDisks()
-	disk.Look() // allocates the reserve
+	disk.Refresh() // allocates the reserve
 	if held, err := filepath.Glob(filepath.Join(root, "*", diskspace.ReserveFile)); err != nil || len(held) != 1 {
 		t.Errorf("got reserve files %q (error %v), want one", held, err)
 	}
-	disk.Refused()
-	disk.Look()
+	disk.RecordNoSpace()
+	disk.Refresh()
 	for i, s := range b.Disks() {
 		if s.Directory != dirs[i+1] || s.Free != disk.Status().Free {
 			t.Errorf("unexpected status %+v for %s", s, dirs[i+1])

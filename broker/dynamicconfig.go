@@ -20,7 +20,7 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 		c.Consumer.AssignmentMs, c.Streams.AssignmentMs = int32(running.AssignmentInterval.Milliseconds()), int32(running.StreamsInterval.Milliseconds())
 		c.Share.AssignmentMs = int32(running.ShareInterval.Milliseconds())
 	})
-	b.slots.SetMost(running.MaxConnections)
+	b.slots.SetMax(running.MaxConnections)
 	b.slots.SetPerIP(running.MaxPerIP)
 	b.slots.SetRate(running.ConnectionRate)
 	b.hosts.update(running.Hosts)
@@ -51,10 +51,10 @@ func tuning(r config.Running) storage.Tuning {
 	}
 }
 
-// limits returns the connection limits of one listener. The connection count is capped at listener.MostConnections regardless of the configs.
+// limits returns the connection limits of one listener. The connection count is capped at listener.ConnectionLimit regardless of the configs.
 func (b *Broker) limits(layers *config.Layers, name string) listener.Limits {
 	own := b.cfg.Node.Broker
 	l := layers.Limits(name)
-	limit := listener.MostConnections(vfs.DescriptorLimit(), len(own.Listeners))
+	limit := listener.ConnectionLimit(vfs.DescriptorLimit(), len(own.Listeners))
 	return listener.Limits{MaxConnections: min(l.Max, limit), MaxConnectionRate: l.Rate}
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errors"
 )
@@ -15,7 +15,7 @@ import (
 // endOffsets queries partition leaders for their end offsets (NetworkPartitionMetadataClient).
 type endOffsets struct {
 	leader  func(kafka.TopicPartition) (kafka.BrokerID, bool)
-	batcher *courier.Couriers[*endQuery]
+	batcher *batcher.Batcher[*endQuery]
 }
 
 // endQuery is the end offset query for one partition, and its result.
@@ -25,9 +25,9 @@ type endQuery struct {
 	err error
 }
 
-func newEndOffsets(dial courier.Dial, leader func(kafka.TopicPartition) (kafka.BrokerID, bool), within time.Duration) *endOffsets {
-	return &endOffsets{leader, courier.New(courier.Options[*endQuery]{
-		Dial: dial, Carry: listEnds, Key: func(e *endQuery) any { return e.TopicPartition }, AtOnce: 2, Timeout: within,
+func newEndOffsets(dial batcher.Dial, leader func(kafka.TopicPartition) (kafka.BrokerID, bool), within time.Duration) *endOffsets {
+	return &endOffsets{leader, batcher.New(batcher.Options[*endQuery]{
+		Dial: dial, SendBatch: listEnds, Key: func(e *endQuery) any { return e.TopicPartition }, MaxInFlight: 2, Timeout: within,
 	})}
 }
 
@@ -55,7 +55,7 @@ func (e *endOffsets) EndOffsets(ctx context.Context, of []kafka.TopicPartition) 
 }
 
 // listEnds sends one ListOffsets request for the given partitions and stores the results in them.
-func listEnds(ctx context.Context, by courier.Link, queries []*endQuery) error {
+func listEnds(ctx context.Context, by batcher.Link, queries []*endQuery) error {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID = -1
 	byPartition := map[kafka.TopicPartition]*endQuery{}

@@ -63,8 +63,8 @@ func (l stateLog) WaitCommitted(ctx context.Context, upTo kafka.Offset) error {
 }
 
 // Yield implements statelog.Log.
-func (l stateLog) Yield(ctx context.Context, damaged kafka.Offset) (kafka.Offset, error) {
-	return l.partition.Yield(ctx, damaged)
+func (l stateLog) Yield(ctx context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
+	return l.partition.Yield(ctx, corrupt)
 }
 
 func groupConfig(r config.GroupRules, restoreWindow time.Duration) group.Config {
@@ -88,9 +88,9 @@ func groupConfig(r config.GroupRules, restoreWindow time.Duration) group.Config 
 }
 
 // heartbeatPace converts the heartbeat configs. It lets the coordinator choose the values that are not configured.
-func heartbeatPace(h config.Heartbeat) group.Pace {
+func heartbeatPace(h config.Heartbeat) group.HeartbeatInterval {
 	own := group.Defaults.Consumer.Heartbeat // the same for all group types
-	return group.Pace{MostMs: int32(h.Interval.Milliseconds()), LeastMs: max(own.LeastMs, int32(h.Least.Milliseconds()))}
+	return group.HeartbeatInterval{MaxMs: int32(h.Interval.Milliseconds()), MinMs: max(own.MinMs, int32(h.Min.Milliseconds()))}
 }
 
 func streamsRules(r config.StreamsRules) streams.Rules {

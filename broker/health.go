@@ -38,7 +38,7 @@ func (b *Broker) Health() Health {
 	if own := im.Broker(kafka.BrokerID(b.cfg.Node.ID)); own != nil && own.Epoch == b.registrar.Epoch() {
 		h.Fenced = own.Fenced
 	}
-	lastStep, lastResponse := b.registrar.TurnedAt(), b.registrar.HeardAt()
+	lastStep, lastResponse := b.registrar.LastStepAt(), b.registrar.LastResponseAt()
 	h.Alive = lastStep.IsZero() || time.Since(lastStep) < stallTimeout // the loop has not started yet, or is making progress
 	h.SecondsSinceController = -1
 	if !lastResponse.IsZero() {

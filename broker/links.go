@@ -16,7 +16,7 @@ const maxResponseBytes = 128 << 20
 
 // linkOptions returns the options for a connection to a peer under the given client ID. peer is "controller" or "broker".
 func (c *Config) linkOptions(peer, clientID string) link.Options {
-	return link.Options{Dial: c.Dialer.Dial, ClientID: clientID, Peer: peer, MaxAnswer: maxResponseBytes, Negotiate: true}
+	return link.Options{Dial: c.Dialer.Dial, ClientID: clientID, Peer: peer, MaxResponse: maxResponseBytes, Negotiate: true}
 }
 
 // peers implements replica.Peers. It connects to other brokers on the listener named by inter.broker.listener.name.

@@ -26,7 +26,7 @@ func (b *Broker) bind(ctx context.Context) error {
 		return err
 	}
 	b.hosts = newHostLimits(b.slots, connections.Hosts, b.logger)
-	audit := listener.NewAudit(b.logger, b.cfg.Node.Authorizer).To(b.cfg.Trail, b.topicName)
+	audit := listener.NewAudit(b.logger, b.cfg.Node.Authorizer).WithTrail(b.cfg.Trail, b.topicName)
 	for _, l := range b.cfg.Node.Broker.Listeners {
 		kind := protocol.Broker
 		if l.Name == b.cfg.Node.Broker.InterBroker {
@@ -83,7 +83,7 @@ func (b *Broker) authenticate(l *config.Listener) (func() listener.Authenticator
 	if l.SASL == nil {
 		return nil, nil
 	}
-	known := secure.Known{Image: b.visible.Load, Cluster: b.cfg.ClusterID, Old: b.credentialsStale}
+	known := secure.CredentialSource{Image: b.visible.Load, Cluster: b.cfg.ClusterID, Stale: b.credentialsStale}
 	logins, err := secure.OpenLogins(l, known, b.logger)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (b *Broker) credentialsStale(user string) bool {
 		return false
 	}
 	age := time.Since(time.UnixMilli(b.visible.Load().At().TimestampMs))
-	if lastResponse := b.registrar.HeardAt(); !lastResponse.IsZero() { // an idle metadata log may have no recent records
+	if lastResponse := b.registrar.LastResponseAt(); !lastResponse.IsZero() { // an idle metadata log may have no recent records
 		age = min(age, time.Since(lastResponse))
 	}
 	return age > limit

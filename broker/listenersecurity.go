@@ -11,7 +11,7 @@ func (b *Broker) checkListenerSecurity(now, next config.Layers) error {
 	if now.SameEntrances(next) {
 		return nil
 	}
-	settings, err := b.cfg.Node.Entrances(next)
+	settings, err := b.cfg.Node.ListenerSecurity(next)
 	if err != nil {
 		return err
 	}
@@ -26,7 +26,7 @@ func (b *Broker) checkListenerSecurity(now, next config.Layers) error {
 // reloadListenerSecurity applies the listener certificates and SASL settings in layers. It also rereads the stores that are in use, so setting the
 // same file path again takes effect immediately.
 func (b *Broker) reloadListenerSecurity(layers *config.Layers) error {
-	settings, err := b.cfg.Node.Entrances(*layers)
+	settings, err := b.cfg.Node.ListenerSecurity(*layers)
 	if err != nil {
 		return err
 	}

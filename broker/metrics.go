@@ -128,7 +128,7 @@ var cleanerMetrics = []metric[storage.CleanerStats]{
 	gauge("kafka_log_cleaner_manager_max_dirty_percent", "Highest percentage of uncompacted bytes in any log.",
 		func(s storage.CleanerStats) float64 { return 100 * s.DirtyRatio }),
 	gauge("kafka_log_cleaner_manager_time_since_last_run_ms", "Milliseconds since the log cleaner last checked for logs to compact.",
-		func(s storage.CleanerStats) int64 { return s.SinceLook.Milliseconds() }),
+		func(s storage.CleanerStats) int64 { return s.SinceScan.Milliseconds() }),
 	gauge("kafka_log_cleaner_max_clean_time_secs", "Duration of the latest log compaction in seconds.",
 		func(s storage.CleanerStats) float64 { return s.Took.Seconds() }),
 }
@@ -173,7 +173,7 @@ var coordinatorMetrics = []metric[*coordinator.Metrics]{
 // kafka.coordinator.transaction:type=TransactionMarkerChannelManager, and metrics specific to kvorum.
 var transactionMetrics = []metric[*transactions.Metrics]{
 	gauge("kafka_transaction_marker_channel_manager_unknown_destination_queue_size",
-		"Transaction markers that are waiting because their partitions have no leader.", func(m *transactions.Metrics) int64 { return m.Stranded.Load() }),
+		"Transaction markers that are waiting because their partitions have no leader.", func(m *transactions.Metrics) int64 { return m.Leaderless.Load() }),
 	gauge("kvorum_transaction_coordinator_ending_transactions",
 		"Transactions that are committed or aborted but whose markers have not reached all partitions yet.",
 		func(m *transactions.Metrics) int64 { return m.Ending.Load() }),
@@ -268,7 +268,7 @@ var lifecycleMetrics = []metric[lifecycleStats]{
 var certificateMetrics = []metric[*secure.Server]{
 	gauge("kvorum_listener_certificate_expiration_timestamp_seconds",
 		"Expiration time of the listener's certificate, in seconds since the Unix epoch. With several certificates, the earliest time is reported.",
-		func(c *secure.Server) int64 { return c.Ends().Unix() }, "listener"),
+		func(c *secure.Server) int64 { return c.Expiry().Unix() }, "listener"),
 }
 
 // groupsTimeout limits how long a scrape waits for the coordinators' event loops.
@@ -326,10 +326,10 @@ func (c collector) logs(out chan<- prometheus.Metric) {
 	dirs := c.b.dirs
 	d := dirStats{offline: len(c.b.cfg.Node.LogDirs) - len(dirs.Online())}
 	d.open, d.bytes = dirs.SizeOf()
-	d.retained = dirs.KeptBytes()
+	d.retained = dirs.RetainedBytes()
 	collect(out, directoryMetrics, d)
 	collect(out, cleanerMetrics, dirs.CleanerStats())
-	c.corruption(out, dirs.Damaged())
+	c.corruption(out, dirs.CorruptLogs())
 	if !c.b.cfg.Node.Broker.PartitionMetrics {
 		return
 	}
@@ -357,7 +357,7 @@ func (c collector) groups(out chan<- prometheus.Metric) {
 	}
 	collect(out, groupMetrics, &counts)
 	collect(out, protocolMetrics, counts.ClassicGroups(), "classic")
-	for kind, n := range counts.Kept {
+	for kind, n := range counts.ByType {
 		collect(out, protocolMetrics, n, kind)
 	}
 	for phase, n := range counts.Classic {

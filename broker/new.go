@@ -38,7 +38,7 @@ type Config struct {
 	// it.
 	Disk *diskspace.Disk
 	// Controller is the node's local controller, which handles forwarded client requests while it is active. It is nil if the node has no controller.
-	Controller controllers.Own
+	Controller controllers.LocalController
 	// ControllerProblems returns the problems of the node's own controller; nil if the node has none.
 	ControllerProblems func() []problem.Problem
 	// Finder locates the active controller. If it is nil, the broker queries the controllers listed in Node.
@@ -98,7 +98,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 		return err
 	}
 	if discovery != nil && b.fetcher != nil {
-		discovery.Refuse(b.fetcher.Refuses)
+		discovery.RejectEpochs(b.fetcher.Rejects)
 	}
 	owner := new(logOwner)
 	if err := b.openDirs(owner); err != nil {
@@ -137,7 +137,7 @@ func (b *Broker) initControllerClients(finder controllers.Finder) {
 	b.registrar = lifecycle.New(core.Config{
 		IntervalMs: own.HeartbeatInterval.Milliseconds(), RegistrationMs: own.RegistrationTimeout.Milliseconds(),
 		ControlledShutdown: own.ControlledShutdown, ShutdownMs: b.cfg.ShutdownTimeout.Milliseconds(),
-		DirectoryMs: directory, Patient: own.ServeWithoutQuorum,
+		DirectoryMs: directory, ServeWithoutQuorum: own.ServeWithoutQuorum,
 	}, b.heartbeats, own.SessionTimeout/2, b.logger)
 	b.requests = controllers.NewClient(finder, options, 8, own.RequestTimeout)
 	b.forwarding = controllers.NewForwarding(finder, options, own.RequestTimeout, b.sinceControllerResponse, b.cfg.Controller)

@@ -46,11 +46,11 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	b.shares.Follow(c)
 	p.configs(c, im)
 	p.quotas(c, im)
-	b.visible.Show(im)
-	if lifecycle.Outgrown(c, b.registration) {
-		b.registrar.Tell(core.Outgrown{})
+	b.visible.Publish(im)
+	if lifecycle.RegistrationOutdated(c, b.registration) {
+		b.registrar.Notify(core.RegistrationOutdated{})
 	}
-	b.registrar.Tell(core.Published{Offset: im.At().Offset})
+	b.registrar.Notify(core.Published{Offset: im.At().Offset})
 }
 
 // confirm is called when the controllers have confirmed the latest image. It completes the work that was deferred until then.

@@ -83,7 +83,7 @@ func (b *Broker) openServices() {
 	b.replicas = replica.New(replica.Config{
 		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Clock: clock.System, Log: b.logger.With("component", "replica"),
 		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, CatchUp: b.catchUp, Incarnations: incarnations{b},
-		Peers: newPeers(&b.cfg), Fetch: replica.FetchRules(own.Fetch), RackAware: own.RackAware,
+		Peers: newPeers(&b.cfg), Fetch: replica.FetchConfig(own.Fetch), RackAware: own.RackAware,
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 	})
 	b.openShareStates()
@@ -93,7 +93,7 @@ func (b *Broker) openServices() {
 		Logger: b.logger.With("component", "groups"),
 	})
 	b.producerIDs = producerid.New(producerid.Config{
-		Ask: b.allocateProducerIDs, FS: vfs.Default, Dir: node.MetadataLogDir, Logger: b.logger,
+		AllocateBlock: b.allocateProducerIDs, FS: vfs.Default, Dir: node.MetadataLogDir, Logger: b.logger,
 	})
 	b.transactions = b.newTransactions()
 	b.stateLogs = map[string]*statelog.Runtime{
@@ -110,12 +110,12 @@ func (b *Broker) openServices() {
 		Replicas: b.replicas, LogDirs: b.dirs, Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
 		ShareGroups: b.groups, ShareStates: b.shareStates, ShareSummaries: b.persister, EndOffsets: b.endOffsets,
 		Shares: b.shares, ShareSessions: b.shareSessions,
-		ConsumersEverywhere: b.newSupportCheck("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),
-		StreamsEverywhere:   b.newSupportCheck("Streams groups", kmsg.NewPtrStreamsGroupDescribeRequest()),
-		SharesEverywhere:    b.newSupportCheck("share groups", kmsg.NewPtrShareGroupDescribeRequest()), Controllers: b.forwarding,
+		ConsumerGroupsProbe: b.newSupportCheck("groups of the new consumer protocol", kmsg.NewPtrConsumerGroupDescribeRequest()),
+		StreamsGroupsProbe:  b.newSupportCheck("Streams groups", kmsg.NewPtrStreamsGroupDescribeRequest()),
+		ShareGroupsProbe:    b.newSupportCheck("share groups", kmsg.NewPtrShareGroupDescribeRequest()), Controllers: b.forwarding,
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs,
-		MetadataLog: b.metadataLog(), Recover: b.recover, Alone: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
-		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckEntrances: b.checkListenerSecurity, Problems: b.Problems,
+		MetadataLog: b.metadataLog(), Recover: b.recover, NoController: b.controllersUnreachable, Authorizer: b.cfg.Authorizer,
+		TokenSecret: []byte(b.cfg.Node.Tokens.Secret), CheckListenerSecurity: b.checkListenerSecurity, Problems: b.Problems,
 		Clock: clock.System, Log: b.logger.With("component", "handler"),
 	})
 }
@@ -142,13 +142,13 @@ func (b *Broker) allocateProducerIDs(ctx context.Context) (producerid.Block, err
 
 // controllersUnreachable reports whether no controller has responded since this broker started, or for two heartbeat intervals.
 func (b *Broker) controllersUnreachable() bool {
-	lastResponse := b.registrar.HeardAt()
+	lastResponse := b.registrar.LastResponseAt()
 	return b.replicas.Unconfirmed() || !lastResponse.IsZero() && time.Since(lastResponse) > 2*b.cfg.Node.Broker.HeartbeatInterval
 }
 
 // sinceControllerResponse returns the time since a controller last accepted a heartbeat, or since this broker started if none has.
 func (b *Broker) sinceControllerResponse() time.Duration {
-	if lastResponse := b.registrar.HeardAt(); !lastResponse.IsZero() {
+	if lastResponse := b.registrar.LastResponseAt(); !lastResponse.IsZero() {
 		return time.Since(lastResponse)
 	}
 	return time.Since(b.startedAt)
@@ -164,9 +164,9 @@ func (b *Broker) metadataLog() handler.MetadataLog {
 }
 
 // recover handles a quorum recovery request. It fails on a combined node, whose only copy of the metadata log belongs to its controller.
-func (b *Broker) recover(q recovery.Question) (recovery.Answer, []byte, error) {
+func (b *Broker) recover(q recovery.Request) (recovery.Response, []byte, error) {
 	if b.fetcher == nil {
-		return recovery.Answer{}, nil, stderrors.New("this node is also a controller: stop it and use its metadata log directory instead")
+		return recovery.Response{}, nil, stderrors.New("this node is also a controller: stop it and use its metadata log directory instead")
 	}
 	return b.fetcher.Recover(q, b.sinceControllerResponse())
 }
@@ -189,8 +189,8 @@ func (b *Broker) openDirs(owner *logOwner) error {
 		Config:          func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
 		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },
 		RecoveryThreads: first.RecoveryThreads, ProducerExpirationMs: first.ProducerExpirationMs, Times: times, Cleaner: first.Cleaner,
-		KeptFreePercent: node.Broker.RestoreFreePercent,
-		Clock:           clock.System, Random: rand.Reader, Logger: b.logger.With("component", "storage"),
+		RetainedFreePercent: node.Broker.RestoreFreePercent,
+		Clock:               clock.System, Random: rand.Reader, Logger: b.logger.With("component", "storage"),
 		Failed:   func(id kafka.DirectoryID, cause error) { owner.failed(id, cause) },
 		Reopened: func(l *storage.Log) { owner.replicas.Reopened(l) },
 		Lost:     incarnations{b}.Lost,
@@ -207,8 +207,8 @@ var errNoDirectory = stderrors.New("all log directories have failed")
 func (b *Broker) directoryFailed(id kafka.DirectoryID, _ error) {
 	if !id.IsZero() { // a zero ID could not be read, so no component refers to the directory
 		b.replicas.DirectoryFailed(id)
-		b.incarnationFiles.Without(id)
-		b.registrar.Tell(core.DirectoryFailed{ID: id})
+		b.incarnationFiles.DropDirectory(id)
+		b.registrar.Notify(core.DirectoryFailed{ID: id})
 	}
 	if len(b.dirs.Online()) == 0 {
 		b.fail(errNoDirectory)

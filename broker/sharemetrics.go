@@ -24,7 +24,7 @@ var (
 		counter("kafka_share_group_record_acknowledgements_total", "Records acknowledged by share group members, by acknowledgement type.",
 			func(n int64) int64 { return n }, "ack_type"),
 	}
-	ackTypes = map[core.Verdict]string{core.Accept: "accept", core.Release: "release", core.Reject: "reject", core.Renew: "renew"}
+	ackTypes = map[core.AckType]string{core.Accept: "accept", core.Release: "release", core.Reject: "reject", core.Renew: "renew"}
 
 	deadLetterMetrics = []metric[int64]{
 		counter("kafka_share_group_dead_letter_queue_record_count_total", "Records written to dead-letter topics.",
@@ -41,13 +41,13 @@ var (
 )
 
 // kafka.server:type=SharePartitionMetrics.
-var sharePartitionMetrics = []metric[share.Load]{
+var sharePartitionMetrics = []metric[share.InFlightStats]{
 	gauge("kafka_share_partition_in_flight_message_count", "Records between the first unfinished record and the last delivered record.",
-		func(l share.Load) int64 { return l.Records }, "group", "topic", "partition"),
+		func(l share.InFlightStats) int64 { return l.Records }, "group", "topic", "partition"),
 	gauge("kafka_share_partition_in_flight_batch_count", "Batches of in-flight records.",
-		func(l share.Load) int { return l.Batches }, "group", "topic", "partition"),
+		func(l share.InFlightStats) int { return l.Batches }, "group", "topic", "partition"),
 	counter("kafka_share_partition_acquisition_lock_timeout_total", "Records whose acquisition lock expired.",
-		func(l share.Load) int64 { return l.Expired }, "group", "topic", "partition"),
+		func(l share.InFlightStats) int64 { return l.Expired }, "group", "topic", "partition"),
 }
 
 // kafka.server:type=ShareSessionCache.
@@ -91,7 +91,7 @@ func (c collector) shares(out chan<- prometheus.Metric) {
 	out <- counts.Loads.Metric(shareLoadTimes)
 	for group, f := range counts.Fetches {
 		out <- average(shareFetchRatio, f.All.Load(), float64(f.Percent.Load()), group)
-		out <- average(shareAcquireTimes, f.Given.Load(), time.Duration(f.Waited.Load()).Seconds(), group)
+		out <- average(shareAcquireTimes, f.NonEmpty.Load(), time.Duration(f.Waited.Load()).Seconds(), group)
 	}
 	writes, times := c.b.services.shareStates.Writes()
 	collect(out, shareWriteMetrics, writes)
@@ -113,7 +113,7 @@ func (c collector) shares(out chan<- prometheus.Metric) {
 	if !c.b.cfg.Node.Broker.PartitionMetrics {
 		return
 	}
-	for _, l := range c.b.services.shares.Loads() {
+	for _, l := range c.b.services.shares.InFlight() {
 		collect(out, sharePartitionMetrics, l, l.Group, l.Topic, strconv.Itoa(int(l.Partition)))
 	}
 }

@@ -21,12 +21,12 @@ import (
 // openShares creates the components that deliver records to share groups. The replicas and the share coordinator client must already exist.
 func (b *Broker) openShares() {
 	b.deadLetters = share.NewDeadLetters(share.DeadLettersConfig{
-		Image: b.visible.Load, Replicas: b.replicas, Cemetery: b.deadLetterTarget, Takes: b.acceptsDeadLetters, Create: b.createDeadLetterTopic,
+		Image: b.visible.Load, Replicas: b.replicas, Target: b.deadLetterTarget, Accepts: b.acceptsDeadLetters, Create: b.createDeadLetterTopic,
 		Dial: b.toBrokers(), Clock: clock.System, Logger: b.logger.With("component", "shares"),
 	})
 	settings := shareSettings{broker: b}
 	b.shares = share.New(share.Config{
-		Replicas: b.replicas, Keeper: share.Coordinators{Asker: b.persister}, Undertaker: b.deadLetters, Settings: settings.of,
+		Replicas: b.replicas, Persister: share.Coordinators{Client: b.persister}, DeadLetterWriter: b.deadLetters, Settings: settings.of,
 		Clock: clock.System, Logger: b.logger.With("component", "shares"),
 	})
 	b.shareSessions = share.NewSessions(b.cfg.Node.Broker.Group.Share.MaxSessions)
@@ -111,12 +111,12 @@ func (b *Broker) shareSettingsIn(im *image.Image, group string) share.Settings {
 }
 
 // deadLetterTarget returns the dead-letter topic settings of a group.
-func (b *Broker) deadLetterTarget(group string) share.Cemetery {
+func (b *Broker) deadLetterTarget(group string) share.DeadLetterTarget {
 	im, running := b.visible.Load(), b.layers.Load().Running()
-	return share.Cemetery{
-		Topic:  b.groupSetting(im, group, "errors.deadletterqueue.topic.name").Text,
-		Copies: b.groupSetting(im, group, "errors.deadletterqueue.copy.record.enable").Bool,
-		Prefix: running.DeadLetterPrefix, Creates: running.CreateDeadLetters,
+	return share.DeadLetterTarget{
+		Topic:       b.groupSetting(im, group, "errors.deadletterqueue.topic.name").Text,
+		CopyRecords: b.groupSetting(im, group, "errors.deadletterqueue.copy.record.enable").Bool,
+		Prefix:      running.DeadLetterPrefix, AutoCreate: running.CreateDeadLetters,
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/transactions"
 	"kvorum/broker/txn"
 	"kvorum/config"
@@ -21,7 +21,7 @@ func (b *Broker) newTransactions() *transactions.Coordinator {
 	own := b.cfg.Node.Broker
 	return transactions.New(transactions.Config{
 		Self: kafka.BrokerID(b.cfg.Node.ID), World: transactionWorld(own.Transactions, image.Empty()),
-		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, Alone: b.controllersUnreachable, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
+		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, NoController: b.controllersUnreachable, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
 		Clock: clock.System, Logger: b.logger.With("component", "transactions"),
 	})
 }
@@ -33,18 +33,18 @@ func transactionWorld(r config.TransactionRules, im *image.Image) txn.World {
 }
 
 // newSupportCheck returns a check of whether all brokers support a group type. probe is a request of that type that names no group.
-func (b *Broker) newSupportCheck(what string, probe kmsg.Request) *courier.Everywhere {
-	return &courier.Everywhere{
-		Self: kafka.BrokerID(b.cfg.Node.ID), Dial: b.toBrokers(), What: what, Question: probe, Alone: b.controllersUnreachable,
+func (b *Broker) newSupportCheck(what string, probe kmsg.Request) *batcher.FeatureProbe {
+	return &batcher.FeatureProbe{
+		Self: kafka.BrokerID(b.cfg.Node.ID), Dial: b.toBrokers(), Feature: what, Request: probe, NoController: b.controllersUnreachable,
 		Logger: b.logger.With("component", "groups"),
 	}
 }
 
 // toBrokers returns a dial function that connects to the inter-broker listener of any broker in the latest image, including this broker.
-func (b *Broker) toBrokers() courier.Dial {
+func (b *Broker) toBrokers() batcher.Dial {
 	at := b.cfg.Node.Broker.InterBrokerListener()
 	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-transactions", b.cfg.Node.ID))
-	return func(ctx context.Context, id kafka.BrokerID) (courier.Link, error) {
+	return func(ctx context.Context, id kafka.BrokerID) (batcher.Link, error) {
 		to, ok := b.visible.Load().Broker(id).Endpoint(at.Name)
 		if !ok {
 			return nil, fmt.Errorf("broker %d has no listener %s", id, at.Name)

@@ -31,36 +31,36 @@ func (b *Broker) initIncarnation() error {
 	if b.identity.Resumes() {
 		b.logger.Info("resuming the previous broker incarnation", "incarnation", b.identity.ID, "epoch", b.identity.Epoch)
 	} else {
-		b.logger.Info("broker must register as a new incarnation", "incarnation", b.identity.ID, "previous_epoch", b.identity.Previous, "because", b.identity.Why)
+		b.logger.Info("broker must register as a new incarnation", "incarnation", b.identity.ID, "previous_epoch", b.identity.Previous, "because", b.identity.Reason)
 	}
-	b.incarnationFiles, err = lifecycle.Remember(vfs.Default, b.identity, found, b.logger)
+	b.incarnationFiles, err = lifecycle.WriteIncarnationFiles(vfs.Default, b.identity, found, b.logger)
 	return err
 }
 
 // inspectDirs returns the state of the log directories and of the metadata log directory. It must run before anything is written to them.
-func (b *Broker) inspectDirs() []incarnation.Found {
-	var all []incarnation.Found
-	for _, m := range b.dirs.Marks() {
-		f := incarnation.Found{Path: m.Path, ID: m.ID, Clean: m.Clean, CleanEpoch: m.Epoch}
+func (b *Broker) inspectDirs() []incarnation.Directory {
+	var all []incarnation.Directory
+	for _, m := range b.dirs.StartupStates() {
+		f := incarnation.Directory{Path: m.Path, ID: m.ID, Clean: m.Clean, CleanEpoch: m.Epoch}
 		if m.Err != nil {
 			f.Unusable = fmt.Sprintf("it is unusable: %v", m.Err)
-		} else if lifecycle.ReadMemory(&f); f.Unusable == "" {
+		} else if lifecycle.ReadIncarnationFile(&f); f.Unusable == "" {
 			if err := replica.CheckJournal(vfs.Default, m.Path); err != nil {
-				f.Memory, f.Damage = nil, err.Error()
+				f.Record, f.ReadError = nil, err.Error()
 			}
 		}
 		all = append(all, f)
 	}
 	own := b.cfg.Node.MetadataLogDir
-	if slices.ContainsFunc(all, func(f incarnation.Found) bool { return filepath.Clean(f.Path) == filepath.Clean(own) }) {
+	if slices.ContainsFunc(all, func(f incarnation.Directory) bool { return filepath.Clean(f.Path) == filepath.Clean(own) }) {
 		return all
 	}
-	f := incarnation.Found{Path: own, Synced: true}
+	f := incarnation.Directory{Path: own, Synced: true}
 	if meta, err := nodedir.ReadMeta(own); err != nil {
 		f.Unusable = err.Error()
 	} else {
 		f.ID = meta.DirectoryID
-		lifecycle.ReadMemory(&f)
+		lifecycle.ReadIncarnationFile(&f)
 	}
 	return append(all, f)
 }
@@ -82,17 +82,17 @@ func (g *imageCapture) Publish(_ *image.Changes, im *image.Image, _ replay.Manif
 // case, it starts the registrar before it returns.
 func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
 	if !b.identity.Resumes() {
-		b.waitReason.Store(&b.identity.Why) // already logged by initIncarnation
-		b.registrar.Tell(core.Started{})
+		b.waitReason.Store(&b.identity.Reason) // already logged by initIncarnation
+		b.registrar.Notify(core.Started{})
 		return false
 	}
 	ok, reason := b.identity.Serves(b.ownRegistration(ctx))
 	if !ok {
 		b.requireController(reason)
-		b.registrar.Tell(core.Started{})
+		b.registrar.Notify(core.Started{})
 		return false
 	}
-	b.registrar.Tell(core.Resumed{Epoch: b.identity.Epoch})
+	b.registrar.Notify(core.Resumed{Epoch: b.identity.Epoch})
 	timer := time.NewTimer(controllerGrace)
 	defer timer.Stop()
 	var unreachable <-chan struct{} // nil on a combined node, whose local controller is always reachable
@@ -141,7 +141,7 @@ func (b *Broker) ownRegistration(ctx context.Context) *incarnation.Registration 
 		return nil
 	}
 	return &incarnation.Registration{
-		ID: own.IncarnationID, Epoch: own.Epoch, Fenced: own.Fenced, Leaving: own.InControlledShutdown,
+		ID: own.IncarnationID, Epoch: own.Epoch, Fenced: own.Fenced, InControlledShutdown: own.InControlledShutdown,
 		Same: lifecycle.RegisteredAs(own, b.registration),
 	}
 }

@@ -71,14 +71,14 @@ func TestRegistryMatchesApacheKafka(t *testing.T) {
 	}
 	for _, scope := range []string{"topic", "group"} { // validation order must match
 		for i, k := range Keys(scopesOf[scope]) {
-			if !k.WhereSet && k.Name != order[scope][i] {
+			if !k.OnlyIfSet && k.Name != order[scope][i] {
 				t.Errorf("%s config %d is %s, want %s as in Apache Kafka", scope, i, k.Name, order[scope][i])
 			}
 		}
 	}
 	for _, scope := range scopesOf {
 		for _, k := range Keys(scope) {
-			if !seen[k] && !unknownToApache(k.Name) && !k.WhereSet {
+			if !seen[k] && !unknownToApache(k.Name) && !k.OnlyIfSet {
 				t.Errorf("%s is not an Apache Kafka config", k.Name)
 			}
 		}
@@ -185,8 +185,8 @@ func TestValidationMatchesApacheKafka(t *testing.T) {
 			t.Errorf("%s\n got %q", line, got)
 		}
 	}
-	for s, least := range map[string]int{"TOPIC": 500, "GROUP": 200, "CLIENT_METRICS": 40, "BROKER": 500, "NODE": 1000} {
-		if counts[s] < least {
+	for s, minimum := range map[string]int{"TOPIC": 500, "GROUP": 200, "CLIENT_METRICS": 40, "BROKER": 500, "NODE": 1000} {
+		if counts[s] < minimum {
 			t.Errorf("only %d test cases for %s", counts[s], s)
 		}
 	}

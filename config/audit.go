@@ -56,9 +56,9 @@ func (p *nodeParser) principals(key string) (principals []string) {
 // commaSeparatedUsers matches a list of principals that uses a comma instead of a semicolon as the separator.
 var commaSeparatedUsers = regexp.MustCompile(`,\s*User:`)
 
-// MeantAsSeveral returns the entries of super.users and kvorum.audit.excluded.principals that look like comma-separated lists. As in Apache Kafka,
+// CommaSeparatedPrincipals returns the entries of super.users and kvorum.audit.excluded.principals that look like comma-separated lists. As in Apache Kafka,
 // each entry counts as a single principal, so it matches no real user. The caller should log these entries at startup.
-func (n *Node) MeantAsSeveral() []string {
+func (n *Node) CommaSeparatedPrincipals() []string {
 	all := slices.Concat(n.SuperUsers, n.Audit.ExcludedPrincipals)
 	return slices.DeleteFunc(all, func(user string) bool { return !commaSeparatedUsers.MatchString(user) })
 }

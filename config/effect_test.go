@@ -147,7 +147,7 @@ var special = map[string]struct{ base, value string }{
 // group defaults or bounds. TestEveryValueIsRead checks that those values are used.
 func TestEveryKeyHasAnEffect(t *testing.T) {
 	for _, k := range Keys(ScopeNode) {
-		if k.Effect == Accepted || k.Effect == Refused || k.Effect == RefusedOnBroker || testedElsewhere[k.Name] != "" {
+		if k.Effect == Ignored || k.Effect == Rejected || k.Effect == RejectedOnBroker || testedElsewhere[k.Name] != "" {
 			continue
 		}
 		base, values := both, candidates(k)
@@ -223,14 +223,14 @@ func read(n *Node) any {
 		a.Broker = *n.Broker
 	}
 	for i := range topicKeys {
-		if !topicKeys[i].Default.Set() || topicKeys[i].Effect == Accepted {
+		if !topicKeys[i].Default.Set() || topicKeys[i].Effect == Ignored {
 			continue
 		}
 		v, _ := l.Topic(nil, topicKeys[i].Name)
 		a.Defaults = append(a.Defaults, fmt.Sprint(v))
 	}
 	for i := range groupKeys {
-		if groupKeys[i].Effect != Accepted {
+		if groupKeys[i].Effect != Ignored {
 			v, _ := l.Group(nil, groupKeys[i].Name)
 			a.Defaults = append(a.Defaults, fmt.Sprint(v))
 		}
@@ -287,7 +287,7 @@ func TestEveryValueIsRead(t *testing.T) {
 		if strings.HasPrefix(name, "compression.") && strings.HasSuffix(name, ".level") {
 			continue // the name is built from the codec name
 		}
-		if unread := topicKeys[i].Effect == Accepted; literal[name] == unread {
+		if unread := topicKeys[i].Effect == Ignored; literal[name] == unread {
 			t.Errorf("topic config %s: read = %v, marked as ignored = %v", name, literal[name], unread)
 		}
 	}
@@ -326,7 +326,7 @@ func TestEveryDynamicKey(t *testing.T) {
 		if accepted && follows == idle {
 			t.Errorf("update of %s is accepted: has an effect = %v, reported as ignored = %v; want exactly one", k.Name, follows, idle)
 		}
-		if rejected := k.Effect == Refused || k.Effect == RefusedOnBroker; rejected && accepted {
+		if rejected := k.Effect == Rejected || k.Effect == RejectedOnBroker; rejected && accepted {
 			t.Errorf("update of unsupported config %s is accepted", k.Name)
 		}
 	}

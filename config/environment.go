@@ -26,17 +26,17 @@ type Environment struct {
 // IgnoredVariable is an environment variable that has no effect.
 type IgnoredVariable struct {
 	Name string
-	// Meant is the variable that the operator probably intended, or empty if there is no suggestion.
-	Meant string
-	// Why describes the problem if the variable looks like a mistake.
-	Why string
+	// Suggestion is the variable that the operator probably intended, or empty if there is no suggestion.
+	Suggestion string
+	// Reason describes the problem if the variable looks like a mistake.
+	Reason string
 }
 
-// IgnoreMistakes adds the variables that ReadEnvironment rejected to e.Ignored. If a file configures the node, those variables may belong to other
+// IgnoreErrors adds the variables that ReadEnvironment rejected to e.Ignored. If a file configures the node, those variables may belong to other
 // programs.
-func (e *Environment) IgnoreMistakes(err error) {
+func (e *Environment) IgnoreErrors(err error) {
 	for _, mistake := range NodeErrors(err) {
-		e.Ignored = append(e.Ignored, IgnoredVariable{Name: mistake.From, Why: mistake.Err.Error()})
+		e.Ignored = append(e.Ignored, IgnoredVariable{Name: mistake.From, Reason: mistake.Err.Error()})
 	}
 }
 
@@ -132,7 +132,7 @@ func (e *Environment) unknownVariable(p *nodeParser, name string) {
 		return
 	}
 	if suggestion, ok := otherImageVariables[name]; ok {
-		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Meant: suggestion})
+		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Suggestion: suggestion})
 		return
 	}
 	suggestion, ok := Suggest(ScopeNode, key)
@@ -142,7 +142,7 @@ func (e *Environment) unknownVariable(p *nodeParser, name string) {
 	case editDistance(key, suggestion, maxTypoDistance+1) <= maxTypoDistance:
 		p.failVariable(name, "unknown variable; did you mean %s?", Variable(suggestion))
 	default:
-		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Meant: Variable(suggestion)})
+		e.Ignored = append(e.Ignored, IgnoredVariable{Name: name, Suggestion: Variable(suggestion)})
 	}
 }
 

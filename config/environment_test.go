@@ -54,7 +54,7 @@ func TestUnrelatedVariablesAreIgnored(t *testing.T) {
 	}
 	suggestion := map[string]string{}
 	for _, v := range e.Ignored {
-		suggestion[v.Name] = v.Meant
+		suggestion[v.Name] = v.Suggestion
 	}
 	for name, want := range map[string]string{"KAFKA_ALONE": "", "KAFKA_HOME": "", "KAFKA_CLUSTER_ID": "CLUSTER_ID",
 		"KAFKA_ADVERTISED_HOST_NAME": "KAFKA_ADVERTISED_LISTENERS"} {

@@ -4,10 +4,10 @@ import "time"
 
 // Heartbeat configures the heartbeat interval that the coordinator assigns to the members of one group type.
 type Heartbeat struct {
-	// Interval is group.<kind>.heartbeat.interval.ms. The coordinator may assign a shorter interval, but not one below Least. Least equals Interval if
+	// Interval is group.<kind>.heartbeat.interval.ms. The coordinator may assign a shorter interval, but not one below Min. Least equals Interval if
 	// the operator set the interval explicitly. Otherwise it is group.<kind>.min.heartbeat.interval.ms (at most Interval) if that is set, and 0 if
 	// neither is set.
-	Interval, Least time.Duration
+	Interval, Min time.Duration
 }
 
 // heartbeat reads the heartbeat configs of one group type.
@@ -16,9 +16,9 @@ func (p *nodeParser) heartbeat(kind string) Heartbeat {
 	h := Heartbeat{Interval: p.millis(interval)}
 	switch {
 	case p.set(interval):
-		h.Least = h.Interval
+		h.Min = h.Interval
 	case p.set(bound):
-		h.Least = min(p.millis(bound), h.Interval)
+		h.Min = min(p.millis(bound), h.Interval)
 	}
 	return h
 }

@@ -13,8 +13,8 @@ type Kerberos struct {
 const (
 	// KerberosModule is the Java class of the Kerberos JAAS login module.
 	KerberosModule = "com.sun.security.auth.module.Krb5LoginModule"
-	// KerberosLine is an example JAAS config for a node.
-	KerberosLine = KerberosModule + ` required useKeyTab=true keyTab="/PATH/kafka.keytab" principal="kafka/HOST@REALM";`
+	// KerberosJAASExample is an example JAAS config for a node.
+	KerberosJAASExample = KerberosModule + ` required useKeyTab=true keyTab="/PATH/kafka.keytab" principal="kafka/HOST@REALM";`
 )
 
 // kerberos reads the service principal and keytab of a listener. The node also uses them to authenticate to the same listener of other nodes. It
@@ -28,7 +28,7 @@ func (p *nodeParser) kerberos(listener, chosen string) *Kerberos {
 	}
 	if ok || !p.set(key) { // otherwise login has already reported the error
 		p.fail(key, "listener %s: GSSAPI (Kerberos) needs a keytab and a principal; set %s to another mechanism, or set %s=%s",
-			listener, chosen, key, KerberosLine)
+			listener, chosen, key, KerberosJAASExample)
 	}
 	return nil
 }

@@ -51,18 +51,18 @@ const (
 	OnController Effect = iota
 	// OnBroker means that the config is supported and applies only to brokers. As in Apache Kafka, a controller validates the value but does not use it.
 	OnBroker
-	// Accepted means that the config is validated and then ignored. It tunes something that kvorum does not have (such as thread pools) or neither
+	// Ignored means that the config is validated and then ignored. It tunes something that kvorum does not have (such as thread pools) or neither
 	// serves nor advertises (such as client metrics push), so ignoring it breaks no guarantee.
-	Accepted
-	// RefusedOnBroker means OnBroker on a controller and Refused on a broker.
-	RefusedOnBroker
-	// Refused means that the config enables something that this release does not support. Any value other than the default is a startup error.
-	Refused
+	Ignored
+	// RejectedOnBroker means OnBroker on a controller and Rejected on a broker.
+	RejectedOnBroker
+	// Rejected means that the config enables something that this release does not support. Any value other than the default is a startup error.
+	Rejected
 )
 
 // String returns the status shown in the configuration reference: supported, ignored or rejected.
 func (e Effect) String() string {
-	return [...]string{OnController: "supported", OnBroker: "supported", Accepted: "ignored", RefusedOnBroker: "rejected", Refused: "rejected"}[e]
+	return [...]string{OnController: "supported", OnBroker: "supported", Ignored: "ignored", RejectedOnBroker: "rejected", Rejected: "rejected"}[e]
 }
 
 // Default is a config's default value. The zero Default means no value (null).
@@ -109,17 +109,17 @@ func nodeKey(names ...string) []Fallback {
 
 // Key is the definition of one config in the registry. It must not be modified.
 type Key struct {
-	Name     string
-	Type     Type
-	Default  Default
-	Valid    Validator  // nil allows every value of the type
-	Fallback []Fallback // the first one that is set wins (ServerTopicConfigSynonyms)
-	Scopes   Scope      // zero means the scope of the table
-	Effect   Effect
-	Instead  string // the configs to use instead of a rejected one
-	Internal bool   // not listed by DescribeConfigs
-	WhereSet bool   // listed by DescribeConfigs only if set, because Apache Kafka 4.3 brokers do not have it
-	Doc      string
+	Name      string
+	Type      Type
+	Default   Default
+	Valid     Validator  // nil allows every value of the type
+	Fallback  []Fallback // the first one that is set wins (ServerTopicConfigSynonyms)
+	Scopes    Scope      // zero means the scope of the table
+	Effect    Effect
+	Instead   string // the configs to use instead of a rejected one
+	Internal  bool   // not listed by DescribeConfigs
+	OnlyIfSet bool   // listed by DescribeConfigs only if set, because Apache Kafka 4.3 brokers do not have it
+	Doc       string
 }
 
 // table assigns scope to the keys that do not specify their own, and returns keys.
@@ -137,7 +137,7 @@ func (k *Key) Sensitive() bool { return k.Type == Password }
 
 // Description returns the documentation of the config, with a note if kvorum ignores it.
 func (k *Key) Description() string {
-	if k.Effect == Accepted {
+	if k.Effect == Ignored {
 		return k.Doc + " Ignored by kvorum."
 	}
 	return k.Doc

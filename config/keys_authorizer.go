@@ -10,7 +10,7 @@ var authorizerKeys = table(ScopeNode, []Key{
 		Doc: "Allows all operations on a resource that has no ACLs."},
 	{Name: "principal.builder.class", Type: Class,
 		Default: is("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"), Scopes: perBroker,
-		Effect: Refused, Doc: "Java class that derives the principal of a connection."},
-	{Name: "security.providers", Type: String, Default: unset, Effect: Refused,
+		Effect: Rejected, Doc: "Java class that derives the principal of a connection."},
+	{Name: "security.providers", Type: String, Default: unset, Effect: Rejected,
 		Doc: "Java classes that provide security algorithms."},
 })

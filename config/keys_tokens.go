@@ -4,7 +4,7 @@ package config
 var tokenKeys = table(ScopeNode, []Key{
 	{Name: "delegation.token.secret.key", Type: Password, Default: unset, Effect: OnController,
 		Doc: "Secret key for generating and verifying delegation tokens. Tokens are disabled if it is not set. It must be the same on every controller and broker."},
-	{Name: "delegation.token.expiry.check.interval.ms", Type: Long, Default: is("3600000"), Valid: atLeast(1), Effect: Accepted,
+	{Name: "delegation.token.expiry.check.interval.ms", Type: Long, Default: is("3600000"), Valid: atLeast(1), Effect: Ignored,
 		Doc: "Interval between checks for expired delegation tokens."},
 	{Name: "delegation.token.expiry.time.ms", Type: Long, Default: is("86400000"), Valid: atLeast(1), Effect: OnController,
 		Doc: "Time after which a delegation token expires unless it is renewed."},

@@ -7,23 +7,23 @@ import (
 	"strings"
 )
 
-// Entrances holds the security configs that can change while a broker is running. They cover its own listeners and its connections to other nodes.
-type Entrances struct {
+// ListenerSecurity holds the security configs that can change while a broker is running. They cover its own listeners and its connections to other nodes.
+type ListenerSecurity struct {
 	TLS map[string]*TLS // by listener name, for TLS listeners only
 	// Passwords holds the passwords of SASL/PLAIN users by listener name.
 	Passwords map[string]map[string]string
 	Peers     map[string]map[string]string // same format as Node.Peers
 }
 
-// Entrances reads the listener security configs from the layers. This broker's dynamic per-listener configs override the static ones. The error
+// ListenerSecurity reads the listener security configs from the layers. This broker's dynamic per-listener configs override the static ones. The error
 // describes invalid or conflicting configs and never contains a secret.
-func (n *Node) Entrances(l Layers) (*Entrances, error) {
+func (n *Node) ListenerSecurity(l Layers) (*ListenerSecurity, error) {
 	p := &nodeParser{lines: map[string]int{}, layers: Layers{Static: maps.Clone(l.Static)}}
 	maps.Copy(p.layers.Static, l.listenerSecurityConfigs())
 	for name := range p.layers.Static {
 		p.lines[name] = 0 // marks the config as set, with no line number for errors
 	}
-	out, next := &Entrances{TLS: map[string]*TLS{}, Passwords: map[string]map[string]string{}}, *n
+	out, next := &ListenerSecurity{TLS: map[string]*TLS{}, Passwords: map[string]map[string]string{}}, *n
 	for i := range n.Broker.Listeners {
 		own := &n.Broker.Listeners[i]
 		if own.TLS != nil {
@@ -71,8 +71,8 @@ func (l Layers) isListenerSecurityConfig(name string) bool {
 		!slices.ContainsFunc(splitList(l.Static["controller.listener.names"]), func(own string) bool { return strings.EqualFold(own, listener) })
 }
 
-// RefusedStores returns the error with which a broker rejects a keystore or truststore update. It uses the wording of Apache Kafka's SslFactory.
-func RefusedStores(format string, args ...any) error {
+// StoreUpdateError returns the error with which a broker rejects a keystore or truststore update. It uses the wording of Apache Kafka's SslFactory.
+func StoreUpdateError(format string, args ...any) error {
 	return rejectedChange("Validation of dynamic config update of SSLFactory failed: org.apache.kafka.common.config.ConfigException: %s",
 		fmt.Sprintf(format, args...))
 }

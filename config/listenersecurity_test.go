@@ -13,7 +13,7 @@ func TestDynamicListenerSecurity(t *testing.T) {
 	n := mustNode(t, securedNode+"listener.name.inside.sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512\n"+
 		`listener.name.inside.plain.sasl.jaas.config=PlainLoginModule required user_a="old";`+"\n")
 	file := Layers{Static: n.Static}
-	before, err := n.Entrances(file)
+	before, err := n.ListenerSecurity(file)
 	if err != nil || !reflect.DeepEqual(before.TLS["INSIDE"], n.Broker.Listeners[0].TLS) || !reflect.DeepEqual(before.Peers, n.Peers) ||
 		before.Passwords["INSIDE"]["a"] != "old" {
 		t.Fatalf("from the file: got %+v, %v", before, err)
@@ -25,7 +25,7 @@ func TestDynamicListenerSecurity(t *testing.T) {
 		"listener.name.inside.scram-sha-512.sasl.jaas.config": `ScramLoginModule required username="node" password="changed";`,
 		"listener.name.controller.ssl.keystore.location":      "not followed in this process",
 	})
-	after, err := n.Entrances(next)
+	after, err := n.ListenerSecurity(next)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestDynamicListenerSecurity(t *testing.T) {
 		"listener.name.inside.plain.sasl.jaas.config":         "missing semicolon at the end of the entry",
 		"listener.name.inside.scram-sha-512.sasl.jaas.config": "missing semicolon at the end of the entry",
 	} {
-		if _, err := n.Entrances(set(map[string]string{key: "M required a=hunter2"})); err == nil || !strings.Contains(err.Error(), want) ||
+		if _, err := n.ListenerSecurity(set(map[string]string{key: "M required a=hunter2"})); err == nil || !strings.Contains(err.Error(), want) ||
 			strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: got %v, want %q", key, err, want)
 		}

@@ -141,7 +141,7 @@ func TestUsersWithCommas(t *testing.T) {
 	if want := []string{"User:a, User:b", "User:CN=x,O=y", "User:c"}; !slices.Equal(n.SuperUsers, want) {
 		t.Errorf("super users are %q, want %q", n.SuperUsers, want)
 	}
-	if got, want := n.MeantAsSeveral(), []string{"User:a, User:b", "User:d,User:e"}; !slices.Equal(got, want) {
+	if got, want := n.CommaSeparatedPrincipals(), []string{"User:a, User:b", "User:d,User:e"}; !slices.Equal(got, want) {
 		t.Errorf("got warnings for %q, want %q", got, want)
 	}
 }
@@ -246,7 +246,7 @@ func TestControllerAllowsDuplicateLogDirs(t *testing.T) {
 // TestRejectedConfigsAcceptDefaults checks that a file may set an unsupported config to Apache Kafka's default.
 func TestRejectedConfigsAcceptDefaults(t *testing.T) {
 	for _, k := range Keys(ScopeNode) {
-		if k.Effect != Refused || !k.Default.Set() {
+		if k.Effect != Rejected || !k.Default.Set() {
 			continue
 		}
 		if _, err := parseNode(t, one+k.Name+"="+k.Default.Text); err != nil {

@@ -82,11 +82,11 @@ type Broker struct {
 
 // FetchRules holds the replica fetcher configs at startup. Layers.Running returns the current number of fetchers.
 type FetchRules struct {
-	Fetchers              int // per source broker
-	MaxBytes, AnswerBytes int32
-	MinBytes              int32
-	MaxWait               time.Duration
-	Backoff, Timeout      time.Duration
+	Fetchers                int // per source broker
+	MaxBytes, ResponseBytes int32
+	MinBytes                int32
+	MaxWait                 time.Duration
+	Backoff, Timeout        time.Duration
 }
 
 // OffsetsTopic holds the configs of the group coordinator's topic.
@@ -235,7 +235,7 @@ func (p *nodeParser) broker(n *Node) {
 	}
 	b.ReplicaLagMax = p.millis("replica.lag.time.max.ms")
 	b.Fetch = FetchRules{
-		Fetchers: p.layers.Running().Fetchers, MaxBytes: int32(p.int("replica.fetch.max.bytes")), AnswerBytes: int32(p.int("replica.fetch.response.max.bytes")),
+		Fetchers: p.layers.Running().Fetchers, MaxBytes: int32(p.int("replica.fetch.max.bytes")), ResponseBytes: int32(p.int("replica.fetch.response.max.bytes")),
 		MinBytes: int32(p.int("replica.fetch.min.bytes")), MaxWait: p.millis("replica.fetch.wait.max.ms"),
 		Backoff: p.millis("replica.fetch.backoff.ms"), Timeout: p.millis("replica.socket.timeout.ms"),
 	}

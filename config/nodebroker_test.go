@@ -99,7 +99,7 @@ func TestBrokerRejectsInvalidConfigs(t *testing.T) {
 		{broker, "INSIDE:PLAINTEXT", "INSIDE:SASL_SSL", "listener INSIDE: no server certificate is configured; set ssl.keystore.location"},
 		{broker, "CONTROLLER:PLAINTEXT", "CONTROLLER:SASL_SSL",
 			"listener CONTROLLER: GSSAPI (Kerberos) needs a keytab and a principal; set sasl.mechanism.controller.protocol to another mechanism, or set " +
-				"listener.name.controller.gssapi.sasl.jaas.config=" + KerberosLine},
+				"listener.name.controller.gssapi.sasl.jaas.config=" + KerberosJAASExample},
 		{broker, "bootstrap.servers=c1:9093,c2:9093", "voters=11@c1:9093", "includes this node (node.id=11), which is not a controller"},
 		{broker, "", "security.inter.broker.protocol=SSL", "inter.broker.listener.name=INSIDE, which uses PLAINTEXT; remove security.inter.broker.protocol"},
 		{broker, "", "replica.selector.class=com.example.Selector", "replica.selector.class=com.example.Selector: kvorum cannot load Java classes; remove the " +

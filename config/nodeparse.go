@@ -167,11 +167,11 @@ func (p *nodeParser) property(n *Node, property Property) {
 		return
 	}
 	switch {
-	case k.Effect == Refused || k.Effect == RefusedOnBroker && n.Broker != nil:
+	case k.Effect == Rejected || k.Effect == RejectedOnBroker && n.Broker != nil:
 		if v.String() != "" && v.String() != k.Default.Text && !slices.Contains(builtIn[k.Name], v.String()) {
 			p.reject(k, v)
 		}
-	case k.Effect == Accepted || k.Effect != OnController && n.Broker == nil:
+	case k.Effect == Ignored || k.Effect != OnController && n.Broker == nil:
 		n.WithoutEffect = append(n.WithoutEffect, name)
 	}
 }

@@ -94,9 +94,9 @@ func Reference() string {
 
 // statusNotes holds the details that a config's status does not convey. The reference appends them to the description.
 var statusNotes = map[Effect]string{
-	OnBroker:        "Applies to brokers.",
-	RefusedOnBroker: "Rejected on brokers unless it has the default value; a controller-only node ignores it.",
-	Refused:         "Rejected unless it has the default value.",
+	OnBroker:         "Applies to brokers.",
+	RejectedOnBroker: "Rejected on brokers unless it has the default value; a controller-only node ignores it.",
+	Rejected:         "Rejected unless it has the default value.",
 }
 
 func writeRow(b *strings.Builder, k *Key, node bool) {

@@ -14,9 +14,9 @@ func TestReferenceStatuses(t *testing.T) {
 	}{
 		{OnController, "supported", "Doc."},
 		{OnBroker, "supported", "Doc. Applies to brokers."},
-		{Accepted, "ignored", "Doc."},
-		{RefusedOnBroker, "rejected", "Doc. Rejected on brokers unless it has the default value; a controller-only node ignores it."},
-		{Refused, "rejected", "Doc. Rejected unless it has the default value."},
+		{Ignored, "ignored", "Doc."},
+		{RejectedOnBroker, "rejected", "Doc. Rejected on brokers unless it has the default value; a controller-only node ignores it."},
+		{Rejected, "rejected", "Doc. Rejected unless it has the default value."},
 	} {
 		var row strings.Builder
 		writeRow(&row, &Key{Name: "a.b", Type: Int, Default: is("1"), Scopes: ScopeNode, Effect: c.effect, Doc: "Doc."}, true)

@@ -161,7 +161,7 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 	for i := range keys {
 		k := &keys[i]
 		text, set := configs[k.Name]
-		if k.Internal || k.WhereSet && !set {
+		if k.Internal || k.OnlyIfSet && !set {
 			continue
 		}
 		e := Entry{Name: k.Name, Type: k.Type, Sensitive: k.Sensitive(), Doc: k.Description()}
@@ -188,12 +188,12 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 func (l Layers) DescribeBroker() []Entry {
 	var entries []Entry
 	for _, k := range Keys(ScopeNode) {
-		if !k.Internal && !k.WhereSet {
+		if !k.Internal && !k.OnlyIfSet {
 			entries = append(entries, l.brokerEntry(k.Name))
 		}
 	}
 	for _, name := range l.names() {
-		if k := nodeIndex[name]; k == nil || k.Scopes&ScopeNode == 0 || k.WhereSet {
+		if k := nodeIndex[name]; k == nil || k.Scopes&ScopeNode == 0 || k.OnlyIfSet {
 			entries = append(entries, l.brokerEntry(name))
 		}
 	}

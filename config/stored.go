@@ -54,7 +54,7 @@ func (l Layers) Follows(name, text string) error {
 	if k == nil || k.Scopes&(ScopeCluster|ScopeBroker) == 0 && !own || l.isListenerSecurityConfig(name) {
 		return nil // an unknown config may belong to a plugin
 	}
-	fixed := own || k.Effect == Refused || k.Effect == RefusedOnBroker ||
+	fixed := own || k.Effect == Rejected || k.Effect == RejectedOnBroker ||
 		base == "listeners" || base == "listener.security.protocol.map" || base == providersKey ||
 		strings.HasPrefix(k.Name, "sasl.") || strings.HasPrefix(k.Name, "ssl.") // includes prefixed names such as scram-sha-256.sasl.jaas.config
 	if !fixed {

@@ -13,18 +13,18 @@ type TLS struct {
 	Keys, Trusted Store
 	// KeyPassword decrypts the private key. It is the keystore password if ssl.key.password is not set.
 	KeyPassword string
-	// Oldest and Newest are the minimum and maximum TLS version, as crypto/tls constants.
-	Oldest, Newest uint16
+	// MinVersion and MaxVersion are the minimum and maximum TLS version, as crypto/tls constants.
+	MinVersion, MaxVersion uint16
 	// CipherSuites lists the allowed TLS 1.2 cipher suites, or is nil for Go's defaults.
 	CipherSuites []uint16
 	ClientAuth   ClientAuth
 	// Principals is ssl.principal.mapping.rules.
 	Principals string
-	// AnyHost reports whether hostname verification is disabled (ssl.endpoint.identification.algorithm is empty).
-	AnyHost bool
-	// OtherSubject and FewerNames allow a dynamic keystore update to change the certificate's subject and to remove subject alternative names
+	// SkipHostnameCheck reports whether hostname verification is disabled (ssl.endpoint.identification.algorithm is empty).
+	SkipHostnameCheck bool
+	// AllowDNChanges and AllowSANChanges allow a dynamic keystore update to change the certificate's subject and to remove subject alternative names
 	// (ssl.allow.dn.changes, ssl.allow.san.changes).
-	OtherSubject, FewerNames bool
+	AllowDNChanges, AllowSANChanges bool
 }
 
 // Store is a keystore or truststore, given either as a file or as inline PEM. If both are empty there is no store, which for a truststore means that
@@ -134,11 +134,11 @@ func (p *nodeParser) tls(l *Listener) *TLS {
 		Trusted: Store{
 			File: text("ssl.truststore.location"), Password: text("ssl.truststore.password"), PEM: text("ssl.truststore.certificates"),
 		},
-		KeyPassword:  text("ssl.key.password"),
-		ClientAuth:   ClientAuth(max(0, slices.Index([]string{"none", "requested", "required"}, text("ssl.client.auth")))),
-		Principals:   text("ssl.principal.mapping.rules"),
-		OtherSubject: flag("ssl.allow.dn.changes"), FewerNames: flag("ssl.allow.san.changes"),
-		AnyHost: strings.TrimSpace(text("ssl.endpoint.identification.algorithm")) == "",
+		KeyPassword:    text("ssl.key.password"),
+		ClientAuth:     ClientAuth(max(0, slices.Index([]string{"none", "requested", "required"}, text("ssl.client.auth")))),
+		Principals:     text("ssl.principal.mapping.rules"),
+		AllowDNChanges: flag("ssl.allow.dn.changes"), AllowSANChanges: flag("ssl.allow.san.changes"),
+		SkipHostnameCheck: strings.TrimSpace(text("ssl.endpoint.identification.algorithm")) == "",
 	}
 	if _, by := p.listenerValue(l.Name, "ssl.client.auth"); l.Security == kafka.SASLSSL && by == "ssl.client.auth" {
 		t.ClientAuth = NoClientAuth // as in Apache Kafka, SASL_SSL requests a certificate only with the per-listener config
@@ -189,17 +189,17 @@ func (p *nodeParser) tlsVersions(listener string, t *TLS) {
 			return
 		case version == 0:
 			continue
-		case t.Oldest == 0 || version < t.Oldest:
-			t.Oldest = version
+		case t.MinVersion == 0 || version < t.MinVersion:
+			t.MinVersion = version
 		}
-		t.Newest = max(t.Newest, version)
+		t.MaxVersion = max(t.MaxVersion, version)
 	}
 	switch {
-	case t.Oldest != 0:
+	case t.MinVersion != 0:
 	case len(enabled.List) > 0:
 		p.fail(by, "listener %s: %s is obsolete and not supported; use TLSv1.2 or TLSv1.3", listener, strings.Join(enabled.List, ","))
 	default:
-		t.Oldest, t.Newest = tls.VersionTLS12, tls.VersionTLS13
+		t.MinVersion, t.MaxVersion = tls.VersionTLS12, tls.VersionTLS13
 	}
 }
 
@@ -229,11 +229,11 @@ func (p *nodeParser) cipherSuites(listener string, t *TLS) {
 			listener, tls.CipherSuiteName(tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256))
 		return
 	case !hasTLS13:
-		t.Newest = tls.VersionTLS12
+		t.MaxVersion = tls.VersionTLS12
 	case t.CipherSuites == nil:
-		t.Oldest = tls.VersionTLS13
+		t.MinVersion = tls.VersionTLS13
 	}
-	if t.Oldest > t.Newest {
+	if t.MinVersion > t.MaxVersion {
 		p.fail(by, "listener %s: ssl.cipher.suites has no suite for the versions in ssl.enabled.protocols", listener)
 	}
 }

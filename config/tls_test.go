@@ -26,7 +26,7 @@ func TestListenerTLS(t *testing.T) {
 	}
 	want := TLS{
 		Keys: Store{File: "own", Password: "p"}, Trusted: Store{File: "ca"}, KeyPassword: "p",
-		Oldest: tls.VersionTLS12, Newest: tls.VersionTLS13, ClientAuth: RequiredClientAuth, Principals: "RULE:CN=([^,]*),O=shop/$1/",
+		MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS13, ClientAuth: RequiredClientAuth, Principals: "RULE:CN=([^,]*),O=shop/$1/",
 	}
 	if fmt.Sprintf("%+v", *got) != fmt.Sprintf("%+v", want) {
 		t.Errorf("got  %+v\nwant %+v", *got, want)
@@ -65,9 +65,9 @@ func TestTLSVersions(t *testing.T) {
 			}
 		case err != nil:
 			t.Errorf("%s with %q: %v", c.protocols, c.suites, err)
-		case got.Oldest != c.minVersion || got.Newest != c.maxVersion || len(got.CipherSuites) != c.chosen:
+		case got.MinVersion != c.minVersion || got.MaxVersion != c.maxVersion || len(got.CipherSuites) != c.chosen:
 			t.Errorf("%s with %q: got %x to %x, %d suites; want %x to %x, %d",
-				c.protocols, c.suites, got.Oldest, got.Newest, len(got.CipherSuites), c.minVersion, c.maxVersion, c.chosen)
+				c.protocols, c.suites, got.MinVersion, got.MaxVersion, len(got.CipherSuites), c.minVersion, c.maxVersion, c.chosen)
 		}
 	}
 }

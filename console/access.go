@@ -72,7 +72,7 @@ func isSecureTransport(r *http.Request) bool {
 	return r.TLS != nil || err == nil && from.Addr().Unmap().IsLoopback()
 }
 
-// allowedHost reports whether the request's host name is one that no other site can own: an IP address, one of Names, or a name without dots. With
+// allowedHost reports whether the request's host name is one that no other site can own: an IP address, one of AllowedHosts, or a name without dots. With
 // TLS, the server certificate guarantees that.
 func (c *Console) allowedHost(r *http.Request) bool {
 	host := r.Host
@@ -82,5 +82,5 @@ func (c *Console) allowedHost(r *http.Request) bool {
 	host = strings.TrimSuffix(strings.Trim(host, "[]"), ".")
 	_, err := netip.ParseAddr(host)
 	return r.TLS != nil || err == nil || !strings.Contains(host, ".") ||
-		slices.ContainsFunc(c.options.Names, func(name string) bool { return strings.EqualFold(name, host) })
+		slices.ContainsFunc(c.options.AllowedHosts, func(name string) bool { return strings.EqualFold(name, host) })
 }

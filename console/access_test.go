@@ -15,7 +15,7 @@ import (
 // accepts passwords in cleartext.
 func TestHostAndTransportChecks(t *testing.T) {
 	nowhere := admin.Access{Brokers: []string{"127.0.0.1:1"}, Timeout: time.Second}
-	unauthenticated := New(Options{Access: nowhere, Everybody: true, Names: []string{"kafka1.example.org", ""}})
+	unauthenticated := New(Options{Access: nowhere, AllowAnonymous: true, AllowedHosts: []string{"kafka1.example.org", ""}})
 	users := New(Options{Access: nowhere, Login: []string{"PLAIN"}})
 	for _, try := range []struct {
 		c          *Console

@@ -66,7 +66,7 @@ func (c *Console) act(a *action) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, formBytes)
 		switch err := errors.Join(r.ParseForm(), origin.Check(r)); {
-		case !c.options.Changes:
+		case !c.options.AllowChanges:
 			c.fail(w, r, http.StatusForbidden,
 				"This console is read-only. To allow changes, start it with --read-only=false or, on a node, set kvorum.console.changes.enable=true.")
 			return
@@ -97,12 +97,12 @@ func (c *Console) act(a *action) http.HandlerFunc {
 
 // report responds with the preview or the result of an action.
 func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *pageRequest, p *plan, err error) {
-	status, asked := http.StatusOK, r.PostForm.Get("plan")
+	status, requested := http.StatusOK, r.PostForm.Get("plan")
 	switch {
 	case err != nil:
 		c.fail(w, r, statusOf(err), err.Error())
 		return
-	case !p.Done && asked != "":
+	case !p.Done && requested != "":
 		status = http.StatusConflict
 	}
 	switch {
@@ -111,7 +111,7 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *p
 	case p.Done:
 		http.Redirect(w, r, p.then, http.StatusSeeOther)
 	default:
-		write(w, status, layout(r, p.title, a.under, showPlan(v, p, asked != "")))
+		write(w, status, layout(r, p.title, a.under, showPlan(v, p, requested != "")))
 	}
 }
 
@@ -157,7 +157,7 @@ func changedValue(kind string, text *string) markup.Part {
 
 // form returns a form that previews and applies an action. In a read-only console it returns nothing.
 func (v *pageRequest) form(path, button string, fields ...markup.Part) markup.Part {
-	if !v.options.Changes {
+	if !v.options.AllowChanges {
 		return markup.Parts{}
 	}
 	return markup.El("form", markup.A("method", "post"), markup.Local("action", path), markup.Parts(fields),

@@ -47,11 +47,11 @@ type apiClient struct {
 func (p *apiClient) post(path string, form url.Values) (int, plan, string) {
 	p.Helper()
 	status, text := post(p.T, p.s, "/api/v1"+path, form, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+p.c.Token()) })
-	var answer plan
-	if err := json.Unmarshal([]byte(text), &answer); err != nil {
+	var response plan
+	if err := json.Unmarshal([]byte(text), &response); err != nil {
 		p.Fatalf("%s: %d %s", path, status, text)
 	}
-	return status, answer, text
+	return status, response, text
 }
 
 // do previews an action, then confirms it with the plan's ID.
@@ -128,8 +128,8 @@ func TestStaleAndInvalidPlansAreRejected(t *testing.T) {
 	p := &apiClient{t, c, s}
 	_, shown, _ := p.post("/topics/orders/configure", url.Values{"configs": {"retention.ms=7"}})
 	p.do("/topics/orders/configure", url.Values{"configs": {"retention.ms=6"}})
-	status, answer, text := p.post("/topics/orders/configure", url.Values{"configs": {"retention.ms=7"}, "plan": {shown.ID}})
-	if status != http.StatusConflict || answer.Done {
+	status, response, text := p.post("/topics/orders/configure", url.Values{"configs": {"retention.ms=7"}, "plan": {shown.ID}})
+	if status != http.StatusConflict || response.Done {
 		t.Errorf("confirming a stale plan: %d %s", status, text)
 	}
 	for path, form := range map[string]url.Values{

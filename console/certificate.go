@@ -29,13 +29,13 @@ const delegatedLife = time.Hour
 // does not have the user's private key, so it authenticates to the brokers with a delegation token (KIP-48). Only a super user can create a token for
 // another principal (KIP-373).
 func (c *Console) certPrincipal(r *http.Request) (string, error) {
-	if c.options.Certified == nil || c.options.Watcher == nil || !c.acceptsMechanism(config.ScramSHA512) {
+	if c.options.CertPrincipal == nil || c.options.Watcher == nil || !c.acceptsMechanism(config.ScramSHA512) {
 		return "", nil
 	}
 	if ends := certExpiry(r); !ends.IsZero() && time.Now().After(ends) { // The certificate expired after the TLS handshake.
 		return "", errCertExpired(ends)
 	}
-	return c.options.Certified(r)
+	return c.options.CertPrincipal(r)
 }
 
 // certExpiry returns the expiry time of the request's client certificate, or the zero time if there is none.

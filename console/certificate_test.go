@@ -25,7 +25,7 @@ func noBroker(t *testing.T) admin.Access {
 func TestExpiredCertificateIsRejected(t *testing.T) {
 	now := time.Now()
 	watcher := noBroker(t)
-	c := New(Options{Login: []string{config.ScramSHA512}, Watcher: &watcher, Certified: func(*http.Request) (string, error) { return "User:anna", nil }})
+	c := New(Options{Login: []string{config.ScramSHA512}, Watcher: &watcher, CertPrincipal: func(*http.Request) (string, error) { return "User:anna", nil }})
 	for left, want := range map[time.Duration]string{time.Hour: "User:anna", -time.Hour: ""} {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/", nil)
 		r.TLS = &tls.ConnectionState{PeerCertificates: []*x509.Certificate{{NotAfter: now.Add(left)}}}

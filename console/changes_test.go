@@ -44,9 +44,9 @@ func TestTimelineFilters(t *testing.T) {
 		}
 		return len(tl.Events), tl.Events[0].First
 	}
-	made, at := count("node=/topics/orders")
-	if made != 1 {
-		t.Fatalf("got %d events for topic orders, want 1", made)
+	created, at := count("node=/topics/orders")
+	if created != 1 {
+		t.Fatalf("got %d events for topic orders, want 1", created)
 	}
 	for query, want := range map[string]int{
 		"node=/topics/orders&who=127.0.0.1": 1, "node=/topics/orders&who=nobody": 0, "q=orders": 1, "q=nothing-has-this": 0,

@@ -46,21 +46,21 @@ type Options struct {
 	Login []string
 	// OAuth is the provider for browser logins with OAUTHBEARER. If it is nil, only API clients that already have a token can use that mechanism.
 	OAuth *oidc.Provider
-	// Everybody allows access without a login or token, for a cluster that allows all operations to all clients. Names lists the host names that
+	// AllowAnonymous allows access without a login or token, for a cluster that allows all operations to all clients. Names lists the host names that
 	// browsers may use in that case.
-	Everybody bool
-	Names     []string
+	AllowAnonymous bool
+	AllowedHosts   []string
 	// Watcher is the access that Watch uses if Login is set. If it is nil, such a console collects no samples.
 	Watcher *admin.Access
 	// WatcherName is the principal of Watcher.
 	WatcherName string
-	// Certified returns the principal of the request's client certificate, or "" if there is none. Certificate login requires Watcher to be a super
-	// user, because it creates delegation tokens for that principal. If Certified is nil, certificate login is disabled.
-	Certified func(*http.Request) (string, error)
+	// CertPrincipal returns the principal of the request's client certificate, or "" if there is none. Certificate login requires Watcher to be a super
+	// user, because it creates delegation tokens for that principal. If CertPrincipal is nil, certificate login is disabled.
+	CertPrincipal func(*http.Request) (string, error)
 	// Served returns the request statistics of the node that hosts the console. It is nil for a standalone console.
 	Served func() Served
-	// Changes allows users to make changes, subject to the cluster's authorization.
-	Changes bool
+	// AllowChanges allows users to make changes, subject to the cluster's authorization.
+	AllowChanges bool
 	// Remedies adds instructions for applying the remedies to the findings. If it is nil, findings are shown unchanged.
 	Remedies func([]admin.Finding)
 }
@@ -130,7 +130,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case len(c.options.Login) > 0:
 		c.serveUsers(w, r)
 		return
-	case c.options.Everybody:
+	case c.options.AllowAnonymous:
 		c.serveAnonymous(w, r)
 		return
 	}

@@ -41,7 +41,7 @@ func open(t *testing.T) (*Console, *httptest.Server) {
 	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "a/b?"+xssPayload, offsets); err != nil {
 		t.Fatal(err)
 	}
-	c := New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, Changes: true})
+	c := New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, AllowChanges: true})
 	s := httptest.NewServer(c)
 	t.Cleanup(s.Close)
 	return c, s

@@ -83,7 +83,7 @@ func TestOpenPagesReceiveUpdates(t *testing.T) {
 	}, func(_ *pageRequest, n int64) markup.Part {
 		return markup.Text(fmt.Sprint("value ", n, "\r\n\nevent: page"))
 	}))
-	began := time.Now()
+	start := time.Now()
 	tabs := []events{follow(t, s, "-"), follow(t, s, "-"), follow(t, s, "-")}
 	lastEventID := ""
 	for _, tab := range tabs {
@@ -99,15 +99,15 @@ func TestOpenPagesReceiveUpdates(t *testing.T) {
 	value.Store(1)
 	for _, tab := range tabs {
 		event, id, data := tab.next()
-		if id == lastEventID && time.Since(began) > refreshInterval { // On a busy machine, a refresh ran before the change.
+		if id == lastEventID && time.Since(start) > refreshInterval { // On a busy machine, a refresh ran before the change.
 			event, id, data = tab.next()
 		}
 		if event != "page" || id == lastEventID || !strings.Contains(data, "value 1") {
 			t.Errorf("%s %s %s", event, id, data)
 		}
 	}
-	if n, most := loads.Load(), 2+int64(time.Since(began)/refreshInterval); n < 2 || n > most {
-		t.Errorf("got %d loads, want 2 to %d", n, most)
+	if n, maximum := loads.Load(), 2+int64(time.Since(start)/refreshInterval); n < 2 || n > maximum {
+		t.Errorf("got %d loads, want 2 to %d", n, maximum)
 	}
 	c.livePages.end()
 	for _, tab := range tabs {

@@ -50,7 +50,7 @@ func showGroup(v *pageRequest, g admin.Group) markup.Part {
 // groupViews renders the tabs of a group.
 func groupViews(v *pageRequest, name string) markup.Part {
 	all := []view{{"Members and offsets", markup.Path("groups", name)}}
-	if v.options.Changes {
+	if v.options.AllowChanges {
 		all = append(all, view{"Reset offsets", markup.Path("groups", name, "seek")})
 	}
 	return views(v, "Group", all...)
@@ -118,13 +118,13 @@ func unassignedHint(g *admin.Group) markup.Part {
 }
 
 func offsetsTable(g *admin.Group) markup.Part {
-	most := int64(0)
+	maximum := int64(0)
 	for _, o := range g.Offsets {
-		most = max(most, o.Lag)
+		maximum = max(maximum, o.Lag)
 	}
 	var lines [][]markup.Part
 	for _, o := range g.Offsets {
-		lag := markup.Part(markup.Parts{bar(o.Lag, most, "warn"), numberOrDash(o.Lag)})
+		lag := markup.Part(markup.Parts{bar(o.Lag, maximum, "warn"), numberOrDash(o.Lag)})
 		if o.Error != "" {
 			lag = badge("bad", o.Error)
 		}

@@ -102,9 +102,9 @@ func (c *Console) Watch(ctx context.Context) {
 			return
 		}
 		for last := time.Now(); time.Since(last) < watchIdle; {
-			began := time.Now()
+			start := time.Now()
 			c.collectSample(ctx, access())
-			if !clock.Rest(ctx, min(max(sampleInterval, sampleCostFactor*time.Since(began)), maxSampleInterval)) {
+			if !clock.Sleep(ctx, min(max(sampleInterval, sampleCostFactor*time.Since(start)), maxSampleInterval)) {
 				return
 			}
 			select {

@@ -26,7 +26,8 @@ func startSecured(t *testing.T) *httptest.Server {
 		kvorumtest.Property("listener.name.controller.plain.sasl.jaas.config", users),
 		kvorumtest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 		kvorumtest.Property("super.users", "User:node;User:boss"))
-	s := httptest.NewServer(New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, Login: []string{"PLAIN"}, Changes: true}))
+	s := httptest.NewServer(New(Options{Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, Login: []string{"PLAIN"},
+		AllowChanges: true}))
 	t.Cleanup(s.Close)
 	return s
 }

@@ -83,7 +83,7 @@ func (c *Console) handleOAuth(w http.ResponseWriter, r *http.Request) bool {
 
 func (c *Console) redirectToProvider(w http.ResponseWriter, r *http.Request) {
 	flow := rand.Text()
-	address, err := c.options.OAuth.Begin(r.Context(), callbackURL(r), c.secretsOf(flow))
+	address, err := c.options.OAuth.AuthorizationURL(r.Context(), callbackURL(r), c.secretsOf(flow))
 	if err != nil {
 		c.showLogin(w, r, http.StatusBadGateway, err.Error())
 		return
@@ -137,10 +137,10 @@ func (c *Console) callbackFlow(r *http.Request) (string, error) {
 // fromProvider returns a session for a user returning from the provider, if the cluster accepts the user's token.
 func (c *Console) fromProvider(r *http.Request, secrets oidc.Secrets) (session, error) {
 	q := r.URL.Query()
-	if refused := q.Get("error"); refused != "" {
-		return session{}, fmt.Errorf("the OAuth provider denied the login: %.100s %.300s", refused, q.Get("error_description"))
+	if rejected := q.Get("error"); rejected != "" {
+		return session{}, fmt.Errorf("the OAuth provider denied the login: %.100s %.300s", rejected, q.Get("error_description"))
 	}
-	grant, user, err := c.options.OAuth.End(r.Context(), callbackURL(r), q.Get("code"), secrets)
+	grant, user, err := c.options.OAuth.Exchange(r.Context(), callbackURL(r), q.Get("code"), secrets)
 	if err != nil {
 		return session{}, err
 	}
@@ -220,9 +220,9 @@ func (t *tokens) next(ctx context.Context) (life time.Duration, err error) {
 		return 0, errSessionExpired
 	}
 	next, err := t.provider.Refresh(ctx, t.grant.Refresh)
-	refused := (*login.Refusal)(nil)
+	rejected := (*login.PermanentError)(nil)
 	switch {
-	case errors.As(err, &refused):
+	case errors.As(err, &rejected):
 		return 0, fmt.Errorf("%w: %w", errSessionExpired, err)
 	case err != nil:
 		return 0, fmt.Errorf("your session cannot be renewed right now: %w", err)

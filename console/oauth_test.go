@@ -41,7 +41,7 @@ func startConsole(t *testing.T, p *testoauth.Provider, brokers string, mechanism
 		t.Fatal(err)
 	}
 	s := httptest.NewServer(New(Options{
-		Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, Login: mechanisms, OAuth: provider, Changes: true,
+		Access: admin.Access{Brokers: []string{brokers}, Timeout: 10 * time.Second}, Login: mechanisms, OAuth: provider, AllowChanges: true,
 	}))
 	t.Cleanup(s.Close)
 	return s
@@ -158,11 +158,11 @@ func TestOAuthLoginFailures(t *testing.T) {
 	if status, page := v.request(http.MethodPost, at, boss); status != http.StatusForbidden || !strings.Contains(page, "another login") {
 		t.Errorf("callback for a completed login: %d %s", status, page)
 	}
-	p.Break(true)
+	p.SetDown(true)
 	if status, page := v.logIn("boss"); status != http.StatusForbidden && status != http.StatusBadGateway || !strings.Contains(page, "answers 503") {
 		t.Errorf("provider unavailable: %d %s", status, page)
 	}
-	p.Break(false)
+	p.SetDown(false)
 	s = startConsole(t, p, kvorumtest.Start(t, kvorumtest.Property("listener.security.protocol.map", "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT"),
 		kvorumtest.Property("sasl.enabled.mechanisms", "PLAIN"), kvorumtest.Property("sasl.mechanism.inter.broker.protocol", "PLAIN"),
 		kvorumtest.Property("listener.name.plaintext.plain.sasl.jaas.config", `PlainLoginModule required username="n" password="n" user_n="n";`)), config.OAuthBearer)
@@ -184,7 +184,7 @@ func TestTokensAreRenewed(t *testing.T) {
 	}
 	secrets := oidc.Secrets{State: "s", Nonce: "n", Verifier: strings.Repeat("v", 43)}
 	const from = "http://127.0.0.1:1/back"
-	address, err := provider.Begin(t.Context(), from, secrets)
+	address, err := provider.AuthorizationURL(t.Context(), from, secrets)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,7 +199,7 @@ func TestTokensAreRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	grant, user, err := provider.End(t.Context(), from, to.Query().Get("code"), secrets)
+	grant, user, err := provider.Exchange(t.Context(), from, to.Query().Get("code"), secrets)
 	if err != nil || user != "anna" {
 		t.Fatalf("%q %v", user, err)
 	}
@@ -216,15 +216,15 @@ func TestTokensAreRenewed(t *testing.T) {
 	if renewed(time.Minute) || !renewed(time.Hour-renewMargin) || renewed(time.Hour) || !renewed(3*time.Hour) {
 		t.Error("want the token renewed when, and only when, it is about to expire")
 	}
-	p.Break(true)
+	p.SetDown(true)
 	if renewed(4*time.Hour - renewMargin) {
 		t.Error("got a new token while the provider is unavailable")
 	}
 	if err := held.renew(t.Context(), now.Add(5*time.Hour)); err == nil || errors.Is(err, errSessionExpired) {
 		t.Errorf("provider unavailable: got %v, want a temporary error", err)
 	}
-	p.Break(false)
-	p.Forget()
+	p.SetDown(false)
+	p.RevokeRefreshTokens()
 	if err := held.renew(t.Context(), now.Add(5*time.Hour+renewTimeout)); err == nil || errors.Is(err, errSessionExpired) {
 		t.Errorf("retry right after a failure: got %v, want the previous temporary error", err)
 	}

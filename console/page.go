@@ -47,8 +47,8 @@ var followMarker = markup.El("span", markup.A("data-follow", ""))
 func pageOf[T any](p page, load func(*pageRequest) (T, error), show func(*pageRequest, T) markup.Part) *page {
 	p.took = new(atomic.Int64)
 	p.load = func(v *pageRequest) (any, error) {
-		began := time.Now()
-		defer func() { p.took.Store(int64(time.Since(began))) }()
+		start := time.Now()
+		defer func() { p.took.Store(int64(time.Since(start))) }()
 		return load(v)
 	}
 	p.show = func(v *pageRequest, data any) markup.Part { return show(v, data.(T)) }
@@ -79,15 +79,15 @@ func statusOf(err error) int {
 	if bad := (badRequestError{}); stderrors.As(err, &bad) {
 		return http.StatusBadRequest
 	}
-	refused, kafkaErr := (*kerr.Error)(nil), (*errors.Error)(nil)
+	rejected, kafkaErr := (*kerr.Error)(nil), (*errors.Error)(nil)
 	if stderrors.As(err, &kafkaErr) {
-		stderrors.As(kerr.ErrorForCode(int16(kafkaErr.Code)), &refused)
+		stderrors.As(kerr.ErrorForCode(int16(kafkaErr.Code)), &rejected)
 	}
-	if refused != nil || stderrors.As(err, &refused) {
+	if rejected != nil || stderrors.As(err, &rejected) {
 		switch {
-		case strings.HasSuffix(refused.Message, "AUTHORIZATION_FAILED"), strings.HasSuffix(refused.Message, "AUTHENTICATION_FAILED"):
+		case strings.HasSuffix(rejected.Message, "AUTHORIZATION_FAILED"), strings.HasSuffix(rejected.Message, "AUTHENTICATION_FAILED"):
 			return http.StatusForbidden
-		case !refused.Retriable:
+		case !rejected.Retriable:
 			return http.StatusBadRequest
 		}
 	}

@@ -58,16 +58,16 @@ func (p *plan) record(v *pageRequest, topic string) (*admin.Record, error) {
 		if text == "" && part.name == "key" {
 			continue
 		}
-		made, err := v.cluster.Encode(v.ctx, topic, part.name == "key", text, v.posted(part.name+"_schema"), v.posted(part.name+"_message"))
+		created, err := v.cluster.Encode(v.ctx, topic, part.name == "key", text, v.posted(part.name+"_schema"), v.posted(part.name+"_message"))
 		if err != nil {
 			return nil, badRequestError{fmt.Errorf("%s: %w", part.name, err)}
 		}
 		what := part.name
-		if made.By != "" {
-			what += " encoded with " + made.By
+		if created.By != "" {
+			what += " encoded with " + created.By
 		}
-		*part.to = made.Data
-		p.Steps = append(p.Steps, step{What: what, After: &made.Text})
+		*part.to = created.Data
+		p.Steps = append(p.Steps, step{What: what, After: &created.Text})
 	}
 	return record, nil
 }

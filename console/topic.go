@@ -53,7 +53,7 @@ func showTopic(v *pageRequest, d topicDetails) markup.Part {
 // topicViews renders the tabs of a topic.
 func topicViews(v *pageRequest, topic string) markup.Part {
 	all := []view{{"Partitions and configs", markup.Path("topics", topic)}, {"Records", markup.Path("topics", topic, "records")}}
-	if v.options.Changes {
+	if v.options.AllowChanges {
 		all = append(all, view{"Edit or delete", markup.Path("topics", topic, "change")})
 	}
 	return views(v, "Topic", append(all, view{"Topic history", changesAt(markup.Path("topics", topic))},

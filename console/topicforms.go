@@ -31,7 +31,7 @@ func collapsible(title string, parts ...markup.Part) markup.Part {
 }
 
 func createForm(v *pageRequest) markup.Part {
-	if !v.options.Changes {
+	if !v.options.AllowChanges {
 		return markup.Parts{}
 	}
 	return collapsible("Create a topic", v.form("/topics", "Preview", input("Name", "name", "", "orders"),
@@ -55,7 +55,7 @@ func showChange(v *pageRequest, t admin.Topic) markup.Part {
 }
 
 func produceForm(v *pageRequest) markup.Part {
-	if !v.options.Changes {
+	if !v.options.AllowChanges {
 		return markup.Parts{}
 	}
 	fields := []markup.Part{input("Key", "key", "", "none"), input("Partition", "partition", "", "by key"), textarea("Value", "value", "", ""),

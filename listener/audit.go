@@ -44,13 +44,13 @@ func NewAudit(log *slog.Logger, denials bool) *Audit {
 type AuditTrail interface {
 	// Wants reports whether the trail records allowed operations of this kind. Denied operations are always recorded.
 	Wants(AuditKind) bool
-	// Take records an event. The request blocks until Take returns.
-	Take(AuditEvent)
+	// Record records an event. The request blocks until Record returns.
+	Record(AuditEvent)
 }
 
-// To makes the Audit also send events to trail, which may be nil. The topic function resolves a topic ID to its name, because recent clients identify
-// topics by ID. To must be called before the first event is audited.
-func (a *Audit) To(trail AuditTrail, topic func(kafka.UUID) string) *Audit {
+// WithTrail makes the Audit also send events to trail, which may be nil. The topic function resolves a topic ID to its name, because recent clients identify
+// topics by ID. WithTrail must be called before the first event is audited.
+func (a *Audit) WithTrail(trail AuditTrail, topic func(kafka.UUID) string) *Audit {
 	a.trail = trail
 	if topic != nil {
 		a.topic = topic
@@ -60,8 +60,8 @@ func (a *Audit) To(trail AuditTrail, topic func(kafka.UUID) string) *Audit {
 
 func (a *Audit) wants(kind AuditKind) bool { return a.trail != nil && a.trail.Wants(kind) }
 
-// Asker identifies the sender of a request.
-type Asker struct {
+// Requester identifies the sender of a request.
+type Requester struct {
 	Principal protocol.Principal
 	Client    netip.Addr
 	Listener  string
@@ -83,13 +83,13 @@ const (
 
 // AuditEvent describes an operation that a client performed or attempted. Two events are equal if they differ only in when they occurred.
 type AuditEvent struct {
-	Kind    AuditKind
-	Outcome string // ok, denied or failed; denied or failed if that applies to at least one resource
-	What    string // API name, or authentication mechanism (empty if the client had not chosen one)
-	Asker
+	Kind      AuditKind
+	Outcome   string // ok, denied or failed; denied or failed if that applies to at least one resource
+	Operation string // API name, or authentication mechanism (empty if the client had not chosen one)
+	Requester
 	ClientID  string
 	Resources AuditResources
-	Why       string // errors of a denied or failed operation
+	Detail    string // errors of a denied or failed operation
 }
 
 // Refused reports whether the event is an authentication failure or an authorization denial.
@@ -97,9 +97,9 @@ func (e *AuditEvent) Refused() bool {
 	return e.Outcome == "denied" || e.Kind == AuditLogins && e.Outcome != "ok"
 }
 
-// Answered audits a completed request if it qualifies. resp is nil if there is no response or its content is unknown. In that case only Produce
+// Record audits a completed request if it qualifies. resp is nil if there is no response or its content is unknown. In that case only Produce
 // requests are audited, because with acks=0 they have no response.
-func (a *Audit) Answered(sender Asker, r *protocol.Request, resp kmsg.Response) {
+func (a *Audit) Record(sender Requester, r *protocol.Request, resp kmsg.Response) {
 	if a == nil {
 		return
 	}
@@ -127,9 +127,9 @@ func (a *Audit) Answered(sender Asker, r *protocol.Request, resp kmsg.Response) 
 	a.write(sender, r, kind, resources, &o)
 }
 
-// auditWithoutResponse is like Answered for a request that closes its connection instead of getting a response, such as an unauthorized Produce with
+// auditWithoutResponse is like Record for a request that closes its connection instead of getting a response, such as an unauthorized Produce with
 // acks=0.
-func (a *Audit) auditWithoutResponse(sender Asker, r *protocol.Request, err error) {
+func (a *Audit) auditWithoutResponse(sender Requester, r *protocol.Request, err error) {
 	code := errors.CodeOf(err)
 	if a == nil || !a.denials || !denials[code] {
 		return
@@ -137,14 +137,14 @@ func (a *Audit) auditWithoutResponse(sender Asker, r *protocol.Request, err erro
 	a.write(sender, r, AuditOthers, a.accessedResources(r.Body, nil, true), &outcome{denied: true, errors: []errors.Code{code}})
 }
 
-func (a *Audit) write(sender Asker, r *protocol.Request, kind AuditKind, resources AuditResources, o *outcome) {
+func (a *Audit) write(sender Requester, r *protocol.Request, kind AuditKind, resources AuditResources, o *outcome) {
 	id := ""
 	if r.ClientID != nil {
 		id = truncateName(*r.ClientID)
 	}
 	if a.trail != nil && (o.denied || a.trail.Wants(kind)) {
-		a.trail.Take(AuditEvent{
-			Kind: kind, Outcome: o.String(), What: r.Key.String(), Asker: sender, ClientID: id, Resources: resources, Why: o.codes(),
+		a.trail.Record(AuditEvent{
+			Kind: kind, Outcome: o.String(), Operation: r.Key.String(), Requester: sender, ClientID: id, Resources: resources, Detail: o.codes(),
 		})
 	}
 	if kind != AuditChanges && !o.denied {

@@ -19,10 +19,10 @@ import (
 func audited(denials bool) (*bytes.Buffer, func(kmsg.Request, kmsg.Response)) {
 	var out bytes.Buffer
 	a := NewAudit(slog.New(slog.NewTextHandler(&out, nil)), denials)
-	who := Asker{Principal: protocol.Principal{Type: "User", Name: "alice"}, Client: netip.MustParseAddr("10.1.2.3"), Listener: "PLAINTEXT"}
+	who := Requester{Principal: protocol.Principal{Type: "User", Name: "alice"}, Client: netip.MustParseAddr("10.1.2.3"), Listener: "PLAINTEXT"}
 	id := "cli"
 	return &out, func(req kmsg.Request, resp kmsg.Response) {
-		a.Answered(who, &protocol.Request{Header: protocol.Header{Key: protocol.Key(req.Key()), ClientID: &id}, Body: req}, resp)
+		a.Record(who, &protocol.Request{Header: protocol.Header{Key: protocol.Key(req.Key()), ClientID: &id}, Body: req}, resp)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestAudit(t *testing.T) {
 		}
 	}
 	var none *Audit
-	none.Answered(Asker{}, nil, nil)
+	none.Record(Requester{}, nil, nil)
 }
 
 // TestAuditIsBounded checks that lines stay short for any request, that denials are rate limited, and that no change is dropped.

@@ -15,7 +15,7 @@ func (a *Audit) authSucceeded(c *conn) {
 		return
 	}
 	if e := c.login("ok"); e.Principal != protocol.Anonymous {
-		a.trail.Take(e)
+		a.trail.Record(e)
 	}
 }
 
@@ -29,8 +29,8 @@ func (a *Audit) authFailed(c *conn, why Reason, err error) {
 	if c := (claimedUserError)(nil); errors.As(err, &c) && c.Claimed() != "" && e.Principal.Name == "" {
 		e.Principal = protocol.Principal{Type: "User", Name: truncateName(c.Claimed())}
 	}
-	e.Why = truncateName(err.Error())
-	a.trail.Take(e)
+	e.Detail = truncateName(err.Error())
+	a.trail.Record(e)
 }
 
 // claimedUserError is an authentication error that carries the user name that the client presented.
@@ -43,10 +43,10 @@ func (c *conn) login(outcome string) AuditEvent {
 	p := c.peer()
 	e := AuditEvent{
 		Kind: AuditLogins, Outcome: outcome, ClientID: truncateName(p.ClientID),
-		Asker: Asker{Principal: p.Principal, Client: p.Addr.Addr(), Listener: p.Listener},
+		Requester: Requester{Principal: p.Principal, Client: p.Addr.Addr(), Listener: p.Listener},
 	}
 	if by := c.mechanism.Load(); by != nil {
-		e.What = *by
+		e.Operation = *by
 	}
 	return e
 }

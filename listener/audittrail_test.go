@@ -32,7 +32,7 @@ func (t *trail) Wants(kind AuditKind) bool {
 	return false
 }
 
-func (t *trail) Take(e AuditEvent) {
+func (t *trail) Record(e AuditEvent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.events = append(t.events, e)
@@ -58,7 +58,7 @@ func (t *trail) next(tb testing.TB) AuditEvent {
 
 // text formats the fields of an event that the tests compare.
 func (e *AuditEvent) text() string {
-	return strings.Join([]string{e.Outcome, e.What, e.Principal.String(), e.Resources.String(), e.Why}, " ")
+	return strings.Join([]string{e.Outcome, e.Operation, e.Principal.String(), e.Resources.String(), e.Detail}, " ")
 }
 
 // TestTrailNamesResources checks that an event names the topics that were produced to or fetched from, with topic IDs resolved to names. If part of a
@@ -95,8 +95,8 @@ func TestTrailNamesResources(t *testing.T) {
 		{"a change that the trail does not record", nil, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}, &kmsg.DeleteGroupsResponse{}, ""},
 	} {
 		to := &trail{wants: c.wants}
-		a := NewAudit(slog.New(slog.DiscardHandler), true).To(to, names)
-		a.Answered(Asker{Principal: protocol.Principal{Type: "User", Name: "alice"}},
+		a := NewAudit(slog.New(slog.DiscardHandler), true).WithTrail(to, names)
+		a.Record(Requester{Principal: protocol.Principal{Type: "User", Name: "alice"}},
 			&protocol.Request{Header: protocol.Header{Key: protocol.Key(c.req.Key())}, Body: c.req}, c.resp)
 		got := ""
 		if len(to.events) == 1 {
@@ -117,7 +117,7 @@ func (claimed) Claimed() string { return "mallory" }
 // clients never.
 func TestTrailRecordsAuthentication(t *testing.T) {
 	to := &trail{wants: []AuditKind{AuditLogins}}
-	audit := func(c *Config) { c.Audit = NewAudit(slog.New(slog.DiscardHandler), false).To(to, nil) }
+	audit := func(c *Config) { c.Audit = NewAudit(slog.New(slog.DiscardHandler), false).WithTrail(to, nil) }
 	users := start(t, func(c *Config) { audit(c); c.Authenticate = func() Authenticator { return new(password) } }, bindEcho)
 	certified, authority := startTLS(t, audit, bindEcho)
 	says := kmsg.NewPtrSASLAuthenticateRequest()
@@ -162,7 +162,7 @@ func TestDenialWithoutResponseIsAudited(t *testing.T) {
 				return Response{}, errors.TopicAuthorizationFailed.Err()
 			})
 		})(c)
-		c.Audit = NewAudit(slog.New(slog.DiscardHandler), true).To(to, nil)
+		c.Audit = NewAudit(slog.New(slog.DiscardHandler), true).WithTrail(to, nil)
 	}, nil)
 	c := dial(t, l)
 	req := kmsg.NewPtrProduceRequest()

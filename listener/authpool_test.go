@@ -19,7 +19,7 @@ func testAuthPoolIsFair(t *testing.T) {
 	l := &NewBudget(MinBudget).preAuth
 	never := func() { t.Error("a connection that was not slow was evicted") }
 	enter := func(from string, end func()) (lease, error) {
-		return l.acquire(t.Context(), netip.MustParseAddr(from), protocol.MaxFrameBeforeLogin, end)
+		return l.acquire(t.Context(), netip.MustParseAddr(from), protocol.MaxFrameBeforeAuth, end)
 	}
 	checked, err := enter("127.0.0.2", never) // its token is slow to verify
 	if err != nil {
@@ -32,7 +32,7 @@ func testAuthPoolIsFair(t *testing.T) {
 	for range 1000 {
 		go func() {
 			ctx, cancel := context.WithCancel(ctx)
-			slow, err := l.acquire(ctx, netip.MustParseAddr("127.0.0.3"), protocol.MaxFrameBeforeLogin, func() { ended.Add(1); cancel() })
+			slow, err := l.acquire(ctx, netip.MustParseAddr("127.0.0.3"), protocol.MaxFrameBeforeAuth, func() { ended.Add(1); cancel() })
 			<-ctx.Done()
 			if err == nil {
 				slow.release()
@@ -40,12 +40,12 @@ func testAuthPoolIsFair(t *testing.T) {
 		}()
 	}
 	synctest.Wait()
-	began := time.Now()
+	start := time.Now()
 	other, err := enter("127.0.0.4", never)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); took > authGracePeriod {
+	if took := time.Since(start); took > authGracePeriod {
 		t.Errorf("authentication was delayed by other clients for %v", took)
 	}
 	other.release()
@@ -67,9 +67,9 @@ func TestAuthPoolKeepsSlowClientsWithoutContention(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &NewBudget(MinBudget).preAuth
 		var all []lease
-		for range authPoolSize / protocol.MaxFrameBeforeLogin {
+		for range authPoolSize / protocol.MaxFrameBeforeAuth {
 			slow,
-				err := l.acquire(t.Context(), netip.Addr{}, protocol.MaxFrameBeforeLogin, func() { t.Error("a connection was evicted although no client was waiting") })
+				err := l.acquire(t.Context(), netip.Addr{}, protocol.MaxFrameBeforeAuth, func() { t.Error("a connection was evicted although no client was waiting") })
 			if err != nil {
 				t.Fatal(err)
 			}

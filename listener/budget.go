@@ -35,7 +35,7 @@ const (
 	// MinBudget is the smallest budget that can decode the requests that clients send routinely.
 	MinBudget = 16 << 20
 	// authPoolSize is the memory for unauthenticated connections. It fits more than a dozen SASL frames of the maximum size.
-	authPoolSize = 16 * protocol.MaxFrameBeforeLogin
+	authPoolSize = 16 * protocol.MaxFrameBeforeAuth
 	// smallFrame is the largest frame that can use the reserved eighth of the pool.
 	smallFrame = 64 << 10
 	smallCost  = 256 << 10

@@ -108,8 +108,8 @@ func (c *conn) endLogged(why Reason, err error) {
 	if c.reason.Load() != 0 {
 		return
 	}
-	if refused := c.refused.Load(); refused != nil && why.ByPeer() { // many clients disconnect without acknowledging the failure
-		why, err = AuthFailed, *refused
+	if rejected := c.refused.Load(); rejected != nil && why.ByPeer() { // many clients disconnect without acknowledging the failure
+		why, err = AuthFailed, *rejected
 	}
 	c.end(why)
 	c.l.cfg.Audit.authFailed(c, why, err)
@@ -263,7 +263,7 @@ func (c *conn) recordServed(x *exchange, r *Request, before protocol.Key, served
 		c.before.key = before // the next request was delayed by that earlier request too
 	}
 	if !r.audited {
-		c.l.cfg.Audit.Answered(r.requester(), r.Request, served.Response)
+		c.l.cfg.Audit.Record(r.requester(), r.Request, served.Response)
 	}
 	if c.l.cfg.Events.Served != nil {
 		c.l.cfg.Events.Served(*served)
@@ -304,7 +304,7 @@ func (c *conn) apiVersions(_ context.Context, r *Request) (Response, error) {
 	if c.session.auth != nil && !c.session.open {
 		features.ClusterID = ""
 	}
-	if features.MeantForAnother(req) { // the client rebootstraps, and loops forever if it is misrouted
+	if features.Misrouted(req) { // the client rebootstraps, and loops forever if it is misrouted
 		c.l.report(c, BadRequest, errWrongNode, "client reached a different node than it expected; check the proxies and port mappings in between",
 			"client", c.addr, "means_cluster", truncateName(*req.ClusterID), "means_node", req.NodeID, "cluster", features.ClusterID, "node", features.NodeID)
 	}

@@ -18,7 +18,7 @@ import (
 //	goroutine 1:  read ── handle ── read ── handle ── read ── handler blocks ──── respond ── idle
 //	goroutine 2:                                                └── read the next ──┘└── handle ── read
 //
-// A request whose order is fixed before it blocks can call Request.LetNext to let the next request start. That request then waits only before it
+// A request whose order is fixed before it blocks can call Request.AllowPipelining to let the next request start. That request then waits only before it
 // writes its response.
 type dispatcher struct {
 	resume      chan struct{} // capacity 1; wakes an idle goroutine to read
@@ -215,7 +215,7 @@ func (t *dispatcher) ahead() *exchange {
 	return t.pipelined[len(t.pipelined)-1]
 }
 
-// letNext implements Request.LetNext.
+// letNext implements Request.AllowPipelining.
 func (x *exchange) letNext(which func(next *Request) bool) {
 	c := x.conn
 	if x.answered != nil || c.limited.Load() || c.dispatcher.open.Load() >= maxInFlight {
@@ -283,9 +283,9 @@ func (x *exchange) await(earlier *exchange) {
 		return
 	}
 	x.handOffRead()
-	began := time.Now()
+	start := time.Now()
 	<-earlier.answered
-	x.held += time.Since(began)
+	x.held += time.Since(start)
 }
 
 // closeAfterPending closes the connection once all earlier requests have their responses.

@@ -92,10 +92,10 @@ func TestBriefWaitsAreNotWatched(t *testing.T) {
 	waiting := make(chan *exchange, 1)
 	l := start(t, nil, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
-			if r.Briefly(ctx, briefWait+1) != ctx {
+			if r.ShortWaitContext(ctx, briefWait+1) != ctx {
 				t.Error("a long wait has no disconnect detection")
 			}
-			briefly := r.Briefly(ctx, briefWait).Done()
+			briefly := r.ShortWaitContext(ctx, briefWait).Done()
 			if r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID == 0 {
 				return echo(ctx, r)
 			}
@@ -137,7 +137,7 @@ func TestLetNext(t *testing.T) {
 			if id%10 == 0 && done.Load() != id {
 				t.Errorf("request %d started with only %d completed", id, done.Load())
 			}
-			r.LetNext(func(next *Request) bool { return next.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID%10 != 0 })
+			r.AllowPipelining(func(next *Request) bool { return next.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID%10 != 0 })
 			<-gates[id]
 			done.Add(1)
 			return echo(ctx, r)
@@ -169,15 +169,15 @@ func TestLetNext(t *testing.T) {
 
 // TestLetNextHasALimit checks that at most maxInFlight requests are in flight, and that all are canceled when the client disconnects.
 func TestLetNextHasALimit(t *testing.T) {
-	var open, most atomic.Int32
+	var open, maximum atomic.Int32
 	gate := make(chan struct{})
 	l := start(t, nil, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
-			if now := open.Add(1); now > most.Load() {
-				most.Store(now)
+			if now := open.Add(1); now > maximum.Load() {
+				maximum.Store(now)
 			}
 			defer open.Add(-1)
-			r.LetNext(func(*Request) bool { return true })
+			r.AllowPipelining(func(*Request) bool { return true })
 			if id := r.Body.(*kmsg.BrokerHeartbeatRequest).BrokerID; id < 2*maxInFlight {
 				<-gate
 				return echo(ctx, r)
@@ -209,8 +209,8 @@ func TestLetNextHasALimit(t *testing.T) {
 			t.Fatalf("response %d has correlation ID %d", i, id)
 		}
 	}
-	if most.Load() > maxInFlight {
-		t.Errorf("%d requests were in flight, want at most %d", most.Load(), maxInFlight)
+	if maximum.Load() > maxInFlight {
+		t.Errorf("%d requests were in flight, want at most %d", maximum.Load(), maxInFlight)
 	}
 	send(2*maxInFlight, 2*maxInFlight+5)
 	wait(5)

@@ -21,10 +21,10 @@ func TestFlood(t *testing.T) {
 	p99 := func() time.Duration {
 		took := make([]time.Duration, 5000)
 		for i := range took {
-			began := time.Now()
+			started := time.Now()
 			honest.send(heartbeat(1))
 			honest.receive(newHeartbeatResponse())
-			took[i] = time.Since(began)
+			took[i] = time.Since(started)
 		}
 		slices.Sort(took)
 		return took[len(took)*99/100]

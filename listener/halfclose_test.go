@@ -24,7 +24,7 @@ func (h splitConn) Write(b []byte) (int, error) { return h.out.Write(b) }
 func (h splitConn) Close() error                { return errors.Join(h.Conn.Close(), h.out.Close()) }
 
 // dialSplit returns the client's write side and read side of a splitConn.
-func (p *pipes) dialSplit(t *testing.T) (requests, answers *client) {
+func (p *pipes) dialSplit(t *testing.T) (requests, responses *client) {
 	to, in := net.Pipe()
 	from, out := net.Pipe()
 	t.Cleanup(func() { _, _ = to.Close(), from.Close() })
@@ -61,7 +61,7 @@ func TestWritesAreAnsweredAfterHalfClose(t *testing.T) {
 				p, ends := startBroker(t, req.Key(), func(ctx context.Context, r *Request) (Response, error) {
 					switch name {
 					case "pipelined":
-						r.LetNext(func(*Request) bool { return true })
+						r.AllowPipelining(func(*Request) bool { return true })
 					case "large":
 					default:
 						_ = ctx.Done()
@@ -69,10 +69,10 @@ func TestWritesAreAnsweredAfterHalfClose(t *testing.T) {
 					time.Sleep(time.Second) // in a bubble, this waits until the listener has read the EOF
 					return Reply(r.Response()), nil
 				})
-				requests, answers := p.dialSplit(t)
+				requests, responses := p.dialSplit(t)
 				requests.send(req)
 				_ = requests.Close()
-				if _, err := answers.frame(); err != nil {
+				if _, err := responses.frame(); err != nil {
 					t.Errorf("no response: %v", err)
 				}
 				ends.want(t, PeerClosed)

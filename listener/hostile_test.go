@@ -78,8 +78,8 @@ func TestBadFramesClose(t *testing.T) {
 		"length 0":           {0, 0, 0, 0},
 		"length 7":           {0, 0, 0, 7},
 		"above the limit":    announce(protocol.DefaultMaxFrame+1, 63, 2),
-		"unknown key, large": announce(protocol.MaxFrameBeforeLogin+1, 999, 0),
-		"not bound, large":   announce(protocol.MaxFrameBeforeLogin+1, 19, 7),
+		"unknown key, large": announce(protocol.MaxFrameBeforeAuth+1, 999, 0),
+		"not bound, large":   announce(protocol.MaxFrameBeforeAuth+1, 19, 7),
 		"unknown key":        announce(8, 999, 0),
 		"own key":            announce(8, 20000, 0),
 		"not bound":          protocol.AppendRequest(nil, 1, nil, kmsg.NewPtrAllocateProducerIDsRequest()),
@@ -211,7 +211,7 @@ func testAuthentication(t *testing.T) {
 	ends.want(t, BadRequest)
 
 	large := l.dial(t)
-	large.sendBytes(announce(protocol.MaxFrameBeforeLogin+1, 63, 2))
+	large.sendBytes(announce(protocol.MaxFrameBeforeAuth+1, 63, 2))
 	large.ended()
 	ends.want(t, BadRequest)
 
@@ -261,8 +261,8 @@ func TestBareTokens(t *testing.T) {
 			c.ended()
 			continue
 		}
-		if answer, err := c.frame(); err != nil || len(answer) != 0 {
-			t.Fatalf("got response %q, %v; want an empty token", answer, err)
+		if response, err := c.frame(); err != nil || len(response) != 0 {
+			t.Fatalf("got response %q, %v; want an empty token", response, err)
 		}
 		c.send(heartbeat(1))
 		c.receive(newHeartbeatResponse())

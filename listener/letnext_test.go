@@ -41,7 +41,7 @@ func TestReauthenticationBehindSlowRequest(t *testing.T) {
 			c.Authenticate = func() Authenticator { return &expiringAuth{life: life} }
 		}, func(h *protocol.Handlers[Handler]) {
 			h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
-				r.LetNext(all)
+				r.AllowPipelining(all)
 				time.Sleep(2 * DefaultAuthTimeout)
 				return echo(ctx, r)
 			})
@@ -68,9 +68,9 @@ func TestResponsesPrecedeCloseForOversizedRequest(t *testing.T) {
 			l := startInBubble(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) {
 				h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
 					if overlap {
-						r.LetNext(all)
+						r.AllowPipelining(all)
 					}
-					clock.Rest(ctx, time.Second)
+					clock.Sleep(ctx, time.Second)
 					return echo(ctx, r)
 				})
 			})
@@ -90,7 +90,7 @@ func TestDisconnectIsDetected(t *testing.T) {
 	type handler = func(ctx context.Context, r *Request)
 	lasts := func(which func(*Request) bool) handler {
 		return func(ctx context.Context, r *Request) {
-			r.LetNext(which)
+			r.AllowPipelining(which)
 			<-ctx.Done()
 		}
 	}
@@ -98,7 +98,7 @@ func TestDisconnectIsDetected(t *testing.T) {
 		"waiting for the first response": {lasts(all), func(context.Context, *Request) {}},
 		"waiting to start":               {lasts(none), func(context.Context, *Request) {}},
 		"waiting while the first request is throttled": {func(_ context.Context, r *Request) {
-			r.LetNext(all)
+			r.AllowPipelining(all)
 			time.Sleep(time.Second)
 			r.Throttle(time.Minute)
 		}, func(ctx context.Context, _ *Request) {
@@ -137,7 +137,7 @@ func TestPendingResponseHoldsNoFrame(t *testing.T) {
 				h.BindVersions(protocol.KeyProduce, 3, 13, func(_ context.Context, r *Request) (Response, error) {
 					if r.CorrelationID == 1 {
 						r.ReleaseFrame()
-						r.LetNext(all)
+						r.AllowPipelining(all)
 						time.Sleep(time.Minute)
 					}
 					return Reply(r.Response()), nil
@@ -166,7 +166,7 @@ func TestNoPipeliningUnderMemoryPressure(t *testing.T) {
 		l := startInBubble(t, func(c *Config) { budget = c.Budget }, func(h *protocol.Handlers[Handler]) {
 			h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
 				begun = append(begun, number(r))
-				r.LetNext(all)
+				r.AllowPipelining(all)
 				time.Sleep(time.Second)
 				return echo(ctx, r)
 			})
@@ -196,7 +196,7 @@ func TestPipelinedRequestsHaveGlobalLimit(t *testing.T) {
 		l := startInBubble(t, func(c *Config) { c.Budget = NewBudget(MinBudget); budget = c.Budget }, func(h *protocol.Handlers[Handler]) {
 			h.Bind(63, func(ctx context.Context, r *Request) (Response, error) {
 				begun.Add(1)
-				r.LetNext(all)
+				r.AllowPipelining(all)
 				<-ctx.Done()
 				return Response{}, ctx.Err()
 			})
@@ -211,9 +211,9 @@ func TestPipelinedRequestsHaveGlobalLimit(t *testing.T) {
 			go c.Write(burst) // the listener does not read all of it
 		}
 		synctest.Wait()
-		most := budget.decoded.max/2/pipelinedRequestCost + 2*clients // each client has one request anyway, and may have raced with others on the check
-		if n := begun.Load(); n <= clients || n > most {
-			t.Errorf("%d requests are in flight, want at most %d", n, most)
+		maximum := budget.decoded.max/2/pipelinedRequestCost + 2*clients // each client has one request anyway, and may have raced with others on the check
+		if n := begun.Load(); n <= clients || n > maximum {
+			t.Errorf("%d requests are in flight, want at most %d", n, maximum)
 		}
 	})
 }

@@ -66,7 +66,7 @@ type Config struct {
 
 	// MaxRequestBytes is the maximum request size for an authenticated client. MaxLoginBytes is the maximum before authentication.
 	MaxRequestBytes int64 // 0 means protocol.DefaultMaxFrame
-	MaxLoginBytes   int64 // 0 means protocol.MaxFrameBeforeLogin
+	MaxLoginBytes   int64 // 0 means protocol.MaxFrameBeforeAuth
 	// SlowRequest is the latency at which a request is logged as slow. 0 disables the slow request log.
 	SlowRequest time.Duration
 	// Audit records requests that change the cluster and requests that are denied. Nil disables auditing.
@@ -93,10 +93,10 @@ const (
 	DefaultRequestTimeout = 10 * time.Minute
 )
 
-// MostConnections returns the connection limit for each of a role's listeners, regardless of max.connections. It bounds the memory and file
+// ConnectionLimit returns the connection limit for each of a role's listeners, regardless of max.connections. It bounds the memory and file
 // descriptors that idle connections hold. descriptors is the file descriptor limit of the process, or 0 if unknown. The listeners of a role share one
 // eighth of that limit, because clients control the number of connections, and the node would stop if they left it unable to open files.
-func MostConnections(descriptors uint64, listeners int) int {
+func ConnectionLimit(descriptors uint64, listeners int) int {
 	if descriptors == 0 {
 		return DefaultMaxConnections
 	}
@@ -120,7 +120,7 @@ func (c *Config) withDefaults() {
 		c.MaxRequestBytes = protocol.DefaultMaxFrame
 	}
 	if c.MaxLoginBytes == 0 {
-		c.MaxLoginBytes = protocol.MaxFrameBeforeLogin
+		c.MaxLoginBytes = protocol.MaxFrameBeforeAuth
 	}
 	orTime(&c.IdleTimeout, DefaultIdleTimeout)
 	orTime(&c.FrameTimeout, DefaultFrameTimeout)

@@ -477,7 +477,7 @@ func TestConnectionLimitFromFileDescriptors(t *testing.T) {
 		{512, 0, 64},
 		{100, 3, 32},
 	} {
-		if got := MostConnections(tc.descriptors, tc.listeners); got != tc.want {
+		if got := ConnectionLimit(tc.descriptors, tc.listeners); got != tc.want {
 			t.Errorf("%d listeners with %d file descriptors: got %d connections each, want %d", tc.listeners, tc.descriptors, got, tc.want)
 		}
 	}

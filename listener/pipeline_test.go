@@ -18,7 +18,7 @@ func (p *pipeline) handle(ctx context.Context, r *Request, leases *atomic.Int32)
 	p.begin(i, r.exchange.conn.isDraining() || ctx.Err() != nil)
 	time.Sleep(s.work)
 	if s.lets > 0 {
-		r.LetNext(func(next *Request) bool { return s.allowsStart(int(number(next))) })
+		r.AllowPipelining(func(next *Request) bool { return s.allowsStart(int(number(next))) })
 	}
 	if s.watches {
 		select {

@@ -21,7 +21,7 @@ import (
 // TestPipelines runs random handler and client behavior. Requests must start in order and only if earlier requests allow it, responses must arrive in
 // order, none may be lost, and connections must not leak. KVORUM_SEEDS=N runs N seeds, starting at KVORUM_SEED.
 func TestPipelines(t *testing.T) {
-	first, n := testseeds.Asked(t, 100)
+	first, n := testseeds.Range(t, 100)
 	for seed := first; seed < first+n && !t.Failed(); seed++ {
 		t.Run(fmt.Sprint("KVORUM_SEED=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { playPipelines(t, seed) })
@@ -122,11 +122,11 @@ var errPlanned = errors.New("planned failure")
 
 func newPipeline(t *testing.T, random *rand.Rand, name string) *pipeline {
 	p := &pipeline{t: t, name: name, leave: -1, running: map[int]bool{}, steps: make([]step, 1+random.IntN(50)), limited: name == "client-2"}
-	some := func(one int, most int) int { // returns 1 to most with probability 1/one, otherwise 0
+	some := func(one int, maximum int) int { // returns 1 to most with probability 1/one, otherwise 0
 		if random.IntN(one) > 0 {
 			return 0
 		}
-		return 1 + random.IntN(most)
+		return 1 + random.IntN(maximum)
 	}
 	calm, fickle := random.IntN(2) == 0, random.IntN(4) == 0
 	for i := range p.steps {

@@ -58,14 +58,14 @@ func (q *Quotas) undo(kind quota.Kind, user, client string, value float64, now t
 	q.rates.Undo(kind, user, client, value, now)
 }
 
-// maxPerWindow calls quota.Quotas.Most under the lock if the client has a quota of this kind.
+// maxPerWindow calls quota.Quotas.MaxPerWindow under the lock if the client has a quota of this kind.
 func (q *Quotas) maxPerWindow(kind quota.Kind, user, client string) (limit float64, ok bool) {
 	if q == nil || !q.limits.Load().Has(kind, user, client) {
 		return 0, false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.rates.Most(kind, user, client)
+	return q.rates.MaxPerWindow(kind, user, client)
 }
 
 // connect calls quota.Quotas.Connect under the lock if the IP address has a quota.

@@ -257,13 +257,13 @@ func (c *conn) frameLimit(header []byte) int64 {
 // readBody charges the frame to the budget and reads the rest of it. It does not read ahead if the client has a quota or if half of the budget is in
 // use, so that read-ahead frames cannot starve requests that are ready to be handled.
 func (c *conn) readBody(ctx context.Context, size int64) (*frame, Reason, error) {
-	began := time.Now()
+	start := time.Now()
 	if !c.dispatcher.hasTurn && (c.limited.Load() || c.l.cfg.Budget.frames.underPressure()) {
 		if !c.awaitTurn(ctx) {
 			return nil, 0, nil
 		}
 	}
-	waited := time.Since(began)
+	waited := time.Since(start)
 	charge, err := c.l.cfg.Budget.acquire(ctx, c, size)
 	if err != nil {
 		return nil, 0, nil // the connection was closed

@@ -12,11 +12,11 @@ import (
 
 // Handler handles one request. It runs on the connection's goroutine and may block for as long as it needs, for example in a long poll or while
 // records commit. Other connections are not affected. Later requests on the same connection wait, just as Kafka mutes a channel with a request in
-// flight, unless the handler calls Request.LetNext.
+// flight, unless the handler calls Request.AllowPipelining.
 //
 // ctx is canceled when the connection closes or after Config.RequestTimeout. Cancellation means that no client is waiting for the response, not that
 // the request must be rolled back. A handler that blocks must call ctx.Done, because the listener watches for a disconnect only after that call.
-// Request.Briefly avoids this cost for short waits.
+// Request.ShortWaitContext avoids this cost for short waits.
 //
 // If a handler returns an error, the listener logs it and closes the connection. Errors meant for the client belong in the error codes of the
 // response.
@@ -59,13 +59,13 @@ func (r *Request) ReleaseFrame() {
 	}
 }
 
-// LetNext allows later requests on the connection to start while this request waits. The caller's effects must already be ordered before theirs, as
+// AllowPipelining allows later requests on the connection to start while this request waits. The caller's effects must already be ordered before theirs, as
 // they are for records that are appended to the log but not yet replicated. The which function reports whether a given request may start. Responses
 // are still written in order.
 //
-// LetNext must be called on the handler's goroutine. It has no effect if the client has a quota, because the connection may have to be muted after
+// AllowPipelining must be called on the handler's goroutine. It has no effect if the client has a quota, because the connection may have to be muted after
 // this request, or while the memory for decoded requests is low.
-func (r *Request) LetNext(which func(next *Request) bool) {
+func (r *Request) AllowPipelining(which func(next *Request) bool) {
 	if r.exchange != nil {
 		r.exchange.letNext(which)
 	}
@@ -75,9 +75,9 @@ func (r *Request) LetNext(which func(next *Request) bool) {
 // detect a disconnect during any wait.
 const briefWait = 500 * time.Millisecond
 
-// Briefly returns the context to use for a wait that ends on its own within maxWait. If the wait is short, no second goroutine has to read the
+// ShortWaitContext returns the context to use for a wait that ends on its own within maxWait. If the wait is short, no second goroutine has to read the
 // connection, and the next request is read after the response.
-func (r *Request) Briefly(ctx context.Context, maxWait time.Duration) context.Context {
+func (r *Request) ShortWaitContext(ctx context.Context, maxWait time.Duration) context.Context {
 	if x, ok := ctx.(*exchange); ok && maxWait <= briefWait {
 		return x.Context
 	}
@@ -85,8 +85,8 @@ func (r *Request) Briefly(ctx context.Context, maxWait time.Duration) context.Co
 }
 
 // requester returns the sender of the request for the audit.
-func (r *Request) requester() Asker {
-	return Asker{Principal: r.Principal, Client: r.Client.Addr(), Listener: r.Listener}
+func (r *Request) requester() Requester {
+	return Requester{Principal: r.Principal, Client: r.Client.Addr(), Listener: r.Listener}
 }
 
 // Waited records that the handler spent d waiting for replicas, the controller or other group members.

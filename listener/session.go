@@ -21,8 +21,8 @@ type Authenticator interface {
 // Login is the result of an authentication.
 type Login struct {
 	Principal protocol.Principal
-	// Ends is when the session expires unless the client re-authenticates. Zero means never.
-	Ends time.Time
+	// Expires is when the session expires unless the client re-authenticates. Zero means never.
+	Expires time.Time
 	// Refused is set, without the other fields, if the response reports a failure that the client must acknowledge, as in OAUTHBEARER. The client then
 	// receives the error and the connection is closed.
 	Refused error
@@ -84,7 +84,7 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 		c.refused.Store(&login.Refused)
 	case login != nil:
 		c.setPrincipal(&login.Principal)
-		c.session.open, c.session.ends = true, login.Ends
+		c.session.open, c.session.ends = true, login.Expires
 		c.bare.Store(false)
 	case r.Key == protocol.KeySASLHandshake && r.Version == 0:
 		c.bare.Store(true)

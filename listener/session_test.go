@@ -21,7 +21,7 @@ type expiringAuth struct {
 func (v *expiringAuth) Step(ctx context.Context, r *Request) (Response, *Login, error) {
 	resp, login, err := v.password.Step(ctx, r)
 	if login != nil && v.life > 0 {
-		login.Ends = time.Now().Add(v.life)
+		login.Expires = time.Now().Add(v.life)
 	}
 	return resp, login, err
 }

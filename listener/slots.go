@@ -48,15 +48,15 @@ func SlotsOf(ctx context.Context, c *config.Connections) (*Slots, error) {
 		return nil, err
 	}
 	s := NewSlots()
-	s.SetMost(c.Max)
+	s.SetMax(c.Max)
 	s.SetPerIP(c.MaxPerIP)
 	s.SetRate(c.Rate)
 	s.SetAddresses(addresses)
 	return s, nil
 }
 
-// SetMost sets the maximum number of connections (max.connections).
-func (s *Slots) SetMost(connections int) {
+// SetMax sets the maximum number of connections (max.connections).
+func (s *Slots) SetMax(connections int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.limit = connections

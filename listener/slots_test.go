@@ -69,7 +69,7 @@ func awaitIdle(t *testing.T, l *Listener) {
 // TestBrokersTakeSlots checks that listeners share slots, and that a connection to the inter-broker listener evicts the longest-idle client.
 func TestBrokersTakeSlots(t *testing.T) {
 	slots := NewSlots()
-	slots.SetMost(2)
+	slots.SetMax(2)
 	var ends *closes
 	clients := start(t, func(c *Config) { c.Slots = slots; ends = watch(c) }, bindEcho)
 	brokers := start(t, func(c *Config) { c.Slots, c.Privileged = slots, true }, bindEcho)
@@ -95,7 +95,7 @@ func TestBrokersTakeSlots(t *testing.T) {
 // evicts another client.
 func TestEachBrokerTakesItsOwnSlot(t *testing.T) {
 	slots := NewSlots()
-	slots.SetMost(2)
+	slots.SetMax(2)
 	began, finish := make(chan struct{}, 2), make(chan struct{})
 	clients := start(t, func(c *Config) { c.Slots = slots }, func(h *protocol.Handlers[Handler]) {
 		h.Bind(63, func(context.Context, *Request) (Response, error) {
@@ -134,7 +134,7 @@ func TestLowerLimitEndsIdleConnections(t *testing.T) {
 		}
 		awaitIdle(t, clients)
 	}
-	slots.SetMost(3)
+	slots.SetMax(3)
 	open[1].ended()
 	open[2].ended()
 	for _, c := range []*client{broker, open[0], open[3]} {

@@ -28,13 +28,13 @@ func TestSlowNetworkReceivesResponses(t *testing.T) {
 				_, _ = io.ReadFull(far, make([]byte, writeStep))
 			}
 		})
-		began := time.Now()
-		if n, err := to.Write(make([]byte, 20*writeStep)); err != nil || time.Since(began) < 19*(DefaultWriteTimeout-time.Second) {
-			t.Errorf("wrote %d bytes in %v: %v", n, time.Since(began), err)
+		start := time.Now()
+		if n, err := to.Write(make([]byte, 20*writeStep)); err != nil || time.Since(start) < 19*(DefaultWriteTimeout-time.Second) {
+			t.Errorf("wrote %d bytes in %v: %v", n, time.Since(start), err)
 		}
-		began = time.Now()
-		if _, err := to.Write(make([]byte, writeStep)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != DefaultWriteTimeout {
-			t.Errorf("without a reader: got %v after %v, want a timeout", err, time.Since(began))
+		start = time.Now()
+		if _, err := to.Write(make([]byte, writeStep)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(start) != DefaultWriteTimeout {
+			t.Errorf("without a reader: got %v after %v, want a timeout", err, time.Since(start))
 		}
 	})
 }

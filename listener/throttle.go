@@ -14,7 +14,7 @@ import (
 )
 
 // This file enforces client quotas like KafkaApis and RequestHandlerHelper. The listener records the bytes of Produce requests and the processing
-// time of all requests. The Fetch handler records the bytes of its response (FetchMost, ThrottleFetch). The longest throttle time is reported in the
+// time of all requests. The Fetch handler records the bytes of its response (MaxFetchBytes, ThrottleFetch). The longest throttle time is reported in the
 // response, and the connection is muted for that time, so none of its requests are handled.
 //
 // The processing time is the time in the handler minus the time spent waiting (Request.Waited, Request.Parked). Apache Kafka also adds network thread
@@ -26,8 +26,8 @@ const (
 	keyShareFetch protocol.Key = 78
 )
 
-// FetchMost returns the maximum record bytes that the consumer's quota allows in one response, or math.MaxInt32 if it has no quota.
-func (r *Request) FetchMost() int {
+// MaxFetchBytes returns the maximum record bytes that the consumer's quota allows in one response, or math.MaxInt32 if it has no quota.
+func (r *Request) MaxFetchBytes() int {
 	limit, ok := r.quotas.maxPerWindow(quota.Fetch, r.Principal.Name, r.clientID())
 	if !ok || limit > math.MaxInt32 {
 		return math.MaxInt32
@@ -74,7 +74,7 @@ func (r *Request) Delay(ctx context.Context, d time.Duration) {
 	if r.frame != nil {
 		r.frame.decoded.release()
 	}
-	clock.Rest(ctx, d)
+	clock.Sleep(ctx, d)
 }
 
 // charge records the quota usage of a request after its handler has returned.

@@ -70,19 +70,19 @@ func TestProduceQuotaMutes(t *testing.T) {
 		c.Quotas, budget = quotas(t, brief, "user=ANONYMOUS producer_byte_rate 1000"), c.Budget
 	}, nil)
 	c := dial(t, l)
-	answer := func() int32 {
+	respond := func() int32 {
 		resp := kmsg.NewPtrProduceResponse()
 		resp.Version = 9
 		c.receive(resp)
 		return resp.ThrottleMillis
 	}
 	c.send(produce(1, 100))
-	if ms := answer(); ms != 0 {
+	if ms := respond(); ms != 0 {
 		t.Errorf("within the quota: got a throttle time of %d ms, want 0", ms)
 	}
 	c.send(produce(2, 1_000_000))
 	c.send(produce(3, 1_000_000))
-	if ms := answer(); ms < 900_000 {
+	if ms := respond(); ms < 900_000 {
 		t.Errorf("at 1000 times the quota: got a throttle time of only %d ms", ms)
 	}
 	until(t, "the muted connection holds no budget", func() bool {
@@ -129,8 +129,8 @@ func TestFetchQuota(t *testing.T) {
 	limited := func(c *Config) { c.Quotas = quotas(t, lasting, "client-id=raw consumer_byte_rate 1") }
 	l := start(t, limited, func(h *protocol.Handlers[Handler]) {
 		h.Bind(1, func(_ context.Context, r *Request) (Response, error) {
-			if most := r.FetchMost(); most != 1000 { // the quota for the whole window
-				t.Errorf("got a fetch limit of %d bytes, want 1000", most)
+			if maximum := r.MaxFetchBytes(); maximum != 1000 { // the quota for the whole window
+				t.Errorf("got a fetch limit of %d bytes, want 1000", maximum)
 			}
 			resp := r.Response().(*kmsg.FetchResponse)
 			if r.ThrottleFetch(900) == 0 {
@@ -151,7 +151,7 @@ func TestFetchQuota(t *testing.T) {
 			t.Errorf("response %d: %+v", i, resp)
 		}
 	}
-	if (&Request{Request: &protocol.Request{}}).FetchMost() != math.MaxInt32 {
+	if (&Request{Request: &protocol.Request{}}).MaxFetchBytes() != math.MaxInt32 {
 		t.Error("fetch size is limited without quotas")
 	}
 }
@@ -209,16 +209,16 @@ const oneConnection = "ip=127.0.0.1 connection_creation_rate 0.0015"
 
 // TestConnectionQuota checks that a connection from an address over its rate quota is delayed and then closed.
 func TestConnectionQuota(t *testing.T) {
-	refused := make(chan Reason, 10)
+	rejected := make(chan Reason, 10)
 	l := start(t, func(c *Config) {
 		c.Quotas = quotas(t, lasting, oneConnection)
-		c.Events.Refused = func(_ netip.AddrPort, why Reason) { refused <- why }
+		c.Events.Refused = func(_ netip.AddrPort, why Reason) { rejected <- why }
 	}, bindEcho)
 	c := dial(t, l)
 	c.send(heartbeat(1))
 	c.receive(newHeartbeatResponse())
 	dial(t, l).ended()
-	if why := <-refused; why != TooFast {
+	if why := <-rejected; why != TooFast {
 		t.Error(why)
 	}
 }
@@ -226,7 +226,7 @@ func TestConnectionQuota(t *testing.T) {
 // TestHeldConnectionsTakeNoSlot checks that connections delayed by the rate quota occupy no slot, so other clients can connect.
 func TestHeldConnectionsTakeNoSlot(t *testing.T) {
 	slots := NewSlots()
-	slots.SetMost(2)
+	slots.SetMax(2)
 	minutes := quota.Window{Samples: 101, Length: time.Minute} // connections are held for one sample
 	l := start(t, func(c *Config) {
 		c.Slots, c.Quotas = slots, quotas(t, minutes, "ip=127.0.0.1 connection_creation_rate 0.0002")
@@ -250,17 +250,17 @@ func TestHeldConnectionsTakeNoSlot(t *testing.T) {
 }
 
 func TestLimitOfOneAddress(t *testing.T) {
-	refused := make(chan Reason, 10)
+	rejected := make(chan Reason, 10)
 	l := start(t, func(c *Config) {
 		c.Slots = NewSlots()
 		c.Slots.SetAddresses(map[netip.Addr]int{netip.MustParseAddr("127.0.0.1"): 1})
-		c.Events.Refused = func(_ netip.AddrPort, why Reason) { refused <- why }
+		c.Events.Refused = func(_ netip.AddrPort, why Reason) { rejected <- why }
 	}, bindEcho)
 	c := dial(t, l)
 	c.send(heartbeat(1))
 	c.receive(newHeartbeatResponse())
 	dial(t, l).ended()
-	if why := <-refused; why != TooManyFromIP {
+	if why := <-rejected; why != TooManyFromIP {
 		t.Error(why)
 	}
 }
@@ -274,14 +274,14 @@ func TestConnectionRate(t *testing.T) {
 		"all":          func(c *Config) { c.Slots = slots },
 	} {
 		l := start(t, set, bindEcho)
-		began := time.Now()
+		started := time.Now()
 		for range 22 { // 20 fit in the first window, and the rest wait
 			c := dial(t, l)
 			c.send(heartbeat(1))
 			c.receive(newHeartbeatResponse())
 			_ = c.Close()
 		}
-		if time.Since(began) < 100*time.Millisecond {
+		if time.Since(started) < 100*time.Millisecond {
 			t.Errorf("%s: a burst of 22 connections was not delayed by a rate of 2 per second", name)
 		}
 	}
@@ -322,12 +322,12 @@ func TestHeldConnectionsCountInNoRate(t *testing.T) {
 
 // TestLimitsChangeWhileServing checks that changed limits apply to the next connection on any listener and leave open connections alone.
 func TestLimitsChangeWhileServing(t *testing.T) {
-	refused := make(chan Reason, 10)
+	rejected := make(chan Reason, 10)
 	slots := NewSlots()
 	l := start(t, func(c *Config) { c.Slots = slots }, bindEcho)
 	other := start(t, func(c *Config) {
 		c.Slots = slots
-		c.Events.Refused = func(_ netip.AddrPort, why Reason) { refused <- why }
+		c.Events.Refused = func(_ netip.AddrPort, why Reason) { rejected <- why }
 	}, bindEcho)
 	first := dial(t, l)
 	exchange := func(c *client) {
@@ -343,7 +343,7 @@ func TestLimitsChangeWhileServing(t *testing.T) {
 		slots.SetAddresses(nil)
 		set()
 		dial(t, other).ended()
-		if why := <-refused; why != TooManyFromIP {
+		if why := <-rejected; why != TooManyFromIP {
 			t.Errorf("with a limit of one connection for %s: got reason %v", name, why)
 		}
 		exchange(first)

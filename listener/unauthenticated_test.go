@@ -37,13 +37,13 @@ func TestUnauthenticatedAreEvicted(t *testing.T) { synctest.Test(t, testUnauthen
 
 func testUnauthenticatedAreEvicted(t *testing.T) {
 	const connections, stalled = 100, 1000
-	most, now := 0, 0
+	maximum, now := 0, 0
 	var mu sync.Mutex
 	count := func(by int) {
 		mu.Lock()
 		defer mu.Unlock()
 		now += by
-		most = max(most, now)
+		maximum = max(maximum, now)
 	}
 	l := startInBubble(t, func(c *Config) {
 		c.MaxConnections, c.AuthTimeout = connections, time.Hour
@@ -59,15 +59,15 @@ func testUnauthenticatedAreEvicted(t *testing.T) {
 		go func() { l.dial(t) }()
 	}
 	synctest.Wait()
-	began := time.Now()
+	start := time.Now()
 	for !l.dial(t).tryAuthenticate() { // queued behind all of them
 		t.Log("client was evicted, retrying")
 	}
-	if took := time.Since(began); took > stalled/(connections/2)*2*authGracePeriod {
+	if took := time.Since(start); took > stalled/(connections/2)*2*authGracePeriod {
 		t.Errorf("unauthenticated connections delayed a client for %v", took)
 	}
 	mu.Lock()
-	seen := most
+	seen := maximum
 	mu.Unlock()
 	if seen > 1+connections/2+1 {
 		t.Errorf("%d of %d connections were open, want about half at most", seen, connections)
@@ -126,7 +126,7 @@ func testAuthenticationHoldsNoBudget(t *testing.T) {
 
 	const many = 50 // more frames than the pool can hold
 	for range many {
-		l.dial(t).sendBytes(announce(protocol.MaxFrameBeforeLogin, protocol.KeySASLAuthenticate, 2))
+		l.dial(t).sendBytes(announce(protocol.MaxFrameBeforeAuth, protocol.KeySASLAuthenticate, 2))
 	}
 	synctest.Wait()
 	if frames, _ := budget.InUse(); frames > authPoolSize {
@@ -135,15 +135,15 @@ func testAuthenticationHoldsNoBudget(t *testing.T) {
 	small := l.dial(t)
 	small.send(kmsg.NewPtrApiVersionsRequest())
 	small.receive(kmsg.NewPtrApiVersionsResponse())
-	began := time.Now()
-	const capacity = authPoolSize / protocol.MaxFrameBeforeLogin
+	start := time.Now()
+	const capacity = authPoolSize / protocol.MaxFrameBeforeAuth
 	for range many - capacity { // these are evicted for the others
 		ends.want(t, TooMany)
 	}
 	for range capacity + 1 {
 		ends.want(t, AuthTimedOut)
 	}
-	if took := time.Since(began); took > DefaultAuthTimeout {
+	if took := time.Since(start); took > DefaultAuthTimeout {
 		t.Errorf("unauthenticated connections stayed open for %v", took)
 	}
 }

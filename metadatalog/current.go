@@ -128,7 +128,7 @@ func parseCurrent(text, path string) (string, error) {
 	lines := strings.Split(text, "\n")
 	format, err := strconv.Atoi(strings.TrimPrefix(lines[0], "format="))
 	if err != nil || !strings.HasPrefix(lines[0], "format=") || format < 1 {
-		return "", fmt.Errorf("open metadata store: %w: %s does not start with format=N; restore it from a backup", ErrDamaged, path)
+		return "", fmt.Errorf("open metadata store: %w: %s does not start with format=N; restore it from a backup", ErrCorrupt, path)
 	}
 	if format > FormatVersion {
 		return "", fmt.Errorf("open metadata store: %s has format %d, but this release supports only up to %d; run the newer kvorum release that wrote it",
@@ -141,7 +141,7 @@ func parseCurrent(text, path string) (string, error) {
 			}
 		}
 	}
-	return "", fmt.Errorf("open metadata store: %w: %s does not name a database; restore it from a backup", ErrDamaged, path)
+	return "", fmt.Errorf("open metadata store: %w: %s does not name a database; restore it from a backup", ErrCorrupt, path)
 }
 
 // writeCurrent atomically and durably makes name the store's database.

@@ -16,8 +16,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// ErrDamaged is returned if the store's files are corrupt or inconsistent.
-var ErrDamaged = errors.New("metadata store is corrupt")
+// ErrCorrupt is returned if the store's files are corrupt or inconsistent.
+var ErrCorrupt = errors.New("metadata store is corrupt")
 
 // Pebble's sizes are chosen to keep an idle controller below 60 MiB. Most reads are at the tail of the log, which the store's own cache serves.
 const (
@@ -138,10 +138,10 @@ func (e *engine) loadEntry(key, value []byte) (err error) {
 			applied, perr := parseOffset(key, value)
 			s.applied, err = uint64(applied), perr
 		default:
-			err = fmt.Errorf("%w: unknown key %q", ErrDamaged, key)
+			err = fmt.Errorf("%w: unknown key %q", ErrCorrupt, key)
 		}
 	default:
-		err = fmt.Errorf("%w: unknown key %q", ErrDamaged, key)
+		err = fmt.Errorf("%w: unknown key %q", ErrCorrupt, key)
 	}
 	return err
 }
@@ -156,7 +156,7 @@ func loadEnd(e *engine, it *pebble.Iterator) (kafka.Offset, error) {
 		err = v.CheckCRC()
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: last batch: %w", ErrDamaged, err)
+		return 0, fmt.Errorf("%w: last batch: %w", ErrCorrupt, err)
 	}
 	return v.EndOffset(), nil
 }
@@ -165,12 +165,12 @@ func loadEnd(e *engine, it *pebble.Iterator) (kafka.Offset, error) {
 func storedBatch(key, value []byte) (batch.View, error) {
 	v, rest, err := batch.Next(value)
 	if err != nil {
-		return nil, fmt.Errorf("%w: key %x: %w", ErrDamaged, key, err)
+		return nil, fmt.Errorf("%w: key %x: %w", ErrCorrupt, key, err)
 	}
 	var want [9]byte
 	if string(batchKey(want[:0], v.LastOffset())) != string(key) || len(rest) != 0 {
 		return nil, fmt.Errorf("%w: key %x holds batch %d-%d and %d trailing bytes",
-			ErrDamaged, key, v.BaseOffset(), v.LastOffset(), len(rest))
+			ErrCorrupt, key, v.BaseOffset(), v.LastOffset(), len(rest))
 	}
 	return v, nil
 }
@@ -178,13 +178,13 @@ func storedBatch(key, value []byte) (batch.View, error) {
 // validate checks the invariants that every write maintains.
 func (s *state) validate() error {
 	if empty := s.start == s.end; s.start > s.end || (len(s.epochs) == 0) != empty || (s.bytes == 0) != empty {
-		return fmt.Errorf("%w: start %d, end %d, %d epochs, %d bytes", ErrDamaged, s.start, s.end, len(s.epochs), s.bytes)
+		return fmt.Errorf("%w: start %d, end %d, %d epochs, %d bytes", ErrCorrupt, s.start, s.end, len(s.epochs), s.bytes)
 	}
 	before := kafka.EpochStart{Epoch: s.startEpoch - 1, Start: s.start - 1}
 	for i, e := range s.epochs {
 		if e.Epoch <= before.Epoch || e.Start <= before.Start || e.Start >= s.end || (i == 0 && e.Start != s.start) {
 			return fmt.Errorf("%w: epoch %d at offset %d follows epoch %d at offset %d in a log with offsets %d to %d",
-				ErrDamaged, e.Epoch, e.Start, before.Epoch, before.Start, s.start, s.end)
+				ErrCorrupt, e.Epoch, e.Start, before.Epoch, before.Start, s.start, s.end)
 		}
 		before = e
 	}

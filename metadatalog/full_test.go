@@ -38,7 +38,7 @@ func TestStoreWaitsForDiskSpace(t *testing.T) {
 				}
 				return nil
 			}))
-			s, err := Open("/store", Options{FS: fs, NoRoom: func() { time.Sleep(10 * time.Millisecond) }})
+			s, err := Open("/store", Options{FS: fs, WaitForSpace: func() { time.Sleep(10 * time.Millisecond) }})
 			must(t, err)
 			fill(t, s, 1, 1)
 			full.Store(true)
@@ -55,8 +55,8 @@ func TestStoreWaitsForDiskSpace(t *testing.T) {
 				}
 				written <- nil
 			}()
-			for began := time.Now(); rejected.Load() == 0; time.Sleep(time.Millisecond) {
-				if time.Since(began) > time.Minute {
+			for start := time.Now(); rejected.Load() == 0; time.Sleep(time.Millisecond) {
+				if time.Since(start) > time.Minute {
 					t.Fatal("no write was attempted on the full disk")
 				}
 			}

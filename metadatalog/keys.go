@@ -42,14 +42,14 @@ func startValue(start kafka.Offset, epoch kafka.LeaderEpoch) []byte {
 
 func parseOffset(key, value []byte) (kafka.Offset, error) {
 	if len(value) != 8 || value[0]&0x80 != 0 {
-		return 0, fmt.Errorf("%w: key %q has value %x", ErrDamaged, key, value)
+		return 0, fmt.Errorf("%w: key %q has value %x", ErrCorrupt, key, value)
 	}
 	return kafka.Offset(binary.BigEndian.Uint64(value)), nil
 }
 
 func parseStart(value []byte) (kafka.Offset, kafka.LeaderEpoch, error) {
 	if len(value) != 12 {
-		return 0, 0, fmt.Errorf("%w: key %q has value %x", ErrDamaged, keyStart, value)
+		return 0, 0, fmt.Errorf("%w: key %q has value %x", ErrCorrupt, keyStart, value)
 	}
 	start, err := parseOffset(keyStart, value[:8])
 	return start, kafka.LeaderEpoch(binary.BigEndian.Uint32(value[8:])), err
@@ -57,7 +57,7 @@ func parseStart(value []byte) (kafka.Offset, kafka.LeaderEpoch, error) {
 
 func parseEpoch(key, value []byte) (kafka.EpochStart, error) {
 	if len(key) != 5 {
-		return kafka.EpochStart{}, fmt.Errorf("%w: key %q", ErrDamaged, key)
+		return kafka.EpochStart{}, fmt.Errorf("%w: key %q", ErrCorrupt, key)
 	}
 	start, err := parseOffset(key, value)
 	return kafka.EpochStart{Epoch: kafka.LeaderEpoch(binary.BigEndian.Uint32(key[1:])), Start: start}, err

@@ -49,7 +49,7 @@ func (v *View) nextBatches(at, to kafka.Offset, maxBytes int) ([]byte, kafka.Off
 		size, next = size+b.Size(), b.EndOffset()
 	}
 	if size == 0 {
-		return nil, at, fmt.Errorf("%w: no batch at offset %d, but the log ends at %d", ErrDamaged, at, v.state.end)
+		return nil, at, fmt.Errorf("%w: no batch at offset %d, but the log ends at %d", ErrCorrupt, at, v.state.end)
 	}
 	return data[:size], next, nil
 }

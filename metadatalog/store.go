@@ -26,9 +26,9 @@ type Options struct {
 	FS vfs.FS
 	// CacheBytes limits the in-memory cache of recent batches. 0 means DefaultCacheBytes, and a negative value disables the cache.
 	CacheBytes int
-	// NoRoom, if set, makes writes wait while the disk is full instead of failing, which would stop the store permanently. It is called between
-	// attempts, as described for vfs.UntilRoom.
-	NoRoom func()
+	// WaitForSpace, if set, makes writes wait while the disk is full instead of failing, which would stop the store permanently. It is called between
+	// attempts, as described for vfs.RetryNoSpace.
+	WaitForSpace func()
 	// Log receives Pebble's errors. If nil, they are discarded.
 	Log *slog.Logger
 	// ReadOnly opens an existing store without changing its directory. Writes return an error. A read-only store still takes the store's lock.
@@ -72,8 +72,8 @@ func Open(dir string, o Options) (*Store, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if o.NoRoom != nil {
-		o.FS = vfs.Patient(o.FS, o.NoRoom)
+	if o.WaitForSpace != nil {
+		o.FS = vfs.WithNoSpaceRetry(o.FS, o.WaitForSpace)
 	}
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes

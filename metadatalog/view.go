@@ -237,7 +237,7 @@ func restoreStream(e *engine, in *summedReader) error {
 		return fmt.Errorf("stream is truncated before its checksum: %w", err)
 	}
 	if got := binary.BigEndian.Uint32(tail[:]); got != want {
-		return fmt.Errorf("%w: stream checksum mismatch: stored %08x, computed %08x", ErrDamaged, got, want)
+		return fmt.Errorf("%w: stream checksum mismatch: stored %08x, computed %08x", ErrCorrupt, got, want)
 	}
 	return e.sync()
 }
@@ -261,7 +261,7 @@ func copyBatches(e *engine, in *summedReader, end kafka.Offset) error {
 		e.state.appended(a, views, epochs)
 	}
 	if e.state.end != end {
-		return fmt.Errorf("%w: stream ends at offset %d instead of %d", ErrDamaged, e.state.end, end)
+		return fmt.Errorf("%w: stream ends at offset %d instead of %d", ErrCorrupt, e.state.end, end)
 	}
 	return nil
 }
@@ -274,7 +274,7 @@ func readHead(in io.Reader) (head state, private map[string][]byte, err error) {
 	}
 	be := binary.BigEndian
 	if string(fixed[:7]) != streamMagic {
-		return head, nil, fmt.Errorf("%w: stream has invalid magic %q", ErrDamaged, fixed[:7])
+		return head, nil, fmt.Errorf("%w: stream has invalid magic %q", ErrCorrupt, fixed[:7])
 	}
 	if fixed[7] > FormatVersion {
 		return head, nil, fmt.Errorf("stream has format %d, but this release supports only up to %d; run the newer kvorum release that wrote it",
@@ -287,7 +287,7 @@ func readHead(in io.Reader) (head state, private map[string][]byte, err error) {
 	count := be.Uint32(fixed[36:])
 	if head.start < 0 || head.end < head.start || head.startEpoch < kafka.NoEpoch || count > maxPrivateCount {
 		return head, nil, fmt.Errorf("%w: invalid stream header: start offset %d (epoch %d), end offset %d, %d private values",
-			ErrDamaged, head.start, head.startEpoch, head.end, count)
+			ErrCorrupt, head.start, head.startEpoch, head.end, count)
 	}
 	private = map[string][]byte{}
 	for range count {
@@ -310,7 +310,7 @@ func readSized(in io.Reader, lenBytes int, limit uint32) ([]byte, error) {
 	}
 	n := binary.BigEndian.Uint32(length[:])
 	if n > limit {
-		return nil, fmt.Errorf("%w: private value of %d bytes exceeds the limit", ErrDamaged, n)
+		return nil, fmt.Errorf("%w: private value of %d bytes exceeds the limit", ErrCorrupt, n)
 	}
 	b := make([]byte, n)
 	if _, err := io.ReadFull(in, b); err != nil {

@@ -22,13 +22,13 @@ type Facts struct {
 	// Large lists the znodes that exceed ZooKeeper's default size limit, with their sizes.
 	Large []string
 
-	Asked
+	ClusterFacts
 	// Controllers is nil if no controllers were specified.
 	Controllers *ControllerFacts
 }
 
-// Asked holds the information collected from the brokers, in either ZooKeeper or KRaft mode.
-type Asked struct {
+// ClusterFacts holds the information collected from the brokers, in either ZooKeeper or KRaft mode.
+type ClusterFacts struct {
 	Brokers []BrokerFacts
 	Formats FormatFacts
 	Clients ClientFacts

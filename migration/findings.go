@@ -38,8 +38,8 @@ const maxListed = 5
 var checks = []func(*Facts) []Finding{
 	checkNodes, checkSizes, checkConversion, checkController, checkMigrationNode, checkRegistrations, checkProtocol, checkReleases, checkLogDirs, checkInFlight,
 	checkClocks, checkPasswords, checkAuthorizer, checkControllers, checkBrokerConfigs,
-	checkFormatConfigs, func(f *Facts) []Finding { return checkFormats(&f.Asked) }, checkTiered,
-	func(f *Facts) []Finding { return checkClients(&f.Asked) },
+	checkFormatConfigs, func(f *Facts) []Finding { return checkFormats(&f.ClusterFacts) }, checkTiered,
+	func(f *Facts) []Finding { return checkClients(&f.ClusterFacts) },
 }
 
 // check runs all checks.
@@ -51,8 +51,8 @@ func check(f *Facts) []Finding {
 	return findings
 }
 
-// Listed formats the first few items of all, followed by a count of the rest.
-func Listed[T any](all []T) string {
+// FormatList formats the first few items of all, followed by a count of the rest.
+func FormatList[T any](all []T) string {
 	var b strings.Builder
 	for i, v := range all {
 		if i == maxListed {
@@ -87,7 +87,7 @@ func checkSizes(f *Facts) []Finding {
 		return nil
 	}
 	return []Finding{{"znode-size", Note,
-		fmt.Sprintf("%d znodes exceed ZooKeeper's default jute.maxbuffer limit of 1 MiB: %s", len(f.Large), Listed(f.Large)),
+		fmt.Sprintf("%d znodes exceed ZooKeeper's default jute.maxbuffer limit of 1 MiB: %s", len(f.Large), FormatList(f.Large)),
 		"use the same jute.maxbuffer on every ZooKeeper server until the migration is finalized; if a server rejects a write, that znode keeps its old value and " +
 			"dual write continues for the others"}}
 }
@@ -170,7 +170,7 @@ func epochsAbove(s *znode.Snapshot) []Finding {
 	}
 	return []Finding{{"controller-epoch", Blocker,
 		fmt.Sprintf("/controller_epoch is %d, but the state of %d partitions (%s) was written in epoch %d: the controller refuses to elect leaders for them",
-			s.ControllerEpoch.Value, len(above), Listed(above), highest),
+			s.ControllerEpoch.Value, len(above), FormatList(above), highest),
 		fmt.Sprintf("set /controller_epoch to %d, then delete /controller; a broker immediately becomes the controller with a higher epoch", highest)}}
 }
 
@@ -198,11 +198,11 @@ func checkMigrationNode(f *Facts) []Finding {
 // Stops returns the findings that block the migration. These are the Blocker findings and, if toBrokers is set, the Later findings. It skips findings
 // whose check is in allowed.
 func (p *Plan) Stops(toBrokers bool, allowed []string) []Finding {
-	return Stops(p.Findings, toBrokers, allowed)
+	return BlockingFindings(p.Findings, toBrokers, allowed)
 }
 
-// Stops filters findings in the same way as Plan.Stops.
-func Stops(findings []Finding, toBrokers bool, allowed []string) []Finding {
+// BlockingFindings filters findings in the same way as Plan.Stops.
+func BlockingFindings(findings []Finding, toBrokers bool, allowed []string) []Finding {
 	out := []Finding{}
 	for _, f := range findings {
 		if (f.Severity == Blocker || toBrokers && f.Severity == Later) && !slices.Contains(allowed, f.Check) {

@@ -60,7 +60,7 @@ func checkProtocol(f *Facts) []Finding {
 	if len(brokers) > 1 {
 		var parts []string
 		for _, v := range slices.Sorted(maps.Keys(brokers)) {
-			parts = append(parts, fmt.Sprintf("%q on broker %s", v, Listed(brokers[v])))
+			parts = append(parts, fmt.Sprintf("%q on broker %s", v, FormatList(brokers[v])))
 		}
 		return []Finding{{"inter-broker-protocol", Blocker, "inter.broker.protocol.version differs between brokers: " + strings.Join(parts, ", "),
 			"set the same value on every broker; each broker registers with exactly this metadata.version"}}
@@ -147,12 +147,12 @@ func checkBrokerConfigs(f *Facts) []Finding {
 	for _, target := range brokerconfig.Targets {
 		out = append(out, f.refused(target, reported, func(b *BrokerFacts) []brokerconfig.Note { return notes(f, b, target) })...)
 	}
-	return append(out, checkListeners(&f.Asked)...)
+	return append(out, checkListeners(&f.ClusterFacts)...)
 }
 
 // refused returns a finding for each broker config that the target step rejects. It skips the configs in reported and adds the new ones, so that each
 // config is reported once.
-func (a *Asked) refused(target brokerconfig.Target, reported map[string]bool, notes func(*BrokerFacts) []brokerconfig.Note) []Finding {
+func (a *ClusterFacts) refused(target brokerconfig.Target, reported map[string]bool, notes func(*BrokerFacts) []brokerconfig.Note) []Finding {
 	brokers, why := map[string][]kafka.BrokerID{}, map[string]string{}
 	for i := range a.Brokers {
 		b := &a.Brokers[i]
@@ -168,14 +168,14 @@ func (a *Asked) refused(target brokerconfig.Target, reported map[string]bool, no
 	var out []Finding
 	for _, key := range slices.Sorted(maps.Keys(brokers)) {
 		reported[key] = true
-		out = append(out, refusal(target, key, fmt.Sprintf("%s (broker %s): %s", key, Listed(brokers[key]), why[key])))
+		out = append(out, refusal(target, key, fmt.Sprintf("%s (broker %s): %s", key, FormatList(brokers[key]), why[key])))
 	}
 	return out
 }
 
 // KvorumBrokers returns the findings that prevent a KRaft cluster from switching to kvorum brokers. The findings that block the switch have severity
 // Later.
-func (a *Asked) KvorumBrokers() []Finding {
+func (a *ClusterFacts) KvorumBrokers() []Finding {
 	out := a.refused(brokerconfig.Kvorum, map[string]bool{}, (*BrokerFacts).kvorumNotes)
 	for _, c := range compatibilityChecks {
 		out = append(out, c(a)...)
@@ -184,7 +184,7 @@ func (a *Asked) KvorumBrokers() []Finding {
 }
 
 // compatibilityChecks lists the checks for features that kvorum brokers do not support.
-var compatibilityChecks = []func(*Asked) []Finding{checkListeners, checkFormats, checkClients}
+var compatibilityChecks = []func(*ClusterFacts) []Finding{checkListeners, checkFormats, checkClients}
 
 // checkedElsewhere reports whether a dedicated check covers the config.
 func checkedElsewhere(key string, target brokerconfig.Target) bool {
@@ -211,7 +211,7 @@ func refusal(target brokerconfig.Target, key, text string) Finding {
 const keepApacheAdvice = "keep running Apache Kafka brokers on kvorum controllers for as long as you need this feature"
 
 // checkListeners reports the listeners that kvorum brokers do not support.
-func checkListeners(a *Asked) []Finding {
+func checkListeners(a *ClusterFacts) []Finding {
 	brokers := map[string][]kafka.BrokerID{}
 	for i := range a.Brokers {
 		b := &a.Brokers[i]
@@ -224,7 +224,7 @@ func checkListeners(a *Asked) []Finding {
 	var out []Finding
 	for _, name := range slices.Sorted(maps.Keys(brokers)) {
 		out = append(out, Finding{"kvorum-listener", Later,
-			fmt.Sprintf("listener %s (broker %s): kvorum brokers support only the SASL mechanisms %s", name, Listed(brokers[name]),
+			fmt.Sprintf("listener %s (broker %s): kvorum brokers support only the SASL mechanisms %s", name, FormatList(brokers[name]),
 				strings.Join(config.SASLMechanisms(), ", ")),
 			keepApacheAdvice})
 	}

@@ -12,15 +12,15 @@ import (
 type ClientFacts struct {
 	// Old lists the group members that use a subscription format from before Kafka 2.4, each with its client ID, address and group.
 	Old []string
-	// Silent lists the brokers whose request log omits requests from old clients.
-	Silent []kafka.BrokerID
+	// RequestLogDisabled lists the brokers whose request log omits requests from old clients.
+	RequestLogDisabled []kafka.BrokerID
 	// Err is non-nil if the group members could not be listed.
 	Err error
 }
 
 // checkClients warns about clients older than Kafka 2.1, whose requests Kafka 4.x and kvorum brokers reject (KIP-896). The operator must look for
 // such clients while the brokers still run 3.9.
-func checkClients(a *Asked) []Finding {
+func checkClients(a *ClusterFacts) []Finding {
 	old := func(b *BrokerFacts) bool { return b.Err == nil && !strings.HasPrefix(b.Version, "v4") }
 	var affected []kafka.BrokerID
 	for i := range a.Brokers {
@@ -34,16 +34,16 @@ func checkClients(a *Asked) []Finding {
 	text := "clients from before Kafka 2.1, and libraries that use the same API versions, are disconnected when a broker is replaced by a kvorum or Kafka " +
 		"4.x broker"
 	if n := len(a.Clients.Old); n > 0 {
-		text += fmt.Sprintf(". %d group members use a subscription format from before 2.4 and may be affected: %s", n, Listed(a.Clients.Old))
+		text += fmt.Sprintf(". %d group members use a subscription format from before 2.4 and may be affected: %s", n, FormatList(a.Clients.Old))
 	}
 	if a.Clients.Err != nil {
 		text += fmt.Sprintf(". Could not list the group members: %v", a.Clients.Err)
 	}
 	do := "check the broker metric kafka.network:type=RequestMetrics,name=DeprecatedRequestsPerSec, which exists only if such clients are connected. The " +
 		"request log (kafka-request.log) shows their requests with requestApiVersionDeprecated, client ID, principal and address"
-	if len(a.Clients.Silent) > 0 {
+	if len(a.Clients.RequestLogDisabled) > 0 {
 		do += fmt.Sprintf(". This requires log level INFO, which is not set on broker %s: kafka-configs.sh --alter --entity-type broker-loggers --entity-name ID "+
-			"--add-config kafka.request.logger=INFO", Listed(a.Clients.Silent))
+			"--add-config kafka.request.logger=INFO", FormatList(a.Clients.RequestLogDisabled))
 	}
 	return []Finding{{"old-clients", Note, text, do + ". Upgrade these clients before you replace the brokers"}}
 }

@@ -12,11 +12,11 @@ func checkInFlight(f *Facts) []Finding {
 	var out []Finding
 	if len(s.Deletions) > 0 {
 		out = append(out, Finding{"deletion", Blocker, fmt.Sprintf("%d topics are being deleted and would not be copied: %s",
-			len(s.Deletions), Listed(s.Deletions)), "wait for the deletions to complete; an offline broker blocks a deletion"})
+			len(s.Deletions), FormatList(s.Deletions)), "wait for the deletions to complete; an offline broker blocks a deletion"})
 	}
-	if len(s.Moves) > 0 {
+	if len(s.Reassignments) > 0 {
 		out = append(out, Finding{"reassignment", Blocker,
-			fmt.Sprintf("/admin/reassign_partitions requests the reassignment of %d partitions: the KRaft controller does not read this znode", len(s.Moves)),
+			fmt.Sprintf("/admin/reassign_partitions requests the reassignment of %d partitions: the KRaft controller does not read this znode", len(s.Reassignments)),
 			"wait for the reassignment to complete"})
 	}
 	if len(s.Elections) > 0 {
@@ -40,14 +40,14 @@ func checkInFlight(f *Facts) []Finding {
 	}
 	if len(moving) > 0 {
 		out = append(out, Finding{"reassignment", Note, fmt.Sprintf("%d partitions are being reassigned (%s): the reassignment continues after the metadata copy",
-			len(moving), Listed(moving)), "consider waiting for the reassignment to complete"})
+			len(moving), FormatList(moving)), "consider waiting for the reassignment to complete"})
 	}
 	if len(behind) > 0 {
-		out = append(out, Finding{"under-replicated", Note, fmt.Sprintf("%d partitions are under-replicated: %s", len(behind), Listed(behind)),
+		out = append(out, Finding{"under-replicated", Note, fmt.Sprintf("%d partitions are under-replicated: %s", len(behind), FormatList(behind)),
 			"the migration restarts every broker twice; wait until all replicas are in sync"})
 	}
 	if len(leaderless) > 0 {
-		out = append(out, Finding{"offline", Blocker, fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), Listed(leaderless)),
+		out = append(out, Finding{"offline", Blocker, fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), FormatList(leaderless)),
 			"bring their brokers back online first"})
 	}
 	if s.ISRChanges+s.LogDirFails > 0 {
@@ -64,7 +64,7 @@ func checkPasswords(f *Facts) []Finding {
 		return nil
 	}
 	out := []Finding{{"passwords", Note, fmt.Sprintf("%d dynamic broker configs are passwords (%s). They are encrypted in ZooKeeper, but will be stored in "+
-		"clear text in the metadata log and its snapshots on every controller and broker, as with Apache Kafka controllers", len(keys), Listed(keys)),
+		"clear text in the metadata log and its snapshots on every controller and broker, as with Apache Kafka controllers", len(keys), FormatList(keys)),
 		"restrict access to the metadata directories, or move these values to the brokers' config files first"}}
 	if !f.Secret {
 		out = append(out, Finding{"password-secret", Blocker, "passwords cannot be decrypted without the brokers' password.encoder.secret",
@@ -117,16 +117,16 @@ func checkFormatConfigs(f *Facts) []Finding {
 		return nil
 	}
 	return []Finding{{"message-format", Later, fmt.Sprintf("%d topics have a message.format.version older than 0.11: %s. Their segments may contain records "+
-		"with magic 0 or 1, which kvorum brokers cannot read", len(old), Listed(old)),
+		"with magic 0 or 1, which kvorum brokers cannot read", len(old), FormatList(old)),
 		"remove the config and wait until retention has deleted the old segments"}}
 }
 
 // checkFormats reports partitions that contain records in a legacy message format.
-func checkFormats(a *Asked) []Finding {
+func checkFormats(a *ClusterFacts) []Finding {
 	var out []Finding
 	if seen := a.Formats; len(seen.Old) > 0 {
 		out = append(out, Finding{"message-format", Later,
-			fmt.Sprintf("%d partitions start with records with magic 0 or 1, which kvorum brokers cannot read: %s", len(seen.Old), Listed(seen.Old)),
+			fmt.Sprintf("%d partitions start with records with magic 0 or 1, which kvorum brokers cannot read: %s", len(seen.Old), FormatList(seen.Old)),
 			"wait until retention has deleted the records, delete them with kafka-delete-records.sh, or copy the topic"})
 	}
 	if seen := a.Formats; seen.Unknown > 0 {
@@ -153,6 +153,6 @@ func Tiered(tiered []string) []Finding {
 		return nil
 	}
 	return []Finding{{"remote-storage", Later,
-		fmt.Sprintf("remote.storage.enable=true on %d topics: %s. kvorum brokers cannot read records in remote storage", len(tiered), Listed(tiered)),
+		fmt.Sprintf("remote.storage.enable=true on %d topics: %s. kvorum brokers cannot read records in remote storage", len(tiered), FormatList(tiered)),
 		keepApacheAdvice}}
 }

@@ -10,10 +10,10 @@ import (
 
 const protocolMap = "listener.security.protocol.map"
 
-// AmongBrokers returns the properties that a KRaft controller needs to connect to the inter-broker listener. It omits the TLS and SASL settings that
+// InterBrokerProperties returns the properties that a KRaft controller needs to connect to the inter-broker listener. It omits the TLS and SASL settings that
 // own, the controller's server.properties, already has. It returns nil if the listener is unsecured, because controllers discover such a listener
 // automatically.
-func (a *Asked) AmongBrokers(own map[string]string) map[string]string {
+func (a *ClusterFacts) InterBrokerProperties(own map[string]string) map[string]string {
 	i := slices.IndexFunc(a.Brokers, func(b BrokerFacts) bool { return b.Err == nil })
 	if i < 0 {
 		return nil
@@ -60,15 +60,15 @@ func withListener(own map[string]string, listener, protocol string) string {
 		entries = append(entries, protocols)
 	} else {
 		for name := range strings.SplitSeq(own["controller.listener.names"], ",") {
-			entries = append(entries, strings.TrimSpace(name)+":"+Spoken(own, name))
+			entries = append(entries, strings.TrimSpace(name)+":"+ListenerProtocol(own, name))
 		}
 	}
 	return strings.Join(append(entries, listener+":"+protocol), ",")
 }
 
-// Spoken returns the security protocol of a controller listener according to own, the controller's server.properties. If own has no protocol map, the
+// ListenerProtocol returns the security protocol of a controller listener according to own, the controller's server.properties. If own has no protocol map, the
 // result is PLAINTEXT unless the listener is named after another protocol.
-func Spoken(own map[string]string, listener string) string {
+func ListenerProtocol(own map[string]string, listener string) string {
 	protocols, set := own[protocolMap]
 	if k, known := config.Lookup(config.ScopeNode, protocolMap); !set && known {
 		protocols = k.Default.Text

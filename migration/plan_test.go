@@ -250,7 +250,7 @@ func TestClockSkewIsReported(t *testing.T) {
 }
 
 func TestFindingListsAreTruncated(t *testing.T) {
-	if got := Listed([]int{1, 2, 3, 4, 5, 6, 7}); got != "1, 2, 3, 4, 5 and 2 more" {
+	if got := FormatList([]int{1, 2, 3, 4, 5, 6, 7}); got != "1, 2, 3, 4, 5 and 2 more" {
 		t.Error(got)
 	}
 }

@@ -156,7 +156,7 @@ func changeOf(b *BrokerFacts, notes []brokerconfig.Note) Change {
 }
 
 // ToKvorum returns the config changes that turn each KRaft broker into a kvorum broker.
-func (a *Asked) ToKvorum() []Change {
+func (a *ClusterFacts) ToKvorum() []Change {
 	var out []Change
 	for i := range a.Brokers {
 		if b := &a.Brokers[i]; b.Err == nil {

@@ -26,9 +26,9 @@ func TestAuditFile(t *testing.T) {
 	produce(ctx, t, address, 0, 3)
 	consume(ctx, t, address, 0, 3)
 	operator := kadm.NewClient(client(t, address))
-	made, err := operator.CreateACLs(ctx, kadm.NewACLs().Deny("User:ANONYMOUS").DenyHosts().Topics("secret").Operations(kadm.OpAll))
-	if err != nil || made[0].Err != nil {
-		t.Fatal(made, err)
+	created, err := operator.CreateACLs(ctx, kadm.NewACLs().Deny("User:ANONYMOUS").DenyHosts().Topics("secret").Operations(kadm.OpAll))
+	if err != nil || created[0].Err != nil {
+		t.Fatal(created, err)
 	}
 	if _, err := operator.ListTopics(ctx, "secret"); err == nil {
 		t.Fatal("describing a denied topic succeeded")

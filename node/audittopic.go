@@ -38,7 +38,7 @@ const (
 func (n *running) openTrails() (end func()) {
 	cfg, log := n.cfg, n.options.Logger
 	n.topicWriter = &auditTopic{cfg: cfg, options: link.Options{
-		Dial: n.dialer.Dial, ClientID: fmt.Sprintf("kvorum-audit-%d", cfg.ID), Peer: "broker", MaxAnswer: 1 << 20, Negotiate: true,
+		Dial: n.dialer.Dial, ClientID: fmt.Sprintf("kvorum-audit-%d", cfg.ID), Peer: "broker", MaxResponse: 1 << 20, Negotiate: true,
 	}}
 	n.trails = auditfile.Trails{auditfile.Open(&cfg.Audit, cfg.ID, log), auditfile.OpenTopic(&cfg.Audit, cfg.ID, n.topicWriter.write, log)}
 	return func() {

@@ -82,7 +82,7 @@ func principalAt(node *config.Node, l *config.Listener) string {
 
 // Allowed reports whether the operation in q is allowed as of image im or later. If im is empty because the node has not replayed its log yet, only
 // super users are allowed.
-func (a *authorizer) Allowed(im *image.Image, q security.Question) bool {
+func (a *authorizer) Allowed(im *image.Image, q security.Action) bool {
 	if im.At().Offset < 0 {
 		return a.rules.SuperUser(q.Principal)
 	}
@@ -90,7 +90,7 @@ func (a *authorizer) Allowed(im *image.Image, q security.Question) bool {
 }
 
 // AllowedSome reports whether the principal may perform the operation on at least one resource of the type in q.
-func (a *authorizer) AllowedSome(im *image.Image, q security.Question) bool {
+func (a *authorizer) AllowedSome(im *image.Image, q security.Action) bool {
 	if im.At().Offset < 0 {
 		return a.rules.SuperUser(q.Principal)
 	}

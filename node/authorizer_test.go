@@ -23,7 +23,7 @@ import (
 func TestAuthorizerFollowsImages(t *testing.T) {
 	a := newAuthorizer(&config.Node{Authorizer: true, SuperUsers: []string{"User:root"}, AllowEveryoneIfNoACLFound: true})
 	allowed := func(im *image.Image, user string) bool {
-		q := security.Question{Principal: "User:" + user, Host: "10.0.0.1", Operation: 4, ResourceType: 2, Resource: "t"}
+		q := security.Action{Principal: "User:" + user, Host: "10.0.0.1", Operation: 4, ResourceType: 2, Resource: "t"}
 		one, some := a.Allowed(im, q), a.AllowedSome(im, q)
 		if one && !some {
 			t.Errorf("%s: Allowed is true but AllowedSome is false", user)

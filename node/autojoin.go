@@ -45,7 +45,7 @@ func voterRequest(meta *nodedir.MetaProperties, endpoints []image.Endpoint) *kms
 // autoJoinQuorum asks the active controller to add this controller as a voter, and retries until it is one (controller.quorum.auto.join.enable).
 func (c *controllerRole) autoJoinQuorum(ctx context.Context) {
 	lastError := ""
-	for clock.Rest(ctx, autoJoinInterval) {
+	for clock.Sleep(ctx, autoJoinInterval) {
 		if slices.ContainsFunc(c.log.Members(), func(m raft.Member) bool { return m.NodeID == c.meta.NodeID && m.DirectoryID == c.meta.DirectoryID }) {
 			return
 		}
@@ -85,7 +85,7 @@ func (c *controllerRole) sendVoterChange(ctx context.Context, leader kafka.Endpo
 	ctx, cancel := context.WithTimeout(ctx, 2*addVoterTimeout)
 	defer cancel()
 	conn, err := link.Open(ctx, leader, link.Options{
-		Dial: c.dialer.Dial, ClientID: fmt.Sprintf("kvorum-join-%d", c.cfg.ID), Peer: "controller", MaxAnswer: 1 << 20, Negotiate: true,
+		Dial: c.dialer.Dial, ClientID: fmt.Sprintf("kvorum-join-%d", c.cfg.ID), Peer: "controller", MaxResponse: 1 << 20, Negotiate: true,
 	})
 	if err != nil {
 		return err

@@ -33,7 +33,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 	}
 	var source *quorum.Source
 	if c == nil {
-		if err := n.disk.AwaitRoom(ctx); err != nil {
+		if err := n.disk.WaitForSpace(ctx); err != nil {
 			return nil, err
 		}
 	} else {

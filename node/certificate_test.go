@@ -65,9 +65,9 @@ func certificate(t *testing.T, end time.Time, authority *x509.Certificate, key, 
 	if err != nil {
 		t.Fatal(err)
 	}
-	made, err := x509.ParseCertificate(raw)
+	created, err := x509.ParseCertificate(raw)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return made
+	return created
 }

@@ -23,21 +23,21 @@ type Console interface {
 // consolePort serves the console on the HTTP listener. It creates the console on the first page request, so an unused console costs nothing.
 type consolePort struct {
 	cfg  *config.Node
-	open func(*Door) (Console, error)
+	open func(*ConsoleAccess) (Console, error)
 	// metadata returns the cluster's metadata. It points to a nil function while the node is not serving.
 	metadata atomic.Pointer[func() *image.Image]
 	opened   chan Console // capacity 1; passes the latest console to watch
-	served   func() Served
+	served   func() RequestStats
 	keys     *secure.Server // TLS of the HTTP listener; nil for plaintext
 	logger   *slog.Logger
 
 	mu     sync.Mutex
-	access Door // what pages was created with
+	access ConsoleAccess // what pages was created with
 	pages  Console
 }
 
 // newConsolePort returns nil if the console is disabled.
-func newConsolePort(cfg *config.Node, o *Options, keys *secure.Server, served func() Served) *consolePort {
+func newConsolePort(cfg *config.Node, o *Options, keys *secure.Server, served func() RequestStats) *consolePort {
 	if !cfg.Console || o.Console == nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (p *consolePort) current() (Console, error) {
 		return p.pages, nil
 	}
 	access.Brokers = func() []string { return addressesOf(p.cfg, p.image(), access.Listener) }
-	access.Served, access.Certified = p.served, p.clientPrincipal
+	access.Stats, access.ClientPrincipal = p.served, p.clientPrincipal
 	pages, err := p.open(access)
 	if err != nil { // the error may contain local file paths, so only log it
 		p.logger.Warn("cannot create the console", "error", err)

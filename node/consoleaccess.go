@@ -11,9 +11,9 @@ import (
 	"kvorum/security/login"
 )
 
-// Door describes how the console connects to the brokers. The console connects as an ordinary client and does not act as the node, so users cannot
+// ConsoleAccess describes how the console connects to the brokers. The console connects as an ordinary client and does not act as the node, so users cannot
 // see or do more through it than they could directly.
-type Door struct {
+type ConsoleAccess struct {
 	// Listener is the name of the broker listener, and Security is its security protocol.
 	Listener string
 	Security kafka.SecurityProtocol
@@ -22,8 +22,8 @@ type Door struct {
 	Mechanisms []string
 	// OAuth is the OpenID Connect provider for OAUTHBEARER login, or nil if there is none.
 	OAuth *config.ConsoleOAuth
-	// Certified returns the principal of a request's client certificate, or "" if there is no certificate.
-	Certified func(*http.Request) (string, error)
+	// ClientPrincipal returns the principal of a request's client certificate, or "" if there is no certificate.
+	ClientPrincipal func(*http.Request) (string, error)
 	// Trusted holds the ssl.* client properties that verify the brokers' certificates.
 	Trusted map[string]string
 	// Controllers holds the client properties for connecting to the controllers. With authentication, they are this node's own credentials and may be
@@ -37,8 +37,8 @@ type Door struct {
 	WatcherName string
 	// Brokers returns the bootstrap addresses, as HOST:PORT.
 	Brokers func() []string
-	// Served returns the node's request statistics since startup.
-	Served func() Served
+	// Stats returns the node's request statistics since startup.
+	Stats func() RequestStats
 	// Names lists the host names by which a browser can reach the console on this node.
 	Names []string
 	// Changes reports whether the console may change the cluster.
@@ -56,7 +56,7 @@ var (
 )
 
 // same reports whether a console created for d is also valid for other.
-func (d *Door) same(other *Door) bool {
+func (d *ConsoleAccess) same(other *ConsoleAccess) bool {
 	return d.Listener == other.Listener && d.Security == other.Security && slices.Equal(d.Mechanisms, other.Mechanisms) &&
 		d.WatcherBroker == other.WatcherBroker // empty until the node's broker is registered
 }
@@ -64,7 +64,7 @@ func (d *Door) same(other *Door) bool {
 // consoleAccess selects the broker listener for the console. If any listener of any broker requires SASL, users must log in even if other listeners
 // are unsecured, because those are meant for nodes or are being phased out. Without SASL it prefers a TLS listener, so that the console, which has no
 // client certificate, does not bypass mutual TLS.
-func consoleAccess(cfg *config.Node, im *image.Image) (*Door, error) {
+func consoleAccess(cfg *config.Node, im *image.Image) (*ConsoleAccess, error) {
 	all := listenersOf(cfg, im)
 	if len(all) == 0 {
 		return nil, errNoBrokers
@@ -94,8 +94,8 @@ func loginListener(cfg *config.Node, all []image.Endpoint) (at kafka.Endpoint, m
 	return at, mechanisms
 }
 
-func newConsoleAccess(cfg *config.Node, im *image.Image, e kafka.Endpoint, mechanisms []string) *Door {
-	d := &Door{Listener: e.Listener, Security: e.Security, Mechanisms: mechanisms, Trusted: trustedAt(cfg, e), Changes: cfg.ConsoleChanges,
+func newConsoleAccess(cfg *config.Node, im *image.Image, e kafka.Endpoint, mechanisms []string) *ConsoleAccess {
+	d := &ConsoleAccess{Listener: e.Listener, Security: e.Security, Mechanisms: mechanisms, Trusted: trustedAt(cfg, e), Changes: cfg.ConsoleChanges,
 		Registry: cfg.ConsoleRegistry}
 	if at := cfg.ControllerListener; len(mechanisms) == 0 {
 		d.Controllers = trustedAt(cfg, kafka.Endpoint{Listener: at.Name, Security: at.Security})
@@ -195,7 +195,7 @@ func trustedAt(cfg *config.Node, e kafka.Endpoint) map[string]string {
 	if own := listenerOf(cfg, e.Listener); own != nil && own.TLS != nil {
 		from := own.TLS.Trusted
 		out["ssl.truststore.location"], out["ssl.truststore.password"], out["ssl.truststore.certificates"] = from.File, from.Password, from.PEM
-		if own.TLS.AnyHost {
+		if own.TLS.SkipHostnameCheck {
 			out[check] = ""
 		}
 		return out

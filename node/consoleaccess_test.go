@@ -87,7 +87,7 @@ func TestConsoleHasNoNodeCredentials(t *testing.T) {
 // the log and not to the client.
 func TestConsoleUnavailable(t *testing.T) {
 	var log bytes.Buffer
-	o := &Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), Console: func(*Door) (Console, error) { return nil, errors.New("open ca.pem") }}
+	o := &Options{Logger: slog.New(slog.NewTextHandler(&log, nil)), Console: func(*ConsoleAccess) (Console, error) { return nil, errors.New("open ca.pem") }}
 	if newConsolePort(&config.Node{}, o, nil, nil) != nil {
 		t.Error("got a console although it is disabled")
 	}
@@ -108,7 +108,7 @@ func TestConsoleUnavailable(t *testing.T) {
 // without charts and certificate login.
 func TestConsoleRecreatedAfterBrokerRegisters(t *testing.T) {
 	var watchers []string
-	o := &Options{Logger: slog.New(slog.DiscardHandler), Console: func(d *Door) (Console, error) {
+	o := &Options{Logger: slog.New(slog.DiscardHandler), Console: func(d *ConsoleAccess) (Console, error) {
 		watchers = append(watchers, d.WatcherBroker)
 		return struct{ Console }{}, nil
 	}}

@@ -75,7 +75,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	}
 	autoJoin := identity.Joins && n.cfg.Raft.AutoJoin && !identity.Removed
 	raftConfig.Disk, raftConfig.ReplacesLost = n.disk, autoJoin
-	if err := n.disk.AwaitRoom(ctx); err != nil {
+	if err := n.disk.WaitForSpace(ctx); err != nil {
 		return nil, err
 	}
 	if err := n.rejectSecondQuorum(ctx, identity); err != nil {
@@ -104,7 +104,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if c.migration, err = openMigration(n.cfg.Migration, n.meta, n.dialer.Dial, n.options.Logger); err != nil {
 		return nil, err
 	}
-	c.audit = listener.NewAudit(n.options.Logger.With("component", "quorum"), n.cfg.Authorizer).To(n.trails, nil)
+	c.audit = listener.NewAudit(n.options.Logger.With("component", "quorum"), n.cfg.Authorizer).WithTrail(n.trails, nil)
 	cfg, err := c.config(identity)
 	if err != nil {
 		return nil, err
@@ -129,14 +129,14 @@ func ownAddress(a net.Addr) netip.Addr {
 
 // openLog opens the metadata log store and starts Raft on it.
 func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err error) {
-	o := metadatalog.Options{Log: cfg.Logger, NoRoom: c.disk.NoRoom}
+	o := metadatalog.Options{Log: cfg.Logger, WaitForSpace: c.disk.WaitToRetry}
 	if c.store, err = metadatalog.Open(filepath.Join(cfg.Dir, nodedir.StoreDir), o); err != nil {
 		return err
 	}
 	if err := c.checkMark(); err != nil {
 		return err
 	}
-	if c.ahead, err = quorum.BeginToRead(cfg.Dir); err != nil {
+	if c.ahead, err = quorum.StartReadAhead(cfg.Dir); err != nil {
 		return err
 	}
 	log, err := raft.New(cfg, c.store)
@@ -156,7 +156,7 @@ func (c *controllerRole) openLog(ctx context.Context, cfg raft.Config) (err erro
 // Raft replica.
 func rejoinIfRemoved(cfg *config.Node, logger *slog.Logger) error {
 	dir := filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)
-	was, err := raft.BeginAnew(dir, func(others map[kafka.NodeID]string) error {
+	was, err := raft.ResetRemoved(dir, func(others map[kafka.NodeID]string) error {
 		identity, err := nodedir.ReadIdentity(dir)
 		if err != nil {
 			return err
@@ -308,12 +308,12 @@ func (c *controllerRole) serve(ctx context.Context) error {
 
 // listen creates the listener for l on its already bound socket.
 func (c *controllerRole) listen(ctx context.Context, l *config.Listener, handlers *protocol.Handlers[listener.Handler]) (*listener.Listener, error) {
-	most := listener.MostConnections(vfs.DescriptorLimit(), len(c.cfg.Listeners))
+	maximum := listener.ConnectionLimit(vfs.DescriptorLimit(), len(c.cfg.Listeners))
 	limits := config.Layers{Static: c.cfg.Static}.Limits(l.Name)
 	return listener.New(ctx, listener.Config{
 		Name: l.Name, Addr: l.Bind.String(), Listen: c.sockets.take(l.Name), TLS: c.tls(l.Name), Authenticate: c.authenticate(l.Name),
 		Handlers: handlers, Features: c.ctl.Features, Budget: c.budget, Slots: c.slots, Quotas: c.quotas,
-		MaxConnections: min(limits.Max, most), MaxConnectionRate: limits.Rate, IdleTimeout: max(0, c.cfg.Connections.MaxIdle),
+		MaxConnections: min(limits.Max, maximum), MaxConnectionRate: limits.Rate, IdleTimeout: max(0, c.cfg.Connections.MaxIdle),
 		MaxRequestBytes: c.cfg.MaxRequestBytes, MaxLoginBytes: l.SASL.Message(), SlowRequest: c.cfg.SlowRequest,
 		Events: c.events(), Audit: c.audit, Log: c.options.Logger,
 	})

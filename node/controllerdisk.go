@@ -11,12 +11,12 @@ import (
 )
 
 // logDirsHandler handles DescribeLogDirs on a controller. It reports the usage of the metadata log's disk and lists no partitions.
-func logDirsHandler(status func() diskspace.Status) quorum.OwnAnswer {
+func logDirsHandler(status func() diskspace.Status) quorum.OwnHandler {
 	return func(_ context.Context, req *protocol.Request) kmsg.Response {
 		resp, s := req.Response().(*kmsg.DescribeLogDirsResponse), status()
 		dir := kmsg.NewDescribeLogDirsResponseDir()
 		dir.Dir, dir.TotalBytes, dir.UsableBytes = s.Directory, s.Total, s.Free
-		if s.NoFiles() {
+		if s.LowOnInodes() {
 			dir.UsableBytes = 0 // the protocol has no field for inodes
 		}
 		resp.Dirs = append(resp.Dirs, dir)

@@ -9,7 +9,7 @@ import (
 // openCertificates loads the keys and certificates of the controller's TLS listeners, and sets up authentication for its SASL listeners.
 func (c *controllerRole) openCertificates() error {
 	c.certificates, c.logins = map[string]*secure.Server{}, map[string]*secure.Logins{}
-	known := secure.Known{Image: func() *image.Image { return c.ctl.State().Image }, Cluster: c.meta.ClusterID}
+	known := secure.CredentialSource{Image: func() *image.Image { return c.ctl.State().Image }, Cluster: c.meta.ClusterID}
 	for i := range c.cfg.Listeners {
 		l := &c.cfg.Listeners[i]
 		if l.SASL != nil {

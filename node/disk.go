@@ -37,7 +37,7 @@ func reclaimDiskSpace(node *config.Node, disk *diskspace.Disk, logger *slog.Logg
 		return
 	}
 	broker.RemoveDeleted(node.LogDirs, logger)
-	disk.Look()
+	disk.Refresh()
 }
 
 // closeTimeout returns how long a stopping node may take to close its files while the metadata log's disk is full. A broker gets longer, because its
@@ -75,7 +75,7 @@ func runUnlessStalled(ctx context.Context, disk *diskspace.Disk, timeout time.Du
 			return err
 		case <-time.After(timeout):
 		}
-		if s := disk.Look(); s.Stalled {
+		if s := disk.Refresh(); s.Stalled {
 			return fmt.Errorf("stopped without closing the metadata log (no data is lost): %s", s.Problem())
 		}
 	}

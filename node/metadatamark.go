@@ -80,7 +80,7 @@ func (c *controllerRole) checkMarkIn(dir string) error {
 func (c *controllerRole) keepMark(ctx context.Context) {
 	marked, failing := map[string]kafka.Offset{}, map[string]bool{}
 	for running := true; running; {
-		running = clock.Rest(ctx, markInterval)
+		running = clock.Sleep(ctx, markInterval)
 		end := c.store.EndOffset()
 		behind := slices.DeleteFunc(c.markDirs(), func(dir string) bool { return marked[dir] == end })
 		if len(behind) == 0 || c.disk.Status().State != diskspace.Enough || c.storageLost() {

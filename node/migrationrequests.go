@@ -16,8 +16,8 @@ import (
 )
 
 // migrationHandlers returns the handlers for the migration requests. r is nil if the controller is not migrating.
-func migrationHandlers(node kafka.NodeID, r *run.Runner) map[protocol.Key]quorum.OwnAnswer {
-	return map[protocol.Key]quorum.OwnAnswer{
+func migrationHandlers(node kafka.NodeID, r *run.Runner) map[protocol.Key]quorum.OwnHandler {
+	return map[protocol.Key]quorum.OwnHandler{
 		protocol.KeyDescribeMigration: func(_ context.Context, req *protocol.Request) kmsg.Response {
 			if r == nil {
 				return protocol.Failure(req, errNoMigration)
@@ -61,8 +61,8 @@ func progressOf(node kafka.NodeID, r *run.Runner) progress.Progress {
 	if !s.Since.IsZero() && s.Action != "" {
 		p.SinceMs = s.Since.UnixMilli()
 	}
-	for _, b := range s.Told {
-		update := progress.Told{Broker: b.Broker, Address: b.Address, Offset: b.Told, Lag: b.Lag}
+	for _, b := range s.BrokerSync {
+		update := progress.Told{Broker: b.Broker, Address: b.Address, Offset: b.AckedOffset, Lag: b.Lag}
 		if b.Err != nil {
 			update.Error = b.Err.Error()
 		}

@@ -34,7 +34,7 @@ type Options struct {
 	Intercept listener.Interceptor
 	// Console creates the console for kvorum.console.enable. It is called on the first page request, and again if the way in which the console connects
 	// to the brokers changes. If it is nil, there is no console.
-	Console func(*Door) (Console, error)
+	Console func(*ConsoleAccess) (Console, error)
 }
 
 // Serving holds the addresses on which a node serves.
@@ -92,7 +92,7 @@ func Run(ctx context.Context, cfg *config.Node, o Options) error {
 	warnIfPeersUnauthorized(cfg, o.Logger)
 	if port != nil {
 		n.web = serveHTTP(port, keys, statusSources{node: cfg.ID, disk: disk, meter: n.meter, trails: n.trails, logger: o.Logger},
-			newConsolePort(cfg, &o, keys, func() Served { return requestStats(n.meter) }))
+			newConsolePort(cfg, &o, keys, func() RequestStats { return requestStats(n.meter) }))
 		defer n.web.close()
 	}
 	for {

@@ -58,7 +58,7 @@ func joinAdvice(meta *nodedir.MetaProperties) string {
 // describeController sends DescribeCluster to a controller. It returns nil if there is no response.
 func (n *running) describeController(ctx context.Context, at kafka.Endpoint) *kmsg.DescribeClusterResponse {
 	conn, err := link.Open(ctx, at, link.Options{
-		Dial: n.dialer.Dial, ClientID: fmt.Sprintf("kvorum-start-%d", n.cfg.ID), Peer: "controller", MaxAnswer: 1 << 20, Negotiate: true,
+		Dial: n.dialer.Dial, ClientID: fmt.Sprintf("kvorum-start-%d", n.cfg.ID), Peer: "controller", MaxResponse: 1 << 20, Negotiate: true,
 	})
 	if err != nil {
 		return nil

@@ -18,7 +18,7 @@ import (
 func exchange(ctx context.Context, t *testing.T, at net.Addr, req kmsg.Request) kmsg.Response {
 	t.Helper()
 	address := at.(*net.TCPAddr)
-	conn, err := link.Open(ctx, kafka.Endpoint{Host: address.IP.String(), Port: uint16(address.Port)}, link.Options{Dial: link.Plaintext, MaxAnswer: 1 << 20})
+	conn, err := link.Open(ctx, kafka.Endpoint{Host: address.IP.String(), Port: uint16(address.Port)}, link.Options{Dial: link.Plaintext, MaxResponse: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -82,10 +82,10 @@ func TestUserQuotas(t *testing.T) {
 				"listener.security.protocol.map=CLIENTS:"+c.protocol+",PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT")...))
 			operator := client(t, address, c.operator)
 			if c.protocol != "SSL" {
-				made, err := kadm.NewClient(operator).AlterUserSCRAMs(ctx, nil,
+				created, err := kadm.NewClient(operator).AlterUserSCRAMs(ctx, nil,
 					[]kadm.UpsertSCRAM{{User: "orders", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "secret"}})
-				if err != nil || made.Error() != nil {
-					t.Fatal(made, err)
+				if err != nil || created.Error() != nil {
+					t.Fatal(created, err)
 				}
 			}
 			const much = 1e12

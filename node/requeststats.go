@@ -7,15 +7,15 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Served holds the node's request statistics since startup.
-type Served struct {
+// RequestStats holds the node's request statistics since startup.
+type RequestStats struct {
 	Requests uint64
 	// Writes is the cumulative latency histogram of Produce requests, keyed by upper bound in seconds. The +Inf entry is the total count.
 	Writes map[float64]uint64
 }
 
 // requestStats reads the request statistics from the listeners' meter, which also feeds /metrics.
-func requestStats(meter prometheus.Collector) (s Served) {
+func requestStats(meter prometheus.Collector) (s RequestStats) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(meter)
 	families, _ := registry.Gather() // metrics that fail here are also missing from /metrics

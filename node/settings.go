@@ -205,7 +205,7 @@ func coreConfig(node *config.Node, meta *nodedir.MetaProperties, identity *noded
 		MaxIdleMs:         node.Metadata.MaxIdleInterval.Milliseconds(),
 		Authors:           node.Metadata.Authors,
 		PropagationWaitMs: node.Cluster.PropagationMaxWait.Milliseconds(), InterBrokerListener: node.InterBrokerListener,
-		EntersInterBroker: node.Peers[node.InterBrokerListener] != nil,
+		CanUseInterBroker: node.Peers[node.InterBrokerListener] != nil,
 		UncleanIntervalMs: node.Cluster.UncleanLeaderElectionInterval.Milliseconds(),
 		MaxParked:         node.Cluster.MaxInflight,
 		MutationWindow:    quota.Window(node.MutationQuotas),

@@ -23,7 +23,7 @@ func TestDeletedMetadataLogIsReportedOverHTTP(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)); err != nil {
 		t.Fatal(err)
 	}
-	for clock.Rest(ctx, 20*time.Millisecond) {
+	for clock.Sleep(ctx, 20*time.Millisecond) {
 		if _, body := get(ctx, t, at.HTTP, "/health"); strings.Contains(body, ".checkpoint") && strings.Contains(body, `"active":false`) {
 			break
 		}

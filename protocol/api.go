@@ -75,9 +75,9 @@ const (
 	MinFrame = 8
 	// DefaultMaxFrame is Kafka's default for socket.request.max.bytes.
 	DefaultMaxFrame = 100 << 20
-	// MaxFrameBeforeLogin is Kafka's default for sasl.server.max.receive.size, which is large enough for the tokens of some SASL mechanisms. It also
+	// MaxFrameBeforeAuth is Kafka's default for sasl.server.max.receive.size, which is large enough for the tokens of some SASL mechanisms. It also
 	// applies to unsupported requests, which are read only to be rejected.
-	MaxFrameBeforeLogin = 512 << 10
+	MaxFrameBeforeAuth = 512 << 10
 )
 
 // Lookup returns the table entry for an API key.

@@ -89,7 +89,7 @@ func innerCost(body []byte) int {
 // envelope returns that error instead, which makes the broker rediscover the controller and retry.
 func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 	resp := kmsg.NewPtrEnvelopeResponse()
-	if SaysNotController(body) {
+	if HasNotController(body) {
 		resp.ErrorCode = int16(errors.NotController)
 		return resp
 	}
@@ -98,8 +98,8 @@ func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 	return resp
 }
 
-// SaysNotController reports whether a response contains NOT_CONTROLLER at any depth.
-func SaysNotController(body kmsg.Response) bool {
+// HasNotController reports whether a response contains NOT_CONTROLLER at any depth.
+func HasNotController(body kmsg.Response) bool {
 	return hasError(reflect.ValueOf(body), errors.NotController)
 }
 

@@ -115,9 +115,9 @@ type Features struct {
 	NodeID    int32
 }
 
-// MeantForAnother reports whether an ApiVersions request was intended for a different node. This can happen if a proxy misroutes it or an address now
+// Misrouted reports whether an ApiVersions request was intended for a different node. This can happen if a proxy misroutes it or an address now
 // belongs to another cluster.
-func (f *Features) MeantForAnother(req *kmsg.ApiVersionsRequest) bool {
+func (f *Features) Misrouted(req *kmsg.ApiVersionsRequest) bool {
 	return f.ClusterID != "" && req.Version >= 5 && req.ClusterID != nil && (*req.ClusterID != f.ClusterID || req.NodeID != f.NodeID)
 }
 
@@ -150,7 +150,7 @@ func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kms
 	case !wellFormed(req):
 		resp.ErrorCode = int16(errors.InvalidRequest)
 		return resp
-	case f.MeantForAnother(req):
+	case f.Misrouted(req):
 		resp.ErrorCode = int16(errors.RebootstrapRequired)
 		return resp
 	}

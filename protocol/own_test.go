@@ -50,9 +50,9 @@ func TestOwnRequests(t *testing.T) {
 			}
 		}
 		failed := Failure(got, errors.New(errors.ClusterAuthorizationFailed, "no"))
-		answer := AppendResponse(nil, 7, failed)
+		response := AppendResponse(nil, 7, failed)
 		back := got.Response()
-		if id, err := ReadResponse(answer[4:], back); err != nil || id != 7 || !bytes.Equal(back.AppendTo(nil), failed.AppendTo(nil)) {
+		if id, err := ReadResponse(response[4:], back); err != nil || id != 7 || !bytes.Equal(back.AppendTo(nil), failed.AppendTo(nil)) {
 			t.Errorf("%T: error response %+v decoded as %+v: %v", req, failed, back, err)
 		}
 	}

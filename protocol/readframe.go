@@ -30,9 +30,9 @@ func ReadFrame(r io.Reader, limit int, into []byte) ([]byte, error) {
 	return into, err
 }
 
-// ReadAnswer combines ReadFrame and ReadResponse to read the response with correlation ID id. resp may share memory with the returned frame. If the
+// ReadResponseFrame combines ReadFrame and ReadResponse to read the response with correlation ID id. resp may share memory with the returned frame. If the
 // correlation ID does not match, resp is not modified.
-func ReadAnswer(r io.Reader, limit int, into []byte, id int32, resp kmsg.Response) ([]byte, error) {
+func ReadResponseFrame(r io.Reader, limit int, into []byte, id int32, resp kmsg.Response) ([]byte, error) {
 	frame, err := ReadFrame(r, limit, into)
 	if err != nil {
 		return frame, err

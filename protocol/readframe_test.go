@@ -53,10 +53,10 @@ func TestReadAnswer(t *testing.T) {
 	resp.ErrorCode = 25
 	frame := prefixed(resp.AppendTo(binary.BigEndian.AppendUint32(nil, 7)))
 	got := kmsg.NewPtrHeartbeatResponse()
-	if _, err := ReadAnswer(bytes.NewReader(frame), 100, nil, 7, got); err != nil || got.ErrorCode != 25 {
+	if _, err := ReadResponseFrame(bytes.NewReader(frame), 100, nil, 7, got); err != nil || got.ErrorCode != 25 {
 		t.Errorf("%+v, %v", got, err)
 	}
-	if _, err := ReadAnswer(bytes.NewReader(frame), 100, nil, 8, got); err == nil || !strings.Contains(err.Error(), "correlation ID 7, expected 8") {
+	if _, err := ReadResponseFrame(bytes.NewReader(frame), 100, nil, 8, got); err == nil || !strings.Contains(err.Error(), "correlation ID 7, expected 8") {
 		t.Errorf("wrong correlation ID: %v", err)
 	}
 }

@@ -22,18 +22,18 @@ type RestoredPartition struct {
 	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
 }
 
-// DeletedQuestion is the document of a DeletedTopics request. The broker responds with a list of storage.Kept.
-type DeletedQuestion struct {
-	Do      DeletedDeed   `json:"do"`
-	TopicID kafka.TopicID `json:"topic_id,omitzero"`
+// DeletedTopicsQuery is the document of a DeletedTopics request. The broker responds with a list of storage.Kept.
+type DeletedTopicsQuery struct {
+	Do      DeletedTopicsAction `json:"do"`
+	TopicID kafka.TopicID       `json:"topic_id,omitzero"`
 }
 
-// DeletedDeed is the action that a broker performs on the logs of retained topics.
-type DeletedDeed string
+// DeletedTopicsAction is the action that a broker performs on the logs of retained topics.
+type DeletedTopicsAction string
 
 // The actions of a DeletedTopics request.
 const (
-	ListDeleted  DeletedDeed = "list"
-	HoldDeleted  DeletedDeed = "hold" // postpone the removal of a topic's logs for several minutes
-	PurgeDeleted DeletedDeed = "purge"
+	ListDeleted  DeletedTopicsAction = "list"
+	HoldDeleted  DeletedTopicsAction = "hold" // postpone the removal of a topic's logs for several minutes
+	PurgeDeleted DeletedTopicsAction = "purge"
 )

@@ -15,7 +15,7 @@ import (
 
 // Authorizer reports whether the ACLs in an image allow a principal to perform an operation on a resource. With the empty image, only super users are
 // authorized.
-type Authorizer func(im *image.Image, q security.Question) bool
+type Authorizer func(im *image.Image, q security.Action) bool
 
 // authorize enforces the authorization rule that the API table defines for api. Rules that have a Reason are enforced by the code that handles the
 // request instead.
@@ -76,7 +76,7 @@ func (c *Controller) allowed(from origin) func(operation, resourceType int8, res
 	if c.cfg.Authorize == nil {
 		return nil
 	}
-	base := security.Question{Principal: from.principal.String(), Host: kafka.HostText(from.client), Secured: c.secured(from.listener)}
+	base := security.Action{Principal: from.principal.String(), Host: kafka.HostText(from.client), Secured: c.secured(from.listener)}
 	return func(operation, resourceType int8, resource string) bool {
 		im := image.Empty()
 		if s := c.State(); c.replayed(s) {

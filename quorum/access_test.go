@@ -18,7 +18,7 @@ import (
 func TestAuthorizerSeesListenerSecurity(t *testing.T) {
 	c := &Controller{}
 	c.cfg.Core.Endpoints = []image.Endpoint{{Name: "CONTROLLER"}, {Name: "CLOSED", SecurityProtocol: int16(kafka.SSL)}}
-	c.cfg.Authorize = func(_ *image.Image, q security.Question) bool { return q.Secured }
+	c.cfg.Authorize = func(_ *image.Image, q security.Action) bool { return q.Secured }
 	c.state.Store(&core.State{Image: image.Empty()})
 	for name, want := range map[string]bool{"CONTROLLER": false, "CLOSED": true} {
 		if got := c.allowed(origin{listener: name})(9, 4, kafka.ClusterResource); got != want {
@@ -31,7 +31,7 @@ func TestAuthorizerSeesListenerSecurity(t *testing.T) {
 // instead of being denied.
 func TestAuthorizationWaitsForLogReplay(t *testing.T) {
 	c := &Controller{startupEnd: 5, done: make(chan struct{})}
-	c.cfg.Authorize = func(im *image.Image, q security.Question) bool {
+	c.cfg.Authorize = func(im *image.Image, q security.Action) bool {
 		return q.Principal == "User:root" || q.Principal == "User:broker" && im.At().Offset == 4
 	}
 	changed := make(chan struct{})
@@ -73,8 +73,8 @@ func TestNotControllerDuringLogReplay(t *testing.T) {
 	cancel()
 	r := &protocol.Request{Header: protocol.Header{Key: protocol.Key(kmsg.CreateTopics.Int16())}, Body: kmsg.NewPtrCreateTopicsRequest()}
 	r.Body.(*kmsg.CreateTopicsRequest).Topics = append(r.Body.(*kmsg.CreateTopicsRequest).Topics, kmsg.NewCreateTopicsRequestTopic())
-	if answer := c.submit(ctx, origin{}, r, 0); !protocol.SaysNotController(answer) {
-		t.Errorf("got %+v, want NOT_CONTROLLER", answer)
+	if response := c.submit(ctx, origin{}, r, 0); !protocol.HasNotController(response) {
+		t.Errorf("got %+v, want NOT_CONTROLLER", response)
 	}
 }
 

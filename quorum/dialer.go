@@ -30,7 +30,7 @@ type dialer struct {
 }
 
 func newDialer(report func(context.Context, core.Dialed)) *dialer {
-	return &dialer{workQueue: newWorkQueue[core.Dial](), report: report, timeout: dialTimeout, responseTimeout: core.QuestionMs * time.Millisecond}
+	return &dialer{workQueue: newWorkQueue[core.Dial](), report: report, timeout: dialTimeout, responseTimeout: core.LivenessTimeoutMs * time.Millisecond}
 }
 
 // run executes dials until ctx is done, and then waits for the dials in progress.
@@ -43,7 +43,7 @@ func (d *dialer) dial(ctx context.Context, dial core.Dial) core.Dialed {
 	ev := core.Dialed{Broker: dial.Broker, Epoch: dial.Epoch, Number: dial.Number, Answers: make([]core.DialAnswer, len(dial.Addresses))}
 	var all sync.WaitGroup
 	for i, address := range dial.Addresses {
-		all.Go(func() { ev.Answers[i] = d.dialAddress(ctx, address, dial.Ask) })
+		all.Go(func() { ev.Answers[i] = d.dialAddress(ctx, address, dial.CheckLiveness) })
 	}
 	all.Wait()
 	return ev
@@ -57,7 +57,7 @@ func (d *dialer) dialAddress(ctx context.Context, address string, send bool) cor
 		return core.DialAnswer{Refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	defer conn.Close()
-	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Spoke: send && responds(conn, d.responseTimeout)}
+	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Responded: send && responds(conn, d.responseTimeout)}
 }
 
 // readAttempts is the number of reads that the wait for a response is split into. A read whose deadline has passed fails even if data has arrived.
@@ -79,7 +79,7 @@ func responds(conn net.Conn, within time.Duration) bool {
 	return false
 }
 
-// ConnectionClosed must be called, with the reason, for every connection that closes on the controller's listeners (listener.Events.Closed).
+// ConnectionClosed must be called, with the reason, for every connection that closes on the controller's listeners (listener.Events.Secured).
 func (c *Controller) ConnectionClosed(peer listener.Peer, why listener.Reason) {
 	if _, ok := c.watched.LoadAndDelete(peer.Conn); !ok {
 		return

@@ -16,14 +16,14 @@ import (
 func dialOnce(t *testing.T, timeout time.Duration, addresses ...string) []core.DialAnswer {
 	t.Helper()
 	defer testleak.None(t)
-	answers := make(chan core.Dialed, 1)
-	d := newDialer(func(_ context.Context, ev core.Dialed) { answers <- ev })
+	responses := make(chan core.Dialed, 1)
+	d := newDialer(func(_ context.Context, ev core.Dialed) { responses <- ev })
 	d.timeout = timeout
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() { defer close(ended); d.run(ctx) }()
 	d.submit([]core.Dial{{Broker: 7, Epoch: 8, Number: 9, Addresses: addresses}})
-	ev := <-answers
+	ev := <-responses
 	cancel()
 	<-ended
 	d.submit([]core.Dial{{}}) // must not block after the dialer has stopped
@@ -95,7 +95,7 @@ func TestDialDetectsResponsiveProcess(t *testing.T) {
 		if c.responds {
 			d.responseTimeout = testTimeout // the peer may respond late on a busy machine
 		}
-		if got := d.dialAddress(t.Context(), serve(c.handle), true); got.Reached == "" || got.Spoke != c.responds {
+		if got := d.dialAddress(t.Context(), serve(c.handle), true); got.Reached == "" || got.Responded != c.responds {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}

@@ -70,7 +70,7 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 // has fetched.
 func isSteady(req *kmsg.FetchRequest) (steady, applied bool) {
 	req.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == kafka.TagSteady {
+		if tag == kafka.TagRegularFetch {
 			steady, applied = true, len(value) == 1 && value[0] == kafka.TagApplied
 		}
 	})

@@ -66,7 +66,7 @@ func (c *Controller) followActive(ctx context.Context) {
 func (c *Controller) connect(ctx context.Context, to kafka.Endpoint) (*link.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, followTimeout)
 	defer cancel()
-	return link.Open(ctx, to, link.Options{Dial: c.cfg.Dial, ClientID: clientID, Peer: "controller", MaxAnswer: maxFollowResponse})
+	return link.Open(ctx, to, link.Options{Dial: c.cfg.Dial, ClientID: clientID, Peer: "controller", MaxResponse: maxFollowResponse})
 }
 
 // awaitFollowing waits until the next report to the active controller is due. That is normally the next tick.
@@ -177,7 +177,7 @@ func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 	req.ClusterID = &c.cfg.ClusterID
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(c.cfg.Core.Self), -1
 	req.MaxBytes = 1
-	req.UnknownTags.Set(kafka.TagSteady, nil) // a broker in this process does not fetch separately
+	req.UnknownTags.Set(kafka.TagRegularFetch, nil) // a broker in this process does not fetch separately
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.CurrentLeaderEpoch = int32(state.Epoch)
 	part.FetchOffset = int64(c.log.Store().EndOffset())

@@ -22,11 +22,11 @@ const logQueryTimeout = 3 * time.Second
 type logReader struct {
 	workQueue[core.LogQuery]
 	dial    link.Dial
-	report  func(context.Context, core.LogsTold)
+	report  func(context.Context, core.LogsReported)
 	timeout time.Duration
 }
 
-func newLogReader(dial link.Dial, report func(context.Context, core.LogsTold)) *logReader {
+func newLogReader(dial link.Dial, report func(context.Context, core.LogsReported)) *logReader {
 	return &logReader{workQueue: newWorkQueue[core.LogQuery](), dial: dial, report: report, timeout: logQueryTimeout}
 }
 
@@ -35,8 +35,8 @@ func (l *logReader) run(ctx context.Context) {
 	l.each(ctx, func(q core.LogQuery) { l.report(ctx, l.query(ctx, q)) })
 }
 
-func (l *logReader) query(ctx context.Context, q core.LogQuery) core.LogsTold {
-	ev := core.LogsTold{Broker: q.Broker, Round: q.Round}
+func (l *logReader) query(ctx context.Context, q core.LogQuery) core.LogsReported {
+	ev := core.LogsReported{Broker: q.Broker, Round: q.Round}
 	err := stderrors.New("the broker has no listener that this controller can use; set inter.broker.listener.name")
 	for _, at := range q.Endpoints {
 		if ev.Logs, err = l.read(ctx, at, q.Partitions); err == nil {
@@ -51,7 +51,7 @@ func (l *logReader) read(ctx context.Context, at image.Endpoint,
 	partitions []controller.PartitionKey) (map[controller.PartitionKey]controller.LogEnd, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.timeout)
 	defer cancel()
-	conn, err := link.Open(ctx, at.At(), link.Options{Dial: l.dial, ClientID: clientID, Peer: peerName(at), MaxAnswer: maxFollowResponse})
+	conn, err := link.Open(ctx, at.At(), link.Options{Dial: l.dial, ClientID: clientID, Peer: peerName(at), MaxResponse: maxFollowResponse})
 	if err != nil {
 		return nil, err
 	}

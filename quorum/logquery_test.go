@@ -21,7 +21,7 @@ import (
 
 // serveLogInfo starts a server that handles one request per connection with answer. If answer returns nil, the server closes the connection, like a
 // broker that does not support the request.
-func serveLogInfo(t *testing.T, answer func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse) image.Endpoint {
+func serveLogInfo(t *testing.T, respond func(*protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse) image.Endpoint {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -43,7 +43,7 @@ func serveLogInfo(t *testing.T, answer func(*protocol.GetReplicaLogInfoRequest) 
 			req, err := protocol.Decode(frame)
 			if err != nil {
 				t.Error(err)
-			} else if resp := answer(req.Body.(*protocol.GetReplicaLogInfoRequest)); resp != nil {
+			} else if resp := respond(req.Body.(*protocol.GetReplicaLogInfoRequest)); resp != nil {
 				conn.Write(protocol.AppendResponse(nil, req.CorrelationID, resp))
 			}
 			conn.Close()
@@ -54,11 +54,11 @@ func serveLogInfo(t *testing.T, answer func(*protocol.GetReplicaLogInfoRequest) 
 }
 
 // queryOnce executes one query.
-func queryOnce(t *testing.T, partitions []controller.PartitionKey, at ...image.Endpoint) core.LogsTold {
+func queryOnce(t *testing.T, partitions []controller.PartitionKey, at ...image.Endpoint) core.LogsReported {
 	t.Helper()
 	defer testleak.None(t, goleak.IgnoreCurrent())
-	results := make(chan core.LogsTold, 1)
-	l := newLogReader(link.Plaintext, func(_ context.Context, ev core.LogsTold) { results <- ev })
+	results := make(chan core.LogsReported, 1)
+	l := newLogReader(link.Plaintext, func(_ context.Context, ev core.LogsReported) { results <- ev })
 	l.timeout = testTimeout
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})

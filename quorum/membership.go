@@ -111,7 +111,7 @@ func (c *Controller) notifyRaft(before, now *core.State) {
 		for b := range now.Image.Brokers() {
 			brokers[kafka.NodeID(b.ID)] = true
 		}
-		c.cfg.Quorum.Hasten(brokers)
+		c.cfg.Quorum.SetBrokerNodes(brokers)
 	}
 	if now.Voters == nil || now.Voters == before.Voters {
 		return
@@ -122,7 +122,7 @@ func (c *Controller) notifyRaft(before, now *core.State) {
 			addresses[v.VoterID] = kafka.HostPort(v.Endpoints[i].Host, v.Endpoints[i].Port)
 		}
 	}
-	c.cfg.Quorum.Reach(addresses)
+	c.cfg.Quorum.SetAddresses(addresses)
 }
 
 // voterUpdate returns the request that reports this controller's endpoints to the active controller (UpdateVoter in KafkaRaftClient). It returns nil

@@ -18,11 +18,11 @@ type recordingQuorum struct {
 	behind []bool
 }
 
-func (h *recordingQuorum) Hasten(nodes map[kafka.NodeID]bool) { h.nodes = nodes }
-func (h *recordingQuorum) Behind(behind bool)                 { h.behind = append(h.behind, behind) }
-func (h *recordingQuorum) Reach(map[kafka.NodeID]string)      {}
-func (h *recordingQuorum) Observers() []raft.Member           { return nil }
-func (h *recordingQuorum) Changes() bool                      { return false }
+func (h *recordingQuorum) SetBrokerNodes(nodes map[kafka.NodeID]bool) { h.nodes = nodes }
+func (h *recordingQuorum) Behind(behind bool)                         { h.behind = append(h.behind, behind) }
+func (h *recordingQuorum) SetAddresses(map[kafka.NodeID]string)       {}
+func (h *recordingQuorum) Observers() []raft.Member                   { return nil }
+func (h *recordingQuorum) Changes() bool                              { return false }
 
 // A topic change is acknowledged once all brokers have applied it. If Raft did not know which nodes run brokers, brokers on combined nodes would
 // receive the change one Raft heartbeat late.

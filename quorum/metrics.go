@@ -99,7 +99,7 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	counter(descFencings, s.Stats.FencedBySession)
 	counter(descDeaths, s.Stats.FencedOnDeath)
 	counter(descHanging, s.Stats.FencedHanging)
-	gauge(descMonitored, float64(s.BrokersInSight))
+	gauge(descMonitored, float64(s.MonitoredBrokers))
 	counter(descEvents, s.Stats.EventsHandled)
 	counter(descWithoutWait, s.Stats.RepliesWithoutWait)
 	gauge(descUnprobed, float64(s.UnprobedBrokers))

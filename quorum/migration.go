@@ -79,11 +79,11 @@ func (c *Controller) Append(ctx context.Context, e kafka.LeaderEpoch, records []
 		return 0, errors.New(errors.NotController, "this controller is shutting down")
 	}
 	select {
-	case answer := <-reply:
-		if answer.Err != nil {
-			return 0, answer.Err
+	case response := <-reply:
+		if response.Err != nil {
+			return 0, response.Err
 		}
-		return answer.End - 1, nil
+		return response.End - 1, nil
 	case <-c.done:
 		return 0, errors.New(errors.NotController, "this controller is shutting down")
 	case <-ctx.Done():

@@ -152,7 +152,7 @@ func (l *probeLink) probe(ctx context.Context, p *prober, at image.Endpoint) (ka
 	dialling, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	conn, err := link.Open(dialling, to,
-		link.Options{Dial: p.dial, ClientID: clientID, Peer: peerName(at), MaxAnswer: maxProbeResponse, Reuse: true})
+		link.Options{Dial: p.dial, ClientID: clientID, Peer: peerName(at), MaxResponse: maxProbeResponse, Reuse: true})
 	if err != nil {
 		return 0, err
 	}

@@ -214,8 +214,8 @@ func TestProberHostile(t *testing.T) {
 // TestProberStops stops a prober while brokers are unresponsive. It covers links with a request in flight and links that were replaced by the
 // broker's next incarnation.
 func TestProberStops(t *testing.T) {
-	asked := make(chan bool, 10)
-	peer := newProbedPeer(t, func(net.Conn, []byte) bool { asked <- true; return true })
+	requested := make(chan bool, 10)
+	peer := newProbedPeer(t, func(net.Conn, []byte) bool { requested <- true; return true })
 	p := newProber(link.Plaintext, func() kafka.Offset { return 9 }, func(ctx context.Context, _ core.Probed) { <-ctx.Done() })
 	p.timeout = time.Hour
 	ctx, cancel := context.WithCancel(context.Background())
@@ -224,7 +224,7 @@ func TestProberStops(t *testing.T) {
 	for _, epoch := range []kafka.BrokerEpoch{1, 2} {
 		for id := range kafka.BrokerID(3) {
 			p.submit([]core.Probe{{Broker: id, Epoch: epoch, Endpoint: peer.endpoint(kafka.Plaintext)}})
-			<-asked
+			<-requested
 		}
 	}
 	cancel()

@@ -15,8 +15,8 @@ type ReadAhead struct {
 	read *replay.Snapshot
 }
 
-// BeginToRead starts reading the latest snapshot in a directory that is not being written to yet. The caller must call Wait.
-func BeginToRead(path string) (*ReadAhead, error) {
+// StartReadAhead starts reading the latest snapshot in a directory that is not being written to yet. The caller must call Wait.
+func StartReadAhead(path string) (*ReadAhead, error) {
 	dir, err := snapshot.OpenDir(nil, path)
 	if err != nil {
 		return nil, err

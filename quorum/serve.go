@@ -40,8 +40,8 @@ func (c *Controller) caller(from origin) controller.Caller {
 	return caller
 }
 
-// OwnAnswer handles one of the requests in Config.Own. The caller has already been authorized according to the API table.
-type OwnAnswer func(context.Context, *protocol.Request) kmsg.Response
+// OwnHandler handles one of the requests in Config.Own. The caller has already been authorized according to the API table.
+type OwnHandler func(context.Context, *protocol.Request) kmsg.Response
 
 // Handlers returns the handlers for all APIs that a controller serves (ControllerApis).
 func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
@@ -79,10 +79,10 @@ func (c *Controller) serve(respond func(context.Context, origin, *protocol.Reque
 		if err := c.authorize(ctx, from, r.API); err != nil {
 			return listener.Reply(protocol.Failure(r.Request, err)), nil
 		}
-		began := time.Now()
+		start := time.Now()
 		response := respond(ctx, from, r.Request)
 		if r.Key == protocol.Key(kmsg.Fetch) {
-			r.Parked(time.Since(began)) // nearly all of the time was spent waiting for records
+			r.Parked(time.Since(start)) // nearly all of the time was spent waiting for records
 		}
 		if t, ok := response.(kmsg.ThrottleResponse); ok { // for a forwarded request, the broker throttles the client
 			ms, _ := t.Throttle()
@@ -119,7 +119,7 @@ func (c *Controller) handleRequest(ctx context.Context, from origin, r *protocol
 	response := c.submit(ctx, from, r, timeoutOf(r.Body))
 	if described, ok := response.(*kmsg.DescribeQuorumResponse); ok {
 		now := time.Now()
-		core.ByWallClock(described, now.UnixMilli()-c.steady.Ms(now))
+		core.ToWallClock(described, now.UnixMilli()-c.steady.Ms(now))
 		protocol.ListOwnRequests(&r.Body.(*kmsg.DescribeQuorumRequest).UnknownTags, &described.UnknownTags, slices.Values(c.ownKeys()))
 	}
 	return response
@@ -155,7 +155,7 @@ func (c *Controller) handleForwarded(ctx context.Context, client origin, r *prot
 	} else {
 		resp = c.handleRequest(ctx, client, r)
 	}
-	c.cfg.Audit.Answered(listener.Asker{Principal: client.principal, Client: client.client, Listener: client.listener,
+	c.cfg.Audit.Record(listener.Requester{Principal: client.principal, Client: client.client, Listener: client.listener,
 		Forwarder: client.forwarder}, r, resp)
 	return resp
 }
@@ -168,7 +168,7 @@ func (c *Controller) Forwarded(ctx context.Context, user protocol.Principal, fro
 	}
 	client := origin{principal: user, client: from, listener: c.cfg.Core.Endpoints[0].Name, forwarded: true, forwarder: at}
 	resp := c.handleForwarded(ctx, client, r)
-	if protocol.SaysNotController(resp) {
+	if protocol.HasNotController(resp) {
 		return nil
 	}
 	return resp

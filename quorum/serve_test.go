@@ -145,7 +145,7 @@ func TestEnvelope(t *testing.T) {
 	var audited bytes.Buffer // each line is written before the response is sent
 	w := newTestController(t, func(cfg *ControllerConfig) {
 		cfg.Audit = listener.NewAudit(slog.New(slog.NewTextHandler(&audited, nil)), true)
-		cfg.Authorize = func(_ *image.Image, q security.Question) bool {
+		cfg.Authorize = func(_ *image.Image, q security.Action) bool {
 			return q.Principal == "User:ANONYMOUS" || q.Principal == "User:alice" && q.Host == "10.1.2.3"
 		}
 	})
@@ -195,7 +195,7 @@ func TestForwardedInProcess(t *testing.T) {
 	var audited bytes.Buffer
 	w := newTestController(t, func(cfg *ControllerConfig) {
 		cfg.Audit = listener.NewAudit(slog.New(slog.NewTextHandler(&audited, nil)), true)
-		cfg.Authorize = func(_ *image.Image, q security.Question) bool {
+		cfg.Authorize = func(_ *image.Image, q security.Action) bool {
 			return q.Principal == "User:alice" && q.Host == "10.1.2.3"
 		}
 	})
@@ -277,7 +277,7 @@ func TestAdvertisedAPIsAreBound(t *testing.T) {
 // TestAuthorization checks that an authorizer that denies everything blocks every API that requires a cluster permission.
 func TestAuthorization(t *testing.T) {
 	w := newTestController(t, func(cfg *ControllerConfig) {
-		cfg.Authorize = func(*image.Image, security.Question) bool { return false }
+		cfg.Authorize = func(*image.Image, security.Action) bool { return false }
 	})
 	h := w.ctl.Handlers()
 	unbound := h.Unbound()
@@ -379,29 +379,29 @@ func TestDescribeQuorumAndCluster(t *testing.T) {
 // TestClusterAuthorizedOperations checks that DescribeCluster reports authorized operations only on request.
 func TestClusterAuthorizedOperations(t *testing.T) {
 	w := newTestController(t, func(cfg *ControllerConfig) {
-		cfg.Authorize = func(_ *image.Image, q security.Question) bool {
+		cfg.Authorize = func(_ *image.Image, q security.Action) bool {
 			return q.Operation == int8(kmsg.ACLOperationAlter) || q.Operation == int8(kmsg.ACLOperationDescribe)
 		}
 	})
-	for asked, want := range map[bool]int32{false: math.MinInt32, true: 1<<kmsg.ACLOperationAlter | 1<<kmsg.ACLOperationDescribe} {
+	for requested, want := range map[bool]int32{false: math.MinInt32, true: 1<<kmsg.ACLOperationAlter | 1<<kmsg.ACLOperationDescribe} {
 		req := kmsg.NewPtrDescribeClusterRequest()
-		req.Version, req.EndpointType, req.IncludeClusterAuthorizedOperations = 1, 2, asked
+		req.Version, req.EndpointType, req.IncludeClusterAuthorizedOperations = 1, 2, requested
 		if c := w.send(req).(*kmsg.DescribeClusterResponse); c.ErrorCode != 0 || c.ClusterAuthorizedOperations != want {
-			t.Errorf("IncludeClusterAuthorizedOperations=%t: got %+v", asked, c)
+			t.Errorf("IncludeClusterAuthorizedOperations=%t: got %+v", requested, c)
 		}
 	}
 }
 
 // TestHostsUseJavaFormat checks that decisions and ACLs see a client's address in the format that Apache Kafka's controllers use.
 func TestHostsUseJavaFormat(t *testing.T) {
-	var asked string
-	allow := func(_ *image.Image, q security.Question) bool { asked = q.Host; return true }
+	var requested string
+	allow := func(_ *image.Image, q security.Action) bool { requested = q.Host; return true }
 	c := &Controller{cfg: ControllerConfig{Authorize: allow}}
 	c.state.Store(&core.State{Image: image.Empty()})
 	for client, want := range map[string]string{"::1": "0:0:0:0:0:0:0:1", "::ffff:10.0.0.1": "10.0.0.1"} {
 		who := c.caller(origin{client: netip.MustParseAddr(client)})
-		if who.Allowed(3, 2, "t"); who.Host != want || asked != want {
-			t.Errorf("%s: got %s in decisions and %s in the authorizer, want %s", client, who.Host, asked, want)
+		if who.Allowed(3, 2, "t"); who.Host != want || requested != want {
+			t.Errorf("%s: got %s in decisions and %s in the authorizer, want %s", client, who.Host, requested, want)
 		}
 	}
 }

@@ -102,7 +102,7 @@ type ControllerConfig struct {
 	// Migration receives the events that a migration from ZooKeeper depends on. It is nil if no migration is configured.
 	Migration Migration
 	// Own holds the handlers for kvorum-specific requests and for other requests that the loop does not handle.
-	Own    map[protocol.Key]OwnAnswer
+	Own    map[protocol.Key]OwnHandler
 	Logger *slog.Logger
 }
 
@@ -133,7 +133,7 @@ func New(cfg ControllerConfig) (*Controller, error) {
 		case <-ctx.Done():
 		}
 	})
-	if cfg.Core.EntersInterBroker {
+	if cfg.Core.CanUseInterBroker {
 		c.prober.authenticatedListener = cfg.Core.InterBrokerListener
 	}
 	c.dialer = newDialer(func(ctx context.Context, ev core.Dialed) {
@@ -142,7 +142,7 @@ func New(cfg ControllerConfig) (*Controller, error) {
 		case <-ctx.Done():
 		}
 	})
-	c.logs = newLogReader(cfg.Dial, func(ctx context.Context, ev core.LogsTold) {
+	c.logs = newLogReader(cfg.Dial, func(ctx context.Context, ev core.LogsReported) {
 		select {
 		case c.events <- queued{event: ev}:
 		case <-ctx.Done():
@@ -322,7 +322,7 @@ func (c *Controller) step(ev core.Event) error {
 		})
 	}
 	if a := out.Append; a != nil {
-		c.changeEnd.Store(max(c.changeEnd.Load(), int64(a.News))) // must happen before the records can be fetched
+		c.changeEnd.Store(max(c.changeEnd.Load(), int64(a.ChangeEnd))) // must happen before the records can be fetched
 		c.log.Append(a.Epoch, a.Base, a.Batches, func(o raft.Outcome, err error) {
 			if err != nil || !o.Accepted { // an accepted append is observed through the committed log
 				c.report(core.Appended{}, err)
@@ -384,11 +384,11 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 		return protocol.Failure(r, errors.New(errors.NotController, "this controller is shutting down"))
 	}
 	select {
-	case answer := <-reply:
-		if answer.Err != nil {
-			return protocol.Failure(r, answer.Err)
+	case response := <-reply:
+		if response.Err != nil {
+			return protocol.Failure(r, response.Err)
 		}
-		return answer.Response
+		return response.Response
 	case <-c.done:
 		return protocol.Failure(r, errors.New(errors.NotController, "this controller is shutting down"))
 	case <-ctx.Done():

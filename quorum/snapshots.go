@@ -111,7 +111,7 @@ func (c *Controller) loadSnapshot() error {
 	if err := c.snapshots.reopen(); err != nil {
 		return err
 	}
-	id, ok, corrupt, err := c.snapshots.dir.Load().LoadNewest(start, func(id kafka.EpochOffset, r *snapshot.Reader) error {
+	id, ok, corrupt, err := c.snapshots.dir.Load().LoadLatest(start, func(id kafka.EpochOffset, r *snapshot.Reader) error {
 		if id.Offset > c.read {
 			c.reportBehind(true)
 		}
@@ -148,13 +148,13 @@ func (s *snapshotCatalog) loaded() {
 func (c *Controller) snapshotLoop(ctx context.Context) {
 	clean := time.NewTicker(cleanInterval)
 	defer clean.Stop()
-	began := time.Now()
-	lastBytes, lastTime := int64(0), began
+	start := time.Now()
+	lastBytes, lastTime := int64(0), start
 	for {
 		changed := c.WaitState()
 		state := c.State()
 		grown := state.CommittedBytes - lastBytes
-		due := grown >= c.cfg.Snapshots.Bytes || grown >= c.snapshots.extraSnapshotBytes() && time.Since(began) >= extraSnapshotDelay ||
+		due := grown >= c.cfg.Snapshots.Bytes || grown >= c.snapshots.extraSnapshotBytes() && time.Since(start) >= extraSnapshotDelay ||
 			c.cfg.Snapshots.Interval > 0 && time.Since(lastTime) >= c.cfg.Snapshots.Interval && state.CommittedBytes > lastBytes
 		if due && state.Snapshotable() {
 			if err := c.snapshots.save(state); err != nil {

@@ -12,7 +12,7 @@ import (
 
 // TestIsCaughtUp checks that only a response from the active controller can confirm that a state is caught up.
 func TestIsCaughtUp(t *testing.T) {
-	answer := func(high int64, change func(*kmsg.FetchResponse)) *kmsg.FetchResponse {
+	respond := func(high int64, change func(*kmsg.FetchResponse)) *kmsg.FetchResponse {
 		p := kmsg.NewFetchResponseTopicPartition()
 		p.HighWatermark = high
 		resp := kmsg.NewPtrFetchResponse()
@@ -31,15 +31,15 @@ func TestIsCaughtUp(t *testing.T) {
 	}{
 		{"no response yet", false, nil, 100, false},
 		{"active controller", true, nil, 0, true},
-		{"same log end as the active controller", false, answer(100, nil), 100, true},
-		{"longer", false, answer(100, nil), 101, true},
-		{"shorter", false, answer(100, nil), 99, false},
-		{"not the active controller", false, answer(100, func(r *kmsg.FetchResponse) {
+		{"same log end as the active controller", false, respond(100, nil), 100, true},
+		{"longer", false, respond(100, nil), 101, true},
+		{"shorter", false, respond(100, nil), 99, false},
+		{"not the active controller", false, respond(100, func(r *kmsg.FetchResponse) {
 			r.Topics[0].Partitions[0].ErrorCode = int16(errors.NotLeaderOrFollower)
 		}), 100, false},
-		{"wrong cluster ID", false, answer(100, func(r *kmsg.FetchResponse) { r.ErrorCode = int16(errors.InconsistentClusterID) }), 100, false},
-		{"no high watermark", false, answer(-1, nil), 100, false},
-		{"diverging epoch", false, answer(100, func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].DivergingEpoch.EndOffset = 7 }), 100,
+		{"wrong cluster ID", false, respond(100, func(r *kmsg.FetchResponse) { r.ErrorCode = int16(errors.InconsistentClusterID) }), 100, false},
+		{"no high watermark", false, respond(-1, nil), 100, false},
+		{"diverging epoch", false, respond(100, func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].DivergingEpoch.EndOffset = 7 }), 100,
 			false},
 		{"empty response", false, kmsg.NewPtrFetchResponse(), 100, false},
 	} {

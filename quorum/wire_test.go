@@ -65,7 +65,7 @@ func newTestController(t *testing.T, change func(*ControllerConfig)) *testContro
 func (w *testController) start() {
 	w.t.Helper()
 	var err error
-	if w.cfg.Ahead, err = BeginToRead(w.cfg.SnapshotDir); err != nil {
+	if w.cfg.Ahead, err = StartReadAhead(w.cfg.SnapshotDir); err != nil {
 		w.t.Fatal(err)
 	}
 	if w.ctl, err = New(w.cfg); err != nil {
@@ -117,7 +117,7 @@ func (w *testController) connect(to kafka.Endpoint) {
 	w.t.Helper()
 	var err error
 	w.conn, err = link.Open(w.t.Context(), to,
-		link.Options{Dial: link.Plaintext, ClientID: clientID, Peer: "controller", MaxAnswer: maxFollowResponse})
+		link.Options{Dial: link.Plaintext, ClientID: clientID, Peer: "controller", MaxResponse: maxFollowResponse})
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func TestAuthorizeMatchesApacheKafka(t *testing.T) {
 	for i, w := range cases[scenario](t, "apache-authorizer.txt") {
 		acls, rules := NewACLs(slices.Values(w.entries())), w.rules()
 		for _, c := range w.Checks {
-			q := Question{Principal: c[0].(string), Host: c[1].(string), Operation: code(c[2]), ResourceType: code(c[3]), Resource: c[4].(string)}
+			q := Action{Principal: c[0].(string), Host: c[1].(string), Operation: code(c[2]), ResourceType: code(c[3]), Resource: c[4].(string)}
 			if len(q.Resource) > 1 && q.Resource[0] == '*' {
 				continue // a deliberate difference; see ACLs.each
 			}
@@ -78,7 +78,7 @@ func TestAuthorizeMatchesApacheKafka(t *testing.T) {
 			}
 		}
 		for _, c := range w.Types {
-			q := Question{Principal: c[0].(string), Host: c[1].(string), Operation: code(c[2]), ResourceType: code(c[3])}
+			q := Action{Principal: c[0].(string), Host: c[1].(string), Operation: code(c[2]), ResourceType: code(c[3])}
 			want := c[4].(bool)
 			if want {
 				yes++

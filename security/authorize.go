@@ -30,8 +30,8 @@ func (r Rules) SuperUser(principal string) bool {
 	return ok
 }
 
-// Question is an authorization request for one operation on one resource. The numeric fields are Kafka's codes.
-type Question struct {
+// Action is an authorization request for one operation on one resource. The numeric fields are Kafka's codes.
+type Action struct {
 	Principal    string // type:name
 	Host         string // client IP address in any notation, without a port
 	Operation    int8
@@ -41,8 +41,8 @@ type Question struct {
 	Secured bool
 }
 
-// Answer is an authorization decision and its basis, for the audit log.
-type Answer struct {
+// Decision is an authorization decision and its basis, for the audit log.
+type Decision struct {
 	Allowed bool
 	// By is the ACL that decided, or nil if none did.
 	By *image.ACL
@@ -50,9 +50,9 @@ type Answer struct {
 	SuperUser bool
 }
 
-// query is a Question that is being evaluated.
+// query is a Action that is being evaluated.
 type query struct {
-	Question
+	Action
 	address netip.Addr // Host, parsed on first use
 	parsed  bool
 }
@@ -77,11 +77,11 @@ func (q *query) matchesHost(e *entry) bool {
 // resource, allow.everyone.if.no.acl.found decides. Otherwise the request is denied unless an ALLOW matches.
 //
 // In Apache Kafka that config also lets every principal impersonate others, including super users. In kvorum it does not (see allowsImpersonation).
-func (r Rules) Authorize(acls ACLs, q Question) Answer {
+func (r Rules) Authorize(acls ACLs, q Action) Decision {
 	if r.SuperUser(q.Principal) {
-		return Answer{Allowed: true, SuperUser: true}
+		return Decision{Allowed: true, SuperUser: true}
 	}
-	a, answer, found := query{Question: q}, Answer{}, false
+	a, response, found := query{Action: q}, Decision{}, false
 	acls.each(q.ResourceType, q.Resource, func(entries []entry) bool {
 		found = true
 		for _, applicable := range entriesFor(entries, q.Principal) {
@@ -90,37 +90,37 @@ func (r Rules) Authorize(acls ACLs, q Question) Answer {
 				switch {
 				case e.covers>>uint(q.Operation)&1 == 0 || !a.matchesHost(e):
 				case e.PermissionType == permissionDeny:
-					answer = Answer{By: e.ACL}
+					response = Decision{By: e.ACL}
 					return true
-				case answer.By == nil:
-					answer = Answer{Allowed: true, By: e.ACL}
+				case response.By == nil:
+					response = Decision{Allowed: true, By: e.ACL}
 				}
 			}
 		}
 		return false
 	})
 	if !found {
-		answer.Allowed = r.everyone && !q.allowsImpersonation()
+		response.Allowed = r.everyone && !q.allowsImpersonation()
 	}
-	return answer
+	return response
 }
 
 // allowsImpersonation reports whether the requested permission would let the principal act as another user. On a TLS or SASL listener, a principal
 // with CLUSTER_ACTION counts as a cluster node and can forward requests on behalf of others. A principal that can create or describe another user's
 // delegation tokens can authenticate as that user.
-func (q *Question) allowsImpersonation() bool {
+func (q *Action) allowsImpersonation() bool {
 	return q.Secured && q.Operation == opClusterAction || q.ResourceType == resourceToken || q.ResourceType == resourceUser
 }
 
 // AuthorizeByResourceType reports whether the principal may perform the operation on at least one resource of the type
 // (Authorizer.authorizeByResourceType). InitProducerId uses it for idempotent producers. Implied operations are not considered.
-func (r Rules) AuthorizeByResourceType(acls ACLs, q Question) bool {
+func (r Rules) AuthorizeByResourceType(acls ACLs, q Action) bool {
 	// Check a placeholder name first, which covers super users, allow.everyone.if.no.acl.found and wildcard ACLs.
 	q.Resource = "hardcode"
 	if r.Authorize(acls, q).Allowed {
 		return true
 	}
-	a := query{Question: q}
+	a := query{Action: q}
 	applicable := [...][]entry{acls.at(key{q.ResourceType, ofPrincipal, q.Principal}), acls.at(key{q.ResourceType, ofPrincipal, everyone})}
 	for _, list := range applicable {
 		for i := range list {

@@ -13,7 +13,7 @@ import (
 )
 
 // referenceAuthorize is a naive oracle for Authorize that scans every ACL.
-func referenceAuthorize(r Rules, entries []*image.ACL, q Question) bool {
+func referenceAuthorize(r Rules, entries []*image.ACL, q Action) bool {
 	if _, super := r.superUsers[q.Principal]; super {
 		return true
 	}
@@ -80,17 +80,17 @@ func TestAuthorizeMatchesReference(t *testing.T) {
 				t.Fatalf("got %d ACLs, want %d; previous snapshot has %d, want %d", acls.Len(), len(entries), frozen.Len(), len(before))
 			}
 			for range 8 {
-				q := Question{
+				q := Action{
 					Principal: rapid.SampledFrom([]string{"User:a", "User:b", "User:c", "User:root"}).Draw(t, "who"),
 					Host:      rapid.SampledFrom([]string{"h", "i"}).Draw(t, "from"),
 					Operation: rapid.SampledFrom([]int8{3, 4, 6, 7, 8, 10, 11}).Draw(t, "what"), ResourceType: 2, Resource: drawName(t),
 				}
-				answer := rules.Authorize(acls, q)
-				if want := referenceAuthorize(rules, entries, q); answer.Allowed != want {
-					t.Fatalf("%+v: got %+v, want %v", q, answer, want)
+				response := rules.Authorize(acls, q)
+				if want := referenceAuthorize(rules, entries, q); response.Allowed != want {
+					t.Fatalf("%+v: got %+v, want %v", q, response, want)
 				}
-				if answer.By != nil && !slices.Contains(entries, answer.By) {
-					t.Fatalf("%+v: decided by %+v, which is not a current ACL", q, answer.By)
+				if response.By != nil && !slices.Contains(entries, response.By) {
+					t.Fatalf("%+v: decided by %+v, which is not a current ACL", q, response.By)
 				}
 				if got, want := rules.Authorize(frozen, q).Allowed, referenceAuthorize(rules, before, q); got != want {
 					t.Fatalf("%+v on the previous snapshot: got %v, want %v", q, got, want)
@@ -113,7 +113,7 @@ func TestHostsAreAddresses(t *testing.T) {
 			Operation: 2, PermissionType: 2}
 		allow := deny
 		allow.ID, allow.Host, allow.PermissionType = kafka.UUID{2}, "*", 3
-		q := Question{Principal: "User:a", Host: c.client, Operation: 3, ResourceType: 2, Resource: "t"}
+		q := Action{Principal: "User:a", Host: c.client, Operation: 3, ResourceType: 2, Resource: "t"}
 		acls := NewACLs(slices.Values([]*image.ACL{&deny, &allow}))
 		if got := !NewRules(nil, false).Authorize(acls, q).Allowed; got != c.denied {
 			t.Errorf("DENY from %s, client %s: denied %t", c.entry, c.client, got)
@@ -134,7 +134,7 @@ func TestRangesOfHosts(t *testing.T) {
 	for host, want := range map[string]bool{
 		"10.1.2.3": true, "::ffff:10.1.2.3": true, "10.1.9.1": false, "10.2.0.1": false, "2001:db8:0:0:0:0:0:7": true, "2001:db9::7": false,
 	} {
-		q := Question{Principal: "User:a", Host: host, Operation: 3, ResourceType: 2, Resource: "t"}
+		q := Action{Principal: "User:a", Host: host, Operation: 3, ResourceType: 2, Resource: "t"}
 		if got := NewRules(nil, true).Authorize(acls, q).Allowed; got != want {
 			t.Errorf("from %s: allowed = %t", host, got)
 		}
@@ -160,7 +160,7 @@ func TestClusterActionNotAllowedByDefault(t *testing.T) {
 		{"User:a", false, 9, none, true}, {"User:a", true, 9, none, false}, {"User:a", true, 8, none, true}, {"User:root", true, 9, none, true},
 		{"User:broker", true, 9, some, true}, {"User:a", true, 9, some, false}, {"User:a", false, 9, some, false},
 	} {
-		q := Question{Principal: c.who, Host: "::1", Operation: c.operation, ResourceType: 4, Resource: "kafka-cluster", Secured: c.secured}
+		q := Action{Principal: c.who, Host: "::1", Operation: c.operation, ResourceType: 4, Resource: "kafka-cluster", Secured: c.secured}
 		if got := NewRules([]string{"User:root"}, true).Authorize(c.acls, q).Allowed; got != c.want {
 			t.Errorf("%+v with %d ACLs: allowed = %t", q, c.acls.Len(), got)
 		}
@@ -179,7 +179,7 @@ func TestImpersonationNotAllowedByDefault(t *testing.T) {
 		kind, operation int8
 		name            string
 	}{{7, 13, "User:root"}, {6, 8, "id"}} {
-		q := Question{Principal: "User:a", Host: "::1", Operation: c.operation, ResourceType: c.kind, Resource: c.name}
+		q := Action{Principal: "User:a", Host: "::1", Operation: c.operation, ResourceType: c.kind, Resource: c.name}
 		rules := NewRules([]string{"User:root"}, true)
 		if rules.Authorize(none, q).Allowed || !rules.Authorize(some, q).Allowed {
 			t.Errorf("%+v: allowed = %t without an ACL and %t with one", q, rules.Authorize(none, q).Allowed, rules.Authorize(some, q).Allowed)
@@ -215,7 +215,7 @@ func manyACLs() ACLs {
 // sampleChecks returns checks for one principal that match by name, by prefix and on a shared topic, a denied check, and a check by resource type.
 func sampleChecks(acls ACLs) map[string]func(Rules) bool {
 	check := func(kind int8, name string, operation int8) func(Rules) bool {
-		q := Question{Principal: "User:team-500", Host: "10.1.2.3", Operation: operation, ResourceType: kind, Resource: name}
+		q := Action{Principal: "User:team-500", Host: "10.1.2.3", Operation: operation, ResourceType: kind, Resource: name}
 		return func(r Rules) bool { return r.Authorize(acls, q).Allowed }
 	}
 	others := check(2, "orders-501-1", 3)
@@ -223,7 +223,7 @@ func sampleChecks(acls ACLs) map[string]func(Rules) bool {
 		"by name": check(2, "orders-500-1", 8), "by prefix": check(2, "xxxxteam-500-clicks", 4), "shared": check(2, "shared", 3),
 		"denied": func(r Rules) bool { return !others(r) },
 		"any topic": func(r Rules) bool {
-			return r.AuthorizeByResourceType(acls, Question{Principal: "User:team-500", Host: "10.1.2.3", Operation: 4, ResourceType: 2})
+			return r.AuthorizeByResourceType(acls, Action{Principal: "User:team-500", Host: "10.1.2.3", Operation: 4, ResourceType: 2})
 		},
 	}
 }

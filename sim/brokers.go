@@ -151,22 +151,22 @@ func (b *broker) metadataDirectory() kafka.DirectoryID {
 
 // loadIncarnation determines the incarnation with which the broker starts and records it in both directories.
 func (b *broker) loadIncarnation() incarnation.Start {
-	found := incarnation.Found{
-		Path: fmt.Sprintf("broker %d", b.id), ID: b.directory(), Memory: b.identity,
+	found := incarnation.Directory{
+		Path: fmt.Sprintf("broker %d", b.id), ID: b.directory(), Record: b.identity,
 		Place: incarnation.Place{Boot: fmt.Sprint(b.boots), Inode: b.inode}, Clean: b.clean,
 	}
-	log := incarnation.Found{Path: found.Path + "'s metadata", ID: b.metadataDirectory(), Place: found.Place, Synced: true}
+	log := incarnation.Directory{Path: found.Path + "'s metadata", ID: b.metadataDirectory(), Place: found.Place, Synced: true}
 	if b.identity != nil {
 		found.CleanEpoch = b.identity.Epoch
 		metaIdentity := *b.identity
 		if b.failed {
 			metaIdentity.Directories = []kafka.DirectoryID{log.ID}
 		}
-		log.Memory = &metaIdentity
+		log.Record = &metaIdentity
 	}
 	fresh := kafka.UUID{0: 5, 13: byte(b.starts >> 8), 14: byte(b.starts), 15: byte(b.id)}
-	begun := b.verifyLogs(incarnation.Begin(true, []incarnation.Found{found, log}, fresh), fresh)
-	b.identity = &incarnation.Memory{
+	begun := b.verifyLogs(incarnation.Begin(true, []incarnation.Directory{found, log}, fresh), fresh)
+	b.identity = &incarnation.Record{
 		ID: begun.ID, Epoch: begun.Epoch, Previous: begun.Previous,
 		Directories: []kafka.DirectoryID{found.ID, log.ID}, Place: found.Place,
 	}
@@ -180,7 +180,7 @@ func (b *broker) ownRegistration() *incarnation.Registration {
 	if me == nil {
 		return nil
 	}
-	return &incarnation.Registration{ID: me.IncarnationID, Epoch: me.Epoch, Fenced: me.Fenced, Leaving: me.InControlledShutdown, Same: true}
+	return &incarnation.Registration{ID: me.IncarnationID, Epoch: me.Epoch, Fenced: me.Fenced, InControlledShutdown: me.InControlledShutdown, Same: true}
 }
 
 // act performs one random action of the broker.
@@ -284,7 +284,7 @@ func (b *broker) metadataEnd() kafka.EpochOffset {
 // committed when it registered, because until then it does not know the current state of its replicas. A recovered quorum may not have the
 // registration.
 func (b *broker) takeMetadata(data []byte, registered bool) {
-	if first, _, err := batch.Next(data); err == nil && b.promise.Refuses(first.Epoch()) {
+	if first, _, err := batch.Next(data); err == nil && b.promise.Rejects(first.Epoch()) {
 		return // the fetch was sent before the recovery promise
 	}
 	n := 0
@@ -346,7 +346,7 @@ func (b *broker) assign(im *image.Image, t *image.Topic, id kafka.PartitionID, s
 	}
 	p := b.partition(name)
 	if p == nil {
-		if !b.has(name) && !core.MayMake(b.unconfirmed) {
+		if !b.has(name) && !core.MayCreateLog(b.unconfirmed) {
 			b.logsDeferred = true
 			b.w.event("log creation deferred by an unconfirmed image")
 			return
@@ -386,7 +386,7 @@ func (b *broker) report() {
 	req.Version = 1
 	req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = int32(b.id), int64(b.epoch), int64(b.published)-1
 	req.WantFence, req.WantShutdown = b.published == 0, b.stopping
-	b.identity.Leaving = b.identity.Leaving || b.stopping
+	b.identity.ShutdownRequested = b.identity.ShutdownRequested || b.stopping
 	b.w.callController(b.node(), b.pickController(), req, func(r kmsg.Response) {
 		if b.heartbeatWait.done(call) {
 			b.onHeartbeatResponse(r)

@@ -174,7 +174,7 @@ func (c *controllerNode) act() {
 	}
 	switch w.rnd.IntN(6) {
 	case 0:
-		if (w.quorum == nil || w.quorum.seesLeader(c)) && c.raft.Hear() {
+		if (w.quorum == nil || w.quorum.seesLeader(c)) && c.raft.UpdateLeadership() {
 			l := c.raft.Leadership
 			c.leadership = &quorum.Leadership{Term: l.Term, Self: l.Self}
 		}
@@ -356,7 +356,7 @@ func (c *controllerNode) propose(cmd rules.Command) {
 
 // callController sends a request to a controller. answer is called with nil if the controller returns an error. A controller that dies never
 // responds.
-func (w *World) callController(from node, to *controllerNode, body kmsg.Request, answer func(kmsg.Response)) {
+func (w *World) callController(from node, to *controllerNode, body kmsg.Request, respond func(kmsg.Response)) {
 	instance := w.instance(from)
 	w.send(from, to.node(), func() {
 		var conn uint64
@@ -364,7 +364,7 @@ func (w *World) callController(from node, to *controllerNode, body kmsg.Request,
 			conn = w.connection(w.brokers[from], to)
 		}
 		w.lastRequest++
-		q := &controllerRequest{from: from, instance: instance, answer: answer}
+		q := &controllerRequest{from: from, instance: instance, answer: respond}
 		if req, ok := body.(*kmsg.BrokerHeartbeatRequest); ok {
 			q.heartbeat = w.now
 			if req.WantFence || req.WantShutdown {

@@ -60,8 +60,8 @@ type groupRequest struct {
 	response   kmsg.Response // nil until the core responds
 }
 
-// Answer implements statelog.Caller.
-func (r *groupRequest) Answer(response any, code errors.Code) {
+// Respond implements statelog.Caller.
+func (r *groupRequest) Respond(response any, code errors.Code) {
 	if _, ok := r.body.(*kmsg.StreamsGroupHeartbeatRequest); ok {
 		r.response = streamsResponse(response, code)
 		return
@@ -165,8 +165,8 @@ func (b *broker) elect(p *partition, epoch kafka.LeaderEpoch) {
 	g.config.Consumer.SessionTimeoutMs, g.config.Consumer.AssignmentMs = memberSessionMs, 100
 	g.config.Streams.SessionTimeoutMs, g.config.Streams.AssignmentMs, g.config.Streams.InitialDelayMs = memberSessionMs, 100, 0
 	g.core = statelog.New(statelog.Options{
-		New: group.NewCore, Nothing: group.Nothing(), Log: log, Epoch: epoch, Unproven: b.unconfirmed,
-		CommitTimeoutMs: commitTimeoutMs, Tell: func(statelog.Note) {},
+		New: group.NewCore, NoopRecord: group.NoopRecord(), Log: log, Epoch: epoch, Unconfirmed: b.unconfirmed,
+		CommitTimeoutMs: commitTimeoutMs, Notify: func(statelog.Note) {},
 		Do: func(any) {}, // group tasks only log rebalance reasons
 	})
 	b.groupCoordinator = g
@@ -202,7 +202,7 @@ func (g *groupCoordinator) turn() {
 func (g *groupCoordinator) commitAsFormerMember(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) {
 	stale := *q
 	stale.MemberID, stale.Generation = "former-member", 1
-	g.direct = append(g.direct, &statelog.Request{Event: group.Asked{Body: &stale, Guard: guard}, From: caller(func(any, errors.Code) {})})
+	g.direct = append(g.direct, &statelog.Request{Event: group.ClientRequest{Body: &stale, Guard: guard}, From: caller(func(any, errors.Code) {})})
 }
 
 // sendResponses sends the responses that the core has produced.

@@ -17,7 +17,7 @@ import (
 func (b *broker) kill() {
 	b.up = false
 	b.disconnect()
-	b.identity.Leaving = b.identity.Leaving || !b.w.plan.Resume
+	b.identity.ShutdownRequested = b.identity.ShutdownRequested || !b.w.plan.Resume
 	b.w.tracef("broker %d is killed", b.id)
 	b.w.event("broker killed")
 }

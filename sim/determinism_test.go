@@ -9,7 +9,7 @@ import (
 
 // TestSameSeedSameRun checks that runs are deterministic, so that a failure can be reproduced.
 func TestSameSeedSameRun(t *testing.T) {
-	first, n := testseeds.Asked(t, 8)
+	first, n := testseeds.Range(t, 8)
 	for seed := first; seed < first+n; seed++ {
 		plan := NewPlan(seed)
 		a, b := Run(seed, plan), Run(seed, plan)
@@ -18,7 +18,7 @@ func TestSameSeedSameRun(t *testing.T) {
 				t.Fatalf("seed %d: trace line %d differs between runs:\n%s\nversus\n%s\nafter\n%s", seed, i, a.Trace[i], b.Trace[i], slices.Clone(a.Trace[max(0, i-3):i]))
 			}
 		}
-		if a.Steps != b.Steps || a.Acknowledged != b.Acknowledged || a.Broken != b.Broken {
+		if a.Steps != b.Steps || a.Acknowledged != b.Acknowledged || a.Violated != b.Violated {
 			t.Fatalf("seed %d: first run had %d steps and %d acknowledgements, second run had %d and %d", seed, a.Steps, a.Acknowledged, b.Steps, b.Acknowledged)
 		}
 	}

@@ -29,7 +29,7 @@ type disk struct {
 	metadata [][]byte
 	unsynced int
 	// identity is the incarnation that owns the disk, or nil before the first start. clean is the clean shutdown marker.
-	identity *incarnation.Memory
+	identity *incarnation.Record
 	clean    bool
 	// journal holds the ISR expansions that were proposed but not decided yet. Each is durable before it is sent.
 	journal map[kafka.TopicPartition]*core.Proposal

@@ -71,17 +71,17 @@ const (
 	ChangeMinISR
 	ElectPreferred
 	SlowDown
-	Slander
+	FakeDeath
 	LoseAllPower
-	ReturnAlone
+	RestartIsolated
 	LoseProposed
 	SecondProcess
 	HideLog
 	FailDisk
 	MoveReplica
 	LoseUnfetched
-	SucceedCoordinator
-	KillAround
+	StaleCoordinator
+	KillDuringQuorumChange
 	LoseQuorum
 	FullStop
 	BackUpDisk
@@ -118,11 +118,11 @@ func NewPlan(seed uint64) Plan {
 		some = kinds
 	}
 	if seed%4 == 3 {
-		return fullStopPlan(seed, draw(rnd, append(slices.Clone(some), Slander, FullStop, FullStop, FullStop, BackUpDisk, BackUpDisk)))
+		return fullStopPlan(seed, draw(rnd, append(slices.Clone(some), FakeDeath, FullStop, FullStop, FullStop, BackUpDisk, BackUpDisk)))
 	}
 	deaths := seed%2 == 0
 	if deaths {
-		some = append(some[:len(some):len(some)], Slander)
+		some = append(some[:len(some):len(some)], FakeDeath)
 	}
 	flush := seed%4 == 2
 	if flush {
@@ -130,7 +130,7 @@ func NewPlan(seed uint64) Plan {
 	}
 	groups := seed%3 == 1
 	if groups {
-		some = append(some[:len(some):len(some)], ReturnAlone)
+		some = append(some[:len(some):len(some)], RestartIsolated)
 	}
 	p := draw(rnd, some)
 	p.Deaths, p.Flush, p.Unbalanced, p.Groups = deaths, flush, flush, groups
@@ -145,10 +145,10 @@ func NewPlan(seed uint64) Plan {
 		p.add(rand.New(rand.NewPCG(seed, 9)), MoveReplica)
 	}
 	if seed%7 == 6 {
-		p.add(rand.New(rand.NewPCG(seed, 10)), LoseUnfetched, SucceedCoordinator)
+		p.add(rand.New(rand.NewPCG(seed, 10)), LoseUnfetched, StaleCoordinator)
 	}
 	if p.Quorums = seed%11 == 4; p.Quorums {
-		p.add(rand.New(rand.NewPCG(seed, 11)), KillAround, KillAround, LoseQuorum)
+		p.add(rand.New(rand.NewPCG(seed, 11)), KillDuringQuorumChange, KillDuringQuorumChange, LoseQuorum)
 	}
 	p.Shares = seed%11 == 7
 	return p
@@ -238,7 +238,7 @@ func (w *World) inject(f Fault) (end func()) {
 		}
 	case KillController:
 		return w.downController(c)
-	case KillAround:
+	case KillDuringQuorumChange:
 		w.quorum.armKill(f)
 	case LoseQuorum:
 		w.loseQuorum(f)
@@ -275,11 +275,11 @@ func (w *World) inject(f Fault) (end func()) {
 		}
 	case ElectPreferred:
 		w.electPreferred()
-	case ReturnAlone:
+	case RestartIsolated:
 		w.restartIsolated(b, f.Lasts)
 	case LoseProposed:
 		w.armPowerLoss(b, f.Lasts)
-	case SucceedCoordinator:
+	case StaleCoordinator:
 		w.beginStaleCoordinator()
 	case SecondProcess:
 		w.secondProcess(b, duplicateKind(f.B)%duplicateKinds)
@@ -287,7 +287,7 @@ func (w *World) inject(f Fault) (end func()) {
 		return w.hideLog(b, f.B)
 	case MoveReplica:
 		return w.move(b, f.B)
-	case Slander:
+	case FakeDeath:
 		return w.fakeDeath(b)
 	case SlowDown:
 		return w.slowDown(w.someNode(f.A), f.Lasts)

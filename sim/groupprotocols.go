@@ -69,8 +69,8 @@ var streamsProtocol = groupProtocol{
 
 // streamsResponse converts a coordinator's result to a StreamsGroupHeartbeat response.
 func streamsResponse(response any, code errors.Code) kmsg.Response {
-	if a, ok := response.(*streams.Answer); ok {
+	if a, ok := response.(*streams.Response); ok {
 		return a.StreamsGroupHeartbeatResponse
 	}
-	return streams.Refused(code.Err()).StreamsGroupHeartbeatResponse
+	return streams.ErrorResponse(code.Err()).StreamsGroupHeartbeatResponse
 }

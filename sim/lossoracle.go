@@ -99,7 +99,7 @@ func (w *World) restartClients() {
 
 // setAside copies the records that a truncation removes, as the follower core has decided. It checks that every record that was ever committed can be
 // read from the copy, and that no other records raise an alarm.
-func (p *partition) setAside(d core.Deed) {
+func (p *partition) setAside(d core.LogChange) {
 	w, known := p.b.w, p.b.w.oracle.logs[p.name]
 	if d.To >= p.log.LogEnd() {
 		return
@@ -127,7 +127,7 @@ func (p *partition) setAside(d core.Deed) {
 }
 
 // copyTail sets the records aside and returns the part of the copy that would survive a power loss.
-func (p *partition) copyTail(d core.Deed) (copied []entry) {
+func (p *partition) copyTail(d core.LogChange) (copied []entry) {
 	tail, err := p.log.Tail(d.To)
 	must(err)
 	added, err := storage.NewSetAsideStore(p.b.fs).Add(tail, d.Discards == core.Committed, p.b.wallClock())
@@ -149,7 +149,7 @@ func (p *partition) copyTail(d core.Deed) (copied []entry) {
 
 // checkNoLossProven checks the leader's second line of defense. In the simulator, a broker detects every loss when it starts, so a fetch must never
 // appear to prove one.
-func (p *partition) checkNoLossProven(follower kafka.BrokerID, fetchReq core.Ask) {
+func (p *partition) checkNoLossProven(follower kafka.BrokerID, fetchReq core.FetchRequest) {
 	if p.leader.ProvesLoss(follower, fetchReq.LastEpoch, fetchReq.Offset, p.log.LogEnd()) {
 		p.b.w.fail("NoFalseAlarm", "broker %d concludes from fetch %+v of broker %d that it has lost records of %s", p.b.id, fetchReq, follower, p.name)
 	}

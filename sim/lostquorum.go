@@ -86,7 +86,7 @@ func (b *broker) contactOldQuorum() {
 			continue
 		}
 		b.w.event("broker reached a lost controller")
-		if e := c.state.Epoch; e >= b.seenEpoch && !b.promise.Refuses(e) {
+		if e := c.state.Epoch; e >= b.seenEpoch && !b.promise.Rejects(e) {
 			b.w.fail("OneQuorumDecides", "broker %d would follow controller %d (epoch %d) of an abandoned quorum, although it has seen epoch %d", b.id, c.id, e,
 				b.seenEpoch)
 		}
@@ -139,7 +139,7 @@ func (b *broker) acceptsEpoch(epoch kafka.LeaderEpoch) bool {
 	if b.w.quorum == nil {
 		return true
 	}
-	if epoch < b.seenEpoch || b.promise.Refuses(epoch) {
+	if epoch < b.seenEpoch || b.promise.Rejects(epoch) {
 		return false
 	}
 	b.seenEpoch, b.answeredAt = epoch, b.w.now

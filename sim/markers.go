@@ -119,7 +119,7 @@ func (d *txnCoordinator) sendMarker(e *markerTask, p *pendingMarker, to *broker)
 				d.checkMarkerAccepted(to, p.name, m, err)
 			}
 			w.send(to.node(), d.b.node(), func() {
-				if d.b.txnCoordinator == d && p.done(call) && txn.Ended(errors.CodeOf(err)) {
+				if d.b.txnCoordinator == d && p.done(call) && txn.MarkerDone(errors.CodeOf(err)) {
 					e.drop(p)
 				}
 			})
@@ -165,22 +165,22 @@ type marker struct {
 }
 
 // mark writes a marker to a partition that the broker leads. For __consumer_offsets, it passes the marker to the group coordinator.
-func (b *broker) mark(name kafka.TopicPartition, m marker, answer func(error)) {
+func (b *broker) mark(name kafka.TopicPartition, m marker, respond func(error)) {
 	q := b.partition(name)
 	switch {
 	case q == nil:
-		answer(errors.New(errors.UnknownTopicOrPartition, "replica not found"))
+		respond(errors.New(errors.UnknownTopicOrPartition, "replica not found"))
 	case name != offsetsPartition:
 		now := b.wallClock()
 		q.write(batch.AppendEndTxn(nil, 0, q.epoch, now, m.EndTxn),
 			storage.AppendOptions{Origin: producer.Coordinator, NowMs: now, TransactionVersion: m.version},
-			func(_ kafka.Offset, err error) { answer(err) })
+			func(_ kafka.Offset, err error) { respond(err) })
 	case b.groupCoordinator == nil:
-		answer(errors.New(errors.NotCoordinator, "not the group coordinator"))
+		respond(errors.New(errors.NotCoordinator, "not the group coordinator"))
 	default:
 		b.groupCoordinator.direct = append(b.groupCoordinator.direct, &statelog.Request{
 			Marker: &statelog.Marker{EndTxn: m.EndTxn, TransactionVersion: m.version},
-			From:   caller(func(_ any, code errors.Code) { answer(code.Err()) }),
+			From:   caller(func(_ any, code errors.Code) { respond(code.Err()) }),
 		})
 	}
 }

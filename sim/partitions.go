@@ -69,7 +69,7 @@ func (b *broker) open(name kafka.TopicPartition, id kafka.TopicID) *partition {
 	if err != nil {
 		b.w.fail("Recovery", "broker %d failed to open %s: %v", b.id, path.Base(dir), err)
 	}
-	if d := log.Damage(); d != nil { // no simulated fault corrupts fsynced data
+	if d := log.Corruption(); d != nil { // no simulated fault corrupts fsynced data
 		b.w.fail("Recovery", "broker %d found corrupt records in %s: %v", b.id, path.Base(dir), d.Err)
 	}
 	log.SetHighWatermark(c.highWatermark)
@@ -218,19 +218,19 @@ func (p *partition) tick() {
 }
 
 // produce appends a client's batch with acks=all.
-func (p *partition) produce(records []byte, answer func(kafka.Offset, error)) {
-	p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock()}, answer)
+func (p *partition) produce(records []byte, respond func(kafka.Offset, error)) {
+	p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock()}, respond)
 }
 
 // write appends a batch from a client or a coordinator and responds once it is committed.
-func (p *partition) write(records []byte, o storage.AppendOptions, answer func(kafka.Offset, error)) {
+func (p *partition) write(records []byte, o storage.AppendOptions, respond func(kafka.Offset, error)) {
 	if p.leader == nil {
-		answer(0, errors.New(errors.NotLeaderOrFollower, "not the leader"))
+		respond(0, errors.New(errors.NotLeaderOrFollower, "not the leader"))
 		return
 	}
 	if p.leader.UnderMinISR() {
 		p.b.w.event("produce rejected under min ISR")
-		answer(0, errors.New(errors.NotEnoughReplicas, "not enough in-sync replicas"))
+		respond(0, errors.New(errors.NotEnoughReplicas, "not enough in-sync replicas"))
 		return
 	}
 	if p.deposed() {
@@ -238,7 +238,7 @@ func (p *partition) write(records []byte, o storage.AppendOptions, answer func(k
 	}
 	done, err := p.log.AppendLeader(records, p.leader.Epoch(), o)
 	if err != nil {
-		answer(0, err)
+		respond(0, err)
 		return
 	}
 	if done.Duplicate {
@@ -246,7 +246,7 @@ func (p *partition) write(records []byte, o storage.AppendOptions, answer func(k
 	} else {
 		p.applyEffects(p.leader.Step(core.Appended{End: done.Last + 1, NowMs: p.b.w.now}))
 	}
-	p.parked = append(p.parked, parked{upTo: done.Last + 1, tenure: p.tenure, answer: func(err error) { answer(done.First, err) }})
+	p.parked = append(p.parked, parked{upTo: done.Last + 1, tenure: p.tenure, answer: func(err error) { respond(done.First, err) }})
 	p.release()
 }
 
@@ -294,7 +294,7 @@ func (p *partition) proposeAgain() {
 }
 
 func (p *partition) altered(change *core.Proposal, r kmsg.Response) {
-	a := core.Answered{Proposal: change, Outcome: core.Failed, NowMs: p.b.w.now}
+	a := core.AlterPartitionResult{Proposal: change, Outcome: core.Failed, NowMs: p.b.w.now}
 	if resp, ok := r.(*kmsg.AlterPartitionResponse); ok && resp.ErrorCode == 0 && len(resp.Topics) == 1 {
 		part := resp.Topics[0].Partitions[0]
 		a.Outcome, a.PartitionEpoch = core.OutcomeOf(errors.Code(part.ErrorCode)), kafka.PartitionEpoch(part.PartitionEpoch)
@@ -317,7 +317,7 @@ func (p *partition) fetch() {
 	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.busy(p.b.w.now) {
 		return
 	}
-	fetchReq, ok := p.follower.Ask(p.position())
+	fetchReq, ok := p.follower.NextFetch(p.position())
 	if !ok {
 		return
 	}
@@ -335,8 +335,8 @@ func (p *partition) fetch() {
 
 // serve handles a follower's fetch. It returns false for an error that the follower must retry.
 func (b *broker) serve(
-	name kafka.TopicPartition, from kafka.BrokerID, epoch kafka.BrokerEpoch, fetchReq core.Ask,
-) (a core.Answer, records []byte, ok bool) {
+	name kafka.TopicPartition, from kafka.BrokerID, epoch kafka.BrokerEpoch, fetchReq core.FetchRequest,
+) (a core.FetchResponse, records []byte, ok bool) {
 	a.Diverging = kafka.EpochOffset{Epoch: kafka.NoEpoch}
 	p := b.partition(name)
 	if p == nil || p.leader == nil || fetchReq.LeaderEpoch > p.epoch || !p.leader.Admits(from, epoch) {
@@ -389,11 +389,11 @@ func (p *partition) read(from, upTo kafka.Offset, maxBytes int) []byte {
 }
 
 // applyFetch applies a fetch response to the log, as the follower core decides.
-func (p *partition) applyFetch(fetchReq core.Ask, a core.Answer, records []byte) {
+func (p *partition) applyFetch(fetchReq core.FetchRequest, a core.FetchResponse, records []byte) {
 	if p.follower == nil {
 		return
 	}
-	d, ok := p.follower.Take(fetchReq, a, p.position(), func(e kafka.LeaderEpoch) kafka.EpochOffset {
+	d, ok := p.follower.HandleResponse(fetchReq, a, p.position(), func(e kafka.LeaderEpoch) kafka.EpochOffset {
 		epoch, end := p.log.EpochEnd(e)
 		return kafka.EpochOffset{Epoch: epoch, Offset: end}
 	})

@@ -25,7 +25,7 @@ func (b *broker) peerMetadata() {
 			if b.starts != instance || !b.metadataWait.done(call) {
 				return
 			}
-			if data, _ := peerlog.Take(resp, end); len(data) > 0 {
+			if data, _ := peerlog.Accept(resp, end); len(data) > 0 {
 				b.w.event("metadata from a peer")
 				b.takeMetadata(data, false)
 			}
@@ -64,7 +64,7 @@ func (w *World) peerResponse(peer *broker, end kafka.EpochOffset) *kmsg.FetchRes
 }
 
 func serveFetch(log peerlog.Log, cluster string, req *kmsg.FetchRequest) *kmsg.FetchResponse {
-	resp, err := peerlog.Give(log, cluster, req)
+	resp, err := peerlog.Serve(log, cluster, req)
 	if err != nil {
 		panic(err) // simulated logs are always readable
 	}

@@ -124,7 +124,7 @@ func (p *client) act(w *World) {
 // repeat sends an earlier batch again, as if its response had been lost. The leader must return its original offset.
 func (p *client) repeat(w *World, l *partitionClient, to *broker, sent sentBatch) {
 	records := slices.Clone(sent.records)
-	l.request(w, to, func(q *partition, answer func(kafka.Offset, error)) { q.produce(records, answer) }, func(at kafka.Offset, err error) {
+	l.request(w, to, func(q *partition, respond func(kafka.Offset, error)) { q.produce(records, respond) }, func(at kafka.Offset, err error) {
 		if p.onResponse(w, l.name, to, sent, at, err) {
 			w.event("earlier batch deduplicated")
 		}
@@ -147,18 +147,18 @@ func (l *partitionClient) leader(w *World) *broker {
 // produce sends the current batch.
 func (l *partitionClient) produce(w *World, to *broker, onResponse func(kafka.Offset, error)) {
 	records := append([]byte(nil), l.batch...)
-	l.request(w, to, func(q *partition, answer func(kafka.Offset, error)) { q.produce(records, answer) }, onResponse)
+	l.request(w, to, func(q *partition, respond func(kafka.Offset, error)) { q.produce(records, respond) }, onResponse)
 }
 
 // request sends an append request and handles its response, unless the response arrives too late.
-func (l *partitionClient) request(w *World, to *broker, what func(q *partition, answer func(kafka.Offset, error)), onResponse func(kafka.Offset, error)) {
+func (l *partitionClient) request(w *World, to *broker, what func(q *partition, respond func(kafka.Offset, error)), onResponse func(kafka.Offset, error)) {
 	call := l.waiting.begin(w.now)
 	w.send(outside, to.node(), func() {
 		q, instance := to.partition(l.name), to.starts
 		if q != nil && q.onAbandonedBranch() {
 			return
 		}
-		answer := func(at kafka.Offset, err error) {
+		respond := func(at kafka.Offset, err error) {
 			if to.starts != instance {
 				return
 			}
@@ -173,10 +173,10 @@ func (l *partitionClient) request(w *World, to *broker, what func(q *partition, 
 			})
 		}
 		if q == nil {
-			answer(0, errors.New(errors.UnknownTopicOrPartition, "replica not found"))
+			respond(0, errors.New(errors.UnknownTopicOrPartition, "replica not found"))
 			return
 		}
-		what(q, answer)
+		what(q, respond)
 	})
 }
 
@@ -224,15 +224,15 @@ func (w *World) leaderBy(b *broker, name kafka.TopicPartition) (kafka.BrokerID, 
 
 // createTopics creates the topics and waits for the responses.
 func (w *World) createTopics() {
-	made := map[string]bool{}
+	created := map[string]bool{}
 	next := 0
 	w.runUntil("CreateTopics responses", func() bool {
 		if next++; next%64 == 1 {
 			for _, name := range w.topics() {
-				if c := w.activeController(); c != nil && !made[name] {
+				if c := w.activeController(); c != nil && !created[name] {
 					w.callController(outside, c, w.createTopic(name), func(r kmsg.Response) {
 						if resp, ok := r.(*kmsg.CreateTopicsResponse); ok {
-							made[name] = resp.Topics[0].ErrorCode == 0 || errors.Code(resp.Topics[0].ErrorCode) == errors.TopicAlreadyExists
+							created[name] = resp.Topics[0].ErrorCode == 0 || errors.Code(resp.Topics[0].ErrorCode) == errors.TopicAlreadyExists
 						}
 					})
 				}
@@ -240,7 +240,7 @@ func (w *World) createTopics() {
 		}
 		all := true
 		for _, name := range w.topics() {
-			all = all && made[name]
+			all = all && created[name]
 		}
 		return all
 	})

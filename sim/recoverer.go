@@ -176,7 +176,7 @@ func (r *recoverer) promises(id kafka.UUID, epoch kafka.LeaderEpoch) bool {
 		if r.gone[b.id] {
 			continue
 		}
-		next, err := b.promise.Give(id, epoch, b.seenEpoch, b.silence())
+		next, err := b.promise.Grant(id, epoch, b.seenEpoch, b.silence())
 		if err != nil {
 			if id == r.id {
 				r.id, r.epoch = r.draw(), 0 // start a new recovery

@@ -28,8 +28,8 @@ func (c *controllerNode) query(q quorum.LogQuery) {
 }
 
 // reportLogEnds returns the broker's response, or a failure if the broker is unreachable.
-func (b *broker) reportLogEnds(c *controllerNode, q quorum.LogQuery) quorum.LogsTold {
-	ev := quorum.LogsTold{Broker: b.id, Round: q.Round, Logs: map[controller.PartitionKey]controller.LogEnd{}}
+func (b *broker) reportLogEnds(c *controllerNode, q quorum.LogQuery) quorum.LogsReported {
+	ev := quorum.LogsReported{Broker: b.id, Round: q.Round, Logs: map[controller.PartitionKey]controller.LogEnd{}}
 	if cut := b.w.network.cut; !b.up || b.paused || cut[[2]node{c.node(), b.node()}] > 0 || cut[[2]node{b.node(), c.node()}] > 0 {
 		ev.Problem = "silence"
 		b.w.event("log ends not reported")
@@ -40,7 +40,7 @@ func (b *broker) reportLogEnds(c *controllerNode, q quorum.LogQuery) quorum.Logs
 			if p.topicID == key.Topic && p.name.Partition == key.Partition {
 				ev.Logs[key] = controller.LogEnd{
 					Broker: b.epoch, Current: p.epoch, Last: kafka.EpochOffset{Epoch: p.log.LatestEpoch(), Offset: p.log.LogEnd()},
-					Epochs: p.log.NewestEpochs(), HighWatermark: p.log.HighWatermark(),
+					Epochs: p.log.RecentEpochs(), HighWatermark: p.log.HighWatermark(),
 				}
 			}
 		}

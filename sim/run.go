@@ -13,10 +13,10 @@ type Result struct {
 	Faults       int
 	Acknowledged int
 	Coverage     Coverage
-	// Broken is the name of the violated invariant, or empty if all invariants held. Problem describes the violation, and Trace lists the events that
+	// Violated is the name of the violated invariant, or empty if all invariants held. Problem describes the violation, and Trace lists the events that
 	// led to it, oldest first.
-	Broken, Problem string
-	Trace           []string
+	Violated, Problem string
+	Trace             []string
 }
 
 // Run runs a plan with a seed.
@@ -27,9 +27,9 @@ func Run(seed uint64, plan Plan) (r Result) {
 		switch p := recover().(type) {
 		case nil:
 		case violation:
-			r.Broken, r.Problem = p.Invariant, p.text
+			r.Violated, r.Problem = p.Invariant, p.text
 		default:
-			r.Broken, r.Problem = "Panic", fmt.Sprintf("%v\n%s", p, debug.Stack())
+			r.Violated, r.Problem = "Panic", fmt.Sprintf("%v\n%s", p, debug.Stack())
 		}
 	}()
 	w.run()
@@ -39,7 +39,7 @@ func Run(seed uint64, plan Plan) (r Result) {
 // Shrink removes faults and trailing steps from a plan for as long as the run still violates the same invariant. For a plan with n faults, it takes
 // about n + n log n runs.
 func Shrink(seed uint64, plan Plan, broken string) Plan {
-	breaks := func(p Plan) bool { return Run(seed, p).Broken == broken }
+	breaks := func(p Plan) bool { return Run(seed, p).Violated == broken }
 	for i, f := range plan.Faults {
 		cut := plan
 		cut.Steps, cut.Limit, cut.Faults = f.At, f.At, plan.Faults[:i]
@@ -67,7 +67,7 @@ func Shrink(seed uint64, plan Plan, broken string) Plan {
 // Report formats a failure for a developer. It includes the seed, the plan and the end of the trace.
 func (r Result) Report(plan Plan, lines int) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "seed %d violates %s after %d steps: %s\n", r.Seed, r.Broken, r.Steps, r.Problem)
+	fmt.Fprintf(&out, "seed %d violates %s after %d steps: %s\n", r.Seed, r.Violated, r.Steps, r.Problem)
 	for _, f := range plan.Faults {
 		fmt.Fprintf(&out, "  fault %v\n", f)
 	}

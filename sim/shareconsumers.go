@@ -103,7 +103,7 @@ func (m *shareConsumer) acknowledge(w *World) {
 	}
 	acks := make([]core.Acknowledgement, len(some))
 	for i, d := range some {
-		acks[i] = core.Acknowledgement{Range: d.Range, Verdicts: m.ackTypes(w, d.Range)}
+		acks[i] = core.Acknowledgement{Range: d.Range, Types: m.ackTypes(w, d.Range)}
 	}
 	m.request(w, func(to *broker, respond func(func())) {
 		p := to.findShared(m.from)
@@ -142,7 +142,7 @@ func (m *shareConsumer) onAckResponse(acks []core.Acknowledgement, err error) {
 	}
 	var left []core.Delivery
 	for i, a := range acks {
-		if err == nil && a.Verdicts[0] == core.Renew {
+		if err == nil && a.Types[0] == core.Renew {
 			left = append(left, m.held[i])
 		}
 	}
@@ -150,9 +150,9 @@ func (m *shareConsumer) onAckResponse(acks []core.Acknowledgement, err error) {
 }
 
 // ackTypes returns either one type for the whole range or one type per offset. A renewal always covers the whole range.
-func (m *shareConsumer) ackTypes(w *World, r core.Range) []core.Verdict {
+func (m *shareConsumer) ackTypes(w *World, r core.Range) []core.AckType {
 	rnd := w.shares.rnd
-	draw := func() core.Verdict {
+	draw := func() core.AckType {
 		switch n := rnd.IntN(100); {
 		case w.healing || n < 80:
 			return core.Accept
@@ -165,24 +165,24 @@ func (m *shareConsumer) ackTypes(w *World, r core.Range) []core.Verdict {
 	switch rnd.IntN(8) {
 	case 0:
 		if !w.healing {
-			return []core.Verdict{core.Renew}
+			return []core.AckType{core.Renew}
 		}
 	case 1, 2:
-		all := make([]core.Verdict, r.Last-r.First+1)
+		all := make([]core.AckType, r.Last-r.First+1)
 		for i := range all {
 			all[i] = draw()
 		}
 		return all
 	}
-	return []core.Verdict{draw()}
+	return []core.AckType{draw()}
 }
 
 // ackTypeAt returns an acknowledgement's type for an offset.
-func ackTypeAt(a core.Acknowledgement, at kafka.Offset) core.Verdict {
-	if len(a.Verdicts) == 1 {
-		return a.Verdicts[0]
+func ackTypeAt(a core.Acknowledgement, at kafka.Offset) core.AckType {
+	if len(a.Types) == 1 {
+		return a.Types[0]
 	}
-	return a.Verdicts[at-a.First]
+	return a.Types[at-a.First]
 }
 
 // recordAcks records the acknowledgements that a leader accepted.

@@ -67,7 +67,7 @@ func (b *broker) resignShareCoordinator() {
 	b.shareCoordinator = nil
 	k.core.Resign()
 	for _, r := range k.queue {
-		r.From.Answer(nil, errors.NotCoordinator)
+		r.From.Respond(nil, errors.NotCoordinator)
 	}
 }
 
@@ -76,8 +76,8 @@ func (b *broker) electShareCoordinator(p *partition, epoch kafka.LeaderEpoch) {
 	b.w.event("share coordinator elected")
 	k := &shareCoordinator{b: b, epoch: epoch, world: sharestate.World{Updates: 3, ColdMs: 3000, PruneMs: 2000}}
 	k.core = statelog.New(statelog.Options{
-		New: sharestate.New, Nothing: sharestate.Nothing(), Log: stateLog{p, epoch}, Epoch: epoch, Unproven: b.unconfirmed,
-		CommitTimeoutMs: commitTimeoutMs, Tell: func(statelog.Note) {}, Do: func(task any) { k.checkPrune(task.(sharestate.Prune)) },
+		New: sharestate.New, NoopRecord: sharestate.NoopRecord(), Log: stateLog{p, epoch}, Epoch: epoch, Unconfirmed: b.unconfirmed,
+		CommitTimeoutMs: commitTimeoutMs, Notify: func(statelog.Note) {}, Do: func(task any) { k.checkPrune(task.(sharestate.Prune)) },
 	})
 	b.shareCoordinator = k
 }
@@ -96,19 +96,19 @@ func (k *shareCoordinator) deposed() bool {
 }
 
 // submitShareOp submits an operation to the broker's share coordinator. answer is called on that broker.
-func (b *broker) submitShareOp(q sharestate.Question, answer func(sharestate.Answer)) {
+func (b *broker) submitShareOp(q sharestate.Op, respond func(sharestate.Result)) {
 	if b.shareCoordinator == nil {
-		answer(sharestate.Answer{Err: errors.NotCoordinator.Err()})
+		respond(sharestate.Result{Err: errors.NotCoordinator.Err()})
 		return
 	}
 	instance := b.starts
-	b.shareCoordinator.queue = append(b.shareCoordinator.queue, &statelog.Request{Event: sharestate.Asked{q}, From: caller(func(a any, code errors.Code) {
-		switch found, _ := a.([]sharestate.Answer); {
+	b.shareCoordinator.queue = append(b.shareCoordinator.queue, &statelog.Request{Event: sharestate.Ops{q}, From: caller(func(a any, code errors.Code) {
+		switch found, _ := a.([]sharestate.Result); {
 		case b.starts != instance:
 		case code != errors.None:
-			answer(sharestate.Answer{Err: code.Err()})
+			respond(sharestate.Result{Err: code.Err()})
 		default:
-			answer(found[0])
+			respond(found[0])
 		}
 	})})
 }

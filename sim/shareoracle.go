@@ -115,7 +115,7 @@ func (l *committedLog) find(at kafka.Offset) (entry, bool) {
 }
 
 // decided checks a share coordinator's response.
-func (s *shares) decided(to *broker, q *sharestate.Question, a *sharestate.Answer) {
+func (s *shares) decided(to *broker, q *sharestate.Op, a *sharestate.Result) {
 	if a.Err != nil {
 		switch errors.CodeOf(a.Err) {
 		case errors.FencedLeaderEpoch:
@@ -127,7 +127,7 @@ func (s *shares) decided(to *broker, q *sharestate.Question, a *sharestate.Answe
 	}
 	name, deposed := s.nameOf(q.Partition), to.shareCoordinator == nil || to.shareCoordinator.deposed()
 	latest := s.latest(name)
-	switch q.Verb {
+	switch q.Type {
 	case sharestate.Initialize:
 		s.shareModel(to.w, name, q.StateEpoch).initialized = true // a late response may be for an earlier state epoch
 	case sharestate.Write: // a deposed coordinator may just be responding late
@@ -148,7 +148,7 @@ func (s *shares) decided(to *broker, q *sharestate.Question, a *sharestate.Answe
 }
 
 // read checks the state that a coordinator returns to a leader.
-func (s *shares) read(by *broker, name kafka.TopicPartition, a *sharestate.Answer) {
+func (s *shares) read(by *broker, name kafka.TopicPartition, a *sharestate.Result) {
 	w, f := by.w, s.shareModel(by.w, name, a.StateEpoch)
 	if a.Start < f.passed {
 		w.fail("ShareStartsRise", "broker %d reports that %s starts at offset %d, but %d was written", by.id, name, a.Start, f.passed)

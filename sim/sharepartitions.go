@@ -39,29 +39,29 @@ const (
 // not know whether it took effect.
 type shareCall struct {
 	waiting
-	op         sharestate.Question
+	op         sharestate.Op
 	giveUpAt   int64
-	invoke     func(share.Keeper) error // runs the call against a stubClient
+	invoke     func(share.Persister) error // runs the call against a stubClient
 	onResponse func(error)
 }
 
 // stubClient splits a share coordinator call into two phases. The first use captures the operation, and the second returns its result.
 type stubClient struct {
-	op     *sharestate.Question
-	answer sharestate.Answer
+	op     *sharestate.Op
+	answer sharestate.Result
 }
 
 // Ask implements the client interface of share.Coordinators.
-func (p stubClient) Ask(_ context.Context, q []sharestate.Question) []sharestate.Answer {
+func (p stubClient) Ask(_ context.Context, q []sharestate.Op) []sharestate.Result {
 	if p.op != nil {
 		*p.op = q[0]
 	}
-	return []sharestate.Answer{p.answer}
+	return []sharestate.Result{p.answer}
 }
 
-func (s *sharePartition) startCall(invoke func(share.Keeper) error, onResponse func(error)) {
+func (s *sharePartition) startCall(invoke func(share.Persister) error, onResponse func(error)) {
 	s.shareCall = &shareCall{giveUpAt: s.w.now + shareCallMs, invoke: invoke, onResponse: onResponse}
-	_ = invoke(share.Coordinators{Asker: stubClient{op: &s.shareCall.op}})
+	_ = invoke(share.Coordinators{Client: stubClient{op: &s.shareCall.op}})
 }
 
 func (s *sharePartition) key() share.Key {
@@ -113,7 +113,7 @@ func (s *sharePartition) end(why error) {
 
 func (s *sharePartition) load() {
 	var state share.State
-	s.startCall(func(k share.Keeper) (err error) {
+	s.startCall(func(k share.Persister) (err error) {
 		state, err = k.Read(context.Background(), s.key(), s.epoch)
 		return err
 	}, func(err error) {
@@ -159,7 +159,7 @@ func (s *sharePartition) send() {
 		return
 	}
 	if s.w.now >= q.giveUpAt {
-		s.answered(q, sharestate.Answer{Err: errors.CoordinatorNotAvailable.Err()})
+		s.answered(q, sharestate.Result{Err: errors.CoordinatorNotAvailable.Err()})
 		return
 	}
 	at := partitionIn(b.replay.Image(), sharesPartition)
@@ -167,13 +167,13 @@ func (s *sharePartition) send() {
 		return
 	}
 	to, call := s.w.brokers[at.Leader], q.begin(s.w.now)
-	if q.op.Verb == sharestate.Write && s.w.shares.rnd.IntN(8) == 0 { // also send a delayed duplicate whose response is ignored
+	if q.op.Type == sharestate.Write && s.w.shares.rnd.IntN(8) == 0 { // also send a delayed duplicate whose response is ignored
 		s.w.sendLate(b.node(), to.node(), s.w.shares.rnd.IntN(lateSteps), func() {
-			to.submitShareOp(q.op, func(a sharestate.Answer) { s.w.shares.decided(to, &q.op, &a) })
+			to.submitShareOp(q.op, func(a sharestate.Result) { s.w.shares.decided(to, &q.op, &a) })
 		})
 	}
 	s.w.send(b.node(), to.node(), func() {
-		to.submitShareOp(q.op, func(a sharestate.Answer) {
+		to.submitShareOp(q.op, func(a sharestate.Result) {
 			s.w.shares.decided(to, &q.op, &a)
 			s.w.send(to.node(), b.node(), func() {
 				if !q.done(call) || s.shareCall != q {
@@ -189,9 +189,9 @@ func (s *sharePartition) send() {
 	})
 }
 
-func (s *sharePartition) answered(q *shareCall, a sharestate.Answer) {
+func (s *sharePartition) answered(q *shareCall, a sharestate.Result) {
 	s.shareCall = nil
-	q.onResponse(q.invoke(share.Coordinators{Asker: stubClient{answer: a}}))
+	q.onResponse(q.invoke(share.Coordinators{Client: stubClient{answer: a}}))
 }
 
 // write starts a write if there are unwritten changes and no write is in flight.
@@ -204,7 +204,7 @@ func (s *sharePartition) write() {
 		return
 	}
 	s.writing, s.shareModel.requested[stored.Start] = ticket, true
-	s.startCall(func(k share.Keeper) error {
+	s.startCall(func(k share.Persister) error {
 		return k.Write(context.Background(), s.key(), s.epoch, share.State{Stored: stored, Epoch: s.state})
 	}, s.written)
 }
@@ -231,7 +231,7 @@ func (s *sharePartition) written(err error) {
 func (s *sharePartition) writeDeadLetters() {
 	if len(s.letters) > 0 && s.w.shares.rnd.IntN(4) == 0 {
 		s.shareModel.deadLettered(s.letters[0].Range)
-		s.core.Buried(s.letters[0])
+		s.core.DeadLetterDone(s.letters[0])
 		s.letters = s.letters[1:]
 		s.w.event("dead letter written")
 	}
@@ -279,12 +279,12 @@ func (s *sharePartition) read(from kafka.Offset, limit int64) []core.LogBatch {
 		w.fail("ConsistentRead", "broker %d failed to read %s at offset %d for a share group: %v", s.p.b.id, s.p.name, from, err)
 	}
 	defer records.Release()
-	batches, err := records.Batches(s.core.Reach(limit))
+	batches, err := records.Batches(s.core.ReadLimit(limit))
 	if err != nil {
 		w.fail("ConsistentRead", "broker %d read corrupt batches of %s at offset %d: %v", s.p.b.id, s.p.name, from, err)
 	}
 	if !w.shares.committed {
 		aborted = nil
 	}
-	return share.Seen(batches, aborted)
+	return share.LogBatches(batches, aborted)
 }

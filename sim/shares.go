@@ -125,12 +125,12 @@ func (s *shares) initialize(w *World, f *shareModel) {
 		return
 	}
 	call, to := s.setting.begin(w.now), w.brokers[at.Leader]
-	q := sharestate.Question{Verb: sharestate.Initialize, Part: s.part(w, f.name), StateEpoch: f.state, Start: f.begin}
+	q := sharestate.Op{Type: sharestate.Initialize, Part: s.part(w, f.name), StateEpoch: f.state, Start: f.begin}
 	w.send(outside, to.node(), func() {
 		if s.setting.call != call || !s.setting.busy(w.now) {
 			return
 		}
-		to.submitShareOp(q, func(a sharestate.Answer) {
+		to.submitShareOp(q, func(a sharestate.Result) {
 			s.decided(to, &q, &a)
 			w.send(to.node(), outside, func() { s.setting.done(call) })
 		})
@@ -143,8 +143,8 @@ func (s *shares) part(w *World, name kafka.TopicPartition) sharestate.Part {
 
 // known formats the stored state of a share-partition.
 func (k *shareCoordinator) known(s statelog.State, name kafka.TopicPartition) string {
-	q := sharestate.Question{Verb: sharestate.Read, Part: k.b.w.shares.part(k.b.w, name), LeaderEpoch: math.MaxInt32}
-	return fmt.Sprintf("%+v", s.Clone().Step(statelog.Env{World: &k.world, MaxBatch: 1 << 20}, 1, sharestate.Asked{q}).Answers[0].Response)
+	q := sharestate.Op{Type: sharestate.Read, Part: k.b.w.shares.part(k.b.w, name), LeaderEpoch: math.MaxInt32}
+	return fmt.Sprintf("%+v", s.Clone().Step(statelog.Env{World: &k.world, MaxBatch: 1 << 20}, 1, sharestate.Ops{q}).Replies[0].Response)
 }
 
 // describe formats the state of the share group for failure reports.
@@ -157,7 +157,7 @@ func (s *shares) describe(w *World) string {
 	}
 	for _, b := range w.brokers {
 		if k := b.shareCoordinator; k != nil {
-			fmt.Fprintf(&out, "\nbroker %d: share coordinator in epoch %d, rejecting with %v", b.id, k.epoch, k.core.Refusal())
+			fmt.Fprintf(&out, "\nbroker %d: share coordinator in epoch %d, rejecting with %v", b.id, k.epoch, k.core.Rejection())
 		}
 		for _, p := range b.shared {
 			fmt.Fprintf(&out, "\nbroker %d: share-partition %s in epoch %d.%d, call outstanding=%t, write %d",

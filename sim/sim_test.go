@@ -18,18 +18,18 @@ const (
 
 // TestSeeds runs KVORUM_SEEDS seeds (25 by default), starting at KVORUM_SEED.
 func TestSeeds(t *testing.T) {
-	first, n := testseeds.Asked(t, 25)
+	first, n := testseeds.Range(t, 25)
 	total, steps, faults, acknowledged := Coverage{}, 0, 0, 0
 	failed := runSeeds(first, n, NewPlan, func(r Result) bool {
 		total.Add(r.Coverage)
 		steps, faults, acknowledged = steps+r.Steps, faults+r.Faults, acknowledged+r.Acknowledged
-		if r.Broken == "" && (r.Steps < minSteps || r.Faults < minFaults || r.Acknowledged < minAcknowledged) {
+		if r.Violated == "" && (r.Steps < minSteps || r.Faults < minFaults || r.Acknowledged < minAcknowledged) {
 			t.Errorf("seed %d is below the minimums: %d steps, %d faults, %d acknowledgements", r.Seed, r.Steps, r.Faults, r.Acknowledged)
 		}
-		return r.Broken != ""
+		return r.Violated != ""
 	})
 	if failed != nil {
-		plan := Shrink(failed.Seed, NewPlan(failed.Seed), failed.Broken)
+		plan := Shrink(failed.Seed, NewPlan(failed.Seed), failed.Violated)
 		t.Fatal(Run(failed.Seed, plan).Report(plan, 200))
 	}
 	t.Logf("%d seeds: %d steps, %d faults, %d acknowledgements, no violation\n%s", n, steps, faults, acknowledged, total)

@@ -62,7 +62,7 @@ func newTransactions(seed uint64) *transactions {
 
 // enter starts a new client with a transactional ID.
 func (t *transactions) enter(id int, version int16) {
-	p := &txnProducer{id: id, version: version, is: txn.Nobody}
+	p := &txnProducer{id: id, version: version, is: txn.NoProducer}
 	t.latest[id], t.clients = p, append(t.clients, p)
 }
 
@@ -134,7 +134,7 @@ func (t *transactions) describe(w *World) string {
 	}
 	for _, b := range w.brokers {
 		if d := b.txnCoordinator; d != nil {
-			fmt.Fprintf(&out, "\nbroker %d: transaction coordinator in epoch %d, rejecting with %v", b.id, d.epoch, d.core.Refusal())
+			fmt.Fprintf(&out, "\nbroker %d: transaction coordinator in epoch %d, rejecting with %v", b.id, d.epoch, d.core.Rejection())
 			for _, e := range d.markerTasks {
 				fmt.Fprintf(&out, "; %s %v has %d markers left", e.TransactionalID, e.Producer, len(e.left))
 			}

@@ -21,8 +21,8 @@ type txnCoordinator struct {
 // caller receives a response from a core.
 type caller func(response any, code errors.Code)
 
-// Answer implements statelog.Caller.
-func (c caller) Answer(response any, code errors.Code) { c(response, code) }
+// Respond implements statelog.Caller.
+func (c caller) Respond(response any, code errors.Code) { c(response, code) }
 
 // coordinateTransactions schedules the transaction coordinator's reaction to an image, as coordinate does for groups.
 func (b *broker) coordinateTransactions(im *image.Image) {
@@ -71,7 +71,7 @@ func (b *broker) resignTxnCoordinator() {
 	b.txnCoordinator = nil
 	d.core.Resign()
 	for _, r := range d.queue {
-		r.From.Answer(nil, errors.NotCoordinator)
+		r.From.Respond(nil, errors.NotCoordinator)
 	}
 }
 
@@ -84,8 +84,8 @@ func (b *broker) electTxnCoordinator(p *partition, epoch kafka.LeaderEpoch) {
 	}
 	d := &txnCoordinator{b: b, epoch: epoch}
 	d.core = statelog.New(statelog.Options{
-		New: txn.New, Nothing: txn.Nothing(), Log: log, Epoch: epoch, Unproven: b.unconfirmed,
-		CommitTimeoutMs: commitTimeoutMs, Tell: d.traceNote, Do: d.do,
+		New: txn.New, NoopRecord: txn.NoopRecord(), Log: log, Epoch: epoch, Unconfirmed: b.unconfirmed,
+		CommitTimeoutMs: commitTimeoutMs, Notify: d.traceNote, Do: d.do,
 	})
 	b.txnCoordinator = d
 }
@@ -128,14 +128,14 @@ type txnRequest struct {
 	about *kafka.TopicPartition
 	// over reports whether the sender has closed the connection.
 	over       func() bool
-	onResponse func(txn.Answer)
+	onResponse func(txn.Result)
 }
 
 // callTxnCoordinator sends a request to a broker.
 func (w *World) callTxnCoordinator(to *broker, q *txnRequest) {
 	w.send(q.from, to.node(), func() {
 		instance := to.starts
-		respond := func(a txn.Answer) {
+		respond := func(a txn.Result) {
 			if to.starts == instance {
 				w.send(to.node(), q.from, func() { q.onResponse(a) })
 			}
@@ -144,11 +144,11 @@ func (w *World) callTxnCoordinator(to *broker, q *txnRequest) {
 		case q.over():
 		case q.about != nil && partitionIn(to.replay.Image(), *q.about) == nil:
 			// A coordinator that does not know the partition yet would treat it as deleted when the transaction ends.
-			respond(txn.Answer{Code: errors.UnknownTopicOrPartition, Producer: txn.Nobody})
+			respond(txn.Result{Code: errors.UnknownTopicOrPartition, Producer: txn.NoProducer})
 		case to.txnCoordinator == nil:
-			respond(txn.Answer{Code: errors.NotCoordinator, Producer: txn.Nobody})
+			respond(txn.Result{Code: errors.NotCoordinator, Producer: txn.NoProducer})
 		default:
-			to.txnCoordinator.submit(q, txn.Nobody.ID, respond)
+			to.txnCoordinator.submit(q, txn.NoProducer.ID, respond)
 		}
 	})
 }
@@ -158,10 +158,10 @@ func (w *World) callTxnCoordinator(to *broker, q *txnRequest) {
 const minHoldMs = 50
 
 // submit queues a request for the core, and resubmits it with a new producer ID if it needs one.
-func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond func(txn.Answer)) {
+func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond func(txn.Result)) {
 	begins, since := false, d.b.w.now
 	r := &statelog.Request{From: caller(func(response any, code errors.Code) {
-		a, _ := response.(txn.Answer)
+		a, _ := response.(txn.Result)
 		if code == errors.None {
 			code = a.Code
 		}
@@ -173,7 +173,7 @@ func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond f
 		}
 		switch {
 		case code != errors.None:
-			respond(txn.Answer{Code: code, Producer: txn.Nobody})
+			respond(txn.Result{Code: code, Producer: txn.NoProducer})
 		case !a.NeedsID:
 			respond(a)
 		case !q.over():

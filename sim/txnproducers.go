@@ -78,7 +78,7 @@ func (p *txnProducer) act(w *World) {
 
 // request sends a request to the coordinator. If late is set, the request may still be delivered after its timeout, so it must be harmless then.
 func (p *txnProducer) request(
-	w *World, late bool, about *kafka.TopicPartition, event func(fresh kafka.ProducerID) statelog.Event, answered func(txn.Answer),
+	w *World, late bool, about *kafka.TopicPartition, event func(fresh kafka.ProducerID) statelog.Event, answered func(txn.Result),
 ) {
 	leader, _ := w.leaderBy(w.brokers[w.transactions.rnd.IntN(brokerCount)], transactionsPartition)
 	if leader == kafka.NoLeader {
@@ -87,7 +87,7 @@ func (p *txnProducer) request(
 	call := p.waiting.begin(w.now)
 	w.callTxnCoordinator(w.brokers[leader], &txnRequest{
 		from: outside, event: event, about: about, over: func() bool { return !late && (p.waiting.call != call || !p.waiting.busy(w.now)) },
-		onResponse: func(a txn.Answer) {
+		onResponse: func(a txn.Result) {
 			if p.waiting.done(call) {
 				answered(a)
 			}
@@ -100,7 +100,7 @@ func (p *txnProducer) begin(w *World) {
 	is := p.is
 	p.request(w, false, nil, func(fresh kafka.ProducerID) statelog.Event {
 		return txn.Init{TransactionalID: p.name(), TimeoutMs: transactionMs, Expected: is, Fresh: fresh}
-	}, func(a txn.Answer) {
+	}, func(a txn.Result) {
 		if a.Code != errors.None {
 			p.onError(w, "InitProducerId", a.Code)
 			return
@@ -116,7 +116,7 @@ func (p *txnProducer) become(w *World, is txn.Producer) {
 	if is.Epoch < 0 || is.Epoch == 1<<15-1 {
 		w.fail("NoSpuriousFencing", "%s changed from %v to %v, which cannot be fenced", p.name(), p.is, is)
 	}
-	if p.is.ID != is.ID && p.is != txn.Nobody {
+	if p.is.ID != is.ID && p.is != txn.NoProducer {
 		w.event("producer epochs exhausted")
 	}
 	if p.is != is {
@@ -220,13 +220,13 @@ func (p *txnProducer) send(w *World, l *txnPartition) {
 	}
 	l.in = true
 	id, is, number, records := p.name(), p.is, p.number, append([]byte(nil), l.batch...)
-	first := producer.Beginning{Producer: is.ID, Epoch: is.Epoch, Sequence: l.next, Version: p.version}
-	write := func(q *partition, answer func(kafka.Offset, error)) {
+	first := producer.GuardRequest{Producer: is.ID, Epoch: is.Epoch, Sequence: l.next, Version: p.version}
+	write := func(q *partition, respond func(kafka.Offset, error)) {
 		if l.name == offsetsPartition {
 			first.Sequence = 0
-			q.commitIn(id, first, number, answer)
+			q.commitIn(id, first, number, respond)
 		} else {
-			q.produceIn(id, first, records, answer)
+			q.produceIn(id, first, records, respond)
 		}
 	}
 	// Before version 2, a late offset commit cannot be distinguished from a commit in the next transaction, as in Apache Kafka.
@@ -255,8 +255,8 @@ func (p *txnProducer) send(w *World, l *txnPartition) {
 
 // add adds a partition to the transaction.
 func (p *txnProducer) add(w *World, l *txnPartition) {
-	q := txn.Add{TransactionalID: p.name(), Producer: p.is, Partitions: []kafka.TopicPartition{l.name}, Patient: true}
-	p.request(w, false, &l.name, func(kafka.ProducerID) statelog.Event { return q }, func(a txn.Answer) {
+	q := txn.Add{TransactionalID: p.name(), Producer: p.is, Partitions: []kafka.TopicPartition{l.name}, MayHold: true}
+	p.request(w, false, &l.name, func(kafka.ProducerID) statelog.Event { return q }, func(a txn.Result) {
 		if a.Code != errors.None {
 			p.onError(w, "AddPartitionsToTxn", a.Code)
 			return
@@ -270,7 +270,7 @@ func (p *txnProducer) end(w *World) {
 	is, commit := p.is, p.decision == committed
 	p.request(w, p.version >= 2, nil, func(fresh kafka.ProducerID) statelog.Event {
 		return txn.End{TransactionalID: p.name(), Producer: is, Commit: commit, Version: p.version, Fresh: fresh}
-	}, func(a txn.Answer) {
+	}, func(a txn.Result) {
 		if a.Code != errors.None {
 			p.onError(w, "EndTxn", a.Code)
 			return
@@ -298,14 +298,14 @@ func (p *txnProducer) onError(w *World, what string, code errors.Code) {
 	}
 	late := p.began > 0 && w.now-p.began >= transactionMs || w.coverage["clock jumped"] > 0
 	// A new coordinator does not know the previous epoch, which a producer that missed its epoch bump would need in order to continue.
-	missedBump := p.state == uninitialized && p.is != txn.Nobody
+	missedBump := p.state == uninitialized && p.is != txn.NoProducer
 	if p.latest(w) && !late && !missedBump || p.state == ending && code == errors.InvalidTxnState {
 		w.fail("NoSpuriousFencing", "%s got %v for %s as %v, %d ms after its transaction %d started; %s",
 			p.name(), code, what, p.is, w.now-p.began, p.number, w.describe())
 	}
 	w.event("producer fenced")
 	if p.latest(w) {
-		*p = txnProducer{id: p.id, version: p.version, is: txn.Nobody, waiting: waiting{call: p.waiting.call}}
+		*p = txnProducer{id: p.id, version: p.version, is: txn.NoProducer, waiting: waiting{call: p.waiting.call}}
 		return
 	}
 	clients := w.transactions.clients

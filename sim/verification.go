@@ -16,7 +16,7 @@ import (
 // join obtains the verification guard for a transactional write and then performs the write, like the Produce and TxnOffsetCommit handlers. If the
 // transaction is already open in the log, no verification is needed. Otherwise the transaction coordinator must confirm it, and its response can be
 // delayed indefinitely.
-func (p *partition) join(id string, first producer.Beginning, write func(kafka.Guard), reject func(error)) {
+func (p *partition) join(id string, first producer.GuardRequest, write func(kafka.Guard), reject func(error)) {
 	w := p.b.w
 	if p.leader == nil {
 		reject(errors.New(errors.NotLeaderOrFollower, "not the leader"))
@@ -41,7 +41,7 @@ func (p *partition) join(id string, first producer.Beginning, write func(kafka.G
 		Partitions: []kafka.TopicPartition{p.name},
 	}
 	instance := p.b.starts
-	q := &txnRequest{from: p.b.node(), about: &p.name, over: func() bool { return false }, onResponse: func(a txn.Answer) {
+	q := &txnRequest{from: p.b.node(), about: &p.name, over: func() bool { return false }, onResponse: func(a txn.Result) {
 		switch {
 		case p.b.starts != instance:
 		case a.Code != errors.None:
@@ -52,7 +52,7 @@ func (p *partition) join(id string, first producer.Beginning, write func(kafka.G
 	}}
 	if first.Version < 2 {
 		w.event("partition of a transaction verified")
-		q.read = func(s statelog.State) any { return txn.Answer{Code: txn.Verify(s, add)[0]} }
+		q.read = func(s statelog.State) any { return txn.Result{Code: txn.Verify(s, add)[0]} }
 	} else {
 		q.event = func(kafka.ProducerID) statelog.Event { return add }
 	}
@@ -60,15 +60,15 @@ func (p *partition) join(id string, first producer.Beginning, write func(kafka.G
 }
 
 // produceIn appends a transactional batch.
-func (p *partition) produceIn(id string, first producer.Beginning, records []byte, answer func(kafka.Offset, error)) {
+func (p *partition) produceIn(id string, first producer.GuardRequest, records []byte, respond func(kafka.Offset, error)) {
 	p.join(id, first, func(guard kafka.Guard) {
-		p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock(), Guard: guard}, answer)
-	}, func(err error) { answer(0, err) })
+		p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock(), Guard: guard}, respond)
+	}, func(err error) { respond(0, err) })
 }
 
 // commitIn has the group coordinator write an offset that takes effect when the transaction commits.
-func (p *partition) commitIn(id string, first producer.Beginning, offset int64, answer func(kafka.Offset, error)) {
-	reject := func(err error) { answer(0, err) }
+func (p *partition) commitIn(id string, first producer.GuardRequest, offset int64, respond func(kafka.Offset, error)) {
+	reject := func(err error) { respond(0, err) }
 	p.join(id, first, func(guard kafka.Guard) {
 		g := p.b.groupCoordinator
 		if g == nil {
@@ -82,10 +82,10 @@ func (p *partition) commitIn(id string, first producer.Beginning, offset int64, 
 		at.Partition, at.Offset, at.LeaderEpoch = rising, offset, epochOf(offset)
 		q.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: topics[0], Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{at}}}
 		g.direct = append(g.direct, &statelog.Request{
-			Event: group.Asked{Client: group.Client{ID: id, Host: "/127.0.0.1"}, Body: q, Guard: guard},
+			Event: group.ClientRequest{Client: group.Client{ID: id, Host: "/127.0.0.1"}, Body: q, Guard: guard},
 			From: caller(func(response any, code errors.Code) {
 				a := coordinator.Response(q, response, code).(*kmsg.TxnOffsetCommitResponse)
-				answer(0, errors.Code(a.Topics[0].Partitions[0].ErrorCode).Err())
+				respond(0, errors.Code(a.Topics[0].Partitions[0].ErrorCode).Err())
 			}),
 		})
 		g.commitAsFormerMember(q, guard)

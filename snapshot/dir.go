@@ -180,7 +180,7 @@ func verifyInto(w io.Writer, r io.Reader, id kafka.EpochOffset) error {
 		return err
 	}
 	if s.Epoch() != id.Epoch {
-		return fmt.Errorf("%w: unexpected epoch %d", ErrDamaged, s.Epoch())
+		return fmt.Errorf("%w: unexpected epoch %d", ErrCorrupt, s.Epoch())
 	}
 	return s.Verify()
 }
@@ -198,7 +198,7 @@ func (d *Dir) Open(id kafka.EpochOffset) (*Reader, error) {
 	}
 	r, err := OpenFile(d.fs, path)
 	if err == nil && r.Epoch() != id.Epoch {
-		err = errors.Join(fmt.Errorf("%s: %w: its batches have unexpected epoch %d", path, ErrDamaged, r.Epoch()), r.Close())
+		err = errors.Join(fmt.Errorf("%s: %w: its batches have unexpected epoch %d", path, ErrCorrupt, r.Epoch()), r.Close())
 	}
 	if err != nil {
 		return nil, err

@@ -119,7 +119,7 @@ func TestInstallRejectsInvalidSnapshots(t *testing.T) {
 		"wrong epoch": d.Install(at(20, 4), bytes.NewReader(data)),
 		"empty":       d.Install(at(20, 3), bytes.NewReader(nil)),
 	} {
-		if !errors.Is(err, ErrDamaged) {
+		if !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -193,12 +193,12 @@ func TestLoadLatestFallsBack(t *testing.T) {
 		for r.Next() {
 			seen = append(seen, string(r.Value()))
 		}
-		return nil // LoadNewest checks the reader's error itself
+		return nil // LoadLatest checks the reader's error itself
 	}
 	t.Run("latest is truncated", func(t *testing.T) {
 		fs, d := prepare(t)
 		truncate(t, fs, at(20, 1), 3)
-		id, ok, corrupt, err := d.LoadNewest(10, load)
+		id, ok, corrupt, err := d.LoadLatest(10, load)
 		must(t, err)
 		if id != at(10, 1) || !ok || len(corrupt) != 1 || !slices.Equal(seen, []string{"ten"}) {
 			t.Fatalf("%+v, %v, %v, %v", id, ok, corrupt, seen)
@@ -213,7 +213,7 @@ func TestLoadLatestFallsBack(t *testing.T) {
 	t.Run("older snapshot does not reach the log start", func(t *testing.T) {
 		fs, d := prepare(t)
 		truncate(t, fs, at(20, 1), 3)
-		_, ok, corrupt, err := d.LoadNewest(15, load)
+		_, ok, corrupt, err := d.LoadLatest(15, load)
 		if ok || len(corrupt) != 1 || !errors.Is(err, ErrNotFound) || !strings.Contains(err.Error(), "offset 15") {
 			t.Fatalf("%v, %v, %v", ok, corrupt, err)
 		}
@@ -222,7 +222,7 @@ func TestLoadLatestFallsBack(t *testing.T) {
 		fs, d := prepare(t)
 		truncate(t, fs, at(20, 1), 3)
 		truncate(t, fs, at(10, 1), 200)
-		_, ok, corrupt, err := d.LoadNewest(0, load)
+		_, ok, corrupt, err := d.LoadLatest(0, load)
 		if ok || len(corrupt) != 2 || err != nil {
 			t.Fatalf("%v, %v, %v", ok, corrupt, err)
 		}
@@ -230,7 +230,7 @@ func TestLoadLatestFallsBack(t *testing.T) {
 	t.Run("an error other than corruption", func(t *testing.T) {
 		_, d := prepare(t)
 		other := errors.New("other")
-		_, ok, corrupt, err := d.LoadNewest(0, func(kafka.EpochOffset, *Reader) error { return other })
+		_, ok, corrupt, err := d.LoadLatest(0, func(kafka.EpochOffset, *Reader) error { return other })
 		if ok || len(corrupt) != 0 || !errors.Is(err, other) || ids(d) != "20-1 10-1" {
 			t.Fatalf("%v, %v, %v, %s", ok, corrupt, err, ids(d))
 		}

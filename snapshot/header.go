@@ -8,8 +8,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// ErrDamaged is returned for a file that is not a complete, valid snapshot.
-var ErrDamaged = errors.New("snapshot is corrupt")
+// ErrCorrupt is returned for a file that is not a complete, valid snapshot.
+var ErrCorrupt = errors.New("snapshot is corrupt")
 
 // Header is the contents of a snapshot's first batch.
 type Header struct {
@@ -40,7 +40,7 @@ func (h Header) controls() ([]batch.ControlRecord, error) {
 func decodeControls(v batch.View) ([]record.Control, error) {
 	list, err := record.DecodeControls(v)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return list, nil
 }
@@ -48,7 +48,7 @@ func decodeControls(v batch.View) ([]record.Control, error) {
 // parseHeader parses the first batch.
 func parseHeader(v batch.View) (h Header, err error) {
 	if !v.Control() {
-		return h, fmt.Errorf("%w: the first batch is not a control batch", ErrDamaged)
+		return h, fmt.Errorf("%w: the first batch is not a control batch", ErrCorrupt)
 	}
 	list, err := decodeControls(v)
 	if err != nil {
@@ -56,7 +56,7 @@ func parseHeader(v batch.View) (h Header, err error) {
 	}
 	for i, c := range list {
 		if _, first := c.(*record.SnapshotHeader); first != (i == 0) {
-			return h, fmt.Errorf("%w: the first batch has unexpected %s as record %d", ErrDamaged, c.RecordName(), i)
+			return h, fmt.Errorf("%w: the first batch has unexpected %s as record %d", ErrCorrupt, c.RecordName(), i)
 		}
 		switch c := c.(type) {
 		case *record.SnapshotHeader:
@@ -66,7 +66,7 @@ func parseHeader(v batch.View) (h Header, err error) {
 		case *record.KRaftVoters:
 			h.Voters = c
 		default:
-			return h, fmt.Errorf("%w: unexpected %s in the first batch", ErrDamaged, c.RecordName())
+			return h, fmt.Errorf("%w: unexpected %s in the first batch", ErrCorrupt, c.RecordName())
 		}
 	}
 	return h, nil
@@ -79,7 +79,7 @@ func checkFooter(v batch.View) error {
 		return err
 	}
 	if _, ok := list[0].(*record.SnapshotFooter); len(list) != 1 || !ok {
-		return fmt.Errorf("%w: found %s at offset %d, expected only a footer", ErrDamaged, list[0].RecordName(), v.BaseOffset())
+		return fmt.Errorf("%w: found %s at offset %d, expected only a footer", ErrCorrupt, list[0].RecordName(), v.BaseOffset())
 	}
 	return nil
 }

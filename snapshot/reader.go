@@ -34,7 +34,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	s := &Reader{in: bufio.NewReaderSize(r, 64<<10), close: func() error { return nil }}
 	v, err := s.batch()
 	if errors.Is(err, io.EOF) {
-		err = fmt.Errorf("%w: the file is empty", ErrDamaged)
+		err = fmt.Errorf("%w: the file is empty", ErrCorrupt)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read snapshot: %w", err)
@@ -78,11 +78,11 @@ func (s *Reader) NextBatch() bool {
 	v, err := s.batch()
 	switch {
 	case errors.Is(err, io.EOF):
-		s.err = fmt.Errorf("%w: the file ends after record %d without a footer", ErrDamaged, s.next-1)
+		s.err = fmt.Errorf("%w: the file ends after record %d without a footer", ErrCorrupt, s.next-1)
 	case err != nil:
 		s.err = err
 	case v.Epoch() != s.epoch:
-		s.err = fmt.Errorf("%w: batch at offset %d has epoch %d, but earlier batches have epoch %d", ErrDamaged, v.BaseOffset(), v.Epoch(), s.epoch)
+		s.err = fmt.Errorf("%w: batch at offset %d has epoch %d, but earlier batches have epoch %d", ErrCorrupt, v.BaseOffset(), v.Epoch(), s.epoch)
 	case v.Control():
 		s.end(v)
 	default:
@@ -98,7 +98,7 @@ func (s *Reader) end(v batch.View) {
 	}
 	s.footer = true
 	if _, err := s.in.ReadByte(); err == nil {
-		s.err = fmt.Errorf("%w: trailing bytes after the footer", ErrDamaged)
+		s.err = fmt.Errorf("%w: trailing bytes after the footer", ErrCorrupt)
 	} else if !errors.Is(err, io.EOF) {
 		s.err = err
 	}
@@ -114,7 +114,7 @@ func (s *Reader) Next() bool {
 			return true
 		}
 		if s.inside && s.it.Err() != nil {
-			s.err = fmt.Errorf("%w: %w", ErrDamaged, s.it.Err())
+			s.err = fmt.Errorf("%w: %w", ErrCorrupt, s.it.Err())
 		}
 		if !s.NextBatch() {
 			return false
@@ -128,7 +128,7 @@ func (s *Reader) Value() []byte { return s.it.Value() }
 // Offset returns the offset of the current record within the file.
 func (s *Reader) Offset() kafka.Offset { return s.it.Offset() }
 
-// Err returns the error that stopped the iteration, or nil at the end of the snapshot. The error wraps ErrDamaged unless it is an I/O error.
+// Err returns the error that stopped the iteration, or nil at the end of the snapshot. The error wraps ErrCorrupt unless it is an I/O error.
 func (s *Reader) Err() error {
 	if s.err != nil {
 		return fmt.Errorf("read snapshot: %w", s.err)
@@ -153,11 +153,11 @@ func (s *Reader) batch() (batch.View, error) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: the file is truncated at record %d", ErrDamaged, s.next)
+		return nil, fmt.Errorf("%w: the file is truncated at record %d", ErrCorrupt, s.next)
 	}
 	size := int64(int32(binary.BigEndian.Uint32(head[8:]))) + batch.LogOverhead
 	if size < batch.HeaderSize || size > batch.MaxMetadataSize {
-		return nil, fmt.Errorf("%w: invalid batch size of %d bytes at record %d", ErrDamaged, size, s.next)
+		return nil, fmt.Errorf("%w: invalid batch size of %d bytes at record %d", ErrCorrupt, size, s.next)
 	}
 	if s.buf, err = readGrowing(s.buf[:0], s.in, int(size)); err != nil {
 		return nil, err
@@ -167,10 +167,10 @@ func (s *Reader) batch() (batch.View, error) {
 		err = v.CheckCRC()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	if v.BaseOffset() != s.next {
-		return nil, fmt.Errorf("%w: batch has offset %d, expected %d", ErrDamaged, v.BaseOffset(), s.next)
+		return nil, fmt.Errorf("%w: batch has offset %d, expected %d", ErrCorrupt, v.BaseOffset(), s.next)
 	}
 	s.next = v.EndOffset()
 	return v, nil
@@ -184,7 +184,7 @@ func readGrowing(dst []byte, in io.Reader, size int) ([]byte, error) {
 		start := len(dst)
 		dst = append(dst, make([]byte, n)...)
 		if _, err := io.ReadFull(in, dst[start:]); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return dst, fmt.Errorf("%w: the file is truncated", ErrDamaged)
+			return dst, fmt.Errorf("%w: the file is truncated", ErrCorrupt)
 		} else if err != nil {
 			return dst, err
 		}

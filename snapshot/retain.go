@@ -45,7 +45,7 @@ func (d *Dir) Expire(r Retention, nowMs, logBytes int64) (logStart kafka.Offset,
 // younger reports whether a snapshot's last record was written at or after ms.
 func (d *Dir) younger(id kafka.EpochOffset, ms int64) (bool, error) {
 	r, err := d.Open(id)
-	if errors.Is(err, ErrDamaged) {
+	if errors.Is(err, ErrCorrupt) {
 		return false, nil
 	}
 	if err != nil {
@@ -101,13 +101,13 @@ func (d *Dir) Purge(nowMs int64) error {
 	return nil
 }
 
-// LoadNewest calls load with the latest intact snapshot. If a snapshot is corrupt, it is renamed to NAME.damaged and load is called again with the
+// LoadLatest calls load with the latest intact snapshot. If a snapshot is corrupt, it is renamed to NAME.damaged and load is called again with the
 // previous one, so load must reset its state on each call. Each snapshot is read to its end after load returns, so what load has read can be trusted
-// if LoadNewest returns no error. corrupt lists the errors of the renamed snapshots, for logging and metrics.
+// if LoadLatest returns no error. corrupt lists the errors of the renamed snapshots, for logging and metrics.
 //
 // ok is false if there is no snapshot and the log starts at offset 0. If the log starts later and no snapshot reaches its start offset, the node
-// cannot recover on its own and LoadNewest returns an error.
-func (d *Dir) LoadNewest(
+// cannot recover on its own and LoadLatest returns an error.
+func (d *Dir) LoadLatest(
 	logStart kafka.Offset, load func(kafka.EpochOffset, *Reader) error,
 ) (id kafka.EpochOffset, ok bool, corrupt []error, err error) {
 	for _, s := range d.List() {
@@ -118,7 +118,7 @@ func (d *Dir) LoadNewest(
 		if err == nil {
 			return s.ID, true, corrupt, nil
 		}
-		if !errors.Is(err, ErrDamaged) {
+		if !errors.Is(err, ErrCorrupt) {
 			return s.ID, false, corrupt, err
 		}
 		corrupt = append(corrupt, err)

@@ -223,13 +223,13 @@ func TestReaderRejectsCorruption(t *testing.T) {
 	}
 	must(t, verify(good))
 	for i := range good {
-		if err := verify(good[:i]); !errors.Is(err, ErrDamaged) {
+		if err := verify(good[:i]); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("first %d bytes: %v", i, err)
 		}
 		bad := bytes.Clone(good)
 		bad[i] ^= 0x08
 		// A wrong epoch in the first batch is detected only when the next batch is read.
-		if err := verify(bad); !errors.Is(err, ErrDamaged) {
+		if err := verify(bad); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("byte %d changed: %v", i, err)
 		}
 	}
@@ -261,7 +261,7 @@ func TestReaderRejectsCorruption(t *testing.T) {
 		"unknown type":   join(batch.AppendControl(nil, 0, 2, 0, []batch.ControlRecord{{Key: []byte{0, 0, 0, 99}, Value: []byte{0}}}), footer),
 		"offsets repeat": append(bytes.Clone(header), append(bytes.Clone(data), data...)...),
 	} {
-		if err := verify(bad); !errors.Is(err, ErrDamaged) {
+		if err := verify(bad); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -299,7 +299,7 @@ func loadLatest(t *testing.T, fs vfs.FS) string {
 	d, err := OpenDir(fs, "/d")
 	must(t, err)
 	var got []string
-	id, ok, _, err := d.LoadNewest(0, func(_ kafka.EpochOffset, r *Reader) error {
+	id, ok, _, err := d.LoadLatest(0, func(_ kafka.EpochOffset, r *Reader) error {
 		got = nil
 		for r.Next() {
 			got = append(got, string(r.Value()))
@@ -344,7 +344,7 @@ func FuzzReader(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r, err := NewReader(bytes.NewReader(data))
 		if err != nil {
-			if !errors.Is(err, ErrDamaged) {
+			if !errors.Is(err, ErrCorrupt) {
 				t.Fatal(err)
 			}
 			return
@@ -355,7 +355,7 @@ func FuzzReader(f *testing.F) {
 				t.Fatal("more records than bytes")
 			}
 		}
-		if r.Err() != nil && !errors.Is(r.Err(), ErrDamaged) {
+		if r.Err() != nil && !errors.Is(r.Err(), ErrCorrupt) {
 			t.Fatal(r.Err())
 		}
 	})

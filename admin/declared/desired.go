@@ -62,14 +62,14 @@ func (m Mistake) Error() string {
 	return fmt.Sprintf("%s:%d: %s", m.File, m.Line, m.Text)
 }
 
-// Mistakes is a list of errors, without duplicates and sorted by file and line.
-type Mistakes []Mistake
+// FileErrors is a list of errors, without duplicates and sorted by file and line.
+type FileErrors []Mistake
 
 // maxErrorsShown limits the output to about as many errors as a user fixes before retrying.
 const maxErrorsShown = 20
 
 // Error returns one line per error, up to maxErrorsShown.
-func (m Mistakes) Error() string {
+func (m FileErrors) Error() string {
 	var lines []string
 	for _, e := range m[:min(len(m), maxErrorsShown)] {
 		lines = append(lines, e.Error())
@@ -81,7 +81,7 @@ func (m Mistakes) Error() string {
 }
 
 // err returns the sorted and deduplicated errors, or nil if there are none.
-func (m Mistakes) err() error {
+func (m FileErrors) err() error {
 	if len(m) == 0 {
 		return nil
 	}

@@ -14,7 +14,7 @@ type reader struct {
 	file string
 	// left is the number of keys and items that may still be visited. Aliases and merges let a short file refer to the same nodes many times.
 	left       int
-	mistakes   *Mistakes
+	mistakes   *FileErrors
 	out        *Desired
 	normalized map[string]string // cache of normalizeName for field names
 	// lookup resolves the environment variables that topicctl files can refer to. If it is nil, variables are not expanded.

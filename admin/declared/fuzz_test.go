@@ -49,11 +49,11 @@ func TestWorstCaseFilesAreRejected(t *testing.T) {
 		"indents":  {"topics:\n" + strings.Repeat("- ", MaxBytes/4), "exceeded max depth"},
 		"bytes":    {strings.Repeat("#\n", MaxBytes/2+1), "exceeds the limit of 8 MiB"},
 	} {
-		began := time.Now()
+		start := time.Now()
 		_, err := Read([]Source{{"f", c.text}}, nil)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %.200v; want %s", name, err, c.want)
 		}
-		t.Logf("%s: %v", name, time.Since(began))
+		t.Logf("%s: %v", name, time.Since(start))
 	}
 }

@@ -45,7 +45,7 @@ func blockingGaps(gaps []Gap, pruned, unpruned *Plan) error {
 	if !reflect.DeepEqual([]any{pruned.Users, pruned.ACLs, pruned.Quotas}, []any{unpruned.Users, unpruned.ACLs, unpruned.Quotas}) {
 		affected |= ScopeUsers
 	}
-	var blocking Mistakes
+	var blocking FileErrors
 	for _, g := range gaps {
 		if g.Scope&affected != 0 {
 			blocking = append(blocking, Mistake{g.Place, "cannot prune, because declarations may be missing: " + g.Text})

@@ -32,20 +32,20 @@ func (r *reader) owns(n *yaml.Node) {
 	r.object(n, "owns", read("topics", &r.out.Owns.Topics), read("users", &r.out.Owns.Users))
 }
 
-// Named reports whether name matches one of the patterns. A pattern that ends with * matches by prefix.
-func Named(patterns []string, name string) bool {
+// MatchesAny reports whether name matches one of the patterns. A pattern that ends with * matches by prefix.
+func MatchesAny(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		prefix, open := strings.CutSuffix(p, "*")
 		return name == p || open && strings.HasPrefix(name, prefix)
 	})
 }
 
-// ownedTopic is like Named, but protects topics that applications create for themselves and that no file declares. A Kafka Streams internal topic,
+// ownedTopic is like MatchesAny, but protects topics that applications create for themselves and that no file declares. A Kafka Streams internal topic,
 // whose name starts with the application ID, matches only by its exact name. A topic that starts with an underscore, such as the schema registry's
 // _schemas, matches only a pattern that also starts with an underscore.
 func ownedTopic(patterns []string, topic string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		appInternal := kafka.StreamsTopic.MatchString(topic) || strings.HasPrefix(topic, "_") && !strings.HasPrefix(p, "_")
-		return p == topic || !appInternal && Named([]string{p}, topic)
+		return p == topic || !appInternal && MatchesAny([]string{p}, topic)
 	})
 }

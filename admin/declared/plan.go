@@ -51,7 +51,7 @@ func (p *Plan) Count() map[Action]int {
 }
 
 // Compare returns the plan that takes a cluster from its current state to the desired state. If prune is set, the plan also deletes owned resources
-// that the files do not declare. The error is of type Mistakes. It lists the changes that are impossible, in general or on this cluster, or the gaps
+// that the files do not declare. The error is of type FileErrors. It lists the changes that are impossible, in general or on this cluster, or the gaps
 // in the input that make pruning unsafe.
 func Compare(want *Desired, have *State, prune bool) (*Plan, error) {
 	all, err := compare(want, have)
@@ -82,13 +82,13 @@ type comparison struct {
 	want *Desired
 	have *State
 	plan *Plan
-	errs Mistakes
+	errs FileErrors
 }
 
 // prunes reports whether a user's undeclared credentials, ACLs and quotas may be deleted, which requires that the files own the user. The calling
 // user is pruned only if the files also declare it.
 func (c *comparison) prunes(user string) bool {
-	if !Named(c.want.Owns.Users, user) || c.want.Unmanaged.Users[user] {
+	if !MatchesAny(c.want.Owns.Users, user) || c.want.Unmanaged.Users[user] {
 		return false
 	}
 	declared := slices.ContainsFunc(c.want.Users, func(u User) bool { return u.Name == user })

@@ -40,7 +40,7 @@ type ConfigChange struct {
 }
 
 // compareTopic reports whether a topic has to change, and how.
-func compareTopic(want Topic, have TopicState, exists bool, errs *Mistakes) (TopicChange, bool) {
+func compareTopic(want Topic, have TopicState, exists bool, errs *FileErrors) (TopicChange, bool) {
 	c := TopicChange{Action: Change, Name: want.Name, At: want.At}
 	switch {
 	case want.Delete:
@@ -79,7 +79,7 @@ func compareTopic(want Topic, have TopicState, exists bool, errs *Mistakes) (Top
 
 // checkInternalTopic rejects changes that would lose the state that brokers store in an internal topic. The partition count determines which
 // partition holds a group, and any policy other than compaction would delete live state by age.
-func checkInternalTopic(want Topic, have TopicState, errs *Mistakes) {
+func checkInternalTopic(want Topic, have TopicState, errs *FileErrors) {
 	reject := func(what string) {
 		*errs = append(*errs, Mistake{want.At, "internal topic " + want.Name + " would lose broker state with " + what})
 	}

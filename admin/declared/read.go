@@ -19,10 +19,10 @@ type Source struct{ Name, Text string }
 // is about 2 MB.
 const MaxBytes = 8 << 20
 
-// Read parses the files into one desired state. Declarations in different files must not conflict. The error is of type Mistakes. lookup resolves the
+// Read parses the files into one desired state. Declarations in different files must not conflict. The error is of type FileErrors. lookup resolves the
 // environment variables that topicctl files can refer to.
 func Read(sources []Source, lookup func(string) (string, bool)) (*Desired, error) {
-	d, errs := &Desired{Unmanaged: Unmanaged{Topics: map[string]bool{}, Users: map[string]bool{}}}, Mistakes{}
+	d, errs := &Desired{Unmanaged: Unmanaged{Topics: map[string]bool{}, Users: map[string]bool{}}}, FileErrors{}
 	for _, s := range sources {
 		if len(s.Text) > MaxBytes {
 			errs = append(errs, Mistake{Place{File: s.Name}, "the file exceeds the limit of 8 MiB: split it into several files"})
@@ -165,7 +165,7 @@ func syntaxError(file, text string, err error) Mistake {
 }
 
 // checkDuplicates reports the topics, users and quota limits that are declared more than once.
-func (d *Desired) checkDuplicates(errs *Mistakes) {
+func (d *Desired) checkDuplicates(errs *FileErrors) {
 	topics := map[string]Place{}
 	for _, t := range d.Topics {
 		first, exists := topics[t.Name]

@@ -44,7 +44,7 @@ type Client struct {
 	// silence returns the time since a controller last responded to this broker. Only NewForwarding sets it. If it is nil, a request waits for an active
 	// controller until its context is done.
 	silence func() time.Duration
-	own     Own // set by NewForwarding; nil if this process has no controller
+	own     LocalController // set by NewForwarding; nil if this process has no controller
 
 	// slots is a semaphore that limits the number of connections in use.
 	slots chan struct{}
@@ -81,9 +81,9 @@ func (c *Client) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error
 	return c.do(ctx, req, req, nil)
 }
 
-// DoNoted is like Do, but sends the request only after note has returned nil. It calls note after opening a new connection on which a controller has
+// DoWithPreSend is like Do, but sends the request only after note has returned nil. It calls note after opening a new connection on which a controller has
 // just responded. If no controller responds, note is not called and nothing is sent.
-func (c *Client) DoNoted(ctx context.Context, req kmsg.Request, note func() error) (kmsg.Response, error) {
+func (c *Client) DoWithPreSend(ctx context.Context, req kmsg.Request, note func() error) (kmsg.Response, error) {
 	return c.do(ctx, req, req, note)
 }
 
@@ -122,7 +122,7 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 		if c.silence != nil && c.silence() > forwardTimeout && time.Since(started) > minForwardTimeout {
 			return nil, &noController{c.options.ClientID, c.silence()}
 		}
-		if !clock.Rest(ctx, pause) {
+		if !clock.Sleep(ctx, pause) {
 			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), stderrors.Join(ctx.Err(), last))
 		}
 		pause = min(2*pause, maxRetryBackoff)
@@ -156,7 +156,7 @@ func (c *Client) CountUnanswered(counts map[string]int64) {
 var errNotController = stderrors.New("not the active controller")
 
 func (c *Client) attempt(ctx context.Context, leader Leader, req kmsg.Request, note func() error) (kmsg.Response, error) {
-	ctx, cancel := clock.WithPatience(ctx, c.limit)
+	ctx, cancel := clock.WithIdleTimeout(ctx, c.limit)
 	defer cancel()
 	ctx, stop := untilSuperseded(ctx, c.finder, leader)
 	defer stop()

@@ -37,9 +37,9 @@ func NewDiscovery(clusterID string, options link.Options, quorum core.Quorum) *D
 	return &Discovery{options: options, clusterID: clusterID, quorum: quorum}
 }
 
-// Refuse sets the function that identifies the epochs of an abandoned quorum, whose leaders must be ignored. It must be called before the first call
+// RejectEpochs sets the function that identifies the epochs of an abandoned quorum, whose leaders must be ignored. It must be called before the first call
 // to Leader.
-func (f *Discovery) Refuse(rejects func(kafka.LeaderEpoch) bool) { f.rejects = rejects }
+func (f *Discovery) RejectEpochs(rejects func(kafka.LeaderEpoch) bool) { f.rejects = rejects }
 
 // Leader implements Finder.
 func (f *Discovery) Leader(ctx context.Context) (Leader, error) {
@@ -64,7 +64,7 @@ func (f *Discovery) Leader(ctx context.Context) (Leader, error) {
 		if known != nil {
 			return *known, nil
 		}
-		if !clock.Rest(ctx, pause) {
+		if !clock.Sleep(ctx, pause) {
 			return Leader{}, ctx.Err()
 		}
 		pause = min(2*pause, maxRetryBackoff)

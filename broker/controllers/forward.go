@@ -25,13 +25,13 @@ const (
 	minForwardTimeout = time.Second
 )
 
-// Own calls the controller in this process, which handles a client's request as if it had arrived in an Envelope. If that controller is not active,
-// Own does nothing and returns nil.
-type Own func(ctx context.Context, principal protocol.Principal, from netip.Addr, r *protocol.Request) kmsg.Response
+// LocalController calls the controller in this process, which handles a client's request as if it had arrived in an Envelope. If that controller is not active,
+// LocalController does nothing and returns nil.
+type LocalController func(ctx context.Context, principal protocol.Principal, from netip.Addr, r *protocol.Request) kmsg.Response
 
 // NewForwarding returns a Client that forwards the requests of the broker's clients. A request waits at most forwardTimeout for an active controller.
 // The time since a controller last responded to this broker, which silence returns, counts toward that timeout. If own is not nil, it is tried first.
-func NewForwarding(finder Finder, options link.Options, attempt time.Duration, silence func() time.Duration, own Own) *Client {
+func NewForwarding(finder Finder, options link.Options, attempt time.Duration, silence func() time.Duration, own LocalController) *Client {
 	c := NewClient(finder, options, forwardConnections, attempt)
 	c.silence, c.own = silence, own
 	return c

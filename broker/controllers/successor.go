@@ -18,12 +18,12 @@ const successorPollInterval = 100 * time.Millisecond
 
 // untilSuperseded returns a context that is canceled when finder reports a different leader with a later epoch. The context stays alive for a slow
 // controller that is still the leader, so that the request is not executed twice.
-func untilSuperseded(parent context.Context, finder Finder, asked Leader) (context.Context, context.CancelFunc) {
+func untilSuperseded(parent context.Context, finder Finder, requested Leader) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
-	end := clock.Meanwhile(ctx, successorPollInterval, func(ctx context.Context) {
-		for again := true; again; again = clock.Rest(ctx, successorPollInterval) {
-			if l, err := finder.Leader(ctx); err == nil && l.Epoch > asked.Epoch && l.ID != asked.ID {
-				cancel(&core.Succeeded{By: l})
+	end := clock.StartAfter(ctx, successorPollInterval, func(ctx context.Context) {
+		for again := true; again; again = clock.Sleep(ctx, successorPollInterval) {
+			if l, err := finder.Leader(ctx); err == nil && l.Epoch > requested.Epoch && l.ID != requested.ID {
+				cancel(&core.Superseded{By: l})
 			}
 		}
 	})
@@ -38,12 +38,12 @@ func untilSuperseded(parent context.Context, finder Finder, asked Leader) (conte
 func (f *Discovery) Successor(ctx context.Context, silent kafka.Endpoint, after kafka.LeaderEpoch) (Leader, bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var asked sync.WaitGroup
+	var requested sync.WaitGroup
 	for _, address := range f.quorum.Bootstrap {
 		if address == silent {
 			continue
 		}
-		asked.Go(func() {
+		requested.Go(func() {
 			for pause := successorPollInterval; ; pause = min(2*pause, maxRetryBackoff) {
 				if l, err := f.probe(ctx, address); err == nil && l.ID >= 0 {
 					f.Learned(l)
@@ -51,13 +51,13 @@ func (f *Discovery) Successor(ctx context.Context, silent kafka.Endpoint, after 
 				if _, ok := f.laterLeader(silent, after); ok {
 					cancel()
 				}
-				if !clock.Rest(ctx, pause) {
+				if !clock.Sleep(ctx, pause) {
 					return
 				}
 			}
 		})
 	}
-	asked.Wait()
+	requested.Wait()
 	return f.laterLeader(silent, after)
 }
 

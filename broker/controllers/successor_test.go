@@ -64,7 +64,7 @@ func (q *fakeQuorum) answer(conn net.Conn) {
 func newFakeQuorum() (*fakeQuorum, *Discovery) {
 	q, first := new(fakeQuorum), leader(1, 1)
 	q.leader.Store(&first)
-	dial := link.Options{Dial: q.dial, MaxAnswer: 1 << 20, Negotiate: true}
+	dial := link.Options{Dial: q.dial, MaxResponse: 1 << 20, Negotiate: true}
 	f := NewDiscovery("c", dial, core.Quorum{
 		Bootstrap: []kafka.Endpoint{at(1), at(2), at(3)}, Voters: map[kafka.NodeID]kafka.Endpoint{1: at(1), 2: at(2), 3: at(3)},
 	})

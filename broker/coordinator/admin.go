@@ -135,7 +135,7 @@ func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kms
 // loading. It returns false if ctx is done first.
 func (g *Groups) Count(ctx context.Context) (group.Counts, bool) {
 	counts := group.Counts{
-		Kept: map[string]int{"consumer": 0, "share": 0, "streams": 0},
+		ByType: map[string]int{"consumer": 0, "share": 0, "streams": 0},
 		States: map[string]map[string]int{
 			"consumer": zeroCounts(consumer.Phases), "streams": zeroCounts(streams.Phases), "share": zeroCounts(share.Phases),
 		},

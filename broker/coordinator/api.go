@@ -29,7 +29,7 @@ func (g *Groups) dispatch(ctx context.Context, id string, c group.Client, q kmsg
 			random = g.uuid()
 		}
 	}
-	a, code := g.Ask(ctx, p, Request(c, random, q))
+	a, code := g.Submit(ctx, p, Request(c, random, q))
 	return Response(q, a, code)
 }
 
@@ -69,7 +69,7 @@ func (g *Groups) TxnOffsetCommit(
 	if err != nil {
 		return Response(q, nil, errors.CodeOf(err)).(*kmsg.TxnOffsetCommitResponse)
 	}
-	a, code := g.Ask(ctx, p, core.Request{Event: group.Asked{Client: c, Body: q, Guard: guard}})
+	a, code := g.Submit(ctx, p, core.Request{Event: group.ClientRequest{Client: c, Body: q, Guard: guard}})
 	return Response(q, a, code).(*kmsg.TxnOffsetCommitResponse)
 }
 
@@ -82,7 +82,7 @@ func (g *Groups) OffsetDelete(ctx context.Context, c group.Client, q *kmsg.Offse
 // (GroupCoordinator.completeTransaction). With transactionVersion 2 or later, a marker that carries the producer's current epoch is rejected if the
 // producer has an open transaction (KIP-890). The returned errors are protocol errors.
 func (g *Groups) EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16) error {
-	_, code := g.Ask(ctx, p, core.Request{Marker: &core.Marker{EndTxn: marker, TransactionVersion: transactionVersion}})
+	_, code := g.Submit(ctx, p, core.Request{Marker: &core.Marker{EndTxn: marker, TransactionVersion: transactionVersion}})
 	return code.Err()
 }
 
@@ -90,7 +90,7 @@ func (g *Groups) EndTransaction(ctx context.Context, p kafka.PartitionID, marker
 // append fails, keeps its offsets. They expire eventually, and they are not returned for a new topic that has the same name but a different ID. The
 // offsets can be restored with their topic for the duration keep.
 func (g *Groups) TopicsDeleted(topics map[string]kafka.TopicID, keep time.Duration) {
-	g.Send(group.TopicsDeleted{Topics: topics, KeepMs: keep.Milliseconds()})
+	g.Send(group.TopicsDeleted{Topics: topics, RetentionMs: keep.Milliseconds()})
 }
 
 // TopicsRestored asynchronously recommits the retained offsets of deleted topics that have been restored under the given names. Partitions that are

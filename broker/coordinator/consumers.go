@@ -18,7 +18,7 @@ func (g *Groups) ConsumerGroupHeartbeat(
 	ctx context.Context, c group.Client, q *kmsg.ConsumerGroupHeartbeatRequest,
 ) *kmsg.ConsumerGroupHeartbeatResponse {
 	if err := consumer.Validate(q, g.config.Load().Consumer.Assignors); err != nil {
-		a := consumer.Refused(err)
+		a := consumer.ErrorResponse(err)
 		a.Version = q.Version
 		return a
 	}
@@ -76,9 +76,9 @@ func (g *Groups) runTask(ctx context.Context, p kafka.PartitionID, _ kafka.Leade
 	}
 	g.tasks.Go(func() {
 		topics := g.config.Load().Topics
-		found := consumer.Found{Offset: topics.Offset(), AtMs: g.Clock.Now().UnixMilli()}
+		found := consumer.LookUpResult{Offset: topics.Offset(), AtMs: g.Clock.Now().UnixMilli()}
 		if found.Topics = consumer.Match(lookup, topics, func() bool { return ctx.Err() != nil }); found.Topics != nil {
-			g.Ask(ctx, p, core.Request{Event: group.Told{Group: lookup.Group, Event: found}})
+			g.Submit(ctx, p, core.Request{Event: group.GroupEvent{Group: lookup.Group, Event: found}})
 		}
 	})
 }

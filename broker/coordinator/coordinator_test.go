@@ -362,12 +362,12 @@ func TestLoadingAndResigned(t *testing.T) {
 			t.Errorf("%+v", a)
 		}
 		// A pending JoinGroup fails when the broker loses the partition.
-		answer := make(chan *kmsg.JoinGroupResponse, 1)
-		go func() { answer <- g.join(ctx, "h", "") }()
+		response := make(chan *kmsg.JoinGroupResponse, 1)
+		go func() { response <- g.join(ctx, "h", "") }()
 		synctest.Wait()
 		m.Lead()
 		g.Resign(0, 2)
-		if a := <-answer; errors.Code(a.ErrorCode) != errors.NotCoordinator {
+		if a := <-response; errors.Code(a.ErrorCode) != errors.NotCoordinator {
 			t.Errorf("%+v", a)
 		}
 		if code := g.commit("g", "t", 0, 2); code != errors.NotCoordinator {
@@ -390,14 +390,14 @@ func TestDeposedCoordinatorFailsRequests(t *testing.T) {
 		m := memlog.New(t)
 		g := newGroups(t, m)
 		synctest.Wait()
-		answer := make(chan *kmsg.JoinGroupResponse, 1)
-		go func() { answer <- g.join(context.Background(), "h", "") }()
+		response := make(chan *kmsg.JoinGroupResponse, 1)
+		go func() { response <- g.join(context.Background(), "h", "") }()
 		synctest.Wait()
 		m.Lead()
 		if code := g.commit("g", "t", 0, 2); code != errors.NotCoordinator {
 			t.Error(code)
 		}
-		if a := <-answer; errors.Code(a.ErrorCode) != errors.NotCoordinator {
+		if a := <-response; errors.Code(a.ErrorCode) != errors.NotCoordinator {
 			t.Errorf("%+v", a)
 		}
 		g.Close()
@@ -523,7 +523,7 @@ func TestAcknowledgedCommitsAreVisible(t *testing.T) {
 			go func() { acknowledged[i] = g.commit("g", "t", 0, int64(i)) == errors.None }()
 			synctest.Wait()
 		}
-		m.Reach(states + 5)
+		m.SetHighWatermark(states + 5)
 		synctest.Wait()
 		if o, code := g.fetchOffset("g", "t", 0, false); code != errors.None || o < states-2 || slices.Contains(acknowledged[o+1:], true) {
 			t.Errorf("fetched offset %d (%v), acknowledged commits: %v", o, code, acknowledged)
@@ -568,7 +568,7 @@ func TestHighWatermarkOfOtherEpochIsIgnored(t *testing.T) {
 }
 
 func coreOf(l *memlog.Led) *core.Core {
-	return core.New(core.Options{New: group.NewCore, Nothing: group.Nothing(), Log: l, Epoch: l.Epoch, CommitTimeoutMs: 5000, Tell: func(core.Note) {}})
+	return core.New(core.Options{New: group.NewCore, NoopRecord: group.NoopRecord(), Log: l, Epoch: l.Epoch, CommitTimeoutMs: 5000, Notify: func(core.Note) {}})
 }
 
 // pendingCommit is a commit submitted to a core, with its response.
@@ -583,7 +583,7 @@ func (a *pendingCommit) request() []*core.Request {
 	return []*core.Request{&r}
 }
 
-func (a *pendingCommit) Answer(response any, code errors.Code) {
+func (a *pendingCommit) Respond(response any, code errors.Code) {
 	a.response = Response(a.body, response, code)
 }
 

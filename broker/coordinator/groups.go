@@ -54,7 +54,7 @@ func New(c Config) *Groups {
 	g := &Groups{random: c.Random, persister: c.Persister}
 	g.config.Store(&c.Group)
 	g.Runtime = statelog.New(statelog.Options{
-		Topic: Topic, New: group.NewCore, Nothing: group.Nothing(), World: g.currentConfig, Tell: g.onNote, Do: g.runTask,
+		Topic: Topic, New: group.NewCore, NoopRecord: group.NoopRecord(), World: g.currentConfig, Notify: g.onNote, Do: g.runTask,
 		CommitTimeout: c.CommitTimeout, Compression: c.Compression, Clock: c.Clock, Logger: c.Logger,
 	})
 	g.metrics.Metrics = g.Runtime.Metrics()
@@ -91,7 +91,7 @@ func (g *Groups) uuid() (b [16]byte) {
 
 // read calls f with the committed state of a partition.
 func (g *Groups) read(ctx context.Context, p kafka.PartitionID, f func(*group.State)) errors.Code {
-	_, code := g.Ask(ctx, p, core.Request{Read: func(s core.State) any {
+	_, code := g.Submit(ctx, p, core.Request{Read: func(s core.State) any {
 		f(s.(*group.Core).State)
 		return nil
 	}})

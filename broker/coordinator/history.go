@@ -5,35 +5,35 @@ import (
 	"context"
 
 	"kvorum/broker/group"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/sorting"
 	"kvorum/protocol/errors"
 )
 
 // Rebalances returns the most recent rebalances of a group since this broker became its coordinator, oldest first. It returns nil if they cannot be
 // read.
-func (g *Groups) Rebalances(ctx context.Context, id string) []past.Rebalance {
+func (g *Groups) Rebalances(ctx context.Context, id string) []rebalancelog.Rebalance {
 	p, err := g.PartitionOf(id)
 	if err != nil {
 		return nil
 	}
-	var found []past.Rebalance
+	var found []rebalancelog.Rebalance
 	if code := g.read(ctx, p, func(s *group.State) { found = s.Rebalances(id) }); code != errors.None {
 		return nil // the partition's loop may still write to found
 	}
 	return found
 }
 
-// Circles returns the groups on this coordinator that are in a rebalance loop.
-func (g *Groups) Circles(ctx context.Context) []past.Circle {
+// RebalanceLoops returns the groups on this coordinator that are in a rebalance loop.
+func (g *Groups) RebalanceLoops(ctx context.Context) []rebalancelog.RebalanceLoop {
 	now := g.Clock.Now().UnixMilli()
-	var all []past.Circle
+	var all []rebalancelog.RebalanceLoop
 	for _, p := range g.Led() {
-		var found []past.Circle
-		if code := g.read(ctx, p, func(s *group.State) { found = s.Circles(now) }); code == errors.None {
+		var found []rebalancelog.RebalanceLoop
+		if code := g.read(ctx, p, func(s *group.State) { found = s.RebalanceLoops(now) }); code == errors.None {
 			all = append(all, found...)
 		}
 	}
-	sorting.By(all, func(a, b past.Circle) int { return cmp.Compare(a.Group, b.Group) })
+	sorting.By(all, func(a, b rebalancelog.RebalanceLoop) int { return cmp.Compare(a.Group, b.Group) })
 	return all
 }

@@ -26,7 +26,7 @@ func (g *Groups) currentConfig() any {
 // onNote receives notifications about partitions. After a partition has loaded, all of its members send heartbeats at the same time and must not be
 // given a short heartbeat interval. onNote therefore invalidates the member count, so that the first request triggers a recount.
 func (g *Groups) onNote(n core.Note) {
-	if n.What == core.LoadedAll {
+	if n.Kind == core.LoadedAll {
 		g.countedAt.Store(0)
 	}
 	g.metrics.count(n)
@@ -38,13 +38,13 @@ func (g *Groups) count() {
 	for _, p := range g.Led() {
 		total += g.memberCount(p)
 	}
-	if total != g.config.Load().Crowd {
-		g.Configure(func(c *group.Config) { c.Crowd = total })
+	if total != g.config.Load().TotalMembers {
+		g.Configure(func(c *group.Config) { c.TotalMembers = total })
 	}
 }
 
 func (g *Groups) memberCount(p kafka.PartitionID) int {
-	members, code := g.Ask(context.Background(), p, core.Request{Read: func(s core.State) any { return s.(*group.Core).Crowd() }})
+	members, code := g.Submit(context.Background(), p, core.Request{Read: func(s core.State) any { return s.(*group.Core).ModernMemberCount() }})
 	if code != errors.None {
 		return 0
 	}

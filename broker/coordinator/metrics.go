@@ -23,7 +23,7 @@ type Metrics struct {
 func (g *Groups) Metrics() *Metrics { return &g.metrics }
 
 func (m *Metrics) count(n core.Note) {
-	if n.What != core.Appended {
+	if n.Kind != core.Appended {
 		return
 	}
 	done := n.After.(*group.Core).Done.Minus(n.Before.(*group.Core).Done)

@@ -13,12 +13,12 @@ func Request(c group.Client, random [16]byte, q kmsg.Request) core.Request {
 	if f, ok := q.(*kmsg.OffsetFetchRequest); ok && !f.RequireStable {
 		return core.Request{Settled: true, Read: func(s core.State) any { return offsetFetchResponse(s.(*group.Core).State, f) }}
 	}
-	return core.Request{Event: group.Asked{Client: c, Body: q, Random: random}}
+	return core.Request{Event: group.ClientRequest{Client: c, Body: q, Random: random}}
 }
 
 // Response returns the response to send to the client. This is the core's result or, if the request failed, an error response with the given code.
-func Response(q kmsg.Request, answer any, code errors.Code) kmsg.Response {
-	a, ok := answer.(kmsg.Response)
+func Response(q kmsg.Request, response any, code errors.Code) kmsg.Response {
+	a, ok := response.(kmsg.Response)
 	if !ok {
 		a = errorResponse(q, code)
 	}

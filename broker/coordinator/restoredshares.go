@@ -16,7 +16,7 @@ import (
 func (g *Groups) verify(ctx context.Context, p kafka.PartitionID, task share.Verify) {
 	var missing share.Missing
 	for requests := shareStateRequests(sharestate.Summarize, task.Group, task.Parts); len(requests) > 0; {
-		var pending []sharestate.Question
+		var pending []sharestate.Op
 		for i, a := range g.persister.Ask(ctx, requests) {
 			switch q := requests[i]; {
 			case a.Err != nil && g.topicExists(q.Topic):
@@ -25,24 +25,24 @@ func (g *Groups) verify(ctx context.Context, p kafka.PartitionID, task share.Ver
 				missing = append(missing, share.Part{ID: q.Topic, Partitions: []int32{q.Partition}})
 			}
 		}
-		if requests = pending; len(requests) > 0 && !clock.Rest(ctx, time.Second) {
+		if requests = pending; len(requests) > 0 && !clock.Sleep(ctx, time.Second) {
 			return
 		}
 	}
 	if len(missing) > 0 {
 		g.Logger.Warn("share group offsets of a restored topic were not retained", "group", task.Group, "partitions", len(missing))
-		g.deliver(ctx, p, group.Told{Group: task.Group, Event: missing})
+		g.deliver(ctx, p, group.GroupEvent{Group: task.Group, Event: missing})
 	}
 }
 
 func (g *Groups) topicExists(id kafka.TopicID) bool { return g.config.Load().Topics.Topic(id) != nil }
 
 // shareStateRequests returns one request for each partition.
-func shareStateRequests(verb sharestate.Verb, id string, parts share.Parts) []sharestate.Question {
-	var requests []sharestate.Question
+func shareStateRequests(verb sharestate.OpType, id string, parts share.Parts) []sharestate.Op {
+	var requests []sharestate.Op
 	for _, t := range parts {
 		for _, n := range t.Partitions {
-			requests = append(requests, sharestate.Question{Verb: verb, Part: sharestate.Part{Group: id, Topic: t.ID, Partition: n}})
+			requests = append(requests, sharestate.Op{Type: verb, Part: sharestate.Part{Group: id, Topic: t.ID, Partition: n}})
 		}
 	}
 	return requests

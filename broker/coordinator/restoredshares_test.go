@@ -52,8 +52,8 @@ func newRestoreFixture(t *testing.T, shareWindow time.Duration) *restoreFixture 
 // shareCore is a Persister that is backed by a share coordinator's core.
 type shareCore struct{ *memlog.Driver }
 
-func (s shareCore) Ask(_ context.Context, requests []sharestate.Question) []sharestate.Answer {
-	return s.Turn(sharestate.Asked(requests))[0].Response.([]sharestate.Answer)
+func (s shareCore) Ask(_ context.Context, requests []sharestate.Op) []sharestate.Result {
+	return s.Turn(sharestate.Ops(requests))[0].Response.([]sharestate.Result)
 }
 
 func (r *restoreFixture) apply(records ...record.Record) {
@@ -75,7 +75,7 @@ func (r *restoreFixture) create(name string) {
 }
 
 // restore restores the topic, subscribes a member to it, and returns the share state that the partition leader then reads.
-func (r *restoreFixture) restore(name string) sharestate.Answer {
+func (r *restoreFixture) restore(name string) sharestate.Result {
 	r.create(name)
 	r.TopicsRestored(map[kafka.TopicID]string{restoredID: name})
 	synctest.Wait()
@@ -85,7 +85,7 @@ func (r *restoreFixture) restore(name string) sharestate.Answer {
 	if a := r.ShareGroupHeartbeat(r.t.Context(), testClient, q); a.ErrorCode != 0 || len(a.Assignment.TopicPartitions) != 1 {
 		r.t.Errorf("restored topic was not assigned to the member: %+v", a)
 	}
-	return shareCore{r.states}.Ask(r.t.Context(), []sharestate.Question{{Verb: sharestate.Read, Part: sharestate.Part{Group: "g", Topic: restoredID}}})[0]
+	return shareCore{r.states}.Ask(r.t.Context(), []sharestate.Op{{Type: sharestate.Read, Part: sharestate.Part{Group: "g", Topic: restoredID}}})[0]
 }
 
 func TestShareGroupPositionAfterTopicRestore(t *testing.T) {

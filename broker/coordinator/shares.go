@@ -19,7 +19,7 @@ import (
 // Persister is the client of the share coordinators (persister.Client). All requests in one call have the same verb and group. The responses are in
 // request order.
 type Persister interface {
-	Ask(context.Context, []sharestate.Question) []sharestate.Answer
+	Ask(context.Context, []sharestate.Op) []sharestate.Result
 }
 
 // initializeTimeout is how long a member's first heartbeat waits for partitions that the group has never consumed to be initialized. The share
@@ -30,7 +30,7 @@ const initializeTimeout = time.Second
 // ShareGroupHeartbeat keeps a member of a share group alive and returns its assignment (GroupCoordinatorService.shareGroupHeartbeat).
 func (g *Groups) ShareGroupHeartbeat(ctx context.Context, c group.Client, q *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse {
 	if err := share.Check(q); err != nil {
-		a := share.Refused(err)
+		a := share.ErrorResponse(err)
 		a.Version = q.Version
 		return a
 	}
@@ -52,11 +52,11 @@ func (g *Groups) awaitInitialized(ctx context.Context, id string) bool {
 	p, err := g.PartitionOf(id)
 	start := g.Clock.Now()
 	for waited := false; err == nil && g.Clock.Now().Sub(start) < initializeTimeout; waited = true {
-		initializing, code := g.Ask(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).Introduces(id) }})
+		initializing, code := g.Submit(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).IsInitializing(id) }})
 		if code != errors.None || initializing == false {
 			return waited && code == errors.None
 		}
-		clock.Rest(ctx, 10*time.Millisecond)
+		clock.Sleep(ctx, 10*time.Millisecond)
 	}
 	return false
 }
@@ -89,13 +89,13 @@ func (g *Groups) describeShare(ctx context.Context, id string) kmsg.ShareGroupDe
 	return d
 }
 
-// SharedParts returns the partitions that a share group has started to consume, or nil if the group does not exist.
-func (g *Groups) SharedParts(ctx context.Context, id string) (parts share.Parts, _ errors.Code) {
+// SharePartitions returns the partitions that a share group has started to consume, or nil if the group does not exist.
+func (g *Groups) SharePartitions(ctx context.Context, id string) (parts share.Parts, _ errors.Code) {
 	p, err := g.PartitionOf(id)
 	if err != nil {
 		return nil, errors.CodeOf(err)
 	}
-	found, code := g.Ask(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).SharedParts(id) }})
+	found, code := g.Submit(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).SharePartitions(id) }})
 	parts, _ = found.(share.Parts)
 	return parts, code
 }
@@ -106,7 +106,7 @@ func (g *Groups) AlterShareGroupOffsets(
 ) *kmsg.AlterShareGroupOffsetsResponse {
 	p, altered, code := dispatchShare[*share.Altered](ctx, g, c, q.GroupID, q)
 	if altered == nil {
-		altered = share.RefusedAlter(code.Err()).(*share.Altered)
+		altered = share.AlterErrorResponse(code.Err()).(*share.Altered)
 	}
 	a := altered.AlterShareGroupOffsetsResponse
 	a.Version = q.Version
@@ -115,7 +115,7 @@ func (g *Groups) AlterShareGroupOffsets(
 	}
 	rejected, delivered := g.initialize(ctx, p, altered.Initialize)
 	if !delivered { // the next coordinator will not see the result and will start the group from its configs
-		a = share.RefusedAlter(errors.NotCoordinator.Err()).(*share.Altered).AlterShareGroupOffsetsResponse
+		a = share.AlterErrorResponse(errors.NotCoordinator.Err()).(*share.Altered).AlterShareGroupOffsetsResponse
 		a.Version = q.Version
 		return a
 	}
@@ -136,24 +136,24 @@ func (g *Groups) DeleteShareGroupOffsets(
 ) *kmsg.DeleteShareGroupOffsetsResponse {
 	p, deleting, code := dispatchShare[*share.Deleting](ctx, g, c, q.GroupID, q)
 	if deleting == nil {
-		deleting = share.RefusedDelete(code.Err()).(*share.Deleting)
+		deleting = share.DeleteErrorResponse(code.Err()).(*share.Deleting)
 	}
 	a := deleting.DeleteShareGroupOffsetsResponse
 	a.Version = q.Version
-	if len(deleting.Forget) == 0 {
+	if len(deleting.Partitions) == 0 {
 		return a
 	}
-	requests := shareStateRequests(sharestate.Delete, q.GroupID, deleting.Forget)
+	requests := shareStateRequests(sharestate.Delete, q.GroupID, deleting.Partitions)
 	failed := map[kafka.TopicID]error{}
-	for i, answer := range g.persister.Ask(ctx, requests) {
+	for i, response := range g.persister.Ask(ctx, requests) {
 		// A share coordinator that has no state for a deleted topic rejects the request.
-		gone := errors.CodeOf(answer.Err) == errors.UnknownTopicOrPartition && !g.topicExists(requests[i].Topic)
-		if answer.Err != nil && !gone {
-			failed[requests[i].Topic] = answer.Err
+		gone := errors.CodeOf(response.Err) == errors.UnknownTopicOrPartition && !g.topicExists(requests[i].Topic)
+		if response.Err != nil && !gone {
+			failed[requests[i].Topic] = response.Err
 		}
 	}
-	var forgotten share.Forgotten
-	for _, t := range deleting.Forget {
+	var forgotten share.StateDeleted
+	for _, t := range deleting.Partitions {
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		r.Topic, r.TopicID = t.Name, t.ID
 		if err := failed[t.ID]; err != nil {
@@ -163,7 +163,7 @@ func (g *Groups) DeleteShareGroupOffsets(
 		}
 		a.Topics = append(a.Topics, r)
 	}
-	g.deliver(ctx, p, group.Told{Group: q.GroupID, Event: forgotten})
+	g.deliver(ctx, p, group.GroupEvent{Group: q.GroupID, Event: forgotten})
 	return a
 }
 
@@ -209,8 +209,8 @@ func dispatchShare[A kmsg.Response](ctx context.Context, g *Groups, c group.Clie
 	if err != nil {
 		return p, a, errors.CodeOf(err)
 	}
-	answer, code := g.Ask(ctx, p, Request(c, [16]byte{}, q))
-	a, _ = answer.(A)
+	response, code := g.Submit(ctx, p, Request(c, [16]byte{}, q))
+	a, _ = response.(A)
 	return p, a, code
 }
 
@@ -232,11 +232,11 @@ type topicPartition struct {
 // initialize initializes partitions at the share coordinators and reports the outcome to the group. It returns the error for each rejected partition
 // and whether the group recorded the outcome.
 func (g *Groups) initialize(ctx context.Context, p kafka.PartitionID, task share.Initialize) (rejected map[topicPartition]error, delivered bool) {
-	var requests []sharestate.Question
+	var requests []sharestate.Op
 	for _, from := range task.From {
 		for _, n := range from.Partitions {
-			requests = append(requests, sharestate.Question{
-				Verb: sharestate.Initialize, Part: sharestate.Part{Group: task.Group, Topic: from.ID, Partition: n},
+			requests = append(requests, sharestate.Op{
+				Type: sharestate.Initialize, Part: sharestate.Part{Group: task.Group, Topic: from.ID, Partition: n},
 				StateEpoch: task.Epoch, Start: kafka.Offset(from.Offset),
 			})
 		}
@@ -250,11 +250,11 @@ func (g *Groups) initialize(ctx context.Context, p kafka.PartitionID, task share
 	}
 	done, failed := task.Outcome(func(t kafka.TopicID, n int32) bool { return rejected[topicPartition{t, n}] != nil })
 	if len(done) > 0 {
-		delivered = g.deliver(ctx, p, group.Told{Group: task.Group, Event: done})
+		delivered = g.deliver(ctx, p, group.GroupEvent{Group: task.Group, Event: done})
 	}
 	if len(failed) > 0 && ctx.Err() == nil {
 		g.Logger.Warn("failed to initialize share partitions", "group", task.Group, "partitions", len(failed), "error", lastErr)
-		g.deliver(ctx, p, group.Told{Group: task.Group, Event: failed})
+		g.deliver(ctx, p, group.GroupEvent{Group: task.Group, Event: failed})
 	}
 	return rejected, delivered
 }
@@ -263,8 +263,8 @@ func (g *Groups) initialize(ctx context.Context, p kafka.PartitionID, task share
 // ctx is done first.
 func (g *Groups) deliver(ctx context.Context, p kafka.PartitionID, e core.Event) bool {
 	for backoff := 10 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
-		_, code := g.Ask(ctx, p, core.Request{Event: e})
-		if code == errors.None || code == errors.NotCoordinator || !clock.Rest(ctx, backoff) {
+		_, code := g.Submit(ctx, p, core.Request{Event: e})
+		if code == errors.None || code == errors.NotCoordinator || !clock.Sleep(ctx, backoff) {
 			return code == errors.None
 		}
 	}

@@ -18,9 +18,9 @@ import (
 // fakePersister is a share coordinator that calls onRequest and then accepts every request.
 type fakePersister struct{ onRequest func() }
 
-func (o fakePersister) Ask(_ context.Context, requests []sharestate.Question) []sharestate.Answer {
+func (o fakePersister) Ask(_ context.Context, requests []sharestate.Op) []sharestate.Result {
 	o.onRequest()
-	return make([]sharestate.Answer, len(requests))
+	return make([]sharestate.Result, len(requests))
 }
 
 // A group's next coordinator does not know about offsets that were set during the failover, and it starts the group from its configs. The request

@@ -80,7 +80,7 @@ func (l *storedLog) WaitCommitted(context.Context, kafka.Offset) error {
 
 // Yield skips the corrupt records, because no other replica could become the leader.
 func (l *storedLog) Yield(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
-	return l.AfterDamage(corrupt), nil
+	return l.AfterCorruption(corrupt), nil
 }
 
 // childDir is the environment variable that holds the child process's data directory.

@@ -11,17 +11,17 @@ import (
 )
 
 // StreamsGroupHeartbeat keeps a member of a streams group alive and returns its tasks (GroupCoordinatorService.streamsGroupHeartbeat).
-func (g *Groups) StreamsGroupHeartbeat(ctx context.Context, c group.Client, q *kmsg.StreamsGroupHeartbeatRequest) *streams.Answer {
+func (g *Groups) StreamsGroupHeartbeat(ctx context.Context, c group.Client, q *kmsg.StreamsGroupHeartbeatRequest) *streams.Response {
 	p, err := g.PartitionOf(q.Group)
 	code := errors.CodeOf(err)
 	if err == nil {
-		var answer any
-		answer, code = g.Ask(ctx, p, Request(c, [16]byte{}, q))
-		if a, ok := answer.(*streams.Answer); ok {
+		var response any
+		response, code = g.Submit(ctx, p, Request(c, [16]byte{}, q))
+		if a, ok := response.(*streams.Response); ok {
 			return a
 		}
 	}
-	return streams.Refused(code.Err())
+	return streams.ErrorResponse(code.Err())
 }
 
 // StreamsGroupDescribe describes streams groups. The handler fills in AuthorizedOperations.

@@ -43,8 +43,8 @@ func (s *State) Members(id string) int {
 	return 0
 }
 
-// Crowd returns the total number of members in all non-classic groups.
-func (s *State) Crowd() (members int) {
+// ModernMemberCount returns the total number of members in all non-classic groups.
+func (s *State) ModernMemberCount() (members int) {
 	s.modernGroups.Scan(func(_ string, o *modernGroup) bool {
 		members += o.Members()
 		return true
@@ -55,7 +55,7 @@ func (s *State) Crowd() (members int) {
 // Counts holds the numbers of groups and offsets.
 type Counts struct {
 	Classic [Dead + 1]int  // classic groups by state
-	Kept    map[string]int // non-classic groups by lower-case type name
+	ByType  map[string]int // non-classic groups by lower-case type name
 	// States counts groups by type and state. Only the types that are already in the map are counted.
 	States  map[string]map[string]int
 	Offsets int // committed offsets of all groups
@@ -79,7 +79,7 @@ func (s *State) Count(to *Counts) {
 	})
 	s.eachModern(func(_, kind, state string) {
 		kind = strings.ToLower(kind)
-		to.Kept[kind]++
+		to.ByType[kind]++
 		if states := to.States[kind]; states != nil {
 			states[state]++
 		}
@@ -136,7 +136,7 @@ func (t *step) deleteGroups(q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsRespo
 		switch foreign := t.isModern(id); {
 		case g != nil && g.phase != Empty, foreign && t.hasModernMember(id):
 			r.ErrorCode = int16(errors.NonEmptyGroup)
-		case ok && t.shareGroup(id) != nil && !t.shareGroup(id).Dissolved(t.env.Config.Topics):
+		case ok && t.shareGroup(id) != nil && !t.shareGroup(id).IsDeletable(t.env.Config.Topics):
 			r.ErrorCode = int16(errors.NonEmptyGroup) // the group has started to consume a partition since its state was deleted
 		case !ok || foreign && !t.isEmptyConvertible(id) && t.shareGroup(id) == nil:
 			r.ErrorCode = int16(errors.GroupIDNotFound)

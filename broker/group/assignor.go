@@ -106,8 +106,7 @@ func (m *member) hasSameProtocols(protocols []protocol) bool {
 }
 
 // computeSubscribedTopics computes the topics that the members subscribe to. The topics are unknown if the group does not use the consumer protocol
-// type or if a
-// subscription cannot be parsed (ClassicGroup.computeSubscribedTopics).
+// type or if a subscription cannot be parsed (ClassicGroup.computeSubscribedTopics).
 func (g *group) computeSubscribedTopics() {
 	g.topics, g.topicsKnown = newTree[struct{}](), g.protocolType == consumerType
 	if !g.topicsKnown || g.members.Len() == 0 {

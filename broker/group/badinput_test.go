@@ -181,7 +181,7 @@ func TestStreamsSourceTopicRecreated(t *testing.T) {
 		if q.ActiveTasks = tasks; epoch == 0 {
 			q.Topology.Subtopologies[0].SourceTopics = []string{"t"}
 		}
-		a := w.roundTrip(q).(*streams.Answer)
+		a := w.roundTrip(q).(*streams.Response)
 		if a.ErrorCode != 0 {
 			t.Fatal(errors.Code(a.ErrorCode), *a.ErrorMessage)
 		}

@@ -26,9 +26,9 @@ type concurrent struct {
 }
 
 // requestEvent wraps a request in an event, as the shell does.
-func (w *harness) requestEvent(clientID string, q kmsg.Request) Asked {
+func (w *harness) requestEvent(clientID string, q kmsg.Request) ClientRequest {
 	w.ids++
-	a := Asked{Client: Client{ID: clientID, Host: "/127.0.0.1"}, Body: q}
+	a := ClientRequest{Client: Client{ID: clientID, Host: "/127.0.0.1"}, Body: q}
 	binary.BigEndian.PutUint64(a.Random[8:], w.ids)
 	return a
 }
@@ -105,7 +105,7 @@ func (c *concurrent) finishTasks() {
 	for _, task := range c.driver.Tasks {
 		if task, ok := task.(share.Initialize); ok {
 			done, _ := task.Outcome(func(kafka.TopicID, int32) bool { return false })
-			c.events = append(c.events, Told{Group: task.Group, Event: done})
+			c.events = append(c.events, GroupEvent{Group: task.Group, Event: done})
 		}
 	}
 	c.driver.Tasks = nil
@@ -117,7 +117,7 @@ func (c *concurrent) turn() {
 	c.events, c.open, c.responses = nil, nil, nil
 	for _, call := range calls {
 		if call.Answered {
-			c.responses = append(c.responses, core.Answer{Response: call.Response})
+			c.responses = append(c.responses, core.Reply{Response: call.Response})
 		} else {
 			c.open = append(c.open, call)
 		}
@@ -132,7 +132,7 @@ func (c *concurrent) turn() {
 
 func (c *concurrent) describe(s *State, rest map[string]bool) string {
 	shared, streams := s.DescribeShare(&c.config, "share"), s.DescribeStreams("streams", false)
-	return fmt.Sprint(s.describe(rest), s.SharedParts("share"), text(shared), streams.Epoch, streams.AssignmentEpoch, len(streams.Members))
+	return fmt.Sprint(s.describe(rest), s.SharePartitions("share"), text(shared), streams.Epoch, streams.AssignmentEpoch, len(streams.Members))
 }
 
 // Under concurrent requests of every kind, including rejected ones and failed appends, the log always loads and yields the in-memory

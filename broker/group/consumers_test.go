@@ -79,12 +79,12 @@ func TestStaticMemberRejoinsWithNewAssignor(t *testing.T) {
 func TestRebalancesOfConsumersAreCounted(t *testing.T) {
 	w := newMixedGroup(t, nil).harness
 	epoch := int32(0)
-	for _, want := range []Done{{ConsumerRebalances: 1}, {}} {
+	for _, want := range []Counters{{ConsumerRebalances: 1}, {}} {
 		_, out := w.request("client", consumerHeartbeat("m", epoch))
-		if out.Done != want {
-			t.Errorf("epoch %d: got counters %+v, want %+v", epoch, out.Done, want)
+		if out.Counters != want {
+			t.Errorf("epoch %d: got counters %+v, want %+v", epoch, out.Counters, want)
 		}
-		epoch = out.Answers[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse).MemberEpoch
+		epoch = out.Replies[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse).MemberEpoch
 	}
 }
 
@@ -155,7 +155,7 @@ func TestTenThousandConsumersJoinConcurrently(t *testing.T) {
 				}
 			}
 		}
-		c.nowMs += int64(c.config.Consumer.Heartbeat.MostMs)
+		c.nowMs += int64(c.config.Consumer.Heartbeat.MaxMs)
 	}
 	for i, topics := range has {
 		if len(topics) != 1 || len(topics[0].Partitions) != 1 {

@@ -6,7 +6,7 @@ import (
 	"kvorum/broker/group/assignor"
 	"kvorum/broker/group/consumer"
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errors"
 )
@@ -43,11 +43,11 @@ func (t *step) upgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	t.stopTimer(JoinTimer, g, "")
 	t.stopTimer(SyncTimer, g, "")
 	rebalance := g.phase != Stable
-	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "a consumer protocol member is joining"})
+	t.addCause(g.id, rebalancelog.Cause{Why: rebalancelog.Protocol, Detail: "a consumer protocol member is joining"})
 	t.dropGroup(g)
 	o := t.createModern(g.id, consumers)
 	t.turn(o, Request{}, func(turn *kind.Turn) {
-		o.Group.(*consumer.Group).Establish(turn, g.generation, rebalance, members, targets)
+		o.Group.(*consumer.Group).WriteUpgraded(turn, g.generation, rebalance, members, targets)
 	})
 	return nil
 }
@@ -86,7 +86,7 @@ func (m *member) asConsumer() *consumer.Member {
 }
 
 // downgrade converts a consumer group whose members all use the classic protocol to a classic group (GroupMetadataManager.convertToClassicGroup).
-func (t *step) downgrade(turn *kind.Turn, c *consumer.Classical) {
+func (t *step) downgrade(turn *kind.Turn, c *consumer.Downgrade) {
 	g := newGroup(turn.Group, t.env.WallMs)
 	g.phase, g.generation, g.protocolType = Stable, c.Epoch(), consumerType
 	assignments := map[string]func(protocol string) []byte{}
@@ -115,7 +115,7 @@ func (t *step) downgrade(turn *kind.Turn, c *consumer.Classical) {
 		}
 		t.resetSession(g, m)
 	}
-	t.addCause(g.id, past.Cause{Why: past.Protocol, Detail: "all remaining members use the classic protocol"})
+	t.addCause(g.id, rebalancelog.Cause{Why: rebalancelog.Protocol, Detail: "all remaining members use the classic protocol"})
 	if !c.Rebalance {
 		t.recordRebalance(g.id, g.generation, g.members.Len())
 		t.save(g)

@@ -11,14 +11,14 @@ import (
 // cumulative counters. Its Env.World is a *Config.
 type Core struct {
 	*State
-	Done Done
+	Done Counters
 }
 
 // NewCore returns the Core of an empty partition.
 func NewCore() core.State { return &Core{State: NewState()} }
 
-// Asked is the event that carries a client's request for one group to a Core.
-type Asked struct {
+// ClientRequest is the event that carries a client's request for one group to a Core.
+type ClientRequest struct {
 	Client Client
 	Body   kmsg.Request
 	Random [16]byte // fresh for each request; used to generate a member ID
@@ -33,11 +33,11 @@ const maxExpiredPerStep = 500
 // Clone implements core.State.
 func (c *Core) Clone() core.State { return &Core{c.State.Clone(), c.Done} }
 
-// Step implements core.State. It accepts Asked, Told, TopicsDeleted, TopicsRestored and the events of package core.
+// Step implements core.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored and the events of package core.
 func (c *Core) Step(coreEnv core.Env, token core.Token, e core.Event) core.Effects {
 	env := Env{NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, Config: coreEnv.World.(*Config), MaxBatch: coreEnv.MaxBatch}
 	switch e := e.(type) {
-	case Asked:
+	case ClientRequest:
 		env.Random = e.Random
 		return c.done(c.stepRequest(env, Request{Token: token, Client: e.Client, Body: e.Body, Guard: e.Guard}))
 	case core.Loaded:
@@ -48,9 +48,9 @@ func (c *Core) Step(coreEnv core.Env, token core.Token, e core.Event) core.Effec
 		if e.Timer.Kind == expiryTimer {
 			return c.expire(env, e.Timer.Of)
 		}
-	case TopicsDeleted, TopicsRestored, Told:
+	case TopicsDeleted, TopicsRestored, GroupEvent:
 		out := c.State.Step(env, e)
-		out.Answers = append(out.Answers, core.Answer{Token: token})
+		out.Replies = append(out.Replies, core.Reply{Token: token})
 		return c.done(out)
 	}
 	return c.done(c.State.Step(env, e))
@@ -86,8 +86,8 @@ func (c *Core) done(out Effects) core.Effects {
 }
 
 // Minus returns the increase of each counter since before.
-func (d Done) Minus(before Done) Done {
-	return Done{
+func (d Counters) Minus(before Counters) Counters {
+	return Counters{
 		d.Commits - before.Commits, d.Deletions - before.Deletions, d.Expirations - before.Expirations, d.Rebalances - before.Rebalances,
 		d.ConsumerRebalances - before.ConsumerRebalances, d.StreamsRebalances - before.StreamsRebalances,
 		d.ShareRebalances - before.ShareRebalances,

@@ -57,12 +57,12 @@ func (t *step) expireOffsets(g *group, limit int) bool {
 func (t *step) unsubscribed(g *group, topic string, c *Committed) bool {
 	since, unsubscribed := g.unsubscribed(topic)
 	if o := t.modern(g.id); o != nil {
-		since, unsubscribed = o.Unread(topic)
+		since, unsubscribed = o.UnsubscribedSince(topic)
 	}
 	return unsubscribed && t.expired(c, max(since, c.CommitMs))
 }
 
-// unsubscribed is the classic group's counterpart of kind.Group.Unread (ClassicGroup.offsetExpirationCondition).
+// unsubscribed is the classic group's counterpart of kind.Group.UnsubscribedSince (ClassicGroup.offsetExpirationCondition).
 func (g *group) unsubscribed(topic string) (sinceMs int64, unsubscribed bool) {
 	switch {
 	case g.subscribed(topic):
@@ -110,8 +110,8 @@ func (t *step) topicsDeleted(e TopicsDeleted) {
 		if !committed && !t.isPending(key) {
 			continue // already dropped, because two producers had pending offsets for it
 		}
-		if ref := parseOffsetKey(key); committed && e.KeepMs > 0 && !e.Topics[ref.topic].IsZero() {
-			t.retainOffset(ref, e.Topics[ref.topic], c, t.env.WallMs+e.KeepMs)
+		if ref := parseOffsetKey(key); committed && e.RetentionMs > 0 && !e.Topics[ref.topic].IsZero() {
+			t.retainOffset(ref, e.Topics[ref.topic], c, t.env.WallMs+e.RetentionMs)
 		}
 		t.dropOffset(key)
 		t.out.Deletions++

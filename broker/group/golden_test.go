@@ -165,10 +165,10 @@ func TestLoadNonClassicGroups(t *testing.T) {
 			t.Errorf("group %s is %q, want %q", id, kinds[id], k)
 		}
 	}
-	counts := Counts{Kept: map[string]int{}, States: map[string]map[string]int{"consumer": {}}}
+	counts := Counts{ByType: map[string]int{}, States: map[string]map[string]int{"consumer": {}}}
 	s.Count(&counts)
 	load(t, "apache-4.3.1/offsets-1.log").Count(&counts)
-	if counts.ClassicGroups() != 2 || counts.Classic[Empty] != 2 || counts.Kept["consumer"] != 1 || counts.Kept["share"] != 1 ||
+	if counts.ClassicGroups() != 2 || counts.Classic[Empty] != 2 || counts.ByType["consumer"] != 1 || counts.ByType["share"] != 1 ||
 		counts.Offsets != 2 || counts.States["consumer"]["Empty"] != 1 || len(counts.States) != 1 {
 		t.Errorf("unexpected counts: %+v", counts)
 	}

@@ -21,12 +21,12 @@ type groupType struct {
 	// group's offsets.
 	classic bool
 	// rebalances returns the rebalance counter of this group type.
-	rebalances func(*Done) *int
+	rebalances func(*Counters) *int
 }
 
 var consumers = &groupType{
 	name: "Consumer", types: consumer.Types, make: consumer.New, rules: func(c *Config) any { return &c.Consumer }, classic: true,
-	rebalances: func(d *Done) *int { return &d.ConsumerRebalances },
+	rebalances: func(d *Counters) *int { return &d.ConsumerRebalances },
 }
 
 // byType maps each record type to its group type. Unsupported record types map to nil.
@@ -140,7 +140,7 @@ func (s *State) fold(p *groupType, k kind.Key, value []byte) error {
 
 // removeIfDeleted removes a non-classic group that has no records left. If the group has offsets, it remains as a group that only stores offsets.
 func (s *State) removeIfDeleted(id string) {
-	if o := s.modern(id); o == nil || !o.Gone() {
+	if o := s.modern(id); o == nil || !o.IsDeleted() {
 		return
 	}
 	s.modernGroups.Delete(id)
@@ -160,13 +160,13 @@ func (t *step) turn(o *modernGroup, r Request, do func(*kind.Turn)) {
 	turn := kind.Turn{
 		World: kind.World{
 			NowMs: t.env.NowMs, WallMs: t.env.WallMs, Random: t.env.Random, Topics: t.env.Config.Topics, Rules: o.groupType.rules(t.env.Config),
-			Ranges: t.env.Config.Ranges, Crowd: t.env.Config.Crowd,
+			Ranges: t.env.Config.Ranges, TotalMembers: t.env.Config.TotalMembers,
 		},
 		Group: o.id, Token: r.Token, Client: r.Client, Effects: &t.out.Effects, Write: t.put,
 	}
 	do(&turn)
 	if turn.Rebalanced {
-		*o.groupType.rebalances(&t.out.Done)++
+		*o.groupType.rebalances(&t.out.Counters)++
 	}
 	for _, c := range turn.Causes {
 		t.addCause(o.id, c)
@@ -174,7 +174,7 @@ func (t *step) turn(o *modernGroup, r Request, do func(*kind.Turn)) {
 	if turn.Assigned != 0 {
 		t.recordRebalance(o.id, turn.Assigned, o.Members())
 	}
-	if c, ok := turn.Next.(*consumer.Classical); ok {
+	if c, ok := turn.Next.(*consumer.Downgrade); ok {
 		t.downgrade(&turn, c)
 	}
 	t.removeIfDeleted(turn.Group)
@@ -215,7 +215,7 @@ func (t *step) routeModern(r Request) bool {
 
 func (t *step) routeConsumer(r Request, id string) {
 	o := t.editModern(id)
-	t.turn(o, r, func(turn *kind.Turn) { o.Ask(turn, r.Body) })
+	t.turn(o, r, func(turn *kind.Turn) { o.HandleRequest(turn, r.Body) })
 }
 
 // consumerHeartbeat routes a ConsumerGroupHeartbeat to its group. If necessary, it creates the group or converts a classic group
@@ -243,7 +243,7 @@ func (t *step) consumerHeartbeat(r Request, q *kmsg.ConsumerGroupHeartbeatReques
 		t.createModern(q.Group, consumers)
 	}
 	if err != nil {
-		t.respond(r.Token, consumer.Refused(err))
+		t.respond(r.Token, consumer.ErrorResponse(err))
 		return
 	}
 	t.routeConsumer(r, q.Group)

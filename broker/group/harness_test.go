@@ -31,8 +31,8 @@ type harness struct {
 	// parked holds the requests that have no response yet.
 	parked map[core.Token]kmsg.Request
 	// responses holds the responses to the last event. onResponse, if not nil, is called for each response.
-	responses  []core.Answer
-	onResponse func(core.Answer)
+	responses  []core.Reply
+	onResponse func(core.Reply)
 }
 
 type logged struct {
@@ -81,8 +81,8 @@ func (w *harness) step(e core.Event) Effects {
 			w.timers[c.Timer] = c.AtMs
 		}
 	}
-	w.responses = out.Answers
-	for _, a := range out.Answers {
+	w.responses = out.Replies
+	for _, a := range out.Replies {
 		if _, ok := w.parked[a.Token]; !ok {
 			w.t.Fatalf("response for token %d, which is not pending: %+v", a.Token, a.Response)
 		}

@@ -3,7 +3,7 @@ package group
 import (
 	"slices"
 
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 )
 
 // maxHistories limits the number of groups per partition that have a rebalance history. A history takes 1 to 2 kB, and a cluster typically has 50
@@ -13,11 +13,11 @@ const maxHistories = 1000
 // Rebalanced is a task that asks the shell to log a rebalance.
 type Rebalanced struct {
 	Group string
-	past.Rebalance
+	rebalancelog.Rebalance
 }
 
 // addCause records a cause of the group's current or next rebalance.
-func (t *step) addCause(id string, c past.Cause) {
+func (t *step) addCause(id string, c rebalancelog.Cause) {
 	p, known := t.histories.Get(id)
 	if !known && t.histories.Len() >= maxHistories {
 		t.evictHistory()
@@ -29,7 +29,7 @@ func (t *step) addCause(id string, c past.Cause) {
 // them.
 func (t *step) recordRebalance(id string, epoch int32, members int) {
 	if p, _ := t.histories.Get(id); !p.Pending() {
-		t.addCause(id, past.Cause{Why: past.Coordinator, Detail: "resumed a pending rebalance"})
+		t.addCause(id, rebalancelog.Cause{Why: rebalancelog.Coordinator, Detail: "resumed a pending rebalance"})
 	}
 	p, _ := t.histories.Get(id)
 	p, done := p.Done(t.env.WallMs, epoch, members)
@@ -40,7 +40,7 @@ func (t *step) recordRebalance(id string, epoch int32, members int) {
 // evictHistory evicts the history of the group that rebalanced least recently.
 func (t *step) evictHistory() {
 	oldest, lastMs := "", int64(0)
-	t.histories.Scan(func(id string, p *past.Past) bool {
+	t.histories.Scan(func(id string, p *rebalancelog.History) bool {
 		if ms := p.LastMs(); oldest == "" || ms < lastMs {
 			oldest, lastMs = id, ms
 		}
@@ -59,7 +59,7 @@ func (t *step) pruneHistories() {
 }
 
 // Rebalances returns the most recent rebalances of a group, oldest first.
-func (s *State) Rebalances(id string) []past.Rebalance {
+func (s *State) Rebalances(id string) []rebalancelog.Rebalance {
 	p, _ := s.histories.Get(id)
 	if p == nil {
 		return nil
@@ -67,11 +67,11 @@ func (s *State) Rebalances(id string) []past.Rebalance {
 	return slices.Clone(p.Rebalances)
 }
 
-// Circles returns the groups that are in a rebalance loop, sorted by group ID.
-func (s *State) Circles(nowMs int64) []past.Circle {
-	var found []past.Circle
-	s.histories.Scan(func(id string, p *past.Past) bool {
-		if c, ok := p.Circle(nowMs); ok {
+// RebalanceLoops returns the groups that are in a rebalance loop, sorted by group ID.
+func (s *State) RebalanceLoops(nowMs int64) []rebalancelog.RebalanceLoop {
+	var found []rebalancelog.RebalanceLoop
+	s.histories.Scan(func(id string, p *rebalancelog.History) bool {
+		if c, ok := p.DetectLoop(nowMs); ok {
 			c.Group = id
 			found = append(found, c)
 		}
@@ -81,8 +81,8 @@ func (s *State) Circles(nowMs int64) []past.Circle {
 }
 
 // cause returns a rebalance cause that refers to the member.
-func (m *member) cause(why past.Why, detail string) past.Cause {
-	c := past.Cause{Why: why, Member: m.id, ClientID: m.clientID, Host: m.clientHost, Detail: detail}
+func (m *member) cause(why rebalancelog.Why, detail string) rebalancelog.Cause {
+	c := rebalancelog.Cause{Why: why, Member: m.id, ClientID: m.clientID, Host: m.clientHost, Detail: detail}
 	if m.instance != nil {
 		c.Instance = *m.instance
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/group/streams"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errors"
@@ -55,7 +55,7 @@ func TestReasonsOfConsumerGroups(t *testing.T) {
 			change(q)
 		}
 		_, out := w.request("billing", q)
-		if a := out.Answers[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse); a.ErrorCode != 0 {
+		if a := out.Replies[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse); a.ErrorCode != 0 {
 			t.Fatalf("%s in epoch %d: %v", member, epoch, errors.Code(a.ErrorCode))
 		}
 		return out
@@ -111,7 +111,7 @@ func TestReasonsOfConsumerGroups(t *testing.T) {
 // TestEveryRebalanceHasAReason checks that every rebalance has a recorded cause with consumers of both protocols. A coordinator change is never the
 // cause unless a failover occurred.
 func TestEveryRebalanceHasAReason(t *testing.T) {
-	seen := map[past.Why]int{}
+	seen := map[rebalancelog.Why]int{}
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newMixedGroup(t, rt)
 		for range rapid.IntRange(1, 20).Draw(rt, "steps") {
@@ -135,7 +135,7 @@ func TestEveryRebalanceHasAReason(t *testing.T) {
 			for _, cause := range r.Causes {
 				seen[cause.Why]++
 			}
-			if len(r.Causes) == 0 || r.Causes[0].Why == past.Coordinator {
+			if len(r.Causes) == 0 || r.Causes[0].Why == rebalancelog.Coordinator {
 				rt.Fatalf("group rebalanced without a cause:\n%s", c.reasons("g"))
 			}
 		}
@@ -156,7 +156,7 @@ func TestReasonsOfStreamsGroups(t *testing.T) {
 			q.Topology.Subtopologies[0].SourceTopics = []string{"t"}
 		}
 		_, out := w.request("app", q)
-		a := out.Answers[0].Response.(*streams.Answer)
+		a := out.Replies[0].Response.(*streams.Response)
 		if a.ErrorCode != 0 {
 			t.Fatal(errors.Code(a.ErrorCode), *a.ErrorMessage)
 		}

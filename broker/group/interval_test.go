@@ -71,15 +71,15 @@ func (p *timedGroup) settle(partitions int) (ms int64) {
 	p.t.Helper()
 	start := p.nowMs
 	for {
-		read, least := 0, partitions
+		read, minimum := 0, partitions
 		for _, m := range p.all {
 			n := 0
 			for _, t := range m.owned {
 				n += len(t.Partitions)
 			}
-			read, least = read+n, min(least, n)
+			read, minimum = read+n, min(minimum, n)
 		}
-		if read == partitions && least >= partitions/len(p.all) {
+		if read == partitions && minimum >= partitions/len(p.all) {
 			return p.nowMs - start
 		}
 		if p.nowMs-start > 60_000 {
@@ -93,10 +93,10 @@ func (p *timedGroup) settle(partitions int) (ms int64) {
 // receives the partitions needs at most one more interval after that.
 func TestRebalancesTakeTwoIntervals(t *testing.T) {
 	for _, c := range []struct {
-		pace  kind.Pace
+		pace  kind.HeartbeatInterval
 		bound int64
 	}{
-		{kind.Paces, 2 * 1000}, {kind.Pace{MostMs: 5000, LeastMs: 5000}, 2 * 5000},
+		{kind.DefaultHeartbeatInterval, 2 * 1000}, {kind.HeartbeatInterval{MaxMs: 5000, MinMs: 5000}, 2 * 5000},
 	} {
 		for _, members := range []int{2, 10, 30} {
 			longest, random := int64(0), rand.New(rand.NewPCG(1, 2))
@@ -129,7 +129,7 @@ func TestRebalancesTakeTwoIntervals(t *testing.T) {
 func TestWaitingMemberGetsShorterInterval(t *testing.T) {
 	const members = 100
 	p := newTimedGroup(t, 2*members)
-	p.config.Crowd = 10_000
+	p.config.TotalMembers = 10_000
 	for range members - 1 {
 		p.join()
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errors"
 )
@@ -207,7 +207,7 @@ func (t *step) admit(g *group, j *joinAttempt, id string) {
 	}
 	g.add(m)
 	t.setTimer(SessionTimer, g, id, newMemberTimeoutMs)
-	t.addCause(g.id, m.cause(past.Joined, ""))
+	t.addCause(g.id, m.cause(rebalancelog.Joined, ""))
 	t.rebalanceOrComplete(g)
 }
 
@@ -231,12 +231,12 @@ func (t *step) rejoin(g *group, j *joinAttempt, m *member) {
 
 // rejoinCause returns the rebalance cause that a member's JoinGroup adds, or "" if it adds none. Rejoining during the join phase is not a cause, because
 // every member does so.
-func (g *group) rejoinCause(j *joinAttempt, m *member, same bool) past.Why {
+func (g *group) rejoinCause(j *joinAttempt, m *member, same bool) rebalancelog.Why {
 	switch {
 	case !same && !sameSubscription(j.protocols, m.protocols):
-		return past.Changed
+		return rebalancelog.Changed
 	case g.phase != PreparingRebalance:
-		return past.Asked
+		return rebalancelog.LeaderRequested
 	}
 	return ""
 }
@@ -289,7 +289,7 @@ func (t *step) replaceStatic(g *group, j *joinAttempt, old *member, id string) {
 		t.respondStatic(g, j, n, previousLeader)
 	case wasSyncing:
 		// The leader may already be computing an assignment for the old member ID.
-		t.addCause(g.id, n.cause(past.Joined, "static member restarted"))
+		t.addCause(g.id, n.cause(rebalancelog.Joined, "static member restarted"))
 		t.prepareRebalance(g)
 	default:
 		t.maybeCompleteJoin(g)

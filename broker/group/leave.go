@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errors"
 )
 
@@ -61,7 +61,7 @@ func (t *step) leave(g *group, l kmsg.LeaveGroupRequestMember) errors.Code {
 		}
 	}
 	t.stopTimer(SessionTimer, g, id)
-	t.addCause(g.id, g.member(id).cause(past.Left, kind.Text(l.Reason)))
+	t.addCause(g.id, g.member(id).cause(rebalancelog.Left, kind.Text(l.Reason)))
 	t.removeMember(g, g.member(id))
 	return errors.None
 }

@@ -44,7 +44,7 @@ type testConsumer struct {
 
 func newMixedGroup(t testing.TB, rt *rapid.T) *mixedGroup {
 	c := &mixedGroup{harness: newHarness(t), rt: rt, calls: map[core.Token]func(kmsg.Response){}, image: image.Empty()}
-	c.onResponse = func(a core.Answer) {
+	c.onResponse = func(a core.Reply) {
 		if then := c.calls[a.Token]; then != nil {
 			delete(c.calls, a.Token)
 			c.ready = append(c.ready, func() { then(a.Response.(kmsg.Response)) })

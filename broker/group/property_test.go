@@ -328,8 +328,8 @@ func TestLiveStateIsReplayedState(t *testing.T) {
 			"expire": func(*rapid.T) { p.expire() },
 			"topic deleted": func(t *rapid.T) {
 				p.step(TopicsDeleted{
-					Topics: map[string]kafka.TopicID{rapid.SampledFrom([]string{"t", "u"}).Draw(t, "topic"): {rapid.Byte().Draw(t, "id") % 3}},
-					KeepMs: rapid.SampledFrom([]int64{0, 5000, 1 << 40}).Draw(t, "kept"),
+					Topics:      map[string]kafka.TopicID{rapid.SampledFrom([]string{"t", "u"}).Draw(t, "topic"): {rapid.Byte().Draw(t, "id") % 3}},
+					RetentionMs: rapid.SampledFrom([]int64{0, 5000, 1 << 40}).Draw(t, "kept"),
 				})
 			},
 			"topic restored": func(t *rapid.T) {

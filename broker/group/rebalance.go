@@ -3,7 +3,7 @@ package group
 import (
 	"fmt"
 
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errors"
 )
@@ -84,7 +84,7 @@ func (t *step) completeJoin(g *group) {
 	t.stopTimer(JoinTimer, g, "")
 	for _, m := range g.all() {
 		if m.join == 0 && m.instance == nil {
-			t.addCause(g.id, m.cause(past.TooSlow, fmt.Sprintf("it did not rejoin within %d ms (max.poll.interval.ms)", g.rebalanceTimeoutMs())))
+			t.addCause(g.id, m.cause(rebalancelog.RebalanceTimeout, fmt.Sprintf("it did not rejoin within %d ms (max.poll.interval.ms)", g.rebalanceTimeoutMs())))
 			g.remove(m.id)
 			t.stopTimer(SessionTimer, g, m.id)
 		}
@@ -144,7 +144,7 @@ func (t *step) sessionTimeout(g *group, id string) {
 	if m == nil || m.isAwaitingResponse() {
 		return
 	}
-	t.addCause(g.id, m.cause(past.TimedOut, fmt.Sprintf("no heartbeat for %d ms (session.timeout.ms)", m.sessionTimeoutMs)))
+	t.addCause(g.id, m.cause(rebalancelog.TimedOut, fmt.Sprintf("no heartbeat for %d ms (session.timeout.ms)", m.sessionTimeoutMs)))
 	t.removeMember(g, m)
 	switch {
 	case g.phase == Stable || g.phase == CompletingRebalance:
@@ -172,7 +172,7 @@ func (t *step) syncTimeout(g *group) {
 	}
 	for _, id := range g.pendingSync.Keys() {
 		if m := g.member(id); m != nil {
-			t.addCause(g.id, m.cause(past.TooSlow, "it did not send SyncGroup in time"))
+			t.addCause(g.id, m.cause(rebalancelog.RebalanceTimeout, "it did not send SyncGroup in time"))
 			t.removeMember(g, m)
 		}
 		t.stopTimer(SessionTimer, g, id)
@@ -191,7 +191,7 @@ func (t *step) loaded() {
 			t.resetSession(g, m)
 		}
 		if g.members.Len() > t.env.Config.MaxSize || g.leaderless {
-			t.addCause(g.id, past.Cause{Why: past.Coordinator, Detail: "a rebalance was pending, or the group exceeds group.max.size"})
+			t.addCause(g.id, rebalancelog.Cause{Why: rebalancelog.Coordinator, Detail: "a rebalance was pending, or the group exceeds group.max.size"})
 			t.prepareRebalance(t.edit(g.id))
 		}
 	}

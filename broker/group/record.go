@@ -40,12 +40,12 @@ func (r offsetRef) key() []byte {
 	return k.AppendTo(make([]byte, 0, 10+len(r.group)+len(r.topic)))
 }
 
-// noopGroupID is the group in the key of the record that Nothing returns. The key has an empty topic name, for which no client can commit an offset.
+// noopGroupID is the group in the key of the record that NoopRecord returns. The key has an empty topic name, for which no client can commit an offset.
 const noopGroupID = "__kvorum_nobody"
 
-// Nothing returns a record that has no effect in kvorum or in Apache Kafka. It is a tombstone for an offset of a group that does not exist. A
+// NoopRecord returns a record that has no effect in kvorum or in Apache Kafka. It is a tombstone for an offset of a group that does not exist. A
 // coordinator writes it to prove that it is the leader.
-func Nothing() core.Record { return core.Record{Key: offsetRef{group: noopGroupID}.key()} }
+func NoopRecord() core.Record { return core.Record{Key: offsetRef{group: noopGroupID}.key()} }
 
 // offsetPrefix returns the common prefix of a group's offset keys.
 func offsetPrefix(group string) string {

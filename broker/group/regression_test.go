@@ -64,12 +64,12 @@ func (c *mixedGroup) byExpression(member string, epoch int32, e string) *kmsg.Co
 	_, out := c.request("client", q)
 	for _, task := range out.Tasks {
 		if look, ok := task.(consumer.LookUp); ok {
-			found := consumer.Found{Offset: c.config.Topics.Offset(), AtMs: c.nowMs}
+			found := consumer.LookUpResult{Offset: c.config.Topics.Offset(), AtMs: c.nowMs}
 			found.Topics = consumer.Match(look, c.config.Topics, func() bool { return false })
-			c.step(Told{Group: "g", Event: found})
+			c.step(GroupEvent{Group: "g", Event: found})
 		}
 	}
-	a := out.Answers[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse)
+	a := out.Replies[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse)
 	if a.ErrorCode != 0 {
 		c.t.Fatal(errors.Code(a.ErrorCode))
 	}
@@ -187,12 +187,12 @@ func TestFencedStreamsMemberRejoins(t *testing.T) {
 	c := newMixedGroup(t, nil)
 	w := c.harness
 	w.config.Streams.AssignmentMs, w.config.Streams.InitialDelayMs = 0, 0
-	beat := func(epoch int32) *streams.Answer {
+	beat := func(epoch int32) *streams.Response {
 		q := streamsHeartbeat("g", "m", epoch)
 		if epoch == 0 {
 			q.Topology.Subtopologies[0].SourceTopics = []string{"t"}
 		}
-		return w.roundTrip(q).(*streams.Answer)
+		return w.roundTrip(q).(*streams.Response)
 	}
 	epoch := beat(0).MemberEpoch
 	for range 3 {

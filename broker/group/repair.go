@@ -23,7 +23,7 @@ func (s *State) Repair(r core.Record) ([]core.Record, bool) {
 	case t == keyGroup:
 		value, ok := repairGroup(r.Value)
 		return []core.Record{{Key: r.Key, Value: value}}, ok
-	case t.Parted() && groupTypeOf(t) == consumers:
+	case t.HasPart() && groupTypeOf(t) == consumers:
 		key.text()
 		key.memberID()
 		return nil, key.repaired()

@@ -32,7 +32,7 @@ func TestOffsetsOfRestoredTopics(t *testing.T) {
 		w.check()
 	}
 	commit(old, 42)
-	w.step(TopicsDeleted{Topics: map[string]kafka.TopicID{"orders": old}, KeepMs: 1 << 40})
+	w.step(TopicsDeleted{Topics: map[string]kafka.TopicID{"orders": old}, RetentionMs: 1 << 40})
 	expect("deleted topic", committed("orders", kafka.TopicID{}), -1)
 	expect("new topic with the same name", committed("orders", other), -1)
 	commit(other, 7)
@@ -45,7 +45,7 @@ func TestOffsetsOfRestoredTopics(t *testing.T) {
 		t.Errorf("%d offsets are still retained, want 0", n)
 	}
 
-	w.step(TopicsDeleted{Topics: map[string]kafka.TopicID{"restored": old}, KeepMs: 1000})
+	w.step(TopicsDeleted{Topics: map[string]kafka.TopicID{"restored": old}, RetentionMs: 1000})
 	w.advance(2000)
 	w.step(Expire{Limit: 100})
 	expect("after the restore window", committed("restored", old), -1)

@@ -3,7 +3,7 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errors"
 )
@@ -16,7 +16,7 @@ func (t *step) rolledBack(requests []core.Failed) {
 	unassigned := map[string]bool{} // for each affected group, whether the leader's SyncGroup failed
 	var affected []string
 	for _, r := range requests {
-		event, _ := r.Event.(Asked)
+		event, _ := r.Event.(ClientRequest)
 		id, assigns := t.waitsIn(event.Body)
 		if _, seen := unassigned[id]; !seen {
 			affected = append(affected, id)
@@ -32,7 +32,7 @@ func (t *step) rolledBack(requests []core.Failed) {
 			t.clearFailed(g, m, failed)
 		}
 		if unassigned[id] {
-			t.addCause(id, past.Cause{Why: past.WriteFailed})
+			t.addCause(id, rebalancelog.Cause{Why: rebalancelog.WriteFailed})
 			t.prepareRebalance(g)
 		}
 	}

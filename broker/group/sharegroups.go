@@ -13,7 +13,7 @@ import (
 
 var shareGroups = &groupType{
 	name: "Share", types: share.Types, make: share.New, rules: func(c *Config) any { return &c.Share },
-	rebalances: func(d *Done) *int { return &d.ShareRebalances },
+	rebalances: func(d *Counters) *int { return &d.ShareRebalances },
 }
 
 // shareGroup returns the share group with the given ID, or nil.
@@ -27,16 +27,16 @@ func (s *State) shareGroup(id string) *share.Group {
 // routeShare routes a request to its share group. It creates the group if a new member joins or an admin client sets the start offsets
 // (GroupMetadataManager.getOrMaybeCreateShareGroup).
 func (t *step) routeShare(r Request) {
-	id, creates, noun, rejected := "", true, "Group", func(err error) kmsg.Response { return share.Refused(err) }
+	id, creates, noun, rejected := "", true, "Group", func(err error) kmsg.Response { return share.ErrorResponse(err) }
 	switch q := r.Body.(type) {
 	case *kmsg.ShareGroupHeartbeatRequest:
 		if id, creates = q.GroupID, q.MemberEpoch == 0; q.MemberEpoch > 0 {
 			noun = "Share group"
 		}
 	case *kmsg.AlterShareGroupOffsetsRequest:
-		id, rejected = q.GroupID, share.RefusedAlter
+		id, rejected = q.GroupID, share.AlterErrorResponse
 	case *kmsg.DeleteShareGroupOffsetsRequest:
-		id, creates, rejected = q.GroupID, false, share.RefusedDelete
+		id, creates, rejected = q.GroupID, false, share.DeleteErrorResponse
 	}
 	_, exists := t.groups.Get(id)
 	switch {
@@ -51,7 +51,7 @@ func (t *step) routeShare(r Request) {
 		t.createModern(id, shareGroups)
 	}
 	o := t.editModern(id)
-	t.turn(o, r, func(turn *kind.Turn) { o.Ask(turn, r.Body) })
+	t.turn(o, r, func(turn *kind.Turn) { o.HandleRequest(turn, r.Body) })
 }
 
 // notifyTopicsDeleted notifies share groups of deleted topics.
@@ -60,7 +60,7 @@ func (t *step) notifyTopicsDeleted(topics map[string]kafka.TopicID) {
 	for _, id := range topics {
 		gone[id] = true
 	}
-	t.notifyShareGroups(share.TopicsDeleted(gone), func(g *share.Group) bool { return g.Keeps(gone) })
+	t.notifyShareGroups(share.TopicsDeleted(gone), func(g *share.Group) bool { return g.HasAnyTopic(gone) })
 }
 
 // notifyShareGroups delivers an event to the share groups that it affects.
@@ -74,7 +74,7 @@ func (t *step) notifyShareGroups(event any, affected func(*share.Group) bool) {
 	})
 	for _, id := range ids {
 		o := t.editModern(id)
-		t.turn(o, Request{}, func(turn *kind.Turn) { o.Hear(turn, event) })
+		t.turn(o, Request{}, func(turn *kind.Turn) { o.HandleEvent(turn, event) })
 	}
 }
 
@@ -95,16 +95,16 @@ func (s *State) DescribeShare(c *Config, id string) kmsg.ShareGroupDescribeRespo
 // IsShareGroup reports whether a share group with the given ID exists.
 func (s *State) IsShareGroup(id string) bool { return s.shareGroup(id) != nil }
 
-// Introduces reports whether a share group has partitions that the share coordinators are still initializing.
-func (s *State) Introduces(id string) bool {
+// IsInitializing reports whether a share group has partitions that the share coordinators are still initializing.
+func (s *State) IsInitializing(id string) bool {
 	g := s.shareGroup(id)
-	return g != nil && g.Introduces()
+	return g != nil && g.IsInitializing()
 }
 
-// SharedParts returns the partitions that a share group has started to consume, or nil if the group does not exist.
-func (s *State) SharedParts(id string) share.Parts {
+// SharePartitions returns the partitions that a share group has started to consume, or nil if the group does not exist.
+func (s *State) SharePartitions(id string) share.Parts {
 	if g := s.shareGroup(id); g != nil {
-		return g.Known()
+		return g.InitializedPartitions()
 	}
 	return nil
 }

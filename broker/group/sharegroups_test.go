@@ -62,15 +62,15 @@ func (s *shareHarness) roundTrip(q kmsg.Request) kmsg.Response {
 			s.tasks = append(s.tasks, i)
 		}
 	}
-	switch a := out.Answers[0].Response.(type) {
+	switch a := out.Replies[0].Response.(type) {
 	case *share.Altered:
 		s.tasks = append(s.tasks, a.Initialize)
 		return a.AlterShareGroupOffsetsResponse
 	case *share.Deleting:
-		for _, p := range a.Forget {
+		for _, p := range a.Partitions {
 			a.Topics = append(a.Topics, kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: p.Name, TopicID: p.ID})
 		}
-		s.step(Told{q.(*kmsg.DeleteShareGroupOffsetsRequest).GroupID, share.Forgotten(a.Forget)})
+		s.step(GroupEvent{q.(*kmsg.DeleteShareGroupOffsetsRequest).GroupID, share.StateDeleted(a.Partitions)})
 		return a.DeleteShareGroupOffsetsResponse
 	default:
 		return a.(kmsg.Response)
@@ -84,7 +84,7 @@ func (s *shareHarness) finishTasks() {
 		for _, from := range task.From {
 			done = append(done, from.Part)
 		}
-		s.step(Told{task.Group, done})
+		s.step(GroupEvent{task.Group, done})
 	}
 	s.tasks = nil
 }
@@ -130,7 +130,7 @@ func TestShareGroupResponsesMatchApacheKafka(t *testing.T) {
 	}
 	defer f.Close()
 	s, raised := newShareHarness(t), map[string]int32{}
-	s.config.Share.Heartbeat.LeastMs = s.config.Share.Heartbeat.MostMs // Apache Kafka never shortens the heartbeat interval
+	s.config.Share.Heartbeat.MinMs = s.config.Share.Heartbeat.MaxMs // Apache Kafka never shortens the heartbeat interval
 	for lines := bufio.NewScanner(f); lines.Scan(); {
 		var name string
 		var key, version int16
@@ -165,7 +165,7 @@ func TestShareGroupResponsesMatchApacheKafka(t *testing.T) {
 				continue // the handler rejects this request
 			}
 			if err := share.Check(q); err != nil {
-				ours = share.Refused(err)
+				ours = share.ErrorResponse(err)
 			} else {
 				ours = s.roundTrip(q)
 			}

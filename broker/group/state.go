@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -31,7 +31,7 @@ type State struct {
 	// retained holds the offsets of retained topics by record key.
 	retained tree[*retainedOffset]
 	// histories holds the rebalance history of each group (history.go). It is not persisted.
-	histories tree[*past.Past]
+	histories tree[*rebalancelog.History]
 }
 
 // NewState returns the State of an empty partition.
@@ -41,7 +41,7 @@ func NewState() *State {
 	return &State{
 		groups: newTree[*group](), offsets: newTree[*Committed](),
 		pending: newTree[*Committed](), open: newTree[struct{}](), modernGroups: newTree[*modernGroup](), owner: new(owner),
-		retained: newTree[*retainedOffset](), histories: newTree[*past.Past](),
+		retained: newTree[*retainedOffset](), histories: newTree[*rebalancelog.History](),
 	}
 }
 
@@ -54,7 +54,7 @@ func (s *State) Clone() *State {
 		open             sortedTree[struct{}]
 		modernGroups     sortedTree[*modernGroup]
 		retained         sortedTree[*retainedOffset]
-		histories        sortedTree[*past.Past]
+		histories        sortedTree[*rebalancelog.History]
 	}{}
 	s.owner = new(owner)
 	c.State = State{

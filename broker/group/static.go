@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 )
 
 // staticRejoinCause returns the reason why a stable group must rebalance when a static member rejoins, or nil if the current assignment is still valid. before
@@ -15,8 +15,8 @@ import (
 // Apache Kafka checks only the selected protocol. As a result, topics that the member added to its subscription during the restart are not consumed
 // (KAFKA-12759). Partitions that were created while the leader was down are not consumed either, because the returning leader compares the topics
 // with the metadata that it sees at startup and not with the assignment (KAFKA-13435).
-func (t *step) staticRejoinCause(g *group, before, m *member, wasLeader bool) *past.Cause {
-	changed := m.cause(past.Changed, "")
+func (t *step) staticRejoinCause(g *group, before, m *member, wasLeader bool) *rebalancelog.Cause {
+	changed := m.cause(rebalancelog.Changed, "")
 	switch {
 	case !equal(g.selectProtocol(), g.protocol):
 		changed.Detail = "static member restarted"
@@ -27,7 +27,7 @@ func (t *step) staticRejoinCause(g *group, before, m *member, wasLeader bool) *p
 		return &changed
 	}
 	if topic := g.unassigned(t.env.Config.Topics); wasLeader && topic != "" {
-		return &past.Cause{Why: past.Topics, Detail: topic + " has unassigned partitions"}
+		return &rebalancelog.Cause{Why: rebalancelog.Topics, Detail: topic + " has unassigned partitions"}
 	}
 	return nil
 }

@@ -31,8 +31,8 @@ type Config struct {
 	Streams streams.Rules
 	// Share holds the configs for share groups.
 	Share share.Rules
-	// Crowd is the approximate number of members in all non-classic groups that the broker coordinates.
-	Crowd int
+	// TotalMembers is the approximate number of members in all non-classic groups that the broker coordinates.
+	TotalMembers int
 	// Topics is the view of the cluster's topics that non-classic groups use.
 	Topics *kind.Topics
 }
@@ -58,8 +58,8 @@ type Env struct {
 // Client identifies the sender of a request.
 type Client = kind.Client
 
-// Pace determines the heartbeat interval for one group type.
-type Pace = kind.Pace
+// HeartbeatInterval determines the heartbeat interval for one group type.
+type HeartbeatInterval = kind.HeartbeatInterval
 
 // Request is a client's request for one group of this partition. Body is one of kmsg's ConsumerGroupHeartbeatRequest, StreamsGroupHeartbeatRequest,
 // ShareGroupHeartbeatRequest, AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, JoinGroupRequest, SyncGroupRequest, HeartbeatRequest,
@@ -69,7 +69,7 @@ type Request struct {
 	Token  core.Token
 	Client Client
 	Body   kmsg.Request
-	Guard  kafka.Guard // see Asked.Guard
+	Guard  kafka.Guard // see ClientRequest.Guard
 }
 
 // Expire is the event that removes offsets and groups whose retention has elapsed. It starts at the group From and writes roughly Limit tombstones at
@@ -83,15 +83,15 @@ type Expire struct {
 // with the same name is not removed.
 type TopicsDeleted struct {
 	Topics map[string]kafka.TopicID
-	// KeepMs is how long the offsets are retained, hidden from clients, so that they can be restored with their topic. 0 disables retention.
-	KeepMs int64
+	// RetentionMs is how long the offsets are retained, hidden from clients, so that they can be restored with their topic. 0 disables retention.
+	RetentionMs int64
 }
 
 // TopicsRestored is the event that reports restored topics and their current names.
 type TopicsRestored struct{ Topics map[kafka.TopicID]string }
 
-// Told carries an event from the shell to a non-classic group.
-type Told struct {
+// GroupEvent carries an event from the shell to a non-classic group.
+type GroupEvent struct {
 	Group string
 	Event any
 }
@@ -107,13 +107,13 @@ const (
 // Effects holds the actions that the caller must perform after a Step.
 type Effects struct {
 	core.Effects
-	Done
+	Counters
 	// Next is the group at which the next Expire resumes, or "" if the pass is complete.
 	Next string
 }
 
-// Done counts committed, deleted and expired offsets, completed rebalances of classic groups, and started rebalances of the other group types.
-type Done struct {
+// Counters counts committed, deleted and expired offsets, completed rebalances of classic groups, and started rebalances of the other group types.
+type Counters struct {
 	Commits, Deletions, Expirations, Rebalances int
 	ConsumerRebalances, StreamsRebalances       int
 	ShareRebalances                             int
@@ -126,7 +126,7 @@ type step struct {
 	out *Effects
 }
 
-// Step processes an event and folds the result into the State. The event is a Request, Expire, Told, TopicsDeleted, TopicsRestored, core.Fired,
+// Step processes an event and folds the result into the State. The event is a Request, Expire, GroupEvent, TopicsDeleted, TopicsRestored, core.Fired,
 // core.RolledBack or core.Loaded. core.Loaded restarts all sessions.
 func (s *State) Step(env Env, e core.Event) Effects {
 	if r, ok := e.(Request); ok {
@@ -145,9 +145,9 @@ func (s *State) Step(env Env, e core.Event) Effects {
 		t.expire(e)
 	case TopicsDeleted:
 		t.topicsDeleted(e)
-	case Told:
+	case GroupEvent:
 		if o := t.editModern(e.Group); o != nil {
-			t.turn(o, Request{}, func(turn *kind.Turn) { o.Hear(turn, e.Event) })
+			t.turn(o, Request{}, func(turn *kind.Turn) { o.HandleEvent(turn, e.Event) })
 		}
 	case TopicsRestored:
 		t.topicsRestored(e.Topics)
@@ -200,7 +200,7 @@ func (t *step) request(r Request) {
 }
 
 func (t *step) respond(token core.Token, r kmsg.Response) {
-	t.out.Answers = append(t.out.Answers, core.Answer{Token: token, Response: r})
+	t.out.Replies = append(t.out.Replies, core.Reply{Token: token, Response: r})
 }
 
 // edit returns a modifiable copy of a group and stores it in the State. It returns nil if the group does not exist.

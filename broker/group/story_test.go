@@ -185,7 +185,7 @@ func showEffects(w *harness, all []Effects) string {
 		for _, r := range e.Records {
 			fmt.Fprintf(&b, "write %s\n", showRecord(r))
 		}
-		for _, a := range e.Answers {
+		for _, a := range e.Replies {
 			fmt.Fprintf(&b, "answer %d: %s\n", a.Token, showAnswer(a.Response))
 		}
 		for _, t := range e.Timers {

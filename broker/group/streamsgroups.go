@@ -12,7 +12,7 @@ import (
 
 var streamsGroups = &groupType{
 	name: "Streams", types: streams.Types, make: streams.New, rules: func(c *Config) any { return &c.Streams }, classic: true,
-	rebalances: func(d *Done) *int { return &d.StreamsRebalances },
+	rebalances: func(d *Counters) *int { return &d.StreamsRebalances },
 }
 
 // streamsGroup returns the streams group with the given ID, or nil.
@@ -28,7 +28,7 @@ func (s *State) streamsGroup(id string) *modernGroup {
 func (t *step) streamsHeartbeat(r Request, q *kmsg.StreamsGroupHeartbeatRequest) {
 	if t.streamsGroup(q.Group) == nil {
 		if err := t.validateNewStreamsGroup(r, q); err != nil {
-			t.respond(r.Token, streams.Refused(err))
+			t.respond(r.Token, streams.ErrorResponse(err))
 			return
 		}
 		if g, exists := t.groups.Get(q.Group); exists {
@@ -37,7 +37,7 @@ func (t *step) streamsHeartbeat(r Request, q *kmsg.StreamsGroupHeartbeatRequest)
 		t.createModern(q.Group, streamsGroups)
 	}
 	o := t.editModern(q.Group)
-	t.turn(o, r, func(turn *kind.Turn) { o.Ask(turn, q) })
+	t.turn(o, r, func(turn *kind.Turn) { o.HandleRequest(turn, q) })
 }
 
 // validateNewStreamsGroup returns an error if this heartbeat cannot create a streams group with its group ID.
@@ -54,7 +54,7 @@ func (t *step) validateNewStreamsGroup(r Request, q *kmsg.StreamsGroupHeartbeatR
 	groupEnv := kind.World{
 		NowMs: t.env.NowMs, WallMs: t.env.WallMs, Topics: t.env.Config.Topics, Rules: &t.env.Config.Streams, Ranges: t.env.Config.Ranges,
 	}
-	return streams.Founds(&kind.Turn{World: groupEnv, Group: q.Group, Client: r.Client}, q)
+	return streams.ValidateFirstHeartbeat(&kind.Turn{World: groupEnv, Group: q.Group, Client: r.Client}, q)
 }
 
 // DescribeStreams describes one streams group. If description is set, the client has also requested the topology description.

@@ -34,11 +34,11 @@ func TestStreamsGroupReplacesEmptyClassicGroup(t *testing.T) {
 		"topology without source topics": loop, "heartbeat without joining": streamsHeartbeat("billing", "m", 3),
 		"leave without joining": streamsHeartbeat("other", "m", -1),
 	} {
-		if a := w.roundTrip(q).(*streams.Answer); a.ErrorCode == 0 || len(w.state.List(nil, []string{"classic"})) != 1 {
+		if a := w.roundTrip(q).(*streams.Response); a.ErrorCode == 0 || len(w.state.List(nil, []string{"classic"})) != 1 {
 			t.Errorf("%s: got %v and groups %+v, want an error and only the classic group", what, errors.Code(a.ErrorCode), w.state.List(nil, nil))
 		}
 	}
-	if a := w.roundTrip(streamsHeartbeat("billing", "m", 0)).(*streams.Answer); a.ErrorCode != 0 || a.MemberEpoch == 0 {
+	if a := w.roundTrip(streamsHeartbeat("billing", "m", 0)).(*streams.Response); a.ErrorCode != 0 || a.MemberEpoch == 0 {
 		t.Fatalf("%v %+v", errors.Code(a.ErrorCode), a.StreamsGroupHeartbeatResponse)
 	}
 	l := w.state.List(nil, nil)

@@ -14,16 +14,16 @@ import (
 
 // Authorizer authorizes operations using the ACLs in an image.
 type Authorizer interface {
-	Allowed(*image.Image, security.Question) bool
+	Allowed(*image.Image, security.Action) bool
 	// AllowedSome reports whether the principal may perform the operation on at least one resource of the given type.
-	AllowedSome(*image.Image, security.Question) bool
+	AllowedSome(*image.Image, security.Action) bool
 }
 
 // requester identifies the sender of a request to the authorizer. It caches the last decision, because a Fetch checks a topic once for each of its
 // partitions.
 type requester struct {
-	subject security.Question // principal and host, without operation and resource
-	last    security.Question
+	subject security.Action // principal and host, without operation and resource
+	last    security.Action
 	allowed bool // the decision for last
 }
 
@@ -32,7 +32,7 @@ func (h *Handlers) requester(r *listener.Request) *requester {
 	if h.cfg.Authorizer == nil {
 		return nil
 	}
-	a := &requester{subject: security.Question{Principal: r.Principal.String(), Host: kafka.HostText(r.Client.Addr())}}
+	a := &requester{subject: security.Action{Principal: r.Principal.String(), Host: kafka.HostText(r.Client.Addr())}}
 	for i := range h.cfg.Broker.Listeners {
 		if l := &h.cfg.Broker.Listeners[i]; l.Name == r.Listener {
 			a.subject.Secured = l.Security != kafka.Plaintext
@@ -41,7 +41,7 @@ func (h *Handlers) requester(r *listener.Request) *requester {
 	return a
 }
 
-func (a *requester) action(operation kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) security.Question {
+func (a *requester) action(operation kmsg.ACLOperation, resource kmsg.ACLResourceType, name string) security.Action {
 	q := a.subject
 	q.Operation, q.ResourceType, q.Resource = int8(operation), int8(resource), name
 	return q

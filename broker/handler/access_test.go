@@ -26,11 +26,11 @@ type rights struct{ listed atomic.Pointer[[]string] }
 
 func (r *rights) set(listed ...string) { r.listed.Store(&listed) }
 
-func (r *rights) Allowed(_ *image.Image, q security.Question) bool {
+func (r *rights) Allowed(_ *image.Image, q security.Action) bool {
 	return slices.Contains(*r.listed.Load(), written(q)+" "+q.Resource)
 }
 
-func (r *rights) AllowedSome(_ *image.Image, q security.Question) bool {
+func (r *rights) AllowedSome(_ *image.Image, q security.Action) bool {
 	return slices.ContainsFunc(*r.listed.Load(), func(one string) bool { return strings.HasPrefix(one, written(q)+" ") })
 }
 
@@ -44,13 +44,13 @@ func nodesOnly() *rights {
 // openToAll behaves like an authorizer without ACLs and with allow.everyone.if.no.acl.found=true.
 type openToAll struct{}
 
-func (openToAll) Allowed(_ *image.Image, q security.Question) bool {
+func (openToAll) Allowed(_ *image.Image, q security.Action) bool {
 	return !q.Secured || q.Operation != int8(kmsg.ACLOperationClusterAction)
 }
 
-func (openToAll) AllowedSome(*image.Image, security.Question) bool { return true }
+func (openToAll) AllowedSome(*image.Image, security.Action) bool { return true }
 
-func written(q security.Question) string {
+func written(q security.Action) string {
 	return kmsg.ACLOperation(q.Operation).String() + " " + kmsg.ACLResourceType(q.ResourceType).String()
 }
 
@@ -275,11 +275,11 @@ func TestAutoCreateRequiresCreatePermission(t *testing.T) {
 // secured is an authorizer that allows requests from listeners with TLS or SASL.
 type secured struct{}
 
-func (secured) Allowed(_ *image.Image, q security.Question) bool {
+func (secured) Allowed(_ *image.Image, q security.Action) bool {
 	return q.Secured && q.Principal == "User:ANONYMOUS" && q.Host == "127.0.0.1"
 }
 
-func (secured) AllowedSome(*image.Image, security.Question) bool { return false }
+func (secured) AllowedSome(*image.Image, security.Action) bool { return false }
 
 // TestAuthorizerReceivesClientIdentity checks that the authorizer gets the principal, the host, and whether the listener is secured.
 func TestAuthorizerReceivesClientIdentity(t *testing.T) {

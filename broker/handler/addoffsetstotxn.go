@@ -37,6 +37,6 @@ func (h *Handlers) addOffsets(ctx context.Context, c *call, req *kmsg.AddOffsets
 	}
 	return h.cfg.Transactions.AddPartitions(ctx, txn.Add{
 		TransactionalID: req.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch},
-		Partitions: []kafka.TopicPartition{p}, Patient: true,
+		Partitions: []kafka.TopicPartition{p}, MayHold: true,
 	})
 }

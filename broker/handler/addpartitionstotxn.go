@@ -80,7 +80,7 @@ func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddP
 func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction) []errors.Code {
 	client := version < 4
 	q := txn.Add{
-		TransactionalID: t.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(t.ProducerID), Epoch: t.ProducerEpoch}, Patient: true, Brief: !client,
+		TransactionalID: t.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(t.ProducerID), Epoch: t.ProducerEpoch}, MayHold: true, Brief: !client,
 	}
 	if !client {
 		q.Version = 2

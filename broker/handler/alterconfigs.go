@@ -251,8 +251,8 @@ func (h *Handlers) checkBroker(r image.Resource, change func(map[string]string) 
 		next.Cluster = values
 	}
 	err := config.ValidateRunning(now, next)
-	if err == nil && h.cfg.CheckEntrances != nil {
-		err = h.cfg.CheckEntrances(now, next)
+	if err == nil && h.cfg.CheckListenerSecurity != nil {
+		err = h.cfg.CheckListenerSecurity(now, next)
 	}
 	if err != nil {
 		return errors.New(errors.InvalidRequest, "%s", err)

@@ -15,7 +15,7 @@ func (h *Handlers) alterShareGroupOffsets(ctx context.Context, c *call, req *kms
 	if res.ErrorCode, res.ErrorMessage = c.checkShareGroupAccess(kmsg.ACLOperationRead, req.GroupID); res.ErrorCode != 0 {
 		return res
 	}
-	if !c.allBrokersSupport(ctx, c.cfg.SharesEverywhere) { // the request may create the group
+	if !c.allBrokersSupport(ctx, c.cfg.ShareGroupsProbe) { // the request may create the group
 		res.ErrorCode, res.ErrorMessage = withMessage(errors.CoordinatorNotAvailable)
 		return res
 	}

@@ -48,7 +48,7 @@ func (c *call) reachable(fenced bool) iter.Seq2[*image.Broker, image.Endpoint] {
 // broker, because every broker forwards requests to the active controller (KIP-590). A broker that cannot reach a controller returns its own ID,
 // because it does not know which other brokers are alive.
 func (c *call) advertisedController() int32 {
-	if own := c.image.Broker(c.cfg.Self); own != nil && !own.Fenced && c.cfg.Alone != nil && c.cfg.Alone() {
+	if own := c.image.Broker(c.cfg.Self); own != nil && !own.Fenced && c.cfg.NoController != nil && c.cfg.NoController() {
 		return int32(own.ID)
 	}
 	alive, chosen := 0, kafka.NoLeader

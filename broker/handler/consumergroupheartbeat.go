@@ -17,9 +17,9 @@ func (c *call) servesConsumers() bool {
 
 // allBrokersSupport reports whether members may join a group that uses one of the newer protocols. All brokers must support the protocol, because any
 // of them may become the group's coordinator.
-func (c *call) allBrokersSupport(ctx context.Context, by Everywhere) bool {
+func (c *call) allBrokersSupport(ctx context.Context, by FeatureProbe) bool {
 	defer c.beginWait()()
-	return by.Served(ctx, c.unfencedBrokers())
+	return by.Supported(ctx, c.unfencedBrokers())
 }
 
 // consumerGroupHeartbeat handles ConsumerGroupHeartbeat (key 68, versions 0 and 1; KafkaApis.handleConsumerGroupHeartbeat). v1 adds regular
@@ -31,7 +31,7 @@ func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kms
 		code = errors.UnsupportedVersion
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
 		code = errors.GroupAuthorizationFailed
-	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ConsumersEverywhere):
+	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ConsumerGroupsProbe):
 		code = errors.CoordinatorNotAvailable
 	}
 	for _, topic := range req.SubscribedTopicNames {
@@ -45,7 +45,7 @@ func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kms
 		return res
 	}
 	sender := c.client()
-	sender.Describes = h.topicAuthorizer(c)
+	sender.CanDescribe = h.topicAuthorizer(c)
 	return h.cfg.Groups.ConsumerGroupHeartbeat(ctx, sender, req)
 }
 

@@ -15,7 +15,7 @@ import (
 // everywhere is a fake that reports whether all brokers support the newer group protocols.
 type everywhere struct{ old bool }
 
-func (e *everywhere) Served(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
+func (e *everywhere) Supported(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
 	return !e.old && len(brokers) == 2
 }
 

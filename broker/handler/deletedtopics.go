@@ -13,7 +13,7 @@ import (
 // deletedTopics handles a kvorum-specific request. It lists the logs of retained topics (deleted but restorable) on this broker, and can hold or
 // purge the logs of one topic.
 func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
-	var q protocol.DeletedQuestion
+	var q protocol.DeletedTopicsQuery
 	err := json.Unmarshal(req.Document, &q)
 	if err == nil && (q.Do == protocol.PurgeDeleted) != (req.Subject != "") {
 		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
@@ -31,7 +31,7 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 	}
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	if err == nil {
-		res.Document, err = json.Marshal(h.cfg.LogDirs.Kept())
+		res.Document, err = json.Marshal(h.cfg.LogDirs.RetainedLogs())
 	}
 	if err != nil {
 		return protocol.Failure(c.Request.Request, errors.New(errors.InvalidRequest, "%v", err))

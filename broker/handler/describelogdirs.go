@@ -14,9 +14,9 @@ import (
 // LogDirs provides access to this broker's log directories. It is implemented by storage.Dirs.
 type LogDirs interface {
 	Describe() []storage.DirectoryState
-	// Kept returns the logs of deleted topics that can be restored. Hold protects a topic's retained logs from removal for a few minutes, and Purge
+	// RetainedLogs returns the logs of deleted topics that can be restored. Hold protects a topic's retained logs from removal for a few minutes, and Purge
 	// removes them.
-	Kept() []storage.Kept
+	RetainedLogs() []storage.RetainedLog
 	Hold(kafka.TopicID)
 	Purge(kafka.TopicID)
 }

@@ -46,7 +46,7 @@ func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffs
 ) {
 	requested := q.Topics
 	if requested == nil {
-		parts, code := c.cfg.ShareGroups.SharedParts(ctx, q.GroupID)
+		parts, code := c.cfg.ShareGroups.SharePartitions(ctx, q.GroupID)
 		if code != errors.None {
 			return nil, code
 		}
@@ -56,7 +56,7 @@ func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffs
 			}
 		}
 	}
-	var queries []sharestate.Question
+	var queries []sharestate.Op
 	var slots []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition // the result slot of each query
 	topics = make([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, len(requested))
 	for i := range requested {
@@ -71,8 +71,8 @@ func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffs
 				p.ErrorCode, p.ErrorMessage = withMessage(errors.TopicAuthorizationFailed)
 			case is != nil:
 				t.TopicID, slots = is.ID, append(slots, p)
-				queries = append(queries, sharestate.Question{
-					Verb: sharestate.Summarize, Part: sharestate.Part{Group: q.GroupID, Topic: is.ID, Partition: n},
+				queries = append(queries, sharestate.Op{
+					Type: sharestate.Summarize, Part: sharestate.Part{Group: q.GroupID, Topic: is.ID, Partition: n},
 				})
 			}
 		}
@@ -85,7 +85,7 @@ func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffs
 
 // summarize fills in the group's start offset and lag for each partition. A partition for which the share coordinator returns no state is reported as
 // not consumed.
-func (c *call) summarize(ctx context.Context, queries []sharestate.Question, out []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) {
+func (c *call) summarize(ctx context.Context, queries []sharestate.Op, out []*kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) {
 	var read []kafka.TopicPartition
 	var lags []func(end kafka.Offset, err error)
 	for i, a := range c.cfg.ShareSummaries.Ask(ctx, queries) {

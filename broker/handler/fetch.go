@@ -86,14 +86,14 @@ func (f *fetchOp) options() replica.FetchOptions {
 		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: replica.Isolation(f.req.IsolationLevel),
 		MaxBytes: min(int(f.req.MaxBytes), f.cfg.Broker.FetchMaxBytes),
 		MaxWait:  time.Duration(max(0, f.req.MaxWaitMillis)) * time.Millisecond,
-		Waited:   f.Parked, Sleepers: f.plan.idleSet,
+		Waited:   f.Parked, Idle: f.plan.idleSet,
 	}
 	if id := follower(f.req); id >= 0 {
 		o.Replica, o.BrokerEpoch = kafka.BrokerID(id), kafka.BrokerEpoch(f.req.ReplicaState.Epoch)
 	}
 	if o.Replica == replica.Consumer {
-		o.Anywhere, o.Rack, o.Listener = f.req.Version >= 11, f.req.Rack, f.Listener
-		o.MaxBytes = min(o.MaxBytes, f.FetchMost())
+		o.AllowFollower, o.Rack, o.Listener = f.req.Version >= 11, f.req.Rack, f.Listener
+		o.MaxBytes = min(o.MaxBytes, f.MaxFetchBytes())
 	}
 	o.MinBytes = min(int(f.req.MinBytes), o.MaxBytes)
 	return o
@@ -138,8 +138,8 @@ func (f *fetchOp) buildEmptyResponse() {
 func (f *fetchOp) read(ctx context.Context) {
 	f.collect(f.plan.parts)
 	o := f.options()
-	if len(f.in) > 0 || o.Sleepers != nil && len(f.rejected) == 0 {
-		f.results = f.cfg.Replicas.Fetch(f.Briefly(ctx, o.MaxWait), o, f.in, f.results)
+	if len(f.in) > 0 || o.Idle != nil && len(f.rejected) == 0 {
+		f.results = f.cfg.Replicas.Fetch(f.ShortWaitContext(ctx, o.MaxWait), o, f.in, f.results)
 	}
 	if f.collect(f.plan.changedPartitions()); len(f.in) > len(f.results) {
 		bytes := f.bytes()

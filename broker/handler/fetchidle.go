@@ -9,7 +9,7 @@ import (
 
 // A follower's session contains every partition that the follower shares with this broker, and most of them are usually idle. Idle partitions are
 // removed from the session's read order. A partition becomes active again when the follower lists it in a request, when it changes
-// (replica.Sleepers), or when its periodic refresh is due. The refresh is needed because a fetch also shows the leader that the follower is alive,
+// (replica.IdlePartitions), or when its periodic refresh is due. The refresh is needed because a fetch also shows the leader that the follower is alive,
 // and tells the follower which records retention has deleted.
 
 // maxRefreshInterval is the interval in which every idle partition is read once, unless replica.lag.time.max.ms requires a shorter one.
@@ -61,7 +61,7 @@ func (s *session) activateChanged() (activated []*cachedPartition) {
 	if s.idleSet == nil {
 		return nil
 	}
-	s.idleSet.Roused(func(p *replica.Partition) {
+	s.idleSet.DrainChanged(func(p *replica.Partition) {
 		key := partitionKey{topic: p.Name().Topic, partition: p.Name().Partition}
 		if s.byID {
 			key.topic, key.id = "", p.TopicID()

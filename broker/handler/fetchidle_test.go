@@ -23,11 +23,11 @@ const third = kafka.BrokerID(3)
 func idleFixture(t testing.TB, partitions int) *fixture {
 	w := newFixture(t)
 	w.handlers.sessions.refreshMs = math.MaxInt64
-	made := []record.Record{broker(third), topic("a")}
+	created := []record.Record{broker(third), topic("a")}
 	for p := range partitions {
-		made = append(made, partition("a", p, self, other, third))
+		created = append(created, partition("a", p, self, other, third))
 	}
-	w.publish(made...)
+	w.publish(created...)
 	return w
 }
 

@@ -65,9 +65,9 @@ type session struct {
 	order cachedPartition // sentinel of the active ring, which is in read order
 
 	// These fields are used only by follower sessions (see fetchidle.go) and are guarded by mu.
-	idleSet       *replica.Sleepers // nil in a consumer's session
-	idle          cachedPartition   // sentinel of the idle ring, least recently read first
-	lastRefreshMs int64             // when idle partitions were last activated for a refresh
+	idleSet       *replica.IdlePartitions // nil in a consumer's session
+	idle          cachedPartition         // sentinel of the idle ring, least recently read first
+	lastRefreshMs int64                   // when idle partitions were last activated for a refresh
 }
 
 // sessions is a broker's fetch session cache (FetchSessionCache).
@@ -92,7 +92,7 @@ type fetchContext struct {
 	epoch       int32
 	closed      bool // this fetch closed the session, and the client must create another
 	parts       []*cachedPartition
-	idleSet     *replica.Sleepers // the session's idle partitions, which are not in parts; nil if it has none
+	idleSet     *replica.IdlePartitions // the session's idle partitions, which are not in parts; nil if it has none
 }
 
 // begin creates, continues or closes the session of a request and returns the partitions to read (FetchManager.newContext). privileged is true for a
@@ -280,7 +280,7 @@ func (s *sessions) create(parts []*cachedPartition, privileged, byID bool, nowMs
 	n.order.prev, n.order.next = &n.order, &n.order
 	n.idle.prev, n.idle.next = &n.idle, &n.idle
 	if privileged {
-		n.idleSet, n.lastRefreshMs = replica.NewSleepers(), nowMs
+		n.idleSet, n.lastRefreshMs = replica.NewIdlePartitions(), nowMs
 	}
 	for _, f := range parts {
 		n.add(f)
@@ -301,21 +301,21 @@ func (s *sessions) newID() int32 {
 // evict tries to free a slot for a new session. It evicts a stale session if one exists. Otherwise it evicts the lowest-priority session, provided
 // that the new session has a higher priority (FetchSessionCache.tryEvict). It scans all sessions, of which there are at most 1,000 by default.
 func (s *sessions) evict(privileged bool, size int, nowMs int64) bool {
-	var stale, least *session
+	var stale, minimum *session
 	for _, e := range s.byID {
 		if nowMs-e.lastUsedMs > sessionStaleMs && (stale == nil || e.lastUsedMs < stale.lastUsedMs) {
 			stale = e
 		}
 		old := nowMs-e.createdMs > sessionStaleMs
-		if (old || privileged && !e.privileged) && (privileged || !e.privileged) && (least == nil || e.lessThan(least.privileged, least.size)) {
-			least = e
+		if (old || privileged && !e.privileged) && (privileged || !e.privileged) && (minimum == nil || e.lessThan(minimum.privileged, minimum.size)) {
+			minimum = e
 		}
 	}
 	switch {
 	case stale != nil:
 		s.drop(stale)
-	case least != nil && least.lessThan(privileged, size):
-		s.drop(least)
+	case minimum != nil && minimum.lessThan(privileged, size):
+		s.drop(minimum)
 	default:
 		return false
 	}

@@ -96,8 +96,8 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 		},
 		Image:    w.image.Load,
 		Layers:   func() config.Layers { return config.Layers{} },
-		Replicas: w.replicas, LogDirs: w.dirs, Controllers: w, AutoCreate: w, Transactions: &w.transactions, ConsumersEverywhere: &w.everywhere,
-		StreamsEverywhere: &w.everywhere,
+		Replicas: w.replicas, LogDirs: w.dirs, Controllers: w, AutoCreate: w, Transactions: &w.transactions, ConsumerGroupsProbe: &w.everywhere,
+		StreamsGroupsProbe: &w.everywhere,
 	}
 	for _, f := range change {
 		f(&cfg)
@@ -223,7 +223,7 @@ func (w *fixture) roundTrip(listenerName, client string, version int16, req kmsg
 		w.t.Fatal(err)
 	}
 	resp := req.ResponseKind()
-	_, err = protocol.ReadAnswer(conn, math.MaxInt32, nil, 7, resp)
+	_, err = protocol.ReadResponseFrame(conn, math.MaxInt32, nil, 7, resp)
 	return resp, err
 }
 

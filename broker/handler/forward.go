@@ -33,7 +33,7 @@ var forwarded = []kmsg.Key{
 
 func (h *Handlers) forward(ctx context.Context, c *call) (listener.Response, error) {
 	if create, ok := c.Body.(*kmsg.CreateTopicsRequest); ok {
-		c.LetNext(createsOthers(create))
+		c.AllowPipelining(createsOthers(create))
 	}
 	return listener.Reply(h.forwardBody(ctx, c, c.Body, true)), nil
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -24,9 +24,9 @@ type Groups interface {
 	OffsetDelete(context.Context, group.Client, *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse
 	ListGroups(context.Context, *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse
 	DescribeGroups(context.Context, *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse
-	// Rebalances returns the recent rebalances of a group. Circles returns the groups that rebalance repeatedly.
-	Rebalances(ctx context.Context, id string) []past.Rebalance
-	Circles(context.Context) []past.Circle
+	// Rebalances returns the recent rebalances of a group. RebalanceLoops returns the groups that rebalance repeatedly.
+	Rebalances(ctx context.Context, id string) []rebalancelog.Rebalance
+	RebalanceLoops(context.Context) []rebalancelog.RebalanceLoop
 	DeleteGroups(context.Context, group.Client, *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse
 	ConsumerGroupHeartbeat(context.Context, group.Client, *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse
 	ConsumerGroupDescribe(context.Context, *kmsg.ConsumerGroupDescribeRequest) *kmsg.ConsumerGroupDescribeResponse

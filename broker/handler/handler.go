@@ -36,9 +36,9 @@ type Config struct {
 	Image func() *image.Image
 	// Layers returns the node configs in effect on this broker, without topic overrides.
 	Layers func() config.Layers
-	// CheckEntrances returns an error if this broker cannot switch to the listener security configs in next. This prevents a change from locking clients
+	// CheckListenerSecurity returns an error if this broker cannot switch to the listener security configs in next. This prevents a change from locking clients
 	// out. If it is nil, no check is made.
-	CheckEntrances func(now, next config.Layers) error
+	CheckListenerSecurity func(now, next config.Layers) error
 
 	Replicas Replicas
 	LogDirs  LogDirs
@@ -53,20 +53,20 @@ type Config struct {
 	// Transactions is this broker's transaction coordinator. It also contacts the coordinators on other brokers.
 	Transactions Transactions
 	// These checks keep members from joining groups of the newer protocols until all brokers support them.
-	ConsumersEverywhere, StreamsEverywhere, SharesEverywhere Everywhere
-	Controllers                                              Controllers
-	AutoCreate                                               AutoCreate
-	ProducerIDs                                              ProducerIDs
+	ConsumerGroupsProbe, StreamsGroupsProbe, ShareGroupsProbe FeatureProbe
+	Controllers                                               Controllers
+	AutoCreate                                                AutoCreate
+	ProducerIDs                                               ProducerIDs
 	// Shares holds the share-partitions that this broker leads. ShareSessions holds the sessions of the members that consume them.
 	Shares        *share.Shares
 	ShareSessions *share.Sessions
-	// Alone reports whether this broker cannot reach any controller and therefore does not learn of failed brokers. If it is nil, a controller is
+	// NoController reports whether this broker cannot reach any controller and therefore does not learn of failed brokers. If it is nil, a controller is
 	// assumed to be reachable.
-	Alone func() bool
+	NoController func() bool
 	// MetadataLog is served to brokers that cannot reach a controller. If it is nil, the log is not served.
 	MetadataLog MetadataLog
 	// Recover handles a quorum recovery request. data is the requested chunk of a snapshot.
-	Recover func(recovery.Question) (a recovery.Answer, data []byte, err error)
+	Recover func(recovery.Request) (a recovery.Response, data []byte, err error)
 	// Problems returns what this node reports to health checks.
 	Problems func() []problem.Problem
 
@@ -79,9 +79,9 @@ type Config struct {
 	Log   *slog.Logger
 }
 
-// Everywhere checks whether all of the given brokers support a feature that older releases lack. It is implemented by courier.Everywhere.
-type Everywhere interface {
-	Served(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
+// FeatureProbe checks whether all of the given brokers support a feature that older releases lack. It is implemented by batcher.FeatureProbe.
+type FeatureProbe interface {
+	Supported(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
 }
 
 // Replicas provides access to this broker's partitions. It is implemented by replica.Partitions.
@@ -90,7 +90,7 @@ type Replicas interface {
 	Produce(context.Context, replica.ProduceOptions, []replica.ProducePartition, []replica.ProduceResult) []replica.ProduceResult
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult
 	// Guard returns the verification guard that is required to append a transactional batch.
-	Guard(kafka.TopicPartition, kafka.TopicID, producer.Beginning) (kafka.Guard, error)
+	Guard(kafka.TopicPartition, kafka.TopicID, producer.GuardRequest) (kafka.Guard, error)
 	Backstop() *replica.Backstop
 	AlterLogDir(tp kafka.TopicPartition, path string) error
 	DeleteRecords(context.Context, time.Duration, []replica.DeleteRecordsPartition,
@@ -148,8 +148,8 @@ type call struct {
 // beginWait starts to measure remote time, such as a wait for other group members or for replicas. Remote time does not count toward the client's
 // request quota. The returned function ends the measurement.
 func (c *call) beginWait() (endWait func()) {
-	began := c.cfg.Clock.Now()
-	return func() { c.Waited(c.cfg.Clock.Now().Sub(began)) }
+	start := c.cfg.Clock.Now()
+	return func() { c.Waited(c.cfg.Clock.Now().Sub(start)) }
 }
 
 // Bind returns the handler table with all broker APIs (KafkaApis) for a listener of the given kind.

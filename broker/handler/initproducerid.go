@@ -41,11 +41,11 @@ func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitPr
 	return res
 }
 
-func (h *Handlers) initTransactional(ctx context.Context, c *call, req *kmsg.InitProducerIDRequest) txn.Answer {
+func (h *Handlers) initTransactional(ctx context.Context, c *call, req *kmsg.InitProducerIDRequest) txn.Result {
 	if limit := h.cfg.Broker.Transactions.MaxTimeout.Milliseconds(); req.TransactionTimeoutMillis <= 0 || int64(req.TransactionTimeoutMillis) > limit {
-		return txn.Answer{Code: errors.InvalidTransactionTimeout, Producer: txn.Nobody}
+		return txn.Result{Code: errors.InvalidTransactionTimeout, Producer: txn.NoProducer}
 	}
-	q := txn.Init{TransactionalID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis, Expected: txn.Nobody}
+	q := txn.Init{TransactionalID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis, Expected: txn.NoProducer}
 	if req.Version >= 3 {
 		q.Expected = txn.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol"
 )
 
@@ -18,14 +18,14 @@ func (h *Handlers) listGroups(ctx context.Context, c *call, req *kmsg.ListGroups
 	for i := range res.Groups {
 		res.Groups[i].GroupType = strings.ToLower(res.Groups[i].GroupType) // Apache Kafka uses lower case
 	}
-	var circles []past.Circle
+	var circles []rebalancelog.RebalanceLoop
 	if _, requested := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances); requested {
-		circles = h.cfg.Groups.Circles(ctx)
+		circles = h.cfg.Groups.RebalanceLoops(ctx)
 	}
 	if !c.mayCluster(kmsg.ACLOperationDescribe) {
 		hidden := func(group string) bool { return !c.mayGroup(kmsg.ACLOperationDescribe, group) }
 		res.Groups = slices.DeleteFunc(res.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return hidden(g.Group) })
-		circles = slices.DeleteFunc(circles, func(c past.Circle) bool { return hidden(c.Group) })
+		circles = slices.DeleteFunc(circles, func(c rebalancelog.RebalanceLoop) bool { return hidden(c.Group) })
 	}
 	setRebalancesTag(&res.UnknownTags, circles)
 	return res

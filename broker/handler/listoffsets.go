@@ -39,7 +39,7 @@ func (h *Handlers) listOffsets(_ context.Context, c *call, req *kmsg.ListOffsets
 				continue
 			}
 			tp := kafka.TopicPartition{Topic: requested.Topic, Partition: kafka.PartitionID(p.Partition)}
-			var result replica.OffsetAnswer
+			var result replica.OffsetResult
 			var err error
 			switch {
 			case !allowed:
@@ -96,14 +96,14 @@ func timestampServed(version int16, timestamp int64) bool {
 
 func (h *Handlers) offsetOf(
 	req *kmsg.ListOffsetsRequest, tp kafka.TopicPartition, p kmsg.ListOffsetsRequestTopicPartition,
-) (replica.OffsetAnswer, error) {
+) (replica.OffsetResult, error) {
 	local, err := h.cfg.Replicas.Lookup(tp)
 	if err != nil {
-		return replica.OffsetAnswer{}, err
+		return replica.OffsetResult{}, err
 	}
 	q := replica.OffsetQuery{
 		TimestampMs: p.Timestamp, Consumer: req.ReplicaID == int32(replica.Consumer),
-		Isolation: replica.Isolation(req.IsolationLevel), LeaderEpoch: kafka.NoEpoch, Anywhere: req.ReplicaID == debuggingReplica,
+		Isolation: replica.Isolation(req.IsolationLevel), LeaderEpoch: kafka.NoEpoch, AllowFollower: req.ReplicaID == debuggingReplica,
 	}
 	if req.Version >= 4 {
 		q.LeaderEpoch = kafka.LeaderEpoch(p.CurrentLeaderEpoch)
@@ -114,7 +114,7 @@ func (h *Handlers) offsetOf(
 	return local.ListOffset(q)
 }
 
-func listedOffset(version int16, partition int32, a replica.OffsetAnswer, err error) kmsg.ListOffsetsResponseTopicPartition {
+func listedOffset(version int16, partition int32, a replica.OffsetResult, err error) kmsg.ListOffsetsResponseTopicPartition {
 	out := kmsg.NewListOffsetsResponseTopicPartition()
 	out.Partition, out.Timestamp, out.Offset, out.LeaderEpoch = partition, -1, -1, -1
 	if err == nil {

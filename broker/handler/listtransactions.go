@@ -27,7 +27,7 @@ func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.List
 		}
 	}
 	for _, name := range req.StateFilters {
-		if !txn.Known(name) {
+		if !txn.IsStateName(name) {
 			res.UnknownStateFilters = append(res.UnknownStateFilters, name)
 		}
 	}

@@ -282,7 +282,7 @@ func TestFindCoordinator(t *testing.T) {
 // not sent to a failed broker.
 func TestBrokerWithoutControllerAdvertisesItself(t *testing.T) {
 	alone := true
-	w := newFixture(t, func(c *Config) { c.Alone = func() bool { return alone } })
+	w := newFixture(t, func(c *Config) { c.NoController = func() bool { return alone } })
 	named := func() map[int32]bool {
 		ids := map[int32]bool{}
 		for range 100 {

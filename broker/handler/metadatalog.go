@@ -30,10 +30,10 @@ func (h *Handlers) fetchOrMetadata(ctx context.Context, c *call) (listener.Respo
 func (h *Handlers) fetchMetadata(c *call, req *kmsg.FetchRequest) kmsg.Response {
 	if !c.mayCluster(kmsg.ACLOperationClusterAction) {
 		res := req.ResponseKind().(*kmsg.FetchResponse)
-		peerlog.Refuse(res, errors.ClusterAuthorizationFailed)
+		peerlog.Reject(res, errors.ClusterAuthorizationFailed)
 		return res
 	}
-	res, err := peerlog.Give(h.cfg.MetadataLog, h.cfg.ClusterID, req)
+	res, err := peerlog.Serve(h.cfg.MetadataLog, h.cfg.ClusterID, req)
 	if err != nil {
 		h.cfg.Log.Error("failed to serve the metadata log to another broker", "error", err)
 	}

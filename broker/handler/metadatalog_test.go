@@ -92,8 +92,8 @@ func TestFetchOfTheMetadataLog(t *testing.T) {
 // denyAll is an authorizer that allows nothing.
 type denyAll struct{}
 
-func (denyAll) Allowed(*image.Image, security.Question) bool     { return false }
-func (denyAll) AllowedSome(*image.Image, security.Question) bool { return false }
+func (denyAll) Allowed(*image.Image, security.Action) bool     { return false }
+func (denyAll) AllowedSome(*image.Image, security.Action) bool { return false }
 
 // TestFetchOfTheMetadataLogIsRejected checks that the log is not served without CLUSTER_ACTION, to clients, or if serving it is disabled.
 func TestFetchOfTheMetadataLogIsRejected(t *testing.T) {

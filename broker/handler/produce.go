@@ -76,7 +76,7 @@ func (p *produceOp) options() replica.ProduceOptions {
 // requests must wait, because they may depend on what consumers can see.
 func (p *produceOp) appended() {
 	p.ReleaseFrame()
-	p.LetNext(isProduce)
+	p.AllowPipelining(isProduce)
 }
 
 func isProduce(r *listener.Request) bool { return r.Key == protocol.KeyProduce }
@@ -202,7 +202,7 @@ func (p *produceOp) fail(to *kmsg.ProduceResponseTopicPartition, err error) {
 	if err == replica.ErrFull {
 		to.ErrorMessage = text
 	}
-	var rejection *batch.Refusal
+	var rejection *batch.Rejection
 	if !stderrors.As(err, &rejection) {
 		return
 	}

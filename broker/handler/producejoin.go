@@ -13,12 +13,12 @@ import (
 // joining is a transactional batch that is waiting to be appended. at is its index in produceOp.in.
 type joining struct {
 	at    int
-	first producer.Beginning
+	first producer.GuardRequest
 }
 
 // beginning describes v as the first batch of its transaction.
-func (p *produceOp) beginning(v batch.View) producer.Beginning {
-	b := producer.Beginning{Producer: v.ProducerID(), Epoch: v.ProducerEpoch(), Sequence: v.BaseSequence()}
+func (p *produceOp) beginning(v batch.View) producer.GuardRequest {
+	b := producer.GuardRequest{Producer: v.ProducerID(), Epoch: v.ProducerEpoch(), Sequence: v.BaseSequence()}
 	if p.req.Version >= 12 {
 		b.Version = 2
 	}

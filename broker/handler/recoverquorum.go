@@ -16,12 +16,12 @@ import (
 // the metadata, and obtains a recovery promise that the broker will not return to the old quorum. The copy contains password hashes. ALTER on the
 // cluster is enough to read them, because such a principal could grant itself the permission to fetch them anyway.
 func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
-	var q recovery.Question
+	var q recovery.Request
 	err := json.Unmarshal(req.Document, &q)
 	if err == nil && q.Do.Changes() != (req.Subject != "") {
 		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
 	}
-	var a recovery.Answer
+	var a recovery.Response
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	switch {
 	case err != nil:

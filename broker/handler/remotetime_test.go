@@ -18,9 +18,9 @@ type slowGroup struct {
 }
 
 func (g slowGroup) wait() {
-	began := time.Now()
+	start := time.Now()
 	time.Sleep(20 * time.Millisecond)
-	g.took <- time.Since(began)
+	g.took <- time.Since(start)
 }
 
 func (g slowGroup) JoinGroup(_ context.Context, _ group.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {

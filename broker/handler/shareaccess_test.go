@@ -44,14 +44,14 @@ func (idleShares) DeleteShareGroupOffsets(
 	return q.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
 }
 
-func (idleShares) SharedParts(context.Context, string) (members.Parts, errors.Code) {
+func (idleShares) SharePartitions(context.Context, string) (members.Parts, errors.Code) {
 	return nil, errors.None
 }
 
-func (idleShares) Answer(_ context.Context, q kmsg.Request) kmsg.Response { return q.ResponseKind() }
+func (idleShares) Handle(_ context.Context, q kmsg.Request) kmsg.Response { return q.ResponseKind() }
 
-func (idleShares) Ask(_ context.Context, q []sharestate.Question) []sharestate.Answer {
-	return make([]sharestate.Answer, len(q))
+func (idleShares) Ask(_ context.Context, q []sharestate.Op) []sharestate.Result {
+	return make([]sharestate.Result, len(q))
 }
 
 func (idleShares) EndOffsets(_ context.Context, all []kafka.TopicPartition) ([]kafka.Offset, []error) {
@@ -62,14 +62,14 @@ func (idleShares) EndOffsets(_ context.Context, all []kafka.TopicPartition) ([]k
 func withIdleShares(t testing.TB, c *Config) {
 	k := &memStore{states: map[share.Key]*storedState{}}
 	shares := share.New(share.Config{
-		Replicas: c.Replicas.(*replica.Partitions), Keeper: k, Undertaker: k, Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
+		Replicas: c.Replicas.(*replica.Partitions), Persister: k, DeadLetterWriter: k, Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
 		Settings: func(string) share.Settings {
 			return share.Settings{Rules: core.Rules{MaxLocks: 100, MaxDeliveries: 5, LockMs: 1000}}
 		},
 	})
 	t.Cleanup(shares.Close)
 	c.Shares, c.ShareSessions = shares, share.NewSessions(10)
-	c.SharesEverywhere = c.StreamsEverywhere
+	c.ShareGroupsProbe = c.StreamsGroupsProbe
 	c.ShareGroups, c.ShareStates, c.ShareSummaries, c.EndOffsets = idleShares{}, idleShares{}, idleShares{}, idleShares{}
 }
 

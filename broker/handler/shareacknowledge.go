@@ -96,14 +96,14 @@ func (c *call) buildAckResponse(ctx context.Context, acks shareAcks, res *kmsg.S
 // endShareSession closes the session of a leaving member and releases its acquired records.
 func (c *call) endShareSession(group string, member core.MemberID) {
 	read, last := c.cfg.ShareSessions.End(group, member)
-	c.cfg.Shares.Leave(share.Lost{Group: group, Member: member, Read: read, Last: last})
+	c.cfg.Shares.Leave(share.ClosedSession{Group: group, Member: member, Read: read, Last: last})
 }
 
 // shareAcks holds the acknowledgements of one request.
 type shareAcks struct {
 	*call
 	renews     bool         // the request is a renewal
-	maxVerdict core.Verdict // the highest acknowledgement type that the request version supports
+	maxVerdict core.AckType // the highest acknowledgement type that the request version supports
 
 	good     []share.Acknowledged
 	bad      []shareRejection
@@ -112,10 +112,10 @@ type shareAcks struct {
 }
 
 func acknowledgement(first, last int64, types []int8) core.Acknowledgement {
-	a := core.Acknowledgement{Verdicts: make([]core.Verdict, len(types))}
+	a := core.Acknowledgement{Types: make([]core.AckType, len(types))}
 	a.First, a.Last = kafka.Offset(first), kafka.Offset(last)
 	for i, t := range types {
-		a.Verdicts[i] = core.Verdict(t)
+		a.Types[i] = core.AckType(t)
 	}
 	return a
 }
@@ -146,11 +146,11 @@ func (a *shareAcks) add(id kafka.TopicID, partition int32, batches []core.Acknow
 func (a *shareAcks) valid(batches []core.Acknowledgement) bool {
 	before := kafka.NoOffset
 	for _, b := range batches {
-		n := len(b.Verdicts)
+		n := len(b.Types)
 		if b.First > b.Last || b.First < before || n == 0 || n > 1 && int64(b.Last-b.First) != int64(n-1) {
 			return false
 		}
-		for _, v := range b.Verdicts {
+		for _, v := range b.Types {
 			if v < core.Gap || v > a.maxVerdict || v == core.Renew && !a.renews {
 				return false
 			}

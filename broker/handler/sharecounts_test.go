@@ -27,7 +27,7 @@ func TestShareRequestsAreCounted(t *testing.T) {
 	})
 	groups := func() (all string) {
 		for group, f := range w.shares.Counts().Fetches {
-			all += fmt.Sprintln(group, f.All.Load(), f.Percent.Load(), f.Given.Load())
+			all += fmt.Sprintln(group, f.All.Load(), f.Percent.Load(), f.NonEmpty.Load())
 		}
 		return all
 	}

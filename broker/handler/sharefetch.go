@@ -78,18 +78,18 @@ func (f *shareFetchOp) begin(ctx context.Context) error {
 	if r.IsRenewAck && wants || r.ShareAcquireMode < 0 || r.ShareAcquireMode > 1 {
 		return errors.InvalidRequest.Err()
 	}
-	var add, forget share.Places
+	var add, forget share.PartitionKeys
 	acknowledges := false
 	for i := range r.Topics {
 		for j := range r.Topics[i].Partitions {
 			p := &r.Topics[i].Partitions[j]
-			add = append(add, share.Place(r.Topics[i].TopicID, p.Partition))
+			add = append(add, share.NewPartitionKey(r.Topics[i].TopicID, p.Partition))
 			acknowledges = acknowledges || len(p.AcknowledgementBatches) > 0
 		}
 	}
 	for _, t := range r.ForgottenTopicsData {
 		for _, p := range t.Partitions {
-			forget = append(forget, share.Place(t.TopicID, p))
+			forget = append(forget, share.NewPartitionKey(t.TopicID, p))
 		}
 	}
 	if r.ShareSessionEpoch == share.InitialEpoch && acknowledges {
@@ -97,9 +97,9 @@ func (f *shareFetchOp) begin(ctx context.Context) error {
 	}
 	read, err := f.cfg.ShareSessions.Begin(*r.GroupID, core.MemberID(*r.MemberID), r.ShareSessionEpoch, uint64(f.Conn), add, forget)
 	if errors.CodeOf(err) == errors.ShareSessionLimitReached { // delay the response, because the client retries immediately
-		began := f.cfg.Clock.Now()
-		clock.Rest(ctx, time.Duration(max(0, r.MaxWaitMillis))*time.Millisecond)
-		f.Parked(f.cfg.Clock.Now().Sub(began))
+		start := f.cfg.Clock.Now()
+		clock.Sleep(ctx, time.Duration(max(0, r.MaxWaitMillis))*time.Millisecond)
+		f.Parked(f.cfg.Clock.Now().Sub(start))
 	}
 	if err == nil {
 		f.collect(read)
@@ -108,7 +108,7 @@ func (f *shareFetchOp) begin(ctx context.Context) error {
 }
 
 // collect splits the session's partitions into readable and rejected ones.
-func (f *shareFetchOp) collect(read share.Places) {
+func (f *shareFetchOp) collect(read share.PartitionKeys) {
 	for _, p := range read {
 		part := share.Part{ID: p.ID()}
 		part.Partition = p.Number()
@@ -160,11 +160,11 @@ func (f *shareFetchOp) acknowledge() shareAcks {
 
 func (f *shareFetchOp) fetch(ctx context.Context) []share.Result {
 	r := f.req
-	maxBytes := min(int(r.MaxBytes), f.cfg.Broker.FetchMaxBytes, f.FetchMost())
+	maxBytes := min(int(r.MaxBytes), f.cfg.Broker.FetchMaxBytes, f.MaxFetchBytes())
 	return f.cfg.Shares.Fetch(ctx, share.Fetch{
 		Group: *r.GroupID, Member: core.MemberID(*r.MemberID), MinBytes: min(int(r.MinBytes), maxBytes), MaxBytes: maxBytes,
 		MaxWait: time.Duration(max(0, r.MaxWaitMillis)) * time.Millisecond, MaxRecords: int64(r.MaxRecords), BatchSize: int64(r.BatchSize),
-		Strict: r.ShareAcquireMode == 1, Turn: int(max(0, r.ShareSessionEpoch)), Waited: f.Parked,
+		Strict: r.ShareAcquireMode == 1, Rotation: int(max(0, r.ShareSessionEpoch)), Waited: f.Parked,
 	}, f.parts)
 }
 
@@ -174,11 +174,11 @@ func (f *shareFetchOp) buildResponse(ctx context.Context, results []share.Result
 	bytes := 0
 	for i := range results {
 		r, part := &results[i], &f.parts[i]
-		p := f.partition(part.ID, part.Partition, errors.CodeOf(r.Err), len(r.Given) > 0)
+		p := f.partition(part.ID, part.Partition, errors.CodeOf(r.Err), len(r.Acquired) > 0)
 		if p == nil {
 			continue
 		}
-		for _, d := range r.Given {
+		for _, d := range r.Acquired {
 			p.AcquiredRecords = append(p.AcquiredRecords, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{
 				FirstOffset: int64(d.First), LastOffset: int64(d.Last), DeliveryCount: d.Count,
 			})
@@ -209,7 +209,7 @@ func (f *shareFetchOp) buildResponse(ctx context.Context, results []share.Result
 func (f *shareFetchOp) partition(
 	id kafka.TopicID, n kafka.PartitionID, code errors.Code, records bool,
 ) *kmsg.ShareFetchResponseTopicPartition {
-	if !f.cfg.ShareSessions.News(*f.req.GroupID, core.MemberID(*f.req.MemberID), share.Place(id, int32(n)), code != errors.None, records) {
+	if !f.cfg.ShareSessions.MustInclude(*f.req.GroupID, core.MemberID(*f.req.MemberID), share.NewPartitionKey(id, int32(n)), code != errors.None, records) {
 		return nil
 	}
 	p := f.add(id, n)

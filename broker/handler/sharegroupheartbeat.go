@@ -14,7 +14,7 @@ import (
 // membership alive and to receive its assignment.
 func (h *Handlers) shareGroupHeartbeat(ctx context.Context, c *call, req *kmsg.ShareGroupHeartbeatRequest) kmsg.Response {
 	if err := c.checkShareMember(ctx, req); err != nil {
-		res := share.Refused(err)
+		res := share.ErrorResponse(err)
 		res.Version = req.Version
 		return res
 	}
@@ -33,7 +33,7 @@ func (c *call) checkShareMember(ctx context.Context, req *kmsg.ShareGroupHeartbe
 		return errors.GroupAuthorizationFailed.Err()
 	case req.MemberID == "" || len(utf16.Encode([]rune(req.MemberID))) > maxHeartbeatMemberIDLen:
 		return errors.InvalidRequest.Err()
-	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.SharesEverywhere):
+	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ShareGroupsProbe):
 		return errors.CoordinatorNotAvailable.Err()
 	}
 	for _, topic := range req.SubscribedTopicNames {

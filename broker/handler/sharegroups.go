@@ -18,18 +18,18 @@ type ShareGroups interface {
 	ShareGroupDescribe(context.Context, *kmsg.ShareGroupDescribeRequest) *kmsg.ShareGroupDescribeResponse
 	AlterShareGroupOffsets(context.Context, group.Client, *kmsg.AlterShareGroupOffsetsRequest) *kmsg.AlterShareGroupOffsetsResponse
 	DeleteShareGroupOffsets(context.Context, group.Client, *kmsg.DeleteShareGroupOffsetsRequest) *kmsg.DeleteShareGroupOffsetsResponse
-	// SharedParts returns the partitions that a share group has started to consume.
-	SharedParts(ctx context.Context, id string) (share.Parts, errors.Code)
+	// SharePartitions returns the partitions that a share group has started to consume.
+	SharePartitions(ctx context.Context, id string) (share.Parts, errors.Code)
 }
 
-// ShareStates is this broker's share coordinator. It handles the request types that sharestate.Questions supports.
+// ShareStates is this broker's share coordinator. It handles the request types that sharestate.ParseRequest supports.
 type ShareStates interface {
-	Answer(context.Context, kmsg.Request) kmsg.Response
+	Handle(context.Context, kmsg.Request) kmsg.Response
 }
 
 // ShareSummaries queries the share coordinators of the cluster. All queries in one call must have the same operation and group.
 type ShareSummaries interface {
-	Ask(context.Context, []sharestate.Question) []sharestate.Answer
+	Ask(context.Context, []sharestate.Op) []sharestate.Result
 }
 
 // shareGroupAPIs returns the handlers of the share group APIs.
@@ -58,5 +58,5 @@ func (c *call) servesShares() bool { return c.image.FeatureLevel(image.FeatureSh
 func (h *Handlers) shareGroupState(ctx context.Context, c *call, req kmsg.Request) kmsg.Response {
 	c.Exempt() // sent by brokers
 	defer c.beginWait()()
-	return h.cfg.ShareStates.Answer(ctx, req)
+	return h.cfg.ShareStates.Handle(ctx, req)
 }

@@ -104,7 +104,7 @@ func (k *memStore) fail(err error) {
 	k.fails = err
 }
 
-func (k *memStore) Bury(_ context.Context, key share.Key, p kafka.TopicPartition, d core.DeadLetter) {
+func (k *memStore) WriteDeadLetter(_ context.Context, key share.Key, p kafka.TopicPartition, d core.DeadLetter) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.deadLetters = append(k.deadLetters, fmt.Sprintf("%s %v %+v", key.Group, p, d))
@@ -122,7 +122,7 @@ func newShares(t testing.TB, partitions int, change ...func(*share.Settings)) (*
 	var shares *share.Shares
 	w := newFixture(t, func(c *Config) {
 		shares = share.New(share.Config{
-			Replicas: c.Replicas.(*replica.Partitions), Keeper: k, Undertaker: k, Settings: func(string) share.Settings { return settings },
+			Replicas: c.Replicas.(*replica.Partitions), Persister: k, DeadLetterWriter: k, Settings: func(string) share.Settings { return settings },
 			Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
 		})
 		c.Shares, c.ShareSessions = shares, share.NewSessions(3)

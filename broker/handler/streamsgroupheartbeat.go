@@ -17,16 +17,16 @@ import (
 
 // StreamsGroups is the group coordinator for Streams groups. Each response has the version of its request.
 type StreamsGroups interface {
-	StreamsGroupHeartbeat(context.Context, group.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Answer
+	StreamsGroupHeartbeat(context.Context, group.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Response
 	StreamsGroupDescribe(context.Context, *kmsg.StreamsGroupDescribeRequest) *kmsg.StreamsGroupDescribeResponse
 }
 
 // streamsGroupHeartbeat handles StreamsGroupHeartbeat (key 88, version 0; KafkaApis.handleStreamsGroupHeartbeat). A Streams group member sends it to
 // keep its membership alive and to receive its tasks. The handler also creates the application's missing internal topics.
 func (h *Handlers) streamsGroupHeartbeat(ctx context.Context, c *call, req *kmsg.StreamsGroupHeartbeatRequest) kmsg.Response {
-	var a *streams.Answer
+	var a *streams.Response
 	if err := c.checkStreams(ctx, req); err != nil {
-		a = streams.Refused(err)
+		a = streams.ErrorResponse(err)
 	} else {
 		a = h.cfg.Streams.StreamsGroupHeartbeat(ctx, c.client(), req)
 	}
@@ -49,7 +49,7 @@ func (c *call) checkStreams(ctx context.Context, req *kmsg.StreamsGroupHeartbeat
 		return errors.UnsupportedVersion.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
 		return errors.GroupAuthorizationFailed.Err()
-	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.StreamsEverywhere):
+	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.StreamsGroupsProbe):
 		return errors.CoordinatorNotAvailable.Err()
 	case req.Topology != nil:
 		if err := c.checkTopics(streams.Topics(req.Topology)); err != nil {

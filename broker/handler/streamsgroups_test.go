@@ -18,10 +18,10 @@ import (
 // streamsGroups is a coordinator whose groups lack the topics "log" and "r".
 type streamsGroups struct{}
 
-func (streamsGroups) StreamsGroupHeartbeat(context.Context, group.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Answer {
-	a := &streams.Answer{StreamsGroupHeartbeatResponse: kmsg.NewPtrStreamsGroupHeartbeatResponse()}
+func (streamsGroups) StreamsGroupHeartbeat(context.Context, group.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Response {
+	a := &streams.Response{StreamsGroupHeartbeatResponse: kmsg.NewPtrStreamsGroupHeartbeatResponse()}
 	a.HeartbeatIntervalMillis = 3_600_000
-	a.Missing("Internal topics are missing: log, r")
+	a.AddMissingTopicsDetail("Internal topics are missing: log, r")
 	a.Create = []kmsg.CreateTopicsRequestTopic{{Topic: "log", NumPartitions: 2}, {Topic: "r", NumPartitions: 3}}
 	return a
 }

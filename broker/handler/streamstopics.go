@@ -63,7 +63,7 @@ func (o *streamsTopicTracker) done(topics []kmsg.CreateTopicsRequestTopic, faile
 
 // createStreamsTopics creates an application's internal topics on behalf of the client, and adds the reasons for any failures to the response. The
 // next heartbeat sees the new topics.
-func (h *Handlers) createStreamsTopics(ctx context.Context, c *call, a *streams.Answer) {
+func (h *Handlers) createStreamsTopics(ctx context.Context, c *call, a *streams.Response) {
 	var forbidden []string
 	for _, t := range a.Create {
 		if !c.mayCreate(t.Topic) {
@@ -71,7 +71,7 @@ func (h *Handlers) createStreamsTopics(ctx context.Context, c *call, a *streams.
 		}
 	}
 	if len(forbidden) > 0 {
-		a.Missing("Unauthorized to CREATE on topics " + strings.Join(forbidden, ", ") + ".")
+		a.AddMissingTopicsDetail("Unauthorized to CREATE on topics " + strings.Join(forbidden, ", ") + ".")
 		return
 	}
 	now, backoff := h.cfg.Clock.Now(), 2*time.Duration(a.HeartbeatIntervalMillis)*time.Millisecond
@@ -89,7 +89,7 @@ func (h *Handlers) createStreamsTopics(ctx context.Context, c *call, a *streams.
 		reason = append(reason[:3:3], fmt.Sprintf("and %d more", more))
 	}
 	if len(reason) > 0 {
-		a.Missing("Creation failed: " + strings.Join(reason, ", ") + ".")
+		a.AddMissingTopicsDetail("Creation failed: " + strings.Join(reason, ", ") + ".")
 	}
 }
 

@@ -12,10 +12,10 @@ import (
 
 // Transactions is the transaction coordinator (transactions.Coordinator).
 type Transactions interface {
-	InitProducerID(context.Context, txn.Init) txn.Answer
+	InitProducerID(context.Context, txn.Init) txn.Result
 	AddPartitions(context.Context, txn.Add) errors.Code
 	VerifyPartitions(context.Context, txn.Add) []errors.Code
-	EndTransaction(context.Context, txn.End) txn.Answer
+	EndTransaction(context.Context, txn.End) txn.Result
 	Describe(ctx context.Context, transactionalID string) kmsg.DescribeTransactionsResponseTransactionState
 	List(context.Context, txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code)
 	// Join verifies with a transaction's coordinator that partitions led by this broker belong to the transaction. With transaction version 2, it adds
@@ -23,8 +23,8 @@ type Transactions interface {
 	Join(context.Context, txn.Add) []errors.Code
 	// Resolve applies an operator's decision to a transaction whose records were lost from a partition of __transaction_state.
 	Resolve(context.Context, kafka.PartitionID, txn.Resolve) errors.Code
-	// Everywhere reports whether all of the given brokers support transactions.
-	Everywhere(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
+	// SupportedByAll reports whether all of the given brokers support transactions.
+	SupportedByAll(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
 }
 
 // unfencedBrokers returns the brokers that lead partitions or can become leaders at any time, with their epochs.
@@ -41,7 +41,7 @@ func (c *call) unfencedBrokers() map[kafka.BrokerID]kafka.BrokerEpoch {
 // transactionsSupported reports whether all unfenced brokers support transactions, so that producers may start to use them.
 func (c *call) transactionsSupported(ctx context.Context) bool {
 	defer c.beginWait()()
-	return c.cfg.Transactions.Everywhere(ctx, c.unfencedBrokers())
+	return c.cfg.Transactions.SupportedByAll(ctx, c.unfencedBrokers())
 }
 
 func (c *call) mayTransaction(operation kmsg.ACLOperation, id string) bool {

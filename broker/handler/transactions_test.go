@@ -31,15 +31,15 @@ func (t *transactions) receive(q any) errors.Code {
 	return t.code
 }
 
-func (t *transactions) respond(q any) txn.Answer {
+func (t *transactions) respond(q any) txn.Result {
 	if code := t.receive(q); code != errors.None {
-		return txn.Answer{Code: code, Producer: txn.Nobody}
+		return txn.Result{Code: code, Producer: txn.NoProducer}
 	}
-	return txn.Answer{Producer: txn.Producer{ID: 7, Epoch: 3}}
+	return txn.Result{Producer: txn.Producer{ID: 7, Epoch: 3}}
 }
 
-func (t *transactions) InitProducerID(_ context.Context, q txn.Init) txn.Answer { return t.respond(q) }
-func (t *transactions) EndTransaction(_ context.Context, q txn.End) txn.Answer  { return t.respond(q) }
+func (t *transactions) InitProducerID(_ context.Context, q txn.Init) txn.Result { return t.respond(q) }
+func (t *transactions) EndTransaction(_ context.Context, q txn.End) txn.Result  { return t.respond(q) }
 func (t *transactions) AddPartitions(_ context.Context, q txn.Add) errors.Code  { return t.receive(q) }
 func (t *transactions) Join(ctx context.Context, q txn.Add) []errors.Code {
 	return t.VerifyPartitions(ctx, q)
@@ -52,7 +52,7 @@ func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txn.Res
 	return t.receive(q)
 }
 
-func (t *transactions) Everywhere(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
+func (t *transactions) SupportedByAll(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
 	return len(brokers) == 2 && t.code == errors.None
 }
 
@@ -220,7 +220,7 @@ func TestAddPartitionsToTxn(t *testing.T) {
 		}
 		res = send[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both[:1]})
 		q, ok := w.transactions.takeRequests()[0].(txn.Add)
-		if res.Topics[0].Partitions[0].ErrorCode != 0 || !ok || !q.Patient || q.Version != 0 || q.Producer.ID != 7 {
+		if res.Topics[0].Partitions[0].ErrorCode != 0 || !ok || !q.MayHold || q.Version != 0 || q.Producer.ID != 7 {
 			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
 	}
@@ -246,7 +246,7 @@ func TestInitProducerIDOfTransactions(t *testing.T) {
 	for version := int16(0); version <= 5; version++ {
 		req := initProducer(&id)
 		req.TransactionTimeoutMillis = 60_000
-		want := txn.Nobody
+		want := txn.NoProducer
 		if version >= 3 {
 			req.ProducerID, req.ProducerEpoch = 5, 1
 			want = txn.Producer{ID: 5, Epoch: 1}

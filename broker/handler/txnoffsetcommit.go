@@ -117,7 +117,7 @@ func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetC
 	if q.Version >= 5 {
 		join.Version = 2
 	}
-	guard, err := h.cfg.Replicas.Guard(p, kafka.ZeroUUID, producer.Beginning{
+	guard, err := h.cfg.Replicas.Guard(p, kafka.ZeroUUID, producer.GuardRequest{
 		Producer: join.Producer.ID, Epoch: join.Producer.Epoch, Version: join.Version,
 	})
 	switch code := errors.CodeOf(err); {

@@ -8,15 +8,15 @@ import (
 	"kvorum/internal/planted"
 )
 
-// Found describes one of a broker's directories at startup.
-type Found struct {
+// Directory describes one of a broker's directories at startup.
+type Directory struct {
 	Path string
 	ID   kafka.DirectoryID
 	// Unusable is the reason the directory cannot be used: its disk has failed, or its ISR journal is corrupt. It is empty for a usable directory.
 	Unusable string
-	// Memory is the identity recorded in the directory. If it is nil, Damage may give the reason.
-	Memory *Memory
-	Damage string
+	// Record is the identity recorded in the directory. If it is nil, ReadError may give the reason.
+	Record    *Record
+	ReadError string
 	// Place is the directory's current location. It is unknown if the operating system does not report it.
 	Place Place
 	// Clean is true if the directory was shut down cleanly, by the registration with broker epoch CleanEpoch.
@@ -32,8 +32,8 @@ type Registration struct {
 	ID     kafka.UUID
 	Epoch  kafka.BrokerEpoch
 	Fenced bool
-	// Leaving is true if the broker is in controlled shutdown.
-	Leaving bool
+	// InControlledShutdown is true if the broker is in controlled shutdown.
+	InControlledShutdown bool
 	// Same is true if this process would register the same listeners, features, directories and rack.
 	Same bool
 }
@@ -46,8 +46,8 @@ type Start struct {
 	// previous broker epoch.
 	Epoch    kafka.BrokerEpoch
 	Previous kafka.BrokerEpoch
-	// Why is the reason the broker does not resume its previous registration. It is empty if the broker resumes.
-	Why string
+	// Reason is the reason the broker does not resume its previous registration. It is empty if the broker resumes.
+	Reason string
 }
 
 // Resumes reports whether the broker resumes its previous incarnation without registering again.
@@ -62,23 +62,23 @@ func (s Start) Resumes() bool { return s.Epoch != kafka.NoBrokerEpoch }
 //   - An incarnation that may have requested a controlled shutdown is not resumed, because the controllers would continue to shut it down. The new
 //     incarnation reports the old epoch as its previous epoch.
 //   - Any other incarnation is resumed.
-func Begin(enabled bool, dirs []Found, fresh kafka.UUID) Start {
+func Begin(enabled bool, dirs []Directory, fresh kafka.UUID) Start {
 	s := Start{ID: fresh, Epoch: kafka.NoBrokerEpoch, Previous: kafka.NoBrokerEpoch}
 	if !enabled {
-		s.Previous, s.Why = cleanEpoch(dirs), "kvorum.serve.without.quorum is disabled"
+		s.Previous, s.Reason = cleanEpoch(dirs), "kvorum.serve.without.quorum is disabled"
 		return s
 	}
 	m, why := intactRecord(dirs)
 	switch {
 	case m == nil:
-		s.Why = why
+		s.Reason = why
 		if !moved(dirs) {
 			s.Previous = cleanEpoch(dirs)
 		}
 	case m.Epoch == kafka.NoBrokerEpoch:
-		s.ID, s.Previous, s.Why = m.ID, m.Previous, "the broker never received a response to its registration"
-	case m.Leaving && !planted.Is(planted.ResumeLeaving):
-		s.Previous, s.Why = m.Epoch, "the broker requested a controlled shutdown, and other brokers have taken over its partitions"
+		s.ID, s.Previous, s.Reason = m.ID, m.Previous, "the broker never received a response to its registration"
+	case m.ShutdownRequested && !planted.Is(planted.ResumeLeaving):
+		s.Previous, s.Reason = m.Epoch, "the broker requested a controlled shutdown, and other brokers have taken over its partitions"
 	default:
 		s.ID, s.Epoch, s.Previous = m.ID, m.Epoch, m.Previous
 	}
@@ -86,7 +86,7 @@ func Begin(enabled bool, dirs []Found, fresh kafka.UUID) Start {
 }
 
 // cleanEpoch returns the broker epoch under which all directories were shut down cleanly, or kafka.NoBrokerEpoch if there is no such epoch (KIP-966).
-func cleanEpoch(dirs []Found) kafka.BrokerEpoch {
+func cleanEpoch(dirs []Directory) kafka.BrokerEpoch {
 	epoch, seen := kafka.NoBrokerEpoch, false
 	for _, d := range dirs {
 		switch {
@@ -102,31 +102,31 @@ func cleanEpoch(dirs []Found) kafka.BrokerEpoch {
 
 // moved reports whether any directory is a copy of one that was shut down cleanly by an incarnation that may since have resumed elsewhere with the
 // same epoch. The clean shutdown marker of such a copy does not prove that no data is missing.
-func moved(dirs []Found) bool {
-	return slices.ContainsFunc(dirs, func(d Found) bool {
-		return d.Clean && d.Memory != nil && !d.Memory.Leaving && d.Place.Known() && !d.Memory.Place.sameFile(d.Place)
+func moved(dirs []Directory) bool {
+	return slices.ContainsFunc(dirs, func(d Directory) bool {
+		return d.Clean && d.Record != nil && !d.Record.ShutdownRequested && d.Place.Known() && !d.Record.Place.sameFile(d.Place)
 	})
 }
 
 // intactRecord returns the recorded identity if the directories are intact, meaning that all belong to one incarnation and none is missing anything
 // that this incarnation wrote. Otherwise it returns nil and the reason.
-func intactRecord(dirs []Found) (*Memory, string) {
-	var first *Memory
+func intactRecord(dirs []Directory) (*Record, string) {
+	var first *Record
 	for _, d := range dirs {
 		if why := d.whyNotIntact(); why != "" {
 			return nil, d.Path + ": " + why
 		}
 		if first == nil {
-			first = d.Memory
+			first = d.Record
 		}
-		if m := d.Memory; m.ID != first.ID || m.Epoch != first.Epoch || m.Previous != first.Previous || m.Leaving != first.Leaving {
+		if m := d.Record; m.ID != first.ID || m.Epoch != first.Epoch || m.Previous != first.Previous || m.ShutdownRequested != first.ShutdownRequested {
 			return nil, fmt.Sprintf("%s: directory belongs to incarnation %s with epoch %d, but %s belongs to %s with epoch %d", d.Path, m.ID, m.Epoch, dirs[0].Path,
 				first.ID, first.Epoch)
 		}
 	}
 	for _, d := range dirs {
 		for _, other := range dirs {
-			if !slices.Contains(d.Memory.Directories, other.ID) && !planted.Is(planted.ForgetFailure) {
+			if !slices.Contains(d.Record.Directories, other.ID) && !planted.Is(planted.ForgetFailure) {
 				return nil, fmt.Sprintf("%s: directory was offline or missing when %s was last written", other.Path, d.Path)
 			}
 		}
@@ -135,12 +135,12 @@ func intactRecord(dirs []Found) (*Memory, string) {
 }
 
 // whyNotIntact returns the reason the directory is not intact, or "" if it is intact.
-func (d *Found) whyNotIntact() string {
-	switch m := d.Memory; {
+func (d *Directory) whyNotIntact() string {
+	switch m := d.Record; {
 	case d.Unusable != "":
 		return d.Unusable
-	case m == nil && d.Damage != "":
-		return d.Damage
+	case m == nil && d.ReadError != "":
+		return d.ReadError
 	case m == nil:
 		return "directory does not record which broker incarnation wrote it"
 	case !d.Place.Known():
@@ -169,7 +169,7 @@ func (p Place) sameFile(q Place) bool {
 func (s Start) Serves(r *Registration) (ok bool, why string) {
 	switch {
 	case !s.Resumes():
-		return false, s.Why
+		return false, s.Reason
 	case planted.Is(planted.ServeUnregistered):
 		return true, ""
 	case r == nil:
@@ -177,7 +177,7 @@ func (s Start) Serves(r *Registration) (ok bool, why string) {
 	case r.ID != s.ID || r.Epoch != s.Epoch:
 		return false,
 			fmt.Sprintf("the broker's copy of the metadata log has incarnation %s with epoch %d, but the broker is %s with epoch %d", r.ID, r.Epoch, s.ID, s.Epoch)
-	case r.Leaving:
+	case r.InControlledShutdown:
 		return false, "the broker is in controlled shutdown in its copy of the metadata log"
 	case r.Fenced:
 		return false, "the broker is fenced in its copy of the metadata log"

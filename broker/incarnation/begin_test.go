@@ -15,26 +15,26 @@ var (
 )
 
 // killed returns a directory in the state that kill -9 leaves it in.
-func killed(path string, id kafka.DirectoryID) Found {
+func killed(path string, id kafka.DirectoryID) Directory {
 	p := Place{Boot: "boot-1", Device: 7, Inode: 100, Born: 5, Namespace: "mnt:[1]", Mount: 20}
-	return Found{Path: path, ID: id, Place: p, CleanEpoch: kafka.NoBrokerEpoch,
-		Memory: &Memory{ID: old, Epoch: 50, Previous: 30, Directories: []kafka.DirectoryID{dirA, dirB}, Place: p}}
+	return Directory{Path: path, ID: id, Place: p, CleanEpoch: kafka.NoBrokerEpoch,
+		Record: &Record{ID: old, Epoch: 50, Previous: 30, Directories: []kafka.DirectoryID{dirA, dirB}, Place: p}}
 }
 
-func two(change func(a, b *Found)) []Found {
+func two(change func(a, b *Directory)) []Directory {
 	a, b := killed("/a", dirA), killed("/b", dirB)
 	if change != nil {
 		change(&a, &b)
 	}
-	return []Found{a, b}
+	return []Directory{a, b}
 }
 
-func both(change func(*Found)) []Found {
-	return two(func(a, b *Found) { change(a); change(b) })
+func both(change func(*Directory)) []Directory {
+	return two(func(a, b *Directory) { change(a); change(b) })
 }
 
-func clean(epoch kafka.BrokerEpoch) func(*Found) {
-	return func(f *Found) { f.Clean, f.CleanEpoch = true, epoch }
+func clean(epoch kafka.BrokerEpoch) func(*Directory) {
+	return func(f *Directory) { f.Clean, f.CleanEpoch = true, epoch }
 }
 
 // TestIncarnationAfterEachStart covers the directory states that a broker can find at startup. A resumed broker is incarnation old with epoch 50. A
@@ -43,57 +43,60 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 	const none = kafka.NoBrokerEpoch
 	tests := []struct {
 		name            string
-		dirs            []Found
+		dirs            []Directory
 		id              kafka.UUID
 		epoch, previous kafka.BrokerEpoch
 		why             string
 	}{
 		{"killed", two(nil), old, 50, 30, ""},
 		{"stopped without controlled shutdown", both(clean(50)), old, 50, 30, ""},
-		{"stopped without controlled shutdown, then rebooted", both(func(f *Found) { clean(50)(f); f.Place.Boot, f.Place.Device = "boot-2", 8 }), old, 50, 30, ""},
-		{"killed during shutdown, one directory closed", two(func(a, _ *Found) { clean(50)(a) }), old, 50, 30, ""},
-		{"killed in a container", both(func(f *Found) { f.Place.Namespace, f.Place.Mount = "mnt:[2]", 33 }), old, 50, 30, ""},
-		{"never received its epoch", both(func(f *Found) { f.Memory.Epoch = none }), old, none, 30, "never received"},
-		{"controlled shutdown", both(func(f *Found) { clean(50)(f); f.Memory.Leaving = true }), fresh, none, 50, "requested a controlled shutdown"},
-		{"killed after requesting controlled shutdown", both(func(f *Found) { f.Memory.Leaving = true }), fresh, none, 50, "requested a controlled shutdown"},
-		{"power loss", both(func(f *Found) { f.Place.Boot = "boot-2" }), fresh, none, none, "machine rebooted"},
-		{"power loss after clean shutdown of one directory", two(func(a, b *Found) { clean(50)(a); a.Place.Boot, b.Place.Boot = "boot-2", "boot-2" }),
+		{"stopped without controlled shutdown, then rebooted", both(func(f *Directory) { clean(50)(f); f.Place.Boot, f.Place.Device = "boot-2", 8 }), old, 50, 30,
+			""},
+		{"killed during shutdown, one directory closed", two(func(a, _ *Directory) { clean(50)(a) }), old, 50, 30, ""},
+		{"killed in a container", both(func(f *Directory) { f.Place.Namespace, f.Place.Mount = "mnt:[2]", 33 }), old, 50, 30, ""},
+		{"never received its epoch", both(func(f *Directory) { f.Record.Epoch = none }), old, none, 30, "never received"},
+		{"controlled shutdown", both(func(f *Directory) { clean(50)(f); f.Record.ShutdownRequested = true }), fresh, none, 50, "requested a controlled shutdown"},
+		{"killed after requesting controlled shutdown", both(func(f *Directory) { f.Record.ShutdownRequested = true }), fresh, none, 50,
+			"requested a controlled shutdown"},
+		{"power loss", both(func(f *Directory) { f.Place.Boot = "boot-2" }), fresh, none, none, "machine rebooted"},
+		{"power loss after clean shutdown of one directory", two(func(a, b *Directory) { clean(50)(a); a.Place.Boot, b.Place.Boot = "boot-2", "boot-2" }),
 			fresh, none, none, "/b: the machine"},
-		{"remounted", two(func(a, _ *Found) { a.Place.Mount = 21 }), fresh, none, none, "unmounted"},
-		{"restored copy", two(func(a, _ *Found) { a.Place.Inode = 101 }), fresh, none, none, "a copy"},
-		{"copy with the same inode", two(func(a, _ *Found) { a.Place.Born = 6 }), fresh, none, none, "a copy"},
-		{"different device", two(func(a, _ *Found) { a.Place.Device = 8 }), fresh, none, none, "a copy"},
-		{"copy after controlled shutdown", both(func(f *Found) { clean(50)(f); f.Memory.Leaving, f.Place.Inode = true, 101 }), fresh, none, 50, "a copy"},
-		{"copy after clean stop without controlled shutdown", both(func(f *Found) { clean(50)(f); f.Place.Inode = 101 }), fresh, none, none, "a copy"},
-		{"wiped disk", two(func(a, _ *Found) { a.Memory = nil }), fresh, none, none, "does not record"},
-		{"corrupt incarnation file", two(func(a, _ *Found) { a.Memory, a.Damage = nil, "torn" }), fresh, none, none, "torn"},
-		{"corrupt journal", two(func(a, _ *Found) { a.Memory, a.Damage = nil, "kvorum-isr-journal: corrupt" }), fresh, none, none, "kvorum-isr-journal"},
-		{"failed disk", two(func(a, _ *Found) { a.Unusable = "EIO" }), fresh, none, none, "EIO"},
-		{"failed disk that came back", two(func(a, _ *Found) { a.Memory.Directories = []kafka.DirectoryID{dirA} }), fresh,
+		{"remounted", two(func(a, _ *Directory) { a.Place.Mount = 21 }), fresh, none, none, "unmounted"},
+		{"restored copy", two(func(a, _ *Directory) { a.Place.Inode = 101 }), fresh, none, none, "a copy"},
+		{"copy with the same inode", two(func(a, _ *Directory) { a.Place.Born = 6 }), fresh, none, none, "a copy"},
+		{"different device", two(func(a, _ *Directory) { a.Place.Device = 8 }), fresh, none, none, "a copy"},
+		{"copy after controlled shutdown", both(func(f *Directory) { clean(50)(f); f.Record.ShutdownRequested, f.Place.Inode = true, 101 }), fresh, none, 50,
+			"a copy"},
+		{"copy after clean stop without controlled shutdown", both(func(f *Directory) { clean(50)(f); f.Place.Inode = 101 }), fresh, none, none, "a copy"},
+		{"wiped disk", two(func(a, _ *Directory) { a.Record = nil }), fresh, none, none, "does not record"},
+		{"corrupt incarnation file", two(func(a, _ *Directory) { a.Record, a.ReadError = nil, "torn" }), fresh, none, none, "torn"},
+		{"corrupt journal", two(func(a, _ *Directory) { a.Record, a.ReadError = nil, "kvorum-isr-journal: corrupt" }), fresh, none, none, "kvorum-isr-journal"},
+		{"failed disk", two(func(a, _ *Directory) { a.Unusable = "EIO" }), fresh, none, none, "EIO"},
+		{"failed disk that came back", two(func(a, _ *Directory) { a.Record.Directories = []kafka.DirectoryID{dirA} }), fresh,
 			none, none, "/b: directory was offline"},
-		{"one disk has another epoch", two(func(a, _ *Found) { a.Memory.Epoch = 40 }), fresh, none, none, "with epoch"},
-		{"one disk has another incarnation", two(func(a, _ *Found) { a.Memory.ID = kafka.UUID{15: 9} }), fresh, none, none, "incarnation"},
-		{"controlled shutdown recorded in only one directory", two(func(a, _ *Found) { a.Memory.Leaving = true }), fresh, none, none, "incarnation"},
+		{"one disk has another epoch", two(func(a, _ *Directory) { a.Record.Epoch = 40 }), fresh, none, none, "with epoch"},
+		{"one disk has another incarnation", two(func(a, _ *Directory) { a.Record.ID = kafka.UUID{15: 9} }), fresh, none, none, "incarnation"},
+		{"controlled shutdown recorded in only one directory", two(func(a, _ *Directory) { a.Record.ShutdownRequested = true }), fresh, none, none, "incarnation"},
 		{"shut down by another program", both(clean(90)), fresh, none, 90, "another program"},
-		{"clean shutdown of an earlier version", both(func(f *Found) { clean(40)(f); f.Memory = nil }), fresh, none, 40, "does not record"},
-		{"earlier version killed", both(func(f *Found) { f.Memory = nil }), fresh, none, none, "does not record"},
-		{"no boot ID", both(func(f *Found) { f.Place = Place{} }), fresh, none, none, "does not report a boot ID"},
-		{"no boot ID, controlled shutdown", both(func(f *Found) { clean(50)(f); f.Memory.Leaving, f.Place = true, Place{} }), fresh, none, 50,
+		{"clean shutdown of an earlier version", both(func(f *Directory) { clean(40)(f); f.Record = nil }), fresh, none, 40, "does not record"},
+		{"earlier version killed", both(func(f *Directory) { f.Record = nil }), fresh, none, none, "does not record"},
+		{"no boot ID", both(func(f *Directory) { f.Place = Place{} }), fresh, none, none, "does not report a boot ID"},
+		{"no boot ID, controlled shutdown", both(func(f *Directory) { clean(50)(f); f.Record.ShutdownRequested, f.Place = true, Place{} }), fresh, none, 50,
 			"does not report a boot ID"},
-		{"separate metadata directory, rebooted", two(func(a, b *Found) {
+		{"separate metadata directory, rebooted", two(func(a, b *Directory) {
 			clean(50)(a)
 			b.Synced, a.Place.Boot, b.Place.Boot = true, "boot-2", "boot-2"
 		}), old, 50, 30, ""},
-		{"separate metadata directory, restored", two(func(a, b *Found) { b.Synced, b.Place.Inode = true, 101 }), fresh, none, none, "/b: directory is a copy"},
+		{"separate metadata directory, restored", two(func(a, b *Directory) { b.Synced, b.Place.Inode = true, 101 }), fresh, none, none, "/b: directory is a copy"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			s := Begin(true, test.dirs, fresh)
 			if s.ID != test.id || s.Epoch != test.epoch || s.Previous != test.previous {
-				t.Errorf("got incarnation %s with epoch %d, previous epoch %d (%s)", s.ID, s.Epoch, s.Previous, s.Why)
+				t.Errorf("got incarnation %s with epoch %d, previous epoch %d (%s)", s.ID, s.Epoch, s.Previous, s.Reason)
 			}
-			if s.Resumes() != (s.Why == "") || !strings.Contains(s.Why, test.why) {
-				t.Errorf("got reason %q, want %q", s.Why, test.why)
+			if s.Resumes() != (s.Reason == "") || !strings.Contains(s.Reason, test.why) {
+				t.Errorf("got reason %q, want %q", s.Reason, test.why)
 			}
 		})
 	}
@@ -102,11 +105,11 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 // TestBeginDisabled checks that, as in Apache Kafka, every start is a new incarnation if the feature is disabled.
 func TestBeginDisabled(t *testing.T) {
 	for name, test := range map[string]struct {
-		dirs     []Found
+		dirs     []Directory
 		previous kafka.BrokerEpoch
-	}{"killed": {two(nil), kafka.NoBrokerEpoch}, "stopped": {both(clean(50)), 50}, "one stopped": {two(func(a, _ *Found) { clean(50)(a) }),
+	}{"killed": {two(nil), kafka.NoBrokerEpoch}, "stopped": {both(clean(50)), 50}, "one stopped": {two(func(a, _ *Directory) { clean(50)(a) }),
 		kafka.NoBrokerEpoch}} {
-		if s := Begin(false, test.dirs, fresh); s.ID != fresh || s.Resumes() || s.Previous != test.previous || s.Why == "" {
+		if s := Begin(false, test.dirs, fresh); s.ID != fresh || s.Resumes() || s.Previous != test.previous || s.Reason == "" {
 			t.Errorf("%s: %+v", name, s)
 		}
 	}
@@ -127,12 +130,12 @@ func TestServesWithoutControllers(t *testing.T) {
 		why   string // empty if the broker may serve
 	}{
 		{"valid", start, &good, ""},
-		{"must register", Start{ID: fresh, Epoch: kafka.NoBrokerEpoch, Why: "a power loss"}, &good, "a power loss"},
+		{"must register", Start{ID: fresh, Epoch: kafka.NoBrokerEpoch, Reason: "a power loss"}, &good, "a power loss"},
 		{"not in the image", start, nil, "is not registered"},
 		{"image predates the registration", start, with(func(r *Registration) { r.Epoch = 40 }), "with epoch 40"},
 		{"image has a later registration", start, with(func(r *Registration) { r.ID, r.Epoch = fresh, 60 }), "with epoch 60"},
 		{"fenced", start, with(func(r *Registration) { r.Fenced = true }), "fenced"},
-		{"in controlled shutdown", start, with(func(r *Registration) { r.Leaving = true }), "controlled shutdown"},
+		{"in controlled shutdown", start, with(func(r *Registration) { r.InControlledShutdown = true }), "controlled shutdown"},
 		{"different listeners", start, with(func(r *Registration) { r.Same = false }), "listeners"},
 	}
 	for _, test := range tests {

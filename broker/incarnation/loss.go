@@ -12,5 +12,5 @@ func (s Start) AfterLoss(fresh kafka.UUID, served bool) (Start, bool) {
 	if !served && !s.Resumes() && s.Previous == kafka.NoBrokerEpoch {
 		return s, false
 	}
-	return Start{ID: fresh, Epoch: kafka.NoBrokerEpoch, Previous: kafka.NoBrokerEpoch, Why: "a replica has lost records"}, true
+	return Start{ID: fresh, Epoch: kafka.NoBrokerEpoch, Previous: kafka.NoBrokerEpoch, Reason: "a replica has lost records"}, true
 }

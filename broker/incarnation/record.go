@@ -10,20 +10,20 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// FileName is the name of the file in which each log directory stores its Memory.
+// FileName is the name of the file in which each log directory stores its Record.
 const FileName = "kvorum-incarnation"
 
-// Memory is the record in a log directory that identifies the broker incarnation whose data the directory holds. It is made durable before a
+// Record is the record in a log directory that identifies the broker incarnation whose data the directory holds. It is made durable before a
 // registration takes effect and before the broker requests a controlled shutdown.
-type Memory struct {
+type Record struct {
 	// ID is the incarnation ID, and Epoch is its broker epoch. Epoch is kafka.NoBrokerEpoch until a controller has responded to the registration.
 	ID    kafka.UUID
 	Epoch kafka.BrokerEpoch
 	// Previous is the previous broker epoch that this incarnation reports in its registration (KIP-966): the epoch whose data is intact here, or
 	// kafka.NoBrokerEpoch.
 	Previous kafka.BrokerEpoch
-	// Leaving is true if the broker may have requested a controlled shutdown.
-	Leaving bool
+	// ShutdownRequested is true if the broker may have requested a controlled shutdown.
+	ShutdownRequested bool
 	// Directories lists the directories that were online, including this one.
 	Directories []kafka.DirectoryID
 	Place       Place
@@ -44,20 +44,20 @@ func (p Place) Known() bool { return p.Boot != "" }
 // version is the file format version.
 const version = "1"
 
-// ErrDamaged is wrapped by every error about the content of the file.
-var ErrDamaged = errors.New("corrupt file")
+// ErrCorrupt is wrapped by every error about the content of the file.
+var ErrCorrupt = errors.New("corrupt file")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Append appends the file's content to dst: KEY=VALUE lines in a fixed order, followed by their checksum.
-func (m *Memory) Append(dst []byte) []byte {
+func (m *Record) Append(dst []byte) []byte {
 	from := len(dst)
 	ids := make([]string, len(m.Directories))
 	for i, id := range m.Directories {
 		ids[i] = id.String()
 	}
 	dst = fmt.Appendf(dst, "version=%s\nincarnation.id=%s\nbroker.epoch=%d\nprevious.broker.epoch=%d\nleaving=%t\ndirectories=%s\n",
-		version, m.ID, m.Epoch, m.Previous, m.Leaving, strings.Join(ids, ","))
+		version, m.ID, m.Epoch, m.Previous, m.ShutdownRequested, strings.Join(ids, ","))
 	p := m.Place
 	dst = fmt.Appendf(dst, "boot=%s\ndevice=%d\ninode=%d\nborn=%d\nnamespace=%s\nmount=%d\n", p.Boot, p.Device, p.Inode, p.Born, p.Namespace, p.Mount)
 	return fmt.Appendf(dst, "crc=%08x\n", crc32.Checksum(dst[from:], castagnoli))
@@ -67,39 +67,39 @@ func (m *Memory) Append(dst []byte) []byte {
 var fields = [...]string{"version", "incarnation.id", "broker.epoch", "previous.broker.epoch", "leaving", "directories",
 	"boot", "device", "inode", "born", "namespace", "mount", "crc"}
 
-// Parse parses the content of the file. Any error wraps ErrDamaged.
-func Parse(data []byte) (*Memory, error) {
+// Parse parses the content of the file. Any error wraps ErrCorrupt.
+func Parse(data []byte) (*Record, error) {
 	lines := strings.SplitAfter(string(data), "\n")
 	if len(lines) != len(fields)+1 || lines[len(fields)] != "" {
-		return nil, fmt.Errorf("%w: found %d lines, expected %d", ErrDamaged, len(lines)-1, len(fields))
+		return nil, fmt.Errorf("%w: found %d lines, expected %d", ErrCorrupt, len(lines)-1, len(fields))
 	}
 	values := map[string]string{}
 	for i, name := range fields {
 		value, ok := strings.CutPrefix(lines[i], name+"=")
 		if !ok {
-			return nil, fmt.Errorf("%w: line %d does not start with %s=", ErrDamaged, i+1, name)
+			return nil, fmt.Errorf("%w: line %d does not start with %s=", ErrCorrupt, i+1, name)
 		}
 		values[name] = strings.TrimSuffix(value, "\n")
 	}
 	sum := crc32.Checksum(data[:len(data)-len(lines[len(fields)-1])], castagnoli)
 	if values["crc"] != fmt.Sprintf("%08x", sum) {
-		return nil, fmt.Errorf("%w: stored checksum %s does not match computed checksum %08x", ErrDamaged, values["crc"], sum)
+		return nil, fmt.Errorf("%w: stored checksum %s does not match computed checksum %08x", ErrCorrupt, values["crc"], sum)
 	}
 	if values["version"] != version {
-		return nil, fmt.Errorf("%w: unsupported version %.40q, expected %s", ErrDamaged, values["version"], version)
+		return nil, fmt.Errorf("%w: unsupported version %.40q, expected %s", ErrCorrupt, values["version"], version)
 	}
 	m, err := parseValues(values)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return m, nil
 }
 
-func parseValues(values map[string]string) (*Memory, error) {
-	m := &Memory{Place: Place{Boot: values["boot"], Namespace: values["namespace"]}}
+func parseValues(values map[string]string) (*Record, error) {
+	m := &Record{Place: Place{Boot: values["boot"], Namespace: values["namespace"]}}
 	var errs [8]error
 	m.ID, errs[0] = kafka.ParseUUID(values["incarnation.id"])
-	m.Leaving, errs[1] = strconv.ParseBool(values["leaving"])
+	m.ShutdownRequested, errs[1] = strconv.ParseBool(values["leaving"])
 	epoch := func(name string, err *error) kafka.BrokerEpoch {
 		n, bad := strconv.ParseInt(values[name], 10, 64)
 		*err = bad

@@ -9,8 +9,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-func sample() *Memory {
-	return &Memory{ID: old, Epoch: 50, Previous: kafka.NoBrokerEpoch, Leaving: true, Directories: []kafka.DirectoryID{dirA, dirB},
+func sample() *Record {
+	return &Record{ID: old, Epoch: 50, Previous: kafka.NoBrokerEpoch, ShutdownRequested: true, Directories: []kafka.DirectoryID{dirA, dirB},
 		Place: Place{Boot: "8e1bfc7a-0f5c-4a33-9d43-a9a1f0b2d1c4", Device: 1 << 40, Inode: 77, Born: 1_700_000_000_123_456_789,
 			Namespace: "mnt:[4026531841]", Mount: 1 << 33}}
 }
@@ -46,7 +46,7 @@ func TestParseRejectsCorruption(t *testing.T) {
 	for i := range data {
 		for _, bad := range [][]byte{data[:i], append(bytes.Clone(data[:i]), data[i+1:]...),
 			append(append(bytes.Clone(data[:i]), data[i]^1), data[i+1:]...), append(append(bytes.Clone(data[:i]), '\n'), data[i:]...)} {
-			if _, err := Parse(bad); !errors.Is(err, ErrDamaged) {
+			if _, err := Parse(bad); !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("byte %d: %v\n%s", i, err, bad)
 			}
 		}
@@ -60,7 +60,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		m, err := Parse(data)
 		if err != nil {
-			if !errors.Is(err, ErrDamaged) {
+			if !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("got %v, want ErrDamaged", err)
 			}
 			return

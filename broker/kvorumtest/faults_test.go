@@ -115,9 +115,9 @@ func lostResponse(f *faultTest) {
 func delay(f *faultTest) {
 	const wait = 100 * time.Millisecond
 	f.cluster.Inject(kvorumtest.Fault{Requests: produce, Times: 1, Delay: wait})
-	c, began := f.client(), time.Now()
+	c, start := f.client(), time.Now()
 	f.mustProduce(c, "late")
-	if took := time.Since(began); took < wait {
+	if took := time.Since(start); took < wait {
 		f.Errorf("took %v, want at least %v", took, wait)
 	}
 	endless := f.cluster.Inject(kvorumtest.Fault{Requests: produce, Delay: time.Hour})

@@ -65,7 +65,7 @@ func transact(b *testing.B, c *kgo.Client) (time.Duration, error) {
 	if err := c.ProduceSync(b.Context(), records...).FirstErr(); err != nil {
 		return 0, err
 	}
-	began := time.Now()
+	start := time.Now()
 	err := c.EndTransaction(b.Context(), kgo.TryCommit)
-	return time.Since(began), err
+	return time.Since(start), err
 }

@@ -15,15 +15,15 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// Memories maintains the file in each log directory that records which incarnation of this broker wrote the directory (incarnation.Memory). It is
+// IncarnationFiles maintains the file in each log directory that records which incarnation of this broker wrote the directory (incarnation.Record). It is
 // safe for concurrent use.
-type Memories struct {
+type IncarnationFiles struct {
 	fs     vfs.FS
 	logger *slog.Logger
 
 	mu   sync.Mutex
-	dirs []incarnation.Found // online directories
-	now  incarnation.Memory
+	dirs []incarnation.Directory // online directories
+	now  incarnation.Record
 	// start is the identity that the broker started with, or the one that replaced it after a loss.
 	start   incarnation.Start
 	renewed bool
@@ -32,20 +32,20 @@ type Memories struct {
 // maxFileBytes limits how much of an incarnation file is read. It allows for several hundred directories.
 const maxFileBytes = 64 << 10
 
-// Remember records the broker's starting identity in each of its directories. It skips unusable directories.
-func Remember(fs vfs.FS, start incarnation.Start, found []incarnation.Found, logger *slog.Logger) (*Memories, error) {
-	m := &Memories{fs: fs, logger: logger, start: start, now: incarnation.Memory{ID: start.ID, Epoch: start.Epoch, Previous: start.Previous}}
+// WriteIncarnationFiles records the broker's starting identity in each of its directories. It skips unusable directories.
+func WriteIncarnationFiles(fs vfs.FS, start incarnation.Start, found []incarnation.Directory, logger *slog.Logger) (*IncarnationFiles, error) {
+	m := &IncarnationFiles{fs: fs, logger: logger, start: start, now: incarnation.Record{ID: start.ID, Epoch: start.Epoch, Previous: start.Previous}}
 	for _, d := range found {
 		if d.Unusable == "" {
 			m.dirs = append(m.dirs, d)
 			m.now.Directories = append(m.now.Directories, d.ID)
 		}
 	}
-	return m, m.write(func(*incarnation.Memory) {})
+	return m, m.write(func(*incarnation.Record) {})
 }
 
-// ReadMemory fills in f with the identity recorded in the directory and with the directory's current location.
-func ReadMemory(f *incarnation.Found) {
+// ReadIncarnationFile fills in f with the identity recorded in the directory and with the directory's current location.
+func ReadIncarnationFile(f *incarnation.Directory) {
 	if p, err := vfs.PlaceOf(vfs.Default, filepath.Join(f.Path, nodedir.MetaFile)); err == nil {
 		f.Place = incarnation.Place(p)
 	}
@@ -54,16 +54,16 @@ func ReadMemory(f *incarnation.Found) {
 		return
 	}
 	if err == nil {
-		f.Memory, err = incarnation.Parse(data)
+		f.Record, err = incarnation.Parse(data)
 	}
 	if err != nil {
-		f.Damage = fmt.Sprintf("%s: %v", incarnation.FileName, err)
+		f.ReadError = fmt.Sprintf("%s: %v", incarnation.FileName, err)
 	}
 }
 
 // write applies change to the recorded identity. If it returns nil, the change is durable in all directories. A crash during write leaves the
 // directories in disagreement, and the next start treats them as not intact.
-func (m *Memories) write(change func(*incarnation.Memory)) error {
+func (m *IncarnationFiles) write(change func(*incarnation.Record)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change(&m.now)
@@ -78,19 +78,19 @@ func (m *Memories) write(change func(*incarnation.Memory)) error {
 	return errors.Join(errs...)
 }
 
-// Without drops a failed directory. Data written to that directory may be missing, so the broker must not resume this incarnation. Without removes
+// DropDirectory drops a failed directory. Data written to that directory may be missing, so the broker must not resume this incarnation. Without removes
 // the directory from the records in the other directories. Because there may be no other directory, it also deletes the failed directory's own
 // record, if the disk still allows that.
-func (m *Memories) Without(id kafka.DirectoryID) {
+func (m *IncarnationFiles) DropDirectory(id kafka.DirectoryID) {
 	m.mu.Lock()
 	for _, d := range m.dirs {
 		if d.ID == id {
 			m.removeFile(d.Path)
 		}
 	}
-	m.dirs = slices.DeleteFunc(m.dirs, func(d incarnation.Found) bool { return d.ID == id })
+	m.dirs = slices.DeleteFunc(m.dirs, func(d incarnation.Directory) bool { return d.ID == id })
 	m.mu.Unlock()
-	err := m.write(func(now *incarnation.Memory) {
+	err := m.write(func(now *incarnation.Record) {
 		now.Directories = slices.DeleteFunc(now.Directories, func(d kafka.DirectoryID) bool { return d == id })
 	})
 	if err != nil {
@@ -100,7 +100,7 @@ func (m *Memories) Without(id kafka.DirectoryID) {
 
 // removeFile deletes the incarnation file in dir. A file system that rejects the deletion keeps rejecting writes until it is remounted, and a remount
 // is itself treated as data loss.
-func (m *Memories) removeFile(dir string) {
+func (m *IncarnationFiles) removeFile(dir string) {
 	err := m.fs.Remove(filepath.Join(dir, incarnation.FileName))
 	if err == nil {
 		err = vfs.SyncDir(m.fs, dir)
@@ -112,16 +112,16 @@ func (m *Memories) removeFile(dir string) {
 
 // registered records the epoch of the broker's registration before the registration takes effect. It ignores the registration of an incarnation that
 // renew has replaced in the meantime.
-func (m *Memories) registered(id kafka.UUID, epoch kafka.BrokerEpoch) error {
-	return m.write(func(now *incarnation.Memory) {
+func (m *IncarnationFiles) registered(id kafka.UUID, epoch kafka.BrokerEpoch) error {
+	return m.write(func(now *incarnation.Record) {
 		if now.ID == id {
-			now.Epoch, now.Leaving = epoch, false
+			now.Epoch, now.ShutdownRequested = epoch, false
 		}
 	})
 }
 
 // renew durably replaces the broker's identity if a loss requires that, and reports whether it did.
-func (m *Memories) renew(fresh kafka.UUID, served bool) bool {
+func (m *IncarnationFiles) renew(fresh kafka.UUID, served bool) bool {
 	m.mu.Lock()
 	next, changed := m.start.AfterLoss(fresh, served)
 	m.start, m.renewed = next, m.renewed || changed
@@ -129,8 +129,8 @@ func (m *Memories) renew(fresh kafka.UUID, served bool) bool {
 	if !changed {
 		return false
 	}
-	err := m.write(func(now *incarnation.Memory) {
-		now.ID, now.Epoch, now.Previous, now.Leaving = next.ID, next.Epoch, next.Previous, false
+	err := m.write(func(now *incarnation.Record) {
+		now.ID, now.Epoch, now.Previous, now.ShutdownRequested = next.ID, next.Epoch, next.Previous, false
 	})
 	if err != nil { // Removing the files needs no disk space, and also makes the next start unclean.
 		m.logger.Error("cannot record the new incarnation", "error", err)
@@ -144,26 +144,26 @@ func (m *Memories) renew(fresh kafka.UUID, served bool) bool {
 }
 
 // ID returns the incarnation that the broker is registered as, or is about to register as.
-func (m *Memories) ID() kafka.UUID {
+func (m *IncarnationFiles) ID() kafka.UUID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.now.ID
 }
 
 // LossPending reports whether a replica has lost records and no controller has accepted the resulting registration yet.
-func (m *Memories) LossPending() bool {
+func (m *IncarnationFiles) LossPending() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.renewed && m.now.Epoch == kafka.NoBrokerEpoch
 }
 
 // recordShutdown records that the broker is about to request a controlled shutdown. It must be called before the request is sent.
-func (m *Memories) recordShutdown() error {
+func (m *IncarnationFiles) recordShutdown() error {
 	m.mu.Lock()
-	known := m.now.Leaving
+	known := m.now.ShutdownRequested
 	m.mu.Unlock()
 	if known {
 		return nil
 	}
-	return m.write(func(now *incarnation.Memory) { now.Leaving = true })
+	return m.write(func(now *incarnation.Record) { now.ShutdownRequested = true })
 }

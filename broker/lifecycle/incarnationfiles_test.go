@@ -16,33 +16,33 @@ import (
 // must not resume its incarnation, whether or not there is another directory to record the failure.
 func TestAFailedDirectoryEndsTheIncarnation(t *testing.T) {
 	for _, n := range []int{1, 2} {
-		m := &Memories{
-			fs: vfs.Default, logger: slog.New(slog.NewTextHandler(io.Discard, nil)), now: incarnation.Memory{
+		m := &IncarnationFiles{
+			fs: vfs.Default, logger: slog.New(slog.NewTextHandler(io.Discard, nil)), now: incarnation.Record{
 				ID: kafka.UUID{1}, Epoch: 7, Previous: kafka.NoBrokerEpoch,
 			},
 		}
 		for i := range n {
-			d := incarnation.Found{Path: t.TempDir(), ID: kafka.DirectoryID{2, byte(i)}, Place: incarnation.Place{Boot: "this"}}
+			d := incarnation.Directory{Path: t.TempDir(), ID: kafka.DirectoryID{2, byte(i)}, Place: incarnation.Place{Boot: "this"}}
 			m.dirs = append(m.dirs, d)
 			m.now.Directories = append(m.now.Directories, d.ID)
 		}
 		all := slices.Clone(m.dirs)
-		if err := m.write(func(*incarnation.Memory) {}); err != nil {
+		if err := m.write(func(*incarnation.Record) {}); err != nil {
 			t.Fatal(err)
 		}
 		begin := func() incarnation.Start {
-			var found []incarnation.Found
+			var found []incarnation.Directory
 			for _, d := range all {
-				ReadMemory(&d)
+				ReadIncarnationFile(&d)
 				d.Place = incarnation.Place{Boot: "this"}
 				found = append(found, d)
 			}
 			return incarnation.Begin(true, found, kafka.UUID{9})
 		}
 		if s := begin(); !s.Resumes() {
-			t.Fatalf("%d directories: broker does not resume after a kill: %s", n, s.Why)
+			t.Fatalf("%d directories: broker does not resume after a kill: %s", n, s.Reason)
 		}
-		m.Without(all[0].ID)
+		m.DropDirectory(all[0].ID)
 		if s := begin(); s.Resumes() {
 			t.Errorf("%d directories: broker resumes after a directory failure", n)
 		}

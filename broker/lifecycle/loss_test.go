@@ -11,9 +11,9 @@ import (
 
 func TestALossSurvivesACrashBeforeTheRegistration(t *testing.T) {
 	place := incarnation.Place{Boot: "this"}
-	dir := incarnation.Found{Path: t.TempDir(), ID: kafka.DirectoryID{2}, Place: place}
+	dir := incarnation.Directory{Path: t.TempDir(), ID: kafka.DirectoryID{2}, Place: place}
 	old, fresh := kafka.UUID{1}, kafka.UUID{2}
-	m, err := Remember(vfs.Default, incarnation.Start{ID: old, Epoch: 7, Previous: 3}, []incarnation.Found{dir}, slog.New(slog.DiscardHandler))
+	m, err := WriteIncarnationFiles(vfs.Default, incarnation.Start{ID: old, Epoch: 7, Previous: 3}, []incarnation.Directory{dir}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,9 +24,9 @@ func TestALossSurvivesACrashBeforeTheRegistration(t *testing.T) {
 	if m.registered(old, 7) != nil || m.recordShutdown() != nil || !m.LossPending() {
 		t.Fatal("the loss is no longer pending")
 	}
-	ReadMemory(&dir)
+	ReadIncarnationFile(&dir)
 	dir.Place = place
-	if s := incarnation.Begin(true, []incarnation.Found{dir}, kafka.UUID{9}); s.ID != fresh || s.Resumes() || s.Previous != kafka.NoBrokerEpoch {
+	if s := incarnation.Begin(true, []incarnation.Directory{dir}, kafka.UUID{9}); s.ID != fresh || s.Resumes() || s.Previous != kafka.NoBrokerEpoch {
 		t.Errorf("the next start is %+v, want an unclean registration", s)
 	}
 	if m.registered(fresh, 11) != nil || m.LossPending() || !m.renew(kafka.UUID{4}, true) {

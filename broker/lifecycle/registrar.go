@@ -19,8 +19,8 @@ import (
 type Controllers interface {
 	// Do sends a request to the current active controller, and retries until one responds or ctx is done.
 	Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
-	// DoNoted is like Do, but sends the request only after note has returned nil.
-	DoNoted(ctx context.Context, req kmsg.Request, note func() error) (kmsg.Response, error)
+	// DoWithPreSend is like Do, but sends the request only after note has returned nil.
+	DoWithPreSend(ctx context.Context, req kmsg.Request, note func() error) (kmsg.Response, error)
 }
 
 // Registrar is the shell around a core.Lifecycle. It runs the timers, sends the requests and publishes the state. The goroutine that calls Run owns
@@ -33,7 +33,7 @@ type Registrar struct {
 
 	// registration is the registration request of this process, and memories persists the response. Run owns both.
 	registration *kmsg.BrokerRegistrationRequest
-	memories     *Memories
+	memories     *IncarnationFiles
 
 	renewing sync.Mutex // keeps Renewed events in the order of their incarnations
 
@@ -62,8 +62,8 @@ func New(rules core.Config, controllers Controllers, timeout time.Duration, logg
 	return r
 }
 
-// Tell delivers an event to the loop, unless the loop has exited. Up to 16 events can be queued before Run is called.
-func (r *Registrar) Tell(ev core.Event) {
+// Notify delivers an event to the loop, unless the loop has exited. Up to 16 events can be queued before Run is called.
+func (r *Registrar) Notify(ev core.Event) {
 	select {
 	case r.events <- ev:
 	case <-r.done:
@@ -73,12 +73,12 @@ func (r *Registrar) Tell(ev core.Event) {
 // RenewAfterLoss makes the broker register as after an unclean shutdown, unless its registration already covers the loss
 // (incarnation.Start.AfterLoss). It reports whether fresh is the new incarnation ID. The change is durable when
 // RenewAfterLoss returns, so the next process completes the registration after a crash.
-func (r *Registrar) RenewAfterLoss(memories *Memories, fresh kafka.UUID, served bool) bool {
+func (r *Registrar) RenewAfterLoss(memories *IncarnationFiles, fresh kafka.UUID, served bool) bool {
 	r.renewing.Lock()
 	defer r.renewing.Unlock()
 	renewed := memories.renew(fresh, served)
 	if renewed {
-		r.Tell(core.Renewed{ID: fresh})
+		r.Notify(core.Renewed{ID: fresh})
 	}
 	return renewed
 }
@@ -89,11 +89,11 @@ func (r *Registrar) State() core.State { return core.State(r.state.Load()) }
 // Epoch returns the broker epoch, or NoBrokerEpoch if the broker is not registered yet.
 func (r *Registrar) Epoch() kafka.BrokerEpoch { return kafka.BrokerEpoch(r.epoch.Load()) }
 
-// HeardAt returns the time of the last response from an active controller, or the zero time if there was none.
-func (r *Registrar) HeardAt() time.Time { return loadTime(&r.lastResponse) }
+// LastResponseAt returns the time of the last response from an active controller, or the zero time if there was none.
+func (r *Registrar) LastResponseAt() time.Time { return loadTime(&r.lastResponse) }
 
-// TurnedAt returns the time of the loop's last step, or the zero time if there was none.
-func (r *Registrar) TurnedAt() time.Time { return loadTime(&r.lastStep) }
+// LastStepAt returns the time of the loop's last step, or the zero time if there was none.
+func (r *Registrar) LastStepAt() time.Time { return loadTime(&r.lastStep) }
 
 func loadTime(t *atomic.Pointer[time.Time]) time.Time {
 	if p := t.Load(); p != nil {
@@ -129,7 +129,7 @@ func (r *Registrar) Wait(ctx context.Context, s core.State) error {
 
 // Run runs the lifecycle loop. It registers the broker with registration and records the result in memories. It returns nil when the broker may shut
 // down, or the fatal error that stops the broker. It also returns when ctx is done, which abandons the broker without a controlled shutdown.
-func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrationRequest, memories *Memories) error {
+func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrationRequest, memories *IncarnationFiles) error {
 	r.registration, r.memories = registration, memories
 	ctx, stop := context.WithCancel(ctx)
 	var requests sync.WaitGroup
@@ -193,7 +193,7 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 	}
 	body, err := r.controllers.Do(timed, &req)
 	if err != nil {
-		r.Tell(core.Registered{Err: err})
+		r.Notify(core.Registered{Err: err})
 		return
 	}
 	storeNow(&r.lastResponse)
@@ -203,7 +203,7 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 			r.logger.Error("cannot persist the registration; the broker must register again if it is killed", "error", err)
 		}
 	}
-	r.Tell(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errors.Code(resp.ErrorCode)})
+	r.Notify(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errors.Code(resp.ErrorCode)})
 }
 
 func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
@@ -217,12 +217,12 @@ func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
 	}
 	body, err := r.sendHeartbeat(timed, req)
 	if err != nil {
-		r.Tell(core.Answered{Err: err})
+		r.Notify(core.HeartbeatResult{Err: err})
 		return
 	}
 	storeNow(&r.lastResponse)
 	resp := body.(*kmsg.BrokerHeartbeatResponse)
-	r.Tell(core.Answered{Fenced: resp.IsFenced, ShouldShutDown: resp.ShouldShutdown, Code: errors.Code(resp.ErrorCode)})
+	r.Notify(core.HeartbeatResult{Fenced: resp.IsFenced, ShouldShutDown: resp.ShouldShutdown, Code: errors.Code(resp.ErrorCode)})
 }
 
 // sendHeartbeat sends req. A controlled shutdown request is recorded on disk before a controller can receive it, but only if a controller is
@@ -231,5 +231,5 @@ func (r *Registrar) sendHeartbeat(ctx context.Context, req *kmsg.BrokerHeartbeat
 	if !req.WantShutdown {
 		return r.controllers.Do(ctx, req)
 	}
-	return r.controllers.DoNoted(ctx, req, r.memories.recordShutdown)
+	return r.controllers.DoWithPreSend(ctx, req, r.memories.recordShutdown)
 }

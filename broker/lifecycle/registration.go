@@ -37,10 +37,10 @@ func NewRegistration(
 	return req
 }
 
-// Outgrown reports whether, as a result of c, the broker's registration lacks log directories although the metadata.version supports them. This
+// RegistrationOutdated reports whether, as a result of c, the broker's registration lacks log directories although the metadata.version supports them. This
 // happens if the broker registered before an upgrade. The controllers can move leadership off a failed directory only if they know the directory (see
 // BrokerRegistrationTracker in Apache Kafka).
-func Outgrown(c *image.Changes, req *kmsg.BrokerRegistrationRequest) bool {
+func RegistrationOutdated(c *image.Changes, req *kmsg.BrokerRegistrationRequest) bool {
 	lacks := func(im *image.Image) bool {
 		own := im.Broker(kafka.BrokerID(req.BrokerID))
 		return own != nil && own.IncarnationID == req.IncarnationID && len(own.Directories) == 0 && !im.MetadataVersion().Before(image.MV37IV2)

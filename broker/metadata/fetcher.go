@@ -134,7 +134,7 @@ func (f *Fetcher) updatePeers() {
 	if f.peers != nil {
 		f.core.SetPeers(f.peers(im))
 	}
-	if f.silent == nil || im.At().Offset < 0 || !f.core.PeersOver() {
+	if f.silent == nil || im.At().Offset < 0 || !f.core.PeersExhausted() {
 		return
 	}
 	if all := f.quorum.Bootstrap; !slices.ContainsFunc(all, func(a kafka.Endpoint) bool { return !f.silent[a] }) {
@@ -156,7 +156,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 		} else {
 			f.failingSince = time.Time{}
 		}
-		f.core.Obey(f.promised())
+		f.core.SetPromise(f.promised())
 		out := f.core.Step(time.Since(started).Milliseconds(), ev)
 		f.epoch.Store(int32(f.core.Epoch()))
 		f.noteDivergence()
@@ -182,7 +182,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 		case out.Chunk != nil:
 			ev, err = f.storeChunk(ctx, out.Chunk)
 		default:
-			clock.Rest(ctx, time.Duration(out.WakeAtMs)*time.Millisecond-time.Since(started))
+			clock.Sleep(ctx, time.Duration(out.WakeAtMs)*time.Millisecond-time.Since(started))
 			ev = core.Tick{}
 		}
 		if err != nil && ctx.Err() == nil {
@@ -194,7 +194,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 
 func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bool, req *kmsg.FetchRequest) core.Fetched {
 	if f.loader.Image().At().Offset >= 0 && f.applied.isApplied(kafka.Offset(req.Topics[0].Partitions[0].FetchOffset)) {
-		req.UnknownTags.Set(kafka.TagSteady, []byte{kafka.TagApplied})
+		req.UnknownTags.Set(kafka.TagRegularFetch, []byte{kafka.TagApplied})
 	}
 	body, err := f.exchange(ctx, address, peer, req)
 	if err != nil {
@@ -227,9 +227,9 @@ func (f *Fetcher) exchange(ctx context.Context, address kafka.Endpoint, peer boo
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	leaderEpoch := f.leaderEpoch
-	end := clock.Meanwhile(ctx, overdue, func(ctx context.Context) {
+	end := clock.StartAfter(ctx, overdue, func(ctx context.Context) {
 		if l, ok := f.successor(ctx, address, leaderEpoch); ok {
-			cancel(&core.Succeeded{By: l})
+			cancel(&core.Superseded{By: l})
 		}
 	})
 	defer end()
@@ -246,7 +246,7 @@ func (f *Fetcher) send(ctx context.Context, address kafka.Endpoint, peer bool, r
 	if peer {
 		timeout, options.Peer = peerTimeout, "broker"
 	}
-	ctx, cancel := clock.WithPatience(ctx, timeout)
+	ctx, cancel := clock.WithIdleTimeout(ctx, timeout)
 	defer cancel()
 	if f.conn != nil && f.conn.To() != address {
 		f.conn.Close()

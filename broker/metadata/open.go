@@ -45,11 +45,11 @@ type Successor func(ctx context.Context, silent kafka.Endpoint, after kafka.Lead
 // Open opens this broker's copy of the metadata log. The caller must Close it.
 func Open(cfg Config) (*Fetcher, error) {
 	dir := filepath.Join(cfg.Node.MetadataLogDir, nodedir.MetadataDir)
-	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{Log: cfg.Logger, NoRoom: cfg.Disk.NoRoom})
+	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{Log: cfg.Logger, WaitForSpace: cfg.Disk.WaitToRetry})
 	if err != nil {
 		return nil, err
 	}
-	snapshots, err := snapshot.OpenDir(vfs.Patient(vfs.Default, cfg.Disk.NoRoom), dir)
+	snapshots, err := snapshot.OpenDir(vfs.WithNoSpaceRetry(vfs.Default, cfg.Disk.WaitToRetry), dir)
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}

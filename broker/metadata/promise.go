@@ -83,12 +83,12 @@ func (f *Fetcher) alterPromise(alter func(recovery.Promise) (recovery.Promise, e
 	return err
 }
 
-// Refuses reports whether this broker ignores controllers at the given epoch because their quorum was abandoned.
-func (f *Fetcher) Refuses(epoch kafka.LeaderEpoch) bool { return f.promise.Load().Refuses(epoch) }
+// Rejects reports whether this broker ignores controllers at the given epoch because their quorum was abandoned.
+func (f *Fetcher) Rejects(epoch kafka.LeaderEpoch) bool { return f.promise.Load().Rejects(epoch) }
 
 // Recover handles a quorum recovery request. silent is the time since a controller last responded to this broker. data is the requested snapshot
 // chunk, if any.
-func (f *Fetcher) Recover(q recovery.Question, silent time.Duration) (a recovery.Answer, data []byte, err error) {
+func (f *Fetcher) Recover(q recovery.Request, silent time.Duration) (a recovery.Response, data []byte, err error) {
 	highestEpoch := func(p recovery.Promise) kafka.LeaderEpoch {
 		return max(f.store.LastEpoch(), p.Highest(), kafka.LeaderEpoch(f.epoch.Load()))
 	}
@@ -96,7 +96,7 @@ func (f *Fetcher) Recover(q recovery.Question, silent time.Duration) (a recovery
 	case recovery.Look:
 	case recovery.Give:
 		err = f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) {
-			return p.Give(q.Recovery, q.Epoch, highestEpoch(p), silent)
+			return p.Grant(q.Recovery, q.Epoch, highestEpoch(p), silent)
 		})
 	case recovery.Release:
 		err = f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) { return p.Release(q.Recovery) })
@@ -116,7 +116,7 @@ func (f *Fetcher) Recover(q recovery.Question, silent time.Duration) (a recovery
 		f.logger.Warn("handled quorum recovery request", "did", string(q.Do), "recovery", q.Recovery.String(), "epoch", int32(q.Epoch))
 	}
 	p, at := *f.promise.Load(), f.loader.Image().At()
-	a = recovery.Answer{
+	a = recovery.Response{
 		End: kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}, Heard: highestEpoch(p), SilentMs: silent.Milliseconds(), Promise: p,
 	}
 	if latest, ok := f.snapshots.Latest(); ok {

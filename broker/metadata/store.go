@@ -23,7 +23,7 @@ import (
 func (f *Fetcher) storeBatches(ctx context.Context, batches []byte) (core.Stored, error) {
 	f.storing.RLock()
 	first, _, err := batch.Next(batches)
-	rejected := err == nil && f.Refuses(first.Epoch())
+	rejected := err == nil && f.Rejects(first.Epoch())
 	if err == nil && !rejected {
 		err = f.store.Append(metadatalog.Append{Batches: batches, Sync: incarnation.SyncMetadata()})
 	}
@@ -70,7 +70,7 @@ func (f *Fetcher) storeChunk(ctx context.Context, c *core.Chunk) (core.Stored, e
 	}
 	f.storing.RLock()
 	defer f.storing.RUnlock()
-	if f.Refuses(c.ID.Epoch) { // the snapshot was requested before the recovery promise was made
+	if f.Rejects(c.ID.Epoch) { // the snapshot was requested before the recovery promise was made
 		f.incoming.abandon()
 		f.incoming = nil
 		return f.stored(), nil

@@ -27,8 +27,8 @@ func NewVisible() *Visible {
 // Load returns the current image.
 func (v *Visible) Load() *image.Image { return v.image.Load() }
 
-// Show makes im the current image.
-func (v *Visible) Show(im *image.Image) {
+// Publish makes im the current image.
+func (v *Visible) Publish(im *image.Image) {
 	v.image.Store(im)
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -28,17 +28,17 @@ type Log interface {
 // maxBytes limits the size of one response. A controller has the same limit.
 const maxBytes = 8 << 20
 
-// Give responds to a metadata log Fetch from a broker's copy of the log. The high watermark is the end of the copy, which contains only committed
+// Serve responds to a metadata log Fetch from a broker's copy of the log. The high watermark is the end of the copy, which contains only committed
 // records. The response names no leader, because a broker has no authority to do so. If the log cannot be read, the response carries an error code
 // and the returned error gives the cause. The response shares no memory with the request.
-func Give(log Log, clusterID string, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+func Serve(log Log, clusterID string, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	res := req.ResponseKind().(*kmsg.FetchResponse)
 	switch {
-	case (req.ClusterID == nil || *req.ClusterID != clusterID) && !planted.Is(planted.GiveToStrangers):
-		Refuse(res, errors.InconsistentClusterID)
+	case (req.ClusterID == nil || *req.ClusterID != clusterID) && !planted.Is(planted.ServeOtherCluster):
+		Reject(res, errors.InconsistentClusterID)
 		return res, nil
 	case len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].Partition != 0:
-		Refuse(res, errors.InvalidRequest)
+		Reject(res, errors.InvalidRequest)
 		return res, nil
 	}
 	part, err := read(log, &req.Topics[0].Partitions[0], int(min(max(req.MaxBytes, 1), maxBytes)))
@@ -49,8 +49,8 @@ func Give(log Log, clusterID string, req *kmsg.FetchRequest) (*kmsg.FetchRespons
 	return res, err
 }
 
-// Refuse turns res into an empty response with the given error code.
-func Refuse(res *kmsg.FetchResponse, code errors.Code) {
+// Reject turns res into an empty response with the given error code.
+func Reject(res *kmsg.FetchResponse, code errors.Code) {
 	res.ErrorCode, res.Topics = int16(code), []kmsg.FetchResponseTopic{}
 }
 
@@ -66,7 +66,7 @@ func read(log Log, part *kmsg.FetchRequestTopicPartition, limit int) (kmsg.Fetch
 	case int64(from) >= response.HighWatermark:
 		return response, nil // the requester is not behind
 	}
-	if end := log.EpochEnd(epoch); from > 0 && (end.Epoch != epoch || end.Offset < from) && !planted.Is(planted.GiveAnotherHistory) {
+	if end := log.EpochEnd(epoch); from > 0 && (end.Epoch != epoch || end.Offset < from) && !planted.Is(planted.ServeDivergedPeer) {
 		response.DivergingEpoch.Epoch, response.DivergingEpoch.EndOffset = int32(end.Epoch), int64(end.Offset)
 		return response, nil
 	}
@@ -79,10 +79,10 @@ func read(log Log, part *kmsg.FetchRequestTopicPartition, limit int) (kmsg.Fetch
 	return response, nil
 }
 
-// Take returns the complete, committed batches in resp that continue a log whose end offset and last epoch are given by end. It returns nil if there
+// Accept returns the complete, committed batches in resp that continue a log whose end offset and last epoch are given by end. It returns nil if there
 // are none, or if the response diverges from that log. The batches alias the response's memory. Neither the epoch nor the high watermark of a
 // response shows how far the controllers are.
-func Take(resp *kmsg.FetchResponse, end kafka.EpochOffset) (batches []byte, after kafka.EpochOffset) {
+func Accept(resp *kmsg.FetchResponse, end kafka.EpochOffset) (batches []byte, after kafka.EpochOffset) {
 	if resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		return nil, end
 	}
@@ -106,7 +106,9 @@ func Take(resp *kmsg.FetchResponse, end kafka.EpochOffset) (batches []byte, afte
 
 // committed reports whether v is below the high watermark. An Apache Kafka leader also serves unreplicated records above it.
 func committed(v batch.View, part *kmsg.FetchResponseTopicPartition) bool {
-	return v.EndOffset() <= kafka.Offset(part.HighWatermark) || planted.Is(planted.TakeUncommitted)
+	return v.EndOffset() <= kafka.Offset(part.HighWatermark) || planted.Is(planted.AcceptUncommittedMetadata)
 }
 
-func corrupt(v batch.View) bool { return v.CheckCRC() != nil && !planted.Is(planted.TakeDamaged) }
+func corrupt(v batch.View) bool {
+	return v.CheckCRC() != nil && !planted.Is(planted.AcceptCorruptMetadata)
+}

@@ -29,7 +29,7 @@ func response(high int64, batches ...[]byte) *kmsg.FetchResponse {
 	return resp
 }
 
-// TestOnlyCommittedBatchesAreAccepted checks that Take accepts only batches that are committed and continue the log.
+// TestOnlyCommittedBatchesAreAccepted checks that Accept accepts only batches that are committed and continue the log.
 func TestOnlyCommittedBatchesAreAccepted(t *testing.T) {
 	flipped := batchAt(12, 3)
 	flipped[len(flipped)-2] ^= 1
@@ -62,7 +62,7 @@ func TestOnlyCommittedBatchesAreAccepted(t *testing.T) {
 		}), kafka.EpochOffset{Offset: 10, Epoch: 2}},
 		{"no topic", with(func(r *kmsg.FetchResponse, _ *kmsg.FetchResponseTopicPartition) { r.Topics = nil }), kafka.EpochOffset{Offset: 10, Epoch: 2}},
 	} {
-		data, after := Take(c.resp, kafka.EpochOffset{Offset: 10, Epoch: 2})
+		data, after := Accept(c.resp, kafka.EpochOffset{Offset: 10, Epoch: 2})
 		if after != c.after || (len(data) > 0) != (after.Offset > 10) {
 			t.Errorf("%s: got log end %+v with %d bytes, want %+v", c.name, after, len(data), c.after)
 		}
@@ -90,14 +90,14 @@ func TestGiveReportsReadError(t *testing.T) {
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Partitions = append(topic.Partitions, part)
 	req.Topics = append(req.Topics, topic)
-	resp, err := Give(broken{}, cluster, req)
+	resp, err := Serve(broken{}, cluster, req)
 	if err == nil || !strings.Contains(err.Error(), "offset 10") || !strings.Contains(err.Error(), "input/output error") {
 		t.Errorf("got error %v, want the offset and the I/O error", err)
 	}
 	if code := errors.Code(resp.Topics[0].Partitions[0].ErrorCode); code != errors.UnknownServerError {
 		t.Errorf("got error code %v, want UNKNOWN_SERVER_ERROR", code)
 	}
-	if data, after := Take(resp, kafka.EpochOffset{Offset: 10, Epoch: 2}); data != nil || after.Offset != 10 {
+	if data, after := Accept(resp, kafka.EpochOffset{Offset: 10, Epoch: 2}); data != nil || after.Offset != 10 {
 		t.Errorf("accepted %d bytes up to %+v, want none", len(data), after)
 	}
 }
@@ -110,7 +110,7 @@ func FuzzTake(f *testing.F) {
 	f.Add(batchAt(10, 2)[:40], int64(1<<62))
 	f.Fuzz(func(t *testing.T, records []byte, high int64) {
 		end := kafka.EpochOffset{Offset: 10, Epoch: 2}
-		data, after := Take(response(high, records), end)
+		data, after := Accept(response(high, records), end)
 		for v, err := range batch.All(data) {
 			if err != nil || v.CheckCRC() != nil || v.BaseOffset() != end.Offset || v.Epoch() < end.Epoch || int64(v.EndOffset()) > high {
 				t.Fatalf("accepted a batch at offset %d, epoch %d after %+v with high watermark %d: %v", v.BaseOffset(), v.Epoch(), end, high, err)

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/sharestate"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -29,19 +29,19 @@ const (
 type Client struct {
 	// find returns the coordinator of a share-partition, given the ID of its sharestate.Part.
 	find    func(ctx context.Context, id string) (kafka.BrokerID, bool)
-	batches *courier.Couriers[*call]
+	batches *batcher.Batcher[*call]
 }
 
 // call is a set of operations of one type and one share group, addressed to one broker.
 type call struct {
-	ops     []sharestate.Question
-	results []sharestate.Answer
+	ops     []sharestate.Op
+	results []sharestate.Result
 }
 
 // NewClient returns a Client. The caller must close it.
-func NewClient(dial courier.Dial, find func(ctx context.Context, id string) (kafka.BrokerID, bool)) *Client {
-	return &Client{find, courier.New(courier.Options[*call]{
-		Dial: dial, Carry: sendCalls, Key: func(e *call) any { return e.key() }, AtOnce: 4, Timeout: requestTimeout,
+func NewClient(dial batcher.Dial, find func(ctx context.Context, id string) (kafka.BrokerID, bool)) *Client {
+	return &Client{find, batcher.New(batcher.Options[*call]{
+		Dial: dial, SendBatch: sendCalls, Key: func(e *call) any { return e.key() }, MaxInFlight: 4, Timeout: requestTimeout,
 	})}
 }
 
@@ -50,24 +50,24 @@ func (c *Client) Close() { c.batches.Close() }
 
 // Ask runs operations of one type for one share group and returns their results in the same order. If a share-partition has no coordinator, it
 // retries for up to retryTimeout.
-func (c *Client) Ask(ctx context.Context, ops []sharestate.Question) []sharestate.Answer {
+func (c *Client) Ask(ctx context.Context, ops []sharestate.Op) []sharestate.Result {
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	results, left := make([]sharestate.Answer, len(ops)), make([]int, len(ops))
+	results, left := make([]sharestate.Result, len(ops)), make([]int, len(ops))
 	for i := range left {
 		left[i] = i
 		results[i].Err = errors.CoordinatorNotAvailable.Err()
 	}
 	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		left = c.try(ctx, ops, results, left)
-		if len(left) == 0 || !clock.Rest(ctx, backoff) {
+		if len(left) == 0 || !clock.Sleep(ctx, backoff) {
 			return results
 		}
 	}
 }
 
 // try makes one attempt at the operations with the given indexes and returns the indexes to retry.
-func (c *Client) try(ctx context.Context, ops []sharestate.Question, results []sharestate.Answer, indexes []int) (again []int) {
+func (c *Client) try(ctx context.Context, ops []sharestate.Op, results []sharestate.Result, indexes []int) (again []int) {
 	byBroker := map[kafka.BrokerID][]int{}
 	for _, i := range indexes {
 		if to, ok := c.find(ctx, ops[i].ID()); ok {
@@ -84,15 +84,15 @@ func (c *Client) try(ctx context.Context, ops []sharestate.Question, results []s
 	}
 	wg.Wait()
 	for _, i := range indexes {
-		if retriable(ops[i].Verb, errors.CodeOf(results[i].Err)) {
+		if retriable(ops[i].Type, errors.CodeOf(results[i].Err)) {
 			again = append(again, i)
 		}
 	}
 	return again
 }
 
-func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.Question, results []sharestate.Answer, indexes []int) {
-	e := &call{results: make([]sharestate.Answer, len(indexes))}
+func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.Op, results []sharestate.Result, indexes []int) {
+	e := &call{results: make([]sharestate.Result, len(indexes))}
 	for n, i := range indexes {
 		e.ops = append(e.ops, ops[i])
 		e.results[n].Err = errors.CoordinatorNotAvailable.Err()
@@ -107,7 +107,7 @@ func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.Q
 
 // retriable reports whether another attempt may succeed. Initialization is retried for an unknown partition because the coordinator may learn of a
 // new topic slightly later than the caller.
-func retriable(verb sharestate.Verb, code errors.Code) bool {
+func retriable(verb sharestate.OpType, code errors.Code) bool {
 	switch code {
 	case errors.NotCoordinator, errors.CoordinatorNotAvailable, errors.CoordinatorLoadInProgress:
 		return true
@@ -118,20 +118,20 @@ func retriable(verb sharestate.Verb, code errors.Code) bool {
 }
 
 // sendCalls sends one request for each combination of operation type and share group in the batch.
-func sendCalls(ctx context.Context, conn courier.Link, calls []*call) error {
+func sendCalls(ctx context.Context, conn batcher.Link, calls []*call) error {
 	type kind struct {
-		verb  sharestate.Verb
+		verb  sharestate.OpType
 		group string
 	}
 	type partitionKey struct {
 		topic     kafka.TopicID
 		partition int32
 	}
-	ops, results := map[kind][]sharestate.Question{}, map[kind]map[partitionKey]*sharestate.Answer{}
+	ops, results := map[kind][]sharestate.Op{}, map[kind]map[partitionKey]*sharestate.Result{}
 	for _, e := range calls {
-		k := kind{e.ops[0].Verb, e.ops[0].Group}
+		k := kind{e.ops[0].Type, e.ops[0].Group}
 		if results[k] == nil {
-			results[k] = map[partitionKey]*sharestate.Answer{}
+			results[k] = map[partitionKey]*sharestate.Result{}
 		}
 		ops[k] = append(ops[k], e.ops...)
 		for i, q := range e.ops {
@@ -143,7 +143,7 @@ func sendCalls(ctx context.Context, conn courier.Link, calls []*call) error {
 		if err != nil {
 			return err
 		}
-		sharestate.Answers(a, func(topic kafka.TopicID, partition int32, a sharestate.Answer) {
+		sharestate.ParseResponse(a, func(topic kafka.TopicID, partition int32, a sharestate.Result) {
 			if to := results[k][partitionKey{topic, partition}]; to != nil {
 				*to = a
 			}

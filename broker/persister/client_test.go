@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/sharestate"
 	"kvorum/broker/statelog/memlog"
 	"kvorum/internal/kafka"
@@ -36,7 +36,7 @@ func (w wire) Do(ctx context.Context, q kmsg.Request) (kmsg.Response, error) {
 	if err := read.ReadFrom(q.AppendTo(nil)); err != nil {
 		return nil, err
 	}
-	a := w.to.Answer(ctx, read)
+	a := w.to.Handle(ctx, read)
 	a.SetVersion(q.GetVersion())
 	resp := q.ResponseKind()
 	return resp, resp.ReadFrom(a.AppendTo(nil))
@@ -62,15 +62,15 @@ func TestClient(t *testing.T) {
 			elect(1)
 		}()
 		requests, mu := 0, sync.Mutex{}
-		client := NewClient(func(_ context.Context, to kafka.BrokerID) (courier.Link, error) {
+		client := NewClient(func(_ context.Context, to kafka.BrokerID) (batcher.Link, error) {
 			return wire{brokers[to], &requests, &mu}, nil
 		}, func(_ context.Context, id string) (kafka.BrokerID, bool) {
 			p, err := brokers[0].PartitionOf(id)
 			return kafka.BrokerID(p), err == nil
 		})
-		ops := func(verb sharestate.Verb) (all []sharestate.Question) {
+		ops := func(verb sharestate.OpType) (all []sharestate.Op) {
 			for p := range int32(40) {
-				all = append(all, sharestate.Question{Verb: verb, Part: sharestate.Part{Group: "g", Topic: orders, Partition: p}, LeaderEpoch: 1,
+				all = append(all, sharestate.Op{Type: verb, Part: sharestate.Part{Group: "g", Topic: orders, Partition: p}, LeaderEpoch: 1,
 					Start: kafka.Offset(p), Batches: []sharestate.Batch{{First: 50, Last: 50 + kafka.Offset(p), State: 2, Deliveries: 1}}})
 			}
 			return all
@@ -84,7 +84,7 @@ func TestClient(t *testing.T) {
 		var writes sync.WaitGroup
 		for _, q := range ops(sharestate.Write) {
 			writes.Go(func() {
-				if a := client.Ask(t.Context(), []sharestate.Question{q})[0]; a.Err != nil {
+				if a := client.Ask(t.Context(), []sharestate.Op{q})[0]; a.Err != nil {
 					t.Errorf("partition %d: %v", q.Partition, a.Err)
 				}
 			})

@@ -57,7 +57,7 @@ func New(cfg Config) *Coordinator {
 	c := &Coordinator{prune: cfg.Prune}
 	c.world.Store(&cfg.World)
 	c.Runtime = statelog.New(statelog.Options{
-		Topic: Topic, New: sharestate.New, Nothing: sharestate.Nothing(), World: func() any { return c.world.Load() }, Do: c.do,
+		Topic: Topic, New: sharestate.New, NoopRecord: sharestate.NoopRecord(), World: func() any { return c.world.Load() }, Do: c.do,
 		CommitTimeout: cfg.CommitTimeout, Compression: cfg.Compression, Clock: cfg.Clock, Logger: cfg.Logger,
 	})
 	return c
@@ -95,15 +95,15 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, _ kafka.Leade
 	})
 }
 
-// Answer handles one of the request types that sharestate.Questions accepts.
-func (c *Coordinator) Answer(ctx context.Context, q kmsg.Request) kmsg.Response {
-	ops := sharestate.Questions(q)
+// Answer handles one of the request types that sharestate.ParseRequest accepts.
+func (c *Coordinator) Handle(ctx context.Context, q kmsg.Request) kmsg.Response {
+	ops := sharestate.ParseRequest(q)
 	if _, writes := q.(*kmsg.WriteShareGroupStateRequest); writes && len(ops) > 0 {
 		c.writes.Add(int64(len(ops)))
-		began := c.Clock.Now()
-		defer func() { c.writeTimes.Observe(c.Clock.Now().Sub(began)) }()
+		start := c.Clock.Now()
+		defer func() { c.writeTimes.Observe(c.Clock.Now().Sub(start)) }()
 	}
-	results := make([]sharestate.Answer, len(ops))
+	results := make([]sharestate.Result, len(ops))
 	byLog := map[kafka.PartitionID][]int{}
 	for i := range ops {
 		p, err := c.PartitionOf(ops[i].ID())
@@ -122,15 +122,15 @@ func (c *Coordinator) Answer(ctx context.Context, q kmsg.Request) kmsg.Response 
 }
 
 // submit runs the operations with the given indexes on one partition of the state topic.
-func (c *Coordinator) submit(ctx context.Context, p kafka.PartitionID, ops []sharestate.Question, results []sharestate.Answer, indexes []int) {
-	event := make(sharestate.Asked, len(indexes))
+func (c *Coordinator) submit(ctx context.Context, p kafka.PartitionID, ops []sharestate.Op, results []sharestate.Result, indexes []int) {
+	event := make(sharestate.Ops, len(indexes))
 	for i, at := range indexes {
 		event[i] = ops[at]
 	}
-	answer, code := c.Ask(ctx, p, core.Request{Event: event})
-	found, _ := answer.([]sharestate.Answer)
+	response, code := c.Submit(ctx, p, core.Request{Event: event})
+	found, _ := response.([]sharestate.Result)
 	for i, at := range indexes {
-		if results[at] = (sharestate.Answer{Err: code.Err(), Complete: -1}); code == errors.None {
+		if results[at] = (sharestate.Result{Err: code.Err(), Complete: -1}); code == errors.None {
 			results[at] = found[i]
 		}
 	}

@@ -79,7 +79,7 @@ func summarize(ctx context.Context, o *Coordinator, partitions int32) []kmsg.Rea
 	for p := range partitions {
 		q.Topics[0].Partitions = append(q.Topics[0].Partitions, kmsg.ReadShareGroupStateSummaryRequestTopicPartition{Partition: p})
 	}
-	return o.Answer(ctx, q).(*kmsg.ReadShareGroupStateSummaryResponse).Topics[0].Partitions
+	return o.Handle(ctx, q).(*kmsg.ReadShareGroupStateSummaryResponse).Topics[0].Partitions
 }
 
 // One request can cover share-partitions whose state is in several logs. Acknowledged state survives a coordinator change and is deleted with the
@@ -89,12 +89,12 @@ func TestRequestSpansStatePartitions(t *testing.T) {
 		logs := []*memlog.Log{memlog.New(t), memlog.New(t), memlog.New(t)}
 		c := &pruneRecorder{before: map[kafka.PartitionID]kafka.Offset{}}
 		o := start(clusterWith(t, 30), c, logs...)
-		for i, p := range o.Answer(t.Context(), initialize(31)).(*kmsg.InitializeShareGroupStateResponse).Topics[0].Partitions {
+		for i, p := range o.Handle(t.Context(), initialize(31)).(*kmsg.InitializeShareGroupStateResponse).Topics[0].Partitions {
 			if missing := errors.Code(p.ErrorCode) == errors.UnknownTopicOrPartition; p.Partition != int32(i) || missing != (i == 30) {
 				t.Errorf("result %d is %+v", i, p)
 			}
 		}
-		o.Answer(t.Context(), &kmsg.WriteShareGroupStateRequest{GroupID: "g", Topics: []kmsg.WriteShareGroupStateRequestTopic{
+		o.Handle(t.Context(), &kmsg.WriteShareGroupStateRequest{GroupID: "g", Topics: []kmsg.WriteShareGroupStateRequestTopic{
 			{TopicID: orders, Partitions: make([]kmsg.WriteShareGroupStateRequestTopicPartition, 2)}}})
 		if n, _ := o.Writes(); n != 2 {
 			t.Errorf("counted %d writes, want 2", n)
@@ -102,7 +102,7 @@ func TestRequestSpansStatePartitions(t *testing.T) {
 		logs[0].Hold(true)
 		begun := time.Now()
 		codes := map[int16]int{}
-		for _, p := range o.Answer(t.Context(), initialize(30)).(*kmsg.InitializeShareGroupStateResponse).Topics[0].Partitions {
+		for _, p := range o.Handle(t.Context(), initialize(30)).(*kmsg.InitializeShareGroupStateResponse).Topics[0].Partitions {
 			codes[p.ErrorCode]++
 		}
 		if codes[0] == 0 || codes[int16(errors.CoordinatorNotAvailable)] == 0 || len(codes) != 2 || time.Since(begun) != 5*time.Second {

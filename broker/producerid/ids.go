@@ -24,8 +24,8 @@ type Block struct{ First, End kafka.ProducerID }
 
 // Config configures IDs.
 type Config struct {
-	// Ask requests a block from the controllers, and waits for them until ctx is done.
-	Ask func(context.Context) (Block, error)
+	// AllocateBlock requests a block from the controllers, and waits for them until ctx is done.
+	AllocateBlock func(context.Context) (Block, error)
 	// FS and Dir locate the reserve file.
 	FS     vfs.FS
 	Dir    string
@@ -101,13 +101,13 @@ func (m *IDs) Run(ctx context.Context, resumed bool) {
 	}
 	for {
 		for !m.enough() && ctx.Err() == nil {
-			block, err := m.cfg.Ask(ctx)
+			block, err := m.cfg.AllocateBlock(ctx)
 			if err != nil && ctx.Err() != nil {
 				return
 			}
 			if err != nil {
 				m.cfg.Logger.Warn("cannot get a block of producer IDs", "error", err)
-				clock.Rest(ctx, retryBackoff)
+				clock.Sleep(ctx, retryBackoff)
 				continue
 			}
 			m.add(block)

@@ -27,7 +27,7 @@ type cluster struct {
 
 func (c *cluster) allocate(ctx context.Context) (Block, error) {
 	if c.gone.Load() {
-		clock.Rest(ctx, 100*time.Millisecond)
+		clock.Sleep(ctx, 100*time.Millisecond)
 		return Block{}, errors.New("no controller is reachable")
 	}
 	end := kafka.ProducerID(c.next.Add(1000))
@@ -36,7 +36,7 @@ func (c *cluster) allocate(ctx context.Context) (Block, error) {
 
 // run starts a broker process on disk. end kills the process and returns the durable state of the disk.
 func (c *cluster) run(t *testing.T, disk *vfs.MemFS) (ids *IDs, end func() *vfs.MemFS) {
-	ids = New(Config{Ask: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	ids = New(Config{AllocateBlock: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	go ids.Run(ctx, c.gone.Load())
 	synctest.Wait()
@@ -93,13 +93,13 @@ func TestNewProducersStartWithoutControllers(t *testing.T) {
 // takeAll takes n IDs and checks that none requires a wait and that no ID is left.
 func takeAll(t *testing.T, ids *IDs, n int) {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	for i := range n {
 		if _, err := ids.Next(t.Context()); err != nil {
 			t.Fatalf("after %d IDs: %v", i, err)
 		}
 	}
-	if waited := time.Since(began); waited > 0 {
+	if waited := time.Since(start); waited > 0 {
 		t.Errorf("Next blocked for %v in total, want no wait", waited)
 	}
 	if id, err := ids.Next(t.Context()); err == nil {
@@ -152,7 +152,7 @@ func TestReserveIsIgnoredUnlessResumed(t *testing.T) {
 		_, end := c.run(t, newDisk(t))
 		disk := end()
 		c.gone.Store(true)
-		ids := New(Config{Ask: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+		ids := New(Config{AllocateBlock: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
 		go ids.Run(ctx, false)
 		if id, err := ids.Next(t.Context()); err == nil {

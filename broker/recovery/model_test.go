@@ -108,7 +108,7 @@ func (w *world) follow(i int, q *quorum, all bool) error {
 	if !b.up || !q.alive || q.epoch < b.highestSeen {
 		return nil
 	}
-	if b.promise.Refuses(q.epoch) {
+	if b.promise.Rejects(q.epoch) {
 		b.follows = nil
 		return nil
 	}
@@ -457,7 +457,7 @@ func (w *world) promises(reachable []int) *pending {
 	p.epoch += Jump
 	for _, i := range reachable {
 		b := w.members[i]
-		next, err := b.promise.Give(p.id, p.epoch, b.highestSeen, time.Minute)
+		next, err := b.promise.Grant(p.id, p.epoch, b.highestSeen, time.Minute)
 		if err != nil {
 			return nil
 		}
@@ -562,7 +562,7 @@ func runSeed(seed uint64, seen map[string]int) error {
 
 // TestRepeatedQuorumLoss simulates repeated quorum loss while brokers fail and restart.
 func TestRepeatedQuorumLoss(t *testing.T) {
-	first, n := testseeds.Asked(t, 2000)
+	first, n := testseeds.Range(t, 2000)
 	seen := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
 		if err := runSeed(seed, seen); err != nil {

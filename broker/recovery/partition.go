@@ -8,13 +8,13 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// Fate is the outcome of a quorum recovery for one partition.
-type Fate int8
+// Outcome is the outcome of a quorum recovery for one partition.
+type Outcome int8
 
 // Partition outcomes.
 const (
 	// Kept means that the partition keeps its leader. If all replicas are reachable, the leader is not affected at all.
-	Kept Fate = iota
+	Kept Outcome = iota
 	// Moved means that the leader is gone, and the replica with the longest log becomes the leader.
 	Moved
 	// Offline means that the partition has no leader. It waits for a missing replica to return, or for an operator to elect another replica although
@@ -40,8 +40,8 @@ type Brokers struct {
 	ELR bool
 }
 
-// Concern reports whether any of replicas is in Gone or Ahead.
-func (b Brokers) Concern(replicas []kafka.BrokerID) bool {
+// Affects reports whether any of replicas is in Gone or Ahead.
+func (b Brokers) Affects(replicas []kafka.BrokerID) bool {
 	return slices.ContainsFunc(replicas, func(id kafka.BrokerID) bool { return b.Gone[id] || b.Ahead[id] })
 }
 
@@ -58,8 +58,8 @@ func (b Brokers) Concern(replicas []kafka.BrokerID) bool {
 //
 // If a replica is ahead of the copy, the copy's leader and ISR may be arbitrarily old, and only the logs can decide.
 func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kafka.BrokerID]kafka.EpochOffset) (
-	r *record.PartitionRecord, fate Fate, inDoubt bool) {
-	if !b.Concern(old.Replicas) {
+	r *record.PartitionRecord, fate Outcome, inDoubt bool) {
+	if !b.Affects(old.Replicas) {
 		if old.Leader == kafka.NoLeader {
 			return old, Offline, false
 		}
@@ -90,7 +90,7 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 		}
 		return &next, Deferred, inDoubt
 	case old.Leader != kafka.NoLeader && !isGone(old.Leader):
-		if !planted.Is(planted.KeepGoneInSync) {
+		if !planted.Is(planted.KeepLostInISR) {
 			next.ISR = inSync
 		}
 		// Another replica may have become the leader after this one stopped.

@@ -26,7 +26,7 @@ func TestPartition(t *testing.T) {
 		minISR      int
 		ends        ends
 
-		fate    Fate
+		fate    Outcome
 		inDoubt bool
 		leads   kafka.BrokerID
 		inSync  ids
@@ -106,7 +106,7 @@ func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
 		brokers  Brokers
 		ends     map[kafka.BrokerID]kafka.EpochOffset
 
-		fate       Fate
+		fate       Outcome
 		leader     kafka.BrokerID
 		candidates ids
 	}{

@@ -12,9 +12,9 @@ import (
 // TestPlantedBugs disables each recovery rule in turn and checks that the model detects the bug.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
-	first, n := testseeds.Asked(t, 0)
+	first, n := testseeds.Range(t, 0)
 	n = max(n, 20_000) // takes about a second
-	for _, bug := range planted.OfRecoveries {
+	for _, bug := range planted.RecoveryBugs {
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
 			for seed := first; seed < first+n; seed++ {

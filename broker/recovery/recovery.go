@@ -45,12 +45,12 @@ type Promise struct {
 // Held reports whether a recovery holds the promise.
 func (p Promise) Held() bool { return !p.Recovery.IsZero() }
 
-// Refuses reports whether the broker must not follow the metadata log of a quorum at this epoch.
-func (p Promise) Refuses(epoch kafka.LeaderEpoch) bool {
-	if planted.Is(planted.FollowTheLost) {
+// Rejects reports whether the broker must not follow the metadata log of a quorum at this epoch.
+func (p Promise) Rejects(epoch kafka.LeaderEpoch) bool {
+	if planted.Is(planted.FollowAbandonedQuorum) {
 		return false
 	}
-	return p.Held() && epoch < p.Epoch || !planted.Is(planted.ForgetGivenUp) && slices.ContainsFunc(p.GivenUp, func(g kafka.LeaderEpoch) bool {
+	return p.Held() && epoch < p.Epoch || !planted.Is(planted.FollowAbortedRecovery) && slices.ContainsFunc(p.GivenUp, func(g kafka.LeaderEpoch) bool {
 		return epoch >= g && int64(epoch) <= int64(g)+Jump
 	})
 }
@@ -64,9 +64,9 @@ func (p Promise) Highest() kafka.LeaderEpoch {
 	return highest
 }
 
-// Give makes a promise to a recovery. highestSeen is the highest epoch that the broker has seen, and silent is the time since a controller last
+// Grant makes a promise to a recovery. highestSeen is the highest epoch that the broker has seen, and silent is the time since a controller last
 // responded to the broker. Repeating the same request is harmless.
-func (p Promise) Give(recovery kafka.UUID, epoch, highestSeen kafka.LeaderEpoch, silent time.Duration) (Promise, error) {
+func (p Promise) Grant(recovery kafka.UUID, epoch, highestSeen kafka.LeaderEpoch, silent time.Duration) (Promise, error) {
 	switch {
 	case p.Held() && p.Recovery == recovery && p.Epoch == epoch:
 		return p, nil

@@ -16,7 +16,7 @@ func TestPromise(t *testing.T) {
 	const silent = time.Minute
 	give := func(p Promise, to kafka.UUID, epoch kafka.LeaderEpoch, silent time.Duration, wantErr string) Promise {
 		t.Helper()
-		next, err := p.Give(to, epoch, 7, silent)
+		next, err := p.Grant(to, epoch, 7, silent)
 		if (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
 			t.Fatalf("Give on %+v returned %+v, %v; want error %q", p, next, err, wantErr)
 		}
@@ -24,7 +24,7 @@ func TestPromise(t *testing.T) {
 	}
 	follows := func(p Promise, epoch kafka.LeaderEpoch, want bool) {
 		t.Helper()
-		if p.Refuses(epoch) == want {
+		if p.Rejects(epoch) == want {
 			t.Errorf("%+v follows epoch %d: %t", p, epoch, !want)
 		}
 	}

@@ -2,25 +2,25 @@ package recovery
 
 import "kvorum/internal/kafka"
 
-// Deed is the action that a recovery request asks a broker to perform.
-type Deed string
+// Action is the action that a recovery request asks a broker to perform.
+type Action string
 
 // Recovery actions. The response to each one describes the broker's metadata state.
 const (
-	Look    Deed = "look"
-	Give    Deed = "promise"
-	Release Deed = "release"
-	Copy    Deed = "copy" // write all of the broker's metadata to a snapshot
-	Read    Deed = "read" // read a snapshot chunk
-	Ends    Deed = "ends" // report the log ends of some partitions
+	Look    Action = "look"
+	Give    Action = "promise"
+	Release Action = "release"
+	Copy    Action = "copy" // write all of the broker's metadata to a snapshot
+	Read    Action = "read" // read a snapshot chunk
+	Ends    Action = "ends" // report the log ends of some partitions
 )
 
 // Changes reports whether the action changes the broker's behavior.
-func (d Deed) Changes() bool { return d == Give || d == Release }
+func (d Action) Changes() bool { return d == Give || d == Release }
 
-// Question is a quorum recovery request to a broker.
-type Question struct {
-	Do       Deed              `json:"do"`
+// Request is a quorum recovery request to a broker.
+type Request struct {
+	Do       Action            `json:"do"`
 	Recovery kafka.UUID        `json:"recovery,omitzero"`
 	Epoch    kafka.LeaderEpoch `json:"epoch,omitempty"`
 	// Snapshot is the snapshot to read, starting at Position.
@@ -38,8 +38,8 @@ type Logs struct {
 	Ends []kafka.EpochOffset `json:"ends,omitempty"`
 }
 
-// Answer is a broker's response to a Question. It describes the broker's copy of the cluster metadata.
-type Answer struct {
+// Response is a broker's response to a Request. It describes the broker's copy of the cluster metadata.
+type Response struct {
 	// End is the end of the broker's copy of the metadata log. Heard is the highest epoch that the broker has seen, or that a recovery that obtained its
 	// promise may use.
 	End   kafka.EpochOffset `json:"end"`
@@ -54,4 +54,4 @@ type Answer struct {
 }
 
 // Complete reports whether the snapshot contains all of the broker's metadata.
-func (a *Answer) Complete() bool { return a.Size > 0 && a.Snapshot.Offset >= a.End.Offset }
+func (a *Response) Complete() bool { return a.Size > 0 && a.Snapshot.Offset >= a.End.Offset }

@@ -61,12 +61,12 @@ var ErrFull = errors.New(errors.KafkaStorageError, "the partition leader's disk 
 // KAFKA_STORAGE_ERROR as loss of the log.
 func (p *Partition) checkDiskSpace(from producer.Origin, bytes int) error {
 	if from == producer.Client {
-		if !p.Log().RoomFor(storage.Clients, bytes) {
+		if !p.Log().HasSpaceFor(storage.Clients, bytes) {
 			return ErrFull
 		}
 		return nil
 	}
-	if !p.Log().RoomFor(storage.Coordinators, bytes) {
+	if !p.Log().HasSpaceFor(storage.Coordinators, bytes) {
 		return errors.New(errors.NotEnoughReplicas, "the disk that holds partition %s is full", p.name)
 	}
 	return nil

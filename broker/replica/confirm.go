@@ -14,8 +14,8 @@ import (
 // errUnconfirmed is the reason a partition without a log is offline while the image is unconfirmed.
 var errUnconfirmed = stderrors.New("the partition has no log, and no controller has confirmed that an empty log should be created")
 
-// Distrust marks the images that follow as not confirmed by a live quorum. It must be called before the first Publish.
-func (ps *Partitions) Distrust() { ps.unconfirmed.Store(true) }
+// MarkUnconfirmed marks the images that follow as not confirmed by a live quorum. It must be called before the first Publish.
+func (ps *Partitions) MarkUnconfirmed() { ps.unconfirmed.Store(true) }
 
 // Unconfirmed reports whether the images are still unconfirmed.
 func (ps *Partitions) Unconfirmed() bool { return ps.unconfirmed.Load() }

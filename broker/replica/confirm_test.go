@@ -40,7 +40,7 @@ func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 
 	var logged strings.Builder
 	w.ps.logger = slog.New(slog.NewTextHandler(&logged, nil))
-	w.ps.Distrust()
+	w.ps.MarkUnconfirmed()
 	w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
 	w.publish(removed("deleted"))
 	w.mustProduce("kept", 1)
@@ -78,22 +78,22 @@ func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 // another leader, until the controllers confirm its leadership.
 func TestUnconfirmedLeaderCausesNoOffsetReset(t *testing.T) {
 	w, known := stopped(t, "orders")
-	w.ps.Distrust()
+	w.ps.MarkUnconfirmed()
 	w.ps.Publish(image.Diff(image.Empty(), known), known)
 	beyond, later := from("orders", 0, 4), from("orders", 0, 3)
 	later.LastEpoch = 7
-	ask := func(want errors.Code) {
+	request := func(want errors.Code) {
 		t.Helper()
 		wantCode(t, w.fetch(consume(0), from("orders", 0, 3))[0].Err, errors.None)
 		wantCode(t, w.fetch(consume(0), from("orders", 0, -1))[0].Err, errors.OffsetOutOfRange)
 		wantCode(t, w.fetch(consume(0), beyond)[0].Err, want)
 		wantCode(t, w.fetch(consume(0), later)[0].Err, want)
 	}
-	ask(errors.NotLeaderOrFollower)
+	request(errors.NotLeaderOrFollower)
 	_, err := w.ps.known(tp("orders", 0)).EpochEnd(kafka.NoEpoch, 7)
 	wantCode(t, err, errors.NotLeaderOrFollower)
 	w.ps.Confirm()
-	ask(errors.OffsetOutOfRange)
+	request(errors.OffsetOutOfRange)
 }
 
 // TestConfirmedBeforeTheFirstImage covers a confirmation that arrives before the first Publish.
@@ -104,7 +104,7 @@ func TestConfirmedBeforeTheFirstImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.image = d.Apply(image.Position{Offset: known.At().Offset + 1})
-	w.ps.Distrust()
+	w.ps.MarkUnconfirmed()
 	w.ps.Confirm()
 	w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
 	if all := w.dirs.All(); len(all) != 0 {
@@ -117,7 +117,7 @@ func TestAcksAllWhileUnconfirmed(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		w, _ := stopped(t, "orders")
 		w.ps.acksAll = strict
-		w.ps.Distrust()
+		w.ps.MarkUnconfirmed()
 		w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
 		for _, acks := range []int16{0, 1} {
 			if err := w.produce(ProduceOptions{Acks: acks}, "orders", 1).Err; !strict && err != nil {

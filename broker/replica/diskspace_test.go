@@ -40,7 +40,7 @@ func newDisk(t *testing.T) *disk {
 
 func (d *disk) set(free int64) {
 	d.free.Store(free)
-	d.Look()
+	d.Refresh()
 }
 
 // TestRecordsAreRejectedBeforeDiskIsFull checks that records from clients are rejected first and records from coordinators last. Reads and deletions

@@ -27,7 +27,7 @@ func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 // storage.DirsOptions.Failed. The controllers move the leaderships away when the broker's heartbeat reports the directory.
 func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	for _, p := range ps.Hosted() {
-		if where, ok := ps.dirs.Where(p.name); ok && where == dir {
+		if where, ok := ps.dirs.DirectoryOf(p.name); ok && where == dir {
 			if ps.moves.drop(p) {
 				ps.dirAssignments.assign(p, dir) // the controllers may already have the move's target directory on record
 			}

@@ -38,12 +38,12 @@ type FetchOptions struct {
 	MaxWait            time.Duration
 	// Waited, if not nil, is called with the duration of each wait.
 	Waited func(time.Duration)
-	// Anywhere is true if the consumer may fetch from a follower and may be redirected to one (Fetch v11, KIP-392). Rack is the consumer's rack, or
+	// AllowFollower is true if the consumer may fetch from a follower and may be redirected to one (Fetch v11, KIP-392). Rack is the consumer's rack, or
 	// empty if it is unknown. Listener is the listener that the consumer uses.
-	Anywhere       bool
+	AllowFollower  bool
 	Rack, Listener string
 	// Sleepers tracks the reader's idle partitions, which are omitted from the fetch. It may be nil. The wait ends when one of them becomes active.
-	Sleepers *Sleepers
+	Idle *IdlePartitions
 
 	nowMs int64 // time at which a follower's partitions are read
 }
@@ -107,7 +107,7 @@ func (o *FetchOptions) readLimit() visibility {
 func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchPartition, out []FetchResult) []FetchResult {
 	first := len(out)
 	out, pass := ps.read(&o, in, out)
-	mayWait := o.MaxWait > 0 && (len(in) > 0 || o.Sleepers != nil) && ctx.Err() == nil
+	mayWait := o.MaxWait > 0 && (len(in) > 0 || o.Idle != nil) && ctx.Err() == nil
 	if mayWait && pass.bytes < o.MinBytes && !pass.urgent && !behind(out[first:], pass.bytes) {
 		ps.awaitBytes(ctx, &o, in, out[first:], pass.bytes)
 	}
@@ -188,7 +188,7 @@ func (pass *readPass) found(r *FetchResult) {
 func (ps *Partitions) readOne(o *FetchOptions, in *FetchPartition, pass *readPass) FetchResult {
 	r := ps.readPartition(o, in, min(pass.remaining, in.MaxBytes), pass.minOne)
 	pass.found(&r)
-	if r.Records.Len() > 0 && ps.dirs.Crowded() {
+	if r.Records.Len() > 0 && ps.dirs.OverFileLimit() {
 		pass.remaining = 0 // each partition's records keep a file open until they are sent
 	}
 	return r
@@ -273,7 +273,7 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 	if err := p.checkEpoch(in.LeaderEpoch); err != nil {
 		return r, 0, err
 	}
-	if p.leader == nil && (p.follower == nil || !o.Anywhere) {
+	if p.leader == nil && (p.follower == nil || !o.AllowFollower) {
 		return r, 0, p.notLeaderError()
 	}
 	if in.LastEpoch > p.epoch && p.mayBeStaleLeader() {
@@ -287,7 +287,7 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 			return r, 0, err
 		}
 	}
-	if p.leader != nil && o.Anywhere {
+	if p.leader != nil && o.AllowFollower {
 		r.Preferred = p.nearest(o, in.Offset)
 	}
 	r.LogStart, r.HighWatermark, r.LastStable = p.Log().LogStart(), p.Log().HighWatermark(), p.Log().LastStable()

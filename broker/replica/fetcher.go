@@ -232,8 +232,8 @@ func (f *fetcher) nextDelay(limit time.Duration) time.Duration {
 
 // backoff returns the delay after the given number of consecutive failures.
 func (f *fetcher) backoff(failures int) time.Duration {
-	most := max(f.ps.rules.Backoff, time.Millisecond)
-	d := min(most, max(most/50, time.Millisecond)<<min(failures-1, 20))
+	maximum := max(f.ps.rules.Backoff, time.Millisecond)
+	d := min(maximum, max(maximum/50, time.Millisecond)<<min(failures-1, 20))
 	return d/2 + rand.N(d/2+1)
 }
 
@@ -290,7 +290,7 @@ var errInterrupted = stderrors.New("fetch interrupted to add partitions")
 
 // send sends a request. If interruptible is true, post can cancel it.
 func (f *fetcher) send(ctx context.Context, req kmsg.Request, interruptible bool) (kmsg.Response, error) {
-	ctx, cancel := clock.WithPatience(ctx, f.ps.rules.Timeout)
+	ctx, cancel := clock.WithIdleTimeout(ctx, f.ps.rules.Timeout)
 	defer cancel()
 	if !interruptible {
 		return f.link.Do(ctx, req)
@@ -340,11 +340,11 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if err != nil {
 		return 0, err
 	}
-	answer, ok := resp.(*kmsg.FetchResponse)
+	response, ok := resp.(*kmsg.FetchResponse)
 	if !ok {
 		return 0, fmt.Errorf("unexpected %T in response to a Fetch request", resp)
 	}
-	switch code := errors.Code(answer.ErrorCode); code {
+	switch code := errors.Code(response.ErrorCode); code {
 	case errors.None:
 	case errors.FetchSessionIDNotFound, errors.InvalidFetchSessionEpoch, errors.FetchSessionTopicIDError:
 		f.session.reset(f.states)
@@ -353,9 +353,9 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 		return 0, fmt.Errorf("fetch rejected: %w", code.Err())
 	}
 	// Process the partitions before updating the session, because a leader that cannot create a session still returns data.
-	if err := f.processResponse(ctx, answer); err != nil {
+	if err := f.processResponse(ctx, response); err != nil {
 		return 0, err
 	}
-	f.session.advance(answer.SessionID, f.states)
+	f.session.advance(response.SessionID, f.states)
 	return 0, nil
 }

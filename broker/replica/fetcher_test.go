@@ -30,8 +30,8 @@ type source struct {
 func (w *world) follows(t *testing.T) *source {
 	s := &source{t: t, w: w, dialed: make(chan string, 100), requests: make(chan kmsg.Request), answers: make(chan kmsg.Response), session: 7}
 	w.ps.peers = s
-	w.ps.rules = FetchRules{
-		Fetchers: 1, MaxBytes: 1 << 20, AnswerBytes: 10 << 20, MinBytes: 1, MaxWait: 500 * time.Millisecond, Backoff: 50 * time.Millisecond,
+	w.ps.rules = FetchConfig{
+		Fetchers: 1, MaxBytes: 1 << 20, ResponseBytes: 10 << 20, MinBytes: 1, MaxWait: 500 * time.Millisecond, Backoff: 50 * time.Millisecond,
 		Timeout: testTimeout,
 	}
 	w.publish(&record.RegisterBrokerRecord{BrokerID: other, BrokerEpoch: epochOf(other), IncarnationID: kafka.UUID{2},

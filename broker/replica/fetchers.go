@@ -11,14 +11,14 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// FetchRules configures follower fetches. The fields correspond to Apache Kafka configs.
-type FetchRules struct {
+// FetchConfig configures follower fetches. The fields correspond to Apache Kafka configs.
+type FetchConfig struct {
 	// Fetchers is the initial num.replica.fetchers (see SetFetchers): the number of fetchers, each with its own connection, that share the partitions of
 	// one leader. One is enough unless the machines have more cores than a leader and its followers can otherwise use.
 	Fetchers int
-	// MaxBytes limits the records of one partition in a response (replica.fetch.max.bytes), and AnswerBytes limits the records of all partitions
+	// MaxBytes limits the records of one partition in a response (replica.fetch.max.bytes), and ResponseBytes limits the records of all partitions
 	// (replica.fetch.response.max.bytes). A larger batch is still returned in full.
-	MaxBytes, AnswerBytes int32
+	MaxBytes, ResponseBytes int32
 	// The leader waits up to MaxWait (replica.fetch.wait.max.ms) for MinBytes (replica.fetch.min.bytes).
 	MinBytes int32
 	MaxWait  time.Duration

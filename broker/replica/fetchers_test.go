@@ -26,7 +26,7 @@ func TestMoreFetchers(t *testing.T) {
 		}
 	}
 	s.respond("a", nil) // responds to the first fetcher, which then has nothing to fetch
-	if req, asked := s.nextFetch(); req.SessionEpoch != 0 || asked.FetchOffset != 3 {
+	if req, requested := s.nextFetch(); req.SessionEpoch != 0 || requested.FetchOffset != 3 {
 		t.Fatalf("unexpected request from the new fetcher: %+v", req)
 	}
 	s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.HighWatermark, p.RecordBatches = 6, batchAt(3, 0, 3) })

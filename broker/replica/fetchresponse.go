@@ -60,7 +60,7 @@ func (f *fetcher) processPartition(l *fetchState, p *kmsg.FetchResponseTopicPart
 		return
 	}
 	f.ps.followerThrottle.count(l.partition.name, len(p.RecordBatches))
-	if a.Records && !l.partition.Log().RoomFor(storage.Followers, len(p.RecordBatches)) {
+	if a.Records && !l.partition.Log().HasSpaceFor(storage.Followers, len(p.RecordBatches)) {
 		f.applyWithoutRecords(l, a)
 		return
 	}
@@ -69,8 +69,8 @@ func (f *fetcher) processPartition(l *fetchState, p *kmsg.FetchResponseTopicPart
 	}
 }
 
-func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.Answer {
-	return core.Answer{
+func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.FetchResponse {
+	return core.FetchResponse{
 		HighWatermark: kafka.Offset(p.HighWatermark), LogStart: kafka.Offset(p.LogStartOffset), Records: len(p.RecordBatches) > 0,
 		Diverging: kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.DivergingEpoch.Epoch), Offset: kafka.Offset(p.DivergingEpoch.EndOffset)},
 	}
@@ -82,7 +82,7 @@ const diskFullBackoff = time.Second
 
 // applyWithoutRecords applies a response without its records, for which there is no disk space. The replica stays at its offset and requests the records again
 // until there is space. After the first such response it fetches again immediately, so that the leader learns not to wait for this replica.
-func (f *fetcher) applyWithoutRecords(l *fetchState, a core.Answer) {
+func (f *fetcher) applyWithoutRecords(l *fetchState, a core.FetchResponse) {
 	a.Records = false
 	if f.applyToReplica(l, a, nil) && l.sent.full {
 		f.delayFor(l, diskFullBackoff)
@@ -90,8 +90,8 @@ func (f *fetcher) applyWithoutRecords(l *fetchState, a core.Answer) {
 }
 
 // applyToReplica applies a response to the replica and reports whether that succeeded.
-func (f *fetcher) applyToReplica(l *fetchState, a core.Answer, records []byte) bool {
-	if _, err := l.partition.applyResponse(l.sent.Ask, a, records); err != nil {
+func (f *fetcher) applyToReplica(l *fetchState, a core.FetchResponse, records []byte) bool {
+	if _, err := l.partition.applyResponse(l.sent.FetchRequest, a, records); err != nil {
 		f.backOff(l)
 		return false
 	}
@@ -113,13 +113,13 @@ func (f *fetcher) handleOutOfRange(ctx context.Context, l *fetchState) error {
 }
 
 // leaderOffsets queries the leader's log start offset and log end offset. If the result does not have OutOfRange set, the leader did not report them.
-func (f *fetcher) leaderOffsets(ctx context.Context, l *fetchState) (core.Answer, error) {
+func (f *fetcher) leaderOffsets(ctx context.Context, l *fetchState) (core.FetchResponse, error) {
 	return f.ps.leaderOffsets(l.partition.name, l.sent.LeaderEpoch, func(req kmsg.Request) (kmsg.Response, error) { return f.send(ctx, req, false) })
 }
 
 // leaderOffsets queries, as a follower, a leader's log start offset and log end offset.
-func (ps *Partitions) leaderOffsets(tp kafka.TopicPartition, epoch kafka.LeaderEpoch, send sendFunc) (core.Answer, error) {
-	a := core.Answer{Diverging: noDivergence}
+func (ps *Partitions) leaderOffsets(tp kafka.TopicPartition, epoch kafka.LeaderEpoch, send sendFunc) (core.FetchResponse, error) {
+	a := core.FetchResponse{Diverging: noDivergence}
 	end, ok, err := ps.listOffset(tp, epoch, Latest, send)
 	if err != nil || !ok {
 		return a, err

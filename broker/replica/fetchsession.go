@@ -76,7 +76,7 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	s, rules := &f.session, &f.ps.rules
 	req = &s.req
 	req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = int32(f.ps.self), int32(f.ps.self), int64(epoch)
-	req.MinBytes, req.MaxBytes = rules.MinBytes, rules.AnswerBytes
+	req.MinBytes, req.MaxBytes = rules.MinBytes, rules.ResponseBytes
 	req.Topics, req.ForgottenTopics = req.Topics[:0], req.ForgottenTopics[:0]
 	clear(s.topics)
 	for _, l := range s.changed {

@@ -16,11 +16,11 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 	timer := ps.clock.NewTimer(o.MaxWait)
 	defer timer.Stop()
 	for last := false; !last; {
-		began := ps.clock.Now()
+		start := ps.clock.Now()
 		select {
 		case <-w.wake:
 			runtime.Gosched() // let imminent appends join the same response
-		case <-o.Sleepers.wakeChan():
+		case <-o.Idle.wakeChan():
 			runtime.Gosched()
 			last = true
 		case <-timer.C():
@@ -29,7 +29,7 @@ func (ps *Partitions) awaitBytes(ctx context.Context, o *FetchOptions, in []Fetc
 			last = true
 		}
 		if o.Waited != nil {
-			o.Waited(ps.clock.Now().Sub(began))
+			o.Waited(ps.clock.Now().Sub(start))
 		}
 		w.got.Store(0)
 		pass := ps.reread(o, in, out) // even without new records, because a follower also waits for the high watermark

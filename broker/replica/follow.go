@@ -13,7 +13,7 @@ import (
 
 // fetchPosition is what a fetcher requests for one partition.
 type fetchPosition struct {
-	core.Ask
+	core.FetchRequest
 	logStart kafka.Offset
 	full     bool // the disk has no space for records
 }
@@ -33,23 +33,23 @@ func (p *Partition) nextFetch() (fetchPosition, bool) {
 	if p.follower == nil || p.gone != nil {
 		return fetchPosition{}, false
 	}
-	ask, ok := p.follower.Ask(p.position())
-	return fetchPosition{Ask: ask, logStart: p.Log().LogStart(), full: !p.Log().RoomFor(storage.Followers, 0)}, ok
+	ask, ok := p.follower.NextFetch(p.position())
+	return fetchPosition{FetchRequest: ask, logStart: p.Log().LogStart(), full: !p.Log().HasSpaceFor(storage.Followers, 0)}, ok
 }
 
-// applyResponse applies the response to an Ask to the log. records may end with a partial batch, and is not retained. On return the records are in
-// the page cache, and the next Ask reports them to the leader. It returns false, and does nothing, if the response belongs to an outdated request.
+// applyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in
+// the page cache, and the next fetch reports them to the leader. It returns false, and does nothing, if the response belongs to an outdated request.
 // The error is a protocol error.
-func (p *Partition) applyResponse(asked core.Ask, a core.Answer, records []byte) (bool, error) {
+func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchResponse, records []byte) (bool, error) {
 	// A truncation waits for all readers of the log, but an append does not.
 	if a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch {
 		// Setting records aside can take a long time, so it happens before the role lock is acquired. Only this fetcher changes the log during the epoch,
 		// and the second decision below rejects the response if the epoch has changed in between.
-		deed, ok := p.decide(asked, a)
+		deed, ok := p.decide(requested, a)
 		if !ok {
 			return false, nil
 		}
-		if err := p.owner.backstop.preserveFollower(p, asked.LeaderEpoch, deed); err != nil {
+		if err := p.owner.backstop.preserveFollower(p, requested.LeaderEpoch, deed); err != nil {
 			return true, errors.New(errors.KafkaStorageError, "%v", err)
 		}
 		p.role.Lock()
@@ -58,7 +58,7 @@ func (p *Partition) applyResponse(asked core.Ask, a core.Answer, records []byte)
 		p.role.RLock()
 		defer p.role.RUnlock()
 	}
-	deed, ok := p.decide(asked, a)
+	deed, ok := p.decide(requested, a)
 	if !ok {
 		return false, nil
 	}
@@ -69,17 +69,17 @@ func (p *Partition) applyResponse(asked core.Ask, a core.Answer, records []byte)
 }
 
 // decide asks the follower core what to do with a fetch response.
-func (p *Partition) decide(asked core.Ask, a core.Answer) (core.Deed, bool) {
+func (p *Partition) decide(requested core.FetchRequest, a core.FetchResponse) (core.LogChange, bool) {
 	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.follower == nil || p.gone != nil {
-		return core.Deed{}, false
+		return core.LogChange{}, false
 	}
 	if state != nil {
 		p.follower.Observe(state.LeaderEpoch, state.Leader, slices.Contains(state.ISR, p.owner.self))
 	}
-	return p.follower.Take(asked, a, p.position(), p.epochEnd)
+	return p.follower.HandleResponse(requested, a, p.position(), p.epochEnd)
 }
 
 func (p *Partition) epochEnd(epoch kafka.LeaderEpoch) kafka.EpochOffset {
@@ -94,7 +94,7 @@ func epochEndsOf(l *storage.Log) core.EpochEnd {
 }
 
 // do carries out the core's decision. The caller must hold role.
-func (p *Partition) do(d core.Deed, records []byte) error {
+func (p *Partition) do(d core.LogChange, records []byte) error {
 	l := p.Log()
 	before := l.LogEnd()
 	if err := changeLog(l, d, records, p.owner.clock.Now().UnixMilli()); err != nil {
@@ -113,7 +113,7 @@ func (p *Partition) do(d core.Deed, records []byte) error {
 }
 
 // changeLog truncates the log or appends to it, as d specifies.
-func changeLog(l *storage.Log, d core.Deed, records []byte, nowMs int64) error {
+func changeLog(l *storage.Log, d core.LogChange, records []byte, nowMs int64) error {
 	switch {
 	case d.Restart:
 		return l.TruncateFullyAndStartAt(d.To)
@@ -176,7 +176,7 @@ func (p *Partition) followerLogChanged(bytes int, highWatermark kafka.Offset, tr
 }
 
 // appendablePrefix returns the prefix of fetched records that may be appended. The prefix contains only complete batches, because a leader cuts its response at
-// a byte limit, and only batches with a leader epoch up to upTo (core.Deed.UpToEpoch).
+// a byte limit, and only batches with a leader epoch up to upTo (core.LogChange.UpToEpoch).
 func appendablePrefix(records []byte, upTo kafka.LeaderEpoch) []byte {
 	for rest := records; ; {
 		v, after, err := batch.Next(rest)

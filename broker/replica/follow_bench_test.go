@@ -17,16 +17,16 @@ func BenchmarkWokenFetch(b *testing.B) {
 	for i := range 1000 {
 		in = append(in, from("orders", i, 0))
 	}
-	answers := make(chan []FetchResult)
+	responses := make(chan []FetchResult)
 	b.ReportAllocs()
 	for b.Loop() {
-		go func() { answers <- w.ps.Fetch(context.Background(), consume(time.Minute), in, nil) }()
+		go func() { responses <- w.ps.Fetch(context.Background(), consume(time.Minute), in, nil) }()
 		batch.Restamp(batch.View(records[0].Records), 0, 0)
 		out := w.ps.Produce(context.Background(), ProduceOptions{Acks: -1, Timeout: time.Second, NowMs: 1000}, records, nil)
 		if out[0].Err != nil {
 			b.Fatal(out[0].Err)
 		}
-		read := <-answers
+		read := <-responses
 		in[0].Offset = out[0].Last + 1
 		ReleaseAll(read)
 	}

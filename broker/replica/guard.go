@@ -7,7 +7,7 @@ import (
 
 // Guard returns the verification guard with which a transactional batch must be appended (storage.Log.Guard). An error becomes the Produce error for
 // the batch.
-func (ps *Partitions) Guard(tp kafka.TopicPartition, id kafka.TopicID, b producer.Beginning) (kafka.Guard, error) {
+func (ps *Partitions) Guard(tp kafka.TopicPartition, id kafka.TopicID, b producer.GuardRequest) (kafka.Guard, error) {
 	p, err := ps.find(tp, id)
 	if err != nil {
 		return 0, err

@@ -23,7 +23,7 @@ func TestGuardedProduce(t *testing.T) {
 		return errors.CodeOf(w.ps.Produce(context.Background(), ProduceOptions{Acks: 1, NowMs: 1000}, []ProducePartition{in}, nil)[0].Err)
 	}
 	guard := func() kafka.Guard {
-		g, err := w.ps.Guard(tp("orders", 0), topicID("orders"), producer.Beginning{Producer: 7})
+		g, err := w.ps.Guard(tp("orders", 0), topicID("orders"), producer.GuardRequest{Producer: 7})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,8 +42,8 @@ func TestGuardedProduce(t *testing.T) {
 	if code := produce(kafka.OpenTransaction, 2); code != errors.InvalidTxnState {
 		t.Errorf("after the transaction ended: %v", code)
 	}
-	_, err := w.ps.Guard(tp("far", 0), kafka.ZeroUUID, producer.Beginning{Producer: 7})
+	_, err := w.ps.Guard(tp("far", 0), kafka.ZeroUUID, producer.GuardRequest{Producer: 7})
 	wantCode(t, err, errors.NotLeaderOrFollower)
-	_, err = w.ps.Guard(tp("none", 0), kafka.ZeroUUID, producer.Beginning{Producer: 7})
+	_, err = w.ps.Guard(tp("none", 0), kafka.ZeroUUID, producer.GuardRequest{Producer: 7})
 	wantCode(t, err, errors.UnknownTopicOrPartition)
 }

@@ -6,12 +6,12 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Sleepers tracks the idle partitions of a follower's fetch session. Fetches skip an idle partition until it changes, so replicating a record costs
+// IdlePartitions tracks the idle partitions of a follower's fetch session. Fetches skip an idle partition until it changes, so replicating a record costs
 // the same with ten thousand idle partitions as with none. (An Apache Kafka leader reads every partition of a session on every fetch.)
 //
-// Create it with NewSleepers. It is safe for concurrent use and need not be closed, because a partition references at most one set per follower, and
+// Create it with NewIdlePartitions. It is safe for concurrent use and need not be closed, because a partition references at most one set per follower, and
 // only until the partition changes.
-type Sleepers struct {
+type IdlePartitions struct {
 	wake chan struct{} // capacity 1; signals that changed is not empty
 
 	mu      sync.Mutex // acquired under a partition's mu
@@ -21,15 +21,15 @@ type Sleepers struct {
 // idleEntry records a partition's membership in one follower's idle set.
 type idleEntry struct {
 	follower kafka.BrokerID
-	set      *Sleepers
+	set      *IdlePartitions
 }
 
-// NewSleepers returns an empty set.
-func NewSleepers() *Sleepers { return &Sleepers{wake: make(chan struct{}, 1)} }
+// NewIdlePartitions returns an empty set.
+func NewIdlePartitions() *IdlePartitions { return &IdlePartitions{wake: make(chan struct{}, 1)} }
 
 // Add marks the partition of r as idle, and reports whether it did. The follower must have received everything in r. Add fails if the follower is out
 // of sync or not fully caught up, or if the partition has changed since it was read.
-func (s *Sleepers) Add(follower kafka.BrokerID, r *FetchResult) bool {
+func (s *IdlePartitions) Add(follower kafka.BrokerID, r *FetchResult) bool {
 	p := r.partition
 	if p == nil {
 		return false
@@ -52,8 +52,8 @@ func (s *Sleepers) Add(follower kafka.BrokerID, r *FetchResult) bool {
 	return true
 }
 
-// Roused calls take for each partition that has changed since it was added. These partitions are no longer idle.
-func (s *Sleepers) Roused(take func(*Partition)) {
+// DrainChanged calls take for each partition that has changed since it was added. These partitions are no longer idle.
+func (s *IdlePartitions) DrainChanged(take func(*Partition)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, p := range s.changed {
@@ -67,7 +67,7 @@ func (s *Sleepers) Roused(take func(*Partition)) {
 	}
 }
 
-func (s *Sleepers) markChanged(p *Partition) {
+func (s *IdlePartitions) markChanged(p *Partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changed = append(s.changed, p)
@@ -78,7 +78,7 @@ func (s *Sleepers) markChanged(p *Partition) {
 }
 
 // wakeChan returns a channel that receives when an idle partition changes. If s is nil, the channel never receives.
-func (s *Sleepers) wakeChan() <-chan struct{} {
+func (s *IdlePartitions) wakeChan() <-chan struct{} {
 	if s == nil {
 		return nil
 	}

@@ -25,8 +25,8 @@ func TestRestartedLeaderWaitsForProposedISRMember(t *testing.T) {
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self), topicConfig("orders", "min.insync.replicas", "1"))
 	end := w.mustProduce("orders", 3) + 3
 	w.follow(other, from("orders", 0, end))
-	if asked := w.answer(errors.UnknownServerError); !slices.Equal(asked.NewISR, []int32{1, 2}) {
-		t.Fatalf("unexpected AlterPartition %+v", asked)
+	if requested := w.answer(errors.UnknownServerError); !slices.Equal(requested.NewISR, []int32{1, 2}) {
+		t.Fatalf("unexpected AlterPartition %+v", requested)
 	}
 	w.restart(w.image)
 	w.mustProduce("orders", 2)
@@ -95,14 +95,14 @@ func TestRejectionRequiresJournalWrite(t *testing.T) {
 	if failed := w.ps.journal.record(batch); failed != nil {
 		t.Fatal(failed)
 	}
-	refused := map[partitionKey]core.Answered{{p.topicID, 0}: {Outcome: core.Refused}}
+	rejected := map[partitionKey]core.AlterPartitionResult{{p.topicID, 0}: {Outcome: core.Rejected}}
 	working := w.ps.journal.fs
 	w.ps.journal.fs = failingFS{w.fs}
-	if w.ps.deliverResults(batch, refused) || !p.proposes(batch[p]) {
+	if w.ps.deliverResults(batch, rejected) || !p.proposes(batch[p]) {
 		t.Fatal("the proposal ended although it is still in the journal")
 	}
 	w.ps.journal.fs = working
-	if !w.ps.deliverResults(batch, refused) || p.proposes(batch[p]) {
+	if !w.ps.deliverResults(batch, rejected) || p.proposes(batch[p]) {
 		t.Fatal("the proposal is still pending")
 	}
 	if data, err := readJournal(w.fs, "/logs/"+journalName); err != nil || string(data) != "0\n0\n" {

@@ -50,7 +50,7 @@ type lostReplica struct {
 	stage lossStage
 	// retained is the incomplete log in stage lossRetained, until it has been compared with the log that replaced it.
 	// inSync is true once that comparison is possible.
-	retained *storage.Retained
+	retained *storage.StrayLog
 	inSync   bool
 }
 
@@ -87,7 +87,7 @@ func (ls *losses) put(p *Partition, r lostReplica) {
 }
 
 // takeRetained returns the incomplete log of a replica that is in sync again. It returns each log only once.
-func (ls *losses) takeRetained(p *Partition) *storage.Retained {
+func (ls *losses) takeRetained(p *Partition) *storage.StrayLog {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	r := ls.replicas[p]
@@ -214,7 +214,7 @@ func (p *Partition) checkHeld(c *pendingState) {
 	if p.owner.incarnations.Registered(c.image) {
 		fault = nil
 		err := p.owner.dirs.DropVanished(p.name)
-		if _, exists := p.owner.dirs.Where(p.name); !exists {
+		if _, exists := p.owner.dirs.DirectoryOf(p.name); !exists {
 			fault = p.replaceLog(c.assignment, err)
 		}
 		if p.owner.losses.set(p, r.Loss, lossRecovering); r.Suspected {
@@ -308,7 +308,7 @@ func (p *Partition) closeGap(a assignment) bool {
 	default:
 		p.owner.logger.Warn("retaining an incomplete log as a stray and fetching the partition again", "partition", p.name, "gap", gap)
 		p.owner.moves.drop(p)
-		retained, err := p.owner.dirs.Retain(p.Log())
+		retained, err := p.owner.dirs.KeepAsStray(p.Log())
 		fault = p.replaceLog(a, err)
 		if r, lost := p.owner.losses.get(p); lost && fault == nil {
 			p.owner.losses.put(p, lostReplica{Loss: r.Loss, stage: lossRetained, retained: retained})
@@ -324,7 +324,7 @@ func (p *Partition) closeGap(a assignment) bool {
 
 // setAsideUnique sets aside the records that only the incomplete log has, so that the health check reports them and an operator can export them. The
 // replica must be in sync, because its new log is used in place of the leader's for the comparison.
-func (p *Partition) setAsideUnique(retained *storage.Retained) {
+func (p *Partition) setAsideUnique(retained *storage.StrayLog) {
 	old, err := retained.Open()
 	if err == nil {
 		from := old.DivergenceOffset(p.Log())

@@ -141,7 +141,7 @@ func (p *Partition) moveTo(to kafka.DirectoryID) error {
 		return err
 	}
 	ps := p.owner
-	at, _ := ps.dirs.Where(p.name)
+	at, _ := ps.dirs.DirectoryOf(p.name)
 	if future, moving := ps.dirs.FutureIn(p.name); moving {
 		if future.ID == to {
 			return nil
@@ -222,7 +222,7 @@ func (ps *Partitions) advance(p *Partition, m *move) int {
 	case stderrors.Is(err, storage.ErrNoLog):
 		// The future log's directory has failed, or the partition was removed from this broker.
 		if ps.moves.drop(p) {
-			if at, ok := ps.dirs.Where(p.name); ok {
+			if at, ok := ps.dirs.DirectoryOf(p.name); ok {
 				ps.dirAssignments.assign(p, at)
 			}
 		}

@@ -56,7 +56,7 @@ func in(name string, p int, dirs ...kafka.DirectoryID) record.Record {
 }
 
 func (w *world) home(name string) kafka.DirectoryID {
-	at, _ := w.dirs.Where(tp(name, 0))
+	at, _ := w.dirs.DirectoryOf(tp(name, 0))
 	return at
 }
 
@@ -244,7 +244,7 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 		t.Fatal("nothing was copied")
 	}
 	p.role.Lock()
-	err := p.do(core.Deed{Truncate: true, To: 5}, nil)
+	err := p.do(core.LogChange{Truncate: true, To: 5}, nil)
 	if err == nil {
 		b := batch.NewBuilder(batch.Compression{})
 		b.Add(1000, []byte("key"), []byte("value"))

@@ -42,7 +42,7 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 			return 0, err
 		}
 	}
-	if future.LogEnd() < l.LogEnd() && !future.RoomFor(storage.Moves, moveChunk) {
+	if future.LogEnd() < l.LogEnd() && !future.HasSpaceFor(storage.Moves, moveChunk) {
 		return 0, errMoveFull
 	}
 	records, err := readChunk(l, future.LogEnd())

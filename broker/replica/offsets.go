@@ -26,25 +26,25 @@ type OffsetQuery struct {
 	// Consumer is true if the query comes from a client, which sees only what Isolation allows. Brokers see up to the log end offset.
 	Consumer  bool
 	Isolation Isolation
-	// Anywhere allows a follower to respond, for tools that compare replicas (ListOffsetsRequest.DEBUGGING_REPLICA_ID).
-	Anywhere bool
+	// AllowFollower allows a follower to respond, for tools that compare replicas (ListOffsetsRequest.DEBUGGING_REPLICA_ID).
+	AllowFollower bool
 	// LeaderEpoch is the leader epoch known to the client, or kafka.NoEpoch if the request omits it.
 	LeaderEpoch kafka.LeaderEpoch
 }
 
-// OffsetAnswer is an offset with the timestamp and leader epoch of its record. An unknown value is -1, and all values are -1 if no record matches.
-type OffsetAnswer struct {
+// OffsetResult is an offset with the timestamp and leader epoch of its record. An unknown value is -1, and all values are -1 if no record matches.
+type OffsetResult struct {
 	Offset      kafka.Offset
 	TimestampMs int64
 	Epoch       kafka.LeaderEpoch
 }
 
-var noOffsetResult = OffsetAnswer{Offset: kafka.NoOffset, TimestampMs: noTimestamp, Epoch: kafka.NoEpoch}
+var noOffsetResult = OffsetResult{Offset: kafka.NoOffset, TimestampMs: noTimestamp, Epoch: kafka.NoEpoch}
 
 // ListOffset looks up an offset by timestamp (Partition.fetchOffsetForTimestamp in Apache Kafka). After an election, the previous leader may have
 // returned offsets above the new leader's high watermark, until that reaches the start of the new epoch. During that time ListOffset returns
 // OFFSET_NOT_AVAILABLE rather than an offset that moves backward (KIP-207).
-func (p *Partition) ListOffset(q OffsetQuery) (OffsetAnswer, error) {
+func (p *Partition) ListOffset(q OffsetQuery) (OffsetResult, error) {
 	epoch, epochStart, err := p.listOffsetEpoch(q)
 	if err != nil {
 		return noOffsetResult, err
@@ -65,10 +65,10 @@ func (p *Partition) ListOffset(q OffsetQuery) (OffsetAnswer, error) {
 		if unsettled {
 			return noOffsetResult, unavailable()
 		}
-		return OffsetAnswer{Offset: end, TimestampMs: noTimestamp, Epoch: epoch}, nil
+		return OffsetResult{Offset: end, TimestampMs: noTimestamp, Epoch: epoch}, nil
 	case Earliest, EarliestLocal:
 		start := p.Log().LogStart()
-		return OffsetAnswer{Offset: start, TimestampMs: noTimestamp, Epoch: p.Log().EpochAt(start)}, nil
+		return OffsetResult{Offset: start, TimestampMs: noTimestamp, Epoch: p.Log().EpochAt(start)}, nil
 	case LatestTiered:
 		return noOffsetResult, nil // nothing is in remote storage
 	}
@@ -93,7 +93,7 @@ func (p *Partition) listOffsetEpoch(q OffsetQuery) (kafka.LeaderEpoch, kafka.Off
 	switch {
 	case err == nil:
 		return l.Epoch(), l.EpochStart(), nil
-	case !q.Anywhere || p.leader != nil || p.Log() == nil:
+	case !q.AllowFollower || p.leader != nil || p.Log() == nil:
 		return kafka.NoEpoch, kafka.NoOffset, err
 	}
 	return p.epoch, kafka.NoOffset, p.checkEpoch(q.LeaderEpoch)
@@ -116,11 +116,11 @@ func (p *Partition) EpochEnd(current, wanted kafka.LeaderEpoch) (kafka.EpochOffs
 }
 
 // search looks up a record by timestamp.
-func search(l *storage.Log, timestampMs int64) (OffsetAnswer, error) {
+func search(l *storage.Log, timestampMs int64) (OffsetResult, error) {
 	find := l.OffsetForTimestamp
 	if timestampMs == MaxTimestamp {
 		find = func(int64) (storage.TimestampOffset, error) { return l.OffsetOfMaxTimestamp() }
 	}
 	r, err := find(timestampMs)
-	return OffsetAnswer{Offset: r.Offset, TimestampMs: r.TimestampMs, Epoch: r.Epoch}, err
+	return OffsetResult{Offset: r.Offset, TimestampMs: r.TimestampMs, Epoch: r.Epoch}, err
 }

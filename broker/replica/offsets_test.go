@@ -26,14 +26,14 @@ func TestListOffset(t *testing.T) {
 	p := w.partition("orders")
 	for name, c := range map[string]struct {
 		query OffsetQuery
-		want  OffsetAnswer
+		want  OffsetResult
 	}{
-		"latest, for a consumer": {OffsetQuery{TimestampMs: Latest, Consumer: true}, OffsetAnswer{2, -1, 0}},
-		"latest, for a broker":   {OffsetQuery{TimestampMs: Latest}, OffsetAnswer{3, -1, 0}},
-		"earliest":               {OffsetQuery{TimestampMs: Earliest, Consumer: true}, OffsetAnswer{0, -1, 0}},
-		"by timestamp":           {OffsetQuery{TimestampMs: 1000, Consumer: true}, OffsetAnswer{0, 1000, 0}},
+		"latest, for a consumer": {OffsetQuery{TimestampMs: Latest, Consumer: true}, OffsetResult{2, -1, 0}},
+		"latest, for a broker":   {OffsetQuery{TimestampMs: Latest}, OffsetResult{3, -1, 0}},
+		"earliest":               {OffsetQuery{TimestampMs: Earliest, Consumer: true}, OffsetResult{0, -1, 0}},
+		"by timestamp":           {OffsetQuery{TimestampMs: 1000, Consumer: true}, OffsetResult{0, 1000, 0}},
 		"future timestamp":       {OffsetQuery{TimestampMs: 1001, Consumer: true}, noOffsetResult},
-		"max timestamp":          {OffsetQuery{TimestampMs: MaxTimestamp, Consumer: true}, OffsetAnswer{0, 1000, 0}},
+		"max timestamp":          {OffsetQuery{TimestampMs: MaxTimestamp, Consumer: true}, OffsetResult{0, 1000, 0}},
 		"latest tiered":          {OffsetQuery{TimestampMs: LatestTiered, Consumer: true}, noOffsetResult},
 	} {
 		t.Run(name, func(t *testing.T) {

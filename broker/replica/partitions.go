@@ -36,7 +36,7 @@ type Config struct {
 	Incarnations Incarnations
 	// Peers connects to the leaders of the partitions that this broker follows, and Fetch configures the fetches.
 	Peers Peers
-	Fetch FetchRules
+	Fetch FetchConfig
 	// RackAware redirects consumers to a replica in their rack (replica.selector.class is RackAwareReplicaSelector).
 	RackAware bool
 	// AcksAllWhileUnconfirmed rejects records with acks=0 or acks=1 while the image is unconfirmed (kvorum.serve.without.quorum.acks.all).
@@ -68,7 +68,7 @@ type Partitions struct {
 	brokerEpoch          func() kafka.BrokerEpoch
 	isrs, dirAssignments *reports
 	peers                Peers
-	rules                FetchRules
+	rules                FetchConfig
 	rackAware            bool
 	// leaderThrottle and followerThrottle are the leader-side and follower-side replication throttles.
 	leaderThrottle, followerThrottle *throttle
@@ -84,7 +84,7 @@ type Partitions struct {
 	// lastSettings is a cache that saves TopicConfig from parsing a topic's configs again for each of its partitions.
 	lastSettings  atomic.Pointer[settings]
 	straysScanned bool // the scan for stray logs has run
-	// unconfirmed is true while no live quorum has confirmed the image. See Distrust.
+	// unconfirmed is true while no live quorum has confirmed the image. See MarkUnconfirmed.
 	unconfirmed atomic.Bool
 	acksAll     bool                  // require acks=all while unconfirmed
 	lease       atomic.Pointer[lease] // nil if stall detection is not running
@@ -196,7 +196,7 @@ func (ps *Partitions) hint(err error, tp kafka.TopicPartition) CurrentLeader {
 func (ps *Partitions) failed(p *Partition, err error) error {
 	var wire *errors.Error
 	if stderrors.As(err, &wire) {
-		return err // keep err itself, which may have details such as the record errors of a *batch.Refusal
+		return err // keep err itself, which may have details such as the record errors of a *batch.Rejection
 	}
 	ps.logger.Error("partition failed", "partition", p.name, "error", err)
 	return errors.KafkaStorageError.Err()

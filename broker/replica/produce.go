@@ -126,7 +126,7 @@ func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <
 	if !unacknowledged(out) {
 		return
 	}
-	began := ps.clock.Now()
+	start := ps.clock.Now()
 	if o.Appended != nil {
 		o.Appended()
 	}
@@ -147,7 +147,7 @@ func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <
 			expire(out)
 		}
 	}
-	waited := ps.clock.Now().Sub(began)
+	waited := ps.clock.Now().Sub(start)
 	for i := range out {
 		out[i].Waited = waited
 	}

@@ -28,13 +28,13 @@ func (a assignment) name() kafka.TopicPartition {
 //
 // The first call compares the names of all logs on disk with the image. A log whose topic is unknown, or that is not assigned to this broker, is
 // renamed to a stray. A log that turns out to belong to an earlier topic of the same name becomes a stray when it is opened. The image must therefore
-// have been confirmed by a live quorum. For unconfirmed images, see Distrust.
+// have been confirmed by a live quorum. For unconfirmed images, see MarkUnconfirmed.
 //
 // The logs of deleted topics may be retained for a while, and are restored if the same topic reappears.
 func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 	ps.publish(c, im, func(gone []removedLog) error {
 		var deleted []kafka.TopicPartition
-		var kept []storage.Kept
+		var kept []storage.RetainedLog
 		for _, g := range gone {
 			if g.kept != nil {
 				kept = append(kept, *g.kept)
@@ -42,7 +42,7 @@ func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 				deleted = append(deleted, g.TopicPartition)
 			}
 		}
-		return stderrors.Join(ps.dirs.Delete(deleted...), ps.dirs.Keep(ps.keepDeleted.Milliseconds(), kept...))
+		return stderrors.Join(ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
 	})
 }
 
@@ -62,7 +62,7 @@ func (ps *Partitions) PublishSnapshot(c *image.Changes, im *image.Image) {
 // removedLog is a log that a new image no longer assigns to this broker. kept is set if its topic was deleted and the log must be retained for a while.
 type removedLog struct {
 	kafka.TopicPartition
-	kept *storage.Kept
+	kept *storage.RetainedLog
 }
 
 // publish applies an image. It calls removeLogs with the logs that the image no longer assigns to this broker.
@@ -117,8 +117,8 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 }
 
 // retainedInfo returns the metadata needed to restore a partition of a deleted topic.
-func retainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *storage.Kept {
-	k := &storage.Kept{
+func retainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *storage.RetainedLog {
+	k := &storage.RetainedLog{
 		Topic: t.Name, TopicID: t.ID, Partition: id, Partitions: t.PartitionCount(),
 		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,
 	}
@@ -268,8 +268,8 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	where := usable(wanted)
 	config := set.of(p.name.Topic).log
 	unconfirmed := ps.unconfirmed.Load()
-	if _, there := ps.dirs.Where(p.name); !there {
-		if !core.MayMake(unconfirmed) {
+	if _, exists := ps.dirs.DirectoryOf(p.name); !exists {
+		if !core.MayCreateLog(unconfirmed) {
 			return errUnconfirmed
 		}
 		if err := ps.restoreRetained(p); err != nil {
@@ -284,7 +284,7 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 		assigned = where
 	}
 	expected := ps.dirs.Expected(p.name, p.topicID, assigned)
-	if _, there := ps.dirs.Where(p.name); !there {
+	if _, exists := ps.dirs.DirectoryOf(p.name); !exists {
 		p.missing(expected)
 	}
 	l, err := ps.dirs.Create(p.name, p.topicID, config, where)
@@ -320,7 +320,7 @@ func usable(assigned kafka.DirectoryID) kafka.DirectoryID {
 
 // reportDirectory reports the log directory that holds a replica to the controllers, if the image has a different one.
 func (ps *Partitions) reportDirectory(p *Partition, a assignment, im *image.Image) {
-	if dir, ok := ps.dirs.Where(p.name); ok && dir != a.state.Directory(ps.self) && !im.MetadataVersion().Before(image.MV37IV2) {
+	if dir, ok := ps.dirs.DirectoryOf(p.name); ok && dir != a.state.Directory(ps.self) && !im.MetadataVersion().Before(image.MV37IV2) {
 		ps.dirAssignments.assign(p, dir)
 	}
 }
@@ -328,7 +328,7 @@ func (ps *Partitions) reportDirectory(p *Partition, a assignment, im *image.Imag
 // restoreRetained restores the log that was retained when the partition's topic was deleted, if there is one. Other replicas may rely on its records, so no
 // new log is created in its place if the restore fails.
 func (ps *Partitions) restoreRetained(p *Partition) error {
-	_, err := ps.dirs.Revive(p.name, p.topicID)
+	_, err := ps.dirs.Restore(p.name, p.topicID)
 	if err != nil {
 		ps.logger.Error("cannot restore the retained log of a deleted topic", "partition", p.name, "error", err)
 	}

@@ -49,7 +49,7 @@ func (ps *Partitions) runRepairs(ctx context.Context) {
 			return
 		case <-timer.C():
 		}
-		if ps.dirs.EverDamaged() {
+		if ps.dirs.SawCorruption() {
 			r.repairAll(ctx)
 		}
 		timer.Reset(repairScanInterval)
@@ -69,9 +69,9 @@ func (r *repairs) repairAll(ctx context.Context) {
 // maybeRepair repairs a partition if it is corrupt, can be repaired, and is not backing off.
 func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	a := r.ps.repairState(p)
-	remedy := a.Remedy()
-	if remedy == core.NoRemedy {
-		if a.Begun && a.Leader == a.Self && !a.Closed {
+	remedy := a.Method()
+	if remedy == core.NoRepair {
+		if a.CopyExists && a.Leader == a.Self && !a.Closed {
 			r.ps.dropCopy(p) // the log is not compacted while a copy exists
 		}
 		return
@@ -105,25 +105,25 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 }
 
 // repairState returns the state that decides whether a partition needs repair. A partition that is moving to another log directory is not repaired.
-func (ps *Partitions) repairState(p *Partition) core.Ailment {
-	none := core.Ailment{Self: ps.self, Leader: kafka.NoLeader}
+func (ps *Partitions) repairState(p *Partition) core.RepairState {
+	none := core.RepairState{Self: ps.self, Leader: kafka.NoLeader}
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
-	damage, begun := ps.dirs.DamageIn(p.name), ps.dirs.Repairing(p.name)
-	if _, future := ps.dirs.FutureIn(p.name); damage == nil && !begun || future && !begun || p.cold.Load() != nil || state == nil ||
+	corruption, begun := ps.dirs.CorruptionIn(p.name), ps.dirs.Repairing(p.name)
+	if _, future := ps.dirs.FutureIn(p.name); corruption == nil && !begun || future && !begun || p.cold.Load() != nil || state == nil ||
 		!hosts(state, ps.self) {
 		return none
 	}
-	a := core.Ailment{Unconfirmed: ps.unconfirmed.Load(), Self: ps.self, Leader: state.Leader, Begun: begun}
+	a := core.RepairState{Unconfirmed: ps.unconfirmed.Load(), Self: ps.self, Leader: state.Leader, CopyExists: begun}
 	l := p.Log()
 	switch {
-	case l == nil && damage == nil, l != nil && p.fault() != nil:
+	case l == nil && corruption == nil, l != nil && p.fault() != nil:
 		return none // the log is being opened, or its directory has failed
 	case l == nil:
 		a.Closed = true
 	default:
 		a.HighWatermark = l.HighWatermark()
-		if damage != nil {
-			a.Damaged, a.From = true, damage.From
+		if corruption != nil {
+			a.Corrupt, a.From = true, corruption.From
 		}
 	}
 	return a
@@ -142,7 +142,7 @@ func (ps *Partitions) dropCopy(p *Partition) {
 }
 
 // repair fetches the records that the copy lacks, and replaces the corrupt log with the copy.
-func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.Remedy) error {
+func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.RepairMethod) error {
 	c, err := ps.newRepairCopy(ctx, p, remedy)
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func (r directPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 func (r directPeer) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.FetchResponse {
 	o := FetchOptions{
 		Replica: kafka.BrokerID(req.ReplicaState.ID), BrokerEpoch: kafka.BrokerEpoch(req.ReplicaState.Epoch), MinBytes: 1,
-		MaxBytes: int(req.MaxBytes), Anywhere: true,
+		MaxBytes: int(req.MaxBytes), AllowFollower: true,
 	}
 	resp := kmsg.NewPtrFetchResponse()
 	resp.Version = 17
@@ -69,15 +69,15 @@ func (r directPeer) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.Fet
 }
 
 func (r directPeer) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsResponse {
-	asked := req.Topics[0].Partitions[0]
-	p, err := r.leader.ps.Lookup(tp(req.Topics[0].Topic, int(asked.Partition)))
+	requested := req.Topics[0].Partitions[0]
+	p, err := r.leader.ps.Lookup(tp(req.Topics[0].Topic, int(requested.Partition)))
 	found := noOffsetResult
 	if err == nil {
-		found, err = p.ListOffset(OffsetQuery{TimestampMs: asked.Timestamp, LeaderEpoch: kafka.LeaderEpoch(asked.CurrentLeaderEpoch)})
+		found, err = p.ListOffset(OffsetQuery{TimestampMs: requested.Timestamp, LeaderEpoch: kafka.LeaderEpoch(requested.CurrentLeaderEpoch)})
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: req.Topics[0].Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{
-		{Partition: asked.Partition, ErrorCode: int16(errors.CodeOf(err)), Offset: int64(found.Offset)}}}}
+		{Partition: requested.Partition, ErrorCode: int16(errors.CodeOf(err)), Offset: int64(found.Offset)}}}}
 	return resp
 }
 
@@ -115,7 +115,7 @@ func (w *pair) publish(records ...record.Record) {
 // connect must be called after each start of the follower.
 func (w *pair) connect() {
 	w.follower.ps.peers = directPeer{w.leader}
-	w.follower.ps.rules = FetchRules{Fetchers: 1, MaxBytes: 500, AnswerBytes: 10 << 20, MinBytes: 1, Timeout: testTimeout}
+	w.follower.ps.rules = FetchConfig{Fetchers: 1, MaxBytes: 500, ResponseBytes: 10 << 20, MinBytes: 1, Timeout: testTimeout}
 	w.repairs = &repairs{ps: w.follower.ps, backoffs: map[*Partition]*repairBackoff{}}
 	w.publish(&record.RegisterBrokerRecord{BrokerID: other, BrokerEpoch: epochOf(other), IncarnationID: kafka.UUID{2},
 		EndPoints: []record.Endpoint{{Name: "INTERNAL", Host: "broker2", Port: 9092}}})
@@ -147,7 +147,7 @@ func (w *pair) sync(t *testing.T) {
 		if err != nil || got.Err != nil {
 			t.Fatal(err, got.Err)
 		}
-		if _, err := p.applyResponse(q.Ask, core.Answer{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
+		if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
 			Records: len(data) > 0}, data); err != nil {
 			t.Fatal(err)
 		}
@@ -190,7 +190,7 @@ func (w *pair) maybeRepair(t *testing.T) { w.repairs.maybeRepair(t.Context(), w.
 func (w *pair) checkLogsMatch(t *testing.T) {
 	t.Helper()
 	want, got := w.leader.ps.known(tp("orders", 0)).Log(), w.replica(t).Log()
-	if got == nil || got.LogEnd() != want.LogEnd() || got.Damage() != nil {
+	if got == nil || got.LogEnd() != want.LogEnd() || got.Corruption() != nil {
 		t.Fatalf("the follower's log does not match the leader's, which ends at %d: %+v", want.LogEnd(), got)
 	}
 	if a, b := content(t, want), content(t, got); !bytes.Equal(a, b) {
@@ -308,7 +308,7 @@ func TestTruncatedCopyIsNotSwappedIn(t *testing.T) {
 	w := newPair(t)
 	w.publish(elect("orders", 0, other)) // epoch 1 has no records
 	w.publish(elect("orders", 0, other))
-	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.Beside)
+	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.CopyAsConsumer)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -364,7 +364,7 @@ func TestLowDiskKeepsInSyncCopy(t *testing.T) {
 		w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
 		w.restart(t, false)
 		p := w.replica(t)
-		c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.Instead)
+		c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.CopyAsReplica)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -393,7 +393,7 @@ func (w *pair) restart(t *testing.T, unconfirmed bool) {
 	}
 	w.follower.start(nil)
 	if unconfirmed {
-		w.follower.ps.Distrust()
+		w.follower.ps.MarkUnconfirmed()
 	}
 	w.follower.ps.Publish(image.Diff(image.Empty(), w.follower.image), w.follower.image)
 	w.connect()

@@ -18,12 +18,12 @@ import (
 type repairCopy struct {
 	ps       *Partitions
 	p        *Partition
-	remedy   core.Remedy
+	remedy   core.RepairMethod
 	source   kafka.BrokerID
 	link     Link
 	log      *storage.Log // the copy
 	follower *core.Follower
-	progress core.Mending // used only with core.Instead
+	progress core.RepairProgress // used only with core.CopyAsReplica
 	// committed is true if the copy has reached the high watermark of the last response.
 	committed bool
 }
@@ -36,7 +36,7 @@ var errRepairFull = stderrors.New("not enough disk space in the log directory fo
 var errRepairWaits = stderrors.New("not enough disk space in the log directory; the repair copy is kept until space is freed")
 
 // newRepairCopy connects to the leader of a partition. The caller must close the link.
-func (ps *Partitions) newRepairCopy(ctx context.Context, p *Partition, remedy core.Remedy) (*repairCopy, error) {
+func (ps *Partitions) newRepairCopy(ctx context.Context, p *Partition, remedy core.RepairMethod) (*repairCopy, error) {
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
 	if state == nil || state.Leader < 0 || state.Leader == ps.self {
 		return nil, errLeaderChanged
@@ -73,18 +73,18 @@ func (ps *Partitions) copyOf(p *Partition) (*storage.Log, error) {
 }
 
 func (c *repairCopy) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := clock.WithPatience(ctx, c.ps.rules.Timeout)
+	ctx, cancel := clock.WithIdleTimeout(ctx, c.ps.rules.Timeout)
 	defer cancel()
 	return c.link.Do(ctx, req)
 }
 
 // fetch sends one fetch, applies the response, and returns the number of record bytes received.
 func (c *repairCopy) fetch(ctx context.Context) (int, error) {
-	asked, ok := c.follower.Ask(positionOf(c.log))
+	requested, ok := c.follower.NextFetch(positionOf(c.log))
 	if !ok {
 		return 0, errLeaderChanged
 	}
-	req, err := c.request(asked)
+	req, err := c.request(requested)
 	if err != nil {
 		return 0, err
 	}
@@ -96,12 +96,12 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	d, ok := c.follower.Take(asked, a, positionOf(c.log), epochEndsOf(c.log))
+	d, ok := c.follower.HandleResponse(requested, a, positionOf(c.log), epochEndsOf(c.log))
 	if !ok {
 		return 0, errLeaderChanged
 	}
-	if !c.log.RoomFor(storage.Moves, len(records)) {
-		if c.remedy == core.Instead && c.log.LogEnd() >= a.HighWatermark {
+	if !c.log.HasSpaceFor(storage.Moves, len(records)) {
+		if c.remedy == core.CopyAsReplica && c.log.LogEnd() >= a.HighWatermark {
 			return 0, errRepairWaits
 		}
 		return 0, errRepairFull
@@ -119,10 +119,10 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 
 // request builds a fetch from the end of the copy. It fetches as a consumer while the corrupt log is still following the leader, and as the replica
 // if there is no such log.
-func (c *repairCopy) request(asked core.Ask) (*kmsg.FetchRequest, error) {
+func (c *repairCopy) request(requested core.FetchRequest) (*kmsg.FetchRequest, error) {
 	req, rules := kmsg.NewPtrFetchRequest(), &c.ps.rules
 	req.ReplicaID = int32(Consumer)
-	if c.remedy == core.Instead {
+	if c.remedy == core.CopyAsReplica {
 		epoch := c.ps.brokerEpoch()
 		if epoch == kafka.NoBrokerEpoch {
 			return nil, errors.New(errors.StaleBrokerEpoch, "the broker is not registered")
@@ -132,9 +132,9 @@ func (c *repairCopy) request(asked core.Ask) (*kmsg.FetchRequest, error) {
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(rules.MaxWait.Milliseconds()), rules.MinBytes, rules.MaxBytes
 	t, p := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
 	t.Topic, t.TopicID = c.p.name.Topic, c.p.topicID
-	p.Partition, p.PartitionMaxBytes, p.FetchOffset = int32(c.p.name.Partition), rules.MaxBytes, int64(asked.Offset)
-	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(asked.LeaderEpoch), int32(asked.LastEpoch)
-	if c.remedy == core.Instead {
+	p.Partition, p.PartitionMaxBytes, p.FetchOffset = int32(c.p.name.Partition), rules.MaxBytes, int64(requested.Offset)
+	p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(requested.LeaderEpoch), int32(requested.LastEpoch)
+	if c.remedy == core.CopyAsReplica {
 		p.LogStartOffset = int64(c.log.LogStart())
 	}
 	t.Partitions = append(t.Partitions, p)
@@ -143,15 +143,15 @@ func (c *repairCopy) request(asked core.Ask) (*kmsg.FetchRequest, error) {
 }
 
 // read extracts the single partition from a Fetch response.
-func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.Answer, []byte, error) {
-	answer, ok := resp.(*kmsg.FetchResponse)
-	if !ok || answer.Version < minFetchVersion || answer.ErrorCode == 0 && (len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1) {
-		return core.Answer{}, nil, fmt.Errorf("invalid Fetch response: expected version %d or later and exactly one partition", minFetchVersion)
+func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchResponse, []byte, error) {
+	response, ok := resp.(*kmsg.FetchResponse)
+	if !ok || response.Version < minFetchVersion || response.ErrorCode == 0 && (len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1) {
+		return core.FetchResponse{}, nil, fmt.Errorf("invalid Fetch response: expected version %d or later and exactly one partition", minFetchVersion)
 	}
-	if err := errors.Code(answer.ErrorCode).Err(); err != nil {
-		return core.Answer{}, nil, fmt.Errorf("fetch rejected: %w", err)
+	if err := errors.Code(response.ErrorCode).Err(); err != nil {
+		return core.FetchResponse{}, nil, fmt.Errorf("fetch rejected: %w", err)
 	}
-	p := &answer.Topics[0].Partitions[0]
+	p := &response.Topics[0].Partitions[0]
 	switch code := errors.Code(p.ErrorCode); code {
 	case errors.None:
 		return toCoreResponse(p), p.RecordBatches, nil
@@ -162,14 +162,14 @@ func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.Answer,
 		}
 		return a, nil, err
 	case errors.FencedLeaderEpoch, errors.UnknownLeaderEpoch, errors.NotLeaderOrFollower:
-		return core.Answer{}, nil, errLeaderChanged
+		return core.FetchResponse{}, nil, errLeaderChanged
 	default:
-		return core.Answer{}, nil, fmt.Errorf("leader %d rejected the fetch: %w", c.source, code.Err())
+		return core.FetchResponse{}, nil, fmt.Errorf("leader %d rejected the fetch: %w", c.source, code.Err())
 	}
 }
 
 // do applies the core's decision to the copy.
-func (c *repairCopy) do(d core.Deed, records []byte) error {
+func (c *repairCopy) do(d core.LogChange, records []byte) error {
 	if err := c.ps.backstop.preserve(c.log, d.To, d.Discards); err != nil {
 		return err
 	}
@@ -186,10 +186,10 @@ func (c *repairCopy) do(d core.Deed, records []byte) error {
 
 // updateTarget determines the offset that the copy must reach, if it is fetched in place of a log that cannot be opened.
 func (c *repairCopy) updateTarget(ctx context.Context) error {
-	if c.remedy != core.Instead {
+	if c.remedy != core.CopyAsReplica {
 		return nil
 	}
-	if c.progress.Fetched(); !c.progress.Asks() {
+	if c.progress.Fetched(); !c.progress.NeedsLeaderEnd() {
 		return nil
 	}
 	end, ok, err := c.ps.listOffset(c.p.name, c.follower.Epoch(), Latest,
@@ -202,8 +202,8 @@ func (c *repairCopy) updateTarget(ctx context.Context) error {
 
 // readyToSwap reports whether the swap may be attempted.
 func (c *repairCopy) readyToSwap() bool {
-	if c.remedy == core.Instead {
-		return c.progress.Whole(c.log.LogEnd())
+	if c.remedy == core.CopyAsReplica {
+		return c.progress.Complete(c.log.LogEnd())
 	}
 	return c.committed && !c.ps.dirs.BeingCleaned(c.p.Log())
 }
@@ -214,7 +214,7 @@ func (c *repairCopy) swap() (bool, error) {
 	if err := c.log.Flush(); err != nil { // so that little remains to flush while requests are blocked
 		return false, err
 	}
-	if c.remedy == core.Instead {
+	if c.remedy == core.CopyAsReplica {
 		return c.swapUnopenable()
 	}
 	p, dirs := c.p, c.ps.dirs

@@ -115,11 +115,11 @@ func (ps *Partitions) sendISRs(ctx context.Context, batch map[*Partition]*core.P
 		ps.logger.Error("cannot write an ISR change to the journal, not sending it", "partition", p.name, "error", err)
 	}
 	req := ps.alterPartition(batch, failed)
-	answers := map[partitionKey]core.Answered{}
+	responses := map[partitionKey]core.AlterPartitionResult{}
 	if len(req.Topics) > 0 {
 		resp, err := ps.controller.Do(ctx, req)
 		if alter, ok := resp.(*kmsg.AlterPartitionResponse); err == nil && ok && alter.ErrorCode == 0 {
-			answers = answersOf(alter)
+			responses = answersOf(alter)
 		} else if ok {
 			err = errors.Code(alter.ErrorCode).Err()
 		}
@@ -127,15 +127,15 @@ func (ps *Partitions) sendISRs(ctx context.Context, batch map[*Partition]*core.P
 			ps.logger.Warn("AlterPartition request failed", "partitions", len(batch), "error", err)
 		}
 	}
-	return ps.deliverResults(batch, answers)
+	return ps.deliverResults(batch, responses)
 }
 
 // deliverResults removes the withdrawn proposals from the journal and then delivers the result to each partition. It returns false if some proposals
 // must be resent.
-func (ps *Partitions) deliverResults(batch map[*Partition]*core.Proposal, answers map[partitionKey]core.Answered) bool {
-	all, withdrawn := make(map[*Partition]core.Answered, len(batch)), map[*Partition]*core.Proposal{}
+func (ps *Partitions) deliverResults(batch map[*Partition]*core.Proposal, responses map[partitionKey]core.AlterPartitionResult) bool {
+	all, withdrawn := make(map[*Partition]core.AlterPartitionResult, len(batch)), map[*Partition]*core.Proposal{}
 	for p, change := range batch {
-		a, ok := answers[partitionKey{p.topicID, p.name.Partition}]
+		a, ok := responses[partitionKey{p.topicID, p.name.Partition}]
 		if !ok {
 			a.Outcome = core.Failed
 		}
@@ -207,11 +207,11 @@ func (ps *Partitions) encodeProposal(p *Partition, change *core.Proposal) kmsg.A
 	return out
 }
 
-func answersOf(resp *kmsg.AlterPartitionResponse) map[partitionKey]core.Answered {
-	out := map[partitionKey]core.Answered{}
+func answersOf(resp *kmsg.AlterPartitionResponse) map[partitionKey]core.AlterPartitionResult {
+	out := map[partitionKey]core.AlterPartitionResult{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			out[partitionKey{t.TopidID, kafka.PartitionID(p.Partition)}] = core.Answered{
+			out[partitionKey{t.TopidID, kafka.PartitionID(p.Partition)}] = core.AlterPartitionResult{
 				Outcome: core.OutcomeOf(errors.Code(p.ErrorCode)), PartitionEpoch: kafka.PartitionEpoch(p.PartitionEpoch)}
 		}
 	}
@@ -225,7 +225,7 @@ func (p *Partition) proposes(change *core.Proposal) bool {
 	return p.leader != nil && p.leader.Proposed() == change
 }
 
-func (p *Partition) answered(a core.Answered) {
+func (p *Partition) answered(a core.AlterPartitionResult) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.step(a)

@@ -33,16 +33,16 @@ func (w *world) answer(code errors.Code) kmsg.AlterPartitionRequestTopicPartitio
 	if req.BrokerID != int32(self) || req.BrokerEpoch != int64(epochOf(self)) || len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 {
 		w.t.Fatalf("unexpected request %+v", req)
 	}
-	asked := req.Topics[0].Partitions[0]
+	requested := req.Topics[0].Partitions[0]
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	t := kmsg.NewAlterPartitionResponseTopic()
 	t.TopidID = req.Topics[0].TopicID
 	p := kmsg.NewAlterPartitionResponseTopicPartition()
-	p.Partition, p.ErrorCode, p.PartitionEpoch = asked.Partition, int16(code), asked.PartitionEpoch+1
+	p.Partition, p.ErrorCode, p.PartitionEpoch = requested.Partition, int16(code), requested.PartitionEpoch+1
 	t.Partitions = append(t.Partitions, p)
 	resp.Topics = append(resp.Topics, t)
 	w.answers <- resp
-	return asked
+	return requested
 }
 
 func TestAFollowerJoinsTheISR(t *testing.T) {
@@ -52,11 +52,11 @@ func TestAFollowerJoinsTheISR(t *testing.T) {
 	w.mustProduce("orders", 3)
 	w.follow(other, from("orders", 0, 3))
 	for _, code := range []errors.Code{errors.NotController, errors.None} {
-		asked := w.answer(code)
-		if !slices.Equal(asked.NewISR, []int32{1, 2}) || asked.LeaderEpoch != 0 || asked.PartitionEpoch != 1 {
-			t.Fatalf("unexpected ISR change %+v", asked)
+		requested := w.answer(code)
+		if !slices.Equal(requested.NewISR, []int32{1, 2}) || requested.LeaderEpoch != 0 || requested.PartitionEpoch != 1 {
+			t.Fatalf("unexpected ISR change %+v", requested)
 		}
-		if e := asked.NewEpochISR; e[0].BrokerEpoch != int64(epochOf(self)) || e[1].BrokerEpoch != int64(epochOf(other)) {
+		if e := requested.NewEpochISR; e[0].BrokerEpoch != int64(epochOf(self)) || e[1].BrokerEpoch != int64(epochOf(other)) {
 			t.Fatalf("unexpected broker epochs %+v", e)
 		}
 	}

@@ -12,8 +12,7 @@ import (
 )
 
 // reportDirsAfterUpgrade reports the directories of all replicas if c raises the metadata.version to one that supports directory assignments.
-// Normally a replica's
-// directory is reported when its log is opened, which may have been long before the upgrade.
+// Normally a replica's directory is reported when its log is opened, which may have been long before the upgrade.
 func (ps *Partitions) reportDirsAfterUpgrade(c *image.Changes, im *image.Image) {
 	first := c.Old.At().Offset < 0
 	if first || !c.Old.MetadataVersion().Before(image.MV37IV2) || im.MetadataVersion().Before(image.MV37IV2) {
@@ -21,7 +20,7 @@ func (ps *Partitions) reportDirsAfterUpgrade(c *image.Changes, im *image.Image) 
 	}
 	for _, p := range ps.Hosted() {
 		state := im.Partition(p.topicID, p.name.Partition)
-		if dir, ok := ps.dirs.Where(p.name); ok && state != nil && state.Directory(ps.self) != dir {
+		if dir, ok := ps.dirs.DirectoryOf(p.name); ok && state != nil && state.Directory(ps.self) != dir {
 			ps.dirAssignments.assign(p, dir)
 		}
 	}
@@ -36,9 +35,9 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 	}
 	req := ps.assignments(batch)
 	resp, err := ps.controller.Do(ctx, req)
-	answer, ok := resp.(*kmsg.AssignReplicasToDirsResponse)
+	response, ok := resp.(*kmsg.AssignReplicasToDirsResponse)
 	if err == nil && ok {
-		err = errors.Code(answer.ErrorCode).Err()
+		err = errors.Code(response.ErrorCode).Err()
 	}
 	if err != nil || !ok {
 		// Log each error only once, because a broker that is not registered yet is rejected ten times per second.
@@ -51,7 +50,7 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 	}
 	ps.dirAssignments.lastError = ""
 	taken := map[partitionKey]errors.Code{}
-	for _, d := range answer.Directories {
+	for _, d := range response.Directories {
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
 				taken[partitionKey{t.TopicID, kafka.PartitionID(p.Partition)}] = errors.Code(p.ErrorCode)

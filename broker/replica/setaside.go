@@ -39,7 +39,7 @@ type blockage struct {
 
 func newBackstop(ps *Partitions, fs vfs.FS) *Backstop {
 	b := &Backstop{SetAsideStore: storage.NewSetAsideStore(fs), ps: ps, blocked: map[*Partition]blockage{}}
-	for _, dir := range ps.dirs.Marks() {
+	for _, dir := range ps.dirs.StartupStates() {
 		if dir.Err != nil {
 			continue
 		}
@@ -86,7 +86,7 @@ func (b *Backstop) preserveTail(tail storage.Tail, c core.Commitment) error {
 }
 
 // preserveFollower is preserve for a follower's own log. A failure is reported until an attempt succeeds or the leader epoch changes.
-func (b *Backstop) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.Deed) error {
+func (b *Backstop) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.LogChange) error {
 	l := p.Log()
 	err := b.preserve(l, d.To, d.Discards)
 	b.mu.Lock()

@@ -81,7 +81,7 @@ func TestRecordsAboveAStaleHighWatermarkAreSetAsideWithoutAnAlarm(t *testing.T) 
 func (w *world) diverge(name string, offset kafka.Offset) error {
 	p := w.led(name)
 	q, _ := p.nextFetch()
-	_, err := p.applyResponse(q.Ask, core.Answer{Diverging: kafka.EpochOffset{Epoch: 0, Offset: offset}}, nil)
+	_, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: 0, Offset: offset}}, nil)
 	return err
 }
 

@@ -79,8 +79,8 @@ func testThrottle(t *testing.T) {
 		t.Fatalf("an unthrottled replica waits %v", w)
 	}
 	// A sender that sends whenever it is allowed to achieves the configured rate and no more.
-	began, sent := time.Now(), 2_000
-	for time.Since(began) < time.Minute {
+	start, sent := time.Now(), 2_000
+	for time.Since(start) < time.Minute {
 		if wait := th.exceeded(one); wait > 0 {
 			time.Sleep(wait)
 			continue

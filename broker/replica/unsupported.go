@@ -49,7 +49,7 @@ func (ps *Partitions) applyTiering(p *Partition, im *image.Image, set *settings)
 	p.openMu.Lock()
 	defer p.openMu.Unlock()
 	p.openAndApply(p.pendingIn(im, set))
-	if dir, ok := ps.dirs.Where(p.name); ok && !tiered && !im.MetadataVersion().Before(image.MV37IV2) {
+	if dir, ok := ps.dirs.DirectoryOf(p.name); ok && !tiered && !im.MetadataVersion().Before(image.MV37IV2) {
 		ps.dirAssignments.assign(p, dir) // The image may not show the assignment to the lost directory yet.
 	}
 }

@@ -175,7 +175,7 @@ func TestEveryTopicConfigHasAVerdict(t *testing.T) {
 			got = refused
 		case !reflect.DeepEqual(before, after):
 			got = applied
-		case k.Effect == config.Accepted:
+		case k.Effect == config.Ignored:
 			got = harmless
 		}
 		if _, err := k.Parse(want.value); got != want.verdict || err != nil {

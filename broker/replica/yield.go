@@ -46,7 +46,7 @@ func (p *Partition) Yield(ctx context.Context, corruptAt kafka.Offset) (next kaf
 	if err != nil {
 		return 0, err
 	}
-	return log.AfterDamage(corruptAt), nil
+	return log.AfterCorruption(corruptAt), nil
 }
 
 // resignLeadership makes the controllers elect another leader. It waits for ctx, which is canceled when this broker loses the leadership.
@@ -57,10 +57,10 @@ func (ps *Partitions) resignLeadership(ctx context.Context, p *Partition, im *im
 	}
 	ps.logger.Error("coordinator partition is corrupt, transferring leadership to an intact replica", "partition", p.name)
 	ps.dirAssignments.assign(p, kafka.DirectoryLost)
-	if !clock.Rest(ctx, yieldTimeout) {
+	if !clock.Sleep(ctx, yieldTimeout) {
 		return ctx.Err()
 	}
-	if dir, ok := ps.dirs.Where(p.name); ok {
+	if dir, ok := ps.dirs.DirectoryOf(p.name); ok {
 		ps.dirAssignments.assign(p, dir)
 	}
 	return fmt.Errorf("no other broker became the leader of %s within %v", p.name, yieldTimeout)
@@ -72,8 +72,8 @@ func (ps *Partitions) restoreDirAssignment(p *Partition) {
 	if state == nil || state.Directory(ps.self) != kafka.DirectoryLost || state.Leader == ps.self || p.refused() {
 		return
 	}
-	dir, ok := ps.dirs.Where(p.name)
-	if ok && (state.Leader == kafka.NoLeader || ps.dirs.DamageIn(p.name) == nil && !ps.dirs.Repairing(p.name)) {
+	dir, ok := ps.dirs.DirectoryOf(p.name)
+	if ok && (state.Leader == kafka.NoLeader || ps.dirs.CorruptionIn(p.name) == nil && !ps.dirs.Repairing(p.name)) {
 		ps.dirAssignments.assign(p, dir)
 	}
 }
@@ -85,9 +85,9 @@ func (ps *Partitions) readable(ctx context.Context, p *Partition, id kafka.Broke
 		return false, err
 	}
 	defer link.Close()
-	c := &repairCopy{ps: ps, p: p, remedy: core.Beside, source: id, link: link, follower: core.NewFollower(epoch)}
+	c := &repairCopy{ps: ps, p: p, remedy: core.CopyAsConsumer, source: id, link: link, follower: core.NewFollower(epoch)}
 	for at, end := p.Log().LogStart(), p.HighWatermark(); at < end; {
-		req, err := c.request(core.Ask{Offset: at, LeaderEpoch: epoch, LastEpoch: kafka.NoEpoch})
+		req, err := c.request(core.FetchRequest{Offset: at, LeaderEpoch: epoch, LastEpoch: kafka.NoEpoch})
 		if err != nil {
 			return false, err
 		}
@@ -95,13 +95,13 @@ func (ps *Partitions) readable(ctx context.Context, p *Partition, id kafka.Broke
 		if err != nil {
 			return false, err
 		}
-		answer, records, err := c.read(ctx, resp)
+		response, records, err := c.read(ctx, resp)
 		switch {
 		case errors.CodeOf(err) == errors.CorruptMessage:
 			return false, nil
 		case err != nil:
 			return false, err
-		case len(records) == 0 && answer.HighWatermark >= end: // compaction removed the last records
+		case len(records) == 0 && response.HighWatermark >= end: // compaction removed the last records
 			return true, nil
 		case len(records) == 0:
 			return false, fmt.Errorf("the high watermark of broker %d for %s is still behind the leader's", id, p.name)

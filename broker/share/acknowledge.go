@@ -84,7 +84,7 @@ func (s *Shares) update(k Key, change func(*partition) (core.Ticket, error)) (o 
 }
 
 // Leave releases the records acquired by the member of a closed session. It does not wait for the write.
-func (s *Shares) Leave(l Lost) {
+func (s *Shares) Leave(l ClosedSession) {
 	parts := make([]Part, len(l.Read))
 	for i, p := range l.Read {
 		parts[i].ID, parts[i].Partition = p.topic, p.partition

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/share/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -18,46 +18,46 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Cemetery configures a group's dead-letter topic (KIP-1191).
-type Cemetery struct {
+// DeadLetterTarget configures a group's dead-letter topic (KIP-1191).
+type DeadLetterTarget struct {
 	Topic string // the group's errors.deadletterqueue.topic.name; empty if it has none
-	// Copies is true if dead letters include the key and value of the original record (errors.deadletterqueue.copy.record.enable).
-	Copies bool
+	// CopyRecords is true if dead letters include the key and value of the original record (errors.deadletterqueue.copy.record.enable).
+	CopyRecords bool
 	// Prefix is the required prefix of the topic name (errors.deadletterqueue.topic.name.prefix).
 	Prefix string
-	// Creates is true if a missing topic is created automatically (errors.deadletterqueue.auto.create.topics.enable).
-	Creates bool
+	// AutoCreate is true if a missing topic is created automatically (errors.deadletterqueue.auto.create.topics.enable).
+	AutoCreate bool
 }
 
 // DeadLettersConfig configures DeadLetters.
 type DeadLettersConfig struct {
 	Image    func() *image.Image
 	Replicas Replicas
-	Cemetery func(group string) Cemetery
-	// Takes reports whether a topic accepts dead letters (errors.deadletterqueue.group.enable) and returns its maximum batch size.
-	Takes func(topic string) (ok bool, maxBytes int)
+	Target   func(group string) DeadLetterTarget
+	// Accepts reports whether a topic accepts dead letters (errors.deadletterqueue.group.enable) and returns its maximum batch size.
+	Accepts func(topic string) (ok bool, maxBytes int)
 	// Create creates the topic and returns once it is in the metadata image.
 	Create func(ctx context.Context, topic string) error
-	Dial   courier.Dial
+	Dial   batcher.Dial
 	Clock  clock.Clock
 	Logger *slog.Logger
 }
 
-// DeadLetters produces to the dead-letter topics of share groups, on whichever broker leads them. It implements Undertaker.
+// DeadLetters produces to the dead-letter topics of share groups, on whichever broker leads them. It implements DeadLetterWriter.
 type DeadLetters struct {
 	DeadLettersConfig
-	batches *courier.Couriers[*dlqBatch]
+	batches *batcher.Batcher[*dlqBatch]
 	// Records, Requests and Failures are totals since the broker started.
 	Records, Requests, Failures groupCounter
 }
 
-var _ Undertaker = (*DeadLetters)(nil)
+var _ DeadLetterWriter = (*DeadLetters)(nil)
 
 // NewDeadLetters returns a DeadLetters. The caller must close it.
 func NewDeadLetters(c DeadLettersConfig) *DeadLetters {
-	return &DeadLetters{DeadLettersConfig: c, batches: courier.New(courier.Options[*dlqBatch]{
-		Dial: c.Dial, Carry: produce, Key: func(b *dlqBatch) any { return partitionKey{b.topic.ID, b.partition} },
-		AtOnce: 2, Timeout: connectTimeout + produceTimeout,
+	return &DeadLetters{DeadLettersConfig: c, batches: batcher.New(batcher.Options[*dlqBatch]{
+		Dial: c.Dial, SendBatch: produce, Key: func(b *dlqBatch) any { return partitionKey{b.topic.ID, b.partition} },
+		MaxInFlight: 2, Timeout: connectTimeout + produceTimeout,
 	})}
 }
 
@@ -75,8 +75,8 @@ const (
 	dlqMaxBackoff     = 30 * time.Second
 )
 
-// Bury implements Undertaker.
-func (d *DeadLetters) Bury(ctx context.Context, k Key, from kafka.TopicPartition, letter core.DeadLetter) {
+// WriteDeadLetter implements DeadLetterWriter.
+func (d *DeadLetters) WriteDeadLetter(ctx context.Context, k Key, from kafka.TopicPartition, letter core.DeadLetter) {
 	for next := letter.First; next <= letter.Last; {
 		records, after := d.compose(k, from, letter, next)
 		if err := d.deliver(ctx, k, from.Partition, records); ctx.Err() != nil {
@@ -93,7 +93,7 @@ func (d *DeadLetters) Bury(ctx context.Context, k Key, from kafka.TopicPartition
 
 // topic returns the group's dead-letter topic, creating it if automatic creation is enabled.
 func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, error) {
-	to := d.Cemetery(group)
+	to := d.Target(group)
 	switch {
 	case to.Topic == "":
 		return nil, errors.New(errors.InvalidConfig, "errors.deadletterqueue.topic.name is no longer set for the group")
@@ -103,7 +103,7 @@ func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, er
 			to.Topic, to.Prefix)
 	}
 	t := d.Image().TopicByName(to.Topic)
-	if t == nil && to.Creates {
+	if t == nil && to.AutoCreate {
 		if err := d.Create(ctx, to.Topic); err != nil {
 			return nil, err
 		}
@@ -111,9 +111,9 @@ func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, er
 	}
 	if t == nil {
 		return nil, errors.New(errors.UnknownTopicOrPartition,
-			"dead-letter topic %s not found (errors.deadletterqueue.auto.create.topics.enable is %t)", to.Topic, to.Creates)
+			"dead-letter topic %s not found (errors.deadletterqueue.auto.create.topics.enable is %t)", to.Topic, to.AutoCreate)
 	}
-	if ok, _ := d.Takes(t.Name); !ok {
+	if ok, _ := d.Accepts(t.Name); !ok {
 		return nil, errors.New(errors.InvalidConfig, "topic %s does not accept dead letters; set errors.deadletterqueue.group.enable=true on the topic", t.Name)
 	}
 	return t, nil
@@ -138,7 +138,7 @@ func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.Partition
 			return nil
 		}
 		code := errors.CodeOf(err)
-		if attempt == dlqAttempts || code != errors.UnknownServerError && !code.Retriable() || !clock.Rest(ctx, pause) {
+		if attempt == dlqAttempts || code != errors.UnknownServerError && !code.Retriable() || !clock.Sleep(ctx, pause) {
 			d.Failures.add(k.Group, 1)
 			return err
 		}
@@ -154,7 +154,7 @@ type dlqBatch struct {
 	code      errors.Code
 }
 
-func produce(ctx context.Context, conn courier.Link, all []*dlqBatch) error {
+func produce(ctx context.Context, conn batcher.Link, all []*dlqBatch) error {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout.Milliseconds())
 	at := map[partitionKey]*dlqBatch{}
@@ -193,10 +193,10 @@ var reasons = map[core.Cause]string{
 
 // compose builds a batch of as many dead letters as fit, starting at offset next. It also returns the first offset that is not in the batch.
 func (d *DeadLetters) compose(k Key, from kafka.TopicPartition, letter core.DeadLetter, next kafka.Offset) ([]byte, kafka.Offset) {
-	to := d.Cemetery(k.Group)
-	_, maxBytes := d.Takes(to.Topic)
+	to := d.Target(k.Group)
+	_, maxBytes := d.Accepts(to.Topic)
 	copies := map[kafka.Offset]batch.Record{}
-	if to.Copies {
+	if to.CopyRecords {
 		letter.Last = d.copy(from, next, letter.Last, maxBytes, copies)
 	}
 	return write(k.Group, from, letter, next, copies, maxBytes, d.Clock.Now().UnixMilli())

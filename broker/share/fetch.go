@@ -28,8 +28,8 @@ type Fetch struct {
 	// MaxRecords, Strict and BatchSize correspond to Max, Strict and Size in core.Fetch.
 	MaxRecords, BatchSize int64
 	Strict                bool
-	// Turn is the index of the partition to try first, modulo the number of partitions.
-	Turn int
+	// Rotation is the index of the partition to try first, modulo the number of partitions.
+	Rotation int
 	// Waited is called with the duration of each wait.
 	Waited func(time.Duration)
 }
@@ -37,9 +37,9 @@ type Fetch struct {
 // Result holds the records fetched from one partition. The caller must release them.
 type Result struct {
 	Err error // a Kafka protocol error
-	// Records holds complete batches, and Given lists the offsets in them that the member has acquired.
-	Records storage.Slice
-	Given   []core.Delivery
+	// Records holds complete batches, and Acquired lists the offsets in them that the member has acquired.
+	Records  storage.Slice
+	Acquired []core.Delivery
 }
 
 // Fetch acquires records for a member and returns one result per partition. It waits if no records are available
@@ -60,11 +60,11 @@ func (s *Shares) Fetch(ctx context.Context, q Fetch, parts []Part) []Result {
 			}
 		}
 		if attempt > 2 { // other members won the race each time, or the log ends before the group's position
-			clock.Rest(ctx, min(50, time.Duration(attempt))*time.Millisecond)
+			clock.Sleep(ctx, min(50, time.Duration(attempt))*time.Millisecond)
 		}
-		began := s.Clock.Now()
+		started := s.Clock.Now()
 		retry := s.await(ctx, &q, parts, out)
-		q.Waited(s.Clock.Now().Sub(began))
+		q.Waited(s.Clock.Now().Sub(started))
 		if !retry {
 			return out
 		}
@@ -76,11 +76,11 @@ func (s *Shares) Fetch(ctx context.Context, q Fetch, parts []Part) []Result {
 func (s *Shares) tryFetch(q *Fetch, parts []Part, out []Result) bool {
 	records, bytesLeft, failed := q.MaxRecords, q.MaxBytes, 0
 	for i := range parts {
-		at := (i + q.Turn) % len(parts)
+		at := (i + q.Rotation) % len(parts)
 		r := &out[at]
 		if r.Err == nil && records > 0 && bytesLeft > 0 {
 			*r = s.fetchPartition(q, &parts[at], records, max(1, bytesLeft/(len(parts)-i)))
-			for _, d := range r.Given {
+			for _, d := range r.Acquired {
 				records -= int64(d.Last - d.First + 1)
 			}
 			bytesLeft -= r.Records.Len()
@@ -133,7 +133,7 @@ func (p *partition) readAndAcquire(q *Fetch, records int64, bytesLeft int) Resul
 			return Result{Err: read.Err}
 		}
 		r, err := p.acquire(q, records, from, &read)
-		if err != nil || len(r.Given) > 0 {
+		if err != nil || len(r.Acquired) > 0 {
 			return r
 		}
 	}
@@ -158,13 +158,13 @@ func (p *partition) fetchSpec(from kafka.Offset, bytesLeft int) replica.FetchPar
 
 // acquire acquires the records that were read for the member and trims the result to the batches that contain acquired records.
 func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *replica.FetchResult) (Result, error) {
-	batches, err := read.Records.Batches(p.core.Reach(records))
+	batches, err := read.Records.Batches(p.core.ReadLimit(records))
 	if len(batches) == 0 {
 		read.Records.Release()
 		return Result{Err: err}, err
 	}
 	given := p.core.Acquire(p.s.nowMs(), p.settings.Rules, core.Fetch{
-		Member: q.Member, Max: records, Strict: q.Strict, Size: q.BatchSize, From: from, Log: Seen(batches, read.Aborted),
+		Member: q.Member, Max: records, Strict: q.Strict, Size: q.BatchSize, From: from, Log: LogBatches(batches, read.Aborted),
 	})
 	if len(given) == 0 {
 		read.Records.Release()
@@ -177,12 +177,12 @@ func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *re
 	for last > first && batches[last].Base > given[len(given)-1].Last {
 		last--
 	}
-	return Result{Records: read.Records.Between(batches[first], batches[last]), Given: given}, nil
+	return Result{Records: read.Records.Between(batches[first], batches[last]), Acquired: given}, nil
 }
 
-// Seen converts log batches to the core's representation. It hides control batches and the batches of the listed aborted transactions. Aborted
+// LogBatches converts log batches to the core's representation. It hides control batches and the batches of the listed aborted transactions. Aborted
 // transactions are listed only under read_committed isolation.
-func Seen(batches []storage.Batch, aborted []storage.AbortedTransaction) []core.LogBatch {
+func LogBatches(batches []storage.Batch, aborted []storage.AbortedTransaction) []core.LogBatch {
 	out := make([]core.LogBatch, len(batches))
 	for i, b := range batches {
 		out[i] = core.LogBatch{Range: core.Range{First: b.Base, Last: b.Last}, Hidden: b.Control}

@@ -13,7 +13,7 @@ import (
 
 // Counts holds the share group metrics accumulated since the broker started.
 type Counts struct {
-	// Acknowledged counts acknowledged records by core.Verdict. The entry for gaps is not reported.
+	// Acknowledged counts acknowledged records by core.AckType. The entry for gaps is not reported.
 	Acknowledged [core.Renew + 1]atomic.Int64
 	// Loads records share-partition load times.
 	Loads histogram.Times
@@ -29,15 +29,15 @@ type Fetches struct {
 	All atomic.Int64
 	// Percent is the sum, over all fetches, of the percentage of a fetch's partitions that returned records.
 	Percent atomic.Int64
-	// Given counts the fetches that returned records, and Waited is their total duration.
-	Given, Waited atomic.Int64 // Waited is in nanoseconds
+	// NonEmpty counts the fetches that returned records, and Waited is their total duration.
+	NonEmpty, Waited atomic.Int64 // Waited is in nanoseconds
 }
 
 // fetched records a fetch. A group is tracked only after it first receives records, because until then a client can supply any group name.
 func (c *Counts) fetched(group string, results []Result, took time.Duration) {
 	given := 0
 	for i := range results {
-		if len(results[i].Given) > 0 {
+		if len(results[i].Acquired) > 0 {
 			given++
 		}
 	}
@@ -51,7 +51,7 @@ func (c *Counts) fetched(group string, results []Result, took time.Duration) {
 	f.All.Add(1)
 	if given > 0 {
 		f.Percent.Add(int64(100 * given / len(results)))
-		f.Given.Add(1)
+		f.NonEmpty.Add(1)
 		f.Waited.Add(int64(took))
 	}
 }
@@ -63,11 +63,11 @@ func (c *Counts) Fetches(yield func(group string, f *Fetches) bool) {
 
 func (c *Counts) acknowledged(all []core.Acknowledgement) {
 	for _, a := range all {
-		if len(a.Verdicts) == 1 {
-			c.Acknowledged[a.Verdicts[0]].Add(int64(a.Last - a.First + 1))
+		if len(a.Types) == 1 {
+			c.Acknowledged[a.Types[0]].Add(int64(a.Last - a.First + 1))
 			continue
 		}
-		for _, v := range a.Verdicts {
+		for _, v := range a.Types {
 			c.Acknowledged[v].Add(1)
 		}
 	}
@@ -89,8 +89,8 @@ func (c *groupCounter) Each(yield func(group string, n int64) bool) {
 	c.byGroup.Range(func(group, n any) bool { return yield(group.(string), n.(*atomic.Int64).Load()) })
 }
 
-// Load describes the in-flight records of a share-partition.
-type Load struct {
+// InFlightStats describes the in-flight records of a share-partition.
+type InFlightStats struct {
 	Key
 	Topic   string
 	Records int64
@@ -98,13 +98,13 @@ type Load struct {
 	Expired int64 // acquisition locks that have expired since this broker became the leader
 }
 
-// Loads returns the in-flight statistics of every active share-partition on this broker.
-func (s *Shares) Loads() (all []Load) {
+// InFlight returns the in-flight statistics of every active share-partition on this broker.
+func (s *Shares) InFlight() (all []InFlightStats) {
 	s.mu.Lock()
 	partitions := slices.Collect(maps.Values(s.partitions))
 	s.mu.Unlock()
 	for _, p := range partitions {
-		l := Load{Key: p.Key, Topic: p.name.Topic}
+		l := InFlightStats{Key: p.Key, Topic: p.name.Topic}
 		if p.do(func() { l.Records, l.Batches, l.Expired = p.core.InFlight(), p.core.Units(), p.expired }) == nil {
 			all = append(all, l)
 		}

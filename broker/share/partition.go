@@ -103,15 +103,15 @@ func (p *partition) do(f func()) error {
 
 // run loads the share-partition, runs its loop, and fails all waiters when the loop exits.
 func (p *partition) run() {
-	began := p.s.Clock.Now()
+	start := p.s.Clock.Now()
 	err := p.load()
-	p.s.counts.Loads.Observe(p.s.Clock.Now().Sub(began))
+	p.s.counts.Loads.Observe(p.s.Clock.Now().Sub(start))
 	if err == nil {
 		close(p.loaded)
 		p.wake(true)
 		err = p.loop()
 	} else {
-		clock.Rest(p.ctx, failureBackoff) // a waiting fetch starts the next attempt immediately
+		clock.Sleep(p.ctx, failureBackoff) // a waiting fetch starts the next attempt immediately
 	}
 	if cause := context.Cause(p.ctx); cause != nil {
 		err = cause
@@ -133,7 +133,7 @@ func (p *partition) run() {
 
 // load reads the share-partition's state from the share coordinator.
 func (p *partition) load() error {
-	state, err := p.s.Keeper.Read(p.ctx, p.Key, p.epoch)
+	state, err := p.s.Persister.Read(p.ctx, p.Key, p.epoch)
 	if err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (p *partition) initialOffset() (kafka.Offset, error) {
 		if errors.CodeOf(err) != errors.OffsetNotAvailable {
 			return at, err
 		}
-		if !clock.Rest(p.ctx, 10*time.Millisecond) { // the high watermark is known shortly after an election
+		if !clock.Sleep(p.ctx, 10*time.Millisecond) { // the high watermark is known shortly after an election
 			return at, err
 		}
 	}
@@ -208,7 +208,7 @@ func (p *partition) loop() error {
 		case <-p.signaled:
 		case d := <-p.dlqDone:
 			p.dlqInFlight--
-			p.core.Buried(d)
+			p.core.DeadLetterDone(d)
 		case err := <-p.written:
 			if p.finishWrite(err); fatal(err) || p.retire.Load() && permanent(err) {
 				return err
@@ -239,7 +239,7 @@ func (p *partition) write() {
 		return
 	}
 	p.writing = ticket
-	p.s.tasks.Go(func() { p.written <- p.s.Keeper.Write(p.ctx, p.Key, p.epoch, State{stored, p.stateEpoch}) })
+	p.s.tasks.Go(func() { p.written <- p.s.Persister.Write(p.ctx, p.Key, p.epoch, State{stored, p.stateEpoch}) })
 }
 
 // finishWrite handles the result of a write and passes it to the waiting callers.
@@ -282,7 +282,7 @@ func (p *partition) writeDeadLetters() {
 	for _, d := range p.core.DeadLetters(maxDLQWrites - p.dlqInFlight) {
 		p.dlqInFlight++
 		p.s.tasks.Go(func() {
-			p.s.Undertaker.Bury(p.ctx, p.Key, p.name, d)
+			p.s.DeadLetterWriter.WriteDeadLetter(p.ctx, p.Key, p.name, d)
 			select {
 			case p.dlqDone <- d:
 			case <-p.ctx.Done():

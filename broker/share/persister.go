@@ -9,19 +9,19 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Coordinators implements Keeper with the cluster's share coordinators.
+// Coordinators implements Persister with the cluster's share coordinators.
 type Coordinators struct {
-	// Asker locates the coordinators and retries for a limited time (persister.Client).
-	Asker interface {
-		Ask(context.Context, []sharestate.Question) []sharestate.Answer
+	// Client locates the coordinators and retries for a limited time (persister.Client).
+	Client interface {
+		Ask(context.Context, []sharestate.Op) []sharestate.Result
 	}
 }
 
-var _ Keeper = Coordinators{}
+var _ Persister = Coordinators{}
 
-// Read implements Keeper.
+// Read implements Persister.
 func (c Coordinators) Read(ctx context.Context, k Key, leader kafka.LeaderEpoch) (State, error) {
-	a, err := c.call(ctx, sharestate.Question{Verb: sharestate.Read, Part: k.part(), LeaderEpoch: int32(leader)})
+	a, err := c.call(ctx, sharestate.Op{Type: sharestate.Read, Part: k.part(), LeaderEpoch: int32(leader)})
 	s := State{Epoch: a.StateEpoch, Stored: core.Stored{Start: a.Start, Done: a.Complete}}
 	for _, b := range a.Batches {
 		s.Batches = append(s.Batches, core.Batch{
@@ -31,10 +31,10 @@ func (c Coordinators) Read(ctx context.Context, k Key, leader kafka.LeaderEpoch)
 	return s, err
 }
 
-// Write implements Keeper.
+// Write implements Persister.
 func (c Coordinators) Write(ctx context.Context, k Key, leader kafka.LeaderEpoch, s State) error {
-	q := sharestate.Question{
-		Verb: sharestate.Write, Part: k.part(), LeaderEpoch: int32(leader), StateEpoch: s.Epoch, Start: s.Start, Complete: s.Done,
+	q := sharestate.Op{
+		Type: sharestate.Write, Part: k.part(), LeaderEpoch: int32(leader), StateEpoch: s.Epoch, Start: s.Start, Complete: s.Done,
 		Batches: make([]sharestate.Batch, len(s.Batches)),
 	}
 	for i, b := range s.Batches {
@@ -49,8 +49,8 @@ func (k Key) part() sharestate.Part {
 }
 
 // call runs one operation and converts its error to the error that members receive (SharePartition.fetchPersisterError).
-func (c Coordinators) call(ctx context.Context, q sharestate.Question) (sharestate.Answer, error) {
-	a := c.Asker.Ask(ctx, []sharestate.Question{q})[0]
+func (c Coordinators) call(ctx context.Context, q sharestate.Op) (sharestate.Result, error) {
+	a := c.Client.Ask(ctx, []sharestate.Op{q})[0]
 	switch code := errors.CodeOf(a.Err); code {
 	case errors.None, errors.GroupIDNotFound, errors.UnknownTopicOrPartition:
 		return a, a.Err

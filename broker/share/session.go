@@ -58,11 +58,11 @@ func NewSessions(limit int) *Sessions {
 	return &Sessions{limit: limit, open: map[sessionKey]*session{}, byConn: map[uint64][]sessionKey{}, groups: map[string]int{}}
 }
 
-// Places is an ordered list of partitions, identified by topic ID.
-type Places = []partitionKey
+// PartitionKeys is an ordered list of partitions, identified by topic ID.
+type PartitionKeys = []partitionKey
 
-// Place returns the key of a partition.
-func Place(topic kafka.TopicID, partition int32) partitionKey {
+// NewPartitionKey returns the key of a partition.
+func NewPartitionKey(topic kafka.TopicID, partition int32) partitionKey {
 	return partitionKey{topic, kafka.PartitionID(partition)}
 }
 
@@ -74,7 +74,7 @@ func (p partitionKey) Number() kafka.PartitionID { return p.partition }
 
 // Begin updates the session for a ShareFetch request and returns the partitions to fetch. Epoch 0 opens a new session. Epoch -1 means that the
 // current session is about to close, so nothing is fetched (SharePartitionManager.newContext).
-func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn uint64, add, forget Places) (Places, error) {
+func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn uint64, add, forget PartitionKeys) (PartitionKeys, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := sessionKey{group, member}
@@ -132,7 +132,7 @@ func (s *session) next() {
 }
 
 // change adds and removes partitions and returns the net change in their number.
-func (s *session) change(add, forget Places) int {
+func (s *session) change(add, forget PartitionKeys) int {
 	before := len(s.parts)
 	for _, p := range add {
 		if s.has[p] == nil {
@@ -149,9 +149,9 @@ func (s *session) change(add, forget Places) int {
 	return len(s.parts) - before
 }
 
-// News reports whether the response must include a partition. It must if the partition has records or an error, if no response has included it yet,
+// MustInclude reports whether the response must include a partition. It must if the partition has records or an error, if no response has included it yet,
 // or if the previous response had an error for it (CachedSharePartition.maybeUpdateResponseData).
-func (s *Sessions) News(group string, member core.MemberID, at partitionKey, failed, records bool) bool {
+func (s *Sessions) MustInclude(group string, member core.MemberID, at partitionKey, failed, records bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sess := s.open[sessionKey{group, member}]
@@ -165,13 +165,13 @@ func (s *Sessions) News(group string, member core.MemberID, at partitionKey, fai
 }
 
 // End removes a session and returns its partitions. last is true if it was the group's last session.
-func (s *Sessions) End(group string, member core.MemberID) (read Places, last bool) {
+func (s *Sessions) End(group string, member core.MemberID) (read PartitionKeys, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.end(sessionKey{group, member})
 }
 
-func (s *Sessions) end(k sessionKey) (read Places, last bool) {
+func (s *Sessions) end(k sessionKey) (read PartitionKeys, last bool) {
 	sess := s.open[k]
 	if sess == nil {
 		return nil, false
@@ -188,22 +188,22 @@ func (s *Sessions) end(k sessionKey) (read Places, last bool) {
 	return sess.parts, last
 }
 
-// Lost describes a session that ended because its connection closed.
-type Lost struct {
+// ClosedSession describes a session that ended because its connection closed.
+type ClosedSession struct {
 	Group  string
 	Member core.MemberID
-	Read   Places
+	Read   PartitionKeys
 	Last   bool // whether it was the group's last session
 }
 
 // Disconnected removes and returns the sessions of a closed connection.
-func (s *Sessions) Disconnected(conn uint64) (lost []Lost) {
+func (s *Sessions) Disconnected(conn uint64) (lost []ClosedSession) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, k := range slices.Clone(s.byConn[conn]) {
 		read, last := s.end(k)
 		s.lost++
-		lost = append(lost, Lost{k.group, k.member, read, last})
+		lost = append(lost, ClosedSession{k.group, k.member, read, last})
 	}
 	return lost
 }

@@ -32,13 +32,13 @@ type Settings struct {
 
 // Config configures Shares.
 type Config struct {
-	Replicas Replicas
-	Keeper   Keeper
-	// Undertaker writes dead letters.
-	Undertaker Undertaker
-	Settings   func(group string) Settings
-	Clock      clock.Clock
-	Logger     *slog.Logger
+	Replicas  Replicas
+	Persister Persister
+	// DeadLetterWriter writes dead letters.
+	DeadLetterWriter DeadLetterWriter
+	Settings         func(group string) Settings
+	Clock            clock.Clock
+	Logger           *slog.Logger
 }
 
 // Replicas provides access to this broker's partitions (replica.Partitions).
@@ -54,9 +54,9 @@ type State struct {
 	Epoch int32
 }
 
-// Keeper reads and writes state at the share coordinator. Its methods retry until they get a response or ctx is done. A returned error is a Kafka
+// Persister reads and writes state at the share coordinator. Its methods retry until they get a response or ctx is done. A returned error is a Kafka
 // protocol error and means that an immediate retry is pointless.
-type Keeper interface {
+type Persister interface {
 	// Read returns the state to the leader with the given epoch and fences leaders with earlier epochs. A negative start offset means that the group's
 	// configs determine where it starts.
 	Read(context.Context, Key, kafka.LeaderEpoch) (State, error)
@@ -64,9 +64,9 @@ type Keeper interface {
 	Write(context.Context, Key, kafka.LeaderEpoch, State) error
 }
 
-// Undertaker writes records that could not be processed to the group's dead-letter topic. It retries for as long as a retry may succeed.
-type Undertaker interface {
-	Bury(context.Context, Key, kafka.TopicPartition, core.DeadLetter)
+// DeadLetterWriter writes records that could not be processed to the group's dead-letter topic. It retries for as long as a retry may succeed.
+type DeadLetterWriter interface {
+	WriteDeadLetter(context.Context, Key, kafka.TopicPartition, core.DeadLetter)
 }
 
 // Shares manages the share-partitions of this broker. It is safe for concurrent use.

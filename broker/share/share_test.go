@@ -41,7 +41,7 @@ func sharesWith(maxLocks int64) *Shares {
 	r := &failingBackend{}
 	settings := Settings{Rules: core.Rules{MaxLocks: maxLocks, MaxDeliveries: 5, LockMs: lockTime.Milliseconds()}}
 	return New(Config{
-		Replicas: r, Keeper: r, Settings: func(string) Settings { return settings }, Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
+		Replicas: r, Persister: r, Settings: func(string) Settings { return settings }, Clock: clock.System, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -50,10 +50,10 @@ func TestErrorsDoNotWaitForBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := failingShares()
 		defer s.Close()
-		began := time.Now()
+		start := time.Now()
 		q := Fetch{Group: "g", MinBytes: 1000, MaxBytes: 2000, MaxRecords: 1, MaxWait: time.Minute, Waited: func(time.Duration) {}}
 		out := s.Fetch(context.Background(), q, []Part{{ID: kafka.TopicID{1}}})
-		if took := time.Since(began); took > time.Second || errors.CodeOf(out[0].Err) != errors.NotLeaderOrFollower {
+		if took := time.Since(start); took > time.Second || errors.CodeOf(out[0].Err) != errors.NotLeaderOrFollower {
 			t.Errorf("fetch took %v and returned %v, want an immediate NOT_LEADER_OR_FOLLOWER", took, out[0].Err)
 		}
 	})
@@ -65,7 +65,7 @@ func TestFailedLoadBacksOff(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := failingShares()
 			defer s.Close()
-			began, want := time.Now(), failureBackoff
+			start, want := time.Now(), failureBackoff
 			p := newPartition(s, Key{Group: "g"}, kafka.TopicPartition{}, nil, 1)
 			s.tasks.Go(p.run)
 			if stopped {
@@ -73,7 +73,7 @@ func TestFailedLoadBacksOff(t *testing.T) {
 				want = 0
 			}
 			<-p.ended
-			if took := time.Since(began); took != want {
+			if took := time.Since(start); took != want {
 				t.Errorf("stopped=%t: failed load ended after %v, want %v", stopped, took, want)
 			}
 		})
@@ -106,7 +106,7 @@ func TestRetiredLoopExits(t *testing.T) {
 			t.Fatalf("loop exited while a member held a record: %v", err)
 		default:
 		}
-		s.Leave(Lost{Group: "g", Member: "old", Read: Places{{}}, Last: true})
+		s.Leave(ClosedSession{Group: "g", Member: "old", Read: PartitionKeys{{}}, Last: true})
 		select {
 		case <-ended:
 		case <-time.After(lockTime / 4):
@@ -127,11 +127,11 @@ func TestPrefetchDoesNotBlockOwnAcknowledgements(t *testing.T) {
 			p.retire.Store(false)
 			s.tasks.Go(func() { _ = p.loop(); close(p.ended) })
 			time.Sleep(held)
-			began := time.Now()
+			start := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 			defer cancel()
 			retry := s.await(ctx, &Fetch{Group: "g", Member: member}, make([]Part, 1), make([]Result, 1))
-			if took := time.Since(began); took != want || retry != (want == maxWait) {
+			if took := time.Since(start); took != want || retry != (want == maxWait) {
 				t.Errorf("%s waited %v, want %v; await returned %t", member, took, want, retry)
 			}
 		})
@@ -142,7 +142,7 @@ func TestPrefetchDoesNotBlockOwnAcknowledgements(t *testing.T) {
 func TestOldConnectionCloseKeepsNewSession(t *testing.T) {
 	s := NewSessions(10)
 	for conn := range uint64(2) {
-		if _, err := s.Begin("g", core.MemberID("m"), InitialEpoch, conn, Places{Place(kafka.TopicID{1}, 0)}, nil); err != nil {
+		if _, err := s.Begin("g", core.MemberID("m"), InitialEpoch, conn, PartitionKeys{NewPartitionKey(kafka.TopicID{1}, 0)}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -17,9 +17,9 @@ import (
 
 // drawOp generates an operation that may have a stale epoch, an unknown partition, invalid state batches, or more state batches than fit in a record
 // batch.
-func drawOp(rt *rapid.T, topic kafka.TopicID) Question {
-	q := Question{
-		Verb: rapid.SampledFrom([]Verb{Initialize, Write, Write, Write, Read, Delete, Summarize}).Draw(rt, "verb"),
+func drawOp(rt *rapid.T, topic kafka.TopicID) Op {
+	q := Op{
+		Type: rapid.SampledFrom([]OpType{Initialize, Write, Write, Write, Read, Delete, Summarize}).Draw(rt, "verb"),
 		Part: Part{
 			rapid.SampledFrom([]string{"g", "g", strings.Repeat("x", math.MaxInt16)}).Draw(rt, "group"), topic,
 			rapid.SampledFrom([]int32{0, 0, 0, 1, 2, -1}).Draw(rt, "partition"),
@@ -27,7 +27,7 @@ func drawOp(rt *rapid.T, topic kafka.TopicID) Question {
 		StateEpoch: rapid.Int32Range(-1, 2).Draw(rt, "state epoch"), LeaderEpoch: rapid.Int32Range(-1, 2).Draw(rt, "leader epoch"),
 		Start: kafka.Offset(rapid.Int64Range(-1, 20).Draw(rt, "start")), Complete: rapid.Int32Range(-1, 5).Draw(rt, "complete"),
 	}
-	if q.Verb != Write {
+	if q.Type != Write {
 		return q
 	}
 	first, length := kafka.Offset(rapid.Int64Range(0, 30).Draw(rt, "first")), kafka.Offset(rapid.Int64Range(-1, 3).Draw(rt, "length"))
@@ -53,7 +53,7 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 		var events []core.Event
 		submit := func(rt *rapid.T) {
 			for range rapid.IntRange(1, 4).Draw(rt, "requests") {
-				events = append(events, Asked{drawOp(rt, topic), drawOp(rt, topic)})
+				events = append(events, Ops{drawOp(rt, topic), drawOp(rt, topic)})
 			}
 		}
 		rt.Repeat(map[string]func(*rapid.T){

@@ -25,7 +25,7 @@ func TestStateOfADeletedTopicIsRetainedForTheRestoreWindow(t *testing.T) {
 			w.advance(windowMs)
 		}, false},
 		"group deleted": {func(w *world) {
-			if err := w.put(Question{Verb: Delete, Part: part})[0].Err; err != nil {
+			if err := w.put(Op{Type: Delete, Part: part})[0].Err; err != nil {
 				w.t.Error(err)
 			}
 			w.topic(topic, 1)
@@ -35,7 +35,7 @@ func TestStateOfADeletedTopicIsRetainedForTheRestoreWindow(t *testing.T) {
 			w := newWorld(t)
 			w.config.RestoreWindowMs = windowMs
 			w.topic(topic, 1)
-			w.put(Question{Verb: Initialize, Part: part, StateEpoch: 1, Start: 5})
+			w.put(Op{Type: Initialize, Part: part, StateEpoch: 1, Start: 5})
 			w.config.Image = Defaults.Image
 			w.step(TopicsDeleted{topic: true})
 			if w.advance(windowMs - 1); w.state.parts.Len() != 1 {

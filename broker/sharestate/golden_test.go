@@ -34,12 +34,12 @@ func readExchanges(t testing.TB) (topic [16]byte, partitions int, all []exchange
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		var key, version int16
-		var request, answer []byte
+		var request, response []byte
 		if n, _ := fmt.Sscanf(lines.Text(), "topic %x %d", &request, &partitions); n == 2 {
 			copy(topic[:], request)
 			continue
 		}
-		if _, err := fmt.Sscanf(lines.Text(), "%d %d %x %x", &key, &version, &request, &answer); err != nil {
+		if _, err := fmt.Sscanf(lines.Text(), "%d %d %x %x", &key, &version, &request, &response); err != nil {
 			t.Fatalf("%s: %v", lines.Text(), err)
 		}
 		q := kmsg.RequestForKey(key)
@@ -47,7 +47,7 @@ func readExchanges(t testing.TB) (topic [16]byte, partitions int, all []exchange
 		if err := q.ReadFrom(request); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, exchange{q, answer})
+		all = append(all, exchange{q, response})
 	}
 	return topic, partitions, all
 }

@@ -65,9 +65,9 @@ func entry(recordType uint16, key string, value []byte) core.Record {
 	return core.Record{Key: append(binary.BigEndian.AppendUint16(nil, recordType), key...), Value: value}
 }
 
-// Nothing returns a no-op record: a tombstone for a group that cannot exist. Apache Kafka's coordinators also ignore it. A coordinator writes it to
+// NoopRecord returns a no-op record: a tombstone for a group that cannot exist. Apache Kafka's coordinators also ignore it. A coordinator writes it to
 // confirm its leadership.
-func Nothing() core.Record { return entry(typeSnapshot, Part{}.key(), nil) }
+func NoopRecord() core.Record { return entry(typeSnapshot, Part{}.key(), nil) }
 
 // unset marks an unknown value.
 const unset = -1
@@ -123,7 +123,7 @@ func parse(recordType uint16, value []byte) (*partitionState, error) {
 func readBatches(r *kbin.Reader) (list []Batch, complete int32) {
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		b := Batch{kafka.Offset(r.Int64()), kafka.Offset(r.Int64()), r.Int8(), r.Int16()}
-		kind.PassTags(r)
+		kind.SkipTags(r)
 		list = append(list, b)
 	}
 	complete = unset

@@ -60,9 +60,9 @@ func TestRandomOperations(t *testing.T) {
 		w.topic(topics[1], 1)
 		w.step(core.Loaded{})
 		for range 200 {
-			var qs []Question
+			var qs []Op
 			for range 1 + r.IntN(3) {
-				q := Question{Verb: Verb(r.IntN(5)), Part: Part{[]string{"a", "b"}[r.IntN(2)], topics[r.IntN(3)], int32(r.IntN(4) - 1)}}
+				q := Op{Type: OpType(r.IntN(5)), Part: Part{[]string{"a", "b"}[r.IntN(2)], topics[r.IntN(3)], int32(r.IntN(4) - 1)}}
 				q.StateEpoch, q.LeaderEpoch, q.Complete, q.Start = int32(r.IntN(5)-1), int32(r.IntN(5)-1), int32(r.IntN(5)), kafka.Offset(r.IntN(50)-1)
 				for range r.IntN(4) {
 					first := kafka.Offset(r.IntN(60))
@@ -72,7 +72,7 @@ func TestRandomOperations(t *testing.T) {
 			}
 			before, written := w.state.String(), len(w.log)
 			results := w.put(qs...)
-			if !slices.ContainsFunc(results, func(a Answer) bool { return a.Err == nil }) && (len(w.log) != written || w.state.String() != before) {
+			if !slices.ContainsFunc(results, func(a Result) bool { return a.Err == nil }) && (len(w.log) != written || w.state.String() != before) {
 				t.Fatalf("rejected operations %+v changed the state or the log", qs)
 			}
 			w.advance(r.Int64N(100))
@@ -101,10 +101,10 @@ func TestLogIsPruned(t *testing.T) {
 	w.topic(topic, 2)
 	w.step(core.Loaded{})
 	for p := range int32(2) {
-		w.put(Question{Verb: Initialize, Part: Part{"g", topic, p}})
+		w.put(Op{Type: Initialize, Part: Part{"g", topic, p}})
 	}
 	for range 2000 {
-		w.put(Question{Verb: Write, Part: Part{"g", topic, 0}, Batches: []Batch{{5, 6, 0, 1}}})
+		w.put(Op{Type: Write, Part: Part{"g", topic, 0}, Batches: []Batch{{5, 6, 0, 1}}})
 	}
 	w.advance(11 * 300_000)
 	last := w.tasks[len(w.tasks)-1].(Prune).Before
@@ -115,7 +115,7 @@ func TestLogIsPruned(t *testing.T) {
 		t.Error("state remains after its topic was deleted")
 	}
 	w.config.Image = Defaults.Image
-	a := w.put(Question{Verb: Write, Part: Part{"g", topic, 0}}, Question{Verb: Summarize, Part: Part{"g", topic, 0}})
+	a := w.put(Op{Type: Write, Part: Part{"g", topic, 0}}, Op{Type: Summarize, Part: Part{"g", topic, 0}})
 	if errors.CodeOf(a[0].Err) != errors.InvalidRequest || errors.CodeOf(a[1].Err) != errors.UnknownTopicOrPartition {
 		t.Errorf("operations on a deleted topic: got %+v, want INVALID_REQUEST and UNKNOWN_TOPIC_OR_PARTITION", a)
 	}
@@ -126,9 +126,9 @@ func TestLargeRequestIsSplittable(t *testing.T) {
 	w := newWorld(t)
 	topic := kafka.TopicID{1}
 	w.topic(topic, 10_000)
-	var qs Asked
+	var qs Ops
 	for p := range int32(10_000) {
-		qs = append(qs, Question{Verb: Initialize, Part: Part{"g", topic, p}})
+		qs = append(qs, Op{Type: Initialize, Part: Part{"g", topic, p}})
 	}
 	out := w.state.Step(core.Env{World: &w.config, MaxBatch: 1 << 20}, 1, qs)
 	if len(out.Records) != 10_000 || !out.Splittable {
@@ -160,7 +160,7 @@ func FuzzLoad(f *testing.F) {
 			if err != nil || p.key() != part {
 				t.Fatalf("key %q parses as %+v, %v", part, p, err)
 			}
-			w.put(Question{Verb: Read, Part: p, LeaderEpoch: 7}, Question{Verb: Initialize, Part: p, StateEpoch: 7})
+			w.put(Op{Type: Read, Part: p, LeaderEpoch: 7}, Op{Type: Initialize, Part: p, StateEpoch: 7})
 			reloaded, err := parse(typeSnapshot, d.snapshot())
 			if err != nil || !slices.Equal(reloaded.batches, d.batches) || reloaded.start != d.start || reloaded.complete != d.complete {
 				t.Fatalf("%+v decodes as %+v, %v", d, reloaded, err)
@@ -173,8 +173,8 @@ func FuzzLoad(f *testing.F) {
 // If log records are lost, the leader of a share-partition that has no remaining state redelivers all records and continues from there.
 func TestLostRecordsAreDeliveredAgain(t *testing.T) {
 	topic := kafka.TopicID{1}
-	submit := func(w *world, verb Verb, q Question) Answer {
-		q.Verb, q.Part = verb, Part{"g", topic, 0}
+	submit := func(w *world, verb OpType, q Op) Result {
+		q.Type, q.Part = verb, Part{"g", topic, 0}
 		return w.put(q)[0]
 	}
 	for _, lossy := range []bool{false, true} {
@@ -184,15 +184,15 @@ func TestLostRecordsAreDeliveredAgain(t *testing.T) {
 			w.state.Lose()
 			w.state = w.state.Clone().(*state)
 		}
-		read, written := submit(w, Read, Question{LeaderEpoch: 3}), submit(w, Write, Question{LeaderEpoch: 3, StateEpoch: 7, Start: 5})
+		read, written := submit(w, Read, Op{LeaderEpoch: 3}), submit(w, Write, Op{LeaderEpoch: 3, StateEpoch: 7, Start: 5})
 		if (read.Err == nil) != lossy || (written.Err == nil) != lossy || read.Start != 0 {
 			t.Errorf("lossy %v: %+v, %+v", lossy, read, written)
 		}
 		w.state = w.replayed(0)
-		if read = submit(w, Read, Question{LeaderEpoch: 4}); (read.Err == nil) != lossy || lossy && read.Start != 5 {
+		if read = submit(w, Read, Op{LeaderEpoch: 4}); (read.Err == nil) != lossy || lossy && read.Start != 5 {
 			t.Errorf("lossy %v, after reload: %+v", lossy, read)
 		}
-		if begun := submit(w, Initialize, Question{StateEpoch: 1, Start: 9}); begun.Err != nil {
+		if begun := submit(w, Initialize, Op{StateEpoch: 1, Start: 9}); begun.Err != nil {
 			t.Errorf("lossy %v: failed to reset offsets: %v", lossy, begun.Err)
 		}
 	}

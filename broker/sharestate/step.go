@@ -43,12 +43,12 @@ type step struct {
 	bytes int // total size of the records
 }
 
-// Step implements core.State. It handles Asked, TopicsDeleted and the events of package core.
+// Step implements core.State. It handles Ops, TopicsDeleted and the events of package core.
 func (s *state) Step(env core.Env, token core.Token, e core.Event) core.Effects {
 	t := &step{state: s, env: env, world: env.World.(*World)}
 	switch e := e.(type) {
-	case Asked:
-		results := make([]Answer, len(e))
+	case Ops:
+		results := make([]Result, len(e))
 		for i := range e {
 			results[i] = t.execute(&e[i])
 		}
@@ -72,7 +72,7 @@ func (s *state) Step(env core.Env, token core.Token, e core.Event) core.Effects 
 }
 
 func (t *step) answer(token core.Token, a any) {
-	t.out.Answers = append(t.out.Answers, core.Answer{Token: token, Response: a})
+	t.out.Replies = append(t.out.Replies, core.Reply{Token: token, Response: a})
 }
 
 func (t *step) timer(k core.TimerKind, afterMs int64) {
@@ -143,7 +143,7 @@ func (t *step) firstNeededOffset() kafka.Offset {
 		first = min(first, d.at)
 		return true
 	})
-	if planted.Is(planted.PruneToNewest) {
+	if planted.Is(planted.PruneToLatest) {
 		t.parts.Scan(func(_ string, d *partitionState) bool {
 			first = max(first, d.at)
 			return true

@@ -10,13 +10,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Questions converts a persister request to one operation per partition. It accepts InitializeShareGroupState, ReadShareGroupState,
+// ParseRequest converts a persister request to one operation per partition. It accepts InitializeShareGroupState, ReadShareGroupState,
 // WriteShareGroupState, DeleteShareGroupState and ReadShareGroupStateSummary. As in Apache Kafka, it returns no operations if the group ID is empty
 // or a topic has no partitions.
-func Questions(r kmsg.Request) []Question {
-	var all []Question
+func ParseRequest(r kmsg.Request) []Op {
+	var all []Op
 	group, empty := "", false
-	add := func(topic [16]byte, n int, opAt func(i int) Question) {
+	add := func(topic [16]byte, n int, opAt func(i int) Op) {
 		empty = empty || n == 0
 		for i := range n {
 			q := opAt(i)
@@ -28,36 +28,36 @@ func Questions(r kmsg.Request) []Question {
 	case *kmsg.InitializeShareGroupStateRequest:
 		group = r.GroupID
 		for _, t := range r.Topics {
-			add(t.TopicID, len(t.Partitions), func(i int) Question {
+			add(t.TopicID, len(t.Partitions), func(i int) Op {
 				p := &t.Partitions[i]
-				return Question{Verb: Initialize, Part: Part{Partition: p.Partition}, StateEpoch: p.StateEpoch, Start: kafka.Offset(p.StartOffset)}
+				return Op{Type: Initialize, Part: Part{Partition: p.Partition}, StateEpoch: p.StateEpoch, Start: kafka.Offset(p.StartOffset)}
 			})
 		}
 	case *kmsg.ReadShareGroupStateRequest:
 		group = r.GroupID
 		for _, t := range r.Topics {
-			add(t.TopicID, len(t.Partitions), func(i int) Question {
+			add(t.TopicID, len(t.Partitions), func(i int) Op {
 				p := &t.Partitions[i]
-				return Question{Verb: Read, Part: Part{Partition: p.Partition}, LeaderEpoch: p.LeaderEpoch}
+				return Op{Type: Read, Part: Part{Partition: p.Partition}, LeaderEpoch: p.LeaderEpoch}
 			})
 		}
 	case *kmsg.WriteShareGroupStateRequest:
 		group = r.GroupID
 		for _, t := range r.Topics {
-			add(t.TopicID, len(t.Partitions), func(i int) Question { return writeOf(&t.Partitions[i]) })
+			add(t.TopicID, len(t.Partitions), func(i int) Op { return writeOf(&t.Partitions[i]) })
 		}
 	case *kmsg.DeleteShareGroupStateRequest:
 		group = r.GroupID
 		for _, t := range r.Topics {
-			add(t.TopicID, len(t.Partitions), func(i int) Question {
-				return Question{Verb: Delete, Part: Part{Partition: t.Partitions[i].Partition}}
+			add(t.TopicID, len(t.Partitions), func(i int) Op {
+				return Op{Type: Delete, Part: Part{Partition: t.Partitions[i].Partition}}
 			})
 		}
 	case *kmsg.ReadShareGroupStateSummaryRequest:
 		group = r.GroupID
 		for _, t := range r.Topics {
-			add(t.TopicID, len(t.Partitions), func(i int) Question {
-				return Question{Verb: Summarize, Part: Part{Partition: t.Partitions[i].Partition}}
+			add(t.TopicID, len(t.Partitions), func(i int) Op {
+				return Op{Type: Summarize, Part: Part{Partition: t.Partitions[i].Partition}}
 			})
 		}
 	}
@@ -67,9 +67,9 @@ func Questions(r kmsg.Request) []Question {
 	return all
 }
 
-func writeOf(p *kmsg.WriteShareGroupStateRequestTopicPartition) Question {
-	q := Question{
-		Verb: Write, Part: Part{Partition: p.Partition}, StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch,
+func writeOf(p *kmsg.WriteShareGroupStateRequestTopicPartition) Op {
+	q := Op{
+		Type: Write, Part: Part{Partition: p.Partition}, StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch,
 		Start: kafka.Offset(p.StartOffset), Complete: p.DeliveryCompleteCount, Batches: make([]Batch, len(p.StateBatches)),
 	}
 	for i, b := range p.StateBatches {
@@ -79,7 +79,7 @@ func writeOf(p *kmsg.WriteShareGroupStateRequestTopicPartition) Question {
 }
 
 // Response builds the response to a request from its operations and their results, which must be in the same order.
-func Response(r kmsg.Request, qs []Question, results []Answer) kmsg.Response {
+func Response(r kmsg.Request, qs []Op, results []Result) kmsg.Response {
 	a := r.ResponseKind()
 	for i := range qs {
 		add(a, &qs[i], &results[i])
@@ -88,7 +88,7 @@ func Response(r kmsg.Request, qs []Question, results []Answer) kmsg.Response {
 }
 
 // add adds one result to a response. Operations on the same topic must be consecutive.
-func add(a kmsg.Response, q *Question, result *Answer) {
+func add(a kmsg.Response, q *Op, result *Result) {
 	code, message := encodeError(result.Err)
 	switch a := a.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
@@ -156,8 +156,8 @@ func encodeError(err error) (code int16, message *string) {
 }
 
 // Request builds a request from operations of one type for one group.
-func Request(qs []Question) kmsg.Request {
-	switch qs[0].Verb {
+func Request(qs []Op) kmsg.Request {
+	switch qs[0].Type {
 	case Initialize:
 		r := kmsg.NewPtrInitializeShareGroupStateRequest()
 		r.GroupID = qs[0].Group
@@ -189,8 +189,8 @@ func Request(qs []Question) kmsg.Request {
 }
 
 // leadersRequest builds the read or write request that partition leaders send.
-func leadersRequest(qs []Question) kmsg.Request {
-	if qs[0].Verb == Read {
+func leadersRequest(qs []Op) kmsg.Request {
+	if qs[0].Type == Read {
 		r := kmsg.NewPtrReadShareGroupStateRequest()
 		r.GroupID = qs[0].Group
 		for i := range qs {
@@ -218,31 +218,31 @@ func leadersRequest(qs []Question) kmsg.Request {
 	return r
 }
 
-// Answers calls f for each result in the response to a request built by Request.
-func Answers(r kmsg.Response, f func(topic kafka.TopicID, partition int32, a Answer)) {
+// ParseResponse calls f for each result in the response to a request built by Request.
+func ParseResponse(r kmsg.Response, f func(topic kafka.TopicID, partition int32, a Result)) {
 	switch r := r.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				f(t.TopicID, p.Partition, Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
+				f(t.TopicID, p.Partition, Result{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
 			}
 		}
 	case *kmsg.DeleteShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				f(t.TopicID, p.Partition, Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
+				f(t.TopicID, p.Partition, Result{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
 			}
 		}
 	case *kmsg.WriteShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				f(t.TopicID, p.Partition, Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
+				f(t.TopicID, p.Partition, Result{Err: decodeError(p.ErrorCode, p.ErrorMessage)})
 			}
 		}
 	case *kmsg.ReadShareGroupStateResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				a := Answer{Err: decodeError(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, Start: kafka.Offset(p.StartOffset), Complete: unset}
+				a := Result{Err: decodeError(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, Start: kafka.Offset(p.StartOffset), Complete: unset}
 				for _, b := range p.StateBatches {
 					a.Batches = append(a.Batches, Batch{kafka.Offset(b.FirstOffset), kafka.Offset(b.LastOffset), b.DeliveryState, b.DeliveryCount})
 				}
@@ -252,7 +252,7 @@ func Answers(r kmsg.Response, f func(topic kafka.TopicID, partition int32, a Ans
 	case *kmsg.ReadShareGroupStateSummaryResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				f(t.TopicID, p.Partition, Answer{
+				f(t.TopicID, p.Partition, Result{
 					Err: decodeError(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch,
 					Start: kafka.Offset(p.StartOffset), Complete: p.DeliveryCompleteCount,
 				})

@@ -60,22 +60,22 @@ func (w *world) step(e core.Event) any {
 		w.timers[c.Timer] = c.AtMs
 	}
 	w.tasks = append(w.tasks, out.Tasks...)
-	if len(out.Answers) == 0 {
+	if len(out.Replies) == 0 {
 		return nil
 	}
-	return out.Answers[0].Response
+	return out.Replies[0].Response
 }
 
 // handle runs a request and returns its response.
 func (w *world) handle(r kmsg.Request) kmsg.Response {
 	w.t.Helper()
-	qs := Questions(r)
+	qs := ParseRequest(r)
 	return Response(r, qs, w.put(qs...))
 }
 
-func (w *world) put(qs ...Question) []Answer {
+func (w *world) put(qs ...Op) []Result {
 	w.t.Helper()
-	results, _ := w.step(Asked(qs)).([]Answer)
+	results, _ := w.step(Ops(qs)).([]Result)
 	return results
 }
 

@@ -1,7 +1,7 @@
 // Package statelog is the coordinator runtime. The leader of a partition of an internal topic such as __consumer_offsets holds the state built from
 // the partition's records and processes requests against that state.
 //
-//	shell → Runtime.Ask → shard (one loop per partition) → core.Core → Log (leader replica)
+//	shell → Runtime.Submit → shard (one loop per partition) → core.Core → Log (leader replica)
 //	                                                           ↕
 //	                                                      core.State (the state machine)
 //
@@ -17,7 +17,7 @@
 //     task, runs it on goroutines that stop when ctx is done, and reports the result to the State as an event. The Step that handles this event
 //     responds to any waiting request. If a decision needs external input, such as a producer ID, the shell obtains it first and puts it in the
 //     event.
-//  3. Write a shell that converts requests to events and results to responses, using Runtime.Ask. Supply configs and metadata images through
+//  3. Write a shell that converts requests to events and results to responses, using Runtime.Submit. Supply configs and metadata images through
 //     Options.World. Broadcast events that affect all partitions, such as topic deletion, with Runtime.Send.
 //  4. Register the Runtime in package broker's stateLogs under the topic name. It is then elected and resigns as this broker's partition leadership
 //     changes.

@@ -67,7 +67,7 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 		}
 		out.Records = append(out.Records, r)
 	}
-	answer := func(t core.Token, a any) { out.Answers = append(out.Answers, core.Answer{Token: t, Response: a}) }
+	respond := func(t core.Token, a any) { out.Replies = append(out.Replies, core.Reply{Token: t, Response: a}) }
 	leased := func(key string) {
 		out.Timers = append(out.Timers, core.TimerChange{Timer: core.Timer{Kind: leaseTimer, Of: key}, AtMs: env.NowMs + env.World.(int64)})
 	}
@@ -75,10 +75,10 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 	case add:
 		n := s.counter(string(e)) + 1
 		write("counter "+string(e), binary.BigEndian.AppendUint64(nil, uint64(n)))
-		answer(token, n)
+		respond(token, n)
 	case start:
 		if was, ok := s.entries.Get("job " + string(e)); ok {
-			answer(token, was)
+			respond(token, was)
 			break
 		}
 		write("job "+string(e), []byte(prepared))
@@ -89,13 +89,13 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 			write("job "+string(e), []byte(done))
 		}
 		if t, ok := s.waiting.Delete(string(e)); ok {
-			answer(t, done)
+			respond(t, done)
 		}
-		answer(token, done)
+		respond(token, done)
 	case lease:
 		write("lease "+string(e), []byte{})
 		leased("lease " + string(e))
-		answer(token, nil)
+		respond(token, nil)
 	case release:
 		out.Splittable = true
 		for _, key := range s.entries.Keys() {
@@ -103,7 +103,7 @@ func (s *jobs) Step(env core.Env, token core.Token, e core.Event) (out core.Effe
 				write(key, nil)
 			}
 		}
-		answer(token, nil)
+		respond(token, nil)
 	case core.RolledBack:
 		for _, r := range e.Requests {
 			if name, ok := r.Event.(start); ok {

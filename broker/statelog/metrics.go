@@ -20,7 +20,7 @@ type Metrics struct {
 func (r *Runtime) Metrics() *Metrics { return &r.metrics }
 
 func (m *Metrics) count(n core.Note) {
-	switch n.What {
+	switch n.Kind {
 	case core.LoadedAll:
 		m.Loads.Add(1)
 	case core.LoadFailed:
@@ -31,7 +31,7 @@ func (m *Metrics) count(n core.Note) {
 	case core.AppendFailed:
 		m.Appends.Add(1)
 		m.FailedAppends.Add(1)
-	case core.GaveUp:
+	case core.CommitTimedOut:
 		m.CommitTimeouts.Add(int64(n.Requests))
 	}
 }

@@ -38,7 +38,7 @@ func loadProblem(partition kafka.TopicPartition, failure *core.Note) problem.Pro
 		Impact:  clients[partition.Topic] + "; they receive COORDINATOR_LOAD_IN_PROGRESS.",
 	}
 	switch {
-	case failure.Damaged:
+	case failure.Corrupt:
 		p.Remedy = "The log is corrupt on this broker. Start every broker that has a replica of the partition: an intact in-sync replica " +
 			"becomes the leader automatically. If all replicas are corrupt, see docs/operate/coordinator-recovery.md."
 	case failure.Wanted > 0:

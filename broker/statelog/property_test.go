@@ -45,7 +45,7 @@ type checkingCaller struct {
 	answered bool
 }
 
-func (a *checkingCaller) Answer(response any, code errors.Code) {
+func (a *checkingCaller) Respond(response any, code errors.Code) {
 	if a.answered {
 		a.rt.Fatalf("%T %v received two responses", a.event, a.event)
 	}
@@ -71,9 +71,9 @@ func (c *harness) elect() {
 	l := c.log.Lead()
 	c.began = c.committed(1 << 60).end
 	c.core = core.New(core.Options{
-		New: newJobs, Nothing: nothing, Log: l, Epoch: l.Epoch, Unproven: rapid.Bool().Draw(c.rt, "unproven"), CommitTimeoutMs: 1000,
-		Tell: func(n core.Note) {
-			if n.What == core.Overtaken {
+		New: newJobs, NoopRecord: nothing, Log: l, Epoch: l.Epoch, Unconfirmed: rapid.Bool().Draw(c.rt, "unproven"), CommitTimeoutMs: 1000,
+		Notify: func(n core.Note) {
+			if n.Kind == core.UnexpectedAppend {
 				c.rt.Fatalf("core mistook its own records for another writer's: %+v", n)
 			}
 		},
@@ -167,9 +167,9 @@ func (c *harness) heal() {
 		c.turn(finished(name))
 	}
 	c.turn()
-	answers := 0
+	replies := 0
 	for _, n := range c.responses {
-		answers += n
+		replies += n
 	}
 	s := c.core.State().(*jobs)
 	s.entries.Scan(func(key, value string) bool {
@@ -178,7 +178,7 @@ func (c *harness) heal() {
 		}
 		return true
 	})
-	if answers != c.sent {
-		c.rt.Errorf("%d requests received %d responses", c.sent, answers)
+	if replies != c.sent {
+		c.rt.Errorf("%d requests received %d responses", c.sent, replies)
 	}
 }

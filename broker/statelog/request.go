@@ -21,8 +21,8 @@ type answer struct {
 	code     errors.Code
 }
 
-// Answer implements core.Caller.
-func (c *call) Answer(response any, code errors.Code) { c.done <- answer{response, code} }
+// Respond implements core.Caller.
+func (c *call) Respond(response any, code errors.Code) { c.done <- answer{response, code} }
 
 func newCall(r core.Request) *call {
 	c := &call{Request: r, done: make(chan answer, 1)}
@@ -32,7 +32,7 @@ func newCall(r core.Request) *call {
 
 // Ask submits a request to the coordinator of a partition and waits for the response. It sets the request's From field. If there is no response, the
 // error code gives the reason. If ctx is done first, the request may still be executed.
-func (r *Runtime) Ask(ctx context.Context, p kafka.PartitionID, q core.Request) (any, errors.Code) {
+func (r *Runtime) Submit(ctx context.Context, p kafka.PartitionID, q core.Request) (any, errors.Code) {
 	s, code := r.shard(p)
 	if code != errors.None {
 		return nil, code

@@ -19,16 +19,16 @@ type Options struct {
 	Topic string
 	// New returns the State of an empty log.
 	New func() core.State
-	// Nothing is core.Options.Nothing.
-	Nothing core.Record
+	// NoopRecord is core.Options.NoopRecord.
+	NoopRecord core.Record
 	// World returns core.Env.World for each turn. It may be nil.
 	World func() any
 	// Do receives the tasks of the state machines. It is called on the partition's loop, so it must hand the task to another goroutine and return. ctx
 	// is canceled when this broker stops coordinating the partition in the epoch; Resign does not wait for tasks. Do may be nil if the state machine has
 	// no tasks.
 	Do func(ctx context.Context, p kafka.PartitionID, epoch kafka.LeaderEpoch, task any)
-	// Tell receives notifications after they are counted and logged. The partitions' loops call it concurrently. It may be nil.
-	Tell func(core.Note)
+	// Notify receives notifications after they are counted and logged. The partitions' loops call it concurrently. It may be nil.
+	Notify func(core.Note)
 	// CommitTimeout is how long a response waits for the high watermark. Zero means 5 s.
 	CommitTimeout time.Duration
 	// Compression is applied to appended batches. The zero value means no compression.

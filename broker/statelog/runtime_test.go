@@ -29,7 +29,7 @@ type jobBroker struct {
 
 func newJobBroker(m *memlog.Log, executed map[string]int) *jobBroker {
 	o := &jobBroker{executed: executed}
-	o.Runtime = New(Options{Topic: "__jobs", New: newJobs, Nothing: nothing, World: func() any { return int64(5000) }, Do: o.do})
+	o.Runtime = New(Options{Topic: "__jobs", New: newJobs, NoopRecord: nothing, World: func() any { return int64(5000) }, Do: o.do})
 	o.SetPartitions(1)
 	l := m.Lead()
 	o.Elect(0, l.Epoch, l)
@@ -44,7 +44,7 @@ func (o *jobBroker) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderE
 		o.executed[name]++
 		o.mu.Unlock()
 		for ctx.Err() == nil {
-			if _, code := o.Ask(ctx, p, core.Request{Event: finished(name)}); code == errors.None {
+			if _, code := o.Submit(ctx, p, core.Request{Event: finished(name)}); code == errors.None {
 				return
 			}
 			time.Sleep(50 * time.Millisecond)
@@ -58,7 +58,7 @@ func (o *jobBroker) close() {
 }
 
 func (o *jobBroker) send(e core.Event) (any, errors.Code) {
-	return o.Ask(context.Background(), 0, core.Request{Event: e})
+	return o.Submit(context.Background(), 0, core.Request{Event: e})
 }
 
 // The runtime works for a State that is unrelated to groups. Brokers crash during failing appends and lose uncommitted records. No acknowledged
@@ -117,7 +117,7 @@ func checkJobsSurvived(t *testing.T, m *memlog.Log, executed map[string]int, cou
 	defer o.close()
 	synctest.Wait()
 	time.Sleep(10 * time.Second) // let the leftover jobs finish
-	_, code := o.Ask(t.Context(), 0, core.Request{Settled: true, Read: func(s core.State) any {
+	_, code := o.Submit(t.Context(), 0, core.Request{Settled: true, Read: func(s core.State) any {
 		is := s.(*jobs)
 		for name, n := range counted {
 			if is.counter(name) < n {
@@ -172,7 +172,7 @@ func TestTimersOutliveFailures(t *testing.T) {
 		o := newJobBroker(m, map[string]int{})
 		synctest.Wait()
 		leases := func() string {
-			is, code := o.Ask(t.Context(), 0, core.Request{Read: func(s core.State) any { return s.(*jobs).String() }})
+			is, code := o.Submit(t.Context(), 0, core.Request{Read: func(s core.State) any { return s.(*jobs).String() }})
 			return fmt.Sprint(is, code)
 		}
 		if _, code := o.send(lease("x")); code != errors.None {

@@ -58,8 +58,8 @@ func newShard(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log, owner *Runt
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.logger = owner.Logger.With("partition", kafka.TopicPartition{Topic: owner.Topic, Partition: p}.String(), "epoch", int32(epoch))
 	s.core = core.New(core.Options{
-		New: owner.New, Nothing: owner.Nothing, Log: log, Epoch: epoch, Unproven: unconfirmed,
-		CommitTimeoutMs: owner.CommitTimeout.Milliseconds(), Compression: owner.Compression, Tell: s.notify, Do: s.do,
+		New: owner.New, NoopRecord: owner.NoopRecord, Log: log, Epoch: epoch, Unconfirmed: unconfirmed,
+		CommitTimeoutMs: owner.CommitTimeout.Milliseconds(), Compression: owner.Compression, Notify: s.notify, Do: s.do,
 	})
 	return s
 }
@@ -78,7 +78,7 @@ func (s *shard) submit(r *core.Request) {
 	}
 	s.mu.Unlock()
 	if code != errors.None {
-		r.From.Answer(nil, code)
+		r.From.Respond(nil, code)
 		return
 	}
 	s.signal()
@@ -176,7 +176,7 @@ func (s *shard) turn() core.Wait {
 
 // syncAdmission accepts or rejects new and queued requests according to the core's current phase.
 func (s *shard) syncAdmission() {
-	code := s.core.Refusal()
+	code := s.core.Rejection()
 	s.mu.Lock()
 	var rejected []*core.Request
 	if s.rejection = code; code != errors.None {
@@ -185,7 +185,7 @@ func (s *shard) syncAdmission() {
 	s.pending = len(s.queue) + s.core.Waiting()
 	s.mu.Unlock()
 	for _, r := range rejected {
-		r.From.Answer(nil, code)
+		r.From.Respond(nil, code)
 	}
 }
 
@@ -215,8 +215,8 @@ func (s *shard) do(task any) { s.owner.Do(s.ctx, s.partition, s.epoch, task) }
 // notify counts and logs a notification from the core.
 func (s *shard) notify(n core.Note) {
 	s.owner.metrics.count(n)
-	switch n.What {
-	case core.Proven:
+	switch n.Kind {
+	case core.LeadershipConfirmed:
 		s.logger.Info("confirmed coordinator partition leadership by committing a record", "offset", int64(n.Offset))
 	case core.LoadedAll:
 		s.loadFailure.Store(nil)
@@ -225,21 +225,21 @@ func (s *shard) notify(n core.Note) {
 		s.loadFailure.Store(new(n))
 		s.logger.Error("failed to load coordinator partition, retrying; clients receive COORDINATOR_LOAD_IN_PROGRESS", "error", n.Err,
 			"pause", core.ReloadAfterMs*time.Millisecond)
-		if n.Damaged {
+		if n.Corrupt {
 			s.yield(n.Offset)
 		}
-	case core.Passed:
+	case core.RecordsSkipped:
 		s.logger.Error("skipping coordinator records that are corrupt on all replicas", "from", int64(n.Offset), "to", int64(n.Wanted))
 	case core.Repaired:
 		s.logger.Warn("repaired an unreadable record from an earlier release while loading", "offset", int64(n.Offset), "defect", n.Err)
 	case core.AppendFailed:
 		s.logger.Warn("failed to append to coordinator partition, failing the batch's requests", "requests", n.Requests, "error", n.Err)
-	case core.Overtaken:
+	case core.UnexpectedAppend:
 		s.logger.Error("unexpected append by another writer, reloading coordinator partition", "expected", int64(n.Wanted), "appended", int64(n.Offset))
-	case core.Deposed:
+	case core.LeadershipLost:
 		s.logger.Info("lost leadership of coordinator partition", "error", n.Err)
 	}
-	if s.owner.Tell != nil {
-		s.owner.Tell(n)
+	if s.owner.Notify != nil {
+		s.owner.Notify(n)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // codeRecorder records the error code of a response.
 type codeRecorder struct{ code errors.Code }
 
-func (a *codeRecorder) Answer(_ any, code errors.Code) { a.code = code }
+func (a *codeRecorder) Respond(_ any, code errors.Code) { a.code = code }
 
 // A request that resets a timer takes effect even in the turn in which the timer is due. If the request's records cannot be appended, the reset is
 // undone and the timer fires.
@@ -29,7 +29,7 @@ func TestRequestsComeBeforeTimers(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			m := memlog.New(t)
 			l := m.Lead()
-			o := core.New(core.Options{New: newJobs, Nothing: nothing, Log: l, Epoch: l.Epoch, CommitTimeoutMs: 5000, Tell: func(core.Note) {}})
+			o := core.New(core.Options{New: newJobs, NoopRecord: nothing, Log: l, Epoch: l.Epoch, CommitTimeoutMs: 5000, Notify: func(core.Note) {}})
 			turn := func(ms int64, requests ...*core.Request) {
 				o.Turn(core.Env{NowMs: ms, WallMs: ms, World: int64(leaseMs)}, requests)
 			}

@@ -51,7 +51,7 @@ func (s *shard) retryYield(corrupt kafka.Offset) {
 	}
 	s.retryingYield = true
 	s.done.Go(func() {
-		for clock.Rest(s.ctx, yieldRetryInterval) {
+		for clock.Sleep(s.ctx, yieldRetryInterval) {
 			_, _ = s.log.Yield(s.ctx, corrupt) // a successful transfer cancels ctx
 		}
 	})

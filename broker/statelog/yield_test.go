@@ -47,8 +47,8 @@ func TestCorruptRecords(t *testing.T) {
 				}
 			}
 			o.close()
-			m.Damage(1)
-			r := New(Options{Topic: "__jobs", Nothing: nothing, New: func() core.State {
+			m.Corrupt(1)
+			r := New(Options{Topic: "__jobs", NoopRecord: nothing, New: func() core.State {
 				if tolerant {
 					return lossy{new(jobs), &lost}
 				}
@@ -62,7 +62,7 @@ func TestCorruptRecords(t *testing.T) {
 				t.Errorf("got %d leadership transfer attempts", times)
 			}
 			for name, want := range map[add]int64{"a": 2, "b": 1, "c": 2} {
-				n, code := r.Ask(t.Context(), 0, core.Request{Event: name})
+				n, code := r.Submit(t.Context(), 0, core.Request{Event: name})
 				if !tolerant && code != errors.CoordinatorLoadInProgress || tolerant && (code != errors.None || n != want || lost != 1) {
 					t.Errorf("%s: got %v, %v; Lose was called %d times", name, n, code, lost)
 				}

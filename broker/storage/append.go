@@ -61,7 +61,7 @@ func (r *appendSummary) add(v batch.View) {
 // write. A client sends exactly one batch, which is validated (batch.Rules). On return the batches are in the page cache, and they are fsynced if
 // flush.messages requires it. The high watermark determines when they are committed. The log does not retain records, but may have modified it.
 //
-// Client errors are protocol errors (MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, OUT_OF_ORDER_SEQUENCE_NUMBER and others) or a *batch.Refusal, and nothing is
+// Client errors are protocol errors (MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, OUT_OF_ORDER_SEQUENCE_NUMBER and others) or a *batch.Rejection, and nothing is
 // written. KAFKA_STORAGE_ERROR means that the log is now offline.
 func (l *Log) AppendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOptions) (Appended, error) {
 	ready, err := l.config.Load().check(records, o)
@@ -193,7 +193,7 @@ func (l *Log) validateProducers(records []byte, o AppendOptions) (earlier produc
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.Begin(o.Origin)
-	l.producers.Show(o.Guard)
+	l.producers.SetGuard(o.Guard)
 	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil {
@@ -259,8 +259,8 @@ func (l *Log) rollDue(s *segment, r appendSummary, c *settings, nowMs int64) (bo
 	if first >= 0 {
 		age = r.maxTimestamp - first
 	}
-	most := c.rollMs()
-	return age > most-int64(l.options.Jitter*float64(min(c.SegmentJitterMs, most))), nil
+	maximum := c.rollMs()
+	return age > maximum-int64(l.options.Jitter*float64(min(c.SegmentJitterMs, maximum))), nil
 }
 
 // wireError returns the protocol error for batches that are malformed or too large.
@@ -278,7 +278,7 @@ func wireError(err error) error {
 // Guard returns the verification guard with which a transactional batch must be appended. It returns kafka.OpenTransaction if the producer's
 // transaction is already open in this log. Any other guard may be used once the transaction coordinator has confirmed, after Guard returned, that the
 // partition is part of the transaction. INVALID_PRODUCER_EPOCH means that the producer was fenced.
-func (l *Log) Guard(b producer.Beginning, nowMs int64) (kafka.Guard, error) {
+func (l *Log) Guard(b producer.GuardRequest, nowMs int64) (kafka.Guard, error) {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	return l.producers.Guard(b, nowMs)

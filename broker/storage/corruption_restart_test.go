@@ -45,7 +45,7 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 				if err != nil || l.LogEnd() != end {
 					t.Fatalf("log end offset: got %d, %v; want %d", l.LogEnd(), err, end)
 				}
-				if where := l.Damage(); end == 6 && (where == nil || where.From != 3) {
+				if where := l.Corruption(); end == 6 && (where == nil || where.From != 3) {
 					t.Errorf("got corruption %+v, want it at offset 3", where)
 				}
 				s, err := l.Read(0, 1<<20, end, true)

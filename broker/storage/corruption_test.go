@@ -72,7 +72,7 @@ func TestCorruptLengthAffectsOnePartition(t *testing.T) {
 			if err := stderrors.Join(l.Err(), d.dirs[0].offline()); err != nil {
 				t.Error(err)
 			}
-			if where := l.Damage(); where == nil || where.Segment != 0 || where.Position != corruptIndex*size || !strings.HasSuffix(where.File,
+			if where := l.Corruption(); where == nil || where.Segment != 0 || where.Position != corruptIndex*size || !strings.HasSuffix(where.File,
 				".log") {
 				t.Errorf("corruption reported at the wrong location: %+v", where)
 			}
@@ -135,8 +135,8 @@ func TestTruncationClearsCorruption(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantReadable(t, l, a, len(data))
-	if l.Damage() != nil {
-		t.Errorf("log is still reported as corrupt: %v", l.Damage().Err)
+	if l.Corruption() != nil {
+		t.Errorf("log is still reported as corrupt: %v", l.Corruption().Err)
 	}
 	if found, err := l.OffsetForTimestamp(testNow); err != nil || found.Offset != 0 {
 		t.Errorf("timestamp lookup: got %+v, %v; want offset 0", found, err)
@@ -267,8 +267,8 @@ func TestHugeBatch(t *testing.T) {
 			if errors.CodeOf(err) != c.code || err == nil && found.Offset != 1 {
 				t.Errorf("timestamp lookup: unexpected result %+v, %v", found, err)
 			}
-			if l.Err() != nil || l.Damage() != nil {
-				t.Errorf("got log error %v and corruption %v, want neither", l.Err(), l.Damage())
+			if l.Err() != nil || l.Corruption() != nil {
+				t.Errorf("got log error %v and corruption %v, want neither", l.Err(), l.Corruption())
 			}
 			appendN(t, l, 1, 1, 10, 0)
 			if err := l.Close(); err != nil {

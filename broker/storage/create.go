@@ -23,8 +23,8 @@ import (
 // the log is created again. A record never reaches the disk before the topic ID does. Otherwise a power loss could turn the only surviving copy of
 // acknowledged records into a stray.
 
-// Make creates the directory of a new log if it does not exist yet.
-func (l *Log) Make() error {
+// CreateDir creates the directory of a new log if it does not exist yet.
+func (l *Log) CreateDir() error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.check(); err != nil || !l.uncreated {
@@ -131,7 +131,7 @@ func (d *Dirs) createPendingDirs(ctx context.Context) {
 			later = append(later, e)
 			continue
 		}
-		_ = e.log.Load().Make() // logFailed handles a failure.
+		_ = e.log.Load().CreateDir() // logFailed handles a failure.
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -134,7 +134,7 @@ func TestNewLogsSurviveACrash(t *testing.T) {
 		}
 	}
 	early := mustCreate(t, d, part("t", 0))
-	if err := early.Make(); err != nil { // as the background task would
+	if err := early.CreateDir(); err != nil { // as the background task would
 		t.Fatal(err)
 	}
 	steps(0, early)

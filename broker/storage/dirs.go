@@ -46,8 +46,8 @@ type DirsOptions struct {
 	ProducerExpirationMs int64
 	Times                DirsTimes
 	Cleaner              CleanerOptions
-	// KeptFreePercent is the percentage of a disk that must be free for the logs of deleted topics to be retained on it.
-	KeptFreePercent int
+	// RetainedFreePercent is the percentage of a disk that must be free for the logs of deleted topics to be retained on it.
+	RetainedFreePercent int
 
 	Clock  clock.Clock
 	Random io.Reader // source of the IDs in the names of deleted and stray directories
@@ -310,7 +310,7 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 // their first segment, and get a high watermark once they have a leader.
 func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, error) {
 	offsets, err := checkpoint.ReadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name))
-	if stderrors.Is(err, checkpoint.ErrDamaged) {
+	if stderrors.Is(err, checkpoint.ErrCorrupt) {
 		d.o.Logger.Warn("ignoring corrupt checkpoint file", "error", err)
 		return checkpoint.Offsets{}, nil
 	}
@@ -370,7 +370,7 @@ func (d *Dirs) open(e *logEntry) (*Log, error) {
 func (d *Dirs) openLog(e *logEntry) (*Log, error) {
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	id, ok, err := checkpoint.ReadTopicID(d.o.FS, path)
-	if err != nil && !(stderrors.Is(err, checkpoint.ErrDamaged) && d.isBlank(e)) {
+	if err != nil && !(stderrors.Is(err, checkpoint.ErrCorrupt) && d.isBlank(e)) {
 		// Only a different topic ID proves that the records belong to an earlier topic. If an empty log replaced them, this broker could become leader and
 		// the followers would truncate their copies.
 		return nil, fmt.Errorf("%w: cannot determine which topic the records belong to; write the topic ID to the file, or move %s away to fetch the partition "+
@@ -402,7 +402,7 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config LogConfig) Op
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
-		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, Damaged: d.markCorruptionSeen,
+		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, OnCorruption: d.markCorruptionSeen,
 		Failed:             func(l *Log, cause error) { d.logFailed(e, l, cause) },
 		LowerRecoveryPoint: func(_ *Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
 		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
@@ -453,15 +453,15 @@ func (d *Dirs) TopicIDOf(s Stored) (kafka.TopicID, error) {
 		}
 	}
 	id, _, err := checkpoint.ReadTopicID(d.o.FS, s.Path)
-	if stderrors.Is(err, checkpoint.ErrDamaged) {
+	if stderrors.Is(err, checkpoint.ErrCorrupt) {
 		d.o.Logger.Warn("partition.metadata is corrupt", "error", err)
 		err = nil
 	}
 	return id, err
 }
 
-// Where returns the ID of the log directory that contains a partition.
-func (d *Dirs) Where(p kafka.TopicPartition) (kafka.DirectoryID, bool) {
+// DirectoryOf returns the ID of the log directory that contains a partition.
+func (d *Dirs) DirectoryOf(p kafka.TopicPartition) (kafka.DirectoryID, bool) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if e := d.partitions[p]; e != nil {
@@ -493,19 +493,19 @@ func (d *Dirs) PreviousEpoch() kafka.BrokerEpoch {
 	return epoch
 }
 
-// Mark describes the state of a log directory at startup.
-type Mark struct {
+// StartupState describes the state of a log directory at startup.
+type StartupState struct {
 	Directory
 	// Clean is true if the directory was shut down cleanly. Epoch is the broker epoch of that shutdown.
 	Clean bool
 	Epoch kafka.BrokerEpoch
 }
 
-// Marks returns the state of each log directory at startup, in the order of log.dirs. Err is set for directories that have failed since.
-func (d *Dirs) Marks() []Mark {
-	var marks []Mark
+// StartupStates returns the state of each log directory at startup, in the order of log.dirs. Err is set for directories that have failed since.
+func (d *Dirs) StartupStates() []StartupState {
+	var marks []StartupState
 	for _, dir := range d.dirs {
-		m := Mark{dir.Directory, dir.clean, dir.epoch}
+		m := StartupState{dir.Directory, dir.clean, dir.epoch}
 		if err := dir.failure.Load(); err != nil {
 			m.Err = *err
 		}

@@ -209,7 +209,7 @@ func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) 
 func (d *Dirs) isBlank(e *logEntry) bool {
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	_, ok, err := checkpoint.ReadTopicID(d.o.FS, path)
-	if ok || err != nil && !stderrors.Is(err, checkpoint.ErrDamaged) {
+	if ok || err != nil && !stderrors.Is(err, checkpoint.ErrCorrupt) {
 		return false
 	}
 	size, err := d.measure(path)

@@ -74,10 +74,10 @@ type CleanerStats struct {
 	// bytes.
 	Uncleanable      int
 	UncleanableBytes int64
-	// DirtyRatio is the highest dirty ratio of any log in the last scan, whether or not the log was due. SinceLook is the time since that scan, or 0
+	// DirtyRatio is the highest dirty ratio of any log in the last scan, whether or not the log was due. SinceScan is the time since that scan, or 0
 	// before the first scan.
 	DirtyRatio float64
-	SinceLook  time.Duration
+	SinceScan  time.Duration
 	// Took is the duration of the last completed round.
 	Took time.Duration
 }
@@ -89,7 +89,7 @@ func (d *Dirs) CleanerStats() CleanerStats {
 	s := CleanerStats{DirtyRatio: d.cleaner.dirty, Took: d.cleaner.took}
 	s.Uncleanable, s.UncleanableBytes = d.countUncleanable()
 	if !d.cleaner.scannedAt.IsZero() {
-		s.SinceLook = d.o.Clock.Now().Sub(d.cleaner.scannedAt)
+		s.SinceScan = d.o.Clock.Now().Sub(d.cleaner.scannedAt)
 	}
 	return s
 }
@@ -107,7 +107,7 @@ func (d *Dirs) runCleaners(ctx context.Context) {
 			running = append(running, stop)
 			work.Go(func() { d.runCleaner(ctx, one) })
 		}
-		for most := max(d.tuning.Load().Cleaner.Threads, 0); len(running) > most; running = running[:len(running)-1] {
+		for maximum := max(d.tuning.Load().Cleaner.Threads, 0); len(running) > maximum; running = running[:len(running)-1] {
 			running[len(running)-1]()
 		}
 		select {

@@ -6,9 +6,9 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Damaged lists the partitions whose logs are known to be corrupt, including logs that corruption prevents from opening. It does not open any log.
-func (d *Dirs) Damaged() []Damage {
-	var all []Damage
+// CorruptLogs lists the partitions whose logs are known to be corrupt, including logs that corruption prevents from opening. It does not open any log.
+func (d *Dirs) CorruptLogs() []Corruption {
+	var all []Corruption
 	for _, e := range d.list(func(e *logEntry) bool { return e.parent.offline() == nil }) {
 		if found := e.corruption(); found != nil {
 			all = append(all, *found)
@@ -17,9 +17,9 @@ func (d *Dirs) Damaged() []Damage {
 	return all
 }
 
-func (e *logEntry) corruption() *Damage {
+func (e *logEntry) corruption() *Corruption {
 	if l := e.log.Load(); l != nil {
-		if d, err := l.Damage(), l.Err(); d != nil || err == nil || faultOf(err) != corruptionFault {
+		if d, err := l.Corruption(), l.Err(); d != nil || err == nil || faultOf(err) != corruptionFault {
 			return d
 		}
 		return corruptionOf(e.partition, l.Err(), l.LogStart()) // The corruption took the log offline.

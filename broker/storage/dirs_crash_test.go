@@ -20,7 +20,7 @@ func TestDirsSurviveACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.images, disk.at = nil, nil
-	if err := mustCreate(t, d, part("made", 0)).Make(); err != nil {
+	if err := mustCreate(t, d, part("made", 0)).CreateDir(); err != nil {
 		t.Fatal(err)
 	}
 	appendN(t, mustGet(t, d, part("made", 0)), 1, 1, 50, 0)

@@ -133,8 +133,8 @@ func (d *Dirs) SizeOf() (open int, bytes int64) {
 	return open, bytes
 }
 
-// Crowded reports whether the number of open log files exceeds OpenFiles because all of them are in use.
-func (d *Dirs) Crowded() bool { return d.files.Crowded() }
+// OverFileLimit reports whether the number of open log files exceeds OpenFiles because all of them are in use.
+func (d *Dirs) OverFileLimit() bool { return d.files.OverLimit() }
 
 // Offline returns the IDs of the failed directories, in the order of log.dirs. It omits directories whose ID could not be read.
 func (d *Dirs) Offline() []kafka.DirectoryID {

@@ -37,7 +37,7 @@ func (d *Dirs) logFailed(e *logEntry, l *Log, cause error) {
 // other write to the directory fails in the same way.
 func (d *Dirs) reportExhaustion(dir *directory, then string, err error) {
 	if dir.disk != nil && isFull(err) {
-		dir.disk.Refused()
+		dir.disk.RecordNoSpace()
 	}
 	now, last := d.nowMs(), dir.exhaustionLoggedMs.Load()
 	if last != 0 && now-last < exhaustionLogIntervalMs || !dir.exhaustionLoggedMs.CompareAndSwap(last, now) {
@@ -169,7 +169,7 @@ func (d *Dirs) replace(e *logEntry, old *Log) (*Log, error) {
 		return d.openLog(e)
 	}
 	l := newEmptyLog(d.logOptions(e, old.TopicID(), old.Config()))
-	if err := l.Make(); err != nil {
+	if err := l.CreateDir(); err != nil {
 		return nil, cmp.Or(l.Err(), err) // Prefer the underlying I/O error.
 	}
 	e.log.Store(l)

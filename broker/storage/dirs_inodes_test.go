@@ -72,7 +72,7 @@ func runOutOfInodes(t *testing.T, counted int64) {
 		t.Errorf("got %d log lines in 5 minutes, want at most 15:\n%.3000s", n, logged.all.String())
 	}
 	fs.free.Store(1000)
-	disk.Look()
+	disk.Refresh()
 	time.Sleep(2 * time.Minute)
 	if n := len(mustList(t, fs, "/a")); n < 300 {
 		t.Errorf("only %d of 300 logs were created after inodes became available", n)

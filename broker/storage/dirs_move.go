@@ -86,7 +86,7 @@ func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafk
 	f := &logEntry{partition: p, parent: parent, name: dirName(p, future, id), future: true, start: start, high: kafka.NoOffset, clean: true}
 	l := newEmptyLog(d.logOptions(f, topic, config))
 	// Create a segment file, so that its name records the log start offset.
-	if err := stderrors.Join(l.Make(), l.TruncateFullyAndStartAt(f.start)); err != nil {
+	if err := stderrors.Join(l.CreateDir(), l.TruncateFullyAndStartAt(f.start)); err != nil {
 		return err
 	}
 	f.log.Store(l)

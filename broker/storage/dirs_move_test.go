@@ -84,7 +84,7 @@ func TestMoveSurvivesACrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if at, _ := d.Where(p); at != dirB || !strings.HasPrefix(moved.Dir(), "/b/moved-0") || moved.HighWatermark() != 11 {
+	if at, _ := d.DirectoryOf(p); at != dirB || !strings.HasPrefix(moved.Dir(), "/b/moved-0") || moved.HighWatermark() != 11 {
 		t.Fatal(at, moved.Dir(), moved.HighWatermark())
 	}
 	disk.takeImages("the end")
@@ -101,7 +101,7 @@ func TestMoveSurvivesACrash(t *testing.T) {
 			t.Fatalf("%s: %v", disk.at[i], err)
 		} else if adopted {
 			state = "adopted"
-		} else if at, ok := again.Where(p); !ok {
+		} else if at, ok := again.DirectoryOf(p); !ok {
 			t.Fatalf("%s: partition is missing", disk.at[i])
 		} else if at == dirB {
 			state = "new"
@@ -220,7 +220,7 @@ func TestMoveTargetFails(t *testing.T) {
 	if err == nil || l == nil || d.Online()[0] != dirA || len(d.Online()) != 1 {
 		t.Fatal(l, err, d.Online())
 	}
-	if at, _ := d.Where(p); at != dirA || mustGet(t, d, p) != l {
+	if at, _ := d.DirectoryOf(p); at != dirA || mustGet(t, d, p) != l {
 		t.Fatal("log is not in its old directory", at)
 	}
 	if got := readAll(t, l, 1<<20); !bytes.Equal(got, data) {
@@ -249,7 +249,7 @@ func TestPreferredDirectories(t *testing.T) {
 		if _, err := d.Create(part(name, 0), topicA, NewLogConfig(config.Layers{}, nil), dirA); err != nil {
 			t.Fatal(err)
 		}
-		at, _ := d.Where(part(name, 0))
+		at, _ := d.DirectoryOf(part(name, 0))
 		return at
 	}
 	for i := range maxPreferred + 1 {
@@ -279,7 +279,7 @@ func TestPreferredDirectories(t *testing.T) {
 func TestMoveKeepsGuards(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a", "/b"))
 	p, _ := moving(t, d)
-	guard, err := mustGet(t, d, p).Guard(producer.Beginning{Producer: 70}, testNow)
+	guard, err := mustGet(t, d, p).Guard(producer.GuardRequest{Producer: 70}, testNow)
 	if err != nil {
 		t.Fatal(err)
 	}

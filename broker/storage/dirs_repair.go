@@ -40,11 +40,11 @@ func (d *Dirs) checkCopies(dir *directory) {
 // markCorruptionSeen records that a log may need a repair.
 func (d *Dirs) markCorruptionSeen() { d.sawCorruption.Store(true) }
 
-// EverDamaged reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
-func (d *Dirs) EverDamaged() bool { return d.sawCorruption.Load() }
+// SawCorruption reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
+func (d *Dirs) SawCorruption() bool { return d.sawCorruption.Load() }
 
-// DamageIn returns the known corruption of one partition, or nil if there is none.
-func (d *Dirs) DamageIn(p kafka.TopicPartition) *Damage {
+// CorruptionIn returns the known corruption of one partition, or nil if there is none.
+func (d *Dirs) CorruptionIn(p kafka.TopicPartition) *Corruption {
 	d.mu.RLock()
 	e := d.partitions[p]
 	d.mu.RUnlock()

@@ -64,7 +64,7 @@ func crashes(t *testing.T, disk *crashing, o DirsOptions, p kafka.TopicPartition
 		case errors.Is(err, ErrNoLog):
 			t.Fatalf("%s: partition is missing", disk.at[i])
 		case err != nil:
-			if again.DamageIn(p) == nil {
+			if again.CorruptionIn(p) == nil {
 				t.Fatalf("%s: %v, but no corruption is reported", disk.at[i], err)
 			}
 		case l.LogEnd() != 18 || l.TopicID() != topicA:
@@ -126,7 +126,7 @@ func TestRepairSurvivesACrash(t *testing.T) {
 					t.Fatal(err)
 				}
 				d = mustOpenDirs(t, o)
-				if _, err := d.Get(p); err == nil || d.DamageIn(p) == nil {
+				if _, err := d.Get(p); err == nil || d.CorruptionIn(p) == nil {
 					t.Fatal("log with a corrupt topic ID was opened", err)
 				}
 			}
@@ -142,9 +142,9 @@ func TestRepairSurvivesACrash(t *testing.T) {
 				t.Fatal(err)
 			}
 			disk.takeImages("the end")
-			if at, _ := d.Where(p); at != dirA || !strings.HasSuffix(l.Dir(), "/a/ailing-0") || l.LogEnd() != 18 || d.Repairing(p) ||
-				d.DamageIn(p) != nil {
-				t.Fatal(at, l.Dir(), l.LogEnd(), d.DamageIn(p))
+			if at, _ := d.DirectoryOf(p); at != dirA || !strings.HasSuffix(l.Dir(), "/a/ailing-0") || l.LogEnd() != 18 || d.Repairing(p) ||
+				d.CorruptionIn(p) != nil {
+				t.Fatal(at, l.Dir(), l.LogEnd(), d.CorruptionIn(p))
 			}
 			if got := readIntact(t, l); !bytes.Equal(got, data) {
 				t.Fatal("repaired log does not match the original records")
@@ -165,7 +165,7 @@ func TestRepairCopyIsNotCheckpointed(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, mem, "/a")
 	d := mustOpenDirs(t, o)
-	if d.EverDamaged() {
+	if d.SawCorruption() {
 		t.Error("corruption is reported for an empty directory")
 	}
 	p, data := corruptPartition(t, d, mem, false)
@@ -189,7 +189,7 @@ func TestRepairCopyIsNotCheckpointed(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = mustOpenDirs(t, o)
-		if !d.Repairing(p) || !d.EverDamaged() || mustFuture(t, d, p).LogEnd() != 3 {
+		if !d.Repairing(p) || !d.SawCorruption() || mustFuture(t, d, p).LogEnd() != 3 {
 			t.Fatalf("clean %v: repair copy has log end offset %d, want 3", clean, mustFuture(t, d, p).LogEnd())
 		}
 		if l, err := d.Get(p); err != nil || l.LogEnd() != 18 { // The log must not be truncated at the corruption.

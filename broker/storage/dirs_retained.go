@@ -36,12 +36,12 @@ const (
 // retainedMetadata is the content of retainedFile. Name is the name of the directory, or "" in files from earlier releases. A crash may leave the
 // file behind in a restored log, and Name prevents that file from applying to a later deletion.
 type retainedMetadata struct {
-	Kept
+	RetainedLog
 	Name string `json:"name,omitempty"`
 }
 
-// Kept describes the retained log of a partition whose topic was deleted, including the partition's cluster metadata.
-type Kept struct {
+// RetainedLog describes the retained log of a partition whose topic was deleted, including the partition's cluster metadata.
+type RetainedLog struct {
 	Topic      string            `json:"topic"`
 	TopicID    kafka.TopicID     `json:"topic_id"`
 	Partition  kafka.PartitionID `json:"partition"`
@@ -80,7 +80,7 @@ type retainedID struct {
 
 // retainedEntry is the state of a retained log on this broker. Dirs.mu guards its mutable fields.
 type retainedEntry struct {
-	Kept
+	RetainedLog
 	parent      *directory
 	name        string // name of the log's directory
 	untilMs     int64  // on the nowMs clock, like the next two fields
@@ -90,8 +90,8 @@ type retainedEntry struct {
 	partition   kafka.TopicPartition
 }
 
-// Keep removes the logs of deleted topics like Delete, but retains them for keepMs, unless Purge was already called for the topic.
-func (d *Dirs) Keep(keepMs int64, logs ...Kept) error {
+// DeleteAndRetain removes the logs of deleted topics like Delete, but retains them for keepMs, unless Purge was already called for the topic.
+func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
 	d.mu.RLock()
 	purgedTopics := slices.Clone(d.purgedTopics)
 	d.mu.RUnlock()
@@ -121,7 +121,7 @@ func (d *Dirs) Keep(keepMs int64, logs ...Kept) error {
 }
 
 // retainLog closes the log of e, renames its directory and registers it as retained. done is false if the directory was never created.
-func (d *Dirs) retainLog(e *logEntry, k Kept) (done bool, err error) {
+func (d *Dirs) retainLog(e *logEntry, k RetainedLog) (done bool, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.gone = true
@@ -133,7 +133,7 @@ func (d *Dirs) retainLog(e *logEntry, k Kept) (done bool, err error) {
 		return false, nil
 	}
 	d.dropCleaned(e)
-	retained := &retainedEntry{Kept: k, parent: e.parent, name: e.name, partition: e.partition, persistedMs: d.nowMs(), untilMs: d.nowMs() + k.LeftMs}
+	retained := &retainedEntry{RetainedLog: k, parent: e.parent, name: e.name, partition: e.partition, persistedMs: d.nowMs(), untilMs: d.nowMs() + k.LeftMs}
 	id, err := kafka.RandomUUID(d.o.Random)
 	name := dirName(e.partition, deleting, id)
 	if err == nil {
@@ -169,8 +169,8 @@ func (d *Dirs) addRetained(k *retainedEntry) {
 }
 
 // closeRetained closes an open log and records its state in k. It reports whether the log has a directory.
-func (d *Dirs) closeRetained(l *Log, k *Kept) bool {
-	_ = l.Make() // An empty log may have no directory yet. logFailed handles a failure.
+func (d *Dirs) closeRetained(l *Log, k *RetainedLog) bool {
+	_ = l.CreateDir() // An empty log may have no directory yet. logFailed handles a failure.
 	for _, p := range l.Producers() {
 		if p.TransactionFirst != kafka.NoOffset {
 			k.Transactions++
@@ -189,7 +189,7 @@ func (d *Dirs) closeRetained(l *Log, k *Kept) bool {
 // writeRetainedFile writes the metadata file of a retained log. name is the name that the directory has or is about to get. The file is guaranteed to
 // survive a power loss only if sync is true.
 func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error {
-	text, err := json.Marshal(retainedMetadata{k.Kept, name})
+	text, err := json.Marshal(retainedMetadata{k.RetainedLog, name})
 	if err != nil {
 		return err
 	}
@@ -214,19 +214,20 @@ func (d *Dirs) loadRetained(e *logEntry) bool {
 		return false
 	}
 	now := d.nowMs()
-	d.addRetained(&retainedEntry{Kept: note.Kept, parent: e.parent, name: e.name, partition: e.partition, persistedMs: now, untilMs: now + note.LeftMs})
+	d.addRetained(&retainedEntry{RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, partition: e.partition, persistedMs: now, untilMs: now +
+		note.LeftMs})
 	return true
 }
 
 // Kept lists the logs of deleted topics that can be restored.
-func (d *Dirs) Kept() []Kept {
+func (d *Dirs) RetainedLogs() []RetainedLog {
 	now := d.nowMs()
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	all := make([]Kept, 0, len(d.retained))
+	all := make([]RetainedLog, 0, len(d.retained))
 	for _, k := range d.retained {
 		if k.parent.failure.Load() == nil && k.untilMs > now {
-			one := k.Kept
+			one := k.RetainedLog
 			one.LeftMs = k.untilMs - now
 			all = append(all, one)
 		}
@@ -234,8 +235,8 @@ func (d *Dirs) Kept() []Kept {
 	return all
 }
 
-// KeptBytes returns the total size of the records in retained logs.
-func (d *Dirs) KeptBytes() (sum int64) {
+// RetainedBytes returns the total size of the records in retained logs.
+func (d *Dirs) RetainedBytes() (sum int64) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for _, k := range d.retained {
@@ -271,9 +272,9 @@ func (d *Dirs) eachRetained(topic kafka.TopicID, do func(*retainedEntry)) {
 	}
 }
 
-// Revive restores the retained log of a partition whose deleted topic exists again, possibly under another name. It reports whether there was such a
+// Restore restores the retained log of a partition whose deleted topic exists again, possibly under another name. It reports whether there was such a
 // log. The log is opened on first use. After an error, the caller may retry and must not create another log for the partition in the meantime.
-func (d *Dirs) Revive(p kafka.TopicPartition, topic kafka.TopicID) (bool, error) {
+func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error) {
 	id := retainedID{topic, p.Partition}
 	d.mu.Lock()
 	k := d.retained[id]

@@ -23,13 +23,13 @@ func TestRetainedLogsSurviveACrash(t *testing.T) {
 		t.Fatal(err)
 	}
 	disk.images, disk.at = nil, nil
-	if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
+	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
 	d.maintainRetained()
 	disk.takeImages("synced")
 	safe := len(disk.images) - 3
-	if was, err := d.Revive(p, topicA); !was || err != nil {
+	if was, err := d.Restore(p, topicA); !was || err != nil {
 		t.Fatal(was, err)
 	}
 	disk.takeImages("restored")
@@ -40,12 +40,12 @@ func TestRetainedLogsSurviveACrash(t *testing.T) {
 		crashed, at := o, disk.at[i]
 		crashed.FS = image
 		again := mustOpenDirs(t, crashed)
-		_, exists := again.Where(p)
-		if killed := i%3 == 2; (killed || i >= safe) && !exists && len(again.Kept()) == 0 {
+		_, exists := again.DirectoryOf(p)
+		if killed := i%3 == 2; (killed || i >= safe) && !exists && len(again.RetainedLogs()) == 0 {
 			t.Errorf("%s: the log is lost", at)
 		}
 		if !exists {
-			if exists, _ = again.Revive(p, topicA); !exists {
+			if exists, _ = again.Restore(p, topicA); !exists {
 				continue
 			}
 		}
@@ -66,13 +66,13 @@ func TestUnopenedRestoredLogs(t *testing.T) {
 		o := dirsOptions(t, mem, "/a")
 		d := mustOpenDirs(t, o)
 		written := appendN(t, mustCreate(t, d, part("t", 0)), 5, 2, 50, 0)
-		if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
+		if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if synced {
 			d.maintainRetained()
 		}
-		if was, err := d.Revive(part("t", 0), topicA); !was || err != nil {
+		if was, err := d.Restore(part("t", 0), topicA); !was || err != nil {
 			t.Fatal(was, err)
 		}
 		if err := d.Close(7); err != nil {
@@ -116,13 +116,14 @@ func TestPurgedBeforeTheDeletion(t *testing.T) {
 		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
 	}
 	d.Purge(topicA)
-	if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partitions: 2}, Kept{Topic: "t", TopicID: topicA, Partition: 1, Partitions: 2}); err != nil {
+	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 2},
+		RetainedLog{Topic: "t", TopicID: topicA, Partition: 1, Partitions: 2}); err != nil {
 		t.Fatal(err)
 	}
-	if kept := d.Kept(); len(kept) != 0 {
+	if kept := d.RetainedLogs(); len(kept) != 0 {
 		t.Errorf("got retained logs %+v, want none", kept)
 	}
-	if _, exists := d.Where(kafka.TopicPartition{Topic: "t"}); exists {
+	if _, exists := d.DirectoryOf(kafka.TopicPartition{Topic: "t"}); exists {
 		t.Error("partition still exists")
 	}
 	if err := d.Close(1); err != nil {

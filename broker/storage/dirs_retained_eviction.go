@@ -62,7 +62,7 @@ func (d *Dirs) evictRetained(all []retainedExpiry, now int64) (left []*retainedE
 	missing := map[*diskspace.Disk]int64{}
 	for _, dir := range d.dirs {
 		if dir.disk != nil && now >= d.nextEvictionMs {
-			missing[dir.disk] = retainedShortfall(dir.disk.Status(), d.o.KeptFreePercent)
+			missing[dir.disk] = retainedShortfall(dir.disk.Status(), d.o.RetainedFreePercent)
 		}
 	}
 	gone := 0

@@ -35,15 +35,15 @@ func TestRestoreAfterTransientError(t *testing.T) {
 		o := dirsOptions(t, disk, "/a")
 		d, p := mustOpenDirs(t, o), part("t", 0)
 		written := appendN(t, mustCreate(t, d, p), 5, 2, 50, 0)
-		if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
+		if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 			t.Fatal(err)
 		}
 		failing = true
-		if was, err := d.Revive(p, topicA); was != c.back || (err == nil) != c.back {
+		if was, err := d.Restore(p, topicA); was != c.back || (err == nil) != c.back {
 			t.Fatalf("%s: first restore: unexpected result %t, %v", c.name, was, err)
 		}
 		failing = false
-		if was, err := d.Revive(p, topicA); was == c.back || err != nil {
+		if was, err := d.Restore(p, topicA); was == c.back || err != nil {
 			t.Fatalf("%s: second restore: unexpected result %t, %v", c.name, was, err)
 		}
 		if got := readAll(t, mustGet(t, d, p), 1<<20); !bytes.Equal(got, written) {
@@ -56,7 +56,7 @@ func TestRestoreAfterTransientError(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = mustOpenDirs(t, o)
-		if kept := d.Kept(); len(kept) != 0 {
+		if kept := d.RetainedLogs(); len(kept) != 0 {
 			t.Errorf("%s: permanently deleted log is retained: %+v", c.name, kept)
 		}
 		if err := d.Close(1); err != nil {
@@ -72,7 +72,7 @@ func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 	o := dirsOptions(t, mem, "/a", "/b")
 	for i, dir := range o.Directories {
 		name := dirName(part("t", 0), deleting, kafka.UUID{byte(i)})
-		kept := Kept{Topic: "t", TopicID: topicA, Partitions: 1, PartitionEpoch: kafka.PartitionEpoch(5 - i), LeftMs: 1 << 40}
+		kept := RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1, PartitionEpoch: kafka.PartitionEpoch(5 - i), LeftMs: 1 << 40}
 		text, err := json.Marshal(retainedMetadata{kept, name})
 		if err == nil {
 			err = mem.MkdirAll(mem.PathJoin(dir.Path, name), 0o755)
@@ -85,7 +85,8 @@ func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 		}
 	}
 	d := mustOpenDirs(t, o)
-	if kept := d.Kept(); len(kept) != 1 || kept[0].PartitionEpoch != 5 || len(d.pendingDeletes) != 1 || !strings.HasPrefix(d.pendingDeletes[0].path, "/b/") {
+	if kept := d.RetainedLogs(); len(kept) != 1 || kept[0].PartitionEpoch != 5 || len(d.pendingDeletes) != 1 ||
+		!strings.HasPrefix(d.pendingDeletes[0].path, "/b/") {
 		t.Errorf("got retained logs %+v and pending deletions %+v, want the newer log retained and the one in /b deleted", kept, d.pendingDeletes)
 	}
 	if err := d.Close(1); err != nil {
@@ -97,15 +98,15 @@ func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 func TestHeldLogsAreNotEvicted(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	appendN(t, mustCreate(t, d, part("t", 0)), 1, 1, 50, 0)
-	if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
+	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
 	k := d.retained[retainedID{topicA, 0}]
 	d.Hold(topicA)
-	if d.evictOne(k, d.nowMs()) || len(d.Kept()) != 1 {
+	if d.evictOne(k, d.nowMs()) || len(d.RetainedLogs()) != 1 {
 		t.Error("held log was evicted")
 	}
-	if !d.evictOne(k, d.nowMs()+holdMs) || len(d.Kept()) != 0 {
+	if !d.evictOne(k, d.nowMs()+holdMs) || len(d.RetainedLogs()) != 0 {
 		t.Error("log was not evicted after the hold expired")
 	}
 	if err := d.Close(1); err != nil {
@@ -128,19 +129,19 @@ func TestManyRetainedLogs(t *testing.T) {
 		d := mustOpenDirs(t, dirsOptions(t, slowRenameFS{pebblevfs.NewMem()}, "/a"))
 		for i := range partitions {
 			appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
-			if err := d.Keep(1<<40, Kept{Topic: "t", TopicID: topicA, Partition: kafka.PartitionID(i), Partitions: partitions}); err != nil {
+			if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partition: kafka.PartitionID(i), Partitions: partitions}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		safe := func() (n int) {
-			for _, k := range d.Kept() {
+			for _, k := range d.RetainedLogs() {
 				if k.Synced {
 					n++
 				}
 			}
 			return n
 		}
-		if d.KeptBytes() == 0 {
+		if d.RetainedBytes() == 0 {
 			t.Error("retained logs have a total size of 0")
 		}
 		if d.maintainRetained(); safe() == 0 || safe() > partitions/2 {

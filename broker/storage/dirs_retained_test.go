@@ -23,11 +23,11 @@ func TestRetainedLogs(t *testing.T) {
 		for i := range 3 {
 			appendN(t, mustCreate(t, d, part("t", i)), 10, 1, 100, 0)
 		}
-		kept := func(i int) Kept {
-			return Kept{Topic: "t", TopicID: topicA, Partition: kafka.PartitionID(i), Partitions: 3, Configs: map[string]string{"k": "v"}}
+		kept := func(i int) RetainedLog {
+			return RetainedLog{Topic: "t", TopicID: topicA, Partition: kafka.PartitionID(i), Partitions: 3, Configs: map[string]string{"k": "v"}}
 		}
 		mustCreate(t, d, part("t", 3)) // This log has no directory yet.
-		if err := d.Keep(day.Milliseconds(), kept(0), kept(1), kept(2), kept(3)); err != nil {
+		if err := d.DeleteAndRetain(day.Milliseconds(), kept(0), kept(1), kept(2), kept(3)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := d.Get(part("t", 0)); !stderrors.Is(err, ErrNoLog) {
@@ -35,7 +35,7 @@ func TestRetainedLogs(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, k := range d.Kept() {
+		for _, k := range d.RetainedLogs() {
 			if k.LogEnd != 10 && k.Partition != 3 || !k.Synced || k.Configs["k"] != "v" ||
 				k.Directory != o.Directories[0].ID || k.LeftMs > (23*time.Hour).Milliseconds() {
 				t.Errorf("unexpected retained log %+v", k)
@@ -43,7 +43,7 @@ func TestRetainedLogs(t *testing.T) {
 		}
 		revive := func(p kafka.TopicPartition, topic kafka.TopicID, want bool) {
 			t.Helper()
-			if was, err := d.Revive(p, topic); was != want || err != nil {
+			if was, err := d.Restore(p, topic); was != want || err != nil {
 				t.Fatalf("restore %s: unexpected result %t, %v", p, was, err)
 			}
 		}
@@ -60,7 +60,7 @@ func TestRetainedLogs(t *testing.T) {
 
 		d = mustOpenDirs(t, o)
 		stop = runDirs(d)
-		if n := len(d.Kept()); n != 3 {
+		if n := len(d.RetainedLogs()); n != 3 {
 			t.Errorf("got %d retained logs after a restart, want 3", n)
 		}
 		revive(part("other", 1), topicA, true)
@@ -69,10 +69,10 @@ func TestRetainedLogs(t *testing.T) {
 		}
 		time.Sleep(day)
 		synctest.Wait()
-		if n := countSuffix(listAll(t, mem, "/a"), "-delete"); n != 0 || len(d.Kept()) != 0 {
+		if n := countSuffix(listAll(t, mem, "/a"), "-delete"); n != 0 || len(d.RetainedLogs()) != 0 {
 			t.Errorf("got %d deleted directories after expiry, want 0", n)
 		}
-		if err := d.Keep(day.Milliseconds(), Kept{Topic: "other", TopicID: topicA, Partition: 1, Partitions: 3}); err != nil {
+		if err := d.DeleteAndRetain(day.Milliseconds(), RetainedLog{Topic: "other", TopicID: topicA, Partition: 1, Partitions: 3}); err != nil {
 			t.Fatal(err)
 		}
 		d.Purge(topicA)

@@ -50,9 +50,9 @@ func hasSpace(w Writer, s diskspace.Status) bool {
 	}
 }
 
-// RoomFor reports whether the log's disk has enough space for w to write the given number of bytes. It makes a system call only near the limit.
-func (l *Log) RoomFor(w Writer, bytes int) bool {
-	return l.options.Disk == nil || hasSpace(w, l.options.Disk.Spend(int64(bytes)))
+// HasSpaceFor reports whether the log's disk has enough space for w to write the given number of bytes. It makes a system call only near the limit.
+func (l *Log) HasSpaceFor(w Writer, bytes int) bool {
+	return l.options.Disk == nil || hasSpace(w, l.options.Disk.RecordWrite(int64(bytes)))
 }
 
 // low reports whether the directory's disk is low on space or full.
@@ -66,8 +66,8 @@ func (dir *directory) hasInodes() bool {
 	if dir.disk == nil {
 		return true
 	}
-	s := dir.disk.Look()
-	return !s.NoFiles()
+	s := dir.disk.Refresh()
+	return !s.LowOnInodes()
 }
 
 // RemoveDeleted removes the deleted partition directories from a log directory that no broker has open. A node that starts on a full disk calls it

@@ -88,7 +88,7 @@ func TestLowDiskSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 		space.free.Store(10 << 20)
-		disk.Look()
+		disk.Refresh()
 		time.Sleep(2 * time.Second)
 		if old.LogStart() != 1 {
 			t.Error("retention did not run early while the disk is low on space")
@@ -190,14 +190,14 @@ func fillKind(t *testing.T, kind string) {
 			}
 		}
 		time.Sleep(10 * time.Second)
-		disk.Look()
+		disk.Refresh()
 	}
 	if n := logged.count("out of disk space or file descriptors"); n > 6 {
 		t.Errorf("got %d log lines in 5 minutes, want at most 6", n)
 	}
 	fs.set(nil)
 	space.free.Store(1 << 30)
-	disk.Look()
+	disk.Refresh()
 	time.Sleep(2 * time.Minute) // A failed open is retried after at most a minute.
 	for _, p := range []kafka.TopicPartition{old, created} {
 		before := len(want[p])

@@ -7,11 +7,11 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Retained is a log that was renamed to a stray because it has a gap.
-type Retained struct{ options Options }
+// StrayLog is a log that was renamed to a stray because it has a gap.
+type StrayLog struct{ options Options }
 
-// Retain is like Stray for an open log whose records the caller still needs to read.
-func (d *Dirs) Retain(l *Log) (*Retained, error) {
+// KeepAsStray is like Stray for an open log whose records the caller still needs to read.
+func (d *Dirs) KeepAsStray(l *Log) (*StrayLog, error) {
 	d.mu.RLock()
 	e := d.partitions[l.Partition()]
 	d.mu.RUnlock()
@@ -23,7 +23,7 @@ func (d *Dirs) Retain(l *Log) (*Retained, error) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return &Retained{Options{
+	return &StrayLog{Options{
 		Partition: l.Partition(), TopicID: l.TopicID(), Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: l.Config(),
 		LogStart: l.LogStart(), RecoveryPoint: l.RecoveryPoint(), HighWatermark: l.HighWatermark(), Disk: e.parent.disk,
 		ProducerExpirationMs: l.options.ProducerExpirationMs, NowMs: d.wallMs(),
@@ -32,7 +32,7 @@ func (d *Dirs) Retain(l *Log) (*Retained, error) {
 }
 
 // Open opens the stray log. The caller must close it.
-func (r *Retained) Open() (*Log, error) {
+func (r *StrayLog) Open() (*Log, error) {
 	l, err := Open(r.options)
 	if err == nil {
 		l.SetHighWatermark(r.options.HighWatermark)

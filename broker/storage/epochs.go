@@ -90,13 +90,13 @@ func (l *Log) LatestEpoch() kafka.LeaderEpoch {
 	return kafka.NoEpoch
 }
 
-// maxReportedEpochs limits the result of NewestEpochs. Logs diverge where leadership changed without a commit in between, which does not happen this
+// maxReportedEpochs limits the result of RecentEpochs. Logs diverge where leadership changed without a commit in between, which does not happen this
 // many times in a row.
 const maxReportedEpochs = 16
 
-// NewestEpochs returns the start offsets of the latest epochs in ascending order. They suffice to determine whether this log continues another
+// RecentEpochs returns the start offsets of the latest epochs in ascending order. They suffice to determine whether this log continues another
 // replica's log. The caller owns the result.
-func (l *Log) NewestEpochs() []kafka.EpochStart {
+func (l *Log) RecentEpochs() []kafka.EpochStart {
 	l.epochLock.Lock()
 	defer l.epochLock.Unlock()
 	all := l.epochs.All()

@@ -34,7 +34,7 @@ func faultOf(err error) fault {
 		return exhaustionFault
 	case stderrors.Is(err, batch.ErrTooLarge):
 		return limitFault
-	case isCorrupt(err), stderrors.Is(err, errIndex), stderrors.Is(err, checkpoint.ErrDamaged), stderrors.Is(err, producer.ErrCorrupt),
+	case isCorrupt(err), stderrors.Is(err, errIndex), stderrors.Is(err, checkpoint.ErrCorrupt), stderrors.Is(err, producer.ErrCorrupt),
 		stderrors.Is(err, errNotExist), stderrors.Is(err, io.EOF), stderrors.Is(err, io.ErrUnexpectedEOF):
 		return corruptionFault
 	default:
@@ -47,8 +47,8 @@ func isCorrupt(err error) bool {
 	return stderrors.Is(err, batch.ErrCorrupt) || stderrors.Is(err, batch.ErrShort) || stderrors.Is(err, batch.ErrMagic)
 }
 
-// Damage describes a corrupt location in the files of a partition.
-type Damage struct {
+// Corruption describes a corrupt location in the files of a partition.
+type Corruption struct {
 	Partition kafka.TopicPartition
 	// File and Position locate the start of the corrupt batch, and Segment is the base offset of its segment. If the corrupt file is not a segment,
 	// there is no position.
@@ -74,8 +74,8 @@ func (e *batchError) Error() string {
 
 func (e *batchError) Unwrap() error { return e.kind }
 
-// Damage returns the corruption in the first segment that has been found corrupt since the log was opened, or nil if there is none.
-func (l *Log) Damage() *Damage {
+// Corruption returns the corruption in the first segment that has been found corrupt since the log was opened, or nil if there is none.
+func (l *Log) Corruption() *Corruption {
 	for _, s := range *l.segments.Load() {
 		if d := s.corruption.Load(); d != nil {
 			return d
@@ -96,15 +96,15 @@ func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
 	if s.corruption.CompareAndSwap(nil, d) {
 		l.logger.Error("found corrupt records; run `kvorum storage verify` for details", "partition", d.Partition.String(),
 			"segment", int64(d.Segment), "position", d.Position, "offset", int64(from), "error", cause)
-		if l.options.Damaged != nil {
-			l.options.Damaged()
+		if l.options.OnCorruption != nil {
+			l.options.OnCorruption()
 		}
 	}
 }
 
 // corruptionOf returns the corrupt location that an error refers to.
-func corruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Damage {
-	d := &Damage{Partition: p, From: from, Segment: kafka.NoOffset, Err: cause}
+func corruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Corruption {
+	d := &Corruption{Partition: p, From: from, Segment: kafka.NoOffset, Err: cause}
 	var where *batchError
 	if stderrors.As(cause, &where) {
 		d.File, d.Position = where.file, where.position

@@ -38,9 +38,9 @@ func NewFiles(fs vfs.FS, limit int) *Files {
 // Open returns the number of open files.
 func (c *Files) Open() int { return int(c.open.Load()) }
 
-// Crowded reports whether the number of open files exceeds the limit because none could be closed. Callers that already hold files should not acquire
+// OverLimit reports whether the number of open files exceeds the limit because none could be closed. Callers that already hold files should not acquire
 // more in that case.
-func (c *Files) Crowded() bool { return c.Open() > c.limit }
+func (c *Files) OverLimit() bool { return c.Open() > c.limit }
 
 // file is a handle to a file that is opened on demand. It is safe for concurrent use.
 type file struct {
@@ -105,7 +105,7 @@ func (h *file) release() {
 	switch {
 	case h.gone:
 		_ = h.closeFD() // The file was removed, so its content no longer matters.
-	case h.cache.Crowded():
+	case h.cache.OverLimit():
 		_ = h.closeFD() // The kernel reports a write error on the next fsync of the file.
 	}
 }

@@ -19,15 +19,15 @@ func TestFilesInUseStayOpen(t *testing.T) {
 		if _, err := f.acquire(); err != nil {
 			t.Fatal(err)
 		}
-		if c.Open() != i+1 || c.Crowded() != (i+1 > 2) {
-			t.Fatalf("%d files are open, over the limit: %t", c.Open(), c.Crowded())
+		if c.Open() != i+1 || c.OverLimit() != (i+1 > 2) {
+			t.Fatalf("%d files are open, over the limit: %t", c.Open(), c.OverLimit())
 		}
 	}
 	for _, f := range files {
 		f.release()
 	}
-	if c.Open() != 2 || c.Crowded() {
-		t.Errorf("%d files are open while none is in use, over the limit: %t", c.Open(), c.Crowded())
+	if c.Open() != 2 || c.OverLimit() {
+		t.Errorf("%d files are open while none is in use, over the limit: %t", c.Open(), c.OverLimit())
 	}
 	for _, f := range files { // The closed files are reopened and evict others.
 		if _, err := f.acquire(); err != nil {

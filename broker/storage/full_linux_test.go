@@ -114,7 +114,7 @@ func TestFullDiskRecoversByShortening(t *testing.T) {
 				}
 			})
 			l := mustCreate(t, d, part("t", 0))
-			for l.RoomFor(Clients, 100_000) {
+			for l.HasSpaceFor(Clients, 100_000) {
 				now := time.Now().UnixMilli()
 				if _, err := l.AppendLeader(records(1, 100_000, now), 1, AppendOptions{NowMs: now}); err != nil {
 					t.Fatal(err)
@@ -127,15 +127,15 @@ func TestFullDiskRecoversByShortening(t *testing.T) {
 			if err := free(d, l); err != nil {
 				t.Fatal(err)
 			}
-			for began := time.Now(); disk.Look().State != diskspace.Enough; time.Sleep(20 * time.Millisecond) {
-				if time.Since(began) > time.Minute {
+			for start := time.Now(); disk.Refresh().State != diskspace.Enough; time.Sleep(20 * time.Millisecond) {
+				if time.Since(start) > time.Minute {
 					t.Fatalf("disk is still low on space after a minute: %s", disk.Status().Problem())
 				}
 			}
 			if kept := l.LogEnd() - l.LogStart(); kept < 30 || kept > 35 {
 				t.Errorf("got %d remaining records, want 30 to 35", kept)
 			}
-			if s := disk.Look(); s.Reserve != 4<<20 {
+			if s := disk.Refresh(); s.Reserve != 4<<20 {
 				t.Errorf("got a reserve of %d bytes, want 4 MiB", s.Reserve)
 			}
 		})

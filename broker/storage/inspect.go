@@ -43,9 +43,9 @@ func (s *segment) inspect(at kafka.Offset) (found bool, err error) {
 	return true, err
 }
 
-// AfterDamage returns the first readable offset after the corrupt offset at, or the log end offset if there is none. It uses an exponential search
+// AfterCorruption returns the first readable offset after the corrupt offset at, or the log end offset if there is none. It uses an exponential search
 // followed by a binary search, so it may skip intact records between two corrupt ranges.
-func (l *Log) AfterDamage(at kafka.Offset) kafka.Offset {
+func (l *Log) AfterCorruption(at kafka.Offset) kafka.Offset {
 	good := l.LogEnd()
 	for step := kafka.Offset(1); at+step < good; step *= 2 {
 		if l.Inspect(at+step) == nil {

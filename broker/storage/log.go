@@ -57,17 +57,17 @@ type Options struct {
 	WantsFlush func(*Log)
 	// FlushedByTime is called when the log receives a config that sets flush.ms. It may be nil.
 	FlushedByTime func()
-	// Damaged is called the first time that corruption is found in a segment. It may be nil. It is called with the log's locks held and must not call
+	// OnCorruption is called the first time that corruption is found in a segment. It may be nil. It is called with the log's locks held and must not call
 	// the log.
-	Damaged func()
-	Failed  func(*Log, error)
+	OnCorruption func()
+	Failed       func(*Log, error)
 	// LowerRecoveryPoint is called by a truncation below the recovery point, before any bytes are removed. The new recovery point must be durable when
 	// it returns, or recovery after a crash would trust data that was never fsynced. It may be nil.
 	LowerRecoveryPoint func(*Log, kafka.Offset) error
 	// SyncParent makes the name of Dir durable. Many logs can share one fsync. It is called with the log's locks held, and may be nil if Dir is already
 	// durable.
 	SyncParent func() error
-	// Disk monitors the disk that contains Dir, for RoomFor. It is nil if the disk is not monitored.
+	// Disk monitors the disk that contains Dir, for HasSpaceFor. It is nil if the disk is not monitored.
 	Disk *diskspace.Disk
 }
 

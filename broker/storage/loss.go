@@ -137,12 +137,12 @@ func (l *Log) AcceptGap() error {
 func (l *Log) IntactEnd() (kafka.EpochOffset, []kafka.EpochStart) {
 	gap, ok := l.Gap()
 	if !ok {
-		return kafka.EpochOffset{Epoch: l.LatestEpoch(), Offset: l.LogEnd()}, l.NewestEpochs()
+		return kafka.EpochOffset{Epoch: l.LatestEpoch(), Offset: l.LogEnd()}, l.RecentEpochs()
 	}
 	if gap <= l.LogStart() {
 		return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: l.LogEnd()}, nil
 	}
-	epochs := slices.DeleteFunc(l.NewestEpochs(), func(e kafka.EpochStart) bool { return e.Start >= gap })
+	epochs := slices.DeleteFunc(l.RecentEpochs(), func(e kafka.EpochStart) bool { return e.Start >= gap })
 	return kafka.EpochOffset{Epoch: l.EpochAt(gap - 1), Offset: gap}, epochs
 }
 

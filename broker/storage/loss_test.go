@@ -145,8 +145,8 @@ func TestALogShorterThanItsCheckpointsIsALoss(t *testing.T) {
 			w.stop(clean)
 			w.truncateBy(30, bytes)
 			w.start()
-			if l := w.log(); l.LogEnd() != 38 || l.Damage() != nil || len(w.losses) != 1 || !strings.Contains(w.losses[0].Reason, "offset 40") {
-				t.Errorf("%d bytes, clean %t: log end %d, corruption %v, losses %v", bytes, clean, l.LogEnd(), l.Damage(), w.losses)
+			if l := w.log(); l.LogEnd() != 38 || l.Corruption() != nil || len(w.losses) != 1 || !strings.Contains(w.losses[0].Reason, "offset 40") {
+				t.Errorf("%d bytes, clean %t: log end %d, corruption %v, losses %v", bytes, clean, l.LogEnd(), l.Corruption(), w.losses)
 			}
 			if points, err := checkpoint.ReadOffsets(vfs.Default, filepath.Join(w.root, checkpoint.RecoveryPoint)); points[watchedPartition] != 38 {
 				t.Errorf("the recovery point was not lowered: %v, %v", points, err)
@@ -175,8 +175,8 @@ func TestACorruptBatchLengthIsNotTruncated(t *testing.T) {
 	data[9] = 1
 	w.must(os.WriteFile(w.segment(30), data, 0o644))
 	w.start()
-	if l := w.log(); l.LogEnd() != 40 || l.Damage() == nil || len(w.losses) != 0 {
-		t.Errorf("log end %d, corruption %v, losses %v; want a corrupt log of full length", l.LogEnd(), l.Damage(), w.losses)
+	if l := w.log(); l.LogEnd() != 40 || l.Corruption() == nil || len(w.losses) != 0 {
+		t.Errorf("log end %d, corruption %v, losses %v; want a corrupt log of full length", l.LogEnd(), l.Corruption(), w.losses)
 	}
 }
 

@@ -49,7 +49,7 @@ func newLog(o Options) *Log {
 	return l
 }
 
-// newEmptyLog returns the log of a new partition without any file I/O. Make or the first append creates the directory (see createDir).
+// newEmptyLog returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see createDir).
 func newEmptyLog(o Options) *Log {
 	l := newLog(o)
 	l.epochs, l.uncreated = new(checkpoint.Epochs), true
@@ -74,7 +74,7 @@ func (l *Log) load() error {
 		return err
 	}
 	if l.epochs, err = checkpoint.ReadEpochs(l.fs(), l.dir); err != nil {
-		if !errors.Is(err, checkpoint.ErrDamaged) {
+		if !errors.Is(err, checkpoint.ErrCorrupt) {
 			return err
 		}
 		l.logger.Warn("leader epoch checkpoint is corrupt, rebuilding it from the batches", "partition", l.options.Partition.String(), "error", err)

@@ -47,16 +47,16 @@ func (m *oracle) from(at kafka.Offset) []batch.View {
 // truncate removes the batches that end at or after offset to. end is the log end offset that the real log chose, which must lie between the last
 // remaining batch and to.
 func (m *oracle) truncate(to, end kafka.Offset) {
-	least := kafka.Offset(0)
+	minimum := kafka.Offset(0)
 	for i, v := range m.batches {
 		if v.LastOffset() >= to {
 			m.batches = m.batches[:i:i]
 			break
 		}
-		least = v.EndOffset()
+		minimum = v.EndOffset()
 	}
-	if end < least || end > to {
-		panic(fmt.Sprintf("truncate to %d: got log end offset %d, want %d to %d", to, end, least, to))
+	if end < minimum || end > to {
+		panic(fmt.Sprintf("truncate to %d: got log end offset %d, want %d to %d", to, end, minimum, to))
 	}
 	m.end = end
 	m.start, m.high, m.flushed = min(m.start, m.end), min(m.high, m.end), min(m.flushed, m.end)

@@ -44,19 +44,19 @@ func (l *Log) deleteOld(nowMs int64) ([]string, error) {
 // limit. Each rule considers only the segments that the earlier rules leave.
 func (l *Log) countOld(nowMs int64) (int, error) {
 	all, c := *l.segments.Load(), l.Config()
-	most, n := l.countCommitted(all), 0
-	for start := l.LogStart(); n < min(most, len(all)-1) && all[n+1].base <= start; {
+	maximum, n := l.countCommitted(all), 0
+	for start := l.LogStart(); n < min(maximum, len(all)-1) && all[n+1].base <= start; {
 		n++
 	}
 	if c.Delete && c.RetentionBytes >= 0 {
 		excess := sizeOf(all[n:]) - c.RetentionBytes
-		for n < most && excess >= all[n].size.Load() {
+		for n < maximum && excess >= all[n].size.Load() {
 			excess -= all[n].size.Load()
 			n++
 		}
 	}
 	if c.Delete && c.RetentionMs >= 0 {
-		for ; n < most; n++ {
+		for ; n < maximum; n++ {
 			t, err := l.lastWritten(all[n])
 			if err != nil || nowMs-t <= c.RetentionMs {
 				return n, err

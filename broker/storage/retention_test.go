@@ -235,7 +235,7 @@ func TestDirsCompact(t *testing.T) {
 				t.Errorf("log %d: got cleaner checkpoint %d, want 10", i, at)
 			}
 		}
-		if s := d.CleanerStats(); s.Uncleanable != 0 || s.DirtyRatio != 0 || s.SinceLook > time.Second || s.Took <= 0 {
+		if s := d.CleanerStats(); s.Uncleanable != 0 || s.DirtyRatio != 0 || s.SinceScan > time.Second || s.Took <= 0 {
 			t.Errorf("after all are compacted: %+v", s)
 		}
 		if err := stderrors.Join(d.Delete(part("t", 0))); err != nil {

@@ -46,7 +46,7 @@ type segment struct {
 	reserved     int64 // known end of the preallocated space; see reserve
 
 	// corruption is the first corruption found in the segment. Nothing is appended after it, because readers could not locate the new batches.
-	corruption atomic.Pointer[Damage]
+	corruption atomic.Pointer[Corruption]
 }
 
 // noFirst means that the first timestamp has not been read yet.

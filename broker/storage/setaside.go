@@ -106,7 +106,7 @@ func (s *SetAsideStore) Add(t Tail, committed bool, nowMs int64) (SetAside, erro
 		HighWatermark: t.HighWatermark, Committed: committed, Bytes: t.Bytes(), CreatedMs: nowMs,
 	}
 	err := ErrNoSpace
-	if t.disk == nil || fitsCopy(a.Bytes, t.disk.Look()) {
+	if t.disk == nil || fitsCopy(a.Bytes, t.disk.Refresh()) {
 		tmp := s.fs.PathJoin(t.logDir, fmt.Sprint(setAsidePrefix, s.written.Add(1), tmpSuffix))
 		if err = writeSetAside(s.fs, tmp, &a, t); isFull(err) {
 			err = ErrNoSpace

@@ -110,7 +110,7 @@ func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *Log) {
 	if err == nil && x.worthwhile() {
 		x, err = l.keepUntimed(x)
 	}
-	if err != nil || !x.worthwhile() || !e.parent.disk.Lend(x.rest) {
+	if err != nil || !x.worthwhile() || !e.parent.disk.Borrow(x.rest) {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)

@@ -76,7 +76,7 @@ func TestShortenOnLowDiskSpace(t *testing.T) {
 				if !c.enough {
 					space.free.Store(10 << 20)
 				}
-				disk.Look()
+				disk.Refresh()
 				time.Sleep(2 * time.Second)
 				check := func(when string, l *Log) {
 					t.Helper()

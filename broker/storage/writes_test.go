@@ -47,14 +47,14 @@ func TestTheTopicIDIsSyncedOnceBeforeTheFirstRecord(t *testing.T) {
 func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
 	fsys, writes := countOps(pebblevfs.NewMem(), errorfs.OpRename, checkpoint.RecoveryPoint)
 	d := mustOpenDirs(t, dirsOptions(t, fsys, "/a"))
-	var purged []Kept
+	var purged []RetainedLog
 	for i := range 5 {
 		l := mustCreate(t, d, part("purged", i))
 		appendN(t, l, 1, 1, 10, 0)
-		if err := errors.Join(l.Flush(), mustCreate(t, d, part("empty", i)).Make()); err != nil {
+		if err := errors.Join(l.Flush(), mustCreate(t, d, part("empty", i)).CreateDir()); err != nil {
 			t.Fatal(err)
 		}
-		purged = append(purged, Kept{Topic: "purged", TopicID: topicA, Partition: kafka.PartitionID(i)})
+		purged = append(purged, RetainedLog{Topic: "purged", TopicID: topicA, Partition: kafka.PartitionID(i)})
 	}
 	d.refreshCheckpoints(d.dirs[0])
 	writes.Store(0)
@@ -64,7 +64,7 @@ func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
 		}
 	}
 	d.Purge(topicA)
-	if err := d.Keep(1000, purged...); err != nil || writes.Load() != 1 {
+	if err := d.DeleteAndRetain(1000, purged...); err != nil || writes.Load() != 1 {
 		t.Errorf("%d checkpoint writes for a purged topic, want 1 (%v)", writes.Load(), err)
 	}
 	if err := d.Close(1); err != nil {

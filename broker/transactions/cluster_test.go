@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/statelog/memlog"
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
@@ -93,7 +93,7 @@ func (c *cluster) coordinator(m *memlog.Log) *Coordinator {
 func (c *cluster) broker(id kafka.BrokerID) *Coordinator {
 	o := New(Config{
 		Self: id, World: txn.World{Version: 2, ExpirationMs: 1 << 40, ExpiryCheckMs: 1 << 40}, NewID: c.newID, Leader: c.leader, RequestTimeout: time.Second,
-		Dial: func(_ context.Context, to kafka.BrokerID) (courier.Link, error) { return broker{c, to}, nil },
+		Dial: func(_ context.Context, to kafka.BrokerID) (batcher.Link, error) { return broker{c, to}, nil },
 	})
 	o.SetPartitions(1)
 	return o
@@ -178,7 +178,7 @@ func (b broker) write(topic string, m *kmsg.WriteTxnMarkersRequestMarker) errors
 // beginTxn initializes a producer and starts a transaction on the given topics.
 func beginTxn(t testing.TB, o *Coordinator, id string, topics ...string) txn.Producer {
 	t.Helper()
-	a := o.InitProducerID(t.Context(), txn.Init{TransactionalID: id, TimeoutMs: 60_000, Expected: txn.Nobody})
+	a := o.InitProducerID(t.Context(), txn.Init{TransactionalID: id, TimeoutMs: 60_000, Expected: txn.NoProducer})
 	if a.Code != errors.None {
 		t.Fatal(a.Code)
 	}
@@ -189,7 +189,7 @@ func beginTxn(t testing.TB, o *Coordinator, id string, topics ...string) txn.Pro
 }
 
 func add(ctx context.Context, o *Coordinator, id string, p txn.Producer, topics ...string) errors.Code {
-	q := txn.Add{TransactionalID: id, Producer: p, Version: 2, Patient: true}
+	q := txn.Add{TransactionalID: id, Producer: p, Version: 2, MayHold: true}
 	for _, topic := range topics {
 		q.Partitions = append(q.Partitions, kafka.TopicPartition{Topic: topic})
 	}

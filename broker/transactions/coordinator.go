@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/statelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/broker/txn"
@@ -32,11 +32,11 @@ type Config struct {
 	// Leader returns a partition's leader in the latest metadata image, or kafka.NoLeader if it has none. It returns false if the partition does not
 	// exist.
 	Leader func(kafka.TopicPartition) (kafka.BrokerID, bool)
-	// Alone reports whether no controller is reachable, in which case failed brokers are not fenced. If it is nil, a controller is assumed to be
+	// NoController reports whether no controller is reachable, in which case failed brokers are not fenced. If it is nil, a controller is assumed to be
 	// reachable.
-	Alone func() bool
+	NoController func() bool
 	// Dial connects to any broker, including this one.
-	Dial courier.Dial
+	Dial batcher.Dial
 	// RequestTimeout limits one request to another broker (request.timeout.ms).
 	RequestTimeout time.Duration
 	Clock          clock.Clock  // nil means clock.System
@@ -52,11 +52,11 @@ type Coordinator struct {
 	*statelog.Runtime
 	cfg     Config
 	world   atomic.Pointer[txn.World]
-	markers *courier.Couriers[*markerWrite]
-	adds    *courier.Couriers[*addRequest]
+	markers *batcher.Batcher[*markerWrite]
+	adds    *batcher.Batcher[*addRequest]
 	// tasks tracks one goroutine for each transaction that is being completed.
 	tasks   sync.WaitGroup
-	probe   courier.Everywhere
+	probe   batcher.FeatureProbe
 	metrics Metrics
 }
 
@@ -65,27 +65,28 @@ func New(cfg Config) *Coordinator {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &Coordinator{cfg: cfg, probe: courier.Everywhere{
-		Self: cfg.Self, Dial: cfg.Dial, What: "transactions", Question: kmsg.NewPtrDescribeTransactionsRequest(),
-		Alone: cfg.Alone, Logger: cfg.Logger,
+	c := &Coordinator{cfg: cfg, probe: batcher.FeatureProbe{
+		Self: cfg.Self, Dial: cfg.Dial, Feature: "transactions", Request: kmsg.NewPtrDescribeTransactionsRequest(),
+		NoController: cfg.NoController, Logger: cfg.Logger,
 	}}
 	c.Configure(cfg.World)
-	c.markers = courier.New(courier.Options[*markerWrite]{
-		Dial: cfg.Dial, Carry: writeMarkers, Key: func(p *markerWrite) any { return p.marker.ProducerID }, AtOnce: maxMarkerRequests, Timeout: cfg.RequestTimeout,
+	c.markers = batcher.New(batcher.Options[*markerWrite]{
+		Dial: cfg.Dial, SendBatch: writeMarkers, Key: func(p *markerWrite) any { return p.marker.ProducerID }, MaxInFlight: maxMarkerRequests,
+		Timeout: cfg.RequestTimeout,
 	})
-	c.adds = courier.New(courier.Options[*addRequest]{
-		Dial: cfg.Dial, Carry: sendAddPartitions, Key: func(q *addRequest) any { return q.TransactionalID }, AtOnce: 1, Timeout: cfg.RequestTimeout,
+	c.adds = batcher.New(batcher.Options[*addRequest]{
+		Dial: cfg.Dial, SendBatch: sendAddPartitions, Key: func(q *addRequest) any { return q.TransactionalID }, MaxInFlight: 1, Timeout: cfg.RequestTimeout,
 	})
 	c.Runtime = statelog.New(statelog.Options{
-		Topic: Topic, New: txn.New, Nothing: txn.Nothing(), World: func() any { return c.world.Load() }, Do: c.do, Clock: cfg.Clock, Logger: cfg.Logger,
+		Topic: Topic, New: txn.New, NoopRecord: txn.NoopRecord(), World: func() any { return c.world.Load() }, Do: c.do, Clock: cfg.Clock, Logger: cfg.Logger,
 	})
 	c.metrics.Metrics = c.Runtime.Metrics()
 	return c
 }
 
-// Everywhere reports whether all of the given brokers, listed with their epochs, support transactions.
-func (c *Coordinator) Everywhere(ctx context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
-	return c.probe.Served(ctx, brokers)
+// SupportedByAll reports whether all of the given brokers, listed with their epochs, support transactions.
+func (c *Coordinator) SupportedByAll(ctx context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
+	return c.probe.Supported(ctx, brokers)
 }
 
 // Configure replaces the coordinator's configs.
@@ -101,30 +102,30 @@ func (c *Coordinator) Close() {
 
 // submit passes an event to the partition that owns a transactional ID. If the event needs a new producer ID, submit allocates one and resubmits the
 // event.
-func (c *Coordinator) submit(ctx context.Context, id string, event func(fresh kafka.ProducerID) core.Event) txn.Answer {
+func (c *Coordinator) submit(ctx context.Context, id string, event func(fresh kafka.ProducerID) core.Event) txn.Result {
 	p, err := c.PartitionOf(id)
 	if err != nil {
-		return txn.Answer{Code: errors.CodeOf(err), Producer: txn.Nobody}
+		return txn.Result{Code: errors.CodeOf(err), Producer: txn.NoProducer}
 	}
 	return c.submitToPartition(ctx, p, event)
 }
 
-func (c *Coordinator) submitToPartition(ctx context.Context, p kafka.PartitionID, event func(fresh kafka.ProducerID) core.Event) txn.Answer {
+func (c *Coordinator) submitToPartition(ctx context.Context, p kafka.PartitionID, event func(fresh kafka.ProducerID) core.Event) txn.Result {
 	var err error
-	for fresh := txn.Nobody.ID; err == nil; fresh, err = c.cfg.NewID(ctx) {
-		a, code := c.Ask(ctx, p, core.Request{Event: event(fresh)})
+	for fresh := txn.NoProducer.ID; err == nil; fresh, err = c.cfg.NewID(ctx) {
+		a, code := c.Submit(ctx, p, core.Request{Event: event(fresh)})
 		if code != errors.None {
-			return txn.Answer{Code: code, Producer: txn.Nobody}
+			return txn.Result{Code: code, Producer: txn.NoProducer}
 		}
-		if answer := a.(txn.Answer); !answer.NeedsID {
-			return answer
+		if response := a.(txn.Result); !response.NeedsID {
+			return response
 		}
 	}
-	return txn.Answer{Code: errors.CodeOf(err), Producer: txn.Nobody}
+	return txn.Result{Code: errors.CodeOf(err), Producer: txn.NoProducer}
 }
 
 // InitProducerID assigns a producer ID and epoch to a transactional ID. It ignores q.Fresh.
-func (c *Coordinator) InitProducerID(ctx context.Context, q txn.Init) txn.Answer {
+func (c *Coordinator) InitProducerID(ctx context.Context, q txn.Init) txn.Result {
 	return c.submit(ctx, q.TransactionalID, func(fresh kafka.ProducerID) core.Event {
 		q.Fresh = fresh
 		return q
@@ -138,7 +139,7 @@ func (c *Coordinator) AddPartitions(ctx context.Context, q txn.Add) errors.Code 
 
 // EndTransaction commits or aborts a transaction. It returns once the decision is committed, with the producer ID and epoch for the next transaction.
 // It ignores q.Fresh.
-func (c *Coordinator) EndTransaction(ctx context.Context, q txn.End) txn.Answer {
+func (c *Coordinator) EndTransaction(ctx context.Context, q txn.End) txn.Result {
 	return c.submit(ctx, q.TransactionalID, func(fresh kafka.ProducerID) core.Event {
 		q.Fresh = fresh
 		return q
@@ -177,7 +178,7 @@ func read[T any](ctx context.Context, c *Coordinator, id string, f func(core.Sta
 	if err != nil {
 		return found, errors.CodeOf(err)
 	}
-	a, code := c.Ask(ctx, p, core.Request{Read: func(s core.State) any { return f(s) }, Settled: true})
+	a, code := c.Submit(ctx, p, core.Request{Read: func(s core.State) any { return f(s) }, Settled: true})
 	if code == errors.None {
 		found = a.(T)
 	}
@@ -189,7 +190,7 @@ func read[T any](ctx context.Context, c *Coordinator, id string, f func(core.Sta
 func (c *Coordinator) List(ctx context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code) {
 	all, now := []kmsg.ListTransactionsResponseTransactionState{}, time.Now().UnixMilli()
 	for _, p := range c.Led() {
-		found, code := c.Ask(ctx, p, core.Request{Read: func(s core.State) any { return txn.List(s, f, now) }})
+		found, code := c.Submit(ctx, p, core.Request{Read: func(s core.State) any { return txn.List(s, f, now) }})
 		switch code {
 		case errors.None:
 			all = append(all, found.([]kmsg.ListTransactionsResponseTransactionState)...)

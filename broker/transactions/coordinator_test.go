@@ -28,8 +28,8 @@ func TestMarkersWaitForLeaders(t *testing.T) {
 		}
 		time.Sleep(24 * time.Hour)
 		synctest.Wait()
-		if m := o.Metrics(); m.Ending.Load() != 1 || m.Stranded.Load() != 1 {
-			t.Errorf("got %d completing transactions and %d markers waiting for a leader, want 1 and 1", m.Ending.Load(), m.Stranded.Load())
+		if m := o.Metrics(); m.Ending.Load() != 1 || m.Leaderless.Load() != 1 {
+			t.Errorf("got %d completing transactions and %d markers waiting for a leader, want 1 and 1", m.Ending.Load(), m.Leaderless.Load())
 		}
 		if code := add(t.Context(), o, "x", next.Producer, "a"); code != errors.ConcurrentTransactions {
 			t.Errorf("starting the next transaction early: got %v, want CONCURRENT_TRANSACTIONS", code)
@@ -101,7 +101,7 @@ func TestTransactionsSurviveCrashes(t *testing.T) {
 
 // produce runs one transaction. If EndTxn succeeds, it returns the markers that must eventually exist.
 func produce(ctx context.Context, o *Coordinator, id string, topics []string) map[markerKey]bool {
-	p := o.InitProducerID(ctx, txn.Init{TransactionalID: id, TimeoutMs: 2000, Expected: txn.Nobody})
+	p := o.InitProducerID(ctx, txn.Init{TransactionalID: id, TimeoutMs: 2000, Expected: txn.NoProducer})
 	if p.Code != errors.None {
 		return nil
 	}
@@ -153,8 +153,8 @@ func TestCoordinatorErrors(t *testing.T) {
 		c := newCluster(t, map[string]kafka.BrokerID{"a": 1})
 		o := c.coordinator(memlog.New(t))
 		o.cfg.NewID = func(context.Context) (kafka.ProducerID, error) { return -1, errors.CoordinatorLoadInProgress.Err() }
-		q := txn.Init{TransactionalID: "x", TimeoutMs: 1, Expected: txn.Nobody}
-		if a := o.InitProducerID(t.Context(), q); a.Code != errors.CoordinatorLoadInProgress || a.Producer != txn.Nobody {
+		q := txn.Init{TransactionalID: "x", TimeoutMs: 1, Expected: txn.NoProducer}
+		if a := o.InitProducerID(t.Context(), q); a.Code != errors.CoordinatorLoadInProgress || a.Producer != txn.NoProducer {
 			t.Errorf("without producer IDs: got %+v, want COORDINATOR_LOAD_IN_PROGRESS", a)
 		}
 		o.Resign(0, 1)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/txn"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -33,10 +33,10 @@ type addRequest struct {
 // transaction version 2, the leader adds the partitions on the producer's behalf. Older producers have added them already, so they are only verified
 // (AddPartitionsToTxnManager). Join returns one code per partition. NETWORK_EXCEPTION means that the coordinator did not respond.
 func (c *Coordinator) Join(ctx context.Context, q txn.Add) []errors.Code {
-	began := time.Now()
+	start := time.Now()
 	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
 		codes := c.join(ctx, q)
-		if q.Version < 2 || !slices.Contains(codes, errors.ConcurrentTransactions) || time.Since(began) >= joinRetryTimeout || !clock.Rest(ctx, backoff) {
+		if q.Version < 2 || !slices.Contains(codes, errors.ConcurrentTransactions) || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
 			return codes
 		}
 	}
@@ -54,7 +54,7 @@ func (c *Coordinator) join(ctx context.Context, q txn.Add) []errors.Code {
 	case leader == c.cfg.Self && q.Version < 2:
 		return c.VerifyPartitions(ctx, q)
 	case leader == c.cfg.Self:
-		q.Patient = true
+		q.MayHold = true
 		return all(c.AddPartitions(ctx, q))
 	default:
 		x := &addRequest{Add: q}
@@ -67,7 +67,7 @@ func (c *Coordinator) join(ctx context.Context, q txn.Add) []errors.Code {
 }
 
 // sendAddPartitions sends one AddPartitionsToTxn request. The response is keyed by transactional ID, so each item must have a different ID.
-func sendAddPartitions(ctx context.Context, conn courier.Link, adds []*addRequest) error {
+func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addRequest) error {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	for _, q := range adds {
 		t := kmsg.NewAddPartitionsToTxnRequestTransaction()

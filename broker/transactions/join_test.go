@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/statelog/memlog"
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
@@ -76,22 +76,22 @@ func TestSupportProbe(t *testing.T) {
 		o := c.broker(1)
 		defer o.Close()
 		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
-		if o.Everywhere(t.Context(), brokers) {
+		if o.SupportedByAll(t.Context(), brokers) {
 			t.Error("got true although broker 2 does not support transactions")
 		}
 		c.supported = true
-		if o.Everywhere(t.Context(), brokers) {
+		if o.SupportedByAll(t.Context(), brokers) {
 			t.Error("broker 2 was probed again without a backoff")
 		}
-		time.Sleep(courier.AskedWithin)
-		if !o.Everywhere(t.Context(), brokers) {
+		time.Sleep(batcher.ProbeTimeout)
+		if !o.SupportedByAll(t.Context(), brokers) {
 			t.Error("got false although all brokers support transactions")
 		}
 		c.supported = false
-		if !o.Everywhere(t.Context(), brokers) {
+		if !o.SupportedByAll(t.Context(), brokers) {
 			t.Error("broker 2 was probed again in the same broker epoch")
 		}
-		if brokers[2] = 12; o.Everywhere(t.Context(), brokers) {
+		if brokers[2] = 12; o.SupportedByAll(t.Context(), brokers) {
 			t.Error("broker 2 was not probed after a restart")
 		}
 	})
@@ -101,19 +101,19 @@ func TestSupportProbe(t *testing.T) {
 func TestSupportProbeWithoutControllers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		alone, dials := false, 0
-		o := New(Config{Self: 1, Alone: func() bool { return alone }, Dial: func(context.Context, kafka.BrokerID) (courier.Link, error) {
+		o := New(Config{Self: 1, NoController: func() bool { return alone }, Dial: func(context.Context, kafka.BrokerID) (batcher.Link, error) {
 			dials++
 			return nil, io.EOF
 		}})
 		defer o.Close()
 		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
-		if o.Everywhere(t.Context(), brokers) {
+		if o.SupportedByAll(t.Context(), brokers) {
 			t.Error("got true before the controller fenced unreachable broker 2")
 		}
 		alone = true
-		time.Sleep(courier.AskedWithin)
+		time.Sleep(batcher.ProbeTimeout)
 		for range 3 {
-			if !o.Everywhere(t.Context(), brokers) {
+			if !o.SupportedByAll(t.Context(), brokers) {
 				t.Error("still waiting for broker 2 without controllers")
 			}
 		}

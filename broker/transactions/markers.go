@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/courier"
+	"kvorum/broker/batcher"
 	"kvorum/broker/statelog/core"
 	"kvorum/broker/txn"
 	"kvorum/internal/clock"
@@ -52,8 +52,8 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.L
 // submitUntilWritten retries an event until it is written or this broker is no longer the coordinator.
 func (c *Coordinator) submitUntilWritten(ctx context.Context, p kafka.PartitionID, e core.Event) {
 	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		_, code := c.Ask(ctx, p, core.Request{Event: e})
-		if code == errors.None || code == errors.NotCoordinator || !clock.Rest(ctx, backoff) {
+		_, code := c.Submit(ctx, p, core.Request{Event: e})
+		if code == errors.None || code == errors.NotCoordinator || !clock.Sleep(ctx, backoff) {
 			return
 		}
 	}
@@ -67,9 +67,9 @@ func (c *Coordinator) mark(ctx context.Context, m txn.Markers, epoch kafka.Leade
 		if left, stranded = c.markOnce(ctx, m, epoch, left); len(left) == 0 {
 			return true
 		}
-		c.metrics.Stranded.Add(int64(stranded))
-		ok := clock.Rest(ctx, backoff)
-		c.metrics.Stranded.Add(-int64(stranded))
+		c.metrics.Leaderless.Add(int64(stranded))
+		ok := clock.Sleep(ctx, backoff)
+		c.metrics.Leaderless.Add(-int64(stranded))
 		if !ok {
 			return false
 		}
@@ -115,7 +115,7 @@ func (c *Coordinator) unmarked(m txn.Markers, leader kafka.BrokerID, p *markerWr
 	}
 	for i, tp := range p.partitions {
 		switch code := p.codes[i]; {
-		case !txn.Ended(code):
+		case !txn.MarkerDone(code):
 			left = append(left, tp)
 		case code == errors.InvalidProducerEpoch: // the transaction was already ended with a later epoch
 			c.cfg.Logger.Warn("transaction marker rejected: partition has a later producer epoch", "transactional_id", m.TransactionalID,
@@ -136,7 +136,7 @@ func markerOf(m txn.Markers, epoch kafka.LeaderEpoch, partitions []kafka.TopicPa
 }
 
 // writeMarkers sends one WriteTxnMarkers request. The response is keyed by producer ID, so each item must have a different ID.
-func writeMarkers(ctx context.Context, conn courier.Link, writes []*markerWrite) error {
+func writeMarkers(ctx context.Context, conn batcher.Link, writes []*markerWrite) error {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	for _, p := range writes {
 		req.Markers = append(req.Markers, p.marker)

@@ -11,8 +11,8 @@ type Metrics struct {
 	*statelog.Metrics
 	// Ending is the number of transactions that are prepared but not complete.
 	Ending atomic.Int64
-	// Stranded is the number of markers that are waiting because their partitions have no leader (UnknownDestinationQueueSize).
-	Stranded atomic.Int64
+	// Leaderless is the number of markers that are waiting because their partitions have no leader (UnknownDestinationQueueSize).
+	Leaderless atomic.Int64
 }
 
 // Metrics returns the coordinator's metrics.

@@ -16,9 +16,9 @@ import (
 func (t *step) add(token core.Token, q Add) {
 	e, known := t.entries.Get(q.TransactionalID)
 	switch {
-	case !known, planted.Is(planted.LookAtProducerFirst) && e.current.ID != q.Producer.ID:
+	case !known, planted.Is(planted.CheckProducerFirst) && e.current.ID != q.Producer.ID:
 		t.reject(token, errors.InvalidProducerIDMapping)
-	case e.ending() && q.Patient:
+	case e.ending() && q.MayHold:
 		t.hold(token, e.id, q)
 	case e.ending():
 		t.reject(token, errors.ConcurrentTransactions)
@@ -37,7 +37,7 @@ func (t *step) add(token core.Token, q Add) {
 		next.partitions = ordered(slices.Concat(e.partitions, q.Partitions))
 		next.version, next.updateMs = q.Version, t.env.WallMs
 		t.save(next)
-		t.respond(token, Answer{Producer: next.current})
+		t.respond(token, Result{Producer: next.current})
 	}
 }
 

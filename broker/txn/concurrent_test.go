@@ -17,17 +17,17 @@ import (
 // drawRequest generates a request from the current or a fenced producer of a transactional ID. Some requests do not fit in a batch.
 func drawRequest(rt *rapid.T, s *state, level int16, fresh kafka.ProducerID) core.Event {
 	id := rapid.SampledFrom([]string{"x", "y", strings.Repeat("z", math.MaxInt16)}).Draw(rt, "transactional ID")
-	p, version := Nobody, min(level, rapid.SampledFrom(versions).Draw(rt, "client version"))
+	p, version := NoProducer, min(level, rapid.SampledFrom(versions).Draw(rt, "client version"))
 	if e, ok := s.entries.Get(id); ok {
 		p = e.successor()
 		p.Epoch -= rapid.SampledFrom([]int16{0, 0, 0, 1}).Draw(rt, "epochs behind")
 	}
 	kind := rapid.IntRange(0, 4).Draw(rt, "request")
 	switch {
-	case p == Nobody, kind == 4:
-		return Init{TransactionalID: id, TimeoutMs: 5000, Expected: Nobody, Fresh: fresh}
+	case p == NoProducer, kind == 4:
+		return Init{TransactionalID: id, TimeoutMs: 5000, Expected: NoProducer, Fresh: fresh}
 	case kind < 2:
-		q := Add{TransactionalID: id, Producer: p, Version: version, Patient: true}
+		q := Add{TransactionalID: id, Producer: p, Version: version, MayHold: true}
 		for n := range rapid.SampledFrom([]kafka.PartitionID{1, 2, 3, 60}).Draw(rt, "partitions") {
 			q.Partitions = append(q.Partitions, kafka.TopicPartition{Topic: "t", Partition: n})
 		}
@@ -84,7 +84,7 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 func TestHeldRequestFailsWithTheWriteThatWouldReleaseIt(t *testing.T) {
 	d := memlog.NewDriver(t, memlog.New(t), New, &newWorld(t, 0).config, batch.None.Default())
 	p := Producer{7, 0}
-	d.Turn(Init{TransactionalID: "x", TimeoutMs: 5000, Expected: Nobody, Fresh: p.ID}, adding(p, 0, "a"), ending(p, true, 0))
+	d.Turn(Init{TransactionalID: "x", TimeoutMs: 5000, Expected: NoProducer, Fresh: p.ID}, adding(p, 0, "a"), ending(p, true, 0))
 	held, marked := d.Turn(adding(p, 0, "b"))[0], Marked{d.Tasks[0].(Markers)}
 	d.Log.Fail(errors.NotEnoughReplicas.Err())
 	if d.Turn(marked); held.Code != errors.CoordinatorNotAvailable {

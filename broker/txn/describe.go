@@ -30,7 +30,7 @@ func Describe(s core.State, id string) kmsg.DescribeTransactionsResponseTransact
 
 // Filter selects transactional IDs. A Filter with LongerThanMs set to -1 and no other field set matches all IDs.
 type Filter struct {
-	States    []string // state names accepted by Known; other names match nothing
+	States    []string // state names accepted by IsStateName; other names match nothing
 	Producers []int64
 	// LongerThanMs matches transactions that started more than this many milliseconds ago.
 	LongerThanMs int64
@@ -38,8 +38,8 @@ type Filter struct {
 	IDs *regexp.Regexp
 }
 
-// Known reports whether name is a valid transaction state (TransactionState.fromName).
-func Known(name string) bool { return slices.Contains(kmsg.TransactionStateStrings(), name) }
+// IsStateName reports whether name is a valid transaction state (TransactionState.fromName).
+func IsStateName(name string) bool { return slices.Contains(kmsg.TransactionStateStrings(), name) }
 
 // unknown is the reported state of a transactional ID whose records may be missing. Apache Kafka's clients recognize the name
 // (TransactionState.UNKNOWN).

@@ -53,7 +53,7 @@ func (t *step) confirmUnchanged(token core.Token, e *entry, version int16) {
 		same := *e
 		t.save(&same)
 	}
-	t.respond(token, Answer{Producer: e.current})
+	t.respond(token, Result{Producer: e.current})
 }
 
 // endTxnV2 handles clients that use a new epoch for each transaction (KIP-890). Ending an empty transaction is an abort and bumps the epoch like any
@@ -72,7 +72,7 @@ func (t *step) endTxnV2(token core.Token, q End, e *entry) {
 	case !isRetry:
 		t.reject(token, errors.InvalidTxnState)
 	case e.state == completed(q.Commit):
-		t.respond(token, Answer{Producer: e.current})
+		t.respond(token, Result{Producer: e.current})
 	case q.Commit && !planted.Is(planted.ConfuseLateCommit):
 		t.reject(token, errors.ProducerFenced) // the coordinator has already aborted the transaction
 	default:
@@ -103,7 +103,7 @@ func completed(commit bool) kmsg.TransactionState {
 
 func (t *step) decide(token core.Token, q End, e *entry) {
 	if next := t.prepare(e, q.Commit, q.Version, q.Fresh); next != nil {
-		t.respond(token, Answer{Producer: next.successor()})
+		t.respond(token, Result{Producer: next.successor()})
 	} else {
 		t.needID(token)
 	}
@@ -145,7 +145,7 @@ func (t *step) requestMarkers(e *entry) {
 }
 
 func epochAfter(epoch int16) int16 {
-	if planted.Is(planted.TwoEpochsAtOnce) {
+	if planted.Is(planted.BumpEpochTwice) {
 		return epoch + 2
 	}
 	return min(epoch, maxEpoch-1) + 1
@@ -164,7 +164,7 @@ func (t *step) marked(token core.Token, q Marked) {
 	if e, known := t.entries.Get(q.TransactionalID); known && e.ending() && e.at == q.Decision {
 		t.complete(e)
 	}
-	t.respond(token, Answer{Producer: Nobody})
+	t.respond(token, Result{Producer: NoProducer})
 }
 
 // complete writes the CompleteCommit or CompleteAbort record, which allows the next transaction to start.
@@ -180,7 +180,7 @@ func (t *step) complete(e *entry) {
 // It returns false if a new producer ID is needed first.
 func (t *step) abort(e *entry, fresh kafka.ProducerID) bool {
 	switch {
-	case planted.Is(planted.FenceNobody):
+	case planted.Is(planted.AbortWithoutFencing):
 		return t.prepare(e, false, 0, noProducer) != nil
 	case t.world.Version >= 2:
 		return t.prepare(e, false, 2, fresh) != nil
@@ -216,5 +216,5 @@ func (t *step) abortWithNewID(token core.Token, q Abort) {
 		t.needID(token)
 		return
 	}
-	t.respond(token, Answer{Producer: Nobody})
+	t.respond(token, Result{Producer: NoProducer})
 }

@@ -22,8 +22,8 @@ const (
 	maxEpoch int16 = math.MaxInt16
 )
 
-// Nobody is the Producer value of a client that does not specify a producer ID and epoch.
-var Nobody = Producer{noProducer, noEpoch}
+// NoProducer is the Producer value of a client that does not specify a producer ID and epoch.
+var NoProducer = Producer{noProducer, noEpoch}
 
 // exhausted reports whether a producer with this epoch needs a new producer ID instead of an epoch bump.
 func exhausted(epoch int16) bool { return epoch >= maxEpoch-1 }

@@ -71,7 +71,7 @@ func TestMatchesApacheKafka(t *testing.T) {
 			switch e.state {
 			case kmsg.TransactionStateEmpty:
 				w.fresh = e.current.ID - 1
-				event = Init{TransactionalID: e.id, TimeoutMs: e.timeoutMs, Expected: Nobody, Fresh: noProducer}
+				event = Init{TransactionalID: e.id, TimeoutMs: e.timeoutMs, Expected: NoProducer, Fresh: noProducer}
 			case kmsg.TransactionStateOngoing:
 				event = Add{TransactionalID: e.id, Producer: producer, Partitions: e.partitions, Version: level}
 			case kmsg.TransactionStatePrepareCommit, kmsg.TransactionStatePrepareAbort:
@@ -81,7 +81,7 @@ func TestMatchesApacheKafka(t *testing.T) {
 			}
 			if a := w.submit(event); a.Code != 0 {
 				t.Fatalf("%s, record %d: %T failed with %v", name, i, event, a.Code)
-			} else if a.Producer != Nobody {
+			} else if a.Producer != NoProducer {
 				producer = a.Producer
 			}
 			if len(w.log) != i+1 {
@@ -130,7 +130,7 @@ func TestLoadRejectsInvalidRecords(t *testing.T) {
 	if err := s.Load(3, -1, []byte{0, 1, 2}, good.Value); err != nil || s.end != 4 || s.entries.Len() != 0 {
 		t.Errorf("unknown key type: got %v, %s", err, s)
 	}
-	if n := Nothing(); s.Load(4, -1, n.Key, n.Value) != nil || s.end != 5 {
+	if n := NoopRecord(); s.Load(4, -1, n.Key, n.Value) != nil || s.end != 5 {
 		t.Errorf("state after the no-op record: %s", s)
 	}
 }

@@ -12,7 +12,7 @@ import (
 func TestBrieflyHeld(t *testing.T) {
 	w := newWorld(t, 2)
 	long := adding(w.at(kmsg.TransactionStatePrepareCommit, 2), 2, "c")
-	long.Patient = true
+	long.MayHold = true
 	short := long
 	short.Brief = true
 	longToken, briefToken := w.send(long), w.send(short)

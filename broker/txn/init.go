@@ -17,11 +17,11 @@ func (t *step) initialize(token core.Token, q Init) {
 		t.needID(token)
 	case !known:
 		t.writeEmpty(token, q, &entry{id: q.TransactionalID, current: Producer{q.Fresh, 0}, previous: q.Fresh, next: noProducer, last: noEpoch})
-	case e.ending() && planted.Is(planted.RefuseAtOnce):
+	case e.ending() && planted.Is(planted.RejectWhileEnding):
 		t.reject(token, errors.ConcurrentTransactions)
 	case e.ending():
 		t.hold(token, e.id, q)
-	case q.Expected != Nobody && !e.accepts(q.Expected):
+	case q.Expected != NoProducer && !e.accepts(q.Expected):
 		t.reject(token, errors.ProducerFenced)
 	case e.open():
 		if !t.abort(e, q.Fresh) {
@@ -52,7 +52,7 @@ func (e *entry) accepts(p Producer) bool {
 func (t *step) bumpEpoch(token core.Token, q Init, e *entry) {
 	next := e.changed()
 	switch {
-	case q.Expected != Nobody && q.Expected != e.current:
+	case q.Expected != NoProducer && q.Expected != e.current:
 		next.previous = e.previous // the previous response was lost, so return the same result
 		t.writeEmpty(token, q, next)
 		return
@@ -64,7 +64,7 @@ func (t *step) bumpEpoch(token core.Token, q Init, e *entry) {
 	default:
 		next.current = Producer{q.Fresh, 0}
 	}
-	if next.last = noEpoch; q.Expected != Nobody {
+	if next.last = noEpoch; q.Expected != NoProducer {
 		next.last = e.current.Epoch
 	}
 	t.writeEmpty(token, q, next)
@@ -75,5 +75,5 @@ func (t *step) writeEmpty(token core.Token, q Init, e *entry) {
 	e.state, e.partitions, e.startMs = kmsg.TransactionStateEmpty, nil, -1
 	e.timeoutMs, e.updateMs = q.TimeoutMs, t.env.WallMs
 	t.save(e)
-	t.respond(token, Answer{Producer: e.current})
+	t.respond(token, Result{Producer: e.current})
 }

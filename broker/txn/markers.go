@@ -12,12 +12,12 @@ func NeedsMarker(leader kafka.BrokerID, exists bool) bool {
 	return exists && !(leader == kafka.NoLeader && planted.Is(planted.ForgetLeaderless))
 }
 
-// Ended reports whether the error code from a partition's leader means that the marker need not be sent again.
+// MarkerDone reports whether the error code from a partition's leader means that the marker need not be sent again.
 //
 // A marker that is rejected because the leader has seen a later coordinator epoch does not count as written. Either this coordinator has been
 // replaced, or it will learn that the leader has been. If it continued, it could record the transaction as complete in its own log. That record would
 // take effect if it were elected again, while the other coordinator's marker could be lost with the leader's log.
-func Ended(code errors.Code) bool {
+func MarkerDone(code errors.Code) bool {
 	switch code {
 	case errors.None, errors.UnsupportedForMessageFormat, errors.UnsupportedVersion, // the partition cannot contain transactional records
 		errors.InvalidProducerEpoch: // the partition has seen a later producer epoch

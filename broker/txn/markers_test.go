@@ -18,8 +18,8 @@ func TestMarkerErrorCodes(t *testing.T) {
 		errors.NotEnoughReplicas:            false,
 		errors.CoordinatorLoadInProgress:    false,
 	} {
-		if Ended(code) != ended {
-			t.Errorf("Ended(%v) = %t, want %t", code, Ended(code), ended)
+		if MarkerDone(code) != ended {
+			t.Errorf("Ended(%v) = %t, want %t", code, MarkerDone(code), ended)
 		}
 	}
 }

@@ -120,14 +120,14 @@ func TestCompetingProducers(t *testing.T) {
 		r.world = newWorld(t, level)
 		for range 2 { // at level 2, clients of both versions coexist
 			version := min(level, rapid.SampledFrom(versions).Draw(rt, "client version"))
-			r.clients = append(r.clients, &client{Nobody, Nobody, version})
+			r.clients = append(r.clients, &client{NoProducer, NoProducer, version})
 		}
-		r.request(r.clients[0], initialized(Nobody))
+		r.request(r.clients[0], initialized(NoProducer))
 		r.setEpoch(rapid.Int16Range(0, maxEpoch-1).Draw(rt, "epoch"))
 		rt.Repeat(map[string]func(*rapid.T){
-			"begin": func(*rapid.T) { r.request(r.client(), initialized(Nobody)) },
+			"begin": func(*rapid.T) { r.request(r.client(), initialized(NoProducer)) },
 			"reinitialize": func(*rapid.T) {
-				if c := r.client(); c.is != Nobody {
+				if c := r.client(); c.is != NoProducer {
 					r.request(c, initialized(r.as(c)))
 				}
 			},

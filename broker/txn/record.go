@@ -22,9 +22,9 @@ func key(id string) []byte {
 	return k.AppendTo(make([]byte, 0, 4+len(id)))
 }
 
-// Nothing returns a no-op record: a tombstone for a transactional ID that cannot exist. Apache Kafka's coordinators also ignore it. A coordinator
+// NoopRecord returns a no-op record: a tombstone for a transactional ID that cannot exist. Apache Kafka's coordinators also ignore it. A coordinator
 // writes it to confirm its leadership.
-func Nothing() core.Record { return core.Record{Key: key("")} }
+func NoopRecord() core.Record { return core.Record{Key: key("")} }
 
 // record encodes the entry for the given level of transaction.version.
 func (e *entry) record(level int16) core.Record {

@@ -51,7 +51,7 @@ func (t *step) resolve(token core.Token, q Resolve) {
 	}
 	t.save(next)
 	t.requestMarkers(next)
-	t.respond(token, Answer{Producer: next.successor()})
+	t.respond(token, Result{Producer: next.successor()})
 }
 
 // findInDoubt returns the in-doubt entry of a producer, or nil if there is none.

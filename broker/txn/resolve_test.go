@@ -34,7 +34,7 @@ func TestLostRecords(t *testing.T) {
 				if records := len(w.log); len(w.tasks) > 0 || w.state.End() != kafka.Offset(records) {
 					t.Fatalf("%s: coordinator acted without an operator: %v", state, w.tasks)
 				}
-				for _, q := range []core.Event{initialized(Nobody), initialized(p), adding(p, version, "c"), ending(p, true, version)} {
+				for _, q := range []core.Event{initialized(NoProducer), initialized(p), adding(p, version, "c"), ending(p, true, version)} {
 					if a := w.submit(q); a.Code != errors.CoordinatorLoadInProgress {
 						t.Errorf("%s: %T returned %v, want COORDINATOR_LOAD_IN_PROGRESS", state, q, a.Code)
 					}
@@ -74,7 +74,7 @@ func (w *world) resolveAndContinue(state kmsg.TransactionState, p Producer, comm
 	if a := w.submit(initialized(p)); a.Code != errors.ProducerFenced {
 		w.t.Errorf("%s: old producer got %+v, want PRODUCER_FENCED", state, a)
 	}
-	if a := w.submit(initialized(Nobody)); a.Code != errors.None || a.Producer.ID == p.ID {
+	if a := w.submit(initialized(NoProducer)); a.Code != errors.None || a.Producer.ID == p.ID {
 		w.t.Errorf("%s: next producer got %+v, want a different producer ID than %v", state, a, p)
 	}
 }

@@ -32,8 +32,8 @@ type (
 		Producer        Producer
 		Partitions      []kafka.TopicPartition
 		Version         int16
-		// Patient allows the request to be held while the previous transaction completes.
-		Patient bool
+		// MayHold allows the request to be held while the previous transaction completes.
+		MayHold bool
 		// Brief limits the hold to briefMs.
 		Brief bool
 	}
@@ -72,8 +72,8 @@ type Markers struct {
 	Partitions []kafka.TopicPartition
 }
 
-// Answer is the result of an event.
-type Answer struct {
+// Result is the result of an event.
+type Result struct {
 	Code errors.Code
 	// NeedsID means that nothing was done and that the event must be resubmitted with an unused producer ID in Fresh. Fresh is initially -1, because few
 	// events need a new ID.
@@ -175,16 +175,16 @@ func (t *step) write(r core.Record) {
 	t.end++
 }
 
-func (t *step) respond(token core.Token, a Answer) {
-	t.out.Answers = append(t.out.Answers, core.Answer{Token: token, Response: a})
+func (t *step) respond(token core.Token, a Result) {
+	t.out.Replies = append(t.out.Replies, core.Reply{Token: token, Response: a})
 }
 
 func (t *step) reject(token core.Token, code errors.Code) {
-	t.respond(token, Answer{Code: code, Producer: Nobody})
+	t.respond(token, Result{Code: code, Producer: NoProducer})
 }
 
 func (t *step) needID(token core.Token) {
-	t.respond(token, Answer{NeedsID: true, Producer: Nobody})
+	t.respond(token, Result{NeedsID: true, Producer: NoProducer})
 }
 
 // timer sets a timer with a delay of at least one millisecond.

@@ -19,7 +19,7 @@ var versions = []int16{0, 2}
 // at creates a transactional ID whose transaction is in the given state, and returns its producer.
 func (w *world) at(state kmsg.TransactionState, version int16) Producer {
 	w.t.Helper()
-	p := w.submit(initialized(Nobody)).Producer
+	p := w.submit(initialized(NoProducer)).Producer
 	if state == kmsg.TransactionStateEmpty {
 		return p
 	}
@@ -49,7 +49,7 @@ func before(p Producer, version int16) Producer {
 func TestOneTransaction(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
-		p := w.submit(initialized(Nobody)).Producer
+		p := w.submit(initialized(NoProducer)).Producer
 		if p != (Producer{8, 0}) {
 			t.Errorf("got first producer %v, want {8 0}", p)
 		}
@@ -122,7 +122,7 @@ func TestResponseByStateAndProducer(t *testing.T) {
 			p := w.at(c.state, c.version)
 			token := w.send(event(p))
 			w.advance(holdMs) // the markers are never written
-			if got := w.responses[token]; got.Code != want || got.NeedsID || w.waiting[token] || (got.Code != none) != (got.Producer == Nobody) {
+			if got := w.responses[token]; got.Code != want || got.NeedsID || w.waiting[token] || (got.Code != none) != (got.Producer == NoProducer) {
 				t.Errorf("%s, version %d: %s returned %+v, want %v", c.state, c.version, name, got, want)
 			}
 			w.check()
@@ -153,8 +153,8 @@ func TestResponseByStateAndProducer(t *testing.T) {
 // If a version 0 producer fences a version 2 producer, the fenced producer must not see the other producer's commit as its own.
 func TestMixedProtocols(t *testing.T) {
 	w := newWorld(t, 2)
-	old := w.submit(initialized(Nobody)).Producer
-	p := w.submit(initialized(Nobody)).Producer
+	old := w.submit(initialized(NoProducer)).Producer
+	p := w.submit(initialized(NoProducer)).Producer
 	w.submit(adding(p, 0, "a"))
 	w.submit(ending(p, true, 0))
 	w.work()
@@ -189,7 +189,7 @@ func TestHeldRequests(t *testing.T) {
 		w := newWorld(t, version)
 		next := w.at(kmsg.TransactionStatePrepareCommit, version)
 		holdable := adding(next, version, "c")
-		holdable.Patient = true
+		holdable.MayHold = true
 		add, again := w.send(holdable), w.send(ending(before(next, version), true, version))
 		if !w.waiting[add] || !w.waiting[again] {
 			t.Errorf("version %d: a request was not held: %v", version, w.responses)
@@ -211,7 +211,7 @@ func TestFencing(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
 		old := w.at(kmsg.TransactionStateOngoing, version)
-		second := w.send(initialized(Nobody))
+		second := w.send(initialized(NoProducer))
 		m := w.tasks[0].(Markers)
 		if m.Commit || m.Producer != (Producer{old.ID, old.Epoch + 1}) || m.Version != version {
 			t.Errorf("version %d: unexpected markers %+v", version, m)
@@ -255,7 +255,7 @@ func TestEpochBumpIsIdempotent(t *testing.T) {
 	if a := w.submit(initialized(first)); a.Code != errors.ProducerFenced {
 		t.Errorf("reusing the first epoch: got %+v, want PRODUCER_FENCED", a)
 	}
-	w.submit(initialized(Nobody))
+	w.submit(initialized(NoProducer))
 	if a := w.submit(initialized(third)); a.Code != errors.ProducerFenced {
 		t.Errorf("after another producer initialized: got %+v, want PRODUCER_FENCED", a)
 	}
@@ -319,13 +319,13 @@ func TestFencingAtTheLastEpoch(t *testing.T) {
 				if timeout {
 					w.advance(5000)
 				} else {
-					w.send(w.withID(initialized(Nobody)))
+					w.send(w.withID(initialized(NoProducer)))
 				}
 				w.work()
 				if late := w.submit(ending(p, false, version)); late.Producer.Epoch == maxEpoch {
 					t.Errorf("version %d, epoch %d, timeout %t: late request got %+v", version, epoch, timeout, late)
 				}
-				next := w.submit(initialized(Nobody)).Producer
+				next := w.submit(initialized(NoProducer)).Producer
 				if next.Epoch < 0 || next.Epoch == maxEpoch || next == p {
 					t.Errorf("version %d, epoch %d, timeout %t: %v is followed by invalid producer %v", version, epoch, timeout, p, next)
 				}
@@ -368,7 +368,7 @@ func TestTimeouts(t *testing.T) {
 		}
 	}
 	w := newWorld(t, 2)
-	forever := initialized(Nobody)
+	forever := initialized(NoProducer)
 	forever.TimeoutMs = math.MaxInt32
 	w.submit(adding(w.submit(forever).Producer, 2, "a"))
 	if w.advance(1 << 40); len(w.tasks) != 0 {
@@ -418,7 +418,7 @@ func TestFailover(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	w := newWorld(t, 2)
 	for i := range maxScannedPerStep + maxExpiredPerStep + 10 {
-		q := initialized(Nobody)
+		q := initialized(NoProducer)
 		q.TransactionalID, q.Fresh = fmt.Sprintf("%06d", i), 1
 		w.submit(q)
 	}
@@ -471,7 +471,7 @@ func TestVerify(t *testing.T) {
 func TestDescribeAndList(t *testing.T) {
 	w := newWorld(t, 2)
 	w.at(kmsg.TransactionStateOngoing, 2)
-	other := initialized(Nobody)
+	other := initialized(NoProducer)
 	other.TransactionalID = "y"
 	w.submit(other)
 	w.advance(100)
@@ -495,7 +495,7 @@ func TestDescribeAndList(t *testing.T) {
 			t.Errorf("%+v lists %s, want %s", f, got, want)
 		}
 	}
-	if !Known("CompleteAbort") || Known("completeabort") {
+	if !IsStateName("CompleteAbort") || IsStateName("completeabort") {
 		t.Error("Known must match state names case-sensitively")
 	}
 }

@@ -22,14 +22,14 @@ type world struct {
 	tasks     []any // tasks that have not been run yet
 	tokens    core.Token
 	waiting   map[core.Token]bool
-	responses map[core.Token]Answer
+	responses map[core.Token]Result
 	fresh     kafka.ProducerID // the most recently allocated producer ID
 }
 
 func newWorld(t testing.TB, version int16) *world {
 	return &world{
 		t: t, state: New().(*state), config: World{Version: version, ExpirationMs: 100_000, ExpiryCheckMs: 10_000}, nowMs: 1000,
-		timers: map[core.Timer]int64{}, waiting: map[core.Token]bool{}, responses: map[core.Token]Answer{}, fresh: 7,
+		timers: map[core.Timer]int64{}, waiting: map[core.Token]bool{}, responses: map[core.Token]Result{}, fresh: 7,
 	}
 }
 
@@ -53,12 +53,12 @@ func (w *world) step(token core.Token, e core.Event) {
 			w.timers[c.Timer] = c.AtMs
 		}
 	}
-	for _, a := range out.Answers {
+	for _, a := range out.Replies {
 		if !w.waiting[a.Token] {
 			w.t.Fatalf("response to request %d, which is not waiting: %+v", a.Token, a.Response)
 		}
 		delete(w.waiting, a.Token)
-		w.responses[a.Token] = a.Response.(Answer)
+		w.responses[a.Token] = a.Response.(Result)
 	}
 	w.tasks = append(w.tasks, out.Tasks...)
 }
@@ -73,7 +73,7 @@ func (w *world) send(e core.Event) core.Token {
 }
 
 // submit sends a request as the shell does, with a new producer ID if it needs one. The request must get an immediate response.
-func (w *world) submit(e core.Event) Answer {
+func (w *world) submit(e core.Event) Result {
 	w.t.Helper()
 	a, ok := w.responses[w.send(e)]
 	if ok && a.NeedsID {
@@ -198,7 +198,7 @@ func initialized(expected Producer) Init {
 }
 
 func adding(p Producer, version int16, names ...string) Add {
-	return Add{TransactionalID: "x", Producer: p, Partitions: parts(names...), Version: version, Patient: version < 2}
+	return Add{TransactionalID: "x", Producer: p, Partitions: parts(names...), Version: version, MayHold: version < 2}
 }
 
 func ending(p Producer, commit bool, version int16) End {

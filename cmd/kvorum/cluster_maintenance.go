@@ -32,8 +32,7 @@ func clusterMaintenance(flags *brokerFlags) *cobra.Command {
 }
 
 // addLocalBrokerFlag is like addRequiredBrokerFlag, but the flag defaults to the node ID in the environment. This is for commands in a broker's
-// container, where the
-// ID cannot always be substituted into the command line.
+// container, where the ID cannot always be substituted into the command line.
 func addLocalBrokerFlag(cmd *cobra.Command, broker *int32) {
 	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: $"+nodeVariable+", which is set in a broker's container)")
 	id, err := strconv.ParseInt(os.Getenv(nodeVariable), 10, 32)
@@ -154,9 +153,9 @@ func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	error) {
 	p := newProgress(cmd)
 	defer p.end()
-	made := m.Reordered
+	created := m.Reordered
 	err := c.Reorder(ctx, m, func(done int) {
-		p.update("%s %d of %d partitions reordered", bar(done, len(made)), done, len(made))
+		p.update("%s %d of %d partitions reordered", bar(done, len(created)), done, len(created))
 	})
 	if err != nil {
 		return nil, err
@@ -168,11 +167,11 @@ func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 		}
 		done := held == 0 && failed == nil && len(m.Reordered) == 0 && (!start || m.Leads <= len(m.Alone))
 		if done || time.Now().After(deadline) {
-			m.Reordered = made
+			m.Reordered = created
 			return m, failed
 		}
 		p.update("%d leaders to move, broker %d leads %d partitions", held, m.Broker, m.Leads)
-		if !clock.Rest(ctx, pollInterval) {
+		if !clock.Sleep(ctx, pollInterval) {
 			return nil, fmt.Errorf("%d leaders have not been moved: %w", held, ctx.Err())
 		}
 	}

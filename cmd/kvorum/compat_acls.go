@@ -107,7 +107,7 @@ func (t *aclsTool) runRemove(ctx context.Context, stdin io.Reader) error {
 	if err != nil {
 		return err
 	}
-	answers := bufio.NewScanner(stdin)
+	responses := bufio.NewScanner(stdin)
 	for _, r := range wanted {
 		question := fmt.Sprintf("Are you sure you want to remove ACLs: \n %s\n from resource filter `%s`? (y/n)", javaACLs(r.entries), javaPattern(r.ACLResource))
 		if len(r.entries) == 0 {
@@ -116,7 +116,7 @@ func (t *aclsTool) runRemove(ctx context.Context, stdin io.Reader) error {
 		}
 		if !t.force {
 			fmt.Fprintln(t.out, question)
-			if !answers.Scan() || !strings.EqualFold(answers.Text(), "y") {
+			if !responses.Scan() || !strings.EqualFold(responses.Text(), "y") {
 				continue
 			}
 		}

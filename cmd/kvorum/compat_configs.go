@@ -268,25 +268,25 @@ func (t *configsTool) runAlter(ctx context.Context, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var answers kadm.AlterConfigsResponses
+	var responses kadm.AlterConfigsResponses
 	what := "topic " + t.entityName
 	if resource, ok := otherResources[t.entityType]; ok {
 		what = strings.TrimSuffix(t.entityType, "s") + " " + t.entityName
-		answers, err = t.alterOther(ctx, resource, changes)
+		responses, err = t.alterOther(ctx, resource, changes)
 	} else if t.entityType == "topics" {
-		answers, err = t.admin.AlterTopicConfigs(ctx, changes, t.entityName)
+		responses, err = t.admin.AlterTopicConfigs(ctx, changes, t.entityName)
 	} else {
 		ids, errID := broker(t.entityName)
 		if errID != nil {
 			return errID
 		}
 		what = "broker " + t.entityName
-		answers, err = t.admin.AlterBrokerConfigs(ctx, changes, ids...)
+		responses, err = t.admin.AlterBrokerConfigs(ctx, changes, ids...)
 	}
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			return configsFailed(stderr, a.Err, a.ErrMessage)
 		}

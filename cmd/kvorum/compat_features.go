@@ -244,7 +244,7 @@ func javaRelease(text string) (image.MetadataVersion, error) {
 
 // report prints one line per feature. The update is atomic, so all features have the same result.
 func (t *featuresTool) report(cmd *cobra.Command, name string, levels map[string]int16, resp *kmsg.UpdateFeaturesResponse) error {
-	refused := admin.FeaturesRefused(resp)
+	rejected := admin.FeaturesRefused(resp)
 	for _, feature := range slices.Sorted(maps.Keys(levels)) {
 		target := fmt.Sprintf("%s %s to %d", name, feature, levels[feature])
 		done := fmt.Sprintf("%sd to %d.", name, levels[feature])
@@ -252,28 +252,28 @@ func (t *featuresTool) report(cmd *cobra.Command, name string, levels map[string
 			target, done = "disable "+feature, "disabled."
 		}
 		switch {
-		case refused != nil && t.dryRun:
-			fmt.Fprintf(cmd.OutOrStdout(), "Can not %s. %s\n", target, controllerMessage(refused, resp))
-		case refused != nil:
-			fmt.Fprintf(cmd.OutOrStdout(), "Could not %s. %s\n", target, controllerMessage(refused, resp))
+		case rejected != nil && t.dryRun:
+			fmt.Fprintf(cmd.OutOrStdout(), "Can not %s. %s\n", target, controllerMessage(rejected, resp))
+		case rejected != nil:
+			fmt.Fprintf(cmd.OutOrStdout(), "Could not %s. %s\n", target, controllerMessage(rejected, resp))
 		case t.dryRun:
 			fmt.Fprintf(cmd.OutOrStdout(), "%s can be %s\n", feature, done)
 		default:
 			fmt.Fprintf(cmd.OutOrStdout(), "%s was %s\n", feature, done)
 		}
 	}
-	if refused != nil {
+	if rejected != nil {
 		return apacheError("%d out of %d operation(s) failed.", len(levels), len(levels))
 	}
 	return nil
 }
 
 // controllerMessage returns the controller's error message unchanged.
-func controllerMessage(refused error, resp *kmsg.UpdateFeaturesResponse) string {
+func controllerMessage(rejected error, resp *kmsg.UpdateFeaturesResponse) string {
 	if resp.ErrorMessage != nil {
 		return *resp.ErrorMessage
 	}
-	return refused.Error()
+	return rejected.Error()
 }
 
 func (t *featuresTool) versionMapping(_ context.Context, cmd *cobra.Command) error {

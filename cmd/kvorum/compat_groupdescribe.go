@@ -47,12 +47,12 @@ func (t *groupsTool) described(ctx context.Context, names []string) ([]shownGrou
 		g := classicGroup(l)
 		if l.State == "Dead" || errors.Is(l.Error(), kerr.GroupIDNotFound) {
 			newer, err := t.consumerGroup(ctx, l.Group)
-			var refused *kerr.Error
+			var rejected *kerr.Error
 			switch {
 			case err == nil:
 				g = newer
-			case errors.As(err, &refused) && refused != kerr.GroupIDNotFound && refused != kerr.UnsupportedVersion:
-				g.DescribeErr = refused
+			case errors.As(err, &rejected) && rejected != kerr.GroupIDNotFound && rejected != kerr.UnsupportedVersion:
+				g.DescribeErr = rejected
 			}
 		}
 		groups = append(groups, g)

@@ -88,7 +88,7 @@ func compatGroups() *cobra.Command {
 // evaluate.
 func validateExpression(cmd *cobra.Command, e string) error {
 	verdict := "is valid."
-	if why := consumer.Wrong(e); why != "" {
+	if why := consumer.ExpressionProblem(e); why != "" {
 		verdict = "is invalid: " + why + "."
 	}
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "The regular expression `%s` %s\n", e, verdict)
@@ -201,12 +201,12 @@ func (t *groupsTool) listed(ctx context.Context, states []string) ([]kmsg.ListGr
 }
 
 func (t *groupsTool) runDelete(ctx context.Context) error {
-	answers, err := t.admin.DeleteGroups(ctx, t.groups...)
+	responses, err := t.admin.DeleteGroups(ctx, t.groups...)
 	if err != nil {
 		return err
 	}
 	var deleted, failed []string
-	for _, r := range answers.Sorted() {
+	for _, r := range responses.Sorted() {
 		if r.Err != nil {
 			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", r.Group, javaError(r.Err, nil)))
 		} else {

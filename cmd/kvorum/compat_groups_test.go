@@ -73,8 +73,8 @@ func TestCompatConsumerGroup(t *testing.T) {
 			args = append(args, "--group", "billing")
 		}
 		r := kvorum(t, args...)
-		if said := strings.Join(strings.Fields(r.stdout), " "); r.code != exitOK || !regexp.MustCompile(c.want).MatchString(said) {
-			t.Errorf("%s: %d %s\n%s\nwant %s", c.words, r.code, said, r.stderr, c.want)
+		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exitOK || !regexp.MustCompile(c.want).MatchString(output) {
+			t.Errorf("%s: %d %s\n%s\nwant %s", c.words, r.code, output, r.stderr, c.want)
 		}
 	}
 }
@@ -133,11 +133,11 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 				StateChangelogTopics: []kmsg.TopicInfo{{Topic: "enricher-counts-changelog"}},
 			}}}
 		}
-		answer, err := client.Broker(1).Request(ctx, q)
+		response, err := client.Broker(1).Request(ctx, q)
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := answer.(*kmsg.StreamsGroupHeartbeatResponse)
+		a := response.(*kmsg.StreamsGroupHeartbeatResponse)
 		if err := kerr.ErrorForCode(a.ErrorCode); err != nil {
 			t.Fatal(err)
 		}
@@ -147,8 +147,8 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 		t.Helper()
 		words := strings.Fields(line)
 		r := kvorum(t, slices.Concat([]string{"compat", words[0], "--bootstrap-server", broker}, words[1:])...)
-		if said := strings.Join(strings.Fields(r.stdout), " "); !regexp.MustCompile("^" + want + "$").MatchString(said) {
-			t.Errorf("%s: %d %q\n%s\nwant %s", line, r.code, said, r.stderr, want)
+		if output := strings.Join(strings.Fields(r.stdout), " "); !regexp.MustCompile("^" + want + "$").MatchString(output) {
+			t.Errorf("%s: %d %q\n%s\nwant %s", line, r.code, output, r.stderr, want)
 		}
 	}
 	for beat(); ctx.Err() == nil; beat() { // until the broker has created the changelog topic and the initial rebalance delay has passed
@@ -168,8 +168,8 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 	check(of+"--describe", `GROUP TOPIC PARTITION OFFSET-LAG enricher orders 0 1 enricher orders 1 0 enricher rates 0 0`)
 	r := kvorum(t, "group", "describe", "enricher", "--brokers", broker)
 	const offsets = `HOST( enricher orders [01] - 0 [01] [01] m1 \S+ \S+){2} enricher rates 0 - 0 0 0 m1 \S+ \S+ GROUP`
-	if said := strings.Join(strings.Fields(r.stdout), " "); !regexp.MustCompile(offsets).MatchString(said) {
-		t.Errorf("group describe: %d %q\n%s", r.code, said, r.stderr)
+	if output := strings.Join(strings.Fields(r.stdout), " "); !regexp.MustCompile(offsets).MatchString(output) {
+		t.Errorf("group describe: %d %q\n%s", r.code, output, r.stderr)
 	}
 	check("kafka-streams-groups --group old --describe", `Error: Executing streams group command failed due to \S+GroupIdNotFoundException: `+
 		`Group old is not a streams group.`)

@@ -211,13 +211,13 @@ func (t *recordsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		offsets.AddOffset(p.Topic, p.Partition, p.Offset, -1)
 	}
 	fmt.Fprintln(t.out, "Executing records delete operation")
-	answers, err := t.admin.DeleteRecords(ctx, offsets)
+	responses, err := t.admin.DeleteRecords(ctx, offsets)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintln(t.out, "Records delete operation completed:")
 	for _, o := range offsets.Sorted() {
-		r, _ := answers.Lookup(o.Topic, o.Partition)
+		r, _ := responses.Lookup(o.Topic, o.Partition)
 		if r.Err != nil {
 			fmt.Fprintf(t.out, "partition: %s-%d\terror: %s\n", o.Topic, o.Partition, javaError(r.Err, nil))
 		} else {

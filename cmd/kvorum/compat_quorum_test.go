@@ -84,8 +84,8 @@ func TestQuorumToolOptions(t *testing.T) {
 		{exitError, "You must supply the configuration file", "add-controller --dry-run"},
 	} {
 		r := kvorum(t, append([]string{"compat", "kafka-metadata-quorum"}, strings.Fields(c.args)...)...)
-		if said := r.stdout + r.stderr; r.code != c.code || !strings.Contains(said, c.want) {
-			t.Errorf("%s: got exit status %d, want %d; got output %q, want it to contain %q", c.args, r.code, c.code, said, c.want)
+		if output := r.stdout + r.stderr; r.code != c.code || !strings.Contains(output, c.want) {
+			t.Errorf("%s: got exit status %d, want %d; got output %q, want it to contain %q", c.args, r.code, c.code, output, c.want)
 		}
 	}
 }

@@ -171,11 +171,11 @@ func (t *configsTool) alterQuotas(ctx context.Context, stderr io.Writer, changes
 		}
 		entry.Ops = append(entry.Ops, op)
 	}
-	answers, err := t.admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
+	responses, err := t.admin.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			return configsFailed(stderr, a.Err, a.ErrMessage)
 		}
@@ -263,11 +263,11 @@ func (t *configsTool) alterCredentials(ctx context.Context, stderr io.Writer, ch
 		}
 		set = append(set, one)
 	}
-	answers, err := t.admin.AlterUserSCRAMs(ctx, remove, set)
+	responses, err := t.admin.AlterUserSCRAMs(ctx, remove, set)
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			return configsFailed(stderr, a.Err, a.ErrMessage)
 		}
@@ -356,10 +356,10 @@ func (t *configsTool) alterOther(ctx context.Context, r otherResource, changes [
 	if err != nil {
 		return nil, err
 	}
-	var answers kadm.AlterConfigsResponses
+	var responses kadm.AlterConfigsResponses
 	for _, a := range resp.Resources {
-		answers = append(answers,
+		responses = append(responses,
 			kadm.AlterConfigsResponse{Name: a.ResourceName, Err: kerr.ErrorForCode(a.ErrorCode), ErrMessage: nullableText(a.ErrorMessage)})
 	}
-	return answers, nil
+	return responses, nil
 }

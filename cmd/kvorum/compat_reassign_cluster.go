@@ -81,16 +81,16 @@ func (t *reassignTool) reassign(ctx context.Context, partitions []placedPartitio
 	if err != nil {
 		return []string{serverText(err, nil)}
 	}
-	var refused []string
+	var rejected []string
 	for _, topic := range resp.Topics {
 		for _, p := range topic.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				refused = append(refused, partitionName(topic.Topic, p.Partition)+": "+serverText(err, p.ErrorMessage))
+				rejected = append(rejected, partitionName(topic.Topic, p.Partition)+": "+serverText(err, p.ErrorMessage))
 			}
 		}
 	}
-	slices.Sort(refused)
-	return refused
+	slices.Sort(rejected)
+	return rejected
 }
 
 // dirsOf returns the current and future log directory of each replica. Replicas on a broker that does not respond are omitted.
@@ -196,7 +196,7 @@ func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string
 			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("Timed out before log directory move%s could be started for: %s", plural(len(left)), strings.Join(names, ","))
 		}
-		if len(left) > 0 && !clock.Rest(ctx, dirMoveRetryInterval) {
+		if len(left) > 0 && !clock.Sleep(ctx, dirMoveRetryInterval) {
 			return ctx.Err()
 		}
 	}

@@ -123,9 +123,9 @@ func (t *reassignTool) alterBrokers(ctx context.Context, brokers []int32, change
 		if len(ids) == 0 {
 			return nil // an empty list would change the default for all brokers
 		}
-		answers, err := t.admin.AlterBrokerConfigs(ctx, changes, ids...)
-		if err == nil || time.Now().After(deadline) || !clock.Rest(ctx, dirMoveRetryInterval) {
-			return t.alter(answers, err)
+		responses, err := t.admin.AlterBrokerConfigs(ctx, changes, ids...)
+		if err == nil || time.Now().After(deadline) || !clock.Sleep(ctx, dirMoveRetryInterval) {
+			return t.alter(responses, err)
 		}
 	}
 }
@@ -134,11 +134,11 @@ func (t *reassignTool) alterBrokers(ctx context.Context, brokers []int32, change
 const fencingTimeout = 20 * time.Second
 
 // alter returns the first error of a config change.
-func (t *reassignTool) alter(answers kadm.AlterConfigsResponses, err error) error {
+func (t *reassignTool) alter(responses kadm.AlterConfigsResponses, err error) error {
 	if err != nil {
 		return executionFailed(javaError(err, nil))
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			return executionFailed(javaError(a.Err, &a.ErrMessage))
 		}

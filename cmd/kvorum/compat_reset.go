@@ -302,16 +302,16 @@ func (t *groupsTool) runDeleteOffsets(ctx context.Context) error {
 		}
 		set.Add(name, ids...)
 	}
-	answers, failed := t.admin.DeleteOffsets(ctx, t.groups[0], set)
-	refused := failed != nil
+	responses, failed := t.admin.DeleteOffsets(ctx, t.groups[0], set)
+	rejected := failed != nil
 	for _, topic := range set.Sorted() {
 		for _, p := range topic.Partitions {
 			err, status := failed, "Successful"
 			if err == nil {
-				err, _ = answers.Lookup(topic.Topic, p)
+				err, _ = responses.Lookup(topic.Topic, p)
 			}
 			if err != nil {
-				status, refused = "Error: "+javaError(err, nil), true
+				status, rejected = "Error: "+javaError(err, nil), true
 			}
 			rows = append(rows, []string{topic.Topic, strconv.Itoa(int(p)), status})
 		}
@@ -319,7 +319,7 @@ func (t *groupsTool) runDeleteOffsets(ctx context.Context) error {
 	switch {
 	case failed != nil:
 		fmt.Fprintf(t.out, "\nError: %s\n\n", serverText(failed, nil))
-	case refused:
+	case rejected:
 		fmt.Fprint(t.out, "\nError: Encountered some partition-level error, see the follow-up details.\n\n")
 	default:
 		fmt.Fprintf(t.out, "Request succeeded for deleting offsets from group %s.\n\n", t.groups[0])

@@ -85,7 +85,7 @@ func (t *shareGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	default:
 		err = t.runDescribe(ctx, cmd)
 	}
-	if refused := new(kerr.Error); errors.As(err, &refused) { // the Apache Kafka tool exits with status 0
+	if rejected := new(kerr.Error); errors.As(err, &rejected) { // the Apache Kafka tool exits with status 0
 		fmt.Fprintf(t.out, "\nError: Executing share group command failed due to %s\n", responseJavaError(err))
 		return nil
 	}
@@ -105,11 +105,11 @@ func (t *shareGroupsTool) described(ctx context.Context) (groups []kmsg.ShareGro
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(t.groups))) {
 		req := kmsg.NewPtrShareGroupDescribeRequest()
 		req.GroupIDs = []string{name}
-		answer, err := req.RequestWith(ctx, t.client)
+		response, err := req.RequestWith(ctx, t.client)
 		if err != nil {
 			return nil, nil, err
 		}
-		for _, g := range answer.Groups {
+		for _, g := range response.Groups {
 			if err := kerr.ErrorForCode(g.ErrorCode); err != nil {
 				return nil, nil, &responseError{err, g.ErrorMessage}
 			}
@@ -206,11 +206,11 @@ func (t *shareGroupsTool) memberRows(g *kmsg.ShareGroupDescribeResponseGroup) []
 func (t *shareGroupsTool) offsetsOf(ctx context.Context, group string) ([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, error) {
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
-	answer, err := req.RequestWith(ctx, t.client)
+	response, err := req.RequestWith(ctx, t.client)
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range answer.Groups {
+	for _, g := range response.Groups {
 		sorting.By(g.Topics, func(a, b kmsg.DescribeShareGroupOffsetsResponseGroupTopic) int {
 			return strings.Compare(a.Topic, b.Topic)
 		})
@@ -261,11 +261,11 @@ func (t *shareGroupsTool) runDelete(ctx context.Context) error {
 		}
 	}
 	if len(wanted) > 0 {
-		answers, err := t.admin.DeleteGroups(ctx, wanted...)
+		responses, err := t.admin.DeleteGroups(ctx, wanted...)
 		if err != nil {
 			return err
 		}
-		for _, r := range answers.Sorted() {
+		for _, r := range responses.Sorted() {
 			if deleted[r.Group] = "'" + r.Group + "'"; r.Err != nil {
 				delete(deleted, r.Group)
 				failed[r.Group] = javaError(r.Err, nil)
@@ -338,12 +338,12 @@ func (t *shareGroupsTool) alter(ctx context.Context, group string, offsets kadm.
 		}
 		req.Topics = append(req.Topics, r)
 	}
-	answer, err := req.RequestWith(ctx, t.client)
+	response, err := req.RequestWith(ctx, t.client)
 	if err != nil {
 		return err
 	}
-	err = kerr.ErrorForCode(answer.ErrorCode)
-	for _, topic := range answer.Topics {
+	err = kerr.ErrorForCode(response.ErrorCode)
+	for _, topic := range response.Topics {
 		for _, p := range topic.Partitions {
 			err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
 		}
@@ -361,21 +361,21 @@ func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 	for _, topic := range t.reset.topics {
 		req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
 	}
-	answer, err := req.RequestWith(ctx, t.client)
+	response, err := req.RequestWith(ctx, t.client)
 	if err != nil {
 		return err
 	}
-	whole := kerr.ErrorForCode(answer.ErrorCode)
+	whole := kerr.ErrorForCode(response.ErrorCode)
 	if whole != nil {
-		fmt.Fprintf(t.out, "\nError: %s\n", serverText(whole, answer.ErrorMessage))
+		fmt.Fprintf(t.out, "\nError: %s\n", serverText(whole, response.ErrorMessage))
 	}
 	status := map[string]string{}
 	for _, topic := range t.reset.topics {
 		if status[topic] = "Successful"; whole != nil {
-			status[topic] = "Error: " + serverText(whole, answer.ErrorMessage)
+			status[topic] = "Error: " + serverText(whole, response.ErrorMessage)
 		}
 	}
-	for _, topic := range answer.Topics {
+	for _, topic := range response.Topics {
 		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
 			status[topic.Topic] = "Error: " + serverText(err, topic.ErrorMessage)
 		}

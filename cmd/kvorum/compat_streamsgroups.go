@@ -83,7 +83,7 @@ func (t *streamsGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	default:
 		err = t.runDescribe(ctx)
 	}
-	if refused := new(kerr.Error); errors.As(err, &refused) {
+	if rejected := new(kerr.Error); errors.As(err, &rejected) {
 		fmt.Fprintf(t.out, "\nError: Executing streams group command failed due to %s\n", responseJavaError(err))
 		return exitCode{}
 	}
@@ -130,11 +130,11 @@ func (t *streamsGroupsTool) describedGroup(ctx context.Context, name string) (*s
 	}
 	req := kmsg.NewPtrStreamsGroupDescribeRequest()
 	req.Groups, req.IncludeTopologyDescription = []string{name}, t.topology
-	answer, err := t.client.Broker(int(found.NodeID)).RetriableRequest(ctx, req)
+	response, err := t.client.Broker(int(found.NodeID)).RetriableRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	groups := answer.(*kmsg.StreamsGroupDescribeResponse).Groups
+	groups := response.(*kmsg.StreamsGroupDescribeResponse).Groups
 	if len(groups) != 1 {
 		return nil, errors.New("the answer has no group")
 	}

@@ -85,11 +85,11 @@ func (t *streamsGroupsTool) deleteTopics(ctx context.Context, topics []string) e
 	if len(topics) == 0 {
 		return nil
 	}
-	answers, err := t.admin.DeleteTopics(ctx, topics...)
+	responses, err := t.admin.DeleteTopics(ctx, topics...)
 	if err != nil {
 		return err
 	}
-	return answers.Error()
+	return responses.Error()
 }
 
 func (t *streamsGroupsTool) runDeleteOffsets(ctx context.Context) error {
@@ -166,11 +166,11 @@ func (t *streamsGroupsTool) deleteGroup(ctx context.Context, all []kmsg.ListGrou
 		}
 		internal = t.internalTopics(g)
 	}
-	answers, err := t.admin.DeleteGroups(ctx, name)
+	responses, err := t.admin.DeleteGroups(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if err := answers[name].Err; err != nil {
+	if err := responses[name].Err; err != nil {
 		return nil, err
 	}
 	return internal, nil

@@ -110,12 +110,12 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 	if len(owners) > 0 {
 		req.Owner = &owners[0]
 	}
-	made, err := t.admin.CreateDelegationToken(ctx, req)
+	created, err := t.admin.CreateDelegationToken(ctx, req)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(t.out, "Created delegation token with tokenId : %s\n", made.TokenID)
-	t.print(made)
+	fmt.Fprintf(t.out, "Created delegation token with tokenId : %s\n", created.TokenID)
+	t.print(created)
 	return nil
 }
 

@@ -211,18 +211,18 @@ func TestCompatReassignFromDeadBroker(t *testing.T) {
 		t.Errorf("fewer replicas: %+v", r)
 	}
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // brokers apply config changes asynchronously
-		said := tool("kafka-topics --describe --topic a").stdout + tool("kafka-configs --describe --entity-type brokers --entity-name 1").stdout
-		if !strings.Contains(said, "throttled") {
+		output := tool("kafka-topics --describe --topic a").stdout + tool("kafka-configs --describe --entity-type brokers --entity-name 1").stdout
+		if !strings.Contains(output, "throttled") {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("a throttle remains without a reassignment: %s", said)
+			t.Fatalf("a throttle remains without a reassignment: %s", output)
 		}
 	}
 	for _, c := range []struct{ broker, rate string }{{"1", ""}, {"2", "777777"}} {
-		said := tool("kafka-configs --describe --entity-type brokers --entity-name " + c.broker).stdout
-		if strings.Contains(said, "1000000") || !strings.Contains(said, c.rate) {
-			t.Errorf("after a rejected plan, broker %s has %s", c.broker, said)
+		output := tool("kafka-configs --describe --entity-type brokers --entity-name " + c.broker).stdout
+		if strings.Contains(output, "1000000") || !strings.Contains(output, c.rate) {
+			t.Errorf("after a rejected plan, broker %s has %s", c.broker, output)
 		}
 	}
 }

@@ -218,11 +218,11 @@ func (t *topicsTool) runDelete(ctx context.Context) error {
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	answers, err := t.admin.DeleteTopics(ctx, names...)
+	responses, err := t.admin.DeleteTopics(ctx, names...)
 	if err != nil {
 		return err
 	}
-	for _, r := range answers.Sorted() {
+	for _, r := range responses.Sorted() {
 		if r.Err != nil {
 			return &responseError{r.Err, &r.ErrMessage}
 		}

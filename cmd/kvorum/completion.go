@@ -68,7 +68,7 @@ func addCompletion(cmd *cobra.Command) {
 	}
 	add := func(f *pflag.Flag) {
 		list := flagCompletions[f.Name]
-		if _, there := cmd.GetFlagCompletionFunc(f.Name); list == nil || there || f.Value.Type() == "bool" {
+		if _, exists := cmd.GetFlagCompletionFunc(f.Name); list == nil || exists || f.Value.Type() == "bool" {
 			return
 		}
 		isList := strings.HasSuffix(f.Value.Type(), "Slice")

@@ -75,9 +75,9 @@ func TestCompletionIsSilentWithoutCluster(t *testing.T) {
 	defer silent.Close()
 	gone, _ := freePort(t)
 	for _, address := range []string{silent.Addr().String(), gone} {
-		began := time.Now()
+		start := time.Now()
 		r := kvorum(t, "__complete", "topic", "describe", "-b", address, "")
-		if took := time.Since(began); r.code != exitOK || r.stdout != ":4\n" || took > 15*time.Second {
+		if took := time.Since(start); r.code != exitOK || r.stdout != ":4\n" || took > 15*time.Second {
 			t.Errorf("%s: %+v after %v", address, r, took)
 		}
 	}

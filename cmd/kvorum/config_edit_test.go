@@ -37,8 +37,8 @@ func TestConfigEdit(t *testing.T) {
 	} {
 		t.Setenv("EDITOR", c.editor)
 		r := kvorumReads(t, c.input, append([]string{"cluster", "config", "edit", "-b", broker}, strings.Fields(c.flags)...)...)
-		if said := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != c.code || !strings.HasPrefix(said, c.want) {
-			t.Errorf("%s: got exit status %d, %s\nwant %d, %s", c.name, r.code, said, c.code, c.want)
+		if output := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != c.code || !strings.HasPrefix(output, c.want) {
+			t.Errorf("%s: got exit status %d, %s\nwant %d, %s", c.name, r.code, output, c.code, c.want)
 		}
 		left, err := filepath.Glob(filepath.Join(dir, "kvorum-configs-*"))
 		if err != nil || (len(left) > 0) != (c.code != exitOK) {

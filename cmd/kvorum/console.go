@@ -64,7 +64,7 @@ func consoleCommand() *cobra.Command {
 			}
 			return serveConsole(cmd, console.Options{
 				Access: access, ControllerSecurity: controllers, Controllers: controllerAddresses, Login: entry.mechanisms, OAuth: provider,
-				Changes: !readOnly, Remedies: withCommands,
+				AllowChanges: !readOnly, Remedies: withCommands,
 			}, &port)
 		},
 	}

@@ -37,7 +37,7 @@ func TestConsoleOverHTTPS(t *testing.T) {
 	}
 
 	ctx, stop := context.WithCancel(t.Context())
-	said, to := io.Pipe()
+	reported, to := io.Pipe()
 	ended := make(chan int, 1)
 	var stderr bytes.Buffer
 	go func() {
@@ -50,7 +50,7 @@ func TestConsoleOverHTTPS(t *testing.T) {
 			t.Errorf("the console exited with status %d: %s", code, &stderr)
 		}
 	}()
-	address, err := bufio.NewReader(said).ReadString('\n')
+	address, err := bufio.NewReader(reported).ReadString('\n')
 	if err != nil || !strings.HasPrefix(address, "https://") {
 		t.Fatalf("the console printed %q, %v", address, err)
 	}

@@ -32,7 +32,7 @@ func exportCommand() *cobra.Command {
 				return err
 			}
 			if len(topics) > 0 {
-				needs.Topic = func(name string) bool { return declared.Named(topics, name) }
+				needs.Topic = func(name string) bool { return declared.MatchesAny(topics, name) }
 			}
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				state, err := c.DeclaredState(ctx, needs)

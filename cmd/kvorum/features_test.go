@@ -33,9 +33,9 @@ func TestFeatures(t *testing.T) {
 	} {
 		args := append(strings.Fields(c.words), "--bootstrap-server", broker)
 		r := kvorum(t, args...)
-		said := strings.Join(strings.Fields(r.stdout+" "+r.stderr), " ")
+		output := strings.Join(strings.Fields(r.stdout+" "+r.stderr), " ")
 		for _, want := range c.says {
-			if r.code != c.code || !strings.Contains(said, want) {
+			if r.code != c.code || !strings.Contains(output, want) {
 				t.Errorf("kvorum %s: got exit status %d, want %d and %q:\n%s", c.words, r.code, c.code, want, r.stdout+r.stderr)
 			}
 		}

@@ -30,11 +30,11 @@ func formatFirst(s *settings, logger *slog.Logger) error {
 
 // explain adds a hint to a permission or read-only error on one of the node's directories.
 func (s *settings) explain(err error) error {
-	var refused *fs.PathError
-	if !errors.As(err, &refused) {
+	var rejected *fs.PathError
+	if !errors.As(err, &rejected) {
 		return err
 	}
-	below := func(dir string) bool { return strings.HasPrefix(refused.Path, dir) }
+	below := func(dir string) bool { return strings.HasPrefix(rejected.Path, dir) }
 	switch {
 	case errors.Is(err, fs.ErrPermission) && slices.ContainsFunc(s.node.Directories(), below):
 		return fmt.Errorf("%w: the log directories must be owned by the user that runs this process (UID %d)", err, os.Getuid())
@@ -140,7 +140,7 @@ func firstVoters(cfg *config.Node, clusterID string) ([]nodedir.Voter, error) {
 				"format with `kvorum storage format --initial-controllers`", v.ID)
 		}
 		voters = append(voters, nodedir.Voter{
-			ID: v.ID, DirectoryID: nodedir.AgreedDirectoryID(clusterID, v.ID), Host: address.Host, Port: address.Port, Listener: listener.Name,
+			ID: v.ID, DirectoryID: nodedir.DerivedDirectoryID(clusterID, v.ID), Host: address.Host, Port: address.Port, Listener: listener.Name,
 		})
 	}
 	return voters, nil

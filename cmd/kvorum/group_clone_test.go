@@ -17,7 +17,7 @@ func TestGroupClone(t *testing.T) {
 	do := func(code int, want, at, words string) {
 		t.Helper()
 		r := kvorum(t, append(strings.Fields(words), "-b", at)...)
-		if said := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != code || !strings.Contains(said, want) {
+		if output := strings.Join(strings.Fields(r.stdout+r.stderr), " "); r.code != code || !strings.Contains(output, want) {
 			t.Fatalf("kvorum %s: got %+v, want %q", words, r, want)
 		}
 	}

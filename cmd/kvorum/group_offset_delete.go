@@ -41,11 +41,11 @@ func groupOffsetDelete(flags *brokerFlags) *cobra.Command {
 				if !dryRun {
 					deleted = "DELETED"
 					failed = c.DeleteOffsets(ctx, args[0], plan)
-					refused := admin.Failures{}
-					if failed != nil && !errors.As(failed, &refused) {
+					rejected := admin.Failures{}
+					if failed != nil && !errors.As(failed, &rejected) {
 						return failed
 					}
-					plan = slices.DeleteFunc(plan, func(s admin.Seek) bool { return refused[partitionName(s.Topic, s.Partition)] != nil })
+					plan = slices.DeleteFunc(plan, func(s admin.Seek) bool { return rejected[partitionName(s.Topic, s.Partition)] != nil })
 				}
 				rows := [][]string{{"TOPIC", "PARTITION", deleted}}
 				for _, s := range plan {

@@ -58,7 +58,7 @@ func TestRebalanceReasonsAreShown(t *testing.T) {
 			` action: the consumer keeps joining and leaving: .* warning: group newer is rebalancing repeatedly: 8 rebalances`,
 	} {
 		r := kvorum(t, append(strings.Fields(line), "--brokers", broker)...)
-		if said := strings.Join(strings.Fields(r.stdout), " "); r.code != exitOK || !regexp.MustCompile(want).MatchString(said) {
+		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exitOK || !regexp.MustCompile(want).MatchString(output) {
 			t.Errorf("%s: %d\n%s\n%s\nwant %s", line, r.code, r.stdout, r.stderr, want)
 		}
 	}

@@ -191,12 +191,12 @@ func printKRaftComparison(cmd *cobra.Command, out *output, c *kraft.Comparison) 
 
 // showWork prints a progress line to stderr every two seconds until stop is called.
 func showWork(cmd *cobra.Command, what string) (stop func()) {
-	began := time.Now()
+	start := time.Now()
 	ended, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
 		everyTwoSeconds(ended, func() {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s (%v elapsed)\n", what, time.Since(began).Round(time.Second))
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s (%v elapsed)\n", what, time.Since(start).Round(time.Second))
 		})
 	}()
 	return func() {

@@ -97,7 +97,7 @@ func watchMigration(cmd *cobra.Command, controllers admin.Access, out *output) e
 		if err == nil && p.Over() {
 			return nil
 		}
-		if !clock.Rest(ctx, watchInterval) {
+		if !clock.Sleep(ctx, watchInterval) {
 			return nil
 		}
 	}
@@ -166,11 +166,11 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 				fmt.Fprintln(cmd.OutOrStdout(), "No changes made. Use --execute to apply.")
 				return nil
 			}
-			began := time.Now()
+			start := time.Now()
 			if err := w.controllers.AlterMigration(cmd.Context(), action); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Done in %v.\n", time.Since(began).Round(time.Millisecond))
+			fmt.Fprintf(cmd.OutOrStdout(), "Done in %v.\n", time.Since(start).Round(time.Millisecond))
 			if p, _, err := w.controllers.MigrationProgress(cmd.Context()); err == nil {
 				fmt.Fprintf(cmd.OutOrStdout(), "Next step: %s.\n", p.Next())
 			}

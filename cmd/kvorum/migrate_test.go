@@ -157,8 +157,7 @@ func TestBrokerConfig(t *testing.T) {
 }
 
 // TestMigrateUsesProfileAndCredentials checks that the migrate commands take the controllers and credentials of a secured cluster from a profile, and
-// accept the same
-// options as other commands. Nothing listens on the addresses, so the error shows which address was used.
+// accept the same options as other commands. Nothing listens on the addresses, so the error shows which address was used.
 func TestMigrateUsesProfileAndCredentials(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv(profileVariable, "")

@@ -60,11 +60,11 @@ func done(t *testing.T, args ...string) string {
 }
 
 // want checks that a command's output contains each of the substrings.
-func want(t *testing.T, said string, words ...string) {
+func want(t *testing.T, output string, words ...string) {
 	t.Helper()
 	for _, w := range words {
-		if !strings.Contains(said, w) {
-			t.Errorf("%q not found in\n%s", w, said)
+		if !strings.Contains(output, w) {
+			t.Errorf("%q not found in\n%s", w, output)
 		}
 	}
 }
@@ -138,14 +138,14 @@ func TestMove(t *testing.T) {
 	startReassignCluster(t)
 	plan := filepath.Join(t.TempDir(), "plan.json")
 	awaitOutput(t, "partitions move orders-0=2 --dry-run", "7.6 MiB")
-	began := time.Now()
+	start := time.Now()
 	out := done(t, "partitions", "move", "orders-0=2", "--throttle", "2MB", "--write-plan", plan)
 	want(t, out, "orders-0", "1 partition reassigned in")
 	if strings.Contains(out, "7.6 MiB") { // sizes that arrive late are omitted
 		want(t, out, "/s\n")
 	}
 	// At 2 MB/s, this is the time for 8 MB minus the first second's quota and one fetch of 1 MiB.
-	if took := time.Since(began); took < 2*time.Second {
+	if took := time.Since(start); took < 2*time.Second {
 		t.Errorf("8 MB took only %v with a throttle of 2 MB/s", took)
 	}
 	awaitIdle(t)
@@ -251,12 +251,12 @@ func TestWaitLeavesNoThrottle(t *testing.T) {
 	none := func(when string) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // brokers apply config changes asynchronously
-			said := tool("kafka-topics --describe") + tool("kafka-configs --describe --entity-type brokers --entity-name 1")
-			if !strings.Contains(said, "throttled") {
+			output := tool("kafka-topics --describe") + tool("kafka-configs --describe --entity-type brokers --entity-name 1")
+			if !strings.Contains(output, "throttled") {
 				return
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("%s: %s", when, said)
+				t.Fatalf("%s: %s", when, output)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ type reassignWaiter struct {
 // wait waits until all reassignments have completed and removes their throttle. If the wait ends early, the reassignments continue, and the error
 // explains how to proceed.
 func (w *reassignWaiter) wait(ctx context.Context, cmd *cobra.Command, verbose bool) error {
-	began := time.Now()
+	start := time.Now()
 	err := w.follow(ctx, cmd)
 	ended := err == nil
 	if ended {
@@ -45,7 +45,7 @@ func (w *reassignWaiter) wait(ctx context.Context, cmd *cobra.Command, verbose b
 	case ctx.Err() != nil:
 		err = errors.New("interrupted")
 	case ended && err == nil && verbose:
-		took := time.Since(began)
+		took := time.Since(start)
 		fmt.Fprintf(cmd.OutOrStdout(), "\n%s reassigned in %v%s\n", partitionCount(len(w.moves)), took.Round(time.Second/10), copiedText(w.moves, took))
 		return w.reportNonPreferredLeaders(ctx, cmd)
 	case ended:
@@ -90,7 +90,7 @@ func (w *reassignWaiter) follow(ctx context.Context, cmd *cobra.Command) error {
 		} else if time.Since(lastResponse) > maxPollFailureTime {
 			return err
 		}
-		if !clock.Rest(ctx, reassignPollInterval) {
+		if !clock.Sleep(ctx, reassignPollInterval) {
 			return ctx.Err()
 		}
 	}

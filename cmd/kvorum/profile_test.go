@@ -12,8 +12,8 @@ func TestProfiles(t *testing.T) {
 	step := func(code int, want string, args ...string) {
 		t.Helper()
 		r := kvorum(t, args...)
-		if said := r.stdout + r.stderr; r.code != code || !strings.Contains(said, want) {
-			t.Errorf("kvorum %s: got exit status %d, want %d; got output %q, want it to contain %q", strings.Join(args, " "), r.code, code, said, want)
+		if output := r.stdout + r.stderr; r.code != code || !strings.Contains(output, want) {
+			t.Errorf("kvorum %s: got exit status %d, want %d; got output %q, want it to contain %q", strings.Join(args, " "), r.code, code, output, want)
 		}
 	}
 	// Nothing listens on these ports, so the error shows which brokers were used.

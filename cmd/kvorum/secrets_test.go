@@ -180,14 +180,14 @@ func (p *leakCheck) withRunningNode(config string, do func(broker string)) {
 	case s := <-serving:
 		do(s.Client.String())
 		for _, path := range []string{"/metrics", "/health", "/ready"} {
-			answer, err := http.Get("http://" + s.HTTP.String() + path)
+			response, err := http.Get("http://" + s.HTTP.String() + path)
 			if err != nil {
 				p.t.Fatal(err)
 			}
-			if _, err := io.Copy(p, answer.Body); err != nil {
+			if _, err := io.Copy(p, response.Body); err != nil {
 				p.t.Error(err)
 			}
-			_ = answer.Body.Close()
+			_ = response.Body.Close()
 		}
 		cancel()
 		if err := <-ended; err != nil {
@@ -206,16 +206,16 @@ func (p *leakCheck) token(broker string, o ...kgo.Opt) {
 		p.t.Fatal(err)
 	}
 	defer c.Close()
-	made, err := kadm.NewClient(c).CreateDelegationToken(p.t.Context(), kadm.CreateDelegationToken{MaxLifetime: time.Hour})
+	created, err := kadm.NewClient(c).CreateDelegationToken(p.t.Context(), kadm.CreateDelegationToken{MaxLifetime: time.Hour})
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	if _, err := kadm.NewClient(c).RenewDelegationToken(p.t.Context(), made.HMAC, time.Minute); err != nil {
+	if _, err := kadm.NewClient(c).RenewDelegationToken(p.t.Context(), created.HMAC, time.Minute); err != nil {
 		p.t.Error(err)
 	}
-	p.secrets[made.TokenID] = "a token ID"
-	p.secrets[base64.StdEncoding.EncodeToString(made.HMAC)] = "a token HMAC"
-	p.secrets[hex.EncodeToString(made.HMAC)] = "a token HMAC"
+	p.secrets[created.TokenID] = "a token ID"
+	p.secrets[base64.StdEncoding.EncodeToString(created.HMAC)] = "a token HMAC"
+	p.secrets[hex.EncodeToString(created.HMAC)] = "a token HMAC"
 }
 
 // addStoredCredentials adds the stored SCRAM credentials to the secrets, because further credentials can be derived from them.

@@ -64,8 +64,7 @@ func TestCommandsOverTLS(t *testing.T) {
 }
 
 // TestCommandsAuthenticateWithSASL authenticates with each SASL mechanism, as users from the configuration and from the metadata log. An unknown user
-// or the wrong
-// mechanism must be rejected.
+// or the wrong mechanism must be rejected.
 func TestCommandsAuthenticateWithSASL(t *testing.T) {
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("listeners", "CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0"),
@@ -132,9 +131,9 @@ func TestSecurityOptions(t *testing.T) {
 			key, value, _ := strings.Cut(option, "=")
 			o[key] = value
 		}
-		var said strings.Builder
+		var output strings.Builder
 		cmd := topicCommand()
-		cmd.SetErr(&said)
+		cmd.SetErr(&output)
 		err := o.into(cmd, p)
 		_, secret, _ := strings.Cut(strings.TrimSuffix(p["sasl.jaas.config"], ";"), " password=")
 		got := strings.TrimSpace(p["security.protocol"] + " " + p["sasl.mechanism"])
@@ -147,9 +146,9 @@ func TestSecurityOptions(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s over %q: got %s, want %s", c.options, c.before, got, c.want)
 		}
-		warned := strings.Contains(said.String(), "process list")
-		if warned != strings.Contains(c.want, "literal") || strings.Contains(said.String(), "literal") {
-			t.Errorf("%s: unexpected warning output %q", c.options, said.String())
+		warned := strings.Contains(output.String(), "process list")
+		if warned != strings.Contains(c.want, "literal") || strings.Contains(output.String(), "literal") {
+			t.Errorf("%s: unexpected warning output %q", c.options, output.String())
 		}
 	}
 }

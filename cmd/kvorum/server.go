@@ -78,7 +78,7 @@ func warnOfIgnoredConfigs(logger *slog.Logger, cfg *config.Node) {
 		}
 		logger.Warn("ignoring config that has no effect on this node", "key", key)
 	}
-	for _, user := range cfg.MeantAsSeveral() {
+	for _, user := range cfg.CommaSeparatedPrincipals() {
 		logger.Warn("comma-separated users are treated as one user name; separate users with semicolons", "user", user)
 	}
 }

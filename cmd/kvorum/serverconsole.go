@@ -16,18 +16,18 @@ import (
 const consoleRequestTimeout = 10 * time.Second
 
 // nodeConsole creates the web console that a node serves.
-func nodeConsole(d *node.Door) (node.Console, error) {
+func nodeConsole(d *node.ConsoleAccess) (node.Console, error) {
 	o := console.Options{
-		Login: d.Mechanisms, Everybody: len(d.Mechanisms) == 0, AsNode: len(d.Mechanisms) > 0, Brokers: d.Brokers, Names: d.Names,
-		Certified: d.Certified, WatcherName: d.WatcherName,
-		Changes: d.Changes, Remedies: withCommands, Served: func() console.Served { return console.Served(d.Served()) },
+		Login: d.Mechanisms, AllowAnonymous: len(d.Mechanisms) == 0, AsNode: len(d.Mechanisms) > 0, Brokers: d.Brokers, AllowedHosts: d.Names,
+		CertPrincipal: d.ClientPrincipal, WatcherName: d.WatcherName,
+		AllowChanges: d.Changes, Remedies: withCommands, Served: func() console.Served { return console.Served(d.Stats()) },
 		Access: admin.Access{Timeout: consoleRequestTimeout},
 	}
 	var err error
-	if o.Access.Security, err = login.Lasting(d.Trusted); err != nil {
+	if o.Access.Security, err = login.NewReloading(d.Trusted); err != nil {
 		return nil, err
 	}
-	if o.ControllerSecurity, err = login.Lasting(d.Controllers); err != nil {
+	if o.ControllerSecurity, err = login.NewReloading(d.Controllers); err != nil {
 		return nil, err
 	}
 	if d.OAuth != nil {
@@ -44,7 +44,7 @@ func nodeConsole(d *node.Door) (node.Console, error) {
 	}
 	if d.WatcherBroker != "" {
 		o.Watcher = &admin.Access{Brokers: []string{d.WatcherBroker}, Timeout: consoleRequestTimeout}
-		o.Watcher.Security, err = login.Lasting(d.Watcher)
+		o.Watcher.Security, err = login.NewReloading(d.Watcher)
 	}
 	return console.New(o), err
 }

@@ -47,8 +47,8 @@ func readSettings(path string, overrides []string) (s settings, err error) {
 	if s.file == "" && wrong != nil {
 		return s, wrong
 	}
-	s.environment.IgnoreMistakes(mistakes)
-	s.environment.IgnoreMistakes(unread)
+	s.environment.IgnoreErrors(mistakes)
+	s.environment.IgnoreErrors(unread)
 	if s.file == "" && len(s.environment.Properties) == 0 && len(s.overrides) == 0 {
 		return s, usageError("no node configuration found: specify server.properties with --config, or set environment variables such as KAFKA_NODE_ID; `kvorum " +
 			"dev` needs neither")
@@ -160,10 +160,10 @@ func (s *settings) log(logger *slog.Logger) {
 	}
 	for _, v := range s.environment.Ignored {
 		switch {
-		case v.Why != "":
-			logger.Warn("ignoring environment variable", "variable", v.Name, "because", v.Why)
-		case v.Meant != "":
-			logger.Warn("ignoring environment variable", "variable", v.Name, "did_you_mean", v.Meant)
+		case v.Reason != "":
+			logger.Warn("ignoring environment variable", "variable", v.Name, "because", v.Reason)
+		case v.Suggestion != "":
+			logger.Warn("ignoring environment variable", "variable", v.Name, "did_you_mean", v.Suggestion)
 		default:
 			logger.Info("ignoring environment variable", "variable", v.Name)
 		}

@@ -260,7 +260,7 @@ func TestFirstVoters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if want := "127.0.1.1 " + nodedir.AgreedDirectoryID(someCluster, 1).String() + ", 127.0.1.2 "; !strings.HasPrefix(static, want) {
+	if want := "127.0.1.1 " + nodedir.DerivedDirectoryID(someCluster, 1).String() + ", 127.0.1.2 "; !strings.HasPrefix(static, want) {
 		t.Errorf("the quorum is %s, want %s...", static, want)
 	}
 	if dynamic, err := voters("controller.quorum.bootstrap.servers=127.0.1.3:2,127.0.1.2:2,127.0.1.1:2"); err != nil || dynamic != static {

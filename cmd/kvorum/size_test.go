@@ -18,11 +18,11 @@ func TestBinarySize(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "kvorum")
 	// With -dumpdep, the linker prints its dependency graph and marks the functions that may call any method.
 	link := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w -dumpdep", "-o", binary, ".")
-	said, err := link.CombinedOutput()
+	output, err := link.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v: %v\n%s", link, err, said[:min(len(said), 4096)])
+		t.Fatalf("%v: %v\n%s", link, err, output[:min(len(output), 4096)])
 	}
-	for line := range strings.Lines(string(said)) {
+	for line := range strings.Lines(string(output)) {
 		if strings.Contains(line, "<ReflectMethod>") {
 			t.Fatalf("the linker keeps all exported methods, because of %s", line)
 		}

@@ -131,7 +131,7 @@ func otherControllers(cfg *config.Node) string {
 // checkNotMember returns an error if the directory is already a member of a quorum.
 func checkNotMember(cfg *config.Node) error {
 	dir := filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir)
-	member, err := raft.HasPlace(dir)
+	member, err := raft.HasMembership(dir)
 	if err != nil {
 		return err
 	}

@@ -195,7 +195,7 @@ func (c *secureCluster) format(n *secureNode, bootstrap []record.Message) *admin
 	for _, v := range c.nodes {
 		if at := v.at(controllerPort); v.controller {
 			format.Voters = append(format.Voters, nodedir.Voter{
-				ID: v.id, DirectoryID: nodedir.AgreedDirectoryID(c.id, v.id), Host: at.Host, Port: at.Port, Listener: "CONTROLLER",
+				ID: v.id, DirectoryID: nodedir.DerivedDirectoryID(c.id, v.id), Host: at.Host, Port: at.Port, Listener: "CONTROLLER",
 			})
 		}
 	}

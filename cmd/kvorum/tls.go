@@ -77,18 +77,18 @@ func (f *tlsFlags) authorities(now time.Time) ([]tlsFile, error) {
 	for _, a := range []struct{ name, signs, trustedBy string }{
 		{listenersAuthority, "listeners", "nodes and clients"}, {raftAuthority, "controllers", "controllers"},
 	} {
-		made, err := authority.New("kvorum "+a.signs+" "+now.Format(time.DateOnly), now, life)
+		created, err := authority.New("kvorum "+a.signs+" "+now.Format(time.DateOnly), now, life)
 		if err != nil {
 			return nil, err
 		}
-		key, err := made.KeyPEM()
+		key, err := created.KeyPEM()
 		if err != nil {
 			return nil, err
 		}
-		path, ends := filepath.Join(f.dir, authoritiesDir, a.name), made.Certificate.NotAfter
+		path, ends := filepath.Join(f.dir, authoritiesDir, a.name), created.Certificate.NotAfter
 		files = append(files,
 			tlsFile{File: path + ".key", GoesTo: "none: keep it private", Ends: ends, content: key, mode: secretFile},
-			tlsFile{File: path + ".pem", GoesTo: a.trustedBy, Ends: ends, content: made.CertificatePEM(), mode: publicFile})
+			tlsFile{File: path + ".pem", GoesTo: a.trustedBy, Ends: ends, content: created.CertificatePEM(), mode: publicFile})
 	}
 	return files, nil
 }

@@ -73,8 +73,8 @@ func writeAll(files []tlsFile) error {
 		if err == nil {
 			continue
 		}
-		for _, made := range files[:i] {
-			_ = os.Remove(made.File) // this call has just created it
+		for _, created := range files[:i] {
+			_ = os.Remove(created.File) // this call has just created it
 		}
 		return err
 	}

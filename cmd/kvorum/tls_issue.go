@@ -79,11 +79,11 @@ func (f *issueFlags) files(now time.Time) ([]tlsFile, error) {
 				return nil, err
 			}
 			dir := filepath.Join(f.dir, h.dir)
-			made, err := kind.fileOf(pair, dir, h.destination)
+			created, err := kind.fileOf(pair, dir, h.destination)
 			if err != nil {
 				return nil, err
 			}
-			files = append(files, made, tlsFile{
+			files = append(files, created, tlsFile{
 				File: filepath.Join(dir, kind.authority+".pem"), GoesTo: h.destination, Setting: kind.trustedBy,
 				Ends: by.Certificate.NotAfter, content: by.CertificatePEM(), mode: publicFile,
 			})

@@ -56,11 +56,11 @@ func (f *tlsFlags) renew(directories []string, now time.Time) ([]tlsFile, error)
 			if err != nil {
 				return nil, err
 			}
-			made, err := f.next(kind, content, dir, now, life)
+			created, err := f.next(kind, content, dir, now, life)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", filepath.Join(dir, kind.file), err)
 			}
-			files = append(files, made)
+			files = append(files, created)
 		}
 		if len(files) == found {
 			return nil, fmt.Errorf("%s contains no certificate created by `kvorum tls issue`", dir)

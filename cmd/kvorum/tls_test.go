@@ -18,13 +18,13 @@ import (
 // read private keys, and that existing files are not overwritten.
 func TestCertificatesOfACluster(t *testing.T) {
 	dir := t.TempDir()
-	made := runTLS(t, "init", "--dir", dir)
-	if len(made) != 4 {
-		t.Errorf("init created %+v", made)
+	created := runTLS(t, "init", "--dir", dir)
+	if len(created) != 4 {
+		t.Errorf("init created %+v", created)
 	}
-	made = append(made, runTLS(t, "issue", "--dir", dir, "--node", "1@10.0.0.1,2@10.0.0.2,1@node1.example", "--broker", "4@b.example",
+	created = append(created, runTLS(t, "issue", "--dir", dir, "--node", "1@10.0.0.1,2@10.0.0.2,1@node1.example", "--broker", "4@b.example",
 		"--client", "orders")...)
-	for _, f := range made {
+	for _, f := range created {
 		content := readAll(t, f.File)
 		_, err := stores.Keys(content, "", "")
 		private := strings.Contains(string(content), "PRIVATE KEY")
@@ -68,13 +68,13 @@ func TestCertificatesOfACluster(t *testing.T) {
 }
 
 // runTLS runs a `kvorum tls` command and returns the files that it reports.
-func runTLS(t *testing.T, words ...string) (made []tlsFile) {
+func runTLS(t *testing.T, words ...string) (created []tlsFile) {
 	t.Helper()
 	r := kvorum(t, append(append([]string{"tls"}, words...), "-o", "json")...)
-	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || r.code != exitOK {
+	if err := json.Unmarshal([]byte(r.stdout), &created); err != nil || r.code != exitOK {
 		t.Fatalf("tls %v: %+v, %v", words, r, err)
 	}
-	return made
+	return created
 }
 
 func readAll(t *testing.T, path string) []byte {

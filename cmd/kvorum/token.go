@@ -52,9 +52,9 @@ func tokenCreate(flags *brokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				made := createdToken{t, base64.StdEncoding.EncodeToString(t.HMAC)}
-				err = out.print(cmd, made, [][]string{
-					{"token", t.ID}, {"password", made.Password}, {"owner", t.Owner}, {"expires", formatTime(t.Expires)}, {"renewable until", formatTime(t.Ends)},
+				created := createdToken{t, base64.StdEncoding.EncodeToString(t.HMAC)}
+				err = out.print(cmd, created, [][]string{
+					{"token", t.ID}, {"password", created.Password}, {"owner", t.Owner}, {"expires", formatTime(t.Expires)}, {"renewable until", formatTime(t.Ends)},
 				})
 				return awaitBrokers(ctx, cmd, c, err)
 			})

@@ -27,23 +27,23 @@ func TestTokenCommands(t *testing.T) {
 	}
 	asOps := func(words string) cmdResult { return as("ops", words) }
 	r := asOps("token create --renewer User:other -o json")
-	var made createdToken
-	if err := json.Unmarshal([]byte(r.stdout), &made); err != nil || made.Owner != "User:ops" || len(made.Password) != 88 {
+	var created createdToken
+	if err := json.Unmarshal([]byte(r.stdout), &created); err != nil || created.Owner != "User:ops" || len(created.Password) != 88 {
 		t.Fatalf("create: %+v, %v", r, err)
 	}
-	if r := asOps("token list -o json"); !strings.Contains(r.stdout, made.ID) || strings.Contains(r.stdout, made.Password) {
+	if r := asOps("token list -o json"); !strings.Contains(r.stdout, created.ID) || strings.Contains(r.stdout, created.Password) {
 		t.Errorf("list: %+v", r)
 	}
 	file := filepath.Join(t.TempDir(), "token.properties")
 	write(t, file, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"+
-		"sasl.jaas.config=M required username=\"%s\" password=\"%s\" tokenauth=true;\n", made.ID, made.Password))
+		"sasl.jaas.config=M required username=\"%s\" password=\"%s\" tokenauth=true;\n", created.ID, created.Password))
 	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code != exitOK {
 		t.Errorf("authenticate with the token: %+v", r)
 	}
 	if r := kvorum(t, "token", "list", "-b", broker, "--command-config", file); r.code != exitError || !strings.Contains(r.stderr, "not with a token") {
 		t.Errorf("list tokens while authenticated with a token: %+v", r)
 	}
-	if r := as("guest", "token expire "+made.ID); r.code != exitError || !strings.Contains(r.stderr, "only the token's owner and renewers may do this") {
+	if r := as("guest", "token expire "+created.ID); r.code != exitError || !strings.Contains(r.stderr, "only the token's owner and renewers may do this") {
 		t.Errorf("expire another user's token: %+v", r)
 	}
 	for _, c := range []struct {
@@ -51,9 +51,9 @@ func TestTokenCommands(t *testing.T) {
 		code  int
 		want  string
 	}{
-		{"token renew " + made.ID + " --by 1h", exitOK, made.ID + ": expires 20"},
-		{"token expire " + made.ID, exitOK, made.ID + ": expires 20"},
-		{"token expire " + made.ID, exitError, "token not found, or you are not authorized to describe it: list the tokens with `kvorum token list`"},
+		{"token renew " + created.ID + " --by 1h", exitOK, created.ID + ": expires 20"},
+		{"token expire " + created.ID, exitOK, created.ID + ": expires 20"},
+		{"token expire " + created.ID, exitError, "token not found, or you are not authorized to describe it: list the tokens with `kvorum token list`"},
 		{"token create --owner orders", exitError, "use User:orders"},
 	} {
 		if r := asOps(c.words); r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) {

@@ -25,7 +25,7 @@ func TestDeleteReportsWhetherTopicIsRestorable(t *testing.T) {
 			t.Errorf("apply: %+v, want %q", r, want)
 		}
 		r := kvorumReads(t, "no\n", "topic", "delete", "ord*", "-b", broker)
-		if before, _, asked := strings.Cut(r.stderr, "[y/N]"); !asked || !strings.Contains(before, "orders "+want) {
+		if before, _, requested := strings.Cut(r.stderr, "[y/N]"); !requested || !strings.Contains(before, "orders "+want) {
 			t.Errorf("before the confirmation: %+v, want %q", r, want)
 		}
 		for _, dryRun := range []string{"--dry-run=true", "--dry-run=false"} {

@@ -50,7 +50,7 @@ func TestConsumeBySchema(t *testing.T) {
 	if r := kvorum(t, "topic", "consume", "orders", "-b", broker, "--registry", "ftp://registry"); r.code != exitError || !strings.Contains(r.stderr, "http") {
 		t.Errorf("an invalid registry URL: %+v", r)
 	}
-	pages, err := nodeConsole(&node.Door{Brokers: func() []string { return []string{broker} }, Registry: config})
+	pages, err := nodeConsole(&node.ConsoleAccess{Brokers: func() []string { return []string{broker} }, Registry: config})
 	if err != nil {
 		t.Fatal(err)
 	}

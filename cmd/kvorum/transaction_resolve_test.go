@@ -29,8 +29,8 @@ func TestUnknownTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 	client.Close()
-	if said := mustRun(t, brokers.Bootstrap, "transaction resolve --all --abort"); said != "no transactions are in state Unknown\n" {
-		t.Errorf("without unknown transactions: %q", said)
+	if output := mustRun(t, brokers.Bootstrap, "transaction resolve --all --abort"); output != "no transactions are in state Unknown\n" {
+		t.Errorf("without unknown transactions: %q", output)
 	}
 	brokers.Stop(1)
 	corruptLastBatch(t, filepath.Join(dir, kafka.TopicPartition{Topic: kafka.TransactionsTopic, Partition: statelog.PartitionOf("pay", 4)}.String()))
@@ -52,8 +52,8 @@ func TestUnknownTransaction(t *testing.T) {
 	for _, c := range [][2]string{
 		{"resolve pay --commit --dry-run", "pay: would resolve\n"}, {"resolve --all --commit", "pay: resolved\n"},
 	} {
-		if said := mustRun(t, brokers.Bootstrap, "transaction "+c[0]); said != c[1] {
-			t.Errorf("%s: %q", c[0], said)
+		if output := mustRun(t, brokers.Bootstrap, "transaction "+c[0]); output != c[1] {
+			t.Errorf("%s: %q", c[0], output)
 		}
 	}
 	reader, err := kgo.NewClient(kgo.SeedBrokers(brokers.Bootstrap), kgo.ConsumeTopics("a"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -64,8 +64,8 @@ func TestUnknownTransaction(t *testing.T) {
 	if got := reader.PollFetches(ctx).Records(); len(got) != 1 {
 		t.Errorf("got %d committed records, want 1", len(got))
 	}
-	if said := mustRun(t, brokers.Bootstrap, "transaction find-hanging"); !strings.Contains(said, "--topic b --partition 0 --start-offset 0") {
-		t.Errorf("find-hanging printed %q", said)
+	if output := mustRun(t, brokers.Bootstrap, "transaction find-hanging"); !strings.Contains(output, "--topic b --partition 0 --start-offset 0") {
+		t.Errorf("find-hanging printed %q", output)
 	}
 	begin(t, brokers.Bootstrap, "pay", "a", 0).Close()
 	if r := kvorum(t, "transaction", "resolve", "pay", "--abort", "-b", brokers.Bootstrap); r.code != exitError ||

@@ -43,8 +43,8 @@ func mustRun(t *testing.T, broker, words string) string {
 
 func TestTransactionCommands(t *testing.T) {
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "a"}))
-	if said := mustRun(t, broker, "transaction find-hanging"); said != "no hanging transactions found\n" {
-		t.Errorf("without transactions: %q", said)
+	if output := mustRun(t, broker, "transaction find-hanging"); output != "no hanging transactions found\n" {
+		t.Errorf("without transactions: %q", output)
 	}
 	client := begin(t, broker, "pay", "a", 0)
 	defer client.Close()
@@ -58,8 +58,8 @@ func TestTransactionCommands(t *testing.T) {
 		len(described[0].Partitions) != 1 || described[0].Partitions[0] != "a-0" || described[0].StartedMs <= 0 {
 		t.Errorf("describe: %+v: %v", described, err)
 	}
-	if said := mustRun(t, broker, "transaction find-hanging a"); said != "no hanging transactions found\n" {
-		t.Errorf("with an ongoing transaction: %q", said)
+	if output := mustRun(t, broker, "transaction find-hanging a"); output != "no hanging transactions found\n" {
+		t.Errorf("with an ongoing transaction: %q", output)
 	}
 	for words, want := range map[string]string{
 		"list":                            "TransactionalId\tCoordinator\tProducerId\tTransactionState\t\npay            \t1          \t",
@@ -72,11 +72,11 @@ func TestTransactionCommands(t *testing.T) {
 			t.Errorf("kafka-transactions %s: %+v", words, r)
 		}
 	}
-	if said := mustRun(t, broker, "transaction abort pay --dry-run"); said != "pay: would abort\n" {
-		t.Errorf("dry run: %q", said)
+	if output := mustRun(t, broker, "transaction abort pay --dry-run"); output != "pay: would abort\n" {
+		t.Errorf("dry run: %q", output)
 	}
-	if said := mustRun(t, broker, "transaction abort pay"); said != "pay: aborted\n" {
-		t.Errorf("abort: %q", said)
+	if output := mustRun(t, broker, "transaction abort pay"); output != "pay: aborted\n" {
+		t.Errorf("abort: %q", output)
 	}
 	if err := client.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
 		t.Error("the producer committed an aborted transaction")
@@ -111,17 +111,17 @@ func TestHangingTransaction(t *testing.T) {
 		!strings.Contains(r.stdout, "`kvorum transaction find-hanging -b "+brokers.Bootstrap+"`") {
 		t.Errorf("health: %+v", r)
 	}
-	said := mustRun(t, brokers.Bootstrap, "transaction find-hanging")
-	lines := strings.Split(strings.TrimSpace(said), "\n")
+	output := mustRun(t, brokers.Bootstrap, "transaction find-hanging")
+	lines := strings.Split(strings.TrimSpace(output), "\n")
 	words, ok := strings.CutPrefix(lines[len(lines)-1], "kvorum ")
 	if !ok || words != "transaction abort --topic a --partition 0 --start-offset 0" {
-		t.Fatalf("find-hanging printed %q", said)
+		t.Fatalf("find-hanging printed %q", output)
 	}
-	if said := mustRun(t, brokers.Bootstrap, words); said != "a-0 at offset 0: aborted\n" {
-		t.Errorf("abort: %q", said)
+	if output := mustRun(t, brokers.Bootstrap, words); output != "a-0 at offset 0: aborted\n" {
+		t.Errorf("abort: %q", output)
 	}
-	if said := mustRun(t, brokers.Bootstrap, "transaction find-hanging"); said != "no hanging transactions found\n" {
-		t.Errorf("afterwards: %q", said)
+	if output := mustRun(t, brokers.Bootstrap, "transaction find-hanging"); output != "no hanging transactions found\n" {
+		t.Errorf("afterwards: %q", output)
 	}
 	if r := kvorum(t, "cluster", "health", "-b", brokers.Bootstrap); strings.Contains(r.stdout, "late transactions") {
 		t.Errorf("health afterwards: %+v", r)

@@ -19,10 +19,10 @@ func (a *recorder) preAuthRequests() {
 	}
 	each("", "SaslHandshake where nobody logs in", versionRange(0, 1), func() kmsg.Request { return saslHandshake(0, "PLAIN") })
 	each("", "SaslAuthenticate where nobody logs in", versionRange(0, 2), func() kmsg.Request { return saslAuthenticate(0, "\x00alice\x00secret") })
-	asked := map[protocol.Key]bool{}
+	requested := map[protocol.Key]bool{}
 	for _, q := range a.apiCalls() {
-		if key := protocol.Key(q.request().Key()); !asked[key] {
-			asked[key] = true
+		if key := protocol.Key(q.request().Key()); !requested[key] {
+			requested[key] = true
 			each(unauthenticated, kmsg.NameForKey(int16(key))+" before the login", q.versions[:1], q.request)
 		}
 	}

@@ -26,7 +26,7 @@ func TestAssignmentsMatchApacheKafka(t *testing.T) {
 		g, counts := randomGroup(r)
 		for range 1 + r.IntN(4) {
 			change(r, g, counts)
-			g.AsJava()
+			g.SortLikeJava()
 			var theirs map[string]map[string][]int32
 			if err := driver.Do(t.Context(), "assign", javaInput(name, g, counts), &theirs); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
@@ -57,7 +57,7 @@ func randomGroup(r *rand.Rand) (*assignor.Group, map[kafka.TopicID]int32) {
 		}
 		counts[id] = 1 + r.Int32N(20)
 	}
-	return &assignor.Group{Alike: r.IntN(2) == 0, Count: func(id kafka.TopicID) int32 { return counts[id] }}, counts
+	return &assignor.Group{Homogeneous: r.IntN(2) == 0, Count: func(id kafka.TopicID) int32 { return counts[id] }}, counts
 }
 
 // change randomly removes and adds members and changes their subscriptions.
@@ -78,7 +78,7 @@ func change(r *rand.Rand, g *assignor.Group, counts map[kafka.TopicID]int32) {
 	}
 	alike := subscription()
 	for i := range g.Members {
-		if g.Members[i].Topics = alike; !g.Alike {
+		if g.Members[i].Topics = alike; !g.Homogeneous {
 			g.Members[i].Topics = subscription()
 		}
 	}
@@ -104,5 +104,5 @@ func javaInput(name string, g *assignor.Group, counts map[kafka.TopicID]int32) p
 		}
 		members = append(members, encoded)
 	}
-	return peer.Args{"assignor": name, "alike": g.Alike, "counts": counts, "members": members}
+	return peer.Args{"assignor": name, "alike": g.Homogeneous, "counts": counts, "members": members}
 }

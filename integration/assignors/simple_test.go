@@ -24,7 +24,7 @@ func TestShareAssignmentsMatchApacheKafka(t *testing.T) {
 		g, counts := randomGroup(r)
 		for range 1 + r.IntN(4) {
 			change(r, g, counts)
-			g.AsJava()
+			g.SortLikeJava()
 			if err := lines.Encode(javaInput("simple", g, counts)); err != nil {
 				t.Fatal(err)
 			}

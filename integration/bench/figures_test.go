@@ -42,7 +42,7 @@ func tableOf(t testing.TB) string {
 		return "groups"
 	case strings.HasPrefix(t.Name(), "TestNodeRequests"):
 		return "requests"
-	case strings.HasPrefix(t.Name(), "TestNode"):
+	case strings.HasPrefix(t.Name(), "TestNodeLifecycle"):
 		return "node"
 	case strings.HasPrefix(t.Name(), "TestReplicationTransactions"):
 		return "transactions"

@@ -117,7 +117,7 @@ func sendHeartbeats(t *testing.T, all []*crowd.Member, length time.Duration) (to
 				}
 				time.Sleep(time.Until(due)) // spread the heartbeats evenly over the interval
 				sent := time.Now()
-				if err := share[n%len(share)].Beat(); err != nil {
+				if err := share[n%len(share)].Heartbeat(); err != nil {
 					return err
 				}
 				times[i] = append(times[i], time.Since(sent))
@@ -140,8 +140,8 @@ func groupContext(t *testing.T) context.Context {
 // settle joins all members to the group. It tolerates a coordinator that is still loading its groups.
 func settle(t *testing.T, consumers *crowd.Group) {
 	t.Helper()
-	consumers.Patient = true
-	defer func() { consumers.Patient = false }()
+	consumers.Retry = true
+	defer func() { consumers.Retry = false }()
 	if err := consumers.Settle(groupContext(t), 1); err != nil {
 		t.Fatal(err)
 	}
@@ -150,7 +150,7 @@ func settle(t *testing.T, consumers *crowd.Group) {
 // newGroup creates the topics and the consumers of a group. The consumers do not join yet.
 func newGroup(t *testing.T, on testNode, group string, members, partitions, sharing int) *crowd.Group {
 	t.Helper()
-	consumers := &crowd.Group{Address: on.node.Bootstrap, ID: group, Partitions: partitions, Sharing: sharing}
+	consumers := &crowd.Group{Address: on.node.Bootstrap, ID: group, Partitions: partitions, MembersPerConn: sharing}
 	for i := range groupTopics {
 		consumers.Topics = append(consumers.Topics, fmt.Sprintf("%s-%d", group, i))
 		createOn(t, on.node.Bootstrap, consumers.Topics[i], int32(partitions/groupTopics), 1)

@@ -108,7 +108,7 @@ func (k *keys) authMethods(t *testing.T, c tlsListeners) (all []authMethod) {
 			t.Fatal(err)
 		}
 		at := netip.MustParseAddrPort(w.address)
-		all = append(all, authMethod{w.name, kafka.Endpoint{Host: at.Addr().String(), Port: at.Port()}, link.Through(settings)})
+		all = append(all, authMethod{w.name, kafka.Endpoint{Host: at.Addr().String(), Port: at.Port()}, link.DialWith(settings)})
 	}
 	return all
 }
@@ -117,7 +117,7 @@ func (k *keys) authMethods(t *testing.T, c tlsListeners) (all []authMethod) {
 func (w authMethod) authenticate(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	c, err := link.Open(ctx, w.to, link.Options{Dial: w.dial, ClientID: "bench", Peer: "broker", MaxAnswer: 1 << 20})
+	c, err := link.Open(ctx, w.to, link.Options{Dial: w.dial, ClientID: "bench", Peer: "broker", MaxResponse: 1 << 20})
 	if err == nil {
 		c.Close()
 	}
@@ -175,10 +175,10 @@ func createUser(t *testing.T, bootstrap string, in authMethod) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	made, err := kadm.NewClient(client).AlterUserSCRAMs(ctx, nil,
+	created, err := kadm.NewClient(client).AlterUserSCRAMs(ctx, nil,
 		[]kadm.UpsertSCRAM{{User: scramUser, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: scramPassword}})
-	if err != nil || made.Error() != nil {
-		t.Fatal(err, made.Error())
+	if err != nil || created.Error() != nil {
+		t.Fatal(err, created.Error())
 	}
 	for err := in.authenticate(ctx); err != nil; err = in.authenticate(ctx) {
 		if ctx.Err() != nil {

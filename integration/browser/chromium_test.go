@@ -47,7 +47,7 @@ type message struct {
 // launch starts a Chromium that can reach only 127.0.0.1 and crossSiteHost. The browser exits when the test ends.
 func launch(t testing.TB) *chromium {
 	t.Helper()
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	path, err := exec.LookPath("chromium")
 	peer.Available(t, "chromium", err)
 	args := []string{

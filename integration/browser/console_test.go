@@ -128,12 +128,12 @@ func (p *tab) shows(text string) {
 	if err != nil {
 		p.Fatal(err)
 	}
-	for began := time.Now(); ; p.awaitLoad(func() { p.call("Page.reload", map[string]any{}, nil) }) {
+	for start := time.Now(); ; p.awaitLoad(func() { p.call("Page.reload", map[string]any{}, nil) }) {
 		var found bool
 		if p.value("document.body.textContent.includes("+string(quoted)+")", &found); found {
 			return
 		}
-		if time.Since(began) > waitTimeout {
+		if time.Since(start) > waitTimeout {
 			p.Fatalf("%s does not show %s:\n%s", p.text("location.href"), text, p.text("document.body.innerText"))
 		}
 	}

@@ -40,7 +40,7 @@ func (s *shop) runStreamsMember(ctx context.Context) {
 	req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
 		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{"page-views"}}},
 	}
-	for clock.Rest(ctx, interval) {
+	for clock.Sleep(ctx, interval) {
 		at := s.admin.FindGroupCoordinators(ctx, counter)[counter]
 		if at.Err != nil {
 			continue

@@ -42,9 +42,9 @@ func TestPictures(t *testing.T) {
 	}
 	b := launch(t)
 	s := openShop(t, 3)
-	began := time.Now()
+	start := time.Now()
 	s.startTraffic(func(int) (int, time.Duration) {
-		busy := 1.2 + math.Sin(time.Since(began).Minutes()*1.7) + math.Sin(time.Since(began).Minutes()*5)/4
+		busy := 1.2 + math.Sin(time.Since(start).Minutes()*1.7) + math.Sin(time.Since(start).Minutes()*5)/4
 		return int(20 * busy), 50 * time.Millisecond
 	})
 	var offsets kadm.Offsets

@@ -28,7 +28,7 @@ import (
 type shop struct {
 	testing.TB
 	ctx     context.Context
-	secured *cluster.Closed
+	secured *cluster.Secured
 	brokers []*cluster.Node
 	client  *kgo.Client
 	admin   *kadm.Client
@@ -46,12 +46,12 @@ const anna, annasPassword = "anna", "annas-own"
 // openShop starts the shop cluster with the given number of controllers.
 func openShop(t testing.TB, controllers int) *shop {
 	t.Helper()
-	s := &shop{TB: t, secured: cluster.NewClosed(t), file: filepath.Join(t.TempDir(), "client.properties")}
-	pair := s.secured.Authority.Issue(t, pkix.Name{CommonName: "shop"}, 300*24*time.Hour) // A shorter validity would trigger an expiry warning.
+	s := &shop{TB: t, secured: cluster.NewSecured(t), file: filepath.Join(t.TempDir(), "client.properties")}
+	pair := s.secured.CA.Issue(t, pkix.Name{CommonName: "shop"}, 300*24*time.Hour) // A shorter validity would trigger an expiry warning.
 	if err := os.WriteFile(s.secured.Keys, testcert.PEM(t, pair), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.ctx = peer.Entering(t.Context(), s.secured.Client()...)
+	s.ctx = peer.WithClientOptions(t.Context(), s.secured.Client()...)
 	quorum := cluster.FormatKvorum(s.ctx, t, cluster.Options{Size: controllers, Properties: s.secured.Properties(), Scram: s.secured.Scram()})
 	properties := s.secured.Properties()
 	s.provider = testoauth.At(t, crossSiteHost, time.Hour)
@@ -69,7 +69,7 @@ func openShop(t testing.TB, controllers int) *shop {
 	s.client = s.newClient("checkout-1", kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	s.admin = kadm.NewClient(s.client)
 	login := fmt.Sprintf("org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;",
-		cluster.ClosedUser, cluster.ClosedPassword)
+		cluster.SecuredUser, cluster.SecuredPassword)
 	text := "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.jaas.config=" + login +
 		"\nssl.truststore.type=PEM\nssl.truststore.location=" + s.secured.Trusted + "\n"
 	if err := os.WriteFile(s.file, []byte(text), 0o600); err != nil {

@@ -97,14 +97,14 @@ func (p *tab) awaitLoad(do func()) {
 // awaitURL waits until a chain of redirects has ended at address.
 func (p *tab) awaitURL(address string) {
 	p.Helper()
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		p.mu.Lock()
 		at := p.at
 		p.mu.Unlock()
 		if at == address {
 			return
 		}
-		if time.Since(began) > waitTimeout {
+		if time.Since(start) > waitTimeout {
 			p.Fatalf("the browser is at %s, want %s: %s", at, address, p.text("document.body.innerText"))
 		}
 	}

@@ -72,7 +72,7 @@ func authClients(t *testing.T) []authClient {
 // TestEveryAuthMethod checks that each client authenticates with every method that it supports, over TLS 1.2 and 1.3. The client must produce,
 // consume in a group, continue after its session expires, and get Kafka's authorization error for a forbidden topic.
 func TestEveryAuthMethod(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	provider := testoauth.New(t, time.Hour)
@@ -80,12 +80,12 @@ func TestEveryAuthMethod(t *testing.T) {
 	all := authClients(t)
 	cases := setUpAuthCases(ctx, t, provider, all)
 	var wg sync.WaitGroup
-	began := time.Now()
+	start := time.Now()
 	for _, client := range all {
 		wg.Go(func() {
 			own := cases[client.name]
 			outcomes, err := client.run(ctx, own)
-			t.Logf("%s took %v for %d cases", client.name, time.Since(began).Round(time.Millisecond), len(own))
+			t.Logf("%s took %v for %d cases", client.name, time.Since(start).Round(time.Millisecond), len(own))
 			if err != nil {
 				t.Errorf("%s: %v", client.name, err)
 			}

@@ -66,7 +66,7 @@ var clients = []struct {
 
 // TestClients has each client produce to and consume from its own topic. franz-go and the Java client also consume every topic.
 func TestClients(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx := context.Background()
 	node := single(ctx, t)
 	for _, c := range clients {

@@ -10,7 +10,7 @@ import (
 // TestConsumerProtocol runs consumers with the consumer group protocol (KIP-848). librdkafka consumes the records that it produced. The Java client
 // consumes the same records in a group of its own, and then joins librdkafka's group, which has committed all but the latest records.
 func TestConsumerProtocol(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	j := job{single(ctx, t).Bootstrap, "orders", "billing", []string{"none", "lz4"}}

@@ -18,7 +18,7 @@ import (
 // TestCommitResumedTransaction commits a transaction twice from a client other than the client that began it, as Flink does after a restart. The
 // second client knows only the producer ID and epoch of the transaction. Both transaction protocol versions support this.
 func TestCommitResumedTransaction(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)

@@ -14,7 +14,7 @@ import (
 // TestStreams counts records by key with Kafka Streams and exactly-once semantics while the node is killed and restarted. Each count of each key must
 // appear exactly once, in order.
 func TestStreams(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	for _, protocol := range []string{"classic", "streams"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel() // the subtests mostly wait

@@ -71,7 +71,7 @@ func TestTransactions(t *testing.T) {
 // TestTransactionEdgeCases runs librdkafka through edge cases: producers that are fenced, die or have their records deleted, and transactions that
 // contain only offsets or only aborted records.
 func TestTransactionEdgeCases(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
@@ -191,7 +191,7 @@ func readCommitted(ctx context.Context, j job, n int) (values []string, err erro
 // TestReadProcessWrite copies a topic in transactions, aborts every third transaction, and restarts the node partway through. The target topic must
 // have each record exactly once, and the group must have consumed all records.
 func TestReadProcessWrite(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
@@ -212,7 +212,7 @@ func TestReadProcessWrite(t *testing.T) {
 
 // TestJavaReadProcessWrite is like TestReadProcessWrite, but uses the Java clients of both transaction protocol versions, each on its own topics.
 func TestJavaReadProcessWrite(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)

@@ -39,8 +39,7 @@ func steps(t *testing.T) (all []string) {
 }
 
 // TestEnableSecurityOnRunningCluster enables TLS and authentication on a running cluster by following the manual. Clients produce and consume
-// throughout, first on
-// the plaintext port and then on the secured port, and no request may fail permanently.
+// throughout, first on the plaintext port and then on the secured port, and no request may fail permanently.
 func TestEnableSecurityOnRunningCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*waitTimeout)
 	defer cancel()
@@ -130,14 +129,14 @@ func (c *testCluster) roll(ctx context.Context, settings map[string]string, line
 	maps.Copy(settings, changed.Map())
 	for i := range c.hosts {
 		c.configure(i, settings)
-		began := time.Now()
+		start := time.Now()
 		if err := c.nodes[i].Stop(waitTimeout); err != nil {
 			c.Fatalf("stop node %d: %v", i+1, err)
 		}
 		stopped := time.Now()
 		c.startNode(i)
 		c.healthy(ctx)
-		c.Logf("node %d: %v to stop, %v until the cluster was healthy", i+1, stopped.Sub(began), time.Since(stopped))
+		c.Logf("node %d: %v to stop, %v until the cluster was healthy", i+1, stopped.Sub(start), time.Since(stopped))
 	}
 }
 

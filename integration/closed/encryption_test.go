@@ -24,8 +24,7 @@ const (
 )
 
 // TestSecuredClusterEncryptsAndAuthenticates creates a secured cluster with the manual's commands and routes all node and client traffic through a
-// sniffer. No topic name,
-// record or password may appear in the traffic, and every port must reject clients without valid credentials.
+// sniffer. No topic name, record or password may appear in the traffic, and every port must reject clients without valid credentials.
 func TestSecuredClusterEncryptsAndAuthenticates(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)
 	defer cancel()
@@ -187,11 +186,11 @@ func (c *testCluster) checkSniffer(w *sniffer, text string) {
 	if _, err := conn.Write([]byte(text)); err != nil {
 		c.Fatal(err)
 	}
-	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) {
+	for start := time.Now(); ; time.Sleep(10 * time.Millisecond) {
 		if found, _ := w.has(text); found {
 			return
 		}
-		if time.Since(began) > waitTimeout {
+		if time.Since(start) > waitTimeout {
 			c.Fatal("the sniffer did not detect plaintext")
 		}
 	}

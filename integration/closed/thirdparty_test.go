@@ -10,8 +10,7 @@ import (
 )
 
 // TestThirdPartyToolsAcceptGeneratedFiles checks that openssl, librdkafka and the Java tools accept the certificates and properties files that the
-// manual's commands
-// generate, without conversion.
+// manual's commands generate, without conversion.
 func TestThirdPartyToolsAcceptGeneratedFiles(t *testing.T) {
 	kit := peer.Require(t, peer.V43)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*waitTimeout)

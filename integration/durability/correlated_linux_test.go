@@ -25,10 +25,10 @@ import (
 // TestCorrelatedFaults runs KVORUM_ROUNDS scenarios, starting at KVORUM_SEED, each on a new cluster. The default of 15 rounds combines every kind of
 // stop with every fault. A round mostly waits for default timeouts, so KVORUM_PARALLEL rounds run concurrently.
 func TestCorrelatedFaults(t *testing.T) {
-	first, rounds := cluster.Number(t, "KVORUM_SEED", 1), cluster.Number(t, "KVORUM_ROUNDS", 15)
+	first, rounds := cluster.EnvInt(t, "KVORUM_SEED", 1), cluster.EnvInt(t, "KVORUM_ROUNDS", 15)
 	var total totals
 	var running errgroup.Group
-	running.SetLimit(cluster.Number(t, "KVORUM_PARALLEL", defaultParallel))
+	running.SetLimit(cluster.EnvInt(t, "KVORUM_PARALLEL", defaultParallel))
 	for seed := first; seed < first+rounds; seed++ {
 		s := scenarioOf(seed)
 		running.Go(func() error {

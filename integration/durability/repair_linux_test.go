@@ -45,7 +45,7 @@ func TestRepairProcedures(t *testing.T) {
 		}
 	}
 	var running errgroup.Group
-	running.SetLimit(cluster.Number(t, "KVORUM_PARALLEL", defaultParallel))
+	running.SetLimit(cluster.EnvInt(t, "KVORUM_PARALLEL", defaultParallel))
 	for heading, test := range procedures {
 		running.Go(func() error {
 			t.Run(heading, func(t *testing.T) {
@@ -182,7 +182,7 @@ func (p *procedure) brokerDiskIsLost() {
 }
 
 func (p *procedure) brokerDiskIsFull() {
-	if !disk.OwnMounts(p.t) {
+	if !disk.InMountNamespace(p.t) {
 		return
 	}
 	d := p.reference()

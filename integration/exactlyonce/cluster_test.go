@@ -62,7 +62,7 @@ func start(t *testing.T) *testCluster {
 	return w
 }
 
-var envInt = cluster.Number
+var envInt = cluster.EnvInt
 
 // rounds returns KVORUM_CLOSED_ROUNDS, which defaults to a tenth of KVORUM_ROUNDS.
 func rounds(t *testing.T) int {

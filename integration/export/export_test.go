@@ -232,7 +232,7 @@ func awaitServing(ctx context.Context, t *testing.T, broker *peer.Node, controll
 	t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	began := time.Now()
+	start := time.Now()
 	for n := 0; ; n++ {
 		err := createTopic(ctx, broker.Listener, fmt.Sprint("after-", n))
 		if err == nil {
@@ -243,7 +243,7 @@ func awaitServing(ctx context.Context, t *testing.T, broker *peer.Node, controll
 		}
 		time.Sleep(100 * time.Millisecond) // poll interval
 	}
-	t.Logf("the broker is serving again after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("the broker is serving again after %v", time.Since(start).Round(time.Millisecond))
 	if !broker.Running() {
 		t.Fatalf("the broker exited:\n%s", broker.Process().Tail())
 	}

@@ -54,7 +54,7 @@ func TestExportOfKilledControllers(t *testing.T) {
 	}
 
 	longest, end := "", kafka.Offset(0)
-	refused := 0
+	rejected := 0
 	for _, c := range q.Controllers {
 		dir := c.(*cluster.Node).DataDir()
 		if r, err := export(t, dir, true); err != nil {
@@ -64,12 +64,12 @@ func TestExportOfKilledControllers(t *testing.T) {
 		}
 		switch _, err := export(t, dir, false); {
 		case errors.Is(err, raft.ErrPending):
-			refused++
+			rejected++
 		case err != nil:
 			t.Errorf("export of %s: %v", dir, err)
 		}
 	}
-	t.Logf("%d of 3 exports require the controllers to be started first", refused)
+	t.Logf("%d of 3 exports require the controllers to be started first", rejected)
 	if got := exported(t, longest, true); got != changes {
 		t.Errorf("the longest log has %d of %d acknowledged changes", got, changes)
 	}

@@ -13,7 +13,7 @@ import (
 // TestBrokerWithFullDisk fills a broker's disk completely, so that its copy of the metadata log cannot advance. The broker must keep running, exit on SIGTERM,
 // wait for disk space at startup, and catch up once space is freed.
 func TestBrokerWithFullDisk(t *testing.T) {
-	if !disk.OwnMounts(t) {
+	if !disk.InMountNamespace(t) {
 		return
 	}
 	s := startCluster(t, 1)

@@ -71,8 +71,8 @@ func (s *testCluster) add(n *cluster.Node, health string) {
 // wait polls until the condition is true.
 func (s *testCluster) wait(what string, limit time.Duration, condition func() bool) {
 	s.t.Helper()
-	for began := time.Now(); !condition(); time.Sleep(20 * time.Millisecond) {
-		if time.Since(began) > limit || s.ctx.Err() != nil {
+	for start := time.Now(); !condition(); time.Sleep(20 * time.Millisecond) {
+		if time.Since(start) > limit || s.ctx.Err() != nil {
 			s.t.Fatalf("timed out after %v waiting until %s", limit, what)
 		}
 	}
@@ -85,7 +85,7 @@ func (s *testCluster) active(except int) int {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, time.Second)
-		leads, err := peer.Leads(ctx, n.Address)
+		leads, err := peer.IsLeader(ctx, n.Address)
 		cancel()
 		if err == nil && leads {
 			return i
@@ -143,7 +143,7 @@ func (s *testCluster) alterMany(changes int) {
 func (s *testCluster) alterAt(address, name, value string) error {
 	ctx, cancel := context.WithTimeout(s.ctx, 2*time.Second)
 	defer cancel()
-	return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+	return peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		for i := range parts {
 			r := kmsg.NewIncrementalAlterConfigsRequestResource()
@@ -224,7 +224,7 @@ func TestStandbyControllerWithFullDisk(t *testing.T) { fillOne(t, false) }
 
 // fillOne fills the disk of one of three controllers, either the active controller or a standby.
 func fillOne(t *testing.T, active bool) {
-	if !disk.OwnMounts(t) {
+	if !disk.InMountNamespace(t) {
 		return
 	}
 	s := startCluster(t, 3)
@@ -234,9 +234,9 @@ func fillOne(t *testing.T, active bool) {
 		full = (full + 1) % 3
 	}
 	s.disks[full].Fill()
-	began := time.Now()
+	start := time.Now()
 	s.awaitActive(full)
-	t.Logf("a controller with free disk space is active after %v", time.Since(began))
+	t.Logf("a controller with free disk space is active after %v", time.Since(start))
 	for range 100 { // more than fits into the full controller's existing files
 		s.alter()
 	}
@@ -267,7 +267,7 @@ func (s *testCluster) checkChanges() {
 	}
 	held := map[string]string{}
 	s.wait("DescribeConfigs succeeds", waitTimeout, func() bool {
-		return peer.Ask(s.ctx, s.nodes[s.awaitActive(-1)].Address, func(ctx context.Context, b *kgo.Broker) error {
+		return peer.Request(s.ctx, s.nodes[s.awaitActive(-1)].Address, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
 			if err != nil {
 				return err
@@ -292,7 +292,7 @@ func (s *testCluster) checkChanges() {
 // TestControllerStartsOnFullDisk starts a controller on a full disk. The controller must report the condition on /ready without flooding its log, exit on
 // SIGTERM, and start serving once disk space is freed.
 func TestControllerStartsOnFullDisk(t *testing.T) {
-	if !disk.OwnMounts(t) {
+	if !disk.InMountNamespace(t) {
 		return
 	}
 	s := startCluster(t, 1)

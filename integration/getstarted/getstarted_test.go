@@ -71,7 +71,7 @@ func TestClientsOnSecuredCluster(t *testing.T) {
 // clientSteps returns the steps of the client page for each cluster. The test is skipped unless peers are enabled.
 func clientSteps(t *testing.T) (local, secured []step) {
 	t.Helper()
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	_, err := exec.LookPath("javac") // Running a source file requires a JDK.
 	peer.Available(t, "the Java client", err)
 	steps := readSteps(t, "docs/get-started/clients.md")

@@ -19,7 +19,7 @@ func (s *scenario) everyBroker(what string, known func(context.Context, *kgo.Bro
 	s.Helper()
 	for _, address := range s.bootstrap {
 		s.until(fmt.Sprintf("%s to report %s", address, what), func() (ok bool, err error) {
-			err = peer.Ask(s.ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+			err = peer.Request(s.ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 				ok, err = known(ctx, b)
 				return err
 			})

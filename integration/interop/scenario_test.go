@@ -49,7 +49,7 @@ func TestClientOutputMatchesApacheKafka(t *testing.T) {
 				if impl == "apache" && !*update && os.Getenv("KVORUM_APACHE") != "all" {
 					t.Skip("skipped: the output for this cluster is recorded; set KVORUM_APACHE=all to check the recording")
 				}
-				began := time.Now()
+				start := time.Now()
 				s := &scenario{T: t, ctx: context.Background()}
 				s.driver = peer.Require(t, slices.Max(mix.brokers)).StartDriver(t)
 				properties := map[string]string{
@@ -76,7 +76,7 @@ func TestClientOutputMatchesApacheKafka(t *testing.T) {
 				s.must(err)
 				defer client.Close()
 				s.admin = kadm.NewClient(client)
-				t.Logf("the cluster is ready after %v", time.Since(began).Round(time.Millisecond))
+				t.Logf("the cluster is ready after %v", time.Since(start).Round(time.Millisecond))
 				s.runSteps()
 				s.compare(impl, filepath.Join("testdata", mix.name+".txt"))
 			})
@@ -115,10 +115,10 @@ func (s *scenario) runSteps() {
 		{"a broker stops and comes back", (*scenario).stepBroker},
 		{"delete", (*scenario).stepDelete},
 	} {
-		began := time.Now()
+		start := time.Now()
 		fmt.Fprintf(&s.transcript, "=== %s\n", step.name)
 		step.run(s)
-		s.Logf("%s: %v", step.name, time.Since(began).Round(time.Millisecond))
+		s.Logf("%s: %v", step.name, time.Since(start).Round(time.Millisecond))
 	}
 }
 
@@ -156,7 +156,7 @@ func (s *scenario) must(err error) {
 
 // printf adds a normalized line to the transcript.
 func (s *scenario) printf(format string, args ...any) {
-	fmt.Fprintf(&s.transcript, "%s\n", printed.Normalise(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(&s.transcript, "%s\n", printed.Normalize(fmt.Sprintf(format, args...)))
 }
 
 // tool runs one of Apache Kafka's tools against the brokers and adds its output to the transcript.

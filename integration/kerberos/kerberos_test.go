@@ -65,7 +65,7 @@ func start(ctx context.Context, t *testing.T) *realm {
 		"authorizer.class.name":                            config.StandardAuthorizer, "super.users": "User:kafka;User:orders",
 	}
 	r.client = []kgo.Opt{kgo.SASL(r.login("orders", r.keytab, "kafka"))}
-	ctx = peer.Entering(ctx, r.client...)
+	ctx = peer.WithClientOptions(ctx, r.client...)
 	quorum := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1, Properties: properties})
 	for _, b := range quorum.Brokers(ctx, t, r.java, properties, kit) {
 		r.brokers = append(r.brokers, b.Listener)
@@ -102,7 +102,7 @@ func (r *realm) file(principal, keytab string) string {
 // TestKerberos produces with several client libraries, using Kerberos, to a kvorum and an Apache Kafka broker, and consumes all the records. It also
 // checks that a principal without ACLs is denied, and that clients with tickets keep working after the KDC has stopped.
 func TestKerberos(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	r := start(ctx, t)
@@ -228,7 +228,7 @@ func (r *realm) commands(ctx context.Context) {
 
 // TestZooKeeperWithKerberos checks authentication against a real ZooKeeper that requires a Kerberos ticket.
 func TestZooKeeperWithKerberos(t *testing.T) {
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	k := kdc.Start(t)

@@ -60,8 +60,9 @@ func startKRaft(t *testing.T, e *kraftSecurity) (*kraftMigration, *Cluster, *kad
 	t.Helper()
 	kit := peer.Require(t, peer.V43)
 	d := kit.StartDriver(t)
-	m := &kraftMigration{t: t, ctx: peer.Entering(t.Context(), e.toBrokers...), controllerCtx: peer.Entering(t.Context(), e.toControllers...), security: e,
-		binary: cluster.Binary(t)}
+	m := &kraftMigration{t: t, ctx: peer.WithClientOptions(t.Context(), e.toBrokers...), controllerCtx: peer.WithClientOptions(t.Context(), e.toControllers...),
+		security: e,
+		binary:   cluster.Binary(t)}
 	m.q = cluster.StartApache(m.controllerCtx, t, kit, d, cluster.Options{Size: 3, Properties: e.controllers, Scram: e.scram})
 	properties := map[string]string{"min.insync.replicas": "2", "offsets.topic.num.partitions": "5"}
 	maps.Copy(properties, e.brokers)
@@ -100,11 +101,11 @@ func (m *kraftMigration) fromApache(c *Cluster, adm *kadm.Client) {
 		t.Errorf("verify after a topic was deleted: %v\n%s", err, out)
 	}
 
-	began := time.Now()
+	start := time.Now()
 	for i := range c.Brokers {
 		c.takeOver(ctx, t, adm, i)
 	}
-	m.phase("three brokers taken over", began)
+	m.phase("three brokers taken over", start)
 	createTopic(ctx, t, adm, "without-java")
 	checkUnchanged(t, before, describe(ctx, t, c))
 	w.check(ctx, t, c, "load")
@@ -124,9 +125,9 @@ type kraftMigration struct {
 	kvorums            []*cluster.Node     // kvorum's controllers that are running or ran last
 }
 
-func (m *kraftMigration) phase(name string, began time.Time) {
+func (m *kraftMigration) phase(name string, start time.Time) {
 	m.t.Helper()
-	m.t.Logf("%-40s %8v, longest producer gap %v", name, time.Since(began).Round(time.Millisecond), m.w.gap().Round(time.Millisecond))
+	m.t.Logf("%-40s %8v, longest producer gap %v", name, time.Since(start).Round(time.Millisecond), m.w.gap().Round(time.Millisecond))
 }
 
 func (m *kraftMigration) apache(i int) *peer.Node { return m.q.Controllers[i].(*peer.Node) }
@@ -186,7 +187,7 @@ func (m *kraftMigration) verify(stopped string) {
 // toKvorum replaces Apache Kafka's controllers with kvorum's controllers.
 func (m *kraftMigration) toKvorum() {
 	m.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	for _, n := range m.q.Controllers {
 		n.Stop(m.t)
 	}
@@ -209,13 +210,13 @@ func (m *kraftMigration) toKvorum() {
 	for _, n := range m.kvorums {
 		n.WaitReady(m.controllerCtx, m.t)
 	}
-	m.phase("switched to kvorum controllers", began)
+	m.phase("switched to kvorum controllers", start)
 }
 
 // toApache exports the metadata of kvorum's controllers to Apache Kafka's controllers, and starts those.
 func (m *kraftMigration) toApache() {
 	m.t.Helper()
-	began := time.Now()
+	start := time.Now()
 	for _, n := range m.kvorums {
 		n.Stop(m.t)
 	}
@@ -233,7 +234,7 @@ func (m *kraftMigration) toApache() {
 	for _, n := range m.q.Controllers {
 		n.WaitReady(m.controllerCtx, m.t)
 	}
-	m.phase("switched to Apache Kafka controllers", began)
+	m.phase("switched to Apache Kafka controllers", start)
 	m.verify(from)
 }
 

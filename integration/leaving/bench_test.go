@@ -181,12 +181,12 @@ func (b *benchmark) run() figures {
 }
 
 // recordGaps records the longest gaps in successful produce and CreateTopics requests since began.
-func (b *benchmark) recordGaps(name string, began time.Time) {
+func (b *benchmark) recordGaps(name string, start time.Time) {
 	b.p.awaitSuccess(b.t, time.Now())
-	gap, create := b.w.gap(), b.p.gap(began)
+	gap, create := b.w.gap(), b.p.gap(start)
 	b.add("longest producer gap: "+name, gap)
 	b.add("longest CreateTopics gap: "+name, create)
-	b.t.Logf("%s took %.1f s: longest producer gap %.2f s, longest CreateTopics gap %.2f s", name, time.Since(began).Seconds(), gap.Seconds(),
+	b.t.Logf("%s took %.1f s: longest producer gap %.2f s, longest CreateTopics gap %.2f s", name, time.Since(start).Seconds(), gap.Seconds(),
 		create.Seconds())
 }
 
@@ -195,10 +195,10 @@ func (b *benchmark) roll(adm *kadm.Client, name string, restart func(i int)) {
 	for i := range b.c.Brokers {
 		inSync(b.ctx, b.t, adm)
 		b.w.gap()
-		began := time.Now()
+		start := time.Now()
 		restart(i)
 		inSync(b.ctx, b.t, adm)
-		b.recordGaps(name, began)
+		b.recordGaps(name, start)
 	}
 }
 
@@ -209,7 +209,7 @@ func (b *benchmark) migrate(adm *kadm.Client) {
 	for i := range b.c.Brokers {
 		inSync(b.ctx, b.t, adm)
 		b.w.gap()
-		began := time.Now()
+		start := time.Now()
 		b.c.beginMigrating(b.ctx, b.t, b.q, i)
 		if i == len(b.c.Brokers)-1 {
 			claimed := b.claimed()
@@ -219,7 +219,7 @@ func (b *benchmark) migrate(adm *kadm.Client) {
 		}
 		b.c.Brokers[i].WaitReady(b.ctx, b.t)
 		inSync(b.ctx, b.t, adm)
-		b.recordGaps(name, began)
+		b.recordGaps(name, start)
 	}
 }
 
@@ -266,10 +266,10 @@ func (b *benchmark) failovers() {
 	for range n {
 		b.w.gap()
 		active := b.q.Controllers[b.q.Active(b.ctx, b.t)]
-		began := time.Now()
+		start := time.Now()
 		active.Kill()
-		b.add("active controller killed to dual write", b.written("killed").Sub(began))
-		b.recordGaps("active controller killed", began)
+		b.add("active controller killed to dual write", b.written("killed").Sub(start))
+		b.recordGaps("active controller killed", start)
 		active.Start(b.t)
 		active.WaitReady(b.ctx, b.t)
 	}
@@ -278,9 +278,9 @@ func (b *benchmark) failovers() {
 // rollBackByCommand rolls back with `kvorum migrate rollback`.
 func (b *benchmark) rollBackByCommand() {
 	b.w.gap()
-	began := time.Now()
+	start := time.Now()
 	commands{b.ctx, b.t, b.q}.must("rollback", "--execute")
-	b.awaitBrokerController(began)
+	b.awaitBrokerController(start)
 	for _, n := range b.q.Controllers {
 		n.Stop(b.t)
 	}
@@ -303,7 +303,7 @@ func (b *benchmark) rollBackManually() {
 	_, _, err = raw.Get("/kafka" + znode.ControllerPath) // establishes the connection before the measurement
 	must(err)
 	b.w.gap()
-	began := time.Now()
+	start := time.Now()
 	for _, n := range b.q.Controllers {
 		n.Kill()
 	}
@@ -311,26 +311,26 @@ func (b *benchmark) rollBackManually() {
 	must(err)
 	must(raw.Delete("/kafka"+znode.ControllerPath, -1))
 	must(raw.Delete("/kafka"+znode.MigrationPath, -1))
-	b.awaitBrokerController(began)
+	b.awaitBrokerController(start)
 }
 
 // awaitBrokerController waits until a broker is the controller and creates topics.
-func (b *benchmark) awaitBrokerController(began time.Time) {
+func (b *benchmark) awaitBrokerController(start time.Time) {
 	waitUntil(b.t, "a broker to claim /controller", func() bool {
 		n, ok, err := b.z.Get(b.ctx, znode.ControllerPath)
 		return err == nil && ok && strings.Contains(string(n.Data), `"kraftControllerEpoch":-1`)
 	})
 	b.written("rolled-back")
-	b.recordGaps("rollback", began)
+	b.recordGaps("rollback", start)
 }
 
 // end restarts the controllers without the migration configs, the active controller last.
 func (b *benchmark) end() {
 	b.w.gap()
-	began := time.Now()
+	start := time.Now()
 	last := b.q.Active(b.ctx, b.t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
 		restartWithoutMigration(b.ctx, b.t, b.q, i)
 	}
-	b.recordGaps("finalization", began)
+	b.recordGaps("finalization", start)
 }

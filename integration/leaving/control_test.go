@@ -119,7 +119,7 @@ func (b *fakeController) claim() {
 		b.t.Fatal(err)
 	}
 	b.sender, err = zkbroker.New(zkbroker.Config{Dial: link.Plaintext,
-		Head: control.Head{Controller: 3001, ControllerEpoch: fence.ControllerEpoch.Value, Listener: "PLAINTEXT"}})
+		Header: control.Header{Controller: 3001, ControllerEpoch: fence.ControllerEpoch.Value, Listener: "PLAINTEXT"}})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func (b *fakeController) publish(records ...record.Record) {
 	b.sender.Publish(b.im)
 	b.wait("the brokers to receive the metadata", func() bool {
 		all := b.sender.Status()
-		return len(all) == 2 && !slices.ContainsFunc(all, func(s zkbroker.Status) bool { return s.Told < b.im.At().Offset })
+		return len(all) == 2 && !slices.ContainsFunc(all, func(s zkbroker.Status) bool { return s.AckedOffset < b.im.At().Offset })
 	})
 }
 

@@ -280,11 +280,11 @@ func TestControllerDiesAnywhere(t *testing.T) {
 		l.mu.Lock()
 		l.dies, l.leader = nil, nil // the first controller is not notified
 		l.mu.Unlock()
-		began := time.Now()
+		start := time.Now()
 		second := l.runner(t, 3002, z.connect)
 		l.elect(second)
 		l.runController(t, second, nil, todo)
-		took := time.Since(began)
+		took := time.Since(start)
 		direct := z.open(ctx, t)
 		compare(ctx, t, direct, l.image())
 		if l.copies != 1 {

@@ -117,8 +117,8 @@ func (d *demo) phase(name, what string) {
 }
 
 // done prints a completed step with its duration and the longest producer gap.
-func (d *demo) done(began time.Time, format string, args ...any) {
-	took := time.Since(began).Seconds()
+func (d *demo) done(start time.Time, format string, args ...any) {
+	took := time.Since(start).Seconds()
 	d.screen.step("%s (%.1f s; longest producer gap %.2f s)", fmt.Sprintf(format, args...), took, d.load.gap().Seconds())
 }
 
@@ -186,21 +186,21 @@ func (d *demo) plan() {
 
 // migrateAll starts a new controller quorum, restarts the brokers in migration mode one at a time, and waits for dual write.
 func (d *demo) migrateAll() {
-	began := time.Now()
+	start := time.Now()
 	d.q = d.c.Controllers(d.ctx, d.t, 3,
 		map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"})
 	d.watch(strings.Join(d.q.Addresses, ","), "")
-	d.done(began, "formatted and started three kvorum controllers, which now wait for the brokers")
+	d.done(start, "formatted and started three kvorum controllers, which now wait for the brokers")
 	for i := range d.c.Brokers {
-		began = time.Now()
+		start = time.Now()
 		d.c.Migrate(d.ctx, d.t, d.q, i)
 		d.mode(i, modeMigrating)
 		inSync(d.ctx, d.t, d.adm)
-		d.done(began, "restarted broker %d with the migration configs, still in ZooKeeper mode", i+1)
+		d.done(start, "restarted broker %d with the migration configs, still in ZooKeeper mode", i+1)
 	}
-	began = time.Now()
+	start = time.Now()
 	p := d.status("dual write", inState(driver.DualWrite))
-	d.done(began, "the controllers claimed ZooKeeper, copied its metadata, and now also write changes to ZooKeeper (dual write, /controller_epoch %d)",
+	d.done(start, "the controllers claimed ZooKeeper, copied its metadata, and now also write changes to ZooKeeper (dual write, /controller_epoch %d)",
 		p.ControllerEpoch)
 }
 
@@ -223,10 +223,10 @@ func (d *demo) firstMigration() {
 func (d *demo) kill() {
 	d.phase("Kill the active controller (kill -9)", "Another controller takes over the claim and continues to write to ZooKeeper.")
 	active := d.q.Controllers[d.q.Active(d.ctx, d.t)]
-	began := time.Now()
+	start := time.Now()
 	active.Kill()
 	d.status("dual write", inState(driver.DualWrite))
-	d.done(began, "dual write resumed")
+	d.done(start, "dual write resumed")
 	d.topic(fmt.Sprintf("made-after-kill-%d", d.topics))
 	active.Start(d.t)
 	active.WaitReady(d.ctx, d.t)
@@ -236,23 +236,23 @@ func (d *demo) rollBack() {
 	d.phase("Roll back", "kvorum migrate rollback --execute releases ZooKeeper, and one of the brokers becomes the controller.")
 	m := startTopicCreator(d.t, d.c, "made-around-")
 	m.count(d.t, 3)
-	began := time.Now()
+	start := time.Now()
 	d.must("rollback", "--execute")
 	checkRolledBack(d.ctx, d.t, d.z)
 	m.count(d.t, m.count(d.t, 0)+3)
 	longest := m.end()
 	d.topics += len(m.created)
-	d.done(began, "rolled back; topic creation was unavailable for at most %.1f s", longest.Seconds())
+	d.done(start, "rolled back; topic creation was unavailable for at most %.1f s", longest.Seconds())
 	d.watch("", "rolled back")
 	for _, n := range d.q.Controllers {
 		n.Stop(d.t)
 	}
 	for i := range d.c.Brokers {
-		began = time.Now()
+		start = time.Now()
 		d.c.inZooKeeperMode(d.ctx, d.t, i)
 		d.mode(i, modeZooKeeper)
 		inSync(d.ctx, d.t, d.adm)
-		d.done(began, "restarted broker %d without the migration configs", i+1)
+		d.done(start, "restarted broker %d without the migration configs", i+1)
 	}
 	d.topic("made-in-between")
 	if _, err := d.adm.DeleteTopic(d.ctx, "deleted-in-between"); err != nil {
@@ -280,11 +280,11 @@ func (d *demo) secondMigration() {
 func (d *demo) kraft() {
 	d.phase("Restart two brokers in KRaft mode", "The same Apache Kafka brokers run on the same log directories, without ZooKeeper. Dual write continues.")
 	for i := range d.c.Brokers[1:] {
-		began := time.Now()
+		start := time.Now()
 		d.c.inKRaftMode(d.ctx, d.t, i+1)
 		d.mode(i+1, modeKRaft)
 		inSync(d.ctx, d.t, d.adm)
-		d.done(began, "broker %d is in KRaft mode", i+2)
+		d.done(start, "broker %d is in KRaft mode", i+2)
 	}
 }
 
@@ -296,25 +296,25 @@ func (d *demo) directToKvorum() {
 
 func (d *demo) replaceBroker(i int) {
 	inSync(d.ctx, d.t, d.adm)
-	began := time.Now()
+	start := time.Now()
 	d.c.TakeOver(d.ctx, d.t, i)
 	d.mode(i, modeKvorum)
 	inSync(d.ctx, d.t, d.adm)
-	d.done(began, "broker %d now runs kvorum", i+1)
+	d.done(start, "broker %d now runs kvorum", i+1)
 }
 
 func (d *demo) end() {
 	d.phase("Finalize the migration", "Run kvorum migrate finalize --execute, restart the controllers without the migration configs, and stop ZooKeeper.")
 	d.status("no broker to be in ZooKeeper mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 0 && inState(driver.DualWrite)(p) })
-	began := time.Now()
+	start := time.Now()
 	d.must("finalize", "--execute", "--export", filepath.Join(d.t.TempDir(), "zookeeper.jsonl"))
-	d.done(began, "backed up ZooKeeper to a file and finalized the migration")
+	d.done(start, "backed up ZooKeeper to a file and finalized the migration")
 	last := d.q.Active(d.ctx, d.t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
 		restartWithoutMigration(d.ctx, d.t, d.q, i)
 	}
 	d.watch("", "finalized, metadata log only")
-	d.done(began, "restarted the controllers")
+	d.done(start, "restarted the controllers")
 	d.z.Close()
 	d.c.ZooKeeper.Stop(d.t)
 	d.screen.step("stopped ZooKeeper")

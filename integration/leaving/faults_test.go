@@ -57,9 +57,9 @@ func TestFaultsInDualWrite(t *testing.T) {
 		{"second migration", f.secondMigration},
 		{"a broker claims /controller", f.brokerTakesTheClaim},
 	} {
-		began := time.Now()
+		start := time.Now()
 		fault.inject()
-		t.Logf("%s: %v, longest producer gap %v", fault.name, time.Since(began).Round(time.Millisecond), w.gap().Round(time.Millisecond))
+		t.Logf("%s: %v, longest producer gap %v", fault.name, time.Since(start).Round(time.Millisecond), w.gap().Round(time.Millisecond))
 	}
 	w.check(ctx, t, c, "load")
 }
@@ -232,7 +232,7 @@ func (f *faults) brokerTakesTheClaim() {
 func (f *faults) write() {
 	f.t.Helper()
 	waitUntil(f.t, "the quorum to commit a change", func() bool {
-		err := peer.Ask(f.ctx, f.q.Addresses[f.q.Active(f.ctx, f.t)], func(ctx context.Context, b *kgo.Broker) error {
+		err := peer.Request(f.ctx, f.q.Addresses[f.q.Active(f.ctx, f.t)], func(ctx context.Context, b *kgo.Broker) error {
 			req := kmsg.NewPtrCreateTopicsRequest()
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = "unwritten", 1, 2

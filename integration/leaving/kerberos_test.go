@@ -54,7 +54,7 @@ func startKerberosCluster(t *testing.T) (context.Context, *kerberosCluster) {
 		"listener.name.sasl_plaintext.gssapi.sasl.jaas.config": node, "listener.name.controller.gssapi.sasl.jaas.config": node,
 		"super.users": "User:kafka", "zookeeper.set.acl": "true",
 	}}
-	ctx := peer.Entering(t.Context(), c.ClientOpts...)
+	ctx := peer.WithClientOptions(t.Context(), c.ClientOpts...)
 	c.ZooKeeper = &peer.ZooKeeper{
 		Kit: peer.Require(t, peer.V39), Dir: filepath.Join(dir, "zookeeper"), Address: loopback.Address(t),
 		Options: []string{"-Djava.security.auth.login.config=" + file("Server", line("zookeeper"))},

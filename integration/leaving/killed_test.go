@@ -152,11 +152,11 @@ func (k *killer) inDualWrite(c *Cluster, n int, prefix string) {
 	m := startTopicCreator(t, c, prefix)
 	for range n {
 		k.kill(driver.DualWrite, 200*time.Millisecond)
-		began := time.Now()
+		start := time.Now()
 		k.inState(driver.DualWrite)
-		took := time.Since(began)
+		took := time.Since(start)
 		m.count(t, m.count(t, 0))
-		k.t.Logf("dual write resumed after %v, next topic created after %v", took, time.Since(began))
+		k.t.Logf("dual write resumed after %v, next topic created after %v", took, time.Since(start))
 	}
 	gap := m.end()
 	awaitTopics(t.Context(), t, kadm.NewClient(c.Client(t)), m.created)

@@ -32,20 +32,20 @@ func TestMigrateMany(t *testing.T) {
 	c := StartWith(ctx, t, 3, map[string]string{"zookeeper.session.timeout.ms": "18000", "offsets.topic.num.partitions": "5"})
 	adm := kadm.NewClient(c.Client(t, kgo.RetryTimeout(3*time.Minute)))
 	adm.SetTimeoutMillis(180_000)
-	began := time.Now()
+	start := time.Now()
 	for i := range count / each {
 		if _, err := adm.CreateTopic(ctx, each, 1, nil, topicName(i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("created %d partitions in ZooKeeper mode in %v", count, time.Since(began))
+	t.Logf("created %d partitions in ZooKeeper mode in %v", count, time.Since(start))
 	q := c.Controllers(ctx, t, 3, map[string]string{"zookeeper.session.timeout.ms": "18000"})
 	com := commands{ctx, t, q}
-	began = time.Now()
+	start = time.Now()
 	for i := range c.Brokers {
 		c.Migrate(ctx, t, q, i)
 	}
-	t.Logf("three brokers restarted in %v", time.Since(began))
+	t.Logf("three brokers restarted in %v", time.Since(start))
 	com.status("dual write", inState(driver.DualWrite))
 	active := q.Controllers[q.Active(ctx, t)].(*cluster.Node)
 	logSteps(t, active)
@@ -54,13 +54,13 @@ func TestMigrateMany(t *testing.T) {
 	for _, n := range q.Controllers {
 		t.Logf("%v has an RSS of %d MiB", n, n.(*cluster.Node).Process().ResidentBytes()>>20)
 	}
-	began = time.Now()
+	start = time.Now()
 	active.Kill()
 	com.status("dual write", inState(driver.DualWrite))
-	t.Logf("failover to dual write took %v", time.Since(began))
+	t.Logf("failover to dual write took %v", time.Since(start))
 	t.Logf("CreateTopics took %v", createTopic(ctx, t, adm, "after-failover"))
-	began = time.Now()
-	t.Logf("rollback: %s in %v", com.must("rollback", "--execute"), time.Since(began))
+	start = time.Now()
+	t.Logf("rollback: %s in %v", com.must("rollback", "--execute"), time.Since(start))
 }
 
 // awaitPartitions waits until a broker reports the wanted number of partitions. A broker in ZooKeeper mode learns of new partitions after their

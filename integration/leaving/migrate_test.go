@@ -145,13 +145,13 @@ func inZooKeeper(ctx context.Context, t *testing.T, z *zk.Client, topic string) 
 func (c *Cluster) inKRaftMode(ctx context.Context, t *testing.T, i int) {
 	t.Helper()
 	b := c.Brokers[i]
-	began := time.Now()
+	start := time.Now()
 	b.Stop(t)
 	stopped := time.Now()
 	nextStep(ctx, t, b, brokerconfig.ApacheKRaft)
 	b.Start(t)
 	b.WaitReady(ctx, t)
-	t.Logf("%v stopped in %v and started in KRaft mode in %v", b, stopped.Sub(began).Round(time.Millisecond),
+	t.Logf("%v stopped in %v and started in KRaft mode in %v", b, stopped.Sub(start).Round(time.Millisecond),
 		time.Since(stopped).Round(time.Millisecond))
 	c.awaitInSync(ctx, t)
 }
@@ -159,13 +159,13 @@ func (c *Cluster) inKRaftMode(ctx context.Context, t *testing.T, i int) {
 // createTopic retries until the topic exists, and returns how long that took.
 func createTopic(ctx context.Context, t *testing.T, adm *kadm.Client, name string) time.Duration {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	for {
 		_, err := adm.CreateTopic(ctx, 2, 3, nil, name)
 		if err == nil || strings.Contains(err.Error(), "TOPIC_ALREADY_EXISTS") {
-			return time.Since(began)
+			return time.Since(start)
 		}
-		if time.Since(began) > timeout {
+		if time.Since(start) > timeout {
 			t.Fatalf("create %s: %v", name, err)
 		}
 		time.Sleep(20 * time.Millisecond)
@@ -202,68 +202,68 @@ func TestMigrate(t *testing.T) {
 	tools := peer.Require(t, peer.V43).StartDriver(t) // kafka-acls 3.9 cannot connect to controllers
 	maps.Copy(before, c.printed(ctx, t, tools, ""))
 	w, groupConsumer, x := startWriter(t, c, "load"), startGroupConsumer(t, c, "load"), startTransactions(ctx, t, c, adm)
-	phase := func(name string, began time.Time) {
-		t.Logf("%-40s %8v, longest producer gap %v", name, time.Since(began).Round(time.Millisecond), w.gap().Round(time.Millisecond))
+	phase := func(name string, start time.Time) {
+		t.Logf("%-40s %8v, longest producer gap %v", name, time.Since(start).Round(time.Millisecond), w.gap().Round(time.Millisecond))
 	}
 
-	began := time.Now()
+	start := time.Now()
 	q := c.Controllers(ctx, t, 3, map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 		"super.users": "User:ANONYMOUS"})
-	phase("three controllers", began)
+	phase("three controllers", start)
 	m := commands{ctx, t, q}
-	began = time.Now()
+	start = time.Now()
 	for i := range c.Brokers {
 		c.Migrate(ctx, t, q, i)
 	}
-	phase("brokers restarted for the migration", began)
-	began = time.Now()
+	phase("brokers restarted for the migration", start)
+	start = time.Now()
 	m.status("dual write", inState(driver.DualWrite))
 	took := createTopic(ctx, t, adm, "in-dual-write")
 	inZooKeeper(ctx, t, z, "in-dual-write")
 	x.awaitProgress(t)
-	phase("dual write", began)
+	phase("dual write", start)
 	t.Logf("the first CreateTopics took %v", took)
 
 	active := q.Active(ctx, t)
-	began = time.Now()
+	start = time.Now()
 	q.Controllers[active].Kill()
 	m.status("dual write", inState(driver.DualWrite))
 	x.awaitProgress(t)
-	phase("failover to dual write", began)
+	phase("failover to dual write", start)
 	t.Logf("CreateTopics after the failover took %v", createTopic(ctx, t, adm, "after-failover"))
 	inZooKeeper(ctx, t, z, "after-failover")
 	verify(ctx, t, c, q)
 	m.status("dual write", inState(driver.DualWrite))
 
-	began = time.Now()
+	start = time.Now()
 	for i := range c.Brokers[1:] {
 		c.inKRaftMode(ctx, t, i+1)
 	}
-	phase("two brokers restarted in KRaft mode", began)
-	began = time.Now()
+	phase("two brokers restarted in KRaft mode", start)
+	start = time.Now()
 	c.takeOver(ctx, t, adm, 0) // directly from ZooKeeper mode
 	x.awaitProgress(t)
-	phase("one broker taken over", began)
+	phase("one broker taken over", start)
 	createTopic(ctx, t, adm, "hybrid")
 	inZooKeeper(ctx, t, z, "hybrid")
 
-	began = time.Now()
+	start = time.Now()
 	last := q.Active(ctx, t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
 		restartWithoutMigration(ctx, t, q, i)
 	}
 	createTopic(ctx, t, adm, "finalized")
-	phase("controllers restarted, migration disabled", began)
+	phase("controllers restarted, migration disabled", start)
 	if _, ok, err := z.Get(ctx, znode.TopicPath("finalized")); ok || err != nil {
 		t.Errorf("a topic created after finalization is in ZooKeeper: %v, %v", ok, err)
 	}
 	c.ZooKeeper.Stop(t)
-	began = time.Now()
+	start = time.Now()
 	for i := range c.Brokers[1:] {
 		c.takeOver(ctx, t, adm, i+1)
 	}
 	x.finish(t)
-	phase("two more brokers taken over", began)
+	phase("two more brokers taken over", start)
 	for _, b := range c.Brokers {
 		if b.Running() {
 			t.Errorf("%v is still running", b)

@@ -426,9 +426,9 @@ func TestMirrorSkipsUnstorableZNodes(t *testing.T) {
 	md.add(config("topic-0", 1200<<10), config("topic-2", 20<<20), config("topic-4", 5),
 		&record.AccessControlEntryRecord{ID: kafka.UUID{1}, ResourceType: 2, ResourceName: "team/app", PatternType: 3, Principal: "User:a",
 			Host: "*", Operation: 3, PermissionType: 3})
-	began := time.Now()
+	start := time.Now()
 	r, err := m.Apply(ctx, md.im)
-	if took := time.Since(began); err != nil || len(r.Problems) != 3 || took > timeout {
+	if took := time.Since(start); err != nil || len(r.Problems) != 3 || took > timeout {
 		t.Fatalf("%d problems after %v: %v, %v", len(r.Problems), took, r.Problems, err)
 	}
 	for topic, has := range map[string]bool{"topic-0": false, "topic-4": true, "topic-2": false} {

@@ -94,7 +94,7 @@ func (c *Cluster) copied(ctx context.Context, t testing.TB) bool {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	tree, err := client.Look(ctx)
+	tree, err := client.ReadClusterState(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -216,7 +216,7 @@ func (b *rollbackRun) dualWrite() {
 	active := b.q.Controllers[b.q.Active(b.ctx, b.t)]
 	active.Kill()
 	b.status("all brokers to be registered with the new active controller", inState(driver.WaitForStart))
-	if s, err := b.z.Look(b.ctx); err != nil || znode.Decode(s).Controller.Value.KRaftEpoch >= 0 {
+	if s, err := b.z.ReadClusterState(b.ctx); err != nil || znode.Decode(s).Controller.Value.KRaftEpoch >= 0 {
 		b.t.Errorf("ZooKeeper was claimed before the start command: %v", err)
 	}
 	active.Start(b.t)

@@ -129,11 +129,11 @@ func TestRollBack(t *testing.T) {
 			l.add(records...)
 		}
 		first := l.image()
-		began := time.Now()
+		start := time.Now()
 		if err := l.rollBack(t, r); err != nil {
 			t.Fatal(err)
 		}
-		t.Logf("rolled back in %v", time.Since(began))
+		t.Logf("rolled back in %v", time.Since(start))
 		checkRolledBack(ctx, t, direct)
 		compare(ctx, t, direct, first)
 		if err := l.rollBack(t, r); err != nil {

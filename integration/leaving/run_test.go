@@ -299,10 +299,10 @@ func TestWholeMigrationByRunners(t *testing.T) {
 	}
 
 	first := l.runner(t, 3001, z.connect)
-	began := time.Now()
+	start := time.Now()
 	l.elect(first)
 	l.mirrored(t, first)
-	t.Logf("election to dual write: %v", time.Since(began))
+	t.Logf("election to dual write: %v", time.Since(start))
 	compare(ctx, t, direct, l.image())
 	if l.copies != 1 {
 		t.Errorf("the metadata was copied %d times, want 1", l.copies)
@@ -315,10 +315,10 @@ func TestWholeMigrationByRunners(t *testing.T) {
 	compare(ctx, t, direct, l.image())
 
 	second := l.runner(t, 3002, relay.address+"/kafka")
-	began = time.Now()
+	start = time.Now()
 	l.elect(second)
 	l.mirrored(t, second)
-	t.Logf("failover: %v", time.Since(began))
+	t.Logf("failover: %v", time.Since(start))
 	waitStatus(t, first, "the deposed runner to become inactive", func(s run.Status) bool {
 		return !s.Leads && s.State == driver.Inactive && s.Written == kafka.NoOffset
 	})

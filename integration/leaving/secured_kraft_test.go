@@ -37,11 +37,11 @@ type kraftSecurity struct {
 func secureKRaft(t *testing.T) *kraftSecurity {
 	t.Helper()
 	const password = "known-to-controllers"
-	c := cluster.NewClosed(t)
-	e := &kraftSecurity{authority: c.Authority, brokers: c.Properties(), scram: c.Scram(), toBrokers: c.Client()}
-	e.toControllers = []kgo.Opt{kgo.DialTLSConfig(c.TLS), kgo.SASL(plain.Auth{User: cluster.ClosedUser, Pass: password}.AsMechanism())}
+	c := cluster.NewSecured(t)
+	e := &kraftSecurity{authority: c.CA, brokers: c.Properties(), scram: c.Scram(), toBrokers: c.Client()}
+	e.toControllers = []kgo.Opt{kgo.DialTLSConfig(c.TLS), kgo.SASL(plain.Auth{User: cluster.SecuredUser, Pass: password}.AsMechanism())}
 	login := fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q user_%s=%q;",
-		cluster.ClosedUser, password, cluster.ClosedUser, password)
+		cluster.SecuredUser, password, cluster.SecuredUser, password)
 	for _, key := range []string{"connections.max.reauth.ms", "listener.name.controller.scram-sha-512.sasl.jaas.config"} {
 		delete(e.brokers, key)
 	}
@@ -64,7 +64,7 @@ func secureKRaft(t *testing.T) *kraftSecurity {
 	}
 	t.Setenv("CONTROLLERS_PASSWORD", password)
 	for _, option := range []string{"tls.ca=" + c.Trusted, "tls.cert=" + c.Keys, "tls.key=" + c.Keys, "sasl.mechanism=plain",
-		"user=" + cluster.ClosedUser, "pass=env:CONTROLLERS_PASSWORD"} {
+		"user=" + cluster.SecuredUser, "pass=env:CONTROLLERS_PASSWORD"} {
 		e.options = append(e.options, "-X", option)
 	}
 	return e
@@ -73,8 +73,8 @@ func secureKRaft(t *testing.T) *kraftSecurity {
 // mutualTLSKRaft enables mutual TLS on all listeners. The client certificate determines the principal.
 func mutualTLSKRaft(t *testing.T) *kraftSecurity {
 	t.Helper()
-	c := cluster.NewClosed(t)
-	e := &kraftSecurity{authority: c.Authority, controllers: map[string]string{}, brokers: map[string]string{}}
+	c := cluster.NewSecured(t)
+	e := &kraftSecurity{authority: c.CA, controllers: map[string]string{}, brokers: map[string]string{}}
 	e.toControllers = []kgo.Opt{kgo.DialTLSConfig(c.TLS)}
 	e.toBrokers = e.toControllers
 	properties := c.Properties()

@@ -76,7 +76,7 @@ func startSecured(ctx context.Context, t *testing.T) (context.Context, *securedC
 	}
 	maps.Copy(c.node, c.zooKeeper.properties)
 	c.ClientOpts = c.as("admin", nodePassword)
-	ctx = peer.Entering(ctx, c.ClientOpts...)
+	ctx = peer.WithClientOptions(ctx, c.ClientOpts...)
 	for i := range 3 {
 		b := &peer.Node{
 			Kit: c.ZooKeeper.Kit, ID: int32(i + 1), Dir: filepath.Join(dir, fmt.Sprint("broker-", i+1)), Listener: loopback.Address(t), ZooKeeper: c.Connect,
@@ -143,26 +143,26 @@ func TestMigrateClosed(t *testing.T) {
 	}
 	aclProbe := c.aclProbe(ctx, t, adm)
 	w := startWriter(t, c.Cluster, "load")
-	phase := func(name string, began time.Time) {
-		t.Logf("%-40s %8v, longest producer gap %v, %d authorization checks", name, time.Since(began).Round(time.Millisecond),
+	phase := func(name string, start time.Time) {
+		t.Logf("%-40s %8v, longest producer gap %v, %d authorization checks", name, time.Since(start).Round(time.Millisecond),
 			w.gap().Round(time.Millisecond), aclProbe.checkCount())
 	}
 
-	began := time.Now()
+	start := time.Now()
 	q := c.controllers(ctx, t)
 	for i := range c.Brokers {
 		c.Migrate(ctx, t, q, i)
 	}
 	awaitState(t, q, "DUAL_WRITE", 1)
-	phase("dual write", began)
+	phase("dual write", start)
 	c.newUser(ctx, t, adm)
 
 	for i := range c.Brokers {
-		began = time.Now()
+		start = time.Now()
 		c.takeOver(ctx, t, adm, i)
-		phase("a broker taken over", began)
+		phase("a broker taken over", start)
 	}
-	began = time.Now()
+	start = time.Now()
 	c.finalize(ctx, t, q)
 	last := q.Active(ctx, t)
 	for _, i := range slices.Concat(slices.DeleteFunc([]int{0, 1, 2}, func(i int) bool { return i == last }), []int{last}) {
@@ -170,7 +170,7 @@ func TestMigrateClosed(t *testing.T) {
 	}
 	c.ZooKeeper.Stop(t)
 	createTopic(ctx, t, adm, "without-java")
-	phase("controllers without ZooKeeper", began)
+	phase("controllers without ZooKeeper", start)
 	aclProbe.check(ctx, t)
 	w.check(ctx, t, c.Cluster, "load")
 }

@@ -23,11 +23,11 @@ import (
 func (c *Cluster) takeOver(ctx context.Context, t *testing.T, adm *kadm.Client, i int) {
 	t.Helper()
 	inSync(ctx, t, adm)
-	began := time.Now()
+	start := time.Now()
 	n := c.TakeOver(ctx, t, i)
-	ready := time.Since(began)
+	ready := time.Since(start)
 	inSync(ctx, t, adm)
-	t.Logf("%v was ready after %v and in sync after %v", n, ready.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+	t.Logf("%v was ready after %v and in sync after %v", n, ready.Round(time.Millisecond), time.Since(start).Round(time.Millisecond))
 }
 
 // inSync waits until every replica of every topic is in sync.
@@ -196,7 +196,7 @@ func describeACLs(ctx context.Context, t *testing.T, address string) description
 		}
 		return kerr.ErrorForCode(resp.ErrorCode)
 	}
-	waitUntil(t, "the ACLs", func() bool { return peer.Ask(ctx, address, request) == nil && len(d) > 0 })
+	waitUntil(t, "the ACLs", func() bool { return peer.Request(ctx, address, request) == nil && len(d) > 0 })
 	return d
 }
 

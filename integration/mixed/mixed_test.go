@@ -127,7 +127,7 @@ func (w *fixture) create(by node, name string, replicas ...[]int32) {
 	}
 	req.Topics = append(req.Topics, topic)
 	w.until("topic "+name+" through "+by.name, func() error {
-		return peer.Ask(w.ctx, by.address, func(ctx context.Context, b *kgo.Broker) error {
+		return peer.Request(w.ctx, by.address, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
 			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // the response to an earlier attempt was lost
 				return err
@@ -140,7 +140,7 @@ func (w *fixture) create(by node, name string, replicas ...[]int32) {
 // topics creates a topic through each broker, with one partition on every broker. franz-go produces to the topic and the Java client consumes it,
 // both bootstrapping from that broker only.
 func (w *fixture) topics() {
-	began := time.Now()
+	start := time.Now()
 	for i, by := range w.nodes {
 		topic := fmt.Sprintf("each-%d", i)
 		w.create(by, topic, []int32{w.nodes[0].id}, []int32{w.nodes[1].id}, []int32{w.nodes[2].id})
@@ -150,7 +150,7 @@ func (w *fixture) topics() {
 			&read))
 		w.checkValues(topic+" through "+by.name, read.Values, want)
 	}
-	w.Logf("topics on each broker: %v", time.Since(began).Round(time.Millisecond))
+	w.Logf("topics on each broker: %v", time.Since(start).Round(time.Millisecond))
 }
 
 // write produces records to a topic and returns their values.
@@ -175,7 +175,7 @@ func (w *fixture) checkValues(what string, got, want []string) {
 
 // groups runs, for each broker, a group that the broker coordinates. The committed offsets must be visible through every bootstrap broker.
 func (w *fixture) groups() {
-	began := time.Now()
+	start := time.Now()
 	missing := map[int32]string{}
 	for _, n := range w.nodes {
 		missing[n.id] = n.name
@@ -197,7 +197,7 @@ func (w *fixture) groups() {
 		delete(missing, at)
 		w.group(group)
 	}
-	w.Logf("groups on each broker: %v", time.Since(began).Round(time.Millisecond))
+	w.Logf("groups on each broker: %v", time.Since(start).Round(time.Millisecond))
 }
 
 // group consumes, with two members, a topic that has a partition on every broker, and commits the offsets.
@@ -245,7 +245,7 @@ func (w *fixture) committed(admin *kadm.Client, group string) (sum int64, err er
 
 // changes sends each kind of metadata change through each broker, and checks with the Apache Kafka 4.3.1 tools that every broker reports the result.
 func (w *fixture) changes() {
-	began := time.Now()
+	start := time.Now()
 	for i, by := range w.nodes {
 		topic := fmt.Sprintf("each-%d", i)
 		admin := kadm.NewClient(w.client([]string{by.address}))
@@ -267,12 +267,12 @@ func (w *fixture) changes() {
 			})
 		}
 	}
-	w.Logf("changes through each broker: %v", time.Since(began).Round(time.Millisecond))
+	w.Logf("changes through each broker: %v", time.Since(start).Round(time.Millisecond))
 }
 
 // replicas produces with acks=all to a topic that is replicated on all three brokers, each of which leads one partition.
 func (w *fixture) replicas() {
-	began := time.Now()
+	start := time.Now()
 	a, b, c := w.nodes[0].id, w.nodes[1].id, w.nodes[2].id
 	w.create(w.nodes[2], "all", []int32{a, b, c}, []int32{b, c, a}, []int32{c, a, b})
 	writer := w.client(w.addresses(), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
@@ -290,5 +290,5 @@ func (w *fixture) replicas() {
 	w.must(w.driver.Do(w.ctx, "consume", peer.Args{"bootstrap": w.nodes[2].address, "topic": "all", "group": "java-all", "count": len(want)},
 		&read))
 	w.checkValues("the topic on all brokers", read.Values, want)
-	w.Logf("a topic on all brokers: %v", time.Since(began).Round(time.Millisecond))
+	w.Logf("a topic on all brokers: %v", time.Since(start).Round(time.Millisecond))
 }

@@ -40,7 +40,7 @@ func TestTransactions(t *testing.T) {
 // transactions has every broker coordinate transactions that span partitions on all brokers and commit offsets for a group on each broker. It then
 // moves the coordinators from broker to broker while a producer keeps running.
 func (w *fixture) transactions(options ...kgo.Opt) {
-	began := time.Now()
+	start := time.Now()
 	w.create(w.nodes[0], "copied", []int32{w.nodes[0].id}, []int32{w.nodes[1].id}, []int32{w.nodes[2].id})
 	var want []string
 	offsets := map[string]int64{}
@@ -78,7 +78,7 @@ func (w *fixture) transactions(options ...kgo.Opt) {
 		})
 		return errors.Join(err, failed)
 	})
-	w.Logf("transactions on each broker: %v", time.Since(began).Round(time.Millisecond))
+	w.Logf("transactions on each broker: %v", time.Since(start).Round(time.Millisecond))
 }
 
 // coordinated returns a group ID or transactional ID whose coordinator is the given broker.

@@ -54,11 +54,11 @@ func startCluster(ctx context.Context, t *testing.T) *testCluster {
 	s.client = client(t, s.seeds[0])
 	s.admin = kadm.NewClient(s.client)
 	for name, replicas := range map[string]int16{topic: 3, "strict": 3, "single": 1} {
-		least := fmt.Sprint(max(1, replicas-1))
+		minimum := fmt.Sprint(max(1, replicas-1))
 		if name == "strict" {
-			least = "3"
+			minimum = "3"
 		}
-		if _, err := s.admin.CreateTopic(ctx, 6, replicas, map[string]*string{"min.insync.replicas": &least}, name); err != nil {
+		if _, err := s.admin.CreateTopic(ctx, 6, replicas, map[string]*string{"min.insync.replicas": &minimum}, name); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -88,7 +88,7 @@ func (s *testCluster) run(command string) {
 // TestAlerts triggers each alert and then removes its cause.
 func TestAlerts(t *testing.T) {
 	requirePrometheus(t)
-	if !disk.OwnMounts(t) {
+	if !disk.InMountNamespace(t) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
@@ -176,8 +176,8 @@ func (s *testCluster) recordsAreCorrupt() {
 			corruptFirstBatch(s.T, b.DataDir())
 		}
 	}
-	damaged := firstPartitionConsumer(s.T, s.seeds[0])
-	s.fires(func() { readCorruptBatch(s.ctx, damaged) }, "KvorumRecordsDamaged")
+	corrupt := firstPartitionConsumer(s.T, s.seeds[0])
+	s.fires(func() { readCorruptBatch(s.ctx, corrupt) }, "KvorumRecordsDamaged")
 	s.run(fmt.Sprint("cluster maintenance start --broker ", leader))
 	s.resolves(nil, "KvorumRecordsDamaged")
 	s.run(fmt.Sprint("cluster maintenance stop --broker ", leader))

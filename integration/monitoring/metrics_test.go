@@ -124,11 +124,11 @@ func TestQueriedMetricsAreExported(t *testing.T) {
 	user := reader(t, node.Bootstrap)
 	produceAndConsume(ctx, t, user)
 	corruptFirstBatch(t, node.DataDir())
-	damaged := firstPartitionConsumer(t, node.Bootstrap)
+	corrupt := firstPartitionConsumer(t, node.Bootstrap)
 	var absent []string
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+	for start := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		produceAndConsume(ctx, t, user)
-		readCorruptBatch(ctx, damaged)
+		readCorruptBatch(ctx, corrupt)
 		present := exposed(ctx, t, address)
 		absent = nil
 		for _, q := range queries {
@@ -137,7 +137,7 @@ func TestQueriedMetricsAreExported(t *testing.T) {
 		if len(absent) == 0 {
 			return
 		}
-		if time.Since(began) > waitTimeout {
+		if time.Since(start) > waitTimeout {
 			t.Fatalf("the node does not export\n%s", strings.Join(absent, "\n"))
 		}
 	}

@@ -188,17 +188,17 @@ func (p *prometheus) firing() (map[string]string, error) {
 // wait polls until left returns nothing. If beforePoll is not nil, wait calls it before each poll.
 func (p *prometheus) wait(what string, beforePoll func(), left func() ([]string, error)) {
 	p.Helper()
-	began := time.Now()
+	start := time.Now()
 	for ; ; time.Sleep(200 * time.Millisecond) {
 		if beforePoll != nil {
 			beforePoll()
 		}
 		still, err := left()
 		if err == nil && len(still) == 0 {
-			p.Logf("%s after %v", what, time.Since(began).Round(100*time.Millisecond))
+			p.Logf("%s after %v", what, time.Since(start).Round(100*time.Millisecond))
 			return
 		}
-		if time.Since(began) > waitTimeout || p.ctx.Err() != nil {
+		if time.Since(start) > waitTimeout || p.ctx.Err() != nil {
 			p.Fatalf("%s: timed out after %v: %s, %v", what, waitTimeout, strings.Join(still, "\n"), err)
 		}
 	}
@@ -235,7 +235,7 @@ var legendLabel = regexp.MustCompile(`{{(\w+)}}`)
 // requirePrometheus skips the test if Prometheus is not installed, or fails it if peers are required.
 func requirePrometheus(t *testing.T) {
 	t.Helper()
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	for _, program := range []string{"prometheus", "promtool"} {
 		_, err := exec.LookPath(program)
 		peer.Available(t, program, err)

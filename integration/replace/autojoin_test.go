@@ -19,9 +19,9 @@ func TestAutoJoin(t *testing.T) {
 	s.q.Active(ctx, t)
 	s.node(0).Properties["controller.quorum.auto.join.enable"] = "true" // Nodes that join later inherit this config.
 	s.q.Join(ctx, t, 2)
-	began := time.Now()
+	start := time.Now()
 	s.wait("the new controller is a voter", func() bool { return slices.Equal(s.voters(), []int32{1, 2}) })
-	t.Logf("the controller became a voter after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("the controller became a voter after %v", time.Since(start).Round(time.Millisecond))
 	s.decommission(2)
 	s.node(0).Stop(t)
 }

@@ -64,7 +64,7 @@ func (s *testCluster) seenByAll(name string, brokers []*peer.Node) {
 
 // hasTopic reports whether a broker's metadata includes a topic.
 func (s *testCluster) hasTopic(broker, topic string) (found bool) {
-	err := peer.Ask(s.ctx, broker, func(ctx context.Context, b *kgo.Broker) error {
+	err := peer.Request(s.ctx, broker, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
 		t := kmsg.NewMetadataRequestTopic()
 		t.Topic = &topic

@@ -139,7 +139,7 @@ func (s *testCluster) changeWhileOneDies(kit *peer.Kit, verb string, id int32, t
 	} else {
 		wait = s.launchTool(kit, verb, s.node(int(id)-1))
 	}
-	began, pause := time.Now(), rand.N(1500*time.Millisecond)
+	start, pause := time.Now(), rand.N(1500*time.Millisecond)
 	time.Sleep(pause) // Kill at a random time.
 	victim.Kill()
 	victim.Start(s.t)
@@ -149,7 +149,7 @@ func (s *testCluster) changeWhileOneDies(kit *peer.Kit, verb string, id int32, t
 	if code != 0 {
 		s.t.Fatalf("%s: exit status %d\n%s", what, code, out)
 	}
-	s.t.Logf("%s took %v", what, time.Since(began).Round(time.Millisecond))
+	s.t.Logf("%s took %v", what, time.Since(start).Round(time.Millisecond))
 	victim.WaitReady(s.ctx, s.t)
 }
 

@@ -94,13 +94,13 @@ func (l *load) createTopic(ctx context.Context, n int) {
 	defer cancel()
 	name := fmt.Sprintf("topic-%d", n)
 	l.history.Created(name, history.Maybe, kafka.ZeroUUID)
-	began := time.Now()
+	start := time.Now()
 	response, err := l.admin.CreateTopic(ctx, 1, 1, nil, name)
 	if err != nil {
 		return // The topic may exist, because a client retry may have found the topic from its first attempt.
 	}
 	l.history.Created(name, history.Acknowledged, kafka.TopicID(response.ID))
-	l.created.Store(began.UnixNano())
+	l.created.Store(start.UnixNano())
 	if n%3 != 0 {
 		return
 	}
@@ -113,7 +113,7 @@ func (l *load) createTopic(ctx context.Context, n int) {
 func (l *load) write(ctx context.Context, n int) {
 	value := fmt.Sprintf("record-%d", n)
 	l.history.Sent(value)
-	began := time.Now()
+	start := time.Now()
 	record, err := l.client.ProduceSync(ctx, kgo.StringRecord(value)).First()
 	if err != nil {
 		if ctx.Err() == nil {
@@ -122,7 +122,7 @@ func (l *load) write(ctx context.Context, n int) {
 		return
 	}
 	l.history.Acked(value, history.Position{Partition: record.Partition, Offset: record.Offset})
-	l.written.Store(began.UnixNano())
+	l.written.Store(start.UnixNano())
 }
 
 // awaitProgress waits until an operation that started after since has been acknowledged.
@@ -154,7 +154,7 @@ func (l *load) check(ctx context.Context, t *testing.T, addresses []string) {
 // observe reads a broker's list of topics and all records.
 func (l *load) observe(ctx context.Context, broker string) (o history.Observed, err error) {
 	o = history.Observed{Topics: map[string]kafka.TopicID{}, Records: map[history.Position]string{}}
-	client, err := kgo.NewClient(append(peer.Entry(ctx), kgo.SeedBrokers(broker), kgo.ConsumeTopics(recordsTopic),
+	client, err := kgo.NewClient(append(peer.ClientOptions(ctx), kgo.SeedBrokers(broker), kgo.ConsumeTopics(recordsTopic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	if err != nil {
 		return o, err

@@ -144,12 +144,12 @@ func (l *recoveryTest) lose(n int, inject fault) {
 	for i := range l.q.Controllers {
 		l.node(i).Format(l.ctx, l.t, l.q.ClusterID, imports...)
 	}
-	began := time.Now()
+	start := time.Now()
 	l.startControllers()
-	l.awaitProgress("topics are created again", &l.load.created, began)
+	l.awaitProgress("topics are created again", &l.load.created, start)
 	l.awaitProgress("records are acknowledged under the new controllers", &l.load.written, time.Now())
 	l.t.Logf("round %d: topic creation resumed %v after the controllers were lost, %v after the new ones started", n,
-		time.Since(l.killed).Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+		time.Since(l.killed).Round(time.Millisecond), time.Since(start).Round(time.Millisecond))
 	l.compare(done)
 	if l.dead != nil {
 		l.dead.Start(l.t)

@@ -82,12 +82,12 @@ func TestLostDisk(t *testing.T) {
 	now := s.replace(lost, before)
 	lost.Start(t)
 	lost.WaitReady(ctx, t)
-	began := time.Now()
+	start := time.Now()
 	s.wait("the new directory is a healthy voter", func() bool {
 		st, err := s.describeQuorum()
 		return err == nil && st.directory(lost.ID) == now
 	})
-	t.Logf("caught up and in the voter set %v after it was ready", time.Since(began).Round(time.Millisecond))
+	t.Logf("caught up and in the voter set %v after it was ready", time.Since(start).Round(time.Millisecond))
 
 	// Any two of the three controllers form a majority, and each controller restarts although its own list of controllers still has the lost directory.
 	for i := range s.q.Controllers {
@@ -112,8 +112,7 @@ func TestLostDisk(t *testing.T) {
 }
 
 // TestControllerWithOldDirectoryExits restores a controller's directory from a copy that lacks metadata that the controller has acknowledged. The
-// controller must exit
-// and name a remedy, and the remedy must work.
+// controller must exit and name a remedy, and the remedy must work.
 func TestControllerWithOldDirectoryExits(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
@@ -291,7 +290,7 @@ func (s *testCluster) tryCreate(name string) error {
 	s.t.Helper()
 	for s.ctx.Err() == nil {
 		var code int16
-		err := peer.Ask(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
+		err := peer.Request(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
 			req := kmsg.NewPtrCreateTopicsRequest()
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 2, 1
@@ -386,12 +385,12 @@ func (s *testCluster) replace(n *cluster.Node, before quorumStatus) string {
 	if _, err := os.Stat(n.DataDir()); !os.IsNotExist(err) {
 		s.t.Errorf("the dry run left %s: %v", n.DataDir(), err)
 	}
-	began := time.Now()
+	start := time.Now()
 	out, code = s.run(command...)
 	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || plan.New == plan.Old || !plan.Replaced {
 		s.t.Fatalf("replace-controller: exit status %d, %v\n%s", code, err, out)
 	}
-	s.t.Logf("replaced after %v", time.Since(began).Round(time.Millisecond))
+	s.t.Logf("replaced after %v", time.Since(start).Round(time.Millisecond))
 	s.expectFailure([]string{"already"}, command...)
 	return plan.New
 }

@@ -43,9 +43,9 @@ func TestRecoverySpeed(t *testing.T) {
 	}
 	time.Sleep(recovery.MinSilence) // Keep this wait out of the time measured for execute.
 	step := func(what string, do func()) {
-		began := time.Now()
+		start := time.Now()
 		do()
-		t.Logf("%s: %v", what, time.Since(began).Round(time.Millisecond))
+		t.Logf("%s: %v", what, time.Since(start).Round(time.Millisecond))
 	}
 	command := func(verb string, args ...string) {
 		args = append([]string{"quorum", "recover", verb, "--timeout", "1m", "--brokers", brokers[0].Client}, args...)
@@ -71,7 +71,7 @@ func TestRecoverySpeed(t *testing.T) {
 func (s *testCluster) createMany(name string, partitions int) {
 	s.t.Helper()
 	s.wait("topic "+name+" exists", func() bool {
-		err := peer.Ask(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
+		err := peer.Request(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
 			req := kmsg.NewPtrCreateTopicsRequest()
 			topic := kmsg.NewCreateTopicsRequestTopic()
 			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, int32(partitions), 1

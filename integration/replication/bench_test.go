@@ -65,13 +65,13 @@ func BenchmarkProduceLatency(b *testing.B) {
 	defer ticker.Stop()
 	for i := range b.N {
 		<-ticker.C
-		began := time.Now()
+		start := time.Now()
 		acks.Add(1)
 		c.Produce(context.Background(), &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil {
 				b.Error(err)
 			}
-			took[i] = time.Since(began)
+			took[i] = time.Since(start)
 			acks.Done()
 		})
 	}

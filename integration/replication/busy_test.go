@@ -36,7 +36,7 @@ func TestBusyMachineFencesNoBroker(t *testing.T) {
 		defer func() { _ = errors.Join(spin.Process.Kill(), spin.Wait()) }() // Wait reports the kill as an error.
 	}
 	records := 0
-	for began := time.Now(); time.Since(began) < length; time.Sleep(10 * time.Millisecond) {
+	for started := time.Now(); time.Since(started) < length; time.Sleep(10 * time.Millisecond) {
 		if err := writer.ProduceSync(ctx, &kgo.Record{Value: []byte("record")}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}

@@ -48,12 +48,12 @@ func TestCombinedNodesWithoutMajority(t *testing.T) {
 		for _, n := range nodes {
 			n.Kill()
 		}
-		began := time.Now()
+		start := time.Now()
 		for _, n := range with {
 			n.Start(t)
 		}
 		p.more(ctx, 100)
-		t.Logf("two of five nodes: 100 more records acknowledged %v after their start", time.Since(began).Round(time.Millisecond))
+		t.Logf("two of five nodes: 100 more records acknowledged %v after their start", time.Since(start).Round(time.Millisecond))
 		admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(ours...)))
 		checkCreateTopicFails(ctx, t, admin)
 		for _, n := range without {

@@ -119,10 +119,10 @@ func (d *fencingCluster) topic(ctx context.Context, t *testing.T) {
 func (d *fencingCluster) kill(ctx context.Context, t *testing.T, id int32, kill func(), witness int) {
 	t.Helper()
 	d.awaitMonitored(ctx, t)
-	admin, began := d.admin(t, witness), time.Now()
+	admin, start := d.admin(t, witness), time.Now()
 	kill()
 	awaitFenced(ctx, t, admin, "t", id)
-	t.Logf("new leaders %v after the fault of broker %d", time.Since(began).Round(time.Millisecond), id)
+	t.Logf("new leaders %v after the fault of broker %d", time.Since(start).Round(time.Millisecond), id)
 }
 
 // admin returns a client bootstrapped from one broker, which must stay alive. Otherwise the test would measure the client's wait for a dead broker.
@@ -141,17 +141,17 @@ func TestKilledBrokerIsFencedImmediately(t *testing.T) {
 	for round := range rounds(t, 3) {
 		b, admin := d.brokers[round%3], d.admin(t, round+1)
 		d.kill(ctx, t, b.ID, b.Kill, round+1)
-		began := time.Now()
+		started := time.Now()
 		b.Start(t)
 		awaitISR(ctx, t, admin, "t", 3)
-		t.Logf("in sync %v after its start", time.Since(began).Round(time.Millisecond))
+		t.Logf("in sync %v after its start", time.Since(started).Round(time.Millisecond))
 		d.awaitMonitored(ctx, t)
-		began = time.Now()
+		started = time.Now()
 		b.Kill()
 		b.Start(t)
 		b.WaitReady(ctx, t)
 		awaitISR(ctx, t, admin, "t", 3)
-		t.Logf("in sync %v after a kill and an immediate restart", time.Since(began).Round(time.Millisecond))
+		t.Logf("in sync %v after a kill and an immediate restart", time.Since(started).Round(time.Millisecond))
 	}
 	if n := logged(t, d.Quorum, bySession); n > 0 {
 		t.Errorf("%d brokers were fenced because their session expired", n)
@@ -225,10 +225,10 @@ func fencedBySession(t *testing.T, properties map[string]string, fault func(*clu
 	if properties["kvorum.broker.fence.on.death"] != "false" {
 		d.awaitMonitored(ctx, t)
 	}
-	b, began := d.brokers[0], time.Now()
+	b, started := d.brokers[0], time.Now()
 	fault(b)
 	awaitFenced(ctx, t, d.admin(t, 1), "t", b.ID)
-	t.Logf("new leaders after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("new leaders after %v", time.Since(started).Round(time.Millisecond))
 	if died, expired := logged(t, d.Quorum, onDeath), logged(t, d.Quorum, bySession); died != 0 || expired == 0 {
 		t.Errorf("%d brokers were fenced on proof of death and %d because their session expired", died, expired)
 	}
@@ -245,10 +245,10 @@ func TestKilledApacheBrokerIsFencedImmediately(t *testing.T) {
 	d.topic(ctx, t)
 	for range 2 {
 		d.kill(ctx, t, apache.ID, apache.Kill, 0)
-		began := time.Now()
+		started := time.Now()
 		apache.Start(t)
 		awaitISR(ctx, t, d.admin(t, 0), "t", 3)
-		t.Logf("in sync %v after its start", time.Since(began).Round(time.Millisecond))
+		t.Logf("in sync %v after its start", time.Since(started).Round(time.Millisecond))
 	}
 	if n := logged(t, d.Quorum, bySession); n > 0 {
 		t.Errorf("%d brokers were fenced because their session expired", n)

@@ -133,12 +133,12 @@ func expectStorageError(ctx context.Context, t *testing.T, seeds []string, topic
 	t.Helper()
 	c := newClient(t, kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite(),
 		kgo.RecordRetries(0), kgo.RequestTimeoutOverhead(20*time.Second))
-	began := time.Now()
+	start := time.Now()
 	err := c.ProduceSync(ctx, &kgo.Record{Topic: topic, Partition: partition, Value: []byte("refused")}).FirstErr()
 	if !errors.Is(err, kerr.KafkaStorageError) {
 		t.Errorf("produce to a leader with a full disk: got %v, want KAFKA_STORAGE_ERROR", err)
 	}
-	return time.Since(began)
+	return time.Since(start)
 }
 
 // TestFullDisk fills a broker's only disk under load. The broker must keep running, report the full disk and reject writes immediately. It must leave

@@ -54,14 +54,14 @@ func (g *group) run(ctx context.Context) {
 		if fetches.NumRecords() == 0 {
 			continue
 		}
-		began := time.Now()
+		start := time.Now()
 		if err := g.client.CommitUncommittedOffsets(context.WithoutCancel(ctx)); err != nil {
 			g.t.Errorf("commit offsets: %v", err)
 			return
 		}
 		g.mu.Lock()
 		g.commits++
-		g.gap = max(g.gap, time.Since(began))
+		g.gap = max(g.gap, time.Since(start))
 		g.mu.Unlock()
 	}
 }

@@ -86,9 +86,9 @@ func TestKilledBrokersComeBack(t *testing.T) {
 		l.producer.more(ctx, 300)
 		b.Start(t)
 		b.WaitReady(ctx, t)
-		began := time.Now()
+		start := time.Now()
 		l.awaitISR(ctx, t, 3)
-		t.Logf("round %d: in sync %v after the start", round, time.Since(began).Round(time.Millisecond))
+		t.Logf("round %d: in sync %v after the start", round, time.Since(start).Round(time.Millisecond))
 		l.producer.more(ctx, 300)
 	}
 	l.finish(ctx, t)
@@ -111,19 +111,19 @@ func TestAllBrokersKilledSimultaneously(t *testing.T) {
 		for _, b := range l.brokers {
 			b.WaitReady(ctx, t)
 		}
-		began := time.Now()
+		start := time.Now()
 		l.awaitISR(ctx, t, 3)
-		t.Logf("round %d: all in sync %v after the start", round, time.Since(began).Round(time.Millisecond))
+		t.Logf("round %d: all in sync %v after the start", round, time.Since(start).Round(time.Millisecond))
 		paused := l.brokers[round%len(l.brokers)]
 		paused.Pause()
-		began = time.Now()
+		start = time.Now()
 		l.awaitISR(ctx, t, 2)
-		t.Logf("round %d: %s left the ISR %v after it was paused", round, paused, time.Since(began).Round(time.Millisecond))
+		t.Logf("round %d: %s left the ISR %v after it was paused", round, paused, time.Since(start).Round(time.Millisecond))
 		l.producer.more(ctx, 300)
 		paused.Resume()
-		began = time.Now()
+		start = time.Now()
 		l.awaitISR(ctx, t, 3)
-		t.Logf("round %d: %s is in sync %v after it resumed", round, paused, time.Since(began).Round(time.Millisecond))
+		t.Logf("round %d: %s is in sync %v after it resumed", round, paused, time.Since(start).Round(time.Millisecond))
 	}
 	l.finish(ctx, t)
 }

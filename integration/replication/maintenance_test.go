@@ -106,7 +106,7 @@ func TestMaintenance(t *testing.T) {
 func awaitISRBy(ctx context.Context, t *testing.T, address, topic string, size int) {
 	t.Helper()
 	await(ctx, t, fmt.Sprintf("%s to report an ISR of %d for %s", address, size, topic), func(ctx context.Context) error {
-		return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+		return peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 			req := kmsg.NewPtrMetadataRequest()
 			req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
 			resp, err := req.RequestWith(ctx, b)

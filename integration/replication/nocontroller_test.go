@@ -43,9 +43,9 @@ func TestAllControllersGone(t *testing.T) {
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})
 	brokers := q.FormatKvorumBrokers(ctx, t, 4, map[string]string{"offsets.topic.num.partitions": "3"})
-	damaged, fresh, brokers := brokers[2], brokers[3], brokers[:3]
+	corrupt, fresh, brokers := brokers[2], brokers[3], brokers[:3]
 	metrics := loopback.Addresses(t, 2)
-	addProperty(t, damaged, "kvorum.metrics.listener", metrics[0])
+	addProperty(t, corrupt, "kvorum.metrics.listener", metrics[0])
 	addProperty(t, fresh, "kvorum.metrics.listener", metrics[1])
 	q.RunKvorumBrokers(ctx, t, brokers)
 	seeds, dirs := addresses(brokers)
@@ -67,9 +67,9 @@ func TestAllControllersGone(t *testing.T) {
 	for _, c := range q.Controllers {
 		c.Kill()
 	}
-	gone, least := time.Now(), minOutage(t)
+	gone, minimum := time.Now(), minOutage(t)
 	checkCreateTopicFails(ctx, t, admin)
-	for round := 0; round < rounds(t, 1) || time.Since(gone) < least; round++ {
+	for round := 0; round < rounds(t, 1) || time.Since(gone) < minimum; round++ {
 		p.more(ctx, 300)
 		g.more(ctx, 5)
 		checkBrokerRequests(ctx, t, seeds, topic)
@@ -91,13 +91,13 @@ func TestAllControllersGone(t *testing.T) {
 	t.Logf("without any controller for %v: %d records acknowledged, %d offsets committed", time.Since(gone).Round(time.Second),
 		p.written(), g.done())
 
-	t.Logf("unanswered controller requests of broker %d:\n%s", damaged.ID, unanswered(ctx, metrics[0]))
-	damaged.Kill()
-	if err := os.WriteFile(filepath.Join(damaged.DataDir(), "kvorum-isr-journal"), []byte("0\n1\n"), 0o644); err != nil {
+	t.Logf("unanswered controller requests of broker %d:\n%s", corrupt.ID, unanswered(ctx, metrics[0]))
+	corrupt.Kill()
+	if err := os.WriteFile(filepath.Join(corrupt.DataDir(), "kvorum-isr-journal"), []byte("0\n1\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	damaged.Start(t)
-	stayFenced(ctx, t, damaged, metrics[0], "kvorum-isr-journal: corrupt file")
+	corrupt.Start(t)
+	stayFenced(ctx, t, corrupt, metrics[0], "kvorum-isr-journal: corrupt file")
 	fresh.Start(t)
 	stayFenced(ctx, t, fresh, metrics[1], "directory does not record which broker incarnation wrote it")
 	for _, c := range q.Controllers {
@@ -105,7 +105,7 @@ func TestAllControllersGone(t *testing.T) {
 	}
 	back := time.Now()
 	create(ctx, t, admin, 1, 3, nil, "after")
-	made := time.Since(back)
+	created := time.Since(back)
 	awaitISR(ctx, t, admin, topic, 3)
 	awaitISR(ctx, t, admin, "after", 3)
 	inSync := time.Since(back)
@@ -121,7 +121,7 @@ func TestAllControllersGone(t *testing.T) {
 		t.Errorf("%d brokers were fenced because their session expired: a restarted broker waited for the session of its previous process", n)
 	}
 	t.Logf("time from the controllers' start: topic created %v, all replicas in sync %v, waiting brokers ready %v",
-		made.Round(time.Millisecond), inSync.Round(time.Millisecond), time.Since(back).Round(time.Millisecond))
+		created.Round(time.Millisecond), inSync.Round(time.Millisecond), time.Since(back).Round(time.Millisecond))
 	p.more(ctx, 300)
 	g.more(ctx, 5)
 	g.finish()
@@ -184,7 +184,7 @@ func stayFenced(ctx context.Context, t *testing.T, b *cluster.Node, metrics, why
 // restartWithoutController starts a broker during the controller outage and waits until it serves a fetch for a partition that it leads.
 func restartWithoutController(ctx context.Context, t *testing.T, b *cluster.Node, topic string) {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	b.Start(t)
 	c := newClient(t, kgo.SeedBrokers(b.Client))
 	admin := kadm.NewClient(c)
@@ -197,7 +197,7 @@ func restartWithoutController(ctx context.Context, t *testing.T, b *cluster.Node
 			return err
 		}
 		if served == 0 {
-			served = time.Since(began)
+			served = time.Since(start)
 		}
 		var own int32 = -1
 		for _, p := range topics[topic].Partitions {
@@ -210,7 +210,7 @@ func restartWithoutController(ctx context.Context, t *testing.T, b *cluster.Node
 		}
 		return fetchFrom(ctx, c, b.ID, topics[topic].ID, own)
 	})
-	t.Logf("%s: served Metadata %v and Fetch %v after its start", b, served.Round(time.Millisecond), time.Since(began).Round(time.Millisecond))
+	t.Logf("%s: served Metadata %v and Fetch %v after its start", b, served.Round(time.Millisecond), time.Since(start).Round(time.Millisecond))
 }
 
 // fetchFrom fetches from the start of a partition on the given broker.

@@ -38,14 +38,14 @@ func TestPausedControllerRequestIsRedirected(t *testing.T) {
 	active := d.Controllers[d.Active(ctx, t)]
 	active.Pause()
 	defer active.Resume()
-	req, began := kmsg.NewPtrCreateTopicsRequest(), time.Now()
+	req, started := kmsg.NewPtrCreateTopicsRequest(), time.Now()
 	req.TimeoutMillis, req.Topics = 25_000, []kmsg.CreateTopicsRequestTopic{{Topic: "t", NumPartitions: 1, ReplicationFactor: 1}}
 	resp, err := req.RequestWith(ctx, newClient(t, kgo.SeedBrokers(d.seeds...)).SeedBrokers()[0]) // The client does not retry.
 	if err == nil {
 		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 	}
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // A second election may cause the first response to be lost.
-		t.Fatalf("after %v: %v", time.Since(began), err)
+		t.Fatalf("after %v: %v", time.Since(started), err)
 	}
-	t.Logf("a topic was created %v after the pause began", time.Since(began).Round(time.Millisecond))
+	t.Logf("a topic was created %v after the pause began", time.Since(started).Round(time.Millisecond))
 }

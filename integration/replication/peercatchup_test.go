@@ -61,7 +61,7 @@ func testLaggingBroker(t *testing.T, fence string) {
 // awaitTopic waits until a broker is serving and its metadata includes a topic.
 func awaitTopic(ctx context.Context, t *testing.T, b *cluster.Node, topic string) {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	admin := kadm.NewClient(newClient(t, kgo.SeedBrokers(b.Client)))
 	await(ctx, t, fmt.Sprintf("%s serves and knows %s", b, topic), func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
@@ -72,5 +72,5 @@ func awaitTopic(ctx context.Context, t *testing.T, b *cluster.Node, topic string
 		}
 		return err
 	})
-	t.Logf("%s serves and knows the topic %v after its start", b, time.Since(began).Round(time.Millisecond))
+	t.Logf("%s serves and knows the topic %v after its start", b, time.Since(start).Round(time.Millisecond))
 }

@@ -50,7 +50,7 @@ func (p *producer) produce(ctx context.Context, partition int) {
 	for n := 0; ctx.Err() == nil; n++ {
 		value := strconv.Itoa(n)
 		r := &kgo.Record{Topic: p.topic, Partition: int32(partition), Value: []byte(value)}
-		began := time.Now()
+		start := time.Now()
 		// Retry until the record is written, so that the order is known.
 		err := p.client.ProduceSync(context.WithoutCancel(ctx), r).FirstErr()
 		if gaveUp := new(kgo.ErrFirstReadEOF); err != nil && !errors.As(err, &gaveUp) {
@@ -62,7 +62,7 @@ func (p *producer) produce(ctx context.Context, partition int) {
 		p.sent[partition] = append(p.sent[partition], attempt{value, err == nil})
 		if err == nil {
 			p.n++
-			p.gap = max(p.gap, time.Since(began))
+			p.gap = max(p.gap, time.Since(start))
 		}
 		p.mu.Unlock()
 	}

@@ -86,14 +86,14 @@ func TestLongestLogLeads(t *testing.T) {
 // createOn creates a single-partition topic with the given replicas. min.insync.replicas is 2, or 1 for a single replica.
 func createOn(ctx context.Context, t *testing.T, address, name string, replicas ...int32) {
 	t.Helper()
-	topic, least := kmsg.NewCreateTopicsRequestTopic(), fmt.Sprint(min(2, len(replicas)))
+	topic, minimum := kmsg.NewCreateTopicsRequestTopic(), fmt.Sprint(min(2, len(replicas)))
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
 	topic.ReplicaAssignment = []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: replicas}}
-	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: &least}}
+	topic.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: &minimum}}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics = append(req.Topics, topic)
 	await(ctx, t, "topic "+name+" to be created", func(ctx context.Context) error {
-		return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+		return peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
 			if err != nil || resp.Topics[0].ErrorCode == kerr.TopicAlreadyExists.Code { // The response to an earlier attempt was lost.
 				return err

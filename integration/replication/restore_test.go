@@ -78,15 +78,15 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 	controller.WaitReady(ctx, t)
 	q.RunKvorumBrokers(ctx, t, brokers)
 
-	began := time.Now()
+	start := time.Now()
 	kvorum("topic restore " + restoredTopic + " --replace")
-	t.Logf("restored after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("restored after %v", time.Since(start).Round(time.Millisecond))
 	awaitISR(ctx, t, admin, restoredTopic, 3)
-	t.Logf("all replicas are in sync after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("all replicas are in sync after %v", time.Since(start).Round(time.Millisecond))
 	if after := contents(ctx, t, seeds); after != before {
 		t.Errorf("the content hash changed from %s to %s", before, after)
 	}
-	t.Logf("all records read after %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("all records read after %v", time.Since(start).Round(time.Millisecond))
 	t.Logf("%d bytes are identical on all replicas", cluster.SameBytes(ctx, t, dirs, restoredTopic, restoredPartitions))
 	await(ctx, t, "the group's offsets", func(ctx context.Context) error {
 		found, err := admin.FetchOffsets(ctx, "readers")

@@ -135,7 +135,7 @@ func (w *trimCluster) startsBy(b *cluster.Node, topic string) (starts []int64) {
 	req.Topics = append(req.Topics, reqTopic)
 	await(w.ctx, w.T, fmt.Sprintf("%s leads %s", b, topic), func(ctx context.Context) error {
 		starts = make([]int64, trimPartitions)
-		return peer.Ask(ctx, b.Client, func(ctx context.Context, b *kgo.Broker) error {
+		return peer.Request(ctx, b.Client, func(ctx context.Context, b *kgo.Broker) error {
 			resp, err := req.RequestWith(ctx, b)
 			if err != nil {
 				return err
@@ -153,13 +153,13 @@ func (w *trimCluster) startsBy(b *cluster.Node, topic string) (starts []int64) {
 }
 
 // checkContiguous reads a topic from each broker, and checks that each log starts at or after least and has no gaps.
-func (w *trimCluster) checkContiguous(topic string, least int64) {
+func (w *trimCluster) checkContiguous(topic string, minimum int64) {
 	w.Helper()
 	for _, b := range w.brokers {
 		starts, held := w.readBy(b, topic)
 		for p, offsets := range held {
-			if starts[p] < least || int64(offsets[0]) != starts[p] || len(offsets) != w.written[topic]-offsets[0] {
-				w.Errorf("%s, partition %d of %s: starts at %d, want at least %d; read %d records from offset %d, of %d written", b, p, topic, starts[p], least,
+			if starts[p] < minimum || int64(offsets[0]) != starts[p] || len(offsets) != w.written[topic]-offsets[0] {
+				w.Errorf("%s, partition %d of %s: starts at %d, want at least %d; read %d records from offset %d, of %d written", b, p, topic, starts[p], minimum,
 					len(offsets), offsets[0], w.written[topic])
 			}
 		}

@@ -107,7 +107,7 @@ func groupProperties() map[string]string {
 // newGroups creates the topics. It returns one context for the producer and one for the members.
 func newGroups(t *testing.T, replicas int, c clientConfig, topics ...string) (g *groups, writing, working context.Context) {
 	t.Helper()
-	g = &groups{clientConfig: c, t: t, ctx: peer.Entering(t.Context(), c.security...), replicas: replicas,
+	g = &groups{clientConfig: c, t: t, ctx: peer.WithClientOptions(t.Context(), c.security...), replicas: replicas,
 		random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 848))}
 	client := g.client()
 	g.adminClient, g.admin = client, kadm.NewClient(client)

@@ -153,4 +153,4 @@ func (w *killTest) report(rounds, seed int) {
 		w.failovers[len(w.failovers)/2].Round(time.Millisecond), w.failovers[len(w.failovers)-1].Round(time.Millisecond))
 }
 
-var number = cluster.Number
+var number = cluster.EnvInt

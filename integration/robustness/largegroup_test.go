@@ -36,7 +36,7 @@ func TestLargeGroup(t *testing.T) {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	group := &crowd.Group{Address: node.Bootstrap, ID: "crowd", Patient: true, Topics: []string{"first", "second", "third"}}
+	group := &crowd.Group{Address: node.Bootstrap, ID: "crowd", Retry: true, Topics: []string{"first", "second", "third"}}
 	grow := func(topic string) {
 		create(ctx, t, admin, largeGroupMembers, 1, nil, topic)
 		group.Partitions += largeGroupMembers
@@ -69,12 +69,12 @@ func TestLargeGroup(t *testing.T) {
 		settle(epoch + 1)
 		node.Kill()
 		batches := loseTargets(t, log, before)
-		began := time.Now()
+		start := time.Now()
 		node.StartReady(ctx, t)
 		settle(epoch + 1)
 		t.Logf("the target assignment of %d members took %d batches, of which all but the first were lost; stable again after %v, in epoch %d", largeGroupMembers,
 			batches,
-			time.Since(began).Round(time.Millisecond), group.Members[0].Epoch)
+			time.Since(start).Round(time.Millisecond), group.Members[0].Epoch)
 	}
 }
 

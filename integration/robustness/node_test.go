@@ -142,7 +142,7 @@ func (l *nodeLoad) options(more ...kgo.Opt) []kgo.Opt {
 // startNodeLoad creates recordsTopic with a replica on every broker, and starts the clients.
 func startNodeLoad(ctx context.Context, t *testing.T, bootstrap ...string) *nodeLoad {
 	t.Helper()
-	l := &nodeLoad{bootstrap: bootstrap, auth: peer.Entry(ctx), history: history.New(), group: history.NewGroup()}
+	l := &nodeLoad{bootstrap: bootstrap, auth: peer.ClientOptions(ctx), history: history.New(), group: history.NewGroup()}
 	client, err := l.client()
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func (l *nodeLoad) produce(ctx context.Context, t *testing.T, sender int) {
 	defer client.Close()
 	random := rand.New(rand.NewPCG(uint64(sender), 2))
 	for n := 0; ctx.Err() == nil; {
-		began := time.Now()
+		start := time.Now()
 		var records []*kgo.Record
 		for range 1 + random.IntN(batchLimit) {
 			value := fmt.Sprintf("sender%d-%d", sender, n)
@@ -190,7 +190,7 @@ func (l *nodeLoad) produce(ctx context.Context, t *testing.T, sender int) {
 		for _, result := range client.ProduceSync(ctx, records...) {
 			if result.Err == nil {
 				l.history.Acked(string(result.Record.Value), history.Position{Partition: result.Record.Partition, Offset: result.Record.Offset})
-				l.written.Store(&began)
+				l.written.Store(&start)
 			}
 			if ctx.Err() == nil {
 				l.writes.note(result.Err)
@@ -231,7 +231,7 @@ func (l *nodeLoad) runSession(ctx context.Context, name string, length time.Dura
 	defer cancel()
 	for ctx.Err() == nil {
 		fetches := client.PollRecords(ctx, 500)
-		began := time.Now()
+		start := time.Now()
 		next := map[int32]int64{}
 		var records []*kgo.Record
 		fetches.EachRecord(func(r *kgo.Record) {
@@ -244,7 +244,7 @@ func (l *nodeLoad) runSession(ctx context.Context, name string, length time.Dura
 			for partition, offset := range next {
 				l.group.Committed(partition, offset)
 			}
-			l.committed.Store(&began)
+			l.committed.Store(&start)
 		}
 		done()
 		client.AllowRebalance()
@@ -259,7 +259,7 @@ func (l *nodeLoad) awaitAcksAfter(t *testing.T, moment time.Time) {
 		return
 	}
 	t.Fatalf("no record and commit were acknowledged within %v; the last acknowledged ones were sent at %v and %v, want after %v; the brokers report:\n%s",
-		recoveryTimeout, l.written.Load(), l.committed.Load(), moment, l.views(peer.Entering(t.Context(), l.auth...)))
+		recoveryTimeout, l.written.Load(), l.committed.Load(), moment, l.views(peer.WithClientOptions(t.Context(), l.auth...)))
 }
 
 // views returns each broker's view of the partition leaders and ISRs.

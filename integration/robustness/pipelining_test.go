@@ -37,7 +37,7 @@ func TestReferencePipelinedProducers(t *testing.T) {
 }
 
 func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
-	ctx, cancel := context.WithTimeout(peer.Entering(t.Context(), c.security...), 2*recoveryTimeout)
+	ctx, cancel := context.WithTimeout(peer.WithClientOptions(t.Context(), c.security...), 2*recoveryTimeout)
 	defer cancel()
 	load := &nodeLoad{bootstrap: c.bootstrap, auth: c.security}
 	client, err := load.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(10_000))

@@ -61,7 +61,7 @@ func TestPowerLossOfTheOnlyNode(t *testing.T) {
 func topicsAt(t *testing.T, address string) map[string]bool {
 	t.Helper()
 	exists := map[string]bool{}
-	err := peer.Ask(t.Context(), address, func(ctx context.Context, b *kgo.Broker) error {
+	err := peer.Request(t.Context(), address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
 		resp, err := req.RequestWith(ctx, b)
 		if err != nil {

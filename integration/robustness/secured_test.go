@@ -27,8 +27,7 @@ func securedRounds(t *testing.T) int {
 }
 
 // TestRandomFaultsSecured is TestRandomFaults with TLS and SASL on every connection, reauthentication every few seconds, and occasional renewal of
-// all certificates. One
-// round takes 35 s.
+// all certificates. One round takes 35 s.
 func TestRandomFaultsSecured(t *testing.T) {
 	startTestbed(t, testbedOptions{secured: true}).play(securedRounds(t), renewals)
 }
@@ -96,7 +95,7 @@ func (s *testbed) setKeyStore(ctx context.Context, apache *peer.Node) error {
 			{Name: "listener.name.plaintext.ssl.keystore.location", Value: &s.secured.Keys},
 		},
 	}}
-	return peer.Ask(ctx, apache.Listener, func(ctx context.Context, b *kgo.Broker) error {
+	return peer.Request(ctx, apache.Listener, func(ctx context.Context, b *kgo.Broker) error {
 		resp, err := req.RequestWith(ctx, b)
 		if err != nil {
 			return err

@@ -43,7 +43,7 @@ func (m *shareMember) runSession(ctx context.Context, length time.Duration) {
 		records := m.client.PollRecords(ctx, 100).Records()
 		polled := time.Now()
 		if ctx.Err() != nil { // Leave the acquired records unacknowledged for other members.
-			m.note(records, func(*kgo.Record) history.Answer { return history.Silence }, polled, nil)
+			m.note(records, func(*kgo.Record) history.AckType { return history.NoAck }, polled, nil)
 			return
 		}
 		m.acknowledge(records, polled)
@@ -90,7 +90,7 @@ func (m *shareMember) acknowledge(records []*kgo.Record, polled time.Time) {
 	if renewed {
 		m.flush()
 	}
-	status := map[history.Answer]kgo.AckStatus{history.Accept: kgo.AckAccept, history.Release: kgo.AckRelease, history.Reject: kgo.AckReject}
+	status := map[history.AckType]kgo.AckStatus{history.Accept: kgo.AckAccept, history.Release: kgo.AckRelease, history.Reject: kgo.AckReject}
 	for _, r := range records {
 		r.Ack(status[ackType(r)])
 	}
@@ -98,11 +98,11 @@ func (m *shareMember) acknowledge(records []*kgo.Record, polled time.Time) {
 }
 
 // note records the deliveries in the history.
-func (m *shareMember) note(records []*kgo.Record, ack func(*kgo.Record) history.Answer, polled time.Time, accepted map[int32]bool) {
+func (m *shareMember) note(records []*kgo.Record, ack func(*kgo.Record) history.AckType, polled time.Time, accepted map[int32]bool) {
 	now := time.Now()
 	for _, r := range records {
 		d := history.Delivery{Member: m.name, At: history.Position{Partition: r.Partition, Offset: r.Offset}, Count: int(r.DeliveryCount()),
-			Answer: ack(r), Polled: polled}
+			Ack: ack(r), Polled: polled}
 		if accepted[r.Partition] {
 			d.Confirmed = now
 		}
@@ -111,7 +111,7 @@ func (m *shareMember) note(records []*kgo.Record, ack func(*kgo.Record) history.
 }
 
 // ackType returns the final acknowledgement for a delivery. ShareMembers.java explains the letters.
-func ackType(r *kgo.Record) history.Answer {
+func ackType(r *kgo.Record) history.AckType {
 	switch {
 	case r.Value[0] == 'x' || r.Value[0] == 'r' && r.DeliveryCount() == 1:
 		return history.Release

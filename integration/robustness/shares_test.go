@@ -182,7 +182,7 @@ func (s *shares) parseMemberOutput(line string) {
 		numbers[i] = n
 	}
 	d := history.Delivery{Member: words[0], At: history.Position{Partition: int32(numbers[1]), Offset: numbers[2]}, Count: int(numbers[3]),
-		Answer: history.Answer(words[4]), Polled: time.UnixMicro(numbers[5])}
+		Ack: history.AckType(words[4]), Polled: time.UnixMicro(numbers[5])}
 	if numbers[6] != 0 {
 		d.Confirmed = time.UnixMicro(numbers[6])
 	}

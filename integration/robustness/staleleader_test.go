@@ -60,7 +60,7 @@ func TestStaleLeaderDoesNotResetConsumer(t *testing.T) {
 
 // fetchOne fetches partition 0 from a broker at the given offset and returns the partition's error.
 func fetchOne(ctx context.Context, address string, id kadm.TopicID, offset int64) error {
-	return peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+	return peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		q := kmsg.NewPtrFetchRequest()
 		topic, p := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
 		topic.Topic, topic.TopicID = ordersTopic, id

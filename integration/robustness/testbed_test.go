@@ -32,7 +32,7 @@ type testbed struct {
 	t         *testing.T
 	ctx       context.Context
 	network   *network.Network
-	secured   *cluster.Closed // nil for an unsecured cluster
+	secured   *cluster.Secured // nil for an unsecured cluster
 	nodes     []cluster.Server
 	addresses []string // listener address of each node
 	load      *nodeLoad
@@ -107,8 +107,8 @@ func (s *testbed) startProcesses(m testbedOptions, places []cluster.Place) {
 		for _, p := range places {
 			hosts = append(hosts, p.Host)
 		}
-		s.secured = cluster.NewClosed(s.t, hosts...)
-		s.ctx, options.Scram = peer.Entering(s.ctx, s.secured.Client()...), s.secured.Scram()
+		s.secured = cluster.NewSecured(s.t, hosts...)
+		s.ctx, options.Scram = peer.WithClientOptions(s.ctx, s.secured.Client()...), s.secured.Scram()
 		maps.Copy(properties, s.secured.Properties())
 	}
 	s.startNodes(options, m.apache)
@@ -162,7 +162,7 @@ const notInSync = "not in sync: "
 func inSync(ctx context.Context, address string) (view string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	err := peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+	err := peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
 		for _, name := range []string{recordsTopic, "__consumer_offsets"} {
 			topic := kmsg.NewMetadataRequestTopic()
@@ -222,10 +222,10 @@ type faultRecord struct {
 func (s *testbed) inject(kind, what string, do func()) {
 	s.t.Helper()
 	s.load.writes.takeGap()
-	began := time.Now()
+	start := time.Now()
 	do()
 	ended := time.Now()
-	c := faultRecord{kind: kind, what: what, at: began.Sub(s.began), lasted: ended.Sub(began), recovery: -1}
+	c := faultRecord{kind: kind, what: what, at: start.Sub(s.began), lasted: ended.Sub(start), recovery: -1}
 	s.timeline = append(s.timeline, c)
 	if waited := s.load.waitAfter(ended); waited < 0 {
 		s.t.Fatalf("no record and commit were acknowledged within %v\n%s\nthe brokers report:\n%s", recoveryTimeout, s.report(), s.load.views(s.ctx))

@@ -102,13 +102,13 @@ func (tr *traffic) createTopic(ctx context.Context, n int) {
 	defer cancel()
 	name := fmt.Sprintf("topic-%d", n)
 	tr.history.Created(name, history.Maybe, kafka.ZeroUUID)
-	began := time.Now()
+	start := time.Now()
 	response, err := tr.admin.CreateTopic(ctx, 1, 1, nil, name)
 	if err != nil {
 		return // The topic may exist, because a client retry may have found the topic from its first attempt.
 	}
 	tr.history.Created(name, history.Acknowledged, kafka.TopicID(response.ID))
-	tr.created.Store(&began)
+	tr.created.Store(&start)
 	if n%3 != 0 {
 		return
 	}
@@ -122,13 +122,13 @@ func (tr *traffic) createTopic(ctx context.Context, n int) {
 func (tr *traffic) produce(ctx context.Context, n int) {
 	value := fmt.Sprintf("record-%d", n)
 	tr.history.Sent(value)
-	began := time.Now()
+	start := time.Now()
 	record, err := tr.client.ProduceSync(ctx, kgo.StringRecord(value)).First()
 	if err != nil {
 		return
 	}
 	tr.history.Acked(value, history.Position{Partition: record.Partition, Offset: record.Offset})
-	tr.written.Store(&began)
+	tr.written.Store(&start)
 }
 
 // awaitAcksAfter waits until a topic creation and a record that were sent after moment have been acknowledged.
@@ -152,7 +152,7 @@ func (tr *traffic) awaitAcksAfter(t *testing.T, moment time.Time, within time.Du
 func (tr *traffic) observe(ctx context.Context, t *testing.T, broker string) history.Observed {
 	t.Helper()
 	o := history.Observed{Topics: map[string]kafka.TopicID{}, Records: map[history.Position]string{}}
-	client, err := kgo.NewClient(append(peer.Entry(ctx), kgo.SeedBrokers(broker), kgo.ConsumeTopics(recordsTopic),
+	client, err := kgo.NewClient(append(peer.ClientOptions(ctx), kgo.SeedBrokers(broker), kgo.ConsumeTopics(recordsTopic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))...)
 	if err != nil {
 		t.Fatal(err)

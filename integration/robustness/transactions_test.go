@@ -43,9 +43,8 @@ type copiers struct {
 }
 
 // TestTransactionsUnderFaults injects the faults of TestRandomFaults under a transactional workload. It checks that every transaction is atomic, that
-// offsets and copies are
-// committed together, that read_committed consumers get exactly the committed records, and that no transaction hangs. It takes 20 s for
-// KVORUM_ROUNDS=1.
+// offsets and copies are committed together, that read_committed consumers get exactly the committed records, and that no transaction hangs. It takes
+// 20 s for KVORUM_ROUNDS=1.
 func TestTransactionsUnderFaults(t *testing.T) {
 	c := startCopiers(startDefaultTestbed(t))
 	c.play(number(t, "KVORUM_ROUNDS", 1))
@@ -171,7 +170,7 @@ func (c *copiers) copyAll(ctx context.Context, s *kgo.GroupTransactSession, name
 	case committed:
 		c.history.Committed(name, history.Acknowledged)
 	default:
-		c.history.Committed(name, history.Unasked)
+		c.history.Committed(name, history.NotRequested)
 	}
 	return nil
 }

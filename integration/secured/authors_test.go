@@ -68,7 +68,7 @@ func TestBlameNamesEveryClient(t *testing.T) {
 			continue
 		}
 		out, err := exec.CommandContext(w.ctx, cluster.Binary(t), "metadata", "blame", "/topics/"+topic, "-o", "json", "--bootstrap-controller",
-			w.quorum.Addresses[0], "--command-config", w.loginFile(cluster.ClosedUser, cluster.ClosedPassword)).Output()
+			w.quorum.Addresses[0], "--command-config", w.loginFile(cluster.SecuredUser, cluster.SecuredPassword)).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +158,7 @@ func (w *testCluster) loginFile(user, password string) string {
 	w.Helper()
 	dir := w.TempDir()
 	keys, file := filepath.Join(dir, "client.pem"), filepath.Join(dir, "client.properties")
-	pair := w.security.Authority.Issue(w, pkix.Name{CommonName: user}, time.Hour)
+	pair := w.security.CA.Issue(w, pkix.Name{CommonName: user}, time.Hour)
 	text := fmt.Sprintf("security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\n"+
 		"sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;\n"+
 		"ssl.truststore.type=PEM\nssl.truststore.location=%s\nssl.keystore.type=PEM\nssl.keystore.location=%s\n", user, password, w.security.Trusted, keys)

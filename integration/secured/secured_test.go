@@ -23,7 +23,7 @@ import (
 type testCluster struct {
 	*testing.T
 	ctx        context.Context
-	security   *cluster.Closed
+	security   *cluster.Secured
 	quorum     *cluster.Quorum
 	controller *cluster.Node
 	raft       map[string]string // TLS configs of the Raft port
@@ -39,8 +39,8 @@ func startCluster(t *testing.T) *testCluster {
 // formatCluster is like startCluster, but does not start the controller.
 func formatCluster(t *testing.T) *testCluster {
 	t.Helper()
-	w := &testCluster{T: t, security: cluster.NewClosed(t), raft: cluster.RaftTLS(t, t.TempDir(), 24*time.Hour, "127.0.0.1")}
-	w.ctx = peer.Entering(t.Context(), w.security.Client()...)
+	w := &testCluster{T: t, security: cluster.NewSecured(t), raft: cluster.RaftTLS(t, t.TempDir(), 24*time.Hour, "127.0.0.1")}
+	w.ctx = peer.WithClientOptions(t.Context(), w.security.Client()...)
 	properties := w.security.Properties()
 	maps.Copy(properties, w.raft)
 	properties["listener.name.controller.ssl.client.auth"] = "required"
@@ -78,9 +78,9 @@ func (w *testCluster) checkRaftRejectsListenerCertificates() {
 // TestWrongCertificates checks that when a broker cannot connect to the controller because of its TLS configs, both the broker and the controller log
 // the reason. The brokers retry continuously, but neither side may flood its log. It also checks that the Raft port rejects listener certificates.
 func TestWrongCertificates(t *testing.T) {
-	w, other := startCluster(t), cluster.NewClosed(t)
+	w, other := startCluster(t), cluster.NewSecured(t)
 	expired := filepath.Join(t.TempDir(), "over.pem")
-	pair := w.security.Authority.Issue(t, pkix.Name{CommonName: "over"}, -time.Hour)
+	pair := w.security.CA.Issue(t, pkix.Name{CommonName: "over"}, -time.Hour)
 	if err := os.WriteFile(expired, testcert.PEM(t, pair), 0o600); err != nil {
 		t.Fatal(err)
 	}

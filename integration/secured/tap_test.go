@@ -13,7 +13,7 @@ import (
 )
 
 // planted holds strings that must not appear in the network traffic.
-var planted = []string{"planted-topic", "planted-record", cluster.ClosedPassword}
+var planted = []string{"planted-topic", "planted-record", cluster.SecuredPassword}
 
 // tap is a TCP proxy on a node's advertised address that inspects all traffic.
 type tap struct {

@@ -27,7 +27,7 @@ func TestAuthenticationWithoutController(t *testing.T) {
 	}
 	authenticate := func(user, password string) error { return client(user, password).Ping(w.ctx) }
 	const user, password = "orders", "secret"
-	created, err := kadm.NewClient(client(cluster.ClosedUser, cluster.ClosedPassword)).AlterUserSCRAMs(w.ctx, nil,
+	created, err := kadm.NewClient(client(cluster.SecuredUser, cluster.SecuredPassword)).AlterUserSCRAMs(w.ctx, nil,
 		[]kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
 	if err != nil || created.Error() != nil {
 		t.Fatal(err, created.Error())
@@ -39,13 +39,13 @@ func TestAuthenticationWithoutController(t *testing.T) {
 	until(t, "the user is rejected and the log gives the reason", func() bool {
 		return authenticate(user, password) != nil && lines(t, b.Process().Log(), "this broker's SCRAM credentials and delegation tokens are stale") > 0
 	})
-	if err := authenticate(cluster.ClosedUser, cluster.ClosedPassword); err != nil {
+	if err := authenticate(cluster.SecuredUser, cluster.SecuredPassword); err != nil {
 		t.Errorf("the super user was rejected: %v", err)
 	}
 	w.controller.Start(t)
 	until(t, "the user is accepted again", func() bool { return authenticate(user, password) == nil })
 	for _, n := range []*cluster.Node{b, w.controller} {
-		if log := n.Process().Log(); lines(t, log, cluster.ClosedPassword) > 0 {
+		if log := n.Process().Log(); lines(t, log, cluster.SecuredPassword) > 0 {
 			t.Errorf("%s contains a password", log)
 		}
 	}

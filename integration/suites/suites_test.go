@@ -105,7 +105,7 @@ func TestSuites(t *testing.T) {
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			peer.Wanted(t)
+			peer.SkipUnlessEnabled(t)
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			if *update {

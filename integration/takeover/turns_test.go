@@ -50,7 +50,7 @@ func TestBrokerImplementationsTakeTurns(t *testing.T) {
 		{"Apache Kafka 3.9.2", old, true},
 		{"kvorum", ours, false},
 	} {
-		began := time.Now()
+		start := time.Now()
 		next.broker.Start(t)
 		next.broker.WaitReady(ctx, t)
 		w.check(next.name)
@@ -61,7 +61,7 @@ func TestBrokerImplementationsTakeTurns(t *testing.T) {
 		} else {
 			next.broker.Stop(t)
 		}
-		t.Logf("turn %d, %s: %v", i, next.name, time.Since(began).Round(time.Millisecond))
+		t.Logf("turn %d, %s: %v", i, next.name, time.Since(start).Round(time.Millisecond))
 	}
 }
 

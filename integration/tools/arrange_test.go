@@ -32,7 +32,7 @@ func (s *scenario) normalize(text string) string {
 	} {
 		text = regexp.MustCompile(r.what).ReplaceAllString(text, r.with)
 	}
-	return printed.Normalise(text)
+	return printed.Normalize(text)
 }
 
 // rates replaces every measurement of a performance test, leaving only the text and the number of records.

@@ -191,7 +191,7 @@ func (s *scenario) tokens() {
 		}
 		text = hmac.ReplaceAllString(text, "<hmac>")
 		text = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d`).ReplaceAllString(text, "<time>")
-		return columns(printed.Normalise(text)) // columns also sorts the lines
+		return columns(printed.Normalize(text)) // columns also sorts the lines
 	}
 	for _, c := range []command{
 		{args: "--describe"},

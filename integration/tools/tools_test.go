@@ -76,10 +76,10 @@ type step struct {
 
 func (s *scenario) runSteps(steps []step) {
 	for _, step := range steps {
-		began := time.Now()
+		start := time.Now()
 		s.part, s.count = step.name, 0
 		step.run(s)
-		s.Logf("%s: %v", step.name, time.Since(began).Round(time.Millisecond))
+		s.Logf("%s: %v", step.name, time.Since(start).Round(time.Millisecond))
 	}
 }
 
@@ -166,7 +166,7 @@ type command struct {
 // run runs a command and adds its output to the transcript.
 func (s *scenario) run(c command) {
 	s.Helper()
-	began := time.Now()
+	start := time.Now()
 	out := s.attempt(c)
 	for deadline := time.Now().Add(timeout); c.until != "" && !strings.Contains(out.Stdout, c.until) && time.Now().Before(deadline); {
 		time.Sleep(20 * time.Millisecond) // poll interval
@@ -175,7 +175,7 @@ func (s *scenario) run(c command) {
 	if c.until != "" && !strings.Contains(out.Stdout, c.until) {
 		s.Errorf("%s %s did not print %q within %v:\n%v", c.tool, c.args, c.until, timeout, out)
 	}
-	if took := time.Since(began); took > 3*time.Second {
+	if took := time.Since(start); took > 3*time.Second {
 		s.Logf("%s %s took %v", c.tool, c.args, took.Round(time.Millisecond))
 	}
 	s.count++

@@ -33,7 +33,7 @@ var built = sync.OnceValue(func() (b build) {
 // kvorum binary. If the binary cannot be built, the test is skipped.
 func previous(t *testing.T) (binary, commit string) {
 	t.Helper()
-	peer.Wanted(t)
+	peer.SkipUnlessEnabled(t)
 	b := built()
 	if b.err != nil {
 		t.Skipf("skipped: nothing to upgrade from: %v", b.err)

@@ -74,7 +74,7 @@ func (tr *traffic) finish() {
 // topic creates one topic, and deletes it if n is a multiple of 3.
 func (tr *traffic) topic(ctx context.Context, l *link, n int) {
 	name := fmt.Sprintf("topic-%d", n)
-	began := time.Now()
+	start := time.Now()
 	req, resp := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrCreateTopicsResponse()
 	req.Version, req.TimeoutMillis = 7, int32(callTimeout.Milliseconds())
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -85,7 +85,7 @@ func (tr *traffic) topic(ctx context.Context, l *link, n int) {
 		return
 	}
 	tr.topics.Created(name, history.Acknowledged, resp.Topics[0].TopicID)
-	tr.created.Store(&began)
+	tr.created.Store(&start)
 	tr.acked.Add(1)
 	if n%3 != 0 {
 		return
@@ -107,7 +107,7 @@ const quotaKey = "producer_byte_rate"
 
 // quota raises the quota of one user.
 func (tr *traffic) quota(ctx context.Context, l *link, n int) {
-	user, value, began := fmt.Sprintf("user-%d", n%quotaUsers), float64(n+1), time.Now()
+	user, value, start := fmt.Sprintf("user-%d", n%quotaUsers), float64(n+1), time.Now()
 	req, resp := kmsg.NewPtrAlterClientQuotasRequest(), kmsg.NewPtrAlterClientQuotasResponse()
 	req.Version = 1
 	entry, part, op := kmsg.NewAlterClientQuotasRequestEntry(), kmsg.NewAlterClientQuotasRequestEntryEntity(),
@@ -121,7 +121,7 @@ func (tr *traffic) quota(ctx context.Context, l *link, n int) {
 		return
 	}
 	tr.note(user, func(q *quota) { q.acked = value })
-	tr.altered.Store(&began)
+	tr.altered.Store(&start)
 	tr.acked.Add(1)
 }
 

@@ -107,7 +107,7 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 // supportsAPI reports whether a broker advertises an API.
 func supportsAPI(ctx context.Context, t *testing.T, address string, api kmsg.Key) (served bool) {
 	t.Helper()
-	err := peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+	err := peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "upgrade", "1"
 		res, err := req.RequestWith(ctx, b)
@@ -125,7 +125,7 @@ func supportsAPI(ctx context.Context, t *testing.T, address string, api kmsg.Key
 // findCoordinator returns the error code of a FindCoordinator request for a transactional ID.
 func findCoordinator(ctx context.Context, t *testing.T, address string) (code int16) {
 	t.Helper()
-	err := peer.Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+	err := peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrFindCoordinatorRequest()
 		req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = 1, "x", []string{"x"}
 		res, err := req.RequestWith(ctx, b)

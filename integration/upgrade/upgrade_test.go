@@ -32,13 +32,13 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	tr.awaitAcksAfter(t, time.Now())
 	roll := func(c cluster.Controller, to string) {
 		n := c.(*cluster.Node)
-		acked, began := tr.acked.Load(), time.Now()
+		acked, start := tr.acked.Load(), time.Now()
 		n.Stop(t)
 		n.Binary = to
 		n.Start(t)
 		n.WaitReady(t.Context(), t)
 		tr.awaitAcksAfter(t, time.Now())
-		t.Logf("%s restarted in %v, with %d operations acknowledged in that time", n, time.Since(began).Round(time.Millisecond), tr.acked.Load()-acked)
+		t.Logf("%s restarted in %v, with %d operations acknowledged in that time", n, time.Since(start).Round(time.Millisecond), tr.acked.Load()-acked)
 	}
 	t.Logf("upgrading from %s", commit)
 	roll(q.Controllers[0], after)

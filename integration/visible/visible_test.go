@@ -43,8 +43,8 @@ func rounds(t *testing.T) int {
 }
 
 // TestChangesAreImmediatelyVisible runs three controllers and three brokers as separate processes. When one broker acknowledges a change, every
-// broker must already
-// know it. The changes are topic creation, a config change, added partitions, a quota change and topic deletion. The test never retries or waits.
+// broker must already know it. The changes are topic creation, a config change, added partitions, a quota change and topic deletion. The test never
+// retries or waits.
 func TestChangesAreImmediatelyVisible(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()
@@ -112,7 +112,7 @@ func (w *checker) miss(format string, args ...any) { w.missed[fmt.Sprintf(format
 // election lost the first response and the broker retried. The response to a retry does not wait for propagation, so the round proves nothing.
 func (w *checker) timed(what string, already error, do func() error) (answered bool) {
 	w.Helper()
-	began := time.Now()
+	start := time.Now()
 	err := do()
 	if err != nil && errors.Is(err, already) {
 		w.Logf("%s: %v", what, err)
@@ -121,7 +121,7 @@ func (w *checker) timed(what string, already error, do func() error) (answered b
 	if err != nil {
 		w.Fatalf("%s: %v", what, err)
 	}
-	w.took[what] = append(w.took[what], time.Since(began))
+	w.took[what] = append(w.took[what], time.Since(start))
 	return true
 }
 

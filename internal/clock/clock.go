@@ -26,8 +26,8 @@ type Timer interface {
 	Reset(d time.Duration) bool
 }
 
-// Rest waits for d on the system clock. It returns false if ctx is done first.
-func Rest(ctx context.Context, d time.Duration) bool {
+// Sleep waits for d on the system clock. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -38,9 +38,9 @@ func Rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Meanwhile calls f in its own goroutine after d; until then it costs only a timer. The caller must call end exactly once. end cancels f's context
+// StartAfter calls f in its own goroutine after d; until then it costs only a timer. The caller must call end exactly once. end cancels f's context
 // and, if f has started, waits for it to return.
-func Meanwhile(ctx context.Context, d time.Duration, f func(context.Context)) (end func()) {
+func StartAfter(ctx context.Context, d time.Duration, f func(context.Context)) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	timer := time.AfterFunc(d, func() {
@@ -62,7 +62,7 @@ func Meanwhile(ctx context.Context, d time.Duration, f func(context.Context)) (e
 type Steady struct{ began time.Time }
 
 // SteadyFrom returns a millisecond clock that starts at the given time.
-func SteadyFrom(began time.Time) Steady { return Steady{began} }
+func SteadyFrom(start time.Time) Steady { return Steady{start} }
 
 // Ms converts t to milliseconds. t should have a monotonic reading, as the results of Now do; otherwise Ms uses its wall-clock reading.
 func (s *Steady) Ms(t time.Time) int64 {

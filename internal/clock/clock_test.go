@@ -36,22 +36,22 @@ func TestSystem(t *testing.T) {
 func TestSleep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		if !Rest(t.Context(), time.Minute) || time.Since(start) != time.Minute {
+		if !Sleep(t.Context(), time.Minute) || time.Since(start) != time.Minute {
 			t.Errorf("slept for %v, want 1m", time.Since(start))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if Rest(ctx, time.Minute) || time.Since(start) != time.Minute+time.Second {
+		if Sleep(ctx, time.Minute) || time.Since(start) != time.Minute+time.Second {
 			t.Errorf("sleep did not stop with its context: %v elapsed", time.Since(start))
 		}
 	})
 }
 
 func TestSteady(t *testing.T) {
-	began := time.UnixMilli(1_000)
+	start := time.UnixMilli(1_000)
 	var zero Steady
-	for name, s := range map[string]Steady{"from a time": SteadyFrom(began), "the zero value": zero} {
-		if first, later := s.Ms(began), s.Ms(began.Add(1500*time.Microsecond)); first != 1_000 || later != 1_001 {
+	for name, s := range map[string]Steady{"from a time": SteadyFrom(start), "the zero value": zero} {
+		if first, later := s.Ms(start), s.Ms(start.Add(1500*time.Microsecond)); first != 1_000 || later != 1_001 {
 			t.Errorf("%s: %d and %d ms", name, first, later)
 		}
 	}

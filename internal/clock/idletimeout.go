@@ -8,12 +8,12 @@ import (
 
 type idleTimeoutKey struct{}
 
-// WithPatience returns a context with an idle timeout, for a transfer that may be large. The context is canceled with cause context.DeadlineExceeded
+// WithIdleTimeout returns a context with an idle timeout, for a transfer that may be large. The context is canceled with cause context.DeadlineExceeded
 // if no data is transferred for d. Only transfers through a TrackProgress wrapper for this context, or for one derived from it, count as progress.
 //
 // The duration of a large transfer, such as a Fetch of many megabytes, depends on the network and is not known in advance. An overall deadline would
 // be too short on a slow network, and the caller would retry the same request forever.
-func WithPatience(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func WithIdleTimeout(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	timer := time.AfterFunc(d, func() { cancel(context.DeadlineExceeded) })
 	progress := func() {
@@ -27,8 +27,8 @@ func WithPatience(parent context.Context, d time.Duration) (context.Context, con
 	}
 }
 
-// Moving wraps rw so that every read and write resets the idle timeout of ctx (see WithPatience). It returns rw itself if ctx has no idle timeout.
-func Moving(ctx context.Context, rw io.ReadWriter) io.ReadWriter {
+// TrackProgress wraps rw so that every read and write resets the idle timeout of ctx (see WithIdleTimeout). It returns rw itself if ctx has no idle timeout.
+func TrackProgress(ctx context.Context, rw io.ReadWriter) io.ReadWriter {
 	progress, ok := ctx.Value(idleTimeoutKey{}).(func())
 	if !ok {
 		return rw

@@ -15,7 +15,7 @@ func TestIdleTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
-		ctx, cancel := WithPatience(context.Background(), time.Second)
+		ctx, cancel := WithIdleTimeout(context.Background(), time.Second)
 		defer cancel()
 		inner, stop := context.WithCancel(ctx)
 		defer stop()
@@ -25,15 +25,15 @@ func TestIdleTimeout(t *testing.T) {
 				_, _ = far.Write([]byte("x"))
 			}
 		}()
-		if n, err := io.ReadFull(Moving(inner, near), make([]byte, 10)); err != nil || ctx.Err() != nil {
+		if n, err := io.ReadFull(TrackProgress(inner, near), make([]byte, 10)); err != nil || ctx.Err() != nil {
 			t.Fatalf("%d bytes in 9 s: %v, %v", n, err, context.Cause(ctx))
 		}
-		began := time.Now()
+		start := time.Now()
 		<-inner.Done()
-		if took := time.Since(began); took != time.Second || !errors.Is(context.Cause(inner), context.DeadlineExceeded) {
+		if took := time.Since(start); took != time.Second || !errors.Is(context.Cause(inner), context.DeadlineExceeded) {
 			t.Errorf("canceled after %v: %v", took, context.Cause(inner))
 		}
-		if Moving(context.Background(), near) != io.ReadWriter(near) {
+		if TrackProgress(context.Background(), near) != io.ReadWriter(near) {
 			t.Error("connection was wrapped although the context has no idle timeout")
 		}
 	})

@@ -11,7 +11,7 @@ func TestDelayedFuncIsAwaitedOrNeverStarts(t *testing.T) {
 	for after, want := range map[time.Duration]bool{time.Second - 1: false, time.Second + 1: true} {
 		synctest.Test(t, func(t *testing.T) {
 			finished := false
-			end := Meanwhile(t.Context(), time.Second, func(ctx context.Context) {
+			end := StartAfter(t.Context(), time.Second, func(ctx context.Context) {
 				<-ctx.Done()
 				time.Sleep(time.Minute)
 				finished = true

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// Every is how often Run measures the disk when space is tight. At 300 MB/s, the throughput of one disk, the default limit cannot be used up between
+	// PollInterval is how often Run measures the disk when space is tight. At 300 MB/s, the throughput of one disk, the default limit cannot be used up between
 	// two measurements.
-	Every = 200 * time.Millisecond
+	PollInterval = 200 * time.Millisecond
 	// maxPollInterval is the longest time between two measurements.
 	maxPollInterval = 5 * time.Second
 	// maxWriteRate is an upper bound on the bytes written to a disk per second, and minFileCreateTime is a lower bound on the time needed to create a
@@ -25,7 +25,7 @@ const (
 	// logInterval is the minimum time between two warnings.
 	logInterval = time.Minute
 	// stalledFor is how long the disk counts as stalled after a write ran out of space. The write retries sooner than that.
-	stalledFor = 5 * Every
+	stalledFor = 5 * PollInterval
 	// bytesToOpen is the free space that a database needs in order to open.
 	bytesToOpen = 1 << 20
 )
@@ -96,7 +96,7 @@ func Open(dir string, o Options) (*Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Disk{dir: dir, o: o, reserve: r, wake: make(chan struct{}, 1), pause: Every}
+	d := &Disk{dir: dir, o: o, reserve: r, wake: make(chan struct{}, 1), pause: PollInterval}
 	changed := make(chan struct{})
 	d.changed.Store(&changed)
 	if r.known && r.held == 0 {
@@ -123,19 +123,19 @@ func (d *Disk) Covers(dir string) (bool, error) {
 // Run measures the disk until ctx is done. The interval is 200 ms, or up to 5 s while there is so much free space that the disk cannot fill up
 // sooner.
 func (d *Disk) Run(ctx context.Context) error {
-	timer := time.NewTimer(Every)
+	timer := time.NewTimer(PollInterval)
 	defer timer.Stop()
-	due := time.Now().Add(Every)
+	due := time.Now().Add(PollInterval)
 	for {
-		pause := Every
+		pause := PollInterval
 		select {
 		case <-timer.C:
-			d.Look()
+			d.Refresh()
 			d.mu.Lock()
 			pause = d.pause
 			d.mu.Unlock()
 		case <-d.wake:
-			if time.Until(due) <= Every {
+			if time.Until(due) <= PollInterval {
 				continue // frequent wake-ups must not postpone the measurement
 			}
 		case <-ctx.Done():
@@ -161,37 +161,37 @@ func (d *Disk) pollSoon() {
 // happen.
 func (s *Status) pollInterval(u Usage) time.Duration {
 	if s.State != Enough || s.Stalled {
-		return Every
+		return PollInterval
 	}
 	left := time.Duration(float64(s.Free-s.MinFree) / maxWriteRate * float64(time.Second))
 	if few := u.minFiles(); few > 0 {
 		left = min(left, time.Duration(min(u.FreeFiles-few, int64(maxPollInterval/minFileCreateTime)))*minFileCreateTime)
 	}
-	return min(max(left, Every), maxPollInterval)
+	return min(max(left, PollInterval), maxPollInterval)
 }
 
 // Status returns the latest measurement. It costs one atomic load.
 func (d *Disk) Status() Status { return *d.now.Load() }
 
-// Spend records that the caller is about to write the given number of bytes, and returns the status. It measures the disk again if a limit may have
+// RecordWrite records that the caller is about to write the given number of bytes, and returns the status. It measures the disk again if a limit may have
 // been crossed since the last measurement, because a small disk can fill up faster than Run polls.
-func (d *Disk) Spend(bytes int64) Status {
+func (d *Disk) RecordWrite(bytes int64) Status {
 	s := d.now.Load()
 	left := s.Free - d.spent.Add(bytes)
 	if s.State == Enough && left < s.MinFree || s.State == Low && left < d.o.Limits.On(s.Total).critical() {
-		return d.Look()
+		return d.Refresh()
 	}
 	return *s
 }
 
-// Refused records that a write ran out of space. The next measurement treats the disk as having been full, whatever its previous state.
-func (d *Disk) Refused() {
+// RecordNoSpace records that a write ran out of space. The next measurement treats the disk as having been full, whatever its previous state.
+func (d *Disk) RecordNoSpace() {
 	d.writeFailed.Store(true)
 	d.pollSoon()
 }
 
-// Look measures the disk, releases or reallocates the reserve, and returns the new status. Call it immediately after a write runs out of space.
-func (d *Disk) Look() Status { return d.refresh(true) }
+// Refresh measures the disk, releases or reallocates the reserve, and returns the new status. Call it immediately after a write runs out of space.
+func (d *Disk) Refresh() Status { return d.refresh(true) }
 
 // refresh measures the disk and updates the status. The reserve may grow only if take is set.
 func (d *Disk) refresh(take bool) Status {
@@ -226,18 +226,18 @@ func (d *Disk) refresh(take bool) Status {
 	return *s
 }
 
-// NoRoom is called by a write that ran out of space and retries until it succeeds. It returns when the next attempt is due, which is immediately if
+// WaitToRetry is called by a write that ran out of space and retries until it succeeds. It returns when the next attempt is due, which is immediately if
 // it could release the reserve. The disk is reported as Stalled until one second after the last call that had to wait.
-func (d *Disk) NoRoom() {
+func (d *Disk) WaitToRetry() {
 	if !d.noFiles() && d.releaseReserve() {
 		return
 	}
 	d.mu.Lock()
 	d.stalled = d.o.Now()
 	d.mu.Unlock()
-	d.Refused()
-	d.Look()
-	time.Sleep(Every)
+	d.RecordNoSpace()
+	d.Refresh()
+	time.Sleep(PollInterval)
 }
 
 // releaseReserve releases the reserve regardless of the measured free space, because a quota may be exhausted before the disk is full. It reports
@@ -252,10 +252,10 @@ func (d *Disk) releaseReserve() bool {
 	return d.reserve.resize(0) == nil
 }
 
-// Lend reports whether the caller may write the given number of bytes for an operation that will free more space. Any shortfall is taken from the
+// Borrow reports whether the caller may write the given number of bytes for an operation that will free more space. Any shortfall is taken from the
 // reserve, which grows back when space is available. Some space is left free for other writers.
-func (d *Disk) Lend(bytes int64) bool {
-	s := d.Look()
+func (d *Disk) Borrow(bytes int64) bool {
+	s := d.Refresh()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	others := d.o.Limits.On(s.Total).critical() // with less free space the disk would become Full
@@ -269,18 +269,18 @@ func (d *Disk) Lend(bytes int64) bool {
 	return missing <= d.reserve.held && d.reserve.resize(d.reserve.held-missing) == nil
 }
 
-// AwaitRoom waits until there is enough free space to open a database. If ctx is done first, the error describes the shortage.
-func (d *Disk) AwaitRoom(ctx context.Context) error {
+// WaitForSpace waits until there is enough free space to open a database. If ctx is done first, the error describes the shortage.
+func (d *Disk) WaitForSpace(ctx context.Context) error {
 	for {
 		s := d.refresh(false)
-		if s.opens() || !s.NoFiles() && d.releaseReserve() {
+		if s.opens() || !s.LowOnInodes() && d.releaseReserve() {
 			return nil
 		}
 		d.mu.Lock()
 		d.stalled = d.o.Now()
 		d.mu.Unlock()
-		if !clock.Rest(ctx, Every) {
-			return fmt.Errorf("%s: %w", d.Look().Problem(), context.Cause(ctx))
+		if !clock.Sleep(ctx, PollInterval) {
+			return fmt.Errorf("%s: %w", d.Refresh().Problem(), context.Cause(ctx))
 		}
 	}
 }
@@ -344,7 +344,7 @@ func (s Status) Problem() string {
 	case s.State == Enough:
 		return ""
 	}
-	if s.NoFiles() {
+	if s.LowOnInodes() {
 		return s.fileProblem(state)
 	}
 	return fmt.Sprintf("the disk of %s is %s: %s of %s free, %s needed; free up space or enlarge the disk",

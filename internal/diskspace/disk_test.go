@@ -55,7 +55,7 @@ func (s *fakeDisk) open(l Limits) *Disk {
 
 func (s *fakeDisk) want(d *Disk, state State, held int64) {
 	s.t.Helper()
-	if got := d.Look(); got.State != state || s.held() != held {
+	if got := d.Refresh(); got.State != state || s.held() != held {
 		s.t.Fatalf("got %s with a reserve of %d, want %s with %d", got.State, s.held(), state, held)
 	}
 }
@@ -69,7 +69,7 @@ func TestBorrowFromReserve(t *testing.T) {
 	if free := d.Status().Free; free != 100*mib || s.held() >= 0 {
 		t.Errorf("after Open: %d bytes free, reserve of %d", free, s.held())
 	}
-	if free := d.Look().Free; free != 98*mib {
+	if free := d.Refresh().Free; free != 98*mib {
 		t.Errorf("%d bytes free after allocating the reserve", free)
 	}
 	s.available = 5 * mib // includes the 2 MiB reserve
@@ -78,10 +78,10 @@ func TestBorrowFromReserve(t *testing.T) {
 		lent  bool
 		held  int64
 	}{{2 * mib, true, 2 * mib}, {5 * mib, false, 2 * mib}, {3 * mib, true, mib}, {4 * mib, true, 0}, {4*mib + 1, false, 0}} {
-		if got := d.Lend(c.bytes); got != c.lent || s.held() != c.held {
+		if got := d.Borrow(c.bytes); got != c.lent || s.held() != c.held {
 			t.Errorf("borrow %d bytes: got %t with a reserve of %d", c.bytes, got, s.held())
 		}
-		if state := d.Look().State; state != Low {
+		if state := d.Refresh().State; state != Low {
 			t.Errorf("got state %s, want low", state)
 		}
 	}
@@ -138,17 +138,17 @@ func TestLimitsDisabled(t *testing.T) {
 func TestWarningsAreRateLimited(t *testing.T) {
 	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
-	d.Look() // allocates the reserve
+	d.Refresh() // allocates the reserve
 	s.available = 5 * mib
 	for range 600 { // two minutes
-		d.Look()
-		s.now = s.now.Add(Every)
+		d.Refresh()
+		s.now = s.now.Add(PollInterval)
 	}
 	s.fail = errors.New("no such device")
-	d.Look()
+	d.Refresh()
 	s.fail = nil
 	s.available = 100 * mib
-	d.Look()
+	d.Refresh()
 	text := s.log.String()
 	if n := strings.Count(text, "is low"); n != 2 || strings.Count(text, "\n") != 4 {
 		t.Errorf("%d warnings in two minutes, want 2:\n%s", n, text)
@@ -175,14 +175,14 @@ func TestLimitsHoldBetweenMeasurements(t *testing.T) {
 	d := s.open(limits)
 	s.want(d, Enough, 2*mib)
 	s.available = 5 * mib // regardless of which process used the space
-	if got := d.Spend(10 * mib); got.State != Enough {
+	if got := d.RecordWrite(10 * mib); got.State != Enough {
 		t.Errorf("got state %s well before the limit", got.State)
 	}
-	if got := d.Spend(85 * mib); got.State != Low {
+	if got := d.RecordWrite(85 * mib); got.State != Low {
 		t.Errorf("got state %s after writing 95 of 98 MiB since the last measurement", got.State)
 	}
 	s.available = 2 * mib
-	if got := d.Spend(2*mib + 1); got.State != Full || s.held() != 0 {
+	if got := d.RecordWrite(2*mib + 1); got.State != Full || s.held() != 0 {
 		t.Errorf("got state %s with a reserve of %d after writing the remaining space", got.State, s.held())
 	}
 }
@@ -192,7 +192,7 @@ func TestFullFromTheFirstFailedWrite(t *testing.T) {
 	s := newFakeDisk(t, 1*mib)
 	d := s.open(limits)
 	s.want(d, Enough, -1)
-	d.Refused()
+	d.RecordNoSpace()
 	s.want(d, Full, -1)
 	s.want(d, Full, -1)
 	s.available = 100 * mib
@@ -209,14 +209,14 @@ func TestPollInterval(t *testing.T) {
 	}{
 		{60 << 30, 0, 0, maxPollInterval},
 		{4<<30 + 6*mib, 0, 0, time.Second}, // in addition to the limit and the reserve
-		{100 * mib, 0, 0, Every},
-		{mib, 0, 0, Every},
+		{100 * mib, 0, 0, PollInterval},
+		{mib, 0, 0, PollInterval},
 		{60 << 30, 1 << 20, 1 << 20, maxPollInterval},
 		{60 << 30, 100_200, 1 << 20, time.Second},
-		{60 << 30, 300, 1 << 20, Every},
+		{60 << 30, 300, 1 << 20, PollInterval},
 	} {
 		s.available, s.freeFiles, s.files = c.available, c.freeFiles, c.files
-		if d.Look(); d.pause != c.want {
+		if d.Refresh(); d.pause != c.want {
 			t.Errorf("%d bytes and %d inodes free: got poll interval %v, want %v", c.available, c.freeFiles, d.pause, c.want)
 		}
 	}
@@ -232,12 +232,12 @@ func TestWriteFailuresDoNotDelayPolling(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- d.Run(ctx) }()
 		for range 20 {
-			time.Sleep(Every / 4)
-			d.Refused()
+			time.Sleep(PollInterval / 4)
+			d.RecordNoSpace()
 		}
 		stop()
 		if err := <-ended; err != nil || s.measurements < before+4 {
-			t.Errorf("writes failed for %v, but the disk was measured only %d times (%v)", 5*Every, s.measurements-before, err)
+			t.Errorf("writes failed for %v, but the disk was measured only %d times (%v)", 5*PollInterval, s.measurements-before, err)
 		}
 	})
 }
@@ -247,17 +247,17 @@ func TestChangedSignalsStateChanges(t *testing.T) {
 	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)
 	changed := d.Changed()
-	d.Look()
+	d.Refresh()
 	select {
 	case <-changed:
 		t.Error("Changed fired without a state change")
 	default:
 	}
 	s.available = 5 * mib
-	d.Look()
+	d.Refresh()
 	<-changed
 	changed = d.Changed()
 	s.available = 100 * mib
-	d.Look()
+	d.Refresh()
 	<-changed
 }

@@ -55,12 +55,12 @@ func (d *Disk) checkInodes(s *Status, u Usage) {
 	s.FreeFiles, s.Files, s.NeedFiles = u.FreeFiles, u.Files, u.enoughFiles()
 }
 
-// NoFiles reports whether inodes are running out. If so, files should be created only by operations that free space.
-func (s *Status) NoFiles() bool { return s.NeedFiles > 0 }
+// LowOnInodes reports whether inodes are running out. If so, files should be created only by operations that free space.
+func (s *Status) LowOnInodes() bool { return s.NeedFiles > 0 }
 
 // opens reports whether there is enough space to open a database.
 func (s *Status) opens() bool {
-	return s.Free >= min(bytesToOpen, s.Total/(2*maxFraction)) && (!s.NoFiles() || s.FreeFiles >= min(filesToOpen, s.NeedFiles))
+	return s.Free >= min(bytesToOpen, s.Total/(2*maxFraction)) && (!s.LowOnInodes() || s.FreeFiles >= min(filesToOpen, s.NeedFiles))
 }
 
 // fileProblem is the form of Problem for an inode shortage.

@@ -39,7 +39,7 @@ func TestNoInodes(t *testing.T) {
 	s.files = 3200
 	s.freeFiles = 0
 	s.want(d, Full, 2*mib)
-	d.NoRoom()
+	d.WaitToRetry()
 	if s.held() != 2*mib {
 		t.Errorf("the reserve has %d bytes after a file creation failed", s.held())
 	}
@@ -48,12 +48,12 @@ func TestNoInodes(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if err := d.AwaitRoom(ctx); err == nil || !strings.Contains(err.Error(), "inodes") {
+	if err := d.WaitForSpace(ctx); err == nil || !strings.Contains(err.Error(), "inodes") {
 		t.Errorf("got %v, want an error about inodes", err)
 	}
 	s.freeFiles = 125
 	s.want(d, Enough, 2*mib)
-	if err := d.AwaitRoom(t.Context()); err != nil {
+	if err := d.WaitForSpace(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

@@ -24,12 +24,12 @@ const reservedBelow = 100
 // partition is 0 (Topic.CLUSTER_METADATA_TOPIC_NAME).
 const MetadataTopic = "__cluster_metadata"
 
-// TagSteady is a kvorum-specific tagged field in Fetch requests for the metadata log. By sending it, a node commits to fetching again within half a
+// TagRegularFetch is a kvorum-specific tagged field in Fetch requests for the metadata log. By sending it, a node commits to fetching again within half a
 // second of each response, so the controller can treat silence as a sign of failure. Its value is TagApplied if the broker has applied everything
 // before the fetch offset, and is empty otherwise. Apache Kafka controllers ignore the field.
 const (
-	TagSteady  = 20000
-	TagApplied = 1
+	TagRegularFetch = 20000
+	TagApplied      = 1
 )
 
 var (

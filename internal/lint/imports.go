@@ -145,9 +145,9 @@ func (t *Tree) edges() map[edge]bool {
 	return all
 }
 
-// Idle reports rows without a package, and import permissions that are not used. Either could let a new dependency in without review. It needs the
+// Unused reports rows without a package, and import permissions that are not used. Either could let a new dependency in without review. It needs the
 // whole tree.
-func (t *Tree) Idle() []Violation {
+func (t *Tree) Unused() []Violation {
 	used := t.edges()
 	var found []Violation
 	report := func(dir, text string) { found = append(found, Violation{File: dir, Rule: "layers", Text: text}) }

@@ -13,7 +13,7 @@ func TestPermissionsAreUsed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, v := range tree.Idle() {
+	for _, v := range tree.Unused() {
 		t.Error(v)
 	}
 }
@@ -41,7 +41,7 @@ func TestUpwardImportIsRejected(t *testing.T) {
 			imports = append(imports, v.String())
 		}
 	}
-	for _, v := range tree.Idle() {
+	for _, v := range tree.Unused() {
 		if v.File == "mid" || v.File == "absent" {
 			idle = append(idle, v.String())
 		}

@@ -13,26 +13,26 @@ const (
 	CommitUnderMinISR
 	// ForgetProposedISR advances the high watermark without the followers that were proposed for the ISR and may already be in it (the maximal ISR).
 	ForgetProposedISR
-	// CommitByAnswer applies an ISR from the controller's response before the metadata image contains it.
-	CommitByAnswer
+	// ApplyISRFromResponse applies an ISR from the controller's response before the metadata image contains it.
+	ApplyISRFromResponse
 	// ForgetJournal makes a restarted leader forget the ISR change that it had proposed.
 	ForgetJournal
-	// CutToHighWatermark makes a follower truncate to its high watermark (KIP-101).
-	CutToHighWatermark
-	// CutByLeaderOnly makes a follower truncate based only on the leader's response, without checking its own leader epochs (KIP-279).
-	CutByLeaderOnly
-	// NeverCut makes a follower keep records that its leader does not have.
-	NeverCut
+	// TruncateToHighWatermark makes a follower truncate to its high watermark (KIP-101).
+	TruncateToHighWatermark
+	// TruncateByLeaderOnly makes a follower truncate based only on the leader's response, without checking its own leader epochs (KIP-279).
+	TruncateByLeaderOnly
+	// NeverTruncate makes a follower keep records that its leader does not have.
+	NeverTruncate
 	// IgnoreBrokerEpochs admits a restarted broker to the ISR based on fetches from before the restart (KIP-903).
 	IgnoreBrokerEpochs
 	// AdmitFenced admits brokers to the ISR that are fenced or in controlled shutdown.
 	AdmitFenced
 	// IgnorePartitionEpoch lets an ISR change overwrite a newer one.
 	IgnorePartitionEpoch
-	// UncleanStays keeps a broker in the ISR and ELR after it lost its page cache (KIP-966's last replica standing).
-	UncleanStays
-	// EligibleForEver keeps the ELR of a partition whose ISR is large enough to commit on its own.
-	EligibleForEver
+	// IgnoreUncleanShutdown keeps a broker in the ISR and ELR after it lost its page cache (KIP-966's last replica standing).
+	IgnoreUncleanShutdown
+	// NeverClearELR keeps the ELR of a partition whose ISR is large enough to commit on its own.
+	NeverClearELR
 	// SameEpochAgain overwrites the start offset of a leader epoch that is already recorded (KAFKA-13790).
 	SameEpochAgain
 	// ForgetProducers stops followers from tracking producer state, so idempotence is lost on failover.
@@ -51,8 +51,8 @@ const (
 	ResumeLeaving
 	// ServeUnregistered lets a broker act on an image that predates its registration.
 	ServeUnregistered
-	// AnswerUncommitted lets a group coordinator respond before its records are committed.
-	AnswerUncommitted
+	// RespondBeforeCommit lets a group coordinator respond before its records are committed.
+	RespondBeforeCommit
 	// AnyHighWatermark lets a coordinator respond based on a high watermark that covers another leader's records.
 	AnyHighWatermark
 	// ReadUncommitted serves coordinator reads from the latest state instead of the committed state.
@@ -73,22 +73,22 @@ const (
 	ProofFromSilence
 	// OneRefusal treats a single refused connection as proof that a broker is dead.
 	OneRefusal
-	// ForgetHeldBack makes a new controller ignore the elections that its predecessor deferred.
-	ForgetHeldBack
-	// TakeUncommitted accepts metadata from a peer beyond the peer's high watermark.
-	TakeUncommitted
-	// TakeDamaged accepts metadata from a peer without verifying its checksum.
-	TakeDamaged
-	// GiveToStrangers serves metadata to a broker of another cluster.
-	GiveToStrangers
-	// GiveAnotherHistory serves metadata to a broker whose log has diverged.
-	GiveAnotherHistory
-	// AnswerAnyEpoch lets a leader respond to consumers that already know a later leader epoch (KIP-320).
-	AnswerAnyEpoch
+	// ForgetDeferredElections makes a new controller ignore the elections that its predecessor deferred.
+	ForgetDeferredElections
+	// AcceptUncommittedMetadata accepts metadata from a peer beyond the peer's high watermark.
+	AcceptUncommittedMetadata
+	// AcceptCorruptMetadata accepts metadata from a peer without verifying its checksum.
+	AcceptCorruptMetadata
+	// ServeOtherCluster serves metadata to a broker of another cluster.
+	ServeOtherCluster
+	// ServeDivergedPeer serves metadata to a broker whose log has diverged.
+	ServeDivergedPeer
+	// IgnoreLeaderEpoch lets a leader respond to consumers that already know a later leader epoch (KIP-320).
+	IgnoreLeaderEpoch
 	// RangeByHighWatermark reports an offset as out of range if it is above a high watermark that is not yet up to date.
 	RangeByHighWatermark
-	// TellEndAtOnce reports a high watermark that is not yet up to date as the partition's latest offset (KIP-207).
-	TellEndAtOnce
+	// ReportStaleHighWatermark reports a high watermark that is not yet up to date as the partition's latest offset (KIP-207).
+	ReportStaleHighWatermark
 	// ReadUncommittedTail lets consumers read above the high watermark.
 	ReadUncommittedTail
 	// MarkerWithoutEpoch lets a marker end a producer's open transaction regardless of the marker's epoch.
@@ -103,20 +103,20 @@ const (
 	ForgetAborted
 	// LoseAborted skips the fsync of the transaction index that log recovery has rebuilt.
 	LoseAborted
-	// NeverSuspectItself makes the controller fence brokers on proof of death no matter how many appear dead at the same time.
-	NeverSuspectItself
+	// AllowMassFencing makes the controller fence brokers on proof of death no matter how many appear dead at the same time.
+	AllowMassFencing
 	// TrustIndex trusts the offset index after an unclean shutdown, regardless of what happened to its log segment.
 	TrustIndex
 	// ForgetNextOfProducer ignores the same producer's next transaction when it computes the last stable offset for the transaction index.
 	ForgetNextOfProducer
-	// UncleanAtOnce runs an unclean election although one of the partition's brokers is only presumed dead.
-	UncleanAtOnce
-	// StrangerReplaces lets a registration with different log directories replace one that has an active session.
-	StrangerReplaces
-	// ReplaceBeforeHangUp lets a registration replace another whose connection is still open.
-	ReplaceBeforeHangUp
-	// MakeUnconfirmed creates a missing log based on an image that no controller has confirmed.
-	MakeUnconfirmed
+	// PrematureUncleanElection runs an unclean election although one of the partition's brokers is only presumed dead.
+	PrematureUncleanElection
+	// ReplaceWithOtherDirectories lets a registration with different log directories replace one that has an active session.
+	ReplaceWithOtherDirectories
+	// ReplaceBeforeDisconnect lets a registration replace another whose connection is still open.
+	ReplaceBeforeDisconnect
+	// CreateUnconfirmed creates a missing log based on an image that no controller has confirmed.
+	CreateUnconfirmed
 	// ObsoleteEpoch stores a new committed offset with the leader epoch of the previous one. A consumer that starts there concludes that the log was
 	// truncated and resets its offset.
 	ObsoleteEpoch
@@ -132,19 +132,19 @@ const (
 	ForgetGroups
 	// ForgetDecisions makes a new coordinator send no markers for transactions that its predecessor decided.
 	ForgetDecisions
-	// RefuseRepeatedMarkers makes a leader reject a marker that it has already written (KAFKA-19999).
-	RefuseRepeatedMarkers
+	// RejectRepeatedMarkers makes a leader reject a marker that it has already written (KAFKA-19999).
+	RejectRepeatedMarkers
 	// MarkBeforeCommit sends markers before the decision is committed.
 	MarkBeforeCommit
-	// TwoEpochsAtOnce uses one producer epoch to fence a producer and another to abort its transaction, without checking for epoch overflow
+	// BumpEpochTwice uses one producer epoch to fence a producer and another to abort its transaction, without checking for epoch overflow
 	// (KAFKA-19367).
-	TwoEpochsAtOnce
-	// LookAtProducerFirst validates the producer ID before checking whether the transaction is ending (KAFKA-18660).
-	LookAtProducerFirst
+	BumpEpochTwice
+	// CheckProducerFirst validates the producer ID before checking whether the transaction is ending (KAFKA-18660).
+	CheckProducerFirst
 	// ConfuseLateCommit tells a producer whose transaction was aborted that it has no transaction, which no client can handle (KAFKA-20785).
 	ConfuseLateCommit
-	// FenceNobody aborts a timed-out transaction without bumping the producer's epoch.
-	FenceNobody
+	// AbortWithoutFencing aborts a timed-out transaction without bumping the producer's epoch.
+	AbortWithoutFencing
 	// VerifyNothing lets a producer write to a partition that was not added to its transaction (KIP-890).
 	VerifyNothing
 	// KeepGuards lets a transaction start with a verification that was granted before the previous transaction ended.
@@ -155,57 +155,57 @@ const (
 	PromoteBehind
 	// RemoveWithoutMajority changes the voter set although the remaining voters would not form a majority.
 	RemoveWithoutMajority
-	// KeepTheLead lets a removed controller remain leader.
-	KeepTheLead
+	// LeadAfterRemoval lets a removed controller remain leader.
+	LeadAfterRemoval
 	// ContinueAtTheEnd starts a recovered quorum's log at the end offset of the copy that it was built from.
 	ContinueAtTheEnd
 	// ReuseEpochs assigns leader epochs that brokers missing from the recovery may already have.
 	ReuseEpochs
-	// KeepGoneInSync keeps brokers that are missing from the recovery in the ISR.
-	KeepGoneInSync
+	// KeepLostInISR keeps brokers that are missing from the recovery in the ISR.
+	KeepLostInISR
 	// TrustTheISR moves a lost leader's partitions to a replica that was in sync with it at some earlier time.
 	TrustTheISR
-	// FollowTheLost lets brokers follow the controllers of the abandoned quorum.
-	FollowTheLost
+	// FollowAbandonedQuorum lets brokers follow the controllers of the abandoned quorum.
+	FollowAbandonedQuorum
 	// PromiseToAll lets a broker take part in two quorum recoveries at the same time.
 	PromiseToAll
-	// RefuseAtOnce immediately returns CONCURRENT_TRANSACTIONS while a transaction is ending, instead of briefly holding the request. Some clients then
+	// RejectWhileEnding immediately returns CONCURRENT_TRANSACTIONS while a transaction is ending, instead of briefly holding the request. Some clients then
 	// give up.
-	RefuseAtOnce
+	RejectWhileEnding
 	// UnknownWhileLoading reports producer IDs as unknown while the coordinator is loading (KAFKA-18019).
 	UnknownWhileLoading
 	// LatePromotion promotes a controller whose addition was canceled before it became a voter.
 	LatePromotion
 	// ForgetChange rejects the retry of a voter change that succeeded but whose response was lost.
 	ForgetChange
-	// GiveTwice delivers records to a share group member while another member holds them.
-	GiveTwice
-	// AnybodyAcknowledges accepts acknowledgments from a member that does not hold the record.
-	AnybodyAcknowledges
-	// DeliverForEver redelivers a record regardless of the delivery count limit.
-	DeliverForEver
-	// BelieveFailedWrites treats acknowledgments as stored although the write failed.
-	BelieveFailedWrites
-	// DeafToAnswers treats a broker as hung although it responds.
-	DeafToAnswers
-	// SilenceIsHanging treats a broker as hung if its machine is unreachable.
-	SilenceIsHanging
-	// ForgetGivenUp lets brokers follow the controllers of an aborted quorum recovery.
-	ForgetGivenUp
-	// GiveTaken assigns a consumer partitions that another consumer has not yet revoked.
-	GiveTaken
-	// GiveTakenTasks assigns a Kafka Streams member tasks that another member is still running.
-	GiveTakenTasks
+	// DeliverTwice delivers records to a share group member while another member holds them.
+	DeliverTwice
+	// AnyMemberAcknowledges accepts acknowledgments from a member that does not hold the record.
+	AnyMemberAcknowledges
+	// IgnoreDeliveryLimit redelivers a record regardless of the delivery count limit.
+	IgnoreDeliveryLimit
+	// IgnoreFailedWrites treats acknowledgments as stored although the write failed.
+	IgnoreFailedWrites
+	// IgnoreProbeResponses treats a broker as hung although it responds.
+	IgnoreProbeResponses
+	// UnreachableIsHung treats a broker as hung if its machine is unreachable.
+	UnreachableIsHung
+	// FollowAbortedRecovery lets brokers follow the controllers of an aborted quorum recovery.
+	FollowAbortedRecovery
+	// AssignUnrevoked assigns a consumer partitions that another consumer has not yet revoked.
+	AssignUnrevoked
+	// AssignUnrevokedTasks assigns a Kafka Streams member tasks that another member is still running.
+	AssignUnrevokedTasks
 	// AnyShareLeader accepts share group state from fenced partition leaders.
 	AnyShareLeader
 	// AnyShareState accepts share group state that predates an admin's offset reset.
 	AnyShareState
 	// LateShareStarts lets a delayed write move a share group's start offset backward.
 	LateShareStarts
-	// SnapshotOfNews writes a share state snapshot with only the latest update, omitting the earlier state.
-	SnapshotOfNews
-	// PruneToNewest deletes everything before the latest share state snapshot instead of the oldest one still needed.
-	PruneToNewest
+	// SnapshotOnlyUpdate writes a share state snapshot with only the latest update, omitting the earlier state.
+	SnapshotOnlyUpdate
+	// PruneToLatest deletes everything before the latest share state snapshot instead of the oldest one still needed.
+	PruneToLatest
 	// KeepLocks lets members keep records whose acquisition locks have expired.
 	KeepLocks
 	// ElectLastLeader elects the last known leader after a full stop without comparing the replicas' logs.
@@ -223,52 +223,36 @@ const (
 	Bugs
 )
 
-var names = [...]string{"none", "commit under min ISR", "forget the proposed ISR", "commit by the answer", "forget the journal",
-	"cut to the high watermark", "cut by the leader only",
-	"never cut", "ignore broker epochs", "admit a fenced broker", "ignore the partition epoch", "an unclean broker stays",
-	"eligible for ever", "the same epoch again", "forget producers", "flush nothing", "trust the tail", "a stale controller commits", "claims of any term",
-	"resume after a power loss", "resume a leaving broker", "serve unregistered",
-	"answer commits that are not committed", "answer by any high watermark", "read uncommitted offsets",
-	"show offsets that a predecessor may have committed", "an unproven coordinator",
-	"keep what was rolled back", "forget tombstones of offsets", "forget generations", "members of any generation commit",
-	"proof from silence", "one refusal is proof", "forget elections that are held back",
-	"take uncommitted metadata from a peer", "take damaged metadata from a peer", "give metadata to a stranger",
-	"give metadata of another history",
-	"answer any leader epoch", "out of range above the high watermark", "tell the end at once", "read above the high watermark",
-	"a marker without its epoch", "a delayed end of a transaction", "markers of a fenced coordinator", "show open transactions",
-	"forget aborted transactions", "lose the index of aborted transactions",
-	"never suspect itself", "trust the index", "forget the next transaction of a producer",
-	"unclean elections at once", "a stranger replaces a broker", "a broker is replaced before it hangs up",
-	"make logs by an unconfirmed image",
-	"a committed offset with an obsolete epoch", "forget that a directory has failed", "fence a broker before its partitions are moved",
-	"act on metadata before it is durable",
-	"forget the marker of a partition without a leader", "forget the marker of a group that is loading", "forget earlier decisions of transactions",
-	"refuse repeated markers", "send markers before the decision is committed", "take two epochs at once", "look at the producer first",
-	"confuse who commits too late", "abort without fencing", "verify nothing", "begin transactions by an old leave",
-	"a vote before the record", "a vote for who is behind", "change voters without a majority", "lead on after the removal",
-	"a new log at the end of the old one", "reuse epochs that were lost", "keep lost brokers in sync", "trust the ISR of a lost leader",
-	"follow controllers that were given up", "promise something to all",
-	"refuse who comes while a transaction ends", "know no producer while loading",
-	"a vote for who was taken back", "forget a change whose answer was lost",
-	"give a shared record twice", "anybody acknowledges", "deliver for ever", "believe failed writes of share state",
-	"deaf to answers", "take silence for hanging",
-	"follow a recovery that was given up",
-	"give partitions that others have", "give tasks that others run",
-	"late leaders write share state", "late share state", "a share group moves back", "forget share state at a snapshot",
-	"prune share state that is needed", "keep expired locks",
-	"elect the last leader", "trust a lost log", "delete truncated records", "restore only the last batch", "leak a rejected producer"}
+var names = [Bugs]string{
+	"None", "CommitUnderMinISR", "ForgetProposedISR", "ApplyISRFromResponse", "ForgetJournal", "TruncateToHighWatermark", "TruncateByLeaderOnly",
+	"NeverTruncate", "IgnoreBrokerEpochs", "AdmitFenced", "IgnorePartitionEpoch", "IgnoreUncleanShutdown", "NeverClearELR", "SameEpochAgain",
+	"ForgetProducers", "FlushNothing", "TrustTail", "StaleControllerCommits", "AnyTermClaims", "ResumeAfterPowerLoss", "ResumeLeaving",
+	"ServeUnregistered", "RespondBeforeCommit", "AnyHighWatermark", "ReadUncommitted", "ShowInherited", "UnprovenCoordinator", "KeepRolledBack",
+	"ForgetTombstones", "ForgetGenerations", "AnyGenerationCommits", "ProofFromSilence", "OneRefusal", "ForgetDeferredElections",
+	"AcceptUncommittedMetadata", "AcceptCorruptMetadata", "ServeOtherCluster", "ServeDivergedPeer", "IgnoreLeaderEpoch", "RangeByHighWatermark",
+	"ReportStaleHighWatermark", "ReadUncommittedTail", "MarkerWithoutEpoch", "DelayedEndTxn", "AnyCoordinatorEpoch", "ShowOpenTransactions",
+	"ForgetAborted", "LoseAborted", "AllowMassFencing", "TrustIndex", "ForgetNextOfProducer", "PrematureUncleanElection", "ReplaceWithOtherDirectories",
+	"ReplaceBeforeDisconnect", "CreateUnconfirmed", "ObsoleteEpoch", "ForgetFailure", "RegistrationFirst", "ActBeforeSync", "ForgetLeaderless",
+	"ForgetGroups", "ForgetDecisions", "RejectRepeatedMarkers", "MarkBeforeCommit", "BumpEpochTwice", "CheckProducerFirst", "ConfuseLateCommit",
+	"AbortWithoutFencing", "VerifyNothing", "KeepGuards", "PromoteBeforeRecord", "PromoteBehind", "RemoveWithoutMajority", "LeadAfterRemoval",
+	"ContinueAtTheEnd", "ReuseEpochs", "KeepLostInISR", "TrustTheISR", "FollowAbandonedQuorum", "PromiseToAll", "RejectWhileEnding",
+	"UnknownWhileLoading", "LatePromotion", "ForgetChange", "DeliverTwice", "AnyMemberAcknowledges", "IgnoreDeliveryLimit", "IgnoreFailedWrites",
+	"IgnoreProbeResponses", "UnreachableIsHung", "FollowAbortedRecovery", "AssignUnrevoked", "AssignUnrevokedTasks", "AnyShareLeader", "AnyShareState",
+	"LateShareStarts", "SnapshotOnlyUpdate", "PruneToLatest", "KeepLocks", "ElectLastLeader", "TrustLostLog", "DeleteTruncated", "SnapshotLastBatch",
+	"LeakRejectedProducer",
+}
 
-// OfQuorums lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
-var OfQuorums = []Bug{PromoteBeforeRecord, PromoteBehind, RemoveWithoutMajority, KeepTheLead, LatePromotion, ForgetChange}
+// ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).
+var ReconfigBugs = []Bug{PromoteBeforeRecord, PromoteBehind, RemoveWithoutMajority, LeadAfterRemoval, LatePromotion, ForgetChange}
 
-// OfHanging lists the bugs in the detection of hung brokers (quorum/core).
-var OfHanging = []Bug{DeafToAnswers, SilenceIsHanging}
+// HangBugs lists the bugs in the detection of hung brokers (quorum/core).
+var HangBugs = []Bug{IgnoreProbeResponses, UnreachableIsHung}
 
-// OfRecoveries lists the bugs in quorum recovery, which has its own simulation (broker/recovery).
-var OfRecoveries = []Bug{ContinueAtTheEnd, ReuseEpochs, KeepGoneInSync, TrustTheISR, FollowTheLost, PromiseToAll, ForgetGivenUp}
+// RecoveryBugs lists the bugs in quorum recovery, which has its own simulation (broker/recovery).
+var RecoveryBugs = []Bug{ContinueAtTheEnd, ReuseEpochs, KeepLostInISR, TrustTheISR, FollowAbandonedQuorum, PromiseToAll, FollowAbortedRecovery}
 
-// OfShares lists the bugs in share partitions, which have their own simulation (broker/share/core).
-var OfShares = []Bug{GiveTwice, AnybodyAcknowledges, DeliverForEver, BelieveFailedWrites}
+// ShareBugs lists the bugs in share partitions, which have their own simulation (broker/share/core).
+var ShareBugs = []Bug{DeliverTwice, AnyMemberAcknowledges, IgnoreDeliveryLimit, IgnoreFailedWrites}
 
-// String returns the name that selects the bug.
+// String returns the name of the bug's constant.
 func (b Bug) String() string { return names[b] }

@@ -55,8 +55,8 @@ func (l *Link) SetTo(address string) {
 // SetRate changes the rate limit. A rate of 0 blocks all traffic.
 func (l *Link) SetRate(bytesPerSecond int) { l.perSecond.Store(int64(bytesPerSecond)) }
 
-// Moved returns the total number of bytes forwarded in both directions.
-func (l *Link) Moved() int64 { return l.moved.Load() }
+// Forwarded returns the total number of bytes forwarded in both directions.
+func (l *Link) Forwarded() int64 { return l.moved.Load() }
 
 func (l *Link) accept() {
 	defer l.wait.Done()

@@ -106,8 +106,8 @@ func (k *KDC) Keytab(principal string) string {
 	return path
 }
 
-// Given returns the number of tickets issued.
-func (k *KDC) Given() int {
+// Issued returns the number of tickets issued.
+func (k *KDC) Issued() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.issued

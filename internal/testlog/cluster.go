@@ -78,7 +78,7 @@ func (c *Cluster) Elect(id kafka.NodeID) (term uint64) {
 	c.locked(func() {
 		term = c.group.Elect(id)
 		for _, l := range c.logs {
-			if l.node.Hear() {
+			if l.node.UpdateLeadership() {
 				l.publishLeadership()
 			}
 		}

@@ -95,8 +95,8 @@ func (g *Group) Place(p *Proposal) raft.Outcome {
 	return o
 }
 
-// Hear updates the node with the current leadership and reports whether it changed.
-func (n *Node) Hear() (changed bool) {
+// UpdateLeadership updates the node with the current leadership and reports whether it changed.
+func (n *Node) UpdateLeadership() (changed bool) {
 	l := raft.Leadership{Term: n.group.term, Leader: n.group.leader, Self: n.group.leader == n.ID}
 	changed = l != n.Leadership
 	n.Leadership = l

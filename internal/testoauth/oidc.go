@@ -20,8 +20,8 @@ type authorization struct {
 	query url.Values // query parameters of the authorization request
 }
 
-// Forget revokes all refresh tokens issued so far.
-func (p *Provider) Forget() {
+// RevokeRefreshTokens revokes all refresh tokens issued so far.
+func (p *Provider) RevokeRefreshTokens() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	clear(p.refresh)

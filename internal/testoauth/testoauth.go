@@ -84,15 +84,15 @@ func (p *Provider) Rotate() {
 	p.key = jose.JSONWebKey{Key: private, KeyID: fmt.Sprint("key ", p.rotated), Algorithm: string(jose.ES256), Use: "sig"}
 }
 
-// Break turns a simulated outage on or off. During an outage, the JWKS, discovery and user token endpoints return errors.
-func (p *Provider) Break(down bool) {
+// SetDown turns a simulated outage on or off. During an outage, the JWKS, discovery and user token endpoints return errors.
+func (p *Provider) SetDown(down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.down = down
 }
 
-// Read returns how many times the keys have been requested.
-func (p *Provider) Read() int {
+// KeyRequests returns how many times the keys have been requested.
+func (p *Provider) KeyRequests() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.read

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Asked returns the range of seeds to run: KVORUM_SEEDS seeds (default few) starting at KVORUM_SEED (default 0).
-func Asked(t testing.TB, few uint64) (first, n uint64) {
+// Range returns the range of seeds to run: KVORUM_SEEDS seeds (default few) starting at KVORUM_SEED (default 0).
+func Range(t testing.TB, few uint64) (first, n uint64) {
 	t.Helper()
 	n = few
 	for name, to := range map[string]*uint64{"KVORUM_SEEDS": &n, "KVORUM_SEED": &first} {

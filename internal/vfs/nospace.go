@@ -15,9 +15,9 @@ func NoSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.I
 // errorDelay is how long to wait before returning an error that a retry will not fix, because Pebble retries a failed flush immediately.
 const errorDelay = time.Second
 
-// UntilRoom retries write for as long as it fails for lack of disk space. It calls wait after each such failure; wait returns when the next attempt
+// RetryNoSpace retries write for as long as it fails for lack of disk space. It calls wait after each such failure; wait returns when the next attempt
 // is due.
-func UntilRoom(wait func(), write func() error) error {
+func RetryNoSpace(wait func(), write func() error) error {
 	for {
 		err := write()
 		switch {
@@ -31,9 +31,9 @@ func UntilRoom(wait func(), write func() error) error {
 	}
 }
 
-// Patient returns a file system whose writes block while the disk is full. A database on it stalls instead of failing, and resumes when space is
-// available. wait is called as in UntilRoom. An fsync is never retried, because the data that it failed to write may be lost.
-func Patient(fs FS, wait func()) FS { return retryFS{fs, wait} }
+// WithNoSpaceRetry returns a file system whose writes block while the disk is full. A database on it stalls instead of failing, and resumes when space is
+// available. wait is called as in RetryNoSpace. An fsync is never retried, because the data that it failed to write may be lost.
+func WithNoSpaceRetry(fs FS, wait func()) FS { return retryFS{fs, wait} }
 
 type retryFS struct {
 	FS
@@ -51,7 +51,7 @@ func (p retryFS) Unwrap() vfs.FS { return p.FS }
 // open opens a file for writing.
 func (p retryFS) open(open func() (File, error)) (File, error) {
 	var f File
-	err := UntilRoom(p.wait, func() (err error) {
+	err := RetryNoSpace(p.wait, func() (err error) {
 		f, err = open()
 		return err
 	})
@@ -78,22 +78,22 @@ func (p retryFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.Op
 
 // Link creates a hard link.
 func (p retryFS) Link(from, to string) error {
-	return UntilRoom(p.wait, func() error { return p.FS.Link(from, to) })
+	return RetryNoSpace(p.wait, func() error { return p.FS.Link(from, to) })
 }
 
 // Rename renames a file.
 func (p retryFS) Rename(from, to string) error {
-	return UntilRoom(p.wait, func() error { return p.FS.Rename(from, to) })
+	return RetryNoSpace(p.wait, func() error { return p.FS.Rename(from, to) })
 }
 
 // MkdirAll creates a directory and its parents.
 func (p retryFS) MkdirAll(dir string, mode fs.FileMode) error {
-	return UntilRoom(p.wait, func() error { return p.FS.MkdirAll(dir, mode) })
+	return RetryNoSpace(p.wait, func() error { return p.FS.MkdirAll(dir, mode) })
 }
 
 // Write writes b. After a partial write to a full disk, it continues with the remaining bytes.
 func (f retryFile) Write(b []byte) (n int, err error) {
-	err = UntilRoom(f.wait, func() error {
+	err = RetryNoSpace(f.wait, func() error {
 		written, err := f.File.Write(b[n:])
 		n += written
 		return err
@@ -103,7 +103,7 @@ func (f retryFile) Write(b []byte) (n int, err error) {
 
 // WriteAt is like Write but writes at an offset.
 func (f retryFile) WriteAt(b []byte, at int64) (n int, err error) {
-	err = UntilRoom(f.wait, func() error {
+	err = RetryNoSpace(f.wait, func() error {
 		written, err := f.File.WriteAt(b[n:], at+int64(n))
 		n += written
 		return err

@@ -24,7 +24,7 @@ func TestWritesRetryWhileDiskIsFull(t *testing.T) {
 			t.Fatal(err)
 		}
 		full, waits := true, 0
-		err := write(Patient(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		err := write(WithNoSpaceRetry(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if full && op.Kind.ReadOrWrite() == errorfs.OpIsWrite {
 				return syscall.ENOSPC
 			}
@@ -65,7 +65,7 @@ func TestOtherErrorsAreNotRetried(t *testing.T) {
 	broken := errors.New("broken")
 	for _, want := range []error{nil, io.ErrUnexpectedEOF, broken} {
 		tries := 0
-		err := UntilRoom(func() { t.Error("unexpected wait for disk space") }, func() error { tries++; return want })
+		err := RetryNoSpace(func() { t.Error("unexpected wait for disk space") }, func() error { tries++; return want })
 		if tries != 1 || err != want {
 			t.Errorf("got %v after %d attempts, want %v", err, tries, want)
 		}

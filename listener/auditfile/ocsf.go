@@ -148,8 +148,8 @@ func (f format) line(dst []byte, e *listener.AuditEvent, at *occurrences) []byte
 
 func (out *event) login(e *listener.AuditEvent) {
 	out.Category, out.Class, out.Activity, out.LogonType = categoryIdentity, classLogin, logon, network
-	out.User, out.Protocol, out.ProtocolID, out.Detail = userOf(e.Principal), e.What, otherProtocol, e.Why
-	switch e.What {
+	out.User, out.Protocol, out.ProtocolID, out.Detail = userOf(e.Principal), e.Operation, otherProtocol, e.Detail
+	switch e.Operation {
 	case "OAUTHBEARER":
 		out.ProtocolID = oauth
 	case "GSSAPI":
@@ -164,11 +164,11 @@ func (out *event) login(e *listener.AuditEvent) {
 }
 
 func (out *event) request(e *listener.AuditEvent) {
-	out.Category, out.Class, out.Activity = categoryApplication, classAPI, activity(e.What)
+	out.Category, out.Class, out.Activity = categoryApplication, classAPI, activity(e.Operation)
 	out.Actor = &actor{User: userOf(e.Principal), Client: e.ClientID}
-	out.API = &api{Operation: e.What, Service: service{"kafka"}}
-	if e.Why != "" {
-		out.API.Response = &response{e.Why}
+	out.API = &api{Operation: e.Operation, Service: service{"kafka"}}
+	if e.Detail != "" {
+		out.API.Response = &response{e.Detail}
 	}
 	if e.Forwarder.IsValid() {
 		out.Source.Brokers = []string{e.Forwarder.String()}

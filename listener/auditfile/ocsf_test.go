@@ -14,9 +14,10 @@ func TestLines(t *testing.T) {
 	at := &occurrences{count: 3, first: time.UnixMilli(1_000), last: time.UnixMilli(1_500)}
 	request := denied("CN=orders,O=shop")
 	request.ClientID, request.Forwarder = "<cli>", netip.MustParseAddr("10.0.0.9")
-	login := listener.AuditEvent{Kind: listener.AuditLogins, Outcome: "failed", What: "SCRAM-SHA-512", Asker: requester("alice"), Why: "the password is wrong"}
-	unknown := listener.AuditEvent{Kind: listener.AuditLogins, Outcome: "failed", What: "TLS"}
-	token := listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", What: "CreateTopics", Asker: requester("alice")}
+	login := listener.AuditEvent{Kind: listener.AuditLogins, Outcome: "failed", Operation: "SCRAM-SHA-512", Requester: requester("alice"),
+		Detail: "the password is wrong"}
+	unknown := listener.AuditEvent{Kind: listener.AuditLogins, Outcome: "failed", Operation: "TLS"}
+	token := listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", Operation: "CreateTopics", Requester: requester("alice")}
 	token.Principal = protocol.Principal{Type: "User", Name: "alice", TokenAuthenticated: true}
 	const head = `{"metadata":{"version":"1.2.0","product":{"name":"kvorum","vendor_name":"kvorum"}},`
 	for _, c := range []struct {

@@ -99,7 +99,7 @@ func newTrail(cfg *config.Audit, node kafka.NodeID, put Put, by *metrics, log *s
 	return t
 }
 
-// Close writes the remaining events. Take must not be called afterwards.
+// Close writes the remaining events. Record must not be called afterwards.
 func (t *Trail) Close() {
 	if t == nil {
 		return
@@ -126,8 +126,8 @@ func (t *Trail) Wants(kind listener.AuditKind) bool {
 	return false
 }
 
-// Take implements listener.AuditTrail.
-func (t *Trail) Take(e listener.AuditEvent) {
+// Record implements listener.AuditTrail.
+func (t *Trail) Record(e listener.AuditEvent) {
 	if t == nil || !e.Refused() && t.excludes(&e) {
 		return
 	}

@@ -32,13 +32,13 @@ func settings(t *testing.T) *config.Audit {
 	return &config.Audit{File: filepath.Join(t.TempDir(), "logs", "audit.jsonl"), MaxBytes: 1 << 20, Files: 3, Management: true}
 }
 
-func requester(user string) listener.Asker {
-	return listener.Asker{Principal: protocol.Principal{Type: "User", Name: user}, Client: netip.MustParseAddr("10.0.0.1"), Listener: "CLIENTS"}
+func requester(user string) listener.Requester {
+	return listener.Requester{Principal: protocol.Principal{Type: "User", Name: user}, Client: netip.MustParseAddr("10.0.0.1"), Listener: "CLIENTS"}
 }
 
 // denied returns a denied Fetch event for user.
 func denied(user string) listener.AuditEvent {
-	return listener.AuditEvent{Outcome: "denied", What: "Fetch", Asker: requester(user), Why: "TOPIC_AUTHORIZATION_FAILED"}
+	return listener.AuditEvent{Outcome: "denied", Operation: "Fetch", Requester: requester(user), Detail: "TOPIC_AUTHORIZATION_FAILED"}
 }
 
 // lines reads the events in a file.
@@ -65,11 +65,11 @@ func TestIdenticalEventsAreAggregated(t *testing.T) {
 	trail := Open(cfg, 7, slog.New(slog.DiscardHandler))
 	monitor := "CN=monitor,O=ops"
 	for range 1000 {
-		trail.Take(denied("mallory"))
-		trail.Take(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", What: "DeleteTopics", Asker: requester(monitor)})
+		trail.Record(denied("mallory"))
+		trail.Record(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", Operation: "DeleteTopics", Requester: requester(monitor)})
 	}
-	trail.Take(denied(monitor))
-	trail.Take(listener.AuditEvent{Kind: listener.AuditReads, Outcome: "ok", What: "Fetch", Asker: requester("waiting")})
+	trail.Record(denied(monitor))
+	trail.Record(listener.AuditEvent{Kind: listener.AuditReads, Outcome: "ok", Operation: "Fetch", Requester: requester("waiting")})
 	trail.Close()
 	count := map[string]float64{}
 	for _, e := range lines(t, cfg.File) {
@@ -87,9 +87,9 @@ func TestFloods(t *testing.T) {
 	trail := Open(cfg, 7, slog.New(slog.DiscardHandler))
 	const flood = 100_000
 	for i := range flood {
-		trail.Take(denied(fmt.Sprint("mallory", i)))
+		trail.Record(denied(fmt.Sprint("mallory", i)))
 	}
-	trail.Take(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", What: "DeleteTopics", Asker: requester("alice")})
+	trail.Record(listener.AuditEvent{Kind: listener.AuditChanges, Outcome: "ok", Operation: "DeleteTopics", Requester: requester("alice")})
 	trail.Close()
 	all := lines(t, cfg.File)
 	last := all[len(all)-1]["api"].(map[string]any)["operation"]
@@ -114,10 +114,10 @@ func TestFullDisk(t *testing.T) {
 	}
 	log := new(logBuffer)
 	trail := Open(cfg, 7, slog.New(slog.NewTextHandler(log, nil)))
-	trail.Take(denied("mallory"))
+	trail.Record(denied("mallory"))
 	await(t, "the write failure", func() bool { return trail.failing.Load() })
 	for i := range 5000 {
-		trail.Take(denied(fmt.Sprint("mallory", i)))
+		trail.Record(denied(fmt.Sprint("mallory", i)))
 	}
 	if trail.lost.Load() == 0 {
 		t.Error("no events were dropped during a flood")
@@ -156,7 +156,7 @@ func TestTrails(t *testing.T) {
 	if !all.Wants(listener.AuditChanges) || all.Wants(listener.AuditWrites) {
 		t.Error("Wants does not match the configuration")
 	}
-	all.Take(denied("mallory"))
+	all.Record(denied("mallory"))
 	await(t, "the first attempt", func() bool { return tries.Load() > 0 })
 	all.Close()
 	if text := topic.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "User:mallory") || len(lines(t, cfg.File)) != 1 {

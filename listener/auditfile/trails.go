@@ -16,14 +16,14 @@ func (all Trails) Wants(kind listener.AuditKind) bool {
 	return slices.ContainsFunc(all, func(t *Trail) bool { return t.Wants(kind) })
 }
 
-// Take implements listener.AuditTrail.
-func (all Trails) Take(e listener.AuditEvent) {
+// Record implements listener.AuditTrail.
+func (all Trails) Record(e listener.AuditEvent) {
 	for _, t := range all {
-		t.Take(e)
+		t.Record(e)
 	}
 }
 
-// Close writes the remaining events. Take must not be called afterwards.
+// Close writes the remaining events. Record must not be called afterwards.
 func (all Trails) Close() {
 	for _, t := range all {
 		t.Close()

@@ -140,10 +140,10 @@ func TestQuotaSharing(t *testing.T) {
 	if wait := q.Record(Produce, "u", "c", 1e9, start); wait != 0 {
 		t.Error("throttled without a quota:", wait)
 	}
-	if limit, ok := q.Most(Fetch, "u", "x"); !ok || limit != 1000 {
+	if limit, ok := q.MaxPerWindow(Fetch, "u", "x"); !ok || limit != 1000 {
 		t.Error(limit, ok)
 	}
-	if _, ok := q.Most(Produce, "u", "x"); ok {
+	if _, ok := q.MaxPerWindow(Produce, "u", "x"); ok {
 		t.Error("got a limit for a kind without a quota")
 	}
 	if len(q.owners) != 2 {

@@ -70,9 +70,9 @@ func (q *Quotas) Undo(kind Kind, user, client string, value float64, now time.Ti
 	}
 }
 
-// Most returns how much a client may use in one window without being throttled. ok is false if the client has no quota. Fetch responses are capped at
+// MaxPerWindow returns how much a client may use in one window without being throttled. ok is false if the client has no quota. Fetch responses are capped at
 // this size, because a larger one could never be sent (getMaxValueInQuotaWindow).
-func (q *Quotas) Most(kind Kind, user, client string) (limit float64, ok bool) {
+func (q *Quotas) MaxPerWindow(kind Kind, user, client string) (limit float64, ok bool) {
 	bound, _, ok := q.limits.find(kind, user, client)
 	return bound * float64(q.window.Samples-1) * q.window.Length.Seconds(), ok
 }

@@ -47,38 +47,38 @@ func (s *Server) Check(next *config.TLS, nodes bool) error {
 		err = m.checkExpiry()
 	}
 	if err != nil {
-		return config.RefusedStores("%s", err)
+		return config.StoreUpdateError("%s", err)
 	}
 	if !s.settings.Trusted.Set() && next.Trusted.Set() {
-		return config.RefusedStores("Cannot add SSL truststore to an existing listener for which no truststore was configured.")
+		return config.StoreUpdateError("Cannot add SSL truststore to an existing listener for which no truststore was configured.")
 	}
 	now := s.current.Load()
 	if err := checkNames(now.config.Certificates, m.config.Certificates, next); err != nil || !nodes {
 		return err
 	}
 	if err := now.verifyPeer(m); err != nil {
-		return config.RefusedStores("the other brokers would reject the new certificate, because their truststore does not trust it: %s", err)
+		return config.StoreUpdateError("the other brokers would reject the new certificate, because their truststore does not trust it: %s", err)
 	}
 	if err := m.verifyPeer(now); err != nil {
-		return config.RefusedStores("the new truststore would reject the other brokers, whose certificates are like this broker's current one: %s", err)
+		return config.StoreUpdateError("the new truststore would reject the other brokers, whose certificates are like this broker's current one: %s", err)
 	}
 	return nil
 }
 
 // checkNames rejects new certificates that change the subject or drop alternative names, unless the settings allow it.
 func checkNames(now, next []tls.Certificate, settings *config.TLS) error {
-	if len(now) != len(next) && !(settings.OtherSubject && settings.FewerNames) {
-		return config.RefusedStores("Keystore entries do not match, existing store contains %d entries, new store contains %d entries", len(now), len(next))
+	if len(now) != len(next) && !(settings.AllowDNChanges && settings.AllowSANChanges) {
+		return config.StoreUpdateError("Keystore entries do not match, existing store contains %d entries, new store contains %d entries", len(now), len(next))
 	}
 	for i := range min(len(now), len(next)) {
 		was, is := subject(now[i].Leaf), subject(next[i].Leaf)
-		if !settings.OtherSubject && !strings.EqualFold(was, is) {
-			return config.RefusedStores("Keystore DistinguishedName does not match:  existing={DN=%s}, new={DN=%s}; "+
+		if !settings.AllowDNChanges && !strings.EqualFold(was, is) {
+			return config.StoreUpdateError("Keystore DistinguishedName does not match:  existing={DN=%s}, new={DN=%s}; "+
 				"ssl.allow.dn.changes=true in server.properties allows it", was, is)
 		}
 		had, has := names(now[i].Leaf), names(next[i].Leaf)
-		if !settings.FewerNames && slices.ContainsFunc(had, func(name string) bool { return !slices.Contains(has, name) }) {
-			return config.RefusedStores("Keystore SubjectAltNames do not match:  existing={SAN=%s}, new={SAN=%s}; "+
+		if !settings.AllowSANChanges && slices.ContainsFunc(had, func(name string) bool { return !slices.Contains(has, name) }) {
+			return config.StoreUpdateError("Keystore SubjectAltNames do not match:  existing={SAN=%s}, new={SAN=%s}; "+
 				"ssl.allow.san.changes=true in server.properties allows it", had, has)
 		}
 	}

@@ -27,7 +27,7 @@ func TestCheckStoreChange(t *testing.T) {
 	issued := func(by *testcert.Authority, name string, life time.Duration) string {
 		return file(testcert.PEM(t, by.Issue(t, pkix.Name{CommonName: name}, life)))
 	}
-	nameless := file(testcert.PEM(t, authority.IssueNameless(t, "broker")))
+	nameless := file(testcert.PEM(t, authority.IssueCommonNameOnly(t, "broker")))
 	const refused = "Invalid value org.apache.kafka.common.config.ConfigException: Validation of dynamic config update of SSLFactory failed: "
 	first := s.Config()
 	for _, c := range []struct {
@@ -40,10 +40,10 @@ func TestCheckStoreChange(t *testing.T) {
 		{"the same names", func(n *config.TLS) { n.Keys.File = issued(authority, "Broker", time.Hour) }, true, ""},
 		{"another subject", func(n *config.TLS) { n.Keys.File = issued(authority, "another", time.Hour) }, false,
 			"Keystore DistinguishedName does not match:  existing={DN=CN=broker}, new={DN=CN=another}"},
-		{"another subject, allowed", func(n *config.TLS) { n.Keys.File, n.OtherSubject = issued(authority, "another", time.Hour), true }, true, ""},
+		{"another subject, allowed", func(n *config.TLS) { n.Keys.File, n.AllowDNChanges = issued(authority, "another", time.Hour), true }, true, ""},
 		{"fewer names", func(n *config.TLS) { n.Keys.File = nameless }, false,
 			"Keystore SubjectAltNames do not match:  existing={SAN=[localhost 127.0.0.1]}, new={SAN=[]}"},
-		{"fewer names, allowed", func(n *config.TLS) { n.Keys.File, n.FewerNames = nameless, true }, false, ""},
+		{"fewer names, allowed", func(n *config.TLS) { n.Keys.File, n.AllowSANChanges = nameless, true }, false, ""},
 		{"missing file", func(n *config.TLS) { n.Keys.File += ".gone" }, false, "ssl.keystore.location: stat "},
 		{"expired certificate", func(n *config.TLS) { n.Keys.File = issued(authority, "broker", -time.Hour) }, false, "the new certificate expired on"},
 		{"another CA on a client listener", func(n *config.TLS) { n.Keys.File = issued(other, "broker", time.Hour) }, false, ""},

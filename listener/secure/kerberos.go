@@ -58,7 +58,7 @@ func (s *service) warnOnHostMismatch(advertised string, log *slog.Logger) {
 }
 
 // accept handles a client's first token. It reads the keytab every time, because the file is small and new keys then take effect immediately.
-func (s *service) accept(message []byte) (answer []byte, c *kerberos.Context, err error) {
+func (s *service) accept(message []byte) (response []byte, c *kerberos.Context, err error) {
 	keys, err := client.KeysOf(s.keytab, s.name)
 	if err != nil {
 		return nil, nil, err

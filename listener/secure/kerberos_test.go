@@ -58,12 +58,12 @@ func TestKerberosAuthentication(t *testing.T) {
 		{orders, "orders", ""}, {orders, "orders", ""}, {withTickets(t, kdc, "kafka/broker2"), "kafka-broker2", ""},
 		{withTickets(t, kdc, "admin"), "", "no rule in sasl.kerberos.principal.to.local.rules matches the principal admin@TEST.REALM"},
 	} {
-		answer, in, err := authenticate(all.New(), c.as)
-		if c.want == "" && (err != nil || in.Principal.Name != c.user || !in.Ends.IsZero()) {
+		response, in, err := authenticate(all.New(), c.as)
+		if c.want == "" && (err != nil || in.Principal.Name != c.user || !in.Expires.IsZero()) {
 			t.Errorf("%s authenticated as %+v, %v", c.user, in, err)
 		}
 		if c.want != "" {
-			checkRejected(t, answer.ErrorMessage, err, c.want)
+			checkRejected(t, response.ErrorMessage, err, c.want)
 		}
 	}
 	next, err := os.ReadFile(kdc.Keytab("kafka/broker1"))
@@ -71,11 +71,11 @@ func TestKerberosAuthentication(t *testing.T) {
 		t.Fatal(err)
 	}
 	late := withTickets(t, kdc, "orders")
-	answer, _, err := authenticate(all.New(), late)
-	if answer == nil {
+	response, _, err := authenticate(all.New(), late)
+	if response == nil {
 		t.Fatal(err)
 	}
-	checkRejected(t, answer.ErrorMessage, err, `the client's ticket is for "kafka/broker1@TEST.REALM"`)
+	checkRejected(t, response.ErrorMessage, err, `the client's ticket is for "kafka/broker1@TEST.REALM"`)
 	if err := os.WriteFile(keytab, next, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -22,14 +22,14 @@ import (
 	"kvorum/security/sasl"
 )
 
-// Known gives access to the node's credential data.
-type Known struct {
+// CredentialSource gives access to the node's credential data.
+type CredentialSource struct {
 	// Image returns the latest metadata image, which holds the SCRAM users and delegation tokens.
 	Image func() *image.Image
 	// Cluster is the cluster ID, which unauthenticated clients do not know.
 	Cluster string
-	// Old reports whether Image is too stale to authenticate user. If Old is nil, the image is never stale.
-	Old func(user string) bool
+	// Stale reports whether Image is too stale to authenticate user. If Stale is nil, the image is never stale.
+	Stale func(user string) bool
 }
 
 // errStaleMetadata means that the metadata image is too stale to authenticate a user. The client gets no response. Many clients treat an error
@@ -42,14 +42,14 @@ type Logins struct {
 	name      string // listener name
 	settings  *config.SASL
 	passwords atomic.Pointer[map[string]string] // PLAIN users
-	known     Known
+	known     CredentialSource
 	tokens    tokens
 	provider  *provider // nil without OAuth
 	service   *service  // nil without Kerberos
 }
 
 // OpenLogins returns the Logins for a SASL listener.
-func OpenLogins(l *config.Listener, known Known, log *slog.Logger) (*Logins, error) {
+func OpenLogins(l *config.Listener, known CredentialSource, log *slog.Logger) (*Logins, error) {
 	logins := &Logins{name: l.Name, settings: l.SASL, known: known}
 	logins.SetPasswords(l.SASL.Passwords)
 	var err error
@@ -101,19 +101,19 @@ func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener
 		resp.ErrorCode = int16(errors.IllegalSASLState)
 		return listener.Reply(resp), nil, stderrors.New("the client sent SaslAuthenticate before SaslHandshake")
 	}
-	answer, identity, err := l.exchange.Next(req.SASLAuthBytes)
+	response, identity, err := l.exchange.Next(req.SASLAuthBytes)
 	if err == nil && identity != nil {
 		err = l.checkSamePrincipal(identity)
 	}
-	if last := (*sasl.LastWord)(nil); stderrors.As(err, &last) {
-		resp.SASLAuthBytes = answer
+	if last := (*sasl.PendingFailure)(nil); stderrors.As(err, &last) {
+		resp.SASLAuthBytes = response
 		return listener.Reply(resp), &listener.Login{Refused: fmt.Errorf("%s authentication: %w", l.mechanism, err)}, nil
 	}
 	if err != nil {
 		r.Delay(ctx, l.settings.FailureDelay)
 		return l.failureResponse(resp, err), nil, fmt.Errorf("%s authentication: %w", l.mechanism, err)
 	}
-	resp.SASLAuthBytes = append([]byte{}, answer...) // never null
+	resp.SASLAuthBytes = append([]byte{}, response...) // never null
 	if identity == nil {
 		return listener.Reply(resp), nil, nil
 	}
@@ -134,8 +134,8 @@ func (l *authenticator) failureResponse(resp *kmsg.SASLAuthenticateResponse, err
 
 // failureMessage returns the error message for the client. It reveals no more to a password guesser than Apache Kafka does.
 func (l *authenticator) failureMessage(err error) string {
-	if refusal := (*sasl.Refusal)(nil); stderrors.As(err, &refusal) {
-		return refusal.Error()
+	if rejection := (*sasl.Refusal)(nil); stderrors.As(err, &rejection) {
+		return rejection.Error()
 	}
 	during := "authentication"
 	if l.identity != nil {
@@ -156,12 +156,12 @@ func (l *authenticator) checkSamePrincipal(identity *sasl.Identity) error {
 // that the session never expires.
 func (l *authenticator) startSession(identity *sasl.Identity, now time.Time) (in *listener.Login, life time.Duration) {
 	life = l.settings.Sessions[l.mechanism]
-	if left := identity.Ends.Sub(now); !identity.Ends.IsZero() && (life == 0 || left < life) {
+	if left := identity.Expires.Sub(now); !identity.Expires.IsZero() && (life == 0 || left < life) {
 		life = left
 	}
 	in = &listener.Login{Principal: protocol.Principal{Type: "User", Name: identity.User, TokenAuthenticated: identity.Token}}
 	if life > 0 {
-		in.Ends = now.Add(life)
+		in.Expires = now.Add(life)
 	}
 	l.identity, l.exchange = &in.Principal, nil
 	return in, life
@@ -213,14 +213,14 @@ func (l *Logins) find(name string, token bool, kind image.ScramMechanism) (c *sa
 		c = credential(known, sasl.Identity{User: name})
 	}
 	if c != nil {
-		user = c.Of.User
+		user = c.Identity.User
 	}
-	if l.known.Old != nil && l.known.Old(user) {
+	if l.known.Stale != nil && l.known.Stale(user) {
 		return nil, errStaleMetadata
 	}
 	return c, err
 }
 
 func credential(c *image.ScramCredential, of sasl.Identity) *sasl.Credential {
-	return &sasl.Credential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: int(c.Iterations), Of: of}
+	return &sasl.Credential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: int(c.Iterations), Identity: of}
 }

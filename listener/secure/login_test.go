@@ -53,7 +53,7 @@ func logins(t *testing.T, records []record.Message, change func(*config.SASL)) *
 	if change != nil {
 		change(settings)
 	}
-	known := Known{Image: func() *image.Image { return im }, Cluster: "cluster"}
+	known := CredentialSource{Image: func() *image.Image { return im }, Cluster: "cluster"}
 	l, err := OpenLogins(&config.Listener{Name: "CLIENTS", SASL: settings}, known, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -69,11 +69,11 @@ func authenticate(a listener.Authenticator, client franz.Mechanism) (*kmsg.SASLA
 	session, message, err := client.Authenticate(context.Background(), "")
 	for err == nil {
 		resp, in, failed := step(a, 2, token(message))
-		answer := resp.(*kmsg.SASLAuthenticateResponse)
+		response := resp.(*kmsg.SASLAuthenticateResponse)
 		if failed != nil || in != nil {
-			return answer, in, failed
+			return response, in, failed
 		}
-		_, message, err = session.Challenge(answer.SASLAuthBytes)
+		_, message, err = session.Challenge(response.SASLAuthBytes)
 	}
 	return nil, nil, err
 }
@@ -86,11 +86,11 @@ func user(name, password string) franz.Mechanism {
 // real users.
 func TestUnknownUserSaltIsConsistent(t *testing.T) {
 	salt := func(mechanism string) string {
-		answer, _, err := logins(t, nil, nil).begin(mechanism).Next([]byte("n,,n=nobody,r=theirs"))
+		response, _, err := logins(t, nil, nil).begin(mechanism).Next([]byte("n,,n=nobody,r=theirs"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, salt, _ := strings.Cut(string(answer), ",s=")
+		_, salt, _ := strings.Cut(string(response), ",s=")
 		return salt
 	}
 	one, another := salt(config.ScramSHA512), salt(config.ScramSHA512)
@@ -133,9 +133,9 @@ func TestFailedAuthenticationIsDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		all := logins(t, nil, func(s *config.SASL) { s.FailureDelay, s.Mechanisms = time.Minute, []string{config.Plain} })
 		for _, client := range []franz.Mechanism{user("ops", "wrong"), scram.Auth{User: "ops", Pass: "secret"}.AsSha256Mechanism()} {
-			began := time.Now()
-			if _, _, err := authenticate(all.New(), client); err == nil || time.Since(began) != time.Minute {
-				t.Errorf("%s: got %v after %v", client.Name(), err, time.Since(began))
+			start := time.Now()
+			if _, _, err := authenticate(all.New(), client); err == nil || time.Since(start) != time.Minute {
+				t.Errorf("%s: got %v after %v", client.Name(), err, time.Since(start))
 			}
 		}
 	})
@@ -160,15 +160,15 @@ func TestReauthentication(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(50 * time.Minute)
-			answer, in, err := authenticate(a, c.again)
+			response, in, err := authenticate(a, c.again)
 			if c.want != "" {
-				if err == nil || answer.ErrorMessage == nil || *answer.ErrorMessage != c.want {
-					t.Errorf("got response %+v (%v), want %s", answer, err, c.want)
+				if err == nil || response.ErrorMessage == nil || *response.ErrorMessage != c.want {
+					t.Errorf("got response %+v (%v), want %s", response, err, c.want)
 				}
 				continue
 			}
-			if err != nil || in.Principal.Name != "ops" || time.Until(in.Ends) != time.Hour || answer.SessionLifetimeMillis != 3_600_000 {
-				t.Errorf("%+v, %+v, %v", answer, in, err)
+			if err != nil || in.Principal.Name != "ops" || time.Until(in.Expires) != time.Hour || response.SessionLifetimeMillis != 3_600_000 {
+				t.Errorf("%+v, %+v, %v", response, in, err)
 			}
 		}
 	})
@@ -203,16 +203,16 @@ func TestDelegationTokenAuthentication(t *testing.T) {
 			password := base64.StdEncoding.EncodeToString(image.TokenHMAC([]byte(c.secret), c.id))
 			auth := scram.Auth{User: c.id, Pass: password, IsToken: true}
 			for _, client := range []franz.Mechanism{auth.AsSha512Mechanism(), auth.AsSha256Mechanism(), auth.AsSha512Mechanism()} {
-				answer, in, err := authenticate(c.at.New(), client)
+				response, in, err := authenticate(c.at.New(), client)
 				if c.want != "" {
-					if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(*answer.ErrorMessage, c.want) {
+					if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(*response.ErrorMessage, c.want) {
 						t.Errorf("%s: got error %v, want it to contain %q", c.id, err, c.want)
 					}
 					continue
 				}
 				want := protocol.Principal{Type: "User", Name: "o:w", TokenAuthenticated: true}
-				if err != nil || in.Principal != want || answer.SessionLifetimeMillis != 3_600_000 {
-					t.Errorf("%+v, %+v, %v", answer, in, err)
+				if err != nil || in.Principal != want || response.SessionLifetimeMillis != 3_600_000 {
+					t.Errorf("%+v, %+v, %v", response, in, err)
 				}
 			}
 		}
@@ -234,7 +234,7 @@ func TestScramRejectsLowIterations(t *testing.T) {
 			Name: "ops", Mechanism: int8(image.ScramSHA256), Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: iterations,
 		}}}, nil)
 		_, in, err := authenticate(all.New(), scram.Auth{User: "ops", Pass: "secret"}.AsSha256Mechanism())
-		if want == "" && (err != nil || in.Principal.Name != "ops" || !in.Ends.IsZero()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if want == "" && (err != nil || in.Principal.Name != "ops" || !in.Expires.IsZero()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%d iterations: %+v, %v", iterations, in, err)
 		}
 	}
@@ -254,7 +254,7 @@ func TestStaleImageRejectsUsers(t *testing.T) {
 		}})
 	}
 	all := logins(t, users, nil)
-	all.known.Old = func(user string) bool { return user != "root" }
+	all.known.Stale = func(user string) bool { return user != "root" }
 	for name, in := range map[string]bool{"ops": false, "nobody": false, "root": true} {
 		a, client := all.New(), scram.Auth{User: name, Pass: "secret"}.AsSha256Mechanism()
 		if _, _, err := step(a, 1, handshake(client.Name())); err != nil {
@@ -271,9 +271,9 @@ func TestStaleImageRejectsUsers(t *testing.T) {
 		if _, message, err = session.Challenge(first.(*kmsg.SASLAuthenticateResponse).SASLAuthBytes); err != nil {
 			t.Fatal(err)
 		}
-		answer, login, err := step(a, 2, token(message))
-		if (login != nil) != in || (answer != nil) != in || errors.Is(err, errStaleMetadata) == in {
-			t.Errorf("%s: %+v, %+v, %v", name, answer, login, err)
+		response, login, err := step(a, 2, token(message))
+		if (login != nil) != in || (response != nil) != in || errors.Is(err, errStaleMetadata) == in {
+			t.Errorf("%s: %+v, %+v, %v", name, response, login, err)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func openProvider(o *config.OAuth, log *slog.Logger) (*provider, error) {
 		return p, p.refresh(context.Background())
 	}
 	var err error
-	p.remote, err = client.ReachProvider(o.Keys, o.TLS)
+	p.remote, err = client.NewProvider(o.Keys, o.TLS)
 	return p, err
 }
 
@@ -75,7 +75,7 @@ func identity(subject string, ends time.Time, err error) (sasl.Identity, error) 
 	if err != nil {
 		return sasl.Identity{}, fmt.Errorf("invalid token: %w", err)
 	}
-	return sasl.Identity{User: subject, Ends: ends}, nil
+	return sasl.Identity{User: subject, Expires: ends}, nil
 }
 
 // awaitRefresh requests a fetch of the JWKS, waits up to refreshWaitTimeout and returns the current keys. It returns nil if no fetch has ever
@@ -125,7 +125,7 @@ func (p *provider) watch(ctx context.Context) {
 			return
 		}
 		pause, backoff = p.nextDelay(err, backoff)
-		if !clock.Rest(ctx, minRefreshInterval) {
+		if !clock.Sleep(ctx, minRefreshInterval) {
 			return
 		}
 	}
@@ -184,7 +184,7 @@ func (p *provider) fetch(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	status, text, err := p.remote.Ask(req)
+	status, text, err := p.remote.Do(req)
 	if err == nil && status != http.StatusOK {
 		err = fmt.Errorf("%s returned HTTP status %d", req.URL.Redacted(), status)
 	}

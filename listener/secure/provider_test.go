@@ -44,12 +44,12 @@ func bearer(token string) franz.Mechanism { return oauth.Auth{Token: token}.AsMe
 func awaitAccepted(t *testing.T, l *Logins, token string) (*kmsg.SASLAuthenticateResponse, *listener.Login) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
-		answer, in, err := authenticate(l.New(), bearer(token))
+		response, in, err := authenticate(l.New(), bearer(token))
 		if err == nil && in.Refused == nil {
-			return answer, in
+			return response, in
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%+v, %+v, %v", answer, in, err)
+			t.Fatalf("%+v, %+v, %v", response, in, err)
 		}
 	}
 }
@@ -60,12 +60,12 @@ func TestOAuth(t *testing.T) {
 	l := oauthLogins(t, p.Keys)
 	before := p.Sign("ops", nil)
 	for range 20 {
-		answer, in := awaitAccepted(t, l, before)
-		if in.Principal.String() != "User:ops" || answer.SessionLifetimeMillis < 1000 || answer.SessionLifetimeMillis > 3_600_000 {
-			t.Fatalf("%+v, %+v", answer, in)
+		response, in := awaitAccepted(t, l, before)
+		if in.Principal.String() != "User:ops" || response.SessionLifetimeMillis < 1000 || response.SessionLifetimeMillis > 3_600_000 {
+			t.Fatalf("%+v, %+v", response, in)
 		}
 	}
-	if n := p.Read(); n > 5 {
+	if n := p.KeyRequests(); n > 5 {
 		t.Errorf("the JWKS was fetched %d times for 20 authentications", n)
 	}
 	p.Rotate()
@@ -76,10 +76,10 @@ func TestOAuth(t *testing.T) {
 		"garbage": "not a signed JWT",
 		p.Sign("ops", map[string]any{"aud": "another"}): "does not match sasl.oauthbearer.expected.audience",
 	} {
-		answer, in, err := authenticate(l.New(), bearer(token))
+		response, in, err := authenticate(l.New(), bearer(token))
 		if err != nil || in == nil || in.Refused == nil || !strings.Contains(in.Refused.Error(), want) || strings.Contains(in.Refused.Error(), token) ||
-			string(answer.SASLAuthBytes) != `{"status":"invalid_token"}` || answer.ErrorCode != 0 {
-			t.Errorf("got %+v, %+v, %v; want %q", answer, in, err, want)
+			string(response.SASLAuthBytes) != `{"status":"invalid_token"}` || response.ErrorCode != 0 {
+			t.Errorf("got %+v, %+v, %v; want %q", response, in, err, want)
 		}
 	}
 }
@@ -101,15 +101,15 @@ func TestOAuthFailureAcknowledgment(t *testing.T) {
 // fetched once.
 func TestProviderOutage(t *testing.T) {
 	p := testoauth.New(t, time.Hour)
-	p.Break(true)
+	p.SetDown(true)
 	l := oauthLogins(t, p.Keys)
 	if _, in, _ := authenticate(l.New(), bearer(p.Sign("ops", nil))); in == nil || in.Refused == nil ||
 		!strings.Contains(in.Refused.Error(), "has not been fetched yet") {
 		t.Errorf("%+v", in)
 	}
-	p.Break(false)
+	p.SetDown(false)
 	awaitAccepted(t, l, p.Sign("ops", nil))
-	p.Break(true)
+	p.SetDown(true)
 	if _, in, err := authenticate(l.New(), bearer(p.Sign("ops", nil))); err != nil || in.Refused != nil {
 		t.Errorf("%+v, %v", in, err)
 	}
@@ -139,7 +139,7 @@ func TestJWKSFile(t *testing.T) {
 		"file://" + file: "invalid JWKS",
 	} {
 		settings := &config.SASL{OAuth: &config.OAuth{Keys: address}}
-		if _, err := OpenLogins(&config.Listener{Name: "A", SASL: settings}, Known{}, slog.New(slog.DiscardHandler)); err == nil ||
+		if _, err := OpenLogins(&config.Listener{Name: "A", SASL: settings}, CredentialSource{}, slog.New(slog.DiscardHandler)); err == nil ||
 			!strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", address, err, want)
 		}

@@ -60,7 +60,7 @@ func Open(l *config.Listener, log *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s.current.Store(m)
-	if !l.TLS.AnyHost {
+	if !l.TLS.SkipHostnameCheck {
 		s.host = l.Advertised.Host
 	}
 	s.warnOnHostMismatch()
@@ -77,8 +77,8 @@ func (s *Server) Config() *tls.Config { return s.current.Load().config }
 // Listener returns the name of the listener.
 func (s *Server) Listener() string { return s.name }
 
-// Ends returns the earliest expiry time of the certificates in use.
-func (s *Server) Ends() time.Time { return s.current.Load().ends }
+// Expiry returns the earliest expiry time of the certificates in use.
+func (s *Server) Expiry() time.Time { return s.current.Load().ends }
 
 // Principal implements listener.TLS.
 func (s *Server) Principal(state *tls.ConnectionState) (protocol.Principal, error) {
@@ -115,8 +115,8 @@ func (s *Server) Watch(ctx context.Context) {
 	rejected := s.current.Load().from
 	for {
 		now := time.Now()
-		if text := expiryWarning(s.Ends(), now); text != "" && (text != lastWarning || now.Sub(warned) >= 24*time.Hour) {
-			s.log.Warn(text+"; replace the file, which is reloaded automatically", "ends", s.Ends())
+		if text := expiryWarning(s.Expiry(), now); text != "" && (text != lastWarning || now.Sub(warned) >= 24*time.Hour) {
+			s.log.Warn(text+"; replace the file, which is reloaded automatically", "ends", s.Expiry())
 			lastWarning, warned = text, now
 		}
 		select {
@@ -252,7 +252,7 @@ func (s *Server) load(keys, trusted []byte) (*material, error) {
 		return nil, err
 	}
 	m := &material{from: fingerprint(keys, trusted), config: &tls.Config{
-		Certificates: pairs, ClientCAs: pool, MinVersion: s.settings.Oldest, MaxVersion: s.settings.Newest,
+		Certificates: pairs, ClientCAs: pool, MinVersion: s.settings.MinVersion, MaxVersion: s.settings.MaxVersion,
 		CipherSuites: s.settings.CipherSuites,
 		ClientAuth: [...]tls.ClientAuthType{
 			config.NoClientAuth: tls.NoClientCert, config.RequestedClientAuth: tls.VerifyClientCertIfGiven,

@@ -38,7 +38,7 @@ func newFiles(t *testing.T, authority *testcert.Authority, life time.Duration) *
 	write(t, f.keys, testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, life)))
 	write(t, f.trust, authority.PEM())
 	f.listener = config.Listener{Name: "CLIENTS", TLS: &config.TLS{
-		Keys: config.Store{File: f.keys}, Trusted: config.Store{File: f.trust}, Oldest: tls.VersionTLS12, Newest: tls.VersionTLS13,
+		Keys: config.Store{File: f.keys}, Trusted: config.Store{File: f.trust}, MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS13,
 		ClientAuth: config.RequiredClientAuth, Principals: "RULE:CN=([^,]*).*/$1/",
 	}}
 	return f
@@ -97,7 +97,7 @@ func TestCertificateHostMismatchWarns(t *testing.T) {
 		warns   bool
 	}{{"localhost", false, false}, {"127.0.0.1", false, false}, {"", false, false}, {"broker1.example.com", true, false}, {"broker1.example.com", false, true}} {
 		f.log.Reset()
-		f.listener.Advertised.Host, f.listener.TLS.AnyHost = c.host, c.anyHost
+		f.listener.Advertised.Host, f.listener.TLS.SkipHostnameCheck = c.host, c.anyHost
 		f.open(t)
 		if strings.Contains(f.log.String(), "does not match the host in advertised.listeners") != c.warns {
 			t.Errorf("%+v: %s", c, &f.log)
@@ -110,9 +110,9 @@ func TestChangedFiles(t *testing.T) {
 	authority := testcert.New(t, "authority")
 	f := newFiles(t, authority, time.Hour)
 	s := f.open(t)
-	var refused [sha256.Size]byte
+	var rejected [sha256.Size]byte
 	first := s.Config()
-	if refused = s.poll(refused); s.Config() != first {
+	if rejected = s.poll(rejected); s.Config() != first {
 		t.Fatal("unchanged files were reloaded")
 	}
 	pair := testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, 2*time.Hour))
@@ -124,7 +124,7 @@ func TestChangedFiles(t *testing.T) {
 		write(t, f.keys, content)
 		f.log.Reset()
 		for range 3 {
-			refused = s.poll(refused)
+			rejected = s.poll(rejected)
 		}
 		if s.Config() != first || strings.Count(f.log.String(), "rejected changed TLS certificates") != 1 {
 			t.Errorf("%s was loaded, or was not logged exactly once: %s", what, f.log.String())
@@ -135,12 +135,12 @@ func TestChangedFiles(t *testing.T) {
 	}
 	f.log.Reset()
 	for polls, warnings := range []int{0, 1, 1} { // the first failure may be a file that is being replaced
-		if refused = s.poll(refused); s.Config() != first || strings.Count(f.log.String(), "failed to reload TLS certificates") != warnings {
+		if rejected = s.poll(rejected); s.Config() != first || strings.Count(f.log.String(), "failed to reload TLS certificates") != warnings {
 			t.Errorf("missing file: configuration changed or wrong number of warnings at poll %d: %s", polls, f.log.String())
 		}
 	}
 	write(t, f.keys, testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "broker"}, 2*time.Hour)))
-	if s.poll(refused); s.Config() == first || time.Until(s.Ends()) < time.Hour {
+	if s.poll(rejected); s.Config() == first || time.Until(s.Expiry()) < time.Hour {
 		t.Errorf("the new certificate was not loaded: %s", f.log.String())
 	}
 }

@@ -39,7 +39,7 @@ func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time)
 		return nil, errors.New("delegation token not found")
 	}
 	ends := time.UnixMilli(min(t.ExpirationTimestamp, t.MaxTimestamp))
-	if ends.Sub(now) < sasl.LeastLife {
+	if ends.Sub(now) < sasl.MinLifetime {
 		return nil, fmt.Errorf("the delegation token expired on %s", ends.UTC().Format(time.DateTime))
 	}
 	c, err := l.tokens.credential(tokenLogin{id, mechanism}, []byte(l.settings.TokenSecret))
@@ -50,7 +50,7 @@ func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time)
 	if !isUser {
 		return nil, fmt.Errorf("the delegation token's owner %s is not a User principal", t.Owner)
 	}
-	return credential(c, sasl.Identity{User: owner, Token: true, Ends: ends}), nil
+	return credential(c, sasl.Identity{User: owner, Token: true, Expires: ends}), nil
 }
 
 // credential returns the cached credential of a token, or derives it.

@@ -208,7 +208,7 @@ func (l *Loader) loadSnapshot() error {
 			l.publish([]replay.Published{step})
 			return nil
 		}
-		if !errors.Is(err, snapshot.ErrDamaged) {
+		if !errors.Is(err, snapshot.ErrCorrupt) {
 			return err
 		}
 		corrupt = errors.Join(corrupt, err)

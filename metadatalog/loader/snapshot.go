@@ -56,7 +56,7 @@ func ReadSnapshot(id kafka.EpochOffset, r *snapshot.Reader) (replay.Snapshot, er
 }
 
 // readImage reads a snapshot up to its footer and returns its image, positioned according to id. An incomplete or corrupt snapshot results in
-// snapshot.ErrDamaged. A record that cannot be decoded or applied does not: its checksum is valid, so its writer is a newer release or has a bug, and
+// snapshot.ErrCorrupt. A record that cannot be decoded or applied does not: its checksum is valid, so its writer is a newer release or has a bug, and
 // an older snapshot would not help.
 func readImage(id kafka.EpochOffset, r *snapshot.Reader) (*image.Image, error) {
 	delta := image.NewSnapshotDelta()

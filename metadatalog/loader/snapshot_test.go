@@ -74,11 +74,11 @@ func TestUnknownRecordIsNotCorruption(t *testing.T) {
 		w, err := d.Create(kafka.EpochOffset{Offset: 20, Epoch: 1}, snapshot.Header{}, 2)
 		must(t, err)
 		must(t, errors.Join(w.Append(value), w.Finish()))
-		_, ok, corruptFiles, err := d.LoadNewest(0, func(id kafka.EpochOffset, r *snapshot.Reader) error {
+		_, ok, corruptFiles, err := d.LoadLatest(0, func(id kafka.EpochOffset, r *snapshot.Reader) error {
 			_, err := readImage(id, r)
 			return err
 		})
-		if ok || err == nil || len(corruptFiles) != 0 || errors.Is(err, snapshot.ErrDamaged) || len(d.List()) != 1 {
+		if ok || err == nil || len(corruptFiles) != 0 || errors.Is(err, snapshot.ErrCorrupt) || len(d.List()) != 1 {
 			t.Errorf("%s: %v, %v, %v, %v", name, ok, corruptFiles, err, d.List())
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// AgreedDirectoryID derives the directory ID of an initial controller in a quorum that no operator formats. Each node formats itself, in any order,
+// DerivedDirectoryID derives the directory ID of an initial controller in a quorum that no operator formats. Each node formats itself, in any order,
 // so all of them must compute the same IDs. A directory that was wiped and reformatted gets the same ID, but a different formatting instance.
-func AgreedDirectoryID(clusterID string, id kafka.NodeID) kafka.DirectoryID {
+func DerivedDirectoryID(clusterID string, id kafka.NodeID) kafka.DirectoryID {
 	for n := 0; ; n++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "kvorum controller directory\x00%s\x00%d\x00%d", clusterID, id, n))
 		directory := kafka.DirectoryID(sum[:16])

@@ -14,11 +14,11 @@ import (
 // hidden replaces secrets in printed output.
 const hidden = "(hidden)"
 
-// Meaning returns the data of a znode in canonical form, so that znodes that Kafka treats as equal have the same text regardless of which
+// Canonical returns the data of a znode in canonical form, so that znodes that Kafka treats as equal have the same text regardless of which
 // implementation wrote them. It sorts sets, normalizes numbers, decrypts passwords with the brokers' secret, and omits the controller epoch from
 // partition states. It returns "" for a znode without content, such as an empty config. If show is true, secrets are redacted so that the text can be
 // printed.
-func Meaning(path string, data []byte, secret string, show bool) (string, error) {
+func Canonical(path string, data []byte, secret string, show bool) (string, error) {
 	switch {
 	case len(data) == 0:
 		return "", nil

@@ -84,9 +84,9 @@ func TestNamesRoundTripOrAreReported(t *testing.T) {
 		}
 	}
 	dots, lost := 0, 0
-	for name, refused := range names {
+	for name, rejected := range names {
 		want, dot := 2*len(znode.ResourceTypes), name == "." || name == ".."
-		if refused {
+		if rejected {
 			lost += want
 			want = 0
 		}

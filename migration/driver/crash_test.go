@@ -53,7 +53,7 @@ func (w *world) step(e driver.Event) {
 			w.actions = append(w.actions, effect)
 		case driver.RetryIn:
 			w.retry = &driver.Retry{Epoch: effect.Epoch}
-		case driver.Tell:
+		case driver.Publish:
 			if w.log.State != driver.Migration || effect.Offset > w.zk.Migration.Offset {
 				w.t.Fatalf("offset %d was published to brokers, but ZooKeeper is at %d", effect.Offset, w.zk.Migration.Offset)
 			}
@@ -90,7 +90,7 @@ func (w *world) execute(a driver.Action) {
 }
 
 func (w *world) writes(k driver.ActionKind) []func() {
-	if k != driver.Look && k != driver.Claim && (w.zk.Controller.KRaftEpoch != w.epoch || w.zk.Migration.ControllerEpoch != w.epoch) {
+	if k != driver.ReadState && k != driver.Claim && (w.zk.Controller.KRaftEpoch != w.epoch || w.zk.Migration.ControllerEpoch != w.epoch) {
 		w.t.Fatalf("%v at epoch %d without a claim: %+v", k, w.epoch, w.zk)
 	}
 	switch k {

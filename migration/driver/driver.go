@@ -137,7 +137,7 @@ func (d *Driver) done(e Done) []Effect {
 	if d.state == KRaft {
 		return nil
 	}
-	if e.Rival {
+	if e.ClaimLost {
 		d.stop("another controller has claimed ZooKeeper: stop whichever of the two should not control this cluster, then resume this migration")
 		return nil
 	}
@@ -156,7 +156,7 @@ func (d *Driver) done(e Done) []Effect {
 	case Syncing, DualWrite:
 		d.written = e.Written
 		d.state, d.retry = DualWrite, 0
-		return append([]Effect{Tell{Offset: e.Written}}, d.next()...)
+		return append([]Effect{Publish{Offset: e.Written}}, d.next()...)
 	}
 	d.retry = 0
 	return d.next()
@@ -176,7 +176,7 @@ func (d *Driver) next() []Effect {
 		return nil
 	}
 	if d.rollbackRequested {
-		return d.act(RollingBack, GiveBack)
+		return d.act(RollingBack, Release)
 	}
 	if !d.claimed {
 		return d.advanceToClaim()
@@ -213,7 +213,7 @@ func (d *Driver) advanceToClaim() []Effect {
 		return nil
 	}
 	if !d.zookeeperRead {
-		return d.act(look, Look)
+		return d.act(look, ReadState)
 	}
 	d.state = WaitForBrokers
 	if reason := d.contradiction(); reason != "" {
@@ -272,7 +272,7 @@ func (d *Driver) awaited() []kafka.BrokerID {
 
 func (d *Driver) act(s State, k ActionKind) []Effect {
 	d.state, d.busy = s, true
-	return []Effect{Action{Kind: k, Epoch: d.epoch, Over: d.force}}
+	return []Effect{Action{Kind: k, Epoch: d.epoch, Force: d.force}}
 }
 
 func (d *Driver) retryAfter(after time.Duration) []Effect {

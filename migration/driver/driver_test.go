@@ -40,26 +40,26 @@ func TestMigration(t *testing.T) {
 	}{
 		{driver.Elected{Epoch: 7}, nil, driver.Status{State: driver.WaitForQuorum}},
 		{driver.Committed{Log: pre}, nil, driver.Status{State: driver.WaitForQuorum, Controllers: []kafka.NodeID{3002}}},
-		{driver.Committed{Log: two}, action(driver.Look), driver.Status{State: driver.WaitForBrokers}},
+		{driver.Committed{Log: two}, action(driver.ReadState), driver.Status{State: driver.WaitForBrokers}},
 		{driver.Done{Epoch: 7, Log: two, ZooKeeper: zk}, []driver.Effect{driver.RetryIn{After: 500 * time.Millisecond, Epoch: 7}},
 			driver.Status{State: driver.WaitForBrokers, Brokers: []kafka.BrokerID{3}}},
 		{driver.Committed{Log: ready(driver.PreMigration, 256)}, nil, driver.Status{State: driver.WaitForBrokers}},
-		{driver.Retry{Epoch: 7}, action(driver.Look), driver.Status{State: driver.WaitForBrokers}},
+		{driver.Retry{Epoch: 7}, action(driver.ReadState), driver.Status{State: driver.WaitForBrokers}},
 		{driver.Done{Epoch: 7, Log: ready(driver.PreMigration, 256), ZooKeeper: zk}, action(driver.Claim), driver.Status{State: driver.BecomeController}},
 		{driver.Done{Epoch: 7, Failed: true}, []driver.Effect{driver.RetryIn{After: 100 * time.Millisecond, Epoch: 7}},
 			driver.Status{State: driver.BecomeController}},
-		{driver.Retry{Epoch: 7}, action(driver.Look), driver.Status{State: driver.WaitForBrokers}},
+		{driver.Retry{Epoch: 7}, action(driver.ReadState), driver.Status{State: driver.WaitForBrokers}},
 		{driver.Done{Epoch: 7, ZooKeeper: zk}, action(driver.Claim), driver.Status{State: driver.BecomeController}},
 		{driver.Done{Epoch: 7}, action(driver.Copy), driver.Status{State: driver.Copying}},
-		{driver.Done{Epoch: 6, Failed: true, Rival: true}, nil, driver.Status{State: driver.Copying}}, // from an earlier epoch
+		{driver.Done{Epoch: 6, Failed: true, ClaimLost: true}, nil, driver.Status{State: driver.Copying}}, // from an earlier epoch
 		{driver.Done{Epoch: 7, Log: ready(driver.Migration, 325)}, action(driver.Mirror), driver.Status{State: driver.Syncing}},
 		{driver.Committed{Log: ready(driver.Migration, 327)}, nil, driver.Status{State: driver.Syncing}},
-		{driver.Done{Epoch: 7, Written: 325}, append([]driver.Effect{driver.Tell{Offset: 325}}, action(driver.Mirror)...),
+		{driver.Done{Epoch: 7, Written: 325}, append([]driver.Effect{driver.Publish{Offset: 325}}, action(driver.Mirror)...),
 			driver.Status{State: driver.DualWrite, Lag: 2}},
-		{driver.Done{Epoch: 7, Written: 327}, []driver.Effect{driver.Tell{Offset: 327}}, driver.Status{State: driver.DualWrite}},
+		{driver.Done{Epoch: 7, Written: 327}, []driver.Effect{driver.Publish{Offset: 327}}, driver.Status{State: driver.DualWrite}},
 		{driver.Committed{Log: ready(driver.Migration, 328)}, action(driver.Mirror), driver.Status{State: driver.DualWrite, Lag: 1}},
 		{driver.Committed{Log: ready(driver.PostMigration, 1240)}, nil, driver.Status{State: driver.KRaft}},
-		{driver.Done{Epoch: 7, Failed: true, Rival: true}, nil, driver.Status{State: driver.KRaft}},
+		{driver.Done{Epoch: 7, Failed: true, ClaimLost: true}, nil, driver.Status{State: driver.KRaft}},
 		{driver.Deposed{}, nil, driver.Status{State: driver.Inactive}},
 	} {
 		if got := d.Step(s.event); !reflect.DeepEqual(got, s.want) {
@@ -114,7 +114,7 @@ func TestStopsAfterLosingClaim(t *testing.T) {
 	zk := driver.ZooKeeper{Migration: copied, HasController: true, Controller: byKRaft}
 	d.Step(driver.Done{Epoch: 7, ZooKeeper: zk})
 	d.Step(driver.Done{Epoch: 7})
-	if got := d.Step(driver.Done{Epoch: 7, Failed: true, Rival: true}); got != nil || d.Status().State != driver.Stopped {
+	if got := d.Step(driver.Done{Epoch: 7, Failed: true, ClaimLost: true}); got != nil || d.Status().State != driver.Stopped {
 		t.Fatalf("got effects %+v in state %v, want none in Stopped", got, d.Status().State)
 	}
 	if got := d.Step(driver.Committed{Log: ready(driver.Migration, 401)}); got != nil {
@@ -126,7 +126,7 @@ func TestStopsAfterLosingClaim(t *testing.T) {
 		t.Fatalf("unexpected status after reelection: %+v", s)
 	}
 	// The operator, aware of the other controller, requests a rollback.
-	force := []driver.Effect{driver.Action{Kind: driver.GiveBack, Epoch: 7, Over: true}}
+	force := []driver.Effect{driver.Action{Kind: driver.Release, Epoch: 7, Force: true}}
 	if got := stopped.Step(driver.RollBack{Epoch: 7}); !reflect.DeepEqual(got, force) || stopped.Status().State != driver.RollingBack {
 		t.Fatalf("rollback: got effects %+v with status %+v", got, stopped.Status())
 	}
@@ -156,13 +156,13 @@ func TestRollBack(t *testing.T) {
 		if got := d.Step(driver.RollBack{Epoch: 6}); len(got) > 0 {
 			t.Errorf("%s: rollback from another epoch returned %v", name, got)
 		}
-		if got := d.Step(driver.RollBack{Epoch: 7}); !reflect.DeepEqual(got, action(driver.GiveBack)) {
+		if got := d.Step(driver.RollBack{Epoch: 7}); !reflect.DeepEqual(got, action(driver.Release)) {
 			t.Errorf("%s: %v", name, got)
 		}
 		if got := d.Step(driver.Done{Epoch: 7, Failed: true}); len(got) != 1 {
 			t.Errorf("%s: after a failure: got %v, want one effect", name, got)
 		}
-		if got := d.Step(driver.Retry{Epoch: 7}); !reflect.DeepEqual(got, action(driver.GiveBack)) {
+		if got := d.Step(driver.Retry{Epoch: 7}); !reflect.DeepEqual(got, action(driver.Release)) {
 			t.Errorf("%s: retry: got %v", name, got)
 		}
 		d.Step(driver.Committed{Log: ready(driver.None, 900)})
@@ -186,9 +186,9 @@ func TestClaimWaitsForTheCommand(t *testing.T) {
 		state driver.State
 	}
 	begin := []step{
-		{driver.Elected{Epoch: 7, OnCommand: true}, action(driver.Look), driver.WaitForBrokers},
+		{driver.Elected{Epoch: 7, OnCommand: true}, action(driver.ReadState), driver.WaitForBrokers},
 		{driver.Done{Epoch: 7, ZooKeeper: free}, again, driver.WaitForStart},
-		{driver.Retry{Epoch: 7}, action(driver.Look), driver.WaitForStart},
+		{driver.Retry{Epoch: 7}, action(driver.ReadState), driver.WaitForStart},
 	}
 	for name, steps := range map[string][]step{
 		"start during a poll": {
@@ -198,25 +198,25 @@ func TestClaimWaitsForTheCommand(t *testing.T) {
 		},
 		"start between polls": {
 			{driver.Done{Epoch: 7, ZooKeeper: free}, again, driver.WaitForStart},
-			{driver.Start{Epoch: 7}, action(driver.Look), driver.WaitForStart},
+			{driver.Start{Epoch: 7}, action(driver.ReadState), driver.WaitForStart},
 			{driver.Done{Epoch: 7, Failed: true}, []driver.Effect{driver.RetryIn{After: 100 * time.Millisecond, Epoch: 7}}, driver.WaitForStart},
-			{driver.Retry{Epoch: 7}, action(driver.Look), driver.WaitForStart},
+			{driver.Retry{Epoch: 7}, action(driver.ReadState), driver.WaitForStart},
 			{driver.Done{Epoch: 7, ZooKeeper: free}, action(driver.Claim), driver.BecomeController},
 		},
 		"new broker appears": {
 			{driver.Done{Epoch: 7, ZooKeeper: more}, again, driver.WaitForBrokers},
 			{driver.Start{Epoch: 7}, nil, driver.WaitForBrokers},
-			{driver.Retry{Epoch: 7}, action(driver.Look), driver.WaitForBrokers},
+			{driver.Retry{Epoch: 7}, action(driver.ReadState), driver.WaitForBrokers},
 			{driver.Done{Epoch: 7, ZooKeeper: more}, again, driver.WaitForBrokers},
 		},
 		"already claimed by another controller": {
 			{driver.Deposed{}, nil, driver.Inactive},
-			{driver.Elected{Epoch: 9, OnCommand: true}, []driver.Effect{driver.Action{Kind: driver.Look, Epoch: 9}}, driver.WaitForBrokers},
+			{driver.Elected{Epoch: 9, OnCommand: true}, []driver.Effect{driver.Action{Kind: driver.ReadState, Epoch: 9}}, driver.WaitForBrokers},
 			{driver.Done{Epoch: 9, ZooKeeper: held}, []driver.Effect{driver.Action{Kind: driver.Claim, Epoch: 9}}, driver.BecomeController},
 		},
 		"rollback": {
 			{driver.RollBack{Epoch: 7}, nil, driver.WaitForStart},
-			{driver.Done{Epoch: 7, ZooKeeper: free}, action(driver.GiveBack), driver.RollingBack},
+			{driver.Done{Epoch: 7, ZooKeeper: free}, action(driver.Release), driver.RollingBack},
 		},
 	} {
 		var d driver.Driver

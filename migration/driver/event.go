@@ -77,11 +77,11 @@ type RollBack struct{ Epoch kafka.LeaderEpoch }
 type Done struct {
 	Epoch  kafka.LeaderEpoch // epoch of the Action
 	Failed bool
-	// Rival is true if the action failed because another controller has claimed ZooKeeper. This controller may claim it again only after the next
+	// ClaimLost is true if the action failed because another controller has claimed ZooKeeper. This controller may claim it again only after the next
 	// Elected event.
-	Rival     bool
+	ClaimLost bool
 	Log       Log
-	ZooKeeper ZooKeeper    // result of Look
+	ZooKeeper ZooKeeper    // result of ReadState
 	Written   kafka.Offset // result of Mirror: offset of the image that ZooKeeper now holds
 }
 
@@ -100,9 +100,9 @@ type Effect interface{ effect() }
 type Action struct {
 	Kind  ActionKind
 	Epoch kafka.LeaderEpoch
-	// Over applies to GiveBack and is true if the migration was Stopped. The rollback then overrides the claim of any other KRaft controller, regardless
+	// Force applies to Release and is true if the migration was Stopped. The rollback then overrides the claim of any other KRaft controller, regardless
 	// of its epoch.
-	Over bool
+	Force bool
 }
 
 // ActionKind is the type of an Action.
@@ -110,14 +110,14 @@ type ActionKind int8
 
 // The action kinds.
 const (
-	Look   ActionKind = iota // read the migration state from ZooKeeper
-	Claim                    // write /controller and /migration; see zk.Client.Claim
-	Abort                    // abort the open metadata transaction
-	Copy                     // read ZooKeeper and commit the migration transaction, which ends in MIGRATION
-	Mirror                   // write the latest image to ZooKeeper; see mirror.Mirror.Apply
-	// GiveBack performs a rollback. In order, it stops changes to the metadata log, writes the remaining changes to ZooKeeper, returns control of
+	ReadState ActionKind = iota // read the migration state from ZooKeeper
+	Claim                       // write /controller and /migration; see zk.Client.Claim
+	Abort                       // abort the open metadata transaction
+	Copy                        // read ZooKeeper and commit the migration transaction, which ends in MIGRATION
+	Mirror                      // write the latest image to ZooKeeper; see mirror.Mirror.Apply
+	// Release performs a rollback. In order, it stops changes to the metadata log, writes the remaining changes to ZooKeeper, returns control of
 	// ZooKeeper to the brokers, and sets the log state to None.
-	GiveBack
+	Release
 )
 
 // String returns the name of the kind.
@@ -125,8 +125,8 @@ func (k ActionKind) String() string {
 	return [...]string{"look", "claim", "abort", "copy", "mirror", "give back"}[k]
 }
 
-// Tell sends the latest image that has been written to ZooKeeper to the brokers in ZooKeeper mode (zkbroker.Sender.Publish). It has no result.
-type Tell struct{ Offset kafka.Offset }
+// Publish sends the latest image that has been written to ZooKeeper to the brokers in ZooKeeper mode (zkbroker.Sender.Publish). It has no result.
+type Publish struct{ Offset kafka.Offset }
 
 // RetryIn schedules a Retry, replacing any that is already scheduled.
 type RetryIn struct {
@@ -135,5 +135,5 @@ type RetryIn struct {
 }
 
 func (Action) effect()  {}
-func (Tell) effect()    {}
+func (Publish) effect() {}
 func (RetryIn) effect() {}

@@ -14,9 +14,9 @@ import (
 
 // The kinds of differences.
 const (
-	Missing  = "missing"   // present before, but absent now
-	Changed  = "changed"   // present in both, with different values
-	WentBack = "went back" // a monotonic epoch, offset or ID has decreased
+	Missing   = "missing"   // present before, but absent now
+	Changed   = "changed"   // present in both, with different values
+	Regressed = "went back" // a monotonic epoch, offset or ID has decreased
 )
 
 // Difference describes one metadata item that differs. Secrets are redacted.
@@ -72,7 +72,7 @@ func (c *Comparison) compare(was, is item, ok bool) {
 		c.differ(Changed, was, is)
 	case is.counter < was.counter || is.counter2 < was.counter2:
 		was.value, is.value = was.formatCounters(), is.formatCounters()
-		c.differ(WentBack, was, is)
+		c.differ(Regressed, was, is)
 	}
 }
 

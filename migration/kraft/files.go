@@ -81,7 +81,7 @@ func defaultLines(f *Facts, c *Controller) []string {
 func kept(f *Facts, c *Controller) []string {
 	values := maps.Clone(c.Static)
 	maps.Copy(values, fromJAASFile(c.Static))
-	maps.Copy(values, f.AmongBrokers(c.Static))
+	maps.Copy(values, f.InterBrokerProperties(c.Static))
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		if effect, err := checkLine(key, values[key]); effect && err == nil && !replaced(key) {
@@ -105,7 +105,7 @@ func fromJAASFile(file map[string]string) map[string]string {
 	found := map[string]string{}
 	for name := range strings.SplitSeq(file["controller.listener.names"], ",") {
 		name = strings.TrimSpace(name)
-		if !strings.HasPrefix(migration.Spoken(file, name), "SASL_") {
+		if !strings.HasPrefix(migration.ListenerProtocol(file, name), "SASL_") {
 			continue
 		}
 		own := "listener.name." + strings.ToLower(name) + "."

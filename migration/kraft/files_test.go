@@ -30,7 +30,7 @@ func securedFacts(t *testing.T, more ...record.Record) *Facts {
 			"num.network.threads": "8", "zookeeper.connect": "gone:2181",
 		}
 	}
-	b := &f.Asked.Brokers[0]
+	b := &f.ClusterFacts.Brokers[0]
 	b.Configs = map[string]string{"inter.broker.listener.name": "INSIDE", "listener.security.protocol.map": "INSIDE:SASL_SSL,QUORUM:SASL_SSL",
 		"sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512", "listeners": "INSIDE://:9091", "sasl.enabled.mechanisms": "SCRAM-SHA-512"}
 	return f

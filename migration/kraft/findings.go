@@ -71,8 +71,8 @@ func checkBrokers(f *Facts) []migration.Finding {
 				Do:   "start the broker, or remove it with kafka-cluster.sh unregister"})
 		}
 	}
-	for i := range f.Asked.Brokers {
-		if b := &f.Asked.Brokers[i]; b.Err != nil {
+	for i := range f.ClusterFacts.Brokers {
+		if b := &f.ClusterFacts.Brokers[i]; b.Err != nil {
 			out = append(out, migration.Finding{Check: "broker-unreachable", Severity: migration.Later,
 				Text: fmt.Sprintf("cannot query broker %d: %v", b.ID, b.Err), Do: "set --bootstrap-server to a listener that is reachable from this host"})
 		}
@@ -100,17 +100,18 @@ func checkInFlight(f *Facts) []migration.Finding {
 	var out []migration.Finding
 	if len(moving) > 0 {
 		out = append(out, migration.Finding{Check: "reassignment", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions are being reassigned (%s): the reassignment continues under the new controllers", len(moving), migration.Listed(moving)),
-			Do:   "consider waiting for the reassignment to complete"})
+			Text: fmt.Sprintf("%d partitions are being reassigned (%s): the reassignment continues under the new controllers", len(moving),
+				migration.FormatList(moving)),
+			Do: "consider waiting for the reassignment to complete"})
 	}
 	if len(behind) > 0 {
 		out = append(out, migration.Finding{Check: "under-replicated", Severity: migration.Note,
 			Text: fmt.Sprintf("%d partitions are under-replicated (%s): no new leader can be elected for them while there is no active controller",
-				len(behind), migration.Listed(behind)), Do: "wait until all replicas are in sync"})
+				len(behind), migration.FormatList(behind)), Do: "wait until all replicas are in sync"})
 	}
 	if len(leaderless) > 0 {
 		out = append(out, migration.Finding{Check: "offline", Severity: migration.Note,
-			Text: fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), migration.Listed(leaderless)), Do: "bring their brokers back online first"})
+			Text: fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), migration.FormatList(leaderless)), Do: "bring their brokers back online first"})
 	}
 	return out
 }
@@ -133,7 +134,7 @@ func checkSecrets(f *Facts) []migration.Finding {
 		return nil
 	}
 	return []migration.Finding{{Check: "passwords", Severity: migration.Note, Text: fmt.Sprintf("%d dynamic broker configs are passwords (%s): they remain in "+
-		"clear text in the metadata log and its snapshots on every node", len(keys), migration.Listed(keys)),
+		"clear text in the metadata log and its snapshots on every node", len(keys), migration.FormatList(keys)),
 		Do: "restrict access to the old and new metadata directories, or move these values to the brokers' config files"}}
 }
 

@@ -16,7 +16,7 @@ import (
 // checkFiles reports configs of the old controllers that the new controllers do not support.
 func checkFiles(f *Facts) []migration.Finding {
 	var out []migration.Finding
-	refused, why := map[string][]kafka.NodeID{}, map[string]error{}
+	rejected, why := map[string][]kafka.NodeID{}, map[string]error{}
 	for _, c := range f.Controllers {
 		if c.Err != nil {
 			out = append(out, migration.Finding{Check: "controller-settings", Severity: migration.Note,
@@ -29,13 +29,13 @@ func checkFiles(f *Facts) []migration.Finding {
 				continue
 			}
 			if _, err := checkLine(key, value); err != nil {
-				refused[key], why[key] = append(refused[key], c.ID), err
+				rejected[key], why[key] = append(rejected[key], c.ID), err
 			}
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(refused)) {
+	for _, key := range slices.Sorted(maps.Keys(rejected)) {
 		finding := migration.Finding{Check: "controller-config", Severity: migration.Blocker,
-			Text: fmt.Sprintf("%s (controller %s): %v", key, migration.Listed(refused[key]), why[key]),
+			Text: fmt.Sprintf("%s (controller %s): %v", key, migration.FormatList(rejected[key]), why[key]),
 			Do:   "the config is omitted below; check the effect of removing it, then ignore this finding with --allow controller-config"}
 		if _, known := config.Lookup(config.ScopeNode, key); !known && !strings.HasPrefix(key, "listener.name.") {
 			finding.Severity, finding.Do = migration.Note, "the config is omitted below; check whether a plugin reads it"
@@ -55,7 +55,7 @@ func checkNodePrincipals(f *Facts) []migration.Finding {
 	file := f.Controllers[i].Static
 	listener, _, _ := strings.Cut(file["controller.listener.names"], ",")
 	everyone, set := file["allow.everyone.if.no.acl.found"] // the value is usually withheld
-	if file["authorizer.class.name"] == "" || !set || everyone == "false" || migration.Spoken(file, listener) == "PLAINTEXT" {
+	if file["authorizer.class.name"] == "" || !set || everyone == "false" || migration.ListenerProtocol(file, listener) == "PLAINTEXT" {
 		return nil
 	}
 	finding := migration.Finding{Check: "node-principals", Severity: migration.Note,

@@ -155,7 +155,7 @@ func TestProducerIDs(t *testing.T) {
 		return imageOf(t, at, &record.ProducerIDsRecord{BrokerID: 1, BrokerEpoch: 1, NextProducerID: next})
 	}
 	if got := Compare(upTo(2000), upTo(1000), isSecret); len(got.Differences) != 1 ||
-		got.Differences[0] != (Difference{WentBack, "/producer-ids/nextProducerId", "2000", "1000"}) {
+		got.Differences[0] != (Difference{Regressed, "/producer-ids/nextProducerId", "2000", "1000"}) {
 		t.Errorf("%+v", got.Differences)
 	}
 	if got := Compare(upTo(1000), upTo(2000), isSecret); !got.Equal() {
@@ -181,7 +181,7 @@ func facts(t *testing.T, more ...record.Record) *Facts {
 		ClusterID: "id", KRaftVersion: 1, Image: imageOf(t, image.Position{Offset: 70, Epoch: 4}, append(sample(), more...)...),
 		Controllers: []Controller{{ID: 1, Address: "c1:9093"}, {ID: 2, Address: "c2:9093"}, {ID: 3, Address: "c3:9093"}},
 	}
-	f.Asked.Brokers = []migration.BrokerFacts{{ID: 11, Version: "v4.3", Configs: map[string]string{}, Static: map[string]string{"node.id": "11",
+	f.ClusterFacts.Brokers = []migration.BrokerFacts{{ID: 11, Version: "v4.3", Configs: map[string]string{}, Static: map[string]string{"node.id": "11",
 		"process.roles": "broker", "listeners": "PLAINTEXT://:9092", "controller.quorum.bootstrap.servers": "c1:9093"}}}
 	return f
 }
@@ -210,7 +210,7 @@ func TestFindingsAreReported(t *testing.T) {
 			Features: []record.FeatureRange{{Name: image.FeatureMetadataVersion, MaxSupportedVersion: int16(image.MV39IV0) - 1}}}},
 			"release", migration.Blocker, "broker 12"},
 		{"fenced broker", nil, []record.Record{&record.FenceBrokerRecord{ID: 11, Epoch: 40}}, "fenced", migration.Note, "broker 11"},
-		{"unreachable broker", func(f *Facts) { f.Asked.Brokers[0].Err = errors.New("refused") }, nil, "broker-unreachable",
+		{"unreachable broker", func(f *Facts) { f.ClusterFacts.Brokers[0].Err = errors.New("refused") }, nil, "broker-unreachable",
 			migration.Later, "refused"},
 		{"reassignment", nil, []record.Record{&record.PartitionChangeRecord{TopicID: topic, Leader: -2, LeaderRecoveryState: -1,
 			Replicas: []kafka.BrokerID{11, 12, 13}, AddingReplicas: []kafka.BrokerID{13}}}, "reassignment", migration.Note, "orders-0"},
@@ -221,11 +221,11 @@ func TestFindingsAreReported(t *testing.T) {
 		{"remote storage", nil, []record.Record{&record.ConfigRecord{ResourceType: int8(image.ResourceTopic), ResourceName: "orders",
 			Name: "remote.storage.enable", Value: text("true")}}, "remote-storage", migration.Later, "orders"},
 		{"unsupported SASL mechanism", func(f *Facts) {
-			f.Asked.Brokers[0].Configs = map[string]string{"listeners": "PLAINTEXT://:9092,TLS://:9094",
+			f.ClusterFacts.Brokers[0].Configs = map[string]string{"listeners": "PLAINTEXT://:9092,TLS://:9094",
 				"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,TLS:SASL_SSL", "sasl.enabled.mechanisms": "OTHER"}
 		}, nil, "kvorum-listener", migration.Later, "TLS"},
 		{"custom authorizer", func(f *Facts) {
-			f.Asked.Brokers[0].Static["authorizer.class.name"] = "com.example.Ranger"
+			f.ClusterFacts.Brokers[0].Static["authorizer.class.name"] = "com.example.Ranger"
 		}, nil, "kvorum-authorizer", migration.Later, "authorizer.class.name"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -20,7 +20,7 @@ type Facts struct {
 	Image        *image.Image
 	KRaftVersion int16
 	ReadTime     time.Duration
-	migration.Asked
+	migration.ClusterFacts
 }
 
 // Controller is a voter in the quorum.
@@ -80,9 +80,9 @@ func NewPlan(f *Facts) *Plan {
 	}
 }
 
-// Stops returns the findings that block the migration. See migration.Stops.
+// Stops returns the findings that block the migration. See migration.BlockingFindings.
 func (p *Plan) Stops(toBrokers bool, allowed []string) []migration.Finding {
-	return migration.Stops(p.Findings, toBrokers, allowed)
+	return migration.BlockingFindings(p.Findings, toBrokers, allowed)
 }
 
 func brokers(f *Facts) []Broker {
@@ -100,8 +100,8 @@ func brokers(f *Facts) []Broker {
 		if len(b.Endpoints) > 0 {
 			row.Address = b.Endpoints[0].At().String()
 		}
-		if i := slices.IndexFunc(f.Asked.Brokers, func(x migration.BrokerFacts) bool { return x.ID == b.ID }); i >= 0 {
-			row.Version = f.Asked.Brokers[i].Version
+		if i := slices.IndexFunc(f.ClusterFacts.Brokers, func(x migration.BrokerFacts) bool { return x.ID == b.ID }); i >= 0 {
+			row.Version = f.ClusterFacts.Brokers[i].Version
 		}
 		out = append(out, row)
 	}

@@ -41,7 +41,7 @@ func steps(f *Facts) []migration.Step {
 func secured(f *Facts) bool {
 	return slices.ContainsFunc(f.Controllers, func(c Controller) bool {
 		first, _, _ := strings.Cut(c.Static["controller.listener.names"], ",")
-		return first != "" && migration.Spoken(c.Static, first) != "PLAINTEXT"
+		return first != "" && migration.ListenerProtocol(c.Static, first) != "PLAINTEXT"
 	})
 }
 

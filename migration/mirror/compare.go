@@ -83,9 +83,9 @@ func Compare(tree *znode.Tree, im *image.Image, secret string) Comparison {
 	return out
 }
 
-// Unheld lists the metadata in an image that dual write cannot store in ZooKeeper: items that have no znode representation, and znodes above the
+// Unmirrored lists the metadata in an image that dual write cannot store in ZooKeeper: items that have no znode representation, and znodes above the
 // default size limit that ZooKeeper has not accepted. It skips passwords if secret is "".
-func Unheld(tree *znode.Tree, im *image.Image, secret string) (out []string) {
+func Unmirrored(tree *znode.Tree, im *image.Image, secret string) (out []string) {
 	wanted := convert.All(im, convert.WriteOptions{Secret: secret, Random: random})
 	for _, p := range wanted.Problems {
 		if p.Severity == znode.Orphan || secret != "" {
@@ -93,7 +93,7 @@ func Unheld(tree *znode.Tree, im *image.Image, secret string) (out []string) {
 		}
 	}
 	for _, n := range wanted.Nodes {
-		if have, _ := tree.Get(n.Path); len(n.Data) > zk.DefaultNode && len(have.Data) <= zk.DefaultNode {
+		if have, _ := tree.Get(n.Path); len(n.Data) > zk.DefaultMaxNodeBytes && len(have.Data) <= zk.DefaultMaxNodeBytes {
 			out = append(out,
 				fmt.Sprintf("%s: ZooKeeper rejected the znode of %d bytes: raise jute.maxbuffer on the ZooKeeper servers and the brokers", n.Path, len(n.Data)))
 		}
@@ -150,12 +150,12 @@ func (c *comparer) extra(path string) {
 
 // canonical returns the canonical form of data, without and with secrets redacted.
 func (c *comparer) canonical(path string, data []byte) (text, shown string) {
-	text, err := convert.Meaning(path, data, c.secret, false)
+	text, err := convert.Canonical(path, data, c.secret, false)
 	if err != nil {
 		text = "cannot be parsed: " + err.Error()
 		return text, text
 	}
-	shown, _ = convert.Meaning(path, data, c.secret, true) // cannot fail, because the first call succeeded
+	shown, _ = convert.Canonical(path, data, c.secret, true) // cannot fail, because the first call succeeded
 	return text, shown
 }
 

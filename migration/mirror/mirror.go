@@ -40,8 +40,8 @@ type Config struct {
 	// Read is a tree that Client.Read returned after the claim, for use by the first reconciliation. If it is nil, the Mirror reads ZooKeeper itself.
 	// The Mirror modifies the tree and releases it after that reconciliation.
 	Read *znode.Tree
-	// Waits, if not nil, is called with each connection error while Apply waits for ZooKeeper.
-	Waits func(err error)
+	// OnWait, if not nil, is called with each connection error while Apply waits for ZooKeeper.
+	OnWait func(err error)
 }
 
 // Mirror writes images to ZooKeeper. It is not safe for concurrent use.
@@ -118,7 +118,7 @@ func (m *Mirror) Apply(ctx context.Context, im *image.Image) (Report, error) {
 			if errors.Is(err, zk.ErrDeposed) {
 				deposedRetries++
 			}
-			clock.Rest(ctx, reconnectBackoff)
+			clock.Sleep(ctx, reconnectBackoff)
 			if err = m.refence(ctx); err == nil {
 				continue
 			}
@@ -130,8 +130,8 @@ func (m *Mirror) Apply(ctx context.Context, im *image.Image) (Report, error) {
 
 // recordTooLarge records a znode that ZooKeeper rejected.
 func (m *Mirror) recordTooLarge(e *zk.TooLargeError) {
-	if m.config.Waits != nil {
-		m.config.Waits(e)
+	if m.config.OnWait != nil {
+		m.config.OnWait(e)
 	}
 	if m.large == nil {
 		m.large = map[string]tooLarge{}
@@ -176,10 +176,10 @@ func (m *Mirror) refence(ctx context.Context) error {
 		if err == nil || !zk.Lost(err) {
 			return err
 		}
-		if m.config.Waits != nil {
-			m.config.Waits(err)
+		if m.config.OnWait != nil {
+			m.config.OnWait(err)
 		}
-		if !clock.Rest(ctx, reconnectBackoff) {
+		if !clock.Sleep(ctx, reconnectBackoff) {
 			return errors.Join(context.Cause(ctx), err)
 		}
 	}

@@ -22,7 +22,7 @@ import (
 
 // readState reads the current controller and the brokers from ZooKeeper.
 func (t *term) readState(ctx context.Context, done *driver.Done) error {
-	tree, err := t.client.Look(ctx)
+	tree, err := t.client.ReadClusterState(ctx)
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (t *term) checkBrokerAccess(ctx context.Context, im *image.Image) error {
 		if !b.IsMigratingZkBroker {
 			continue
 		}
-		if err := zkbroker.CanSpeak(ctx, c, b); err != nil {
+		if err := zkbroker.CheckAccess(ctx, c, b); err != nil {
 			return fmt.Errorf("not claiming ZooKeeper: %w", err)
 		}
 	}
@@ -106,7 +106,7 @@ func (t *term) checkBrokerAccess(ctx context.Context, im *image.Image) error {
 // acquire claims ZooKeeper with a /controller_epoch of at least floor. If force is true, it overrides a claim with a higher KRaft epoch.
 func (t *term) acquire(ctx context.Context, floor kafka.LeaderEpoch, force bool) error {
 	r := t.runner
-	fence, err := t.client.Claim(ctx, zk.Claim{ID: r.config.Node, Epoch: t.epoch, NowMs: r.config.Clock.Now().UnixMilli(), Floor: floor, Over: force})
+	fence, err := t.client.Claim(ctx, zk.Claim{ID: r.config.Node, Epoch: t.epoch, NowMs: r.config.Clock.Now().UnixMilli(), Floor: floor, Force: force})
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (t *term) acquire(ctx context.Context, floor kafka.LeaderEpoch, force bool)
 // senderConfig returns the configuration for sending requests to brokers with the given /controller_epoch.
 func (r *Runner) senderConfig(epoch int32) zkbroker.Config {
 	return zkbroker.Config{
-		Head: control.Head{Controller: r.config.Node, ControllerEpoch: epoch, Listener: r.config.Listener}, Dial: r.config.Dial, Log: r.config.Log,
+		Header: control.Header{Controller: r.config.Node, ControllerEpoch: epoch, Listener: r.config.Listener}, Dial: r.config.Dial, Log: r.config.Log,
 	}
 }
 
@@ -213,7 +213,7 @@ func (t *term) write(ctx context.Context, done *driver.Done) error {
 		panic(fmt.Sprintf("run: attempt to write an image in migration state %d to ZooKeeper", state)) // the write would delete all metadata
 	}
 	if t.mirror == nil {
-		t.mirror = mirror.New(mirror.Config{Client: t.client, Fence: t.fence, Secret: t.runner.config.Secret, Read: t.read, Waits: t.reportWaiting})
+		t.mirror = mirror.New(mirror.Config{Client: t.client, Fence: t.fence, Secret: t.runner.config.Secret, Read: t.read, OnWait: t.reportWaiting})
 		t.read = nil
 	}
 	report, err := t.mirror.Apply(ctx, im)

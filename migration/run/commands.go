@@ -141,7 +141,7 @@ func (r *Runner) until(ctx context.Context, e kafka.LeaderEpoch, minRollbacks in
 //
 // Steps 1 and 2 are skipped if the metadata copy is not committed, because the log then accepts no changes and ZooKeeper has not been written.
 //
-// force is the value of Action.Over.
+// force is the value of Action.Force.
 func (t *term) rollBack(ctx context.Context, force bool) error {
 	copied := t.runner.latestImage().ZkMigrationState() == int8(driver.Migration)
 	if err := t.freeze(ctx, copied); err != nil {
@@ -211,7 +211,7 @@ func (t *term) release(ctx context.Context, copied, force bool) error {
 // cleanUpIfUnclaimed reports whether no KRaft controller holds /controller. In that case it only removes the leftovers of the migration, because the
 // brokers may have changed the metadata since.
 func (t *term) cleanUpIfUnclaimed(ctx context.Context, copied bool) (unclaimed bool, err error) {
-	read, floor := t.client.Look, kafka.NoEpoch
+	read, floor := t.client.ReadClusterState, kafka.NoEpoch
 	if copied { // partition states may contain KRaft epochs
 		read = func(ctx context.Context) (*znode.Tree, error) { return t.client.Read(ctx, nil) }
 	}
@@ -226,5 +226,5 @@ func (t *term) cleanUpIfUnclaimed(ctx context.Context, copied bool) (unclaimed b
 	if copied {
 		floor = highestEpoch(s)
 	}
-	return true, t.client.Leave(ctx, floor)
+	return true, t.client.CleanUp(ctx, floor)
 }

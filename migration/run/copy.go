@@ -23,7 +23,7 @@ const transactionName = "ZK Migration"
 // copy reads ZooKeeper and commits the records in one metadata transaction, whose last batch also sets the state to MIGRATION. The records are not
 // visible until the transaction ends. After an error, the transaction stays open and must be aborted.
 func (t *term) copy(ctx context.Context) error {
-	began := t.runner.config.Clock.Now()
+	start := t.runner.config.Clock.Now()
 	var messages []record.Message
 	err := t.withSession(ctx, func(ctx context.Context) (err error) {
 		_, messages, err = t.convert(ctx)
@@ -54,7 +54,7 @@ func (t *term) copy(ctx context.Context) error {
 		return err
 	}
 	t.runner.config.Log.Info("copied ZooKeeper metadata to the metadata log",
-		"records", len(messages), "took", t.runner.config.Clock.Now().Sub(began).Round(time.Millisecond))
+		"records", len(messages), "took", t.runner.config.Clock.Now().Sub(start).Round(time.Millisecond))
 	return nil
 }
 

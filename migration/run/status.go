@@ -32,8 +32,8 @@ type Status struct {
 	ControllerEpoch int32
 	// Written is the last offset written to ZooKeeper, or -1 if nothing has been written in this epoch.
 	Written kafka.Offset
-	// Told reports how much metadata each broker in ZooKeeper mode has received.
-	Told []zkbroker.Status
+	// BrokerSync reports how much metadata each broker in ZooKeeper mode has received.
+	BrokerSync []zkbroker.Status
 
 	sender    *zkbroker.Sender
 	rollbacks int // number of RollBack calls processed before this status
@@ -56,7 +56,7 @@ func (r *Runner) Status() Status {
 		}
 	}
 	if s.sender != nil {
-		s.Told, s.sender = s.sender.Status(), nil
+		s.BrokerSync, s.sender = s.sender.Status(), nil
 	}
 	return s
 }

@@ -23,7 +23,7 @@ const zooKeeperTimeout = 2 * time.Minute
 type term struct {
 	runner   *Runner
 	epoch    kafka.LeaderEpoch
-	commands chan driver.Effect // at most one Action and one Tell are outstanding
+	commands chan driver.Effect // at most one Action and one Publish are outstanding
 	results  chan driver.Done
 	cancel   context.CancelFunc
 	done     chan struct{}
@@ -62,7 +62,7 @@ func (t *term) run(ctx context.Context) {
 		select {
 		case c := <-t.commands:
 			switch c := c.(type) {
-			case driver.Tell:
+			case driver.Publish:
 				t.sender.Publish(t.written)
 			case driver.Action:
 				done := t.act(ctx, c)
@@ -101,7 +101,7 @@ func (t *term) act(ctx context.Context, a driver.Action) driver.Done {
 	err := t.do(ctx, a, &done)
 	latest, _ := r.committed()
 	done.Log = latest.log()
-	done.Failed, done.Rival = err != nil, errors.Is(err, zk.ErrDeposed)
+	done.Failed, done.ClaimLost = err != nil, errors.Is(err, zk.ErrDeposed)
 	r.updateStatus(t, func(s *Status) {
 		s.Action, s.Err = "", ""
 		if err != nil {
@@ -116,7 +116,7 @@ func (t *term) act(ctx context.Context, a driver.Action) driver.Done {
 
 func (t *term) do(ctx context.Context, a driver.Action, done *driver.Done) error {
 	switch a.Kind {
-	case driver.Look:
+	case driver.ReadState:
 		return t.withSession(ctx, func(ctx context.Context) error { return t.readState(ctx, done) })
 	case driver.Claim:
 		return t.withSession(ctx, t.claim)
@@ -124,8 +124,8 @@ func (t *term) do(ctx context.Context, a driver.Action, done *driver.Done) error
 		return t.abort(ctx)
 	case driver.Copy:
 		return t.copy(ctx)
-	case driver.GiveBack:
-		return t.rollBack(ctx, a.Over)
+	case driver.Release:
+		return t.rollBack(ctx, a.Force)
 	case driver.Mirror:
 		return t.withSession(ctx, func(ctx context.Context) error { return t.write(ctx, done) })
 	}

@@ -18,9 +18,9 @@ type Claim struct {
 	NowMs int64
 	// Floor is the highest controller epoch in any partition state.
 	Floor kafka.LeaderEpoch
-	// Over also takes /controller from a controller with an equal or higher epoch. It is set if the operator has decided that the other controller must
+	// Force also takes /controller from a controller with an equal or higher epoch. It is set if the operator has decided that the other controller must
 	// not continue.
-	Over bool
+	Force bool
 }
 
 // epoch returns the new /controller_epoch. Apache Kafka increments the old value, which may leave it below the KRaft epochs that dual write stores in
@@ -72,7 +72,7 @@ func (z *Client) claimController(ctx context.Context, c Claim) (*Fence, error) {
 			return nil, fmt.Errorf("%s: %w", znode.ControllerPath, err)
 		case holder.ID == c.ID && holder.KRaftEpoch == c.Epoch: // an earlier attempt succeeded, but its response was lost
 			return &Fence{ControllerEpoch: znode.Versioned[int32]{Value: int32(epoch), Version: old.Version}}, nil
-		case holder.KRaftEpoch >= c.Epoch && !c.Over:
+		case holder.KRaftEpoch >= c.Epoch && !c.Force:
 			return nil, fmt.Errorf("%w: controller %d at epoch %d", ErrDeposed, holder.ID, holder.KRaftEpoch)
 		}
 		ops = append(ops, &client.DeleteRequest{Path: z.path(znode.ControllerPath), Version: present.Version})

@@ -11,12 +11,12 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Leave deletes the /migration znode left by a migration, when /controller is absent or held by a broker. If /controller_epoch is below floor, the
-// highest epoch in any partition state, Leave raises it to floor and also deletes /controller. A broker then becomes the controller with an epoch
+// CleanUp deletes the /migration znode left by a migration, when /controller is absent or held by a broker. If /controller_epoch is below floor, the
+// highest epoch in any partition state, CleanUp raises it to floor and also deletes /controller. A broker then becomes the controller with an epoch
 // that allows it to elect leaders. All other znodes belong to the brokers and are not changed.
 //
-// Leave uses one transaction, which is durable when it returns. It returns ErrDeposed if a KRaft controller has claimed ZooKeeper.
-func (z *Client) Leave(ctx context.Context, floor kafka.LeaderEpoch) error {
+// CleanUp uses one transaction, which is durable when it returns. It returns ErrDeposed if a KRaft controller has claimed ZooKeeper.
+func (z *Client) CleanUp(ctx context.Context, floor kafka.LeaderEpoch) error {
 	defer z.closeWhenDone(ctx)()
 	found, err := z.GetAll(ctx, []string{znode.ControllerEpochPath, znode.ControllerPath, znode.MigrationPath})
 	if err != nil {
@@ -36,7 +36,7 @@ func (z *Client) Leave(ctx context.Context, floor kafka.LeaderEpoch) error {
 	return nil
 }
 
-// leaveOps returns the operations for Leave. They are conditional on the version of /controller_epoch, which every claim changes.
+// leaveOps returns the operations for CleanUp. They are conditional on the version of /controller_epoch, which every claim changes.
 func (z *Client) leaveOps(found map[string]znode.Node, floor kafka.LeaderEpoch) ([]any, error) {
 	controller, held := found[znode.ControllerPath]
 	if held {

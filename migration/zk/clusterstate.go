@@ -8,9 +8,9 @@ import (
 	"kvorum/migration/znode"
 )
 
-// Look reads the znodes that identify the cluster's controller and brokers: /cluster/id, /controller, /migration, /brokers/ids and every topic's
+// ReadClusterState reads the znodes that identify the cluster's controller and brokers: /cluster/id, /controller, /migration, /brokers/ids and every topic's
 // assignment, but not the partition states. The driver polls it while waiting for brokers. The client is closed when ctx is done.
-func (z *Client) Look(ctx context.Context) (*znode.Tree, error) {
+func (z *Client) ReadClusterState(ctx context.Context) (*znode.Tree, error) {
 	defer z.closeWhenDone(ctx)()
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxInFlight)

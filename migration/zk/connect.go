@@ -95,8 +95,8 @@ func (z *Client) awaitSession(ctx context.Context, digest string) error {
 	for z.conn.State() != client.StateHasSession {
 		select {
 		case e := <-z.events:
-			refused, err := z.dialer.lastError()
-			if refused {
+			rejected, err := z.dialer.lastError()
+			if rejected {
 				return err
 			}
 			if e.State == client.StateAuthFailed {

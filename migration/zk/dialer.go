@@ -40,14 +40,14 @@ type dialer struct {
 	refused bool // last is an authentication failure, which a retry cannot fix
 }
 
-func (d *dialer) recordError(err error, refused bool) {
+func (d *dialer) recordError(err error, rejected bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.last, d.refused = err, refused
+	d.last, d.refused = err, rejected
 }
 
 // lastError returns the reason that there is no session, or nil if it is unknown.
-func (d *dialer) lastError() (refused bool, err error) {
+func (d *dialer) lastError() (rejected bool, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.refused, d.last
@@ -131,9 +131,9 @@ func (e *saslConn) authenticate() (response []byte, err error) {
 	}
 	if err != nil {
 		var lost net.Error
-		refused := !errors.As(err, &lost) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF)
+		rejected := !errors.As(err, &lost) && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF)
 		err = fmt.Errorf("authenticate to ZooKeeper %s: %w", how, err)
-		e.dialer.recordError(err, refused)
+		e.dialer.recordError(err, rejected)
 	}
 	return response, err
 }

@@ -90,11 +90,11 @@ const challenge = `realm="zk-sasl-md5",nonce="of the server",charset=utf-8,algor
 
 func (f *fake) login(token string) (answer string, code int32) {
 	if f.tickets != nil {
-		answer, _, err := f.tickets.Next([]byte(token))
+		response, _, err := f.tickets.Next([]byte(token))
 		if err != nil {
 			return "", authFailed
 		}
-		return string(answer), 0
+		return string(response), 0
 	}
 	switch fields := directives(token); {
 	case f.users == nil:
@@ -205,7 +205,7 @@ func TestLogin(t *testing.T) {
 	}
 	d := dialer{security: Security{TLS: trusting(other)}}
 	_, err := d.dial("tcp", (&fake{}).start(t, encrypted), time.Minute)
-	if refused, why := d.lastError(); err == nil || why != err || refused || !strings.Contains(err.Error(), "unknown authority") {
+	if rejected, why := d.lastError(); err == nil || why != err || rejected || !strings.Contains(err.Error(), "unknown authority") {
 		t.Errorf("server with an untrusted CA: got %v, recorded %v", err, why)
 	}
 }

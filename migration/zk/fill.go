@@ -35,15 +35,15 @@ func (z *Client) Fill(ctx context.Context, tree *znode.Tree) (created int, err e
 
 // fillWrites returns the znodes to create, parents first.
 func fillWrites(tree *znode.Tree) []znode.Write {
-	made := map[string]bool{"/": true, znode.ControllerPath: true, znode.MigrationPath: true, znode.ClusterIDPath: true}
+	created := map[string]bool{"/": true, znode.ControllerPath: true, znode.MigrationPath: true, znode.ClusterIDPath: true}
 	var writes []znode.Write
 	var add func(path string)
 	add = func(path string) {
 		n, _ := tree.Get(path)
-		if made[path] || n.Ephemeral {
+		if created[path] || n.Ephemeral {
 			return
 		}
-		made[path] = true
+		created[path] = true
 		add(znode.Parent(path))
 		writes = append(writes, znode.Write{Op: znode.Create, Path: path, Data: n.Data})
 	}

@@ -16,8 +16,8 @@ const (
 	// maxOps and maxBytes limit one transaction. ZooKeeper accepts requests of up to 1 MiB (jute.maxbuffer), including paths and headers.
 	maxOps   = 500
 	maxBytes = 512 << 10
-	// DefaultNode is the approximate maximum size of a znode with the default jute.maxbuffer. It is 1 MiB less the overhead of a transaction.
-	DefaultNode = 1<<20 - 4<<10
+	// DefaultMaxNodeBytes is the approximate maximum size of a znode with the default jute.maxbuffer. It is 1 MiB less the overhead of a transaction.
+	DefaultMaxNodeBytes = 1<<20 - 4<<10
 )
 
 // TooLargeError reports that ZooKeeper did not accept a znode because of its size. Servers close the connection in that case without returning an
@@ -42,7 +42,7 @@ func tooLarge(writes []znode.Write, err error) error {
 		return nil
 	}
 	for _, w := range writes {
-		if len(w.Data) > DefaultNode {
+		if len(w.Data) > DefaultMaxNodeBytes {
 			return &TooLargeError{w.Path, len(w.Data), err}
 		}
 	}

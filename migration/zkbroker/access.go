@@ -17,12 +17,12 @@ import (
 
 // link returns the options for connecting to a broker.
 func (c *Config) link() link.Options {
-	return link.Options{Dial: c.Dial, ClientID: strconv.Itoa(int(c.Controller)), Peer: "broker", MaxAnswer: maxResponse}
+	return link.Options{Dial: c.Dial, ClientID: strconv.Itoa(int(c.Controller)), Peer: "broker", MaxResponse: maxResponse}
 }
 
-// CanSpeak returns an error if this controller cannot send control requests to a broker in ZooKeeper mode. If the listener is secured, CanSpeak sends
+// CheckAccess returns an error if this controller cannot send control requests to a broker in ZooKeeper mode. If the listener is secured, CheckAccess sends
 // a probe to check that the broker authenticates and authorizes the controller.
-func CanSpeak(ctx context.Context, c Config, b *image.Broker) error {
+func CheckAccess(ctx context.Context, c Config, b *image.Broker) error {
 	at, ok := b.Endpoint(c.Listener)
 	switch {
 	case !ok:
@@ -30,14 +30,14 @@ func CanSpeak(ctx context.Context, c Config, b *image.Broker) error {
 	case at.Security == kafka.Plaintext:
 		return nil
 	}
-	ctx, cancel := clock.WithPatience(ctx, DefaultTimeout)
+	ctx, cancel := clock.WithIdleTimeout(ctx, DefaultTimeout)
 	defer cancel()
 	conn, err := link.Open(ctx, at, c.link())
 	if err != nil {
 		return fmt.Errorf("broker %d: %w", b.ID, err)
 	}
 	defer conn.Close()
-	response, err := conn.Do(ctx, control.Question(c.Head))
+	response, err := conn.Do(ctx, control.Probe(c.Header))
 	if err != nil {
 		return fmt.Errorf("broker %d: %w", b.ID, err)
 	}

@@ -80,7 +80,7 @@ func (t *brokerLink) catchUp(ctx context.Context) bool {
 			<-ctx.Done() // keeps the status available
 			return false
 		}
-		if !clock.Rest(ctx, backoff) {
+		if !clock.Sleep(ctx, backoff) {
 			return false
 		}
 	}
@@ -90,9 +90,9 @@ func (t *brokerLink) catchUp(ctx context.Context) bool {
 func (t *brokerLink) sendImage(ctx context.Context, im *image.Image) error {
 	var requests []kmsg.Request
 	if t.acked == nil {
-		requests = control.Full(t.sender.config.Head, im, t.broker)
+		requests = control.Full(t.sender.config.Header, im, t.broker)
 	} else {
-		requests = control.Changed(t.sender.config.Head, image.Diff(t.acked, im), t.broker)
+		requests = control.Changed(t.sender.config.Header, image.Diff(t.acked, im), t.broker)
 	}
 	for _, r := range requests {
 		if err := t.send(ctx, im, r); err != nil {
@@ -100,14 +100,14 @@ func (t *brokerLink) sendImage(ctx context.Context, im *image.Image) error {
 		}
 	}
 	t.acked = im
-	t.updateStatus(func(s *Status) { s.Told = im.At().Offset })
+	t.updateStatus(func(s *Status) { s.AckedOffset = im.At().Offset })
 	return nil
 }
 
 // send sends one request and checks the response.
 func (t *brokerLink) send(ctx context.Context, im *image.Image, r kmsg.Request) error {
 	config := &t.sender.config
-	ctx, cancel := clock.WithPatience(ctx, config.Timeout)
+	ctx, cancel := clock.WithIdleTimeout(ctx, config.Timeout)
 	defer cancel()
 	if t.conn == nil {
 		at, ok := im.Broker(t.broker.ID).Endpoint(config.Listener)
@@ -125,20 +125,20 @@ func (t *brokerLink) send(ctx context.Context, im *image.Image, r kmsg.Request) 
 	if err != nil {
 		return err
 	}
-	refused, err := t.checkResponse(r, response)
-	t.updateStatus(func(s *Status) { s.Requests++; s.Refused += int64(refused) })
+	rejected, err := t.checkResponse(r, response)
+	t.updateStatus(func(s *Status) { s.Requests++; s.Refused += int64(rejected) })
 	return err
 }
 
 // checkResponse returns the number of partitions that the broker rejected, and the top-level error. As in Apache Kafka, a rejected partition is not
 // sent again. The broker either has newer state or has a disk failure, which it reports separately.
-func (t *brokerLink) checkResponse(r kmsg.Request, response kmsg.Response) (refused int, err error) {
+func (t *brokerLink) checkResponse(r kmsg.Request, response kmsg.Response) (rejected int, err error) {
 	var code int16
 	refuse := func(topic string, id int32, code int16) {
 		if code == 0 {
 			return
 		}
-		if refused++; refused <= maxLogged {
+		if rejected++; rejected <= maxLogged {
 			t.log().Warn("broker in ZooKeeper mode rejected a partition",
 				"request", kmsg.NameForKey(r.Key()), "topic", topic, "partition", id, "err", errors.Code(code).Err())
 		}
@@ -161,11 +161,11 @@ func (t *brokerLink) checkResponse(r kmsg.Request, response kmsg.Response) (refu
 	}
 	switch errors.Code(code) {
 	case errors.None:
-		return refused, nil
+		return rejected, nil
 	case errors.StaleControllerEpoch:
-		return refused, fmt.Errorf("%s: %w: %w", kmsg.NameForKey(r.Key()), ErrDeposed, errors.Code(code).Err())
+		return rejected, fmt.Errorf("%s: %w: %w", kmsg.NameForKey(r.Key()), ErrDeposed, errors.Code(code).Err())
 	}
-	return refused, fmt.Errorf("%s: %w", kmsg.NameForKey(r.Key()), errors.Code(code).Err())
+	return rejected, fmt.Errorf("%s: %w", kmsg.NameForKey(r.Key()), errors.Code(code).Err())
 }
 
 func (t *brokerLink) disconnect() {

@@ -25,7 +25,7 @@ var ErrDeposed = errors.New("the broker has seen a controller with a higher epoc
 
 // Config configures a Sender for one controller's claim of ZooKeeper. A new claim requires a new Sender.
 type Config struct {
-	control.Head
+	control.Header
 	// Timeout is how long a request may go without sending or receiving any data. Zero means DefaultTimeout.
 	Timeout time.Duration
 	// Dial connects to a broker's listener.
@@ -100,9 +100,9 @@ type Status struct {
 	Broker  kafka.BrokerID
 	Epoch   kafka.BrokerEpoch // epoch of the broker's registration
 	Address string
-	// Told is the offset of the latest image that the broker has acknowledged, or -1 if there is none.
-	Told kafka.Offset
-	// Lag is the number of offsets by which Told is behind the latest published image.
+	// AckedOffset is the offset of the latest image that the broker has acknowledged, or -1 if there is none.
+	AckedOffset kafka.Offset
+	// Lag is the number of offsets by which AckedOffset is behind the latest published image.
 	Lag int64
 	// Requests is the number of requests that received a response.
 	Requests int64
@@ -120,7 +120,7 @@ func (s *Sender) Status() []Status {
 	for _, id := range slices.Sorted(maps.Keys(s.links)) {
 		st := s.links[id].report()
 		if s.latest >= 0 {
-			st.Lag = int64(s.latest - max(st.Told, -1))
+			st.Lag = int64(s.latest - max(st.AckedOffset, -1))
 		}
 		out = append(out, st)
 	}
@@ -164,7 +164,7 @@ func (s *Sender) dispatch(ctx context.Context, im *image.Image) {
 func (s *Sender) startLink(ctx context.Context, b *image.Broker) {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &brokerLink{sender: s, broker: b, images: newMailbox(), cancel: cancel, done: make(chan struct{})}
-	l.status = Status{Broker: b.ID, Epoch: b.Epoch, Told: -1}
+	l.status = Status{Broker: b.ID, Epoch: b.Epoch, AckedOffset: -1}
 	s.mu.Lock()
 	s.links[b.ID] = l
 	s.mu.Unlock()

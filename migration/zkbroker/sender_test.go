@@ -184,7 +184,7 @@ func (n *nodes) lead(id kafka.BrokerID) *image.Image {
 
 func start(t *testing.T, deposed func(error)) *Sender {
 	t.Helper()
-	s, err := New(Config{Dial: link.Plaintext, Head: control.Head{Controller: 3001, ControllerEpoch: 9, Listener: "INTERNAL"}, Deposed: deposed})
+	s, err := New(Config{Dial: link.Plaintext, Header: control.Header{Controller: 3001, ControllerEpoch: 9, Listener: "INTERNAL"}, Deposed: deposed})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,7 +199,7 @@ func waitForAcks(t *testing.T, s *Sender, brokers int, im *image.Image) []Status
 		all := s.Status()
 		ok := len(all) == brokers
 		for _, st := range all {
-			ok = ok && st.Told == im.At().Offset && st.Err == nil
+			ok = ok && st.AckedOffset == im.At().Offset && st.Err == nil
 		}
 		if ok {
 			return all
@@ -314,14 +314,14 @@ func TestNewerControllerStopsTheSender(t *testing.T) {
 
 // TestNoListener checks that a missing or unusable listener is reported in the status.
 func TestNoListener(t *testing.T) {
-	if _, err := New(Config{Dial: link.Plaintext, Head: control.Head{Controller: 1, ControllerEpoch: 1}}); err == nil {
+	if _, err := New(Config{Dial: link.Plaintext, Header: control.Header{Controller: 1, ControllerEpoch: 1}}); err == nil {
 		t.Error("got no error for an empty listener name")
 	}
 	n := &nodes{t: t, im: image.Empty()}
 	n.add(&record.RegisterBrokerRecord{BrokerID: 1, BrokerEpoch: 1, IsMigratingZkBroker: true,
 		EndPoints: []record.Endpoint{{Name: "SECURE", Host: "127.0.0.1", Port: 1, SecurityProtocol: 1}}})
 	for _, name := range []string{"INTERNAL", "SECURE"} {
-		s, err := New(Config{Dial: link.Plaintext, Head: control.Head{Controller: 1, ControllerEpoch: 1, Listener: name}})
+		s, err := New(Config{Dial: link.Plaintext, Header: control.Header{Controller: 1, ControllerEpoch: 1, Listener: name}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -344,7 +344,7 @@ func TestCheckAccess(t *testing.T) {
 	s := listen(t)
 	at := s.listener.Addr().(*net.TCPAddr)
 	c := Config{
-		Head: control.Head{Controller: 3001, Listener: "INSIDE"},
+		Header: control.Header{Controller: 3001, Listener: "INSIDE"},
 		Dial: func(ctx context.Context, to kafka.Endpoint) (net.Conn, error) { // protocol/link performs the handshake
 			if to.Host == "closed" {
 				return nil, stderrors.New("authentication failed")
@@ -369,7 +369,7 @@ func TestCheckAccess(t *testing.T) {
 	} {
 		s.script(test.response)
 		b := &image.Broker{ID: 7, Endpoints: []image.Endpoint{{Name: test.listener, Host: test.host, Port: uint16(at.Port), SecurityProtocol: int16(test.security)}}}
-		err := CanSpeak(t.Context(), c, b)
+		err := CheckAccess(t.Context(), c, b)
 		if (err == nil) != (test.want == "") || err != nil && !strings.Contains(err.Error(), test.want) {
 			t.Errorf("%s: got %v, want %q", test.name, err, test.want)
 		}

@@ -191,8 +191,8 @@ func TestTopicsInFlight(t *testing.T) {
 	if len(s.Problems) > 0 {
 		t.Fatal(s.Problems)
 	}
-	if len(s.Deletions) != 1 || s.Deletions[0] != "plain" || len(s.Moves) != 1 || s.Moves[0].Replicas[1] != 3 {
-		t.Errorf("got deletions %v, reassignments %v", s.Deletions, s.Moves)
+	if len(s.Deletions) != 1 || s.Deletions[0] != "plain" || len(s.Reassignments) != 1 || s.Reassignments[0].Replicas[1] != 3 {
+		t.Errorf("got deletions %v, reassignments %v", s.Deletions, s.Reassignments)
 	}
 	for _, topic := range s.Topics {
 		if topic.Name == "plain" {

@@ -300,8 +300,8 @@ func DecodeFeature(data []byte) (Feature, error) {
 	return Feature{Enabled: status == 1, Names: sortedKeys(features)}, nil
 }
 
-// Move is a partition reassignment that an operator requested through ZooKeeper.
-type Move struct {
+// Reassignment is a partition reassignment that an operator requested through ZooKeeper.
+type Reassignment struct {
 	Topic     string            `json:"topic"`
 	Partition kafka.PartitionID `json:"partition"`
 	Replicas  []kafka.BrokerID  `json:"replicas"`
@@ -309,12 +309,12 @@ type Move struct {
 
 // DecodeReassignments decodes /admin/reassign_partitions. It also decodes /admin/preferred_replica_election, which has the same format without
 // replicas.
-func DecodeReassignments(data []byte) ([]Move, error) {
+func DecodeReassignments(data []byte) ([]Reassignment, error) {
 	o, err := parseVersion(data, 1, 1)
 	if err != nil {
 		return nil, err
 	}
-	return getOr[[]Move](o, "partitions", nil)
+	return getOr[[]Reassignment](o, "partitions", nil)
 }
 
 // isEmptyObject reports whether data is empty or an empty JSON object.

@@ -35,11 +35,11 @@ type Snapshot struct {
 
 	// The operations that were requested through ZooKeeper and have not completed. Topics that are marked for deletion are in Deletions and not in
 	// Topics.
-	Deletions   []string
-	Moves       []Move
-	Elections   []Move
-	ISRChanges  int
-	LogDirFails int
+	Deletions     []string
+	Reassignments []Reassignment
+	Elections     []Reassignment
+	ISRChanges    int
+	LogDirFails   int
 
 	// Problems lists the znodes that could not be parsed and the orphaned znodes.
 	Problems []Problem
@@ -247,7 +247,7 @@ func (d *decoder) acls() {
 
 // requests decodes the pending operations that were requested through ZooKeeper.
 func (d *decoder) requests() {
-	for path, into := range map[string]*[]Move{ReassignmentsPath: &d.s.Moves, PreferredElectionPath: &d.s.Elections} {
+	for path, into := range map[string]*[]Reassignment{ReassignmentsPath: &d.s.Reassignments, PreferredElectionPath: &d.s.Elections} {
 		if n, ok := d.t.Get(path); !ok || isEmptyObject(n.Data) {
 			continue
 		}

@@ -166,11 +166,11 @@ func (r *Rules) rewrite(w *recordCheck, inflated []byte) (Produced, error) {
 	if it.Err() != nil {
 		return Produced{}, reject(errors.InvalidRecord, "%v", it.Err())
 	}
-	made := View(b.AppendTo(nil, 0, v.Epoch()))
-	if len(made) > r.MaxSize {
-		return Produced{}, rejectSize(len(made), r.MaxSize)
+	created := View(b.AppendTo(nil, 0, v.Epoch()))
+	if len(created) > r.MaxSize {
+		return Produced{}, rejectSize(len(created), r.MaxSize)
 	}
-	return w.stamp(made, true), nil
+	return w.stamp(created, true), nil
 }
 
 // stamp writes the timestamp type and max timestamp that the log requires into a valid batch.
@@ -203,7 +203,7 @@ func SingleBatch(records []byte, version int16) (View, error) {
 	return v, nil
 }
 
-func single(records []byte) (View, *Refusal) {
+func single(records []byte) (View, *Rejection) {
 	if len(records) < LogOverhead {
 		return nil, reject(errors.InvalidRecord, "no record batch: each partition in a Produce request must have one")
 	}
@@ -222,7 +222,7 @@ func single(records []byte) (View, *Refusal) {
 }
 
 // checkHeader validates everything in a batch except its records.
-func (r *Rules) checkHeader(records []byte) (View, *Refusal) {
+func (r *Rules) checkHeader(records []byte) (View, *Rejection) {
 	v, rejection := single(records)
 	if rejection != nil {
 		return nil, rejection

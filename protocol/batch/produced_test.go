@@ -248,7 +248,7 @@ func TestValidateRejectsInvalidBatches(t *testing.T) {
 		if errors.CodeOf(err) != tc.want {
 			t.Errorf("%s: got %v, want %s", tc.name, err, tc.want)
 		}
-		var r *Refusal
+		var r *Rejection
 		if err != nil && !stderrors.As(err, &r) {
 			t.Errorf("%s: %T", tc.name, err)
 		}
@@ -288,7 +288,7 @@ func TestRecordErrors(t *testing.T) {
 	r := lenient()
 	r.Compacted = true
 	_, err := r.Validate(b.AppendTo(nil, 0, -1), testNow)
-	var rejection *Refusal
+	var rejection *Rejection
 	if !stderrors.As(err, &rejection) || rejection.Wire.Code != errors.InvalidRecord || len(rejection.Records) != maxRecordErrors ||
 		rejection.Records[1].Index != 3 || !strings.Contains(rejection.Wire.Message, "1250 of 2500") {
 		t.Fatalf("%v", err)

@@ -26,7 +26,7 @@ type recordCheck struct {
 const noTimestamp = -1
 
 // check validates all records, so that the response can report every invalid one.
-func (w *recordCheck) check(b []byte) *Refusal {
+func (w *recordCheck) check(b []byte) *Rejection {
 	w.maxTimestamp = noTimestamp
 	base, count := w.view.BaseTimestamp(), w.view.Count()
 	stamped := w.view.LogAppendTime()
@@ -199,9 +199,9 @@ func checkBody(b []byte) (timestampDelta, offsetDelta int64, hasKey, ok bool) {
 // checkHeaders reports whether b consists of exactly n valid headers. Each takes at least two bytes.
 func checkHeaders(b []byte, n int64) bool {
 	for range n {
-		for least := range int64(2) { // the key must not be null, but the value may be
+		for minimum := range int64(2) { // the key must not be null, but the value may be
 			size, k := varint(b)
-			if k <= 0 || size < -least || size > int64(len(b)-k) {
+			if k <= 0 || size < -minimum || size > int64(len(b)-k) {
 				return false
 			}
 			b = b[k+int(max(size, 0)):]
@@ -222,7 +222,7 @@ func varint(b []byte) (int64, int) {
 	return binary.Varint(b)
 }
 
-func (w *recordCheck) malformed(i int32) *Refusal {
+func (w *recordCheck) malformed(i int32) *Rejection {
 	return reject(errors.InvalidRecord, "record %d of %d is malformed: its declared lengths do not match its size", i, w.view.Count())
 }
 
@@ -238,7 +238,7 @@ func (w *recordCheck) addError(code errors.Code, i int32, message string) {
 	}
 }
 
-func (w *recordCheck) rejection() *Refusal {
+func (w *recordCheck) rejection() *Rejection {
 	if w.bad == 0 {
 		return nil
 	}

@@ -6,9 +6,9 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Refusal is the error for a rejected batch. It holds a Kafka error and, if individual records are invalid, their errors. ProduceResponse carries
+// Rejection is the error for a rejected batch. It holds a Kafka error and, if individual records are invalid, their errors. ProduceResponse carries
 // these per partition from version 8 (RecordValidationException in Apache Kafka).
-type Refusal struct {
+type Rejection struct {
 	Wire    *errors.Error
 	Records []RecordError
 }
@@ -24,22 +24,22 @@ type RecordError struct {
 const maxRecordErrors = 1000
 
 // Error returns the text of the Kafka error.
-func (r *Refusal) Error() string { return r.Wire.Error() }
+func (r *Rejection) Error() string { return r.Wire.Error() }
 
 // Unwrap returns the Kafka error, so that errors.CodeOf and errors.From find it.
-func (r *Refusal) Unwrap() error { return r.Wire }
+func (r *Rejection) Unwrap() error { return r.Wire }
 
-func reject(code errors.Code, format string, args ...any) *Refusal {
-	return &Refusal{Wire: errors.New(code, format, args...)}
+func reject(code errors.Code, format string, args ...any) *Rejection {
+	return &Rejection{Wire: errors.New(code, format, args...)}
 }
 
-func rejectSize(size, limit int) *Refusal {
+func rejectSize(size, limit int) *Rejection {
 	return reject(errors.MessageTooLarge, "record batch of %d bytes exceeds the topic's max.message.bytes of %d", size, limit)
 }
 
 // rejectInflate converts a decompression error. A batch that exceeds the limit gets MESSAGE_TOO_LARGE, which makes clients split it. Any other
 // failure gets CORRUPT_MESSAGE.
-func rejectInflate(err error) *Refusal {
+func rejectInflate(err error) *Rejection {
 	if stderrors.Is(err, ErrTooLarge) {
 		return reject(errors.MessageTooLarge, "%v, which applies regardless of max.message.bytes; send smaller batches (batch.size)", err)
 	}

@@ -45,7 +45,7 @@ func (r *Rules) validateLarge(w *recordCheck, limit int) (Produced, error) {
 }
 
 // checkStreamed is like check, for a stream of at most limit bytes.
-func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Refusal {
+func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Rejection {
 	w.maxTimestamp = noTimestamp
 	s := newRecordStream(in, limit)
 	for i := range w.view.Count() {

@@ -56,8 +56,8 @@ func (d *Dialer) Dial(ctx context.Context, to kafka.Endpoint) (net.Conn, error) 
 	return dial(ctx, to, sec.current(), sec.outcome)
 }
 
-// Through returns a Dial that uses the given client settings. Nil settings mean PLAINTEXT.
-func Through(s *login.Settings) Dial {
+// DialWith returns a Dial that uses the given client settings. Nil settings mean PLAINTEXT.
+func DialWith(s *login.Settings) Dial {
 	if s.TLS("") == nil && s.SASL() == nil {
 		return Plaintext
 	}

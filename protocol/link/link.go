@@ -38,8 +38,8 @@ type Options struct {
 	ClientID string
 	// Peer describes the remote node in errors: "controller" or "broker".
 	Peer string
-	// MaxAnswer is the maximum response size in bytes. A larger response is rejected without being read.
-	MaxAnswer int
+	// MaxResponse is the maximum response size in bytes. A larger response is rejected without being read.
+	MaxResponse int
 	// Negotiate sends ApiVersions when the connection is opened, as Apache Kafka brokers do. Each request then uses the highest version that both sides
 	// support. Without Negotiate, a request is sent at the version set on it.
 	Negotiate bool
@@ -117,7 +117,7 @@ func (c *Conn) To() kafka.Endpoint { return c.to }
 func (c *Conn) Close() { c.socket.Close() }
 
 // Do sends a request and returns its response, which has the request's API and version. If ctx is done, Do is interrupted and returns the cause. For
-// a response that may be large, use a context from clock.WithPatience. After any error other than ErrNoVersion, the connection is unusable.
+// a response that may be large, use a context from clock.WithIdleTimeout. After any error other than ErrNoVersion, the connection is unusable.
 func (c *Conn) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if !c.reauthAt.IsZero() && !time.Now().Before(c.reauthAt) {
 		if err := c.startSession(ctx); err != nil {
@@ -165,7 +165,7 @@ func (c *Conn) exchange(ctx context.Context, req kmsg.Request) (kmsg.Response, e
 		defer c.interrupts.Done()
 		c.socket.SetDeadline(longAgo) // fails only on a closed socket, which has no pending I/O
 	})
-	resp, err := c.roundTrip(clock.Moving(ctx, c.socket), req)
+	resp, err := c.roundTrip(clock.TrackProgress(ctx, c.socket), req)
 	if unhook() {
 		c.interrupts.Done()
 	} else {
@@ -194,7 +194,7 @@ func (c *Conn) roundTrip(socket io.ReadWriter, req kmsg.Request) (kmsg.Response,
 		c.out = nil
 	}
 	resp := req.ResponseKind()
-	frame, err := protocol.ReadAnswer(socket, c.options.MaxAnswer, c.frame, c.correlation, resp)
+	frame, err := protocol.ReadResponseFrame(socket, c.options.MaxResponse, c.frame, c.correlation, resp)
 	if c.options.Reuse {
 		c.frame = frame
 	}

@@ -89,7 +89,7 @@ func describeAll(conn net.Conn) {
 }
 
 func options() Options {
-	return Options{Dial: Plaintext, ClientID: "me", Peer: "broker", MaxAnswer: 1 << 20}
+	return Options{Dial: Plaintext, ClientID: "me", Peer: "broker", MaxResponse: 1 << 20}
 }
 
 func open(t *testing.T, to kafka.Endpoint, o Options) *Conn {
@@ -216,17 +216,17 @@ func TestCancelDoesNotAffectNextRequest(t *testing.T) {
 func versions(code int16, ranges ...kmsg.ApiVersionsResponseApiKey) func(net.Conn) {
 	return func(conn net.Conn) {
 		for r := receive(conn); r != nil; r = receive(conn) {
-			answer := []byte(nil)
+			response := []byte(nil)
 			if r.Key == protocol.KeyAPIVersions {
 				resp := r.Response().(*kmsg.ApiVersionsResponse)
 				resp.ErrorCode, resp.ApiKeys = code, ranges
-				answer = protocol.AppendResponse(nil, r.CorrelationID, resp)
+				response = protocol.AppendResponse(nil, r.CorrelationID, resp)
 			} else {
 				version := string(rune('0' + r.Version))
 				r.ClientID = &version
-				answer = describe(r)
+				response = describe(r)
 			}
-			if _, err := conn.Write(answer); err != nil {
+			if _, err := conn.Write(response); err != nil {
 				return
 			}
 		}
@@ -363,23 +363,23 @@ func testLargeResponseOverSlowNetwork(t *testing.T) {
 		}
 	})
 	o := options()
-	o.MaxAnswer = 2 * size
+	o.MaxResponse = 2 * size
 	o.Dial = func(context.Context, kafka.Endpoint) (net.Conn, error) { return near, nil }
 	conn := open(t, kafka.Endpoint{}, o)
 	fetch := func(maxBytes int32) (kmsg.Response, error) {
-		ctx, cancel := clock.WithPatience(t.Context(), limit)
+		ctx, cancel := clock.WithIdleTimeout(t.Context(), limit)
 		defer cancel()
 		req := kmsg.NewPtrFetchRequest()
 		req.Version, req.MaxBytes = 12, maxBytes
 		return conn.Do(ctx, req)
 	}
-	began := time.Now()
+	start := time.Now()
 	resp, err := fetch(1)
-	if took := time.Since(began); err != nil || len(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) != size || took < 2*limit {
+	if took := time.Since(start); err != nil || len(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) != size || took < 2*limit {
 		t.Errorf("after %v: %v", took, err)
 	}
-	began = time.Now()
-	if _, err := fetch(0); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != limit {
-		t.Errorf("silent peer: got %v after %v", err, time.Since(began))
+	start = time.Now()
+	if _, err := fetch(0); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != limit {
+		t.Errorf("silent peer: got %v after %v", err, time.Since(start))
 	}
 }

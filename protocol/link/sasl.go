@@ -41,14 +41,14 @@ func (c *Conn) pendingAlert(err error) error {
 
 // startSession authenticates with SASL. It is called when the connection is opened and whenever the session is about to expire (KIP-368).
 func (c *Conn) startSession(ctx context.Context) error {
-	began := time.Now()
+	start := time.Now()
 	lifetime, err := c.authenticate(ctx)
 	if err != nil {
 		return fmt.Errorf("authenticate to %s %s with %s: %w", c.options.Peer, c.to, c.securedConn.mechanism.Name(), err)
 	}
 	c.reauthAt = time.Time{}
 	if lifetime > 0 {
-		c.reauthAt = began.Add(lifetime * 85 / 100) // the earliest point at which the Java client reauthenticates
+		c.reauthAt = start.Add(lifetime * 85 / 100) // the earliest point at which the Java client reauthenticates
 	}
 	return nil
 }

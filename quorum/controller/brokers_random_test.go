@@ -63,7 +63,7 @@ func (h *history) anyCrash(t *rapid.T) {
 	if b == nil {
 		return
 	}
-	h.in.Sessions.HangUp(id, b.Epoch)
+	h.in.Sessions.MarkDisconnected(id, b.Epoch)
 	d, ok := FenceDead(h.in, id, b.Epoch)
 	if ok == b.Fenced {
 		t.Fatalf("FenceDead on a broker with fenced=%v returned ok=%v", b.Fenced, ok)

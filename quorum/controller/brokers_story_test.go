@@ -89,7 +89,7 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 	case "pass":
 		return s.passTime(t, d)
 	case "hang-up":
-		s.in.Sessions.HangUp(broker, s.in.Image.Broker(broker).Epoch)
+		s.in.Sessions.MarkDisconnected(broker, s.in.Image.Broker(broker).Epoch)
 		return ""
 	case "dead":
 		return s.proveDead(d, broker)
@@ -227,11 +227,11 @@ func (s *story) passTime(t *testing.T, d *datadriven.TestData) string {
 			s.in.Sessions.Touch(b.ID, b.Epoch, s.in.NowMs, s.in.NextOffset-1)
 		}
 	}
-	for id, due := s.in.Sessions.NoLongerPresumed(s.in.NowMs); due; id, due = s.in.Sessions.NoLongerPresumed(s.in.NowMs) {
-		decision, more := ElectHeldBack(s.in, id)
+	for id, due := s.in.Sessions.NextPresumedExpired(s.in.NowMs); due; id, due = s.in.Sessions.NextPresumedExpired(s.in.NowMs) {
+		decision, more := ElectDeferred(s.in, id)
 		s.apply(decision)
 		if !more {
-			s.in.Sessions.Forgive(id)
+			s.in.Sessions.ClearPresumedDead(id)
 		}
 	}
 	for {

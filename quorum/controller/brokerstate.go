@@ -85,7 +85,7 @@ func (p *partitionPass) unregisterBroker(b *image.Broker) {
 // restarted removes a new incarnation of a broker from every ISR. After an unclean shutdown the broker may have lost
 // records, so it also leaves every ELR (handleBrokerShutdown).
 func (p *partitionPass) restarted(id kafka.BrokerID, clean bool) {
-	if !clean && !planted.Is(planted.UncleanStays) {
+	if !clean && !planted.Is(planted.IgnoreUncleanShutdown) {
 		p.update(uncleanShutdown(id), id, inISR(id))
 		p.update(uncleanShutdown(id), id, inELR(id))
 		return

@@ -30,10 +30,10 @@ func FenceDead(in Input, id kafka.BrokerID, epoch kafka.BrokerEpoch) (d Decision
 	return pass.decision(), true
 }
 
-// ElectHeldBack performs the elections that were deferred for a broker whose session has now expired. If id is kafka.NoLeader, it covers every
+// ElectDeferred performs the elections that were deferred for a broker whose session has now expired. If id is kafka.NoLeader, it covers every
 // leaderless partition. It performs at most maxElections, and more reports that some may remain. Call it with the brokers that
-// Sessions.NoLongerPresumed returns. The decision is not atomic.
-func ElectHeldBack(in Input, id kafka.BrokerID) (d Decision, more bool) {
+// Sessions.NextPresumedExpired returns. The decision is not atomic.
+func ElectDeferred(in Input, id kafka.BrokerID) (d Decision, more bool) {
 	pass := newPartitionPass(in)
 	for ref, part := range partitionsOf(in.Image, id) {
 		if !leaderless(part) {
@@ -53,20 +53,20 @@ func ElectHeldBack(in Input, id kafka.BrokerID) (d Decision, more bool) {
 // it may still be starting up.
 func replacesBeforeExpiry(in Input, existing *image.Broker, dirs []kafka.DirectoryID) bool {
 	if existing.Fenced {
-		return in.Sessions.Gone(existing.ID, existing.Epoch)
+		return in.Sessions.Exited(existing.ID, existing.Epoch)
 	}
 	same := len(dirs) > 0 && len(dirs) == len(existing.Directories) && sameSet(existing.Directories, dirs)
-	return in.Settings.FenceOnDeath && (same || planted.Is(planted.StrangerReplaces)) &&
-		(lostContact(in, existing) || planted.Is(planted.ReplaceBeforeHangUp))
+	return in.Settings.FenceOnDeath && (same || planted.Is(planted.ReplaceWithOtherDirectories)) &&
+		(lostContact(in, existing) || planted.Is(planted.ReplaceBeforeDisconnect))
 }
 
 func lostContact(in Input, b *image.Broker) bool {
-	return in.Sessions.Quiet(b.ID, b.Epoch, in.NowMs, in.Settings.SessionTimeoutMs)
+	return in.Sessions.LostContact(b.ID, b.Epoch, in.NowMs, in.Settings.SessionTimeoutMs)
 }
 
 // uncleanDeferred reports whether a partition is restricted to clean elections.
 func (p *partitionPass) uncleanDeferred(part *image.Partition) bool {
-	return !planted.Is(planted.UncleanAtOnce) && slices.ContainsFunc(part.Replicas, func(id kafka.BrokerID) bool {
+	return !planted.Is(planted.PrematureUncleanElection) && slices.ContainsFunc(part.Replicas, func(id kafka.BrokerID) bool {
 		return id == p.dead || p.presumed != nil && p.presumed(id)
 	})
 }

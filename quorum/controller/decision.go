@@ -40,8 +40,8 @@ type Input struct {
 	// Mutate charges the creation or deletion of partitions to the caller's controller mutation quota (KIP-599). It returns THROTTLING_QUOTA_EXCEEDED if
 	// the quota is exhausted. If Mutate is nil, there is no quota.
 	Mutate func(partitions int) *errors.Error
-	// Follows reports whether a node is still fetching the metadata log. If it is nil, all nodes are assumed to be.
-	Follows func(kafka.NodeID) bool
+	// IsFetching reports whether a node is still fetching the metadata log. If it is nil, all nodes are assumed to be.
+	IsFetching func(kafka.NodeID) bool
 }
 
 // mutate charges partitions to the caller's controller mutation quota.

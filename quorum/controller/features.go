@@ -171,12 +171,11 @@ func unsupportedBy(in Input, feature string, level int16) string {
 }
 
 // removedController reports whether a registration belongs to a controller that was removed from the quorum and that either has stopped or cannot be
-// unregistered
-// at this metadata.version. Such a registration is ignored, because it would block feature upgrades forever. Apache Kafka requires it to be
-// unregistered first (KIP-1312).
+// unregistered at this metadata.version. Such a registration is ignored, because it would block feature upgrades forever. Apache Kafka requires it to
+// be unregistered first (KIP-1312).
 func removedController(in Input, id kafka.NodeID) bool {
 	return !slices.Contains(in.Settings.VoterIDs, id) &&
-		(in.Image.MetadataVersion().Before(image.MV44IV2) || in.Follows != nil && !in.Follows(id))
+		(in.Image.MetadataVersion().Before(image.MV44IV2) || in.IsFetching != nil && !in.IsFetching(id))
 }
 
 // unsupportedReason returns the reason why a node does not support a level, or "" if it does. Level 0 means disabled, so it is supported even for a feature

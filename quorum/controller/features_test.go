@@ -140,7 +140,7 @@ func TestUpdateFeaturesChecksControllerRegistrations(t *testing.T) {
 func TestUpdateFeaturesIgnoresRemovedController(t *testing.T) {
 	for follows, want := range map[bool]errors.Code{true: errors.InvalidUpdateVersion, false: errors.None} {
 		c := newCluster(t, image.MV44IV2)
-		c.in.Settings.VoterIDs, c.in.Follows = []kafka.NodeID{1}, func(kafka.NodeID) bool { return follows }
+		c.in.Settings.VoterIDs, c.in.IsFetching = []kafka.NodeID{1}, func(kafka.NodeID) bool { return follows }
 		c.fold(controllerRecord(3, record.FeatureRange{Name: image.FeatureMetadataVersion, MinSupportedVersion: 1, MaxSupportedVersion: 33}))
 		_, res := UpdateFeatures(c.in, featureRequest(image.FeatureGroupVersion, 1, upgradeOnly))
 		if errors.Code(res.ErrorCode) != want {

@@ -97,7 +97,7 @@ func (s *fullOutage) follow(d Decision) {
 func (s *fullOutage) withReports() Input {
 	in := s.in
 	in.Logs = LogEnds{s.key: {}}
-	for id := range ReplicasToAsk(in, []PartitionKey{s.key}) {
+	for id := range ReplicasToQuery(in, []PartitionKey{s.key}) {
 		if !slices.Contains(s.apache, id) {
 			in.Logs[s.key][id] = s.end(id, 0, s.records[id])
 		}
@@ -107,7 +107,7 @@ func (s *fullOutage) withReports() Input {
 
 func (s *fullOutage) electUnclean() {
 	in := s.in
-	if len(LogsWanted(in, &kmsg.ElectLeadersRequest{ElectionType: electionUnclean})) > 0 {
+	if len(ReportsNeeded(in, &kmsg.ElectLeadersRequest{ElectionType: electionUnclean})) > 0 {
 		in = s.withReports()
 	}
 	d, _ := electOne(in, electionUnclean, "a", 0)
@@ -181,7 +181,7 @@ func TestReplicaThatDoesNotReportIsNamed(t *testing.T) {
 	s.apache = []kafka.BrokerID{2} // broker 2 stops reporting its log
 	s.bootUnclean(3, 10)
 	_, retry := RecoverLeaders(s.withReports(), []Recovery{{PartitionKey: s.key}})
-	if all := AwaitingReplicas(s.in.Image, s.in.Settings, retry[0].Silent); len(all) != 1 || !slices.Equal(all[0].Brokers, []int32{2}) {
+	if all := AwaitingReplicas(s.in.Image, s.in.Settings, retry[0].Unreported); len(all) != 1 || !slices.Equal(all[0].Brokers, []int32{2}) {
 		t.Errorf("%+v", all)
 	}
 }

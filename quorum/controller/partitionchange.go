@@ -164,7 +164,7 @@ func (c *partitionChange) elect(r *record.PartitionChangeRecord) {
 	if slices.Contains(c.elr, leader) {
 		c.isr = []kafka.BrokerID{leader}
 		c.elr = without(c.elr, c.isr)
-		if len(c.isr) >= c.minISR && !planted.Is(planted.EligibleForEver) {
+		if len(c.isr) >= c.minISR && !planted.Is(planted.NeverClearELR) {
 			// The new leader can commit records on its own, so the other replicas are no longer eligible. Apache Kafka never reaches this state, because it
 			// clears the ELR when min.insync.replicas becomes 1; see clearELR.
 			c.elr = nil

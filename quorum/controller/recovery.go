@@ -113,13 +113,13 @@ func supportsLogRecovery(features []image.FeatureRange) bool {
 type Recovery struct {
 	PartitionKey
 	SinceMs int64
-	// Silent are the live replicas that did not report in the last round.
-	Silent []kafka.BrokerID
+	// Unreported are the live replicas that did not report in the last round.
+	Unreported []kafka.BrokerID
 }
 
-// ReplicasToAsk returns, for each broker, the partitions among keys for which it has an electable replica. The controller requests log reports for
+// ReplicasToQuery returns, for each broker, the partitions among keys for which it has an electable replica. The controller requests log reports for
 // these replicas.
-func ReplicasToAsk(in Input, keys []PartitionKey) map[kafka.BrokerID][]PartitionKey {
+func ReplicasToQuery(in Input, keys []PartitionKey) map[kafka.BrokerID][]PartitionKey {
 	pass, byBroker := newPartitionPass(in), map[kafka.BrokerID][]PartitionKey{}
 	for _, key := range keys {
 		ref, part := find(in.Image, key)
@@ -145,9 +145,9 @@ func find(img *image.Image, key PartitionKey) (partitionRef, *image.Partition) {
 	return partitionRef{topic, key.Partition}, topic.Partition(key.Partition)
 }
 
-// LogsWanted returns the partitions whose replicas must report their logs before a request can be handled, namely those for which an operator
+// ReportsNeeded returns the partitions whose replicas must report their logs before a request can be handled, namely those for which an operator
 // requested an unclean election. It returns nil if there are too many, in which case the request is rejected.
-func LogsWanted(in Input, req kmsg.Request) (keys []PartitionKey) {
+func ReportsNeeded(in Input, req kmsg.Request) (keys []PartitionKey) {
 	elect, ok := req.(*kmsg.ElectLeadersRequest)
 	if !ok || elect.ElectionType != electionUnclean || in.Logs != nil || in.Caller.authorizeCluster(opAlter) != nil {
 		return nil
@@ -185,7 +185,7 @@ func ReportsMissing(in Input, keys []PartitionKey) bool {
 	})
 }
 
-// RecoverLeaders elects leaders based on in.Logs, the reports from the replicas that ReplicasToAsk returned. It returns in retry the partitions for
+// RecoverLeaders elects leaders based on in.Logs, the reports from the replicas that ReplicasToQuery returned. It returns in retry the partitions for
 // which the reports were insufficient. Every other partition either has a leader or will be listed in Decision.Recover again when the event that it
 // waits for occurs. The decision is not atomic.
 func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
@@ -201,7 +201,7 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 		}
 		reports := reportsFor(in, r.PartitionKey, part, c.mayLead)
 		if !reports.enough(in.Settings, c.strategy, in.NowMs-r.SinceMs) {
-			r.Silent = reports.unreported
+			r.Unreported = reports.unreported
 			retry = append(retry, r)
 			continue
 		}

@@ -54,7 +54,7 @@ func TestLongestLog(t *testing.T) {
 		}, 0, 2},
 		{"broker disconnected after reporting", func(w *world) logs {
 			reports := logs{2: w.end(2, 0, 10), 3: w.end(3, 0, 11)}
-			w.in.Sessions.HangUp(3, w.in.Image.Broker(3).Epoch)
+			w.in.Sessions.MarkDisconnected(3, w.in.Image.Broker(3).Epoch)
 			return reports
 		}, ReportWaitMs, 2},
 		{"report from an earlier incarnation", func(w *world) logs {
@@ -182,20 +182,20 @@ func TestOperatorElectionChoosesLongestLog(t *testing.T) {
 	for name, all := range map[string][]kmsg.ElectLeadersRequestTopic{"named": req.Topics, "all": nil} {
 		q := *req
 		q.Topics = all
-		if keys := LogsWanted(w.in, &q); !slices.Equal(keys, []PartitionKey{key}) {
+		if keys := ReportsNeeded(w.in, &q); !slices.Equal(keys, []PartitionKey{key}) {
 			t.Errorf("%s: LogsWanted returned %v, want only a-0", name, keys)
 		}
 	}
 	denied := w.in
 	denied.Caller.Allowed = func(int8, int8, string) bool { return false }
-	if keys := LogsWanted(denied, req); keys != nil {
+	if keys := ReportsNeeded(denied, req); keys != nil {
 		t.Errorf("LogsWanted returned %v for an unauthorized caller", keys)
 	}
-	if got := ReplicasToAsk(w.in, []PartitionKey{key, {Partition: 3}}); len(got) != 2 || !slices.Equal(got[2], got[3]) || got[2][0] != key {
+	if got := ReplicasToQuery(w.in, []PartitionKey{key, {Partition: 3}}); len(got) != 2 || !slices.Equal(got[2], got[3]) || got[2][0] != key {
 		t.Errorf("ReplicasToAsk returned %v, want a-0 on brokers 2 and 3", got)
 	}
 	w.in.Logs = LogEnds{key: {2: w.end(2, 0, 10), 3: w.end(3, 0, 11)}}
-	if keys := LogsWanted(w.in, req); keys != nil {
+	if keys := ReportsNeeded(w.in, req); keys != nil {
 		t.Errorf("LogsWanted returned %v although the reports are present", keys)
 	}
 	d, code := electOne(w.in, electionUnclean, "a", 0)

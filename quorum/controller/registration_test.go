@@ -54,13 +54,13 @@ func TestRegistrationValidation(t *testing.T) {
 		}, errors.DuplicateBrokerRegistration},
 		{"ID of a starting broker whose connection closed", 30, func(w *world, r *request) {
 			w.register(w.registration(6, 1))
-			w.in.Sessions.Leave(6, w.in.Image.Broker(6).Epoch)
+			w.in.Sessions.MarkExited(6, w.in.Image.Broker(6).Epoch)
 			r.BrokerID = 6
 		}, errors.None},
 		{"ID in use by a starting broker that registered again on a new connection", 30, func(w *world, r *request) {
 			req := w.registration(6, 1)
 			w.register(req)
-			w.in.Sessions.Leave(6, w.in.Image.Broker(6).Epoch)
+			w.in.Sessions.MarkExited(6, w.in.Image.Broker(6).Epoch)
 			w.register(req)
 			r.BrokerID = 6
 		}, errors.DuplicateBrokerRegistration},

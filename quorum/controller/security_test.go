@@ -243,31 +243,31 @@ func TestDelegationTokens(t *testing.T) {
 	create := kmsg.NewPtrCreateDelegationTokenRequest()
 	create.Version, create.MaxLifetimeMillis = 3, 5000
 	create.Renewers = []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "User", PrincipalName: "r"}}
-	d, made := CreateDelegationToken(c.in, create)
+	d, created := CreateDelegationToken(c.in, create)
 	c.fold(d.Records...)
-	if made.ErrorCode != 0 || made.MaxTimestamp != c.in.NowMs+5000 || made.ExpiryTimestamp != made.MaxTimestamp ||
-		made.PrincipalName != "admin" || len(made.HMAC) != 64 {
-		t.Fatalf("create: unexpected response %+v", made)
+	if created.ErrorCode != 0 || created.MaxTimestamp != c.in.NowMs+5000 || created.ExpiryTimestamp != created.MaxTimestamp ||
+		created.PrincipalName != "admin" || len(created.HMAC) != 64 {
+		t.Fatalf("create: unexpected response %+v", created)
 	}
 	renew := func(period int64) (*kmsg.RenewDelegationTokenResponse, Decision) {
 		req := kmsg.NewPtrRenewDelegationTokenRequest()
-		req.HMAC, req.RenewTimeMillis = made.HMAC, period
+		req.HMAC, req.RenewTimeMillis = created.HMAC, period
 		d, res := RenewDelegationToken(c.in, req)
 		return res, d
 	}
 	expire := func(period int64) (*kmsg.ExpireDelegationTokenResponse, Decision) {
 		req := kmsg.NewPtrExpireDelegationTokenRequest()
-		req.HMAC, req.ExpiryPeriodMillis = made.HMAC, period
+		req.HMAC, req.ExpiryPeriodMillis = created.HMAC, period
 		d, res := ExpireDelegationToken(c.in, req)
 		return res, d
 	}
 	if res, d := renew(1000); res.ErrorCode != 0 || res.ExpiryTimestamp != c.in.NowMs+1000 || len(d.Records) != 1 {
 		t.Errorf("renew for one second: unexpected response %+v", res)
 	}
-	if res, _ := renew(1 << 62); res.ExpiryTimestamp != made.MaxTimestamp {
+	if res, _ := renew(1 << 62); res.ExpiryTimestamp != created.MaxTimestamp {
 		t.Errorf("renew beyond the maximum lifetime: unexpected response %+v", res)
 	}
-	if res, _ := expire(1<<63 - 1); res.ErrorCode != 0 || res.ExpiryTimestamp != made.MaxTimestamp {
+	if res, _ := expire(1<<63 - 1); res.ErrorCode != 0 || res.ExpiryTimestamp != created.MaxTimestamp {
 		t.Errorf("expire with a period that overflows: unexpected response %+v", res)
 	}
 	if res, d := expire(-1); res.ErrorCode != 0 || res.ExpiryTimestamp != c.in.NowMs || d.Records[0].Record.RecordName() != "RemoveDelegationTokenRecord" {
@@ -289,7 +289,7 @@ func TestDelegationTokens(t *testing.T) {
 	if d := ExpireTokens(c.in); len(d.Records) != 1 {
 		t.Errorf("ExpireTokens wrote %d records, want 1", len(d.Records))
 	}
-	if known := c.in.Memo.passwords; len(known) != 1 || !bytes.Equal(known[made.TokenID], made.HMAC) {
+	if known := c.in.Memo.passwords; len(known) != 1 || !bytes.Equal(known[created.TokenID], created.HMAC) {
 		t.Errorf("got %d cached passwords, want only the token's", len(known))
 	}
 }

@@ -22,7 +22,7 @@ import (
 type Sessions struct {
 	brokers map[kafka.BrokerID]*session
 	// presumed maps each broker that was fenced or replaced because it was proven to have crashed to the time at which its session would have expired. A
-	// broker is registered when its entry is added, and Sessions.Forgive removes the entry shortly after that time.
+	// broker is registered when its entry is added, and Sessions.ClearPresumedDead removes the entry shortly after that time.
 	presumed map[kafka.BrokerID]int64
 }
 
@@ -92,9 +92,9 @@ func (s *Sessions) Touch(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs int64
 	b.disconnected, b.exited, b.noContact = false, false, false
 }
 
-// Excuse extends every session, and every presumed-dead deadline, by pauseMs. The controller was paused for that long and could not receive
+// ExtendAfterPause extends every session, and every presumed-dead deadline, by pauseMs. The controller was paused for that long and could not receive
 // heartbeats.
-func (s *Sessions) Excuse(pauseMs, nowMs int64) {
+func (s *Sessions) ExtendAfterPause(pauseMs, nowMs int64) {
 	for _, b := range s.brokers {
 		b.lastContactMs = min(nowMs, b.lastContactMs+pauseMs)
 	}
@@ -103,32 +103,32 @@ func (s *Sessions) Excuse(pauseMs, nowMs int64) {
 	}
 }
 
-// HangUp records that an unfenced broker closed the connection that carried its last heartbeat.
-func (s *Sessions) HangUp(id kafka.BrokerID, epoch kafka.BrokerEpoch) {
+// MarkDisconnected records that an unfenced broker closed the connection that carried its last heartbeat.
+func (s *Sessions) MarkDisconnected(id kafka.BrokerID, epoch kafka.BrokerEpoch) {
 	if b := s.brokers[id]; b != nil && b.epoch == epoch {
 		b.disconnected = true
 	}
 }
 
-// Leave is like HangUp, but for a fenced broker.
-func (s *Sessions) Leave(id kafka.BrokerID, epoch kafka.BrokerEpoch) {
+// MarkExited is like MarkDisconnected, but for a fenced broker.
+func (s *Sessions) MarkExited(id kafka.BrokerID, epoch kafka.BrokerEpoch) {
 	if b := s.brokers[id]; b != nil && b.epoch == epoch {
 		b.exited = true
 	}
 }
 
-// Gone reports whether a fenced broker that had recent contact with the controller has exited: it was instructed to shut down or its connection
+// Exited reports whether a fenced broker that had recent contact with the controller has exited: it was instructed to shut down or its connection
 // closed, and it has made no contact since. Otherwise the broker may still be starting up.
-func (s *Sessions) Gone(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
+func (s *Sessions) Exited(id kafka.BrokerID, epoch kafka.BrokerEpoch) bool {
 	b := s.brokers[id]
 	return b == nil || b.epoch != epoch || b.exited || b.disconnected || b.wantShutdown
 }
 
-// Quiet reports whether there is no longer any evidence that a broker is alive, even though its session may still be valid. That is the case if it
+// LostContact reports whether there is no longer any evidence that a broker is alive, even though its session may still be valid. That is the case if it
 // closed its heartbeat connection and has made no contact since, or if this controller has been active for a third of the session timeout without any
 // contact from it. A live broker sends a heartbeat every broker.heartbeat.interval.ms, which with Kafka's defaults is less than a quarter of the
 // session timeout.
-func (s *Sessions) Quiet(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs, timeoutMs int64) bool {
+func (s *Sessions) LostContact(id kafka.BrokerID, epoch kafka.BrokerEpoch, nowMs, timeoutMs int64) bool {
 	b := s.brokers[id]
 	return b != nil && b.epoch == epoch && b.lostContact(nowMs, timeoutMs)
 }
@@ -166,9 +166,9 @@ func (s *Sessions) PresumeFenced(img *image.Image, untilMs int64) {
 	}
 }
 
-// NoLongerPresumed returns the broker with the lowest ID whose presumed-dead period ended before nowMs. The elections that were deferred for that
-// broker are now due. Sessions.Forgive removes it.
-func (s *Sessions) NoLongerPresumed(nowMs int64) (broker kafka.BrokerID, due bool) {
+// NextPresumedExpired returns the broker with the lowest ID whose presumed-dead period ended before nowMs. The elections that were deferred for that
+// broker are now due. Sessions.ClearPresumedDead removes it.
+func (s *Sessions) NextPresumedExpired(nowMs int64) (broker kafka.BrokerID, due bool) {
 	for id, until := range s.presumed {
 		if until < nowMs && (!due || id < broker) {
 			broker, due = id, true
@@ -177,8 +177,8 @@ func (s *Sessions) NoLongerPresumed(nowMs int64) (broker kafka.BrokerID, due boo
 	return broker, due
 }
 
-// Forgive clears the presumed-dead state of a broker.
-func (s *Sessions) Forgive(id kafka.BrokerID) { delete(s.presumed, id) }
+// ClearPresumedDead clears the presumed-dead state of a broker.
+func (s *Sessions) ClearPresumedDead(id kafka.BrokerID) { delete(s.presumed, id) }
 
 // presumedDead reports whether a broker was fenced or replaced because it was proven to have crashed, and its session would not have expired yet.
 func (s *Sessions) presumedDead(id kafka.BrokerID, nowMs int64) bool {

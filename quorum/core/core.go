@@ -70,9 +70,9 @@ type Config struct {
 	// PropagationWaitMs limits how long a reply waits for every unfenced broker to apply its records. Zero disables the wait.
 	PropagationWaitMs int64
 	// InterBrokerListener names the broker listener to probe for the applied metadata offset. If brokers lack it or it uses TLS, another listener is
-	// probed. EntersInterBroker is true if this node can connect to it regardless of its security protocol.
+	// probed. CanUseInterBroker is true if this node can connect to it regardless of its security protocol.
 	InterBrokerListener string
-	EntersInterBroker   bool
+	CanUseInterBroker   bool
 	// BalanceIntervalMs is leader.imbalance.check.interval.seconds in milliseconds, or 0 if auto.leader.rebalance.enable is false.
 	BalanceIntervalMs int64
 	// UncleanIntervalMs is unclean.leader.election.interval.ms.
@@ -166,7 +166,7 @@ func New(cfg Config) *Core {
 		sessions: controller.NewSessions(),
 		replicas: newReplicaPositions(),
 		local:    kafka.NoLeader,
-		brokers:  observedBrokers{image: image.Empty(), preferred: cfg.InterBrokerListener, canAuthenticate: cfg.EntersInterBroker},
+		brokers:  observedBrokers{image: image.Empty(), preferred: cfg.InterBrokerListener, canAuthenticate: cfg.CanUseInterBroker},
 	}
 	if cfg.BatchRecords > 0 {
 		c.limits.batchRecords = min(cfg.BatchRecords, maxBatchRecords)
@@ -213,7 +213,7 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 		c.stepConnectionEnded(ev)
 	case Dialed:
 		c.stepDialed(ev)
-	case LogsTold:
+	case LogsReported:
 		c.stepLogsReported(ev)
 	case Membership:
 		c.members, c.reconfig.observers, c.reconfig.enabled = ev.Directories, ev.Observers, ev.Changes
@@ -269,8 +269,8 @@ func (c *Core) State() *State {
 		CommittedBytes: c.committedBytes,
 		SilentReplicas: c.recoveries.silent,
 
-		UnprobedBrokers: c.unprobed(),
-		BrokersInSight:  c.deaths.monitored(),
+		UnprobedBrokers:  c.unprobed(),
+		MonitoredBrokers: c.deaths.monitored(),
 
 		Stats: c.stats,
 	}

@@ -27,14 +27,14 @@ func (c *Core) stepConnectionEnded(ev ConnectionEnded) {
 	if !c.watchesDeaths() {
 		return
 	}
-	c.changed = true // BrokersInSight
+	c.changed = true // MonitoredBrokers
 	id, closed := c.deaths.ended(c.pending, c.now, ev.Connection, ev.ByPeer)
 	switch b := c.pending.Broker(id); {
 	case !closed:
 	case b.Fenced:
-		c.sessions.Leave(id, b.Epoch)
+		c.sessions.MarkExited(id, b.Epoch)
 	default:
-		c.sessions.HangUp(id, b.Epoch)
+		c.sessions.MarkDisconnected(id, b.Epoch)
 	}
 }
 
@@ -42,7 +42,7 @@ func (c *Core) stepDialed(ev Dialed) {
 	if !c.watchesDeaths() {
 		return
 	}
-	c.changed = true // BrokersInSight
+	c.changed = true // MonitoredBrokers
 	if dead := c.deaths.dialed(c.now, ev); dead != kafka.NoLeader {
 		if c.fenceDead(dead, ev.Epoch, provenDead) {
 			c.stats.FencedOnDeath++
@@ -140,13 +140,13 @@ func (c *Core) watchDeaths() {
 // electHeldBack runs the elections that were deferred until the session of one presumed-dead broker expired. If again is true, the caller must call
 // it again.
 func (c *Core) electHeldBack(in controller.Input) (d controller.Decision, again bool) {
-	whose, due := c.sessions.NoLongerPresumed(c.now)
+	whose, due := c.sessions.NextPresumedExpired(c.now)
 	if !due {
 		return controller.Decision{}, false
 	}
-	d, more := controller.ElectHeldBack(in, whose)
+	d, more := controller.ElectDeferred(in, whose)
 	if !more {
-		c.sessions.Forgive(whose)
+		c.sessions.ClearPresumedDead(whose)
 	}
 	return d, true
 }

@@ -142,7 +142,7 @@ func (w *deathWatch) livenessDial(id kafka.BrokerID) []Dial {
 		return nil
 	}
 	d := w.newDial(id, b, b.addresses())
-	d.Ask = true
+	d.CheckLiveness = true
 	return []Dial{d}
 }
 
@@ -216,8 +216,8 @@ func (b *watchedBroker) suspect(dueMs int64) {
 }
 
 // recordReached records which listeners accepted a connection, and schedules the next dial.
-func (b *watchedBroker) recordReached(nowMs int64, answers []DialAnswer) {
-	for i, a := range answers {
+func (b *watchedBroker) recordReached(nowMs int64, responses []DialAnswer) {
+	for i, a := range responses {
 		if a.Reached != "" {
 			b.reached[i] = a.Reached
 		}
@@ -305,5 +305,5 @@ func (w *deathWatch) majoritySuspected(img *image.Image, nowMs, withinMs int64, 
 			all, dead = all+1, dead+1
 		}
 	}
-	return 2*dead > all && !planted.Is(planted.NeverSuspectItself)
+	return 2*dead > all && !planted.Is(planted.AllowMassFencing)
 }

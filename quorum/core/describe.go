@@ -60,9 +60,9 @@ func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 	return resp
 }
 
-// ByWallClock converts the timestamps in a response from the loop's monotonic clock to the wall clock, which clients compare them with. ahead is how
+// ToWallClock converts the timestamps in a response from the loop's monotonic clock to the wall clock, which clients compare them with. ahead is how
 // far the wall clock is ahead, in milliseconds.
-func ByWallClock(resp *kmsg.DescribeQuorumResponse, ahead int64) {
+func ToWallClock(resp *kmsg.DescribeQuorumResponse, ahead int64) {
 	move := func(replicas []replicaState) {
 		for i := range replicas {
 			for _, ms := range []*int64{&replicas[i].LastFetchTimestamp, &replicas[i].LastCaughtUpTimestamp} {

@@ -128,14 +128,14 @@ type Dialed struct {
 type DialAnswer struct {
 	// Reached is the IP address and port that accepted the connection, or empty if none did.
 	Reached string
-	// Spoke is true if, during a liveness check, the process sent any data or closed the connection within QuestionMs.
-	Spoke bool
+	// Responded is true if, during a liveness check, the process sent any data or closed the connection within LivenessTimeoutMs.
+	Responded bool
 	// Refused is true if the connection attempt was reset. Any other failure, in particular a timeout, counts as no response.
 	Refused bool
 }
 
-// LogsTold reports the outcome of a LogQuery.
-type LogsTold struct {
+// LogsReported reports the outcome of a LogQuery.
+type LogsReported struct {
 	// Broker and Round are copied from the LogQuery.
 	Broker kafka.BrokerID
 	Round  uint64
@@ -185,7 +185,7 @@ func (Membership) event()      {}
 func (QuorumChanged) event()   {}
 func (ConnectionEnded) event() {}
 func (Dialed) event()          {}
-func (LogsTold) event()        {}
+func (LogsReported) event()    {}
 func (Tick) event()            {}
 
 // Effects is the work that the shell must do after a step. At most one claim and one append are in flight at any time.
@@ -200,7 +200,7 @@ type Effects struct {
 	Probes []Probe
 	// Dials are the dials to make. Each results in a Dialed event. At most one is in flight per broker incarnation.
 	Dials []Dial
-	// LogQueries are the queries to send. Each results in a LogsTold event. At most one is in flight per broker.
+	// LogQueries are the queries to send. Each results in a LogsReported event. At most one is in flight per broker.
 	LogQueries []LogQuery
 	// Quorum, if set, is a Raft membership step to execute. It results in a QuorumChanged event. At most one is in flight.
 	Quorum *voters.Step
@@ -229,8 +229,8 @@ type Append struct {
 	Epoch   kafka.LeaderEpoch
 	Base    kafka.Offset
 	Batches []byte
-	// News is the end offset of the last batch that is not a no-op, or 0 if all batches are no-ops.
-	News kafka.Offset
+	// ChangeEnd is the end offset of the last batch that is not a no-op, or 0 if all batches are no-ops.
+	ChangeEnd kafka.Offset
 }
 
 // Probe queries a broker for the metadata offset that it has applied.
@@ -242,15 +242,15 @@ type Probe struct {
 	Endpoint image.Endpoint
 }
 
-// Dial requests a connection attempt to every address. The connections are closed immediately. If Ask is set, a request is sent first, and each
-// connection stays open until the peer responds or QuestionMs elapses.
+// Dial requests a connection attempt to every address. The connections are closed immediately. If CheckLiveness is set, a request is sent first, and each
+// connection stays open until the peer responds or LivenessTimeoutMs elapses.
 type Dial struct {
 	Broker kafka.BrokerID
 	Epoch  kafka.BrokerEpoch
 	Number uint64
 	// Addresses are in host:port form.
-	Addresses []string
-	Ask       bool
+	Addresses     []string
+	CheckLiveness bool
 }
 
 // LogQuery queries a broker for the log ends of its replicas.
@@ -296,8 +296,8 @@ type State struct {
 	KRaftVersion int16
 	// UnprobedBrokers is the number of unfenced brokers that do not report their applied metadata offset to this active controller.
 	UnprobedBrokers int
-	// BrokersInSight is the number of brokers whose crash this active controller would detect immediately.
-	BrokersInSight int
+	// MonitoredBrokers is the number of brokers whose crash this active controller would detect immediately.
+	MonitoredBrokers int
 	// SilentReplicas are the live brokers that failed to report a log in the last round of a recovery.
 	SilentReplicas []kafka.BrokerID
 	// CommittedBytes is the number of bytes committed since the last Loaded event or since startup.

@@ -127,12 +127,12 @@ func (m *hangModel) check(id kafka.BrokerID) {
 	ev.Answers[0].Reached = "127.0.0.1:9092"
 	if b.runs {
 		m.after(b.slow, func() {
-			ev.Answers[0].Spoke = b.runs
-			m.after(map[bool]int64{true: 0, false: QuestionMs - b.slow}[b.runs], report)
+			ev.Answers[0].Responded = b.runs
+			m.after(map[bool]int64{true: 0, false: LivenessTimeoutMs - b.slow}[b.runs], report)
 		})
 		return
 	}
-	m.after(QuestionMs, report)
+	m.after(LivenessTimeoutMs, report)
 }
 
 // verify checks a hang detection: the broker's machine must have been reachable, and its process must not have run continuously since the check
@@ -177,7 +177,7 @@ func (m *hangModel) control() string {
 
 // undetected checks that a hung process on a reachable machine is detected, provided that the controller is running.
 func (m *hangModel) undetected() string {
-	const within = modelSlow + 2*1000 + 2*(recheckMs+QuestionMs)
+	const within = modelSlow + 2*1000 + 2*(recheckMs+LivenessTimeoutMs)
 	for _, b := range m.brokers {
 		known := m.watch.brokers[b.id]
 		if known == nil || b.runs || !b.reached || b.found {

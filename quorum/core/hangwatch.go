@@ -22,8 +22,8 @@ import (
 // docs/internals/design/0013-hanging-brokers.md explains each rule.
 
 const (
-	// QuestionMs is how long a broker has to respond to a liveness check. It is a thousand times the response time of an idle machine.
-	QuestionMs = 500
+	// LivenessTimeoutMs is how long a broker has to respond to a liveness check. It is a thousand times the response time of an idle machine.
+	LivenessTimeoutMs = 500
 	// recheckMs is the delay after an inconclusive liveness check.
 	recheckMs = 250
 	// lateMs is the silence after which a broker counts as possibly hanging. It is slightly longer than a Fetch long poll.
@@ -69,7 +69,7 @@ func (w *hangWatch) recordContact(id kafka.BrokerID, nowMs, sessionMs int64) {
 		b.timeoutMs = min(2*b.timeoutMs, max(sessionMs, b.timeoutMs))
 	}
 	b.lastContactMs = nowMs
-	b.checkAtMs, b.checkNumber, b.unresponsive, b.fenced = nowMs+b.timeoutMs-QuestionMs, 0, false, false
+	b.checkAtMs, b.checkNumber, b.unresponsive, b.fenced = nowMs+b.timeoutMs-LivenessTimeoutMs, 0, false, false
 }
 
 // tick returns the brokers that are due for a liveness check, and drops brokers that are no longer registered.
@@ -106,12 +106,12 @@ func (w *hangWatch) checkFinished(nowMs, sessionMs int64, ev Dialed) bool {
 	if b == nil || b.epoch != ev.Epoch || b.checkNumber == 0 || b.checkNumber != ev.Number {
 		return false
 	}
-	if slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Spoke }) && !planted.Is(planted.DeafToAnswers) {
+	if slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Responded }) && !planted.Is(planted.IgnoreProbeResponses) {
 		w.recordContact(ev.Broker, nowMs, sessionMs)
 		return false
 	}
 	b.checkNumber, b.checkAtMs = 0, nowMs+recheckMs
-	b.unresponsive = planted.Is(planted.SilenceIsHanging) || slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Reached != "" })
+	b.unresponsive = planted.Is(planted.UnreachableIsHung) || slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Reached != "" })
 	return b.unresponsive
 }
 

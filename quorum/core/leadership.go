@@ -127,7 +127,7 @@ func (c *Core) activateIfCaughtUp() {
 	c.replicas.begin()
 	c.brokers.begin()
 	c.timers = c.newTimers()
-	if !planted.Is(planted.ForgetHeldBack) {
+	if !planted.Is(planted.ForgetDeferredElections) {
 		c.electSoon() // the log does not record the previous controller's pending elections and recoveries
 	}
 	c.changed = true

@@ -39,7 +39,7 @@ func (c *Core) input(caller controller.Caller) controller.Input {
 		Settings:     &c.cfg.Settings,
 		Memo:         &c.memo,
 		Caller:       caller,
-		Follows:      c.follows,
+		IsFetching:   c.follows,
 	}
 }
 
@@ -187,7 +187,7 @@ func (c *Core) propose() {
 		}
 	}
 	c.inFlight = n
-	c.out.Append = &Append{Epoch: c.epoch, Base: batch.View(proposal).BaseOffset(), Batches: proposal, News: changeEnd}
+	c.out.Append = &Append{Epoch: c.epoch, Base: batch.View(proposal).BaseOffset(), Batches: proposal, ChangeEnd: changeEnd}
 }
 
 // stepAppended handles the outcome of the proposal in flight. The batches of an accepted proposal arrive in a Committed event, either before or after

@@ -281,11 +281,11 @@ func (c *Core) stepProbed(ev Probed) {
 			b.failures, b.late = 0, 0
 		}
 	}
-	least := minProbePauseMs + int64(len(c.brokers.list))/brokersPerPauseMs
+	minimum := minProbePauseMs + int64(len(c.brokers.list))/brokersPerPauseMs
 	if c.parked.waitsBetween(b.applied+1, reached) {
-		b.pauseMs = min(max(2*b.pauseMs, least), max(maxProbePauseMs, least))
+		b.pauseMs = min(max(2*b.pauseMs, minimum), max(maxProbePauseMs, minimum))
 	} else {
-		b.pauseMs = least
+		b.pauseMs = minimum
 	}
 	b.dueMs = c.now + b.pauseMs
 }

@@ -175,14 +175,14 @@ func (c *Core) reconcileVoters() {
 // quorum returns the input for the rules in package voters.
 func (c *Core) quorum() *voters.Quorum {
 	q := &voters.Quorum{
-		Self: c.cfg.Self, Voting: c.members, Following: voters.Directories{}, Current: c.isCaughtUp,
+		Self: c.cfg.Self, Voting: c.members, Observers: voters.Directories{}, CaughtUp: c.isCaughtUp,
 	}
-	q.Named = directoriesOf(c.nextVoters)
+	q.VoterSet = directoriesOf(c.nextVoters)
 	if last := &c.reconfig.last; last.atMs > 0 && c.now < last.atMs+retryWindowMs {
-		q.Earlier = &last.Change
+		q.RecentChange = &last.Change
 	}
 	for _, o := range c.reconfig.observers {
-		q.Following[o.Node] = o.Directory
+		q.Observers[o.Node] = o.Directory
 	}
 	return q
 }
@@ -263,9 +263,9 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 // replacedDirectory reports whether a former observer has rejoined with a different directory, and returns the new directory. The old directory would
 // never catch up.
 func (c *Core) replacedDirectory(target voters.Controller, q *voters.Quorum) (kafka.DirectoryID, bool) {
-	now, follows := q.Following[target.Node]
+	now, follows := q.Observers[target.Node]
 	seen := c.replicas.positions[replicaKey{target.Node, target.Directory}] != nil
-	return now, follows && now != target.Directory && seen && q.Current(voters.Controller{Node: target.Node, Directory: now})
+	return now, follows && now != target.Directory && seen && q.CaughtUp(voters.Controller{Node: target.Node, Directory: now})
 }
 
 // decideVoters writes the voter set that results from a request.

@@ -372,13 +372,13 @@ func TestVoterReplyPrecedesClientTimeout(t *testing.T) {
 func TestUpdateVoter(t *testing.T) {
 	l := ready(t)
 	l.send(2, addVoter(5))
-	update := func(epoch kafka.LeaderEpoch, id kafka.NodeID, least int16) errors.Code {
+	update := func(epoch kafka.LeaderEpoch, id kafka.NodeID, minimum int16) errors.Code {
 		req := kmsg.NewPtrUpdateRaftVoterRequest()
 		req.CurrentLeaderEpoch, req.VoterID, req.VoterDirectoryID = int32(epoch), int32(id), testDirectory(id, 0)
 		listener := kmsg.NewUpdateRaftVoterRequestListener()
 		listener.Name, listener.Host, listener.Port = testlog.Endpoint(id).Name, "elsewhere", 9
 		req.Listeners = append(req.Listeners, listener)
-		req.KRaftVersionFeature.MinSupportedVersion, req.KRaftVersionFeature.MaxSupportedVersion = least, 1
+		req.KRaftVersionFeature.MinSupportedVersion, req.KRaftVersionFeature.MaxSupportedVersion = minimum, 1
 		l.send(1, req)
 		last := l.replies[len(l.replies)-1]
 		return errors.Code(last.Response.(*kmsg.UpdateRaftVoterResponse).ErrorCode)

@@ -129,7 +129,7 @@ func (c *Core) recover() {
 	}
 	r.number++
 	r.logs, r.awaited = controller.LogEnds{}, map[kafka.BrokerID]struct{}{}
-	queries := controller.ReplicasToAsk(c.input(controller.Caller{}), r.due(c.now))
+	queries := controller.ReplicasToQuery(c.input(controller.Caller{}), r.due(c.now))
 	for _, id := range slices.Sorted(maps.Keys(queries)) { // sorted for determinism
 		r.awaited[id] = struct{}{}
 		c.out.LogQueries = append(c.out.LogQueries, LogQuery{
@@ -144,9 +144,9 @@ func (c *Core) recover() {
 // usableEndpoints returns the broker endpoints that accept requests from this node: listeners without TLS or SASL, and the inter-broker listener,
 // which comes first.
 func (c *Core) usableEndpoints(id kafka.BrokerID) []image.Endpoint {
-	all := probeEndpoints(c.pending.Broker(id).Endpoints, c.cfg.InterBrokerListener, c.cfg.EntersInterBroker)
+	all := probeEndpoints(c.pending.Broker(id).Endpoints, c.cfg.InterBrokerListener, c.cfg.CanUseInterBroker)
 	return slices.DeleteFunc(all, func(e image.Endpoint) bool {
-		return e.At().Security != kafka.Plaintext && !(c.cfg.EntersInterBroker && e.Name == c.cfg.InterBrokerListener)
+		return e.At().Security != kafka.Plaintext && !(c.cfg.CanUseInterBroker && e.Name == c.cfg.InterBrokerListener)
 	})
 }
 
@@ -157,7 +157,7 @@ func (c *Core) endRound() {
 	r.round, r.inRound, r.logs = nil, nil, nil
 	for _, ev := range inRound {
 		in := c.input(ev.Caller)
-		keys := controller.LogsWanted(in, ev.Body)
+		keys := controller.ReportsNeeded(in, ev.Body)
 		// A broker that has just started may need a moment to report, and it may hold the best log.
 		if in.Logs = logs; c.now < ev.reportsDueMs && controller.ReportsMissing(in, keys) {
 			r.hold(ev, keys, c.now+minRecoveryPauseMs)
@@ -174,7 +174,7 @@ func (c *Core) endRound() {
 	}
 	var silent []kafka.BrokerID
 	for _, w := range again {
-		silent = append(silent, w.Silent...)
+		silent = append(silent, w.Unreported...)
 		r.known[w.PartitionKey] = struct{}{}
 		r.wait(w, c.now+min(max((c.now-w.SinceMs)/4, minRecoveryPauseMs), maxRecoveryPauseMs))
 	}
@@ -192,7 +192,7 @@ func (c *Core) endRound() {
 	}
 }
 
-func (c *Core) stepLogsReported(ev LogsTold) {
+func (c *Core) stepLogsReported(ev LogsReported) {
 	r := &c.recoveries
 	if _, awaited := r.awaited[ev.Broker]; !awaited || ev.Round != r.number {
 		return // stale result from an earlier round or an earlier leader epoch

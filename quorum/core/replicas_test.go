@@ -31,7 +31,7 @@ func TestSeenByABroker(t *testing.T) {
 	}
 }
 
-// Append.News ends at the last record that is not a no-op, because no reply waits for brokers to apply no-op records.
+// Append.ChangeEnd ends at the last record that is not a no-op, because no reply waits for brokers to apply no-op records.
 func TestNoOpRecordsAreNotChanges(t *testing.T) {
 	core := activeCore(t, 0)
 	write := func(records ...record.Record) *Append {
@@ -46,12 +46,12 @@ func TestNoOpRecordsAreNotChanges(t *testing.T) {
 		mustStep(t, core, Committed{Batches: a.Batches})
 		return a
 	}
-	if a := write(&record.NoOpRecord{}, &record.NoOpRecord{}); a.News != 0 {
-		t.Errorf("no-op records at offset %d: got change end %d, want 0", a.Base, a.News)
+	if a := write(&record.NoOpRecord{}, &record.NoOpRecord{}); a.ChangeEnd != 0 {
+		t.Errorf("no-op records at offset %d: got change end %d, want 0", a.Base, a.ChangeEnd)
 	}
 	topic := &record.TopicRecord{Name: "a", TopicID: kafka.TopicID{1}}
-	if a := write(&record.NoOpRecord{}, topic, &record.NoOpRecord{}); a.News != a.Base+2 {
-		t.Errorf("topic record at offset %d: got change end %d", a.Base+1, a.News)
+	if a := write(&record.NoOpRecord{}, topic, &record.NoOpRecord{}); a.ChangeEnd != a.Base+2 {
+		t.Errorf("topic record at offset %d: got change end %d", a.Base+1, a.ChangeEnd)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestByWallClock(t *testing.T) {
 	partition.Observers = []replicaState{{LastFetchTimestamp: 800, LastCaughtUpTimestamp: -1}}
 	resp := &kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{
 		{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{partition}}}}
-	ByWallClock(resp, -300)
+	ToWallClock(resp, -300)
 	v, o := partition.CurrentVoters[0], partition.Observers[0]
 	if v.LastFetchTimestamp != 700 || v.LastCaughtUpTimestamp != 600 || o.LastFetchTimestamp != 500 || o.LastCaughtUpTimestamp != -1 {
 		t.Errorf("after a shift of -300 ms: got voter %+v and observer %+v", v, o)

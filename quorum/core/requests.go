@@ -36,9 +36,9 @@ func bind[Q kmsg.Request, S kmsg.Response](decide func(controller.Input, Q) (con
 }
 
 // read adapts a read-only handler to a decider.
-func read[Q kmsg.Request, S kmsg.Response](answer func(controller.Input, Q) S) decider {
+func read[Q kmsg.Request, S kmsg.Response](respond func(controller.Input, Q) S) decider {
 	return decider{preMigration: true, decide: func(in controller.Input, req kmsg.Request) (controller.Decision, kmsg.Response) {
-		return controller.Decision{}, answer(in, req.(Q))
+		return controller.Decision{}, respond(in, req.(Q))
 	}}
 }
 
@@ -139,7 +139,7 @@ func (c *Core) stepRequest(ev Request) {
 	}
 	in := c.input(ev.Caller)
 	in.Image, in.Logs = c.visible(), ev.logs
-	if keys := controller.LogsWanted(in, ev.Body); len(keys) > 0 && c.transaction == nil {
+	if keys := controller.ReportsNeeded(in, ev.Body); len(keys) > 0 && c.transaction == nil {
 		ev.reportsDueMs = c.now + min(controller.ReportWaitMs, (ev.DeadlineMs-c.now)/2)
 		c.recoveries.hold(ev, keys, c.now)
 		return

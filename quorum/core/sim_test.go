@@ -208,7 +208,7 @@ func (s *sim) elect() {
 }
 
 func (s *sim) pollLeadership(n *simNode) {
-	if n.raft.Hear() {
+	if n.raft.UpdateLeadership() {
 		l := n.raft.Leadership
 		n.pendingLeadership = &Leadership{Term: l.Term, Self: l.Self}
 	}
@@ -435,7 +435,7 @@ func (s *sim) step(n *simNode, ev Event) {
 	}
 	for _, d := range out.Dials {
 		does := "dials"
-		if d.Ask {
+		if d.CheckLiveness {
 			does = "dials and checks"
 		}
 		s.tracef("%d:   %s broker %d at %s", n.id, does, d.Broker, strings.Join(d.Addresses, ", "))
@@ -464,7 +464,7 @@ func describeEvent(ev Event) string {
 		return fmt.Sprintf("migration batch %d: %d records", ev.ID, len(ev.Records))
 	case Request:
 		return fmt.Sprintf("request %d: %s", ev.ID, kmsg.NameForKey(ev.Body.Key()))
-	case LogsTold:
+	case LogsReported:
 		return fmt.Sprintf("broker %d reports %d logs%s", ev.Broker, len(ev.Logs), strings.TrimSuffix(", "+ev.Problem, ", "))
 	}
 	return fmt.Sprintf("%T%+v", ev, ev)
@@ -531,7 +531,7 @@ func (s *sim) drain() {
 
 // TestSimulation runs cores through elections, crashes, and delayed, lost, duplicated and late commits.
 func TestSimulation(t *testing.T) {
-	first, n := testseeds.Asked(t, 120)
+	first, n := testseeds.Range(t, 120)
 	var total simTotals
 	for seed := first; seed < first+n; seed++ {
 		totals, err := runSim(seed, nil)

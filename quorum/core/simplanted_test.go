@@ -17,7 +17,7 @@ func TestPlantedBugs(t *testing.T) {
 			findFault(t, nil)
 		})
 	}
-	for _, bug := range planted.OfHanging {
+	for _, bug := range planted.HangBugs {
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
 			problem, _ := findHang(t, 60)

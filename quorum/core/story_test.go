@@ -221,7 +221,7 @@ func (s *story) deathEvent(t *testing.T, d *datadriven.TestData) Event {
 	}
 	ev := Dialed{Broker: b, Epoch: n.core.pending.Broker(b).Epoch, Number: n.core.deaths.number,
 		Answers: []DialAnswer{{Refused: d.HasArg("refused")}}}
-	if ev.Answers[0].Spoke = d.HasArg("spoke"); d.HasArg("reached") || ev.Answers[0].Spoke {
+	if ev.Answers[0].Responded = d.HasArg("spoke"); d.HasArg("reached") || ev.Answers[0].Responded {
 		ev.Answers[0].Reached = fmt.Sprintf("127.0.0.%d:9092", b)
 	}
 	return ev
@@ -229,7 +229,7 @@ func (s *story) deathEvent(t *testing.T, d *datadriven.TestData) Event {
 
 func (s *story) logsReported(t *testing.T, d *datadriven.TestData) Event {
 	n, b := s.node(t, d), kafka.BrokerID(s.argument(t, d, 1))
-	ev := LogsTold{Broker: b, Round: n.core.recoveries.number}
+	ev := LogsReported{Broker: b, Round: n.core.recoveries.number}
 	if d.Cmd == "untold" {
 		ev.Problem = "connection refused"
 		if d.HasArg("old") {
@@ -398,7 +398,7 @@ func TestStartOfTheLog(t *testing.T) {
 	group := testlog.NewGroup(0, cfg.Self)
 	term := group.Elect(cfg.Self)
 	node := group.Node(cfg.Self)
-	node.Hear()
+	node.UpdateLeadership()
 	step := func(v batch.View, ev Event) Effects {
 		out, err := core.Step(v.BaseTimestamp(), ev)
 		if err != nil {

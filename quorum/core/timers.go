@@ -70,7 +70,7 @@ func (c *Core) fenceExpired(in controller.Input) (controller.Decision, bool) {
 // sockets. A pause is detected when the core wakes much later than it requested.
 func (c *Core) compensateForPause() {
 	if late := c.now - c.wakeAt; c.role == active && c.wakeAt > 0 && late > 2*c.sessionCheckMs() {
-		c.sessions.Excuse(late, c.now)
+		c.sessions.ExtendAfterPause(late, c.now)
 	}
 }
 

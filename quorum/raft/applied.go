@@ -38,7 +38,7 @@ func (h *Host) awaitAppliedBy(ctx context.Context, voter Replica, voters []Repli
 		if err == nil && slices.Equal(e.members, voters) || isDialError(err) {
 			return // a voter that is down learns of the change when it returns
 		}
-		if !clock.Rest(ctx, appliedEvery) {
+		if !clock.Sleep(ctx, appliedEvery) {
 			h.cfg.Logger.Warn("raft: a voter has not applied the membership change yet", "controller", voter.String())
 			return
 		}

@@ -223,7 +223,7 @@ func (b *bootstrapper) pollPeer(ctx context.Context, p Peer, changed chan<- stru
 		case changed <- struct{}{}:
 		default:
 		}
-		clock.Rest(ctx, b.every)
+		clock.Sleep(ctx, b.every)
 	}
 }
 

@@ -26,9 +26,9 @@ const (
 // campaignAlone makes the only voter in a quorum elect itself immediately. A shorter election timeout would have the same effect, but the timeout is
 // fixed at startup, and more voters may be added later.
 func (h *Host) campaignAlone(ctx context.Context) {
-	for began := time.Now(); h.alone() && h.leads.now.Load().Leader == kafka.NoNode && time.Since(began) < campaignTimeout; {
+	for start := time.Now(); h.alone() && h.leads.now.Load().Leader == kafka.NoNode && time.Since(start) < campaignTimeout; {
 		h.deliver([]raftpb.Message{{Type: raftpb.TimeoutNow}})
-		if !clock.Rest(ctx, campaignInterval) {
+		if !clock.Sleep(ctx, campaignInterval) {
 			return
 		}
 	}
@@ -71,13 +71,13 @@ func (h *Host) campaignFirst(ctx context.Context) {
 		return l.Leader == kafka.NoNode && l.Term <= firstTerm
 	}
 	for !h.majorityRuns(ctx, members) {
-		if !undecided() || !clock.Rest(ctx, peerCheckInterval) {
+		if !undecided() || !clock.Sleep(ctx, peerCheckInterval) {
 			return
 		}
 	}
 	for undecided() {
 		h.deliver([]raftpb.Message{{Type: raftpb.TimeoutNow}})
-		if !clock.Rest(ctx, campaignInterval) {
+		if !clock.Sleep(ctx, campaignInterval) {
 			return
 		}
 	}
@@ -99,7 +99,7 @@ func (h *Host) redeliverTimeoutNow(ctx context.Context) {
 // redeliver repeats the message until the leader's term ends. It stops well before the leader aborts the transfer and resumes leading.
 func (h *Host) redeliver(ctx context.Context, call raftpb.MessageBatch) {
 	by, limit := call.Requests[0], time.Duration(h.cfg.Timing.Election)*h.cfg.Timing.RTT/2
-	for began := time.Now(); time.Since(began) < limit && clock.Rest(ctx, campaignInterval); {
+	for start := time.Now(); time.Since(start) < limit && clock.Sleep(ctx, campaignInterval); {
 		if l := h.leads.now.Load(); l.Term != by.Term || l.Leader != h.nodeOf(ReplicaID(by.From)) {
 			return
 		}

@@ -160,7 +160,7 @@ func (n *testNode) start() (err error) {
 	defer cancel()
 	if err = host.Start(ctx); err == nil {
 		n.host = host
-		host.Hasten(nil) // no combined nodes, so commit notifications are deferred
+		host.SetBrokerNodes(nil) // no combined nodes, so commit notifications are deferred
 	}
 	return err
 }

@@ -16,9 +16,9 @@ import (
 // No code may rely on a controller receiving its final commit notification. A removed controller gets no more heartbeats, and learns of its removal
 // when it next sends a message (transport.receive, announce). A controller that is shutting down waits for the next heartbeat (HandOver).
 
-// Hasten implements Quorum. All nodes are notified of commits immediately until the first call. They are also always notified immediately if
+// SetBrokerNodes implements Quorum. All nodes are notified of commits immediately until the first call. They are also always notified immediately if
 // heartbeats are infrequent, because controllers authenticate clients against their committed state.
-func (h *Host) Hasten(nodes map[kafka.NodeID]bool) {
+func (h *Host) SetBrokerNodes(nodes map[kafka.NodeID]bool) {
 	if t := h.cfg.Timing; time.Duration(t.Heartbeat)*t.RTT <= maxBeat {
 		h.net.brokerNodes.Store(&nodes)
 	}

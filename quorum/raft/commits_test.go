@@ -48,7 +48,7 @@ func TestOnlyCommitsWait(t *testing.T) {
 func TestNoCommitWaitsForRareHeartbeats(t *testing.T) {
 	for heartbeat, wait := range map[uint64]bool{2: true, 10: false} {
 		h := &Host{cfg: Config{Timing: Timing{RTT: 100 * time.Millisecond, Election: 50, Heartbeat: heartbeat}}, net: &network{}}
-		h.Hasten(nil)
+		h.SetBrokerNodes(nil)
 		r := &route{t: &transport{net: h.net}, to: Replica{NodeID: 2}}
 		if got := r.mayWait(&raftpb.Message{Type: raftpb.Replicate, Commit: 1}); got != wait {
 			t.Errorf("heartbeat interval of %d ticks: got mayWait = %t", heartbeat, got)

@@ -29,14 +29,14 @@ func TestSlowLinkCatchesUp(t *testing.T) {
 	c.nodes[late].stop()
 	_, claim = c.write(leader, claim, behind, 1<<20)
 	links[late].SetRate(rate)
-	before, began := links[late].Moved(), time.Now()
+	before, started := links[late].Forwarded(), time.Now()
 	if err := c.nodes[late].start(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := began.Add(2 * time.Minute); c.nodes[late].store.EndOffset() < claim.End; time.Sleep(10 * time.Millisecond) {
+	for deadline := started.Add(2 * time.Minute); c.nodes[late].store.EndOffset() < claim.End; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("at offset %d, want %d, after %d MiB", c.nodes[late].store.EndOffset(), claim.End, (links[late].Moved()-before)>>20)
+			t.Fatalf("at offset %d, want %d, after %d MiB", c.nodes[late].store.EndOffset(), claim.End, (links[late].Forwarded()-before)>>20)
 		}
 	}
-	t.Logf("%d MiB behind, %d MiB through the link, %v", behind, (links[late].Moved()-before)>>20, time.Since(began))
+	t.Logf("%d MiB behind, %d MiB through the link, %v", behind, (links[late].Forwarded()-before)>>20, time.Since(started))
 }

@@ -119,7 +119,7 @@ func (h *Host) watchDisk(ctx context.Context) {
 				next, attempts = time.Now().Add(transferRetryInterval), 0
 			}
 		}
-		if !clock.Rest(ctx, diskCheckInterval) {
+		if !clock.Sleep(ctx, diskCheckInterval) {
 			return
 		}
 	}
@@ -130,7 +130,7 @@ func (c *Config) retryOnFullDisk(write func() error) error {
 	if c.Disk == nil {
 		return write()
 	}
-	return vfs.UntilRoom(c.Disk.NoRoom, write)
+	return vfs.RetryNoSpace(c.Disk.WaitToRetry, write)
 }
 
 // writeMembership persists this replica's membership file.

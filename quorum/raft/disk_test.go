@@ -48,7 +48,7 @@ func (c *testCluster) giveDisks() []*testDisk {
 // set changes the free space and triggers a check, as diskspace's Run does.
 func (d *testDisk) set(free int64) {
 	d.free.Store(free)
-	d.Look()
+	d.Refresh()
 }
 
 // stall simulates a write that is blocked on a full disk until end is called.
@@ -62,7 +62,7 @@ func (d *testDisk) stall() (end func()) {
 			case <-stop:
 				return
 			default:
-				d.NoRoom()
+				d.WaitToRetry()
 			}
 		}
 	}()
@@ -70,7 +70,7 @@ func (d *testDisk) stall() (end func()) {
 		close(stop)
 		<-ended
 		d.free.Store(1 << 30)
-		for d.Look().Stalled {
+		for d.Refresh().Stalled {
 			time.Sleep(time.Millisecond)
 		}
 	})
@@ -102,12 +102,12 @@ func TestFullLeader(t *testing.T) {
 	old, claim = c.write(old, claim, 5, 100)
 	unstall := disks[old.cfg.NodeID-1].stall()
 	defer unstall()
-	began := time.Now()
+	started := time.Now()
 	for old.host.leads.now.Load().Self {
 		time.Sleep(time.Millisecond)
 	}
 	c.anotherLeads(old)
-	t.Logf("new leader after %v", time.Since(began))
+	t.Logf("new leader after %v", time.Since(started))
 	if a := old.append(claim.Epoch, claim.End, 10); a.err != ErrIndeterminate {
 		t.Errorf("append on a controller that cannot write: got %+v", a)
 	}
@@ -216,8 +216,8 @@ func TestStartupWritesWaitForDiskSpace(t *testing.T) {
 	if !disk.Status().Stalled {
 		t.Error("the disk does not report stalled writes")
 	}
-	damage := errors.New("damaged")
-	if err := c.nodes[0].cfg.retryOnFullDisk(func() error { return damage }); !errors.Is(err, damage) {
-		t.Errorf("error %v, want %v", err, damage)
+	corruption := errors.New("damaged")
+	if err := c.nodes[0].cfg.retryOnFullDisk(func() error { return corruption }); !errors.Is(err, corruption) {
+		t.Errorf("error %v, want %v", err, corruption)
 	}
 }

@@ -98,7 +98,7 @@ func (p *peerProcesses) leave(id ReplicaID, process *peerProcess) {
 // checkDuplicate returns an error if a peer that responds promptly reports another live process of this replica. A process that has just exited may
 // still count as alive for a moment, so the check is retried.
 func (h *Host) checkDuplicate(ctx context.Context) error {
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		var wait sync.WaitGroup
 		var duplicate atomic.Bool
 		for _, r := range *h.members.Load() {
@@ -119,7 +119,7 @@ func (h *Host) checkDuplicate(ctx context.Context) error {
 		switch {
 		case !duplicate.Load():
 			return nil
-		case time.Since(began) > duplicateWait || !clock.Rest(ctx, processTTL/10):
+		case time.Since(start) > duplicateWait || !clock.Sleep(ctx, processTTL/10):
 			return fmt.Errorf("raft: %w; stop one of the two processes. A copied disk cannot be used as a new controller: format an empty directory instead",
 				errDuplicateProcess)
 		}

@@ -33,12 +33,12 @@ func (h *Host) HandOver(ctx context.Context) {
 	if len(h.successors()) == 0 {
 		return
 	}
-	began := time.Now()
+	start := time.Now()
 	h.proposer.suspended.Store(true)
-	for h.proposer.inFlight.Load() > 0 && clock.Rest(ctx, handOverPollInterval) {
+	for h.proposer.inFlight.Load() > 0 && clock.Sleep(ctx, handOverPollInterval) {
 	}
 	t := h.cfg.Timing
-	clock.Rest(ctx, t.RTT)
+	clock.Sleep(ctx, t.RTT)
 	// Raft aborts a transfer after one election timeout and ignores other transfer requests until then. Its ticks may be late, so the request for each
 	// successor is repeated.
 	requestedAt, turn := time.Now(), time.Duration(t.Election+1)*t.RTT
@@ -53,13 +53,13 @@ func (h *Host) HandOver(ctx context.Context) {
 			}
 			again = now.Add(time.Duration(t.Heartbeat) * t.RTT)
 		}
-		if !clock.Rest(ctx, handOverPollInterval) {
-			h.cfg.Logger.Info("raft: timed out waiting for another controller to take over leadership", "waited", time.Since(began))
+		if !clock.Sleep(ctx, handOverPollInterval) {
+			h.cfg.Logger.Info("raft: timed out waiting for another controller to take over leadership", "waited", time.Since(start))
 			return
 		}
 	}
 	h.awaitLogCommitted(ctx, t)
-	h.cfg.Logger.Info("raft: leadership transferred, another controller leads", "node", int32(h.State().Leader), "after", time.Since(began))
+	h.cfg.Logger.Info("raft: leadership transferred, another controller leads", "node", int32(h.State().Leader), "after", time.Since(start))
 }
 
 // awaitCommits waits until this follower has applied its entire Raft log, including entries that the other controllers just committed without it. The
@@ -71,9 +71,9 @@ func (h *Host) awaitCommits(ctx context.Context) {
 	if err != nil {
 		return // Raft has already stopped
 	}
-	clock.Rest(ctx, h.cfg.Timing.RTT)
+	clock.Sleep(ctx, h.cfg.Timing.RTT)
 	_, last := log.GetRange()
-	for h.store.AppliedIndex() < last && len(h.successors()) > 0 && clock.Rest(ctx, handOverPollInterval) {
+	for h.store.AppliedIndex() < last && len(h.successors()) > 0 && clock.Sleep(ctx, handOverPollInterval) {
 	}
 }
 
@@ -87,7 +87,7 @@ func (h *Host) awaitLogCommitted(ctx context.Context, t Timing) {
 	if err != nil {
 		return // Raft has already stopped
 	}
-	for still := uint64(0); still <= t.Heartbeat && clock.Rest(ctx, t.RTT); still++ {
+	for still := uint64(0); still <= t.Heartbeat && clock.Sleep(ctx, t.RTT); still++ {
 		if _, last := log.GetRange(); h.store.AppliedIndex() < last {
 			still = 0
 		}

@@ -278,7 +278,7 @@ func (h *Host) run() (err error) {
 		return err
 	}
 	if h.cfg.Disk != nil {
-		h.unwatch = defaultRetryFS.watch(h.cfg.raftDir(), h.cfg.Disk.NoRoom)
+		h.unwatch = defaultRetryFS.watch(h.cfg.raftDir(), h.cfg.Disk.WaitToRetry)
 	}
 	defer func() { // dragonboat reports corruption by panicking
 		if r := recover(); r != nil {
@@ -348,7 +348,7 @@ func (h *Host) serve() {
 	}
 	h.wait.Go(func() { _ = h.compactImported(ctx) }) // fails only when ctx is done
 	if h.cfg.Disk != nil {
-		h.machine.awaitSpace = func() { _ = h.cfg.Disk.AwaitRoom(ctx) } // on shutdown, continue without waiting
+		h.machine.awaitSpace = func() { _ = h.cfg.Disk.WaitForSpace(ctx) } // on shutdown, continue without waiting
 		h.wait.Go(func() { h.watchDisk(ctx) })
 	}
 	close(h.machine.ready)

@@ -104,7 +104,7 @@ func (h *Host) join(ctx context.Context) error {
 			report = time.Now().Add(reportEvery)
 			h.cfg.Logger.Info("raft: waiting for a quorum to join", "missing", describeMissing(b.missing()))
 		}
-		if !clock.Rest(ctx, replaceEvery) {
+		if !clock.Sleep(ctx, replaceEvery) {
 			return fmt.Errorf("raft: stopped while waiting to join the quorum: %s", describeMissing(b.missing()))
 		}
 	}
@@ -161,7 +161,7 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 // address. A voter in this situation starts an election, and its hello advertises its address. An observer sends no Raft messages, so it needs this
 // loop.
 func (h *Host) announce(ctx context.Context) {
-	for clock.Rest(ctx, announceInterval) {
+	for clock.Sleep(ctx, announceInterval) {
 		lastContact := time.Unix(0, h.factory.created.lastContact.Load())
 		if h.leads.now.Load().Self || time.Since(lastContact) < announceInterval {
 			continue

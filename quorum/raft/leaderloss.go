@@ -65,7 +65,7 @@ func (h *Host) processExited(ctx context.Context, r Replica) bool {
 		if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errStarting) {
 			return true
 		}
-		if !clock.Rest(ctx, pauseToProve) {
+		if !clock.Sleep(ctx, pauseToProve) {
 			return false
 		}
 	}

@@ -147,11 +147,11 @@ func TestFirstClaim(t *testing.T) {
 // All machines reach the same state, regardless of how commands are batched and when a snapshot is transferred.
 func TestMachinesAgree(t *testing.T) {
 	checks := flag.Lookup("rapid.checks")
-	if asked := checks.Value.String(); asked == checks.DefValue { // each check opens three stores
+	if requested := checks.Value.String(); requested == checks.DefValue { // each check opens three stores
 		if err := checks.Value.Set("20"); err != nil {
 			t.Fatal(err)
 		}
-		defer checks.Value.Set(asked)
+		defer checks.Value.Set(requested)
 	}
 	rapid.Check(t, func(rt *rapid.T) {
 		one, two := newTestMachine(t, t.TempDir()), newTestMachine(t, t.TempDir())

@@ -109,7 +109,7 @@ func (h *Host) recordRemoval() {
 }
 
 // Removed returns a channel that is closed when this replica has been removed from the quorum. Raft has stopped by then, and the directory can be
-// reused only after BeginAnew.
+// reused only after ResetRemoved.
 func (h *Host) Removed() <-chan struct{} { return h.removalRecorded }
 
 // appliedMembers returns dragonboat's voters and the Raft index of the last membership change, including observer changes. members is nil until a
@@ -151,7 +151,7 @@ func (h *Host) ReadBarrier(ctx context.Context) error {
 		if done || err != nil {
 			return err
 		}
-		if !clock.Rest(ctx, retryAfter) {
+		if !clock.Sleep(ctx, retryAfter) {
 			return fmt.Errorf("raft: read barrier: %w", ctx.Err())
 		}
 	}

@@ -168,8 +168,8 @@ func (m *membership) check(path, cluster string, self Replica) error {
 	return fmt.Errorf("raft: %s is corrupt: its members do not include %v", path, self)
 }
 
-// HasPlace reports whether a metadata log directory is already a member of a quorum, in which case it can be started without a replacement.
-func HasPlace(dir string) (bool, error) {
+// HasMembership reports whether a metadata log directory is already a member of a quorum, in which case it can be started without a replacement.
+func HasMembership(dir string) (bool, error) {
 	_, err := os.Stat(filepath.Join(dir, membershipFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil

@@ -323,10 +323,10 @@ func (n *network) dial(ctx context.Context, node kafka.NodeID, target ReplicaID,
 		return nil, fmt.Errorf("no raft address is known for node %d", node)
 	}
 	conn, err := n.dialAt(ctx, address, node, target, p)
-	switch there := err == nil || errors.Is(err, errStarting) || errors.Is(err, errRemoved); {
-	case there && n.found != nil:
+	switch exists := err == nil || errors.Is(err, errStarting) || errors.Is(err, errRemoved); {
+	case exists && n.found != nil:
 		n.found(node, address)
-	case !there && n.missed != nil:
+	case !exists && n.missed != nil:
 		n.missed(node)
 	}
 	return conn, err

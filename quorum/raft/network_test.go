@@ -95,14 +95,14 @@ func TestInvalidInputClosesOnlyItsConnection(t *testing.T) {
 				t.Fatal(err)
 			}
 			conn.(*net.TCPConn).CloseWrite()
-			answer, _ := io.ReadAll(conn)
+			response, _ := io.ReadAll(conn)
 			if test.wantText == "" {
-				if len(answer) > 0 {
-					t.Errorf("invalid input got a response: %q", answer)
+				if len(response) > 0 {
+					t.Errorf("invalid input got a response: %q", response)
 				}
 				return
 			}
-			h, err := decodeHello(answer[frameHeader:])
+			h, err := decodeHello(response[frameHeader:])
 			if err != nil || h.purpose != purposeRefused || !contains(h.text, test.wantText) {
 				t.Errorf("got response %+v, %v", h, err)
 			}

@@ -41,10 +41,10 @@ type Quorum interface {
 	Remove(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error
 	// TransferLeadership requests a Raft leadership transfer to another node.
 	TransferLeadership(node kafka.NodeID) error
-	// Reach sets the Raft addresses (host:port) of the nodes in the voter set.
-	Reach(addresses map[kafka.NodeID]string)
-	// Hasten sets the nodes that run a broker. Those nodes are notified of commits immediately.
-	Hasten(nodes map[kafka.NodeID]bool)
+	// SetAddresses sets the Raft addresses (host:port) of the nodes in the voter set.
+	SetAddresses(addresses map[kafka.NodeID]string)
+	// SetBrokerNodes sets the nodes that run a broker. Those nodes are notified of commits immediately.
+	SetBrokerNodes(nodes map[kafka.NodeID]bool)
 	// Behind sets whether this controller still has to replay a log that it had at startup or received from another controller. While it is behind, it
 	// leaves elections to controllers that were already running.
 	Behind(behind bool)
@@ -99,7 +99,7 @@ func (h *Host) publishRoster(r *roster) {
 // watchRoster refreshes the roster while this replica is the leader. Polling is needed because dragonboat sends no notifications about observers or
 // removed members.
 func (h *Host) watchRoster(ctx context.Context) {
-	for clock.Rest(ctx, rosterEvery) {
+	for clock.Sleep(ctx, rosterEvery) {
 		if !h.leads.now.Load().Self {
 			h.roster.Store(nil)
 			continue
@@ -134,8 +134,8 @@ func (h *Host) wasRemoved(id ReplicaID) bool {
 // Changes implements Quorum.
 func (h *Host) Changes() bool { return h.State().Level >= rules.ChangingQuorum }
 
-// Reach implements Quorum.
-func (h *Host) Reach(addresses map[kafka.NodeID]string) { h.addresses.setLogged(addresses) }
+// SetAddresses implements Quorum.
+func (h *Host) SetAddresses(addresses map[kafka.NodeID]string) { h.addresses.setLogged(addresses) }
 
 // Begin implements Quorum. It detects older binaries because they do not respond to the observe request. An unreachable controller does not block the
 // change, because it may be permanently lost. If it returns with an older binary, it reports that it needs a newer one and stops.

@@ -148,8 +148,8 @@ func TestFirstChangeWithLostController(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var answers sync.WaitGroup
-	answers.Go(func() {
+	var responses sync.WaitGroup
+	responses.Go(func() {
 		for {
 			conn, err := older.Accept()
 			if err != nil {
@@ -162,7 +162,7 @@ func TestFirstChangeWithLostController(t *testing.T) {
 	err = begin(ctx, leader.host)
 	cancel()
 	older.Close()
-	answers.Wait()
+	responses.Wait()
 	if err == nil || !strings.Contains(err.Error(), "on a release that supports quorum changes") {
 		t.Errorf("with an older release running: got %v", err)
 	}
@@ -205,10 +205,10 @@ func TestQuorumShrinks(t *testing.T) {
 		gone.cfg.Instance += 0x100
 		return nil
 	}
-	if was, err := BeginAnew(gone.cfg.Dir, reformat); !was || err != nil {
+	if was, err := ResetRemoved(gone.cfg.Dir, reformat); !was || err != nil {
 		t.Fatalf("first reset: got %t, %v", was, err)
 	}
-	if was, err := BeginAnew(gone.cfg.Dir, reformat); was || err != nil {
+	if was, err := ResetRemoved(gone.cfg.Dir, reformat); was || err != nil {
 		t.Fatalf("second reset: got %t, %v", was, err)
 	}
 	if err := gone.start(); err != nil {
@@ -337,7 +337,7 @@ func TestAllAddressesChange(t *testing.T) {
 	}
 	c.start()
 	for _, n := range c.nodes {
-		n.host.Reach(old)
+		n.host.SetAddresses(old)
 	}
 	leader, claim = c.lead()
 	_, claim = c.write(leader, claim, 5, 100)

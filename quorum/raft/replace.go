@@ -62,7 +62,7 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 			return fmt.Errorf("raft: node %d was not replaced: %w", cfg.NodeID, last)
 		}
 		last = err
-		clock.Rest(ctx, replaceEvery)
+		clock.Sleep(ctx, replaceEvery)
 	}
 }
 
@@ -194,7 +194,7 @@ func (h *Host) compactImported(ctx context.Context) error {
 		once, cancel := context.WithTimeout(ctx, replaceTimeout)
 		_, err := h.node.SyncRequestSnapshot(once, ShardID, dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: 1})
 		cancel()
-		if !clock.Rest(ctx, replaceEvery) {
+		if !clock.Sleep(ctx, replaceEvery) {
 			return fmt.Errorf("compact the raft log: %w", errors.Join(context.Cause(ctx), err))
 		}
 	}

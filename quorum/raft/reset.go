@@ -10,10 +10,10 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
-// BeginAnew resets the metadata log directory of a controller that was removed from the quorum, so that it can join again as a new replica. It
+// ResetRemoved resets the metadata log directory of a controller that was removed from the quorum, so that it can join again as a new replica. It
 // deletes the logs and calls format to assign a new instance ID. The removal marker is deleted last, so a crash causes the whole reset to be
-// repeated. If the controller was not removed, BeginAnew does nothing and returns false.
-func BeginAnew(dir string, format func(others map[kafka.NodeID]string) error) (bool, error) {
+// repeated. If the controller was not removed, ResetRemoved does nothing and returns false.
+func ResetRemoved(dir string, format func(others map[kafka.NodeID]string) error) (bool, error) {
 	file, path, err := loadMembership(dir)
 	if err != nil || file == nil || !file.Removed {
 		return false, err

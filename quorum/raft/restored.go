@@ -74,7 +74,7 @@ func (h *Host) keepInode(ctx context.Context) {
 		h.awaitCatchUp(ctx)
 	}
 	for running := true; running; {
-		running = clock.Rest(ctx, renewInodeEvery)
+		running = clock.Sleep(ctx, renewInodeEvery)
 		h.renewInode()
 	}
 }
@@ -93,7 +93,7 @@ func (h *Host) checkRestored() {
 func (h *Host) awaitCatchUp(ctx context.Context) {
 	reported := time.Now()
 	for !h.caughtUp(ctx) && h.isCopy() {
-		if !clock.Rest(ctx, restoredCheckEvery) {
+		if !clock.Sleep(ctx, restoredCheckEvery) {
 			return
 		}
 		if voters := h.AwaitedVoters(); len(voters) > 0 && time.Since(reported) >= reportEvery {

@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// retryFS makes writes to the Raft log block and retry while the disk is full, as vfs.Patient does for the metadata store. Configuring a custom file
+// retryFS makes writes to the Raft log block and retry while the disk is full, as vfs.WithNoSpaceRetry does for the metadata store. Configuring a custom file
 // system in dragonboat would disable its fast fsync path. retryFS therefore replaces the default file system of dragonboat's Pebble version, which no
 // other code uses.
 type retryFS struct {
@@ -25,7 +25,7 @@ var defaultRetryFS = func() *retryFS {
 	return p
 }()
 
-// watch enables retries for writes under a directory. onFull is the callback of vfs.UntilRoom. Calling end disables retries for files that are opened
+// watch enables retries for writes under a directory. onFull is the callback of vfs.RetryNoSpace. Calling end disables retries for files that are opened
 // afterward.
 func (p *retryFS) watch(dir string, onFull func()) (end func()) {
 	dir = filepath.Clean(dir) + string(filepath.Separator)
@@ -46,7 +46,7 @@ func (p *retryFS) of(path string) (onFull func()) {
 
 func (p *retryFS) try(path string, write func() error) error {
 	if onFull := p.of(path); onFull != nil {
-		return vfs.UntilRoom(onFull, write)
+		return vfs.RetryNoSpace(onFull, write)
 	}
 	return write()
 }
@@ -94,7 +94,7 @@ type retryFile struct {
 
 // Write writes b. After a partial write to a full disk, it resumes with the remaining bytes.
 func (f retryFile) Write(b []byte) (n int, err error) {
-	err = vfs.UntilRoom(f.onFull, func() error {
+	err = vfs.RetryNoSpace(f.onFull, func() error {
 		written, err := f.File.Write(b[n:])
 		n += written
 		return err

@@ -58,7 +58,7 @@ func (h *Host) watchStorage(ctx context.Context, pinned []pinnedFile) {
 			_ = p.file.Close() // only opened
 		}
 	}()
-	for clock.Rest(ctx, storageCheckEvery) {
+	for clock.Sleep(ctx, storageCheckEvery) {
 		if i := slices.IndexFunc(pinned, pinnedFile.gone); i >= 0 {
 			h.leads.withdraw()
 			h.cfg.Logger.Error("raft: the metadata log was deleted or replaced, no longer voting or acknowledging", "path", pinned[i].file.Name())

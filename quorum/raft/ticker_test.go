@@ -144,8 +144,8 @@ func TestTicksCarryTheNumberOfTheBeats(t *testing.T) {
 	hint := <-hints
 	stop()
 	h.wait.Wait()
-	if most := uint64(time.Since(started) / lone.cfg.Timing.beat()); hint < least || hint > most {
-		t.Errorf("a tick carries beat %d, want %d to %d", hint, least, most)
+	if maximum := uint64(time.Since(started) / lone.cfg.Timing.beat()); hint < least || hint > maximum {
+		t.Errorf("a tick carries beat %d, want %d to %d", hint, least, maximum)
 	}
 }
 

@@ -96,10 +96,10 @@ func (m *model) majority(of Directories) bool {
 
 // quorum returns the active controller's view.
 func (m *model) quorum() *Quorum {
-	q := &Quorum{Self: m.leader, Named: m.named, Voting: m.voting, Following: m.following,
-		Current: func(c Controller) bool { return c.Node == m.leader || m.isRunning(c) && !m.slow[c.Node] }}
+	q := &Quorum{Self: m.leader, VoterSet: m.named, Voting: m.voting, Observers: m.following,
+		CaughtUp: func(c Controller) bool { return c.Node == m.leader || m.isRunning(c) && !m.slow[c.Node] }}
 	if m.writer < m.epoch {
-		q.Earlier = &m.last
+		q.RecentChange = &m.last
 	}
 	return q
 }
@@ -422,7 +422,7 @@ func play(seed uint64, seen map[string]int) error {
 
 // TestQuorumsChange simulates quorums that grow and shrink while their controllers stop and start.
 func TestQuorumsChange(t *testing.T) {
-	first, n := testseeds.Asked(t, 500)
+	first, n := testseeds.Range(t, 500)
 	seen := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
 		if err := play(seed, seen); err != nil {
@@ -433,7 +433,8 @@ func TestQuorumsChange(t *testing.T) {
 	if n < 100 {
 		return
 	}
-	for _, what := range []string{"added", "removed", "replaced", "leadership transferred", "retried", "late", "rejected by Raft", Promote.String(), Remove.String(),
+	for _,
+ what := range []string{"added", "removed", "replaced", "leadership transferred", "retried", "late", "rejected by Raft", Promote.String(), Remove.String(),
 		"add: " + errors.RequestTimedOut.String(), "remove: " + errors.RequestTimedOut.String(), "remove: " + errors.InvalidRequest.String()} {
 		if seen[what] == 0 {
 			t.Errorf("%d seeds never covered %q", n, what)

@@ -35,18 +35,18 @@ type Step struct {
 // Invariant: every Raft voter is in the voter set, except for at most one that is being removed. Brokers can therefore find any leader. A leader that
 // has been removed from the voter set transfers leadership before any other step.
 func (q *Quorum) Next() Step {
-	if len(q.Named) == 0 {
+	if len(q.VoterSet) == 0 {
 		return Step{}
 	}
-	if _, named := q.Named[q.Self]; !named && !planted.Is(planted.KeepTheLead) {
+	if _, named := q.VoterSet[q.Self]; !named && !planted.Is(planted.LeadAfterRemoval) {
 		return q.handOver(q.Self)
 	}
 	for _, c := range q.Voting.each() {
-		if _, named := q.Named[c.Node]; !named && c.Node != q.Self && q.hasMajority(q.Voting.without(c.Node)) {
+		if _, named := q.VoterSet[c.Node]; !named && c.Node != q.Self && q.hasMajority(q.Voting.without(c.Node)) {
 			return Step{Remove, c}
 		}
 	}
-	for _, c := range q.Following.each() {
+	for _, c := range q.Observers.each() {
 		if q.mayVote(c) && q.hasMajority(q.Voting.with(c)) {
 			return Step{Promote, c}
 		}
@@ -63,9 +63,9 @@ func (q *Quorum) Next() Step {
 // possibly long after it has stopped.
 func (q *Quorum) First(removed Controller) Step {
 	switch {
-	case removed.Node == q.Self && !planted.Is(planted.KeepTheLead):
+	case removed.Node == q.Self && !planted.Is(planted.LeadAfterRemoval):
 		return q.handOver(removed.Node)
-	case q.Following.has(removed) && !planted.Is(planted.LatePromotion):
+	case q.Observers.has(removed) && !planted.Is(planted.LatePromotion):
 		return Step{Remove, removed}
 	}
 	return Step{}
@@ -83,14 +83,14 @@ func (q *Quorum) mayVote(c Controller) bool {
 	if _, taken := q.Voting[c.Node]; taken {
 		return false
 	}
-	return (q.Named.has(c) || planted.Is(planted.PromoteBeforeRecord)) && (q.Current(c) || planted.Is(planted.PromoteBehind))
+	return (q.VoterSet.has(c) || planted.Is(planted.PromoteBeforeRecord)) && (q.CaughtUp(c) || planted.Is(planted.PromoteBehind))
 }
 
 // handOver returns a step that transfers leadership to a caught-up voter that stays in the voter set. If there is none, it returns no step, because a
 // removed leader is better than no leader.
 func (q *Quorum) handOver(removed kafka.NodeID) Step {
 	for _, c := range q.Voting.each() {
-		if c.Node != removed && q.Named.has(c) && q.Current(c) {
+		if c.Node != removed && q.VoterSet.has(c) && q.CaughtUp(c) {
 			return Step{HandOver, c}
 		}
 	}
@@ -99,10 +99,10 @@ func (q *Quorum) handOver(removed kafka.NodeID) Step {
 
 // Removed reports whether a node is neither in the voter set nor a Raft voter.
 func (q *Quorum) Removed(node kafka.NodeID) bool {
-	_, named := q.Named[node]
+	_, named := q.VoterSet[node]
 	_, votes := q.Voting[node]
 	return !named && !votes
 }
 
 // Added reports whether a controller is both in the voter set and a Raft voter.
-func (q *Quorum) Added(c Controller) bool { return q.Named.has(c) && q.Voting.has(c) }
+func (q *Quorum) Added(c Controller) bool { return q.VoterSet.has(c) && q.Voting.has(c) }

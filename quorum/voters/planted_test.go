@@ -12,8 +12,8 @@ import (
 // TestPlantedBugs disables each reconfiguration rule in turn and checks that the model detects it.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
-	first, n := testseeds.Asked(t, 1000)
-	for _, bug := range planted.OfQuorums {
+	first, n := testseeds.Range(t, 1000)
+	for _, bug := range planted.ReconfigBugs {
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
 			for seed := first; seed < first+n; seed++ {

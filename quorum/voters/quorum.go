@@ -83,21 +83,21 @@ func Between(before, after Directories) (Change, bool) {
 type Quorum struct {
 	// Self is the active controller.
 	Self kafka.NodeID
-	// Named holds the controllers in the latest voter set.
-	Named Directories
+	// VoterSet holds the controllers in the latest voter set.
+	VoterSet Directories
 	// Voting holds the Raft voters. Following holds the Raft observers.
-	Voting, Following Directories
-	// Earlier is the change made by the latest voter set if that change is recent, or nil. The client that requested it may have lost the response and
+	Voting, Observers Directories
+	// RecentChange is the change made by the latest voter set if that change is recent, or nil. The client that requested it may have lost the response and
 	// may retry.
-	Earlier *Change
-	// Current reports whether a controller has recently been at the log end. It is always true for the active controller.
-	Current func(Controller) bool
+	RecentChange *Change
+	// CaughtUp reports whether a controller has recently been at the log end. It is always true for the active controller.
+	CaughtUp func(Controller) bool
 }
 
 // caughtUp returns how many of the given voters are caught up, and whether they form a majority.
 func (q *Quorum) caughtUp(voters Directories) (n int, majority bool) {
 	for _, c := range voters.each() {
-		if q.Current(c) {
+		if q.CaughtUp(c) {
 			n++
 		}
 	}

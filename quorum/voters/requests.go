@@ -9,16 +9,16 @@ import (
 // MayAdd returns the reason why a controller cannot become a voter, or nil if it can. As in AddRaftVoter, transient conditions are reported as
 // REQUEST_TIMED_OUT.
 func (q *Quorum) MayAdd(c Controller) *errors.Error {
-	if directory, named := q.Named[c.Node]; named {
+	if directory, named := q.VoterSet[c.Node]; named {
 		return errors.New(errors.DuplicateVoter, "controller %d is already in the voter set, with directory %s", c.Node, directory)
 	}
 	if err := q.unfinished(kafka.NoNode); err != nil {
 		return err
 	}
 	switch {
-	case !q.Following.has(c):
+	case !q.Observers.has(c):
 		return errors.New(errors.RequestTimedOut, "%v is not an observer of the quorum yet; format it to join this cluster and start it first", c)
-	case !q.Current(c):
+	case !q.CaughtUp(c):
 		return errors.New(errors.RequestTimedOut, "%v has not caught up with the log yet", c)
 	}
 	return q.checkMajority(q.Voting.with(c), "with")
@@ -26,10 +26,10 @@ func (q *Quorum) MayAdd(c Controller) *errors.Error {
 
 // MayRemove returns the reason why a controller cannot be removed, or nil if it can. See MayAdd for the error codes.
 func (q *Quorum) MayRemove(c Controller) *errors.Error {
-	if !q.Named.has(c) {
-		return errors.New(errors.VoterNotFound, "%v is not in the voter set, which contains %v", c, q.Named.each())
+	if !q.VoterSet.has(c) {
+		return errors.New(errors.VoterNotFound, "%v is not in the voter set, which contains %v", c, q.VoterSet.each())
 	}
-	if len(q.Named) == 1 {
+	if len(q.VoterSet) == 1 {
 		return errors.New(errors.InvalidRequest, "controller %d is the only voter; add another controller first", c.Node)
 	}
 	if err := q.unfinished(c.Node); err != nil {
@@ -44,13 +44,13 @@ func (q *Quorum) MayRemove(c Controller) *errors.Error {
 // Repeats reports whether a request asks for the change that has already been written. Such a retry completes when the Raft membership matches.
 // Neither the original nor the retry may be rejected because of the other's effects.
 func (q *Quorum) Repeats(wanted Change) bool {
-	return q.Earlier != nil && *q.Earlier == wanted && !planted.Is(planted.ForgetChange)
+	return q.RecentChange != nil && *q.RecentChange == wanted && !planted.Is(planted.ForgetChange)
 }
 
 // unfinished returns an error if an earlier change is still in progress. It ignores a pending addition of the node except.
 func (q *Quorum) unfinished(except kafka.NodeID) *errors.Error {
 	for _, c := range q.Voting.each() {
-		directory, named := q.Named[c.Node]
+		directory, named := q.VoterSet[c.Node]
 		if !named {
 			return errors.New(errors.RequestTimedOut, "controller %d is still being removed", c.Node)
 		}
@@ -58,8 +58,8 @@ func (q *Quorum) unfinished(except kafka.NodeID) *errors.Error {
 			return errors.New(errors.RequestTimedOut, "controller %d has been replaced, but the voter set has not been updated yet", c.Node)
 		}
 	}
-	for _, c := range q.Following.each() {
-		if c.Node != except && q.Named.has(c) {
+	for _, c := range q.Observers.each() {
+		if c.Node != except && q.VoterSet.has(c) {
 			return errors.New(errors.RequestTimedOut, "controller %d is still being added", c.Node)
 		}
 	}

@@ -13,7 +13,7 @@ func directory(generation byte) kafka.DirectoryID { return kafka.DirectoryID{0: 
 // stableQuorum returns voters 1 to 3 with leader 1 and observer 4. All are caught up except the given nodes.
 func stableQuorum(lagging ...kafka.NodeID) *Quorum {
 	three := Directories{1: directory(1), 2: directory(2), 3: directory(3)}
-	return &Quorum{Self: 1, Named: three, Voting: three, Following: Directories{4: directory(4)}, Current: func(c Controller) bool {
+	return &Quorum{Self: 1, VoterSet: three, Voting: three, Observers: Directories{4: directory(4)}, CaughtUp: func(c Controller) bool {
 		for _, n := range lagging {
 			if n == c.Node {
 				return false
@@ -27,10 +27,10 @@ func stableQuorum(lagging ...kafka.NodeID) *Quorum {
 func TestRequests(t *testing.T) {
 	replaced, removing, adding, lost, alone := stableQuorum(), stableQuorum(), stableQuorum(), stableQuorum(), stableQuorum()
 	replaced.Voting = replaced.Voting.with(Controller{3, directory(9)})
-	removing.Named = removing.Named.without(3)
-	adding.Named = adding.Named.with(Controller{4, directory(4)})
+	removing.VoterSet = removing.VoterSet.without(3)
+	adding.VoterSet = adding.VoterSet.with(Controller{4, directory(4)})
 	lost.Voting = lost.Voting.without(3)
-	alone.Named, alone.Voting = Directories{1: directory(1)}, Directories{1: directory(1)}
+	alone.VoterSet, alone.Voting = Directories{1: directory(1)}, Directories{1: directory(1)}
 	for _, test := range []struct {
 		name     string
 		q        *Quorum
@@ -78,11 +78,11 @@ func TestRequests(t *testing.T) {
 // TestNext checks the steps that follow a voter set change.
 func TestNext(t *testing.T) {
 	grown, shrunk, led := stableQuorum(), stableQuorum(), stableQuorum()
-	grown.Named = grown.Named.with(Controller{4, directory(4)})
-	shrunk.Named = shrunk.Named.without(2)
-	led.Named = led.Named.without(1)
+	grown.VoterSet = grown.VoterSet.with(Controller{4, directory(4)})
+	shrunk.VoterSet = shrunk.VoterSet.without(2)
+	led.VoterSet = led.VoterSet.without(1)
 	behind, weak, stuck := stableQuorum(4), stableQuorum(3), stableQuorum(2, 3)
-	behind.Named, weak.Named, stuck.Named = grown.Named, shrunk.Named, led.Named
+	behind.VoterSet, weak.VoterSet, stuck.VoterSet = grown.VoterSet, shrunk.VoterSet, led.VoterSet
 	for _, test := range []struct {
 		name string
 		q    *Quorum

@@ -47,10 +47,10 @@ func (c claims) expiry(skew time.Duration, now time.Time) (ends time.Time, err e
 	if begins, ok := c.time("nbf"); ok && begins.After(now.Add(skew)) {
 		return ends, fmt.Errorf("not valid before %s (nbf)", begins.Format(time.DateTime))
 	}
-	if ends.Sub(now) < sasl.LeastLife {
+	if ends.Sub(now) < sasl.MinLifetime {
 		ends = ends.Add(skew)
 	}
-	if ends.Sub(now) < sasl.LeastLife {
+	if ends.Sub(now) < sasl.MinLifetime {
 		return ends, fmt.Errorf("expired on %s (exp)", ends.Add(-skew).Format(time.DateTime))
 	}
 	return ends, nil

@@ -85,7 +85,7 @@ func (p *authenticator) mutual() (bool, error) {
 }
 
 // Accept validates a client's initial token (AP-REQ). The response is nil unless the client requests mutual authentication.
-func (a *Acceptor) Accept(token []byte, now time.Time) (answer []byte, c *Context, err error) {
+func (a *Acceptor) Accept(token []byte, now time.Time) (response []byte, c *Context, err error) {
 	t, p, shown, err := a.decodeAPReq(token)
 	if err == nil {
 		err = t.valid(now)
@@ -104,14 +104,14 @@ func (a *Acceptor) Accept(token []byte, now time.Time) (answer []byte, c *Contex
 	case !mutual && !a.First(shown):
 		return nil, nil, fmt.Errorf("replay detected: the authenticator of %s has already been used", t.client)
 	}
-	c = &Context{Client: t.client, Ends: t.ends, key: t.key, accepted: true, next: p.sequence}
+	c = &Context{Client: t.client, Expires: t.ends, key: t.key, accepted: true, next: p.sequence}
 	if p.key.value != nil {
 		c.key = p.key
 	}
 	if mutual { // a fresh acceptor subkey prevents a replay of the client's messages
-		answer = c.confirm(t, p, a.Random)
+		response = c.confirm(t, p, a.Random)
 	}
-	return answer, c, nil
+	return response, c, nil
 }
 
 // decodeAPReq decrypts the client's ticket and authenticator. It also returns the encrypted authenticator for the replay check.

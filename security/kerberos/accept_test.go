@@ -91,9 +91,9 @@ func (o *gokrb5Peer) exchangeWrapTokens(c *Context, key types.EncryptionKey, fla
 	if ok, err := payload.Verify(key, keyusage.GSSAPI_ACCEPTOR_SEAL); !ok || string(payload.Payload) != "offer" {
 		o.Errorf("service token: got %q, %v", payload.Payload, err)
 	}
-	answer := gssapi.WrapToken{Flags: flags, EC: uint16(suites[c.key.etype].sum), Payload: []byte("choice")}
-	o.must(answer.SetCheckSum(key, keyusage.GSSAPI_INITIATOR_SEAL))
-	token, err := answer.Marshal()
+	response := gssapi.WrapToken{Flags: flags, EC: uint16(suites[c.key.etype].sum), Payload: []byte("choice")}
+	o.must(response.SetCheckSum(key, keyusage.GSSAPI_INITIATOR_SEAL))
+	token, err := response.Marshal()
 	o.must(err)
 	if text, err := c.Check(token); err != nil || string(text) != "choice" {
 		o.Errorf("client token: got %q, %v", text, err)
@@ -115,17 +115,17 @@ func (o *gokrb5Peer) exchangeWrapTokens(c *Context, key types.EncryptionKey, fla
 func TestAccept(t *testing.T) {
 	for _, etype := range []EType{17, 18, 19} { // gokrb5 generates keys that are too short for type 20
 		o := newGokrb5Peer(t, etype, time.Hour)
-		answer, c, err := o.acceptor("kafka/broker1").Accept(o.login(48, nil), time.Now())
-		if err != nil || answer != nil || c.Client.String() != "orders@"+realm {
-			t.Fatalf("%s: %x, %+v, %v", etype, answer, c, err)
+		response, c, err := o.acceptor("kafka/broker1").Accept(o.login(48, nil), time.Now())
+		if err != nil || response != nil || c.Client.String() != "orders@"+realm {
+			t.Fatalf("%s: %x, %+v, %v", etype, response, c, err)
 		}
 		o.exchangeWrapTokens(c, o.session, 0)
 
-		answer, c, err = o.acceptor("kafka/broker1").Accept(o.login(48|flagMutual, nil), time.Now())
+		response, c, err = o.acceptor("kafka/broker1").Accept(o.login(48|flagMutual, nil), time.Now())
 		o.must(err)
-		inside, ok := unframed(apRepTokenID, answer)
+		inside, ok := unframed(apRepTokenID, response)
 		if !ok {
-			t.Fatalf("%s: response %x is not an AP-REP", etype, answer)
+			t.Fatalf("%s: response %x is not an AP-REP", etype, response)
 		}
 		var reply messages.APRep
 		o.must(reply.Unmarshal(inside))
@@ -146,9 +146,9 @@ func TestOpen(t *testing.T) {
 	o.must(err)
 	mine := &Ticket{Client: Name{[]string{"orders"}, realm}, Service: Name{[]string{"kafka", "broker1"}, realm}, key: session, text: text}
 	token, opening := mine.Open(time.Now(), rand.Reader)
-	answer, service, err := o.acceptor("kafka/broker1").Accept(token, time.Now())
+	response, service, err := o.acceptor("kafka/broker1").Accept(token, time.Now())
 	o.must(err)
-	client, err := opening.Confirm(answer)
+	client, err := opening.Confirm(response)
 	o.must(err)
 	for _, sides := range [][2]*Context{{client, service}, {service, client}} {
 		if payload, err := sides[1].Check(sides[0].Sign([]byte("word"))); err != nil || string(payload) != "word" {
@@ -159,7 +159,7 @@ func TestOpen(t *testing.T) {
 		t.Error("the client accepted its own token as the service's")
 	}
 	_, later := mine.Open(time.Now().Add(time.Second), rand.Reader)
-	if _, err := later.Confirm(answer); err == nil || !strings.Contains(err.Error(), "server failed to authenticate as kafka/broker1@TEST.REALM") {
+	if _, err := later.Confirm(response); err == nil || !strings.Contains(err.Error(), "server failed to authenticate as kafka/broker1@TEST.REALM") {
 		t.Errorf("AP-REP for a different request: got %v", err)
 	}
 	if _, err := opening.Confirm([]byte("hello")); err == nil {

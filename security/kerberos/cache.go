@@ -25,7 +25,7 @@ func ParseCache(file []byte) (*Ticket, error) {
 		if !ok {
 			return nil, errTruncatedCache
 		}
-		if t.Grants() != client.Realm {
+		if t.TGTRealm() != client.Realm {
 			continue
 		}
 		if t.key.value == nil {
@@ -57,7 +57,7 @@ func cachedTicket(s *cryptobyte.String, twice bool) (*Ticket, bool) {
 	if t.key, err = NewKey(EType(etype), value); err != nil {
 		t.key = Key{etype: EType(etype)}
 	}
-	t.Ends, t.text = time.Unix(int64(ends), 0), ticket
+	t.Expires, t.text = time.Unix(int64(ends), 0), ticket
 	return t, true
 }
 

@@ -14,9 +14,9 @@ import (
 
 // Context is an established GSS-API security context. It holds the key with which the client and the service sign their messages.
 type Context struct {
-	// Client is the authenticated principal, and Ends is when its ticket expires.
-	Client Name
-	Ends   time.Time
+	// Client is the authenticated principal, and Expires is when its ticket expires.
+	Client  Name
+	Expires time.Time
 
 	key      Key
 	accepted bool  // this side is the acceptor (the service)

@@ -2,8 +2,8 @@
 // requests to the KDC (RFC 4120), and the keytab, credential cache and krb5.conf formats. It supports only the AES encryption types. The caller
 // supplies time, randomness and network I/O.
 //
-// A client uses its long-term key to request a ticket-granting ticket (TGT) from the KDC of its realm (Key.Begin). It uses the TGT to request a
-// service ticket (Ticket.Ask) and presents that ticket to the service (Ticket.Open). The service decrypts the ticket with its own key
+// A client uses its long-term key to request a ticket-granting ticket (TGT) from the KDC of its realm (Key.RequestTGT). It uses the TGT to request a
+// service ticket (Ticket.RequestTicket) and presents that ticket to the service (Ticket.Open). The service decrypts the ticket with its own key
 // (Acceptor.Accept). Both sides then share a session key that signs their messages (Context).
 //
 // The tests use gokrb5 as the peer. It is not used as the server, because it does not support mutual authentication, which the Java and MIT clients

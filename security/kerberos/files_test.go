@@ -52,7 +52,7 @@ func cacheFile(client Name, etype EType, services ...Name) []byte {
 
 func TestCache(t *testing.T) {
 	client := Name{[]string{"orders"}, realm}
-	elsewhere, grants := Name{Grantor("OTHER"), realm}, Name{Grantor(realm), realm}
+	elsewhere, grants := Name{TGSName("OTHER"), realm}, Name{TGSName(realm), realm}
 	file := cacheFile(client, 18, elsewhere, Name{[]string{"krb5_ccache_conf_data", "pa_type"}, "X-CACHECONF:"}, grants)
 	var other credentials.CCache
 	if err := other.Unmarshal(file); err != nil || len(other.Credentials) != 3 ||
@@ -60,7 +60,7 @@ func TestCache(t *testing.T) {
 		t.Fatalf("gokrb5 cannot parse the test's credential cache: %v", err)
 	}
 	got, err := ParseCache(file)
-	if err != nil || !got.Client.Equal(client) || !got.Service.Equal(grants) || !got.Ends.Equal(time.Unix(2000, 0)) ||
+	if err != nil || !got.Client.Equal(client) || !got.Service.Equal(grants) || !got.Expires.Equal(time.Unix(2000, 0)) ||
 		string(got.text) != "for "+grants.String() {
 		t.Errorf("got ticket %+v, %v", got, err)
 	}
@@ -127,7 +127,7 @@ func TestNames(t *testing.T) {
 }
 
 func FuzzFiles(f *testing.F) {
-	f.Add(cacheFile(Name{[]string{"a"}, realm}, 18, Name{Grantor(realm), realm}))
+	f.Add(cacheFile(Name{[]string{"a"}, realm}, 18, Name{TGSName(realm), realm}))
 	f.Add([]byte{5, 2, 0, 0, 0, 2, 0, 0, 255, 255, 255, 254, 0, 0})
 	f.Fuzz(func(t *testing.T, file []byte) {
 		_, _ = ParseCache(file)

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 )
 
-// Ticket is a client's credential for a service. It is valid until Ends.
+// Ticket is a client's credential for a service. It is valid until Expires.
 type Ticket struct {
 	Client, Service Name
-	Ends            time.Time
+	Expires         time.Time
 
 	key  Key    // session key
 	text []byte // encoded ticket, which only the service can decrypt
@@ -27,40 +27,40 @@ func (t *Ticket) apReq(u usage, options uint32, sumType int32, sum []byte, now t
 		at(4, putSealed(t.key, u, authenticator, random))))
 }
 
-// Opening is a security context that is waiting for the service's AP-REP.
-type Opening struct {
+// PendingContext is a security context that is waiting for the service's AP-REP.
+type PendingContext struct {
 	ticket *Ticket
 	at     time.Time
 }
 
 // Open starts mutual authentication with the ticket's service and returns the initial token.
-func (t *Ticket) Open(now time.Time, random io.Reader) (token []byte, o *Opening) {
+func (t *Ticket) Open(now time.Time, random io.Reader) (token []byte, o *PendingContext) {
 	const mutualRequired = 1 << (31 - 2)
 	const flagIntegrity, flagConfidentiality = 32, 16 // the Java client requests both and uses neither
 	sum := append(binary.LittleEndian.AppendUint32(nil, 16), make([]byte, 16)...)
 	sum = binary.LittleEndian.AppendUint32(sum, flagMutual|flagIntegrity|flagConfidentiality)
-	return framed(apReqTokenID, t.apReq(usageAPReqAuthenticator, mutualRequired, gssChecksum, sum, now, random)), &Opening{t, now}
+	return framed(apReqTokenID, t.apReq(usageAPReqAuthenticator, mutualRequired, gssChecksum, sum, now, random)), &PendingContext{t, now}
 }
 
 // Confirm verifies the service's AP-REP and returns the established context.
-func (o *Opening) Confirm(token []byte) (*Context, error) {
+func (o *PendingContext) Confirm(token []byte) (*Context, error) {
 	if s, ok := unframed(errorTokenID, token); ok {
 		if err := parseKRBError(s); err != nil {
 			return nil, fmt.Errorf("%s rejected the ticket: %w", o.ticket.Service, err)
 		}
 	}
-	var answer sealed
+	var response sealed
 	s, ok := unframed(apRepTokenID, token)
-	if !ok || !message(15, must(0, exactly(5)), must(1, exactly(15)), must(2, answer.reader()))(&s) {
+	if !ok || !message(15, must(0, exactly(5)), must(1, exactly(15)), must(2, response.reader()))(&s) {
 		return nil, errors.New("server response is not a Kerberos AP-REP")
 	}
-	text, err := answer.open(o.ticket.key, usageAPRep)
+	text, err := response.open(o.ticket.key, usageAPRep)
 	if err != nil {
 		return nil, fmt.Errorf("server failed to authenticate as %s: decrypt AP-REP: %w", o.ticket.Service, err)
 	}
 	var then time.Time
 	var part int64
-	c := &Context{Client: o.ticket.Client, Ends: o.ticket.Ends, key: o.ticket.key}
+	c := &Context{Client: o.ticket.Client, Expires: o.ticket.Expires, key: o.ticket.key}
 	subkey := Key{}
 	s = cryptobyte.String(text)
 	if !message(27, must(0, kerberosTime(&then)), must(1, number(&part)), may(2, key(&subkey)))(&s) ||

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/crypto/cryptobyte"
 )
 
-// Question is a request to a KDC, together with the state needed to decrypt the reply.
-type Question struct {
+// KDCRequest is a request to a KDC, together with the state needed to decrypt the reply.
+type KDCRequest struct {
 	// Text is the encoded request, which the caller sends to a KDC of Realm.
 	Text  []byte
 	Realm string
@@ -33,31 +33,31 @@ const (
 	paTGSReq       = 1
 )
 
-// Begin returns an AS-REQ for the client's TGT. k is the client's long-term key.
-func (k Key) Begin(client Name, now time.Time, random io.Reader) *Question {
-	q := &Question{Realm: client.Realm, kind: asReq, nonce: randomNumber(random), key: k, usage: usageASRep}
+// RequestTGT returns an AS-REQ for the client's TGT. k is the client's long-term key.
+func (k Key) RequestTGT(client Name, now time.Time, random io.Reader) *KDCRequest {
+	q := &KDCRequest{Realm: client.Realm, kind: asReq, nonce: randomNumber(random), key: k, usage: usageASRep}
 	stamp := encode(putRecord(at(0, putTime(now)), at(1, putNumber(micros(now)))))
-	body := q.body(0, at(1, putParts(1, client)), Grantor(client.Realm), k.etype)
+	body := q.body(0, at(1, putParts(1, client)), TGSName(client.Realm), k.etype)
 	q.write(paEncTimestamp, encode(putSealed(k, usageTimestamp, stamp, random)), body)
 	return q
 }
 
-// Grantor returns the name of the ticket-granting service of a realm, which KDCs of other realms also use for it.
-func Grantor(realm string) []string { return []string{"krbtgt", realm} }
+// TGSName returns the name of the ticket-granting service of a realm, which KDCs of other realms also use for it.
+func TGSName(realm string) []string { return []string{"krbtgt", realm} }
 
-// Grants returns the realm for which t is a TGT, or "" if t is a service ticket.
-func (t *Ticket) Grants() string {
+// TGTRealm returns the realm for which t is a TGT, or "" if t is a service ticket.
+func (t *Ticket) TGTRealm() string {
 	if of := t.Service.Parts; len(of) == 2 && of[0] == "krbtgt" {
 		return of[1]
 	}
 	return ""
 }
 
-// Ask returns a TGS-REQ that uses the TGT t to request a ticket for service. If the service is in another realm, the reply may be a referral TGT for
+// RequestTicket returns a TGS-REQ that uses the TGT t to request a ticket for service. If the service is in another realm, the reply may be a referral TGT for
 // that realm.
-func (t *Ticket) Ask(service []string, now time.Time, random io.Reader) *Question {
+func (t *Ticket) RequestTicket(service []string, now time.Time, random io.Reader) *KDCRequest {
 	const canonicalize = 1 << (31 - 15)
-	q := &Question{Realm: t.Grants(), kind: tgsReq, nonce: randomNumber(random), key: t.key, usage: usageTGSRep}
+	q := &KDCRequest{Realm: t.TGTRealm(), kind: tgsReq, nonce: randomNumber(random), key: t.key, usage: usageTGSRep}
 	body := q.body(canonicalize, nil, service, etypes...)
 	sum := t.key.sign(usageTGSReqChecksum, toSign, body)
 	q.write(paTGSReq, t.apReq(usageTGSReqAuthenticator, 0, suites[t.key.etype].sumType, sum, now, random), body)
@@ -66,7 +66,7 @@ func (t *Ticket) Ask(service []string, now time.Time, random io.Reader) *Questio
 
 // body encodes a KDC-REQ-BODY that accepts the given encryption types for the session key. The end time 1970 requests the longest lifetime that the
 // KDC allows.
-func (q *Question) body(options uint32, client writer, service []string, by ...EType) []byte {
+func (q *KDCRequest) body(options uint32, client writer, service []string, by ...EType) []byte {
 	kinds := make([]writer, len(by))
 	for i, e := range by {
 		kinds[i] = putNumber(int64(e))
@@ -79,14 +79,14 @@ func (q *Question) body(options uint32, client writer, service []string, by ...E
 		at(5, putTime(time.Unix(0, 0))), at(7, putNumber(q.nonce)), at(8, putRecord(kinds...))))
 }
 
-func (q *Question) write(kind int64, paData, body []byte) {
+func (q *KDCRequest) write(kind int64, paData, body []byte) {
 	q.Text = encode(putMessage(q.kind, at(1, putNumber(5)), at(2, putNumber(int64(q.kind))),
 		at(3, putRecord(putRecord(at(1, putNumber(kind)), at(2, putOctets(paData))))), at(4, putRaw(body))))
 }
 
-// Answer decodes the KDC's reply. If the KDC rejected the request, the error is a *Refusal.
-func (q *Question) Answer(answer []byte) (*Ticket, error) {
-	s := cryptobyte.String(answer)
+// ParseReply decodes the KDC's reply. If the KDC rejected the request, the error is a *Refusal.
+func (q *KDCRequest) ParseReply(response []byte) (*Ticket, error) {
+	s := cryptobyte.String(response)
 	if err := parseKRBError(s); err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (q *Question) Answer(answer []byte) (*Ticket, error) {
 	}
 	text, err := secret.open(q.key, q.usage)
 	if err != nil && q.kind == asReq { // the KDC replies to any AS-REQ, but only the correct client key decrypts the reply
-		return nil, &Refusal{Code: WrongKey}
+		return nil, &KRBError{Code: WrongKey}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("decrypt KDC reply: %w", err)
@@ -110,18 +110,18 @@ func (q *Question) Answer(answer []byte) (*Ticket, error) {
 }
 
 // read parses the decrypted part of a KDC reply and checks its nonce.
-func (q *Question) read(t *Ticket, text []byte) bool {
+func (q *KDCRequest) read(t *Ticket, text []byte) bool {
 	s, kind, nonce := cryptobyte.String(text), uint8(25), int64(0)
 	if s.PeekASN1Tag(application(26)) { // some KDCs use the TGS-REP tag for both kinds of reply
 		kind = 26
 	}
 	return message(kind, must(0, key(&t.key)), must(1, anything), must(2, number(&nonce)), may(3, anything), must(4, anything),
-		must(5, anything), may(6, anything), must(7, kerberosTime(&t.Ends)), may(8, anything), must(9, generalString(&t.Service.Realm)),
+		must(5, anything), may(6, anything), must(7, kerberosTime(&t.Expires)), may(8, anything), must(9, generalString(&t.Service.Realm)),
 		must(10, parts(&t.Service)))(&s) && nonce == q.nonce
 }
 
-// Refusal is an error from a KDC or a service (KRB-ERROR).
-type Refusal struct {
+// KRBError is an error from a KDC or a service (KRB-ERROR).
+type KRBError struct {
 	Code int32
 	Text string // error text from the peer; may be empty
 }
@@ -147,7 +147,7 @@ var errorMessages = map[int32]string{
 }
 
 // Error implements error.
-func (r *Refusal) Error() string {
+func (r *KRBError) Error() string {
 	text := errorMessages[r.Code]
 	if text == "" {
 		text = "request rejected"
@@ -161,7 +161,7 @@ func (r *Refusal) Error() string {
 
 // parseKRBError returns the error in s if s is a KRB-ERROR message, and nil otherwise.
 func parseKRBError(s cryptobyte.String) error {
-	r := &Refusal{}
+	r := &KRBError{}
 	if !message(30, must(0, exactly(5)), must(1, exactly(30)), may(2, anything), may(3, anything), must(4, anything), must(5, anything),
 		must(6, number(&r.Code)), may(7, anything), may(8, anything), must(9, anything), must(10, anything), may(11, generalString(&r.Text)))(&s) {
 		return nil

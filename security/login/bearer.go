@@ -70,11 +70,11 @@ func (m bearerMechanism) Authenticate(ctx context.Context, host string) (sasl.Se
 type bearerSession struct{ sasl.Session }
 
 // Challenge implements sasl.Session. A server that rejects the token responds with a JSON error (RFC 7628, 3.2.2).
-func (s bearerSession) Challenge(answer []byte) (bool, []byte, error) {
-	if len(answer) > 0 {
-		return false, nil, fmt.Errorf("%w: the server rejected the token; see its log for the reason: %.200q", kerr.SaslAuthenticationFailed, answer)
+func (s bearerSession) Challenge(response []byte) (bool, []byte, error) {
+	if len(response) > 0 {
+		return false, nil, fmt.Errorf("%w: the server rejected the token; see its log for the reason: %.200q", kerr.SaslAuthenticationFailed, response)
 	}
-	return s.Session.Challenge(answer)
+	return s.Session.Challenge(response)
 }
 
 const (
@@ -111,7 +111,7 @@ func newTokenSource(p, options map[string]string) (tokenSource, error) {
 		c.id, c.secret = url.QueryEscape(c.id), url.QueryEscape(c.secret)
 	}
 	var err error
-	if c.provider, err = ReachProvider(address, options); err != nil {
+	if c.provider, err = NewProvider(address, options); err != nil {
 		return nil, fmt.Errorf("%s: %w", endpointKey, err)
 	}
 	return c.get, nil
@@ -153,14 +153,14 @@ func (c *credentials) get(ctx context.Context) (string, error) {
 	if time.Now().Before(c.fresh) {
 		return c.token, nil
 	}
-	began := time.Now()
+	start := time.Now()
 	for pause := initialBackoff; ; pause *= 2 {
 		token, life, err := c.request(ctx)
 		if err == nil {
 			c.token, c.fresh = token, time.Now().Add(life*4/5)
 			return token, nil
 		}
-		if final := (*Refusal)(nil); errors.As(err, &final) || time.Since(began)+pause > maxRetryTime || !clock.Rest(ctx, pause) {
+		if final := (*PermanentError)(nil); errors.As(err, &final) || time.Since(start)+pause > maxRetryTime || !clock.Sleep(ctx, pause) {
 			return "", err
 		}
 	}

@@ -21,10 +21,10 @@ type Grant struct {
 	Refresh, ID string
 }
 
-// Refusal is a permanent error from the provider. Retrying does not help.
-type Refusal struct{ text string }
+// PermanentError is a permanent error from the provider. Retrying does not help.
+type PermanentError struct{ text string }
 
-func (r *Refusal) Error() string { return r.text }
+func (r *PermanentError) Error() string { return r.text }
 
 // maxTokenLifetime caps the token lifetime that a provider reports.
 const maxTokenLifetime = 24 * time.Hour
@@ -37,11 +37,11 @@ func (p *Provider) Grant(ctx context.Context, address string, form url.Values, a
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	as(req)
-	status, body, err := p.Ask(req)
+	status, body, err := p.Do(req)
 	if err != nil {
 		return nil, err
 	}
-	var answer struct {
+	var response struct {
 		Access  string      `json:"access_token"`
 		Refresh string      `json:"refresh_token"`
 		ID      string      `json:"id_token"`
@@ -49,16 +49,16 @@ func (p *Provider) Grant(ctx context.Context, address string, form url.Values, a
 		Error   string      `json:"error"`
 		Why     string      `json:"error_description"`
 	}
-	unread := json.NewDecoder(bytes.NewReader(body)).Decode(&answer)
-	seconds, _ := strconv.ParseFloat(answer.Expires.String(), 64)
+	unread := json.NewDecoder(bytes.NewReader(body)).Decode(&response)
+	seconds, _ := strconv.ParseFloat(response.Expires.String(), 64)
 	switch {
 	case status == http.StatusTooManyRequests || status >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("%s returned HTTP status %d", req.URL.Redacted(), status)
 	case status != http.StatusOK && status != http.StatusCreated:
-		return nil, &Refusal{fmt.Sprintf("%s returned HTTP status %d %.100s %.200s", req.URL.Redacted(), status, answer.Error, answer.Why)}
-	case unread != nil || answer.Access == "":
-		return nil, &Refusal{fmt.Sprintf("response from %s has no access_token", req.URL.Redacted())}
+		return nil, &PermanentError{fmt.Sprintf("%s returned HTTP status %d %.100s %.200s", req.URL.Redacted(), status, response.Error, response.Why)}
+	case unread != nil || response.Access == "":
+		return nil, &PermanentError{fmt.Sprintf("response from %s has no access_token", req.URL.Redacted())}
 	}
 	life := time.Duration(min(seconds, maxTokenLifetime.Seconds()) * float64(time.Second))
-	return &Grant{Access: answer.Access, Life: life, Refresh: answer.Refresh, ID: answer.ID}, nil
+	return &Grant{Access: response.Access, Life: life, Refresh: response.Refresh, ID: response.ID}, nil
 }

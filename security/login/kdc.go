@@ -23,17 +23,17 @@ type kdcs struct {
 }
 
 // request tries the KDCs of the realm until one responds. It starts with the one that responded last, because every unreachable KDC costs a timeout.
-func (k *kdcs) request(ctx context.Context, q *kerberos.Question) (*kerberos.Ticket, error) {
+func (k *kdcs) request(ctx context.Context, q *kerberos.KDCRequest) (*kerberos.Ticket, error) {
 	addresses, err := k.addresses(ctx, q.Realm)
 	if err != nil {
 		return nil, err
 	}
 	var failed []error
 	for _, address := range addresses {
-		answer, err := k.roundTrip(ctx, address, q.Text)
+		response, err := k.roundTrip(ctx, address, q.Text)
 		if err == nil {
 			k.lastGood.Store(q.Realm, address)
-			return q.Answer(answer)
+			return q.ParseReply(response)
 		}
 		failed = append(failed, err)
 	}
@@ -65,7 +65,7 @@ const (
 )
 
 // roundTrip sends one request over TCP, which every KDC supports and tickets with many groups require.
-func (k *kdcs) roundTrip(ctx context.Context, address string, question []byte) ([]byte, error) {
+func (k *kdcs) roundTrip(ctx context.Context, address string, request []byte) ([]byte, error) {
 	if _, _, err := net.SplitHostPort(address); err != nil {
 		address = net.JoinHostPort(strings.Trim(address, "[]"), "88")
 	}
@@ -77,8 +77,8 @@ func (k *kdcs) roundTrip(ctx context.Context, address string, question []byte) (
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })() // interrupts pending I/O
-	head := binary.BigEndian.AppendUint32(nil, uint32(len(question)))
-	if _, err := conn.Write(append(head, question...)); err != nil {
+	head := binary.BigEndian.AppendUint32(nil, uint32(len(request)))
+	if _, err := conn.Write(append(head, request...)); err != nil {
 		return nil, err
 	}
 	if _, err := io.ReadFull(conn, head); err != nil {
@@ -88,7 +88,7 @@ func (k *kdcs) roundTrip(ctx context.Context, address string, question []byte) (
 	if length > maxTicket {
 		return nil, fmt.Errorf("%s announced a reply of %d bytes and is probably not a KDC", address, length)
 	}
-	answer := make([]byte, length)
-	_, err = io.ReadFull(conn, answer)
-	return answer, err
+	response := make([]byte, length)
+	_, err = io.ReadFull(conn, response)
+	return response, err
 }

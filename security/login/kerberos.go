@@ -48,7 +48,7 @@ func Kerberos(line jaas.Login, service string) (sasl.Mechanism, error) {
 	k.keytab = strings.TrimPrefix(line.Options["keyTab"], "FILE:")
 	switch principal := line.Options["principal"]; {
 	case k.keytab != "" && principal == "":
-		return nil, fmt.Errorf("keyTab requires a principal, as in %s", config.KerberosLine)
+		return nil, fmt.Errorf("keyTab requires a principal, as in %s", config.KerberosJAASExample)
 	case k.keytab != "":
 		if k.client, err = kerberos.ParseName(principal, realms.DefaultRealm); err == nil {
 			_, err = KeysOf(k.keytab, k.client)
@@ -56,7 +56,7 @@ func Kerberos(line jaas.Login, service string) (sasl.Mechanism, error) {
 	case strings.EqualFold(line.Options["useTicketCache"], "true"):
 		k.cache, err = cacheFile(cmp.Or(line.Options["ticketCache"], os.Getenv("KRB5CCNAME")))
 	default:
-		err = fmt.Errorf("set either useTicketCache=true, to use tickets from kinit, or keyTab, as in %s", config.KerberosLine)
+		err = fmt.Errorf("set either useTicketCache=true, to use tickets from kinit, or keyTab, as in %s", config.KerberosJAASExample)
 	}
 	if err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (k *gssapiMechanism) serviceTicket(ctx context.Context, host string) (*kerb
 		k.set(host, ticket{next, time.Now()})
 		return next, nil
 	}
-	if refused := (*kerberos.Refusal)(nil); old != nil && !errors.As(err, &refused) {
+	if rejected := (*kerberos.KRBError)(nil); old != nil && !errors.As(err, &rejected) {
 		return old, nil
 	}
 	return nil, err
@@ -166,7 +166,7 @@ func (k *gssapiMechanism) cached(host string) (t *kerberos.Ticket, failed bool) 
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	have, now := k.tickets[host], time.Now()
-	if have.Ticket == nil || have.Ends.Sub(now) < minTicketLifetime {
+	if have.Ticket == nil || have.Expires.Sub(now) < minTicketLifetime {
 		return nil, false
 	}
 	if have.tried.IsZero() {
@@ -187,7 +187,7 @@ func (k *gssapiMechanism) get(ctx context.Context, host string) (*kerberos.Ticke
 	k.mu.Lock()
 	tgt := k.tgt
 	k.mu.Unlock()
-	if tgt == nil || time.Until(tgt.Ends) < minTicketLifetime {
+	if tgt == nil || time.Until(tgt.Expires) < minTicketLifetime {
 		var err error
 		if tgt, err = k.getTGT(ctx); err != nil {
 			return nil, err
@@ -195,7 +195,7 @@ func (k *gssapiMechanism) get(ctx context.Context, host string) (*kerberos.Ticke
 		k.setTGT(tgt)
 	}
 	t, err := k.followReferrals(ctx, tgt, host)
-	if refused := (*kerberos.Refusal)(nil); errors.As(err, &refused) {
+	if rejected := (*kerberos.KRBError)(nil); errors.As(err, &rejected) {
 		k.setTGT(nil) // the KDC may no longer accept the TGT
 	}
 	return t, err
@@ -215,7 +215,7 @@ func (k *gssapiMechanism) getTGT(ctx context.Context) (*kerberos.Ticket, error) 
 			return nil, fmt.Errorf("%w; run kinit to get tickets", err)
 		}
 		t, err := kerberos.ParseCache(text)
-		if err == nil && time.Until(t.Ends) < minTicketLifetime {
+		if err == nil && time.Until(t.Expires) < minTicketLifetime {
 			err = fmt.Errorf("TGT for %s has expired; run kinit", t.Client)
 		}
 		if err != nil {
@@ -226,9 +226,9 @@ func (k *gssapiMechanism) getTGT(ctx context.Context) (*kerberos.Ticket, error) 
 	keys, err := KeysOf(k.keytab, k.client)
 	for _, e := range keys {
 		var t *kerberos.Ticket
-		t, err = k.kdcs.request(ctx, e.Key.Begin(k.client, time.Now(), rand.Reader))
-		refused := (*kerberos.Refusal)(nil)
-		if !errors.As(err, &refused) || refused.Code != kerberos.NoSuchEType && refused.Code != kerberos.WrongKey {
+		t, err = k.kdcs.request(ctx, e.Key.RequestTGT(k.client, time.Now(), rand.Reader))
+		rejected := (*kerberos.KRBError)(nil)
+		if !errors.As(err, &rejected) || rejected.Code != kerberos.NoSuchEType && rejected.Code != kerberos.WrongKey {
 			return t, err
 		}
 	}
@@ -244,31 +244,31 @@ func (k *gssapiMechanism) followReferrals(ctx context.Context, t *kerberos.Ticke
 	realm := k.kdcs.realms.RealmOf(host)
 	for range maxRealms {
 		wanted := []string{k.service, host}
-		if realm != "" && realm != t.Grants() {
-			wanted = kerberos.Grantor(realm)
+		if realm != "" && realm != t.TGTRealm() {
+			wanted = kerberos.TGSName(realm)
 		} else {
 			realm = "" // from here on, follow the KDCs' referrals
 		}
-		next, err := k.kdcs.request(ctx, t.Ask(wanted, time.Now(), rand.Reader))
-		if err != nil || next.Grants() == "" {
+		next, err := k.kdcs.request(ctx, t.RequestTicket(wanted, time.Now(), rand.Reader))
+		if err != nil || next.TGTRealm() == "" {
 			return next, err
 		}
 		t = next
 	}
-	return nil, fmt.Errorf("too many KDC referrals; the last was to realm %s", t.Grants())
+	return nil, fmt.Errorf("too many KDC referrals; the last was to realm %s", t.TGTRealm())
 }
 
 // exchange is one SASL GSSAPI exchange (RFC 4752). The server proves that it decrypted the ticket and offers security layers. The client selects
 // none, and leaves integrity and encryption to TLS.
 type exchange struct {
-	opening *kerberos.Opening
+	opening *kerberos.PendingContext
 	context *kerberos.Context // nil until the server has responded
 	chosen  bool
 	keep    func() // marks the ticket as working
 }
 
 // Challenge implements sasl.Session.
-func (e *exchange) Challenge(challenge []byte) (done bool, answer []byte, err error) {
+func (e *exchange) Challenge(challenge []byte) (done bool, response []byte, err error) {
 	switch {
 	case e.context == nil:
 		e.context, err = e.opening.Confirm(challenge)

@@ -61,11 +61,11 @@ func (s *service) accept(m sasl.Mechanism) (session sasl.Session, choice []byte,
 		return nil, nil, err
 	}
 	a := kerberos.Acceptor{Keys: s.keys, Random: rand.Reader}
-	answer, c, err := a.Accept(message, time.Now())
+	response, c, err := a.Accept(message, time.Now())
 	if err != nil {
 		s.Fatal(err)
 	}
-	if done, message, err := session.Challenge(answer); err != nil || done || len(message) != 0 {
+	if done, message, err := session.Challenge(response); err != nil || done || len(message) != 0 {
 		s.Fatalf("client responded with %x, done %t, %v", message, done, err)
 	}
 	_, message, err = session.Challenge(c.Sign([]byte{s.offer, 1, 0, 0}))
@@ -99,8 +99,8 @@ func TestTicketsAreReused(t *testing.T) {
 		given           int  // tickets issued so far: the TGT plus the service tickets
 	}{{true, false, 2}, {false, false, 2}, {true, false, 2}, {false, true, 2}, {true, false, 3}, {true, false, 3}} {
 		session, choice, err := s.accept(m)
-		if err != nil || !bytes.Equal(choice, []byte{1, 0, 0, 0}) || kdc.Given() != c.given {
-			t.Fatalf("attempt %d: client chose %x (%v); KDC issued %d tickets, want %d", i, choice, err, kdc.Given(), c.given)
+		if err != nil || !bytes.Equal(choice, []byte{1, 0, 0, 0}) || kdc.Issued() != c.given {
+			t.Fatalf("attempt %d: client chose %x (%v); KDC issued %d tickets, want %d", i, choice, err, kdc.Issued(), c.given)
 		}
 		if c.fails {
 			expireAttempts(m)
@@ -132,7 +132,7 @@ func TestHungKDCDoesNotBlockOthers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asked := kdc.Hang()
+	requested := kdc.Hang()
 	ctx, stop := context.WithCancel(t.Context())
 	var waiting sync.WaitGroup
 	for _, host := range []string{"broker2", "broker3"} {
@@ -142,8 +142,8 @@ func TestHungKDCDoesNotBlockOthers(t *testing.T) {
 			}
 		})
 	}
-	<-asked
-	<-asked
+	<-requested
+	<-requested
 	if _, _, err := s.accept(m); err != nil {
 		t.Errorf("with a ticket: %v", err)
 	}
@@ -186,8 +186,8 @@ func TestExpiringTicketsAreReplaced(t *testing.T) {
 	s, m := newService(t, kdc.Keytab("kafka/broker1")), orders(t, kdc)
 	for _, given := range []int{2, 4} {
 		session, _, err := s.accept(m)
-		if err != nil || kdc.Given() != given {
-			t.Fatalf("%v; KDC issued %d tickets, want %d", err, kdc.Given(), given)
+		if err != nil || kdc.Issued() != given {
+			t.Fatalf("%v; KDC issued %d tickets, want %d", err, kdc.Issued(), given)
 		}
 		if _, _, err := session.Challenge(nil); err != nil {
 			t.Fatal(err)

@@ -25,7 +25,7 @@ type Settings struct {
 	// skipHostnameCheck disables hostname verification, as an empty ssl.endpoint.identification.algorithm does.
 	skipHostnameCheck bool
 	sasl              sasl.Mechanism
-	// reloader reloads the certificate files. It is nil unless the Settings come from Lasting.
+	// reloader reloads the certificate files. It is nil unless the Settings come from NewReloading.
 	reloader *reloader
 }
 

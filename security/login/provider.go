@@ -20,8 +20,8 @@ const (
 // Provider is an HTTP client for an OAuth provider's JWKS and token endpoints.
 type Provider struct{ client http.Client }
 
-// ReachProvider returns a Provider for a URL. It configures TLS from the ssl.* options of the JAAS entry.
-func ReachProvider(address string, options map[string]string) (*Provider, error) {
+// NewProvider returns a Provider for a URL. It configures TLS from the ssl.* options of the JAAS entry.
+func NewProvider(address string, options map[string]string) (*Provider, error) {
 	at, err := url.Parse(address)
 	if err != nil { // err contains the whole URL, which may include a password
 		return nil, errors.New("malformed URL")
@@ -44,7 +44,7 @@ func ReachProvider(address string, options map[string]string) (*Provider, error)
 }
 
 // Ask sends a request and returns the status and the whole body of the response.
-func (p *Provider) Ask(req *http.Request) (status int, body []byte, err error) {
+func (p *Provider) Do(req *http.Request) (status int, body []byte, err error) {
 	req.Header.Set("Accept", "application/json")
 	resp, err := p.client.Do(req)
 	if err != nil {

@@ -23,9 +23,9 @@ func StampsOf(properties map[string]string) (out Stamps) {
 	return out
 }
 
-// Lasting is like FromProperties for long-running clients. Each new connection uses the current contents of the certificate files. If they cannot be
+// NewReloading is like FromProperties for long-running clients. Each new connection uses the current contents of the certificate files. If they cannot be
 // loaded, the previous certificates stay in use.
-func Lasting(properties map[string]string) (*Settings, error) {
+func NewReloading(properties map[string]string) (*Settings, error) {
 	files := StampsOf(properties)
 	s, err := FromProperties(properties)
 	if err == nil && s.tls != nil {

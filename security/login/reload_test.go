@@ -28,7 +28,7 @@ func TestTruststoreIsReloaded(t *testing.T) {
 		}
 	}
 	hold(first.PEM())
-	s, err := Lasting(map[string]string{"security.protocol": "SSL", "ssl.truststore.location": file})
+	s, err := NewReloading(map[string]string{"security.protocol": "SSL", "ssl.truststore.location": file})
 	if err != nil {
 		t.Fatal(err)
 	}

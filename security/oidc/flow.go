@@ -26,8 +26,8 @@ type Secrets struct {
 	Verifier string
 }
 
-// Begin returns the authorization URL to send the browser to. back is the redirect URI, which must be registered with the provider.
-func (p *Provider) Begin(ctx context.Context, back string, s Secrets) (string, error) {
+// AuthorizationURL returns the authorization URL to send the browser to. back is the redirect URI, which must be registered with the provider.
+func (p *Provider) AuthorizationURL(ctx context.Context, back string, s Secrets) (string, error) {
 	m, err := p.getMetadata(ctx, false)
 	if err != nil {
 		return "", err
@@ -52,8 +52,8 @@ func (p *Provider) Begin(ctx context.Context, back string, s Secrets) (string, e
 	return at.String(), nil
 }
 
-// End exchanges the authorization code for tokens, and returns them with the user's name.
-func (p *Provider) End(ctx context.Context, back, code string, s Secrets) (g *login.Grant, user string, err error) {
+// Exchange exchanges the authorization code for tokens, and returns them with the user's name.
+func (p *Provider) Exchange(ctx context.Context, back, code string, s Secrets) (g *login.Grant, user string, err error) {
 	g, err = p.grant(ctx, url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {back}, "code_verifier": {s.Verifier}})
 	if err != nil {
 		return nil, "", err

@@ -96,7 +96,7 @@ func (p *Provider) newClient(address string) (*login.Provider, error) {
 	if p.settings.Trusted != "" {
 		options["ssl.truststore.location"] = p.settings.Trusted
 	}
-	return login.ReachProvider(address, options)
+	return login.NewProvider(address, options)
 }
 
 // read returns the body of a GET request to the provider.
@@ -109,7 +109,7 @@ func (p *Provider) read(ctx context.Context, address string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	status, text, err := client.Ask(req)
+	status, text, err := client.Do(req)
 	if err == nil && status != http.StatusOK {
 		err = fmt.Errorf("%s returned HTTP status %d", req.URL.Redacted(), status)
 	}

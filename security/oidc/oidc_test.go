@@ -48,7 +48,7 @@ func TestInvalidProviders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := p.Begin(t.Context(), "http://127.0.0.1/back", Secrets{}); err == nil || !strings.Contains(err.Error(), wrong) {
+		if _, err := p.AuthorizationURL(t.Context(), "http://127.0.0.1/back", Secrets{}); err == nil || !strings.Contains(err.Error(), wrong) {
 			t.Errorf("%s: got %v, want %q", document, err, wrong)
 		}
 		s.Close()
@@ -58,7 +58,7 @@ func TestInvalidProviders(t *testing.T) {
 // authorize logs a user in at the provider and returns the authorization code from the redirect.
 func authorize(t *testing.T, p *Provider, back string, s Secrets) string {
 	t.Helper()
-	address, err := p.Begin(t.Context(), back, s)
+	address, err := p.AuthorizationURL(t.Context(), back, s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,15 +85,15 @@ func TestCodeIsBoundToOneLogin(t *testing.T) {
 	const back = "http://127.0.0.1:1/back"
 	s := Secrets{State: "state", Nonce: "nonce", Verifier: strings.Repeat("v", 43)}
 	other := Secrets{State: "state", Nonce: "nonce", Verifier: strings.Repeat("w", 43)}
-	if _, _, err := p.End(t.Context(), back, authorize(t, p, back, s), other); err == nil || !strings.Contains(err.Error(), "invalid_grant") {
+	if _, _, err := p.Exchange(t.Context(), back, authorize(t, p, back, s), other); err == nil || !strings.Contains(err.Error(), "invalid_grant") {
 		t.Errorf("with another verifier: %v", err)
 	}
-	if _, _, err := p.End(t.Context(), back, authorize(t, p, back, s), Secrets{Nonce: "another", Verifier: s.Verifier}); err == nil ||
+	if _, _, err := p.Exchange(t.Context(), back, authorize(t, p, back, s), Secrets{Nonce: "another", Verifier: s.Verifier}); err == nil ||
 		!strings.Contains(err.Error(), "another login") {
 		t.Errorf("with another nonce: %v", err)
 	}
 	own.Rotate() // the next token is signed by a key that is not in the cached JWKS
-	grant, user, err := p.End(t.Context(), back, authorize(t, p, back, s), s)
+	grant, user, err := p.Exchange(t.Context(), back, authorize(t, p, back, s), s)
 	if err != nil || user != "anna" || grant.Refresh == "" {
 		t.Fatalf("%q, %+v, %v", user, grant, err)
 	}
@@ -114,7 +114,7 @@ func TestUnavailableProviderUsesCachedMetadata(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	own.Break(true)
+	own.SetDown(true)
 	p.until = time.Now()
 	if m, err := p.getMetadata(t.Context(), false); m != cached || err != nil || !time.Now().Before(p.until) {
 		t.Errorf("got %v, %v, with the next refresh at %s", m, err, p.until)

@@ -14,17 +14,17 @@ type Bearer struct {
 	refused error
 }
 
-// LastWord is a failure that is first reported in a challenge. The client must acknowledge it with one more message, and then receives the error.
-type LastWord struct{ error }
+// PendingFailure is a failure that is first reported in a challenge. The client must acknowledge it with one more message, and then receives the error.
+type PendingFailure struct{ error }
 
 // Unwrap returns the cause of the failure.
-func (w *LastWord) Unwrap() error { return w.error }
+func (w *PendingFailure) Unwrap() error { return w.error }
 
 // invalidToken is the only detail that the client receives (OAuthBearerValidatorCallbackHandler).
 const invalidToken = `{"status":"invalid_token"}`
 
 // Next implements Exchange.
-func (b *Bearer) Next(msg []byte) (answer []byte, identity *Identity, err error) {
+func (b *Bearer) Next(msg []byte) (response []byte, identity *Identity, err error) {
 	if b.refused != nil {
 		return nil, nil, fmt.Errorf("%w: %w", Refuse(invalidToken), b.refused)
 	}
@@ -36,7 +36,7 @@ func (b *Bearer) Next(msg []byte) (answer []byte, identity *Identity, err error)
 	switch {
 	case err != nil:
 		b.refused = err
-		return []byte(invalidToken), nil, &LastWord{err}
+		return []byte(invalidToken), nil, &PendingFailure{err}
 	case authzID != "" && authzID != id.User:
 		return nil, nil, &userError{Refuse("Authentication failed: Client requested an authorization id (%.200s) that is different from "+
 			"the token's principal name (%.200s)", authzID, id.User), id.User}

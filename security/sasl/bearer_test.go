@@ -38,12 +38,12 @@ func TestBearer(t *testing.T) {
 
 	// A rejection takes two steps, and the cause is not sent to the client.
 	b := &Bearer{Check: check}
-	answer, identity, err := b.Next([]byte("n,,\x01auth=Bearer another\x01\x01"))
-	if last := (*LastWord)(nil); !errors.As(err, &last) || !errors.Is(err, why) || identity != nil || string(answer) != `{"status":"invalid_token"}` {
-		t.Errorf("%s, %+v, %v", answer, identity, err)
+	response, identity, err := b.Next([]byte("n,,\x01auth=Bearer another\x01\x01"))
+	if last := (*PendingFailure)(nil); !errors.As(err, &last) || !errors.Is(err, why) || identity != nil || string(response) != `{"status":"invalid_token"}` {
+		t.Errorf("%s, %+v, %v", response, identity, err)
 	}
 	_, identity, err = b.Next([]byte("\x01"))
-	if refusal := (*Refusal)(nil); !errors.As(err, &refusal) || refusal.Error() != `{"status":"invalid_token"}` || !errors.Is(err, why) || identity != nil {
+	if rejection := (*Refusal)(nil); !errors.As(err, &rejection) || rejection.Error() != `{"status":"invalid_token"}` || !errors.Is(err, why) || identity != nil {
 		t.Errorf("%+v, %v", identity, err)
 	}
 	if _, identity, err = b.Next([]byte("n,,\x01auth=Bearer good.token\x01\x01")); err == nil {

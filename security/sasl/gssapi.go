@@ -21,12 +21,12 @@ type GSSAPI struct {
 const noSecurityLayer = 1
 
 // Next implements Exchange.
-func (g *GSSAPI) Next(msg []byte) (answer []byte, identity *Identity, err error) {
+func (g *GSSAPI) Next(msg []byte) (response []byte, identity *Identity, err error) {
 	switch {
 	case g.context == nil:
-		answer, g.context, err = g.Accept(msg)
-		if err != nil || answer != nil {
-			return answer, nil, err
+		response, g.context, err = g.Accept(msg)
+		if err != nil || response != nil {
+			return response, nil, err
 		}
 	case g.offered:
 		identity, err = g.finish(msg)

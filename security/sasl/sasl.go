@@ -13,7 +13,7 @@ import (
 // Exchange is one SASL authentication in progress.
 type Exchange interface {
 	// Next processes a client message and returns the response. Authentication has succeeded when Next returns an identity. After an error, which is
-	// often a *Refusal, Next must not be called again. The exception is a *LastWord, which comes with a response and is followed by one more call. An
+	// often a *Refusal, Next must not be called again. The exception is a *PendingFailure, which comes with a response and is followed by one more call. An
 	// error with a Claimed() string method carries the user name that the client presented.
 	Next(msg []byte) (answer []byte, identity *Identity, err error)
 }
@@ -23,12 +23,12 @@ type Identity struct {
 	User string
 	// Token is true if the client used a delegation token. User is then the token's owner.
 	Token bool
-	// Ends is when the credential expires. Zero means never.
-	Ends time.Time
+	// Expires is when the credential expires. Zero means never.
+	Expires time.Time
 }
 
-// LeastLife is the minimum remaining lifetime of a credential. With less, the session would expire before the client's first request.
-const LeastLife = time.Second
+// MinLifetime is the minimum remaining lifetime of a credential. With less, the session would expire before the client's first request.
+const MinLifetime = time.Second
 
 // userError is an authentication error with the user name that the client presented. The name is not part of the error text.
 type userError struct {
@@ -61,7 +61,7 @@ var (
 type Plain struct{ Passwords map[string]string }
 
 // Next implements Exchange. Its timing reveals neither whether the user exists nor how much of the password is correct.
-func (p Plain) Next(msg []byte) (answer []byte, identity *Identity, err error) {
+func (p Plain) Next(msg []byte) (response []byte, identity *Identity, err error) {
 	parts := bytes.SplitN(msg, []byte{0}, 4) // one more than is valid, to detect extra fields
 	switch {
 	case len(parts) != 3:

@@ -54,7 +54,7 @@ func credentials(t *testing.T, m image.ScramMechanism, users map[string]string) 
 		if err != nil {
 			t.Fatal(err)
 		}
-		all[user] = &Credential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: int(c.Iterations), Of: Identity{User: user}}
+		all[user] = &Credential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: int(c.Iterations), Identity: Identity{User: user}}
 	}
 	return func(user string, token bool) (*Credential, error) {
 		if token {
@@ -91,9 +91,9 @@ func TestScram(t *testing.T) {
 			}
 			var identity *Identity
 			for done := false; !done && err == nil; {
-				var answer []byte
-				if answer, identity, err = server.Next(msg); err == nil {
-					done, msg, err = session.Challenge(answer)
+				var response []byte
+				if response, identity, err = server.Next(msg); err == nil {
+					done, msg, err = session.Challenge(response)
 				}
 			}
 			if c.want == nil && (err != nil || identity.User != c.user) || c.want != nil && !errors.Is(err, c.want) {
@@ -111,29 +111,29 @@ func TestScramOfRFC7677(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := &Scram{Hash: sha256.New, Nonce: "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0", Find: func(string, bool) (*Credential, error) {
-		return &Credential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: 4096, Of: Identity{User: "user"}}, nil
+		return &Credential{Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: 4096, Identity: Identity{User: "user"}}, nil
 	}}
-	answer, _, err := s.Next([]byte("n,,n=user,r=rOprNGfwEbeRWgbNEkqO"))
-	if want := "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"; err != nil || string(answer) != want {
-		t.Fatalf("%s, %v", answer, err)
+	response, _, err := s.Next([]byte("n,,n=user,r=rOprNGfwEbeRWgbNEkqO"))
+	if want := "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"; err != nil || string(response) != want {
+		t.Fatalf("%s, %v", response, err)
 	}
-	answer, identity, err := s.Next([]byte("c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
-	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; err != nil || identity.User != "user" || string(answer) != want {
-		t.Errorf("%s, %+v, %v", answer, identity, err)
+	response, identity, err := s.Next([]byte("c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
+	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; err != nil || identity.User != "user" || string(response) != want {
+		t.Errorf("%s, %+v, %v", response, identity, err)
 	}
 }
 
 // TestUnknownUserGetsChallenge checks that the first response does not reveal whether the user exists.
 func TestUnknownUserGetsChallenge(t *testing.T) {
-	ask := func() string {
+	request := func() string {
 		s := &Scram{Hash: sha256.New, Find: findNoUser, Nonce: "ours", Secret: []byte("s")}
-		answer, _, err := s.Next([]byte("n,,n=nobody,r=theirs"))
-		if err != nil || !strings.HasPrefix(string(answer), "r=theirsours,s=") || !strings.HasSuffix(string(answer), ",i=4096") {
-			t.Errorf("%s, %v", answer, err)
+		response, _, err := s.Next([]byte("n,,n=nobody,r=theirs"))
+		if err != nil || !strings.HasPrefix(string(response), "r=theirsours,s=") || !strings.HasSuffix(string(response), ",i=4096") {
+			t.Errorf("%s, %v", response, err)
 		}
-		return string(answer)
+		return string(response)
 	}
-	if first, second := ask(), ask(); first != second {
+	if first, second := request(), request(); first != second {
 		t.Error("the salt changes between attempts, which reveals that the user does not exist")
 	}
 }

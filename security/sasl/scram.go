@@ -17,7 +17,7 @@ import (
 type Credential struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int
-	Of                         Identity
+	Identity                   Identity
 }
 
 // Scram is a SCRAM exchange without channel binding.
@@ -48,19 +48,19 @@ const minIterations = 4096
 const maxMessageBytes = 4 << 10
 
 // Next implements Exchange.
-func (s *Scram) Next(msg []byte) (answer []byte, identity *Identity, err error) {
+func (s *Scram) Next(msg []byte) (response []byte, identity *Identity, err error) {
 	if len(msg) > maxMessageBytes {
 		return nil, nil, fmt.Errorf("SCRAM message of %d bytes exceeds the limit of %d", len(msg), maxMessageBytes)
 	}
 	if s.credential == nil {
-		answer, err = s.begin(string(msg))
-		return answer, nil, err
+		response, err = s.begin(string(msg))
+		return response, nil, err
 	}
-	answer, err = s.finish(string(msg))
+	response, err = s.finish(string(msg))
 	if err != nil {
 		return nil, nil, &userError{err, s.name}
 	}
-	return answer, &s.credential.Of, nil
+	return response, &s.credential.Identity, nil
 }
 
 // begin handles the client-first message, "n,[a=authzid],n=name,r=nonce[,extensions]".
@@ -83,7 +83,7 @@ func (s *Scram) begin(message string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if other, asked := strings.CutPrefix(header[1], "a="); asked && other != bare[0][2:] {
+	if other, requested := strings.CutPrefix(header[1], "a="); requested && other != bare[0][2:] {
 		return nil, &userError{errAuthzID, name}
 	}
 	s.name, s.nonce = name, bare[1][2:]+s.Nonce
@@ -115,7 +115,7 @@ func (s *Scram) find(name string, token bool) (c *Credential, rejectErr error) {
 
 // finish handles the client-final message, "c=biws,r=nonce[,extensions],p=proof". Like Kafka 3, it accepts any nonce that ends with the nonce of this
 // exchange, because librdkafka before 2.6.1 sends its own part twice.
-func (s *Scram) finish(message string) (answer []byte, err error) {
+func (s *Scram) finish(message string) (response []byte, err error) {
 	without, encoded, found := cutLast(message, ",p=")
 	fields := strings.Split(without, ",")
 	if !found || len(fields) < 2 || !strings.HasPrefix(fields[0], "c=") || !strings.HasPrefix(fields[1], "r=") {

@@ -193,7 +193,7 @@ func (e *encoder) simple(s *Schema, v any) error {
 	case kindBytes, kindFixed:
 		return e.bytes(s, v)
 	}
-	return jsonvalue.Unfit(v, s.expected())
+	return jsonvalue.Mismatch(v, s.expected())
 }
 
 func (e *encoder) number(s *Schema, v any) error {
@@ -220,7 +220,7 @@ func (e *encoder) number(s *Schema, v any) error {
 			return nil
 		}
 	}
-	return jsonvalue.Unfit(v, s.expected())
+	return jsonvalue.Mismatch(v, s.expected())
 }
 
 func (e *encoder) bytes(s *Schema, v any) (err error) {
@@ -228,7 +228,7 @@ func (e *encoder) bytes(s *Schema, v any) (err error) {
 	switch v := v.(type) {
 	case json.Number:
 		if s.logical != "decimal" {
-			return jsonvalue.Unfit(v, s.expected())
+			return jsonvalue.Mismatch(v, s.expected())
 		}
 		b, err = unscaled(string(v), s)
 	case string:
@@ -237,7 +237,7 @@ func (e *encoder) bytes(s *Schema, v any) (err error) {
 		}
 		b, err = s.octets(v)
 	default:
-		return jsonvalue.Unfit(v, s.expected())
+		return jsonvalue.Mismatch(v, s.expected())
 	}
 	switch {
 	case err != nil:

@@ -85,7 +85,7 @@ func (e *encoder) union(s *Schema, v any, depth int) error {
 		}
 	}
 	if fit, ok := best.(*jsonvalue.Error); best == nil || ok && fit.Depth() == 0 && len(s.of) != 2 { // No branch has the value's type.
-		return jsonvalue.Unfit(v, s.expected())
+		return jsonvalue.Mismatch(v, s.expected())
 	}
 	return best
 }

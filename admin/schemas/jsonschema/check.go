@@ -173,12 +173,12 @@ func (n *node) kind(v any) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return jsonvalue.Unfit(v, "type "+strings.Join(names, " or "))
+	return jsonvalue.Mismatch(v, "type "+strings.Join(names, " or "))
 }
 
 func (n *node) value(v any) error {
 	if want, ok := n.keywords["const"]; ok && canonical(want) != canonical(v) {
-		return jsonvalue.Unfit(v, jsonvalue.Brief(want))
+		return jsonvalue.Mismatch(v, jsonvalue.Brief(want))
 	}
 	allowed, ok := n.keywords["enum"].([]any)
 	if !ok {
@@ -192,7 +192,7 @@ func (n *node) value(v any) error {
 		}
 		names = append(names, jsonvalue.Brief(want))
 	}
-	return jsonvalue.Unfit(v, jsonvalue.OneOf(names))
+	return jsonvalue.Mismatch(v, jsonvalue.OneOf(names))
 }
 
 // refs follows references. A dynamic reference is resolved statically, to the first schema with that anchor. Referring schemas cannot override it.
@@ -217,11 +217,11 @@ func (n *node) ref(to string, v any) error {
 
 func (n *node) text(v string) error {
 	length := utf8.RuneCountInString(v)
-	if least := count(n.keywords["minLength"]); length < least {
-		return jsonvalue.Unfit(v, fmt.Sprintf("at least %d characters", least))
+	if minimum := count(n.keywords["minLength"]); length < minimum {
+		return jsonvalue.Mismatch(v, fmt.Sprintf("at least %d characters", minimum))
 	}
-	if most := count(n.keywords["maxLength"]); most >= 0 && length > most {
-		return jsonvalue.Unfit(v, fmt.Sprintf("at most %d characters", most))
+	if maximum := count(n.keywords["maxLength"]); maximum >= 0 && length > maximum {
+		return jsonvalue.Mismatch(v, fmt.Sprintf("at most %d characters", maximum))
 	}
 	pattern, ok := n.keywords["pattern"].(string)
 	if !ok {
@@ -230,7 +230,7 @@ func (n *node) text(v string) error {
 	if found, err := n.matches(pattern, v); err != nil || found {
 		return err
 	}
-	return jsonvalue.Unfit(v, "a string matching "+pattern)
+	return jsonvalue.Mismatch(v, "a string matching "+pattern)
 }
 
 func (n *node) number(v json.Number) error {
@@ -242,16 +242,16 @@ func (n *node) number(v json.Number) error {
 		isExclusive, _ := n.keywords[limit.exclusive].(bool) // draft 4
 		if at, ok := n.keywords[limit.key].(json.Number); ok {
 			if c := value.compare(parseDecimal(at)); c == limit.sign || c == 0 && isExclusive {
-				return jsonvalue.Unfit(v, limit.wanted+" "+string(at))
+				return jsonvalue.Mismatch(v, limit.wanted+" "+string(at))
 			}
 		}
 		if at, ok := n.keywords[limit.exclusive].(json.Number); ok && value.compare(parseDecimal(at)) != -limit.sign {
-			return jsonvalue.Unfit(v, limit.wanted+" "+string(at)+" (exclusive)")
+			return jsonvalue.Mismatch(v, limit.wanted+" "+string(at)+" (exclusive)")
 		}
 	}
 	of, ok := n.keywords["multipleOf"].(json.Number)
 	if ok && !value.multipleOf(parseDecimal(of)) {
-		return jsonvalue.Unfit(v, "a multiple of "+string(of))
+		return jsonvalue.Mismatch(v, "a multiple of "+string(of))
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (n *node) not(schema, v any) error {
 	switch err := n.sub(schema, v, n.seen.fresh()); {
 	case err == nil:
 		return jsonvalue.Errorf("the schema forbids the value %s", jsonvalue.Brief(v))
-	case !jsonvalue.IsUnfit(err):
+	case !jsonvalue.IsMismatch(err):
 		return err
 	}
 	return nil
@@ -59,7 +59,7 @@ func (n *node) conditional(v any) error {
 	}
 	then := "then"
 	if err := n.sub(condition, v, n.seen); err != nil {
-		if !jsonvalue.IsUnfit(err) {
+		if !jsonvalue.IsMismatch(err) {
 			return err
 		}
 		then = "else"

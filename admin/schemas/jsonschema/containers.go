@@ -7,11 +7,11 @@ import (
 	"kvorum/admin/schemas/jsonvalue"
 )
 
-func (n *node) sized(length int, least, most, what string) error {
-	if limit := count(n.keywords[least]); length < limit {
+func (n *node) sized(length int, minimum, maximum, what string) error {
+	if limit := count(n.keywords[minimum]); length < limit {
 		return jsonvalue.Errorf("expected at least %d %s, got %d", limit, what, length)
 	}
-	if limit := count(n.keywords[most]); limit >= 0 && length > limit {
+	if limit := count(n.keywords[maximum]); limit >= 0 && length > limit {
 		return jsonvalue.Errorf("expected at most %d %s, got %d", limit, what, length)
 	}
 	return nil
@@ -74,15 +74,15 @@ func (n *node) contains(v []any) error {
 		case err == nil:
 			n.seen.item(i)
 			found++
-		case !jsonvalue.IsUnfit(err):
+		case !jsonvalue.IsMismatch(err):
 			return err
 		}
 	}
-	least := count(n.keywords["minContains"])
-	if least < 0 {
-		least = 1
+	minimum := count(n.keywords["minContains"])
+	if minimum < 0 {
+		minimum = 1
 	}
-	if most := count(n.keywords["maxContains"]); found < least || most >= 0 && found > most {
+	if maximum := count(n.keywords["maxContains"]); found < minimum || maximum >= 0 && found > maximum {
 		return jsonvalue.Errorf("%d items match the contains schema, which is outside the allowed range", found)
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// Most is the maximum size of the text in bytes. The last value can exceed it by an amount bounded by the sizes of the schema and the record.
-const Most = 16 << 20
+// MaxBytes is the maximum size of the text in bytes. The last value can exceed it by an amount bounded by the sizes of the schema and the record.
+const MaxBytes = 16 << 20
 
 // ErrLong indicates that the text exceeds the maximum size.
 var ErrLong = errors.New("the decoded JSON exceeds the limit of 16 MiB")
@@ -20,7 +20,7 @@ type Text []byte
 
 // Check returns ErrLong if the text is too long. Decoders call it before every value, so that they stop early.
 func (t *Text) Check() error {
-	if len(*t) > Most {
+	if len(*t) > MaxBytes {
 		return ErrLong
 	}
 	return nil

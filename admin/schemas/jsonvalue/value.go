@@ -14,8 +14,8 @@ import (
 	"unicode/utf8"
 )
 
-// Most is the maximum size of the input in bytes. It equals the limit for JSON decoded from a record.
-const Most = 16 << 20
+// MaxBytes is the maximum size of the input in bytes. It equals the limit for JSON decoded from a record.
+const MaxBytes = 16 << 20
 
 var errLong = errors.New("the JSON exceeds the limit of 16 MiB")
 
@@ -24,7 +24,7 @@ var ErrEncoding = errors.New("invalid UTF-8")
 
 // Parse parses one JSON value. The result is nil, bool, string, json.Number, []any or map[string]any.
 func Parse(text []byte) (v any, err error) {
-	if len(text) > Most {
+	if len(text) > MaxBytes {
 		return nil, errLong
 	}
 	if !utf8.Valid(text) {
@@ -74,8 +74,8 @@ func (e *Error) Error() string {
 // Errorf returns an error about the current value. Callers that process the enclosing values add the path with In or At.
 func Errorf(format string, args ...any) error { return &Error{why: fmt.Sprintf(format, args...)} }
 
-// Unfit returns an error which states that v is not the expected kind of value.
-func Unfit(v any, expected string) error {
+// Mismatch returns an error which states that v is not the expected kind of value.
+func Mismatch(v any, expected string) error {
 	return &Error{why: "expected " + expected + ", got " + Brief(v)}
 }
 
@@ -90,8 +90,8 @@ func In(name string, err error) error {
 // At prepends a list index to the path of err.
 func At(i int, err error) error { return within("["+strconv.Itoa(i)+"]", err) }
 
-// IsUnfit reports whether err is a schema mismatch, as opposed to a fatal error such as an exceeded limit.
-func IsUnfit(err error) bool { _, ok := err.(*Error); return ok }
+// IsMismatch reports whether err is a schema mismatch, as opposed to a fatal error such as an exceeded limit.
+func IsMismatch(err error) bool { _, ok := err.(*Error); return ok }
 
 // Deeper returns the more informative of two errors from alternative interpretations of a value. It prefers a fatal error, and otherwise the mismatch
 // with the longer path. If a is nil, it returns b.

@@ -95,7 +95,7 @@ func (m *message) encode(to []byte, v any, depth int) ([]byte, error) {
 	}
 	object, ok := v.(map[string]any)
 	if !ok {
-		return nil, jsonvalue.Unfit(v, "an object for "+m.name)
+		return nil, jsonvalue.Mismatch(v, "an object for "+m.name)
 	}
 	return m.members(to, object, depth)
 }
@@ -177,7 +177,7 @@ func (f *field) encode(to []byte, v any, depth int) (_ []byte, err error) {
 func (f *field) encodeList(to []byte, v any, depth int) ([]byte, error) {
 	list, ok := v.([]any)
 	if !ok {
-		return nil, jsonvalue.Unfit(v, "a list")
+		return nil, jsonvalue.Mismatch(v, "a list")
 	}
 	packed := f.packed && f.kind >= kindEnum && f.kind < kindString
 	var together []byte
@@ -202,7 +202,7 @@ func (f *field) encodeList(to []byte, v any, depth int) ([]byte, error) {
 func (f *field) encodeMap(to []byte, v any, depth int) ([]byte, error) {
 	object, ok := v.(map[string]any)
 	if !ok {
-		return nil, jsonvalue.Unfit(v, "an object")
+		return nil, jsonvalue.Mismatch(v, "an object")
 	}
 	key, value := f.message.fields[0], f.message.fields[1]
 	for _, name := range slices.Sorted(maps.Keys(object)) {

@@ -54,13 +54,13 @@ func (f *field) occurrence(v any, depth int) (o occurrence, err error) {
 			o.bytes, err = base64.RawStdEncoding.DecodeString(text)
 		}
 		if !ok || err != nil {
-			return o, jsonvalue.Unfit(v, f.expected())
+			return o, jsonvalue.Mismatch(v, f.expected())
 		}
 		return o, nil
 	}
 	var ok bool
 	if o.number, ok = f.number(v); !ok {
-		return o, jsonvalue.Unfit(v, f.expected())
+		return o, jsonvalue.Mismatch(v, f.expected())
 	}
 	return o, nil
 }
@@ -123,7 +123,7 @@ func timestamp(v any) (map[string]any, error) {
 	text, _ := v.(string)
 	at, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil || at.UTC().Year() < 1 || at.UTC().Year() > 9999 {
-		return nil, jsonvalue.Unfit(v, "a time such as 2026-01-31T12:00:00Z")
+		return nil, jsonvalue.Mismatch(v, "a time such as 2026-01-31T12:00:00Z")
 	}
 	return pair(at.Unix(), int64(at.Nanosecond())), nil
 }
@@ -139,7 +139,7 @@ func duration(v any) (map[string]any, error) {
 	seconds, err := strconv.ParseUint(whole, 10, 63)
 	nanos, errNanos := strconv.ParseUint((fraction + "000000000")[:max(9, len(fraction))], 10, 31)
 	if !ok || err != nil || errNanos != nil || len(fraction) > 9 || seconds > maxDurationSeconds {
-		return nil, jsonvalue.Unfit(v, "a duration in seconds, such as 1.5s")
+		return nil, jsonvalue.Mismatch(v, "a duration in seconds, such as 1.5s")
 	}
 	if minus {
 		return pair(-int64(seconds), -int64(nanos)), nil

@@ -82,7 +82,7 @@ func TestAssignments(t *testing.T) {
 		"topic without subscribers":        {Uniform, []int32{2, 2}, []string{"a: 1 | 0:0 1:0", "b: 1 | 0:1 1:1"}, []string{"1:0", "1:1"}},
 		"no topics":                        {Uniform, nil, []string{"a:", "b:"}, []string{"", ""}},
 	} {
-		g := &Group{Alike: true, Count: counts(c.counts...)}
+		g := &Group{Homogeneous: true, Count: counts(c.counts...)}
 		for _, m := range c.members {
 			g.Members = append(g.Members, member(t, m))
 		}
@@ -121,23 +121,23 @@ func TestHeterogeneousAssignments(t *testing.T) {
 // may improve its balance.
 func TestEveryPartitionHasOneOwner(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		g := &Group{Alike: rapid.Bool().Draw(t, "alike")}
+		g := &Group{Homogeneous: rapid.Bool().Draw(t, "alike")}
 		sizes := rapid.SliceOfN(rapid.Int32Range(1, 12), 1, 6).Draw(t, "partitions")
 		g.Count = counts(sizes...)
 		assign := rapid.SampledFrom([]string{"uniform", "range"}).Draw(t, "assignor")
 		for change := range rapid.IntRange(1, 6).Draw(t, "changes") {
 			regroup(t, g, change, len(sizes))
-			g.AsJava()
+			g.SortLikeJava()
 			targets := Named[assign](g)
 			check(t, g, sizes, targets)
-			if assign == "uniform" && g.Alike {
+			if assign == "uniform" && g.Homogeneous {
 				checkBalanced(t, targets)
 			}
 			for i := range targets {
 				g.Members[i].Target = targets[i]
 			}
 			for i, again := range Named[assign](g) {
-				if settled := g.Alike || assign == "range"; settled && show(again) != show(targets[i]) {
+				if settled := g.Homogeneous || assign == "range"; settled && show(again) != show(targets[i]) {
 					t.Fatalf("assignment of %s changed from %s to %s although the group did not change", g.Members[i].ID, show(targets[i]), show(again))
 				}
 			}
@@ -164,7 +164,7 @@ func regroup(t *rapid.T, g *Group, change, topics int) {
 	}
 	all := draw()
 	for i := range g.Members {
-		if g.Members[i].Topics = all; !g.Alike {
+		if g.Members[i].Topics = all; !g.Homogeneous {
 			g.Members[i].Topics = draw()
 		}
 	}

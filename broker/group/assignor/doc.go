@@ -1,7 +1,7 @@
 // Package assignor implements Apache Kafka's server-side partition assignors: `uniform` and `range` for consumer groups, and `simple` for share
 // groups. It produces the same results as Apache Kafka, so a group that migrates between the two implementations keeps its assignment.
 //
-// Some results depend on the iteration order of Java's hash tables. AsJava sorts a group into that order. Without it, the assignment is equally
+// Some results depend on the iteration order of Java's hash tables. SortLikeJava sorts a group into that order. Without it, the assignment is equally
 // balanced but different.
 package assignor
 
@@ -10,8 +10,8 @@ import "kvorum/internal/kafka"
 // Group is the input of an assignor: the members and their topics.
 type Group struct {
 	Members []Member
-	// Alike is set if all members subscribe to the same topics.
-	Alike bool
+	// Homogeneous is set if all members subscribe to the same topics.
+	Homogeneous bool
 	// Count returns the number of partitions of a subscribed topic.
 	Count func(kafka.TopicID) int32
 }

@@ -27,8 +27,7 @@ type heterogeneousBuilder struct {
 }
 
 // assignHeterogeneous balances partitions among members with different subscriptions. It first assigns the unassigned partitions to the least loaded
-// subscribers,
-// and then moves partitions from the most loaded to the least loaded.
+// subscribers, and then moves partitions from the most loaded to the least loaded.
 func assignHeterogeneous(g *Group) [][]Topic {
 	m := heterogeneousBuilder{topics: subscriptions(g), load: make([]int, len(g.Members))}
 	m.keep(g)

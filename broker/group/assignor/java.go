@@ -8,8 +8,8 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// AsJava sorts the members and their target assignments into the order in which Apache Kafka's coordinator iterates over them.
-func (g *Group) AsJava() {
+// SortLikeJava sorts the members and their target assignments into the order in which Apache Kafka's coordinator iterates over them.
+func (g *Group) SortLikeJava() {
 	g.Members = javaOrder(g.Members, func(m Member) int32 { return kafka.HashCode(m.ID) })
 	for i := range g.Members {
 		m := &g.Members[i]

@@ -15,7 +15,7 @@ func Simple(g *Group, partitions func(kafka.TopicID) []int32) [][]Topic {
 		return nil
 	}
 	assigned := make([][]partition, len(g.Members))
-	if g.Alike {
+	if g.Homogeneous {
 		s := newShareBuilder(g, func(*Member) bool { return true }, g.Members[0].Topics, partitions, func(p partition) int32 {
 			return 31*hashOf(p.topic) + p.number
 		})

@@ -7,7 +7,7 @@ func Uniform(g *Group) [][]Topic {
 	if len(g.Members) == 0 {
 		return nil
 	}
-	if g.Alike {
+	if g.Homogeneous {
 		return assignHomogeneous(g)
 	}
 	return assignHeterogeneous(g)

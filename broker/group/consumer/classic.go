@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errors"
 )
 
@@ -48,7 +48,7 @@ func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResp
 	t.StopTimer(JoinTimer, m.ID)
 	if downgrade {
 		// Without a rebalance, members that are still waiting for partitions would never receive them. Apache Kafka leaves such partitions unconsumed.
-		t.Next = &Classical{Group: g, Rebalance: g.Phase() != Settled}
+		t.Next = &Downgrade{Group: g, Rebalance: g.Phase() != Settled}
 	} else {
 		g.resetSession(t, m)
 		t.SetTimer(SyncTimer, m.ID, m.RebalanceTimeoutMs)
@@ -239,6 +239,6 @@ func (g *Group) leaveClassic(t *kind.Turn, q *kmsg.LeaveGroupRequest) *kmsg.Leav
 	if q.Version < 3 {
 		a.ErrorCode, a.Members = a.Members[0].ErrorCode, nil
 	}
-	g.fenceMembers(t, past.Left, "", leave...)
+	g.fenceMembers(t, rebalancelog.Left, "", leave...)
 	return a
 }

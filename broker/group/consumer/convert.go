@@ -48,10 +48,10 @@ func Upgraded(m *Member, generation int32, protocol string, assigned []byte, top
 	return &up, target, nil
 }
 
-// Establish writes the records of a consumer group that was converted from a classic group, using the generation as the epoch. If the classic group
-// had a rebalance pending, or its leader died before it saw new partitions, Establish writes a metadata hash that does not match. The first heartbeat
+// WriteUpgraded writes the records of a consumer group that was converted from a classic group, using the generation as the epoch. If the classic group
+// had a rebalance pending, or its leader died before it saw new partitions, WriteUpgraded writes a metadata hash that does not match. The first heartbeat
 // then bumps the epoch.
-func (g *Group) Establish(t *kind.Turn, generation int32, rebalance bool, members []*Member, targets [][]assignor.Topic) {
+func (g *Group) WriteUpgraded(t *kind.Turn, generation int32, rebalance bool, members []*Member, targets [][]assignor.Topic) {
 	write := func(of kind.Type, value func(i int) []byte) {
 		for i, m := range members {
 			t.Write(kind.Key{Type: of, Group: g.id, Part: m.ID}, value(i))
@@ -86,10 +86,10 @@ func (g *Group) allAssigned(topics *kind.Topics, targets [][]assignor.Topic) boo
 }
 
 // Epoch returns the group epoch.
-func (c *Classical) Epoch() int32 { return c.epoch }
+func (c *Downgrade) Epoch() int32 { return c.epoch }
 
 // Each calls f with each member of a group that is being converted to a classic group, and with a function that encodes the member's assignment.
-func (c *Classical) Each(topics *kind.Topics, f func(m *Member, assignment func(protocol string) []byte)) {
+func (c *Downgrade) Each(topics *kind.Topics, f func(m *Member, assignment func(protocol string) []byte)) {
 	c.members.Scan(func(id string, m *Member) bool {
 		target, _ := c.target.Of.Get(id)
 		f(m, func(protocol string) []byte {

@@ -48,10 +48,10 @@ func (g *Group) Subscribed(topic string) bool {
 	return subscribed
 }
 
-// Unread implements kind.Group. An unresolved regular expression may match any topic.
-func (g *Group) Unread(topic string) (sinceMs int64, unread bool) {
+// UnsubscribedSince implements kind.Group. An unresolved regular expression may match any topic.
+func (g *Group) UnsubscribedSince(topic string) (sinceMs int64, unread bool) {
 	if g.members.Len() == 0 {
-		return g.target.MadeMs, true
+		return g.target.ComputedMs, true
 	}
 	return 0, !g.Subscribed(topic) && g.expressions.Len() <= g.resolved.Len()
 }

@@ -6,7 +6,7 @@
 // assignment epoch, and it receives its new partitions once their previous owners have released them.
 //
 // A group may also have classic protocol members while its clients migrate between the protocols. For those members, JoinGroup acts as a heartbeat
-// and SyncGroup fetches the assignment. Package broker/group converts between the two group types with Establish and Classical.
+// and SyncGroup fetches the assignment. Package broker/group converts between the two group types with WriteUpgraded and Downgrade.
 //
 // The behavior matches ConsumerGroup, CurrentAssignmentBuilder and the consumer group part of GroupMetadataManager in Apache Kafka 4.3.
 package consumer

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errors"
 )
@@ -47,14 +47,14 @@ func (g *Group) checkLimits(old, next *Member) error {
 
 // CheckExpression rejects a regular expression that is invalid or too expensive.
 func CheckExpression(e string) error {
-	if why := Wrong(e); why != "" {
+	if why := ExpressionProblem(e); why != "" {
 		return errors.New(errors.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %s.", e, why)
 	}
 	return nil
 }
 
-// Wrong returns the reason why a regular expression cannot be used in a subscription, or "" if it is valid.
-func Wrong(e string) string {
+// ExpressionProblem returns the reason why a regular expression cannot be used in a subscription, or "" if it is valid.
+func ExpressionProblem(e string) string {
 	if len(e) > maxExpression {
 		return "it is too long"
 	}
@@ -86,15 +86,15 @@ func steps(e *syntax.Regexp) int {
 }
 
 // LookUp is a task that asks the shell to resolve regular expressions against the topics that the client is authorized to describe. The shell reports
-// the result with a Found event.
+// the result with a LookUpResult event.
 type LookUp struct {
 	Group       string
 	Client      kind.Client
 	Expressions []string
 }
 
-// Found holds the topics that each regular expression matches at a metadata offset.
-type Found struct {
+// LookUpResult holds the topics that each regular expression matches at a metadata offset.
+type LookUpResult struct {
 	Topics map[string][]string // sorted topic names by expression
 	Offset kafka.Offset
 	AtMs   int64
@@ -114,13 +114,13 @@ func Match(lookup LookUp, topics *kind.Topics, stop func() bool) map[string][]st
 		if stop() {
 			return nil
 		}
-		allowed, checked := lookup.Client.Describes == nil, lookup.Client.Describes == nil
+		allowed, checked := lookup.Client.CanDescribe == nil, lookup.Client.CanDescribe == nil
 		for e, c := range compiled {
 			if !c.MatchString(name) {
 				continue
 			}
 			if !checked {
-				allowed, checked = lookup.Client.Describes(name), true
+				allowed, checked = lookup.Client.CanDescribe(name), true
 			}
 			if allowed {
 				found[e] = append(found[e], name)
@@ -144,7 +144,7 @@ func (g *Group) lookUp(t *kind.Turn) {
 	if g.resolved.Len() > 0 && t.Age(last.AtMs) <= minRefreshMs {
 		return
 	}
-	if g.resolved.Len() == g.expressions.Len() && !t.Topics.MadeSince(kafka.Offset(last.Offset)) &&
+	if g.resolved.Len() == g.expressions.Len() && !t.Topics.CreatedSince(kafka.Offset(last.Offset)) &&
 		t.Age(last.AtMs) <= rules(t).ExpressionRefreshMs {
 		return
 	}
@@ -152,9 +152,9 @@ func (g *Group) lookUp(t *kind.Turn) {
 	t.Do(LookUp{Group: g.id, Client: t.Client, Expressions: g.expressions.Keys()})
 }
 
-// Hear implements kind.Group. It applies the result of an expression lookup.
-func (g *Group) Hear(t *kind.Turn, e any) {
-	found, ok := e.(Found)
+// HandleEvent implements kind.Group. It applies the result of an expression lookup.
+func (g *Group) HandleEvent(t *kind.Turn, e any) {
+	found, ok := e.(LookUpResult)
 	if !ok {
 		return
 	}
@@ -167,7 +167,7 @@ func (g *Group) Hear(t *kind.Turn, e any) {
 		}
 		old, _ := g.resolved.Get(expression)
 		if old == nil && len(topics) > 0 || old != nil && !slices.Equal(old.Topics, topics) {
-			t.Because(past.Cause{Why: past.Topics, Detail: fmt.Sprintf("%.100s now matches %d topics", expression, len(topics))})
+			t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: fmt.Sprintf("%.100s now matches %d topics", expression, len(topics))})
 			bump = true
 		}
 		now := Resolved{Topics: topics, Offset: int64(found.Offset), AtMs: found.AtMs}

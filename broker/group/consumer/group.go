@@ -146,7 +146,7 @@ func (g *Group) foldTombstone(k kind.Key) {
 	case typeMember:
 		g.remove(k.Part)
 	case typeTarget:
-		g.target.ForgetEpoch()
+		g.target.ClearEpoch()
 	case typeMemberTarget:
 		g.target.Of.Delete(k.Part)
 	case typeCurrent:
@@ -160,9 +160,9 @@ func (g *Group) foldTombstone(k kind.Key) {
 	}
 }
 
-// Gone implements kind.Group.
-func (g *Group) Gone() bool {
-	return !g.hasEpoch && g.target.Gone() && !g.hasTopics && g.members.Len() == 0 && g.resolved.Len() == 0
+// IsDeleted implements kind.Group.
+func (g *Group) IsDeleted() bool {
+	return !g.hasEpoch && g.target.IsDeleted() && !g.hasTopics && g.members.Len() == 0 && g.resolved.Len() == 0
 }
 
 // Keys implements kind.Group.
@@ -239,7 +239,7 @@ func (g *Group) count(m *Member, by int) {
 	if e := m.expression(); e != "" {
 		kind.Count(g.expressions, e, by)
 	}
-	m.Name(g.static, by > 0)
+	m.IndexInstance(g.static, by > 0)
 	if m.Classic != nil {
 		g.classic += by
 		for _, p := range m.Classic.Protocols {

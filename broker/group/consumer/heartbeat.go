@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errors"
 )
@@ -19,11 +19,11 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *
 	}
 	old, replaces, err := g.heartbeatMember(t, q)
 	if err != nil {
-		return Refused(err)
+		return ErrorResponse(err)
 	}
 	next := updated(t, old, q)
 	if err := g.checkLimits(old, next); err != nil {
-		return Refused(err)
+		return ErrorResponse(err)
 	}
 	before := old
 	if replaces {
@@ -51,8 +51,8 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *
 	return a
 }
 
-// Refused returns the error response for a rejected heartbeat.
-func Refused(err error) *kmsg.ConsumerGroupHeartbeatResponse {
+// ErrorResponse returns the error response for a rejected heartbeat.
+func ErrorResponse(err error) *kmsg.ConsumerGroupHeartbeatResponse {
 	a := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	code, message := errors.From(err)
 	a.ErrorCode, a.ErrorMessage = int16(code), message
@@ -203,9 +203,9 @@ func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, bump boo
 	changed = !slices.Equal(before.Topics, next.Topics)
 	bump = changed
 	if g.member(next.ID) == nil {
-		t.Because(next.Cause(past.Joined, ""))
+		t.AddCause(next.Cause(rebalancelog.Joined, ""))
 	} else if changed || before.expression() != next.expression() {
-		t.Because(next.Cause(past.Changed, ""))
+		t.AddCause(next.Cause(rebalancelog.Changed, ""))
 	}
 	if g.member(next.ID) == nil || !next.sameMetadata(before) {
 		votes, chosen := !changed && !kind.Same(before.Assignor, next.Assignor), ""
@@ -214,7 +214,7 @@ func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, bump boo
 		}
 		t.Write(kind.Key{Type: typeMember, Group: g.id, Part: next.ID}, next.metadata())
 		if votes && g.assignor(t) != chosen {
-			t.Because(past.Cause{Why: past.Assignor, Detail: "most members request " + g.assignor(t)})
+			t.AddCause(rebalancelog.Cause{Why: rebalancelog.Assignor, Detail: "most members request " + g.assignor(t)})
 			bump = true
 		}
 	}
@@ -241,7 +241,7 @@ func (g *Group) stale(t *kind.Turn) bool {
 func (g *Group) refresh(t *kind.Turn, bump bool) {
 	changed := t.Topics.Hash(g.topics.Keys()) != g.hash
 	if changed && !bump {
-		t.Because(past.Cause{Why: past.Topics, Detail: t.Topics.News(g.checked, g.Subscribed)})
+		t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: t.Topics.DescribeChanges(g.checked, g.Subscribed)})
 	}
 	if bump || changed {
 		g.bumpEpoch(t)
@@ -260,13 +260,13 @@ func (g *Group) leave(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *kmsg
 	if q.InstanceID != nil {
 		switch m = g.staticMember(q.InstanceID); {
 		case m == nil:
-			return Refused(errors.New(errors.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID))
+			return ErrorResponse(errors.New(errors.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID))
 		case m.ID != q.MemberID:
-			return Refused(fenced(q.MemberID, *q.InstanceID, m))
+			return ErrorResponse(fenced(q.MemberID, *q.InstanceID, m))
 		}
 	}
 	if m == nil {
-		return Refused(g.unknown(q.MemberID))
+		return ErrorResponse(g.unknown(q.MemberID))
 	}
 	if q.MemberEpoch == leavingStatic {
 		away := *m
@@ -276,7 +276,7 @@ func (g *Group) leave(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *kmsg
 		}
 		t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: m.ID}, away.current())
 	} else {
-		g.fenceMembers(t, past.Left, "", m)
+		g.fenceMembers(t, rebalancelog.Left, "", m)
 	}
 	a := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	a.MemberID, a.MemberEpoch = &m.ID, q.MemberEpoch

@@ -124,7 +124,7 @@ func (s *reconciler) shrink() *Member {
 	} else {
 		next.Revoking = s.m.Revoking // the member has already released them
 	}
-	next.Reaches(s.m.Epoch)
+	next.SetEpoch(s.m.Epoch)
 	return &next
 }
 
@@ -148,7 +148,7 @@ func (s *reconciler) advance() *Member {
 	next.Assigned, next.Revoking = s.split()
 	if len(next.Revoking) > 0 && s.owns(next.Revoking) {
 		next.State = Unrevoked
-		next.Reaches(s.m.Epoch)
+		next.SetEpoch(s.m.Epoch)
 		return &next
 	}
 	next.Revoking, next.State = nil, Stable
@@ -161,7 +161,7 @@ func (s *reconciler) advance() *Member {
 		for _, n := range t.Partitions {
 			switch {
 			case has(kept.Partitions, n):
-			case s.g.isOwned(t.ID, n) && !has(revoking.Partitions, n) && !planted.Is(planted.GiveTaken):
+			case s.g.isOwned(t.ID, n) && !has(revoking.Partitions, n) && !planted.Is(planted.AssignUnrevoked):
 				next.State = Unreleased
 			default:
 				added.Partitions, added.Epochs = append(added.Partitions, n), append(added.Epochs, s.g.target.Epoch)
@@ -171,7 +171,7 @@ func (s *reconciler) advance() *Member {
 			next.Assigned = withPartitions(next.Assigned, added)
 		}
 	}
-	next.Reaches(s.g.target.Epoch)
+	next.SetEpoch(s.g.target.Epoch)
 	return &next
 }
 

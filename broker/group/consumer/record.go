@@ -81,9 +81,9 @@ func readClassic(r *kbin.Reader) *Classic {
 	c := &Classic{SessionTimeoutMs: r.Int32()}
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		c.Protocols = append(c.Protocols, Protocol{Name: r.CompactString(), Metadata: slices.Clone(r.CompactBytes())})
-		kind.PassTags(r)
+		kind.SkipTags(r)
 	}
-	kind.PassTags(r)
+	kind.SkipTags(r)
 	return c
 }
 
@@ -112,7 +112,7 @@ func (m *Member) readCurrent(b []byte) error {
 		m.State = unknown
 	}
 	m.Assigned, m.Revoking = readHeld(&r, m.Epoch), readHeld(&r, m.Epoch)
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return r.Complete()
 }
 
@@ -187,7 +187,7 @@ func readResolved(b []byte) (*Resolved, error) {
 		return nil, err
 	}
 	e := &Resolved{Topics: readStrings(&r), Offset: r.Int64(), AtMs: r.Int64()}
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	slices.Sort(e.Topics)
 	e.Topics = slices.Compact(e.Topics)
 	return e, r.Complete()

@@ -67,7 +67,7 @@ func (g *Group) value(k kind.Key) []byte {
 	case typeMember:
 		return m.metadata()
 	case typeTarget:
-		return kind.EpochValue(g.target.Epoch, g.target.MadeMs)
+		return kind.EpochValue(g.target.Epoch, g.target.ComputedMs)
 	case typeMemberTarget:
 		topics, _ := target.Get(k.Part)
 		return kind.TopicsValue(topics)

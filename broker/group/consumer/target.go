@@ -14,7 +14,7 @@ type Rules struct {
 	Assignors           []string // group.consumer.assignors
 	MaxSize             int      // group.consumer.max.size
 	SessionTimeoutMs    int32    // group.consumer.session.timeout.ms
-	Heartbeat           kind.Pace
+	Heartbeat           kind.HeartbeatInterval
 	AssignmentMs        int32 // group.consumer.assignment.interval.ms
 	ExpressionRefreshMs int64 // group.consumer.regex.refresh.interval.ms
 	// Upgrade and Downgrade represent group.consumer.migration.policy. Upgrade converts a classic group to a consumer group when the first consumer
@@ -25,7 +25,7 @@ type Rules struct {
 
 // Defaults holds Apache Kafka's default values.
 var Defaults = Rules{
-	Assignors: []string{"uniform", "range"}, MaxSize: 1<<31 - 1, SessionTimeoutMs: 45_000, Heartbeat: kind.Paces, AssignmentMs: 1_000,
+	Assignors: []string{"uniform", "range"}, MaxSize: 1<<31 - 1, SessionTimeoutMs: 45_000, Heartbeat: kind.DefaultHeartbeatInterval, AssignmentMs: 1_000,
 	ExpressionRefreshMs: 600_000, Upgrade: true, Downgrade: true, ClassicMaxSize: 1<<31 - 1,
 }
 
@@ -65,7 +65,7 @@ func (g *Group) assign(t *kind.Turn) {
 		return
 	}
 	interval := int64(assignmentMs(t))
-	if g.target.MadeMs != 0 && t.Age(g.target.MadeMs) < interval {
+	if g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < interval {
 		return
 	}
 	group := g.assignable(t.Topics)
@@ -77,12 +77,12 @@ func (g *Group) assign(t *kind.Turn) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.WallMs))
 	t.Assigned = g.epoch
-	t.Targets(g.members.Len())
+	t.AllowSplit(g.members.Len())
 }
 
 // assignable returns the group as input for an assignor.
 func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
-	group := &assignor.Group{Alike: g.homogeneous(), Members: make([]assignor.Member, 0, g.members.Len())}
+	group := &assignor.Group{Homogeneous: g.homogeneous(), Members: make([]assignor.Member, 0, g.members.Len())}
 	group.Count = func(id kafka.TopicID) int32 { return int32(topics.Topic(id).PartitionCount()) }
 	var before *Member // most members have the same subscription as the previous member
 	var topicIDs []kafka.TopicID
@@ -94,7 +94,7 @@ func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 		group.Members = append(group.Members, assignor.Member{ID: id, Instance: m.Instance, Topics: topicIDs, Target: target})
 		return true
 	})
-	group.AsJava()
+	group.SortLikeJava()
 	return group
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 )
 
@@ -47,10 +47,10 @@ func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 	if m == nil || timer.Kind == RebalanceTimer && (m.State != Unrevoked || m.Epoch < 0) {
 		return
 	}
-	why, detail := past.TooSlow, fmt.Sprintf("it did not revoke its partitions within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
+	why, detail := rebalancelog.RebalanceTimeout, fmt.Sprintf("it did not revoke its partitions within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
 	switch timer.Kind {
 	case SessionTimer:
-		why, detail = past.TimedOut, fmt.Sprintf("no heartbeat for %d ms", g.sessionMs(t, m))
+		why, detail = rebalancelog.TimedOut, fmt.Sprintf("no heartbeat for %d ms", g.sessionMs(t, m))
 	case JoinTimer, SyncTimer:
 		detail = fmt.Sprintf("it did not rejoin within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs)
 	}
@@ -59,13 +59,13 @@ func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 
 // fenceMembers removes members from the group (GroupMetadataManager.consumerGroupFenceMembers). If only classic members remain, the group is downgraded to a
 // classic group.
-func (g *Group) fenceMembers(t *kind.Turn, why past.Why, detail string, members ...*Member) {
+func (g *Group) fenceMembers(t *kind.Turn, why rebalancelog.Why, detail string, members ...*Member) {
 	if len(members) == 0 {
 		return
 	}
 	classic := 0
 	for _, m := range members {
-		t.Because(m.Cause(why, detail))
+		t.AddCause(m.Cause(why, detail))
 		stopTimers(t, m.ID)
 		if m.Classic != nil {
 			classic++
@@ -82,12 +82,12 @@ func (g *Group) fenceMembers(t *kind.Turn, why past.Why, detail string, members 
 		}
 	}
 	if downgrade {
-		t.Next = &Classical{Group: g, Rebalance: true}
+		t.Next = &Downgrade{Group: g, Rebalance: true}
 		return
 	}
 	g.bumpEpoch(t)
 	if left == 0 { // an empty group needs no assignor run
-		t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.Emptied(assignmentMs(t))))
+		t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.EmptyTargetTime(assignmentMs(t))))
 		t.Assigned = g.epoch
 	}
 }
@@ -114,26 +114,26 @@ func (g *Group) bumpEpoch(t *kind.Turn) {
 	}
 }
 
-// Classical requests the downgrade of a group whose members all use the classic protocol. The caller must write tombstones for the group's Keys.
-type Classical struct {
+// Downgrade requests the downgrade of a group whose members all use the classic protocol. The caller must write tombstones for the group's Keys.
+type Downgrade struct {
 	*Group
 	// Rebalance is set if the classic group must rebalance. Otherwise every member keeps its assignment.
 	Rebalance bool
 }
 
 // Ask implements kind.Group.
-func (g *Group) Ask(t *kind.Turn, q kmsg.Request) {
+func (g *Group) HandleRequest(t *kind.Turn, q kmsg.Request) {
 	switch q := q.(type) {
 	case *kmsg.ConsumerGroupHeartbeatRequest:
-		t.Answer(g.heartbeat(t, q))
+		t.Respond(g.heartbeat(t, q))
 	case *kmsg.JoinGroupRequest:
-		t.Answer(g.join(t, q))
+		t.Respond(g.join(t, q))
 	case *kmsg.SyncGroupRequest:
-		t.Answer(g.sync(t, q))
+		t.Respond(g.sync(t, q))
 	case *kmsg.HeartbeatRequest:
-		t.Answer(g.classicHeartbeat(t, q))
+		t.Respond(g.classicHeartbeat(t, q))
 	case *kmsg.LeaveGroupRequest:
-		t.Answer(g.leaveClassic(t, q))
+		t.Respond(g.leaveClassic(t, q))
 	default:
 		panic("consumer: unexpected request type for a consumer group")
 	}

@@ -22,8 +22,8 @@ type Key struct {
 // parted marks the record types whose keys have a Part.
 var parted = [...]bool{5: true, 7: true, 8: true, 10: true, 13: true, 14: true, 16: true, 19: true, 21: true, 22: true}
 
-// Parted reports whether the keys of a type have a Part.
-func (t Type) Parted() bool { return int(t) < len(parted) && parted[t] }
+// HasPart reports whether the keys of a type have a Part.
+func (t Type) HasPart() bool { return int(t) < len(parted) && parted[t] }
 
 // Parts describes a group's records of one type. A Parted type has one record for each member or expression in Of.
 type Parts struct {
@@ -35,7 +35,7 @@ type Parts struct {
 func Keys(group string, all []Parts) []Key {
 	var keys []Key
 	for _, p := range all {
-		if !p.Type.Parted() {
+		if !p.Type.HasPart() {
 			keys = append(keys, Key{Type: p.Type, Group: group})
 		}
 		for _, part := range p.Of {
@@ -49,7 +49,7 @@ func Keys(group string, all []Parts) []Key {
 func (k Key) Append(dst []byte) []byte {
 	dst = slices.Grow(dst, 6+len(k.Group)+len(k.Part))
 	dst = kbin.AppendString(binary.BigEndian.AppendUint16(dst, uint16(k.Type)), k.Group)
-	if k.Type.Parted() {
+	if k.Type.HasPart() {
 		dst = kbin.AppendString(dst, k.Part)
 	}
 	return dst
@@ -59,7 +59,7 @@ func (k Key) Append(dst []byte) []byte {
 func ReadKey(b []byte) (Key, error) {
 	r := kbin.Reader{Src: b}
 	k := Key{Type: Type(r.Uint16()), Group: r.String()}
-	if k.Type.Parted() {
+	if k.Type.HasPart() {
 		k.Part = r.String()
 	}
 	if !r.Ok() || len(r.Src) > 0 {

@@ -72,7 +72,7 @@ func TestTopicsChange(t *testing.T) {
 		if got := topics.ChangedSince(c.at - 1); got != c.changed {
 			t.Errorf("%s: unexpected ChangedSince result %v", c.what, got)
 		}
-		if got := topics.MadeSince(c.at - 1); got != c.made {
+		if got := topics.CreatedSince(c.at - 1); got != c.made {
 			t.Errorf("%s: unexpected topic-created result %v", c.what, got)
 		}
 		if got := topics.Hash([]string{"a"}) != before; got != c.hashes {
@@ -80,13 +80,13 @@ func TestTopicsChange(t *testing.T) {
 		}
 	}
 	const wantChanges = "b was created, a now has 2 partitions, b was deleted and more"
-	if got := topics.News(10, func(string) bool { return true }); got != wantChanges {
+	if got := topics.DescribeChanges(10, func(string) bool { return true }); got != wantChanges {
 		t.Errorf("got changes %q, want %q", got, wantChanges)
 	}
-	if got := topics.News(13, func(name string) bool { return name == "a" }); got != "broker racks changed" {
+	if got := topics.DescribeChanges(13, func(name string) bool { return name == "a" }); got != "broker racks changed" {
 		t.Errorf("got changes %q for topic a, want only the rack change", got)
 	}
-	if got := topics.News(kafka.NoOffset, func(string) bool { return true }); got != "" {
+	if got := topics.DescribeChanges(kafka.NoOffset, func(string) bool { return true }); got != "" {
 		t.Errorf("got changes %q for an unknown offset, want none", got)
 	}
 	if topics.Hash([]string{"a"}) == first || topics.Offset() != 15 {

@@ -1,6 +1,6 @@
 package kind
 
-import "kvorum/broker/group/past"
+import "kvorum/broker/group/rebalancelog"
 
 // Member holds the member fields that all non-classic group types share.
 type Member struct {
@@ -11,16 +11,16 @@ type Member struct {
 	ClientID, ClientHost string
 }
 
-// Reaches sets the member epoch and saves the previous epoch.
-func (m *Member) Reaches(epoch int32) { m.Previous, m.Epoch = m.Epoch, epoch }
+// SetEpoch sets the member epoch and saves the previous epoch.
+func (m *Member) SetEpoch(epoch int32) { m.Previous, m.Epoch = m.Epoch, epoch }
 
 // Cause returns a rebalance cause that refers to the member.
-func (m *Member) Cause(why past.Why, detail string) past.Cause {
-	return past.Cause{Why: why, Member: m.ID, Instance: Text(m.Instance), ClientID: m.ClientID, Host: m.ClientHost, Detail: detail}
+func (m *Member) Cause(why rebalancelog.Why, detail string) rebalancelog.Cause {
+	return rebalancelog.Cause{Why: why, Member: m.ID, Instance: Text(m.Instance), ClientID: m.ClientID, Host: m.ClientHost, Detail: detail}
 }
 
-// Name adds the member to an index of instance IDs, or removes it. It does not remove an entry that another member has since taken over.
-func (m *Member) Name(static Tree[string], has bool) {
+// IndexInstance adds the member to an index of instance IDs, or removes it. It does not remove an entry that another member has since taken over.
+func (m *Member) IndexInstance(static Tree[string], has bool) {
 	if m.Instance == nil {
 		return
 	}

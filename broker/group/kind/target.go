@@ -2,10 +2,10 @@ package kind
 
 // Target is a group's target assignment as recorded in the log.
 type Target[T any] struct {
-	Epoch    int32   // group epoch for which the assignment was computed
-	MadeMs   int64   // wall clock time of the computation; 0 if unknown
-	Recorded bool    // whether the epoch record exists
-	Of       Tree[T] // assignment by member ID
+	Epoch      int32   // group epoch for which the assignment was computed
+	ComputedMs int64   // wall clock time of the computation; 0 if unknown
+	Recorded   bool    // whether the epoch record exists
+	Of         Tree[T] // assignment by member ID
 }
 
 // NewTarget returns the target assignment of a group that no member has joined yet.
@@ -23,12 +23,12 @@ func (t *Target[T]) FoldEpoch(value []byte) error {
 	if err != nil {
 		return err
 	}
-	t.Epoch, t.MadeMs, t.Recorded = epoch, ms, true
+	t.Epoch, t.ComputedMs, t.Recorded = epoch, ms, true
 	return nil
 }
 
-// ForgetEpoch applies the tombstone of the assignment epoch record.
-func (t *Target[T]) ForgetEpoch() { t.Epoch, t.MadeMs, t.Recorded = -1, 0, false }
+// ClearEpoch applies the tombstone of the assignment epoch record.
+func (t *Target[T]) ClearEpoch() { t.Epoch, t.ComputedMs, t.Recorded = -1, 0, false }
 
 // FoldMember applies one member's target assignment record.
 func (t *Target[T]) FoldMember(id string, value []byte, read func([]byte) (T, error)) error {
@@ -40,5 +40,5 @@ func (t *Target[T]) FoldMember(id string, value []byte, read func([]byte) (T, er
 	return nil
 }
 
-// Gone reports whether all records of the target assignment have been deleted.
-func (t *Target[T]) Gone() bool { return !t.Recorded && t.Of.Len() == 0 }
+// IsDeleted reports whether all records of the target assignment have been deleted.
+func (t *Target[T]) IsDeleted() bool { return !t.Recorded && t.Of.Len() == 0 }

@@ -36,8 +36,8 @@ const (
 	maxDescribedChanges = 3
 )
 
-// News describes the changes to the selected topics since a metadata offset. It returns "" if they are unknown.
-func (t *Topics) News(since kafka.Offset, of func(topic string) bool) string {
+// DescribeChanges describes the changes to the selected topics since a metadata offset. It returns "" if they are unknown.
+func (t *Topics) DescribeChanges(since kafka.Offset, of func(topic string) bool) string {
 	var descriptions []string
 	for _, n := range t.changes {
 		if since < 0 || n.at <= since || n.topic != "" && !of(n.topic) {
@@ -145,8 +145,8 @@ func (t *Topics) Offset() kafka.Offset {
 // ChangedSince reports whether any topic has changed since a metadata offset.
 func (t *Topics) ChangedSince(offset kafka.Offset) bool { return t != nil && t.Changed > offset }
 
-// MadeSince reports whether any topic has been created since a metadata offset.
-func (t *Topics) MadeSince(offset kafka.Offset) bool { return t != nil && t.Created > offset }
+// CreatedSince reports whether any topic has been created since a metadata offset.
+func (t *Topics) CreatedSince(offset kafka.Offset) bool { return t != nil && t.Created > offset }
 
 // Named returns the topic with the given name, or nil.
 func (t *Topics) Named(name string) *image.Topic {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -17,8 +17,8 @@ import (
 type Client struct {
 	ID   string // client ID
 	Host string // "/" followed by the address, as in Apache Kafka
-	// Describes reports whether the client is authorized to describe a topic. If it is nil, all topics are authorized.
-	Describes func(topic string) bool
+	// CanDescribe reports whether the client is authorized to describe a topic. If it is nil, all topics are authorized.
+	CanDescribe func(topic string) bool
 }
 
 // Partition identifies a topic partition.
@@ -39,8 +39,8 @@ type World struct {
 	Rules any
 	// Ranges holds the minimum and maximum of each group-level config, by config name.
 	Ranges map[string][2]int64
-	// Crowd is the approximate number of members in all non-classic groups of the coordinator.
-	Crowd int
+	// TotalMembers is the approximate number of members in all non-classic groups of the coordinator.
+	TotalMembers int
 }
 
 // Age returns the age of a recorded timestamp in milliseconds. A previous coordinator's wall clock may have been arbitrarily far ahead. A timestamp
@@ -67,17 +67,17 @@ type Turn struct {
 	// Rebalanced is set if a rebalance has started. It is used for metrics.
 	Rebalanced bool
 	// Causes lists the causes of the rebalance. Assigned is the epoch of a newly computed target assignment, or 0. Both feed the rebalance history
-	// (broker/group/past).
-	Causes   []past.Cause
+	// (broker/group/rebalancelog).
+	Causes   []rebalancelog.Cause
 	Assigned int32
 }
 
-// Because records a cause for the next target assignment.
-func (t *Turn) Because(c past.Cause) { t.Causes = append(t.Causes, c) }
+// AddCause records a cause for the next target assignment.
+func (t *Turn) AddCause(c rebalancelog.Cause) { t.Causes = append(t.Causes, c) }
 
 // Answer responds to the request of this turn.
-func (t *Turn) Answer(r kmsg.Response) {
-	t.Effects.Answers = append(t.Effects.Answers, core.Answer{Token: t.Token, Response: r})
+func (t *Turn) Respond(r kmsg.Response) {
+	t.Effects.Replies = append(t.Effects.Replies, core.Reply{Token: t.Token, Response: r})
 }
 
 // SetTimer sets a timer, replacing any previous deadline. part identifies the timer's owner within the group.
@@ -94,9 +94,9 @@ func (t *Turn) StopTimer(k core.TimerKind, part string) {
 // largeGroupSize is the group size at which one record per member may exceed the log's batch size limit, which is 1 MB by default.
 const largeGroupSize = 1000
 
-// Targets declares that this turn writes target assignments for the given number of members. The records of a large group may be split across
+// AllowSplit declares that this turn writes target assignments for the given number of members. The records of a large group may be split across
 // batches. A coordinator that loads only some of them computes a new assignment, because the assignment epoch is still behind the group epoch.
-func (t *Turn) Targets(members int) {
+func (t *Turn) AllowSplit(members int) {
 	if members >= largeGroupSize {
 		t.Effects.Splittable = true
 	}

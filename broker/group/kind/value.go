@@ -37,8 +37,8 @@ func Value(b []byte) (kbin.Reader, error) {
 	return r, nil
 }
 
-// PassTags skips the tagged fields at the end of a structure.
-func PassTags(r *kbin.Reader) { Tags(r, func(uint32, *kbin.Reader) {}) }
+// SkipTags skips the tagged fields at the end of a structure.
+func SkipTags(r *kbin.Reader) { Tags(r, func(uint32, *kbin.Reader) {}) }
 
 // EpochValue encodes a value that has an epoch and one tagged number, which is omitted if it is 0.
 func EpochValue(epoch int32, more int64) []byte {
@@ -114,7 +114,7 @@ func ReadTopicsValue(b []byte) ([]assignor.Topic, error) {
 		return nil, err
 	}
 	topics := ReadTopics(&r)
-	PassTags(&r)
+	SkipTags(&r)
 	return topics, r.Complete()
 }
 
@@ -131,7 +131,7 @@ func AppendTopics(dst []byte, topics []assignor.Topic) []byte {
 func ReadTopics(r *kbin.Reader) (topics []assignor.Topic) {
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		topics = append(topics, assignor.Topic{ID: r.Uuid(), Partitions: ReadNumbers(r)})
-		PassTags(r)
+		SkipTags(r)
 	}
 	return topics
 }

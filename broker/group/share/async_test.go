@@ -62,7 +62,7 @@ func (w *asyncHarness) advanceRequest() {
 	e := w.inFlight[i]
 	w.inFlight = append(w.inFlight[:i], w.inFlight[i+1:]...)
 	if e.forget != nil {
-		w.deliver(Forgotten(e.forget))
+		w.deliver(StateDeleted(e.forget))
 		return
 	}
 	w.deliver(Initialized(partsOf(Initialize{From: e.from})))
@@ -86,7 +86,7 @@ func (w *asyncHarness) admin(names []string) {
 		if w.r.IntN(2) == 0 {
 			q.Topics = []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: name}}
 		}
-		e.forget = w.g.deleteOffsets(t, q).Forget
+		e.forget = w.g.deleteOffsets(t, q).Partitions
 	})
 	if len(e.from)+len(e.forget) == 0 {
 		return

@@ -47,10 +47,10 @@ func (g *Group) Describe(topics *kind.Topics) kmsg.ShareGroupDescribeResponseGro
 	return a
 }
 
-// Introduces reports whether the share coordinators are initializing any new partitions for the group.
-func (g *Group) Introduces() bool {
+// IsInitializing reports whether the share coordinators are initializing any new partitions for the group.
+func (g *Group) IsInitializing() bool {
 	return len(g.status().initializing.without(g.status().initialized)) > 0
 }
 
-// Known returns the group's initialized partitions.
-func (g *Group) Known() Parts { return g.status().initialized }
+// InitializedPartitions returns the group's initialized partitions.
+func (g *Group) InitializedPartitions() Parts { return g.status().initialized }

@@ -119,7 +119,7 @@ func (g *Group) foldTombstone(k kind.Key) {
 			g.countSubscription(old, -1)
 		}
 	case typeTarget:
-		g.target.ForgetEpoch()
+		g.target.ClearEpoch()
 	case typeMemberTarget:
 		g.target.Of.Delete(k.Part)
 		g.allAssigned = false
@@ -134,9 +134,9 @@ func (g *Group) foldTombstone(k kind.Key) {
 	}
 }
 
-// Gone implements kind.Group.
-func (g *Group) Gone() bool {
-	return !g.hasEpoch && g.target.Gone() && g.progress == nil && g.members.Len() == 0
+// IsDeleted implements kind.Group.
+func (g *Group) IsDeleted() bool {
+	return !g.hasEpoch && g.target.IsDeleted() && g.progress == nil && g.members.Len() == 0
 }
 
 // Keys implements kind.Group.
@@ -182,8 +182,8 @@ func (g *Group) subscribes(topic string) bool {
 // Subscribed implements kind.Group. A share group has no offsets that could expire.
 func (g *Group) Subscribed(string) bool { return false }
 
-// Unread implements kind.Group. A share group's progress is not stored as committed offsets.
-func (g *Group) Unread(string) (sinceMs int64, unread bool) { return 0, true }
+// UnsubscribedSince implements kind.Group. A share group's progress is not stored as committed offsets.
+func (g *Group) UnsubscribedSince(string) (sinceMs int64, unread bool) { return 0, true }
 
 // MayCommit implements kind.Group. A share group has no committed offsets (ShareGroup.validateOffsetCommit).
 func (g *Group) MayCommit(*kind.Commit) errors.Code { return errors.GroupIDNotFound }

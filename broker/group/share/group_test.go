@@ -46,7 +46,7 @@ func (g *Group) value(k kind.Key) []byte {
 	case typeGroup:
 		return groupValue(g.epoch, g.hash)
 	case typeTarget:
-		return kind.EpochValue(g.target.Epoch, g.target.MadeMs)
+		return kind.EpochValue(g.target.Epoch, g.target.ComputedMs)
 	case typeMember:
 		return g.member(k.Part).metadata()
 	case typeMemberTarget:
@@ -80,7 +80,7 @@ func FuzzRecords(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, of uint16, value []byte) {
 		k, w := kind.Key{Type: kind.Type(of), Group: "g"}, newHarness(t)
-		if k.Type.Parted() {
+		if k.Type.HasPart() {
 			k.Part = "m"
 		}
 		if !slices.Contains(Types, k.Type) || value == nil || w.g.Fold(k, value) != nil {
@@ -210,28 +210,28 @@ func TestOffsetsOfEmptyGroups(t *testing.T) {
 	alter := func() *Altered {
 		q := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders",
 			Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: 1, StartOffset: 5}, {Partition: 7}}}}}
-		return w.turn(func(t *kind.Turn) { w.g.Ask(t, q) }).(*Altered)
+		return w.turn(func(t *kind.Turn) { w.g.HandleRequest(t, q) }).(*Altered)
 	}
 	forget := func(topics ...string) *Deleting {
 		q := &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g"}
 		for _, topic := range topics {
 			q.Topics = append(q.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
 		}
-		return w.turn(func(t *kind.Turn) { w.g.Ask(t, q) }).(*Deleting)
+		return w.turn(func(t *kind.Turn) { w.g.HandleRequest(t, q) }).(*Deleting)
 	}
 	a := alter()
 	if p := a.Topics[0].Partitions; p[0].ErrorCode != 0 || errors.Code(p[1].ErrorCode) != errors.UnknownTopicOrPartition || a.Initialize.From[0].Offset != 5 {
 		t.Fatalf("%+v", a)
 	}
 	w.deliver(Initialized(partsOf(a.Initialize)))
-	if d := forget("orders"); fmt.Sprint(d.Forget) != fmt.Sprint(Parts{{idOf("orders"), "orders", []int32{1}}}) || w.g.Gone() {
+	if d := forget("orders"); fmt.Sprint(d.Partitions) != fmt.Sprint(Parts{{idOf("orders"), "orders", []int32{1}}}) || w.g.IsDeleted() {
 		t.Fatalf("%+v", d)
 	}
-	if d := forget("orders"); len(d.Forget) != 1 || len(d.Forget[0].Partitions) != 2 {
+	if d := forget("orders"); len(d.Partitions) != 1 || len(d.Partitions[0].Partitions) != 2 {
 		t.Errorf("retry of an unconfirmed deletion: %+v", d)
 	}
-	w.deliver(Forgotten{{ID: idOf("orders")}})
-	if d := forget("orders", "none"); len(d.Forget) != 0 || len(d.Topics) != 2 || d.Topics[0].ErrorCode == 0 {
+	w.deliver(StateDeleted{{ID: idOf("orders")}})
+	if d := forget("orders", "none"); len(d.Partitions) != 0 || len(d.Topics) != 2 || d.Topics[0].ErrorCode == 0 {
 		t.Errorf("deletion of already deleted offsets: %+v", d)
 	}
 	w.beat("m", 0, "orders")
@@ -241,7 +241,7 @@ func TestOffsetsOfEmptyGroups(t *testing.T) {
 	w.finishTasks()
 	w.beat("m", leaving)
 	d := forget()
-	if w.deliver(Forgotten(d.Forget)); len(d.Forget) != 1 || !w.g.Dissolved(w.topics) {
+	if w.deliver(StateDeleted(d.Partitions)); len(d.Partitions) != 1 || !w.g.IsDeletable(w.topics) {
 		t.Errorf("deletion of all offsets: %+v", d)
 	}
 	w.failover(false)

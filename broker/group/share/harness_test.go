@@ -98,13 +98,13 @@ func (w *harness) turn(do func(*kind.Turn)) kmsg.Response {
 	for _, task := range effects.Tasks {
 		w.tasks = append(w.tasks, task.(Initialize))
 	}
-	if len(effects.Answers) == 0 {
+	if len(effects.Replies) == 0 {
 		return nil
 	}
-	return effects.Answers[0].Response.(kmsg.Response)
+	return effects.Replies[0].Response.(kmsg.Response)
 }
 
-func (w *harness) deliver(e any) { w.turn(func(t *kind.Turn) { w.g.Hear(t, e) }) }
+func (w *harness) deliver(e any) { w.turn(func(t *kind.Turn) { w.g.HandleEvent(t, e) }) }
 
 // finishTasks completes all pending tasks.
 func (w *harness) finishTasks() {
@@ -127,10 +127,10 @@ func (w *harness) beat(id string, epoch int32, topics ...string) *kmsg.ShareGrou
 	w.t.Helper()
 	q := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "g", MemberID: id, MemberEpoch: epoch, SubscribedTopicNames: topics}
 	if err := Check(q); err != nil {
-		return Refused(err)
+		return ErrorResponse(err)
 	}
 	written, before := len(w.log), dumpState(w.g)
-	a := w.turn(func(t *kind.Turn) { w.g.Ask(t, q) }).(*kmsg.ShareGroupHeartbeatResponse)
+	a := w.turn(func(t *kind.Turn) { w.g.HandleRequest(t, q) }).(*kmsg.ShareGroupHeartbeatResponse)
 	if a.ErrorCode != 0 && (len(w.log) != written || dumpState(w.g) != before) {
 		w.t.Fatalf("rejected heartbeat changed the group: %v", kind.Text(a.ErrorMessage))
 	}
@@ -159,7 +159,7 @@ func (w *harness) failover(compacted bool) {
 // dumpState formats all of a group's persistent state.
 func dumpState(g *Group) string {
 	var b strings.Builder
-	fmt.Fprintln(&b, g.epoch, g.hash, g.target.Epoch, g.target.MadeMs, g.hasEpoch, g.target.Recorded, g.topics.Keys(), g.bytes)
+	fmt.Fprintln(&b, g.epoch, g.hash, g.target.Epoch, g.target.ComputedMs, g.hasEpoch, g.target.Recorded, g.topics.Keys(), g.bytes)
 	if g.progress != nil {
 		fmt.Fprintf(&b, "%x\n", g.progress.value())
 	}

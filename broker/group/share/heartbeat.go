@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errors"
 )
 
@@ -32,8 +32,8 @@ func Check(q *kmsg.ShareGroupHeartbeatRequest) error {
 	return errors.New(errors.InvalidRequest, "%s", why)
 }
 
-// Refused returns the error response for a rejected heartbeat.
-func Refused(err error) *kmsg.ShareGroupHeartbeatResponse {
+// ErrorResponse returns the error response for a rejected heartbeat.
+func ErrorResponse(err error) *kmsg.ShareGroupHeartbeatResponse {
 	a := kmsg.NewPtrShareGroupHeartbeatResponse()
 	code, message := errors.From(err)
 	a.ErrorCode, a.ErrorMessage = int16(code), message
@@ -44,30 +44,30 @@ func Refused(err error) *kmsg.ShareGroupHeartbeatResponse {
 func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse {
 	old, err := g.heartbeatMember(t, q)
 	if err != nil {
-		return Refused(err)
+		return ErrorResponse(err)
 	}
 	if q.MemberEpoch == leaving {
-		g.fenceMember(t, old, past.Left, "")
+		g.fenceMember(t, old, rebalancelog.Left, "")
 		a := kmsg.NewPtrShareGroupHeartbeatResponse()
 		a.MemberID, a.MemberEpoch = &old.ID, leaving
 		return a
 	}
 	next := updated(t, old, q)
 	if g.bytes-old.size()+next.size() > maxBytes && next.size() > old.size() {
-		return Refused(errors.New(errors.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes))
+		return ErrorResponse(errors.New(errors.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes))
 	}
 	changed := !slices.Equal(old.Topics, next.Topics)
 	if g.member(next.ID) == nil {
-		t.Because(next.Cause(past.Joined, ""))
+		t.AddCause(next.Cause(rebalancelog.Joined, ""))
 	} else if changed {
-		t.Because(next.Cause(past.Changed, ""))
+		t.AddCause(next.Cause(rebalancelog.Changed, ""))
 	}
 	if g.member(next.ID) == nil || !next.sameMetadata(old) {
 		t.Write(kind.Key{Type: typeMember, Group: g.id, Part: next.ID}, next.metadata())
 	}
 	more := g.target.Epoch >= g.epoch && g.hasUnassigned(t.Topics)
 	if more && !changed {
-		t.Because(past.Cause{Why: past.Topics, Detail: "more partitions were initialized"})
+		t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: "more partitions were initialized"})
 	}
 	bumped := g.refresh(t, changed || more)
 	g.assign(t)
@@ -140,7 +140,7 @@ func (g *Group) refresh(t *kind.Turn, bump bool) bool {
 	}
 	hash := t.Topics.Hash(g.topics.Keys())
 	if hash != g.hash && !bump {
-		t.Because(past.Cause{Why: past.Topics, Detail: t.Topics.News(g.checked, g.subscribes)})
+		t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: t.Topics.DescribeChanges(g.checked, g.subscribes)})
 	}
 	if bump = bump || hash != g.hash; bump {
 		t.Write(kind.Key{Type: typeGroup, Group: g.id}, groupValue(g.epoch+1, hash))

@@ -27,8 +27,8 @@ type (
 	Initialized Parts
 	// Failed reports that the share coordinator rejected the partitions. They are retried on the next heartbeat of a subscriber.
 	Failed Parts
-	// Forgotten reports that the share coordinator has deleted the state of these topics.
-	Forgotten Parts
+	// StateDeleted reports that the share coordinator has deleted the state of these topics.
+	StateDeleted Parts
 	// TopicsDeleted reports that these topics were deleted.
 	TopicsDeleted map[kafka.TopicID]bool
 )
@@ -130,8 +130,8 @@ func (g *Group) resume(t *kind.Turn) {
 	}
 }
 
-// Hear implements kind.Group.
-func (g *Group) Hear(t *kind.Turn, e any) {
+// HandleEvent implements kind.Group.
+func (g *Group) HandleEvent(t *kind.Turn, e any) {
 	p := g.progress
 	if p == nil {
 		return // the group has since been deleted
@@ -143,7 +143,7 @@ func (g *Group) Hear(t *kind.Turn, e any) {
 		next.initialized, next.initializing = p.initialized.with(done...), p.initializing.without(done)
 	case Failed:
 		next.initializing = p.initializing.without(Parts{}.with(e...))
-	case Forgotten:
+	case StateDeleted:
 		forgotten := topicsOf(Parts{}.with(e...))
 		next = progress{p.initializing.drop(forgotten), p.initialized.drop(forgotten), p.deleting.drop(forgotten)}
 		// If members joined during the deletion, the deletion may also have removed the state that was initialized for them. Their next heartbeat

@@ -12,7 +12,7 @@ import (
 
 // deleteAllOffsets requests the deletion of all share state, as DeleteGroups does.
 func (w *harness) deleteAllOffsets() *Deleting {
-	return w.turn(func(t *kind.Turn) { w.g.Ask(t, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g"}) }).(*Deleting)
+	return w.turn(func(t *kind.Turn) { w.g.HandleRequest(t, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g"}) }).(*Deleting)
 }
 
 // A coordinator may miss the deletion of a topic. The stale entry must not cause rebalances, even if the topic name is reused, and the group must
@@ -37,10 +37,10 @@ func TestMissedTopicDeletion(t *testing.T) {
 		t.Errorf("group rebalances on every heartbeat: epoch went from %d to %d", settled, w.g.epoch)
 	}
 	w.beat("m", leaving)
-	if d := w.deleteAllOffsets(); fmt.Sprint(d.Forget) != fmt.Sprint(Parts{{idOf("orders"), "orders", []int32{0, 1}}}) {
-		t.Errorf("got deletion of %+v, want only the existing topic orders", d.Forget)
+	if d := w.deleteAllOffsets(); fmt.Sprint(d.Partitions) != fmt.Sprint(Parts{{idOf("orders"), "orders", []int32{0, 1}}}) {
+		t.Errorf("got deletion of %+v, want only the existing topic orders", d.Partitions)
 	}
-	if w.deliver(Forgotten{{ID: idOf("orders")}}); !w.g.Dissolved(w.topics) {
+	if w.deliver(StateDeleted{{ID: idOf("orders")}}); !w.g.IsDeletable(w.topics) {
 		t.Errorf("group is not deletable: %+v", w.g.progress)
 	}
 }
@@ -53,19 +53,19 @@ func TestAlterOffsetsWithLostResult(t *testing.T) {
 	alter := func(partition int32) {
 		q := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders",
 			Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: partition, StartOffset: 5}}}}}
-		w.turn(func(t *kind.Turn) { w.g.Ask(t, q) })
+		w.turn(func(t *kind.Turn) { w.g.HandleRequest(t, q) })
 	}
 	alter(0)
 	w.joinAndLeave("orders")
 
 	alter(1) // this partition is already initialized
-	if w.g.Introduces() {
+	if w.g.IsInitializing() {
 		t.Error("initialized partitions are reported as initializing")
 	}
 	w.turn(func(t *kind.Turn) {
-		w.g.Ask(t, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "orders"}}})
+		w.g.HandleRequest(t, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "orders"}}})
 	})
-	w.deliver(Forgotten{{ID: idOf("orders")}})
+	w.deliver(StateDeleted{{ID: idOf("orders")}})
 	w.beat("m", 0, "orders")
 	if got, want := fmt.Sprint(w.tasks[0].From), fmt.Sprint([]From{{Part{idOf("orders"), "orders", []int32{0, 1}}, -1}}); got != want {
 		t.Errorf("after deleting the offsets: got initialization %s, want %s", got, want)
@@ -96,7 +96,7 @@ func TestMemberJoinsDuringOffsetDeletion(t *testing.T) {
 	d := w.deleteAllOffsets()
 	epoch := w.beat("m", 0, "orders").MemberEpoch
 	w.finishTasks()
-	w.deliver(Forgotten(d.Forget))
+	w.deliver(StateDeleted(d.Partitions))
 	w.beat("m", epoch)
 	if len(w.tasks) != 1 || len(w.tasks[0].From) != 1 || len(w.tasks[0].From[0].Partitions) != 2 || w.tasks[0].From[0].Offset != -1 {
 		t.Errorf("got tasks %+v, want one initialization of two partitions at offset -1", w.tasks)
@@ -108,7 +108,7 @@ func TestMemberJoinsDuringOffsetDeletion(t *testing.T) {
 	w.beat("m", 0, "orders")
 	w.finishTasks()
 	w.beat("m", leaving)
-	if w.deliver(Forgotten(d.Forget)); w.g.Dissolved(w.topics) {
+	if w.deliver(StateDeleted(d.Partitions)); w.g.IsDeletable(w.topics) {
 		t.Error("group is deletable although the share coordinator may have state from the concurrent member")
 	}
 }

@@ -17,21 +17,21 @@ type Altered struct {
 }
 
 // Deleting holds the DeleteShareGroupOffsets response. The shell sends it after the share coordinator has deleted the state of the partitions in
-// Forget, and reports that deletion with Forgotten.
+// Forget, and reports that deletion with StateDeleted.
 type Deleting struct {
 	*kmsg.DeleteShareGroupOffsetsResponse
-	Forget Parts
+	Partitions Parts
 }
 
-// RefusedAlter returns the error response for a rejected AlterShareGroupOffsets request.
-func RefusedAlter(err error) kmsg.Response {
+// AlterErrorResponse returns the error response for a rejected AlterShareGroupOffsets request.
+func AlterErrorResponse(err error) kmsg.Response {
 	a := &Altered{AlterShareGroupOffsetsResponse: kmsg.NewPtrAlterShareGroupOffsetsResponse()}
 	a.ErrorCode, a.ErrorMessage = errorCodeAndMessage(err)
 	return a
 }
 
-// RefusedDelete returns the error response for a rejected DeleteShareGroupOffsets request.
-func RefusedDelete(err error) kmsg.Response {
+// DeleteErrorResponse returns the error response for a rejected DeleteShareGroupOffsets request.
+func DeleteErrorResponse(err error) kmsg.Response {
 	a := &Deleting{DeleteShareGroupOffsetsResponse: kmsg.NewPtrDeleteShareGroupOffsetsResponse()}
 	a.ErrorCode, a.ErrorMessage = errorCodeAndMessage(err)
 	return a
@@ -106,13 +106,13 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 		case meta == nil:
 			r.ErrorCode, r.ErrorMessage = codeAndMessage(errors.UnknownTopicOrPartition)
 		case topicsOf(next.initialized)(meta.ID):
-			a.Forget = append(a.Forget, Part{meta.ID, meta.Name, next.initialized.of(meta.ID)})
+			a.Partitions = append(a.Partitions, Part{meta.ID, meta.Name, next.initialized.of(meta.ID)})
 			this := func(id kafka.TopicID) bool { return id == meta.ID }
 			next.initializing, next.initialized = next.initializing.drop(this), next.initialized.drop(this)
 			next.deleting = next.deleting.with(Part{ID: meta.ID, Name: meta.Name})
 			continue
 		case topicsOf(next.deleting)(meta.ID):
-			a.Forget = append(a.Forget, everyPartition(meta.ID, meta.Name, meta.PartitionCount())) // the previous attempt had no result
+			a.Partitions = append(a.Partitions, everyPartition(meta.ID, meta.Name, meta.PartitionCount())) // the previous attempt had no result
 			continue
 		default:
 			why := "There is no offset information to delete."
@@ -120,8 +120,8 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 		}
 		a.Topics = append(a.Topics, r)
 	}
-	a.Forget = Parts{}.with(a.Forget...)
-	if len(a.Forget) > 0 {
+	a.Partitions = Parts{}.with(a.Partitions...)
+	if len(a.Partitions) > 0 {
 		g.save(t, &next)
 	}
 	return a
@@ -138,20 +138,20 @@ func (g *Group) deleteAllState(t *kind.Turn, a *Deleting) {
 			again = append(again, everyPartition(meta.ID, meta.Name, meta.PartitionCount()))
 		}
 	}
-	a.Forget = p.initialized.with(again...).drop(func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
+	a.Partitions = p.initialized.with(again...).drop(func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
 	next := &progress{}
-	for _, topic := range a.Forget {
+	for _, topic := range a.Partitions {
 		next.deleting = append(next.deleting, Part{ID: topic.ID, Name: topic.Name})
 	}
 	next.initialized = p.initialized.drop(func(id kafka.TopicID) bool { return !topicsOf(g.retained)(id) })
-	a.Forget = a.Forget.with(next.initialized...)
+	a.Partitions = a.Partitions.with(next.initialized...)
 	if len(p.initialized)+len(p.initializing) > 0 {
 		g.save(t, next)
 	}
 }
 
-// Dissolved reports whether the group is empty and has no state at the share coordinator, so that it can be deleted.
-func (g *Group) Dissolved(topics *kind.Topics) bool {
+// IsDeletable reports whether the group is empty and has no state at the share coordinator, so that it can be deleted.
+func (g *Group) IsDeletable(topics *kind.Topics) bool {
 	p := g.status()
 	left := p.deleting.drop(func(id kafka.TopicID) bool { return topics.Topic(id) == nil })
 	return g.members.Len() == 0 && len(p.initialized)+len(p.initializing)+len(left) == 0

@@ -53,13 +53,13 @@ func readProgress(b []byte) (*progress, error) {
 			if partitions {
 				t.Partitions = kind.ReadNumbers(&r)
 			}
-			kind.PassTags(&r)
+			kind.SkipTags(&r)
 			list = append(list, t)
 		}
 		return Parts{}.with(list...)
 	}
 	p := &progress{read(true), read(true), read(false)}
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return p, r.Complete()
 }
 
@@ -137,8 +137,8 @@ func topicsOf(l Parts) func(kafka.TopicID) bool {
 	}
 }
 
-// Keeps reports whether the group's progress refers to any of the topics.
-func (g *Group) Keeps(topics map[kafka.TopicID]bool) bool {
+// HasAnyTopic reports whether the group's progress refers to any of the topics.
+func (g *Group) HasAnyTopic(topics map[kafka.TopicID]bool) bool {
 	p := g.status()
 	for _, list := range []Parts{p.initializing, p.initialized, p.deleting} {
 		if slices.ContainsFunc(list, func(t Part) bool { return topics[t.ID] }) {

@@ -32,7 +32,7 @@ func readGroup(b []byte) (epoch int32, hash int64, err error) {
 		return 0, 0, err
 	}
 	epoch, hash = r.Int32(), r.Int64()
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return epoch, hash, r.Complete()
 }
 
@@ -59,7 +59,7 @@ func (m *Member) readMetadata(b []byte) error {
 	}
 	slices.Sort(m.Topics)
 	m.Topics = slices.Compact(m.Topics)
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return r.Complete()
 }
 
@@ -77,6 +77,6 @@ func (m *Member) readCurrent(b []byte) error {
 	}
 	m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), r.Int8()
 	m.Assigned = ordered(kind.ReadTopics(&r))
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return r.Complete()
 }

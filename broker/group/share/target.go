@@ -12,13 +12,13 @@ import (
 type Rules struct {
 	MaxSize          int   // group.share.max.size
 	SessionTimeoutMs int32 // group.share.session.timeout.ms
-	Heartbeat        kind.Pace
+	Heartbeat        kind.HeartbeatInterval
 	AssignmentMs     int32 // group.share.assignment.interval.ms
 	RestoreWindowMs  int64 // kvorum.topic.restore.window.ms
 }
 
 // Defaults holds Apache Kafka's default values.
-var Defaults = Rules{MaxSize: 200, SessionTimeoutMs: 45_000, Heartbeat: kind.Paces, AssignmentMs: 1_000}
+var Defaults = Rules{MaxSize: 200, SessionTimeoutMs: 45_000, Heartbeat: kind.DefaultHeartbeatInterval, AssignmentMs: 1_000}
 
 func rules(t *kind.Turn) *Rules { return t.Rules.(*Rules) }
 
@@ -26,7 +26,7 @@ func rules(t *kind.Turn) *Rules { return t.Rules.(*Rules) }
 // computes it instead. An empty assignment does not start the interval, because it is computed while the partitions are still initializing.
 func (g *Group) assign(t *kind.Turn) {
 	interval := int64(t.Int("share.assignment.interval.ms", rules(t).AssignmentMs))
-	if g.target.Epoch >= g.epoch || g.target.MadeMs != 0 && t.Age(g.target.MadeMs) < interval {
+	if g.target.Epoch >= g.epoch || g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < interval {
 		return
 	}
 	group, madeMs := g.assignable(t.Topics), int64(0)
@@ -41,22 +41,22 @@ func (g *Group) assign(t *kind.Turn) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, madeMs))
 	t.Assigned = g.epoch
-	t.Targets(g.members.Len())
+	t.AllowSplit(g.members.Len())
 }
 
 // assignable returns the group as input for an assignor.
 func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 	n := g.members.Len()
-	group := &assignor.Group{Alike: true, Members: make([]assignor.Member, 0, n)}
+	group := &assignor.Group{Homogeneous: true, Members: make([]assignor.Member, 0, n)}
 	g.topics.Scan(func(_ string, subscribers int) bool {
-		group.Alike = subscribers == n
-		return group.Alike
+		group.Homogeneous = subscribers == n
+		return group.Homogeneous
 	})
 	kind.Each(g.members, func(m *Member) {
 		target, _ := g.target.Of.Get(m.ID)
 		group.Members = append(group.Members, assignor.Member{ID: m.ID, Topics: subscription(topics, m), Target: slices.Clone(target)})
 	})
-	group.AsJava()
+	group.SortLikeJava()
 	return group
 }
 
@@ -106,7 +106,7 @@ func (g *Group) hasUnassigned(topics *kind.Topics) bool {
 // waitingMembers returns the number of members that are waiting for the next target assignment or for partitions to be initialized. It returns 0 if nothing is
 // pending.
 func (g *Group) waitingMembers() int {
-	if g.target.Epoch < g.epoch || g.Introduces() {
+	if g.target.Epoch < g.epoch || g.IsInitializing() {
 		return g.members.Len()
 	}
 	return 0

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 )
@@ -32,13 +32,13 @@ func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 	if timer.Kind == retentionTimer {
 		g.endRetention(t, timer)
 	} else if m := g.member(timer.Part); m != nil {
-		g.fenceMember(t, m, past.TimedOut, fmt.Sprintf("no heartbeat for %d ms", t.Int("share.session.timeout.ms", rules(t).SessionTimeoutMs)))
+		g.fenceMember(t, m, rebalancelog.TimedOut, fmt.Sprintf("no heartbeat for %d ms", t.Int("share.session.timeout.ms", rules(t).SessionTimeoutMs)))
 	}
 }
 
 // fenceMember removes a member and bumps the group epoch (GroupMetadataManager.shareGroupFenceMember).
-func (g *Group) fenceMember(t *kind.Turn, m *Member, why past.Why, detail string) {
-	t.Because(m.Cause(why, detail))
+func (g *Group) fenceMember(t *kind.Turn, m *Member, why rebalancelog.Why, detail string) {
+	t.AddCause(m.Cause(why, detail))
 	t.StopTimer(SessionTimer, m.ID)
 	for _, of := range []kind.Type{typeCurrent, typeMemberTarget, typeMember} {
 		t.Write(kind.Key{Type: of, Group: g.id, Part: m.ID}, nil)
@@ -51,14 +51,14 @@ func (g *Group) fenceMember(t *kind.Turn, m *Member, why past.Why, detail string
 }
 
 // Ask implements kind.Group.
-func (g *Group) Ask(t *kind.Turn, q kmsg.Request) {
+func (g *Group) HandleRequest(t *kind.Turn, q kmsg.Request) {
 	switch q := q.(type) {
 	case *kmsg.ShareGroupHeartbeatRequest:
-		t.Answer(g.heartbeat(t, q))
+		t.Respond(g.heartbeat(t, q))
 	case *kmsg.AlterShareGroupOffsetsRequest:
-		t.Answer(g.alter(t, q))
+		t.Respond(g.alter(t, q))
 	case *kmsg.DeleteShareGroupOffsetsRequest:
-		t.Answer(g.deleteOffsets(t, q))
+		t.Respond(g.deleteOffsets(t, q))
 	default:
 		panic("share: unexpected request type for a share group")
 	}

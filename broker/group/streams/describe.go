@@ -52,10 +52,10 @@ func (g *Group) Subscribed(topic string) bool {
 	return isInput && g.members.Len() > 0
 }
 
-// Unread implements kind.Group.
-func (g *Group) Unread(topic string) (sinceMs int64, unread bool) {
+// UnsubscribedSince implements kind.Group.
+func (g *Group) UnsubscribedSince(topic string) (sinceMs int64, unread bool) {
 	if g.members.Len() == 0 {
-		return g.target.MadeMs, true
+		return g.target.ComputedMs, true
 	}
 	return 0, !g.Subscribed(topic)
 }

@@ -120,7 +120,7 @@ func (g *Group) foldTombstone(k kind.Key) {
 	case typeMember:
 		g.remove(k.Part)
 	case typeTarget:
-		g.target.ForgetEpoch()
+		g.target.ClearEpoch()
 	case typeMemberTarget:
 		g.target.Of.Delete(k.Part)
 	case typeCurrent:
@@ -148,9 +148,9 @@ func (g *Group) setTopology(t *Topology) {
 	}
 }
 
-// Gone implements kind.Group.
-func (g *Group) Gone() bool {
-	return !g.hasSummary && g.target.Gone() && g.topology == nil && g.members.Len() == 0
+// IsDeleted implements kind.Group.
+func (g *Group) IsDeleted() bool {
+	return !g.hasSummary && g.target.IsDeleted() && g.topology == nil && g.members.Len() == 0
 }
 
 // Keys implements kind.Group.
@@ -201,7 +201,7 @@ func (g *Group) count(m *Member, by int) {
 	if m.State != Stable {
 		g.unreconciled += by
 	}
-	m.Name(g.static, by > 0)
+	m.IndexInstance(g.static, by > 0)
 	for _, tasks := range []Roles{m.Assigned, m.Revoking} {
 		for role := range roles {
 			for _, t := range tasks[role] {

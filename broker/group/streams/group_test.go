@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-func codes(a *Answer) (list []int8) {
+func codes(a *Response) (list []int8) {
 	for _, s := range a.Status {
 		list = append(list, s.StatusCode)
 	}
@@ -66,7 +66,7 @@ func TestGroupLifecycle(t *testing.T) {
 			turn.Write(k, nil)
 		}
 	})
-	if !w.g.Gone() {
+	if !w.g.IsDeleted() {
 		t.Fatal("group still has records after all keys were deleted")
 	}
 }
@@ -82,7 +82,7 @@ func TestFirstAssignmentWaits(t *testing.T) {
 	if !slices.Equal(codes(a), []int8{assignmentDelayed}) || !slices.Equal(codes(b), []int8{assignmentDelayed}) || len(a.ActiveTasks) > 0 {
 		t.Fatalf("%v, %v, %v", a.Status, b.Status, a.ActiveTasks)
 	}
-	if !w.fire(core.Timer{Kind: FirstTimer}) && !w.fire(core.Timer{Kind: FirstTimer, Of: "app"}) {
+	if !w.fire(core.Timer{Kind: InitialDelayTimer}) && !w.fire(core.Timer{Kind: InitialDelayTimer, Of: "app"}) {
 		t.Fatal("no timer is set for the initial rebalance delay")
 	}
 	a, b = w.send(heartbeatRequest("a", a.MemberEpoch, Roles{})), w.send(heartbeatRequest("b", b.MemberEpoch, Roles{}))

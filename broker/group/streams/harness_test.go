@@ -64,7 +64,7 @@ func (w *harness) topic(name string, partitions int32) {
 }
 
 // turn runs one turn of the group and returns its response.
-func (w *harness) turn(do func(*kind.Turn)) *Answer {
+func (w *harness) turn(do func(*kind.Turn)) *Response {
 	w.t.Helper()
 	effects := core.Effects{}
 	before := w.g.Copy()
@@ -86,22 +86,22 @@ func (w *harness) turn(do func(*kind.Turn)) *Answer {
 			w.timers[c.Timer] = c.AtMs
 		}
 	}
-	if len(effects.Answers) == 0 {
+	if len(effects.Replies) == 0 {
 		return nil
 	}
-	a := effects.Answers[0].Response.(*Answer)
+	a := effects.Replies[0].Response.(*Response)
 	if a.ErrorCode != 0 && (len(w.log) != written || !sameState(before.(*Group), w.g)) {
 		w.t.Fatalf("rejected heartbeat changed the group: %v", kind.Text(a.ErrorMessage))
 	}
 	return a
 }
 
-func (w *harness) send(q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
+func (w *harness) send(q *kmsg.StreamsGroupHeartbeatRequest) *Response {
 	w.t.Helper()
 	if err := Check(q); err != nil {
-		return Refused(err)
+		return ErrorResponse(err)
 	}
-	return w.turn(func(t *kind.Turn) { w.g.Ask(t, q) })
+	return w.turn(func(t *kind.Turn) { w.g.HandleRequest(t, q) })
 }
 
 // fire advances the clock to a timer's deadline and fires it. It returns false if the timer is not set.
@@ -141,7 +141,7 @@ func sameState(a, b *Group) bool { return dumpState(a) == dumpState(b) }
 // dumpState formats all of a group's persistent state.
 func dumpState(g *Group) string {
 	var b bytes.Buffer
-	fmt.Fprintln(&b, g.summary, g.target.Epoch, g.target.MadeMs, g.hasSummary, g.target.Recorded, g.holders.Keys(), g.static.Keys())
+	fmt.Fprintln(&b, g.summary, g.target.Epoch, g.target.ComputedMs, g.hasSummary, g.target.Recorded, g.holders.Keys(), g.static.Keys())
 	if g.topology != nil {
 		fmt.Fprintf(&b, "%x\n", topologyValue(g.topology))
 	}

@@ -7,27 +7,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errors"
 )
 
-// Answer is a heartbeat response, together with the work that the broker must do before sending it.
-type Answer struct {
+// Response is a heartbeat response, together with the work that the broker must do before sending it.
+type Response struct {
 	*kmsg.StreamsGroupHeartbeatResponse
 	// Create lists the missing internal topics. The broker creates them on behalf of the client and reports any failure in the response.
 	Create []kmsg.CreateTopicsRequestTopic
 }
 
-// Refused returns the error response for a rejected heartbeat.
-func Refused(err error) *Answer {
+// ErrorResponse returns the error response for a rejected heartbeat.
+func ErrorResponse(err error) *Response {
 	a := newAnswer()
 	code, message := errors.From(err)
 	a.ErrorCode, a.ErrorMessage = int16(code), message
 	return a
 }
 
-func newAnswer() *Answer {
-	a := &Answer{StreamsGroupHeartbeatResponse: kmsg.NewPtrStreamsGroupHeartbeatResponse()}
+func newAnswer() *Response {
+	a := &Response{StreamsGroupHeartbeatResponse: kmsg.NewPtrStreamsGroupHeartbeatResponse()}
 	a.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
 	return a
 }
@@ -50,17 +50,17 @@ type heartbeatStep struct {
 
 // heartbeat keeps a member alive and reconciles it with its target assignment (GroupMetadataManager.streamsGroupHeartbeat). The request has already
 // passed Check.
-func (g *Group) heartbeat(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
+func (g *Group) heartbeat(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Response {
 	if q.MemberEpoch < 0 {
 		return g.leave(t, q)
 	}
 	b := &heartbeatStep{Group: g, t: t, q: q}
 	if err := b.check(); err != nil {
-		return Refused(err)
+		return ErrorResponse(err)
 	}
 	a := newAnswer()
 	b.addStaleTopologyStatus(a)
-	fresh, first := g.Gone(), g.members.Len() == 0
+	fresh, first := g.IsDeleted(), g.members.Len() == 0
 	b.write()
 	if first {
 		g.startInitialDelay(t)
@@ -77,8 +77,8 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *A
 	return a
 }
 
-// Founds returns an error if a heartbeat is not valid as the first heartbeat of a new group.
-func Founds(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) error {
+// ValidateFirstHeartbeat returns an error if a heartbeat is not valid as the first heartbeat of a new group.
+func ValidateFirstHeartbeat(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) error {
 	b := &heartbeatStep{Group: newGroup(t.Group), t: t, q: q}
 	return b.check()
 }
@@ -226,23 +226,23 @@ func (b *heartbeatStep) write() {
 func (b *heartbeatStep) recordCauses(s *summary, joins, changed bool) {
 	switch {
 	case joins:
-		b.t.Because(b.next.Cause(past.Joined, ""))
+		b.t.AddCause(b.next.Cause(rebalancelog.Joined, ""))
 	case changed:
-		b.t.Because(b.next.Cause(past.Changed, "process ID, topology, rack or client tags changed"))
+		b.t.AddCause(b.next.Cause(rebalancelog.Changed, "process ID, topology, rack or client tags changed"))
 	}
 	if b.summary.hash == 0 {
 		return // the group is new
 	}
 	if s.hash != b.summary.hash || s.validated != b.summary.validated {
-		detail := b.t.Topics.News(b.checked, func(topic string) bool { return slices.Contains(required(b.effective), topic) })
-		b.t.Because(past.Cause{Why: past.Topics, Detail: detail})
+		detail := b.t.Topics.DescribeChanges(b.checked, func(topic string) bool { return slices.Contains(required(b.effective), topic) })
+		b.t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: detail})
 	}
 	if !slices.Equal(s.settings, b.summary.settings) {
 		now := make([]string, len(s.settings))
 		for i, setting := range s.settings {
 			now[i] = setting.Key + "=" + setting.Value
 		}
-		b.t.Because(past.Cause{Why: past.Setting, Detail: strings.Join(now, ", ")})
+		b.t.AddCause(rebalancelog.Cause{Why: rebalancelog.Setting, Detail: strings.Join(now, ", ")})
 	}
 }
 

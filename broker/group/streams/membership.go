@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/sorting"
 	"kvorum/protocol/errors"
 )
@@ -132,16 +132,16 @@ func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 }
 
 // leave removes a member. A static member that leaves temporarily keeps its tasks until its session expires.
-func (g *Group) leave(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Answer {
+func (g *Group) leave(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Response {
 	m := g.member(q.MemberID)
 	if q.InstanceID != nil {
 		m = g.staticMember(*q.InstanceID)
 		if err := g.checkStatic(m, q); err != nil {
-			return Refused(err)
+			return ErrorResponse(err)
 		}
 	}
 	if m == nil {
-		return Refused(g.unknownMember(q.MemberID))
+		return ErrorResponse(g.unknownMember(q.MemberID))
 	}
 	if q.ShutdownApplication && g.shutdownRequester == "" {
 		g.shutdownRequester = m.ID
@@ -154,7 +154,7 @@ func (g *Group) leave(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Answe
 		}
 		t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: m.ID}, away.current())
 	} else {
-		g.fenceMember(t, m, past.Left, "")
+		g.fenceMember(t, m, rebalancelog.Left, "")
 	}
 	a := newAnswer()
 	a.MemberID, a.MemberEpoch = m.ID, q.MemberEpoch

@@ -80,7 +80,7 @@ func (s *reconciler) advance(epoch int32) *Member {
 	next := *s.m
 	if revokes {
 		next.State, next.Assigned, next.Revoking = Unrevoked, s.retained, s.revoked
-		next.Reaches(epoch)
+		next.SetEpoch(epoch)
 		return &next
 	}
 	for role := range roles {
@@ -89,7 +89,7 @@ func (s *reconciler) advance(epoch int32) *Member {
 	if next.State, next.Revoking = Stable, (Roles{}); s.blocked {
 		next.State = Unreleased
 	}
-	next.Reaches(s.g.target.Epoch)
+	next.SetEpoch(s.g.target.Epoch)
 	return &next
 }
 
@@ -123,7 +123,7 @@ func (s *reconciler) classify() {
 // process has at most one copy of it. If the member itself has the task in another role, the role changes in place, so that the state store stays
 // open.
 func (s *reconciler) isBlocked(role Role, t Task) bool {
-	if planted.Is(planted.GiveTakenTasks) {
+	if planted.Is(planted.AssignUnrevokedTasks) {
 		return false
 	}
 	if role == Active && s.g.held(Active, t) {

@@ -110,10 +110,10 @@ func (m *Member) readMetadata(b []byte) error {
 	m.RebalanceTimeoutMs, m.TopologyEpoch, m.Process = r.Int32(), r.Int32(), r.CompactString()
 	if m.Endpoint = nil; r.Int8() >= 0 {
 		m.Endpoint = &Endpoint{Host: r.CompactString(), Port: r.Uint16()}
-		kind.PassTags(&r)
+		kind.SkipTags(&r)
 	}
 	m.Tags = readPairs(&r)
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return r.Complete()
 }
 
@@ -135,7 +135,7 @@ func (m *Member) readCurrent(b []byte) error {
 		m.State = unknown
 	}
 	m.Assigned, m.Revoking = readRoles(&r, max(m.Epoch, 0)), readRoles(&r, max(m.Epoch, 0))
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return r.Complete()
 }
 
@@ -150,7 +150,7 @@ func readTargetRoles(b []byte) (Roles, error) {
 		return Roles{}, err
 	}
 	tasks := readRoles(&r, 0)
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	return tasks, r.Complete()
 }
 
@@ -215,7 +215,7 @@ func appendPairs(b []byte, pairs []Pair) []byte {
 func readPairs(r *kbin.Reader) (pairs []Pair) {
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		pairs = append(pairs, Pair{r.CompactString(), r.CompactString()})
-		kind.PassTags(r)
+		kind.SkipTags(r)
 	}
 	return pairs
 }

@@ -48,7 +48,7 @@ func (g *Group) value(k kind.Key) []byte {
 	case typeGroup:
 		return g.summary.value()
 	case typeTarget:
-		return kind.EpochValue(g.target.Epoch, g.target.MadeMs)
+		return kind.EpochValue(g.target.Epoch, g.target.ComputedMs)
 	case typeMember:
 		return g.member(k.Part).metadata()
 	case typeMemberTarget:
@@ -95,7 +95,7 @@ func FuzzRecords(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, of uint16, value []byte) {
 		k, g := kind.Key{Type: kind.Type(of), Group: "g"}, newGroup("g")
-		if k.Type.Parted() {
+		if k.Type.HasPart() {
 			k.Part = "m"
 		}
 		known := false

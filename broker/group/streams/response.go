@@ -23,12 +23,12 @@ const (
 	missingClientTags            int8 = 6 // v1 and later only, because older clients fail on it
 )
 
-func (a *Answer) addStatus(code int8, detail string) {
+func (a *Response) addStatus(code int8, detail string) {
 	a.Status = append(a.Status, kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: code, StatusDetail: detail})
 }
 
-// Missing appends detail to the response's status about missing internal topics.
-func (a *Answer) Missing(more string) {
+// AddMissingTopicsDetail appends detail to the response's status about missing internal topics.
+func (a *Response) AddMissingTopicsDetail(more string) {
 	i := slices.IndexFunc(a.Status, func(s kmsg.StreamsGroupHeartbeatResponseStatus) bool { return s.StatusCode == missingInternalTopics })
 	if i < 0 {
 		a.addStatus(missingInternalTopics, more)
@@ -38,7 +38,7 @@ func (a *Answer) Missing(more string) {
 }
 
 // addStaleTopologyStatus adds a status if the member's topology is older than the group's.
-func (b *heartbeatStep) addStaleTopologyStatus(a *Answer) {
+func (b *heartbeatStep) addStaleTopologyStatus(a *Response) {
 	if b.topology != nil && b.next.TopologyEpoch < b.topology.Epoch {
 		a.addStatus(staleTopology, fmt.Sprintf("The member's topology epoch %d is behind the group's topology epoch %d.", b.next.TopologyEpoch,
 			b.topology.Epoch))
@@ -47,7 +47,7 @@ func (b *heartbeatStep) addStaleTopologyStatus(a *Answer) {
 
 // fillResponse fills in the heartbeat response. It includes the member's tasks if the member is joining or the tasks have changed. It also includes them if
 // the member reports different tasks, because a response may have been lost. fresh reports whether this heartbeat created the group.
-func (b *heartbeatStep) fillResponse(a *Answer, m *Member, fresh bool) {
+func (b *heartbeatStep) fillResponse(a *Response, m *Member, fresh bool) {
 	a.MemberID, a.MemberEpoch = m.ID, m.Epoch
 	a.HeartbeatIntervalMillis = b.t.HeartbeatMs("streams.heartbeat.interval.ms", rules(b.t).Heartbeat, b.members.Len(), b.waitingMembers(m))
 	a.TaskOffsetIntervalMillis = b.t.Int("streams.task.offset.interval.ms", rules(b.t).TaskOffsetMs)
@@ -78,7 +78,7 @@ func (b *heartbeatStep) recoveryLag() int64 {
 }
 
 // addMissingTagsStatus adds a status that lists the required client tags that the member lacks.
-func (b *heartbeatStep) addMissingTagsStatus(a *Answer, m *Member) {
+func (b *heartbeatStep) addMissingTagsStatus(a *Response, m *Member) {
 	var missing []string
 	for _, key := range b.tags(b.t) {
 		if !slices.ContainsFunc(m.Tags, func(tag Pair) bool { return tag.Key == key }) {
@@ -93,7 +93,7 @@ func (b *heartbeatStep) addMissingTagsStatus(a *Answer, m *Member) {
 
 // addEndpoints adds the partitions of every endpoint, for interactive queries, if the member's copy is outdated. changed reports whether this heartbeat
 // changed that information. A group's first heartbeat does not bump the endpoint epoch, because members also start at 0.
-func (b *heartbeatStep) addEndpoints(a *Answer, changed, fresh bool) {
+func (b *heartbeatStep) addEndpoints(a *Response, changed, fresh bool) {
 	if changed && !fresh {
 		b.endpointEpoch++
 	}

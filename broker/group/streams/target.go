@@ -13,7 +13,7 @@ import (
 type Rules struct {
 	MaxSize          int   // group.streams.max.size
 	SessionTimeoutMs int32 // group.streams.session.timeout.ms
-	Heartbeat        kind.Pace
+	Heartbeat        kind.HeartbeatInterval
 	AssignmentMs     int32    // group.streams.assignment.interval.ms
 	InitialDelayMs   int32    // group.streams.initial.rebalance.delay.ms
 	Standbys         int32    // group.streams.num.standby.replicas
@@ -24,7 +24,7 @@ type Rules struct {
 
 // Defaults holds Apache Kafka's default values.
 var Defaults = Rules{
-	MaxSize: 1<<31 - 1, SessionTimeoutMs: 45_000, Heartbeat: kind.Paces, AssignmentMs: 1_000, InitialDelayMs: 3_000, TaskOffsetMs: 60_000,
+	MaxSize: 1<<31 - 1, SessionTimeoutMs: 45_000, Heartbeat: kind.DefaultHeartbeatInterval, AssignmentMs: 1_000, InitialDelayMs: 3_000, TaskOffsetMs: 60_000,
 	RecoveryLag: 10_000,
 }
 
@@ -68,7 +68,7 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 		return "initial rebalance delay"
 	case g.target.Epoch >= g.epoch:
 		return ""
-	case g.target.MadeMs != 0 && t.Age(g.target.MadeMs) < interval:
+	case g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < interval:
 		return "assignment interval"
 	}
 	workers := g.workers()
@@ -84,7 +84,7 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 	}
 	t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, t.WallMs))
 	t.Assigned = g.epoch
-	t.Targets(len(workers))
+	t.AllowSplit(len(workers))
 	return ""
 }
 

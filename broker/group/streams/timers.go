@@ -6,15 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/past"
+	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 )
 
-// The timers of a streams group. Each timer except FirstTimer belongs to one member.
+// The timers of a streams group. Each timer except InitialDelayTimer belongs to one member.
 const (
-	SessionTimer   core.TimerKind = 48 + iota // deadline for the next heartbeat
-	RebalanceTimer                            // deadline for revoking tasks
-	FirstTimer                                // end of the initial rebalance delay
+	SessionTimer      core.TimerKind = 48 + iota // deadline for the next heartbeat
+	RebalanceTimer                               // deadline for revoking tasks
+	InitialDelayTimer                            // end of the initial rebalance delay
 )
 
 // Begin implements kind.Group. It restarts all sessions.
@@ -34,14 +34,14 @@ func (g *Group) resetSession(t *kind.Turn, m *Member) {
 // startInitialDelay starts the initial rebalance delay, so that tasks do not move each time one of the first members joins.
 func (g *Group) startInitialDelay(t *kind.Turn) {
 	if delay := t.Int("streams.initial.rebalance.delay.ms", rules(t).InitialDelayMs); delay > 0 && !g.waiting {
-		t.SetTimer(FirstTimer, "", delay)
+		t.SetTimer(InitialDelayTimer, "", delay)
 		g.waiting = true
 	}
 }
 
 // Fired implements kind.Group.
 func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
-	if timer.Kind == FirstTimer {
+	if timer.Kind == InitialDelayTimer {
 		g.waiting = false
 		if g.members.Len() > 0 && g.layout != nil {
 			g.assign(t)
@@ -53,22 +53,22 @@ func (g *Group) Fired(t *kind.Turn, timer core.Timer) {
 		return
 	}
 	if timer.Kind == SessionTimer {
-		g.fenceMember(t, m, past.TimedOut, fmt.Sprintf("no heartbeat for %d ms", t.Int("streams.session.timeout.ms", rules(t).SessionTimeoutMs)))
+		g.fenceMember(t, m, rebalancelog.TimedOut, fmt.Sprintf("no heartbeat for %d ms", t.Int("streams.session.timeout.ms", rules(t).SessionTimeoutMs)))
 	} else {
-		g.fenceMember(t, m, past.TooSlow, fmt.Sprintf("it did not revoke its tasks within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs))
+		g.fenceMember(t, m, rebalancelog.RebalanceTimeout, fmt.Sprintf("it did not revoke its tasks within %d ms (max.poll.interval.ms)", m.RebalanceTimeoutMs))
 	}
 }
 
 // fenceMember removes a member and bumps the group epoch (GroupMetadataManager.streamsGroupFenceMember).
-func (g *Group) fenceMember(t *kind.Turn, m *Member, why past.Why, detail string) {
-	t.Because(m.Cause(why, detail))
+func (g *Group) fenceMember(t *kind.Turn, m *Member, why rebalancelog.Why, detail string) {
+	t.AddCause(m.Cause(why, detail))
 	stopTimers(t, m.ID)
 	g.deleteMember(t, m.ID)
 	s := g.summary
 	s.epoch++
 	t.Write(kind.Key{Type: typeGroup, Group: g.id}, s.value())
 	if g.members.Len() == 0 { // an empty group needs no assignor run
-		t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(s.epoch, t.Emptied(assignmentMs(t))))
+		t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(s.epoch, t.EmptyTargetTime(assignmentMs(t))))
 		t.Assigned = s.epoch
 	}
 }
@@ -86,14 +86,14 @@ func (g *Group) deleteMember(t *kind.Turn, member string) {
 }
 
 // Ask implements kind.Group.
-func (g *Group) Ask(t *kind.Turn, q kmsg.Request) {
+func (g *Group) HandleRequest(t *kind.Turn, q kmsg.Request) {
 	switch q := q.(type) {
 	case *kmsg.StreamsGroupHeartbeatRequest:
-		t.Answer(g.heartbeat(t, q))
+		t.Respond(g.heartbeat(t, q))
 	default:
 		panic("streams: unexpected request type for a streams group")
 	}
 }
 
-// Hear implements kind.Group.
-func (g *Group) Hear(*kind.Turn, any) {}
+// HandleEvent implements kind.Group.
+func (g *Group) HandleEvent(*kind.Turn, any) {}

@@ -60,13 +60,13 @@ func readTopology(b []byte) (*Topology, error) {
 		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 			c := kmsg.NewStreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup()
 			c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics = readIndexes(&r), readIndexes(&r), readIndexes(&r)
-			kind.PassTags(&r)
+			kind.SkipTags(&r)
 			s.CopartitionGroups = append(s.CopartitionGroups, c)
 		}
-		kind.PassTags(&r)
+		kind.SkipTags(&r)
 		t.Subtopologies = append(t.Subtopologies, s)
 	}
-	kind.PassTags(&r)
+	kind.SkipTags(&r)
 	if err := r.Complete(); err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func readTopics(r *kbin.Reader) (topics []kmsg.TopicInfo) {
 		for _, p := range readPairs(r) {
 			t.Configs = append(t.Configs, kmsg.TopicInfoConfig{Key: p.Key, Value: p.Value})
 		}
-		kind.PassTags(r)
+		kind.SkipTags(r)
 		topics = append(topics, t)
 	}
 	return topics

@@ -21,8 +21,8 @@ type Registered struct {
 	Err   error
 }
 
-// Answered is the result of a heartbeat. If a response arrived, Err is nil and Code is its error code.
-type Answered struct {
+// HeartbeatResult is the result of a heartbeat. If a response arrived, Err is nil and Code is its error code.
+type HeartbeatResult struct {
 	Fenced, ShouldShutDown bool
 	Code                   errors.Code
 	Err                    error
@@ -31,38 +31,38 @@ type Answered struct {
 // Published reports that every publisher has applied the metadata image at Offset.
 type Published struct{ Offset kafka.Offset }
 
-// Outgrown reports that the registration predates an upgrade and lacks fields that the cluster's metadata.version now supports.
-type Outgrown struct{}
+// RegistrationOutdated reports that the registration predates an upgrade and lacks fields that the cluster's metadata.version now supports.
+type RegistrationOutdated struct{}
 
 // Renewed reports that the broker must register as a new incarnation without a previous epoch, because a replica has lost records. The controllers
 // reject a second registration while the first has a session, so the broker first ends the session with a controlled shutdown. The process continues
 // to run.
 type Renewed struct{ ID kafka.UUID }
 
-// Ready reports that the logs are open and the listeners are bound. Alone is true if no controller is available to unfence the broker and the broker
+// Ready reports that the logs are open and the listeners are bound. WithoutQuorum is true if no controller is available to unfence the broker and the broker
 // may serve without one.
-type Ready struct{ Alone bool }
+type Ready struct{ WithoutQuorum bool }
 
 // DirectoryFailed reports that a log directory has gone offline.
 type DirectoryFailed struct{ ID kafka.DirectoryID }
 
-// StopWanted requests that the broker shut down.
-type StopWanted struct{}
+// ShutdownRequested requests that the broker shut down.
+type ShutdownRequested struct{}
 
 // Tick reports that time has passed. Effects.WakeAtMs specifies when the next Tick is due.
 type Tick struct{}
 
-func (Started) lifecycleEvent()         {}
-func (Resumed) lifecycleEvent()         {}
-func (Registered) lifecycleEvent()      {}
-func (Answered) lifecycleEvent()        {}
-func (Published) lifecycleEvent()       {}
-func (Outgrown) lifecycleEvent()        {}
-func (Renewed) lifecycleEvent()         {}
-func (Ready) lifecycleEvent()           {}
-func (DirectoryFailed) lifecycleEvent() {}
-func (StopWanted) lifecycleEvent()      {}
-func (Tick) lifecycleEvent()            {}
+func (Started) lifecycleEvent()              {}
+func (Resumed) lifecycleEvent()              {}
+func (Registered) lifecycleEvent()           {}
+func (HeartbeatResult) lifecycleEvent()      {}
+func (Published) lifecycleEvent()            {}
+func (RegistrationOutdated) lifecycleEvent() {}
+func (Renewed) lifecycleEvent()              {}
+func (Ready) lifecycleEvent()                {}
+func (DirectoryFailed) lifecycleEvent()      {}
+func (ShutdownRequested) lifecycleEvent()    {}
+func (Tick) lifecycleEvent()                 {}
 
 // Effects lists the actions that the shell must perform after a step.
 type Effects struct {

@@ -32,7 +32,7 @@ func TestLifecycleInvariants(t *testing.T) {
 				case "register":
 					ev = Registered{Epoch: max(epoch, kafka.BrokerEpoch(published)) + 3, Code: code}
 				default:
-					a := Answered{Fenced: fence || rapid.Bool().Draw(t, "fenced"), Code: code}
+					a := HeartbeatResult{Fenced: fence || rapid.Bool().Draw(t, "fenced"), Code: code}
 					a.ShouldShutDown = pending == "leave" && rapid.Bool().Draw(t, "leave")
 					ev, granted = a, a.ShouldShutDown && code == errors.None
 				}
@@ -43,7 +43,7 @@ func TestLifecycleInvariants(t *testing.T) {
 			case "ready":
 				ready, ev = true, Ready{}
 			case "stop":
-				stopping, ev = true, StopWanted{}
+				stopping, ev = true, ShutdownRequested{}
 			case "fail":
 				ev = DirectoryFailed{ID: kafka.DirectoryID{1}}
 			default:
@@ -73,7 +73,7 @@ func TestLifecycleInvariants(t *testing.T) {
 					t.Fatalf("%T: broker requests a controlled shutdown although it is not stopping", ev)
 				}
 			}
-			if _, answered := ev.(Answered); l.State() == Running && before != Running && !answered {
+			if _, answered := ev.(HeartbeatResult); l.State() == Running && before != Running && !answered {
 				t.Fatalf("%T: broker is running before a controller unfenced it", ev)
 			}
 			if before == PendingShutdown && l.State() == ShuttingDown && !granted && now < l.stopMs+l.cfg.ShutdownMs {

@@ -17,9 +17,9 @@ type Config struct {
 	ShutdownMs         int64
 	// DirectoryMs is how long a directory failure may remain unreported to the controllers (log.dir.failure.timeout.ms). Zero means no limit.
 	DirectoryMs int64
-	// Patient makes the broker wait indefinitely for a controller to respond to its registration, instead of failing after RegistrationMs. It also lets
+	// ServeWithoutQuorum makes the broker wait indefinitely for a controller to respond to its registration, instead of failing after RegistrationMs. It also lets
 	// the broker shut down early if no controller responds (see noControllerDeadline).
-	Patient bool
+	ServeWithoutQuorum bool
 }
 
 // Lifecycle is the broker lifecycle state machine (BrokerLifecycleManager in Apache Kafka). It decides when to register and what each heartbeat
@@ -89,17 +89,17 @@ func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 		l.epoch, l.dueMs = ev.Epoch, nowMs+l.cfg.IntervalMs
 	case Registered:
 		l.stepRegistered(nowMs, ev, &out)
-	case Answered:
+	case HeartbeatResult:
 		l.stepHeartbeatResult(nowMs, ev, &out)
 	case Published:
 		l.stepPublished(ev)
-	case Outgrown:
+	case RegistrationOutdated:
 		l.outdated, l.dirty = true, true
 	case Renewed:
 		l.wanted, l.dirty = ev.ID, true
 	case Ready:
 		l.ready, l.dirty = true, l.dirty || l.state == Recovery
-		if ev.Alone && l.state == Recovery {
+		if ev.WithoutQuorum && l.state == Recovery {
 			l.state = Running
 		}
 	case DirectoryFailed:
@@ -109,7 +109,7 @@ func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 			}
 			l.offline, l.dirty = append(l.offline, ev.ID), true
 		}
-	case StopWanted:
+	case ShutdownRequested:
 		l.stepStop(nowMs)
 	case Tick:
 	default:
@@ -128,8 +128,8 @@ func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	}
 	if ev.Err != nil {
 		l.backOff(nowMs)
-		l.outdated = l.epoch != kafka.NoBrokerEpoch           // the existing registration remains valid
-		noResponse := l.cfg.Patient && ev.Code == errors.None // no controller has rejected the registration
+		l.outdated = l.epoch != kafka.NoBrokerEpoch                      // the existing registration remains valid
+		noResponse := l.cfg.ServeWithoutQuorum && ev.Code == errors.None // no controller has rejected the registration
 		if !noResponse && !l.registeredBefore && !l.outdated && nowMs-l.startedMs >= l.cfg.RegistrationMs {
 			out.Failed = fmt.Errorf("broker registration did not succeed within initial.broker.registration.timeout.ms=%d: %w", l.cfg.RegistrationMs,
 				ev.Err)
@@ -167,7 +167,7 @@ func (l *Lifecycle) caughtUp() {
 	}
 }
 
-func (l *Lifecycle) stepHeartbeatResult(nowMs int64, ev Answered, out *Effects) {
+func (l *Lifecycle) stepHeartbeatResult(nowMs int64, ev HeartbeatResult, out *Effects) {
 	l.inFlight = false
 	if ev.Err == nil {
 		ev.Err = ev.Code.Err()
@@ -254,7 +254,7 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 		l.state = ShuttingDown
 		out.Note = "timed out waiting for controlled shutdown, shutting down without approval"
 	}
-	if l.state == PendingShutdown && l.cfg.Patient && nowMs >= l.noControllerDeadline() {
+	if l.state == PendingShutdown && l.cfg.ServeWithoutQuorum && nowMs >= l.noControllerDeadline() {
 		l.state = ShuttingDown
 		out.Note = "no controller is responding, shutting down without approval"
 	}
@@ -284,7 +284,7 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 	}
 	if l.state == PendingShutdown {
 		end := l.stopMs + l.cfg.ShutdownMs
-		if l.cfg.Patient {
+		if l.cfg.ServeWithoutQuorum {
 			end = min(end, l.noControllerDeadline())
 		}
 		if out.WakeAtMs == 0 || end < out.WakeAtMs {

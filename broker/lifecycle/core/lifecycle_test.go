@@ -20,7 +20,7 @@ func TestLifecycle(t *testing.T) {
 			if d.Cmd == "new" {
 				cfg := Config{
 					IntervalMs: 2000, RegistrationMs: 60_000, ControlledShutdown: !d.HasArg("uncontrolled"), ShutdownMs: 5_000,
-					Patient: d.HasArg("patient"),
+					ServeWithoutQuorum: d.HasArg("patient"),
 				}
 				if d.HasArg("long-shutdown") {
 					cfg.ShutdownMs = 300_000
@@ -54,7 +54,7 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 		}
 		return Registered{Epoch: kafka.BrokerEpoch(number("epoch"))}
 	case "answer":
-		ev := Answered{Fenced: d.HasArg("fenced"), ShouldShutDown: d.HasArg("leave")}
+		ev := HeartbeatResult{Fenced: d.HasArg("fenced"), ShouldShutDown: d.HasArg("leave")}
 		if d.HasArg("code") {
 			ev.Code = errors.Code(number("code"))
 		}
@@ -65,13 +65,13 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 	case "published":
 		return Published{kafka.Offset(number("offset"))}
 	case "outgrown":
-		return Outgrown{}
+		return RegistrationOutdated{}
 	case "ready":
-		return Ready{Alone: d.HasArg("alone")}
+		return Ready{WithoutQuorum: d.HasArg("alone")}
 	case "failed":
 		return DirectoryFailed{kafka.DirectoryID{15: byte(number("dir"))}}
 	case "stop":
-		return StopWanted{}
+		return ShutdownRequested{}
 	case "tick":
 		return Tick{}
 	}

@@ -9,7 +9,7 @@ import (
 func TestRenewedEndsTheSessionAndRegistersAgain(t *testing.T) {
 	id := kafka.UUID{7}
 	for name, before := range map[string][]Event{
-		"running":                    {Started{}, Registered{Epoch: 5}, Published{Offset: 5}, Ready{}, Answered{}, Renewed{ID: id}},
+		"running":                    {Started{}, Registered{Epoch: 5}, Published{Offset: 5}, Ready{}, HeartbeatResult{}, Renewed{ID: id}},
 		"serving without controller": {Resumed{Epoch: 5}, Renewed{ID: id}},
 		"registration in flight":     {Started{}, Renewed{ID: id}, Registered{Epoch: 5}},
 	} {
@@ -22,7 +22,7 @@ func TestRenewedEndsTheSessionAndRegistersAgain(t *testing.T) {
 			if h := out.Heartbeat; h == nil || !h.WantShutDown || h.Epoch != 5 {
 				t.Fatalf("%s: got %+v, want a request for controlled shutdown", name, out)
 			}
-			l.Step(now, Answered{Fenced: now == 200, ShouldShutDown: now == 200})
+			l.Step(now, HeartbeatResult{Fenced: now == 200, ShouldShutDown: now == 200})
 			out = l.Step(now+99, Tick{})
 		}
 		if out = l.Step(300, Tick{}); !out.Register || out.Incarnation != id || l.State() != Starting {

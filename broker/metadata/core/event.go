@@ -28,10 +28,10 @@ type SnapshotFetched struct {
 	Err     error // may be a *Succeeded
 }
 
-// Succeeded is the error of a request that was abandoned because another controller is reported to be the leader.
-type Succeeded struct{ By Leader }
+// Superseded is the error of a request that was abandoned because another controller is reported to be the leader.
+type Superseded struct{ By Leader }
 
-func (s *Succeeded) Error() string {
+func (s *Superseded) Error() string {
 	return fmt.Sprintf("no response, and controller %d is now the leader in epoch %d", s.By.ID, s.By.Epoch)
 }
 

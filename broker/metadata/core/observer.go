@@ -80,8 +80,8 @@ func (c *Observer) stored(end kafka.Offset, lastEpoch kafka.LeaderEpoch) {
 	c.tail, c.tailEnd, c.tailEpoch = nil, end, lastEpoch
 }
 
-// Obey sets this broker's recovery promise. It must be called between two steps.
-func (c *Observer) Obey(p recovery.Promise) { c.promise = p }
+// SetPromise sets this broker's recovery promise. It must be called between two steps.
+func (c *Observer) SetPromise(p recovery.Promise) { c.promise = p }
 
 // Epoch returns the highest epoch seen.
 func (c *Observer) Epoch() kafka.LeaderEpoch { return c.epoch }
@@ -156,7 +156,7 @@ func (c *Observer) fetchRequest() *kmsg.FetchRequest {
 	req := NewFetch(c.cfg.ClusterID)
 	req.ReplicaID, req.ReplicaState.ID = int32(c.cfg.Self), int32(c.cfg.Self)
 	req.MaxWaitMillis, req.MaxBytes = MaxWaitMs, c.cfg.MaxBytes
-	req.UnknownTags.Set(kafka.TagSteady, nil)
+	req.UnknownTags.Set(kafka.TagRegularFetch, nil)
 	part := &req.Topics[0].Partitions[0]
 	part.CurrentLeaderEpoch, part.FetchOffset, part.LastFetchedEpoch = int32(c.epoch), int64(c.tailEnd), int32(c.tailEpoch)
 	part.ReplicaDirectoryID, part.HighWatermark = c.cfg.Directory, int64(min(c.high, c.tailEnd))
@@ -167,7 +167,7 @@ func (c *Observer) fetchRequest() *kmsg.FetchRequest {
 // address could be the unresponsive controller again. The successor is accepted as leader only on its own response.
 func (c *Observer) retryNoResponse(nowMs int64, out *Effects, format string, err error) {
 	c.retry(nowMs, out, format, err)
-	var s *Succeeded
+	var s *Superseded
 	if errors.As(err, &s) {
 		c.leader.Address = s.By.Address
 	}

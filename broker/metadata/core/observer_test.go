@@ -40,7 +40,7 @@ func TestObserver(t *testing.T) {
 			if d.Cmd == "promise" {
 				var epoch int
 				d.ScanArgs(t, "epoch", &epoch)
-				c.Obey(recovery.Promise{Recovery: kafka.UUID{1}, Epoch: kafka.LeaderEpoch(epoch)})
+				c.SetPromise(recovery.Promise{Recovery: kafka.UUID{1}, Epoch: kafka.LeaderEpoch(epoch)})
 				return ""
 			}
 			if d.Cmd == "anchor" { // the last stored batch has one record

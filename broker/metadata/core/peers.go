@@ -27,8 +27,8 @@ type peerRound struct {
 // SetPeers sets the addresses of the other brokers. It must be called between two steps.
 func (c *Observer) SetPeers(addresses []kafka.Endpoint) { c.peers.addresses = addresses }
 
-// PeersOver reports whether a round of fetches from peers has completed, there are no peers, or a recovery promise forbids fetching from them.
-func (c *Observer) PeersOver() bool {
+// PeersExhausted reports whether a round of fetches from peers has completed, there are no peers, or a recovery promise forbids fetching from them.
+func (c *Observer) PeersExhausted() bool {
 	return c.peers.over || len(c.peers.addresses) == 0 || c.promise.Held()
 }
 
@@ -73,7 +73,7 @@ func (c *Observer) stepPeer(nowMs int64, ev Fetched, out *Effects) {
 
 // fromPeer returns the batches in a peer's response that extend the stored log, or nil if there are none.
 func (c *Observer) fromPeer(resp *kmsg.FetchResponse) []byte {
-	data, after := peerlog.Take(resp, kafka.EpochOffset{Offset: c.end, Epoch: c.lastEpoch})
+	data, after := peerlog.Accept(resp, kafka.EpochOffset{Offset: c.end, Epoch: c.lastEpoch})
 	if data != nil {
 		c.epoch = max(c.epoch, after.Epoch)
 	}

@@ -51,7 +51,7 @@ func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 // follow processes the leader information in a response. It reports whether the rest of the response should be processed, which is the case only if
 // the leader itself responded, without an error and at the Observer's epoch.
 func (c *Observer) follow(nowMs int64, address kafka.Endpoint, reported Leader, code errors.Code, out *Effects) bool {
-	if c.promise.Refuses(reported.Epoch) {
+	if c.promise.Rejects(reported.Epoch) {
 		c.retry(nowMs, out, "ignoring controller %s: its epoch %d belongs to a quorum that was abandoned in a quorum recovery", address, reported.Epoch)
 		return false
 	}

@@ -9,9 +9,9 @@ import (
 func TestTruncatedRecordsAreClassified(t *testing.T) {
 	at := Position{End: 100, HighWatermark: 80, LastEpoch: 4}
 	ends := func(kafka.LeaderEpoch) kafka.EpochOffset { return kafka.EpochOffset{Epoch: 4, Offset: 100} }
-	take := func(f *Follower, a Answer) Deed {
-		ask, _ := f.Ask(at)
-		d, _ := f.Take(ask, a, at, ends)
+	take := func(f *Follower, a FetchResponse) LogChange {
+		ask, _ := f.NextFetch(at)
+		d, _ := f.HandleResponse(ask, a, at, ends)
 		return d
 	}
 	restarted := func() *Follower {
@@ -24,7 +24,7 @@ func TestTruncatedRecordsAreClassified(t *testing.T) {
 		return func() *Follower {
 			f := NewFollower(4)
 			f.Observe(4, 1, true)
-			take(f, Answer{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}})
+			take(f, FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}})
 			f.Elected(5)
 			f.Observe(5, leader, inSync)
 			return f
@@ -57,13 +57,13 @@ func TestTruncatedRecordsAreClassified(t *testing.T) {
 		{"former leader, records of its predecessor", led(95, 5), 90, PossiblyCommitted},
 		{"former leader that missed an epoch", led(50, 6), 90, PossiblyCommitted},
 	} {
-		for _, a := range []Answer{{Diverging: kafka.EpochOffset{Epoch: 4, Offset: c.to}}, {OutOfRange: true, LogEnd: c.to}} {
+		for _, a := range []FetchResponse{{Diverging: kafka.EpochOffset{Epoch: 4, Offset: c.to}}, {OutOfRange: true, LogEnd: c.to}} {
 			if d := take(c.follower(), a); !d.Truncate || d.To != c.to || d.Discards != c.want {
 				t.Errorf("%s: %+v leads to %+v, want commitment %d", c.name, a, d, c.want)
 			}
 		}
 	}
-	if d := take(restarted(), Answer{OutOfRange: true, LogStart: 200, LogEnd: 300}); !d.Restart || d.Discards != Uncommitted {
+	if d := take(restarted(), FetchResponse{OutOfRange: true, LogStart: 200, LogEnd: 300}); !d.Restart || d.Discards != Uncommitted {
 		t.Errorf("records that the leader's retention has deleted are set aside: %+v", d)
 	}
 }

@@ -40,20 +40,20 @@ type Position struct {
 	LastEpoch kafka.LeaderEpoch
 }
 
-// Ask is a follower's fetch request for one partition.
-type Ask struct {
+// FetchRequest is a follower's fetch request for one partition.
+type FetchRequest struct {
 	Offset kafka.Offset
 	// LeaderEpoch is the current leader epoch as known to the follower, and LastEpoch is the epoch of its last record.
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
 }
 
-// Ask returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch.
-func (f *Follower) Ask(at Position) (Ask, bool) {
-	return Ask{Offset: at.End, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}, !f.stopped
+// NextFetch returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch.
+func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
+	return FetchRequest{Offset: at.End, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}, !f.stopped
 }
 
-// Answer is the leader's response to a fetch request.
-type Answer struct {
+// FetchResponse is the leader's response to a fetch request.
+type FetchResponse struct {
 	// Fenced means FENCED_LEADER_EPOCH. OutOfRange means OFFSET_OUT_OF_RANGE, in which case LogStart and LogEnd hold the offsets that the follower then
 	// queried from the leader.
 	Fenced, OutOfRange bool
@@ -65,8 +65,8 @@ type Answer struct {
 	Records bool
 }
 
-// Deed is the change that a follower makes to its log for a fetch response.
-type Deed struct {
+// LogChange is the change that a follower makes to its log for a fetch response.
+type LogChange struct {
 	// Truncate truncates the log and its leader epoch cache to To. Restart discards the whole log and restarts it at To.
 	Truncate, Restart bool
 	To                kafka.Offset
@@ -86,47 +86,47 @@ type Deed struct {
 // kafka.NoEpoch if the log does not reach back that far.
 type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 
-// Take decides how to apply the response to a fetch request. The log must still end where it did when the request was built. ok is false if there is
+// HandleResponse decides how to apply the response to a fetch request. The log must still end where it did when the request was built. ok is false if there is
 // nothing to do, because the request is outdated or the leader knows a newer epoch.
-func (f *Follower) Take(requested Ask, a Answer, at Position, ends EpochEnd) (d Deed, ok bool) {
+func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Position, ends EpochEnd) (d LogChange, ok bool) {
 	switch {
 	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End:
-		return Deed{}, false
+		return LogChange{}, false
 	case a.Fenced:
 		f.stopped = true
-		return Deed{}, false
+		return LogChange{}, false
 	case a.OutOfRange:
 		return f.outOfRange(a, at)
 	case a.Diverging.Epoch != kafka.NoEpoch:
 		// Truncate even if no record is removed, so that a broker that led an epoch without writing a record drops that epoch from its cache.
 		to := truncation(a.Diverging, at, ends)
-		if planted.Is(planted.CutToHighWatermark) {
+		if planted.Is(planted.TruncateToHighWatermark) {
 			to = min(to, at.HighWatermark)
-		} else if planted.Is(planted.NeverCut) {
+		} else if planted.Is(planted.NeverTruncate) {
 			to = at.End
 		}
 		return f.truncate(to, at), true
 	default:
 		f.handover.source, f.handover.led = f.handover.leader, noHandover.led
-		return Deed{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, LogStart: a.LogStart}, true
+		return LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, LogStart: a.LogStart}, true
 	}
 }
 
-func (f *Follower) truncate(to kafka.Offset, at Position) Deed {
-	return Deed{Truncate: true, To: to, Discards: f.commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
+func (f *Follower) truncate(to kafka.Offset, at Position) LogChange {
+	return LogChange{Truncate: true, To: to, Discards: f.commitment(to, at), HighWatermark: min(at.HighWatermark, to), LogStart: kafka.NoOffset}
 }
 
 // outOfRange handles a log end offset that is outside the leader's log (AbstractFetcherThread.fetchOffsetAndTruncate in Apache Kafka). After an
 // unclean election the leader's log may be shorter, and the follower truncates to the leader's log end offset. If the leader has already deleted the
 // next records, the follower restarts its log at the leader's log start offset.
-func (f *Follower) outOfRange(a Answer, at Position) (Deed, bool) {
+func (f *Follower) outOfRange(a FetchResponse, at Position) (LogChange, bool) {
 	switch {
 	case a.LogEnd < at.End:
 		return f.truncate(a.LogEnd, at), true
 	case a.LogStart > at.End:
-		return Deed{Restart: true, To: a.LogStart, HighWatermark: a.LogStart, LogStart: kafka.NoOffset}, true
+		return LogChange{Restart: true, To: a.LogStart, HighWatermark: a.LogStart, LogStart: kafka.NoOffset}, true
 	default:
-		return Deed{}, false // the offset is back in range
+		return LogChange{}, false // the offset is back in range
 	}
 }
 
@@ -136,7 +136,7 @@ func (f *Follower) outOfRange(a Answer, at Position) (Deed, bool) {
 func truncation(leader kafka.EpochOffset, at Position, ends EpochEnd) kafka.Offset {
 	own := ends(leader.Epoch)
 	switch {
-	case planted.Is(planted.CutByLeaderOnly):
+	case planted.Is(planted.TruncateByLeaderOnly):
 		return min(leader.Offset, at.End)
 	case own.Epoch == kafka.NoEpoch:
 		return min(leader.Offset, at.End)

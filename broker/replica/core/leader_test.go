@@ -93,7 +93,7 @@ func TestHighWatermarkStallsUnderMinISR(t *testing.T) {
 	if !slices.Equal(members(p), []kafka.BrokerID{1, 2}) {
 		t.Fatalf("proposed %v, want 1 and 2", members(p))
 	}
-	l.Step(Answered{Proposal: p, Outcome: Accepted, PartitionEpoch: 2, NowMs: 1003})
+	l.Step(AlterPartitionResult{Proposal: p, Outcome: Accepted, PartitionEpoch: 2, NowMs: 1003})
 	l.Step(fetch(2, 12, 1004))
 	wantHW(t, l, 4)
 	l.Step(ImageChanged{State: state(1, 2, 3, 2, 1, 2), NowMs: 1005})
@@ -137,7 +137,7 @@ func TestAShrinkWaitsForTheImage(t *testing.T) {
 	if e := l.Step(Tick{NowMs: 1002 + lag}); e.Propose != nil {
 		t.Fatal("a second proposal while one is in flight")
 	}
-	l.Step(Answered{Proposal: e.Propose, Outcome: Accepted, PartitionEpoch: 2})
+	l.Step(AlterPartitionResult{Proposal: e.Propose, Outcome: Accepted, PartitionEpoch: 2})
 	wantHW(t, l, 0) // broker 3 is still in the image's ISR
 	l.Step(ImageChanged{State: state(1, 2, 3, 1, 1, 2), NowMs: 1003 + lag})
 	wantHW(t, l, 10)
@@ -155,12 +155,12 @@ func TestHighWatermarkWaitsForProposedMember(t *testing.T) {
 	// The follower lags from now on, but the controller may have added it to the ISR.
 	l.Step(Appended{End: 20, NowMs: 3000 + 2*lag})
 	wantHW(t, l, 10)
-	l.Step(Answered{Proposal: e.Propose, Outcome: Superseded, NowMs: 3001 + 2*lag})
+	l.Step(AlterPartitionResult{Proposal: e.Propose, Outcome: Superseded, NowMs: 3001 + 2*lag})
 	wantHW(t, l, 10)
-	if again := l.Step(Answered{Proposal: e.Propose, Outcome: Failed}); again.Propose != e.Propose {
+	if again := l.Step(AlterPartitionResult{Proposal: e.Propose, Outcome: Failed}); again.Propose != e.Propose {
 		t.Fatal("a failed proposal is not sent again")
 	}
-	l.Step(Answered{Proposal: e.Propose, Outcome: Refused, NowMs: 3002 + 2*lag})
+	l.Step(AlterPartitionResult{Proposal: e.Propose, Outcome: Rejected, NowMs: 3002 + 2*lag})
 	wantHW(t, l, 20)
 }
 

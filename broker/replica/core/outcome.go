@@ -8,8 +8,8 @@ type Outcome uint8
 const (
 	// Accepted means that the controller has committed the change or will commit it. The image will show it.
 	Accepted Outcome = iota
-	// Refused means that the change was not applied and never will be.
-	Refused
+	// Rejected means that the change was not applied and never will be.
+	Rejected
 	// Superseded means that the leader's state is outdated. Whether an earlier copy of the request was applied remains unknown until the image advances.
 	Superseded
 	// Failed means that the request may be retried.
@@ -23,7 +23,7 @@ func OutcomeOf(code errors.Code) Outcome {
 	case errors.None:
 		return Accepted
 	case errors.OperationNotAttempted, errors.IneligibleReplica:
-		return Refused
+		return Rejected
 	case errors.UnknownTopicOrPartition, errors.UnknownTopicID, errors.FencedLeaderEpoch, errors.InvalidUpdateVersion,
 		errors.InvalidRequest, errors.NewLeaderElected:
 		return Superseded
@@ -36,6 +36,6 @@ func OutcomeOf(code errors.Code) Outcome {
 // made durable, the shell must durably remove it before it delivers this event to the leader. From then on, the leader no longer waits for the
 // proposed followers. A restarted leader that found the proposal would propose them again, although they may lack records that were committed in
 // between.
-func (a Answered) Withdrawn() bool {
-	return a.Outcome == Refused || a.Outcome == Accepted && a.PartitionEpoch <= a.Proposal.PartitionEpoch
+func (a AlterPartitionResult) Withdrawn() bool {
+	return a.Outcome == Rejected || a.Outcome == Accepted && a.PartitionEpoch <= a.Proposal.PartitionEpoch
 }

@@ -10,8 +10,8 @@ import (
 func TestOutcomeOf(t *testing.T) {
 	for code, want := range map[errors.Code]Outcome{
 		errors.None:                    Accepted,
-		errors.OperationNotAttempted:   Refused,
-		errors.IneligibleReplica:       Refused,
+		errors.OperationNotAttempted:   Rejected,
+		errors.IneligibleReplica:       Rejected,
 		errors.UnknownTopicOrPartition: Superseded,
 		errors.UnknownTopicID:          Superseded,
 		errors.FencedLeaderEpoch:       Superseded,

@@ -14,7 +14,7 @@ import (
 // the new leader, because it may lack records that the reader has seen there.
 func CheckEpoch(current, requested kafka.LeaderEpoch) errors.Code {
 	switch {
-	case requested == kafka.NoEpoch || requested == current || planted.Is(planted.AnswerAnyEpoch):
+	case requested == kafka.NoEpoch || requested == current || planted.Is(planted.IgnoreLeaderEpoch):
 		return errors.None
 	case requested < current:
 		return errors.FencedLeaderEpoch
@@ -37,7 +37,7 @@ func InLog(offset, start, end, highWatermark kafka.Offset) bool {
 // start of the leader epoch, an offset that was returned earlier may be above it, so the leader returns OFFSET_NOT_AVAILABLE (KIP-207). A last stable
 // offset below the epoch start does not count, because it can stay there for as long as a transaction is open.
 func EndKnown(epochStart, highWatermark kafka.Offset) bool {
-	return highWatermark >= epochStart || planted.Is(planted.TellEndAtOnce)
+	return highWatermark >= epochStart || planted.Is(planted.ReportStaleHighWatermark)
 }
 
 // ReadableTo returns the offset up to which a consumer may read. Records above the high watermark may still be truncated (the ConsistentRead

@@ -6,24 +6,24 @@ import "kvorum/internal/kafka"
 // The invariant at every moment is that the log this broker exposes lacks no record that may have been committed because this replica had it. The
 // controllers may elect the replica, from the ISR or the ELR (KIP-966), without checking its current state.
 
-// Remedy is the method by which a corrupt replica is repaired.
-type Remedy uint8
+// RepairMethod is the method by which a corrupt replica is repaired.
+type RepairMethod uint8
 
 const (
-	// NoRemedy means that there is nothing to repair, or no leader to repair from.
-	NoRemedy Remedy = iota
-	// Beside means that the corrupt log keeps following its leader and stays in sync. The copy fetches the committed records as a consumer, so that the
+	// NoRepair means that there is nothing to repair, or no leader to repair from.
+	NoRepair RepairMethod = iota
+	// CopyAsConsumer means that the corrupt log keeps following its leader and stays in sync. The copy fetches the committed records as a consumer, so that the
 	// leader does not mistake the copy's end for the replica's. The records after that are taken from the corrupt log itself (TailFits).
 	//
 	// The copy then ends no earlier than the log. If it took its tail from the log, it is the same log. Otherwise it is a longer prefix of the committed
 	// records. Anything that relied on the log can therefore rely on the copy, whether the replica is in the ISR, in the ELR or in neither.
-	Beside
-	// Instead means that the log cannot be opened, so it cannot follow. The copy fetches as the replica (see Mending).
-	Instead
+	CopyAsConsumer
+	// CopyAsReplica means that the log cannot be opened, so it cannot follow. The copy fetches as the replica (see RepairProgress).
+	CopyAsReplica
 )
 
-// Ailment is the known state of a replica that may need repair.
-type Ailment struct {
+// RepairState is the known state of a replica that may need repair.
+type RepairState struct {
 	// Unconfirmed is true if no live quorum has confirmed the image since the broker started. The image may then name a leader that was deposed long
 	// ago.
 	Unconfirmed bool
@@ -31,25 +31,25 @@ type Ailment struct {
 	Self, Leader kafka.BrokerID
 	// Closed is true if the log cannot be opened.
 	Closed bool
-	// Damaged is true if corruption was found, and From is an offset at or before the first affected record. Records at or above HighWatermark need no
+	// Corrupt is true if corruption was found, and From is an offset at or before the first affected record. Records at or above HighWatermark need no
 	// repair, because they are not known to be committed and may still be truncated.
-	Damaged             bool
+	Corrupt             bool
 	From, HighWatermark kafka.Offset
-	// Begun is true if a repair copy exists, which shows that a repair was needed.
-	Begun bool
+	// CopyExists is true if a repair copy exists, which shows that a repair was needed.
+	CopyExists bool
 }
 
-// Remedy returns the repair method to use.
-func (a Ailment) Remedy() Remedy {
+// Method returns the repair method to use.
+func (a RepairState) Method() RepairMethod {
 	switch {
 	case a.Unconfirmed, a.Leader < 0, a.Leader == a.Self:
-		return NoRemedy
+		return NoRepair
 	case a.Closed:
-		return Instead
-	case a.Begun, a.Damaged && a.From < a.HighWatermark:
-		return Beside
+		return CopyAsReplica
+	case a.CopyExists, a.Corrupt && a.From < a.HighWatermark:
+		return CopyAsConsumer
 	default:
-		return NoRemedy
+		return NoRepair
 	}
 }
 
@@ -59,7 +59,7 @@ func TailFits(copied Position, own kafka.LeaderEpoch) bool {
 	return own != kafka.NoEpoch && own == copied.LastEpoch
 }
 
-// Mending decides when a copy that is fetched in place of a log may be exposed as the replica's log. It is valid for one leader epoch.
+// RepairProgress decides when a copy that is fetched in place of a log may be exposed as the replica's log. It is valid for one leader epoch.
 //
 // The content of the old log is unknown, and the leader may still rely on it, because a broker can restart before its absence is noticed. The copy
 // therefore first fetches as the replica. From then on, the leader treats the copy's end as the replica's end, and no longer advances the high
@@ -70,23 +70,23 @@ func TailFits(copied Position, own kafka.LeaderEpoch) bool {
 // by an ISR that excludes it and has at least min.insync.replicas members. In the second case the ELR is empty. The copy may therefore replace the
 // log whether the replica is in the ISR, in the ELR or in neither. A deposed leader does not change this, because its successor commits nothing based
 // on a replica that has not fetched from it.
-type Mending struct {
+type RepairProgress struct {
 	fetched, endKnown bool
 	leaderEnd         kafka.Offset
 }
 
 // Fetched records that the leader has responded to a replica fetch from the end of the copy.
-func (m *Mending) Fetched() { m.fetched = true }
+func (m *RepairProgress) Fetched() { m.fetched = true }
 
 // LeaderEnd records the leader's log end offset. The offset is meaningless if it was requested before Fetched was called.
-func (m *Mending) LeaderEnd(end kafka.Offset) {
+func (m *RepairProgress) LeaderEnd(end kafka.Offset) {
 	if m.fetched {
 		m.endKnown, m.leaderEnd = true, end
 	}
 }
 
-// Asks reports whether the leader's log end offset should be requested now.
-func (m *Mending) Asks() bool { return m.fetched && !m.endKnown }
+// NeedsLeaderEnd reports whether the leader's log end offset should be requested now.
+func (m *RepairProgress) NeedsLeaderEnd() bool { return m.fetched && !m.endKnown }
 
-// Whole reports whether a copy with the given log end offset may be exposed.
-func (m *Mending) Whole(end kafka.Offset) bool { return m.endKnown && end >= m.leaderEnd }
+// Complete reports whether a copy with the given log end offset may be exposed.
+func (m *RepairProgress) Complete(end kafka.Offset) bool { return m.endKnown && end >= m.leaderEnd }

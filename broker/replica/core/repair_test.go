@@ -7,31 +7,31 @@ import (
 )
 
 func TestRepairMethodSelection(t *testing.T) {
-	follower := Ailment{Self: 1, Leader: 2, HighWatermark: 100}
-	corrupt := func(at kafka.Offset) Ailment { a := follower; a.Damaged, a.From = true, at; return a }
-	closed := func(a Ailment) Ailment { a.Closed = true; return a }
-	led := func(leader kafka.BrokerID, a Ailment) Ailment { a.Leader = leader; return a }
-	unconfirmed := func(a Ailment) Ailment { a.Unconfirmed = true; return a }
+	follower := RepairState{Self: 1, Leader: 2, HighWatermark: 100}
+	corrupt := func(at kafka.Offset) RepairState { a := follower; a.Corrupt, a.From = true, at; return a }
+	closed := func(a RepairState) RepairState { a.Closed = true; return a }
+	led := func(leader kafka.BrokerID, a RepairState) RepairState { a.Leader = leader; return a }
+	unconfirmed := func(a RepairState) RepairState { a.Unconfirmed = true; return a }
 	begun := follower
-	begun.Begun = true
+	begun.CopyExists = true
 	for name, c := range map[string]struct {
-		a    Ailment
-		want Remedy
+		a    RepairState
+		want RepairMethod
 	}{
-		"intact log":                              {follower, NoRemedy},
-		"corrupt committed batch":                 {corrupt(99), Beside},
-		"corrupt uncommitted batch":               {corrupt(100), NoRemedy},
-		"log cannot be opened":                    {closed(corrupt(0)), Instead},
-		"copy started before a restart":           {begun, Beside},
-		"leader":                                  {led(1, corrupt(5)), NoRemedy},
-		"leader without a log":                    {led(1, closed(corrupt(0))), NoRemedy},
-		"no leader":                               {led(kafka.NoLeader, corrupt(5)), NoRemedy},
-		"unconfirmed image":                       {unconfirmed(corrupt(5)), NoRemedy},
-		"unconfirmed image, log cannot be opened": {unconfirmed(closed(corrupt(0))), NoRemedy},
-		"unconfirmed image, existing copy":        {unconfirmed(begun), NoRemedy},
-		"leader with an existing copy":            {led(1, begun), NoRemedy},
+		"intact log":                              {follower, NoRepair},
+		"corrupt committed batch":                 {corrupt(99), CopyAsConsumer},
+		"corrupt uncommitted batch":               {corrupt(100), NoRepair},
+		"log cannot be opened":                    {closed(corrupt(0)), CopyAsReplica},
+		"copy started before a restart":           {begun, CopyAsConsumer},
+		"leader":                                  {led(1, corrupt(5)), NoRepair},
+		"leader without a log":                    {led(1, closed(corrupt(0))), NoRepair},
+		"no leader":                               {led(kafka.NoLeader, corrupt(5)), NoRepair},
+		"unconfirmed image":                       {unconfirmed(corrupt(5)), NoRepair},
+		"unconfirmed image, log cannot be opened": {unconfirmed(closed(corrupt(0))), NoRepair},
+		"unconfirmed image, existing copy":        {unconfirmed(begun), NoRepair},
+		"leader with an existing copy":            {led(1, begun), NoRepair},
 	} {
-		if got := c.a.Remedy(); got != c.want {
+		if got := c.a.Method(); got != c.want {
 			t.Errorf("%s: remedy %d, want %d", name, got, c.want)
 		}
 	}
@@ -40,17 +40,17 @@ func TestRepairMethodSelection(t *testing.T) {
 // TestLeaderEndCountsOnlyAfterReplicaFetch checks that a log end offset is ignored if it was reported before the leader knew of the copy. It may be
 // below what the leader has committed since.
 func TestLeaderEndCountsOnlyAfterReplicaFetch(t *testing.T) {
-	var m Mending
+	var m RepairProgress
 	m.LeaderEnd(10)
-	if m.Asks() || m.Whole(10) {
+	if m.NeedsLeaderEnd() || m.Complete(10) {
 		t.Fatal("copy is complete before the leader knows of it")
 	}
 	m.Fetched()
-	if !m.Asks() || m.Whole(10) {
+	if !m.NeedsLeaderEnd() || m.Complete(10) {
 		t.Fatal("copy is complete based on a log end offset that was reported too early")
 	}
 	m.LeaderEnd(12)
-	if m.Asks() || m.Whole(11) || !m.Whole(12) {
+	if m.NeedsLeaderEnd() || m.Complete(11) || !m.Complete(12) {
 		t.Fatal("copy must be complete exactly at offset 12")
 	}
 }

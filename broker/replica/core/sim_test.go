@@ -32,7 +32,7 @@ type replica struct {
 	registered kafka.BrokerEpoch
 	journal    *Proposal // the ISR expansion in the on-disk journal
 	// recopy is non-nil while the log is a repair copy that is not exposed yet. sideCopy is a repair copy alongside an exposed log.
-	recopy   *Mending
+	recopy   *RepairProgress
 	sideCopy *replica
 }
 
@@ -81,8 +81,8 @@ func (r *replica) truncate(to kafka.Offset) {
 type reply struct {
 	to, from    kafka.BrokerID
 	brokerEpoch kafka.BrokerEpoch
-	requested   Ask
-	answer      Answer
+	requested   FetchRequest
+	answer      FetchResponse
 	records     []entry
 }
 
@@ -91,7 +91,7 @@ type proposal struct {
 	from   *Leader
 	by     kafka.BrokerID
 	change *Proposal
-	answer *Answered
+	answer *AlterPartitionResult
 }
 
 type sim struct {
@@ -165,7 +165,7 @@ func (s *sim) see(r *replica, index int) {
 	r.seen = index
 	state, leader := s.states[index], s.leaders[index]
 	if r.recopy != nil && (r.follower == nil || state.LeaderEpoch > r.follower.Epoch()) {
-		r.recopy = new(Mending)
+		r.recopy = new(RepairProgress)
 	}
 	switch {
 	case leader == r.id && r.recopy != nil: // a replica without a log cannot lead
@@ -251,12 +251,12 @@ func (s *sim) Append(t *rapid.T) {
 func (s *sim) Fetch(t *rapid.T) {
 	s.t = t
 	f := s.pick("follower", followed)
-	s.fetch(f, func(most int) int { return rapid.IntRange(0, most).Draw(t, "records") })
+	s.fetch(f, func(maximum int) int { return rapid.IntRange(0, maximum).Draw(t, "records") })
 }
 
-func (s *sim) fetch(f *replica, some func(most int) int) {
+func (s *sim) fetch(f *replica, some func(maximum int) int) {
 	leader := s.leaders[f.seen]
-	ask, ok := f.follower.Ask(Position{End: f.end(), HighWatermark: f.hw, LastEpoch: f.lastEpoch()})
+	ask, ok := f.follower.NextFetch(Position{End: f.end(), HighWatermark: f.hw, LastEpoch: f.lastEpoch()})
 	if !ok || leader == kafka.NoLeader || !up(s.replicas[leader-1]) {
 		return
 	}
@@ -306,7 +306,7 @@ func (s *sim) deliver(i int) {
 		return // the follower was killed after it sent the request
 	}
 	at := Position{End: f.end(), HighWatermark: f.hw, LastEpoch: f.lastEpoch()}
-	d, ok := f.follower.Take(re.requested, re.answer, at, f.epochEnd)
+	d, ok := f.follower.HandleResponse(re.requested, re.answer, at, f.epochEnd)
 	if !ok {
 		return
 	}
@@ -349,7 +349,7 @@ func (s *sim) heal(t *rapid.T) {
 		}
 		for _, r := range s.replicas {
 			if followed(r) {
-				s.fetch(r, func(most int) int { return most })
+				s.fetch(r, func(maximum int) int { return maximum })
 			}
 		}
 		for len(s.replies) > 0 {
@@ -394,7 +394,7 @@ func (s *sim) Alter(t *rapid.T) {
 	p := s.proposals[i]
 	s.proposals = slices.Delete(s.proposals, i, i+1)
 	if p.answer != nil || rapid.IntRange(0, 4).Draw(t, "lost") == 0 {
-		a := Answered{Proposal: p.change, Outcome: Failed}
+		a := AlterPartitionResult{Proposal: p.change, Outcome: Failed}
 		if p.answer != nil {
 			a = *p.answer
 		}
@@ -410,9 +410,9 @@ func (s *sim) Alter(t *rapid.T) {
 }
 
 // decide simulates the controller's handling of AlterPartition.
-func (s *sim) decide(p proposal) Answered {
+func (s *sim) decide(p proposal) AlterPartitionResult {
 	state, leader := s.now()
-	a := Answered{Proposal: p.change, Outcome: Superseded}
+	a := AlterPartitionResult{Proposal: p.change, Outcome: Superseded}
 	if leader != p.by || p.change.LeaderEpoch != state.LeaderEpoch || p.change.PartitionEpoch != state.PartitionEpoch {
 		return a
 	}
@@ -420,7 +420,7 @@ func (s *sim) decide(p proposal) Answered {
 	for _, m := range p.change.ISR {
 		r := state.Replicas[m.ID-1]
 		if !r.Active || (m.ID != p.by && m.Epoch != kafka.NoBrokerEpoch && m.Epoch != r.Epoch) {
-			a.Outcome = Refused
+			a.Outcome = Rejected
 			return a
 		}
 		isr = append(isr, m.ID)
@@ -545,7 +545,7 @@ func (s *sim) check(t *rapid.T) {
 }
 
 func TestReplicasKeepCommittedRecords(t *testing.T) {
-	most, moved, repaired := 0, 0, 0
+	maximum, moved, repaired := 0, 0, 0
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSim(t)
 		t.Repeat(map[string]func(*rapid.T){
@@ -555,13 +555,13 @@ func TestReplicasKeepCommittedRecords(t *testing.T) {
 			"damage": s.Damage, "copy": s.Copy, "exchange": s.Exchange,
 		})
 		s.heal(t)
-		most, repaired = max(most, len(s.committed)), repaired+s.repaired
+		maximum, repaired = max(maximum, len(s.committed)), repaired+s.repaired
 		if len(s.committed) > 0 && s.leaders[len(s.leaders)-1] != s.leaders[0] {
 			moved++
 		}
 	})
-	if most < 5 || moved == 0 || repaired == 0 {
-		t.Fatalf("simulation is too weak: at most %d records were committed, %d runs changed the leader and %d logs were repaired", most,
+	if maximum < 5 || moved == 0 || repaired == 0 {
+		t.Fatalf("simulation is too weak: at most %d records were committed, %d runs changed the leader and %d logs were repaired", maximum,
 			moved, repaired)
 	}
 }

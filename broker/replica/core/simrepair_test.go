@@ -12,7 +12,7 @@ import (
 func (s *sim) Damage(t *rapid.T) {
 	s.t = t
 	r := s.pick("broker", func(r *replica) bool { return followed(r) && r.recopy == nil })
-	r.log, r.starts, r.hw, r.recopy, r.sideCopy = nil, nil, 0, new(Mending), nil
+	r.log, r.starts, r.hw, r.recopy, r.sideCopy = nil, nil, 0, new(RepairProgress), nil
 	s.see(r, r.seen)
 }
 
@@ -20,10 +20,10 @@ func (s *sim) Damage(t *rapid.T) {
 func (s *sim) advanceRepair(r *replica) {
 	r.recopy.Fetched()
 	leader := s.leaders[r.seen]
-	if l := s.replicas[leader-1]; leader != kafka.NoLeader && l.leader != nil && l.leader.Epoch() == r.follower.Epoch() && r.recopy.Asks() {
+	if l := s.replicas[leader-1]; leader != kafka.NoLeader && l.leader != nil && l.leader.Epoch() == r.follower.Epoch() && r.recopy.NeedsLeaderEnd() {
 		r.recopy.LeaderEnd(l.end())
 	}
-	if !r.recopy.Whole(r.end()) {
+	if !r.recopy.Complete(r.end()) {
 		return
 	}
 	r.recopy = nil

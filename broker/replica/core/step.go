@@ -37,8 +37,8 @@ type ImageChanged struct {
 	NowMs int64
 }
 
-// Answered is the controller's response to a proposal. See Withdrawn for what the shell must do before it delivers the event.
-type Answered struct {
+// AlterPartitionResult is the controller's response to a proposal. See Withdrawn for what the shell must do before it delivers the event.
+type AlterPartitionResult struct {
 	Proposal *Proposal
 	Outcome  Outcome
 	// PartitionEpoch is the partition epoch in an Accepted response.
@@ -49,11 +49,11 @@ type Answered struct {
 // Tick reports the current time. It must be sent at least once per half of LagMaxMs.
 type Tick struct{ NowMs int64 }
 
-func (Appended) leaderEvent()        {}
-func (FollowerFetched) leaderEvent() {}
-func (ImageChanged) leaderEvent()    {}
-func (Answered) leaderEvent()        {}
-func (Tick) leaderEvent()            {}
+func (Appended) leaderEvent()             {}
+func (FollowerFetched) leaderEvent()      {}
+func (ImageChanged) leaderEvent()         {}
+func (AlterPartitionResult) leaderEvent() {}
+func (Tick) leaderEvent()                 {}
 
 // Effects lists what the shell must do after a step, in field order.
 type Effects struct {
@@ -73,7 +73,7 @@ func (l *Leader) Step(e Event) Effects {
 		return l.fetched(e)
 	case ImageChanged:
 		return l.changed(e)
-	case Answered:
+	case AlterPartitionResult:
 		return l.answered(e)
 	case Tick:
 		return Effects{Propose: l.shrink(e.NowMs)}
@@ -179,7 +179,7 @@ func (l *Leader) propose(isr []kafka.BrokerID) *Proposal {
 	return p
 }
 
-func (l *Leader) answered(e Answered) Effects {
+func (l *Leader) answered(e AlterPartitionResult) Effects {
 	if e.Proposal != l.proposal {
 		return Effects{} // an image has already decided the proposal
 	}
@@ -188,7 +188,7 @@ func (l *Leader) answered(e Answered) Effects {
 		l.proposal = nil
 	case e.Outcome == Accepted:
 		// The response alone changes nothing, because other brokers may not know the new ISR yet. Only the image decides the proposal.
-		if planted.Is(planted.CommitByAnswer) {
+		if planted.Is(planted.ApplyISRFromResponse) {
 			l.isr = l.isr[:0:0]
 			for _, m := range l.proposal.ISR {
 				l.isr = append(l.isr, m.ID)

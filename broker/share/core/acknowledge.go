@@ -6,13 +6,13 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// Verdict is the type of an acknowledgement. Its values match the wire protocol (AcknowledgeType).
-type Verdict int8
+// AckType is the type of an acknowledgement. Its values match the wire protocol (AcknowledgeType).
+type AckType int8
 
 // Acknowledgement types.
 const (
 	// Gap marks an offset that has no record.
-	Gap Verdict = iota
+	Gap AckType = iota
 	Accept
 	Release
 	Reject
@@ -23,7 +23,7 @@ const (
 // Acknowledgement acknowledges a range of offsets, with either one type for the whole range or one type per offset.
 type Acknowledgement struct {
 	Range
-	Verdicts []Verdict
+	Types []AckType
 }
 
 // Cause is the reason for sending a record to the dead-letter topic.
@@ -75,18 +75,18 @@ func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks 
 }
 
 // ackRanges iterates over the subranges that have a single acknowledgement type.
-func (a Acknowledgement) ackRanges() func(func(Range, Verdict) bool) {
-	return func(yield func(Range, Verdict) bool) {
-		if len(a.Verdicts) == 1 {
-			yield(a.Range, a.Verdicts[0])
+func (a Acknowledgement) ackRanges() func(func(Range, AckType) bool) {
+	return func(yield func(Range, AckType) bool) {
+		if len(a.Types) == 1 {
+			yield(a.Range, a.Types[0])
 			return
 		}
-		for i := 0; i < len(a.Verdicts); {
+		for i := 0; i < len(a.Types); {
 			j := i + 1
-			for j < len(a.Verdicts) && a.Verdicts[j] == a.Verdicts[i] {
+			for j < len(a.Types) && a.Types[j] == a.Types[i] {
 				j++
 			}
-			if !yield(Range{a.First + kafka.Offset(i), a.First + kafka.Offset(j) - 1}, a.Verdicts[i]) {
+			if !yield(Range{a.First + kafka.Offset(i), a.First + kafka.Offset(j) - 1}, a.Types[i]) {
 				return
 			}
 			i = j
@@ -97,14 +97,14 @@ func (a Acknowledgement) ackRanges() func(func(Range, Verdict) bool) {
 // check returns an error if the member may not make the acknowledgement.
 func (p *Partition) check(rules Rules, member MemberID, a Acknowledgement) error {
 	switch {
-	case a.Last < a.First, len(a.Verdicts) != 1 && int64(len(a.Verdicts)) != a.len():
-		return errors.New(errors.InvalidRequest, "invalid number of acknowledgement types (%d) for offsets %d to %d", len(a.Verdicts), a.First, a.Last)
+	case a.Last < a.First, len(a.Types) != 1 && int64(len(a.Types)) != a.len():
+		return errors.New(errors.InvalidRequest, "invalid number of acknowledgement types (%d) for offsets %d to %d", len(a.Types), a.First, a.Last)
 	case len(p.runs) == 0:
 		return errors.New(errors.InvalidRecordState, "offsets %d to %d are not acquired by any member", a.First, a.Last)
 	case a.Last >= p.end:
 		return errors.New(errors.InvalidRequest, "offset %d has not been delivered yet", a.Last)
 	}
-	for _, v := range a.Verdicts {
+	for _, v := range a.Types {
 		if v < Gap || v > Renew {
 			return errors.New(errors.InvalidRequest, "invalid acknowledgement type %d", v)
 		}
@@ -116,7 +116,7 @@ func (p *Partition) check(rules Rules, member MemberID, a Acknowledgement) error
 	for i := range held {
 		r := &held[i]
 		switch {
-		case r.state != Acquired, r.member != member && !planted.Is(planted.AnybodyAcknowledges):
+		case r.state != Acquired, r.member != member && !planted.Is(planted.AnyMemberAcknowledges):
 			return errors.New(errors.InvalidRecordState, "offset %d is not acquired by member %s", r.within(a.Range).First, member)
 		case r.transitioning:
 			return errors.New(errors.InvalidRecordState, "an acknowledgement of offset %d is already in progress", r.within(a.Range).First)
@@ -126,7 +126,7 @@ func (p *Partition) check(rules Rules, member MemberID, a Acknowledgement) error
 }
 
 // startTransition schedules the state change for an acknowledged run. The change takes effect with the next write.
-func (p *Partition) startTransition(r *run, ackType Verdict, rules Rules) {
+func (p *Partition) startTransition(r *run, ackType AckType, rules Rules) {
 	r.transitioning, r.write = true, p.ticket
 	switch ackType {
 	case Accept:
@@ -146,7 +146,7 @@ func (p *Partition) startTransition(r *run, ackType Verdict, rules Rules) {
 // released returns the state that a record enters when its member releases it or its lock expires.
 func released(r *run, rules Rules) State {
 	switch {
-	case r.deliveries < rules.MaxDeliveries, planted.Is(planted.DeliverForEver):
+	case r.deliveries < rules.MaxDeliveries, planted.Is(planted.IgnoreDeliveryLimit):
 		return Available
 	case rules.DeadLetters:
 		return Archiving

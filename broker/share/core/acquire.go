@@ -32,8 +32,8 @@ type Delivery struct {
 	Count int16
 }
 
-// Reach returns the offset up to which Acquire examines log batches.
-func (p *Partition) Reach(limit int64) kafka.Offset { return p.end + kafka.Offset(max(0, limit)) }
+// ReadLimit returns the offset up to which Acquire examines log batches.
+func (p *Partition) ReadLimit(limit int64) kafka.Offset { return p.end + kafka.Offset(max(0, limit)) }
 
 // Acquire acquires records for a member: first released records, then new ones (SharePartition.acquire).
 func (p *Partition) Acquire(nowMs int64, rules Rules, q Fetch) []Delivery {
@@ -127,7 +127,7 @@ func choose(unit []run, found Range, rules Rules, limit int64) (acquired []Range
 	for i := range unit {
 		r := &unit[i]
 		part := r.within(found)
-		if !r.free() && !planted.Is(planted.GiveTwice) || part.len() <= 0 {
+		if !r.free() && !planted.Is(planted.DeliverTwice) || part.len() <= 0 {
 			continue
 		}
 		lastTry := rules.MaxDeliveries > 2 && r.deliveries == rules.MaxDeliveries-1

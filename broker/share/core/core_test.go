@@ -47,7 +47,7 @@ func fetch(p *Partition, rules Rules, log []LogBatch, q Fetch) string {
 	return fmt.Sprint(p.Acquire(0, rules, q))
 }
 
-func acknowledge(t *testing.T, p *Partition, rules Rules, member MemberID, first, last kafka.Offset, ackTypes ...Verdict) {
+func acknowledge(t *testing.T, p *Partition, rules Rules, member MemberID, first, last kafka.Offset, ackTypes ...AckType) {
 	t.Helper()
 	if _, err := p.Acknowledge(0, rules, member, []Acknowledgement{{Range{first, last}, ackTypes}}); err != nil {
 		t.Fatalf("%d to %d: %v", first, last, err)
@@ -154,11 +154,11 @@ func TestFragmentedLargeBatchIsNotQuadratic(t *testing.T) {
 	log := []LogBatch{{Range: Range{0, n - 1}}}
 	p := mustLoad(t, Stored{}, defaultRules)
 	fetch(p, defaultRules, log, Fetch{Member: "a", Max: 500, Size: 500})
-	ackTypes := make([]Verdict, n)
+	ackTypes := make([]AckType, n)
 	for i := range ackTypes {
-		ackTypes[i] = Accept + Verdict(i%2)
+		ackTypes[i] = Accept + AckType(i%2)
 	}
-	began := time.Now()
+	start := time.Now()
 	acknowledge(t, p, defaultRules, "a", 0, n-1, ackTypes...)
 	acquired := p.Acquire(0, defaultRules, Fetch{Member: "a", Max: n, Size: n, From: p.Next(), Log: log})
 	if len(acquired) != n/2 {
@@ -166,12 +166,12 @@ func TestFragmentedLargeBatchIsNotQuadratic(t *testing.T) {
 	}
 	acks := make([]Acknowledgement, len(acquired))
 	for i, d := range acquired {
-		acks[i] = Acknowledgement{d.Range, []Verdict{Accept}}
+		acks[i] = Acknowledgement{d.Range, []AckType{Accept}}
 	}
 	if _, err := p.Acknowledge(0, defaultRules, "a", acks); err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); took > 20*time.Second {
+	if took := time.Since(start); took > 20*time.Second {
 		t.Errorf("took %v, want at most 20s", took)
 	}
 }
@@ -260,14 +260,14 @@ func TestRejectedAcknowledgements(t *testing.T) {
 		acks   []Acknowledgement
 		want   errors.Code
 	}{
-		{"acquired by another member", "b", []Acknowledgement{{Range{0, 9}, []Verdict{Accept}}}, errors.InvalidRecordState},
-		{"not delivered yet", "a", []Acknowledgement{{Range{0, 10}, []Verdict{Accept}}}, errors.InvalidRequest},
-		{"far beyond the end offset", "a", []Acknowledgement{{Range{0, math.MaxInt64}, []Verdict{Accept}}}, errors.InvalidRequest},
-		{"twice", "a", []Acknowledgement{{Range{0, 5}, []Verdict{Accept}}, {Range{5, 9}, []Verdict{Accept}}}, errors.InvalidRecordState},
-		{"unknown type", "a", []Acknowledgement{{Range{0, 5}, []Verdict{5}}}, errors.InvalidRequest},
-		{"too few types", "a", []Acknowledgement{{Range{0, 9}, []Verdict{Accept, Accept}}}, errors.InvalidRequest},
+		{"acquired by another member", "b", []Acknowledgement{{Range{0, 9}, []AckType{Accept}}}, errors.InvalidRecordState},
+		{"not delivered yet", "a", []Acknowledgement{{Range{0, 10}, []AckType{Accept}}}, errors.InvalidRequest},
+		{"far beyond the end offset", "a", []Acknowledgement{{Range{0, math.MaxInt64}, []AckType{Accept}}}, errors.InvalidRequest},
+		{"twice", "a", []Acknowledgement{{Range{0, 5}, []AckType{Accept}}, {Range{5, 9}, []AckType{Accept}}}, errors.InvalidRecordState},
+		{"unknown type", "a", []Acknowledgement{{Range{0, 5}, []AckType{5}}}, errors.InvalidRequest},
+		{"too few types", "a", []Acknowledgement{{Range{0, 9}, []AckType{Accept, Accept}}}, errors.InvalidRequest},
 		{"no types", "a", []Acknowledgement{{Range{0, 9}, nil}}, errors.InvalidRequest},
-		{"second batch is invalid", "a", []Acknowledgement{{Range{0, 1}, []Verdict{Accept}}, {Range{2, 30}, []Verdict{Accept}}}, errors.InvalidRequest},
+		{"second batch is invalid", "a", []Acknowledgement{{Range{0, 1}, []AckType{Accept}}, {Range{2, 30}, []AckType{Accept}}}, errors.InvalidRequest},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -287,7 +287,7 @@ func TestRejectedAcknowledgements(t *testing.T) {
 		rules.Renew = false
 		p := mustLoad(t, Stored{}, rules)
 		fetch(p, rules, tens(1), Fetch{Member: "a", Max: 10, Size: 10})
-		_, err := p.Acknowledge(0, rules, "a", []Acknowledgement{{Range{0, 9}, []Verdict{Renew}}})
+		_, err := p.Acknowledge(0, rules, "a", []Acknowledgement{{Range{0, 9}, []AckType{Renew}}})
 		if errors.CodeOf(err) != errors.InvalidRecordState {
 			t.Errorf("got %v", err)
 		}
@@ -300,7 +300,7 @@ func TestLateAcknowledgementWaitsForTheStartOffset(t *testing.T) {
 	p := mustLoad(t, Stored{}, rules)
 	fetch(p, rules, tens(1), Fetch{Member: "a", Max: 10, Size: 10})
 	p.Expire(rules.LockMs, rules)
-	late := []Acknowledgement{{Range{0, 9}, []Verdict{Accept}}}
+	late := []Acknowledgement{{Range{0, 9}, []AckType{Accept}}}
 	if ticket, err := p.Acknowledge(0, rules, "a", late); ticket == 0 || err != nil {
 		t.Fatalf("before the write: ticket %d, error %v", ticket, err)
 	}
@@ -315,7 +315,7 @@ func TestLateAcknowledgementWaitsForTheStartOffset(t *testing.T) {
 func TestRenewExtendsLock(t *testing.T) {
 	p := mustLoad(t, Stored{}, defaultRules)
 	fetch(p, defaultRules, tens(1), Fetch{Member: "a", Max: 10, Size: 10})
-	if _, err := p.Acknowledge(20_000, defaultRules, "a", []Acknowledgement{{Range{0, 4}, []Verdict{Renew}}}); err != nil {
+	if _, err := p.Acknowledge(20_000, defaultRules, "a", []Acknowledgement{{Range{0, 4}, []AckType{Renew}}}); err != nil {
 		t.Fatal(err)
 	}
 	if at, ok := p.NextExpiry(); !ok || at != 30_000 {
@@ -341,7 +341,7 @@ func TestDeadLetters(t *testing.T) {
 	for range 6 { // redelivered records are acquired one at a time
 		fetch(p, rules, log, Fetch{Member: "a", Max: 10, Size: 10})
 	}
-	if _, err := p.Acknowledge(0, rules, "a", []Acknowledgement{{Range{5, 5}, []Verdict{Reject}}, {Range{6, 9}, []Verdict{Accept}}}); err != nil {
+	if _, err := p.Acknowledge(0, rules, "a", []Acknowledgement{{Range{5, 5}, []AckType{Reject}}, {Range{6, 9}, []AckType{Accept}}}); err != nil {
 		t.Fatal(err)
 	}
 	if got := p.DeadLetters(9); got != nil {
@@ -358,12 +358,12 @@ func TestDeadLetters(t *testing.T) {
 	if want := []DeadLetter{{Range{0, 4}, 2, Exhausted}}; !reflect.DeepEqual(more, want) {
 		t.Fatalf("got %+v, want %+v", more, want)
 	}
-	p.Buried(letters[0])
+	p.DeadLetterDone(letters[0])
 	if p.Start() != 0 {
 		t.Errorf("got start offset %d, want 0 while a dead-letter write is pending", p.Start())
 	}
 	s := write(t, p, true)
-	p.Buried(more[0])
+	p.DeadLetterDone(more[0])
 	if p.Start() != 10 {
 		t.Errorf("got start offset %d, want 10", p.Start())
 	}
@@ -391,7 +391,7 @@ func TestLogStartMoves(t *testing.T) {
 	if p.Start() != 10 || p.InFlight() != 10 {
 		t.Errorf("got start offset %d with %d records in flight, want 10 and 10", p.Start(), p.InFlight())
 	}
-	if _, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 9}, []Verdict{Accept}}}); err != nil {
+	if _, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 9}, []AckType{Accept}}}); err != nil {
 		t.Errorf("acknowledging records before the start offset failed: %v", err)
 	}
 	p.MoveLogStart(100)

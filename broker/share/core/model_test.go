@@ -52,7 +52,7 @@ type world struct {
 // pendingAck is an acknowledgement that is waiting for its write.
 type pendingAck struct {
 	at      kafka.Offset
-	ackType Verdict
+	ackType AckType
 }
 
 func newWorld(seed uint64) *world {
@@ -153,7 +153,7 @@ func (w *world) acknowledge(member MemberID) error {
 		} else if r.holder != member {
 			valid = false
 		}
-		ackType := []Verdict{Accept, Accept, Release, Reject, Renew}[w.IntN(5)]
+		ackType := []AckType{Accept, Accept, Release, Reject, Renew}[w.IntN(5)]
 		if !r.exists {
 			ackType = Gap
 		}
@@ -161,9 +161,9 @@ func (w *world) acknowledge(member MemberID) error {
 		all = append(all, pendingAck{kafka.Offset(at), ackType})
 		if n := len(acks); n > 0 && int(acks[n-1].Last) == at-1 {
 			acks[n-1].Last++
-			acks[n-1].Verdicts = append(acks[n-1].Verdicts, ackType)
+			acks[n-1].Types = append(acks[n-1].Types, ackType)
 		} else {
-			acks = append(acks, Acknowledgement{Range{kafka.Offset(at), kafka.Offset(at)}, []Verdict{ackType}})
+			acks = append(acks, Acknowledgement{Range{kafka.Offset(at), kafka.Offset(at)}, []AckType{ackType}})
 		}
 	}
 	ticket, err := w.p.Acknowledge(w.nowMs, w.rules, member, acks)
@@ -245,7 +245,7 @@ func (w *world) writeDeadLetters() {
 		for at := d.First; at <= d.Last; at++ {
 			w.records[at].deadLettered = true
 		}
-		w.p.Buried(d)
+		w.p.DeadLetterDone(d)
 	}
 }
 
@@ -314,7 +314,7 @@ func (w *world) finish() error {
 		for at := range w.records {
 			if r := w.records[at]; r.holder == "ada" && !w.isPending(kafka.Offset(at)) && kafka.Offset(at) >= w.p.Start() {
 				s := pendingAck{kafka.Offset(at), Accept}
-				ticket, err := w.p.Acknowledge(w.nowMs, w.rules, "ada", []Acknowledgement{{Range{s.at, s.at}, []Verdict{Accept}}})
+				ticket, err := w.p.Acknowledge(w.nowMs, w.rules, "ada", []Acknowledgement{{Range{s.at, s.at}, []AckType{Accept}}})
 				if err != nil {
 					return err
 				}
@@ -366,7 +366,7 @@ func runModel(seed uint64, seen map[string]int) error {
 
 // TestNoRecordIsLostOrSharedTwice runs the model with many seeds.
 func TestNoRecordIsLostOrSharedTwice(t *testing.T) {
-	first, n := testseeds.Asked(t, 1000)
+	first, n := testseeds.Range(t, 1000)
 	seen := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
 		if err := runModel(seed, seen); err != nil {

@@ -12,9 +12,9 @@ import (
 // TestPlantedBugs enables each planted bug in turn and checks that the model detects it.
 func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
-	first, n := testseeds.Asked(t, 0)
+	first, n := testseeds.Range(t, 0)
 	n = max(n, 2000)
-	for _, bug := range planted.OfShares {
+	for _, bug := range planted.ShareBugs {
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
 			for seed := first; seed < first+n; seed++ {

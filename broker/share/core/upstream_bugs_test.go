@@ -38,7 +38,7 @@ func TestNewLeaderFillsGaps(t *testing.T) {
 func TestAcknowledgedAfterLogStart(t *testing.T) {
 	p := mustLoad(t, Stored{}, defaultRules)
 	fetch(p, defaultRules, tens(3), Fetch{Member: "a", Max: 30, Size: 30})
-	ticket, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 9}, []Verdict{Accept}}})
+	ticket, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 9}, []AckType{Accept}}})
 	if err != nil || ticket == 0 {
 		t.Fatal(ticket, err)
 	}
@@ -59,7 +59,7 @@ func TestLockExpiresDuringFailedWrite(t *testing.T) {
 	}{{0, Available}, {defaultRules.MaxDeliveries - 1, Archived}} {
 		p := mustLoad(t, Stored{Batches: []Batch{{Range{0, 0}, Available, test.deliveries}, {Range{1, 1}, Available, 0}}}, defaultRules)
 		fetch(p, defaultRules, tens(1), Fetch{Member: "a", Max: 1, Size: 1})
-		if _, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 0}, []Verdict{Accept}}}); err != nil {
+		if _, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 0}, []AckType{Accept}}}); err != nil {
 			t.Fatal(err)
 		}
 		p.Write()
@@ -94,7 +94,7 @@ func TestReleaseInFlight(t *testing.T) {
 	if got := fetch(p, defaultRules, log, Fetch{Member: "c", Max: 10, Size: 10}); got != "[{{0 2} 2} {{6 8} 2}]" {
 		t.Errorf("after the write, another member acquired %s", got)
 	}
-	_, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 2}, []Verdict{Accept}}})
+	_, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 2}, []AckType{Accept}}})
 	if errors.CodeOf(err) != errors.InvalidRecordState {
 		t.Errorf("acknowledgement by a member that has left: got %v, want INVALID_RECORD_STATE", err)
 	}

@@ -65,7 +65,7 @@ func (p *Partition) Written(ok bool) {
 		r := &p.runs[i]
 		switch {
 		case r.write != p.writing:
-		case ok || r.transitioning && planted.Is(planted.BelieveFailedWrites):
+		case ok || r.transitioning && planted.Is(planted.IgnoreFailedWrites):
 			if r.transitioning {
 				r.state, r.member, r.lockExpiryMs = r.next, "", 0
 			}
@@ -92,7 +92,7 @@ type DeadLetter struct {
 	Cause      Cause
 }
 
-// DeadLetters returns up to limit ranges to write to the dead-letter topic. Each must be followed by a call to Partition.Buried.
+// DeadLetters returns up to limit ranges to write to the dead-letter topic. Each must be followed by a call to Partition.DeadLetterDone.
 func (p *Partition) DeadLetters(limit int) (out []DeadLetter) {
 	for i := 0; i < len(p.runs) && len(out) < limit; i++ {
 		if r := &p.runs[i]; r.state == Archiving && !r.transitioning && r.write == 0 && !r.sent {
@@ -103,8 +103,8 @@ func (p *Partition) DeadLetters(limit int) (out []DeadLetter) {
 	return out
 }
 
-// Buried reports that a dead letter was written or that the write was abandoned.
-func (p *Partition) Buried(d DeadLetter) {
+// DeadLetterDone reports that a dead letter was written or that the write was abandoned.
+func (p *Partition) DeadLetterDone(d DeadLetter) {
 	p.change(d.Range, func(r *run) {
 		if r.state == Archiving && r.sent {
 			r.state, r.sent, r.write = Archived, false, p.ticket

@@ -85,7 +85,7 @@ func (c *Core) respond(w waiting) {
 	if w.request.Read != nil {
 		w.response = w.request.Read(c.view())
 	}
-	w.request.From.Answer(w.response, errors.None)
+	w.request.From.Respond(w.response, errors.None)
 }
 
 // appended records a snapshot of the state after an append.
@@ -126,7 +126,7 @@ func (c *Core) settle() {
 	if c.committed != nil {
 		seen = min(hw, c.committed.End())
 	}
-	for n = 0; n < len(c.waiting) && (c.waiting[n].end <= seen || planted.Is(planted.AnswerUncommitted)); n++ {
+	for n = 0; n < len(c.waiting) && (c.waiting[n].end <= seen || planted.Is(planted.RespondBeforeCommit)); n++ {
 		c.respond(c.waiting[n])
 	}
 	c.waiting = drop(c.waiting, n)
@@ -145,7 +145,7 @@ func (c *Core) expireWaiting() {
 	}
 	if n > 0 {
 		c.waiting = drop(c.waiting, n)
-		c.Tell(Note{What: GaveUp, Requests: n})
+		c.Notify(Note{Kind: CommitTimedOut, Requests: n})
 	}
 }
 

@@ -12,13 +12,13 @@ import (
 // would follow that leader and the record would never be committed. There is no timeout, because nothing can be known about the partition without its
 // in-sync replicas. It returns false until leadership is confirmed.
 func (c *Core) confirmLeadership() (bool, error) {
-	if !c.Unproven || planted.Is(planted.UnprovenCoordinator) {
+	if !c.Unconfirmed || planted.Is(planted.UnprovenCoordinator) {
 		return true, nil
 	}
 	if c.confirmEnd == 0 {
 		b, now := batch.NewBuilder(c.Compression), c.env.WallMs
 		b.SetProducer(-1, -1, 0, false)
-		b.Add(now, c.Nothing.Key, c.Nothing.Value)
+		b.Add(now, c.NoopRecord.Key, c.NoopRecord.Value)
 		first, err := c.Log.Append(b.AppendTo(nil, c.Log.End(), c.Epoch), AppendOptions{NowMs: now})
 		if err != nil {
 			return false, confirmError(err)
@@ -32,8 +32,8 @@ func (c *Core) confirmLeadership() (bool, error) {
 	if hw < c.confirmEnd {
 		return false, nil
 	}
-	c.Unproven = false
-	c.Tell(Note{What: Proven, Offset: c.confirmEnd - 1})
+	c.Unconfirmed = false
+	c.Notify(Note{Kind: LeadershipConfirmed, Offset: c.confirmEnd - 1})
 	return true, nil
 }
 

@@ -26,20 +26,20 @@ const (
 type Options struct {
 	// New returns the State of an empty log.
 	New func() State
-	// Nothing is a no-op record for both kvorum's and Apache Kafka's coordinators: a tombstone for a key that cannot exist. The core writes it to
+	// NoopRecord is a no-op record for both kvorum's and Apache Kafka's coordinators: a tombstone for a key that cannot exist. The core writes it to
 	// confirm its leadership.
-	Nothing Record
+	NoopRecord Record
 	// Log is the partition, which this broker leads in Epoch.
 	Log   Log
 	Epoch kafka.LeaderEpoch
-	// Unproven is true if the leadership has not been confirmed yet. See confirmLeadership.
-	Unproven bool
+	// Unconfirmed is true if the leadership has not been confirmed yet. See confirmLeadership.
+	Unconfirmed bool
 	// CommitTimeoutMs is how long a response waits for the high watermark.
 	CommitTimeoutMs int64
 	Compression     batch.Compression
-	// Tell receives notifications, and Do receives the State's tasks. Both are called during a turn.
-	Tell func(Note)
-	Do   func(task any)
+	// Notify receives notifications, and Do receives the State's tasks. Both are called during a turn.
+	Notify func(Note)
+	Do     func(task any)
 }
 
 // Core coordinates one partition in one leader epoch. It loads the State, passes events to it, appends the resulting records, and responds when they
@@ -134,7 +134,7 @@ func (c *Core) Lost(env Env, err error) {
 func (c *Core) lost(err error) {
 	switch c.phase {
 	case active:
-		c.Tell(Note{What: Deposed, Err: err})
+		c.Notify(Note{Kind: LeadershipLost, Err: err})
 		c.Resign()
 	case confirming:
 		c.failed(confirmError(err))
@@ -158,8 +158,8 @@ func (c *Core) Waiting() int { return len(c.waiting) }
 // Loading reports whether the core is reading the log, which it does in chunks.
 func (c *Core) Loading() bool { return c.phase == loading }
 
-// Refusal returns the error that a new request would receive, or None.
-func (c *Core) Refusal() errors.Code {
+// Rejection returns the error that a new request would receive, or None.
+func (c *Core) Rejection() errors.Code {
 	switch {
 	case c.phase == resigned:
 		return errors.NotCoordinator
@@ -188,7 +188,7 @@ func (c *Core) enter(p phase, code errors.Code) {
 
 // handle processes one request.
 func (c *Core) handle(r *Request) {
-	if code := c.Refusal(); code != errors.None {
+	if code := c.Rejection(); code != errors.None {
 		r.fail(code)
 		return
 	}

@@ -190,7 +190,7 @@ func (c *Core) flush() {
 			c.reply(d.request, nil, end)
 		}
 	}
-	c.Tell(Note{What: Appended, Requests: requests, Before: c.saved, After: c.state})
+	c.Notify(Note{Kind: Appended, Requests: requests, Before: c.saved, After: c.state})
 	c.pendingBatch.reset()
 }
 
@@ -199,7 +199,7 @@ func (c *Core) apply(e Effects, end kafka.Offset) {
 	for _, t := range e.Timers {
 		c.timers.set(t)
 	}
-	for _, a := range e.Answers {
+	for _, a := range e.Replies {
 		r := c.parked[a.Token]
 		if r == nil {
 			panic("statelog: response to a request that is not waiting")
@@ -289,7 +289,7 @@ func (c *Core) appendBuffer(at kafka.Offset, o AppendOptions) error {
 		return err
 	}
 	if first != at {
-		c.Tell(Note{What: Overtaken, Offset: first, Wanted: at})
+		c.Notify(Note{Kind: UnexpectedAppend, Offset: first, Wanted: at})
 		c.diverged = true
 	}
 	if cap(c.buffer) > maxCachedBuffer {

@@ -55,7 +55,7 @@ func (c *Core) advanceLoad() {
 }
 
 func (c *Core) failed(err error) {
-	c.Tell(Note{What: LoadFailed, Err: err, Damaged: isCorruption(err), Offset: c.load.from, Wanted: c.load.undecodable})
+	c.Notify(Note{Kind: LoadFailed, Err: err, Corrupt: isCorruption(err), Offset: c.load.from, Wanted: c.load.undecodable})
 	c.enter(backingOff, errors.CoordinatorLoadInProgress)
 	c.retryAtMs = c.env.NowMs + ReloadAfterMs
 }
@@ -86,10 +86,10 @@ func (c *Core) loadChunk() error {
 	c.state.Advance(l.end)
 	c.loaded(l.hw)
 	begun := c.state.Step(c.env, 0, Loaded{})
-	invariant.Check(len(begun.Records)+len(begun.Answers) == 0, "the Loaded event produced %d records and %d responses, want none",
-		len(begun.Records), len(begun.Answers))
+	invariant.Check(len(begun.Records)+len(begun.Replies) == 0, "the Loaded event produced %d records and %d responses, want none",
+		len(begun.Records), len(begun.Replies))
 	c.apply(begun, c.state.End())
-	c.Tell(Note{What: LoadedAll, Offset: l.end})
+	c.Notify(Note{Kind: LoadedAll, Offset: l.end})
 	c.phase, c.load = active, load{}
 	return nil
 }
@@ -117,7 +117,7 @@ func (c *Core) skipMissing(err error) bool {
 	if !known || !isCorruption(err) {
 		return false
 	}
-	c.Tell(Note{What: Passed, Offset: c.load.from, Wanted: next})
+	c.Notify(Note{Kind: RecordsSkipped, Offset: c.load.from, Wanted: next})
 	c.state.(Incomplete).Lose()
 	c.state.Advance(next)
 	c.load.from = next
@@ -140,7 +140,7 @@ func (c *Core) fold(data []byte) error {
 		if c.committed == nil && v.EndOffset() > l.hw {
 			c.committed = c.state.Clone()
 		}
-		if l.scratch, err = LoadBatch(repairing{c.state, c.Tell}, v, l.scratch); err != nil {
+		if l.scratch, err = LoadBatch(repairing{c.state, c.Notify}, v, l.scratch); err != nil {
 			l.undecodable = v.EndOffset()
 			return err
 		}
@@ -171,7 +171,7 @@ func (s repairing) Load(at kafka.Offset, producer kafka.ProducerID, key, value [
 			return err
 		}
 	}
-	s.notify(Note{What: Repaired, Offset: at, Err: defect})
+	s.notify(Note{Kind: Repaired, Offset: at, Err: defect})
 	return nil
 }
 

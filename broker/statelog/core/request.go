@@ -4,8 +4,8 @@ import "kvorum/protocol/errors"
 
 // Caller receives the response to a request.
 type Caller interface {
-	// Answer is called exactly once, during a turn of the core, with the State's response or an error code. It must not block.
-	Answer(response any, code errors.Code)
+	// Respond is called exactly once, during a turn of the core, with the State's response or an error code. It must not block.
+	Respond(response any, code errors.Code)
 }
 
 // Request is one operation submitted to a core.
@@ -23,4 +23,4 @@ type Request struct {
 	token Token
 }
 
-func (r *Request) fail(code errors.Code) { r.From.Answer(nil, code) }
+func (r *Request) fail(code errors.Code) { r.From.Respond(nil, code) }

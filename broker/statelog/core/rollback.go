@@ -12,7 +12,7 @@ func (c *Core) rollBack(err error, appended int) {
 	if !planted.Is(planted.KeepRolledBack) {
 		c.state = c.saved
 	}
-	c.Tell(Note{What: AppendFailed, Err: err, Requests: len(c.decisions)})
+	c.Notify(Note{Kind: AppendFailed, Err: err, Requests: len(c.decisions)})
 	if appended > 0 {
 		c.keepAppended(appended)
 	}
@@ -28,7 +28,7 @@ func (c *Core) rollBack(err error, appended int) {
 		default:
 			failed = c.failParked(failed, d.request.token, code)
 		}
-		for _, a := range d.effects.Answers {
+		for _, a := range d.effects.Replies {
 			failed = c.failParked(failed, a.Token, code)
 		}
 	}

@@ -89,7 +89,7 @@ type Record struct {
 
 // Effects is the output of a Step. First the records are appended, in order, as one batch. The timers are set once the append succeeds. The responses
 // and tasks are released once everything up to End is committed. If the append fails, the state is restored to what it was before the Step, the
-// effects are discarded, and the request fails, along with every request in Answers (see RolledBack).
+// effects are discarded, and the request fails, along with every request in Replies (see RolledBack).
 type Effects struct {
 	Records []Record
 	// Transaction is the open transaction that the records belong to, or nil.
@@ -97,8 +97,8 @@ type Effects struct {
 	// Splittable allows the records to be appended in more than one batch.
 	Splittable bool
 	Timers     []TimerChange
-	// Answers holds responses for the token of this Step or for earlier tokens. Each token gets exactly one response.
-	Answers []Answer
+	// Replies holds responses for the token of this Step or for earlier tokens. Each token gets exactly one response.
+	Replies []Reply
 	// Tasks are passed to Options.Do and describe work outside the log. A task can be lost if this broker fails, so it must be derivable from the
 	// records: on Loaded, the next State must issue the task again unless a record marks it as done.
 	Tasks []any
@@ -112,8 +112,8 @@ type Transaction struct {
 	Guard    kafka.Guard
 }
 
-// Answer is the response to a request.
-type Answer struct {
+// Reply is the response to a request.
+type Reply struct {
 	Token    Token
 	Response any
 }

@@ -18,7 +18,7 @@ type Driver struct {
 	// Tasks holds the tasks that the State has issued and the test has not removed.
 	Tasks []any
 	// Notes counts the core's notifications by kind.
-	Notes map[core.What]int
+	Notes map[core.NoteKind]int
 
 	t       Failer
 	options core.Options
@@ -39,8 +39,8 @@ type Call struct {
 	t Failer
 }
 
-// Answer implements core.Caller.
-func (c *Call) Answer(response any, code errors.Code) {
+// Respond implements core.Caller.
+func (c *Call) Respond(response any, code errors.Code) {
 	if c.Answered {
 		c.t.Fatalf("a request of type %T received two responses", c.Event)
 	}
@@ -49,16 +49,16 @@ func (c *Call) Answer(response any, code errors.Code) {
 
 // NewDriver loads the log into the State that newState creates. world is core.Env.World.
 func NewDriver(t Failer, log *Log, newState func() core.State, world any, compression batch.Compression) *Driver {
-	d := &Driver{Log: log, Notes: map[core.What]int{}, t: t, env: core.Env{NowMs: 1000, WallMs: 1000, World: world}, reloaded: newState()}
-	d.options = core.Options{New: newState, CommitTimeoutMs: 5000, Compression: compression, Tell: d.note}
+	d := &Driver{Log: log, Notes: map[core.NoteKind]int{}, t: t, env: core.Env{NowMs: 1000, WallMs: 1000, World: world}, reloaded: newState()}
+	d.options = core.Options{New: newState, CommitTimeoutMs: 5000, Compression: compression, Notify: d.note}
 	d.options.Do = func(task any) { d.Tasks = append(d.Tasks, task) }
 	d.FailOver()
 	return d
 }
 
 func (d *Driver) note(n core.Note) {
-	d.Notes[n.What]++
-	if n.What == core.LoadFailed {
+	d.Notes[n.Kind]++
+	if n.Kind == core.LoadFailed {
 		d.t.Fatalf("failed to load the log: %v", n.Err)
 	}
 }

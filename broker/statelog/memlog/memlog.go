@@ -65,8 +65,8 @@ func (m *Log) Hold(held bool) {
 	}
 }
 
-// Reach sets a frozen high watermark.
-func (m *Log) Reach(hw kafka.Offset) {
+// SetHighWatermark sets a frozen high watermark.
+func (m *Log) SetHighWatermark(hw kafka.Offset) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hw = hw
@@ -83,8 +83,8 @@ func (m *Log) FailAfter(n int, err error) {
 	m.appendErr, m.passes = err, n
 }
 
-// Damage corrupts the batch that contains an offset, on all replicas.
-func (m *Log) Damage(at kafka.Offset) {
+// Corrupt corrupts the batch that contains an offset, on all replicas.
+func (m *Log) Corrupt(at kafka.Offset) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.corrupt = at

@@ -26,12 +26,12 @@ import (
 // larger.
 const maxFile = 64 << 20
 
-// ErrDamaged is wrapped by every error about the content of a file.
-var ErrDamaged = errors.New("file is corrupt")
+// ErrCorrupt is wrapped by every error about the content of a file.
+var ErrCorrupt = errors.New("file is corrupt")
 
 // corruptf returns an error about one line of a file. Lines are numbered from 1.
 func corruptf(path string, line int, format string, args ...any) error {
-	return fmt.Errorf("%s, line %d: %w: %s", path, line, ErrDamaged, fmt.Sprintf(format, args...))
+	return fmt.Errorf("%s, line %d: %w: %s", path, line, ErrCorrupt, fmt.Sprintf(format, args...))
 }
 
 // read returns the content of a file. missing is true if the file does not exist.

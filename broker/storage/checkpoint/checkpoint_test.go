@@ -77,7 +77,7 @@ func TestCorruptFileErrorsNameTheLine(t *testing.T) {
 		"0\n1\na 0 99999999999999999999\n": "f, line 3:",
 		"0\n2\na 0 1\n\n":                  "f, line 4:",
 	} {
-		if _, err := ParseOffsets("f", []byte(content)); !errors.Is(err, ErrDamaged) || !strings.HasPrefix(err.Error(), want) {
+		if _, err := ParseOffsets("f", []byte(content)); !errors.Is(err, ErrCorrupt) || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", content, err, want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestCorruptFileErrorsNameTheLine(t *testing.T) {
 		"0\n2\n1 5\n2 5\n":     "f, line 4:",
 		"0\n1\n2147483648 0\n": "f, line 3:",
 	} {
-		if _, err := ParseEpochs("f", []byte(content)); !errors.Is(err, ErrDamaged) || !strings.HasPrefix(err.Error(), want) {
+		if _, err := ParseEpochs("f", []byte(content)); !errors.Is(err, ErrCorrupt) || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", content, err, want)
 		}
 	}
@@ -102,7 +102,7 @@ func TestCorruptFileErrorsNameTheLine(t *testing.T) {
 		"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAA": "f, line 2:",
 		"version: 0\ntopic_id: short":                  "f, line 2:",
 	} {
-		if _, err := ParseTopicID("f", []byte(content)); !errors.Is(err, ErrDamaged) || !strings.HasPrefix(err.Error(), want) {
+		if _, err := ParseTopicID("f", []byte(content)); !errors.Is(err, ErrCorrupt) || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", content, err, want)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 // end between the verification and the append, so the verification is tied to a guard. The guard is valid until the transaction starts or ends in the
 // log.
 
-// Beginning describes a transactional batch that may be the first of its transaction.
-type Beginning struct {
+// GuardRequest describes a transactional batch that may be the first of its transaction.
+type GuardRequest struct {
 	Producer kafka.ProducerID
 	Epoch    int16
 	Sequence int32
@@ -27,7 +27,7 @@ type Beginning struct {
 type guarded struct {
 	guard kafka.Guard
 	// first is the batch with the lowest sequence number seen so far. If a later batch were appended before it, it would be permanently out of order.
-	first   Beginning
+	first   GuardRequest
 	sinceMs int64
 }
 
@@ -41,7 +41,7 @@ const (
 
 // Guard returns the guard with which a transactional batch must be appended. It is either kafka.OpenTransaction or a guard that may be used once the
 // coordinator has verified the partition.
-func (s *State) Guard(b Beginning, nowMs int64) (kafka.Guard, error) {
+func (s *State) Guard(b GuardRequest, nowMs int64) (kafka.Guard, error) {
 	if e := s.producers[b.Producer]; e != nil {
 		if b.Epoch < e.Epoch {
 			return 0, staleEpoch(&update{Entry: *e}, b.Epoch)
@@ -77,8 +77,8 @@ func (e *Entry) inTransaction(epoch int16) bool {
 	return e.TransactionFirst != kafka.NoOffset && e.Epoch == epoch
 }
 
-// Show sets the guard of the current append. It must be called after Begin.
-func (s *State) Show(g kafka.Guard) { s.pending.guard = g }
+// SetGuard sets the guard of the current append. It must be called after Begin.
+func (s *State) SetGuard(g kafka.Guard) { s.pending.guard = g }
 
 // checkGuard rejects a batch that would open a transaction without a valid guard, and a batch that has overtaken the transaction's first batch.
 func (s *State) checkGuard(u *update, v batch.View) error {

@@ -11,7 +11,7 @@ import (
 // appendGuarded appends a batch with a guard.
 func appendGuarded(s *State, g kafka.Guard, v batch.View) errors.Code {
 	s.Begin(Client)
-	s.Show(g)
+	s.SetGuard(g)
 	if _, _, err := s.Add(v, 0); err != nil {
 		return errors.CodeOf(err)
 	}
@@ -19,7 +19,7 @@ func appendGuarded(s *State, g kafka.Guard, v batch.View) errors.Code {
 	return errors.None
 }
 
-func guard(t *testing.T, s *State, b Beginning) kafka.Guard {
+func guard(t *testing.T, s *State, b GuardRequest) kafka.Guard {
 	t.Helper()
 	g, err := s.Guard(b, 0)
 	if err != nil {
@@ -31,7 +31,7 @@ func guard(t *testing.T, s *State, b Beginning) kafka.Guard {
 // TestGuards checks that a guard is valid only for the first batch of the transaction for which it was issued.
 func TestGuards(t *testing.T) {
 	s := New(0, day)
-	first := Beginning{Producer: 7, Epoch: 3}
+	first := GuardRequest{Producer: 7, Epoch: 3}
 	g := guard(t, s, first)
 	batchAt := func(offset kafka.Offset, seq int32) batch.View {
 		return data{id: 7, epoch: 3, seq: seq, offset: offset, transactional: true}.view()
@@ -69,13 +69,13 @@ func TestGuards(t *testing.T) {
 // TestGuardsEndWithTheTransaction covers a batch that arrives after the coordinator has verified the partition and then ended the transaction.
 func TestGuardsEndWithTheTransaction(t *testing.T) {
 	s := New(0, day)
-	g := guard(t, s, Beginning{Producer: 7})
+	g := guard(t, s, GuardRequest{Producer: 7})
 	must(t, s, Coordinator, end{id: 7, offset: 0}.view())
 	late := data{id: 7, offset: 1, transactional: true}.view()
 	if code := appendGuarded(s, g, late); code != errors.InvalidTxnState {
 		t.Errorf("late batch: got %v, want INVALID_TXN_STATE", code)
 	}
-	if next := guard(t, s, Beginning{Producer: 7}); next == g {
+	if next := guard(t, s, GuardRequest{Producer: 7}); next == g {
 		t.Error("the next transaction got the same guard")
 	}
 	if code := appendGuarded(s, 0, late); code != errors.None {
@@ -87,14 +87,14 @@ func TestGuardsEndWithTheTransaction(t *testing.T) {
 func TestGuardsOutlivePreviousMarker(t *testing.T) {
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, transactional: true}.view())
-	g := guard(t, s, Beginning{Producer: 7, Epoch: 1, Version: 2})
+	g := guard(t, s, GuardRequest{Producer: 7, Epoch: 1, Version: 2})
 	must(t, s, Coordinator, end{id: 7, epoch: 1, offset: 1, commit: true}.view())
 	next := data{id: 7, epoch: 1, offset: 2, transactional: true}.view()
 	if code := appendGuarded(s, g, next); code != errors.None {
 		t.Errorf("the next transaction: %v", code)
 	}
 	must(t, s, Coordinator, end{id: 7, epoch: 2, offset: 3, commit: true}.view())
-	g = guard(t, s, Beginning{Producer: 7, Epoch: 2, Version: 2})
+	g = guard(t, s, GuardRequest{Producer: 7, Epoch: 2, Version: 2})
 	must(t, s, Coordinator, end{id: 7, epoch: 3, offset: 4}.view())
 	for _, late := range []kafka.Guard{g, kafka.OpenTransaction} { // INVALID_TXN_STATE would be fatal for Kafka Streams.
 		if code := appendGuarded(s, late, data{id: 7, epoch: 2, offset: 5, transactional: true}.view()); code != errors.InvalidProducerEpoch {
@@ -110,7 +110,7 @@ func TestGuardsAreRefreshedByRetries(t *testing.T) {
 	var g kafka.Guard
 	for nowMs := int64(0); nowMs <= 3*guardedMs; nowMs += guardedMs / 2 {
 		var err error
-		if g, err = s.Guard(Beginning{Producer: 7}, nowMs); err != nil {
+		if g, err = s.Guard(GuardRequest{Producer: 7}, nowMs); err != nil {
 			t.Fatal(err)
 		}
 		s.Expire(nowMs + 1)
@@ -125,7 +125,7 @@ func TestGuardsAreRefreshedByRetries(t *testing.T) {
 func TestGuardsOutliveLateBatches(t *testing.T) {
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, transactional: true}.view())
-	g := guard(t, s, Beginning{Producer: 7, Epoch: 1, Version: 2})
+	g := guard(t, s, GuardRequest{Producer: 7, Epoch: 1, Version: 2})
 	must(t, s, Client, data{id: 7, seq: 1, offset: 1, transactional: true}.view())
 	must(t, s, Coordinator, end{id: 7, epoch: 1, offset: 2}.view())
 	if code := appendGuarded(s, g, data{id: 7, epoch: 1, offset: 3, transactional: true}.view()); code != errors.None {
@@ -139,8 +139,8 @@ func TestGuardsAfterAnOldBatch(t *testing.T) {
 	must(t, s, Client, data{id: 7, transactional: true}.view())
 	must(t, s, Client, data{id: 7, seq: 1, offset: 1, transactional: true}.view())
 	must(t, s, Coordinator, end{id: 7, offset: 2, commit: true}.view())
-	guard(t, s, Beginning{Producer: 7})
-	g := guard(t, s, Beginning{Producer: 7, Sequence: 2})
+	guard(t, s, GuardRequest{Producer: 7})
+	g := guard(t, s, GuardRequest{Producer: 7, Sequence: 2})
 	if code := appendGuarded(s, g, data{id: 7, seq: 2, offset: 3, transactional: true}.view()); code != errors.None {
 		t.Errorf("the next transaction: %v", code)
 	}
@@ -148,15 +148,15 @@ func TestGuardsAfterAnOldBatch(t *testing.T) {
 
 func TestGuardedSequences(t *testing.T) {
 	for name, c := range map[string]struct {
-		requested []Beginning
+		requested []GuardRequest
 		seq       int32
 		code      errors.Code
 	}{
-		"first batch":                      {[]Beginning{{Sequence: 5}}, 5, errors.None},
-		"later batch overtakes the first":  {[]Beginning{{Sequence: 5}, {Sequence: 9}}, 9, errors.OutOfOrderSequenceNumber},
-		"lower sequence number seen later": {[]Beginning{{Sequence: 9}, {Sequence: 5}}, 9, errors.OutOfOrderSequenceNumber},
-		"version 2, starts at 0":           {[]Beginning{{Sequence: 0, Version: 2}}, 0, errors.None},
-		"version 2, does not start at 0":   {[]Beginning{{Sequence: 5, Version: 2}}, 5, errors.OutOfOrderSequenceNumber},
+		"first batch":                      {[]GuardRequest{{Sequence: 5}}, 5, errors.None},
+		"later batch overtakes the first":  {[]GuardRequest{{Sequence: 5}, {Sequence: 9}}, 9, errors.OutOfOrderSequenceNumber},
+		"lower sequence number seen later": {[]GuardRequest{{Sequence: 9}, {Sequence: 5}}, 9, errors.OutOfOrderSequenceNumber},
+		"version 2, starts at 0":           {[]GuardRequest{{Sequence: 0, Version: 2}}, 0, errors.None},
+		"version 2, does not start at 0":   {[]GuardRequest{{Sequence: 5, Version: 2}}, 5, errors.OutOfOrderSequenceNumber},
 	} {
 		s := New(0, day)
 		var g kafka.Guard
@@ -170,7 +170,7 @@ func TestGuardedSequences(t *testing.T) {
 	}
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, epoch: 3}.view())
-	if _, err := s.Guard(Beginning{Producer: 7, Epoch: 2}, 0); errors.CodeOf(err) != errors.InvalidProducerEpoch {
+	if _, err := s.Guard(GuardRequest{Producer: 7, Epoch: 2}, 0); errors.CodeOf(err) != errors.InvalidProducerEpoch {
 		t.Errorf("fenced producer: got %v, want INVALID_PRODUCER_EPOCH", err)
 	}
 }
@@ -179,12 +179,12 @@ func TestGuardedSequences(t *testing.T) {
 func TestGuardsExpire(t *testing.T) {
 	s := New(0, day)
 	for id := range kafka.ProducerID(maxGuarded) {
-		guard(t, s, Beginning{Producer: id})
+		guard(t, s, GuardRequest{Producer: id})
 	}
-	if _, err := s.Guard(Beginning{Producer: maxGuarded}, guardedMs-1); errors.CodeOf(err) != errors.NotEnoughReplicas {
+	if _, err := s.Guard(GuardRequest{Producer: maxGuarded}, guardedMs-1); errors.CodeOf(err) != errors.NotEnoughReplicas {
 		t.Errorf("guard above the limit: got %v, want NOT_ENOUGH_REPLICAS", err)
 	}
-	if _, err := s.Guard(Beginning{Producer: maxGuarded}, guardedMs); err != nil || len(s.guarded) != 1 {
+	if _, err := s.Guard(GuardRequest{Producer: maxGuarded}, guardedMs); err != nil || len(s.guarded) != 1 {
 		t.Errorf("after the other guards expired: got error %v and %d guards, want 1 guard", err, len(s.guarded))
 	}
 	if s.Expire(2 * guardedMs); len(s.guarded) != 0 {
@@ -195,10 +195,10 @@ func TestGuardsExpire(t *testing.T) {
 // TestGuardsAreInherited checks that a guard remains valid in the log that replaces the one that issued it.
 func TestGuardsAreInherited(t *testing.T) {
 	old, s := New(0, day), New(0, day)
-	first := Beginning{Producer: 7, Epoch: 3}
+	first := GuardRequest{Producer: 7, Epoch: 3}
 	g := guard(t, old, first)
 	s.Inherit(old)
-	if next := guard(t, s, Beginning{Producer: 8}); next == g {
+	if next := guard(t, s, GuardRequest{Producer: 8}); next == g {
 		t.Error("another producer has the same guard")
 	}
 	if code := appendGuarded(s, g, data{id: 7, epoch: 3, transactional: true}.view()); code != errors.None {

@@ -84,7 +84,7 @@ func (s *State) addMarker(v batch.View, transactionVersion int16) error {
 func (u *update) checkMarker(m marker, epoch, transactionVersion int16) error {
 	stale := epoch < u.Epoch && !planted.Is(planted.MarkerWithoutEpoch)
 	if transactionVersion >= 2 && epoch == u.Epoch && !planted.Is(planted.DelayedEndTxn) {
-		stale = (u.TransactionFirst != kafka.NoOffset || planted.Is(planted.RefuseRepeatedMarkers)) && epoch != maxEpoch
+		stale = (u.TransactionFirst != kafka.NoOffset || planted.Is(planted.RejectRepeatedMarkers)) && epoch != maxEpoch
 	}
 	if stale {
 		return staleEpoch(u, epoch)

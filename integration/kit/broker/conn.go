@@ -49,7 +49,7 @@ func (c *Conn) Call(req kmsg.Request, resp kmsg.Response, timeout time.Duration)
 		return fmt.Errorf("send %s: %w", kmsg.NameForKey(req.Key()), err)
 	}
 	var err error
-	if c.response, err = protocol.ReadAnswer(c.net, maxResponse, c.response, c.id, resp); err != nil {
+	if c.response, err = protocol.ReadResponseFrame(c.net, maxResponse, c.response, c.id, resp); err != nil {
 		return fmt.Errorf("read %s response: %w", kmsg.NameForKey(req.Key()), err)
 	}
 	return nil

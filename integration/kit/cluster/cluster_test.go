@@ -15,15 +15,15 @@ import (
 func TestKvorumQuorumFailsOver(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		ctx := context.Background()
-		began := time.Now()
+		start := time.Now()
 		q := cluster.StartKvorum(ctx, t, cluster.Options{Size: size, ReleaseVersion: "4.3-IV0"})
 		active := q.Active(ctx, t)
-		t.Logf("%d controllers: active after %v", size, time.Since(began).Round(time.Millisecond))
-		began = time.Now()
+		t.Logf("%d controllers: active after %v", size, time.Since(start).Round(time.Millisecond))
+		start = time.Now()
 		q.Controllers[active].Kill()
 		if size > 1 {
 			q.Active(ctx, t)
-			t.Logf("new active controller after %v", time.Since(began).Round(time.Millisecond))
+			t.Logf("new active controller after %v", time.Since(start).Round(time.Millisecond))
 		}
 		q.Controllers[active].Start(t)
 		q.Controllers[active].WaitReady(ctx, t)

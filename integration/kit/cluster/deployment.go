@@ -175,9 +175,9 @@ func (d *Deployment) Bootstrap() []string {
 	return addresses
 }
 
-// Context returns a context in which Node.WaitReady and peer.Ask authenticate as the admin user.
+// Context returns a context in which Node.WaitReady and peer.Request authenticate as the admin user.
 func (d *Deployment) Context(ctx context.Context) context.Context {
-	return peer.Entering(ctx, d.Security...)
+	return peer.WithClientOptions(ctx, d.Security...)
 }
 
 // Client returns a client of the admin user. It is closed when the test ends.

@@ -253,7 +253,7 @@ func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 	t.Helper()
 	peer.WaitReady(ctx, t, n.String(), n.proc, func(ctx context.Context) error {
 		if n.Client == "" {
-			_, err := peer.Leads(ctx, n.Address)
+			_, err := peer.IsLeader(ctx, n.Address)
 			return err
 		}
 		ids, err := peer.Brokers(ctx, n.Client)

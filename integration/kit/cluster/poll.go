@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Number returns the positive integer in the named environment variable, or fallback if the variable is not set.
-func Number(t *testing.T, name string, fallback int) int {
+// EnvInt returns the positive integer in the named environment variable, or fallback if the variable is not set.
+func EnvInt(t *testing.T, name string, fallback int) int {
 	t.Helper()
 	text := os.Getenv(name)
 	if text == "" {

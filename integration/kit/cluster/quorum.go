@@ -170,7 +170,7 @@ func (q *Quorum) Active(ctx context.Context, t testing.TB) int {
 			if !c.Running() {
 				continue
 			}
-			leads, err := peer.Leads(ctx, q.Addresses[i])
+			leads, err := peer.IsLeader(ctx, q.Addresses[i])
 			if leads {
 				return i
 			}

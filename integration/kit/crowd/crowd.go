@@ -26,13 +26,13 @@ type Group struct {
 	ID         string
 	Topics     []string // subscription of every member
 	Partitions int      // total across all topics
-	// Patient makes members reconnect if the coordinator is unreachable, and rejoin if the coordinator no longer knows them. Otherwise they return the
+	// Retry makes members reconnect if the coordinator is unreachable, and rejoin if the coordinator no longer knows them. Otherwise they return the
 	// error.
-	Patient bool
-	// Sharing is the number of members per connection, for nodes that cannot accept one connection per member. If it is 0, each member has its own
+	Retry bool
+	// MembersPerConn is the number of members per connection, for nodes that cannot accept one connection per member. If it is 0, each member has its own
 	// connection. Members that share a connection must not leave the group.
-	Sharing int
-	Members []*Member
+	MembersPerConn int
+	Members        []*Member
 
 	created int
 }
@@ -57,7 +57,7 @@ type lockedConn struct {
 // Add adds a member, which joins with its first heartbeat.
 func (g *Group) Add(ctx context.Context) error {
 	var conn *lockedConn
-	if g.Sharing > 0 && len(g.Members)%g.Sharing > 0 {
+	if g.MembersPerConn > 0 && len(g.Members)%g.MembersPerConn > 0 {
 		conn = g.Members[len(g.Members)-1].conn
 	} else {
 		own, err := broker.Dial(ctx, g.Address, "crowd")
@@ -76,7 +76,7 @@ func (g *Group) Join(ctx context.Context) error {
 	if err := g.Add(ctx); err != nil {
 		return err
 	}
-	return g.Members[len(g.Members)-1].Beat()
+	return g.Members[len(g.Members)-1].Heartbeat()
 }
 
 // Remove makes the last member leave the group.
@@ -86,7 +86,7 @@ func (g *Group) Remove(context.Context) error {
 	g.Members = g.Members[:last]
 	defer m.conn.Close()
 	m.Epoch = -1
-	return m.Beat()
+	return m.Heartbeat()
 }
 
 // Close closes the connections without leaving the group.
@@ -98,12 +98,12 @@ func (g *Group) Close() {
 
 // Change calls do to change the group, and returns how long it took for all members to reach the new epoch.
 func (g *Group) Change(ctx context.Context, do func(context.Context) error) (time.Duration, error) {
-	next, began := g.Members[0].Epoch+1, time.Now()
+	next, start := g.Members[0].Epoch+1, time.Now()
 	if err := do(ctx); err != nil {
 		return 0, err
 	}
 	err := g.Settle(ctx, next)
-	return time.Since(began), err
+	return time.Since(start), err
 }
 
 // Settle sends heartbeats for all unsettled members, without delay, until all members have the same epoch, which is at least the given epoch, and
@@ -118,7 +118,7 @@ func (g *Group) Settle(ctx context.Context, epoch int32) error {
 		for share := range slices.Chunk(pending, (len(pending)+Workers-1)/Workers) {
 			working.Go(func() error {
 				for _, m := range share {
-					if err := m.Beat(); err != nil && !(g.Patient && m.recoverFrom(ctx, err)) {
+					if err := m.Heartbeat(); err != nil && !(g.Retry && m.recoverFrom(ctx, err)) {
 						return err
 					}
 				}
@@ -177,8 +177,8 @@ func (g *Group) progress() string {
 // heartbeatTimeout limits the wait for one heartbeat response.
 const heartbeatTimeout = time.Minute
 
-// Beat sends a heartbeat and applies the response.
-func (m *Member) Beat() error {
+// Heartbeat sends a heartbeat and applies the response.
+func (m *Member) Heartbeat() error {
 	m.conn.Lock()
 	defer m.conn.Unlock()
 	req, resp := kmsg.NewPtrConsumerGroupHeartbeatRequest(), kmsg.NewPtrConsumerGroupHeartbeatResponse()

@@ -19,8 +19,8 @@ import (
 // insideEnv is the environment variable that marks the process running in its own mount namespace.
 const insideEnv = "KVORUM_TEST_INSIDE_NAMESPACE"
 
-// OwnMounts reruns the calling test in a new mount namespace. It returns true in the rerun and false in the original process.
-func OwnMounts(t *testing.T) bool {
+// InMountNamespace reruns the calling test in a new mount namespace. It returns true in the rerun and false in the original process.
+func InMountNamespace(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(insideEnv) != "" {
 		return true

@@ -15,7 +15,7 @@ type Outcome int
 
 // The possible outcomes. An operation that failed or never returned may still have taken effect, so its outcome is Maybe.
 const (
-	Unasked Outcome = iota
+	NotRequested Outcome = iota
 	Maybe
 	Acknowledged
 )
@@ -128,14 +128,14 @@ func (h *History) checkTopics(have map[string]kafka.TopicID) []string {
 		switch {
 		case exists && t.deleted == Acknowledged:
 			out = append(out, fmt.Sprintf("undeleted-topic: %s exists after its acknowledged deletion", name))
-		case !exists && t.created == Acknowledged && t.deleted == Unasked:
+		case !exists && t.created == Acknowledged && t.deleted == NotRequested:
 			out = append(out, fmt.Sprintf("lost-topic: %s does not exist after its acknowledged creation", name))
 		case exists && t.created == Acknowledged && id != t.id:
 			out = append(out, fmt.Sprintf("changed-topic: %s was created with ID %v but has ID %v", name, t.id, id))
 		}
 	}
 	for name := range have {
-		if _, asked := h.topics[name]; !asked {
+		if _, requested := h.topics[name]; !requested {
 			out = append(out, fmt.Sprintf("unasked-topic: %s exists but was never created", name))
 		}
 	}

@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// Answer is the way a share group member acknowledged a record.
-type Answer string
+// AckType is the way a share group member acknowledged a record.
+type AckType string
 
 // The acknowledgement types, named as in Kafka's clients. Renewals do not end a delivery and are not recorded.
 const (
-	Accept  Answer = "accept"
-	Release Answer = "release"
-	Reject  Answer = "reject"
-	// Silence means that the member left or let the acquisition lock expire.
-	Silence Answer = "silence"
+	Accept  AckType = "accept"
+	Release AckType = "release"
+	Reject  AckType = "reject"
+	// NoAck means that the member left or let the acquisition lock expire.
+	NoAck AckType = "silence"
 )
 
 // Delivery is one delivery of a record to a share group member, with its outcome.
@@ -25,7 +25,7 @@ type Delivery struct {
 	At     Position
 	Count  int // delivery count reported by the broker
 	Polled time.Time
-	Answer Answer
+	Ack    AckType
 	// Confirmed is when the member learned that the broker had accepted its acknowledgement. If it is zero, the member never received a confirmation,
 	// but the broker may still have accepted the acknowledgement.
 	Confirmed time.Time
@@ -57,18 +57,18 @@ func (h *Shares) Delivered(d Delivery) {
 }
 
 // Counts returns the number of deliveries by acknowledgement type and the number of confirmed deliveries by member.
-func (h *Shares) Counts() (answers map[Answer]int, confirmed map[string]int) {
+func (h *Shares) Counts() (responses map[AckType]int, confirmed map[string]int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	answers, confirmed = map[Answer]int{}, map[string]int{}
+	responses, confirmed = map[AckType]int{}, map[string]int{}
 	for _, deliveries := range h.all {
 		for _, d := range deliveries {
-			if answers[d.Answer]++; !d.Confirmed.IsZero() {
+			if responses[d.Ack]++; !d.Confirmed.IsZero() {
 				confirmed[d.Member]++
 			}
 		}
 	}
-	return answers, confirmed
+	return responses, confirmed
 }
 
 // Check returns the violations of a group that has finished all records up to the given end offsets. letters must hold all of the group's dead
@@ -106,14 +106,14 @@ func (h *Shares) checkOutcome(at Position, letter DeadLetter, deadLettered bool)
 	done := deadLettered
 	for _, d := range h.all[at] {
 		switch {
-		case d.Answer == Accept:
+		case d.Ack == Accept:
 			done = true
 			// The broker also confirms late acceptances of a record that is already finished.
 			if deadLettered && !d.Confirmed.IsZero() && d.Confirmed.Before(letter.Written) {
 				out = append(out, fmt.Sprintf("accepted-dead: %v was accepted by %s in delivery %d, but dead-lettered in delivery %d",
 					at, d.Member, d.Count, letter.Count))
 			}
-		case d.Answer == Reject && !d.Confirmed.IsZero() && !deadLettered && !h.accepted(at):
+		case d.Ack == Reject && !d.Confirmed.IsZero() && !deadLettered && !h.accepted(at):
 			out = append(out, fmt.Sprintf("lost-letter: %v was rejected by %s in delivery %d, but not dead-lettered",
 				at, d.Member, d.Count))
 			done = true
@@ -126,7 +126,7 @@ func (h *Shares) checkOutcome(at Position, letter DeadLetter, deadLettered bool)
 }
 
 func (h *Shares) accepted(at Position) bool {
-	return slices.ContainsFunc(h.all[at], func(d Delivery) bool { return d.Answer == Accept })
+	return slices.ContainsFunc(h.all[at], func(d Delivery) bool { return d.Ack == Accept })
 }
 
 // checkRedeliveries compares the deliveries of one record. A delivery that was in flight when another member finished the record arrives late, and
@@ -142,9 +142,9 @@ func (h *Shares) checkRedeliveries(deliveries []Delivery) (out []string) {
 			if a.Confirmed.IsZero() || b.Confirmed.IsZero() || b.Polled.Before(a.Confirmed) || overtaken {
 				continue
 			}
-			if a.Answer != Release {
+			if a.Ack != Release {
 				out = append(out, fmt.Sprintf("again: %v was finished (%s) by %s in delivery %d, but redelivered to %s in delivery %d",
-					a.At, a.Answer, a.Member, a.Count, b.Member, b.Count))
+					a.At, a.Ack, a.Member, a.Count, b.Member, b.Count))
 			} else if a.Count == b.Count {
 				out = append(out, fmt.Sprintf("miscount: %v was released by %s in delivery %d, but redelivered to %s with the same delivery count",
 					a.At, a.Member, a.Count, b.Member))

@@ -9,8 +9,8 @@ import (
 // TestCheckShares runs the checker on valid histories and on each kind of violation.
 func TestCheckShares(t *testing.T) {
 	at := func(ms int) time.Time { return time.UnixMilli(int64(1000 + ms)) }
-	delivery := func(offset int64, count int, answer Answer, polled, confirmed int) Delivery {
-		d := Delivery{Member: "m", At: Position{0, offset}, Count: count, Answer: answer, Polled: at(polled)}
+	delivery := func(offset int64, count int, response AckType, polled, confirmed int) Delivery {
+		d := Delivery{Member: "m", At: Position{0, offset}, Count: count, Ack: response, Polled: at(polled)}
 		if confirmed > 0 {
 			d.Confirmed = at(confirmed)
 		}
@@ -28,7 +28,7 @@ func TestCheckShares(t *testing.T) {
 		{"late arrival of an older delivery", "", []Delivery{delivery(1, 1, Accept, 90, 95)}, nil},
 		{"released record redelivered with the same count", "miscount", []Delivery{delivery(1, 2, Release, 25, 28)}, nil},
 		{"delivery count above the limit", "beyond-limit", []Delivery{delivery(4, 4, Accept, 25, 28)}, nil},
-		{"record is never finished", "lost", []Delivery{delivery(5, 1, Silence, 25, 0)}, nil},
+		{"record is never finished", "lost", []Delivery{delivery(5, 1, NoAck, 25, 0)}, nil},
 		{"rejected record is not dead-lettered", "lost-letter", []Delivery{delivery(5, 1, Reject, 25, 30)}, nil},
 		{"rejected record is dead-lettered", "", []Delivery{delivery(5, 1, Reject, 25, 30)}, []DeadLetter{{Position{0, 5}, 1, true, at(40)}}},
 		{"accepted record is dead-lettered", "accepted-dead", nil, []DeadLetter{{Position{0, 0}, 1, true, at(40)}}},

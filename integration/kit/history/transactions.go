@@ -59,7 +59,7 @@ func (h *Transactions) Writes(c Copy) {
 	h.sent[c] = true
 }
 
-// Committed records the commit outcome of a transaction. Record Maybe before sending the commit, and Unasked if the client learns that the
+// Committed records the commit outcome of a transaction. Record Maybe before sending the commit, and NotRequested if the client learns that the
 // transaction was aborted.
 func (h *Transactions) Committed(transaction string, o Outcome) {
 	h.mu.Lock()
@@ -87,7 +87,7 @@ func (h *Transactions) Read(name string, committed bool, at Position, c Copy) {
 	if !committed {
 		return
 	}
-	if r.got[at] = c; h.outcomes[c.Transaction] == Unasked {
+	if r.got[at] = c; h.outcomes[c.Transaction] == NotRequested {
 		h.addViolation("intermediate-read: %s read %v at %v, but its transaction is open or aborted", name, c, at)
 	}
 }
@@ -148,7 +148,7 @@ func (h *Transactions) checkAtomic(o Copied) (out []string) {
 	}
 	for name, n := range committedCount {
 		switch {
-		case h.outcomes[name] == Unasked:
+		case h.outcomes[name] == NotRequested:
 			out = append(out, fmt.Sprintf("aborted-write: %d records of %s are committed, but the transaction is open or aborted", n, name))
 		case n < all[name]:
 			out = append(out, fmt.Sprintf("partial-transaction: %d of the %d records of %s are committed", n, all[name], name))

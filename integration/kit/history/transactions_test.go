@@ -38,7 +38,7 @@ func TestCheckTransactions(t *testing.T) {
 		}},
 		{"lost-transaction: t2", func(_ *Transactions, o *Copied) { clear(o.Committed); clear(o.Offsets) }},
 		{"partial-transaction: 3 of the 4", func(_ *Transactions, o *Copied) { delete(o.Committed, Position{1, 3}) }},
-		{"aborted-write: 4 records of t2", func(h *Transactions, _ *Copied) { h.Committed("t2", Unasked) }},
+		{"aborted-write: 4 records of t2", func(h *Transactions, _ *Copied) { h.Committed("t2", NotRequested) }},
 		{"unsent: t2 0 7 0", func(_ *Transactions, o *Copied) { o.Committed[Position{1, 9}] = Copy{"t2", Position{0, 7}, 0} }},
 		{"duplicate: t2 0 1 1", func(_ *Transactions, o *Copied) { o.Committed[Position{1, 9}] = committed[3] }},
 		{"copied-twice: the record at {0 0} was copied by t1 and t2", func(h *Transactions, o *Copied) {
@@ -74,7 +74,7 @@ func TestCheckTransactions(t *testing.T) {
 			h.Writes(sent)
 		}
 		h.Committed("t1", Maybe)
-		h.Committed("t1", Unasked)
+		h.Committed("t1", NotRequested)
 		h.Read("all", false, Position{0, 0}, aborted[0])
 		h.Read("all", false, Position{0, 2}, committed[0])
 		h.Committed("t2", Maybe)

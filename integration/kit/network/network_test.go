@@ -10,7 +10,7 @@ import (
 )
 
 // probe connects from the test to a closed port on a host. The connection is refused if packets flow in both directions, and times out otherwise.
-func probe(t *testing.T, n *Network, host int) (refused bool) {
+func probe(t *testing.T, n *Network, host int) (rejected bool) {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", n.Address(host)+":9", 500*time.Millisecond)
 	timeout := net.Error(nil)

@@ -52,15 +52,15 @@ var sources embed.FS
 // Maven.
 func Require(t testing.TB, v Version) *Kit {
 	t.Helper()
-	Wanted(t)
+	SkipUnlessEnabled(t)
 	k, err := open(t, v)
 	Available(t, "Apache Kafka "+string(v), err)
 	return k
 }
 
-// Wanted skips a test that runs programs other than this commit's kvorum, unless KVORUM_PEERS enables them. This keeps `go test ./...` to minutes and
-// avoids downloads. With "on", a test is skipped if its peer is unavailable. With "required", it fails.
-func Wanted(t testing.TB) {
+// SkipUnlessEnabled skips a test that runs programs other than this commit's kvorum, unless KVORUM_PEERS enables them. This keeps `go test ./...` to
+// minutes and avoids downloads. With "on", a test is skipped if its peer is unavailable. With "required", it fails.
+func SkipUnlessEnabled(t testing.TB) {
 	t.Helper()
 	switch mode := os.Getenv("KVORUM_PEERS"); mode {
 	case "on", "required":

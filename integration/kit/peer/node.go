@@ -191,7 +191,7 @@ func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 	t.Helper()
 	WaitReady(ctx, t, n.String(), n.proc, func(ctx context.Context) error {
 		if n.Listener == "" {
-			_, err := Leads(ctx, n.Controller)
+			_, err := IsLeader(ctx, n.Controller)
 			return err
 		}
 		ids, err := Brokers(ctx, n.Listener)

@@ -18,20 +18,20 @@ const requestTimeout = 5 * time.Second
 
 type optionsKey struct{}
 
-// Entering returns a context that makes Ask connect with additional options, such as TLS and SASL for a secured cluster.
-func Entering(ctx context.Context, options ...kgo.Opt) context.Context {
+// WithClientOptions returns a context that makes Request connect with additional options, such as TLS and SASL for a secured cluster.
+func WithClientOptions(ctx context.Context, options ...kgo.Opt) context.Context {
 	return context.WithValue(ctx, optionsKey{}, options)
 }
 
-// Entry returns the options passed to Entering, or nil for an unsecured cluster.
-func Entry(ctx context.Context) []kgo.Opt {
+// ClientOptions returns the options passed to WithClientOptions, or nil for an unsecured cluster.
+func ClientOptions(ctx context.Context) []kgo.Opt {
 	options, _ := ctx.Value(optionsKey{}).([]kgo.Opt)
 	return options
 }
 
-// Ask connects to one kvorum or Apache Kafka server and calls request once.
-func Ask(ctx context.Context, address string, request func(context.Context, *kgo.Broker) error) error {
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(address)}, Entry(ctx)...)...)
+// Request connects to one kvorum or Apache Kafka server and calls request once.
+func Request(ctx context.Context, address string, request func(context.Context, *kgo.Broker) error) error {
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(address)}, ClientOptions(ctx)...)...)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func Ask(ctx context.Context, address string, request func(context.Context, *kgo
 
 // Brokers returns the broker IDs in a broker's metadata, which are the brokers that it knows to be unfenced.
 func Brokers(ctx context.Context, address string) (ids []int32, err error) {
-	err = Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+	err = Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrMetadataRequest()
 		req.Topics = []kmsg.MetadataRequestTopic{} // no topics
 		resp, err := req.RequestWith(ctx, b)
@@ -61,7 +61,7 @@ func Brokers(ctx context.Context, address string) (ids []int32, err error) {
 // DescribeQuorum sends a DescribeQuorum request to a kvorum or Apache Kafka server. It returns the top-level error and the partition error of the
 // response, each nil on success.
 func DescribeQuorum(ctx context.Context, address string) (top, partition, err error) {
-	err = Ask(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
+	err = Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
 		req := kmsg.NewPtrDescribeQuorumRequest()
 		topic := kmsg.NewDescribeQuorumRequestTopic()
 		topic.Topic = kafka.MetadataTopic
@@ -83,9 +83,9 @@ func DescribeQuorum(ctx context.Context, address string) (top, partition, err er
 	return top, partition, err
 }
 
-// Leads reports whether a kvorum or Apache Kafka controller is the active controller. A standby controller responds with a not-leader error, for
-// which Leads returns false and no error.
-func Leads(ctx context.Context, address string) (leads bool, err error) {
+// IsLeader reports whether a kvorum or Apache Kafka controller is the active controller. A standby controller responds with a not-leader error, for
+// which IsLeader returns false and no error.
+func IsLeader(ctx context.Context, address string) (leads bool, err error) {
 	top, partition, err := DescribeQuorum(ctx, address)
 	switch respErr := cmp.Or(top, partition); {
 	case err != nil:

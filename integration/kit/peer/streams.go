@@ -9,7 +9,7 @@ import (
 // when its standard input is closed. RocksDB is not on the classpath, so it must use in-memory stores.
 func StartStreams(t testing.TB, v Version, program string, args ...string) *Running {
 	t.Helper()
-	Wanted(t)
+	SkipUnlessEnabled(t)
 	jars, err := streamsJars(v)
 	Available(t, "Kafka Streams "+string(v), err)
 	return Follow(t, func(string) {}, "java", append([]string{"-Xmx256m", "-cp", filepath.Join(jars, "*"), program}, args...)...)

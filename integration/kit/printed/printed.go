@@ -44,8 +44,8 @@ var unordered = []struct {
 // valid matches a list of words from a Java Set, whose order differs between processes.
 var valid = regexp.MustCompile(`Valid (?:states|types) are: [A-Za-z, ]+[A-Za-z]`)
 
-// Normalise replaces the parts of a tool's output that differ between runs.
-func Normalise(text string) string {
+// Normalize replaces the parts of a tool's output that differ between runs.
+func Normalize(text string) string {
 	for _, u := range unordered {
 		text = u.list.ReplaceAllStringFunc(text, func(list string) string {
 			open := strings.IndexAny(list, "0123456789{")

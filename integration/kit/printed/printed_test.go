@@ -21,7 +21,7 @@ func TestNormalise(t *testing.T) {
 		{`"[[bootstrap-server], [config]]" and [alter]`, `"[[config], [bootstrap-server]]" and [alter]`},
 		{"trailing \t\nblanks  ", "trailing\nblanks"},
 	} {
-		if got := Normalise(c.in); got != c.want {
+		if got := Normalize(c.in); got != c.want {
 			t.Errorf("Normalise(%q) = %q, want %q", c.in, got, c.want)
 		}
 	}

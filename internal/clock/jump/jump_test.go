@@ -23,18 +23,18 @@ func TestFollow(t *testing.T) {
 	if err := Follow(path); err != nil {
 		t.Fatal(err)
 	}
-	began := time.Now()
-	steady := clock.SteadyFrom(began)
+	start := time.Now()
+	steady := clock.SteadyFrom(start)
 	for _, by := range []time.Duration{time.Hour, -time.Hour, 1000 * time.Hour, 0} {
 		if err := Set(path, by); err != nil {
 			t.Fatal(err)
 		}
 		now := time.Now()
-		passed, wall := now.Sub(began), now.Round(0).Sub(began.Round(0))
+		passed, wall := now.Sub(start), now.Round(0).Sub(start.Round(0))
 		if off := wall - by; passed < 0 || passed > time.Minute || off < 0 || off > time.Minute {
 			t.Errorf("offset %v: the wall clock moved by %v and the monotonic clock by %v", by, wall, passed)
 		}
-		if ms := steady.Ms(now) - began.UnixMilli(); ms != passed.Milliseconds() {
+		if ms := steady.Ms(now) - start.UnixMilli(); ms != passed.Milliseconds() {
 			t.Errorf("offset %v: got %d ms elapsed, want %v", by, ms, passed)
 		}
 	}

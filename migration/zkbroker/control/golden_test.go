@@ -45,7 +45,7 @@ func loadRequests(t *testing.T) []recorded {
 }
 
 // The recorded cluster had three brokers. The recorded requests were sent to broker 2.
-var head = Head{Controller: 3001, ControllerEpoch: 4, Listener: "PLAINTEXT"}
+var head = Header{Controller: 3001, ControllerEpoch: 4, Listener: "PLAINTEXT"}
 
 // builder builds images.
 type builder struct {

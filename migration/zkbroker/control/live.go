@@ -79,7 +79,7 @@ func (l live) brokers() []kmsg.UpdateMetadataRequestLiveBroker {
 }
 
 // leaders returns the live leaders for a LeaderAndIsr request, from which followers fetch.
-func (l live) leaders(h Head, leads map[kafka.BrokerID]bool) []kmsg.LeaderAndISRRequestLiveLeader {
+func (l live) leaders(h Header, leads map[kafka.BrokerID]bool) []kmsg.LeaderAndISRRequestLiveLeader {
 	var out []kmsg.LeaderAndISRRequestLiveLeader
 	for _, b := range l {
 		e, ok := b.Endpoint(h.Listener)

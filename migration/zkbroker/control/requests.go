@@ -29,8 +29,8 @@ const (
 	epochDuringDelete  = -2
 )
 
-// Head holds the controller information used in every control request.
-type Head struct {
+// Header holds the controller information used in every control request.
+type Header struct {
 	Controller kafka.NodeID
 	// ControllerEpoch is the /controller_epoch of this controller's claim. Brokers reject requests with a lower epoch than they have already seen. It
 	// differs from the KRaft epoch, which is sent with each partition.
@@ -43,7 +43,7 @@ type Head struct {
 // just registered or this controller has just claimed ZooKeeper. The first request has the brokers and all partitions, so that the broker can locate
 // the leaders. The second has the broker's own replicas. As in Apache Kafka, a broker without replicas gets no LeaderAndIsr request, because an empty
 // full request would mark all of its logs as stray.
-func Full(h Head, im *image.Image, to *image.Broker) []kmsg.Request {
+func Full(h Header, im *image.Image, to *image.Broker) []kmsg.Request {
 	b := batch{head: h, to: to, epoch: im.At().Epoch, live: liveIn(im)}
 	for t := range im.Topics() {
 		for id, p := range t.Partitions() {
@@ -55,7 +55,7 @@ func Full(h Head, im *image.Image, to *image.Broker) []kmsg.Request {
 
 // Changed returns the requests that update a broker from image c.Old to c.New, or none if no change affects the broker. Deletions come first because
 // a topic may have been recreated with the same name.
-func Changed(h Head, c *image.Changes, to *image.Broker) []kmsg.Request {
+func Changed(h Header, c *image.Changes, to *image.Broker) []kmsg.Request {
 	b := batch{head: h, to: to, epoch: c.New.At().Epoch, live: liveIn(c.New)}
 	out := b.deletions(c)
 	for t := range c.Topics() {
@@ -83,7 +83,7 @@ func Changed(h Head, c *image.Changes, to *image.Broker) []kmsg.Request {
 
 // batch collects the contents of the requests for one broker.
 type batch struct {
-	head  Head
+	head  Header
 	to    *image.Broker
 	epoch kafka.LeaderEpoch // KRaft epoch, sent with each partition
 	live  live
@@ -227,7 +227,7 @@ func (b *batch) appendStopReplica(out []kmsg.Request) []kmsg.Request {
 
 // Question returns a probe request that has no effect, because its controller epoch is lower than any real one. A broker responds with a stale epoch
 // error, or with an authorization error if it does not authorize the sender.
-func Question(h Head) kmsg.Request {
+func Probe(h Header) kmsg.Request {
 	r := &StopReplica{kmsg.NewStopReplicaRequest()}
 	r.Version, r.ControllerID, r.IsKRaftController = stopReplicaVersion, int32(h.Controller), true
 	r.ControllerEpoch, r.BrokerEpoch = -1, -1

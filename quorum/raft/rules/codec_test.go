@@ -34,15 +34,15 @@ func TestCommandRoundTrip(t *testing.T) {
 
 // TestTooLarge checks that replicas can decode every command that may be proposed.
 func TestTooLarge(t *testing.T) {
-	most, more := make([]byte, MaxBatches), make([]byte, MaxBatches+1)
+	maximum, more := make([]byte, MaxBatches), make([]byte, MaxBatches+1)
 	for _, c := range []struct {
 		Command
 		tooLarge bool
 	}{
-		{Command{Kind: Append, Batches: most}, false},
+		{Command{Kind: Append, Batches: maximum}, false},
 		{Command{Kind: Append, Batches: more}, true},
-		{Command{Kind: Claim, Batches: most, BatchIfEmpty: most}, false},
-		{Command{Kind: Claim, Batches: most, BatchIfEmpty: more}, true},
+		{Command{Kind: Claim, Batches: maximum, BatchIfEmpty: maximum}, false},
+		{Command{Kind: Claim, Batches: maximum, BatchIfEmpty: more}, true},
 	} {
 		if got := c.TooLarge(); got != c.tooLarge {
 			t.Errorf("kind %d with %d and %d bytes: got TooLarge = %v", c.Kind, len(c.Batches), len(c.BatchIfEmpty), got)

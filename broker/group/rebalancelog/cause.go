@@ -1,6 +1,6 @@
-// Package past keeps a group's rebalance history: when its assignment changed, and why. The group coordinator holds the history in memory only, so a
+// Package rebalancelog keeps a group's rebalance history: when its assignment changed, and why. The group coordinator holds the history in memory only, so a
 // new coordinator starts with an empty history.
-package past
+package rebalancelog
 
 import (
 	"cmp"
@@ -12,18 +12,18 @@ type Why string
 
 // The kinds of causes. These values appear in command output.
 const (
-	Joined      Why = "member_joined"
-	Left        Why = "member_left"
-	TimedOut    Why = "session_timeout"   // the member stopped sending heartbeats
-	TooSlow     Why = "rebalance_timeout" // the member was alive but did not complete its part of a rebalance in time
-	Changed     Why = "member_changed"    // the member changed its subscription or its assignors
-	Asked       Why = "member_asked"      // the group leader requested a new assignment
-	Topics      Why = "topics_changed"
-	Assignor    Why = "assignor_changed"
-	Setting     Why = "config_changed"
-	Protocol    Why = "protocol_changed" // the group was converted between the classic and consumer protocols
-	Coordinator Why = "coordinator_changed"
-	WriteFailed Why = "write_failed" // the coordinator could not store the assignment
+	Joined           Why = "member_joined"
+	Left             Why = "member_left"
+	TimedOut         Why = "session_timeout"   // the member stopped sending heartbeats
+	RebalanceTimeout Why = "rebalance_timeout" // the member was alive but did not complete its part of a rebalance in time
+	Changed          Why = "member_changed"    // the member changed its subscription or its assignors
+	LeaderRequested  Why = "member_asked"      // the group leader requested a new assignment
+	Topics           Why = "topics_changed"
+	Assignor         Why = "assignor_changed"
+	Setting          Why = "config_changed"
+	Protocol         Why = "protocol_changed" // the group was converted between the classic and consumer protocols
+	Coordinator      Why = "coordinator_changed"
+	WriteFailed      Why = "write_failed" // the coordinator could not store the assignment
 )
 
 // Cause is one cause of a rebalance.
@@ -56,9 +56,9 @@ func (c Cause) bounded() Cause {
 	return c
 }
 
-// Who returns a human-readable name for the member: its instance ID, or else its client ID and address. Unlike the member ID, these survive a
+// MemberName returns a human-readable name for the member: its instance ID, or else its client ID and address. Unlike the member ID, these survive a
 // restart.
-func (c *Cause) Who() string {
+func (c *Cause) MemberName() string {
 	host := strings.TrimPrefix(c.Host, "/")
 	switch {
 	case c.Instance != "":
@@ -70,20 +70,20 @@ func (c *Cause) Who() string {
 }
 
 var descriptions = map[Why]string{
-	Joined: "joined", Left: "left", TimedOut: "timed out", TooSlow: "was removed",
-	Changed: "changed its subscription", Asked: "requested a rebalance", Topics: "topics changed", Assignor: "assignor changed",
+	Joined: "joined", Left: "left", TimedOut: "timed out", RebalanceTimeout: "was removed",
+	Changed: "changed its subscription", LeaderRequested: "requested a rebalance", Topics: "topics changed", Assignor: "assignor changed",
 	Setting: "group configs changed", Protocol: "group protocol changed", Coordinator: "coordinator changed",
 	WriteFailed: "the coordinator could not store the assignment",
 }
 
-// Did describes what the member did or what happened.
-func (c *Cause) Did() string { return cmp.Or(descriptions[c.Why], string(c.Why)) } // a newer broker may report an unknown kind
+// Description describes what the member did or what happened.
+func (c *Cause) Description() string { return cmp.Or(descriptions[c.Why], string(c.Why)) } // a newer broker may report an unknown kind
 
 // String describes the cause in one sentence.
 func (c Cause) String() string {
-	s := c.Did()
+	s := c.Description()
 	if c.Member != "" {
-		s = c.Who() + " " + s
+		s = c.MemberName() + " " + s
 	}
 	if c.Detail != "" {
 		s += ": " + c.Detail

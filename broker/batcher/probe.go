@@ -1,4 +1,4 @@
-package courier
+package batcher
 
 import (
 	"context"
@@ -12,18 +12,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Everywhere checks whether all brokers support a feature that brokers of an older release lack. During a rolling upgrade, a client that starts using
+// FeatureProbe checks whether all brokers support a feature that brokers of an older release lack. During a rolling upgrade, a client that starts using
 // the feature too early could reach a broker that rejects it with a fatal error. It is safe for concurrent use.
-type Everywhere struct {
+type FeatureProbe struct {
 	Self kafka.BrokerID
 	Dial Dial
-	// What names the feature in log messages.
-	What string
-	// Question is an empty request that only a broker with the feature responds to.
-	Question kmsg.Request
-	// Alone reports whether this broker cannot reach any controller. If it is nil, controllers are assumed to be reachable.
-	Alone  func() bool
-	Logger *slog.Logger
+	// Feature names the feature in log messages.
+	Feature string
+	// Request is an empty request that only a broker with the feature responds to.
+	Request kmsg.Request
+	// NoController reports whether this broker cannot reach any controller. If it is nil, controllers are assumed to be reachable.
+	NoController func() bool
+	Logger       *slog.Logger
 
 	mu sync.Mutex // held during a probe, so that other callers wait for the same result
 	// epochs holds the broker epochs of the brokers that passed the probe. A broker that has restarted may run a different release.
@@ -34,8 +34,8 @@ type Everywhere struct {
 	unreachable map[kafka.BrokerID]time.Time
 }
 
-// AskedWithin is the timeout for probing one broker and the backoff before the next probe. Callers that are waiting for the result retry.
-const AskedWithin = 500 * time.Millisecond
+// ProbeTimeout is the timeout for probing one broker and the backoff before the next probe. Callers that are waiting for the result retry.
+const ProbeTimeout = 500 * time.Millisecond
 
 // unreachableBackoff is how long an unreachable broker is skipped.
 const unreachableBackoff = 5 * time.Second
@@ -43,9 +43,9 @@ const unreachableBackoff = 5 * time.Second
 // errUnreachable indicates that the probe could not connect to a broker.
 var errUnreachable = errors.New("broker is unreachable")
 
-// Served reports whether all of the given brokers, listed with their epochs, support the feature. An unreachable broker leads no partition that
+// Supported reports whether all of the given brokers, listed with their epochs, support the feature. An unreachable broker leads no partition that
 // clients could use, and the controller soon fences it. If no controller responds, such a broker is ignored.
-func (e *Everywhere) Served(ctx context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
+func (e *FeatureProbe) Supported(ctx context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.epochs == nil {
@@ -60,13 +60,13 @@ func (e *Everywhere) Served(ctx context.Context, brokers map[kafka.BrokerID]kafk
 			return false
 		}
 		err := e.probe(ctx, id)
-		if errors.Is(err, errUnreachable) && e.Alone != nil && e.Alone() {
+		if errors.Is(err, errUnreachable) && e.NoController != nil && e.NoController() {
 			e.unreachable[id] = time.Now().Add(unreachableBackoff)
 			continue
 		}
 		if err != nil {
-			e.retryAt = time.Now().Add(AskedWithin)
-			e.Logger.Info("feature is unavailable until all brokers support it", "feature", e.What, "broker", id, "error", err)
+			e.retryAt = time.Now().Add(ProbeTimeout)
+			e.Logger.Info("feature is unavailable until all brokers support it", "feature", e.Feature, "broker", id, "error", err)
 			return false
 		}
 		e.epochs[id] = epoch
@@ -74,14 +74,14 @@ func (e *Everywhere) Served(ctx context.Context, brokers map[kafka.BrokerID]kafk
 	return true
 }
 
-func (e *Everywhere) probe(ctx context.Context, id kafka.BrokerID) error {
-	ctx, cancel := context.WithTimeout(ctx, AskedWithin)
+func (e *FeatureProbe) probe(ctx context.Context, id kafka.BrokerID) error {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
 	conn, err := e.Dial(ctx, id)
 	if err != nil {
 		return errors.Join(errUnreachable, err)
 	}
 	defer conn.Close()
-	_, err = conn.Do(ctx, e.Question)
+	_, err = conn.Do(ctx, e.Request)
 	return err
 }

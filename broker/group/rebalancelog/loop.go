@@ -1,4 +1,4 @@
-package past
+package rebalancelog
 
 import (
 	"maps"
@@ -14,8 +14,8 @@ const (
 	loopMinCaused     = 3
 )
 
-// Circle describes a rebalance loop: a group that rebalances repeatedly, mostly because of one member.
-type Circle struct {
+// RebalanceLoop describes a rebalance loop: a group that rebalances repeatedly, mostly because of one member.
+type RebalanceLoop struct {
 	Group string `json:"group"`
 	// Rebalances is the number of rebalances since SinceMs. Blamed is the number that the member caused.
 	Rebalances int   `json:"rebalances"`
@@ -27,11 +27,11 @@ type Circle struct {
 	Returns bool `json:"returns,omitempty"`
 }
 
-// Circle reports whether the group is in a rebalance loop.
-func (p *Past) Circle(nowMs int64) (Circle, bool) {
+// DetectLoop reports whether the group is in a rebalance loop.
+func (p *History) DetectLoop(nowMs int64) (RebalanceLoop, bool) {
 	first := slices.IndexFunc(p.Rebalances, func(r Rebalance) bool { return r.AtMs >= nowMs-loopWindowMs })
 	if first < 0 || len(p.Rebalances)-first < loopMinRebalances {
-		return Circle{}, false
+		return RebalanceLoop{}, false
 	}
 	recent, suspects := p.Rebalances[first:], map[string]*suspect{}
 	for i := range recent {
@@ -39,10 +39,10 @@ func (p *Past) Circle(nowMs int64) (Circle, bool) {
 			if c.Member == "" {
 				continue
 			}
-			if suspects[c.Who()] == nil {
-				suspects[c.Who()] = &suspect{in: map[int]bool{}, by: map[Why]int{}, last: map[Why]Cause{}, gone: map[string]bool{}}
+			if suspects[c.MemberName()] == nil {
+				suspects[c.MemberName()] = &suspect{in: map[int]bool{}, by: map[Why]int{}, last: map[Why]Cause{}, gone: map[string]bool{}}
 			}
-			suspects[c.Who()].note(i, c)
+			suspects[c.MemberName()].note(i, c)
 		}
 	}
 	worst := &suspect{}
@@ -52,9 +52,9 @@ func (p *Past) Circle(nowMs int64) (Circle, bool) {
 		}
 	}
 	if len(worst.in) < loopMinCaused || len(worst.in)*2 < len(recent) {
-		return Circle{}, false
+		return RebalanceLoop{}, false
 	}
-	return Circle{
+	return RebalanceLoop{
 		Rebalances: len(recent), Blamed: len(worst.in), SinceMs: recent[0].AtMs, Cause: worst.cause(), Returns: worst.returns,
 	}, true
 }
@@ -83,7 +83,7 @@ func (s *suspect) note(rebalance int, c Cause) {
 // than the rejoin.
 func (s *suspect) cause() Cause {
 	best := Joined
-	for _, why := range []Why{TooSlow, TimedOut, Left, Changed, Asked} {
+	for _, why := range []Why{RebalanceTimeout, TimedOut, Left, Changed, LeaderRequested} {
 		if s.by[why] > 0 && (best == Joined || s.by[why] > s.by[best]) {
 			best = why
 		}

@@ -1,11 +1,11 @@
-// Package courier is a request batcher for small inter-broker requests. Items that are queued for the same broker are sent in one request. The
+// Package batcher is a request batcher for small inter-broker requests. Items that are queued for the same broker are sent in one request. The
 // transaction coordinator, its callers and the share group code use it.
 //
-//	Send(to, item) ─▶ the broker's queue ─▶ Options.Carry, one batch at a time ─▶ the item's result
+//	Send(to, item) ─▶ the broker's queue ─▶ Options.SendBatch, one batch at a time ─▶ the item's result
 //
 // The batcher retries only one kind of failure: a request that fails on a reused idle connection is sent again on a new connection. Items must
 // therefore be idempotent.
-package courier
+package batcher
 
 import (
 	"context"
@@ -30,12 +30,12 @@ type Dial func(ctx context.Context, to kafka.BrokerID) (Link, error)
 // Options configures how items are batched and sent.
 type Options[T any] struct {
 	Dial Dial
-	// Carry sends one request for a non-empty batch of items and records each item's result in the item. A returned error applies to every item.
-	Carry func(ctx context.Context, conn Link, items []T) error
+	// SendBatch sends one request for a non-empty batch of items and records each item's result in the item. A returned error applies to every item.
+	SendBatch func(ctx context.Context, conn Link, items []T) error
 	// Key returns the key of an item. Items with the same key are never sent in the same request.
 	Key func(T) any
-	// AtOnce is the maximum number of in-flight requests per broker. Slow requests do not count toward the limit.
-	AtOnce int
+	// MaxInFlight is the maximum number of in-flight requests per broker. Slow requests do not count toward the limit.
+	MaxInFlight int
 	// Timeout limits one request, including the time to connect.
 	Timeout time.Duration
 }
@@ -48,8 +48,8 @@ const maxItems = 4096
 // follower, must not block later items.
 const slowThreshold = time.Second
 
-// Couriers batches items of one type into requests. It is safe for concurrent use.
-type Couriers[T any] struct {
+// Batcher batches items of one type into requests. It is safe for concurrent use.
+type Batcher[T any] struct {
 	Options[T]
 	ctx     context.Context // parent context of all requests
 	cancel  context.CancelFunc
@@ -64,7 +64,7 @@ type Couriers[T any] struct {
 type brokerQueue[T any] struct {
 	waiting  []*queuedItem[T]
 	inFlight int    // in-flight requests, not counting slow ones
-	idle     []Link // idle connections, at most Options.AtOnce
+	idle     []Link // idle connections, at most Options.MaxInFlight
 }
 
 type queuedItem[T any] struct {
@@ -74,14 +74,14 @@ type queuedItem[T any] struct {
 }
 
 // New returns an idle batcher. The caller must close it.
-func New[T any](o Options[T]) *Couriers[T] {
-	c := &Couriers[T]{Options: o, queues: map[kafka.BrokerID]*brokerQueue[T]{}}
+func New[T any](o Options[T]) *Batcher[T] {
+	c := &Batcher[T]{Options: o, queues: map[kafka.BrokerID]*brokerQueue[T]{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
 // Send queues an item for a broker and waits for the result. After an error, the caller must not access the item, because it may still be in flight.
-func (c *Couriers[T]) Send(ctx context.Context, to kafka.BrokerID, item T) error {
+func (c *Batcher[T]) Send(ctx context.Context, to kafka.BrokerID, item T) error {
 	l := &queuedItem[T]{ctx, item, make(chan error, 1)}
 	if !c.enqueue(to, l) {
 		return context.Canceled
@@ -95,7 +95,7 @@ func (c *Couriers[T]) Send(ctx context.Context, to kafka.BrokerID, item T) error
 }
 
 // enqueue adds an item to the broker's queue. It returns false if the batcher is closed.
-func (c *Couriers[T]) enqueue(to kafka.BrokerID, l *queuedItem[T]) bool {
+func (c *Batcher[T]) enqueue(to kafka.BrokerID, l *queuedItem[T]) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
@@ -112,8 +112,8 @@ func (c *Couriers[T]) enqueue(to kafka.BrokerID, l *queuedItem[T]) bool {
 }
 
 // startSender starts a sender goroutine unless the in-flight limit is reached. c.mu must be held.
-func (c *Couriers[T]) startSender(to kafka.BrokerID, p *brokerQueue[T]) {
-	if p.inFlight < c.AtOnce {
+func (c *Batcher[T]) startSender(to kafka.BrokerID, p *brokerQueue[T]) {
+	if p.inFlight < c.MaxInFlight {
 		p.inFlight++
 		c.senders.Go(func() {
 			runtime.Gosched() // let other goroutines add their items to the batch first
@@ -123,7 +123,7 @@ func (c *Couriers[T]) startSender(to kafka.BrokerID, p *brokerQueue[T]) {
 }
 
 // sendLoop sends batches until the queue is empty or a request is slow. In the second case, another sender has taken its slot.
-func (c *Couriers[T]) sendLoop(to kafka.BrokerID, p *brokerQueue[T]) {
+func (c *Batcher[T]) sendLoop(to kafka.BrokerID, p *brokerQueue[T]) {
 	for counted := true; counted; {
 		batch, conn := c.nextBatch(p)
 		if len(batch) == 0 {
@@ -142,7 +142,7 @@ func (c *Couriers[T]) sendLoop(to kafka.BrokerID, p *brokerQueue[T]) {
 }
 
 // releaseSlot frees the in-flight slot of a slow request and starts another sender if items are queued.
-func (c *Couriers[T]) releaseSlot(to kafka.BrokerID, p *brokerQueue[T]) {
+func (c *Batcher[T]) releaseSlot(to kafka.BrokerID, p *brokerQueue[T]) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p.inFlight--
@@ -152,9 +152,9 @@ func (c *Couriers[T]) releaseSlot(to kafka.BrokerID, p *brokerQueue[T]) {
 }
 
 // putIdle keeps a connection for the next request, or closes it if the idle pool is full.
-func (c *Couriers[T]) putIdle(p *brokerQueue[T], conn Link) {
+func (c *Batcher[T]) putIdle(p *brokerQueue[T], conn Link) {
 	c.mu.Lock()
-	full := len(p.idle) >= c.AtOnce
+	full := len(p.idle) >= c.MaxInFlight
 	if !full {
 		p.idle = append(p.idle, conn)
 	}
@@ -166,7 +166,7 @@ func (c *Couriers[T]) putIdle(p *brokerQueue[T], conn Link) {
 
 // nextBatch dequeues the items for one request and takes an idle connection if one exists. If there are no items, it frees the sender's in-flight
 // slot.
-func (c *Couriers[T]) nextBatch(p *brokerQueue[T]) (batch []*queuedItem[T], conn Link) {
+func (c *Batcher[T]) nextBatch(p *brokerQueue[T]) (batch []*queuedItem[T], conn Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	taken, left := map[any]bool{}, p.waiting[:0]
@@ -194,7 +194,7 @@ func (c *Couriers[T]) nextBatch(p *brokerQueue[T]) (batch []*queuedItem[T], conn
 }
 
 // sendBatch sends one request. It returns a connection that can be reused, or nil.
-func (c *Couriers[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedItem[T]) (Link, error) {
+func (c *Batcher[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedItem[T]) (Link, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.Timeout)
 	defer cancel()
 	items := make([]T, len(batch))
@@ -202,7 +202,7 @@ func (c *Couriers[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedIte
 		items[i] = l.item
 	}
 	if conn != nil {
-		if c.Carry(ctx, conn, items) == nil {
+		if c.SendBatch(ctx, conn, items) == nil {
 			return conn, nil
 		}
 		conn.Close() // the broker may have closed the idle connection
@@ -211,7 +211,7 @@ func (c *Couriers[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedIte
 	if err != nil {
 		return nil, err
 	}
-	if err := c.Carry(ctx, conn, items); err != nil {
+	if err := c.SendBatch(ctx, conn, items); err != nil {
 		conn.Close()
 		return nil, err
 	}
@@ -219,7 +219,7 @@ func (c *Couriers[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedIte
 }
 
 // Close cancels all in-flight requests and waits for them to finish.
-func (c *Couriers[T]) Close() {
+func (c *Batcher[T]) Close() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()

@@ -1,4 +1,4 @@
-package courier
+package batcher
 
 import (
 	"context"
@@ -55,16 +55,16 @@ func (r *fakeLink) sendBatch(ctx context.Context, _ Link, items []string) error 
 }
 
 // newBatcher returns a batcher that uses the first character of an item as its key.
-func (r *fakeLink) newBatcher() *Couriers[string] {
+func (r *fakeLink) newBatcher() *Batcher[string] {
 	return New(Options[string]{
-		Dial: r.dial, Carry: r.sendBatch, Key: func(item string) any { return item[0] }, AtOnce: 2, Timeout: time.Minute,
+		Dial: r.dial, SendBatch: r.sendBatch, Key: func(item string) any { return item[0] }, MaxInFlight: 2, Timeout: time.Minute,
 	})
 }
 
 func newFakeLink() *fakeLink { return &fakeLink{gate: make(chan error)} }
 
 // send sends the items in order and returns a result channel for each.
-func send(ctx context.Context, c *Couriers[string], items ...string) []chan error {
+func send(ctx context.Context, c *Batcher[string], items ...string) []chan error {
 	var outcomes []chan error
 	for _, item := range items {
 		outcome := make(chan error, 1)

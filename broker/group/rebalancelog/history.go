@@ -1,4 +1,4 @@
-package past
+package rebalancelog
 
 import (
 	"fmt"
@@ -36,16 +36,16 @@ func (r *Rebalance) Reason() string {
 	return strings.Join(all, "; ")
 }
 
-// Past is the immutable rebalance history of one group. A new group has a nil history.
-type Past struct {
+// History is the immutable rebalance history of one group. A new group has a nil history.
+type History struct {
 	// Rebalances lists the most recent rebalances, oldest first.
 	Rebalances []Rebalance
 	next       Rebalance // maxCauses collected so far for the next rebalance
 }
 
 // With returns a copy of the history with one more cause for the next rebalance.
-func (p *Past) With(c Cause) *Past {
-	var with Past
+func (p *History) With(c Cause) *History {
+	var with History
 	if p != nil {
 		with = *p
 	}
@@ -58,22 +58,22 @@ func (p *Past) With(c Cause) *Past {
 }
 
 // Pending reports whether any cause has been recorded for the next rebalance.
-func (p *Past) Pending() bool { return p != nil && len(p.next.Causes) > 0 }
+func (p *History) Pending() bool { return p != nil && len(p.next.Causes) > 0 }
 
 // Done completes a rebalance with the pending causes. It returns the new history and the rebalance.
-func (p *Past) Done(atMs int64, epoch int32, members int) (*Past, Rebalance) {
-	var before Past
+func (p *History) Done(atMs int64, epoch int32, members int) (*History, Rebalance) {
+	var before History
 	if p != nil {
 		before = *p
 	}
 	done := before.next
 	done.AtMs, done.Epoch, done.Members = atMs, epoch, members
 	old := before.Rebalances[max(len(before.Rebalances)+1-maxRebalances, 0):]
-	return &Past{Rebalances: append(slices.Clip(old), done)}, done
+	return &History{Rebalances: append(slices.Clip(old), done)}, done
 }
 
 // LastMs returns the time of the latest rebalance, or 0 if there is none.
-func (p *Past) LastMs() int64 {
+func (p *History) LastMs() int64 {
 	if n := len(p.Rebalances); n > 0 {
 		return p.Rebalances[n-1].AtMs
 	}

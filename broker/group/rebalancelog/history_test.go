@@ -1,4 +1,4 @@
-package past
+package rebalancelog
 
 import (
 	"fmt"
@@ -11,7 +11,7 @@ func memberCause(why Why, member, client string) Cause {
 }
 
 func TestHistoryIsBounded(t *testing.T) {
-	var p *Past
+	var p *History
 	for epoch := int32(1); epoch <= 50; epoch++ {
 		for i := range 1000 {
 			p = p.With(memberCause(Joined, fmt.Sprint("m", i), strings.Repeat("ü", 5000)))
@@ -32,7 +32,7 @@ func TestHistoryIsBounded(t *testing.T) {
 
 // TestHistoriesAreIndependent checks that a history is unchanged when it is restored after a failed append.
 func TestHistoriesAreIndependent(t *testing.T) {
-	var none *Past
+	var none *History
 	before := none.With(memberCause(Joined, "a", "c"))
 	one, two := before.With(memberCause(Left, "b", "c")), before.With(memberCause(TimedOut, "c", "c"))
 	_, r1 := one.Done(1, 1, 1)
@@ -43,7 +43,7 @@ func TestHistoriesAreIndependent(t *testing.T) {
 }
 
 func TestReason(t *testing.T) {
-	var p *Past
+	var p *History
 	p = p.With(memberCause(Joined, "m", "billing")).With(Cause{Why: Topics, Detail: "orders now has 12 partitions"}).With(Cause{Why: "future_cause"})
 	_, r := p.Done(1, 1, 1)
 	want := "billing at 10.0.0.7 joined; topics changed: orders now has 12 partitions; future_cause"
@@ -62,8 +62,8 @@ func TestRebalanceLoopDetection(t *testing.T) {
 		back bool
 	}{
 		{"member repeatedly exceeds the rebalance timeout", func(i int) []Cause {
-			return []Cause{memberCause([]Why{Joined, TooSlow}[i%2], "m", "slow")}
-		}, minute, TooSlow, true},
+			return []Cause{memberCause([]Why{Joined, RebalanceTimeout}[i%2], "m", "slow")}
+		}, minute, RebalanceTimeout, true},
 		{"process in a crash loop", func(i int) []Cause {
 			return []Cause{memberCause([]Why{Joined, TimedOut}[i%2], fmt.Sprint("m", i/2), "crashes")}
 		}, minute, TimedOut, false},
@@ -80,7 +80,7 @@ func TestRebalanceLoopDetection(t *testing.T) {
 		}, minute, "", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p, now := new(Past), int64(0)
+			p, now := new(History), int64(0)
 			for i := range 10 {
 				for _, cause := range c.past(i) {
 					p = p.With(cause)
@@ -88,11 +88,11 @@ func TestRebalanceLoopDetection(t *testing.T) {
 				now += c.turn
 				p, _ = p.Done(now, int32(i), 2)
 			}
-			got, found := p.Circle(now)
+			got, found := p.DetectLoop(now)
 			if found != (c.want != "") || got.Cause.Why != c.want || got.Returns != c.back {
 				t.Errorf("got %+v, %v; want %q", got, found, c.want)
 			}
-			if _, found := p.Circle(now + 2*loopWindowMs); found {
+			if _, found := p.DetectLoop(now + 2*loopWindowMs); found {
 				t.Error("loop is still reported after the detection window")
 			}
 		})
