@@ -139,7 +139,10 @@ func table(of string) string {
 		}
 		ratio := ""
 		if k, a := f.number[kvorum], f.number[apache]; k > 0 && a > 0 {
-			ratio = fmt.Sprintf("%.3g", math.Max(k/a, a/k))
+			factor := math.Max(k/a, a/k)
+			if ratio = fmt.Sprintf("%.3g", factor); strings.Contains(ratio, "e") {
+				ratio = fmt.Sprintf("%.0f", factor)
+			}
 			if k > a {
 				ratio += " : 1"
 			} else {
