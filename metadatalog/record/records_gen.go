@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// The APIKey values that Kafka 3.9 to 4.3 know.
+// The APIKey values defined by Apache Kafka 3.9 to 4.4.
 const (
 	KeyRegisterBroker            APIKey = 0
 	KeyUnregisterBroker          APIKey = 1
@@ -38,7 +38,7 @@ const (
 	KeyUnregisterController      APIKey = 29
 )
 
-// The ControlType values that Kafka 3.9 to 4.3 know.
+// The ControlType values defined by Apache Kafka 3.9 to 4.4.
 const (
 	ControlLeaderChange   ControlType = 2
 	ControlSnapshotHeader ControlType = 3
@@ -54,7 +54,7 @@ func keyName(k APIKey) string {
 	return ""
 }
 
-// newRecord returns an empty record of the type, nil if the type is unknown.
+// newRecord returns an empty record of the type, or nil if the type is unknown.
 func newRecord(k APIKey) Record {
 	switch k {
 	case KeyRegisterBroker:
@@ -115,7 +115,7 @@ func newRecord(k APIKey) Record {
 	return nil
 }
 
-// newControl returns an empty control record of the type, nil if it is unknown.
+// newControl returns an empty control record of the type, or nil if the type is unknown.
 func newControl(t ControlType) Control {
 	switch t {
 	case ControlLeaderChange:
@@ -132,13 +132,13 @@ func newControl(t ControlType) Control {
 	return nil
 }
 
-// Endpoint is a part of several records.
+// Endpoint is a struct that is nested in records.
 type Endpoint struct {
 	Name             string `kafka:"name,0"`
 	Host             string `kafka:"host,0"`
 	Port             uint16 `kafka:"port,0"`
 	SecurityProtocol int16  `kafka:"securityProtocol,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
@@ -174,12 +174,12 @@ func (r *Endpoint) decode(d *reader, version int16) {
 	r.UnknownTags = d.tags(func(uint32, *reader) bool { return false })
 }
 
-// FeatureRange is a part of several records.
+// FeatureRange is a struct that is nested in records.
 type FeatureRange struct {
 	Name                string `kafka:"name,0"`
 	MinSupportedVersion int16  `kafka:"minSupportedVersion,0"`
 	MaxSupportedVersion int16  `kafka:"maxSupportedVersion,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
@@ -210,11 +210,11 @@ func (r *FeatureRange) decode(d *reader, version int16) {
 	r.UnknownTags = d.tags(func(uint32, *reader) bool { return false })
 }
 
-// QuotaEntity is a part of several records.
+// QuotaEntity is a struct that is nested in records.
 type QuotaEntity struct {
 	EntityType string  `kafka:"entityType,0"`
 	EntityName *string `kafka:"entityName,0"` // nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
@@ -248,10 +248,10 @@ func (r *QuotaEntity) decode(d *reader, version int16) {
 	r.UnknownTags = d.tags(func(uint32, *reader) bool { return false })
 }
 
-// Voter is a part of several records.
+// Voter is a struct that is nested in records.
 type Voter struct {
 	VoterID kafka.NodeID `kafka:"voterId,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
@@ -275,12 +275,12 @@ func (r *Voter) decode(d *reader, version int16) {
 	r.UnknownTags = d.tags(func(uint32, *reader) bool { return false })
 }
 
-// VoterEndpoint is a part of several records.
+// VoterEndpoint is a struct that is nested in records.
 type VoterEndpoint struct {
 	Name string `kafka:"name,0"`
 	Host string `kafka:"host,0"`
 	Port uint16 `kafka:"port,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
@@ -314,11 +314,11 @@ func (r *VoterEndpoint) decode(d *reader, version int16) {
 	r.UnknownTags = d.tags(func(uint32, *reader) bool { return false })
 }
 
-// KRaftVersionRange is a part of several records.
+// KRaftVersionRange is a struct that is nested in records.
 type KRaftVersionRange struct {
 	MinSupportedVersion int16 `kafka:"minSupportedVersion,0"`
 	MaxSupportedVersion int16 `kafka:"maxSupportedVersion,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
@@ -344,13 +344,13 @@ func (r *KRaftVersionRange) decode(d *reader, version int16) {
 	r.UnknownTags = d.tags(func(uint32, *reader) bool { return false })
 }
 
-// QuorumVoter is a part of several records.
+// QuorumVoter is a struct that is nested in records.
 type QuorumVoter struct {
 	VoterID             kafka.NodeID      `kafka:"voterId,0"`
 	VoterDirectoryID    kafka.UUID        `kafka:"voterDirectoryId,0"`
 	Endpoints           []VoterEndpoint   `kafka:"endpoints,0"`
 	KRaftVersionFeature KRaftVersionRange `kafka:"kRaftVersionFeature,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
@@ -401,20 +401,20 @@ type RegisterBrokerRecord struct {
 	InControlledShutdown bool              `kafka:"inControlledShutdown,1"`     // from version 1
 	LogDirs              []kafka.UUID      `kafka:"logDirs,3,tag="`             // from version 3
 	CordonedLogDirs      []kafka.UUID      `kafka:"cordonedLogDirs,4,tag=null"` // from version 4; nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *RegisterBrokerRecord) APIKey() APIKey { return KeyRegisterBroker }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *RegisterBrokerRecord) HighestVersion() int16 { return 4 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *RegisterBrokerRecord) RecordName() string { return "RegisterBrokerRecord" }
 
-// NewRegisterBrokerRecord returns a record with Kafka's defaults, which the zero value has not.
+// NewRegisterBrokerRecord returns a record with Kafka's defaults, which differ from the zero value.
 func NewRegisterBrokerRecord() *RegisterBrokerRecord {
 	return &RegisterBrokerRecord{Fenced: true}
 }
@@ -512,17 +512,17 @@ func (r *RegisterBrokerRecord) decodeBody(d *reader, version int16) {
 type UnregisterBrokerRecord struct {
 	BrokerID    kafka.BrokerID    `kafka:"brokerId,0"`
 	BrokerEpoch kafka.BrokerEpoch `kafka:"brokerEpoch,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *UnregisterBrokerRecord) APIKey() APIKey { return KeyUnregisterBroker }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *UnregisterBrokerRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *UnregisterBrokerRecord) RecordName() string { return "UnregisterBrokerRecord" }
 
 func (r *UnregisterBrokerRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -547,17 +547,17 @@ func (r *UnregisterBrokerRecord) decodeBody(d *reader, version int16) {
 type TopicRecord struct {
 	Name    string     `kafka:"name,0"`
 	TopicID kafka.UUID `kafka:"topicId,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *TopicRecord) APIKey() APIKey { return KeyTopic }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *TopicRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *TopicRecord) RecordName() string { return "TopicRecord" }
 
 func (r *TopicRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -596,20 +596,20 @@ type PartitionRecord struct {
 	Directories            []kafka.UUID         `kafka:"directories,1"`                     // from version 1
 	EligibleLeaderReplicas []kafka.BrokerID     `kafka:"eligibleLeaderReplicas,2,tag=null"` // from version 2; nil is null
 	LastKnownELR           []kafka.BrokerID     `kafka:"lastKnownElr,2,tag=null"`           // from version 2; nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *PartitionRecord) APIKey() APIKey { return KeyPartition }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *PartitionRecord) HighestVersion() int16 { return 2 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *PartitionRecord) RecordName() string { return "PartitionRecord" }
 
-// NewPartitionRecord returns a record with Kafka's defaults, which the zero value has not.
+// NewPartitionRecord returns a record with Kafka's defaults, which differ from the zero value.
 func NewPartitionRecord() *PartitionRecord {
 	return &PartitionRecord{PartitionID: -1, Leader: -1, LeaderEpoch: -1, PartitionEpoch: -1}
 }
@@ -701,17 +701,17 @@ type ConfigRecord struct {
 	ResourceName string  `kafka:"resourceName,0"`
 	Name         string  `kafka:"name,0"`
 	Value        *string `kafka:"value,0"` // nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *ConfigRecord) APIKey() APIKey { return KeyConfig }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *ConfigRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *ConfigRecord) RecordName() string { return "ConfigRecord" }
 
 func (r *ConfigRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -760,20 +760,20 @@ type PartitionChangeRecord struct {
 	EligibleLeaderReplicas []kafka.BrokerID  `kafka:"eligibleLeaderReplicas,2,tag=null"` // from version 2; nil is null
 	LastKnownELR           []kafka.BrokerID  `kafka:"lastKnownElr,2,tag=null"`           // from version 2; nil is null
 	Directories            []kafka.UUID      `kafka:"directories,1,tag=null"`            // from version 1; nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *PartitionChangeRecord) APIKey() APIKey { return KeyPartitionChange }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *PartitionChangeRecord) HighestVersion() int16 { return 2 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *PartitionChangeRecord) RecordName() string { return "PartitionChangeRecord" }
 
-// NewPartitionChangeRecord returns a record with Kafka's defaults, which the zero value has not.
+// NewPartitionChangeRecord returns a record with Kafka's defaults, which differ from the zero value.
 func NewPartitionChangeRecord() *PartitionChangeRecord {
 	return &PartitionChangeRecord{PartitionID: -1, Leader: -2, LeaderRecoveryState: -1}
 }
@@ -901,17 +901,17 @@ func (r *PartitionChangeRecord) decodeBody(d *reader, version int16) {
 type FenceBrokerRecord struct {
 	ID    kafka.BrokerID    `kafka:"id,0"`
 	Epoch kafka.BrokerEpoch `kafka:"epoch,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *FenceBrokerRecord) APIKey() APIKey { return KeyFenceBroker }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *FenceBrokerRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *FenceBrokerRecord) RecordName() string { return "FenceBrokerRecord" }
 
 func (r *FenceBrokerRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -936,17 +936,17 @@ func (r *FenceBrokerRecord) decodeBody(d *reader, version int16) {
 type UnfenceBrokerRecord struct {
 	ID    kafka.BrokerID    `kafka:"id,0"`
 	Epoch kafka.BrokerEpoch `kafka:"epoch,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *UnfenceBrokerRecord) APIKey() APIKey { return KeyUnfenceBroker }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *UnfenceBrokerRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *UnfenceBrokerRecord) RecordName() string { return "UnfenceBrokerRecord" }
 
 func (r *UnfenceBrokerRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -970,17 +970,17 @@ func (r *UnfenceBrokerRecord) decodeBody(d *reader, version int16) {
 // RemoveTopicRecord is metadata record type 9, versions 0 to 0.
 type RemoveTopicRecord struct {
 	TopicID kafka.UUID `kafka:"topicId,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *RemoveTopicRecord) APIKey() APIKey { return KeyRemoveTopic }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *RemoveTopicRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *RemoveTopicRecord) RecordName() string { return "RemoveTopicRecord" }
 
 func (r *RemoveTopicRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1008,17 +1008,17 @@ type DelegationTokenRecord struct {
 	MaxTimestamp        int64    `kafka:"maxTimestamp,0"`
 	ExpirationTimestamp int64    `kafka:"expirationTimestamp,0"`
 	TokenID             string   `kafka:"tokenId,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *DelegationTokenRecord) APIKey() APIKey { return KeyDelegationToken }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *DelegationTokenRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *DelegationTokenRecord) RecordName() string { return "DelegationTokenRecord" }
 
 func (r *DelegationTokenRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1071,17 +1071,17 @@ type UserScramCredentialRecord struct {
 	StoredKey  []byte `kafka:"storedKey,0"`
 	ServerKey  []byte `kafka:"serverKey,0"`
 	Iterations int32  `kafka:"iterations,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *UserScramCredentialRecord) APIKey() APIKey { return KeyUserScramCredential }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *UserScramCredentialRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *UserScramCredentialRecord) RecordName() string { return "UserScramCredentialRecord" }
 
 func (r *UserScramCredentialRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1117,17 +1117,17 @@ func (r *UserScramCredentialRecord) decodeBody(d *reader, version int16) {
 type FeatureLevelRecord struct {
 	Name         string `kafka:"name,0"`
 	FeatureLevel int16  `kafka:"featureLevel,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *FeatureLevelRecord) APIKey() APIKey { return KeyFeatureLevel }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *FeatureLevelRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *FeatureLevelRecord) RecordName() string { return "FeatureLevelRecord" }
 
 func (r *FeatureLevelRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1157,17 +1157,17 @@ type ClientQuotaRecord struct {
 	Key    string        `kafka:"key,0"`
 	Value  float64       `kafka:"value,0"`
 	Remove bool          `kafka:"remove,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *ClientQuotaRecord) APIKey() APIKey { return KeyClientQuota }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *ClientQuotaRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *ClientQuotaRecord) RecordName() string { return "ClientQuotaRecord" }
 
 func (r *ClientQuotaRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1205,20 +1205,20 @@ type ProducerIDsRecord struct {
 	BrokerID       kafka.BrokerID    `kafka:"brokerId,0"`
 	BrokerEpoch    kafka.BrokerEpoch `kafka:"brokerEpoch,0"` // default -1
 	NextProducerID kafka.ProducerID  `kafka:"nextProducerId,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *ProducerIDsRecord) APIKey() APIKey { return KeyProducerIDs }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *ProducerIDsRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *ProducerIDsRecord) RecordName() string { return "ProducerIdsRecord" }
 
-// NewProducerIDsRecord returns a record with Kafka's defaults, which the zero value has not.
+// NewProducerIDsRecord returns a record with Kafka's defaults, which differ from the zero value.
 func NewProducerIDsRecord() *ProducerIDsRecord {
 	return &ProducerIDsRecord{BrokerEpoch: -1}
 }
@@ -1251,17 +1251,17 @@ type BrokerRegistrationChangeRecord struct {
 	InControlledShutdown int8              `kafka:"inControlledShutdown,1,tag="` // from version 1
 	LogDirs              []kafka.UUID      `kafka:"logDirs,2,tag="`              // from version 2
 	CordonedLogDirs      []kafka.UUID      `kafka:"cordonedLogDirs,3,tag=null"`  // from version 3; nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *BrokerRegistrationChangeRecord) APIKey() APIKey { return KeyBrokerRegistrationChange }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *BrokerRegistrationChangeRecord) HighestVersion() int16 { return 3 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *BrokerRegistrationChangeRecord) RecordName() string { return "BrokerRegistrationChangeRecord" }
 
 func (r *BrokerRegistrationChangeRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1339,17 +1339,17 @@ type AccessControlEntryRecord struct {
 	Host           string     `kafka:"host,0"`
 	Operation      int8       `kafka:"operation,0"`
 	PermissionType int8       `kafka:"permissionType,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *AccessControlEntryRecord) APIKey() APIKey { return KeyAccessControlEntry }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *AccessControlEntryRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *AccessControlEntryRecord) RecordName() string { return "AccessControlEntryRecord" }
 
 func (r *AccessControlEntryRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1394,17 +1394,17 @@ func (r *AccessControlEntryRecord) decodeBody(d *reader, version int16) {
 // RemoveAccessControlEntryRecord is metadata record type 19, versions 0 to 0.
 type RemoveAccessControlEntryRecord struct {
 	ID kafka.UUID `kafka:"id,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *RemoveAccessControlEntryRecord) APIKey() APIKey { return KeyRemoveAccessControlEntry }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *RemoveAccessControlEntryRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *RemoveAccessControlEntryRecord) RecordName() string { return "RemoveAccessControlEntryRecord" }
 
 func (r *RemoveAccessControlEntryRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1425,17 +1425,17 @@ func (r *RemoveAccessControlEntryRecord) decodeBody(d *reader, version int16) {
 
 // NoOpRecord is metadata record type 20, versions 0 to 0.
 type NoOpRecord struct {
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *NoOpRecord) APIKey() APIKey { return KeyNoOp }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *NoOpRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *NoOpRecord) RecordName() string { return "NoOpRecord" }
 
 func (r *NoOpRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1455,17 +1455,17 @@ func (r *NoOpRecord) decodeBody(d *reader, version int16) {
 // ZkMigrationStateRecord is metadata record type 21, versions 0 to 0.
 type ZkMigrationStateRecord struct {
 	ZkMigrationState int8 `kafka:"zkMigrationState,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *ZkMigrationStateRecord) APIKey() APIKey { return KeyZkMigrationState }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *ZkMigrationStateRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *ZkMigrationStateRecord) RecordName() string { return "ZkMigrationStateRecord" }
 
 func (r *ZkMigrationStateRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1488,17 +1488,17 @@ func (r *ZkMigrationStateRecord) decodeBody(d *reader, version int16) {
 type RemoveUserScramCredentialRecord struct {
 	Name      string `kafka:"name,0"`
 	Mechanism int8   `kafka:"mechanism,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *RemoveUserScramCredentialRecord) APIKey() APIKey { return KeyRemoveUserScramCredential }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *RemoveUserScramCredentialRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *RemoveUserScramCredentialRecord) RecordName() string {
 	return "RemoveUserScramCredentialRecord"
 }
@@ -1527,17 +1527,17 @@ func (r *RemoveUserScramCredentialRecord) decodeBody(d *reader, version int16) {
 // BeginTransactionRecord is metadata record type 23, versions 0 to 0.
 type BeginTransactionRecord struct {
 	Name *string `kafka:"name,0,tag=null"` // nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *BeginTransactionRecord) APIKey() APIKey { return KeyBeginTransaction }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *BeginTransactionRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *BeginTransactionRecord) RecordName() string { return "BeginTransactionRecord" }
 
 func (r *BeginTransactionRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1575,17 +1575,17 @@ func (r *BeginTransactionRecord) decodeBody(d *reader, version int16) {
 
 // EndTransactionRecord is metadata record type 24, versions 0 to 0.
 type EndTransactionRecord struct {
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *EndTransactionRecord) APIKey() APIKey { return KeyEndTransaction }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *EndTransactionRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *EndTransactionRecord) RecordName() string { return "EndTransactionRecord" }
 
 func (r *EndTransactionRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1605,17 +1605,17 @@ func (r *EndTransactionRecord) decodeBody(d *reader, version int16) {
 // AbortTransactionRecord is metadata record type 25, versions 0 to 0.
 type AbortTransactionRecord struct {
 	Reason *string `kafka:"reason,0,tag=null"` // nil is null
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *AbortTransactionRecord) APIKey() APIKey { return KeyAbortTransaction }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *AbortTransactionRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *AbortTransactionRecord) RecordName() string { return "AbortTransactionRecord" }
 
 func (r *AbortTransactionRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1654,17 +1654,17 @@ func (r *AbortTransactionRecord) decodeBody(d *reader, version int16) {
 // RemoveDelegationTokenRecord is metadata record type 26, versions 0 to 0.
 type RemoveDelegationTokenRecord struct {
 	TokenID string `kafka:"tokenId,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *RemoveDelegationTokenRecord) APIKey() APIKey { return KeyRemoveDelegationToken }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *RemoveDelegationTokenRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *RemoveDelegationTokenRecord) RecordName() string { return "RemoveDelegationTokenRecord" }
 
 func (r *RemoveDelegationTokenRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1693,17 +1693,17 @@ type RegisterControllerRecord struct {
 	ZkMigrationReady bool           `kafka:"zkMigrationReady,0"`
 	EndPoints        []Endpoint     `kafka:"endPoints,0"`
 	Features         []FeatureRange `kafka:"features,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *RegisterControllerRecord) APIKey() APIKey { return KeyRegisterController }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *RegisterControllerRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *RegisterControllerRecord) RecordName() string { return "RegisterControllerRecord" }
 
 func (r *RegisterControllerRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1743,17 +1743,17 @@ func (r *RegisterControllerRecord) decodeBody(d *reader, version int16) {
 // ClearElrRecord is metadata record type 28, versions 0 to 0.
 type ClearElrRecord struct {
 	TopicName string `kafka:"topicName,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *ClearElrRecord) APIKey() APIKey { return KeyClearElr }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *ClearElrRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *ClearElrRecord) RecordName() string { return "ClearElrRecord" }
 
 func (r *ClearElrRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1778,17 +1778,17 @@ func (r *ClearElrRecord) decodeBody(d *reader, version int16) {
 // UnregisterControllerRecord is metadata record type 29, versions 0 to 0.
 type UnregisterControllerRecord struct {
 	ControllerID kafka.NodeID `kafka:"controllerId,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// APIKey is the type of the record.
+// APIKey returns the record's type.
 func (r *UnregisterControllerRecord) APIKey() APIKey { return KeyUnregisterController }
 
-// HighestVersion is the newest version that this build knows.
+// HighestVersion returns the latest supported version.
 func (r *UnregisterControllerRecord) HighestVersion() int16 { return 0 }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *UnregisterControllerRecord) RecordName() string { return "UnregisterControllerRecord" }
 
 func (r *UnregisterControllerRecord) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1813,14 +1813,14 @@ type LeaderChange struct {
 	LeaderID       kafka.NodeID `kafka:"leaderId,0"`
 	Voters         []Voter      `kafka:"voters,0"`
 	GrantingVoters []Voter      `kafka:"grantingVoters,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// ControlType is the type of the record.
+// ControlType returns the record's type.
 func (r *LeaderChange) ControlType() ControlType { return ControlLeaderChange }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *LeaderChange) RecordName() string { return "LeaderChange" }
 
 func (r *LeaderChange) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1859,14 +1859,14 @@ func (r *LeaderChange) decodeBody(d *reader, version int16) {
 type SnapshotHeader struct {
 	Version                   int16 `kafka:"version,0"`
 	LastContainedLogTimestamp int64 `kafka:"lastContainedLogTimestamp,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// ControlType is the type of the record.
+// ControlType returns the record's type.
 func (r *SnapshotHeader) ControlType() ControlType { return ControlSnapshotHeader }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *SnapshotHeader) RecordName() string { return "SnapshotHeader" }
 
 func (r *SnapshotHeader) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1890,14 +1890,14 @@ func (r *SnapshotHeader) decodeBody(d *reader, version int16) {
 // SnapshotFooter is the value of a control record of type 4.
 type SnapshotFooter struct {
 	Version int16 `kafka:"version,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// ControlType is the type of the record.
+// ControlType returns the record's type.
 func (r *SnapshotFooter) ControlType() ControlType { return ControlSnapshotFooter }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *SnapshotFooter) RecordName() string { return "SnapshotFooter" }
 
 func (r *SnapshotFooter) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1920,14 +1920,14 @@ func (r *SnapshotFooter) decodeBody(d *reader, version int16) {
 type KRaftVersion struct {
 	Version      int16 `kafka:"version,0"`
 	KRaftVersion int16 `kafka:"kRaftVersion,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// ControlType is the type of the record.
+// ControlType returns the record's type.
 func (r *KRaftVersion) ControlType() ControlType { return ControlKRaftVersion }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *KRaftVersion) RecordName() string { return "KRaftVersion" }
 
 func (r *KRaftVersion) appendBody(dst []byte, version int16) ([]byte, error) {
@@ -1952,14 +1952,14 @@ func (r *KRaftVersion) decodeBody(d *reader, version int16) {
 type KRaftVoters struct {
 	Version int16         `kafka:"version,0"`
 	Voters  []QuorumVoter `kafka:"voters,0"`
-	// UnknownTags are tagged fields that this build does not know, in ascending order.
+	// UnknownTags holds the tagged fields that are not in this build's schema, in ascending order.
 	UnknownTags []TaggedField
 }
 
-// ControlType is the type of the record.
+// ControlType returns the record's type.
 func (r *KRaftVoters) ControlType() ControlType { return ControlKRaftVoters }
 
-// RecordName is its name in Kafka's schemas.
+// RecordName returns the record's name in Kafka's schemas.
 func (r *KRaftVoters) RecordName() string { return "KRaftVoters" }
 
 func (r *KRaftVoters) appendBody(dst []byte, version int16) ([]byte, error) {
