@@ -18,7 +18,7 @@ func TestListenerKerberos(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		key + `Krb5LoginModule required keyTab="/k";`:            "listener SSL: GSSAPI (Kerberos) needs a keytab and a principal",
-		key + `Krb5LoginModule required keyTab=`:                 "there is no value for keyTab",
+		key + `Krb5LoginModule required keyTab=`:                 "missing value for keyTab",
 		key + `ScramLoginModule required username=a password=b;`: "GSSAPI needs the login module Krb5LoginModule",
 		"listener.name.ssl.gssapi.sasl.server.callback.handler.class=C": "kvorum cannot load Java classes; remove the config and map user names with " +
 			"sasl.kerberos.principal",

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/planted"
 	"kvorum/internal/vfs/powerloss"
 )
 
@@ -176,7 +177,7 @@ func (p *powerTestbed) losePower(plan []func(*powerTestbed)) {
 // TestPowerLossDetectsPlantedBug plants a bug that lets a broker resume its previous incarnation after a power loss. The broker then leads without the
 // records that it lost, and the history must detect that. It takes 10 s.
 func TestPowerLossDetectsPlantedBug(t *testing.T) {
-	p := startPowerTestbed(t, testbedOptions{}, "resume after a power loss", "")
+	p := startPowerTestbed(t, testbedOptions{}, planted.ResumeAfterPowerLoss.String(), "")
 	for range 20 {
 		p.awaitInSync()
 		p.load.finish() // Later iterations write nothing, but can still lose data that is not fsynced.
