@@ -159,7 +159,7 @@ func TestOAuthLoginFailures(t *testing.T) {
 		t.Errorf("callback for a completed login: %d %s", status, page)
 	}
 	p.SetDown(true)
-	if status, page := v.logIn("boss"); status != http.StatusForbidden && status != http.StatusBadGateway || !strings.Contains(page, "answers 503") {
+	if status, page := v.logIn("boss"); status != http.StatusForbidden && status != http.StatusBadGateway || !strings.Contains(page, "returned HTTP status 503") {
 		t.Errorf("provider unavailable: %d %s", status, page)
 	}
 	p.SetDown(false)
