@@ -203,7 +203,7 @@ func (h *Health) replicaRemedy(brokers, offline []int32) string {
 	}
 	var steps []string
 	if len(missing) > 0 {
-		steps = append(steps, "start the missing brokers (broker "+strings.Join(missing, ", ")+")")
+		steps = append(steps, "start broker "+strings.Join(missing, ", "))
 	}
 	if len(fenced) > 0 {
 		steps = append(steps, "wait for the fenced brokers to rejoin, or check their logs (broker "+strings.Join(fenced, ", ")+")")

@@ -12,7 +12,7 @@ import (
 
 // TestReplicaRemedies checks that the remedy matches each broker's state, and never suggests starting a running broker.
 func TestReplicaRemedies(t *testing.T) {
-	const missing, failed = "start the missing brokers (broker 1)", "repair or replace the failed disk (broker 2) and restart the broker"
+	const missing, failed = "start broker 1", "repair or replace the failed disk (broker 2) and restart the broker"
 	const behind = "wait for the replicas to catch up, or check for a slow disk or network (broker 3)"
 	for _, c := range []struct {
 		what              string
@@ -48,11 +48,11 @@ func TestOfflineAdvice(t *testing.T) {
 		elect         bool
 	}{
 		{what: "the ISR", replicas: []int32{1, 2, 3}, isr: []int32{2}, awaited: []int32{2}, elect: true,
-			remedy: "start the missing brokers (broker 2). Only if broker 2 cannot return, elect a reachable replica, which may be behind or empty"},
+			remedy: "start broker 2. Only if broker 2 cannot return, elect a reachable replica, which may be behind or empty"},
 		{what: "the ELR", replicas: []int32{1, 2, 3}, outage: outage{eligible: map[topicPartition][]int32{{"orders", 0}: {1}}}, awaited: []int32{1}, elect: true,
-			remedy: "start the missing brokers (broker 1)."},
+			remedy: "start broker 1."},
 		{what: "no eligible replica is known", replicas: []int32{1, 2, 3}, awaited: []int32{1, 2}, elect: true,
-			remedy: "start the missing brokers (broker 1, 2)."},
+			remedy: "start broker 1, 2."},
 		{what: "the controller's report", replicas: []int32{1, 2, 3}, outage: outage{reported: []Finding{report}}, awaited: []int32{1, 2}, elect: true,
 			remedy: "start them. Only if broker 1, 2 cannot return, elect the best reachable replica. This permanently loses"},
 		{what: "a running replica does not report", replicas: []int32{3, 4}, awaited: []int32{4}, elect: true,
@@ -61,9 +61,9 @@ func TestOfflineAdvice(t *testing.T) {
 		{what: "a failed disk", replicas: []int32{3, 4}, isr: []int32{4}, offline: []int32{4}, outage: outage{failedDisks: []int32{4}},
 			awaited: []int32{4}, elect: true, remedy: "repair or replace the failed disk (broker 4)"},
 		{what: "no reachable replica", replicas: []int32{1, 2}, isr: []int32{1}, awaited: []int32{1},
-			remedy: "start the missing brokers (broker 1). No replica is reachable"},
+			remedy: "start broker 1. No replica is reachable"},
 		{what: "no controller", replicas: []int32{1, 3}, isr: []int32{1}, outage: outage{noController: true}, awaited: []int32{1},
-			remedy: "start the missing brokers (broker 1). No leader can be elected until"},
+			remedy: "start broker 1. No leader can be elected until"},
 	} {
 		p := kadm.PartitionDetail{Topic: "orders", Leader: -1, Replicas: c.replicas, ISR: c.isr, OfflineReplicas: c.offline}
 		h := &Health{Brokers: []int32{3, 4}, Missing: []int32{1, 2}}

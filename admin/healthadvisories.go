@@ -64,7 +64,7 @@ func (h *Health) checkSingleReplicas(topics kadm.TopicDetails) {
 	}
 	f := Finding{
 		Of: OfPartitions, Problem: "replication factor 1", Partitions: partitions,
-		Meaning: "one stopped broker makes partitions of " + topicList(names) + " unavailable, and one lost disk loses their records",
+		Meaning: "partitions of " + topicList(names) + " become unavailable if their broker stops, and lose their records if its disk fails",
 		Remedy:  "add replicas, and set default.replication.factor in server.properties for new topics",
 	}
 	f.Advice = []Advice{{Step: Replicate, Topic: f.topicsArgument(names), Replicas: replicas}}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -87,7 +86,7 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 		margin = "that is less than a majority, so metadata changes can stall"
 	}
 	found.finding = &Finding{
-		Of: OfControllers, Problem: "lagging or unreachable controllers: " + strings.Join(behind, ", "), Partitions: []string{},
+		Of: OfControllers, Problem: describeLagging(behind), Partitions: []string{},
 		Meaning: fmt.Sprintf("controller %d is active and %d of %d controllers are up to date; %s", status.Leader, current, len(status.Voters), margin),
 		Remedy:  "start the stopped controllers. If one is running, check its log and /health for a full disk or a network failure",
 		Advice:  []Advice{{Step: ShowQuorum}},
@@ -148,8 +147,11 @@ func (h *Health) checkBrokerStates(brokers []BrokerInfo, topics kadm.TopicDetail
 }
 
 func brokerFinding(b *BrokerInfo, leads, hosts []string) Finding {
-	f := Finding{Of: OfBroker, Partitions: hosts, Meaning: "the broker's partitions have fewer available replicas than their replication factor",
+	f := Finding{Of: OfBroker, Partitions: hosts, Meaning: fmt.Sprintf("%d partitions are under-replicated", len(hosts)),
 		Remedy: "start the broker; if it is running, check its log"}
+	if len(hosts) == 1 {
+		f.Meaning = "1 partition is under-replicated"
+	}
 	switch b.State {
 	case BrokerSilent:
 		f.Problem = fmt.Sprintf("broker %d is not responding at %s", b.ID, b.address())

@@ -71,9 +71,17 @@ func (s *QuorumStatus) Healthy(now time.Time) error {
 		return stderrors.New("no controller is active")
 	}
 	if behind := s.behind(now); len(behind) > 0 {
-		return fmt.Errorf("%d of %d controllers are up to date; lagging or unreachable: %s", len(s.Voters)-len(behind), len(s.Voters), strings.Join(behind, ", "))
+		return fmt.Errorf("%s; %d of %d controllers are up to date", describeLagging(behind), len(s.Voters)-len(behind), len(s.Voters))
 	}
 	return nil
+}
+
+// describeLagging states that the controllers with the given IDs are lagging or unreachable.
+func describeLagging(ids []string) string {
+	if len(ids) == 1 {
+		return "controller " + ids[0] + " is lagging or unreachable"
+	}
+	return "controllers " + strings.Join(ids, ", ") + " are lagging or unreachable"
 }
 
 // behind returns the IDs of the voters that have not caught up with the active controller within staleAfter.

@@ -31,7 +31,7 @@ func (b *Broker) initIncarnation() error {
 	if b.identity.Resumes() {
 		b.logger.Info("resuming the previous broker incarnation", "incarnation", b.identity.ID, "epoch", b.identity.Epoch)
 	} else {
-		b.logger.Info("broker must register as a new incarnation", "incarnation", b.identity.ID, "previous_epoch", b.identity.Previous, "because", b.identity.Reason)
+		b.logger.Info("registering a new broker incarnation", "incarnation", b.identity.ID, "previous_epoch", b.identity.Previous, "because", b.identity.Reason)
 	}
 	b.incarnationFiles, err = lifecycle.WriteIncarnationFiles(vfs.Default, b.identity, found, b.logger)
 	return err

@@ -30,7 +30,7 @@ func clusterHealth(flags *brokerFlags) *cobra.Command {
 			"in a rebalance loop. It also warns 30 days before a TLS certificate expires. If the profile has the\n" +
 			"nodes' kvorum.metrics.listener addresses, this covers all listeners and the Raft port. Otherwise it\n" +
 			"covers only the certificates presented to this command.\n\n" +
-			"While all brokers are running, it prints advisories that do not affect the exit status: topics with\n" +
+			"While all brokers are running, it also warns, without affecting the exit status, about topics with\n" +
 			"replication factor 1 in a multi-broker cluster, min.insync.replicas=1 with three or more replicas,\n" +
 			"and brokers without partitions.\n\n" +
 			"Exits with status 2 if the cluster is not healthy.",
@@ -80,11 +80,11 @@ func (f *brokerFlags) profileMetrics(cmd *cobra.Command) ([]string, error) {
 
 func showHealth(cmd *cobra.Command, flags *brokerFlags, h *admin.Health) {
 	w := cmd.OutOrStdout()
-	state := "healthy"
+	state, brokers := "healthy", "brokers"
 	if !h.Healthy {
-		state = "not healthy"
+		state, brokers = "not healthy", "available brokers"
 	}
-	fmt.Fprintf(w, "%s: %s, brokers %s\n", state, count(h.Partitions, "partition"), ids(h.Brokers))
+	fmt.Fprintf(w, "%s: %s, %s %s\n", state, count(h.Partitions, "partition"), brokers, ids(h.Brokers))
 	for _, f := range h.Findings {
 		fmt.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f), f.Meaning, f.Remedy)
 		if len(f.Partitions) > 0 {

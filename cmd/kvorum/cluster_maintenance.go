@@ -62,7 +62,9 @@ func maintenanceChange(flags *brokerFlags, start bool) *cobra.Command {
 			"list, runs a preferred leader election, and waits until the broker leads no partition that another\n" +
 			"replica could lead.\n\n" +
 			"Exits with status 2 if the broker still leads partitions, or if stopping it would make partitions go\n" +
-			"offline or reject acks=all writes. The output lists those partitions.",
+			"offline or reject acks=all writes. The output lists those partitions. The broker then stays in\n" +
+			"maintenance mode until you run `kvorum cluster maintenance stop`.\n\n" +
+			"With --dry-run, the command lists the same partitions but exits with status 0.",
 		Example: "  kvorum cluster maintenance start --broker 3 --dry-run\n  kvorum cluster maintenance start --broker 3 && systemctl restart kvorum",
 	}
 	if !start {

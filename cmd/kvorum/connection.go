@@ -193,8 +193,19 @@ func (f *brokerFlags) cluster(cmd *cobra.Command, do func(context.Context, *admi
 	}
 	c, err := admin.Connect(cmd.Context(), a)
 	if err != nil {
-		return err
+		return f.withProfileHint(err)
 	}
 	defer c.Close()
 	return c.Explain(cmd.Context(), do(cmd.Context(), c))
+}
+
+// withProfileHint adds a hint to a connection error if --brokers kept the command from using the credentials of the current profile.
+func (f *brokerFlags) withProfileHint(err error) error {
+	if f.brokers == "" || f.profile != "" || f.commandConfig != "" || len(f.options) > 0 {
+		return err
+	}
+	if p, failed := chosenProfile(""); failed != nil || p.CommandConfig == "" {
+		return err
+	}
+	return fmt.Errorf("%w; -b does not use the profile's credentials, so add --profile or --command-config if the listener requires TLS or SASL", err)
 }

@@ -68,7 +68,7 @@ func groupDescribe(flags *brokerFlags) *cobra.Command {
 	var summary bool
 	var out output
 	cmd := &cobra.Command{
-		Use: "describe GROUP...", Short: "Show a group's members, committed offsets and consumer lag", Args: cobra.MinimumNArgs(1),
+		Use: "describe GROUP...", Short: "Show a group's members, committed offsets and consumer lag", Args: cobra.MinimumNArgs(1), SuggestFor: []string{"lag"},
 		Long: "Show a group's members, committed offsets, consumer lag and recent rebalances.\n\n" +
 			"The rebalance reasons come from the memory of the group coordinator. Apache Kafka brokers do not\n" +
 			"report them.",

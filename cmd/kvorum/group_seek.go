@@ -27,7 +27,7 @@ type seekFlags struct {
 func groupSeek(flags *brokerFlags) *cobra.Command {
 	var f seekFlags
 	cmd := &cobra.Command{
-		Use: "seek GROUP", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1),
+		Use: "seek GROUP", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1), SuggestFor: []string{"reset", "reset-offsets"},
 		Long: "Reset the committed offsets of a group. The group must have no members.\n\n" +
 			"Use --to for the start or end of the log, an absolute offset (N), a relative offset (+N, -N), or a\n" +
 			"time (@TIMESTAMP, or @ followed by Unix milliseconds). Use --to-group to copy the offsets of another\n" +
@@ -44,7 +44,7 @@ func groupSeek(flags *brokerFlags) *cobra.Command {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c, args[0], to) })
 		},
 	}
-	cmd.Flags().StringVar(&f.to, "to", "", "new offset: start, end, N, +N, -N or @TIMESTAMP")
+	cmd.Flags().StringVar(&f.to, "to", "", "new offset: start (or earliest), end (or latest), N, +N, -N or @TIMESTAMP")
 	cmd.Flags().StringVar(&f.toGroup, "to-group", "", "copy the offsets of this group")
 	cmd.Flags().StringVar(&f.toFile, "to-file", "", "read the offsets from a CSV file of TOPIC,PARTITION,OFFSET")
 	cmd.Flags().StringSliceVar(&f.topics, "topics", nil, "comma-separated topics (default: all topics with committed offsets)")
@@ -84,7 +84,11 @@ func (f *seekFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	for _, s := range plan {
 		rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), numberOrDash(s.Old), numberOrDash(s.New)})
 	}
-	return f.out.print(cmd, plan, rows)
+	if err := f.out.print(cmd, plan, rows); err != nil || !f.dryRun || !f.out.table() {
+		return err
+	}
+	_, err = fmt.Fprintln(cmd.OutOrStdout(), "\ndry run: no changes made")
+	return err
 }
 
 // offsetFields parses the fields of one line of an offsets file.

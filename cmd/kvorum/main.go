@@ -103,6 +103,7 @@ func rootOf(commands ...*cobra.Command) *cobra.Command {
 	addVersionFlag(root, thisBuild().line())
 	root.SetFlagErrorFunc(explainFlag)
 	addUsageHints(root)
+	hidePlaceholderDefaults(root)
 	return root
 }
 

@@ -76,19 +76,15 @@ func electionRow(e admin.Election) []string {
 	return []string{partitionName(e.Topic, e.Partition), numberOrDash(int64(e.Leader)), strconv.Itoa(int(e.Preferred))}
 }
 
-func reportElected(cmd *cobra.Command, dryRun bool, partitions int) error {
-	return reportResult(cmd, dryRun, "elect a new leader", "new leader elected", []string{"\n" + partitionCount(partitions)})
-}
-
 func showElections(cmd *cobra.Command, out *output, plan []admin.Election, dryRun bool) error {
-	rows := [][]string{{"PARTITION", "LEADER", "PREFERRED"}}
+	rows := [][]string{{"PARTITION", "OLD LEADER", "NEW LEADER"}}
 	for _, e := range plan {
 		rows = append(rows, electionRow(e))
 	}
 	if err := out.printOr(cmd, "no leader would change", plan, rows); err != nil || len(plan) == 0 || !out.table() {
 		return err
 	}
-	return reportElected(cmd, dryRun, len(plan))
+	return reportResult(cmd, dryRun, "elect the preferred leader", "preferred leader elected", []string{"\n" + partitionCount(len(plan))})
 }
 
 func showUncleanElections(cmd *cobra.Command, out *output, plan []admin.UncleanElection, dryRun bool) error {
@@ -109,7 +105,7 @@ func showUncleanElections(cmd *cobra.Command, out *output, plan []admin.UncleanE
 	if impossible == len(plan) {
 		return nil
 	}
-	if err := reportElected(cmd, dryRun, len(plan)-impossible); err != nil {
+	if err := reportResult(cmd, dryRun, "elect a new leader", "new leader elected", []string{"\n" + partitionCount(len(plan)-impossible)}); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), "The controller elects one of the candidates (the best log, if it can compare them). "+

@@ -144,7 +144,7 @@ func secret(stderr io.Writer, option, value string) (string, error) {
 func promptSecret(stderr io.Writer, option, what string) (string, error) {
 	input := int(os.Stdin.Fd())
 	if !term.IsTerminal(input) {
-		return "", usageError(fmt.Sprintf("%s is required: use %s=file:PATH or %s=env:NAME", option, option, option))
+		return "", usageError(fmt.Sprintf("cannot prompt for %s without a terminal: use %s=file:PATH or %s=env:NAME", option, option, option))
 	}
 	fmt.Fprintf(stderr, "%s: ", what)
 	text, err := term.ReadPassword(input)

@@ -87,7 +87,7 @@ func (f *tlsFlags) authorities(now time.Time) ([]tlsFile, error) {
 		}
 		path, ends := filepath.Join(f.dir, authoritiesDir, a.name), created.Certificate.NotAfter
 		files = append(files,
-			tlsFile{File: path + ".key", GoesTo: "none: keep it private", Ends: ends, content: key, mode: secretFile},
+			tlsFile{File: path + ".key", GoesTo: "do not copy (private key)", Ends: ends, content: key, mode: secretFile},
 			tlsFile{File: path + ".pem", GoesTo: a.trustedBy, Ends: ends, content: created.CertificatePEM(), mode: publicFile})
 	}
 	return files, nil

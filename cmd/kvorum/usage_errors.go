@@ -39,6 +39,19 @@ func unknownCommand(group *cobra.Command, word string) error {
 	return usageError(fmt.Sprintf("unknown command %q for %q: %s", word, group.CommandPath(), hint))
 }
 
+// hidePlaceholderDefaults keeps the help of cmd and its subcommands from printing "(default -1)" or "(default [])" after a flag description that
+// already states the default.
+func hidePlaceholderDefaults(cmd *cobra.Command) {
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if strings.Contains(f.Usage, "(default: ") && (f.DefValue == "-1" || f.DefValue == "[]" && f.Value.Type() == "int32Slice") {
+			f.DefValue = "0" // pflag does not print a zero default
+		}
+	})
+	for _, sub := range cmd.Commands() {
+		hidePlaceholderDefaults(sub)
+	}
+}
+
 // argCountError returns the error for too few or too many arguments, with the command's usage.
 func argCountError(cmd *cobra.Command, args []string) error {
 	_, wanted, _ := strings.Cut(cmd.Use, " ")

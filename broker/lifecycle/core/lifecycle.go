@@ -256,7 +256,7 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 	}
 	if l.state == PendingShutdown && l.cfg.ServeWithoutQuorum && nowMs >= l.noControllerDeadline() {
 		l.state = ShuttingDown
-		out.Note = "no controller is responding, shutting down without approval"
+		out.Note = "controlled shutdown failed: no controller is responding; shutting down"
 	}
 	if l.state == NotRunning || l.state == ShuttingDown || out.Failed != nil {
 		return
