@@ -150,7 +150,8 @@ func (c *Cluster) checkOpenPorts(ctx context.Context, brokers []BrokerInfo) []Fi
 			Of: OfBroker, Partitions: []string{},
 			Problem: fmt.Sprintf("broker %d has an authorizer and an unauthenticated listener: %s", brokers[i].ID, ports),
 			Meaning: "any client that can reach the listener can act as a cluster node, and therefore as any user",
-			Remedy:  "move clients and nodes to secured listeners, then remove this listener; see docs/operate/security.md#enabling-tls-and-authentication-on-a-running-cluster",
+			Remedy: "move clients and nodes to secured listeners, then remove this listener; see " +
+				"docs/operate/security.md#enabling-tls-and-authentication-on-a-running-cluster",
 		})
 	}
 	return warnings

@@ -4,7 +4,7 @@ import "time"
 
 // Heartbeat configures the heartbeat interval that the coordinator assigns to the members of one group type.
 type Heartbeat struct {
-	// Interval is group.<kind>.heartbeat.interval.ms. The coordinator may assign a shorter interval, but not one below Min. Least equals Interval if
+	// Interval is group.<kind>.heartbeat.interval.ms. The coordinator may assign a shorter interval, but not one below Min. Min equals Interval if
 	// the operator set the interval explicitly. Otherwise it is group.<kind>.min.heartbeat.interval.ms (at most Interval) if that is set, and 0 if
 	// neither is set.
 	Interval, Min time.Duration

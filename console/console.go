@@ -46,7 +46,7 @@ type Options struct {
 	Login []string
 	// OAuth is the provider for browser logins with OAUTHBEARER. If it is nil, only API clients that already have a token can use that mechanism.
 	OAuth *oidc.Provider
-	// AllowAnonymous allows access without a login or token, for a cluster that allows all operations to all clients. Names lists the host names that
+	// AllowAnonymous allows access without a login or token, for a cluster that allows all operations to all clients. AllowedHosts lists the host names that
 	// browsers may use in that case.
 	AllowAnonymous bool
 	AllowedHosts   []string

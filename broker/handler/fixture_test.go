@@ -192,7 +192,7 @@ func partition(name string, p int, replicas ...kafka.BrokerID) *record.Partition
 	return r
 }
 
-// roundTrip sends a request at the given version over the listener CLIENTS and returns the response.
+// send sends a request at the given version over the listener CLIENTS and returns the response.
 func send[R kmsg.Response](w *fixture, version int16, req kmsg.Request) R {
 	w.t.Helper()
 	return sendAs[R](w, "CLIENTS", "client", version, req)

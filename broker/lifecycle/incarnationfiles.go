@@ -78,7 +78,7 @@ func (m *IncarnationFiles) write(change func(*incarnation.Record)) error {
 	return errors.Join(errs...)
 }
 
-// DropDirectory drops a failed directory. Data written to that directory may be missing, so the broker must not resume this incarnation. Without removes
+// DropDirectory drops a failed directory. Data written to that directory may be missing, so the broker must not resume this incarnation. DropDirectory removes
 // the directory from the records in the other directories. Because there may be no other directory, it also deletes the failed directory's own
 // record, if the disk still allows that.
 func (m *IncarnationFiles) DropDirectory(id kafka.DirectoryID) {

@@ -95,7 +95,7 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, _ kafka.Leade
 	})
 }
 
-// Answer handles one of the request types that sharestate.ParseRequest accepts.
+// Handle handles one of the request types that sharestate.ParseRequest accepts.
 func (c *Coordinator) Handle(ctx context.Context, q kmsg.Request) kmsg.Response {
 	ops := sharestate.ParseRequest(q)
 	if _, writes := q.(*kmsg.WriteShareGroupStateRequest); writes && len(ops) > 0 {

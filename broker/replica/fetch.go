@@ -42,7 +42,7 @@ type FetchOptions struct {
 	// empty if it is unknown. Listener is the listener that the consumer uses.
 	AllowFollower  bool
 	Rack, Listener string
-	// Sleepers tracks the reader's idle partitions, which are omitted from the fetch. It may be nil. The wait ends when one of them becomes active.
+	// Idle tracks the reader's idle partitions, which are omitted from the fetch. It may be nil. The wait ends when one of them becomes active.
 	Idle *IdlePartitions
 
 	nowMs int64 // time at which a follower's partitions are read

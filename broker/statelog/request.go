@@ -30,7 +30,7 @@ func newCall(r core.Request) *call {
 	return c
 }
 
-// Ask submits a request to the coordinator of a partition and waits for the response. It sets the request's From field. If there is no response, the
+// Submit submits a request to the coordinator of a partition and waits for the response. It sets the request's From field. If there is no response, the
 // error code gives the reason. If ctx is done first, the request may still be executed.
 func (r *Runtime) Submit(ctx context.Context, p kafka.PartitionID, q core.Request) (any, errors.Code) {
 	s, code := r.shard(p)

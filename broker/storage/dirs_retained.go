@@ -11,7 +11,7 @@ import (
 )
 
 // The broker can retain the log of a deleted topic for a while so that the topic can be restored. The directory gets the usual -delete name, plus a
-// metadata file that describes the log. Revive uses that file to restore the log. A directory without the file is deleted as usual, and Apache Kafka
+// metadata file that describes the log. Restore uses that file to restore the log. A directory without the file is deleted as usual, and Apache Kafka
 // deletes the directory in either case.
 
 const (
@@ -219,7 +219,7 @@ func (d *Dirs) loadRetained(e *logEntry) bool {
 	return true
 }
 
-// Kept lists the logs of deleted topics that can be restored.
+// RetainedLogs lists the logs of deleted topics that can be restored.
 func (d *Dirs) RetainedLogs() []RetainedLog {
 	now := d.nowMs()
 	d.mu.RLock()

@@ -283,8 +283,8 @@ func TestCompatVersion(t *testing.T) {
 	}
 }
 
-// TestCompatCommonOptions checks options of the Apache Kafka tools that scripts commonly use.
-func TestCompatCommonOptions(t *testing.T) {
+// TestCompatSharedOptions checks options of the Apache Kafka tools that scripts commonly use.
+func TestCompatSharedOptions(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	if r := kvorum(t, "topic", "create", "T", "-b", broker); r.code != exitOK {
 		t.Fatalf("create: %+v", r)

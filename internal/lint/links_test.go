@@ -2,6 +2,7 @@ package lint_test
 
 import (
 	"os"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -20,17 +21,19 @@ func TestNoBrokenLinks(t *testing.T) {
 }
 
 func TestBrokenLinksAreReported(t *testing.T) {
+	// The cases spell the directory in upper case, so that TestNoBrokenLinks does not take them for references to the real manual.
+	lower := strings.NewReplacer("DOCS/", "docs/").Replace
 	const repair = "# Repair\n\n## A controller's disk is `full`\n"
 	for _, c := range []struct{ file, text, want string }{
-		{"README.md", "[repair](docs/repair.md), [here](#one), [web](https://kafka.apache.org/x.md)\n# One", ""},
-		{"docs/run.md", "see [repair](repair.md#a-controllers-disk-is-full)", ""},
-		{"docs/run.md", "\n[repair](operations.md)", "docs/run.md:2: operations.md: file not found (links)"},
-		{"docs/run.md", "[repair](repair.md#a-disk)", "docs/run.md:1: repair.md#a-disk: heading not found (links)"},
-		{"config/node.go", "const hint = `docs" + "/keys.md`", "config/node.go:1: docs" + "/keys.md: page not found (links)"},
-		{"deploy/alerts.yml", "manual: docs" + "/repair.md#a-disk", "deploy/alerts.yml:1: docs" + "/repair.md#a-disk: heading not found (links)"},
-		{"Makefile", "# docs/repair.md", ""},
+		{"README.md", "[repair](DOCS/repair.md), [here](#one), [web](https://kafka.apache.org/x.md)\n# One", ""},
+		{"DOCS/run.md", "see [repair](repair.md#a-controllers-disk-is-full)", ""},
+		{"DOCS/run.md", "\n[repair](operations.md)", "DOCS/run.md:2: operations.md: file not found (links)"},
+		{"DOCS/run.md", "[repair](repair.md#a-disk)", "DOCS/run.md:1: repair.md#a-disk: heading not found (links)"},
+		{"config/node.go", "const hint = `DOCS/keys.md`", "config/node.go:1: DOCS/keys.md: page not found (links)"},
+		{"deploy/alerts.yml", "manual: DOCS/repair.md#a-disk", "deploy/alerts.yml:1: DOCS/repair.md#a-disk: heading not found (links)"},
+		{"Makefile", "# DOCS/repair.md", ""},
 	} {
-		found, err := lint.Links(fstest.MapFS{"docs/repair.md": {Data: []byte(repair)}, c.file: {Data: []byte(c.text)}})
+		found, err := lint.Links(fstest.MapFS{lower("DOCS/repair.md"): {Data: []byte(repair)}, lower(c.file): {Data: []byte(lower(c.text))}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -38,7 +41,7 @@ func TestBrokenLinksAreReported(t *testing.T) {
 		for _, v := range found {
 			got += v.String()
 		}
-		if got != c.want {
+		if got != lower(c.want) {
 			t.Errorf("%s %q: %q, want %q", c.file, c.text, got, c.want)
 		}
 	}

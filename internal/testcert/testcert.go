@@ -42,8 +42,8 @@ func (a *Authority) Issue(t testing.TB, subject pkix.Name, life time.Duration, m
 	return tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf}
 }
 
-// IssueCommonNameOnly creates a certificate that has the hostname only in its common name, as keytool does by default, plus the given IP addresses.
-func (a *Authority) IssueCommonNameOnly(t testing.TB, host string, addresses ...net.IP) tls.Certificate {
+// IssueWithoutSAN creates a certificate that has the hostname only in its common name, as keytool does by default, plus the given IP addresses.
+func (a *Authority) IssueWithoutSAN(t testing.TB, host string, addresses ...net.IP) tls.Certificate {
 	t.Helper()
 	template := template(pkix.Name{CommonName: host}, time.Hour)
 	template.IPAddresses = addresses

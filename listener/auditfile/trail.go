@@ -1,7 +1,7 @@
 // Package auditfile writes the audit trail to a file, as one JSON event per line in the Open Cybersecurity Schema Framework (OCSF). Each event
 // records the principal, the client address, the operation and the outcome. The lines can also go to another destination, such as a topic.
 //
-//	requests ─▶ Take (aggregates identical events) ─▶ (every second) ─▶ rotating file
+//	requests ─▶ Record (aggregates identical events) ─▶ (every second) ─▶ rotating file
 //
 // Requests never wait for the disk. A bounded number of events is kept in memory while writes fail. Dropped events are counted, and the write error
 // is logged.

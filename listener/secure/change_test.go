@@ -27,7 +27,7 @@ func TestCheckStoreChange(t *testing.T) {
 	issued := func(by *testcert.Authority, name string, life time.Duration) string {
 		return file(testcert.PEM(t, by.Issue(t, pkix.Name{CommonName: name}, life)))
 	}
-	nameless := file(testcert.PEM(t, authority.IssueCommonNameOnly(t, "broker")))
+	nameless := file(testcert.PEM(t, authority.IssueWithoutSAN(t, "broker")))
 	const refused = "Invalid value org.apache.kafka.common.config.ConfigException: Validation of dynamic config update of SSLFactory failed: "
 	first := s.Config()
 	for _, c := range []struct {

@@ -73,7 +73,7 @@ type Produced struct {
 // declared max timestamp does not match the records. It then updates only the attributes, the max timestamp and the checksum. The caller must set the
 // base offset and leader epoch (Restamp), including for a rebuilt batch.
 //
-// The error is a *Refusal. Accepting a batch does not allocate unless the batch must be rebuilt. At most GOMAXPROCS batches are decompressed
+// The error is a *Rejection. Accepting a batch does not allocate unless the batch must be rebuilt. At most GOMAXPROCS batches are decompressed
 // concurrently. Other calls wait for a free slot and never block on anything else.
 func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
 	v, rejection := r.checkHeader(records)
@@ -191,7 +191,7 @@ func (w *recordCheck) stamp(v View, rebuilt bool) Produced {
 }
 
 // SingleBatch returns the single batch that a partition in a Produce request of this version must contain (ProduceRequest.validateRecords). It does
-// not verify the checksum or the records. The error is a *Refusal.
+// not verify the checksum or the records. The error is a *Rejection.
 func SingleBatch(records []byte, version int16) (View, error) {
 	v, rejection := single(records)
 	if rejection != nil {

@@ -193,7 +193,7 @@ func TestSetupFailuresAreExplained(t *testing.T) {
 	}{
 		{"peer without TLS", kafka.SSL, "", func(*node) *securedPeer { return &securedPeer{} }, "the peer closed the connection, so the listener may not use TLS"},
 		{"another host's certificate", kafka.SSL, "", func(n *node) *securedPeer {
-			return &securedPeer{tls: n.server(n.ca.IssueCommonNameOnly(t, "elsewhere"))}
+			return &securedPeer{tls: n.server(n.ca.IssueWithoutSAN(t, "elsewhere"))}
 		}, "the certificate of 127.0.0.1 does not match the host name"},
 		{"unknown CA", kafka.SSL, "", func(n *node) *securedPeer {
 			return &securedPeer{tls: n.server(unknownCA.Issue(t, pkix.Name{}, time.Hour))}

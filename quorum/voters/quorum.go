@@ -85,7 +85,7 @@ type Quorum struct {
 	Self kafka.NodeID
 	// VoterSet holds the controllers in the latest voter set.
 	VoterSet Directories
-	// Voting holds the Raft voters. Following holds the Raft observers.
+	// Voting holds the Raft voters. Observers holds the Raft observers.
 	Voting, Observers Directories
 	// RecentChange is the change made by the latest voter set if that change is recent, or nil. The client that requested it may have lost the response and
 	// may retry.

@@ -84,7 +84,7 @@ func (q *KDCRequest) write(kind int64, paData, body []byte) {
 		at(3, putRecord(putRecord(at(1, putNumber(kind)), at(2, putOctets(paData))))), at(4, putRaw(body))))
 }
 
-// ParseReply decodes the KDC's reply. If the KDC rejected the request, the error is a *Refusal.
+// ParseReply decodes the KDC's reply. If the KDC rejected the request, the error is a *KRBError.
 func (q *KDCRequest) ParseReply(response []byte) (*Ticket, error) {
 	s := cryptobyte.String(response)
 	if err := parseKRBError(s); err != nil {

@@ -43,7 +43,7 @@ func NewProvider(address string, options map[string]string) (*Provider, error) {
 	}}, nil
 }
 
-// Ask sends a request and returns the status and the whole body of the response.
+// Do sends a request and returns the status and the whole body of the response.
 func (p *Provider) Do(req *http.Request) (status int, body []byte, err error) {
 	req.Header.Set("Accept", "application/json")
 	resp, err := p.client.Do(req)

@@ -121,7 +121,7 @@ type Downgrade struct {
 	Rebalance bool
 }
 
-// Ask implements kind.Group.
+// HandleRequest implements kind.Group.
 func (g *Group) HandleRequest(t *kind.Turn, q kmsg.Request) {
 	switch q := q.(type) {
 	case *kmsg.ConsumerGroupHeartbeatRequest:

@@ -21,7 +21,7 @@ type Group interface {
 
 	// Begin is called once after the group is loaded. It sets timers and starts tasks.
 	Begin(t *Turn)
-	// Ask handles a request. The response may be sent in this turn or a later one.
+	// HandleRequest handles a request. The response may be sent in this turn or a later one.
 	HandleRequest(t *Turn, q kmsg.Request)
 	// Fired handles the expiry of a timer that the group has set.
 	Fired(t *Turn, timer core.Timer)

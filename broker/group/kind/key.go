@@ -25,7 +25,7 @@ var parted = [...]bool{5: true, 7: true, 8: true, 10: true, 13: true, 14: true, 
 // HasPart reports whether the keys of a type have a Part.
 func (t Type) HasPart() bool { return int(t) < len(parted) && parted[t] }
 
-// Parts describes a group's records of one type. A Parted type has one record for each member or expression in Of.
+// Parts describes a group's records of one type. If HasPart is true, the type has one record for each member or expression in Of.
 type Parts struct {
 	Type Type
 	Of   []string

@@ -75,7 +75,7 @@ type Turn struct {
 // AddCause records a cause for the next target assignment.
 func (t *Turn) AddCause(c rebalancelog.Cause) { t.Causes = append(t.Causes, c) }
 
-// Answer responds to the request of this turn.
+// Respond responds to the request of this turn.
 func (t *Turn) Respond(r kmsg.Response) {
 	t.Effects.Replies = append(t.Effects.Replies, core.Reply{Token: t.Token, Response: r})
 }

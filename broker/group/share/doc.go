@@ -6,8 +6,8 @@
 //
 // The group's progress in a partition is not a committed offset. It is stored by the share coordinator (broker/sharestate), which must initialize the
 // partition before any member consumes it. The group therefore persists which partitions are initializing, which are initialized, and which topics
-// are being deleted (see progress). The shell executes these operations (Initialize, Partitions) and reports the results (Initialized, Failed,
-// Forgotten).
+// are being deleted (see progress). The shell executes these operations (Initialize, Deleting) and reports the results (Initialized, Failed,
+// StateDeleted).
 //
 // The behavior matches ShareGroup and the share group part of GroupMetadataManager in Apache Kafka 4.4, with one difference. A new coordinator
 // resumes unfinished operations immediately, instead of waiting for a heartbeat 30 seconds later.

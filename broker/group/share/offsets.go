@@ -17,7 +17,7 @@ type Altered struct {
 }
 
 // Deleting holds the DeleteShareGroupOffsets response. The shell sends it after the share coordinator has deleted the state of the partitions in
-// Forget, and reports that deletion with StateDeleted.
+// Partitions, and reports that deletion with StateDeleted.
 type Deleting struct {
 	*kmsg.DeleteShareGroupOffsetsResponse
 	Partitions Parts

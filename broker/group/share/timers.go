@@ -50,7 +50,7 @@ func (g *Group) fenceMember(t *kind.Turn, m *Member, why rebalancelog.Why, detai
 	}
 }
 
-// Ask implements kind.Group.
+// HandleRequest implements kind.Group.
 func (g *Group) HandleRequest(t *kind.Turn, q kmsg.Request) {
 	switch q := q.(type) {
 	case *kmsg.ShareGroupHeartbeatRequest:

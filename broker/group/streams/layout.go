@@ -200,9 +200,9 @@ func (p *planner) copartition(joined map[string]int32) error {
 	}
 	n, ok := int32(0), true
 	if len(external) > 0 {
-		n, ok = commonCount(external)
+		n, ok = sharedPartitionCount(external)
 	} else if fixed := p.fixedCounts(); len(fixed) > 0 && len(internalTopics) > 0 {
-		n, ok = commonCount(fixed)
+		n, ok = sharedPartitionCount(fixed)
 		external = internalTopics // Apache Kafka lists these topics in the error
 	} else {
 		for _, partitions := range internalTopics {
@@ -235,8 +235,8 @@ func (p *planner) fixedCounts() map[string]int32 {
 	return counts
 }
 
-// commonCount returns the partition count that all topics share, if there is one.
-func commonCount(counts map[string]int32) (n int32, ok bool) {
+// sharedPartitionCount returns the partition count that all topics share, if there is one.
+func sharedPartitionCount(counts map[string]int32) (n int32, ok bool) {
 	for _, m := range counts {
 		if n != 0 && n != m {
 			return 0, false

@@ -85,7 +85,7 @@ func (g *Group) deleteMember(t *kind.Turn, member string) {
 	}
 }
 
-// Ask implements kind.Group.
+// HandleRequest implements kind.Group.
 func (g *Group) HandleRequest(t *kind.Turn, q kmsg.Request) {
 	switch q := q.(type) {
 	case *kmsg.StreamsGroupHeartbeatRequest:

@@ -18,14 +18,14 @@ type Started struct{}
 type Fetched struct {
 	Address kafka.Endpoint
 	Resp    *kmsg.FetchResponse
-	Err     error // may be a *Succeeded
+	Err     error // may be a *Superseded
 }
 
 // SnapshotFetched is the result of a FetchSnapshot request to Address.
 type SnapshotFetched struct {
 	Address kafka.Endpoint
 	Resp    *kmsg.FetchSnapshotResponse
-	Err     error // may be a *Succeeded
+	Err     error // may be a *Superseded
 }
 
 // Superseded is the error of a request that was abandoned because another controller is reported to be the leader.

@@ -135,9 +135,9 @@ func FormatKvorum(ctx context.Context, t testing.TB, o Options) *Quorum {
 	return formatKvorum(ctx, t, o, func(int, map[string]string) string { return "" })
 }
 
-// commonRelease is the latest release version supported by all brokers in peer.Versions and by earlier kvorum commits. Single nodes use kvorum's
+// compatibleRelease is the latest release version supported by all brokers in peer.Versions and by earlier kvorum commits. Single nodes use kvorum's
 // default instead.
-const commonRelease = "4.3"
+const compatibleRelease = "4.3"
 
 // latestRelease, as Options.ReleaseVersion, selects the default of storage format.
 const latestRelease = "latest"
@@ -184,7 +184,7 @@ func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i in
 		if release == latestRelease {
 			release = ""
 		} else if release == "" && p["zookeeper.metadata.migration.enable"] != "true" {
-			release = commonRelease
+			release = compatibleRelease
 		}
 		n.Format(ctx, t, q.ClusterID, "--initial-controllers", initial, "--release-version", release, "--add-scram", o.Scram)
 		q.Controllers = append(q.Controllers, n)

@@ -225,7 +225,7 @@ func (b *batch) appendStopReplica(out []kmsg.Request) []kmsg.Request {
 	return append(out, r)
 }
 
-// Question returns a probe request that has no effect, because its controller epoch is lower than any real one. A broker responds with a stale epoch
+// Probe returns a request that has no effect, because its controller epoch is lower than any real one. A broker responds with a stale epoch
 // error, or with an authorization error if it does not authorize the sender.
 func Probe(h Header) kmsg.Request {
 	r := &StopReplica{kmsg.NewStopReplicaRequest()}

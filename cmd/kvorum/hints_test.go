@@ -1,0 +1,59 @@
+package main
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestKafkaTermsSuggestGroupCommands(t *testing.T) {
+	for typed, want := range map[string]string{"lag": "describe", "reset-offsets": "seek"} {
+		if r := kvorum(t, "group", typed); r.code == exitOK || !strings.Contains(r.stderr, want) {
+			t.Errorf("group %s: got %+v, want a suggestion of %s", typed, r, want)
+		}
+	}
+}
+
+func TestHelpStatesEachDefaultOnce(t *testing.T) {
+	for _, command := range []string{"cluster maintenance start", "topic consume"} {
+		help := kvorum(t, append(strings.Fields(command), "--help")...).stdout
+		if !strings.Contains(help, "(default: ") || strings.Contains(help, "(default -1)") || strings.Contains(help, "(default [])") {
+			t.Errorf("%s --help:\n%s", command, help)
+		}
+	}
+}
+
+func TestConnectionErrorMentionsUnusedProfileCredentials(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	// This server closes every connection, as a TLS listener does when a client sends plaintext.
+	server, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for conn, err := server.Accept(); err == nil; conn, err = server.Accept() {
+			conn.Close()
+		}
+	}()
+	defer func() { server.Close(); <-stopped }()
+
+	const hint = "-b does not use the profile's credentials"
+	list := []string{"topic", "list", "-b", server.Addr().String(), "--timeout", "500ms"}
+	if r := kvorum(t, list...); r.code != exitError || strings.Contains(r.stderr, hint) {
+		t.Errorf("without a profile: got %+v, want an error without the hint", r)
+	}
+	properties := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(properties, []byte("security.protocol=SSL\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := kvorum(t, "profile", "create", "prod", "-b", server.Addr().String(), "--command-config", properties); r.code != exitOK {
+		t.Fatalf("profile create: %+v", r)
+	}
+	if r := kvorum(t, list...); r.code != exitError || !strings.Contains(r.stderr, hint) {
+		t.Errorf("with a profile: got %+v, want an error with the hint", r)
+	}
+}
