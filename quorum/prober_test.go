@@ -170,12 +170,12 @@ func TestProberHostile(t *testing.T) {
 		name, problem string
 		answer        func(id int32) []byte
 	}{
-		{"garbage", "announces 1213486160 bytes", func(int32) []byte { return []byte("HTTP/1.1 400 Bad Request\r\n\r\n") }},
-		{"huge length", "announces 4294967295 bytes", func(int32) []byte { return bytes.Repeat([]byte{0xff}, 100) }},
+		{"garbage", "response size of 1213486160 bytes exceeds the limit", func(int32) []byte { return []byte("HTTP/1.1 400 Bad Request\r\n\r\n") }},
+		{"huge length", "response size of 4294967295 bytes exceeds the limit", func(int32) []byte { return bytes.Repeat([]byte{0xff}, 100) }},
 		{"length without body", "deadline exceeded", func(int32) []byte { return []byte{0, 0, 1, 0} }},
 		{"silence", "deadline exceeded", func(int32) []byte { return nil }},
 		{"empty body", "truncated", func(id int32) []byte { return frame(binary.BigEndian.AppendUint32(nil, uint32(id))) }},
-		{"wrong correlation ID", "belongs to request", func(id int32) []byte { return probeFrame(id+1, 5) }},
+		{"wrong correlation ID", "response has correlation ID", func(id int32) []byte { return probeFrame(id+1, 5) }},
 		{"no features", "not a broker in a KRaft cluster", func(id int32) []byte { return probeFrame(id, -1) }},
 		{"offset past the log end", "the log ends at 1000", func(id int32) []byte { return probeFrame(id, 1000) }},
 		{"error code", "UNSUPPORTED_VERSION", func(id int32) []byte {
