@@ -42,6 +42,11 @@ func TestPictures(t *testing.T) {
 	}
 	b := launch(t)
 	s := openShop(t, 3)
+	// The controllers' cluster-wide default of 1 overrides the brokers' static config, and would put a warning in the first picture.
+	altered, err := s.admin.AlterBrokerConfigs(s.ctx, []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("2")}})
+	if err != nil || altered[0].Err != nil {
+		t.Fatalf("set min.insync.replicas: %+v, %v", altered, err)
+	}
 	start := time.Now()
 	s.startTraffic(func(int) (int, time.Duration) {
 		busy := 1.2 + math.Sin(time.Since(start).Minutes()*1.7) + math.Sin(time.Since(start).Minutes()*5)/4
