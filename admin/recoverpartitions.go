@@ -27,7 +27,7 @@ type logKey struct {
 // maxLogsPerRequest limits the partitions per request. A response has about 40 bytes per partition.
 const maxLogsPerRequest = 10_000
 
-// queryLogEnds fetches the log ends of the partitions in logEndRequests. Without a leader these logs receive no writes, so their ends are stable.
+// queryLogEnds fetches the log ends of the partitions in logEndRequests. A log whose leader is gone receives no writes, so its end is stable.
 func (a Access) queryLogEnds(ctx context.Context, p *RecoveryPlan) logEnds {
 	requests := p.logEndRequests()
 	ends, lock := logEnds{}, sync.Mutex{}
@@ -70,7 +70,7 @@ func (e logEnds) add(broker kafka.BrokerID, reported []recovery.Logs) {
 }
 
 // logEndRequests returns, for each broker, the batched requests for its replicas of partitions whose leader is gone or that have a replica on a broker that
-// is ahead of the copy.
+// is ahead of the metadata copy that the recovery uses.
 func (p *RecoveryPlan) logEndRequests() map[kafka.BrokerID][][]recovery.Logs {
 	requests, count := map[kafka.BrokerID][][]recovery.Logs{}, map[kafka.BrokerID]int{}
 	for t := range p.image.Topics() {

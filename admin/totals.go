@@ -40,7 +40,7 @@ func (c *Cluster) Totals(ctx context.Context) (*Totals, error) {
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{} // empty requests no topics
+	req.Topics = []kmsg.MetadataRequestTopic{} // an empty list requests no topics; nil would request all
 	start := time.Now()
 	if _, err := c.client.SeedBrokers()[0].Request(ctx, req); err != nil {
 		return nil, fmt.Errorf("measure broker latency: %w", err)

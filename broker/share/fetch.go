@@ -195,7 +195,7 @@ func LogBatches(batches []storage.Batch, aborted []storage.AbortedTransaction) [
 	return out
 }
 
-// minWait is the minimum time that a fetch waits.
+// minWait is the lower bound of the shortened wait for a member that holds all in-flight records (see await).
 const minWait = 5 * time.Millisecond
 
 // await waits until one of the partitions may have records for the member. It skips the partitions that have an error in out.

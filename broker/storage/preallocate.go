@@ -17,7 +17,7 @@ const (
 	noReserve = math.MaxInt64
 )
 
-// reserve preallocates disk space for an append of n bytes at position, plus a sixteenth of the segment size, if that makes writes cheaper. After a
+// reserve preallocates disk space for an append of n bytes at position, plus 1/16 of the resulting file size, if that makes writes cheaper. After a
 // crash, the space stays allocated until the file is written to, truncated or deleted.
 func (s *segment) reserve(f vfs.File, position int64, n int) {
 	end := position + int64(n)

@@ -103,7 +103,7 @@ const (
 	ForgetAborted
 	// LoseAborted skips the fsync of the transaction index that log recovery has rebuilt.
 	LoseAborted
-	// AllowMassFencing makes the controller fence brokers on proof of death no matter how many appear dead at the same time.
+	// AllowMassFencing makes the controller fence brokers that it detects as crashed, no matter how many appear to have crashed at the same time.
 	AllowMassFencing
 	// TrustIndex trusts the offset index after an unclean shutdown, regardless of what happened to its log segment.
 	TrustIndex

@@ -13,7 +13,7 @@ import (
 
 // AlterPartition handles the ISR and leader recovery state changes that a partition leader requests (AlterPartition v2-v3;
 // ReplicationControlManager.alterPartition). The response covers every partition in the request, because the broker would otherwise retry forever.
-// The decision is not atomic.
+// The decision is not atomic: its records may be split across batches.
 func AlterPartition(in Input, req *kmsg.AlterPartitionRequest) (Decision, *kmsg.AlterPartitionResponse) {
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version

@@ -11,7 +11,7 @@ import (
 )
 
 // AssignReplicasToDirs records which log directory holds each of a broker's replicas (AssignReplicasToDirs v0, KIP-858). A replica in a directory
-// that is not online is treated as offline and leaves the ISR. The decision is not atomic.
+// that is not online is treated as offline and leaves the ISR. The decision is not atomic: its records may be split across batches.
 func AssignReplicasToDirs(in Input, req *kmsg.AssignReplicasToDirsRequest) (Decision, *kmsg.AssignReplicasToDirsResponse) {
 	resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 	resp.Version = req.Version

@@ -37,7 +37,7 @@ func (h *Host) pinStorage() (pinned []pinnedFile) {
 		}
 		info, err := file.Stat()
 		if err != nil {
-			_ = file.Close() // only opened
+			_ = file.Close() // nothing was written
 			continue
 		}
 		pinned = append(pinned, pinnedFile{file, info})
@@ -55,7 +55,7 @@ func (p pinnedFile) gone() bool {
 func (h *Host) watchStorage(ctx context.Context, pinned []pinnedFile) {
 	defer func() {
 		for _, p := range pinned {
-			_ = p.file.Close() // only opened
+			_ = p.file.Close() // nothing was written
 		}
 	}()
 	for clock.Sleep(ctx, storageCheckEvery) {

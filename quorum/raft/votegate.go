@@ -46,7 +46,7 @@ func (g *voteGate) passes(m *raftpb.Message) bool {
 	switch m.Type {
 	case raftpb.RequestPreVote, raftpb.RequestVote:
 		g.record(from, lastEntry{m.LogTerm, m.LogIndex})
-		// This replica's own pre-votes always leave, because other restored replicas wait for its log end.
+		// This replica's own pre-vote requests are always sent, because other restored replicas wait for its log end.
 		return !incoming && m.Type == raftpb.RequestPreVote || g.isBest(from)
 	case raftpb.RequestPreVoteResp:
 		// A replica that wins a pre-vote increments its term, which would later force the leader to step down needlessly.

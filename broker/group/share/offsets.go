@@ -128,7 +128,7 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 }
 
 // deleteAllState requests the deletion of all of the group's share state. The share coordinator has no state for deleted topics, unless they are retained.
-// Retained topics stay initialized until it confirms the deletion, which prevents the group from being deleted earlier. Otherwise, the epoch of the
+// Retained topics stay initialized until the share coordinator confirms the deletion, so the group cannot be deleted earlier. Otherwise, the epoch of the
 // leftover state would fence a later group with the same ID.
 func (g *Group) deleteAllState(t *kind.Turn, a *Deleting) {
 	p := g.progress

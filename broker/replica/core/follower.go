@@ -86,8 +86,8 @@ type LogChange struct {
 // kafka.NoEpoch if the log does not reach back that far.
 type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 
-// HandleResponse decides how to apply the response to a fetch request. The log must still end where it did when the request was built. ok is false if there is
-// nothing to do, because the request is outdated or the leader knows a newer epoch.
+// HandleResponse decides how to apply the response to a fetch request. ok is false if there is
+// nothing to do: the epoch or log end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
 func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Position, ends EpochEnd) (d LogChange, ok bool) {
 	switch {
 	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End:

@@ -165,7 +165,7 @@ func (l *Leader) EffectiveMinISR() int { return l.minISR }
 // watermark does not advance.
 func (l *Leader) UnderMinISR() bool { return len(l.isr) < l.minISR }
 
-// AtMinISR reports whether one more failure would make it UnderMinISR.
+// AtMinISR reports whether one more failure would put the partition below min.insync.replicas.
 func (l *Leader) AtMinISR() bool { return len(l.isr) == l.minISR }
 
 // UnderReplicated reports whether the ISR is smaller than the number of replicas. It excludes the replicas that a reassignment is adding, because a

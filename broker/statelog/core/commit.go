@@ -67,7 +67,7 @@ func (c *Core) loaded(hw kafka.Offset) {
 }
 
 // read handles a read request. A new leader does not yet know how much of its log is committed. Writes that the previous leader acknowledged may be
-// above the new high watermark and would appear to be rolled back, so settled reads wait until the entire loaded log is committed.
+// above the new high watermark and would appear to be rolled back, so reads with Settled set wait until the entire loaded log is committed.
 func (c *Core) read(r *Request) {
 	if !r.Settled || c.committed == nil || c.committed.End() >= c.loadedEnd || planted.Is(planted.ShowInherited) {
 		c.respond(waiting{request: r})

@@ -139,7 +139,7 @@ func (c *Core) decide(d decision) {
 	}
 }
 
-// alone reports whether the decision needs a batch of its own: it belongs to a producer, it may be split, or it will be rejected and must
+// alone reports whether the decision needs a batch of its own: it belongs to a transaction, it may be split, or it will be rejected and must
 // not fail other requests.
 func (d *decision) alone() bool {
 	return d.marker() != nil || d.unreadable != nil || len(d.effects.Records) > 0 && (d.effects.Transaction != nil || d.effects.Splittable)
