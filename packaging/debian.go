@@ -32,6 +32,10 @@ func (b *builder) writeDebian(to string, p *program, shared []file) error {
 		if err := os.WriteFile(path, f.data, 0o644); err != nil {
 			return err
 		}
+		// nfpm copies the modification times of a directory tree, and the package must be reproducible.
+		if err := os.Chtimes(path, p.time, p.time); err != nil {
+			return err
+		}
 	}
 	own := filepath.Join(b.root, "packaging", "files")
 	variables := map[string]string{"VERSION": p.version, "ARCH": p.arch, "PROGRAM": p.path, "SHARED": work, "FILES": own}
