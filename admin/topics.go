@@ -39,8 +39,8 @@ func (t *Topics) Close() { t.transport.CloseIdleConnections() }
 func (c *Cluster) dialAny(ctx context.Context, network, address string) (net.Conn, error) {
 	known := c.access.Brokers[0]
 	if address != known {
-		if _,
-			err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, responseTimeout, kmsg.NewPtrApiVersionsRequest(), c.access.connectOptions()...); err != nil {
+		_, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, responseTimeout, kmsg.NewPtrApiVersionsRequest(), c.access.connectOptions()...)
+		if err != nil {
 			address = known
 		}
 	}

@@ -119,9 +119,8 @@ func TestOAuthLogin(t *testing.T) {
 			t.Errorf("the page does not show user %s: %s", user, page)
 		}
 		// Check the content, because a slow page sends its status before the cluster responds.
-		if _,
-			page := v.request(http.MethodGet, s.URL+"/", nil); strings.Contains(page,
-			"the Topics and Groups pages list what you can access") != (want != http.StatusOK) {
+		_, page := v.request(http.MethodGet, s.URL+"/", nil)
+		if strings.Contains(page, "the Topics and Groups pages list what you can access") != (want != http.StatusOK) {
 			t.Errorf("%s opens the overview: %s", user, page)
 		}
 		if status, text := v.request(http.MethodPost, s.URL+"/api/v1/topics", url.Values{"name": {"orders"}}); status != want {

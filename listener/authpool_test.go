@@ -68,8 +68,8 @@ func TestAuthPoolKeepsSlowClientsWithoutContention(t *testing.T) {
 		l := &NewBudget(MinBudget).preAuth
 		var all []lease
 		for range authPoolSize / protocol.MaxFrameBeforeAuth {
-			slow,
-				err := l.acquire(t.Context(), netip.Addr{}, protocol.MaxFrameBeforeAuth, func() { t.Error("a connection was evicted although no client was waiting") })
+			slow, err := l.acquire(t.Context(), netip.Addr{}, protocol.MaxFrameBeforeAuth,
+				func() { t.Error("a connection was evicted although no client was waiting") })
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -92,8 +92,8 @@ func TestRoutesToTheControllers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn,
-		err := link.Open(t.Context(), kafka.Endpoint{Host: at.Host, Port: at.Port}, link.Options{Dial: link.DialWith(nil), ClientID: "test", MaxResponse: 1 << 20})
+	conn, err := link.Open(t.Context(), kafka.Endpoint{Host: at.Host, Port: at.Port},
+		link.Options{Dial: link.DialWith(nil), ClientID: "test", MaxResponse: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -433,7 +433,8 @@ func TestQuorumsChange(t *testing.T) {
 	if n < 100 {
 		return
 	}
-	for _, what := range []string{"added", "removed", "replaced", "leadership transferred", "retried", "late", "rejected by Raft", Promote.String(), Remove.String(),
+	for _, what := range []string{"added", "removed", "replaced", "leadership transferred", "retried", "late", "rejected by Raft",
+		Promote.String(), Remove.String(),
 		"add: " + errors.RequestTimedOut.String(), "remove: " + errors.RequestTimedOut.String(), "remove: " + errors.InvalidRequest.String()} {
 		if seen[what] == 0 {
 			t.Errorf("%d seeds never covered %q", n, what)

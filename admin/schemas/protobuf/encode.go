@@ -14,7 +14,7 @@ import (
 )
 
 // errEdition rejects files that use editions, whose features can change the wire encoding of fields.
-var errEdition = errors.New("Protobuf editions are not supported for encoding: use syntax = \"proto2\" or \"proto3\"")
+var errEdition = errors.New("encoding does not support Protobuf editions: use syntax = \"proto2\" or \"proto3\"")
 
 // Message returns the indexes of the named message, for encoding. The name can include the package and the enclosing messages: shop.Order, Order or
 // Order.Line. If several messages match, the outermost is used. An empty name selects the first message.
