@@ -66,7 +66,6 @@ func metadataDump() *cobra.Command {
 	cmd.Flags().StringVarP(&format, "output", "o", "text", "output format: text, or json for one object per line")
 	cmd.Flags().Int64Var(&from, "from", 0, "first offset to print")
 	cmd.Flags().Int64Var(&to, "to", int64(admin.EndOfLog), "stop before this offset (default: the end of the log)")
-	cmd.Flags().Lookup("to").DefValue = "0"
 	must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp)))
 	return cmd
 }

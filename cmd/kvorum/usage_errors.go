@@ -39,11 +39,11 @@ func unknownCommand(group *cobra.Command, word string) error {
 	return usageError(fmt.Sprintf("unknown command %q for %q: %s", word, group.CommandPath(), hint))
 }
 
-// hidePlaceholderDefaults keeps the help of cmd and its subcommands from printing "(default -1)" or "(default [])" after a flag description that
-// already states the default.
+// hidePlaceholderDefaults applies to the integer flags of cmd and its subcommands whose description already states the default. It keeps the help
+// from also printing the value that stands for that default, such as "(default -1)" or "(default [])".
 func hidePlaceholderDefaults(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if strings.Contains(f.Usage, "(default: ") && (f.DefValue == "-1" || f.DefValue == "[]" && f.Value.Type() == "int32Slice") {
+		if strings.Contains(f.Usage, "(default: ") && strings.HasPrefix(f.Value.Type(), "int") {
 			f.DefValue = "0" // pflag does not print a zero default
 		}
 	})
