@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -64,8 +63,7 @@ func writeImage(path string, p *program, shared []file) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	// A tag cannot contain "+".
-	tags := []string{"kvorum:" + strings.ReplaceAll(p.version, "+", "-"), "kvorum:latest"}
+	tags := []string{"kvorum:" + p.version, "kvorum:latest"}
 	if err := writeLayout(dir, image, tags); err != nil {
 		return err
 	}
