@@ -17,8 +17,8 @@ func (a *recorder) preAuthRequests() {
 			a.step(name, only(v), request)
 		}
 	}
-	each("", "SaslHandshake where nobody logs in", versionRange(0, 1), func() kmsg.Request { return saslHandshake(0, "PLAIN") })
-	each("", "SaslAuthenticate where nobody logs in", versionRange(0, 2), func() kmsg.Request { return saslAuthenticate(0, "\x00alice\x00secret") })
+	each("", "SaslHandshake on a listener without SASL", versionRange(0, 1), func() kmsg.Request { return saslHandshake(0, "PLAIN") })
+	each("", "SaslAuthenticate on a listener without SASL", versionRange(0, 2), func() kmsg.Request { return saslAuthenticate(0, "\x00alice\x00secret") })
 	requested := map[protocol.Key]bool{}
 	for _, q := range a.apiCalls() {
 		if key := protocol.Key(q.request().Key()); !requested[key] {

@@ -23,14 +23,14 @@ func (a *recorder) groups() {
 
 	heartbeat := func() kmsg.Request { return &kmsg.HeartbeatRequest{Group: "g", Generation: 1, MemberID: "m"} }
 	a.until("the coordinator to load its groups", 4, heartbeat, func(r kmsg.Response) bool { return r.(*kmsg.HeartbeatResponse).ErrorCode == 25 })
-	a.step("Heartbeat of nobody", versionRange(0, 4), heartbeat)
-	a.step("SyncGroup of nobody", versionRange(0, 5), func() kmsg.Request {
+	a.step("Heartbeat of an unknown member", versionRange(0, 4), heartbeat)
+	a.step("SyncGroup of an unknown member", versionRange(0, 5), func() kmsg.Request {
 		kind, name := "consumer", "range"
 		return &kmsg.SyncGroupRequest{Group: "g", Generation: 1, MemberID: "m", ProtocolType: &kind, Protocol: &name}
 	})
 	a.step("SyncGroup without a protocol", only(5),
 		func() kmsg.Request { return &kmsg.SyncGroupRequest{Group: "g", Generation: 1, MemberID: "m"} })
-	a.step("LeaveGroup of nobody", versionRange(0, 5), func() kmsg.Request {
+	a.step("LeaveGroup of an unknown member", versionRange(0, 5), func() kmsg.Request {
 		m := kmsg.NewLeaveGroupRequestMember()
 		m.MemberID = "m"
 		return &kmsg.LeaveGroupRequest{Group: "g", MemberID: "m", Members: []kmsg.LeaveGroupRequestMember{m}}
@@ -44,7 +44,7 @@ func (a *recorder) groups() {
 			return req
 		}
 	}
-	a.step("JoinGroup of nobody", versionRange(0, 9), join("g", "m", "consumer", 10_000))
+	a.step("JoinGroup of an unknown member", versionRange(0, 9), join("g", "m", "consumer", 10_000))
 	a.step("JoinGroup without a group", only(0, 9), join("", "", "consumer", 10_000))
 	a.step("JoinGroup with a short session", only(0, 9), join("g", "", "consumer", 1))
 
@@ -67,7 +67,7 @@ func (a *recorder) groups() {
 		}
 	}
 	a.step("OffsetCommit", versionRange(2, 10), commit(-1, ""))
-	a.step("OffsetCommit of nobody", only(2, 8, 9, 10), commit(1, "m"))
+	a.step("OffsetCommit of an unknown member", only(2, 8, 9, 10), commit(1, "m"))
 	fetch := func(all bool) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := kmsg.NewPtrOffsetFetchRequest()
@@ -117,7 +117,7 @@ func (a *recorder) configs() {
 			ConfigNames: []string{"num.partitions", "log.retention.hours", "unknown.key"}},
 		kmsg.DescribeConfigsRequestResource{ResourceType: 4, ResourceName: ""},
 	))
-	a.step("DescribeConfigs of what is not there", only(1, 4), describe(
+	a.step("DescribeConfigs of unknown resources", only(1, 4), describe(
 		kmsg.DescribeConfigsRequestResource{ResourceType: 2, ResourceName: "unknown"},
 		kmsg.DescribeConfigsRequestResource{ResourceType: 2, ResourceName: "bad/name"},
 		kmsg.DescribeConfigsRequestResource{ResourceType: 4, ResourceName: "9"},

@@ -50,7 +50,7 @@ func (a *recorder) kafka44() {
 		return func() kmsg.Request { return &kmsg.UnregisterControllerRequest{ControllerID: id} }
 	}
 	a.step("UnregisterController: itself", only(0), unregister(1))
-	a.step("UnregisterController: nobody", only(0), unregister(9))
+	a.step("UnregisterController: unknown controller", only(0), unregister(9))
 	update := func(feature string, level int16, kind int8) func() kmsg.Request {
 		return func() kmsg.Request {
 			req := kmsg.NewPtrUpdateFeaturesRequest()

@@ -101,7 +101,7 @@ func (a *recorder) listenerConfigs(file func(string) string) {
 		{"super users", "super.users", "User:a"},
 		{"an authorizer", "authorizer.class.name", ""},
 		{"everybody", "allow.everyone.if.no.acl.found", "true"},
-		{"a key that nobody knows", login + "none", "x"},
+		{"an unknown config", login + "none", "x"},
 	} {
 		var lines []string
 		for _, broker := range []string{"1", ""} {

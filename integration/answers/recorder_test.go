@@ -34,7 +34,7 @@ type recorder struct {
 }
 
 // unauthenticated is a pseudo-user that connects to the SASL listener but does not authenticate.
-const unauthenticated = "stranger"
+const unauthenticated = "(unauthenticated)"
 
 // connect connects to the node, and authenticates if a user is set.
 func (a *recorder) connect() {

@@ -116,7 +116,7 @@ func (a *recorder) reauthentication() {
 	}
 	alice, bob := password.Auth{User: "alice", Pass: "secret"}.AsMechanism(), password.Auth{User: "bob", Pass: "secret"}.AsMechanism()
 	a.exchange("a second login", alice, alice, describeCluster())
-	a.exchange("a second login as somebody else", alice, bob)
+	a.exchange("a second authentication as another user", alice, bob)
 	a.exchange("a second login with a wrong password", alice, password.Auth{User: "alice", Pass: "other"}.AsMechanism())
 	a.exchange("a second login by another mechanism", alice, saslHandshake(1, "SCRAM-SHA-256"), saslAuthenticate(2, "n,,n=alice,r=x"))
 	a.exchange("a second login by a mechanism that is off", alice, saslHandshake(1, "SCRAM-SHA-512"))

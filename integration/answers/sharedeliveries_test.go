@@ -24,11 +24,11 @@ func TestShareDeliveriesMatchApacheKafka(t *testing.T) {
 		differences: map[string]string{
 			"ShareFetch of a topic that is gone":           "Apache Kafka's session also tracks the topic by name; kvorum reports an unknown topic ID",
 			"ShareFetch by the id of the topic before":     "Apache Kafka fails with UNKNOWN_SERVER_ERROR",
-			"ShareAcknowledge of another member's records": shareErrorText, "ShareAcknowledge of what is not there": shareErrorText,
+			"ShareAcknowledge of another member's records": shareErrorText, "ShareAcknowledge of unknown offsets": shareErrorText,
 			"ShareAcknowledge of more than was acquired": shareErrorText, "ShareAcknowledge of what was acquired and of what was not": shareErrorText,
-			"ShareAcknowledge that overlap": shareErrorText, "ShareFetch that acknowledges what is not there": shareErrorText,
+			"ShareAcknowledge that overlap": shareErrorText, "ShareFetch that acknowledges unknown offsets": shareErrorText,
 			"ShareAcknowledge of one in the middle again": shareErrorText, "ShareAcknowledge that renews what is finished": shareErrorText,
-			"ShareAcknowledge that renews what is not there": shareErrorText,
+			"ShareAcknowledge that renews unknown offsets": shareErrorText,
 		},
 	}.compare(t)
 }
@@ -181,7 +181,7 @@ func (a *recorder) shareAcknowledgements(m, other *shareMember) {
 		acks []ack
 	}{
 		{"of another member's records", other, []ack{all(0, 1, accept)}},
-		{"of what is not there", m, []ack{all(100, 102, accept)}},
+		{"of unknown offsets", m, []ack{all(100, 102, accept)}},
 		{"of more than was acquired", m, []ack{all(3, 7, accept)}},
 		{"of what was acquired and of what was not", m, []ack{all(0, 1, accept), all(100, 100, accept)}},
 		{"backwards", m, []ack{all(3, 1, accept)}},
@@ -196,17 +196,17 @@ func (a *recorder) shareAcknowledgements(m, other *shareMember) {
 	} {
 		a.step("ShareAcknowledge "+tc.name, only(2), tc.by.acknowledge(tc.acks...))
 	}
-	a.step("ShareAcknowledge of a partition that is not there", only(2), func() kmsg.Request {
+	a.step("ShareAcknowledge of an unknown partition", only(2), func() kmsg.Request {
 		req := m.acknowledge(all(0, 1, accept))().(*kmsg.ShareAcknowledgeRequest)
 		req.Topics[0].Partitions[0].Partition = 7
 		return req
 	})
-	a.step("ShareAcknowledge of a topic that is not there", only(2), func() kmsg.Request {
+	a.step("ShareAcknowledge of an unknown topic", only(2), func() kmsg.Request {
 		req := m.acknowledge(all(0, 1, accept))().(*kmsg.ShareAcknowledgeRequest)
 		req.Topics[0].TopicID = [16]byte{15: 1}
 		return req
 	})
-	a.step("ShareFetch that acknowledges what is not there", only(2), m.fetch(ackOfFetch{FirstOffset: 50, LastOffset: 51, AcknowledgeTypes: []int8{accept}}))
+	a.step("ShareFetch that acknowledges unknown offsets", only(2), m.fetch(ackOfFetch{FirstOffset: 50, LastOffset: 51, AcknowledgeTypes: []int8{accept}}))
 	a.step("ShareAcknowledge", only(2), m.acknowledge(all(0, 0, accept)))
 	a.step("ShareAcknowledge again", only(2), m.acknowledge(all(0, 0, accept)))
 	a.step("ShareAcknowledge of one in the middle", only(1), m.acknowledge(all(2, 2, reject)))
@@ -224,7 +224,7 @@ func (a *recorder) shareRenewals(m *shareMember) {
 	}
 	a.step("ShareAcknowledge that renews", only(2), renewal(1))
 	a.step("ShareAcknowledge that renews what is finished", only(2), renewal(2))
-	a.step("ShareAcknowledge that renews what is not there", only(2), renewal(70))
+	a.step("ShareAcknowledge that renews unknown offsets", only(2), renewal(70))
 	a.step("ShareFetch that renews and wants records", only(2), func() kmsg.Request {
 		req := m.withEpoch(m.epoch, m.fetch(ackOfFetch{FirstOffset: 1, LastOffset: 1, AcknowledgeTypes: []int8{renew}}))().(*kmsg.ShareFetchRequest)
 		req.IsRenewAck = true

@@ -46,7 +46,7 @@ func (a *recorder) shareGroups() {
 	a.until("the group", 1, shareHeartbeat("m", 4, "jobs"), func(r kmsg.Response) bool {
 		return r.(*kmsg.ShareGroupHeartbeatResponse).ErrorCode == 69 // GROUP_ID_NOT_FOUND: the coordinator has loaded
 	})
-	a.step("ShareGroupHeartbeat of nobody", only(1), shareHeartbeat("m", 4))
+	a.step("ShareGroupHeartbeat of an unknown member", only(1), shareHeartbeat("m", 4))
 	a.step("ShareGroupHeartbeat of a member that leaves no group", only(1), shareHeartbeat("m", -1))
 	a.step("ShareGroupHeartbeat without topics", only(1), shareHeartbeat("m", 0))
 	a.step("ShareGroupHeartbeat with a long id", only(1), shareHeartbeat("0123456789012345678901234567890123456", 0, "jobs"))

@@ -33,7 +33,7 @@ func (a *recorder) createTokens() *kmsg.CreateDelegationTokenResponse {
 	}
 	own := tokenFor("", "")
 	own.Renewers = []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "User", PrincipalName: "bob"}}
-	created := a.token("a token that somebody else renews", own).(*kmsg.CreateDelegationTokenResponse)
+	created := a.token("a token that another user renews", own).(*kmsg.CreateDelegationTokenResponse)
 	a.token("a token for bob", tokenFor("User", "bob"))
 	a.token("a token for carol", tokenFor("User", "carol"))
 	groups := tokenFor("", "")
