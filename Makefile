@@ -1,6 +1,8 @@
 # Shortcuts for developers. Every change must pass .ci/run.
 
-.PHONY: check test lint bench bench-node bench-closed bench-memory bench-replication bench-transactions bench-groups bench-readers bench-requests bench-provision bench-migration bench-commits bench-console pictures demo-migration microbench fuzz ci soak package test-package
+.PHONY: check test lint microbench fuzz ci soak package test-package pictures demo-migration
+.PHONY: bench bench-replication bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
+.PHONY: bench-readers bench-provision bench-migration bench-console bench-commits
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
 check:
@@ -12,42 +14,47 @@ test:
 lint:
 	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; go test ./internal/lint'
 
-# Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and about two hours.
+# Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and about two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
-bench:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 5h -v ./integration/bench
+bench: bench-replication bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
 
-# All single-node benchmarks. Takes about 45 minutes and 20 GB of disk space.
+BENCH = KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v ./integration/bench
+
+# Throughput, transactions, latency and topic creation on six nodes.
+bench-replication:
+	$(BENCH) -run '^TestReplication$$'
+
+# Failover on six nodes and on three combined nodes.
+bench-failover:
+	$(BENCH) -run '^TestReplication(Failover|Combined)$$'
+
+# Startup, throughput, latency, TLS and topic creation on one node. Needs 20 GB of disk space.
 bench-node:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v -run 'TestNodeLifecycle' ./integration/bench
-
-# TLS throughput and the CPU time of authentication on one node. Takes about five minutes.
-bench-closed:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run 'TestNodeTraffic/(peer|tls)' ./integration/bench
+	$(BENCH) -run '^TestNode(Start|Partitions|Restart|Traffic|Topics)$$'
 
 # RSS of one node during ten minutes of load.
 bench-memory:
-	KVORUM_BENCH=1 KVORUM_BENCH_MEMORY=1 KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run TestNodeMemory ./integration/bench
+	$(BENCH) -run '^TestNodeMemory$$'
 
-# Latency, throughput and failover with replication factor 3. Takes about 20 minutes.
-bench-replication:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplication(Failover|Combined)?$$' ./integration/bench
-
-# Transactions and Kafka Streams on six nodes. Takes about 20 minutes.
-bench-transactions:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 1h -v -run '^TestReplicationTransactions$$' ./integration/bench
-
-# Rebalances of 1,000 consumers, heartbeats of 10,000 consumers, and share groups. Takes about ten minutes.
+# Rebalances of 1,000 consumers, heartbeats of 10,000 consumers, and share groups.
 bench-groups:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNodeLifecycle(Groups|Shares)$$' ./integration/bench
+	$(BENCH) -run '^TestNode(Groups|Shares)$$'
 
-# How long partitions go unconsumed when consumers join, leave or crash. Runs eight mostly idle nodes in parallel for about ten minutes.
-bench-readers:
-	KVORUM_BENCH=1 KVORUM_BENCH_READERS=1 KVORUM_PEERS=required go test -count 1 -timeout 1h -parallel 8 -v -run '^TestNodeRebalanceDowntime$$' ./integration/bench
-
-# CPU time per small request, with 32 busy connections and with 1,000 connections. Takes about five minutes.
+# CPU time per small request, with 32 busy connections and with 1,000 connections.
 bench-requests:
-	KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 30m -v -run '^TestNodeRequests$$' ./integration/bench
+	$(BENCH) -run '^TestNodeRequests$$'
+
+# Topic creation and failover on a controller quorum.
+bench-controllers:
+	$(BENCH) -run '^Test(Controllers|OneController)$$'
+
+# Large clusters and quorum changes, for kvorum alone.
+bench-scale:
+	$(BENCH) -run '^Test(ReplicationPartitions|NodeManyTopics|Image|FailoverWithLongestLogTail|AddController)$$'
+
+# Logs how long partitions go unconsumed when consumers join, leave or crash, for docs/operate/groups.md. Runs eight mostly idle nodes in parallel.
+bench-readers:
+	$(BENCH) -parallel 8 -run '^TestNodeRebalanceDowntime$$'
 
 # Compares this tree with another commit, or with another binary (COMMIT=FILE), in alternating pairs. Fails if this tree is slower.
 COMMIT ?= HEAD~1
@@ -57,7 +64,7 @@ bench-commits:
 
 # Logs the resource usage table for docs/operate/sizing.md. Takes about two minutes.
 bench-provision:
-	KVORUM_BENCH=1 go test -count 1 -timeout 30m -v -run TestProvision ./integration/bench
+	$(BENCH) -run '^TestProvision$$'
 
 # Page load times of the console in Chromium, with 10,000 topics and 1,000 groups. Takes about a minute.
 bench-console:

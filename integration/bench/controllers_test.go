@@ -25,11 +25,11 @@ type controllers struct {
 
 func (c controllers) implementation() side { return c.side }
 
-func (c controllers) cpuSeconds(t *testing.T) (sum float64) {
+func (c controllers) processes() (all []running) {
 	for _, n := range c.Controllers {
-		sum += cpuSeconds(t, n.(running))
+		all = append(all, n.(running))
 	}
-	return sum
+	return all
 }
 
 // TestControllers measures three controllers with three stub brokers. The requests go directly to the active controller. Concurrent topic creation
@@ -163,8 +163,7 @@ func TestFailoverWithLongestLogTail(t *testing.T) {
 	if left := logTail(t, q); full && left < sizes.logTail { // the small quorum of the smoke test can take a snapshot at any time
 		t.Fatalf("a snapshot was taken during the measurement: only %d records follow it", left)
 	}
-	t.Logf("active controller killed, until a topic is created, min / median / max: %v / %v / %v (%d)",
-		short(slices.Min(took)), short(quantile(took, 0.5)), short(slices.Max(took)), len(took))
+	noteSpread(t, kvorum, "Active controller killed with up to 100000 topics just before a snapshot is due, until a topic is created", took)
 }
 
 // logTail returns the number of records after the latest snapshot of any controller.

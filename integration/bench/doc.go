@@ -1,4 +1,4 @@
-// Package bench compares kvorum with Apache Kafka 4.4.0 on one machine. The TestNodeLifecycle benchmarks measure a single combined node, and the
+// Package bench compares kvorum with Apache Kafka 4.4.0 on one machine. The TestNode benchmarks measure a single combined node, and the
 // TestReplication benchmarks measure clusters with replication factor 3. The TestCommits benchmarks compare kvorum with a build of another commit.
 // The remaining benchmarks measure the controllers and the resources to provision.
 //

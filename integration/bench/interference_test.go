@@ -1,10 +1,7 @@
 package bench
 
 import (
-	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 )
@@ -48,26 +45,12 @@ func awaitIdleMachine(t *testing.T) {
 // unrelatedCPU returns the CPU seconds used by user processes outside this process's session, including their terminated children. It returns 0 on
 // systems without /proc.
 func unrelatedCPU() (seconds float64) {
-	session, _ := processStat("/proc/self/stat")
+	session := readStat("/proc/self/stat").session
 	paths, _ := filepath.Glob("/proc/[0-9]*/stat")
 	for _, path := range paths {
-		if s, cpu := processStat(path); s != session && s != "0" { // kernel threads are in session 0
-			seconds += cpu
+		if stat := readStat(path); stat.session != session && stat.session != "0" { // kernel threads are in session 0
+			seconds += stat.cpu + stat.childCPU
 		}
 	}
 	return seconds
-}
-
-// processStat returns the session ID and the CPU seconds from a /proc/PID/stat file, or zero values if the process has exited.
-func processStat(path string) (session string, seconds float64) {
-	text, _ := os.ReadFile(path)
-	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
-	if len(fields) < 15 {
-		return "", 0
-	}
-	for _, field := range fields[11:15] { // utime, stime, cutime and cstime
-		ticks, _ := strconv.ParseFloat(field, 64)
-		seconds += ticks / 100 // USER_HZ
-	}
-	return fields[3], seconds
 }

@@ -4,12 +4,8 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -84,9 +80,11 @@ type testNode struct {
 
 func (c testNode) implementation() side { return c.side }
 
+func (c testNode) processes() []running { return []running{c.node} }
+
 func (c testNode) cpuSeconds(t *testing.T) float64 { return cpuSeconds(t, c.node) }
 
-func (c testNode) target() target { return target{c.node.Bootstrap, 1, []running{c.node}} }
+func (c testNode) target() target { return target{c.node.Bootstrap, 1, c.processes()} }
 
 // availableSides returns both implementations, or only kvorum if Apache Kafka cannot run here.
 func availableSides(t *testing.T) []side {
@@ -176,20 +174,3 @@ func writeEach(t *testing.T, bootstrap, topic string, partitions int) {
 
 // running is a node with a process.
 type running interface{ Process() *process.Process }
-
-// cpuSeconds returns the user and system CPU time that a node's process has used.
-func cpuSeconds(t *testing.T, node running) float64 {
-	t.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", node.Process().PID()))
-	if err != nil {
-		t.Skip("skipped: this system does not report the CPU time of a process")
-	}
-	_, rest, _ := strings.Cut(string(text), ") ")
-	fields := strings.Fields(rest)
-	user, err1 := strconv.ParseFloat(fields[11], 64)
-	system, err2 := strconv.ParseFloat(fields[12], 64)
-	if err1 != nil || err2 != nil {
-		t.Fatalf("invalid utime %q or stime %q in /proc/PID/stat", fields[11], fields[12])
-	}
-	return (user + system) / 100 // USER_HZ
-}

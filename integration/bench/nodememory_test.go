@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"fmt"
-	"os"
 	"sync"
 	"testing"
 	"time"
@@ -14,9 +13,6 @@ import (
 
 // TestNodeMemory saturates one node with a producer and a consumer for ten minutes and samples its RSS every two minutes.
 func TestNodeMemory(t *testing.T) {
-	if full && os.Getenv("KVORUM_BENCH_MEMORY") == "" {
-		t.Skip("skipped: takes ten minutes; run make bench-memory")
-	}
 	node := formatNodeWith(t, kvorum, map[string]string{"log.retention.check.interval.ms": "1000"})
 	node.StartReady(t.Context(), t)
 	keep := "268435456" // bytes per partition; without retention the load would fill the disk

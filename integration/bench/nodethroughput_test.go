@@ -69,13 +69,7 @@ type target struct {
 	processes []running
 }
 
-func (l target) cpuSeconds(t *testing.T) (sum float64) {
-	t.Helper()
-	for _, p := range l.processes {
-		sum += cpuSeconds(t, p)
-	}
-	return sum
-}
+func (l target) cpuSeconds(t *testing.T) float64 { return cpuSeconds(t, l.processes...) }
 
 // transfer creates a topic, produces and consumes total bytes, appends the results to r, and deletes the topic.
 func (l target) transfer(t *testing.T, r *rates, topic string, size, total int) {

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -23,9 +22,6 @@ import (
 // TestNodeRebalanceDowntime measures how long partitions go unconsumed when a member of a KIP-848 consumer group joins, leaves or crashes, and how long a share
 // group takes to consume a new partition. It runs with kvorum's adaptive heartbeat interval and with Apache Kafka's fixed interval of five seconds.
 func TestNodeRebalanceDowntime(t *testing.T) {
-	if full && os.Getenv("KVORUM_BENCH_READERS") == "" {
-		t.Skip("skipped: takes ten minutes; run make bench-readers")
-	}
 	for _, interval := range []string{"", "5000"} {
 		if interval != "" && !full {
 			continue

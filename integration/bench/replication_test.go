@@ -35,16 +35,6 @@ func startCluster(t *testing.T, s side, topic string, partitions int32) (*testCl
 	return c, startup
 }
 
-// startClusters calls startCluster for each compared implementation.
-func startClusters(t *testing.T, topic string, partitions int32) (both []*testCluster) {
-	t.Helper()
-	for _, s := range comparedSides() {
-		c, _ := startCluster(t, s, topic, partitions)
-		both = append(both, c)
-	}
-	return both
-}
-
 func formatSix(t *testing.T, s side) *testCluster {
 	if s == kvorum {
 		return formatSixOf(t, cluster.Binary(t))
@@ -95,12 +85,7 @@ func (c *testCluster) processes() (all []running) {
 	return all
 }
 
-func (c *testCluster) cpuSeconds(t *testing.T) (sum float64) {
-	for _, n := range c.processes() {
-		sum += cpuSeconds(t, n)
-	}
-	return sum
-}
+func (c *testCluster) cpuSeconds(t *testing.T) float64 { return cpuSeconds(t, c.processes()...) }
 
 // client returns a client with short retry and metadata refresh intervals, so that the client adds little to a failover time.
 func (c *testCluster) client(t *testing.T, more ...kgo.Opt) *kgo.Client {
@@ -135,8 +120,8 @@ func (c *testCluster) awaitISR(t *testing.T, topic string) kadm.TopicDetail {
 	}
 }
 
-// TestReplication measures three controllers and three brokers with replication factor 3 and acks=all. Latency is measured after throughput, when
-// the JVMs are warmest. The controller kills come last, because a restarted JVM is cold again.
+// TestReplication measures three controllers and three brokers with replication factor 3 and acks=all. All workloads share the clusters, so that each
+// also warms up the JVMs for the next. Topic creation comes last, because it leaves thousands of topics behind.
 func TestReplication(t *testing.T) {
 	var both []*testCluster
 	for _, s := range comparedSides() {
@@ -148,23 +133,16 @@ func TestReplication(t *testing.T) {
 			noteLatency(t, c.side, "Cold start: produce latency in the first 10 s at 1,000 records/s", steady(t, c.clients[0], "steady", 1000, 10*time.Second))
 		}
 	}
-	for _, c := range both {
-		if full {
-			warmUp(t, "initial load", c.side, clusterWarmup, func() float64 { return latencyCost(steady(t, c.clients[0], "steady", 1000, sizes.steady)) })
-		}
-	}
-	compareIdleCPU(t, both)
 	compareThroughput(t, both)
 	for _, c := range both {
 		noteRSS(t, c.side, "RSS of all six nodes after the throughput rounds", c.processes()...)
 	}
-	compareLatency(t, both, nodeWarmup, "Produce latency at 1,000 records/s")
-	compareWithIdlePartitions(t, both)
 	compareSmallBatches(t, both)
-	for _, c := range both {
-		awaitIdleMachine(t)
-		c.killControllers(t, "steady")
-	}
+	t.Run("transactions", func(t *testing.T) { measureTransactions(t, both) })
+	compareLatency(t, both, clusterWarmup, "Produce latency at 1,000 records/s")
+	compareIdleCPU(t, both)
+	compareWithIdlePartitions(t, both)
+	compareCreation(t, both, nodeWarmup, 3, func(c *testCluster) []string { return c.clients }, 1, 32)
 }
 
 // compareWithIdlePartitions measures produce latency while the brokers also host many partitions without traffic.
@@ -176,7 +154,7 @@ func compareWithIdlePartitions(t *testing.T, both []*testCluster) {
 		c.awaitISR(t, "idle")
 	}
 	syncDisks()
-	compareLatency(t, both, nodeWarmup, fmt.Sprintf("Produce latency at 1,000 records/s with %d idle partitions", sizes.idlePartitions))
+	compareLatency(t, both, nextWarmup, fmt.Sprintf("Produce latency at 1,000 records/s with %d idle partitions", sizes.idlePartitions))
 	for _, c := range both {
 		removeOn(t, c.clients[0], "idle")
 	}
@@ -222,7 +200,7 @@ func compareSmallBatches(t *testing.T, both []*testCluster) {
 		c.awaitISR(t, "pipelined")
 	}
 	total := sizes.replicatedBytes / 64
-	rates := compare(t, row, both, nextWarmup, func(c *testCluster) (float64, float64) {
+	rates := compare(t, row, both, nodeWarmup, func(c *testCluster) (float64, float64) {
 		start := time.Now()
 		produceBytes(t, c.clients[0], "pipelined", 100, total, kgo.ProducerBatchMaxBytes(2<<10))
 		seconds := time.Since(start).Seconds()
@@ -239,7 +217,7 @@ func compareThroughput(t *testing.T, both []*testCluster) {
 	const row = "Produce throughput, 1 KiB records"
 	var memory pageCache
 	total := sizes.replicatedBytes
-	rounds := compare(t, row, both, nodeWarmup, func(c *testCluster) (sample, float64) {
+	rounds := compare(t, row, both, clusterWarmup, func(c *testCluster) (sample, float64) {
 		topic := name()
 		createOn(t, c.clients[0], topic, 6, 3)
 		c.awaitISR(t, topic)
@@ -255,13 +233,6 @@ func compareThroughput(t *testing.T, both []*testCluster) {
 		noteRate(t, c.side, row, 1024, column(rounds[c.side], sample.getRate))
 		noteCPU(t, c.side, "CPU time of all six nodes, produce 1 KiB records", column(rounds[c.side], sample.getCPU))
 	}
-}
-
-// TestReplicationTopics measures the creation of topics with one partition and replication factor 3. It has its own clusters, because the
-// thousands of topics that it leaves behind would affect the other measurements.
-func TestReplicationTopics(t *testing.T) {
-	both := startClusters(t, "steady", 6)
-	compareCreation(t, both, clusterWarmup, 3, func(c *testCluster) []string { return c.clients }, 1, 32)
 }
 
 // index returns the position of a broker in c.brokers.

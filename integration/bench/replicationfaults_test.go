@@ -23,6 +23,7 @@ func TestReplicationFailover(t *testing.T) {
 			c, _ := startCluster(t, s, "steady", 6)
 			c.hangBrokers(t, "steady")
 			c.killBrokers(t, "steady")
+			c.killControllers(t, "steady")
 			c.catchUp(t)
 		})
 	}
@@ -222,11 +223,11 @@ func TestReplicationPartitions(t *testing.T) {
 		topics = append(topics, fmt.Sprintf("many-%d", len(topics)))
 		createOn(t, c.clients[0], topics[len(topics)-1], int32(n/10), 3)
 	}
-	noteDuration(t, kvorum, fmt.Sprintf("%d partitions in 10 topics: creation", n), time.Since(started))
+	noteDuration(t, kvorum, fmt.Sprintf("Six nodes: creation of %d partitions with replication factor 3 in 10 topics", n), time.Since(started))
 	for _, topic := range topics {
 		c.awaitISR(t, topic)
 	}
-	noteDuration(t, kvorum, "Creation until every ISR is complete", time.Since(started))
+	noteDuration(t, kvorum, "The same, until every ISR is complete", time.Since(started))
 	noteRSS(t, kvorum, fmt.Sprintf("RSS of three brokers with %d replicas each", n), c.processes()[:3]...)
 	admin := kadm.NewClient(c.client(t, kgo.SeedBrokers(c.clients[0], c.clients[1])))
 	victim := c.ids[2]

@@ -16,21 +16,21 @@ import (
 // streamsLines is the number of input records, which is more than one round consumes.
 const streamsLines = 4_000_000
 
-// measureStreams measures the throughput of a Kafka Streams word count with exactly-once semantics and a commit interval of 100 ms. The input is
-// produced in advance.
-func measureStreams(t *testing.T, both []*testCluster) {
-	t.Helper()
+// TestKafkaStreams logs the throughput of a Kafka Streams word count with exactly-once semantics and a commit interval of 100 ms. The input is produced
+// in advance. The result is not published, because the application itself uses most of the CPU time of a small machine.
+func TestKafkaStreams(t *testing.T) {
 	if !full {
-		return // integration/clients covers Kafka Streams
+		t.Skip("skipped: requires KVORUM_BENCH=1; integration/clients covers Kafka Streams")
 	}
-	for _, c := range both {
-		createOn(t, c.clients[0], "lines", transactionPartitions, 3)
+	var both []*testCluster
+	for _, s := range comparedSides() {
+		c, _ := startCluster(t, s, "lines", transactionPartitions)
+		both = append(both, c)
 		createOn(t, c.clients[0], "counts", transactionPartitions, 3)
-		c.awaitISR(t, "lines")
 		c.writeLines(t)
 	}
 	const row = "Kafka Streams word count, exactly-once, input records"
-	rates := compare(t, row, both, nodeWarmup, func(c *testCluster) (rate, cost float64) {
+	rates := compare(t, row, both, clusterWarmup, func(c *testCluster) (rate, cost float64) {
 		group := name()
 		if !t.Run(group, func(t *testing.T) { rate = c.countWords(t, group) }) { // the subtest stops the application when it ends
 			t.FailNow()

@@ -11,12 +11,15 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// TestReplicationTransactions measures transactions on three controllers and three brokers.
-func TestReplicationTransactions(t *testing.T) {
-	both := startClusters(t, "transactions", transactionPartitions)
-	t.Run("commits", func(t *testing.T) { measureCommits(t, both) })
-	t.Run("streams", func(t *testing.T) { measureStreams(t, both) })
-	t.Run("overhead", both[0].measureOverhead)
+// measureTransactions measures transactions on three controllers and three brokers.
+func measureTransactions(t *testing.T, both []*testCluster) {
+	t.Helper()
+	for _, c := range both {
+		createOn(t, c.clients[0], "transactions", transactionPartitions, 3)
+		c.awaitISR(t, "transactions")
+	}
+	measureCommits(t, both)
+	both[0].measureOverhead(t)
 }
 
 // Each transaction writes recordsPerTransaction records to transactionPartitions partitions.

@@ -1,8 +1,11 @@
 package bench
 
 import (
+	"fmt"
 	"math"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -11,20 +14,31 @@ import (
 type warmup struct{ min, max time.Duration }
 
 var (
-	// clusterWarmup is for the first workload on six nodes. Six JVMs that share two cores need about three minutes to compile their hot paths.
-	clusterWarmup = warmup{3 * time.Minute, 5 * time.Minute}
-	// nodeWarmup is for the first workload on a single node or on a controller quorum.
-	nodeWarmup = warmup{time.Minute, 2 * time.Minute}
-	// nextWarmup is for a further workload on nodes that have already been warmed up.
-	nextWarmup = warmup{30 * time.Second, time.Minute}
+	// clusterWarmup is for the first run of a workload on six nodes. Six JVMs that share two cores need several minutes to compile their hot paths.
+	clusterWarmup = warmup{2 * time.Minute, 7 * time.Minute}
+	// nodeWarmup is for the first run of a workload on a single node or on a controller quorum, or on six nodes that have already run other workloads.
+	nodeWarmup = warmup{time.Minute, 3 * time.Minute}
+	// nextWarmup is for a variant of a workload that has already been warmed up.
+	nextWarmup = warmup{20 * time.Second, 90 * time.Second}
 )
 
-// minImprovement is the fraction by which the cost of a round must fall for the warm-up to continue.
-const minImprovement = 0.05
+const (
+	// minImprovement is the fraction by which the cost of a round must fall for the warm-up to continue.
+	minImprovement = 0.05
+	// busyCompiler is the CPU usage of the JIT compilers, in cores, above which the warm-up continues. The cost of a round alone is not enough: it can
+	// stay level for minutes while the compilers work through their queues, and then fall to a fraction.
+	busyCompiler = 0.05
+)
 
-// done reports whether the warm-up is over, given its duration so far and the cost of each round (lower is better).
-func (w warmup) done(elapsed time.Duration, costs []float64) bool {
-	return elapsed >= w.max || elapsed >= w.min && !improving(costs)
+// done reports whether the warm-up is over, given its duration so far, the cost of each round (lower is better), and the CPU usage of the JIT
+// compilers in each round.
+func (w warmup) done(elapsed time.Duration, costs, compilerCores []float64) bool {
+	return elapsed >= w.max || elapsed >= w.min && !improving(costs) && !compiling(compilerCores)
+}
+
+// compiling reports whether the JIT compilers were busy in the last three rounds, by their median.
+func compiling(cores []float64) bool {
+	return len(cores) > 0 && medianOf(cores[max(0, len(cores)-3):]) > busyCompiler
 }
 
 // improving reports whether the last third of the rounds was cheaper than the third before it, by their medians. A window has at least two
@@ -45,7 +59,7 @@ func medianOf(values []float64) float64 {
 // subject is a running node or cluster of one implementation.
 type subject interface {
 	implementation() side
-	cpuSeconds(t *testing.T) float64
+	processes() []running
 }
 
 // compare warms up each subject with a workload and then runs the measured rounds, whose results it returns. The round function runs the workload
@@ -58,7 +72,7 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 	t.Helper()
 	if full {
 		for _, s := range subjects {
-			warmUp(t, name, s.implementation(), w, func() float64 {
+			warmUp(t, name, s, w, func() float64 {
 				_, cost := round(s)
 				return cost
 			})
@@ -66,22 +80,27 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 	}
 	results, costs := map[side][]R{}, map[side][]float64{}
 	idleCPU, idleTime := map[side]float64{}, map[side]float64{}
+	var compilerCores []float64
 	order := slices.Clone(subjects)
 	for range sizes.measuredRounds {
 		for i, s := range order {
 			other := order[len(order)-1-i]
-			before, start := other.cpuSeconds(t), time.Now()
+			before, compiled, start := cpuSeconds(t, other.processes()...), compilerSeconds(s.processes()), time.Now()
 			var result R
 			var cost float64
 			undisturbed(t, measuredInterference, func() { result, cost = round(s) })
-			idleCPU[other.implementation()] += other.cpuSeconds(t) - before
+			idleCPU[other.implementation()] += cpuSeconds(t, other.processes()...) - before
 			idleTime[other.implementation()] += time.Since(start).Seconds()
+			if s.implementation() == apache {
+				compilerCores = append(compilerCores, (compilerSeconds(s.processes())-compiled)/time.Since(start).Seconds())
+			}
 			results[s.implementation()] = append(results[s.implementation()], result)
 			costs[s.implementation()] = append(costs[s.implementation()], cost)
 		}
 		slices.Reverse(order)
 	}
 	if full && len(subjects) > 1 {
+		noteCompiler(t, name, medianOf(compilerCores))
 		for _, s := range subjects {
 			of := s.implementation()
 			t.Logf("%s: %s: measured costs %.3g; %.2f cores used during the other side's rounds", of, name, costs[of], idleCPU[of]/idleTime[of])
@@ -90,20 +109,39 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 	return results
 }
 
-// warmUp repeats a round until its cost stops falling. The minimum duration gives the JIT compiler time to work and does not apply to kvorum.
-func warmUp(t *testing.T, name string, s side, w warmup, round func() (cost float64)) {
+// warmUp repeats a round until its cost stops falling and the JIT compilers are idle. The minimum duration does not apply to kvorum.
+func warmUp(t *testing.T, name string, s subject, w warmup, round func() (cost float64)) {
 	t.Helper()
-	if s == kvorum {
+	if s.implementation() == kvorum {
 		w.min = 0
 	}
-	var costs []float64
+	var costs, compilerCores []float64
 	var elapsed time.Duration
-	for !w.done(elapsed, costs) {
-		var cost float64
-		elapsed += undisturbed(t, warmupInterference, func() { cost = round() })
-		costs = append(costs, cost)
+	for !w.done(elapsed, costs, compilerCores) {
+		var cost, compiled float64
+		took := undisturbed(t, warmupInterference, func() {
+			before := compilerSeconds(s.processes())
+			cost = round()
+			compiled = compilerSeconds(s.processes()) - before
+		})
+		elapsed, costs, compilerCores = elapsed+took, append(costs, cost), append(compilerCores, compiled/took.Seconds())
 	}
-	t.Logf("%s: %s: warm-up took %v, still improving: %t, costs %.3g", s, name, elapsed.Round(time.Second), improving(costs), costs)
+	t.Logf("%s: %s: warm-up took %v, still improving: %t, costs %.3g, JIT compiler cores %.2f",
+		s.implementation(), name, elapsed.Round(time.Second), improving(costs), costs, compilerCores)
+}
+
+// compilerSeconds returns the CPU time that the JIT compiler threads of the nodes have used. It is 0 for kvorum's nodes. On a machine with many cores
+// the JVM stops surplus compiler threads, whose time is then no longer counted.
+func compilerSeconds(nodes []running) (seconds float64) {
+	for _, n := range nodes {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", n.Process().PID()))
+		for _, path := range threads {
+			if stat := readStat(path); strings.Contains(stat.name, "CompilerThre") { // Linux truncates "C2 CompilerThread0" to 15 bytes
+				seconds += stat.cpu
+			}
+		}
+	}
+	return seconds
 }
 
 // latencyCost is the geometric mean of p50 and p99 in milliseconds, so that a warm-up continues while either improves.
@@ -132,8 +170,27 @@ func TestWarmupEndsWhenRoundsStopImproving(t *testing.T) {
 		{"fast outlier on a plateau", 2 * time.Minute, []float64{20, 15, 10, 8, 8, 8, 8, 8, 8, 8, 8, 1}, true},
 		{"improving at the maximum", 5 * time.Minute, []float64{8, 4, 2, 1}, true},
 	} {
-		if got := w.done(c.elapsed, c.costs); got != c.want {
+		if got := w.done(c.elapsed, c.costs, nil); got != c.want {
 			t.Errorf("%s: done(%v, %v) = %t, want %t", c.name, c.elapsed, c.costs, got, c.want)
+		}
+	}
+}
+
+func TestWarmupContinuesWhileTheCompilerIsBusy(t *testing.T) {
+	w, level := warmup{min: time.Minute, max: 5 * time.Minute}, []float64{6, 6, 6, 6}
+	for _, c := range []struct {
+		name    string
+		elapsed time.Duration
+		cores   []float64
+		want    bool
+	}{
+		{"busy", 2 * time.Minute, []float64{1, 1, 0.5, 0.2}, false},
+		{"one idle round", 2 * time.Minute, []float64{1, 1, 0.5, 0}, false},
+		{"idle", 2 * time.Minute, []float64{1, 0.2, 0.01, 0.02}, true},
+		{"busy at the maximum", 5 * time.Minute, []float64{1, 1, 1, 1}, true},
+	} {
+		if got := w.done(c.elapsed, level, c.cores); got != c.want {
+			t.Errorf("%s: done(%v, %v, %v) = %t, want %t", c.name, c.elapsed, level, c.cores, got, c.want)
 		}
 	}
 }

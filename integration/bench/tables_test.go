@@ -1,0 +1,152 @@
+package bench
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// table is a generated table of docs/reference/benchmarks.md.
+type table struct {
+	name   string
+	target string   // the make target that measures the table
+	tests  []string // the tests and subtests whose figures the table holds
+}
+
+// tables lists the generated tables. The first match counts, so a subtest precedes its parent. The figures of other tests are only logged.
+var tables = []table{
+	{"transactions", "bench-replication", []string{"TestReplication/transactions"}},
+	{"replication", "bench-replication", []string{"TestReplication"}},
+	{"failover", "bench-failover", []string{"TestReplicationFailover", "TestReplicationCombined"}},
+	{"tls", "bench-node", []string{"TestNodeTraffic/tls"}},
+	{"node", "bench-node", []string{"TestNodeStart", "TestNodePartitions", "TestNodeRestart", "TestNodeTraffic", "TestNodeTopics"}},
+	{"memory", "bench-memory", []string{"TestNodeMemory"}},
+	{"groups", "bench-groups", []string{"TestNodeGroups", "TestNodeShares"}},
+	{"requests", "bench-requests", []string{"TestNodeRequests"}},
+	{"controllers", "bench-controllers", []string{"TestControllers", "TestOneController"}},
+	{"scale", "bench-scale",
+		[]string{"TestReplicationPartitions", "TestNodeManyTopics", "TestImage", "TestFailoverWithLongestLogTail", "TestAddController"}},
+}
+
+// tableOf returns the name of the table that holds the figures of a test, or "" if they are only logged.
+func tableOf(t testing.TB) string {
+	for _, table := range tables {
+		if slices.ContainsFunc(table.tests, func(test string) bool { return strings.HasPrefix(t.Name()+"/", test+"/") }) {
+			return table.name
+		}
+	}
+	return ""
+}
+
+// markdown formats the rows of the table, or returns "" if it has none. A table without figures of Apache Kafka has a single column.
+func (of table) markdown() string {
+	rows := slices.DeleteFunc(slices.Clone(figures.rows), func(f *figure) bool { return f.table != of.name })
+	if len(rows) == 0 {
+		return ""
+	}
+	var b strings.Builder
+	if !slices.ContainsFunc(rows, func(f *figure) bool { return f.values[apache] != "" }) {
+		b.WriteString("| | kvorum |\n|---|---|\n")
+		for _, f := range rows {
+			fmt.Fprintf(&b, "| %s | %s |\n", f.name, f.values[kvorum])
+		}
+		return b.String()
+	}
+	fmt.Fprintf(&b, "| | kvorum | %s | Ratio (kvorum : Apache Kafka) |\n|---|---|---|---|\n", apache)
+	for _, f := range rows {
+		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", f.name, cmp.Or(f.values[kvorum], "-"), cmp.Or(f.values[apache], "-"), f.ratio())
+	}
+	if workloads := figures.compiling[of.name]; len(workloads) > 0 {
+		fmt.Fprintf(&b, "\nApache Kafka's JIT compilers were still busy during these measurements, so it may do better after a longer warm-up:\n%s.\n",
+			strings.Join(workloads, ";\n"))
+	}
+	return b.String()
+}
+
+// ratio formats the ratio of kvorum's figure to Apache Kafka's, with 1 for the smaller.
+func (f *figure) ratio() string {
+	k, a := f.number[kvorum], f.number[apache]
+	if k <= 0 || a <= 0 {
+		return "-"
+	}
+	factor := math.Max(k/a, a/k)
+	text := fmt.Sprintf("%.3g", factor)
+	if strings.Contains(text, "e") {
+		text = fmt.Sprintf("%.0f", factor)
+	}
+	if k > a {
+		return text + " : 1"
+	}
+	return "1 : " + text
+}
+
+// describeRun describes the run that produced the table: the date, commit and command.
+func (of table) describeRun(started time.Time) string {
+	commit, err := exec.Command("git", "describe", "--always", "--abbrev=8").Output()
+	if err != nil {
+		commit = []byte("unknown")
+	}
+	command := "make " + of.target
+	if !full {
+		command = "go test ./integration/bench"
+	}
+	for _, variable := range []string{"KVORUM_BENCH_LOAD", "KVORUM_BENCH_COLD"} {
+		if value := os.Getenv(variable); value != "" {
+			command = variable + "=" + value + " " + command
+		}
+	}
+	return fmt.Sprintf("%s, commit %s, %s/%s with %d cores, `%s`.\n", started.UTC().Format(time.DateOnly), strings.TrimSpace(string(commit)),
+		runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), command)
+}
+
+// markers returns the lines that enclose the table in docs/reference/benchmarks.md.
+func (of table) markers() (begin, end string) {
+	return "<!-- figures of " + of.name + ": written by make bench -->\n", "<!-- end of the figures of " + of.name + " -->\n"
+}
+
+// write replaces the text between the markers of the table in the file at path.
+func (of table) write(path, text string) error {
+	old, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	begin, end := of.markers()
+	before, rest, ok := strings.Cut(string(old), begin)
+	_, after, ok2 := strings.Cut(rest, end)
+	if !ok || !ok2 {
+		return fmt.Errorf("%s does not contain the markers %q and %q", path, begin, end)
+	}
+	return os.WriteFile(path, []byte(before+begin+"\n"+text+"\n"+end+after), 0o644)
+}
+
+// TestMain prints the tables after the run. If KVORUM_BENCH_TABLE names a file and all tests pass, it also writes the tables into that file.
+func TestMain(m *testing.M) {
+	if childMain() {
+		return
+	}
+	started := time.Now()
+	code := m.Run()
+	for _, of := range tables {
+		rows := of.markdown()
+		if rows == "" {
+			continue
+		}
+		text := of.describeRun(started) + "\n" + rows
+		fmt.Print(text)
+		if path := os.Getenv("KVORUM_BENCH_TABLE"); path != "" && code == 0 {
+			if err := of.write(filepath.Join("..", "..", path), text); err != nil {
+				fmt.Fprintln(os.Stderr, err)
+				code = 1
+			}
+		}
+	}
+	os.Exit(code)
+}
