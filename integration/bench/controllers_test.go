@@ -32,8 +32,8 @@ func (c controllers) processes() (all []running) {
 	return all
 }
 
-// TestControllers measures three controllers with three stub brokers. The requests go directly to the active controller. Concurrent topic creation
-// runs last, because it leaves different numbers of topics on the two quorums, which would distort the failover times.
+// TestControllers measures three controllers with three stub brokers. The requests go directly to the active controller. The kills come last,
+// because a restarted JVM is cold again.
 func TestControllers(t *testing.T) {
 	var both []controllers
 	for _, s := range availableSides(t) {
@@ -50,12 +50,11 @@ func TestControllers(t *testing.T) {
 		countElections(t, c.side, "Elections under load without a fault", c.Quorum, sizes.electionLoad)
 	}
 	addresses := func(c controllers) []string { return c.Addresses }
-	compareCreation(t, both, nextWarmup, 3, addresses, 1)
+	compareCreation(t, both, nodeWarmup, 3, addresses, 1, 64)
 	compareLargeTopics(t, both)
 	for _, c := range both {
 		failover(t, c.side, "Active controller killed, until a topic is created", c.Quorum, sizes.kills[c.side])
 	}
-	compareCreation(t, both, nodeWarmup, 3, addresses, 64)
 }
 
 // names counts the generated topic names, which keeps them unique within the run.
@@ -101,8 +100,7 @@ func (c controllers) createAndDelete(t *testing.T, partitions int32) (time.Durat
 		return 0, err
 	}
 	took := time.Since(start)
-	err := active.do(t.Context(), func(conn *broker.Conn) error { return remove(conn, topic) })
-	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // the response to an earlier attempt can be lost in an election
+	if err := active.do(t.Context(), func(conn *broker.Conn) error { return remove(conn, topic) }); err != nil {
 		t.Fatalf("delete a topic with %d partitions: %v", partitions, err)
 	}
 	return took, nil

@@ -42,6 +42,21 @@ func awaitIdleMachine(t *testing.T) {
 	}
 }
 
+// awaitIdleNodes waits until the nodes use little CPU time apart from JIT compilation, for at most a minute. Brokers create and delete logs after
+// they have responded, and that work would otherwise slow down the next round.
+func awaitIdleNodes(t *testing.T, nodes []running) {
+	t.Helper()
+	const interval, busyCores = 1500 * time.Millisecond, 0.3 // the interval exceeds log.segment.delete.delay.ms in nodeProperties
+	used := func() float64 { return cpuSeconds(t, nodes...) - compilerSeconds(nodes) }
+	for started := time.Now(); full && time.Since(started) < time.Minute; {
+		before := used()
+		time.Sleep(interval)
+		if used()-before < busyCores*interval.Seconds() {
+			return
+		}
+	}
+}
+
 // unrelatedCPU returns the CPU seconds used by user processes outside this process's session, including their terminated children. It returns 0 on
 // systems without /proc.
 func unrelatedCPU() (seconds float64) {

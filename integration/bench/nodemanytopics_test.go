@@ -1,12 +1,9 @@
 package bench
 
 import (
-	"context"
 	"fmt"
 	"os/exec"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -42,30 +39,4 @@ func TestNodeManyTopics(t *testing.T) {
 	noteIdle(t, kvorum, "a node with "+many, idleCores(t, node)...)
 	node.Stop(t)
 	noteDuration(t, kvorum, many+": restart to the first acknowledged record", startToFirst(t, node))
-}
-
-// createOnOneConnection creates topics over a single connection for the given duration and returns the rate per second.
-func createOnOneConnection(t *testing.T, bootstrap string, inFlight int, length time.Duration) float64 {
-	t.Helper()
-	admin := adminOf(t, bootstrap)
-	defer admin.Close()
-	var topics atomic.Int64
-	ctx, cancel := context.WithCancelCause(t.Context())
-	defer cancel(nil)
-	started := time.Now()
-	var work sync.WaitGroup
-	for range inFlight {
-		work.Go(func() {
-			for ; ctx.Err() == nil && time.Since(started) < length; topics.Add(1) {
-				if _, err := admin.CreateTopic(ctx, 1, 1, nil, name()); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	work.Wait()
-	if err := context.Cause(ctx); err != nil {
-		t.Fatal(err)
-	}
-	return float64(topics.Load()) / time.Since(started).Seconds()
 }

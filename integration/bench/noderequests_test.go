@@ -12,7 +12,7 @@ func TestNodeRequests(t *testing.T) {
 	for _, load := range sizes.requests {
 		rounds := compare(t, fmt.Sprintf("%d connections", 2*load.pairs), both, w, func(c testNode) (cost, float64) {
 			load.topic = name()
-			defer removeOn(t, c.node.Bootstrap, load.topic)
+			defer removeAndWait(t, c.node.Bootstrap, load.topic)
 			result := load.run(t, c.target(), sizes.requestRound)
 			return result, result.perRequest * 1e6
 		})

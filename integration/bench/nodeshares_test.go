@@ -24,6 +24,8 @@ func TestNodeShares(t *testing.T) {
 	properties := map[string]string{
 		"group.coordinator.rebalance.protocols":            "classic,consumer,streams,share",
 		"share.coordinator.state.topic.replication.factor": "1", "share.coordinator.state.topic.min.isr": "1",
+		// With the default intervals, a round would mostly measure how long the members wait for their assignments.
+		"group.share.heartbeat.interval.ms": "200", "group.share.min.heartbeat.interval.ms": "200", "group.share.assignment.interval.ms": "0",
 	}
 	both := startNodesWith(t, properties)
 	w := nodeWarmup

@@ -81,6 +81,7 @@ func (l target) transfer(t *testing.T, r *rates, topic string, size, total int) 
 func (l target) transferBy(t *testing.T, r *rates, topic string, size, total int, address string, options ...kgo.Opt) {
 	t.Helper()
 	createOn(t, l.bootstrap, topic, 6, l.replicas)
+	writeEach(t, l.bootstrap, topic, 6) // keeps the creation of the logs and the client's retries out of the measurement
 	syncDisks()
 	gigabytes := float64(total) / 1e9
 	cpu, started := l.cpuSeconds(t), time.Now()

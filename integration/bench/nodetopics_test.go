@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/broker"
 )
@@ -21,8 +22,9 @@ func TestNodeTopics(t *testing.T) {
 	compareCreation(t, both, nodeWarmup, 1, func(c testNode) []string { return []string{c.node.Bootstrap} }, 1, inFlight)
 	row := fmt.Sprintf("Topic creation, %d in flight on one connection", inFlight)
 	rates := compare(t, row, both, nextWarmup, func(c testNode) (float64, float64) {
-		rate := createOnOneConnection(t, c.node.Bootstrap, inFlight, sizes.one/2)
-		return rate, 1e3 / rate
+		r := createOnOneConnection(t, c.node.Bootstrap, inFlight, sizes.one)
+		r.deleteTopics(t, c, []string{c.node.Bootstrap})
+		return r.rate(), 1e3 / r.rate()
 	})
 	for _, c := range both {
 		notePerSecond(t, c.side, row, rates[c.side])
@@ -36,6 +38,7 @@ func compareCreation[S subject](t *testing.T, both []S, w warmup, replicas int16
 		row := fmt.Sprintf("Topic creation, %d in flight", n)
 		rounds := compare(t, row, both, w, func(s S) (created, float64) {
 			r := createTopics(t, addresses(s), replicas, n, sizes.one, 1<<30)
+			r.deleteTopics(t, s, addresses(s))
 			return r, 1e3 / r.rate()
 		})
 		for _, s := range both {
@@ -47,20 +50,34 @@ func compareCreation[S subject](t *testing.T, both []S, w warmup, replicas int16
 	}
 }
 
-// created holds the latencies and the duration of a run of topic creations.
+// created holds the names, the latencies and the duration of a run of topic creations.
 type created struct {
+	topics  []string
 	took    []time.Duration
 	elapsed time.Duration
 }
 
-func (r created) rate() float64 { return float64(len(r.took)) / r.elapsed.Seconds() }
+func (r created) rate() float64 { return float64(len(r.topics)) / r.elapsed.Seconds() }
+
+// deleteTopics deletes the created topics and waits for the nodes to finish that work, so that every round starts from the same state.
+func (r created) deleteTopics(t *testing.T, s subject, addresses []string) {
+	t.Helper()
+	conn := client{addresses: addresses}
+	defer conn.close()
+	for topics := range slices.Chunk(r.topics, 1000) {
+		if err := conn.do(t.Context(), func(b *broker.Conn) error { return remove(b, topics...) }); err != nil {
+			t.Fatalf("delete the created topics: %v", err)
+		}
+	}
+	awaitIdleNodes(t, s.processes())
+}
 
 // createTopics creates topics with one partition until the duration has passed or it has created limit topics. Each request in flight has its own
 // connection to the first address that responds.
 func createTopics(t *testing.T, addresses []string, replicas int16, inFlight int, length time.Duration, limit int) (r created) {
 	t.Helper()
 	var wait sync.WaitGroup
-	took := make([][]time.Duration, inFlight)
+	took, topics := make([][]time.Duration, inFlight), make([][]string, inFlight)
 	failed := make([]error, inFlight)
 	started := time.Now()
 	for i := range inFlight {
@@ -77,7 +94,7 @@ func createTopics(t *testing.T, addresses []string, replicas int16, inFlight int
 					}
 					return err
 				})
-				took[i] = append(took[i], time.Since(start))
+				took[i], topics[i] = append(took[i], time.Since(start)), append(topics[i], topic)
 			}
 		})
 	}
@@ -86,8 +103,31 @@ func createTopics(t *testing.T, addresses []string, replicas int16, inFlight int
 	if err := errors.Join(failed...); err != nil {
 		t.Fatalf("create topics with %d requests in flight: %v", inFlight, err)
 	}
-	for _, one := range took {
-		r.took = append(r.took, one...)
-	}
+	r.took, r.topics = slices.Concat(took...), slices.Concat(topics...)
 	return r
+}
+
+// createOnOneConnection creates topics over a single connection for the given duration.
+func createOnOneConnection(t *testing.T, bootstrap string, inFlight int, length time.Duration) created {
+	t.Helper()
+	admin := adminOf(t, bootstrap)
+	defer admin.Close()
+	topics, started := make([][]string, inFlight), time.Now()
+	work, ctx := errgroup.WithContext(t.Context())
+	for i := range inFlight {
+		work.Go(func() error {
+			for time.Since(started) < length {
+				topic := name()
+				if _, err := admin.CreateTopic(ctx, 1, 1, nil, topic); err != nil {
+					return err
+				}
+				topics[i] = append(topics[i], topic)
+			}
+			return nil
+		})
+	}
+	if err := work.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	return created{topics: slices.Concat(topics...), elapsed: time.Since(started)}
 }

@@ -121,7 +121,7 @@ func (c *testCluster) awaitISR(t *testing.T, topic string) kadm.TopicDetail {
 }
 
 // TestReplication measures three controllers and three brokers with replication factor 3 and acks=all. All workloads share the clusters, so that each
-// also warms up the JVMs for the next. Topic creation comes last, because it leaves thousands of topics behind.
+// also warms up the JVMs for the next. Throughput comes late, because its few large requests would take very long to warm up the request path.
 func TestReplication(t *testing.T) {
 	var both []*testCluster
 	for _, s := range comparedSides() {
@@ -133,14 +133,14 @@ func TestReplication(t *testing.T) {
 			noteLatency(t, c.side, "Cold start: produce latency in the first 10 s at 1,000 records/s", steady(t, c.clients[0], "steady", 1000, 10*time.Second))
 		}
 	}
-	compareThroughput(t, both)
-	for _, c := range both {
-		noteRSS(t, c.side, "RSS of all six nodes after the throughput rounds", c.processes()...)
-	}
 	compareSmallBatches(t, both)
 	t.Run("transactions", func(t *testing.T) { measureTransactions(t, both) })
 	compareLatency(t, both, clusterWarmup, "Produce latency at 1,000 records/s")
 	compareIdleCPU(t, both)
+	compareThroughput(t, both)
+	for _, c := range both {
+		noteRSS(t, c.side, "RSS of all six nodes after the throughput rounds", c.processes()...)
+	}
 	compareWithIdlePartitions(t, both)
 	compareCreation(t, both, nodeWarmup, 3, func(c *testCluster) []string { return c.clients }, 1, 32)
 }
@@ -200,7 +200,7 @@ func compareSmallBatches(t *testing.T, both []*testCluster) {
 		c.awaitISR(t, "pipelined")
 	}
 	total := sizes.replicatedBytes / 64
-	rates := compare(t, row, both, nodeWarmup, func(c *testCluster) (float64, float64) {
+	rates := compare(t, row, both, clusterWarmup, func(c *testCluster) (float64, float64) {
 		start := time.Now()
 		produceBytes(t, c.clients[0], "pipelined", 100, total, kgo.ProducerBatchMaxBytes(2<<10))
 		seconds := time.Since(start).Seconds()
@@ -220,7 +220,7 @@ func compareThroughput(t *testing.T, both []*testCluster) {
 	rounds := compare(t, row, both, clusterWarmup, func(c *testCluster) (sample, float64) {
 		topic := name()
 		createOn(t, c.clients[0], topic, 6, 3)
-		c.awaitISR(t, topic)
+		writeEach(t, c.clients[0], topic, 6) // keeps the creation of the logs and the followers' first backoff out of the measurement
 		defer removeAndWait(t, c.clients[0], topic)
 		memory.fill(t)
 		syncDisks()

@@ -234,20 +234,25 @@ type responseError struct {
 
 func (r *responseError) Unwrap() error { return r.error }
 
-// remove deletes one topic.
-func remove(c *broker.Conn, name string) error {
+// remove deletes topics. A topic that does not exist is not an error, because the response to an earlier attempt can be lost in an election.
+func remove(c *broker.Conn, names ...string) error {
 	req, resp := kmsg.NewPtrDeleteTopicsRequest(), kmsg.NewPtrDeleteTopicsResponse()
 	req.Version, req.TimeoutMillis = 6, int32(requestTimeout.Milliseconds())
-	topic := kmsg.NewDeleteTopicsRequestTopic()
-	topic.Topic = &name
-	req.Topics = append(req.Topics, topic)
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &name})
+	}
 	if err := c.Call(req, resp, requestTimeout); err != nil {
 		return err
 	}
-	if len(resp.Topics) != 1 {
-		return errors.New("the DeleteTopics response does not contain exactly one topic")
+	if len(resp.Topics) != len(names) {
+		return fmt.Errorf("the DeleteTopics response has %d topics, want %d", len(resp.Topics), len(names))
 	}
-	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
+	for _, topic := range resp.Topics {
+		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return err
+		}
+	}
+	return nil
 }
 
 // describeQuorum requests the state of the metadata log from a controller. Only the active controller responds without an error.

@@ -15,7 +15,7 @@ type warmup struct{ min, max time.Duration }
 
 var (
 	// clusterWarmup is for the first run of a workload on six nodes. Six JVMs that share two cores need several minutes to compile their hot paths.
-	clusterWarmup = warmup{2 * time.Minute, 7 * time.Minute}
+	clusterWarmup = warmup{2 * time.Minute, 6 * time.Minute}
 	// nodeWarmup is for the first run of a workload on a single node or on a controller quorum, or on six nodes that have already run other workloads.
 	nodeWarmup = warmup{time.Minute, 3 * time.Minute}
 	// nextWarmup is for a variant of a workload that has already been warmed up.
