@@ -60,11 +60,11 @@ func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Rejection {
 		}
 		w.misnumbered = w.misnumbered || o.OffsetDelta != i
 		timestamp := w.view.BaseTimestamp() + o.TimestampDelta
+		if w.view.LogAppendTime() {
+			timestamp = w.view.MaxTimestamp() // consumers see the batch's timestamp on all records
+		}
 		if timestamp > w.maxTimestamp {
 			w.maxTimestamp, w.maxTimestampDelta = timestamp, i
-		}
-		if w.view.LogAppendTime() {
-			timestamp = w.view.MaxTimestamp()
 		}
 		w.checkRules(i, timestamp, o.KeySize >= 0)
 	}

@@ -71,7 +71,11 @@ func TestStreamedValidationMatchesInMemory(t *testing.T) {
 			if n%5 == 4 {
 				records = records[:r.IntN(len(records))]
 			}
-			v := View(seal(append(bytes.Clone(good[:HeaderSize]), c.Default().AppendCompressed(nil, records)...), 0))
+			header := bytes.Clone(good[:HeaderSize])
+			if n%2 == 1 {
+				header[offAttributes+1] |= attrLogAppendTime
+			}
+			v := View(seal(append(header, c.Default().AppendCompressed(nil, records)...), 0))
 			whole, streamed := recordCheck{rules: lenient(), view: v, nowMs: testNow}, recordCheck{rules: lenient(), view: v, nowMs: testNow}
 			in, err := newInflater(c, v[HeaderSize:])
 			if err != nil {
