@@ -73,6 +73,28 @@ func TestRecordsMatchApacheKafka(t *testing.T) {
 	}
 }
 
+// A member that an earlier release stored with state 1 keeps its epoch and its partitions, and is stored again with Apache Kafka's state, 0.
+func TestMemberStateMatchesApacheKafka(t *testing.T) {
+	const stateOffset = 10 // after the version and two epochs
+	w, key := newHarness(t), kind.Key{Type: typeCurrent, Group: "g", Part: "m"}
+	w.topic("orders", 2)
+	epoch := w.beat("m", 0, "orders").MemberEpoch
+	w.finishTasks()
+	epoch = w.beat("m", epoch).MemberEpoch
+	want := w.g.value(key)
+	if want[stateOffset] != 0 {
+		t.Fatalf("the member is stored with state %d, want 0", want[stateOffset])
+	}
+	earlier := bytes.Clone(want)
+	earlier[stateOffset] = 1
+	if err := w.g.Fold(key, earlier); err != nil {
+		t.Fatal(err)
+	}
+	if a := w.beat("m", epoch); a.ErrorCode != 0 || a.MemberEpoch != epoch || !bytes.Equal(w.g.value(key), want) {
+		t.Errorf("response %+v and record %x, want epoch %d and record %x", a, w.g.value(key), epoch, want)
+	}
+}
+
 // Any record is either rejected or survives an encoding round trip, and the group keeps working after loading it.
 func FuzzRecords(f *testing.F) {
 	for k, value := range values(f) {

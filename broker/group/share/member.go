@@ -13,8 +13,9 @@ const (
 	leaving = -1
 )
 
-// stable is the only member state that kvorum writes for share groups (MemberState). Any other state in a record is loaded unchanged.
-const stable = 1
+// stable is Apache Kafka's MemberState.STABLE, the only state of a share group member. Releases before 0.9.0 wrote 1 instead. Any other state in a
+// record is loaded unchanged, and replaced at the member's next heartbeat.
+const stable = 0
 
 // Member is a member of a share group. It is immutable, and an update replaces it with a copy.
 type Member struct {
