@@ -106,19 +106,19 @@ func (p *RecoveryPlan) settle() {
 		if !is {
 			continue
 		}
-		_, fate, inDoubt := p.partition(old)
-		switch fate {
+		_, outcome, inDoubt := p.partition(old)
+		switch outcome {
 		case recovery.Moved:
 			p.Moved++
 		case recovery.Deferred:
 			p.Deferred++
 		}
-		if fate == recovery.Offline || inDoubt {
+		if outcome == recovery.Offline || inDoubt {
 			name := fmt.Sprintf("%s-%d", p.image.Topic(old.TopicID).Name, old.PartitionID)
 			if inDoubt {
 				p.Doubtful = append(p.Doubtful, name)
 			}
-			if fate == recovery.Offline {
+			if outcome == recovery.Offline {
 				p.Offline = append(p.Offline, name)
 			}
 		}

@@ -484,19 +484,19 @@ func endOf(q *quorum) kafka.EpochOffset {
 // form starts the new quorum.
 func (w *world) form(reachable []int, p *pending) {
 	old := p.chosen.last().PartitionRecord
-	r, fate, inDoubt := Brokers{Gone: p.silent, ELR: true}.Partition(&old, w.minISR, p.ends)
+	r, outcome, inDoubt := Brokers{Gone: p.silent, ELR: true}.Partition(&old, w.minISR, p.ends)
 	q := &quorum{start: Begin(p.chosen.end(), p.id), changes: []change{{p.epoch, *r}}, epoch: p.epoch + 1, alive: true}
 	w.quorums = append(w.quorums, q)
 	w.tracef("new quorum starts at offset %d, epoch %d: brokers %v are gone, broker %d leads in epoch %d, ISR %v", q.start, q.epoch,
 		slices.Collect(maps.Keys(p.silent)),
 		r.Leader, r.LeaderEpoch, r.ISR)
-	w.seen[fmt.Sprintf("fate %d, in doubt %t", fate, inDoubt)]++
+	w.seen[fmt.Sprintf("outcome %d, in doubt %t", outcome, inDoubt)]++
 	if inDoubt { // the operator was warned that records acknowledged only by the lost brokers may be lost
 		for value := range w.acked {
 			has := func(i int) bool {
 				return slices.ContainsFunc(w.members[i].log, func(r written) bool { return r.value == value })
 			}
-			if !slices.ContainsFunc(reachable, has) || fate == Offline {
+			if !slices.ContainsFunc(reachable, has) || outcome == Offline {
 				delete(w.acked, value)
 			}
 		}

@@ -58,7 +58,7 @@ func (b Brokers) Affects(replicas []kafka.BrokerID) bool {
 //
 // If a replica is ahead of the copy, the copy's leader and ISR may be arbitrarily old, and only the logs can decide.
 func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kafka.BrokerID]kafka.EpochOffset) (
-	r *record.PartitionRecord, fate Outcome, inDoubt bool) {
+	r *record.PartitionRecord, outcome Outcome, inDoubt bool) {
 	if !b.Affects(old.Replicas) {
 		if old.Leader == kafka.NoLeader {
 			return old, Offline, false

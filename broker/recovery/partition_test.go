@@ -26,7 +26,7 @@ func TestPartition(t *testing.T) {
 		minISR      int
 		ends        ends
 
-		fate    Outcome
+		outcome Outcome
 		inDoubt bool
 		leads   kafka.BrokerID
 		inSync  ids
@@ -63,9 +63,9 @@ func TestPartition(t *testing.T) {
 			for _, id := range c.ahead {
 				b.Ahead[id] = true
 			}
-			r, fate, inDoubt := b.Partition(old, c.minISR, c.ends)
-			if fate != c.fate || inDoubt != c.inDoubt || r.Leader != c.leads || !slices.Equal(r.ISR, c.inSync) {
-				t.Errorf("fate %d, in doubt %t, leader %d, ISR %v", fate, inDoubt, r.Leader, r.ISR)
+			r, outcome, inDoubt := b.Partition(old, c.minISR, c.ends)
+			if outcome != c.outcome || inDoubt != c.inDoubt || r.Leader != c.leads || !slices.Equal(r.ISR, c.inSync) {
+				t.Errorf("outcome %d, in doubt %t, leader %d, ISR %v", outcome, inDoubt, r.Leader, r.ISR)
 			}
 			if jumps := r.LeaderEpoch == epoch+Jump && r.PartitionEpoch == 20+Jump; jumps != c.jumps || !jumps && r != old {
 				t.Errorf("leader epoch %d, partition epoch %d", r.LeaderEpoch, r.PartitionEpoch)
@@ -106,7 +106,7 @@ func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
 		brokers  Brokers
 		ends     map[kafka.BrokerID]kafka.EpochOffset
 
-		fate       Outcome
+		outcome    Outcome
 		leader     kafka.BrokerID
 		candidates ids
 	}{
@@ -122,9 +122,9 @@ func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
 	} {
 		c.brokers.ELR = true
 		old := &record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: c.isr, EligibleLeaderReplicas: c.elr, Leader: 1}
-		r, fate, _ := c.brokers.Partition(old, 2, c.ends)
-		if fate != c.fate || r.Leader != c.leader || !slices.Equal(r.LastKnownELR, c.candidates) || (len(r.ISR) == 0) != (c.leader == kafka.NoLeader) {
-			t.Errorf("%s: fate %d, partition %+v", c.name, fate, r)
+		r, outcome, _ := c.brokers.Partition(old, 2, c.ends)
+		if outcome != c.outcome || r.Leader != c.leader || !slices.Equal(r.LastKnownELR, c.candidates) || (len(r.ISR) == 0) != (c.leader == kafka.NoLeader) {
+			t.Errorf("%s: outcome %d, partition %+v", c.name, outcome, r)
 		}
 	}
 }
@@ -132,8 +132,8 @@ func TestLogsDecideWhenTheCopyCannot(t *testing.T) {
 func TestUncommittedRecordsDoNotDropTheOnlySurvivor(t *testing.T) {
 	latest := &record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: ids{1, 2}, Leader: 1}
 	b := Brokers{Gone: setOf(1, 2), Stopped: setOf(3)}
-	if r, fate, _ := b.Partition(b.KeepSurvivors(latest, ids{3, 1, 2}), 2, nil); fate != Moved || r.Leader != 3 || !slices.Equal(r.ISR, ids{3}) {
-		t.Errorf("fate %d, partition %+v", fate, r)
+	if r, outcome, _ := b.Partition(b.KeepSurvivors(latest, ids{3, 1, 2}), 2, nil); outcome != Moved || r.Leader != 3 || !slices.Equal(r.ISR, ids{3}) {
+		t.Errorf("outcome %d, partition %+v", outcome, r)
 	}
 	// The records may have been committed after all, so a replica that they left in the ISR is preferred.
 	if r := (Brokers{Gone: setOf(1)}).KeepSurvivors(latest, ids{3, 1, 2}); !slices.Equal(r.ISR, ids{1, 2}) {
@@ -143,8 +143,8 @@ func TestUncommittedRecordsDoNotDropTheOnlySurvivor(t *testing.T) {
 
 func TestElectionWaitsForAGivenUpBrokerWithoutELR(t *testing.T) {
 	b := Brokers{Gone: setOf(1), GivenUp: setOf(1), Stopped: setOf(2, 3)}
-	if r, fate, _ := b.Partition(&record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: ids{1, 2, 3}, Leader: 1}, 2, nil); fate != Offline {
-		t.Errorf("fate %d, partition %+v", fate, r)
+	if r, outcome, _ := b.Partition(&record.PartitionRecord{Replicas: ids{1, 2, 3}, ISR: ids{1, 2, 3}, Leader: 1}, 2, nil); outcome != Offline {
+		t.Errorf("outcome %d, partition %+v", outcome, r)
 	}
 }
 

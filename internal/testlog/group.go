@@ -8,7 +8,7 @@ import (
 )
 
 // Proposal is a command in flight. It may be placed in the log at any time, even long after its node has lost leadership. It may also be placed more
-// than once (Raft proposes a command again if its fate is unknown), or never.
+// than once (Raft proposes a command again if its outcome is unknown), or never.
 type Proposal struct {
 	Node    kafka.NodeID
 	Command rules.Command
