@@ -50,7 +50,7 @@ func TestControllers(t *testing.T) {
 		countElections(t, c.side, "Elections under load without a fault", c.Quorum, sizes.electionLoad)
 	}
 	addresses := func(c controllers) []string { return c.Addresses }
-	compareCreation(t, both, nodeWarmup, 3, addresses, 1, 64)
+	compareCreation(t, both, nodeWarmup, 3, addresses, 64, 1)
 	compareLargeTopics(t, both)
 	for _, c := range both {
 		failover(t, c.side, "Active controller killed, until a topic is created", c.Quorum, sizes.kills[c.side])
@@ -103,6 +103,7 @@ func (c controllers) createAndDelete(t *testing.T, partitions int32) (time.Durat
 	if err := active.do(t.Context(), func(conn *broker.Conn) error { return remove(conn, topic) }); err != nil {
 		t.Fatalf("delete a topic with %d partitions: %v", partitions, err)
 	}
+	awaitIdleNodes(t, c.processes())
 	return took, nil
 }
 
@@ -151,7 +152,10 @@ func TestFailoverWithLongestLogTail(t *testing.T) {
 	brokers(t, q)
 	q.Active(t.Context(), t)
 	createTopics(t, q.Addresses, 3, 64, sizes.many, 100_000)
-	for logTail(t, q) < sizes.logTail {
+	for started := time.Now(); logTail(t, q) < sizes.logTail; {
+		if time.Since(started) > 5*time.Minute {
+			t.Fatalf("after five minutes, the log has never had %d records after its latest snapshot", sizes.logTail)
+		}
 		churn(t, q, 100*time.Millisecond)
 	}
 	var took []time.Duration
@@ -188,6 +192,7 @@ func failover(t *testing.T, s side, row string, q *cluster.Quorum, kills int) {
 	t.Helper()
 	var took []time.Duration
 	for range kills {
+		awaitIdleNodes(t, controllers{s, q}.processes()) // the next election needs the controller that was just restarted
 		took = append(took, kill(t, q))
 	}
 	noteSpread(t, s, row, took)

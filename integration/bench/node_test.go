@@ -19,8 +19,10 @@ import (
 )
 
 // nodeProperties are the broker configs of both implementations. The short deletion delay frees the disk space of a round soon after it ends. The
-// transaction log has as many partitions as the test kit gives to Apache Kafka.
-var nodeProperties = map[string]string{"log.segment.delete.delay.ms": "1000", "transaction.state.log.num.partitions": "4"}
+// internal topics have as many partitions as the test kit gives to Apache Kafka.
+var nodeProperties = map[string]string{
+	"log.segment.delete.delay.ms": "1000", "transaction.state.log.num.partitions": "4", "offsets.topic.num.partitions": "4",
+}
 
 // propertiesOf returns nodeProperties for a kvorum binary. For this tree's binary it disables the retention of deleted topics, which Apache Kafka
 // does not have. A binary of another commit may not know that config.

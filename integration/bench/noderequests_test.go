@@ -12,8 +12,9 @@ func TestNodeRequests(t *testing.T) {
 	for _, load := range sizes.requests {
 		rounds := compare(t, fmt.Sprintf("%d connections", 2*load.pairs), both, w, func(c testNode) (cost, float64) {
 			load.topic = name()
-			defer removeAndWait(t, c.node.Bootstrap, load.topic)
 			result := load.run(t, c.target(), sizes.requestRound)
+			removeOn(t, c.node.Bootstrap, load.topic)
+			awaitIdleNodes(t, c.processes())
 			return result, result.perRequest * 1e6
 		})
 		for _, c := range both {

@@ -70,6 +70,7 @@ func (c testNode) share(t *testing.T, topic string, size, records int) (rate, cp
 		t.Fatal(err)
 	}
 	resetToEarliest(ctx, t, writer, topic)
+	syncDisks()
 	return c.accept(ctx, t, topic, records)
 }
 

@@ -104,10 +104,17 @@ func TestNodeRestart(t *testing.T) {
 		createOn(t, node.Bootstrap, "many", int32(n), 1)
 		produceBytes(t, node.Bootstrap, "many", 1024, total, kgo.RecordPartitioner(kgo.UniformBytesPartitioner(64<<10, false, false, nil)))
 		syncDisks()
-		what := fmt.Sprintf("Cold start: restart with %d partitions and %.1f GB to the first acknowledged record, ", n, float64(total)/1e9)
+		// kvorum opens a log on first use, so a restart counts as complete only when every partition has acknowledged a record.
+		restart := func(after string) {
+			started := time.Now()
+			startToFirst(t, node)
+			writeEach(t, node.Bootstrap, "many", n)
+			noteDuration(t, s, fmt.Sprintf("Cold start: restart with %.1f GB after %s, until all %d partitions have acknowledged a record",
+				float64(total)/1e9, after, n), time.Since(started))
+		}
 		node.Stop(t)
-		noteDuration(t, s, what+"after a clean shutdown", startToFirst(t, node))
+		restart("a clean shutdown")
 		node.Kill()
-		noteDuration(t, s, what+"after SIGKILL", startToFirst(t, node))
+		restart("SIGKILL")
 	})
 }

@@ -19,7 +19,7 @@ import (
 func TestNodeTopics(t *testing.T) {
 	const inFlight = 32
 	both := startNodesWith(t, nil)
-	compareCreation(t, both, nodeWarmup, 1, func(c testNode) []string { return []string{c.node.Bootstrap} }, 1, inFlight)
+	compareCreation(t, both, nodeWarmup, 1, func(c testNode) []string { return []string{c.node.Bootstrap} }, inFlight, 1)
 	row := fmt.Sprintf("Topic creation, %d in flight on one connection", inFlight)
 	rates := compare(t, row, both, nextWarmup, func(c testNode) (float64, float64) {
 		r := createOnOneConnection(t, c.node.Bootstrap, inFlight, sizes.one)
@@ -31,7 +31,8 @@ func TestNodeTopics(t *testing.T) {
 	}
 }
 
-// compareCreation measures topic creation with each of the given numbers of requests in flight. The first measurement warms up within w.
+// compareCreation measures topic creation with each of the given numbers of requests in flight. The first measurement warms up within w,
+// so the largest number should come first.
 func compareCreation[S subject](t *testing.T, both []S, w warmup, replicas int16, addresses func(S) []string, inFlight ...int) {
 	t.Helper()
 	for _, n := range inFlight {

@@ -142,7 +142,7 @@ func TestReplication(t *testing.T) {
 		noteRSS(t, c.side, "RSS of all six nodes after the throughput rounds", c.processes()...)
 	}
 	compareWithIdlePartitions(t, both)
-	compareCreation(t, both, nodeWarmup, 3, func(c *testCluster) []string { return c.clients }, 1, 32)
+	compareCreation(t, both, nodeWarmup, 3, func(c *testCluster) []string { return c.clients }, 32, 1)
 }
 
 // compareWithIdlePartitions measures produce latency while the brokers also host many partitions without traffic.

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -26,19 +27,18 @@ func (c *testCluster) catchUp(t *testing.T) {
 	syncDisks()
 	awaitIdleMachine(t)
 	before := c.cpuSecondsOf(t, c.brokers[:2])
+	started := time.Now()
 	restarted.Start(t)
 	restarted.WaitReady(t.Context(), t)
-	started := time.Now()
 	c.awaitISR(t, topic)
 	took := time.Since(started)
 	cpu := c.cpuSecondsOf(t, c.brokers) - before
-	noteRate(t, c.side, "Cold start: catch-up throughput of a restarted broker", 1024, []float64{float64(total) / took.Seconds()})
-	noteCPU(t, c.side, "Cold start: CPU time of the three brokers during the catch-up", []float64{cpu / (float64(total) / 1e9)})
+	noteDuration(t, c.side, fmt.Sprintf("Cold start: restart of a broker that missed %d MiB, until it is in sync", total>>20), took)
+	note(t, c.side, "Cold start: CPU time of the three brokers during that restart", cpu, fmt.Sprintf("%.1f s", cpu))
 	if c.side == kvorum {
 		syncDisks()
 		bytes, took := copyLogs(t, c.brokers[0].DataDir(), topic)
-		noteRate(t, c.side, "Reference: kernel copy of the same segments over loopback", 1024,
-			[]float64{float64(bytes) / took.Seconds()})
+		noteDuration(t, c.side, fmt.Sprintf("Reference: kernel copy of the same %d MiB over loopback", bytes>>20), took)
 	}
 	removeOn(t, c.clients[0], topic)
 }

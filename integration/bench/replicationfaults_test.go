@@ -197,6 +197,7 @@ func (c *testCluster) killControllers(t *testing.T, topic string) {
 	defer p.close()
 	var reference, after []time.Duration
 	for range sizes.controllerKills[c.side] {
+		awaitIdleNodes(t, c.processes())
 		active := c.quorum.Controllers[c.quorum.Active(t.Context(), t)]
 		before := time.Now()
 		time.Sleep(window) // the reference window
@@ -207,8 +208,8 @@ func (c *testCluster) killControllers(t *testing.T, topic string) {
 		active.Start(t)
 		active.WaitReady(t.Context(), t)
 	}
-	noteSpread(t, c.side, "Six nodes: longest gap between acknowledgements, no fault", reference)
-	noteSpread(t, c.side, "Six nodes: longest gap between acknowledgements, active controller killed", after)
+	noteSpread(t, c.side, "Cold start: longest gap between acknowledgements on six nodes, no fault", reference)
+	noteSpread(t, c.side, "Cold start: longest gap between acknowledgements on six nodes, active controller killed", after)
 }
 
 // TestReplicationPartitions measures the failover of a killed broker that leads a third of a very large number of partitions. It omits Apache Kafka,

@@ -89,11 +89,7 @@ func (f *figure) ratio() string {
 }
 
 // describeRun describes the run that produced the table: the date, commit and command.
-func (of table) describeRun(started time.Time) string {
-	commit, err := exec.Command("git", "describe", "--always", "--abbrev=8").Output()
-	if err != nil {
-		commit = []byte("unknown")
-	}
+func (of table) describeRun(started time.Time, commit string) string {
 	command := "make " + of.target
 	if !full {
 		command = "go test ./integration/bench"
@@ -103,8 +99,17 @@ func (of table) describeRun(started time.Time) string {
 			command = variable + "=" + value + " " + command
 		}
 	}
-	return fmt.Sprintf("%s, commit %s, %s/%s with %d cores, `%s`.\n", started.UTC().Format(time.DateOnly), strings.TrimSpace(string(commit)),
+	return fmt.Sprintf("%s, commit %s, %s/%s with %d cores, `%s`.\n", started.UTC().Format(time.DateOnly), commit,
 		runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), command)
+}
+
+// currentCommit returns the commit that is checked out.
+func currentCommit() string {
+	commit, err := exec.Command("git", "rev-parse", "--short=8", "HEAD").Output()
+	if err != nil {
+		return "unknown"
+	}
+	return strings.TrimSpace(string(commit))
 }
 
 // markers returns the lines that enclose the table in docs/reference/benchmarks.md.
@@ -132,14 +137,14 @@ func TestMain(m *testing.M) {
 	if childMain() {
 		return
 	}
-	started := time.Now()
+	started, commit := time.Now(), currentCommit()
 	code := m.Run()
 	for _, of := range tables {
 		rows := of.markdown()
 		if rows == "" {
 			continue
 		}
-		text := of.describeRun(started) + "\n" + rows
+		text := of.describeRun(started, commit) + "\n" + rows
 		fmt.Print(text)
 		if path := os.Getenv("KVORUM_BENCH_TABLE"); path != "" && code == 0 {
 			if err := of.write(filepath.Join("..", "..", path), text); err != nil {

@@ -30,6 +30,7 @@ func TestBenchMigration(t *testing.T) {
 		t.Skip("skipped: run it with make bench-migration")
 	}
 	kit := peer.Require(t, peer.V39)
+	cluster.Binary(t) // builds kvorum now instead of during a timed step
 	var apache, ours figures
 	t.Run("apache", func(t *testing.T) {
 		driver := kit.StartDriver(t)
@@ -272,6 +273,7 @@ func (b *benchmark) failovers() {
 		b.recordGaps("active controller killed", start)
 		active.Start(b.t)
 		active.WaitReady(b.ctx, b.t)
+		time.Sleep(5 * time.Second) // the next election needs this controller, which is still catching up
 	}
 }
 

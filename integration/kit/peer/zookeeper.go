@@ -49,7 +49,7 @@ func (z *ZooKeeper) Start(ctx context.Context, t testing.TB) {
 	}
 	z.proc = process.Start(t, process.Spec{
 		Name: z.String(), Path: "java", Log: filepath.Join(z.Dir, "zookeeper.log"),
-		Args: z.Kit.javaArgsWith(slices.Concat(z.Kit.small, z.Options), "org.apache.zookeeper.server.quorum.QuorumPeerMain", file),
+		Args: z.Kit.javaArgsWith(slices.Concat(z.Kit.nodeJVM(), z.Options), "org.apache.zookeeper.server.quorum.QuorumPeerMain", file),
 	})
 	WaitReady(ctx, t, z.String(), z.proc, z.checkReady)
 }
