@@ -1,7 +1,7 @@
 # Shortcuts for developers. Every change must pass .ci/run.
 
 .PHONY: check test lint microbench fuzz ci soak package test-package pictures demo-migration
-.PHONY: bench bench-replication bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
+.PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
 .PHONY: bench-readers bench-provision bench-migration bench-console bench-commits
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
@@ -16,13 +16,17 @@ lint:
 
 # Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and about two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
-bench: bench-replication bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
+bench: bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
 
 BENCH = KVORUM_BENCH=1 KVORUM_PEERS=required KVORUM_BENCH_TABLE=docs/reference/benchmarks.md go test -count 1 -timeout 2h -v ./integration/bench
 
 # Throughput, transactions, latency and topic creation on six nodes.
 bench-replication:
 	$(BENCH) -run '^TestReplication$$'
+
+# Latency on six nodes under a light load.
+bench-latency:
+	$(BENCH) -run '^TestReplicationLatency$$'
 
 # Failover on six nodes and on three combined nodes.
 bench-failover:

@@ -135,7 +135,7 @@ func TestReplication(t *testing.T) {
 	}
 	compareSmallBatches(t, both)
 	t.Run("transactions", func(t *testing.T) { measureTransactions(t, both) })
-	compareLatency(t, both, clusterWarmup, "Produce latency at 1,000 records/s")
+	compareLatency(t, both, clusterWarmup, 1000, "Produce latency at 1,000 records/s")
 	compareIdleCPU(t, both)
 	compareThroughput(t, both)
 	for _, c := range both {
@@ -143,6 +143,20 @@ func TestReplication(t *testing.T) {
 	}
 	compareWithIdlePartitions(t, both)
 	compareCreation(t, both, nodeWarmup, 3, func(c *testCluster) []string { return c.clients }, 32, 1)
+}
+
+// TestReplicationLatency measures the produce latency at a rate far below the capacity of both implementations. At 1,000 records/s, requests queue up
+// whenever one takes more than a millisecond, so that a small difference in speed becomes a large difference in latency.
+func TestReplicationLatency(t *testing.T) {
+	var both []*testCluster
+	for _, s := range comparedSides() {
+		c, _ := startCluster(t, s, "steady", 6)
+		both = append(both, c)
+		if full { // The measured rate is too low to warm up the request path.
+			warmUp(t, "initial load", c, clusterWarmup, func() float64 { return latencyCost(steady(t, c.clients[0], "steady", 1000, sizes.steady)) })
+		}
+	}
+	compareLatency(t, both, nodeWarmup, 200, "Produce latency at 200 records/s")
 }
 
 // compareWithIdlePartitions measures produce latency while the brokers also host many partitions without traffic.
@@ -154,7 +168,7 @@ func compareWithIdlePartitions(t *testing.T, both []*testCluster) {
 		c.awaitISR(t, "idle")
 	}
 	syncDisks()
-	compareLatency(t, both, nextWarmup, fmt.Sprintf("Produce latency at 1,000 records/s with %d idle partitions", sizes.idlePartitions))
+	compareLatency(t, both, nextWarmup, 1000, fmt.Sprintf("Produce latency at 1,000 records/s with %d idle partitions", sizes.idlePartitions))
 	for _, c := range both {
 		removeOn(t, c.clients[0], "idle")
 	}
@@ -179,11 +193,11 @@ func compareIdleCPU(t *testing.T, both []*testCluster) {
 	}
 }
 
-// compareLatency measures the produce latency at 1,000 records/s.
-func compareLatency(t *testing.T, both []*testCluster, w warmup, name string) {
+// compareLatency measures the produce latency at the given number of records per second.
+func compareLatency(t *testing.T, both []*testCluster, w warmup, rate int, name string) {
 	t.Helper()
 	rounds := compare(t, name, both, w, func(c *testCluster) ([]time.Duration, float64) {
-		latencies := steady(t, c.clients[0], "steady", 1000, sizes.steady)
+		latencies := steady(t, c.clients[0], "steady", rate, sizes.steady)
 		return latencies, latencyCost(latencies)
 	})
 	for _, c := range both {

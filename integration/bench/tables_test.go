@@ -25,6 +25,7 @@ type table struct {
 var tables = []table{
 	{"transactions", "bench-replication", []string{"TestReplication/transactions"}},
 	{"replication", "bench-replication", []string{"TestReplication"}},
+	{"latency", "bench-latency", []string{"TestReplicationLatency"}},
 	{"failover", "bench-failover", []string{"TestReplicationFailover", "TestReplicationCombined"}},
 	{"tls", "bench-node", []string{"TestNodeTraffic/tls"}},
 	{"node", "bench-node", []string{"TestNodeStart", "TestNodePartitions", "TestNodeRestart", "TestNodeTraffic", "TestNodeTopics"}},
