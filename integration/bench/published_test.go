@@ -1,0 +1,103 @@
+package bench
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"kvorum/integration/kit/manual"
+)
+
+const benchmarksPage = "docs/reference/benchmarks.md"
+
+// readFiles returns the content of the repository's files that match a pattern.
+func readFiles(t *testing.T, pattern string) (text string) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(manual.Root(t), pattern))
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no file matches %s: %v", pattern, err)
+	}
+	for _, path := range paths {
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text += string(content)
+	}
+	return text
+}
+
+// A make target whose pattern matches no test succeeds without measuring anything.
+func TestEachTableHasAMakeTarget(t *testing.T) {
+	makefile, page, source := readFiles(t, "Makefile"), readFiles(t, benchmarksPage), readFiles(t, "integration/bench/*_test.go")
+	for _, of := range tables {
+		if begin, end := of.markers(); !strings.Contains(page, begin) || !strings.Contains(page, end) {
+			t.Errorf("%s lacks the markers of the table %s", benchmarksPage, of.name)
+		}
+		recipe := regexp.MustCompile(`(?m)^` + of.target + `:\n\t\$\(BENCH\) -run '(.*)'$`).FindStringSubmatch(makefile)
+		if recipe == nil {
+			t.Errorf("the Makefile has no target %s", of.target)
+			continue
+		}
+		selected := regexp.MustCompile(strings.ReplaceAll(recipe[1], "$$", "$"))
+		for _, test := range of.tests {
+			if test, _, _ = strings.Cut(test, "/"); !selected.MatchString(test) || !strings.Contains(source, "func "+test+"(") {
+				t.Errorf("make %s does not run %s", of.target, test)
+			}
+		}
+	}
+}
+
+// readmeRows maps each row of the README's table to the row of the benchmarks page that it repeats.
+var readmeRows = map[string]struct{ table, row string }{
+	"One node: cold start to the first acknowledged record": {"node", "Cold start: process start to the first acknowledged record"},
+	"One node: RSS after startup":                           {"node", "RSS after startup, idle"},
+
+	"Six nodes, warmed up: produce throughput, 1 KiB records":       {"replication", "Produce throughput, 1 KiB records"},
+	"Six nodes, warmed up: produce latency at 200 records/s, p50": {"latency", "Produce latency at 200 records/s, p50"},
+	"Six nodes, warmed up: produce latency at 200 records/s, p99": {"latency", "Produce latency at 200 records/s, p99"},
+
+	"Six nodes: failover after a broker process is killed": {"failover", "Six nodes: broker killed"},
+
+	"Three combined nodes: failover after the node with the active controller is killed": {
+		"failover", "Three combined nodes: node with the active controller killed",
+	},
+}
+
+func TestREADMERepeatsThePublishedMedians(t *testing.T) {
+	page := readFiles(t, benchmarksPage)
+	rows := rowsBetween(readFiles(t, "README.md"), "\n## Performance\n", "\n## ")
+	if len(rows) != len(readmeRows) {
+		t.Errorf("the README's table has %d rows, want %d", len(rows), len(readmeRows))
+	}
+	for name, source := range readmeRows {
+		begin, end := table{name: source.table}.markers()
+		published := rowsBetween(page, begin, end)[source.row]
+		if len(published) < 2 {
+			t.Errorf("the table %s has no row %q", source.table, source.row)
+		} else if want := []string{medianIn(published[0]), medianIn(published[1])}; !slices.Equal(rows[name], want) {
+			t.Errorf("the README's row %q has %q, want %q", name, rows[name], want)
+		}
+	}
+}
+
+// rowsBetween returns the cells of the Markdown table rows between two strings, by their first cell. It omits the header, whose first cell is empty.
+func rowsBetween(text, begin, end string) map[string][]string {
+	_, text, _ = strings.Cut(text, begin)
+	text, _, _ = strings.Cut(text, end)
+	rows := map[string][]string{}
+	for _, match := range regexp.MustCompile(`(?m)^\| ([^|]+) \| (.*) \|$`).FindAllStringSubmatch(text, -1) {
+		rows[match[1]] = strings.Split(match[2], " | ")
+	}
+	return rows
+}
+
+// medianIn returns the median of a cell in the notation "median (minimum-maximum)" or "minimum / median / maximum (samples)".
+func medianIn(cell string) string {
+	cell, _, _ = strings.Cut(cell, " (")
+	values := strings.Split(cell, " / ")
+	return values[len(values)/2]
+}
