@@ -56,7 +56,7 @@ var readmeRows = map[string]struct{ table, row string }{
 	"One node: cold start to the first acknowledged record": {"node", "Cold start: process start to the first acknowledged record"},
 	"One node: RSS after startup":                           {"node", "RSS after startup, idle"},
 
-	"Six nodes, warmed up: produce throughput, 1 KiB records":       {"replication", "Produce throughput, 1 KiB records"},
+	"Six nodes, warmed up: produce throughput, 1 KiB records":     {"replication", "Produce throughput, 1 KiB records"},
 	"Six nodes, warmed up: produce latency at 200 records/s, p50": {"latency", "Produce latency at 200 records/s, p50"},
 	"Six nodes, warmed up: produce latency at 200 records/s, p99": {"latency", "Produce latency at 200 records/s, p99"},
 
