@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/migration/zk"
@@ -273,7 +274,10 @@ func (b *benchmark) failovers() {
 		b.recordGaps("active controller killed", start)
 		active.Start(b.t)
 		active.WaitReady(b.ctx, b.t)
-		time.Sleep(5 * time.Second) // the next election needs this controller, which is still catching up
+		waitUntil(b.t, "the restarted controller to catch up", func() bool { // the next election needs it
+			status, err := admin.Quorum(b.ctx, strings.Join(b.q.Addresses, ","), timeout)
+			return err == nil && !slices.ContainsFunc(status.Voters, func(v admin.QuorumReplica) bool { return v.Lag != 0 })
+		})
 	}
 }
 
