@@ -79,10 +79,7 @@ func (c *testCluster) processes() (all []running) {
 	for _, n := range c.brokers {
 		all = append(all, n)
 	}
-	for _, n := range c.quorum.Controllers {
-		all = append(all, n.(running))
-	}
-	return all
+	return append(all, controllers{c.side, c.quorum}.processes()...)
 }
 
 func (c *testCluster) cpuSeconds(t *testing.T) float64 { return cpuSeconds(t, c.processes()...) }

@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
-
-	"kvorum/integration/kit/cluster"
 )
 
 // catchUp measures how fast a restarted broker replicates the records that it missed. As a reference, it also measures how fast the kernel alone
@@ -26,13 +24,13 @@ func (c *testCluster) catchUp(t *testing.T) {
 	produceBytes(t, c.clients[0], topic, 1024, total)
 	syncDisks()
 	awaitIdleMachine(t)
-	before := c.cpuSecondsOf(t, c.brokers[:2])
+	before := cpuSeconds(t, c.processes()[:2]...)
 	started := time.Now()
 	restarted.Start(t)
 	restarted.WaitReady(t.Context(), t)
 	c.awaitISR(t, topic)
 	took := time.Since(started)
-	cpu := c.cpuSecondsOf(t, c.brokers) - before
+	cpu := cpuSeconds(t, c.processes()[:3]...) - before
 	noteDuration(t, c.side, fmt.Sprintf("Cold start: restart of a broker that missed %d MiB, until it is in sync", total>>20), took)
 	note(t, c.side, "Cold start: CPU time of the three brokers during that restart", cpu, fmt.Sprintf("%.1f s", cpu))
 	if c.side == kvorum {
@@ -41,14 +39,6 @@ func (c *testCluster) catchUp(t *testing.T) {
 		noteDuration(t, c.side, fmt.Sprintf("Reference: kernel copy of the same %d MiB over loopback", bytes>>20), took)
 	}
 	removeOn(t, c.clients[0], topic)
-}
-
-func (c *testCluster) cpuSecondsOf(t *testing.T, nodes []cluster.Server) (sum float64) {
-	t.Helper()
-	for _, n := range nodes {
-		sum += cpuSeconds(t, n)
-	}
-	return sum
 }
 
 // copyLogs copies the segments of a topic sequentially through a TCP connection into new files, using sendfile and splice.

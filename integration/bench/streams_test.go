@@ -17,7 +17,7 @@ import (
 const streamsLines = 4_000_000
 
 // TestKafkaStreams logs the throughput of a Kafka Streams word count with exactly-once semantics and a commit interval of 100 ms. The input is produced
-// in advance. The result is not published, because the application itself uses most of the CPU time of a small machine.
+// in advance. The result is only logged.
 func TestKafkaStreams(t *testing.T) {
 	if !full {
 		t.Skip("skipped: requires KVORUM_BENCH=1; integration/clients covers Kafka Streams")

@@ -104,11 +104,14 @@ func (of table) describeRun(started time.Time, commit string) string {
 		runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), command)
 }
 
-// currentCommit returns the commit that is checked out.
+// currentCommit returns the commit that is checked out, marked if it has been modified. Pages do not count, because each run rewrites one.
 func currentCommit() string {
 	commit, err := exec.Command("git", "rev-parse", "--short=8", "HEAD").Output()
 	if err != nil {
 		return "unknown"
+	}
+	if exec.Command("git", "diff", "--quiet", "HEAD", "--", ":/", ":(top,exclude)*.md").Run() != nil {
+		return strings.TrimSpace(string(commit)) + "-dirty"
 	}
 	return strings.TrimSpace(string(commit))
 }

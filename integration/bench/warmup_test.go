@@ -25,8 +25,8 @@ var (
 const (
 	// minImprovement is the fraction by which the cost of a round must fall for the warm-up to continue.
 	minImprovement = 0.05
-	// busyCompiler is the CPU usage of the JIT compilers, in cores, above which the warm-up continues. The cost of a round alone is not enough: it can
-	// stay level for minutes while the compilers work through their queues, and then fall to a fraction.
+	// busyCompiler is the CPU usage of the JIT compilers, in cores, above which the warm-up continues. The cost of a round alone is too noisy to show
+	// that the JVMs are still getting faster.
 	busyCompiler = 0.05
 )
 
