@@ -222,8 +222,16 @@ func (p *procedure) recordsAreCorrupt() {
 	p.once()
 }
 
+// topicWasDeleted gives each node its own disk, because brokers retain deleted topics only while 20% of the disk is free.
 func (p *procedure) topicWasDeleted() {
-	p.start(p.reference())
+	if !disk.InMountNamespace(p.t) {
+		return
+	}
+	d := p.reference()
+	for _, n := range d.Nodes {
+		disk.MoveTo(p.t, n)
+	}
+	p.start(d)
 	p.quiesce()
 	p.Must(p.ctx, "kvorum topic delete "+cluster.Topic)
 	p.once()
