@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
+	kafkago "github.com/segmentio/kafka-go"
 
 	"kvorum/broker/kvorumtest"
 )
@@ -32,6 +33,10 @@ func TestCommandsPrintAsRecorded(t *testing.T) {
 				write(t, filepath.Join(files, d.CmdArgs[0].Key), d.Input)
 				return ""
 			}
+			if d.Cmd == "batch" {
+				writeBatch(t, broker, d.CmdArgs[0].Key, strings.Split(d.Input, "\n"))
+				return ""
+			}
 			line, input, more := strings.Cut(d.Input, "\n")
 			if more {
 				input += "\n"
@@ -51,6 +56,23 @@ func TestCommandsPrintAsRecorded(t *testing.T) {
 			return topicID.ReplaceAllString(timestamps.ReplaceAllString(out.Replace(text), "TIME"), "(id ID)")
 		})
 	})
+}
+
+// writeBatch writes the values to partition 0 of a topic in one batch. How `kvorum topic produce` batches its input depends on timing.
+func writeBatch(t *testing.T, broker, topic string, values []string) {
+	t.Helper()
+	conn, err := kafkago.DialLeader(t.Context(), "tcp", broker, topic, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	var messages []kafkago.Message
+	for _, value := range values {
+		messages = append(messages, kafkago.Message{Value: []byte(value)})
+	}
+	if _, err := conn.WriteMessages(messages...); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // timestamps matches current timestamps.
