@@ -17,8 +17,8 @@ var networkKeys = table(ScopeNode, []Key{
 	{Name: "early.start.listeners", Type: List, Default: unset, Valid: listOf(emptyAllowed), Effect: Rejected,
 		Doc: "Listeners that can start before the authorizer is ready; kvorum opens its listeners once the metadata image is loaded."},
 	{Name: "max.connections", Type: Int, Default: is("2147483647"), Valid: atLeast(0), Scopes: clusterWide, Effect: OnController,
-		Doc: "Maximum number of open connections across all of the broker's listeners. It is capped at one eighth of the process's file descriptor limit and " +
-			"at 10,000."},
+		Doc: "Maximum number of open connections across all of the broker's listeners. Regardless of this config, each listener accepts at most " +
+			"10,000 connections, and the listeners share one eighth of the process's file descriptor limit."},
 	{Name: "max.connections.per.ip", Type: Int, Default: is("2147483647"), Valid: atLeast(0), Scopes: clusterWide, Effect: OnController,
 		Doc: "Maximum number of connections from one IP address."},
 	{Name: "max.connections.per.ip.overrides", Type: String, Default: is(""), Scopes: clusterWide, Effect: OnController,

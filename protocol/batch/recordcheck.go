@@ -43,7 +43,7 @@ func (w *recordCheck) check(b []byte) *Rejection {
 		b = b[size:]
 		timestamp := base + delta
 		if stamped {
-			timestamp = w.view.MaxTimestamp() // consumers see the batch's timestamp on all records
+			timestamp = w.view.MaxTimestamp() // as in Apache Kafka's DefaultRecord.readFrom
 		}
 		if timestamp > w.maxTimestamp {
 			w.maxTimestamp, w.maxTimestampDelta = timestamp, i

@@ -61,7 +61,7 @@ func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Rejection {
 		w.misnumbered = w.misnumbered || o.OffsetDelta != i
 		timestamp := w.view.BaseTimestamp() + o.TimestampDelta
 		if w.view.LogAppendTime() {
-			timestamp = w.view.MaxTimestamp() // consumers see the batch's timestamp on all records
+			timestamp = w.view.MaxTimestamp() // as in Apache Kafka's DefaultRecord.readFrom
 		}
 		if timestamp > w.maxTimestamp {
 			w.maxTimestamp, w.maxTimestampDelta = timestamp, i
