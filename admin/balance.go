@@ -61,7 +61,7 @@ func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, err
 	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}, Before: loads(all, m.Brokers.NodeIDs())}
 	f := &balancer{brokers: brokers, racks: racks, weight: unitWeight}
 	if o.Bytes {
-		if f.slack, err = weigh(all, len(brokers)); err != nil {
+		if f.slack, err = sortBySize(all, len(brokers)); err != nil {
 			return nil, err
 		}
 		f.weight = (*assignment).weight

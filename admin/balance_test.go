@@ -82,7 +82,7 @@ func TestBalanceBytes(t *testing.T) {
 				bytes: rapid.Int64Range(0, 1000).Draw(t, "bytes")}
 			total += 2 * all[i].bytes
 		}
-		slack, err := weigh(all, len(brokers))
+		slack, err := sortBySize(all, len(brokers))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -101,7 +101,7 @@ func TestBalanceBytes(t *testing.T) {
 			}
 		}
 		all[0].bytes = -1
-		if _, err := weigh(all, len(brokers)); err == nil || !strings.Contains(err.Error(), "is unknown") {
+		if _, err := sortBySize(all, len(brokers)); err == nil || !strings.Contains(err.Error(), "is unknown") {
 			t.Fatalf("balancing without sizes: got %v", err)
 		}
 	})

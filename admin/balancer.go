@@ -30,8 +30,8 @@ func (p *assignment) inRacks(i int, b int32, racks map[int32]string) int {
 	return len(found)
 }
 
-// weigh sorts the partitions by descending size and returns the imbalance that is not worth a reassignment: 5% of the average bytes per broker.
-func weigh(all []*assignment, brokers int) (slack int64, err error) {
+// sortBySize sorts the partitions by descending size and returns the imbalance that is not worth a reassignment: 5% of the average bytes per broker.
+func sortBySize(all []*assignment, brokers int) (slack int64, err error) {
 	total := int64(0)
 	for _, p := range all {
 		if p.bytes < 0 {

@@ -176,8 +176,8 @@ func (p *RecoveryPlan) survivingDirectory(v *nodedir.Voter, im *image.Image) (ka
 	})
 }
 
-// judge classifies the brokers and decides whether the selected copy is sufficient.
-func (p *RecoveryPlan) judge(r *Recovery) {
+// evaluate classifies the brokers and decides whether the selected copy is sufficient.
+func (p *RecoveryPlan) evaluate(r *Recovery) {
 	last := p.image.At().Offset
 	var ahead, missing []kafka.BrokerID
 	p.brokerStates = recovery.Brokers{

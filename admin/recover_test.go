@@ -60,8 +60,8 @@ func TestRecovery(t *testing.T) {
 	}
 }
 
-// TestRecoveryRefusedIfBrokerMayBeAhead checks that a recovery is refused while a broker may be ahead of the copy.
-func TestRecoveryRefusedIfBrokerMayBeAhead(t *testing.T) {
+// TestRecoveryRejectedIfBrokerMayBeAhead checks that a recovery is refused while a broker may be ahead of the copy.
+func TestRecoveryRejectedIfBrokerMayBeAhead(t *testing.T) {
 	dir := oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a"), record.Message{Record: onBroker()}) })
 	state, err := openMetadata(t, dir).StateAt(EndOfLog)
 	if err != nil {
@@ -86,7 +86,7 @@ func TestRecoveryRefusedIfBrokerMayBeAhead(t *testing.T) {
 	} {
 		c.broker.ID = 5
 		p := &RecoveryPlan{image: state.Image, Brokers: []RecoveryBroker{c.broker}}
-		p.judge(&c.r)
+		p.evaluate(&c.r)
 		p.settle()
 		if !strings.Contains(p.Problem, c.wantProblem) || (p.Refusal() == nil) != (c.wantProblem == "") || len(p.Doubtful) != c.lost || len(p.Offline) != c.lost {
 			t.Errorf("%s: %q, in doubt %v, offline %v", c.name, p.Problem, p.Doubtful, p.Offline)

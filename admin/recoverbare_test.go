@@ -84,7 +84,7 @@ func TestRecoveryDoesNotCountEmptyDisksAsSurvivors(t *testing.T) {
 	}
 }
 
-func TestRecoveryDoesNotVouchForPartitionsThatItCannotSee(t *testing.T) {
+func TestRecoveryTreatsUnseenPartitionsAsUnverified(t *testing.T) {
 	part := onBroker()
 	part.Replicas, part.ISR, part.Leader = []kafka.BrokerID{3}, []kafka.BrokerID{3}, 3
 	register := record.Message{Version: 3, Record: &record.RegisterBrokerRecord{BrokerID: 3, LogDirs: []kafka.UUID{directoryID(3)}}}

@@ -45,7 +45,7 @@ func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) 
 			p.readStopped(b, slices.Contains(r.Lost, b.ID))
 		}
 	}
-	p.judge(r)
+	p.evaluate(r)
 	p.ends = a.queryLogEnds(ctx, p)
 	p.settle()
 }

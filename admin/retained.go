@@ -62,7 +62,7 @@ func (a Access) queryRetained(ctx context.Context, q protocol.DeletedTopicsQuery
 	}
 	sorting.By(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
 	for _, t := range k.topics {
-		t.judge()
+		t.evaluate()
 	}
 	return k, nil
 }
@@ -91,7 +91,7 @@ func (k *retainedTopics) add(broker kafka.BrokerID, logs []storage.RetainedLog) 
 	}
 }
 
-func (t *DeletedTopic) judge() {
+func (t *DeletedTopic) evaluate() {
 	for i, logs := range t.logs {
 		if !slices.ContainsFunc(logs, func(l retainedLog) bool { return slices.Contains(l.ISR, l.broker) }) {
 			t.Incomplete = append(t.Incomplete, i)

@@ -18,7 +18,7 @@ var blockedTruncationMetrics = []metric[int]{
 }
 
 func (c collector) setAside(out chan<- prometheus.Metric) {
-	counts := c.b.replicas.Backstop().Counts()
+	counts := c.b.replicas.TruncationGuard().Counts()
 	collect(out, setAsideMetrics, counts.Committed, "true")
 	collect(out, setAsideMetrics, counts.PossiblyCommitted, "false")
 	collect(out, blockedTruncationMetrics, counts.Blocked)

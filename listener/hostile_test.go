@@ -175,15 +175,15 @@ func TestSlowReader(t *testing.T) {
 }
 
 // password is an Authenticator that accepts only the user alice.
-type password struct{ shaken bool }
+type password struct{ handshakeDone bool }
 
 func (p *password) Step(_ context.Context, r *Request) (Response, *Login, error) {
 	switch req := r.Body.(type) {
 	case *kmsg.SASLHandshakeRequest:
-		p.shaken = req.Mechanism == "PLAIN" || req.Mechanism == "GSSAPI"
+		p.handshakeDone = req.Mechanism == "PLAIN" || req.Mechanism == "GSSAPI"
 		return Reply(r.Response()), nil, nil
 	case *kmsg.SASLAuthenticateRequest:
-		if p.shaken && strings.TrimSpace(string(req.SASLAuthBytes)) == "alice" {
+		if p.handshakeDone && strings.TrimSpace(string(req.SASLAuthBytes)) == "alice" {
 			return Reply(r.Response()), &Login{Principal: protocol.Principal{Type: "User", Name: "alice"}}, nil
 		}
 		return Reply(r.Response()), nil, errors.New("wrong password")

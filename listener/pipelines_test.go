@@ -128,7 +128,7 @@ func newPipeline(t *testing.T, random *rand.Rand, name string) *pipeline {
 		}
 		return 1 + random.IntN(maximum)
 	}
-	calm, fickle := random.IntN(2) == 0, random.IntN(4) == 0
+	calm, disconnects := random.IntN(2) == 0, random.IntN(4) == 0
 	for i := range p.steps {
 		s := step{
 			work: time.Duration(some(4, 20)) * time.Millisecond, wait: time.Duration(some(2, 300)) * time.Millisecond,
@@ -138,7 +138,7 @@ func newPipeline(t *testing.T, random *rand.Rand, name string) *pipeline {
 			s.throttle = time.Duration(some(10, 500)) * time.Millisecond
 			s.result = result(some(6, int(isSilent)))
 		}
-		if fickle && random.IntN(len(p.steps)) == 0 {
+		if disconnects && random.IntN(len(p.steps)) == 0 {
 			s.result = fails
 		}
 		p.steps[i] = s

@@ -47,9 +47,9 @@ const minReauthInterval = time.Second
 
 var errSessionExpired = errors.New(errors.SASLAuthenticationFailed, "SASL session expired and the client did not re-authenticate")
 
-// admit checks a request on a SASL listener against the session state. came is when the request arrived. admit reports whether the request is part of
+// admit checks a request on a SASL listener against the session state. received is when the request arrived. admit reports whether the request is part of
 // authentication, and returns an error if it must not be served.
-func (c *conn) admit(key protocol.Key, came, now time.Time) (login bool, err error) {
+func (c *conn) admit(key protocol.Key, received, now time.Time) (login bool, err error) {
 	s := &c.session
 	switch {
 	case !s.open && !s.again.IsZero() && now.Sub(s.again) > c.l.cfg.AuthTimeout:
@@ -61,7 +61,7 @@ func (c *conn) admit(key protocol.Key, came, now time.Time) (login bool, err err
 	case key == protocol.KeySASLHandshake && !s.ends.IsZero() && now.Sub(s.again) >= minReauthInterval:
 		s.open, s.again = false, now
 		return true, nil
-	case !s.ends.IsZero() && came.After(s.ends):
+	case !s.ends.IsZero() && received.After(s.ends):
 		return false, errSessionExpired
 	}
 	return false, nil

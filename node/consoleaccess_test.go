@@ -59,8 +59,8 @@ func registered(t *testing.T, brokers string) *image.Image {
 		r := &record.RegisterBrokerRecord{BrokerID: kafka.BrokerID(i + 1), BrokerEpoch: 1}
 		for n, l := range strings.Fields(text) {
 			name, protocol, _ := strings.Cut(l, ":")
-			speaks, _ := kafka.ParseSecurityProtocol(protocol)
-			r.EndPoints = append(r.EndPoints, record.Endpoint{Name: name, Host: fmt.Sprint("b", i+1), Port: uint16(n + 1), SecurityProtocol: int16(speaks)})
+			parsed, _ := kafka.ParseSecurityProtocol(protocol)
+			r.EndPoints = append(r.EndPoints, record.Endpoint{Name: name, Host: fmt.Sprint("b", i+1), Port: uint16(n + 1), SecurityProtocol: int16(parsed)})
 		}
 		if r.EndPoints == nil {
 			continue

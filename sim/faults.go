@@ -322,7 +322,7 @@ func (w *World) down(b *broker, how func()) (end func()) {
 // full stops have no such limit.
 func (w *World) lose(b *broker, how func()) (end func()) {
 	if w.plan.FullStops {
-		defer w.forfeitWhatNoDiskHolds(w.brokers)
+		defer w.markLostOnAllDisks(w.brokers)
 		return w.down(b, how)
 	}
 	if !w.power.allows(b, w.step) {

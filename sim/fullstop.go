@@ -125,7 +125,7 @@ func (w *World) stopEverything(s *fullStop) {
 	case neverReturns, returnsLate:
 		s.victim.absent = true
 	}
-	w.forfeitWhatNoDiskHolds(w.brokers)
+	w.markLostOnAllDisks(w.brokers)
 	if s.down = s.victim.absent; !s.down {
 		w.stop = nil
 	}
@@ -142,7 +142,7 @@ func (w *World) giveUp(s *fullStop) {
 		if !s.givenUp {
 			s.givenUp = true
 			w.event("replica given up")
-			w.forfeitWhatNoDiskHolds(others)
+			w.markLostOnAllDisks(others)
 			for _, name := range names() {
 				if state := partitionIn(c.state.Image, name); state.Leader == kafka.NoLeader {
 					w.oracle.logs[name].givenUpIn = state.LeaderEpoch

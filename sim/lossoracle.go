@@ -15,8 +15,8 @@ import (
 // holds are forfeited. All others stay committed, so the usual invariants require every later leader to have them. A record that survives only as a
 // set-aside copy counts as lost.
 
-// forfeitWhatNoDiskHolds shortens each committed log to the longest prefix that one of the brokers has on its disk.
-func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
+// markLostOnAllDisks shortens each committed log to the longest prefix that one of the brokers has on its disk.
+func (w *World) markLostOnAllDisks(brokers []*broker) {
 	lost := false
 	for _, name := range names() {
 		known, held := w.oracle.logs[name], 0
@@ -29,7 +29,7 @@ func (w *World) forfeitWhatNoDiskHolds(brokers []*broker) {
 		}
 		if held < len(known.batches) {
 			w.tracef("%s is lost from offset %d to %d", name, known.batches[held].base, known.end)
-			known.forfeit(held)
+			known.markLost(held)
 			lost = true
 		}
 	}
@@ -60,8 +60,8 @@ func storedBatches(fs vfs.FS, dir string) (stored []entry) {
 	return stored
 }
 
-// forfeit drops the committed batches from an index on.
-func (l *committedLog) forfeit(from int) {
+// markLost drops the committed batches from an index on.
+func (l *committedLog) markLost(from int) {
 	for _, e := range l.batches[from:] {
 		l.next[e.producer] -= int32(e.end - e.base)
 	}
@@ -74,8 +74,8 @@ func (l *committedLog) forfeit(from int) {
 // accepted, so neither the clients nor the oracle read from it. It must still set those records aside later.
 func (p *partition) onAbandonedBranch() bool { return p.epoch < p.b.w.oracle.logs[p.name].givenUpIn }
 
-// forfeitBelow records the batches that a leader on an abandoned branch commits by itself.
-func (p *partition) forfeitBelow(hw kafka.Offset) {
+// markLostBelow records the batches that a leader on an abandoned branch commits by itself.
+func (p *partition) markLostBelow(hw kafka.Offset) {
 	known := p.b.w.oracle.logs[p.name]
 	for _, e := range storedBatches(p.b.fs, "/"+p.name.String()) {
 		if e.end <= hw && !known.has(e) && !slices.Contains(known.forfeited, e) {

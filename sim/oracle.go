@@ -99,7 +99,7 @@ func entryOf(v batch.View) entry {
 func (t *oracle) committed(p *partition) {
 	known, hw := t.logs[p.name], p.log.HighWatermark()
 	if p.onAbandonedBranch() {
-		p.forfeitBelow(hw)
+		p.markLostBelow(hw)
 		return
 	}
 	if hw <= known.end {
@@ -270,15 +270,15 @@ func checkLeaders(w *World, im *image.Image) {
 		if p == nil || p.Leader == kafka.NoLeader {
 			continue
 		}
-		if b := im.Broker(p.Leader); b == nil || b.Fenced && !w.appointed(name, p) {
+		if b := im.Broker(p.Leader); b == nil || b.Fenced && !w.electedByRecovery(name, p) {
 			w.fail("NoFencedLeader", "fenced broker %d leads %s at metadata offset %d", p.Leader, name, im.At().Offset)
 		}
 	}
 }
 
-// appointed reports whether a quorum recovery made a fenced broker the leader of a partition because it had the longest log, and no other replica has
+// electedByRecovery reports whether a quorum recovery made a fenced broker the leader of a partition because it had the longest log, and no other replica has
 // joined the ISR since.
-func (w *World) appointed(name kafka.TopicPartition, p *image.Partition) bool {
+func (w *World) electedByRecovery(name kafka.TopicPartition, p *image.Partition) bool {
 	if w.quorum == nil || w.quorum.origin == nil || len(p.ISR) > 1 {
 		return false
 	}

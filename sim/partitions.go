@@ -24,11 +24,11 @@ type partition struct {
 	topicID kafka.TopicID
 	log     *storage.Log
 
-	leader   *core.Leader
-	follower *core.Follower
-	tenure   int // the number of times that it has become the leader
-	epoch    kafka.LeaderEpoch
-	leaderID kafka.BrokerID
+	leader      *core.Leader
+	follower    *core.Follower
+	leaderships int // the number of times that it has become the leader
+	epoch       kafka.LeaderEpoch
+	leaderID    kafka.BrokerID
 
 	proposal *core.Proposal // the ISR change to send
 	fetching waiting
@@ -38,9 +38,9 @@ type partition struct {
 
 // parked is a produce request that is waiting for the high watermark.
 type parked struct {
-	upTo   kafka.Offset
-	tenure int
-	answer func(error)
+	upTo        kafka.Offset
+	leaderships int
+	answer      func(error)
 }
 
 const (
@@ -154,7 +154,7 @@ func (p *partition) lead(s core.State) {
 		return
 	}
 	p.follower = nil
-	p.tenure++
+	p.leaderships++
 	p.b.w.tracef("broker %d leads %s in epoch %d from offset %d, high watermark %d",
 		p.b.id, p.name, s.LeaderEpoch, p.log.LogEnd(), p.log.HighWatermark())
 	p.b.w.event("leader elected")
@@ -200,7 +200,7 @@ func (p *partition) release() {
 // reached corresponds to Partition.checkEnoughReplicasReachOffset in Apache Kafka.
 func (p *partition) reached(q parked) (error, bool) {
 	switch {
-	case p.leader == nil || p.tenure != q.tenure:
+	case p.leader == nil || p.leaderships != q.leaderships:
 		return errors.New(errors.NotLeaderOrFollower, "no longer the leader"), true
 	case p.leader.HighWatermark() < q.upTo:
 		return nil, false
@@ -246,7 +246,7 @@ func (p *partition) write(records []byte, o storage.AppendOptions, respond func(
 	} else {
 		p.applyEffects(p.leader.Step(core.Appended{End: done.Last + 1, NowMs: p.b.w.now}))
 	}
-	p.parked = append(p.parked, parked{upTo: done.Last + 1, tenure: p.tenure, answer: func(err error) { respond(done.First, err) }})
+	p.parked = append(p.parked, parked{upTo: done.Last + 1, leaderships: p.leaderships, answer: func(err error) { respond(done.First, err) }})
 	p.release()
 }
 

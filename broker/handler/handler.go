@@ -91,7 +91,7 @@ type Replicas interface {
 	Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult
 	// Guard returns the verification guard that is required to append a transactional batch.
 	Guard(kafka.TopicPartition, kafka.TopicID, producer.GuardRequest) (kafka.Guard, error)
-	Backstop() *replica.Backstop
+	TruncationGuard() *replica.TruncationGuard
 	AlterLogDir(tp kafka.TopicPartition, path string) error
 	DeleteRecords(context.Context, time.Duration, []replica.DeleteRecordsPartition,
 		[]replica.DeleteRecordsResult) []replica.DeleteRecordsResult

@@ -18,15 +18,15 @@ func (h *Handlers) listGroups(ctx context.Context, c *call, req *kmsg.ListGroups
 	for i := range res.Groups {
 		res.Groups[i].GroupType = strings.ToLower(res.Groups[i].GroupType) // Apache Kafka uses lower case
 	}
-	var circles []rebalancelog.RebalanceLoop
+	var loops []rebalancelog.RebalanceLoop
 	if _, requested := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances); requested {
-		circles = h.cfg.Groups.RebalanceLoops(ctx)
+		loops = h.cfg.Groups.RebalanceLoops(ctx)
 	}
 	if !c.mayCluster(kmsg.ACLOperationDescribe) {
 		hidden := func(group string) bool { return !c.mayGroup(kmsg.ACLOperationDescribe, group) }
 		res.Groups = slices.DeleteFunc(res.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return hidden(g.Group) })
-		circles = slices.DeleteFunc(circles, func(c rebalancelog.RebalanceLoop) bool { return hidden(c.Group) })
+		loops = slices.DeleteFunc(loops, func(c rebalancelog.RebalanceLoop) bool { return hidden(c.Group) })
 	}
-	setRebalancesTag(&res.UnknownTags, circles)
+	setRebalancesTag(&res.UnknownTags, loops)
 	return res
 }

@@ -18,7 +18,7 @@ const maxSetAsideRead = 4 << 20
 // setAsideRecords handles a kvorum-specific request. It lists, reads or deletes the records that this broker set aside before truncating them.
 func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.SetAsideQuery
-	store := h.cfg.Replicas.Backstop()
+	store := h.cfg.Replicas.TruncationGuard()
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	err := json.Unmarshal(req.Document, &q)
 	switch {
@@ -49,7 +49,7 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 
 // withSetAside calls use for a copy if the principal is authorized for an operation on the copy's topic.
 func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(storage.SetAside) error) error {
-	a, found := c.cfg.Replicas.Backstop().Find(id)
+	a, found := c.cfg.Replicas.TruncationGuard().Find(id)
 	if !found {
 		return errors.New(errors.ResourceNotFound, "the broker has no set-aside records with ID %q", id)
 	}

@@ -45,11 +45,11 @@ func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchRespo
 	if a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch {
 		// Setting records aside can take a long time, so it happens before the role lock is acquired. Only this fetcher changes the log during the epoch,
 		// and the second decision below rejects the response if the epoch has changed in between.
-		deed, ok := p.decide(requested, a)
+		change, ok := p.decide(requested, a)
 		if !ok {
 			return false, nil
 		}
-		if err := p.owner.backstop.preserveFollower(p, requested.LeaderEpoch, deed); err != nil {
+		if err := p.owner.truncationGuard.preserveFollower(p, requested.LeaderEpoch, change); err != nil {
 			return true, errors.New(errors.KafkaStorageError, "%v", err)
 		}
 		p.role.Lock()
@@ -58,11 +58,11 @@ func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchRespo
 		p.role.RLock()
 		defer p.role.RUnlock()
 	}
-	deed, ok := p.decide(requested, a)
+	change, ok := p.decide(requested, a)
 	if !ok {
 		return false, nil
 	}
-	if err := p.do(deed, records); err != nil {
+	if err := p.do(change, records); err != nil {
 		return true, p.owner.failed(p, err)
 	}
 	return true, nil

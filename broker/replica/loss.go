@@ -328,7 +328,7 @@ func (p *Partition) setAsideUnique(retained *storage.StrayLog) {
 	old, err := retained.Open()
 	if err == nil {
 		from := old.DivergenceOffset(p.Log())
-		err = stderrors.Join(p.owner.backstop.preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
+		err = stderrors.Join(p.owner.truncationGuard.preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
 	}
 	if err != nil {
 		p.owner.logger.Error("cannot set aside the records that only an incomplete log has; they remain in its -stray directory",

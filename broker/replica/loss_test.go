@@ -52,7 +52,7 @@ func TestRecordsThatOnlyAnIncompleteLogHasAreSetAside(t *testing.T) {
 	}
 	w.publish(isr("a", 0, other, self))
 	w.recordLosses()
-	if all := w.ps.Backstop().List(); len(all) != 1 || !all[0].Committed || all[0].StartOffset != 4 || all[0].EndOffset != 6 {
+	if all := w.ps.TruncationGuard().List(); len(all) != 1 || !all[0].Committed || all[0].StartOffset != 4 || all[0].EndOffset != 6 {
 		t.Errorf("set aside: %+v, want the committed offsets 4 to 6", all)
 	}
 }

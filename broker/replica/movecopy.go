@@ -83,7 +83,7 @@ func (p *Partition) align(m *move, l, future *storage.Log) error {
 	if future.TopicID() != p.topicID {
 		return stderrors.Join(storage.ErrNoLog, p.owner.dirs.StrayFuture(p.name))
 	}
-	if err := p.owner.backstop.truncateFutureLog(l, future); err != nil {
+	if err := p.owner.truncationGuard.truncateFutureLog(l, future); err != nil {
 		return err
 	}
 	ms.mu.Lock()
@@ -94,15 +94,15 @@ func (p *Partition) align(m *move, l, future *storage.Log) error {
 
 // truncateFutureLog truncates a future log to the prefix that it shares with the current log. After a crash the future log may
 // hold records that the current log has lost, so they are set aside. They raise no alarm, because the leader usually has them.
-func (b *Backstop) truncateFutureLog(l, future *storage.Log) error {
+func (g *TruncationGuard) truncateFutureLog(l, future *storage.Log) error {
 	truncate := func(to kafka.Offset) error {
-		if err := b.preserve(future, to, core.PossiblyCommitted); err != nil {
+		if err := g.preserve(future, to, core.PossiblyCommitted); err != nil {
 			return err
 		}
 		return future.TruncateTo(to)
 	}
 	restart := func() error {
-		if err := b.preserve(future, l.LogStart(), core.PossiblyCommitted); err != nil {
+		if err := g.preserve(future, l.LogStart(), core.PossiblyCommitted); err != nil {
 			return err
 		}
 		return future.TruncateFullyAndStartAt(l.LogStart())

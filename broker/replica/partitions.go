@@ -74,7 +74,7 @@ type Partitions struct {
 	leaderThrottle, followerThrottle *throttle
 	fetchers                         *fetchers
 	journal                          *journal
-	backstop                         *Backstop
+	truncationGuard                  *TruncationGuard
 	keepDeleted                      time.Duration
 	moves                            *moves
 	moveRate                         atomic.Int64 // bytes per second
@@ -111,7 +111,7 @@ func New(c Config) *Partitions {
 	ps.followerThrottle = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
 	ps.fetchers = newFetchers(ps)
 	ps.journal = newJournal(ps, c.FS)
-	ps.backstop = newBackstop(ps, c.FS)
+	ps.truncationGuard = newTruncationGuard(ps, c.FS)
 	ps.image.Store(image.Empty())
 	ps.moveRate.Store(ps.newSettings(image.Empty()).layers.Number(moveRateKey))
 	return ps

@@ -170,7 +170,7 @@ func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchRe
 
 // do applies the core's decision to the copy.
 func (c *repairCopy) do(d core.LogChange, records []byte) error {
-	if err := c.ps.backstop.preserve(c.log, d.To, d.Discards); err != nil {
+	if err := c.ps.truncationGuard.preserve(c.log, d.To, d.Discards); err != nil {
 		return err
 	}
 	if err := changeLog(c.log, d, records, c.ps.clock.Now().UnixMilli()); err != nil {
@@ -240,7 +240,7 @@ func (c *repairCopy) swapUnopenable() (bool, error) {
 	p := c.p
 	tail, err := c.ps.dirs.UnreadableTail(c.log)
 	if err == nil {
-		err = c.ps.backstop.preserveTail(tail, core.CommitmentFrom(tail.Start, tail.HighWatermark))
+		err = c.ps.truncationGuard.preserveTail(tail, core.CommitmentFrom(tail.Start, tail.HighWatermark))
 	}
 	if err != nil {
 		return false, err

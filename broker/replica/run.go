@@ -19,7 +19,7 @@ func (ps *Partitions) Run(ctx context.Context) {
 	work.Go(func() { ps.openCold(ctx) })
 	work.Go(func() { ps.runMoves(ctx) })
 	work.Go(func() { ps.runRepairs(ctx) })
-	work.Go(func() { ps.backstop.run(ctx) })
+	work.Go(func() { ps.truncationGuard.run(ctx) })
 	work.Go(func() { ps.runLosses(ctx) })
 	if ps.catchUp != nil {
 		work.Go(func() { ps.watchStalls(ctx) })

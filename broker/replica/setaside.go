@@ -19,42 +19,42 @@ import (
 // expiryInterval is how often expired copies are removed.
 const expiryInterval = time.Minute
 
-// Backstop sets records aside before a replica discards them, unless core has found them to be uncommitted.
+// TruncationGuard sets records aside before a replica discards them, unless core has found them to be uncommitted.
 // It limits the damage of bugs and of unclean elections (docs/operate/set-aside-records.md). It is safe for concurrent use.
-type Backstop struct {
+type TruncationGuard struct {
 	*storage.SetAsideStore
 	ps *Partitions
 	// committed and possiblyCommitted count the copies made since the broker started.
 	committed, possiblyCommitted atomic.Int64
 
 	mu      sync.Mutex
-	blocked map[*Partition]blockage
+	blocked map[*Partition]blockedTruncation
 }
 
-// blockage records why a follower cannot perform the truncation that the leader of an epoch requires.
-type blockage struct {
+// blockedTruncation records why a follower cannot perform the truncation that the leader of an epoch requires.
+type blockedTruncation struct {
 	epoch kafka.LeaderEpoch
 	cause error
 }
 
-func newBackstop(ps *Partitions, fs vfs.FS) *Backstop {
-	b := &Backstop{SetAsideStore: storage.NewSetAsideStore(fs), ps: ps, blocked: map[*Partition]blockage{}}
+func newTruncationGuard(ps *Partitions, fs vfs.FS) *TruncationGuard {
+	g := &TruncationGuard{SetAsideStore: storage.NewSetAsideStore(fs), ps: ps, blocked: map[*Partition]blockedTruncation{}}
 	for _, dir := range ps.dirs.StartupStates() {
 		if dir.Err != nil {
 			continue
 		}
-		if err := b.Load(dir.Path); err != nil {
+		if err := g.Load(dir.Path); err != nil {
 			ps.logger.Error("failed to load set-aside records", "directory", dir.Path, "error", err)
 		}
 	}
-	return b
+	return g
 }
 
-// Backstop returns the set-aside records of this broker.
-func (ps *Partitions) Backstop() *Backstop { return ps.backstop }
+// TruncationGuard returns the set-aside records of this broker.
+func (ps *Partitions) TruncationGuard() *TruncationGuard { return ps.truncationGuard }
 
 // preserve sets aside what truncating a log to an offset would remove. After an error the log must not be truncated.
-func (b *Backstop) preserve(l *storage.Log, to kafka.Offset, c core.Commitment) error {
+func (g *TruncationGuard) preserve(l *storage.Log, to kafka.Offset, c core.Commitment) error {
 	if c == core.Uncommitted {
 		return nil
 	}
@@ -62,60 +62,60 @@ func (b *Backstop) preserve(l *storage.Log, to kafka.Offset, c core.Commitment) 
 	if err != nil {
 		return err
 	}
-	return b.preserveTail(tail, c)
+	return g.preserveTail(tail, c)
 }
 
-func (b *Backstop) preserveTail(tail storage.Tail, c core.Commitment) error {
+func (g *TruncationGuard) preserveTail(tail storage.Tail, c core.Commitment) error {
 	if c == core.Uncommitted || tail.Bytes() == 0 {
 		return nil
 	}
-	a, err := b.Add(tail, c == core.Committed, b.ps.clock.Now().UnixMilli())
+	a, err := g.Add(tail, c == core.Committed, g.ps.clock.Now().UnixMilli())
 	if err != nil {
 		return err
 	}
-	log := b.ps.logger.With("partition", tail.Partition, "id", a.ID, "start_offset", a.StartOffset, "end_offset", a.EndOffset,
+	log := g.ps.logger.With("partition", tail.Partition, "id", a.ID, "start_offset", a.StartOffset, "end_offset", a.EndOffset,
 		"high_watermark", a.HighWatermark, "path", a.Path)
 	if a.Committed {
-		b.committed.Add(1)
+		g.committed.Add(1)
 		log.Error("committed records are missing from the leader's log and were set aside; see `kvorum partitions set-aside list`")
 	} else {
-		b.possiblyCommitted.Add(1)
+		g.possiblyCommitted.Add(1)
 		log.Info("records above the high watermark were set aside before truncation", "retention", storage.SetAsideRetention)
 	}
 	return nil
 }
 
 // preserveFollower is preserve for a follower's own log. A failure is reported until an attempt succeeds or the leader epoch changes.
-func (b *Backstop) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.LogChange) error {
+func (g *TruncationGuard) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.LogChange) error {
 	l := p.Log()
-	err := b.preserve(l, d.To, d.Discards)
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	err := g.preserve(l, d.To, d.Discards)
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if err == nil || l.Err() != nil { // An offline log is reported as such.
-		delete(b.blocked, p)
+		delete(g.blocked, p)
 		return err
 	}
-	if _, known := b.blocked[p]; !known {
-		b.ps.logger.Error("replica stopped following because it cannot set records aside before truncation", "partition", p.name, "error", err)
+	if _, known := g.blocked[p]; !known {
+		g.ps.logger.Error("replica stopped following because it cannot set records aside before truncation", "partition", p.name, "error", err)
 	}
-	b.blocked[p] = blockage{epoch, err}
+	g.blocked[p] = blockedTruncation{epoch, err}
 	return err
 }
 
-// blockages returns the followers that are still waiting to truncate, and forgets the others.
-func (b *Backstop) blockages() map[*Partition]blockage {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	maps.DeleteFunc(b.blocked, func(p *Partition, why blockage) bool {
+// blockedTruncations returns the followers that are still waiting to truncate, and forgets the others.
+func (g *TruncationGuard) blockedTruncations() map[*Partition]blockedTruncation {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	maps.DeleteFunc(g.blocked, func(p *Partition, why blockedTruncation) bool {
 		epoch, _ := p.LeaderEpoch()
 		return epoch != why.epoch || p.fault() != nil
 	})
-	return maps.Clone(b.blocked)
+	return maps.Clone(g.blocked)
 }
 
 // run removes expired copies until ctx is done.
-func (b *Backstop) run(ctx context.Context) {
-	timer := b.ps.clock.NewTimer(expiryInterval)
+func (g *TruncationGuard) run(ctx context.Context) {
+	timer := g.ps.clock.NewTimer(expiryInterval)
 	defer timer.Stop()
 	for {
 		select {
@@ -123,16 +123,16 @@ func (b *Backstop) run(ctx context.Context) {
 			return
 		case <-timer.C():
 		}
-		for _, a := range b.Expired(b.ps.clock.Now().UnixMilli(), b.ps.dirs.LowOnSpace) {
-			if err := b.Delete(a); err != nil {
-				b.ps.logger.Warn("failed to delete expired set-aside records", "path", a.Path, "error", err)
+		for _, a := range g.Expired(g.ps.clock.Now().UnixMilli(), g.ps.dirs.LowOnSpace) {
+			if err := g.Delete(a); err != nil {
+				g.ps.logger.Warn("failed to delete expired set-aside records", "path", a.Path, "error", err)
 			}
 		}
 		timer.Reset(expiryInterval)
 	}
 }
 
-// SetAsideCounts are the metrics of a Backstop.
+// SetAsideCounts are the metrics of a TruncationGuard.
 type SetAsideCounts struct {
 	Committed, PossiblyCommitted SetAsideUsage
 	// Blocked is the number of followers that cannot truncate.
@@ -143,10 +143,10 @@ type SetAsideCounts struct {
 type SetAsideUsage struct{ Made, Copies, Bytes int64 }
 
 // Counts returns the current metrics.
-func (b *Backstop) Counts() SetAsideCounts {
-	c := SetAsideCounts{Blocked: len(b.blockages())}
-	c.Committed.Made, c.PossiblyCommitted.Made = b.committed.Load(), b.possiblyCommitted.Load()
-	for _, a := range b.List() {
+func (g *TruncationGuard) Counts() SetAsideCounts {
+	c := SetAsideCounts{Blocked: len(g.blockedTruncations())}
+	c.Committed.Made, c.PossiblyCommitted.Made = g.committed.Load(), g.possiblyCommitted.Load()
+	for _, a := range g.List() {
 		usage := &c.PossiblyCommitted
 		if a.Committed {
 			usage = &c.Committed
@@ -158,9 +158,9 @@ func (b *Backstop) Counts() SetAsideCounts {
 }
 
 // Problems reports committed records that were set aside, and followers that cannot truncate.
-func (b *Backstop) Problems() []problem.Problem {
+func (g *TruncationGuard) Problems() []problem.Problem {
 	var all []problem.Problem
-	for _, a := range b.List() {
+	for _, a := range g.List() {
 		if a.Committed {
 			all = append(all, problem.Problem{
 				Kind: problem.RecordsSetAside, Partitions: []string{a.TopicPartition().String()},
@@ -171,10 +171,10 @@ func (b *Backstop) Problems() []problem.Problem {
 			})
 		}
 	}
-	for p, why := range b.blockages() {
-		remedy := fmt.Sprintf("fix the error on broker %d, which retries automatically: %v", b.ps.self, why.cause)
+	for p, why := range g.blockedTruncations() {
+		remedy := fmt.Sprintf("fix the error on broker %d, which retries automatically: %v", g.ps.self, why.cause)
 		if stderrors.Is(why.cause, storage.ErrNoSpace) {
-			remedy = fmt.Sprintf("free disk space in %s on broker %d, which retries automatically", p.logDirectory(), b.ps.self)
+			remedy = fmt.Sprintf("free disk space in %s on broker %d, which retries automatically", p.logDirectory(), g.ps.self)
 		}
 		all = append(all, problem.Problem{
 			Kind: problem.TruncationBlocked, Partitions: []string{p.name.String()}, Remedy: remedy,

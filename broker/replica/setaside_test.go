@@ -24,11 +24,11 @@ func (w *pair) loseFrom(t *testing.T, offset kafka.Offset) {
 // onlyCopy returns the single copy of a broker and its batches.
 func (w *world) onlyCopy() (storage.SetAside, []byte) {
 	w.t.Helper()
-	all := w.ps.backstop.List()
+	all := w.ps.truncationGuard.List()
 	if len(all) != 1 {
 		w.t.Fatalf("want one copy, got %+v", all)
 	}
-	data, err := w.ps.backstop.Read(all[0], 0, 1<<20)
+	data, err := w.ps.truncationGuard.Read(all[0], 0, 1<<20)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func (w *world) onlyCopy() (storage.SetAside, []byte) {
 
 func (w *world) wantProblem(kinds ...problem.Kind) {
 	w.t.Helper()
-	got := w.ps.backstop.Problems()
+	got := w.ps.truncationGuard.Problems()
 	if len(got) != len(kinds) || len(got) == 1 && (got[0].Kind != kinds[0] || got[0].Partitions[0] != "orders-0") {
 		w.t.Fatalf("got problems %+v, want %v", got, kinds)
 	}
@@ -49,7 +49,7 @@ func TestCommittedRecordsAreSetAsideAndReportedUntilDeleted(t *testing.T) {
 	w.loseFrom(t, 20)
 	w.sync(t)
 	w.checkLogsMatch(t)
-	if c := w.follower.ps.backstop.Counts().Committed; c.Made != 1 || c.Copies != 1 {
+	if c := w.follower.ps.truncationGuard.Counts().Committed; c.Made != 1 || c.Copies != 1 {
 		t.Fatalf("unexpected metrics %+v", c)
 	}
 	w.restart(t, false)
@@ -58,7 +58,7 @@ func TestCommittedRecordsAreSetAsideAndReportedUntilDeleted(t *testing.T) {
 		t.Fatalf("unexpected copy %+v", a)
 	}
 	w.follower.wantProblem(problem.RecordsSetAside)
-	if err := w.follower.ps.backstop.Delete(a); err != nil {
+	if err := w.follower.ps.truncationGuard.Delete(a); err != nil {
 		t.Fatal(err)
 	}
 	w.follower.wantProblem()
@@ -92,7 +92,7 @@ func TestRoutineTruncationSetsNothingAside(t *testing.T) {
 	w.publish(elect("orders", 0, third), isr("orders", 0, third, self))
 	for name, w := range map[string]*world{"in-sync follower": w.follower, "former leader": w.leader} {
 		err := w.diverge("orders", 60)
-		if end, copies := w.led("orders").Log().LogEnd(), w.ps.backstop.List(); err != nil || end != 60 || len(copies) > 0 {
+		if end, copies := w.led("orders").Log().LogEnd(), w.ps.truncationGuard.List(); err != nil || end != 60 || len(copies) > 0 {
 			t.Errorf("%s: the log ends at %d, the copies are %+v, error %v", name, end, copies, err)
 		}
 	}

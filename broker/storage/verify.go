@@ -155,18 +155,18 @@ func (v *verifier) records(f vfs.File, w *walker, h header) error {
 	if err != nil {
 		return err
 	}
-	last, disorder := kafka.NoOffset, error(nil)
+	last, orderErr := kafka.NoOffset, error(nil)
 	err = b.Outlines(func(r batch.Outline) bool {
 		at := b.BaseOffset() + kafka.Offset(r.OffsetDelta)
 		if at <= last || at < b.BaseOffset() || at > b.LastOffset() {
-			disorder = fmt.Errorf("%w: invalid record offset %d after offset %d", batch.ErrCorrupt, at, last)
+			orderErr = fmt.Errorf("%w: invalid record offset %d after offset %d", batch.ErrCorrupt, at, last)
 			return false
 		}
 		last = at
 		v.report.Records++
 		return true
 	})
-	return errors.Join(disorder, err)
+	return errors.Join(orderErr, err)
 }
 
 // indexes checks every entry of a segment's indexes against its batches.

@@ -179,9 +179,9 @@ func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	}
 }
 
-// showMaintenance prints m. If judge is true, it returns an unhealthyError if the broker cannot be stopped safely. planned is true if the reordering
+// showMaintenance prints m. If check is true, it returns an unhealthyError if the broker cannot be stopped safely. planned is true if the reordering
 // has not been executed.
-func showMaintenance(cmd *cobra.Command, out *output, m *admin.Maintenance, judge, planned bool) error {
+func showMaintenance(cmd *cobra.Command, out *output, m *admin.Maintenance, check, planned bool) error {
 	heading := "REORDERED"
 	if planned {
 		heading = "TO REORDER"
@@ -193,7 +193,7 @@ func showMaintenance(cmd *cobra.Command, out *output, m *admin.Maintenance, judg
 		return err
 	}
 	switch {
-	case !judge:
+	case !check:
 		return nil
 	case len(m.Alone) > 0 && !m.Live:
 		return unhealthyError(fmt.Sprintf("broker %d is not responding, and %s offline without it: start the broker (run `kvorum cluster health` for details)",

@@ -64,10 +64,10 @@ func start(t *testing.T) *testCluster {
 
 var envInt = cluster.EnvInt
 
-// rounds returns KVORUM_CLOSED_ROUNDS, which defaults to a tenth of KVORUM_ROUNDS.
+// rounds returns KVORUM_SECURED_ROUNDS, which defaults to a tenth of KVORUM_ROUNDS.
 func rounds(t *testing.T) int {
 	t.Helper()
-	return envInt(t, "KVORUM_CLOSED_ROUNDS", max(1, envInt(t, "KVORUM_ROUNDS", 20)/10))
+	return envInt(t, "KVORUM_SECURED_ROUNDS", max(1, envInt(t, "KVORUM_ROUNDS", 20)/10))
 }
 
 // connect returns a client with short timeouts for unavailable nodes. The client is closed when the test ends.

@@ -42,8 +42,8 @@ func TestFromApacheKRaft(t *testing.T) {
 
 // TestFromOtherApacheKRaft is like TestFromApacheKRaft for an unsecured cluster and for a cluster that uses only mutual TLS. It runs in .ci/soak.
 func TestFromOtherApacheKRaft(t *testing.T) {
-	if os.Getenv("KVORUM_CLOSED_ROUNDS") == "" {
-		t.Skip("skipped: TestFromApacheKRaft covers the same steps; set KVORUM_CLOSED_ROUNDS=1 to run it")
+	if os.Getenv("KVORUM_SECURED_ROUNDS") == "" {
+		t.Skip("skipped: TestFromApacheKRaft covers the same steps; set KVORUM_SECURED_ROUNDS=1 to run it")
 	}
 	for name, security := range map[string]func(*testing.T) *kraftSecurity{
 		"open": func(*testing.T) *kraftSecurity { return &kraftSecurity{} }, "certificates": mutualTLSKRaft,

@@ -57,7 +57,7 @@ const (
 const demoTopic = "orders"
 
 // TestDemo demonstrates a complete migration from ZooKeeper, with real processes and under load. It rolls back a first migration, completes a second,
-// kills the active controller twice, and ends with no JVM running. Run it with `make demo-migration`. In CI, TestMigrate and TestGoBack cover the
+// kills the active controller twice, and ends with no JVM running. Run it with `make demo-migration`. In CI, TestMigrate and TestRollbackToZooKeeper cover the
 // same steps.
 func TestDemo(t *testing.T) {
 	if os.Getenv("KVORUM_DEMO") == "" {

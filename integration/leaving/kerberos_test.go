@@ -82,8 +82,8 @@ func startKerberosCluster(t *testing.T) (context.Context, *kerberosCluster) {
 // TestMigrateByKerberos migrates a cluster from a ZooKeeper server that requires Kerberos authentication. The test takes about a minute and runs in
 // .ci/soak.
 func TestMigrateByKerberos(t *testing.T) {
-	if os.Getenv("KVORUM_CLOSED_ROUNDS") == "" {
-		t.Skip("skipped: takes about a minute; set KVORUM_CLOSED_ROUNDS=1 to run it")
+	if os.Getenv("KVORUM_SECURED_ROUNDS") == "" {
+		t.Skip("skipped: takes about a minute; set KVORUM_SECURED_ROUNDS=1 to run it")
 	}
 	ctx, c := startKerberosCluster(t)
 	adm := kadm.NewClient(c.Client(t))

@@ -83,7 +83,7 @@ func lastState(log []byte) string {
 }
 
 // TestKilledAnywhere kills the active controller 30 times during one migration of three Kafka 3.9.2 brokers, while an idempotent producer is running.
-// It kills in every state, and at random moments of dual write while topics are being created. It runs only with KVORUM_CRASHES=all; TestGoBack
+// It kills in every state, and at random moments of dual write while topics are being created. It runs only with KVORUM_CRASHES=all; TestRollbackToZooKeeper
 // performs three kills in every run.
 func TestKilledAnywhere(t *testing.T) {
 	if os.Getenv("KVORUM_CRASHES") != "all" {

@@ -225,12 +225,12 @@ func (b *rollbackRun) dualWrite() {
 	b.status("dual write", inState(driver.DualWrite))
 }
 
-// TestGoBack rolls back a migration of three Kafka 3.9.2 brokers under load, with `kvorum migrate rollback`. The ZooKeeper-mode controller then
+// TestRollbackToZooKeeper rolls back a migration of three Kafka 3.9.2 brokers under load, with `kvorum migrate rollback`. The ZooKeeper-mode controller then
 // creates one topic and deletes another, and the test verifies a second migration with reformatted controllers.
 //
-// By default, the test rolls back from dual write only. With KVORUM_WAYS_BACK=all, it rolls back from every phase, finalizes the second migration,
+// By default, the test rolls back from dual write only. With KVORUM_ROLLBACKS=all, it rolls back from every phase, finalizes the second migration,
 // and then restores ZooKeeper.
-func TestGoBack(t *testing.T) {
+func TestRollbackToZooKeeper(t *testing.T) {
 	for _, phase := range rollbackPhases {
 		t.Run(strings.ReplaceAll(phase.name, " ", "-"), func(t *testing.T) {
 			ctx := t.Context()
@@ -268,7 +268,7 @@ func TestGoBack(t *testing.T) {
 }
 
 // allPhases reports whether to roll back from every phase and to finalize the second migration.
-func allPhases() bool { return os.Getenv("KVORUM_WAYS_BACK") == "all" }
+func allPhases() bool { return os.Getenv("KVORUM_ROLLBACKS") == "all" }
 
 // dualWriteDespite brings the cluster to dual write, and kills the active controller as it enters each of the given states.
 func (b *rollbackRun) dualWriteDespite(states ...driver.State) {

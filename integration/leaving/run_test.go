@@ -375,9 +375,9 @@ func checkOnlyControllerChanged(ctx context.Context, t *testing.T, z *zk.Client,
 	}
 }
 
-// TestRunnerRefusesUnsafeClaim checks that the runner leaves the existing controller in place if the cluster cannot be migrated, and that the status
+// TestRunnerRejectsUnsafeClaim checks that the runner leaves the existing controller in place if the cluster cannot be migrated, and that the status
 // reports the reason.
-func TestRunnerRefusesUnsafeClaim(t *testing.T) {
+func TestRunnerRejectsUnsafeClaim(t *testing.T) {
 	ctx := t.Context()
 	z := startZooKeeper(ctx, t)
 	loadRecorded(t, z, "before")

@@ -128,11 +128,11 @@ func (c *securedCluster) controllers(ctx context.Context, t *testing.T) *cluster
 	return c.Controllers(ctx, t, 3, p)
 }
 
-// TestMigrateClosed migrates a secured cluster from ZooKeeper under load. No record may be lost, and every authorization decision must match the ACLs
+// TestMigrateSecuredCluster migrates a secured cluster from ZooKeeper under load. No record may be lost, and every authorization decision must match the ACLs
 // throughout. The test takes several minutes and runs in .ci/soak.
-func TestMigrateClosed(t *testing.T) {
-	if os.Getenv("KVORUM_CLOSED_ROUNDS") == "" {
-		t.Skip("skipped: takes several minutes; set KVORUM_CLOSED_ROUNDS=1 to run it")
+func TestMigrateSecuredCluster(t *testing.T) {
+	if os.Getenv("KVORUM_SECURED_ROUNDS") == "" {
+		t.Skip("skipped: takes several minutes; set KVORUM_SECURED_ROUNDS=1 to run it")
 	}
 	ctx, c := startSecured(t.Context(), t)
 	adm := kadm.NewClient(c.Client(t, kgo.MetadataMinAge(50*time.Millisecond)))

@@ -16,9 +16,9 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// TestDamagedReplicasAreRepaired corrupts two replicas of a stopped broker under load: one batch in the first, and the whole segment file in the
+// TestCorruptReplicasAreRepaired corrupts two replicas of a stopped broker under load: one batch in the first, and the whole segment file in the
 // second. The broker must repair both by itself, and no record may be lost or duplicated.
-func TestDamagedReplicasAreRepaired(t *testing.T) {
+func TestCorruptReplicasAreRepaired(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	l := startLoad(ctx, t, 1)

@@ -34,11 +34,11 @@ func minOutage(t *testing.T) time.Duration {
 	return d
 }
 
-// TestAllControllersGone kills all controllers under load. Producing, consuming, offset commits, transactions and describe requests must keep
+// TestBrokersServeWithoutControllers kills all controllers under load. Producing, consuming, offset commits, transactions and describe requests must keep
 // working, and requests that need a controller must fail promptly. Brokers that are killed or stopped during the outage must serve again from their
 // own copies of the metadata log. When the controllers return, the cluster must recover by itself, with nothing acknowledged lost and with identical
 // replicas.
-func TestAllControllersGone(t *testing.T) {
+func TestBrokersServeWithoutControllers(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3})

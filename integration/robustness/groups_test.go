@@ -87,7 +87,7 @@ func runGroupFaults(t *testing.T, c combined, crashes int) {
 // groupRounds is like securedRounds but defaults to at least two, because a round is a single fault.
 func groupRounds(t *testing.T) int {
 	t.Helper()
-	return number(t, "KVORUM_CLOSED_ROUNDS", max(2, securedRounds(t)))
+	return number(t, "KVORUM_SECURED_ROUNDS", max(2, securedRounds(t)))
 }
 
 // groupProperties returns broker configs with short session timeouts and heartbeat intervals.

@@ -51,17 +51,17 @@ func (p *pair) clientConfig() clientConfig {
 	return clientConfig{bootstrap: []string{p.kvorumBroker.Client, p.apacheBroker.Listener}}
 }
 
-// change moves the coordinators to each broker in turn by reassignment. If KVORUM_CLOSED_ROUNDS is set, it also starts a kvorum broker on the Apache
+// change moves the coordinators to each broker in turn by reassignment. If KVORUM_SECURED_ROUNDS is set, it also starts a kvorum broker on the Apache
 // Kafka broker's log directories, and then restarts Apache Kafka on them.
 func (p *pair) change(t *testing.T, move func(to int32), verify func(where string)) {
 	t.Helper()
 	ctx := t.Context()
-	for range number(t, "KVORUM_CLOSED_ROUNDS", 1) {
+	for range number(t, "KVORUM_SECURED_ROUNDS", 1) {
 		move(p.kvorumBroker.ID)
 		verify("the kvorum broker")
 		move(p.apacheBroker.ID)
 		verify("the Apache Kafka broker")
-		if os.Getenv("KVORUM_CLOSED_ROUNDS") == "" {
+		if os.Getenv("KVORUM_SECURED_ROUNDS") == "" {
 			break
 		}
 		p.apacheBroker.Stop(t)

@@ -20,10 +20,10 @@ import (
 // renewals adds certificate renewals to the fault plan of a secured cluster.
 var renewals = weightedFault{10, (*testbed).renew}
 
-// securedRounds returns the number of rounds for a secured cluster: KVORUM_CLOSED_ROUNDS, which defaults to a tenth of KVORUM_ROUNDS.
+// securedRounds returns the number of rounds for a secured cluster: KVORUM_SECURED_ROUNDS, which defaults to a tenth of KVORUM_ROUNDS.
 func securedRounds(t *testing.T) int {
 	t.Helper()
-	return number(t, "KVORUM_CLOSED_ROUNDS", max(1, number(t, "KVORUM_ROUNDS", 2)/10))
+	return number(t, "KVORUM_SECURED_ROUNDS", max(1, number(t, "KVORUM_ROUNDS", 2)/10))
 }
 
 // TestRandomFaultsSecured is TestRandomFaults with TLS and SASL on every connection, reauthentication every few seconds, and occasional renewal of

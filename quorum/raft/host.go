@@ -65,9 +65,9 @@ type Host struct {
 	divergence   *divergenceCheck
 	contradicted chan string
 	diverged     chan error
-	// addresses resolves peer addresses. roster is the full membership, which only the leader knows.
-	addresses *addresses
-	roster    atomic.Pointer[roster]
+	// addresses resolves peer addresses. memberList is the full membership, which only the leader knows.
+	addresses  *addresses
+	memberList atomic.Pointer[memberList]
 	// hasOtherVoters is set before another replica becomes a voter.
 	hasOtherVoters atomic.Bool
 	// formed is true if the quorum was created during this startup.
@@ -339,7 +339,7 @@ func (h *Host) serve() {
 	})
 	h.wait.Go(func() { h.proposer.run(ctx) })
 	h.wait.Go(func() { h.watch(ctx) })
-	h.wait.Go(func() { h.watchRoster(ctx) })
+	h.wait.Go(func() { h.watchMemberList(ctx) })
 	pinned := h.pinStorage()
 	h.wait.Go(func() { h.watchStorage(ctx, pinned) })
 	h.wait.Go(func() { h.keepInode(ctx) })

@@ -196,8 +196,8 @@ func TestWipedController(t *testing.T) {
 	c.write(leader, next, 1, 10)
 }
 
-// TestStartRefusesWrongDirectories covers the directory states in which startup must fail.
-func TestStartRefusesWrongDirectories(t *testing.T) {
+// TestStartRejectsWrongDirectories covers the directory states in which startup must fail.
+func TestStartRejectsWrongDirectories(t *testing.T) {
 	t.Parallel()
 	files := func(n *testNode, names ...string) {
 		for _, name := range names {

@@ -116,7 +116,7 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 	if slices.Contains(*h.members.Load(), by) {
 		return nil // an existing member is only advertising its address
 	}
-	return h.changeMembers(ctx, replaceTimeout, func(ctx context.Context, r *roster) error {
+	return h.changeMembers(ctx, replaceTimeout, func(ctx context.Context, r *memberList) error {
 		if slices.Contains(r.voting, by) || slices.Contains(r.observers, by) {
 			return nil
 		}
@@ -138,7 +138,7 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 			if err := h.removeLost(ctx, f, r.change); err != nil {
 				return err
 			}
-			again, err := h.readRoster(ctx)
+			again, err := h.readMemberList(ctx)
 			if err != nil {
 				return err
 			}

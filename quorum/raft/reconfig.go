@@ -23,8 +23,8 @@ const (
 	// changeTimeout limits one attempt to change the membership. An attempt that is lost in a leader change blocks until its deadline, after which the
 	// event loop retries.
 	changeTimeout = time.Second
-	// rosterEvery is the interval at which the leader refreshes its list of voters and observers.
-	rosterEvery = time.Second
+	// memberListInterval is the interval at which the leader refreshes its list of voters and observers.
+	memberListInterval = time.Second
 )
 
 // Quorum changes the quorum membership. Host implements it. The event loop can also run without one.
@@ -52,20 +52,20 @@ type Quorum interface {
 
 var _ Quorum = (*Host)(nil)
 
-// roster is the committed membership, including observers.
-type roster struct {
+// memberList is the committed membership, including observers.
+type memberList struct {
 	voting, observers []Replica
 	removed           map[ReplicaID]bool
 	change            uint64 // ID that the next membership change must reference
 }
 
-// readRoster reads the committed membership from the quorum. ctx must have a deadline.
-func (h *Host) readRoster(ctx context.Context) (*roster, error) {
+// readMemberList reads the committed membership from the quorum. ctx must have a deadline.
+func (h *Host) readMemberList(ctx context.Context) (*memberList, error) {
 	m, err := h.node.SyncGetShardMembership(ctx, ShardID)
 	if err != nil {
 		return nil, fmt.Errorf("read the membership: %w", err)
 	}
-	r := &roster{change: m.ConfigChangeID, removed: make(map[ReplicaID]bool, len(m.Removed))}
+	r := &memberList{change: m.ConfigChangeID, removed: make(map[ReplicaID]bool, len(m.Removed))}
 	if r.voting, err = replicasAt(m.Nodes); err == nil {
 		r.observers, err = replicasAt(m.NonVotings)
 	}
@@ -89,24 +89,24 @@ func replicasAt(addresses map[uint64]string) ([]Replica, error) {
 	return all, nil
 }
 
-// publishRoster publishes a roster unless a newer one has been published.
-func (h *Host) publishRoster(r *roster) {
-	if old := h.roster.Load(); old == nil || old.change <= r.change {
-		h.roster.Store(r)
+// publishMemberList publishes a member list unless a newer one has been published.
+func (h *Host) publishMemberList(r *memberList) {
+	if old := h.memberList.Load(); old == nil || old.change <= r.change {
+		h.memberList.Store(r)
 	}
 }
 
-// watchRoster refreshes the roster while this replica is the leader. Polling is needed because dragonboat sends no notifications about observers or
+// watchMemberList refreshes the member list while this replica is the leader. Polling is needed because dragonboat sends no notifications about observers or
 // removed members.
-func (h *Host) watchRoster(ctx context.Context) {
-	for clock.Sleep(ctx, rosterEvery) {
+func (h *Host) watchMemberList(ctx context.Context) {
+	for clock.Sleep(ctx, memberListInterval) {
 		if !h.leads.now.Load().Self {
-			h.roster.Store(nil)
+			h.memberList.Store(nil)
 			continue
 		}
 		once, cancel := context.WithTimeout(ctx, changeTimeout)
-		if r, err := h.readRoster(once); err == nil {
-			h.publishRoster(r)
+		if r, err := h.readMemberList(once); err == nil {
+			h.publishMemberList(r)
 		}
 		cancel()
 	}
@@ -114,7 +114,7 @@ func (h *Host) watchRoster(ctx context.Context) {
 
 // Observers implements Quorum.
 func (h *Host) Observers() []Member {
-	r := h.roster.Load()
+	r := h.memberList.Load()
 	if r == nil || !h.leads.now.Load().Self {
 		return nil
 	}
@@ -127,7 +127,7 @@ func (h *Host) Observers() []Member {
 
 // wasRemoved reports whether a replica has been removed from the quorum. Only the leader knows this.
 func (h *Host) wasRemoved(id ReplicaID) bool {
-	r := h.roster.Load()
+	r := h.memberList.Load()
 	return r != nil && r.removed[id]
 }
 
@@ -175,7 +175,7 @@ func isDialError(err error) bool {
 }
 
 // changeMembers runs one membership change on the leader. Changes are serialized.
-func (h *Host) changeMembers(ctx context.Context, timeout time.Duration, change func(context.Context, *roster) error) error {
+func (h *Host) changeMembers(ctx context.Context, timeout time.Duration, change func(context.Context, *memberList) error) error {
 	h.replacing.Lock()
 	defer h.replacing.Unlock()
 	if err := ctx.Err(); err != nil || h.node == nil {
@@ -186,7 +186,7 @@ func (h *Host) changeMembers(ctx context.Context, timeout time.Duration, change 
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, err := h.readRoster(ctx)
+	r, err := h.readMemberList(ctx)
 	if err == nil {
 		err = change(ctx, r)
 	}
@@ -194,13 +194,13 @@ func (h *Host) changeMembers(ctx context.Context, timeout time.Duration, change 
 		return err
 	}
 	h.publishMembers(slices.Clone(r.voting))
-	r.change++ // a lower bound; any roster that was read earlier is older
-	h.publishRoster(r)
+	r.change++ // a lower bound; any member list that was read earlier is older
+	h.publishMemberList(r)
 	return nil
 }
 
 // changeVoters changes the membership and waits until the other voters have applied the change.
-func (h *Host) changeVoters(ctx context.Context, change func(context.Context, *roster) error) error {
+func (h *Host) changeVoters(ctx context.Context, change func(context.Context, *memberList) error) error {
 	if err := h.changeMembers(ctx, changeTimeout, change); err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func (h *Host) changeVoters(ctx context.Context, change func(context.Context, *r
 
 // Promote implements Quorum.
 func (h *Host) Promote(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error {
-	return h.changeVoters(ctx, func(ctx context.Context, r *roster) error {
+	return h.changeVoters(ctx, func(ctx context.Context, r *memberList) error {
 		if indexOf(r.voting, node, directory) >= 0 {
 			return nil
 		}
@@ -237,7 +237,7 @@ func (h *Host) Promote(ctx context.Context, node kafka.NodeID, directory kafka.D
 
 // Remove implements Quorum.
 func (h *Host) Remove(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error {
-	return h.changeVoters(ctx, func(ctx context.Context, r *roster) error {
+	return h.changeVoters(ctx, func(ctx context.Context, r *memberList) error {
 		from := &r.voting
 		i := indexOf(*from, node, directory)
 		if i < 0 {

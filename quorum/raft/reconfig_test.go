@@ -301,7 +301,7 @@ func TestLateChange(t *testing.T) {
 	if err := second.start(); err != nil {
 		t.Fatal(err)
 	}
-	before, err := leader.host.readRoster(ctx)
+	before, err := leader.host.readMemberList(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,7 +312,7 @@ func TestLateChange(t *testing.T) {
 	if err := leader.host.node.SyncRequestAddReplica(ctx, ShardID, uint64(x.ID()), x.address(), before.change); err == nil {
 		t.Error("a stale promotion was accepted")
 	}
-	if now, err := leader.host.readRoster(ctx); err != nil || len(now.voting) != 1 || len(now.observers) != 2 {
+	if now, err := leader.host.readMemberList(ctx); err != nil || len(now.voting) != 1 || len(now.observers) != 2 {
 		t.Errorf("got members %+v, %v", now, err)
 	}
 }

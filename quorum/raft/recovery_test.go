@@ -81,10 +81,10 @@ func TestLaggingController(t *testing.T) {
 	c.start()
 	_, claim := c.lead()
 	c.caughtUp(claim.End)
-	laggard := c.nodes[claim.Leader%3]
-	behind := laggard.store.AppliedIndex()
-	laggard.stop()
-	store, old := filepath.Join(laggard.cfg.Dir, "store"), filepath.Join(t.TempDir(), "old")
+	lagging := c.nodes[claim.Leader%3]
+	behind := lagging.store.AppliedIndex()
+	lagging.stop()
+	store, old := filepath.Join(lagging.cfg.Dir, "store"), filepath.Join(t.TempDir(), "old")
 	if err := os.CopyFS(old, os.DirFS(store)); err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestLaggingController(t *testing.T) {
 	at := end - 50
 	name := fmt.Sprintf("%020d-%010d.checkpoint", at, claim.Epoch)
 	for _, n := range c.nodes {
-		if n == laggard {
+		if n == lagging {
 			continue
 		}
 		n.awaitCompaction(func(first, _ uint64) bool { return first > behind+1 })
@@ -106,39 +106,39 @@ func TestLaggingController(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := laggard.start(); err != nil {
+	if err := lagging.start(); err != nil {
 		t.Fatal(err)
 	}
 	c.caughtUp(end)
-	if got := laggard.store.LogStart(); got != at {
+	if got := lagging.store.LogStart(); got != at {
 		t.Errorf("the log starts at %d, want %d; the store was not copied", got, at)
 	}
-	if got, err := os.ReadFile(filepath.Join(laggard.cfg.Dir, name)); err != nil || string(got) != "a snapshot" {
+	if got, err := os.ReadFile(filepath.Join(lagging.cfg.Dir, name)); err != nil || string(got) != "a snapshot" {
 		t.Errorf("got checkpoint %q, %v", got, err)
 	}
 	// The state from the snapshot is published shortly after its log.
-	for deadline := time.Now().Add(testTimeout); laggard.host.State().Epoch < claim.Epoch; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testTimeout); lagging.host.State().Epoch < claim.Epoch; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("state %+v, the log has a claim of epoch %d", laggard.host.State(), claim.Epoch)
+			t.Fatalf("state %+v, the log has a claim of epoch %d", lagging.host.State(), claim.Epoch)
 		}
 	}
 	// The controller now works as a normal replica, also after a restart.
 	_, claim = c.write(leader, claim, 30, 100)
-	laggard.stop()
-	if err := laggard.start(); err != nil {
+	lagging.stop()
+	if err := lagging.start(); err != nil {
 		t.Fatal(err)
 	}
 	c.caughtUp(claim.End)
 
 	// Startup rejects a store that was restored to its state before the snapshot.
-	laggard.stop()
+	lagging.stop()
 	if err := os.RemoveAll(store); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.CopyFS(store, os.DirFS(old)); err != nil {
 		t.Fatal(err)
 	}
-	laggard.refused("restored from an old copy", "replace-controller")
+	lagging.refused("restored from an old copy", "replace-controller")
 }
 
 // writeCheckpoint writes a dummy checkpoint file for the given end offset and epoch.

@@ -167,7 +167,7 @@ func (h *Host) removeLost(ctx context.Context, r Replica, change uint64) error {
 
 // committedMembers reads the voters from the quorum, along with the change ID that the next membership change must reference.
 func (h *Host) committedMembers(ctx context.Context) ([]Replica, uint64, error) {
-	r, err := h.readRoster(ctx)
+	r, err := h.readMemberList(ctx)
 	if err != nil {
 		return nil, 0, err
 	}

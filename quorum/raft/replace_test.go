@@ -136,7 +136,7 @@ func TestReplaceAfterAnImportUnderAnotherLeader(t *testing.T) {
 }
 
 // A replacement is rejected if the controller is running or the quorum has no majority.
-func TestReplaceRefused(t *testing.T) {
+func TestReplaceRejected(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	leader, claim := c.lead()

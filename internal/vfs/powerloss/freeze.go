@@ -12,16 +12,16 @@ import (
 // Freeze before using the file system.
 func (s *FS) Freeze(longest time.Duration) { s.longest = longest }
 
-// thaw waits until an fsync may start. It must be called before any other step of the fsync, so that data written during the stall is not mistaken
+// waitForStall waits until an fsync may start. It must be called before any other step of the fsync, so that data written during the stall is not mistaken
 // for data that the fsync covers.
-func (s *FS) thaw() {
+func (s *FS) waitForStall() {
 	if s.longest > 0 {
-		time.Sleep(untilThaw(s.longest, time.Now()))
+		time.Sleep(stallRemaining(s.longest, time.Now()))
 	}
 }
 
-// untilThaw returns how much longer the disk stays frozen at time now.
-func untilThaw(longest time.Duration, now time.Time) time.Duration {
+// stallRemaining returns how much longer the disk stays frozen at time now.
+func stallRemaining(longest time.Duration, now time.Time) time.Duration {
 	span := now.UnixNano() / int64(3*longest)
 	random := rand.New(rand.NewPCG(uint64(span), 5))
 	begins := time.Unix(0, span*int64(3*longest)+random.Int64N(int64(2*longest)))

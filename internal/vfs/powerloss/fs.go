@@ -202,8 +202,8 @@ func (f *file) Truncate(size int64) error {
 	return f.File.(interface{ Truncate(size int64) error }).Truncate(size)
 }
 
-func (f *file) Sync() error     { f.fs.thaw(); return f.inode.sync(f.File, f.File.Sync) }
-func (f *file) SyncData() error { f.fs.thaw(); return f.inode.sync(f.File, f.File.SyncData) }
+func (f *file) Sync() error     { f.fs.waitForStall(); return f.inode.sync(f.File, f.File.Sync) }
+func (f *file) SyncData() error { f.fs.waitForStall(); return f.inode.sync(f.File, f.File.SyncData) }
 
 // SyncTo guarantees nothing, like the operating system's implementation.
 func (f *file) SyncTo(int64) (fullSync bool, err error) { return false, nil }

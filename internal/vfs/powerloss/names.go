@@ -137,7 +137,7 @@ type directory struct {
 func (d *directory) SyncData() error { return d.Sync() }
 
 func (d *directory) Sync() error {
-	d.fs.thaw()
+	d.fs.waitForStall()
 	d.fs.mu.Lock()
 	covered := d.fs.sequence
 	d.fs.mu.Unlock()

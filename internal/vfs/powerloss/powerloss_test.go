@@ -239,7 +239,7 @@ func TestFreeze(t *testing.T) {
 	for span := range 100 {
 		was := time.Duration(0)
 		for at := time.Duration(0); at < 3*longest; at += 10 * time.Millisecond {
-			left := untilThaw(longest, time.Unix(1_200_000, 0).Add(time.Duration(3*span)*longest+at))
+			left := stallRemaining(longest, time.Unix(1_200_000, 0).Add(time.Duration(3*span)*longest+at))
 			if left > longest || left > 0 && was > 0 && left != was-10*time.Millisecond {
 				t.Fatalf("span %d: frozen for %v at %v, after %v", span, left, at, was)
 			}
