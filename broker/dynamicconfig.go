@@ -28,7 +28,7 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 		l.SetLimits(b.limits(layers, b.cfg.Node.Broker.Listeners[i].Name))
 	}
 	if err := b.reloadListenerSecurity(layers); err != nil {
-		b.logger.Error("cannot apply listener security configs, keeping the previous settings", "err", err)
+		b.logger.Error("cannot apply listener security configs, keeping the previous settings", "error", err)
 	}
 	b.logger.Info("applied dynamic broker configs", "fetchers", running.Fetchers, "cleaner_threads", running.Cleaner.Threads,
 		"recovery_threads", running.RecoveryThreads, "max_connections", running.MaxConnections)

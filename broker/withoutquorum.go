@@ -31,7 +31,7 @@ func (b *Broker) initIncarnation() error {
 	if b.identity.Resumes() {
 		b.logger.Info("resuming the previous broker incarnation", "incarnation", b.identity.ID, "epoch", b.identity.Epoch)
 	} else {
-		b.logger.Info("registering a new broker incarnation", "incarnation", b.identity.ID, "previous_epoch", b.identity.Previous, "because", b.identity.Reason)
+		b.logger.Info("registering a new broker incarnation", "incarnation", b.identity.ID, "previous_epoch", b.identity.Previous, "reason", b.identity.Reason)
 	}
 	b.incarnationFiles, err = lifecycle.WriteIncarnationFiles(vfs.Default, b.identity, found, b.logger)
 	return err
@@ -118,7 +118,7 @@ func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
 // requireController records and logs the reason why the broker must wait for a controller.
 func (b *Broker) requireController(reason string) {
 	b.waitReason.Store(&reason)
-	b.logger.Info("broker will not serve until a controller responds", "because", reason)
+	b.logger.Info("broker will not serve until a controller responds", "reason", reason)
 }
 
 // ownRegistration returns this broker's registration from its local copy of the metadata log, or nil if the copy has none.

@@ -118,7 +118,7 @@ func (c *conn) endLogged(why Reason, err error) {
 		return
 	}
 	p := c.peer()
-	c.l.report(c, why, err, "connection closed", "client", c.addr, "conn", c.id, "client_id", p.ClientID, "reason", why.String(), "err", err)
+	c.l.report(c, why, err, "connection closed", "client", c.addr, "conn", c.id, "client_id", p.ClientID, "reason", why.String(), "error", err)
 }
 
 func (c *conn) peer() Peer {

@@ -317,7 +317,7 @@ func (l *Listener) accept(ctx context.Context) {
 			return
 		}
 		wait = min(max(2*wait, 5*time.Millisecond), time.Second)
-		l.logLimiter.info(l.cfg.Log, "accept failed", "err", err, "retry_in", wait)
+		l.logLimiter.info(l.cfg.Log, "accept failed", "error", err, "retry_in", wait)
 		if !l.pause(wait) {
 			return
 		}

@@ -51,7 +51,7 @@ func (c *controllerRole) autoJoinQuorum(ctx context.Context) {
 		}
 		if err := c.requestAddVoter(ctx); err != nil && err.Error() != lastError && ctx.Err() == nil {
 			lastError = err.Error()
-			c.options.Logger.Info("this controller is not a voter yet", "because", lastError)
+			c.options.Logger.Info("this controller is not a voter yet", "reason", lastError)
 		}
 	}
 }

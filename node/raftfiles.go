@@ -62,7 +62,7 @@ func (f *raftFiles) current() *tls.Config {
 		return f.tls
 	}
 	f.tls = next
-	f.logger.Info("reloaded the Raft certificates", "until", validUntil(next))
+	f.logger.Info("reloaded the Raft certificates", "expires", validUntil(next))
 	return next
 }
 

@@ -113,7 +113,7 @@ func (f *Fetcher) Recover(q recovery.Request, silent time.Duration) (a recovery.
 		return a, nil, err
 	}
 	if q.Do.Changes() {
-		f.logger.Warn("handled quorum recovery request", "did", string(q.Do), "recovery", q.Recovery.String(), "epoch", int32(q.Epoch))
+		f.logger.Warn("handled quorum recovery request", "action", string(q.Do), "recovery", q.Recovery.String(), "epoch", int32(q.Epoch))
 	}
 	p, at := *f.promise.Load(), f.loader.Image().At()
 	a = recovery.Response{

@@ -73,7 +73,7 @@ func warnOfIgnoredConfigs(logger *slog.Logger, cfg *config.Node) {
 	}
 	for _, key := range cfg.WithoutEffect {
 		if why, ok := config.Removed(key); ok {
-			logger.Warn("ignoring config that was removed from Kafka", "key", key, "why", why)
+			logger.Warn("ignoring config that was removed from Kafka", "key", key, "reason", why)
 			continue
 		}
 		logger.Warn("ignoring config that has no effect on this node", "key", key)

@@ -161,7 +161,7 @@ func (s *settings) log(logger *slog.Logger) {
 	for _, v := range s.environment.Ignored {
 		switch {
 		case v.Reason != "":
-			logger.Warn("ignoring environment variable", "variable", v.Name, "because", v.Reason)
+			logger.Warn("ignoring environment variable", "variable", v.Name, "reason", v.Reason)
 		case v.Suggestion != "":
 			logger.Warn("ignoring environment variable", "variable", v.Name, "did_you_mean", v.Suggestion)
 		default:

@@ -140,6 +140,7 @@ func (t *Tree) Check() []Violation {
 		found = append(found, t.checkNames(p)...)
 		found = append(found, t.checkLength(p)...)
 		found = append(found, t.checkOwnTerms(p)...)
+		found = append(found, t.checkLogKeys(p)...)
 	}
 	found = append(found, t.checkMap()...)
 	sort.SliceStable(found, func(i, j int) bool {

@@ -138,7 +138,7 @@ func (p *provider) nextDelay(err error, backoff time.Duration) (pause, next time
 	case err == nil && backoff > 0:
 		p.log.Info("fetching the OAuth provider's JWKS has recovered")
 	case err != nil && backoff == 0:
-		p.log.Warn("failed to fetch the OAuth provider's JWKS; keeping the previous keys", "err", err)
+		p.log.Warn("failed to fetch the OAuth provider's JWKS; keeping the previous keys", "error", err)
 	}
 	if err == nil {
 		return p.interval(), 0

@@ -116,7 +116,7 @@ func (s *Server) Watch(ctx context.Context) {
 	for {
 		now := time.Now()
 		if text := expiryWarning(s.Expiry(), now); text != "" && (text != lastWarning || now.Sub(warned) >= 24*time.Hour) {
-			s.log.Warn(text+"; replace the file, which is reloaded automatically", "ends", s.Expiry())
+			s.log.Warn(text+"; replace the file, which is reloaded automatically", "expires", s.Expiry())
 			lastWarning, warned = text, now
 		}
 		select {
@@ -147,7 +147,7 @@ func (s *Server) poll(rejected [sha256.Size]byte) [sha256.Size]byte {
 	keys, trusted, err := s.read()
 	if err != nil {
 		if s.readFailures++; s.readFailures == 2 { // a single failure may be a file that is being replaced
-			s.log.Warn("failed to reload TLS certificates; keeping the previous ones", "err", err)
+			s.log.Warn("failed to reload TLS certificates; keeping the previous ones", "error", err)
 		}
 		return rejected
 	}
@@ -161,7 +161,7 @@ func (s *Server) poll(rejected [sha256.Size]byte) [sha256.Size]byte {
 		err = m.checkExpiry()
 	}
 	if err != nil {
-		s.log.Warn("rejected changed TLS certificates; keeping the previous ones", "err", err)
+		s.log.Warn("rejected changed TLS certificates; keeping the previous ones", "error", err)
 		return from
 	}
 	s.activate(m)
@@ -205,7 +205,7 @@ func (s *Server) warnOnHostMismatch() {
 		}
 	}
 	s.log.Warn("TLS certificate does not match the host in advertised.listeners; clients that verify the hostname cannot connect",
-		"host", s.host, "err", err)
+		"host", s.host, "error", err)
 }
 
 // maxStore is the maximum size of a store in bytes. A store with 1,000 certificates is about 2 MiB.

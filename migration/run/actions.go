@@ -202,7 +202,7 @@ func (t *term) warnOnce(problems []znode.Problem) {
 			t.warned = map[string]bool{}
 		}
 		t.warned[p.Path] = true
-		t.runner.config.Log.Warn("cannot store part of the metadata in ZooKeeper, dual write continues", "path", p.Path, "err", p.Err)
+		t.runner.config.Log.Warn("cannot store part of the metadata in ZooKeeper, dual write continues", "path", p.Path, "error", p.Err)
 	}
 }
 

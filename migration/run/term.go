@@ -109,7 +109,7 @@ func (t *term) act(ctx context.Context, a driver.Action) driver.Done {
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		r.config.Log.Warn("migration step failed", "step", a.Kind.String(), "epoch", t.epoch, "err", err)
+		r.config.Log.Warn("migration step failed", "step", a.Kind.String(), "epoch", t.epoch, "error", err)
 	}
 	return done
 }

@@ -74,7 +74,7 @@ func (t *brokerLink) catchUp(ctx context.Context) bool {
 			return true
 		}
 		t.disconnect()
-		t.log().Warn("failed to send metadata to a broker in ZooKeeper mode", "offset", im.At().Offset, "err", err)
+		t.log().Warn("failed to send metadata to a broker in ZooKeeper mode", "offset", im.At().Offset, "error", err)
 		if stderrors.Is(err, ErrDeposed) {
 			t.sender.deposed(err)
 			<-ctx.Done() // keeps the status available
@@ -140,7 +140,7 @@ func (t *brokerLink) checkResponse(r kmsg.Request, response kmsg.Response) (reje
 		}
 		if rejected++; rejected <= maxLogged {
 			t.log().Warn("broker in ZooKeeper mode rejected a partition",
-				"request", kmsg.NameForKey(r.Key()), "topic", topic, "partition", id, "err", errors.Code(code).Err())
+				"request", kmsg.NameForKey(r.Key()), "topic", topic, "partition", id, "error", errors.Code(code).Err())
 		}
 	}
 	switch a := response.(type) {

@@ -56,7 +56,7 @@ func (d *clientSecurity) current() *login.Settings {
 	}
 	if err != nil {
 		d.rejected = files
-		d.log.Warn("cannot use the changed certificates for connections to other nodes, keeping the previous ones", "err", err)
+		d.log.Warn("cannot use the changed certificates for connections to other nodes, keeping the previous ones", "error", err)
 		return d.settings
 	}
 	d.files, d.settings = files, next
@@ -106,7 +106,7 @@ func (d *clientSecurity) outcome(at kafka.Endpoint, err error) {
 	t := d.failing[at]
 	if t.failures++; t.failures > 1 && time.Since(t.loggedAt) >= logInterval {
 		t.loggedAt = time.Now()
-		d.log.Warn("TLS handshake or authentication with another node failed", "address", at.String(), "failures", t.failures, "err", err)
+		d.log.Warn("TLS handshake or authentication with another node failed", "address", at.String(), "failures", t.failures, "error", err)
 	}
 	d.failing[at] = t // bounded by the number of endpoints that the cluster has ever had
 }
