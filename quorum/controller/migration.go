@@ -105,3 +105,20 @@ func checkMode(in Input, req *kmsg.BrokerRegistrationRequest) *errors.Error {
 	}
 	return errors.New(errors.InvalidRegistration, "Broker does not have the current inter.broker.listener %s", in.Settings.InterBrokerListener)
 }
+
+// ReplaceFencedLeaders removes one broker from every ISR if it is fenced, has no session, and still leads partitions. The copy from ZooKeeper has such
+// leaders if a broker failed just before the copy, because fencing it found no partitions yet. A fenced broker with a session has only just registered
+// and keeps its partitions. If more is true, the caller should call it again once the records are folded. The decision is not atomic.
+func ReplaceFencedLeaders(in Input) (d Decision, more bool) {
+	if in.Image.ZkMigrationState() != image.ZkMigration {
+		return Decision{}, false
+	}
+	for b := range in.Image.Brokers() {
+		if b.IsMigratingZkBroker && b.Fenced && !in.Sessions.Valid(b.ID, b.Epoch, in.NowMs, in.Settings.SessionTimeoutMs) && leads(in.Image, b.ID) {
+			pass := newPartitionPass(in)
+			pass.update(removing(b.ID), b.ID, inISR(b.ID))
+			return pass.decision(), len(pass.records) > 0
+		}
+	}
+	return Decision{}, false
+}

@@ -91,6 +91,11 @@ func (c *Core) appendMigration(records []record.Message) *errors.Error {
 	c.pending = folded
 	c.enqueue(c.split(values, math.MaxInt)...)
 	c.stats.DecisionRecords += int64(len(records))
+	if closes && before.ZkMigrationState() == image.ZkPreMigration && folded.ZkMigrationState() == image.ZkMigration {
+		// The ZooKeeper controller may have been replaced before it elected leaders on the broker that restarted last. If that broker is already unfenced,
+		// no later event triggers those elections.
+		c.electSoon()
+	}
 	switch {
 	case closes || !begins && c.transaction == nil:
 		c.transaction = nil

@@ -93,8 +93,7 @@ func (s *story) limit(n *simNode) {
 		n.core.cfg.Bootstrap = controller.BootstrapRecords(image.MaxMetadataVersion, controller.DefaultFeatures(image.MaxMetadataVersion), nil)
 	}
 	if s.migrates {
-		n.core.cfg.Bootstrap = controller.BootstrapRecords(image.MV39IV0, nil, nil)
-		n.core.cfg.Settings.ZooKeeperMigration, n.core.cfg.Settings.InterBrokerListener = true, "PLAINTEXT"
+		enableMigration(&n.core.cfg)
 	}
 }
 
@@ -260,12 +259,7 @@ func (s *story) request(t *testing.T, d *datadriven.TestData, n *simNode) kmsg.R
 			q.IncarnationID[0]++
 		}
 		if d.HasArg("zookeeper") {
-			q.IsMigratingZkBroker = true
-			for i := range q.Features {
-				if f := &q.Features[i]; f.Name == image.FeatureMetadataVersion {
-					f.MinSupportedVersion, f.MaxSupportedVersion = int16(image.MV39IV0), int16(image.MV39IV0)
-				}
-			}
+			return inZooKeeperMode(q)
 		}
 		return q
 	case "unfence":

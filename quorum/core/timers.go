@@ -29,6 +29,9 @@ func (c *Core) newTimers() []timer {
 	if c.cfg.UncleanIntervalMs > 0 {
 		timers = append(timers, timer{name: electionTimer, every: c.cfg.UncleanIntervalMs, decide: controller.ElectUnclean})
 	}
+	if s := &c.cfg.Settings; s.ZooKeeperMigration {
+		timers = append(timers, timer{name: "replace fenced leaders", every: s.SessionTimeoutMs, decide: controller.ReplaceFencedLeaders})
+	}
 	return timers
 }
 

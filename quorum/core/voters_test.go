@@ -44,13 +44,16 @@ func testDirectory(id kafka.NodeID, generation byte) kafka.DirectoryID {
 }
 
 // start creates a new core for controller self, as on startup, and makes it active.
-func (l *soloCore) start(self kafka.NodeID, term uint64) {
+func (l *soloCore) start(self kafka.NodeID, term uint64, options ...func(*Config)) {
 	cfg := Config{
 		Self: self, DirectoryID: testDirectory(self, 0), Incarnation: kafka.UUID{0: 7, 14: byte(term), 15: byte(self)},
 		Bootstrap: controller.BootstrapRecords(image.MaxMetadataVersion, controller.DefaultFeatures(image.MaxMetadataVersion), nil),
 		Settings: controller.Settings{ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", NodeID: self, SessionTimeoutMs: 9000,
 			ControllerFeatures: image.SupportedFeatures(), VoterIDs: []kafka.NodeID{1, 2, 3}},
 		MaxParked: 10, Endpoints: []image.Endpoint{testlog.Endpoint(self)}, Voters: testlog.Voters(1, 2, 3),
+	}
+	for _, apply := range options {
+		apply(&cfg)
 	}
 	l.core = New(cfg)
 	if len(l.log) > 0 {
