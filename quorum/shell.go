@@ -195,6 +195,9 @@ func (c *Controller) Run(ctx context.Context) error {
 	for {
 		changed := c.log.Store().WaitChanged()
 		more, err := c.follow()
+		if err == nil {
+			err = c.syncLeader()
+		}
 		if err != nil {
 			return err
 		}
@@ -255,6 +258,18 @@ func (c *Controller) follow() (more bool, err error) {
 	c.read = c.State().End // every Committed event publishes a new state
 	c.reportBehind(c.read < end)
 	return c.read < end, nil
+}
+
+// syncLeader reports the store's latest claim to the core while the core does not know the active controller.
+func (c *Controller) syncLeader() error {
+	if c.State().Leader != kafka.NoNode {
+		return nil
+	}
+	stored, err := c.log.StoredState()
+	if err != nil {
+		return fmt.Errorf("read the latest claim from the metadata store: %w", err)
+	}
+	return c.step(core.StoredClaim{Epoch: stored.Epoch, Leader: stored.Leader})
 }
 
 func (c *Controller) handle(q queued) error {

@@ -16,6 +16,7 @@ import (
 	"kvorum/metadatalog"
 	"kvorum/protocol/errors"
 	"kvorum/quorum/core"
+	"kvorum/quorum/raft"
 	"kvorum/snapshot"
 )
 
@@ -171,6 +172,14 @@ func TestStoreReplaced(t *testing.T) {
 	t.Run("while the loop runs", func(t *testing.T) { testStoreReplaced(t, true) })
 }
 
+// copiedLog is a log whose replicated state is that of the log that it is copied from.
+type copiedLog struct {
+	raft.Log
+	source raft.Log
+}
+
+func (l copiedLog) StoredState() (raft.State, error) { return l.source.StoredState() }
+
 func testStoreReplaced(t *testing.T, running bool) {
 	w := newTestController(t, func(cfg *ControllerConfig) { cfg.Snapshots.Bytes = 1 })
 	dir := t.TempDir()
@@ -183,7 +192,7 @@ func testStoreReplaced(t *testing.T, running bool) {
 	defer cluster.Close()
 	cfg := w.cfg
 	recorder := &recordingQuorum{}
-	cfg.Core.Self, cfg.SnapshotDir, cfg.Log, cfg.Quorum = 101, dir, cluster.Log(101), recorder
+	cfg.Core.Self, cfg.SnapshotDir, cfg.Log, cfg.Quorum = 101, dir, copiedLog{cluster.Log(101), w.cfg.Log}, recorder
 	behind, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -214,7 +223,8 @@ func testStoreReplaced(t *testing.T, running bool) {
 	}
 	other := *w
 	other.ctl = behind
-	got := other.wait(func(s *core.State) bool { return s.End == id.Offset })
+	// The snapshot does not record the active controller, and no election follows.
+	got := other.wait(func(s *core.State) bool { return s.End == id.Offset && s.Leader == w.ctl.State().Leader })
 	if got.Image.Hash() != w.ctl.State().Image.Hash() || got.Epoch != id.Epoch || got.Active {
 		t.Errorf("got state %+v after the copy", got)
 	}

@@ -196,10 +196,10 @@ func (l *Log) Claim(term uint64, batch, batchIfEmpty []byte, done func(raft.Outc
 // Leadership implements raft.Log.
 func (l *Log) Leadership() <-chan raft.Leadership { return l.deliver }
 
-// State implements raft.Log. It returns the state of the whole group.
-func (l *Log) State() (s raft.State) {
+// StoredState implements raft.Log. It returns the state of the whole group.
+func (l *Log) StoredState() (s raft.State, err error) {
 	l.cluster.locked(func() { s = l.cluster.group.State() })
-	return s
+	return s, nil
 }
 
 // Store implements raft.Log.

@@ -196,6 +196,8 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 		err = c.stepCommitted(ev)
 	case Loaded:
 		c.stepLoaded(ev)
+	case StoredClaim:
+		c.stepStoredClaim(ev)
 	case Request:
 		c.stepRequest(ev)
 	case MigrationBatch:
@@ -216,8 +218,7 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	case LogsReported:
 		c.stepLogsReported(ev)
 	case Membership:
-		c.members, c.reconfig.observers, c.reconfig.enabled = ev.Directories, ev.Observers, ev.Changes
-		c.scheduleVoterCheck()
+		c.stepMembership(ev)
 	case QuorumChanged:
 		c.stepQuorumChanged(ev)
 	case Tick:

@@ -48,6 +48,13 @@ type Loaded struct {
 	Snapshot replay.Snapshot
 }
 
+// StoredClaim reports the latest committed claim in the store. A snapshot does not record the leader of its epoch, so this event is the only source of the
+// leader if the claim's LeaderChange record precedes a loaded snapshot.
+type StoredClaim struct {
+	Epoch  kafka.LeaderEpoch
+	Leader kafka.NodeID
+}
+
 // Request is an admin or broker request that the loop handles. It gets exactly one Reply.
 type Request struct {
 	ID     uint64
@@ -175,6 +182,7 @@ func (Claimed) event()         {}
 func (Appended) event()        {}
 func (Committed) event()       {}
 func (Loaded) event()          {}
+func (StoredClaim) event()     {}
 func (Request) event()         {}
 func (MigrationBatch) event()  {}
 func (Cancelled) event()       {}

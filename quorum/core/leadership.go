@@ -100,6 +100,14 @@ func (c *Core) stepClaimed(ev Claimed) {
 	c.activateIfCaughtUp()
 }
 
+// stepStoredClaim sets the leader of the current epoch if it is unknown. The store can be ahead of the core or, after a crash, behind its snapshot, so the
+// claims of other epochs are ignored. This node's own claim is ignored too, because the node has resigned or restarted since.
+func (c *Core) stepStoredClaim(ev StoredClaim) {
+	if c.leader == kafka.NoNode && ev.Epoch == c.epoch && ev.Leader != kafka.NoNode && ev.Leader != c.cfg.Self {
+		c.leader, c.changed = ev.Leader, true
+	}
+}
+
 // activateIfCaughtUp makes this node active once its claim has been folded. At that point it has every record of every earlier epoch, and no other
 // controller can append. If a later claim has already been folded, the epoch is already over and the node resigns.
 func (c *Core) activateIfCaughtUp() {

@@ -260,7 +260,7 @@ func (c *Core) stepLoaded(ev Loaded) {
 	c.out.Changes = append(c.out.Changes, step.Changes)
 	c.changed = true
 	if epoch := step.Image.At().Epoch; epoch > c.epoch {
-		// A snapshot does not record the leader of its epoch. The next LeaderChange sets the leader.
+		// A snapshot does not record the leader of its epoch. StoredClaim or the next LeaderChange sets the leader.
 		c.epoch, c.leader = epoch, kafka.NoNode
 	}
 	c.brokers.changed(c.committed())

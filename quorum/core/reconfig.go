@@ -144,6 +144,18 @@ func (c *Core) readVoterRequest(ev Request) (cluster *string, r *voterRequest, e
 	return ev.Body.(*kmsg.UpdateRaftVoterRequest).ClusterID, nil, nil
 }
 
+// stepMembership records the Raft membership. A removed voter rejoins as an observer with the same directory ID but an empty log, so the fetches from
+// before it joined do not show that it has caught up.
+func (c *Core) stepMembership(ev Membership) {
+	for _, o := range ev.Observers {
+		if p := c.replicas.positions[replicaKey{o.Node, o.Directory}]; p != nil && !slices.Contains(c.reconfig.observers, o) {
+			p.LastCaughtUpMs = -1
+		}
+	}
+	c.members, c.reconfig.observers, c.reconfig.enabled = ev.Directories, ev.Observers, ev.Changes
+	c.scheduleVoterCheck()
+}
+
 // scheduleVoterCheck makes reconcileVoters run in this step, or at the earliest time allowed in this epoch.
 func (c *Core) scheduleVoterCheck() { c.reconfig.dueMs = c.reconfig.sinceMs }
 

@@ -423,3 +423,20 @@ func TestAddVoterDoesNotWaitForAReplacedDirectory(t *testing.T) {
 		t.Errorf("%s %s", code, text)
 	}
 }
+
+func TestRemovedVoterMustCatchUpAgain(t *testing.T) {
+	l := ready(t)
+	l.raft(true, []kafka.NodeID{1, 2, 3})
+	l.send(7, removeVoter(3))
+	l.raft(true, []kafka.NodeID{1, 2})
+	l.completeStep(voters.Remove, 3)
+	l.raft(true, []kafka.NodeID{1, 2}, 3)
+	l.send(8, addVoter(3))
+	if got := l.voterIDs(); slices.Contains(got, 3) {
+		t.Fatalf("got voter set %v before controller 3 fetched as an observer", got)
+	}
+	l.fetchAtEnd(3)
+	if got := l.voterIDs(); !slices.Contains(got, 3) {
+		t.Errorf("got voter set %v after controller 3 caught up", got)
+	}
+}

@@ -396,6 +396,7 @@ func (s *sim) load(n *simNode) {
 		}
 		s.totals.Loads++
 		s.step(n, Loaded{Snapshot: read})
+		s.step(n, StoredClaim{Epoch: s.group.State().Epoch, Leader: s.group.State().Leader})
 		n.read = info.ID.Offset
 		return
 	}

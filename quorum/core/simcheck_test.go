@@ -450,6 +450,11 @@ func (s *sim) checkHealed() {
 	if id, term := s.group.Leader(); leader == nil || leader.id != id {
 		violated("node %d leads Raft term %d but is not active", id, term)
 	}
+	for _, n := range s.nodes {
+		if n.core.leader != leader.id {
+			violated("node %d reports leader %d, but %d is active", n.id, n.core.leader, leader.id)
+		}
+	}
 	if len(leader.core.queue) > 0 || leader.core.parked.len() > 0 {
 		violated("node %d still has %d batches and %d replies", leader.id, len(leader.core.queue), leader.core.parked.len())
 	}

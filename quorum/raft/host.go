@@ -461,6 +461,9 @@ func (h *Host) Close() {
 // State returns the committed state.
 func (h *Host) State() State { return *h.machine.state.Load() }
 
+// StoredState implements Log. It reads the store, because State changes only after the store has notified its readers.
+func (h *Host) StoredState() (State, error) { return storedState(h.store, h.machine.base) }
+
 // Store returns the committed log.
 func (h *Host) Store() *metadatalog.Store { return h.store }
 

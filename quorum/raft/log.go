@@ -28,6 +28,8 @@ type Log interface {
 	Leadership() <-chan Leadership
 	// Store returns the committed log. Only the Log writes to it.
 	Store() *metadatalog.Store
+	// StoredState returns the replicated state. It is at least as recent as everything that the caller has read from Store.
+	StoredState() (State, error)
 	// Members returns the voters in the membership that this replica has applied, sorted by node ID.
 	Members() []Member
 }
