@@ -7,16 +7,43 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
+
+	"kvorum/integration/kit/network"
 )
+
+func (f *fixture) testArchive(t *testing.T) {
+	m := f.boot(t, network.New(t, 1), 0)
+	m.run("cd dist; " + f.page.inline(t, "sha256sum") + " --strict")
+	// The last command does not return, so the block runs as a transient service.
+	m.run("systemd-run --same-dir --setenv HOME sh -ec '" + strings.Join(f.page.block(t, "Archive", 0), "; ") + "'")
+	m.await("kvorum_*/kvorum topic create orders")
+	m.run("cp kvorum_*/kvorum /usr/local/bin")
+	m.produce("first")
+}
+
+// binary returns the path of the packaged binary for this host.
+func (f *fixture) binary(t *testing.T) string {
+	t.Helper()
+	return filepath.Join(unpack(t, one(t, f.packages, "*_linux_"+runtime.GOARCH+".tar.gz")), "kvorum")
+}
+
+// unpack extracts an archive and returns its top-level directory.
+func unpack(t *testing.T, archive string) string {
+	t.Helper()
+	dir := t.TempDir()
+	must(t, exec.Command("tar", "-xzf", archive, "--strip-components=1", "-C", dir))
+	return dir
+}
 
 // checkArchive checks the release archive of a platform without running it, so that it also works for other platforms. The archive must contain a
 // binary built for the platform without cgo and the accompanying files, and its SBOM must list every module.
 func checkArchive(t *testing.T, packages, platform string) {
 	t.Helper()
-	dir, name := t.TempDir(), "*_"+strings.ReplaceAll(platform, "/", "_")
-	must(t, exec.Command("tar", "-xzf", one(t, packages, name+".tar.gz"), "--strip-components=1", "-C", dir))
+	name := "*_" + strings.ReplaceAll(platform, "/", "_")
+	dir := unpack(t, one(t, packages, name+".tar.gz"))
 	for _, file := range []string{
 		"server.properties", "LICENSE", "THIRD-PARTY-LICENSES", "completions/kvorum.bash", "completions/_kvorum", "completions/kvorum.fish",
 		"monitoring/alerts.yml", "monitoring/dashboard.json", "monitoring/prometheus.yml", "README.md", "docs/operate/repair.md",

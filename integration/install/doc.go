@@ -1,3 +1,3 @@
-// Package install tests the artifacts of `make package` as users install them: the Debian package in a minimal Debian system, and the container image
-// with nothing but its own file system.
+// Package install tests the artifacts of `make package` by following the installation page. The commands run unchanged on Debian machines with systemd and
+// Docker. Each machine is a systemd-nspawn container in a network namespace that has no route beyond the test's own hosts.
 package install

@@ -3,73 +3,63 @@
 package install
 
 import (
-	"encoding/json"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
+	"strings"
 	"testing"
+
+	"kvorum/integration/kit/manual"
+	"kvorum/integration/kit/network"
 )
 
-// image is the part of a container image that an engine needs to run it.
-type image struct {
-	root                 string // directory with the image's root file system
-	User                 string
-	Env, Entrypoint, Cmd []string
+const imageSection = "Container image"
+
+// bootWithDocker starts a machine that can run containers and has the kvorum binary as a client.
+func (f *fixture) bootWithDocker(t *testing.T) *machine {
+	t.Helper()
+	m := f.boot(t, network.New(t, 1), 0, dockerOptions...)
+	m.upload(f.binary(t), "../usr/local/bin/kvorum")
+	return m
 }
 
-// unpack extracts an image as a container engine does. It uses manifest.json, the older of the archive's two indexes. Registry tools use the other
-// index.
-func unpack(t *testing.T, archive, dir string) image {
-	t.Helper()
-	found := image{root: filepath.Join(dir, "root")}
-	if err := os.MkdirAll(found.root, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	must(t, exec.Command("tar", "-xf", archive, "-C", dir))
-	var manifest []struct {
-		Config string
-		Layers []string
-	}
-	read(t, filepath.Join(dir, "manifest.json"), &manifest)
-	if len(manifest) != 1 {
-		t.Fatalf("%d images in %s", len(manifest), archive)
-	}
-	var config struct{ Config *image }
-	config.Config = &found
-	read(t, filepath.Join(dir, manifest[0].Config), &config)
-	for _, layer := range manifest[0].Layers {
-		must(t, exec.Command("tar", "-xzpf", filepath.Join(dir, layer), "-C", found.root))
-	}
-	return found
+func (f *fixture) testImage(t *testing.T) {
+	m := f.bootWithDocker(t)
+	m.run(f.page.block(t, imageSection, 0)...)
+	m.produce("first")
+	m.run(f.page.inline(t, "docker stop kvorum"), f.page.inline(t, "docker rm"))
+
+	m.run(f.page.block(t, imageSection, 1)...)
+	m.await("docker exec kvorum " + health)
+	m.produce("second", "first")
+	m.run(f.page.inline(t, "docker stop -"))
+	m.expect("docker inspect --format '{{.State.ExitCode}}' kvorum", "0")
+	m.run(f.page.inline(t, "kvorum storage random-uuid") + " | grep -xE '[A-Za-z0-9_-]{22}'")
+
+	m.run("docker run -d --name dev -p 127.0.0.1:9092:9092 kvorum dev --ephemeral --listen 0.0.0.0 --advertise localhost")
+	m.await("kvorum topic create orders")
+	m.produce("third")
+	m.run("docker logs dev 2>&1 | grep 'Any client that can reach port 9092'")
 }
 
-var variable = regexp.MustCompile(`(?m)^ +-e (KAFKA_\S+)`)
+// testCompose follows the Docker Compose sections of the containers page.
+func (f *fixture) testCompose(t *testing.T) {
+	const allHealthy = health + " | grep -x 'healthy: 6 partitions, brokers 1,2,3'"
+	containers := readPage(t, "docs/operate/containers.md")
+	script := func(heading string, index int) string { return strings.Join(containers.block(t, heading, index), "\n") }
+	m := f.bootWithDocker(t)
+	m.upload(filepath.Join(manual.Root(t), "deploy"), "deploy")
+	m.run(f.page.block(t, imageSection, 0)[0], script("Docker Compose", 0))
+	m.dir = "/root/deploy/compose"
+	m.run(containers.inline(t, "sudo chown"), script("Docker Compose", 1))
+	m.run("kvorum profile create compose -b localhost:29092,localhost:39092,localhost:49092", "kvorum topic create orders --partitions 6")
+	m.produce("first")
 
-// documentedVariables returns the environment variables of the container command in docs/get-started/install.md.
-func documentedVariables(t *testing.T, tree string) []string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(tree, "docs", "get-started", "install.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var all []string
-	for _, m := range variable.FindAllStringSubmatch(string(text), -1) {
-		all = append(all, m[1])
-	}
-	if len(all) == 0 {
-		t.Fatal("docs/get-started/install.md has no variables for a container")
-	}
-	return all
-}
+	m.run(`sed -i 's/^  KAFKA_LOG_DIRS:.*/&\n  KAFKA_LOG_RETENTION_HOURS: 24/' compose.yaml`, script("Rolling upgrade with Compose", 0))
+	m.expect("docker inspect $(docker compose ps --quiet) | grep -c KAFKA_LOG_RETENTION_HOURS=24", "3")
+	m.await(allHealthy)
 
-func read(t *testing.T, path string, into any) {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err == nil {
-		err = json.Unmarshal(text, into)
-	}
-	if err != nil {
-		t.Fatalf("%s: %v", path, err)
-	}
+	m.run("docker compose rm --stop --force kvorum-1", "docker volume rm compose_node-1", "docker compose up -d kvorum-1")
+	m.await("docker compose logs kvorum-1 | grep replace-controller")
+	m.run(script("Lost Compose volume", 0))
+	m.await(allHealthy)
+	m.expect(consumeOrders, "first")
 }

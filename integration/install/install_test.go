@@ -3,7 +3,6 @@
 package install
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,6 +17,15 @@ import (
 // lastRelease is the commit whose Debian package is installed first and then upgraded.
 const lastRelease = "9e5e26f"
 
+// fixture is what the subtests of TestPackages share.
+type fixture struct {
+	page     *page  // the installation page
+	debian   string // root file system that each machine starts from
+	released string // directory with the packages of the last release
+	packages string // directory with the packages of this commit
+	version  string // version of this commit's Debian package
+}
+
 // TestPackages builds the packages of the last release and of this commit in clones, then installs, uses, upgrades and removes them.
 //
 // It downloads a Debian system and builds for every platform, so it runs only if KVORUM_PACKAGES is set.
@@ -25,57 +33,43 @@ func TestPackages(t *testing.T) {
 	if os.Getenv("KVORUM_PACKAGES") == "" {
 		t.Skip("skipped: set KVORUM_PACKAGES=1 to build and install the packages (make test-package)")
 	}
-	peer.Available(t, "a minimal Debian system", checkDebianPrerequisites())
-	work := t.TempDir()
-	root, bootstrapped := filepath.Join(work, "debian"), make(chan error, 1)
-	go func() {
-		_, err := output(exec.CommandContext(t.Context(), "mmdebstrap", "--quiet", "--variant=essential", "--include=adduser", "bookworm", root))
-		bootstrapped <- err
-	}()
-	before := clone(t, filepath.Join(work, "before"))
-	must(t, exec.Command("git", "-C", before, "checkout", "--quiet", lastRelease))
-	this := clone(t, filepath.Join(work, "this"))
-	changeDefaults(t, this)
-	older, newer := makePackages(t, before, "PLATFORMS=linux/"+runtime.GOARCH), makePackages(t, this)
-	peer.Available(t, "a minimal Debian system", <-bootstrapped)
-	t.Run("Debian", func(t *testing.T) {
-		runScript(t, "debian.sh", root, one(t, older, "*.deb"), one(t, newer, "*_"+runtime.GOARCH+".deb"))
-	})
-	t.Run("Image", func(t *testing.T) {
-		image := unpack(t, one(t, newer, "*_linux_"+runtime.GOARCH+".oci.tar"), filepath.Join(work, "image"))
-		command := strings.Join(append(image.Entrypoint, image.Cmd...), " ")
-		runScript(t, "image.sh", image.root, image.User, strings.Join(image.Env, " "), command, strings.Join(documentedVariables(t, this), " "))
-	})
+	f := newFixture(t)
+	t.Run("Archive", f.testArchive)
+	t.Run("InstallAndRemove", f.testInstallAndRemove)
+	t.Run("Upgrade", f.testUpgrade)
+	t.Run("ThreeNodes", f.testThreeNodes)
+	t.Run("Image", f.testImage)
+	t.Run("Compose", f.testCompose)
 	for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
-		t.Run(platform, func(t *testing.T) { checkArchive(t, newer, platform) })
+		t.Run(platform, func(t *testing.T) { checkArchive(t, f.packages, platform) })
 	}
-	t.Run("Checksums", func(t *testing.T) {
-		check := exec.Command("sha256sum", "--check", "--strict", "SHA256SUMS")
-		check.Dir = newer
-		must(t, check)
+	t.Run("EveryCommandWasRun", func(t *testing.T) {
+		for line := range f.page.unused {
+			t.Errorf("no test ran the installation page's command %q", line)
+		}
 	})
 }
 
-// checkDebianPrerequisites returns an error if this machine cannot bootstrap a Debian system in a directory.
-func checkDebianPrerequisites() error {
-	if os.Geteuid() != 0 {
-		return errors.New("installing packages requires root, even into a directory")
-	}
-	for _, program := range []string{"mmdebstrap", "unshare", "ip", "make"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return err
-		}
-	}
-	return nil
+func newFixture(t *testing.T) *fixture {
+	t.Helper()
+	peer.Available(t, "a minimal Debian system", checkPrerequisites())
+	work := t.TempDir()
+	f := &fixture{page: readPage(t, "docs/get-started/install.md"), debian: filepath.Join(work, "debian")}
+	peer.Available(t, "a minimal Debian system", bootstrap(t.Context(), f.debian))
+	released := clone(t, filepath.Join(work, "released"))
+	must(t, exec.Command("git", "-C", released, "checkout", "--quiet", lastRelease))
+	f.released = makePackages(t, released, "make package PLATFORMS=linux/"+runtime.GOARCH)
+	current := clone(t, filepath.Join(work, "current"))
+	changeDefaults(t, current)
+	f.packages = makePackages(t, current, f.page.block(t, "Building the packages", 0)...)
+	f.version = must(t, exec.Command("dpkg-deb", "--field", one(t, f.packages, "*_"+runtime.GOARCH+".deb"), "Version"))
+	return f
 }
 
 // clone clones this repository through a file URL, so the clone contains only committed changes.
 func clone(t *testing.T, to string) string {
 	t.Helper()
-	top, err := output(exec.Command("git", "rev-parse", "--show-toplevel"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	top := must(t, exec.Command("git", "rev-parse", "--show-toplevel"))
 	must(t, exec.Command("git", "clone", "--quiet", "file://"+top, to))
 	return to
 }
@@ -95,10 +89,12 @@ func changeDefaults(t *testing.T, tree string) {
 		"commit", "--quiet", "--all", "--message=Other defaults"))
 }
 
-// makePackages runs `make package` and returns the output directory.
-func makePackages(t *testing.T, tree string, variables ...string) string {
+// makePackages runs the build commands in a clone and returns the output directory.
+func makePackages(t *testing.T, tree string, lines ...string) string {
 	t.Helper()
-	must(t, exec.Command("make", append([]string{"-C", tree, "package"}, variables...)...))
+	build := exec.CommandContext(t.Context(), "sh", "-ec", strings.Join(lines, "\n"))
+	build.Dir = tree
+	must(t, build)
 	return filepath.Join(tree, "dist")
 }
 
@@ -112,32 +108,23 @@ func one(t *testing.T, dir, pattern string) string {
 	return found[0]
 }
 
-// runScript runs a testdata script in new network, mount and PID namespaces, so that all ports are free and none of its processes or mounts outlives
-// it.
-func runScript(t *testing.T, script string, args ...string) {
+// must runs a command that must succeed, and returns its standard output.
+func must(t *testing.T, cmd *exec.Cmd) string {
 	t.Helper()
-	command := append([]string{"--net", "--mount", "--pid", "--fork", "--kill-child", "bash", filepath.Join("testdata", script)}, args...)
-	out, err := exec.CommandContext(t.Context(), "unshare", command...).CombinedOutput()
-	t.Logf("%s", out)
+	out, err := output(cmd)
 	if err != nil {
-		t.Fatalf("%s: %v", script, err)
-	}
-}
-
-func must(t *testing.T, cmd *exec.Cmd) {
-	t.Helper()
-	if _, err := output(cmd); err != nil {
 		t.Fatal(err)
 	}
+	return out
 }
 
-// output runs a command and returns its standard output. An error includes the command's standard error.
+// output runs a command and returns its standard output. An error includes both output streams.
 func output(cmd *exec.Cmd) (string, error) {
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err, stderr.String())
+		return "", fmt.Errorf("%s: %w\n%s%s", strings.Join(cmd.Args, " "), err, out, stderr.String())
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -132,6 +132,12 @@ func (d *Deployment) Start(ctx context.Context) {
 		n.Start(d.t)
 	}
 	waitForAll(d.Context(ctx), d.t, d.Brokers)
+	d.Connect(ctx)
+}
+
+// Connect runs the commands that follow the first start, and waits until the cluster is healthy. Start calls it.
+func (d *Deployment) Connect(ctx context.Context) {
+	d.t.Helper()
 	for _, c := range d.afterStart {
 		if !strings.HasSuffix(c.Line, healthCommand) { // AwaitHealthy repeats this command while the new replicas start.
 			d.Must(ctx, c.Line)

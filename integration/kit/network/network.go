@@ -99,6 +99,9 @@ func (n *Network) Address(host int) string {
 // Wrap returns the command prefix that runs a command on a host.
 func (n *Network) Wrap(host int) []string { return []string{"ip", "netns", "exec", n.host(host)} }
 
+// NamespacePath returns the file that refers to a host's network namespace.
+func (n *Network) NamespacePath(host int) string { return "/run/netns/" + n.host(host) }
+
 // Cut drops all packets from one host to another.
 func (n *Network) Cut(from, to int) {
 	n.t.Helper()
