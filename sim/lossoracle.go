@@ -12,7 +12,7 @@ import (
 )
 
 // This file is the oracle for faults that destroy data. After such a fault, it reads the segment files of every disk. Committed records that no disk
-// holds are forfeited. All others stay committed, so the usual invariants require every later leader to have them. A record that survives only as a
+// holds count as lost. All others stay committed, so the usual invariants require every later leader to have them. A record that survives only as a
 // set-aside copy counts as lost.
 
 // markLostOnAllDisks shortens each committed log to the longest prefix that one of the brokers has on its disk.
@@ -37,7 +37,7 @@ func (w *World) markLostOnAllDisks(brokers []*broker) {
 		w.event("records lost on every disk")
 		w.restartClients()
 		for _, b := range w.brokers {
-			b.backup = nil // it may hold forfeited records, and either of two acknowledged histories is allowed to win
+			b.backup = nil // it may hold lost records, and either of two acknowledged histories is allowed to win
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (l *committedLog) markLost(from int) {
 	for _, e := range l.batches[from:] {
 		l.next[e.producer] -= int32(e.end - e.base)
 	}
-	l.forfeited = append(l.forfeited, l.batches[from:]...)
+	l.lostBatches = append(l.lostBatches, l.batches[from:]...)
 	l.end, l.batches = l.batches[from].base, l.batches[:from]
 }
 
@@ -78,13 +78,13 @@ func (p *partition) onAbandonedBranch() bool { return p.epoch < p.b.w.oracle.log
 func (p *partition) markLostBelow(hw kafka.Offset) {
 	known := p.b.w.oracle.logs[p.name]
 	for _, e := range storedBatches(p.b.fs, "/"+p.name.String()) {
-		if e.end <= hw && !known.has(e) && !slices.Contains(known.forfeited, e) {
-			known.forfeited = append(known.forfeited, e)
+		if e.end <= hw && !known.has(e) && !slices.Contains(known.lostBatches, e) {
+			known.lostBatches = append(known.lostBatches, e)
 		}
 	}
 }
 
-// restartClients replaces the clients, whose sequence numbers and positions may refer to forfeited records.
+// restartClients replaces the clients, whose sequence numbers and positions may refer to lost records.
 func (w *World) restartClients() {
 	for i, old := range w.producers {
 		for _, l := range old.perPartition {
@@ -111,7 +111,7 @@ func (p *partition) setAside(d core.LogChange) {
 	}
 	committed := false
 	for _, e := range storedBatches(p.b.fs, "/"+p.name.String()) {
-		if e.base < d.To || !known.has(e) && !slices.Contains(known.forfeited, e) {
+		if e.base < d.To || !known.has(e) && !slices.Contains(known.lostBatches, e) {
 			continue
 		}
 		if committed = true; !slices.Contains(copied, e) {

@@ -51,8 +51,8 @@ type committedLog struct {
 	batches []entry
 	end     kafka.Offset
 	next    map[kafka.ProducerID]int32
-	// forfeited holds the batches that were committed and then lost on every disk or given up by the operator.
-	forfeited []entry
+	// lostBatches holds the batches that were committed and then lost on every disk or given up by the operator.
+	lostBatches []entry
 	// givenUpIn is the leader epoch in which the operator last gave up a replica.
 	givenUpIn kafka.LeaderEpoch
 }

@@ -392,7 +392,9 @@ func TestRunnerRejectsUnsafeClaim(t *testing.T) {
 	r := l.runner(t, 3001, z.connect)
 	l.elect(r)
 	waitStatus(t, r, "the cluster ID mismatch to be reported", func(s run.Status) bool { return strings.Contains(s.Err, "another-cluster-of-them") })
+	z.create(t, znode.ReassignmentsPath, `{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1]}]}`)
 	id(recordedCluster)
+	waitStatus(t, r, "the pending reassignment to be reported", func(s run.Status) bool { return strings.Contains(s.Err, znode.ReassignmentsPath) })
 	z.set(t, znode.TopicPath("orders"), "{")
 	waitStatus(t, r, "the invalid znode to be reported", func(s run.Status) bool { return strings.Contains(s.Err, znode.TopicPath("orders")) })
 	l.add(&record.RegisterBrokerRecord{BrokerID: 2, BrokerEpoch: 9, IncarnationID: kafka.UUID{15: 2}, IsMigratingZkBroker: true, Fenced: true,

@@ -84,9 +84,22 @@ func (t *term) claim(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if err := checkPendingRequests(snapshot); err != nil {
+			return err
+		}
 		floor = highestEpoch(snapshot)
 	}
 	return t.acquire(ctx, floor, false)
+}
+
+// checkPendingRequests returns an error while a broker is the controller and has requests in /admin to finish. A KRaft controller ignores those znodes,
+// so they would run after a rollback and undo later changes. If a KRaft controller already holds the claim, waiting would never end.
+func checkPendingRequests(s *znode.Snapshot) error {
+	claimed := s.Controller != nil && s.Controller.Value.KRaftEpoch >= 0
+	if claimed || len(s.Reassignments)+len(s.Elections) == 0 {
+		return nil
+	}
+	return fmt.Errorf("not claiming ZooKeeper until its controller has completed the requests in %s and %s", znode.ReassignmentsPath, znode.PreferredElectionPath)
 }
 
 // checkBrokerAccess checks that this controller can send requests to every broker in ZooKeeper mode.

@@ -132,8 +132,8 @@ func BalanceLeaders(in Input) (decision Decision, more bool) {
 }
 
 // ElectUnclean performs every possible election for leaderless partitions, up to maxElections, and lists the partitions that unclean recovery could
-// help. The event loop calls it periodically, when the controller becomes active, and after a decision for which EnablesElections is true. The
-// decision is not atomic.
+// help. The event loop calls it periodically, when the controller becomes active, after the copy from ZooKeeper, and after a decision for which
+// EnablesElections is true. The decision is not atomic.
 func ElectUnclean(in Input) (decision Decision, more bool) { return ElectDeferred(in, kafka.NoLeader) }
 
 // EnablesElections reports whether a decision changes the rules for partitions that it does not itself change, so that

@@ -49,7 +49,7 @@ type topicRules struct {
 
 func newPartitionPass(in Input) *partitionPass {
 	p := &partitionPass{img: in.Image, settings: in.Settings, rules: rulesOf(in.Image), dead: kafka.NoLeader}
-	if in.Settings.FenceOnDeath && in.Sessions != nil {
+	if (in.Settings.FenceOnDeath || p.rules.migratingZk) && in.Sessions != nil {
 		p.presumed = func(id kafka.BrokerID) bool {
 			return in.Sessions.presumedDead(id, in.NowMs)
 		}

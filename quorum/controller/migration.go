@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errors"
@@ -106,19 +107,26 @@ func checkMode(in Input, req *kmsg.BrokerRegistrationRequest) *errors.Error {
 	return errors.New(errors.InvalidRegistration, "Broker does not have the current inter.broker.listener %s", in.Settings.InterBrokerListener)
 }
 
-// ReplaceFencedLeaders removes one broker from every ISR if it is fenced, has no session, and still leads partitions. The copy from ZooKeeper has such
-// leaders if a broker failed just before the copy, because fencing it found no partitions yet. A fenced broker with a session has only just registered
-// and keeps its partitions. If more is true, the caller should call it again once the records are folded. The decision is not atomic.
-func ReplaceFencedLeaders(in Input) (d Decision, more bool) {
+// ReconcileCopiedPartitions finishes the work that the ZooKeeper controller left undone when it was replaced, because no later event would trigger it:
+//   - A broker that failed just before the copy is still in the copied ISRs, because fencing it found no partitions yet. A fenced broker with a session
+//     has only just registered, so it keeps its partitions.
+//   - A reassignment whose new replicas are already in sync is not complete.
+//
+// If more is true, the caller should call it again once the records are folded. The decision is not atomic.
+func ReconcileCopiedPartitions(in Input) (d Decision, more bool) {
 	if in.Image.ZkMigrationState() != image.ZkMigration {
 		return Decision{}, false
 	}
+	pass := newPartitionPass(in)
 	for b := range in.Image.Brokers() {
-		if b.IsMigratingZkBroker && b.Fenced && !in.Sessions.Valid(b.ID, b.Epoch, in.NowMs, in.Settings.SessionTimeoutMs) && leads(in.Image, b.ID) {
-			pass := newPartitionPass(in)
-			pass.update(removing(b.ID), b.ID, inISR(b.ID))
-			return pass.decision(), len(pass.records) > 0
+		if b.IsMigratingZkBroker && b.Fenced && !in.Sessions.Valid(b.ID, b.Epoch, in.NowMs, in.Settings.SessionTimeoutMs) {
+			if pass.update(removing(b.ID), b.ID, inISR(b.ID)); len(pass.records) > 0 {
+				return pass.decision(), true
+			}
 		}
 	}
-	return Decision{}, false
+	pass.update(noUpdate, kafka.NoLeader, func(p *image.Partition) bool {
+		return len(p.Adding)+len(p.Removing) > 0 && containsAll(p.ISR, p.Adding)
+	})
+	return pass.decision(), false
 }

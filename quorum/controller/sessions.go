@@ -157,7 +157,7 @@ func (s *Sessions) PresumeHanging(id kafka.BrokerID, nowMs, timeoutMs int64) (un
 }
 
 // PresumeFenced presumes every fenced broker in img dead until untilMs, because a new active controller does not know which of them its predecessor
-// fenced on proof of a crash.
+// fenced on proof of a crash. The copy from ZooKeeper also uses it, to defer unclean elections until a new broker has had time to unfence.
 func (s *Sessions) PresumeFenced(img *image.Image, untilMs int64) {
 	for b := range img.Brokers() {
 		if b.Fenced {

@@ -137,9 +137,9 @@ func (c *Core) watchDeaths() {
 	}
 }
 
-// electHeldBack runs the elections that were deferred until the session of one presumed-dead broker expired. If again is true, the caller must call
+// electDeferred runs the elections that were deferred until the session of one presumed-dead broker expired. If again is true, the caller must call
 // it again.
-func (c *Core) electHeldBack(in controller.Input) (d controller.Decision, again bool) {
+func (c *Core) electDeferred(in controller.Input) (d controller.Decision, again bool) {
 	whose, due := c.sessions.NextPresumedExpired(c.now)
 	if !due {
 		return controller.Decision{}, false

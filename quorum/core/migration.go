@@ -93,7 +93,8 @@ func (c *Core) appendMigration(records []record.Message) *errors.Error {
 	c.stats.DecisionRecords += int64(len(records))
 	if closes && before.ZkMigrationState() == image.ZkPreMigration && folded.ZkMigrationState() == image.ZkMigration {
 		// The ZooKeeper controller may have been replaced before it elected leaders on the broker that restarted last. If that broker is already unfenced,
-		// no later event triggers those elections.
+		// no later event triggers those elections. If it is still fenced, unclean elections must wait for it.
+		c.sessions.PresumeFenced(folded, c.now+c.cfg.Settings.SessionTimeoutMs)
 		c.electSoon()
 	}
 	switch {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,50 +35,74 @@ func (l *soloCore) heartbeat(id kafka.BrokerID, wantFence bool) {
 	l.send(uint64(len(l.replies)), req)
 }
 
-// copyPartition returns a controller that has copied one partition from ZooKeeper, with brokers 0 and 1 in its ISR. Only broker 0 is fenced.
-func copyPartition(t *testing.T, leader kafka.BrokerID) *soloCore {
+var both = []kafka.BrokerID{0, 1}
+
+// copyPartition returns a controller that has copied one partition from ZooKeeper, with replicas on brokers 0 and 1 and unclean elections
+// enabled. Only broker 0 is fenced.
+func copyPartition(t *testing.T, p record.PartitionRecord) *soloCore {
 	l := newSoloCore(t)
 	l.start(1, 1, enableMigration, func(cfg *Config) { cfg.UncleanIntervalMs = 300_000 })
-	brokers := []kafka.BrokerID{0, 1}
-	for _, id := range brokers {
+	for _, id := range both {
 		req := inZooKeeperMode(simRegistration(id, kafka.UUID{0: 5, 15: byte(id)}))
 		req.ClusterID = l.core.cfg.Settings.ClusterID
 		l.send(uint64(id), req)
 	}
 	l.heartbeat(1, false)
-	topic := kafka.TopicID{0: 1}
+	p.TopicID, p.Replicas = kafka.TopicID{0: 1}, both
 	l.step(MigrationBatch{ID: 900, Epoch: l.core.epoch, Records: []record.Message{
 		{Record: &record.BeginTransactionRecord{}},
-		{Record: &record.TopicRecord{Name: "orders", TopicID: topic}},
-		{Record: &record.PartitionRecord{TopicID: topic, Replicas: brokers, ISR: brokers, Leader: leader}},
+		{Record: &record.TopicRecord{Name: "orders", TopicID: p.TopicID}},
+		{Record: &record.ConfigRecord{ResourceType: 2, ResourceName: "orders", Name: "unclean.leader.election.enable", Value: new("true")}},
+		{Record: &p},
 		{Record: &record.ZkMigrationStateRecord{ZkMigrationState: image.ZkMigration}},
 		{Record: &record.EndTransactionRecord{}},
 	}})
 	return l
 }
 
-func (l *soloCore) wantLeader(want kafka.BrokerID) {
+func (l *soloCore) wantPartition(leader kafka.BrokerID, isr ...kafka.BrokerID) {
 	l.t.Helper()
-	if got := l.core.committed().TopicByName("orders").Partition(0).Leader; got != want {
-		l.t.Fatalf("got leader %d, want %d", got, want)
+	if p := l.core.committed().TopicByName("orders").Partition(0); p.Leader != leader || !slices.Equal(p.ISR, isr) {
+		l.t.Fatalf("got leader %d and ISR %v, want %d and %v", p.Leader, p.ISR, leader, isr)
+	}
+}
+
+// passTwoSessions advances the clock while the given brokers send heartbeats. Broker 0 stays fenced.
+func (l *soloCore) passTwoSessions(alive ...kafka.BrokerID) {
+	for until := l.now + 2*l.core.cfg.Settings.SessionTimeoutMs; l.now <= until; l.now += l.core.sessionCheckMs() {
+		for _, id := range alive {
+			l.heartbeat(id, id == 0)
+		}
 	}
 }
 
 func TestCopiedPartitionWithoutLeaderGetsOneImmediately(t *testing.T) {
-	copyPartition(t, kafka.NoLeader).wantLeader(1)
+	copyPartition(t, record.PartitionRecord{Leader: kafka.NoLeader, ISR: both}).wantPartition(1, 0, 1)
 }
 
-func TestCopiedFencedLeaderIsReplacedOnceItsSessionExpires(t *testing.T) {
-	l := copyPartition(t, 0)
-	passTwoSessions := func(alive ...kafka.BrokerID) {
-		for until := l.now + 2*l.core.cfg.Settings.SessionTimeoutMs; l.now <= until; l.now += l.core.sessionCheckMs() {
-			for _, id := range alive {
-				l.heartbeat(id, id == 0)
-			}
-		}
+func TestUncleanElectionAfterCopyWaitsForFencedReplica(t *testing.T) {
+	offline := record.PartitionRecord{Leader: kafka.NoLeader, ISR: []kafka.BrokerID{0}}
+	l := copyPartition(t, offline)
+	l.heartbeat(0, false)
+	l.wantPartition(0, 0)
+
+	l = copyPartition(t, offline)
+	l.passTwoSessions(1)
+	l.wantPartition(1, 1)
+}
+
+func TestFencedBrokerLeavesCopiedISROnceItsSessionExpires(t *testing.T) {
+	for _, leader := range both {
+		l := copyPartition(t, record.PartitionRecord{Leader: leader, ISR: both})
+		l.passTwoSessions(0, 1)
+		l.wantPartition(leader, 0, 1)
+		l.passTwoSessions(1)
+		l.wantPartition(1, 1)
 	}
-	passTwoSessions(0, 1)
-	l.wantLeader(0)
-	passTwoSessions(1)
-	l.wantLeader(1)
+}
+
+func TestCopiedReassignmentCompletesIfItHasCaughtUp(t *testing.T) {
+	l := copyPartition(t, record.PartitionRecord{Leader: 1, ISR: both, RemovingReplicas: both[:1], AddingReplicas: both[1:]})
+	l.passTwoSessions(0, 1)
+	l.wantPartition(1, 1)
 }

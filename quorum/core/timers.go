@@ -30,7 +30,7 @@ func (c *Core) newTimers() []timer {
 		timers = append(timers, timer{name: electionTimer, every: c.cfg.UncleanIntervalMs, decide: controller.ElectUnclean})
 	}
 	if s := &c.cfg.Settings; s.ZooKeeperMigration {
-		timers = append(timers, timer{name: "replace fenced leaders", every: s.SessionTimeoutMs, decide: controller.ReplaceFencedLeaders})
+		timers = append(timers, timer{name: "reconcile copied partitions", every: s.SessionTimeoutMs, decide: controller.ReconcileCopiedPartitions})
 	}
 	return timers
 }
@@ -56,7 +56,7 @@ func once(decide func(controller.Input) controller.Decision) func(controller.Inp
 }
 
 func (c *Core) fenceExpired(in controller.Input) (controller.Decision, bool) {
-	if d, again := c.electHeldBack(in); again || len(d.Records) > 0 {
+	if d, again := c.electDeferred(in); again || len(d.Records) > 0 {
 		return d, true
 	}
 	d, id := controller.FenceExpired(in)
