@@ -88,6 +88,23 @@ func TestDiffAndChanges(t *testing.T) {
 	}
 }
 
+func TestChangesIncludeRecordsBeforeTheFirstSnapshot(t *testing.T) {
+	offsets := func(path string) (all []kafka.Offset) {
+		err := openMetadata(t, path).Changes("/", true, func(c Change) error {
+			all = append(all, c.Offset)
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	dir := openMetadata(t, apacheDir(t, "4.3.1-main")).Path
+	if got, want := offsets(dir), offsets(filepath.Join(dir, "00000000000000000000.log")); !slices.Equal(got, want) {
+		t.Errorf("got %d changes from the directory with snapshots, want the %d changes of its log", len(got), len(want))
+	}
+}
+
 // TestAuthors checks that a change is matched to the audit event with the same resource and the closest time.
 func TestAuthors(t *testing.T) {
 	line := func(ms int64, who, operation, kind, name, outcome string) string {

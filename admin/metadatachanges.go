@@ -36,7 +36,7 @@ type resourceName struct{ kind, name string }
 func (m *Metadata) Changes(path string, all bool, each func(Change) error) error {
 	h := &changeReader{topics: map[kafka.TopicID]string{}, acls: map[kafka.UUID]record.AccessControlEntryRecord{}}
 	from := kafka.Offset(0)
-	if len(m.checkpoints) > 0 {
+	if len(m.checkpoints) > 0 && !m.logStartsAtZero() {
 		first, err := m.StateAt(m.checkpoints[0].id.Offset - 1)
 		if err != nil {
 			return err
@@ -63,6 +63,14 @@ func (m *Metadata) Changes(path string, all bool, each func(Change) error) error
 		}
 	}
 	return nil
+}
+
+// logStartsAtZero reports whether the log still has its first record. A snapshot does not delete the records that it covers.
+func (m *Metadata) logStartsAtZero() bool {
+	for _, err := range m.Batches(0, 1) {
+		return err == nil && !m.alone
+	}
+	return false
 }
 
 // routine reports whether a record changes only a partition's leader or ISR.

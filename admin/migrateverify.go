@@ -73,7 +73,8 @@ func (m *Migration) compare(ctx context.Context, z *zk.Client, path string) (*mi
 			return nil, err
 		}
 		defer os.RemoveAll(path)
-		if err := m.controllers().FetchMetadata(ctx, path); err != nil {
+		// The latest snapshot can be ahead of ZooKeeper, so the comparison needs the earlier records.
+		if err := m.controllers().FetchHistory(ctx, path); err != nil {
 			return nil, err
 		}
 	}

@@ -1,9 +1,7 @@
 package catchup
 
 import (
-	"context"
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	"kvorum/integration/kit/cluster"
@@ -22,34 +20,12 @@ func TestRollingRestartAfterSnapshot(t *testing.T) {
 	for _, n := range d.Nodes {
 		// A node that was active restarts as a standby, so at least one of the two restarts has no election.
 		for round := range 2 {
-			awaitSnapshot(t, n)
+			n.AwaitSnapshot(ctx, t)
 			n.Stop(t)
 			n.Start(t)
 			n.WaitReady(d.Context(ctx), t)
 			d.AwaitHealthy(ctx)
 			d.Must(ctx, fmt.Sprintf("kvorum topic create after-%d-%d", n.ID, round))
 		}
-	}
-}
-
-// awaitSnapshot waits until a node writes its next metadata snapshot.
-func awaitSnapshot(t *testing.T, n *cluster.Node) {
-	t.Helper()
-	count := func() int {
-		files, err := filepath.Glob(filepath.Join(n.DataDir(), "__cluster_metadata-0", "*.checkpoint"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return len(files)
-	}
-	before := count()
-	err := cluster.Until(t.Context(), timeout, func(context.Context) error {
-		if count() == before {
-			return fmt.Errorf("%s has written no new snapshot", n)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -44,7 +44,8 @@ func TestFaultsInDualWrite(t *testing.T) {
 	f := &faults{rollbackRun: rollbackRun{commands: commands{ctx: ctx, t: t}, c: c, z: z}, proxy: proxy, adm: kadm.NewClient(c.Client(t))}
 	f.topic("load")
 	w := startWriter(t, c, "load")
-	f.q = c.Controllers(ctx, t, 3, map[string]string{"zookeeper.connect": proxy.address + "/kafka", "kvorum.migration.start": "command"})
+	f.q = c.Controllers(ctx, t, 3, map[string]string{"zookeeper.connect": proxy.address + "/kafka", "kvorum.migration.start": "command",
+		"metadata.log.max.snapshot.interval.ms": "1000"})
 	f.dualWrite()
 	for _, fault := range []struct {
 		name   string
@@ -139,6 +140,8 @@ func (f *faults) sessionExpires() {
 	f.topic("while-cut-off") // the quorum commits without ZooKeeper
 	p := f.status("the status to report the lost connection", func(p *progress.Progress) bool { return p.Lag > 0 && strings.Contains(p.Error, "ZooKeeper") })
 	f.t.Logf("disconnected: %s, %s", p.State, p.Error)
+	f.q.Controllers[f.q.Active(f.ctx, f.t)].(*cluster.Node).AwaitSnapshot(f.ctx, f.t)
+	f.verify() // ZooKeeper is now behind the latest snapshot.
 	waitUntil(f.t, "a session to expire", func() bool {
 		now := sessions(f.ctx, f.t, f.c.ZooKeeper.Address)
 		return slices.ContainsFunc(before, func(id string) bool { return !slices.Contains(now, id) })

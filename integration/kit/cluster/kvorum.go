@@ -264,6 +264,28 @@ func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 	})
 }
 
+// AwaitSnapshot waits until the node writes its next metadata snapshot.
+func (n *Node) AwaitSnapshot(ctx context.Context, t testing.TB) {
+	t.Helper()
+	count := func() int {
+		files, err := filepath.Glob(filepath.Join(n.DataDir(), "__cluster_metadata-0", "*.checkpoint"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return len(files)
+	}
+	before := count()
+	err := Until(ctx, commandTimeout, func(context.Context) error {
+		if count() == before {
+			return fmt.Errorf("%s has written no new snapshot", n)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Running reports whether the node's process is running.
 func (n *Node) Running() bool { return n.proc != nil && n.proc.Running() }
 
