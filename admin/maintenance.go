@@ -105,15 +105,48 @@ func putLast(all []*assignment, broker int32, now kadm.TopicDetails) {
 	}
 }
 
+// topicShare is the preferred leaderships that one broker has in one topic.
+type topicShare struct {
+	leads    int
+	movable  []*assignment // the partitions that have a replica on the returning broker
+	returned *topicShare   // the returning broker's share of the same topic
+}
+
+func (s *topicShare) excess() int { return s.leads - s.returned.leads }
+
+// topicShares returns the shares from which each live broker could give partitions to the returning broker.
+func topicShares(all []*assignment, returning int32, live []int32) map[int32][]*topicShare {
+	type key struct {
+		topic  string
+		broker int32
+	}
+	shares, from := map[key]*topicShare{}, map[int32][]*topicShare{}
+	share := func(k key) *topicShare {
+		if shares[k] == nil {
+			shares[k] = &topicShare{}
+		}
+		return shares[k]
+	}
+	for _, p := range all {
+		leader := p.replicas[0]
+		s := share(key{p.topic, leader})
+		s.leads++
+		if leader == returning || !slices.Contains(live, leader) || !slices.Contains(p.replicas, returning) {
+			continue
+		}
+		if s.movable = append(s.movable, p); len(s.movable) == 1 {
+			s.returned = share(key{p.topic, returning})
+			from[leader] = append(from[leader], s)
+		}
+	}
+	return from
+}
+
 // restoreLeadership moves a broker to the front of replica lists as long as that evens out the preferred leader counts. It changes nothing else.
 func restoreLeadership(all []*assignment, broker int32, live []int32) {
-	first, from := map[int32]int{}, map[int32][]*assignment{} // from holds the partitions that each live broker could give up
+	first, from := map[int32]int{}, topicShares(all, broker, live)
 	for _, p := range all {
-		now := p.replicas[0]
-		first[now]++
-		if now != broker && slices.Contains(live, now) && slices.Contains(p.replicas, broker) {
-			from[now] = append(from[now], p)
-		}
+		first[p.replicas[0]]++
 	}
 	donors := slices.Sorted(maps.Keys(from))
 	for {
@@ -127,8 +160,14 @@ func restoreLeadership(all []*assignment, broker int32, live []int32) {
 		if maximum == broker {
 			return
 		}
-		p := from[maximum][0]
-		from[maximum] = from[maximum][1:]
+		// Take from the most unbalanced topic. Topics differ in load, so equal totals alone could leave all busy partitions on one broker.
+		s := slices.MaxFunc(from[maximum], func(a, b *topicShare) int { return a.excess() - b.excess() })
+		p := s.movable[0]
+		if s.movable = s.movable[1:]; len(s.movable) == 0 {
+			from[maximum] = slices.DeleteFunc(from[maximum], func(other *topicShare) bool { return other == s })
+		}
+		s.leads--
+		s.returned.leads++
 		first[maximum]--
 		first[broker]++
 		i := slices.Index(p.replicas, broker)

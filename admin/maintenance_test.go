@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -28,6 +29,30 @@ func TestRestoreLeadership(t *testing.T) {
 	restoreLeadership(all, 3, []int32{1, 2, 3})
 	if moves := reordered(all, details(all)); len(moves) > 0 {
 		t.Errorf("a second run reordered %v", moves)
+	}
+}
+
+func TestRollingMaintenanceKeepsEachTopicBalanced(t *testing.T) {
+	brokers := []int32{1, 2, 3}
+	topics, sizes := []string{"__consumer_offsets", "orders", "payments"}, []int{50, 6, 12}
+	var all []*assignment
+	for n, topic := range topics {
+		for i := range sizes[n] {
+			all = append(all, &assignment{topic: topic, partition: int32(i), replicas: []int32{brokers[i%3], brokers[(i+1)%3], brokers[(i+2)%3]}})
+		}
+	}
+	for round := range 3 * len(brokers) {
+		putLast(all, brokers[round%3], details(all))
+		restoreLeadership(all, brokers[round%3], brokers)
+		for topic, detail := range details(all) {
+			leads := make([]int, len(brokers))
+			for _, p := range detail.Partitions {
+				leads[p.Replicas[0]-1]++
+			}
+			if slices.Max(leads)-slices.Min(leads) > 1 {
+				t.Errorf("after %d restarts, the brokers lead %v partitions of %s", round+1, leads, topic)
+			}
+		}
 	}
 }
 
