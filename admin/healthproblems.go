@@ -119,7 +119,7 @@ func (h *Health) addReports(reports []nodeReport) {
 			Of: OfBroker, Kind: string(p.Kind), Problem: p.Summary, Meaning: p.Impact, Remedy: p.Remedy,
 			Partitions: append([]string{}, p.Partitions...), OmittedPartitions: p.OmittedPartitions, Brokers: p.Brokers,
 		}
-		if p.Kind == problem.ControllerStorageLost || p.Kind == problem.ControllerRestored {
+		if p.Kind == problem.ControllerStorageLost || p.Kind == problem.ControllerRestored || p.Kind == problem.RaftCertificateUntrusted {
 			f.Of = OfControllers
 		}
 		for _, r := range reports {

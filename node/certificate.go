@@ -3,9 +3,14 @@ package node
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 )
 
 // certificateExpiry returns a metric for the expiry of the current Raft certificates, or nil if Raft does not use TLS.
@@ -19,9 +24,30 @@ func certificateExpiry(now func() *tls.Config) prometheus.Collector {
 	}, func() float64 { return float64(validUntil(now()).Unix()) })
 }
 
-// validUntil returns the time at which the last valid chain from the presented certificate to a CA expires. There can be several chains, because the
-// CA file may hold both the expiring CA and its replacement.
-func validUntil(c *tls.Config) time.Time {
+// raftTrustProblems returns a health check for a renewed Raft certificate that the Raft CA file does not trust. Open connections keep working, so the
+// mistake would otherwise show only at the next restart. A CA file that already lacked the controller's own CA at startup may list only the peers' CAs, so
+// it is not reported.
+func raftTrustProblems(id kafka.NodeID, now func() *tls.Config) func() []problem.Problem {
+	untrusted := func() bool {
+		_, err := verifyOwn(now())
+		return errors.As(err, new(x509.UnknownAuthorityError))
+	}
+	enabled := now != nil && !untrusted()
+	return func() []problem.Problem {
+		if !enabled || !untrusted() {
+			return nil
+		}
+		return []problem.Problem{{
+			Kind:    problem.RaftCertificateUntrusted,
+			Summary: fmt.Sprintf("the Raft certificate of controller %d is not signed by a CA in kvorum.raft.tls.ca.file", id),
+			Impact:  "new connections between controllers fail, so a restarted controller cannot rejoin the quorum",
+			Remedy:  "append the certificate's CA to that file on every controller before you restart any of them",
+		}}
+	}
+}
+
+// verifyOwn returns the valid chains from the presented certificate to the trusted CAs.
+func verifyOwn(c *tls.Config) ([][]*x509.Certificate, error) {
 	presented := c.Certificates[0]
 	o := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	for _, raw := range presented.Certificate[1:] {
@@ -29,9 +55,15 @@ func validUntil(c *tls.Config) time.Time {
 			o.Intermediates.AddCert(intermediate)
 		}
 	}
-	chains, err := presented.Leaf.Verify(o)
+	return presented.Leaf.Verify(o)
+}
+
+// validUntil returns the time at which the last valid chain from the presented certificate to a CA expires. There can be several chains, because the
+// CA file may hold both the expiring CA and its replacement.
+func validUntil(c *tls.Config) time.Time {
+	chains, err := verifyOwn(c)
 	if err != nil {
-		return presented.Leaf.NotAfter
+		return c.Certificates[0].Leaf.NotAfter
 	}
 	var last time.Time
 	for _, chain := range chains {

@@ -17,6 +17,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 	"kvorum/listener"
 	"kvorum/listener/quota"
@@ -48,6 +49,8 @@ type controllerRole struct {
 	audit     *listener.Audit
 	ctl       *quorum.Controller
 	serving   chan struct{} // closed when the listeners accept connections
+	// trustProblems checks the Raft certificate against the Raft CA file.
+	trustProblems func() []problem.Problem
 	// addVoter is the request that adds this controller as a voter. It is nil unless auto-join applies.
 	addVoter *kmsg.AddRaftVoterRequest
 	// rescued is the path of the checkpoint that was written from memory after the metadata log was deleted, or nil if there is none.
@@ -82,6 +85,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 		return nil, err
 	}
 	c := &controllerRole{running: n, instance: identity.Instance, expiry: certificateExpiry(raftConfig.Renewed), serving: make(chan struct{})}
+	c.trustProblems = raftTrustProblems(n.cfg.ID, raftConfig.Renewed)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.close())

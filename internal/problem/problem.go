@@ -26,6 +26,8 @@ const (
 	ControllerStorageLost Kind = "controller-storage-lost"
 	// ControllerRestored is a controller that runs on a copy of its metadata log, and waits for other voters before it votes.
 	ControllerRestored Kind = "controller-restored"
+	// RaftCertificateUntrusted is a controller whose renewed Raft certificate is not signed by a CA that it trusts.
+	RaftCertificateUntrusted Kind = "raft-certificate-untrusted"
 )
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a

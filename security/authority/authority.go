@@ -57,7 +57,8 @@ func (a *Pair) Issue(name string, hosts []string, now time.Time, life time.Durat
 // Renew issues a certificate with a new key and the same identity as an earlier certificate from this CA.
 func (a *Pair) Renew(earlier *x509.Certificate, now time.Time, life time.Duration) (*Pair, error) {
 	if !a.Signed(earlier) {
-		return nil, fmt.Errorf("certificate %s was signed by %s, not by %s", earlier.Subject, earlier.Issuer, a.Certificate.Subject)
+		return nil, fmt.Errorf("certificate %s was signed by %s, not by %s; a renewal needs the original CA's key, so issue a new certificate to change the CA",
+			earlier.Subject, earlier.Issuer, a.Certificate.Subject)
 	}
 	return a.certify(&x509.Certificate{
 		RawSubject: earlier.RawSubject, DNSNames: earlier.DNSNames, IPAddresses: earlier.IPAddresses,
