@@ -102,7 +102,7 @@ demo-migration:
 package:
 	GOWORK=off go -C packaging run . $(if $(PLATFORMS),-platforms $(PLATFORMS))
 
-# Builds the packages for all platforms, then installs and tests the Debian package and the image in separate root file systems. Needs root,
-# mmdebstrap and a Debian mirror. Takes up to an hour with an empty build cache.
+# Builds the packages for all platforms, then installs and tests the Debian package and the image on Debian machines with systemd and Docker.
+# Needs root, mmdebstrap, systemd-nspawn and a Debian mirror. Takes about 20 minutes with an empty build cache.
 test-package:
 	KVORUM_PACKAGES=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v ./integration/install

@@ -10,12 +10,10 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-
-	"kvorum/integration/kit/network"
 )
 
 func (f *fixture) testArchive(t *testing.T) {
-	m := f.boot(t, network.New(t, 1), 0)
+	m := f.boot(t, isolated)
 	m.run("cd dist; " + f.page.inline(t, "sha256sum") + " --strict")
 	// The last command does not return, so the block runs as a transient service.
 	m.run("systemd-run --same-dir --setenv HOME sh -ec '" + strings.Join(f.page.block(t, "Archive", 0), "; ") + "'")

@@ -18,7 +18,7 @@ const (
 )
 
 func (f *fixture) testInstallAndRemove(t *testing.T) {
-	m := f.boot(t, network.New(t, 1), 0)
+	m := f.boot(t, isolated)
 	m.run(f.page.block(t, debianSection, 0)...)
 	m.expect(serviceState, "inactive")
 	m.run("test ! -e /var/lib/kvorum/data") // Storage is not formatted until the first start.
@@ -47,7 +47,7 @@ func (f *fixture) testInstallAndRemove(t *testing.T) {
 }
 
 func (f *fixture) testUpgrade(t *testing.T) {
-	m := f.boot(t, network.New(t, 1), 0)
+	m := f.boot(t, isolated)
 	m.upload(one(t, f.released, "*.deb"), "released.deb")
 	m.run("apt install ./released.deb", "systemctl enable --now kvorum")
 	m.await(health)
@@ -77,7 +77,7 @@ func (f *fixture) testThreeNodes(t *testing.T) {
 	workstation := cluster.FormatReference(t.Context(), t, f.binary(t), places)
 	var machines []*machine
 	for i, node := range workstation.Nodes {
-		m := f.boot(t, hosts, i)
+		m := f.boot(t, "--network-namespace-path="+hosts.NamespacePath(i))
 		m.run(f.page.block(t, debianSection, 0)...)
 		m.upload(node.Dir, "node")
 		m.dir = "/root/node"

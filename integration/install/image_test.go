@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/manual"
-	"kvorum/integration/kit/network"
 )
 
 const imageSection = "Container image"
@@ -16,7 +15,7 @@ const imageSection = "Container image"
 // bootWithDocker starts a machine that can run containers and has the kvorum binary as a client.
 func (f *fixture) bootWithDocker(t *testing.T) *machine {
 	t.Helper()
-	m := f.boot(t, network.New(t, 1), 0, dockerOptions...)
+	m := f.boot(t, dockerOptions...)
 	m.upload(f.binary(t), "../usr/local/bin/kvorum")
 	return m
 }

@@ -14,7 +14,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// lastRelease is the commit whose Debian package is installed first and then upgraded.
+// lastRelease is the commit whose Debian package is installed first and then upgraded. Update it at each release. The test needs a clone
+// with full history.
 const lastRelease = "9e5e26f"
 
 // fixture is what the subtests of TestPackages share.
@@ -27,6 +28,7 @@ type fixture struct {
 }
 
 // TestPackages builds the packages of the last release and of this commit in clones, then installs, uses, upgrades and removes them.
+// Uncommitted changes to the product or its packaging are not tested.
 //
 // It downloads a Debian system and builds for every platform, so it runs only if KVORUM_PACKAGES is set.
 func TestPackages(t *testing.T) {
@@ -42,6 +44,9 @@ func TestPackages(t *testing.T) {
 	t.Run("Compose", f.testCompose)
 	for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
 		t.Run(platform, func(t *testing.T) { checkArchive(t, f.packages, platform) })
+	}
+	if t.Failed() {
+		return
 	}
 	t.Run("EveryCommandWasRun", func(t *testing.T) {
 		for line := range f.page.unused {

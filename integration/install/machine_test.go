@@ -14,15 +14,17 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/network"
 	"kvorum/integration/kit/process"
 )
 
 // timeout limits one command on a machine, and each wait.
 const timeout = 2 * time.Minute
 
+// isolated is the option of systemd-nspawn for a machine that has only a loopback interface.
+const isolated = "--private-network"
+
 // dockerOptions are the options of systemd-nspawn that a machine needs to run containers.
-var dockerOptions = []string{"--system-call-filter=@keyring bpf", "--capability=CAP_BPF"}
+var dockerOptions = []string{isolated, "--system-call-filter=@keyring bpf", "--capability=CAP_BPF"}
 
 // checkPrerequisites returns an error if this host cannot create and boot a Debian system.
 func checkPrerequisites() error {
@@ -43,6 +45,8 @@ func bootstrap(ctx context.Context, dir string) error {
 		"--include=adduser,sudo,systemd-sysv,dbus,openssl,docker.io,docker-cli,docker-compose",
 		`--customize-hook=chroot "$1" systemctl disable docker.service containerd.service`,
 		`--customize-hook=echo 127.0.0.1 localhost machine > "$1/etc/hosts"; echo machine > "$1/etc/hostname"; : > "$1/etc/resolv.conf"`,
+		// Docker would otherwise fall back to public DNS servers.
+		`--customize-hook=mkdir -p "$1/etc/docker"; echo '{"dns": ["127.0.0.1"]}' > "$1/etc/docker/daemon.json"`,
 		"trixie", dir))
 	return err
 }
@@ -54,11 +58,12 @@ type machine struct {
 	dir     string // working directory of commands
 }
 
-// boot starts a machine on a host of the network, and powers it off when the test ends. The packages are in /root/dist.
-func (f *fixture) boot(t *testing.T, hosts *network.Network, host int, options ...string) *machine {
+// boot starts a machine, and powers it off when the test ends. The packages are in /root/dist. The options are those of systemd-nspawn, and must
+// include one for the network.
+func (f *fixture) boot(t *testing.T, options ...string) *machine {
 	t.Helper()
 	dir := t.TempDir()
-	args := []string{"--mount", "bash", "testdata/boot.sh", f.debian, dir, "--network-namespace-path=" + hosts.NamespacePath(host)}
+	args := []string{"--mount", "bash", "testdata/boot.sh", f.debian, dir}
 	// Docker's storage driver does not work on the machine's overlay file system.
 	args = append(args, "--bind-ro="+f.packages+":/root/dist", "--bind="+t.TempDir()+":/var/lib/docker")
 	p := process.Start(t, process.Spec{Name: "machine", Path: "unshare", Args: append(args, options...), Log: filepath.Join(dir, "console.log")})

@@ -14,8 +14,8 @@ import (
 	"kvorum/integration/kit/manual"
 )
 
-// inlineCommand matches a command in a sentence or table.
-var inlineCommand = regexp.MustCompile("`((?:sudo|docker|journalctl|sha256sum|kvorum) [^`]+)`")
+// inlineCommand matches a command in a sentence or table: a word with arguments.
+var inlineCommand = regexp.MustCompile("`([a-z][a-z0-9-]* [^`\n]+)`")
 
 // page holds the commands of a page of the manual, and tracks the ones that no test has used.
 type page struct {

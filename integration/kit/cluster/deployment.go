@@ -157,7 +157,7 @@ func (d *Deployment) AwaitHealthy(ctx context.Context) {
 	}
 	err := Until(ctx, commandTimeout, func(context.Context) error {
 		for _, n := range d.Nodes {
-			if !n.Running() {
+			if n.Process() != nil && !n.Running() { // A node without a process runs under a service manager.
 				d.t.Fatalf("%s has exited: %v", n, n.Process().Err())
 			}
 		}
