@@ -56,7 +56,7 @@ func (c *Cluster) quorumThrough(ctx context.Context, address string) quorumView 
 		f := &Finding{
 			Of: OfControllers, Problem: "no controller is active", Partitions: []string{},
 			Meaning: "brokers keep serving with their last known metadata, but metadata cannot change, and partitions get no new leader if a broker fails",
-			Remedy:  "start a majority of the controllers, and check that they have free disk space",
+			Remedy:  "start a majority of the controllers, and check that they have free disk space; if their disks are lost, recover the quorum",
 			Advice:  []Advice{{Step: ShowControllers}},
 		}
 		if none.Said != "" {

@@ -214,11 +214,13 @@ func metadataBlame() *cobra.Command {
 			}); err != nil {
 				return err
 			}
-			if len(changes) > 0 && !slices.ContainsFunc(changes, func(c admin.Change) bool { return c.Author != nil }) {
+			if len(changes) == 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: the available history has no changes to %q; list the paths with `kvorum metadata tree`\n", args[0])
+			} else if !slices.ContainsFunc(changes, func(c admin.Change) bool { return c.Author != nil }) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: no principal is recorded for these changes: kvorum controllers record it if "+
 					"kvorum.metadata.authors.enable=true; for earlier changes, try the audit files (--audit)")
 			}
-			rows := [][]string{{"OFFSET", "TIME", "PRINCIPAL", "CLIENT", "NODE", "RECORD"}}
+			rows := [][]string{{"OFFSET", "TIME", "PRINCIPAL", "CLIENT", "PATH", "RECORD"}}
 			for _, c := range changes {
 				who, address := "-", "-"
 				if c.Author != nil {
