@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -126,7 +127,12 @@ func ReconcileCopiedPartitions(in Input) (d Decision, more bool) {
 		}
 	}
 	pass.update(noUpdate, kafka.NoLeader, func(p *image.Partition) bool {
-		return len(p.Adding)+len(p.Removing) > 0 && containsAll(p.ISR, p.Adding)
+		if len(p.Adding)+len(p.Removing) == 0 {
+			return false
+		}
+		// A copied ISR can name a broker that has since crashed. Completing the reassignment onto that broker could delete the only live replica.
+		active := pass.leaderAcceptor(p, noUpdate)
+		return !slices.ContainsFunc(without(p.Replicas, p.Removing), func(id kafka.BrokerID) bool { return !active(id) || !slices.Contains(p.ISR, id) })
 	})
 	return pass.decision(), false
 }

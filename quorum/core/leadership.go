@@ -128,8 +128,10 @@ func (c *Core) activateIfCaughtUp() {
 	c.sessions = controller.NewSessions()
 	c.sessions.Reset(c.pending, c.now)
 	s := &c.cfg.Settings
-	if s.FenceOnDeath {
+	if s.FenceOnDeath || s.ZooKeeperMigration {
 		c.sessions.PresumeFenced(c.pending, c.now+s.SessionTimeoutMs)
+	}
+	if s.FenceOnDeath {
 		c.deaths.begin(c.pending, c.now, c.local)
 	}
 	c.replicas.begin()

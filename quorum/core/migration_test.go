@@ -17,6 +17,8 @@ func enableMigration(cfg *Config) {
 	cfg.Settings.ZooKeeperMigration, cfg.Settings.InterBrokerListener = true, "PLAINTEXT"
 }
 
+func defaultElectionInterval(cfg *Config) { cfg.UncleanIntervalMs = 300_000 }
+
 // inZooKeeperMode changes a registration into that of an Apache Kafka 3.9 broker in ZooKeeper mode.
 func inZooKeeperMode(req *kmsg.BrokerRegistrationRequest) *kmsg.BrokerRegistrationRequest {
 	req.IsMigratingZkBroker = true
@@ -41,7 +43,7 @@ var both = []kafka.BrokerID{0, 1}
 // enabled. Only broker 0 is fenced.
 func copyPartition(t *testing.T, p record.PartitionRecord) *soloCore {
 	l := newSoloCore(t)
-	l.start(1, 1, enableMigration, func(cfg *Config) { cfg.UncleanIntervalMs = 300_000 })
+	l.start(1, 1, enableMigration, defaultElectionInterval)
 	for _, id := range both {
 		req := inZooKeeperMode(simRegistration(id, kafka.UUID{0: 5, 15: byte(id)}))
 		req.ClusterID = l.core.cfg.Settings.ClusterID
@@ -83,6 +85,7 @@ func TestCopiedPartitionWithoutLeaderGetsOneImmediately(t *testing.T) {
 func TestUncleanElectionAfterCopyWaitsForFencedReplica(t *testing.T) {
 	offline := record.PartitionRecord{Leader: kafka.NoLeader, ISR: []kafka.BrokerID{0}}
 	l := copyPartition(t, offline)
+	l.start(2, 2, enableMigration, defaultElectionInterval) // The next active controller waits too.
 	l.heartbeat(0, false)
 	l.wantPartition(0, 0)
 
@@ -104,5 +107,13 @@ func TestFencedBrokerLeavesCopiedISROnceItsSessionExpires(t *testing.T) {
 func TestCopiedReassignmentCompletesIfItHasCaughtUp(t *testing.T) {
 	l := copyPartition(t, record.PartitionRecord{Leader: 1, ISR: both, RemovingReplicas: both[:1], AddingReplicas: both[1:]})
 	l.passTwoSessions(0, 1)
+	l.wantPartition(1, 1)
+}
+
+func TestCopiedReassignmentDoesNotCompleteOntoFencedBroker(t *testing.T) {
+	l := copyPartition(t, record.PartitionRecord{Leader: 1, ISR: both, RemovingReplicas: both[1:], AddingReplicas: both[:1]})
+	l.passTwoSessions(0, 1)
+	l.wantPartition(1, 0, 1)
+	l.passTwoSessions(1)
 	l.wantPartition(1, 1)
 }
