@@ -250,3 +250,21 @@ func TestFetchHistory(t *testing.T) {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
+
+func TestFetchHistoryReadsEpochsBeforeTheOldestSnapshot(t *testing.T) {
+	noOp := []byte{1, 20, 0, 0}
+	address := serveFetches(t, func(requested kmsg.FetchRequestTopicPartition, part *kmsg.FetchResponseTopicPartition) {
+		part.LogStartOffset, part.HighWatermark, part.CurrentLeader.LeaderEpoch = 0, 6, 2
+		if requested.FetchOffset == 0 || requested.LastFetchedEpoch < 2 {
+			part.SnapshotID.EndOffset, part.SnapshotID.Epoch = 6, 2
+			return
+		}
+		// Each response has one batch of two records, and only the last batch belongs to epoch 2.
+		base := kafka.Offset(requested.FetchOffset / 2 * 2)
+		part.RecordBatches = batch.AppendData(nil, base, kafka.LeaderEpoch(1+base/4), 1000, [][]byte{noOp, noOp})
+	})
+	access := Access{Brokers: []string{address}, Timeout: time.Minute}
+	if err := access.History(t.Context(), func(m *Metadata) error { return m.reaches(5) }); err != nil {
+		t.Error(err)
+	}
+}

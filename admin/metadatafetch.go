@@ -101,8 +101,13 @@ func (f *metadataFetch) step(ctx context.Context) (done bool, err error) {
 		f.fullHistory = false
 		return false, f.oldest(ctx, address, part)
 	}
-	switch {
-	case part.SnapshotID.Epoch >= 0 && part.SnapshotID.EndOffset >= 0:
+	switch offered := part.SnapshotID.Epoch >= 0 && part.SnapshotID.EndOffset >= 0; {
+	case offered && f.log != "" && f.end.Epoch < f.epoch:
+		// A leader offers a snapshot for any epoch before its oldest snapshot, even if it still has the records. The copy holds only committed records, so
+		// it can continue in the leader's epoch.
+		f.end.Epoch = f.epoch
+		return false, nil
+	case offered:
 		return false, f.snapshot(ctx,
 			address, kafka.EpochOffset{Offset: kafka.Offset(part.SnapshotID.EndOffset), Epoch: kafka.LeaderEpoch(part.SnapshotID.Epoch)})
 	case part.DivergingEpoch.Epoch >= 0:

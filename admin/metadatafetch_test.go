@@ -29,17 +29,25 @@ func newLeader(t *testing.T, log []byte, unknown int) (address string) {
 		}
 		end, rest = int64(v.EndOffset()), after
 	}
-	h := protocol.NewHandlers[listener.Handler](protocol.Controller)
-	h.Bind(protocol.Key(kmsg.Fetch), func(_ context.Context, r *listener.Request) (listener.Response, error) {
-		requested := r.Body.(*kmsg.FetchRequest).Topics[0]
-		part := kmsg.NewFetchResponseTopicPartition()
+	return serveFetches(t, func(requested kmsg.FetchRequestTopicPartition, part *kmsg.FetchResponseTopicPartition) {
 		part.HighWatermark = -1
-		if requested.Partitions[0].FetchOffset == 0 {
+		if requested.FetchOffset == 0 {
 			part.RecordBatches = log
 		}
 		if unknown--; unknown < 0 {
 			part.HighWatermark = end
 		}
+	})
+}
+
+// serveFetches serves a controller listener on which respond fills in each Fetch response.
+func serveFetches(t *testing.T, respond func(kmsg.FetchRequestTopicPartition, *kmsg.FetchResponseTopicPartition)) (address string) {
+	t.Helper()
+	h := protocol.NewHandlers[listener.Handler](protocol.Controller)
+	h.Bind(protocol.Key(kmsg.Fetch), func(_ context.Context, r *listener.Request) (listener.Response, error) {
+		requested := r.Body.(*kmsg.FetchRequest).Topics[0]
+		part := kmsg.NewFetchResponseTopicPartition()
+		respond(requested.Partitions[0], &part)
 		topic := kmsg.NewFetchResponseTopic()
 		topic.Topic, topic.TopicID, topic.Partitions = requested.Topic, requested.TopicID, []kmsg.FetchResponseTopicPartition{part}
 		resp := kmsg.NewPtrFetchResponse()
