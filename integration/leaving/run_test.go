@@ -396,6 +396,9 @@ func TestRunnerRejectsUnsafeClaim(t *testing.T) {
 	id(recordedCluster)
 	waitStatus(t, r, "the pending reassignment to be reported", func(s run.Status) bool { return strings.Contains(s.Err, znode.ReassignmentsPath) })
 	z.set(t, znode.TopicPath("orders"), "{")
+	if err := z.raw.Delete("/kafka"+znode.ReassignmentsPath, -1); err != nil {
+		t.Fatal(err)
+	}
 	waitStatus(t, r, "the invalid znode to be reported", func(s run.Status) bool { return strings.Contains(s.Err, znode.TopicPath("orders")) })
 	l.add(&record.RegisterBrokerRecord{BrokerID: 2, BrokerEpoch: 9, IncarnationID: kafka.UUID{15: 2}, IsMigratingZkBroker: true, Fenced: true,
 		EndPoints: []record.Endpoint{{Name: "PLAINTEXT", Host: "127.0.0.1", Port: 9092, SecurityProtocol: 3}}})

@@ -80,11 +80,11 @@ func (t *term) claim(ctx context.Context) error {
 		if err := t.checkBrokerAccess(ctx, im); err != nil {
 			return err
 		}
-		snapshot, _, err := t.convert(ctx)
-		if err != nil {
+		if err := t.checkPendingRequests(ctx); err != nil {
 			return err
 		}
-		if err := checkPendingRequests(snapshot); err != nil {
+		snapshot, _, err := t.convert(ctx)
+		if err != nil {
 			return err
 		}
 		floor = highestEpoch(snapshot)
@@ -94,7 +94,18 @@ func (t *term) claim(ctx context.Context) error {
 
 // checkPendingRequests returns an error while a broker is the controller and has requests in /admin to finish. A KRaft controller ignores those znodes,
 // so they would run after a rollback and undo later changes. If a KRaft controller already holds the claim, waiting would never end.
-func checkPendingRequests(s *znode.Snapshot) error {
+func (t *term) checkPendingRequests(ctx context.Context) error {
+	tree := znode.NewTree()
+	for _, path := range []string{znode.ControllerPath, znode.ReassignmentsPath, znode.PreferredElectionPath} {
+		n, exists, err := t.client.Get(ctx, path)
+		if err != nil {
+			return err
+		}
+		if exists {
+			tree.Add(path, n)
+		}
+	}
+	s := znode.Decode(tree)
 	claimed := s.Controller != nil && s.Controller.Value.KRaftEpoch >= 0
 	if claimed || len(s.Reassignments)+len(s.Elections) == 0 {
 		return nil
