@@ -121,6 +121,10 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 	if err := kadm.NewClient(client).CommitAllOffsets(ctx, "old", old); err != nil {
 		t.Fatal(err)
 	}
+	// The heartbeats bypass the client's retries, so this request waits until the group's coordinator partition has loaded.
+	if _, err := kadm.NewClient(client).FetchOffsets(ctx, "enricher"); err != nil {
+		t.Fatal(err)
+	}
 	process, epoch := "p1", int32(0)
 	beat := func() {
 		t.Helper()
