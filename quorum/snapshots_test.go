@@ -172,7 +172,7 @@ func TestStoreReplaced(t *testing.T) {
 	t.Run("while the loop runs", func(t *testing.T) { testStoreReplaced(t, true) })
 }
 
-// copiedLog is a log whose replicated state is that of the log that it is copied from.
+// copiedLog reports the replicated state of its source, as a log does after a store copy.
 type copiedLog struct {
 	raft.Log
 	source raft.Log

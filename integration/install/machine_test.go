@@ -58,7 +58,7 @@ type machine struct {
 	dir     string // working directory of commands
 }
 
-// boot starts a machine, and powers it off when the test ends. The packages are in /root/dist. The options are those of systemd-nspawn, and must
+// boot starts a machine, and powers it off when the test ends. The packages are in /root/dist. The options are passed to systemd-nspawn, and must
 // include one for the network.
 func (f *fixture) boot(t *testing.T, options ...string) *machine {
 	t.Helper()

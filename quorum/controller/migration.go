@@ -110,7 +110,7 @@ func checkMode(in Input, req *kmsg.BrokerRegistrationRequest) *errors.Error {
 
 // ReconcileCopiedPartitions finishes the work that the ZooKeeper controller left undone when it was replaced, because no later event would trigger it:
 //   - A broker that failed just before the copy is still in the copied ISRs, because fencing it found no partitions yet. A fenced broker with a session
-//     has only just registered, so it keeps its partitions.
+//     may have only just registered, so it keeps its partitions until the session expires.
 //   - A reassignment whose new replicas are already in sync is not complete.
 //
 // If more is true, the caller should call it again once the records are folded. The decision is not atomic.

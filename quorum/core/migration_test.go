@@ -19,7 +19,7 @@ func enableMigration(cfg *Config) {
 
 func defaultElectionInterval(cfg *Config) { cfg.UncleanIntervalMs = 300_000 }
 
-// inZooKeeperMode changes a registration into that of an Apache Kafka 3.9 broker in ZooKeeper mode.
+// inZooKeeperMode marks a registration as coming from an Apache Kafka 3.9 broker in ZooKeeper mode.
 func inZooKeeperMode(req *kmsg.BrokerRegistrationRequest) *kmsg.BrokerRegistrationRequest {
 	req.IsMigratingZkBroker = true
 	for i := range req.Features {
