@@ -35,6 +35,11 @@ var kvorumKeys = table(ScopeNode, []Key{
 		Doc: "Time without traffic from a kvorum broker after which the active controller fences it as hung, if its host accepts connections but the broker does " +
 			"not respond to a probe. The timeout doubles for a broker that was fenced this way and then returned. Requires kvorum.broker.fence.on.death. With 0, a " +
 			"hung broker is fenced after broker.session.timeout.ms, which always applies to Apache Kafka brokers."},
+	{Name: "kvorum.broker.unreachable.timeout.ms", Type: Int, Default: is("1200"), Valid: atLeast(1000), Effect: OnBroker,
+		Doc: "How long a leader or follower may be silent and fail probes before this broker reports it to the controllers as unreachable."},
+	{Name: "kvorum.replica.slow.follower.ms", Type: Int, Default: is("100"), Valid: atLeast(0), Effect: OnBroker,
+		Doc: "Replication latency at which a follower counts as slow. A follower that for 3 seconds takes this long to replicate, and ten times as long as " +
+			"another follower, leaves the ISR if max(2, min.insync.replicas) replicas remain. 0 disables the check."},
 	{Name: "kvorum.controller.max.inflight", Type: Int, Default: is("1024"), Valid: between(1, 65536), Effect: OnController,
 		Doc: "Maximum number of requests that can wait on the active controller for their records to commit. Further requests fail with a retriable error."},
 	{Name: "kvorum.serve.without.quorum", Type: Boolean, Default: is("true"), Effect: OnBroker,
@@ -45,6 +50,9 @@ var kvorumKeys = table(ScopeNode, []Key{
 		Doc: "Makes a broker that started without a controller reject writes with acks=0 or acks=1 (NOT_ENOUGH_REPLICAS) until a controller confirms its " +
 			"metadata. With stale metadata the broker may act as leader of a partition that has a new leader. Such writes would then be lost, whereas acks=all " +
 			"writes are not acknowledged."},
+	{Name: "kvorum.serve.without.quorum.acks.one", Type: Boolean, Default: is("false"), Effect: OnBroker,
+		Doc: "Makes a leader without controller contact acknowledge acks=1 writes without waiting for unreachable in-sync followers. The records can be " +
+			"lost if the leader is the isolated node."},
 	{Name: "kvorum.serve.without.quorum.logins.max.ms", Type: Long, Default: is("-1"), Valid: atLeast(-1), Effect: OnBroker,
 		Doc: "How long a broker that cannot reach a controller keeps authenticating SCRAM users and delegation tokens, whose credentials may have been revoked " +
 			"since. Super users can always authenticate, and the other brokers must be super users. -1 means no limit."},
@@ -56,6 +64,9 @@ var kvorumKeys = table(ScopeNode, []Key{
 		Doc: "Size of the kvorum-reserve file, which reserves disk space in each log directory. The file is released when the disk is full, so that metadata " +
 			"writes, deletions and retention can continue. Capped at 1/32 of the disk. It is allocated only from free space above kvorum.disk.min.free.bytes. 0 " +
 			"disables the reserve."},
+	{Name: "kvorum.disk.stall.timeout.ms", Type: Int, Default: is("4000"), Valid: atLeast(0), Effect: OnController,
+		Doc: "How long a write to a log directory or the metadata log directory may be outstanding before the node reports the disk as stalled. An idle " +
+			"disk is probed with a small write about every 5 seconds. 0 disables stall detection and the probe."},
 	{Name: "kvorum.topic.restore.window.ms", Type: Long, Default: is("86400000"), Valid: atLeast(0), Effect: OnBroker,
 		Doc: "How long a broker retains the data of a deleted topic for `kvorum topic restore`, as long as enough disk space is free " +
 			"(kvorum.topic.restore.min.free.percent). The default is one day. `kvorum topic purge` and `kvorum topic delete --purge` remove the data immediately. 0 " +

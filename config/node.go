@@ -56,6 +56,8 @@ type Node struct {
 
 	// DiskMinFree and DiskReserve are the free space threshold and the reserved space for each log directory's disk, in bytes. Zero disables either one.
 	DiskMinFree, DiskReserve int64
+	// DiskStallTimeout is how long a write may be outstanding before its disk counts as stalled. 0 disables stall detection.
+	DiskStallTimeout time.Duration
 
 	// MetricsListener is nil if the HTTP listener is disabled. MetricsTLS is nil if that listener does not use TLS.
 	MetricsListener *Endpoint

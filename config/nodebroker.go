@@ -65,10 +65,17 @@ type Broker struct {
 	FetchSessions       int
 	DescribedPartitions int
 
+	// UnreachableTimeout is how long a leader or follower may be silent and fail probes before this broker reports it to the controllers.
+	UnreachableTimeout time.Duration
+	// SlowFollower is the replication latency at which a follower that is much slower than another one leaves the ISR. 0 disables the check.
+	SlowFollower time.Duration
+
 	// ServeWithoutQuorum makes the broker keep serving, even after a restart, while no controller is reachable, instead of exiting.
 	ServeWithoutQuorum bool
 	// AcksAllWithoutQuorum makes a broker that started without a controller reject acks=0 and acks=1 until a controller confirms its metadata.
 	AcksAllWithoutQuorum bool
+	// AcksOneWithoutQuorum makes a leader without controller contact acknowledge acks=1 without waiting for unreachable in-sync followers.
+	AcksOneWithoutQuorum bool
 	// LoginsWithoutQuorum is how long a broker that cannot reach a controller keeps authenticating the SCRAM users and delegation tokens in its
 	// metadata. Negative means no limit.
 	LoginsWithoutQuorum time.Duration
@@ -241,8 +248,10 @@ func (p *nodeParser) broker(n *Node) {
 	}
 	b.FetchMaxBytes, b.FetchSessions = p.int("fetch.max.bytes"), p.int("max.incremental.fetch.session.cache.slots")
 	b.DescribedPartitions = p.int("max.request.partition.size.limit")
+	b.UnreachableTimeout, b.SlowFollower = p.millis("kvorum.broker.unreachable.timeout.ms"), p.millis("kvorum.replica.slow.follower.ms")
 	b.ServeWithoutQuorum = p.value("kvorum.serve.without.quorum").Bool
 	b.AcksAllWithoutQuorum = p.value("kvorum.serve.without.quorum.acks.all").Bool
+	b.AcksOneWithoutQuorum = p.value("kvorum.serve.without.quorum.acks.one").Bool
 	if b.LoginsWithoutQuorum = p.millis(staleAuthKey); b.LoginsWithoutQuorum >= 0 && !n.Authorizer {
 		p.fail(staleAuthKey,
 			"%s needs an authorizer (authorizer.class.name): only super.users can authenticate after the limit, and they must include the other brokers", staleAuthKey)

@@ -58,6 +58,7 @@ func ParseNode(properties Properties) (*Node, error) {
 	p.peers(n)
 	p.unusedSecurity(n)
 	n.DiskMinFree, n.DiskReserve = p.value("kvorum.disk.min.free.bytes").Int, p.value("kvorum.disk.reserve.bytes").Int
+	n.DiskStallTimeout = p.millis("kvorum.disk.stall.timeout.ms")
 	n.MaxRequestBytes = p.value("socket.request.max.bytes").Int
 	n.SlowRequest = max(0, p.millis("kvorum.slow.request.ms"))
 	if err := p.failed(); err != nil {

@@ -28,6 +28,12 @@ const (
 	ControllerRestored Kind = "controller-restored"
 	// RaftCertificateUntrusted is a controller whose renewed Raft certificate is not signed by a CA that it trusts.
 	RaftCertificateUntrusted Kind = "raft-certificate-untrusted"
+	// DiskStalled is a log directory or metadata log directory whose disk does not complete writes.
+	DiskStalled Kind = "disk-stalled"
+	// BrokerUnreachable is a broker that cannot reach some of the brokers with which it shares partitions.
+	BrokerUnreachable Kind = "broker-unreachable"
+	// BrokerDemoted is a broker from which the controller has moved leadership because of a disk or network fault.
+	BrokerDemoted Kind = "broker-demoted"
 )
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a
