@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,8 @@ const (
 // Options configures a Disk.
 type Options struct {
 	Limits Limits
+	// StallTimeout is how long an operation may be outstanding before the disk is Unresponsive. 0 disables stall detection and probes.
+	StallTimeout time.Duration
 	// Measure replaces the package-level Measure in tests.
 	Measure func(path string) (Usage, error)
 	// Now returns the current time. If nil, time.Now is used.
@@ -53,6 +56,11 @@ type Disk struct {
 	wake    chan struct{}
 	changed atomic.Pointer[chan struct{}]
 
+	// Stall detection must not depend on mu, which is held during I/O.
+	operations   operations
+	unresponsive atomic.Bool
+	directories  atomic.Pointer[[]string] // dir and the directories that Covers has accepted; copy-on-write
+
 	mu            sync.Mutex // held during a measurement, which is short unless the reserve must be written
 	state         State      // state based on free bytes
 	files         State      // state based on free inodes
@@ -70,6 +78,8 @@ type Status struct {
 	State     State  `json:"state"`
 	// Stalled reports that writes are waiting for free space.
 	Stalled bool `json:"stalled,omitempty"`
+	// Unresponsive reports that an operation has been outstanding for the stall timeout. Only Disk.Status sets it.
+	Unresponsive bool `json:"unresponsive,omitempty"`
 	// Free and Total are the file system's free and total bytes. Client writes are rejected below MinFree and accepted again once NeedFree bytes are
 	// free. Reserve is the size of the reserve file.
 	Free     int64 `json:"free_bytes"`
@@ -99,6 +109,8 @@ func Open(dir string, o Options) (*Disk, error) {
 	d := &Disk{dir: dir, o: o, reserve: r, wake: make(chan struct{}, 1), pause: PollInterval}
 	changed := make(chan struct{})
 	d.changed.Store(&changed)
+	d.directories.Store(&[]string{dir})
+	d.operations.started = make(chan struct{}, 1)
 	if r.known && r.held == 0 {
 		d.state = Full // the reserve was released and has not been allocated again
 	}
@@ -116,13 +128,27 @@ func (d *Disk) Covers(dir string) (bool, error) {
 	if !same(dir, d.dir) {
 		return false, nil
 	}
+	d.mu.Lock()
+	if known := *d.directories.Load(); !slices.Contains(known, dir) {
+		known = append(slices.Clone(known), dir)
+		d.directories.Store(&known)
+	}
+	d.mu.Unlock()
 	r, err := openReserve(dir)
 	return true, errors.Join(err, r.remove())
 }
 
 // Run measures the disk until ctx is done. The interval is 200 ms, or up to 5 s while there is so much free space that the disk cannot fill up
-// sooner.
+// sooner. Run also detects stalls.
 func (d *Disk) Run(ctx context.Context) error {
+	if d.o.StallTimeout > 0 {
+		probe := &probeFile{dir: d.dir}
+		defer probe.close()
+		var detection sync.WaitGroup
+		defer detection.Wait()
+		detection.Go(func() { d.watchOperations(ctx) })
+		detection.Go(func() { d.probeWhileIdle(ctx, probe.write) })
+	}
 	timer := time.NewTimer(PollInterval)
 	defer timer.Stop()
 	due := time.Now().Add(PollInterval)
@@ -146,8 +172,13 @@ func (d *Disk) Run(ctx context.Context) error {
 	}
 }
 
-// Changed returns a channel that is closed when the status's State or Stalled changes.
+// Changed returns a channel that is closed when the status's State, Stalled or Unresponsive changes.
 func (d *Disk) Changed() <-chan struct{} { return *d.changed.Load() }
+
+func (d *Disk) notifyChanged() {
+	changed := make(chan struct{})
+	close(*d.changed.Swap(&changed))
+}
 
 // pollSoon makes Run measure the disk within the shortest poll interval.
 func (d *Disk) pollSoon() {
@@ -170,8 +201,12 @@ func (s *Status) pollInterval(u Usage) time.Duration {
 	return min(max(left, PollInterval), maxPollInterval)
 }
 
-// Status returns the latest measurement. It costs one atomic load.
-func (d *Disk) Status() Status { return *d.now.Load() }
+// Status returns the latest measurement. It costs two atomic loads and never blocks.
+func (d *Disk) Status() Status {
+	s := *d.now.Load()
+	s.Unresponsive = d.unresponsive.Load()
+	return s
+}
 
 // RecordWrite records that the caller is about to write the given number of bytes, and returns the status. It measures the disk again if a limit may have
 // been crossed since the last measurement, because a small disk can fill up faster than Run polls.
@@ -218,8 +253,7 @@ func (d *Disk) refresh(take bool) Status {
 	d.pause = s.pollInterval(u)
 	before := d.now.Swap(s)
 	if before.State != s.State || before.Stalled != s.Stalled {
-		changed := make(chan struct{})
-		close(*d.changed.Swap(&changed))
+		d.notifyChanged()
 		d.pollSoon()
 	}
 	d.log(s)
@@ -335,10 +369,12 @@ func (d *Disk) warn(text string, args ...any) bool {
 	return true
 }
 
-// Problem describes which disk is low or full and how much space it needs. It returns "" if there is enough space.
+// Problem describes which disk is stalled, or is low or full and how much space it needs. It returns "" for a healthy disk.
 func (s Status) Problem() string {
 	state := s.State.String()
 	switch {
+	case s.Unresponsive:
+		return fmt.Sprintf("the disk of %s is stalled: writes do not complete; %s", s.Directory, stallRemedy)
 	case s.Stalled:
 		state = "full and writes are stalled"
 	case s.State == Enough:

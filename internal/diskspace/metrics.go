@@ -10,6 +10,7 @@ var (
 	totalDesc   = desc("total_bytes", "Size of the file system that holds the directory.")
 	minFreeDesc = desc("min_free_bytes", "Free bytes below which client writes are rejected.")
 	reserveDesc = desc("reserve_bytes", "Bytes reserved for metadata and deletions when the disk is full.")
+	stalledDesc = desc("stalled", "1 if a write to the disk has been outstanding for kvorum.disk.stall.timeout.ms, otherwise 0.")
 	stateDesc   = desc("state", "Disk state: 0 is enough space, 1 is low (client writes are rejected), 2 is full.")
 )
 
@@ -22,7 +23,7 @@ func Collector(disks func() []Status) prometheus.Collector { return collector{di
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{freeDesc, totalDesc, minFreeDesc, reserveDesc, stateDesc} {
+	for _, d := range []*prometheus.Desc{freeDesc, totalDesc, minFreeDesc, reserveDesc, stateDesc, stalledDesc} {
 		to <- d
 	}
 }
@@ -38,5 +39,10 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 		gauge(minFreeDesc, s.MinFree)
 		gauge(reserveDesc, s.Reserve)
 		gauge(stateDesc, int64(s.State))
+		var stalled int64
+		if s.Unresponsive {
+			stalled = 1
+		}
+		gauge(stalledDesc, stalled)
 	}
 }
