@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	stderrors "errors"
 	"sync"
 	"time"
 
@@ -36,22 +37,31 @@ func (e *endOffsets) EndOffsets(ctx context.Context, of []kafka.TopicPartition) 
 	ends, errs := make([]kafka.Offset, len(of)), make([]error, len(of))
 	var wg sync.WaitGroup
 	for i, tp := range of {
-		to, ok := e.leader(tp)
-		if !ok || to == kafka.NoLeader {
-			errs[i] = errors.LeaderNotAvailable.Err()
-			continue
-		}
-		wg.Go(func() {
-			one := &endQuery{TopicPartition: tp}
-			if err := e.batcher.Send(ctx, to, one); err != nil {
-				errs[i] = errors.New(errors.NetworkException, "no response from broker %d, the leader of %s", to, tp)
-				return
-			}
-			ends[i], errs[i] = one.end, one.err
-		})
+		wg.Go(func() { ends[i], errs[i] = e.endOffset(ctx, tp) })
 	}
 	wg.Wait()
 	return ends, errs
+}
+
+// endOffset queries a partition's leader, and starts over if the leader changes before it responds.
+func (e *endOffsets) endOffset(ctx context.Context, tp kafka.TopicPartition) (kafka.Offset, error) {
+	for {
+		to, ok := e.leader(tp)
+		if !ok || to == kafka.NoLeader {
+			return 0, errors.LeaderNotAvailable.Err()
+		}
+		one := &endQuery{TopicPartition: tp}
+		err := e.batcher.SendUnlessMoved(ctx, to, one, func() bool {
+			now, _ := e.leader(tp)
+			return now != to
+		})
+		if err == nil {
+			return one.end, one.err
+		}
+		if !stderrors.Is(err, batcher.ErrMoved) {
+			return 0, errors.New(errors.NetworkException, "no response from broker %d, the leader of %s", to, tp)
+		}
+	}
 }
 
 // listEnds sends one ListOffsets request for the given partitions and stores the results in them.

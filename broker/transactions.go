@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,7 +23,7 @@ func (b *Broker) newTransactions() *transactions.Coordinator {
 	return transactions.New(transactions.Config{
 		Self: kafka.BrokerID(b.cfg.Node.ID), World: transactionWorld(own.Transactions, image.Empty()),
 		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, NoController: b.controllersUnreachable, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
-		Clock: clock.System, Logger: b.logger.With("component", "transactions"),
+		Fenced: b.peerFenced, Clock: clock.System, Logger: b.logger.With("component", "transactions"),
 	})
 }
 
@@ -36,7 +37,7 @@ func transactionWorld(r config.TransactionRules, im *image.Image) txn.World {
 func (b *Broker) newSupportCheck(what string, probe kmsg.Request) *batcher.FeatureProbe {
 	return &batcher.FeatureProbe{
 		Self: kafka.BrokerID(b.cfg.Node.ID), Dial: b.toBrokers(), Feature: what, Request: probe, NoController: b.controllersUnreachable,
-		Logger: b.logger.With("component", "groups"),
+		Fenced: b.peerFenced, Logger: b.logger.With("component", "groups"),
 	}
 }
 
@@ -45,7 +46,8 @@ func (b *Broker) toBrokers() batcher.Dial {
 	at := b.cfg.Node.Broker.InterBrokerListener()
 	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-transactions", b.cfg.Node.ID))
 	return func(ctx context.Context, id kafka.BrokerID) (batcher.Link, error) {
-		to, ok := b.visible.Load().Broker(id).Endpoint(at.Name)
+		peer := b.visible.Load().Broker(id)
+		to, ok := peer.Endpoint(at.Name)
 		if !ok {
 			return nil, fmt.Errorf("broker %d has no listener %s", id, at.Name)
 		}
@@ -54,6 +56,30 @@ func (b *Broker) toBrokers() batcher.Dial {
 		if err != nil {
 			return nil, err // avoid returning a non-nil Link that holds a nil connection
 		}
-		return c, nil
+		return &registrationLink{Link: c, current: func() bool {
+			now := b.visible.Load().Broker(id)
+			return now != nil && now.Epoch == peer.Epoch
+		}}, nil
 	}
+}
+
+// peerFenced reports whether a broker is fenced or unregistered in the latest image.
+func (b *Broker) peerFenced(id kafka.BrokerID) bool {
+	peer := b.visible.Load().Broker(id)
+	return peer == nil || peer.Fenced
+}
+
+// registrationLink is a connection that is valid for one registration of a broker. If the broker returns on another machine, nothing resets the idle
+// connections to the old machine, and a request on one of them would wait for its timeout.
+type registrationLink struct {
+	batcher.Link
+	current func() bool
+}
+
+// Do implements batcher.Link.
+func (l *registrationLink) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if !l.current() {
+		return nil, errors.New("the broker has registered again since the connection was opened")
+	}
+	return l.Link.Do(ctx, req)
 }

@@ -5,10 +5,13 @@
 //
 // The batcher retries only one kind of failure: a request that fails on a reused idle connection is sent again on a new connection. Items must
 // therefore be idempotent.
+//
+// A machine that has vanished or hangs returns no error, so callers use SendUnlessMoved to stop waiting when the metadata names another leader.
 package batcher
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"sync"
 	"time"
@@ -48,6 +51,12 @@ const maxItems = 4096
 // follower, must not block later items.
 const slowThreshold = time.Second
 
+// moveCheckInterval is how often a waiting caller checks its destination. Most requests complete before the first check.
+const moveCheckInterval = 50 * time.Millisecond
+
+// ErrMoved reports that an item was abandoned because its destination changed. As after a timeout, the previous destination may still process it.
+var ErrMoved = errors.New("the leader changed before the broker responded")
+
 // Batcher batches items of one type into requests. It is safe for concurrent use.
 type Batcher[T any] struct {
 	Options[T]
@@ -71,6 +80,15 @@ type queuedItem[T any] struct {
 	ctx  context.Context // the context of the caller of Send
 	item T
 	done chan error // buffered for one result
+	// abandoned and request are guarded by Batcher.mu. request is nil while the item is queued.
+	abandoned bool
+	request   *request
+}
+
+// request is the state that the items of one in-flight batch share.
+type request struct {
+	wanted int // items that have not been abandoned
+	cancel context.CancelFunc
 }
 
 // New returns an idle batcher. The caller must close it.
@@ -82,15 +100,60 @@ func New[T any](o Options[T]) *Batcher[T] {
 
 // Send queues an item for a broker and waits for the result. After an error, the caller must not access the item, because it may still be in flight.
 func (c *Batcher[T]) Send(ctx context.Context, to kafka.BrokerID, item T) error {
-	l := &queuedItem[T]{ctx, item, make(chan error, 1)}
+	return c.SendUnlessMoved(ctx, to, item, func() bool { return false })
+}
+
+// SendUnlessMoved is like Send, but returns ErrMoved soon after moved reports that the broker is no longer the item's destination.
+func (c *Batcher[T]) SendUnlessMoved(ctx context.Context, to kafka.BrokerID, item T, moved func() bool) error {
+	l := &queuedItem[T]{ctx: ctx, item: item, done: make(chan error, 1)}
 	if !c.enqueue(to, l) {
 		return context.Canceled
 	}
-	select {
-	case err := <-l.done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
+	err := await(ctx, l.done, moved)
+	if errors.Is(err, ErrMoved) {
+		c.abandon(l)
+	}
+	return err
+}
+
+// Backoff waits before a retry. It returns ErrMoved early if moved reports a new destination, and the context's error if ctx is done.
+func Backoff(ctx context.Context, d time.Duration, moved func() bool) error {
+	elapsed := make(chan error, 1)
+	timer := time.AfterFunc(d, func() { elapsed <- nil })
+	defer timer.Stop()
+	if moved() && ctx.Err() == nil {
+		return ErrMoved
+	}
+	return await(ctx, elapsed, moved)
+}
+
+// await returns the result from done, ErrMoved or the context's error, whichever comes first.
+func await(ctx context.Context, done <-chan error, moved func() bool) error {
+	check := time.NewTicker(moveCheckInterval)
+	defer check.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-check.C:
+			if len(done) == 0 && moved() {
+				return ErrMoved
+			}
+		}
+	}
+}
+
+// abandon withdraws an item. A request whose items are all abandoned is canceled, which frees its in-flight slot and closes its connection.
+func (c *Batcher[T]) abandon(l *queuedItem[T]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.abandoned = true
+	if r := l.request; r != nil {
+		if r.wanted--; r.wanted == 0 {
+			r.cancel()
+		}
 	}
 }
 
@@ -125,12 +188,15 @@ func (c *Batcher[T]) startSender(to kafka.BrokerID, p *brokerQueue[T]) {
 // sendLoop sends batches until the queue is empty or a request is slow. In the second case, another sender has taken its slot.
 func (c *Batcher[T]) sendLoop(to kafka.BrokerID, p *brokerQueue[T]) {
 	for counted := true; counted; {
-		batch, conn := c.nextBatch(p)
+		ctx, cancel := context.WithTimeout(c.ctx, c.Timeout)
+		batch, conn := c.nextBatch(p, &request{cancel: cancel})
 		if len(batch) == 0 {
+			cancel()
 			return
 		}
 		slowTimer := time.AfterFunc(slowThreshold, func() { c.releaseSlot(to, p) })
-		conn, err := c.sendBatch(to, conn, batch)
+		conn, err := c.sendBatch(ctx, to, conn, batch)
+		cancel()
 		counted = slowTimer.Stop()
 		if conn != nil {
 			c.putIdle(p, conn)
@@ -138,6 +204,18 @@ func (c *Batcher[T]) sendLoop(to kafka.BrokerID, p *brokerQueue[T]) {
 		for _, l := range batch {
 			l.done <- err
 		}
+	}
+}
+
+// discard closes a failed connection and the broker's idle connections. They are probably dead too, and each one would stall another request.
+func (c *Batcher[T]) discard(to kafka.BrokerID, failed Link) {
+	c.mu.Lock()
+	p := c.queues[to]
+	idle := p.idle
+	p.idle = nil
+	c.mu.Unlock()
+	for _, conn := range append(idle, failed) {
+		conn.Close()
 	}
 }
 
@@ -166,18 +244,19 @@ func (c *Batcher[T]) putIdle(p *brokerQueue[T], conn Link) {
 
 // nextBatch dequeues the items for one request and takes an idle connection if one exists. If there are no items, it frees the sender's in-flight
 // slot.
-func (c *Batcher[T]) nextBatch(p *brokerQueue[T]) (batch []*queuedItem[T], conn Link) {
+func (c *Batcher[T]) nextBatch(p *brokerQueue[T], r *request) (batch []*queuedItem[T], conn Link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	taken, left := map[any]bool{}, p.waiting[:0]
 	for _, l := range p.waiting {
 		key := c.Key(l.item)
 		switch {
-		case l.ctx.Err() != nil: // the caller is no longer waiting
+		case l.abandoned, l.ctx.Err() != nil: // the caller is no longer waiting
 		case taken[key], len(batch) == maxItems:
 			left = append(left, l)
 		default:
-			taken[key] = true
+			taken[key], l.request = true, r
+			r.wanted++
 			batch = append(batch, l)
 		}
 	}
@@ -194,9 +273,7 @@ func (c *Batcher[T]) nextBatch(p *brokerQueue[T]) (batch []*queuedItem[T], conn 
 }
 
 // sendBatch sends one request. It returns a connection that can be reused, or nil.
-func (c *Batcher[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedItem[T]) (Link, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.Timeout)
-	defer cancel()
+func (c *Batcher[T]) sendBatch(ctx context.Context, to kafka.BrokerID, conn Link, batch []*queuedItem[T]) (Link, error) {
 	items := make([]T, len(batch))
 	for i, l := range batch {
 		items[i] = l.item
@@ -205,14 +282,17 @@ func (c *Batcher[T]) sendBatch(to kafka.BrokerID, conn Link, batch []*queuedItem
 		if c.SendBatch(ctx, conn, items) == nil {
 			return conn, nil
 		}
-		conn.Close() // the broker may have closed the idle connection
+		c.discard(to, conn) // the broker may have closed the idle connection
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 	}
 	conn, err := c.Dial(ctx, to)
 	if err != nil {
 		return nil, err
 	}
 	if err := c.SendBatch(ctx, conn, items); err != nil {
-		conn.Close()
+		c.discard(to, conn)
 		return nil, err
 	}
 	return conn, nil

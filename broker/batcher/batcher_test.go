@@ -179,3 +179,60 @@ func TestCancelTimeoutAndClose(t *testing.T) {
 		}
 	})
 }
+
+// movesAfter returns a function that reports a new destination once d has elapsed.
+func movesAfter(d time.Duration) func() bool {
+	start := time.Now()
+	return func() bool { return time.Since(start) >= d }
+}
+
+func TestAbandonedRequestClosesPooledConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeLink()
+		c := r.newBatcher()
+		defer c.Close()
+		for range send(t.Context(), c, "a", "b") {
+			r.gate <- nil
+		}
+		synctest.Wait()
+		start := time.Now()
+		if err := c.SendUnlessMoved(t.Context(), 1, "c", movesAfter(time.Millisecond)); err != ErrMoved || time.Since(start) > moveCheckInterval {
+			t.Errorf("got %v after %v, want ErrMoved", err, time.Since(start))
+		}
+		synctest.Wait()
+		if r.dialed != 2 || r.closed != 2 {
+			t.Errorf("got %d connections opened and %d closed, want 2 and 2", r.dialed, r.closed)
+		}
+	})
+}
+
+func TestAbandonedItemDoesNotAffectItsBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newFakeLink()
+		c := r.newBatcher()
+		defer c.Close()
+		wanted := send(t.Context(), c, "a", "b", "c")[2]
+		_ = c.SendUnlessMoved(t.Context(), 1, "queued", movesAfter(0))
+		_ = c.SendUnlessMoved(t.Context(), 1, "sent", movesAfter(2*slowThreshold))
+		synctest.Wait()
+		for range 3 {
+			r.gate <- nil
+		}
+		if err, want := <-wanted, []string{"[a]", "[b]", "[c sent]"}; err != nil || !slices.Equal(r.batches, want) {
+			t.Errorf("got error %v and requests %v, want %v", err, r.batches, want)
+		}
+	})
+}
+
+func TestProbeEndsWhenBrokerIsFenced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		start, fenced := time.Now(), movesAfter(time.Millisecond)
+		p := FeatureProbe{Fenced: func(kafka.BrokerID) bool { return fenced() }, Dial: func(ctx context.Context, _ kafka.BrokerID) (Link, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		if ok := p.Supported(t.Context(), map[kafka.BrokerID]kafka.BrokerEpoch{1: 1}); !ok || time.Since(start) > moveCheckInterval {
+			t.Errorf("got %t after %v", ok, time.Since(start))
+		}
+	})
+}

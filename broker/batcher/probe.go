@@ -23,13 +23,17 @@ type FeatureProbe struct {
 	Request kmsg.Request
 	// NoController reports whether this broker cannot reach any controller. If it is nil, controllers are assumed to be reachable.
 	NoController func() bool
-	Logger       *slog.Logger
+	// Fenced reports whether a broker is fenced in the latest metadata image, which ends its probe. It may be nil.
+	Fenced func(kafka.BrokerID) bool
+	Logger *slog.Logger
 
 	mu sync.Mutex // held during a probe, so that other callers wait for the same result
 	// epochs holds the broker epochs of the brokers that passed the probe. A broker that has restarted may run a different release.
 	epochs map[kafka.BrokerID]kafka.BrokerEpoch
 	// retryAt is the earliest time of the next probe after a failed one. All clients wait for the same result, so one probe is enough.
 	retryAt time.Time
+	// failed is the broker that failed the last probe. retryAt no longer applies once callers stop listing that broker.
+	failed kafka.BrokerID
 	// unreachable maps each broker that could not be reached while no controller responded to the time until which it is skipped.
 	unreachable map[kafka.BrokerID]time.Time
 }
@@ -56,22 +60,40 @@ func (e *FeatureProbe) Supported(ctx context.Context, brokers map[kafka.BrokerID
 		if ok && known == epoch || id == e.Self || time.Now().Before(e.unreachable[id]) {
 			continue
 		}
-		if time.Now().Before(e.retryAt) {
+		if _, listed := brokers[e.failed]; listed && time.Now().Before(e.retryAt) {
 			return false
 		}
-		err := e.probe(ctx, id)
+		err := e.probeUnlessFenced(ctx, id)
+		if errors.Is(err, ErrMoved) {
+			continue
+		}
 		if errors.Is(err, errUnreachable) && e.NoController != nil && e.NoController() {
 			e.unreachable[id] = time.Now().Add(unreachableBackoff)
 			continue
 		}
 		if err != nil {
-			e.retryAt = time.Now().Add(ProbeTimeout)
+			e.failed, e.retryAt = id, time.Now().Add(ProbeTimeout)
 			e.Logger.Info("feature is unavailable until all brokers support it", "feature", e.Feature, "broker", id, "error", err)
 			return false
 		}
 		e.epochs[id] = epoch
 	}
 	return true
+}
+
+// probeUnlessFenced returns ErrMoved if the broker is fenced before it responds.
+func (e *FeatureProbe) probeUnlessFenced(ctx context.Context, id kafka.BrokerID) error {
+	fenced := func() bool { return e.Fenced != nil && e.Fenced(id) }
+	if fenced() {
+		return ErrMoved
+	}
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	probing.Go(func() { done <- e.probe(ctx, id) })
+	return await(ctx, done, fenced)
 }
 
 func (e *FeatureProbe) probe(ctx context.Context, id kafka.BrokerID) error {

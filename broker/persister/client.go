@@ -2,6 +2,7 @@ package persister
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 const (
 	// A coordinator that is being elected or is loading its log becomes available after anything from tens of milliseconds to several seconds.
 	initialBackoff = 10 * time.Millisecond
-	maxBackoff     = time.Second
+	maxBackoff     = 100 * time.Millisecond
 	// retryTimeout limits the total time spent retrying, because an admin client may be waiting for the response.
 	retryTimeout = 20 * time.Second
 	// requestTimeout limits one request.
@@ -97,7 +98,13 @@ func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.O
 		e.ops = append(e.ops, ops[i])
 		e.results[n].Err = errors.CoordinatorNotAvailable.Err()
 	}
-	if c.batches.Send(ctx, to, e) != nil {
+	moved := func() bool {
+		return slices.ContainsFunc(indexes, func(i int) bool {
+			now, ok := c.find(ctx, ops[i].ID())
+			return !ok || now != to
+		})
+	}
+	if c.batches.SendUnlessMoved(ctx, to, e, moved) != nil {
 		return // results still holds retriable errors
 	}
 	for n, i := range indexes {

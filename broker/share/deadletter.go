@@ -2,6 +2,7 @@ package share
 
 import (
 	"context"
+	stderrors "errors"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -122,27 +123,40 @@ func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, er
 // deliver produces a batch to the dead-letter partition that corresponds to the source partition.
 func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.PartitionID, records []byte) (err error) {
 	pause := dlqInitialBackoff
-	for attempt := 1; ; attempt++ {
+	for attempt := 1; ; {
+		moved := func() bool { return false }
 		var t *image.Topic
 		if t, err = d.topic(ctx, k.Group); err == nil {
 			b := &dlqBatch{topic: t, partition: source % kafka.PartitionID(t.PartitionCount()), records: records}
 			leader := t.Partition(b.partition).Leader
+			moved = func() bool {
+				now := d.Image().TopicByName(t.Name)
+				return now == nil || now.ID != t.ID || now.Partition(b.partition).Leader != leader
+			}
 			d.Requests.add(k.Group, 1)
 			if leader == kafka.NoLeader {
 				err = errors.NotLeaderOrFollower.Err()
-			} else if err = d.batches.Send(ctx, leader, b); err == nil {
+			} else if err = d.batches.SendUnlessMoved(ctx, leader, b, moved); err == nil {
 				err = b.code.Err()
 			}
 		}
 		if err == nil {
 			return nil
 		}
+		if stderrors.Is(err, batcher.ErrMoved) {
+			continue // a redirect does not use up an attempt
+		}
 		code := errors.CodeOf(err)
-		if attempt == dlqAttempts || code != errors.UnknownServerError && !code.Retriable() || !clock.Sleep(ctx, pause) {
+		if attempt == dlqAttempts || code != errors.UnknownServerError && !code.Retriable() {
 			d.Failures.add(k.Group, 1)
 			return err
 		}
-		pause = min(2*pause, dlqMaxBackoff)
+		if batcher.Backoff(ctx, pause, moved) == nil {
+			attempt, pause = attempt+1, min(2*pause, dlqMaxBackoff)
+		} else if ctx.Err() != nil {
+			d.Failures.add(k.Group, 1)
+			return err
+		}
 	}
 }
 

@@ -105,9 +105,16 @@ type broker struct {
 	id kafka.BrokerID
 }
 
+// vanished is a broker that never responds.
+const vanished kafka.BrokerID = 99
+
 func (broker) Close() {}
 
 func (b broker) Do(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
+	if b.id == vanished {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	switch req := r.(type) {
 	case *kmsg.AddPartitionsToTxnRequest:
 		return b.join(ctx, req)

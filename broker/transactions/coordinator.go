@@ -35,6 +35,8 @@ type Config struct {
 	// NoController reports whether no controller is reachable, in which case failed brokers are not fenced. If it is nil, a controller is assumed to be
 	// reachable.
 	NoController func() bool
+	// Fenced reports whether a broker is fenced in the latest metadata image. It may be nil.
+	Fenced func(kafka.BrokerID) bool
 	// Dial connects to any broker, including this one.
 	Dial batcher.Dial
 	// RequestTimeout limits one request to another broker (request.timeout.ms).
@@ -67,7 +69,7 @@ func New(cfg Config) *Coordinator {
 	}
 	c := &Coordinator{cfg: cfg, probe: batcher.FeatureProbe{
 		Self: cfg.Self, Dial: cfg.Dial, Feature: "transactions", Request: kmsg.NewPtrDescribeTransactionsRequest(),
-		NoController: cfg.NoController, Logger: cfg.Logger,
+		NoController: cfg.NoController, Fenced: cfg.Fenced, Logger: cfg.Logger,
 	}}
 	c.Configure(cfg.World)
 	c.markers = batcher.New(batcher.Options[*markerWrite]{

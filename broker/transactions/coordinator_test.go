@@ -26,7 +26,7 @@ func TestMarkersWaitForLeaders(t *testing.T) {
 		if next.Code != errors.None || next.Producer != (txn.Producer{ID: p.ID, Epoch: p.Epoch + 1}) {
 			t.Errorf("commit by %v returned %+v", p, next)
 		}
-		time.Sleep(24 * time.Hour)
+		time.Sleep(time.Hour)
 		synctest.Wait()
 		if m := o.Metrics(); m.Ending.Load() != 1 || m.Leaderless.Load() != 1 {
 			t.Errorf("got %d completing transactions and %d markers waiting for a leader, want 1 and 1", m.Ending.Load(), m.Leaderless.Load())
@@ -35,7 +35,7 @@ func TestMarkersWaitForLeaders(t *testing.T) {
 			t.Errorf("starting the next transaction early: got %v, want CONCURRENT_TRANSACTIONS", code)
 		}
 		c.lead("offline", 1)
-		time.Sleep(maxBackoff)
+		time.Sleep(200 * time.Millisecond)
 		synctest.Wait()
 		if d := o.Describe(t.Context(), "x"); d.State != "CompleteCommit" || o.Metrics().Ending.Load() != 0 {
 			t.Errorf("transaction did not complete: %+v", d)
@@ -167,5 +167,27 @@ func TestCoordinatorErrors(t *testing.T) {
 			t.Errorf("without the state topic: got %+v, want COORDINATOR_NOT_AVAILABLE", a)
 		}
 		o.Close()
+	})
+}
+
+// A marker follows its partition to a new leader, even while another marker of the transaction still waits for a vanished broker.
+func TestMarkersAreRedirectedIndependently(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, map[string]kafka.BrokerID{"a": kafka.NoLeader, "b": vanished, "c": vanished})
+		o := c.coordinator(memlog.New(t))
+		defer o.Close()
+		next := o.EndTransaction(t.Context(), txn.End{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a", "b", "c"), Commit: true, Version: 2})
+		synctest.Wait()
+		for _, topic := range []string{"a", "b", "c"} {
+			c.lead(topic, 2)
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+			if !c.ended[markerKey{topic, next.Producer}] {
+				t.Errorf("%s has no marker", topic)
+			}
+		}
+		if d := o.Describe(t.Context(), "x"); d.State != "CompleteCommit" {
+			t.Errorf("transaction did not complete: %+v", d)
+		}
 	})
 }

@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	stderrors "errors"
 	"slices"
 	"time"
 
@@ -33,36 +34,47 @@ type addRequest struct {
 // transaction version 2, the leader adds the partitions on the producer's behalf. Older producers have added them already, so they are only verified
 // (AddPartitionsToTxnManager). Join returns one code per partition. NETWORK_EXCEPTION means that the coordinator did not respond.
 func (c *Coordinator) Join(ctx context.Context, q txn.Add) []errors.Code {
-	start := time.Now()
+	start, redirected := time.Now(), false
 	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
-		codes := c.join(ctx, q)
-		if q.Version < 2 || !slices.Contains(codes, errors.ConcurrentTransactions) || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
+		codes, moved := c.join(ctx, q)
+		if moved {
+			start, redirected = time.Now(), true
+		}
+		retry := moved || q.Version >= 2 && slices.Contains(codes, errors.ConcurrentTransactions) || redirected && slices.ContainsFunc(codes, takingOver)
+		if !retry || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
 			return codes
 		}
 	}
 }
 
-func (c *Coordinator) join(ctx context.Context, q txn.Add) []errors.Code {
+// takingOver reports whether code is expected from a new coordinator that has not yet learned of its election or loaded its state.
+func takingOver(code errors.Code) bool {
+	return code == errors.NotCoordinator || code == errors.CoordinatorLoadInProgress
+}
+
+// join makes one attempt. moved is true if the attempt was abandoned because the coordinator changed.
+func (c *Coordinator) join(ctx context.Context, q txn.Add) (codes []errors.Code, moved bool) {
 	all := func(code errors.Code) []errors.Code { return slices.Repeat([]errors.Code{code}, len(q.Partitions)) }
 	p, err := c.PartitionOf(q.TransactionalID)
 	if err != nil {
-		return all(errors.CodeOf(err))
+		return all(errors.CodeOf(err)), false
 	}
-	switch leader, exists := c.cfg.Leader(kafka.TopicPartition{Topic: Topic, Partition: p}); {
+	state := kafka.TopicPartition{Topic: Topic, Partition: p}
+	switch leader, exists := c.cfg.Leader(state); {
 	case !exists || leader == kafka.NoLeader:
-		return all(errors.CoordinatorNotAvailable)
+		return all(errors.CoordinatorNotAvailable), false
 	case leader == c.cfg.Self && q.Version < 2:
-		return c.VerifyPartitions(ctx, q)
+		return c.VerifyPartitions(ctx, q), false
 	case leader == c.cfg.Self:
 		q.MayHold = true
-		return all(c.AddPartitions(ctx, q))
+		return all(c.AddPartitions(ctx, q)), false
 	default:
 		x := &addRequest{Add: q}
-		if err := c.adds.Send(ctx, leader, x); err != nil {
+		if err := c.adds.SendUnlessMoved(ctx, leader, x, func() bool { return c.moved(leader, state) }); err != nil {
 			c.cfg.Logger.Debug("transaction coordinator did not respond", "transactional_id", q.TransactionalID, "broker", leader, "error", err)
-			return all(errors.NetworkException)
+			return all(errors.NetworkException), stderrors.Is(err, batcher.ErrMoved)
 		}
-		return x.codes
+		return x.codes, false
 	}
 }
 

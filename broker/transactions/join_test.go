@@ -122,3 +122,19 @@ func TestSupportProbeWithoutControllers(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinIsRedirectedToNewCoordinator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, map[string]kafka.BrokerID{"a": 2, Topic: vanished})
+		o, other := c.coordinator(memlog.New(t)), c.broker(2)
+		defer o.Close()
+		defer other.Close()
+		c.txnCoordinator = o
+		q := txn.Add{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Partitions: []kafka.TopicPartition{{Topic: "a"}}}
+		start := time.Now()
+		time.AfterFunc(310*time.Millisecond, func() { c.lead(Topic, 1) })
+		if got := other.Join(t.Context(), q); got[0] != errors.None || time.Since(start) > 400*time.Millisecond {
+			t.Errorf("got %v after %v", got, time.Since(start))
+		}
+	})
+}

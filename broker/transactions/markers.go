@@ -2,6 +2,7 @@ package transactions
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,11 @@ const (
 	initialBackoff = 10 * time.Millisecond
 	maxBackoff     = time.Second
 )
+
+// backoffSince returns the backoff for an operation that has been failing since start. It stays at 100 ms or less for the two seconds of a failover.
+func backoffSince(start time.Time) time.Duration {
+	return min(max(time.Since(start)/20, initialBackoff), maxBackoff)
+}
 
 // markerWrite is a transaction's marker for the partitions that one broker leads.
 type markerWrite struct {
@@ -51,60 +57,72 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.L
 
 // submitUntilWritten retries an event until it is written or this broker is no longer the coordinator.
 func (c *Coordinator) submitUntilWritten(ctx context.Context, p kafka.PartitionID, e core.Event) {
-	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for start := time.Now(); ; {
 		_, code := c.Submit(ctx, p, core.Request{Event: e})
-		if code == errors.None || code == errors.NotCoordinator || !clock.Sleep(ctx, backoff) {
+		if code == errors.None || code == errors.NotCoordinator || !clock.Sleep(ctx, backoffSince(start)) {
 			return
 		}
 	}
 }
 
-// mark writes a transaction's markers, retrying until every partition has one. It returns false if ctx is done first.
+// mark writes a transaction's markers, retrying until every partition has one. It returns false if ctx is done first. The partitions of each leader
+// are retried independently, so that an unresponsive broker does not hold back the last stable offset on other brokers.
 func (c *Coordinator) mark(ctx context.Context, m txn.Markers, epoch kafka.LeaderEpoch) bool {
-	left := m.Partitions
-	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		var stranded int
-		if left, stranded = c.markOnce(ctx, m, epoch, left); len(left) == 0 {
-			return true
-		}
-		c.metrics.Leaderless.Add(int64(stranded))
-		ok := clock.Sleep(ctx, backoff)
-		c.metrics.Leaderless.Add(-int64(stranded))
-		if !ok {
-			return false
+	var sending sync.WaitGroup
+	var route func([]kafka.TopicPartition)
+	route = func(partitions []kafka.TopicPartition) {
+		for leader, led := range c.byLeader(partitions) {
+			sending.Go(func() {
+				if left := c.markOn(ctx, m, epoch, leader, led); ctx.Err() == nil {
+					route(left)
+				}
+			})
 		}
 	}
+	route(m.Partitions)
+	sending.Wait()
+	return ctx.Err() == nil
 }
 
-// markOnce sends the markers to the partitions' current leaders. It returns the partitions that still need a marker and the number of them that have
-// no leader. Deleted partitions need no marker.
-func (c *Coordinator) markOnce(ctx context.Context, m txn.Markers, epoch kafka.LeaderEpoch, partitions []kafka.TopicPartition) (
-	left []kafka.TopicPartition, stranded int,
-) {
-	led := map[kafka.BrokerID]*markerWrite{}
+// byLeader groups partitions by their current leader, which may be kafka.NoLeader. It omits deleted partitions, which need no marker.
+func (c *Coordinator) byLeader(partitions []kafka.TopicPartition) map[kafka.BrokerID][]kafka.TopicPartition {
+	led := map[kafka.BrokerID][]kafka.TopicPartition{}
 	for _, p := range partitions {
-		leader, exists := c.cfg.Leader(p)
-		switch {
-		case !txn.NeedsMarker(leader, exists):
-		case leader == kafka.NoLeader:
-			left = append(left, p)
-		case led[leader] == nil:
-			led[leader] = &markerWrite{partitions: []kafka.TopicPartition{p}}
-		default:
-			led[leader].partitions = append(led[leader].partitions, p)
+		if leader, exists := c.cfg.Leader(p); txn.NeedsMarker(leader, exists) {
+			led[leader] = append(led[leader], p)
 		}
 	}
-	stranded = len(left)
-	var sending sync.WaitGroup
-	for leader, p := range led {
-		p.marker = markerOf(m, epoch, p.partitions)
-		sending.Go(func() { p.err = c.markers.Send(ctx, leader, p) })
+	return led
+}
+
+// moved reports whether any of the partitions has been deleted or has a different leader.
+func (c *Coordinator) moved(leader kafka.BrokerID, partitions ...kafka.TopicPartition) bool {
+	return slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool {
+		now, exists := c.cfg.Leader(p)
+		return !exists || now != leader
+	})
+}
+
+// markOn sends markers to one leader until all are written, a partition's leader changes, or ctx is done. It returns the partitions that still need a
+// marker. For kafka.NoLeader, it only waits.
+func (c *Coordinator) markOn(
+	ctx context.Context, m txn.Markers, epoch kafka.LeaderEpoch, leader kafka.BrokerID, left []kafka.TopicPartition,
+) []kafka.TopicPartition {
+	if leader == kafka.NoLeader {
+		c.metrics.Leaderless.Add(int64(len(left)))
+		defer c.metrics.Leaderless.Add(-int64(len(left)))
 	}
-	sending.Wait()
-	for leader, p := range led {
-		left = append(left, c.unmarked(m, leader, p)...)
+	moved := func() bool { return c.moved(leader, left...) }
+	for start := time.Now(); ; {
+		if leader != kafka.NoLeader {
+			p := &markerWrite{marker: markerOf(m, epoch, left), partitions: left}
+			p.err = c.markers.SendUnlessMoved(ctx, leader, p, moved)
+			left = c.unmarked(m, leader, p)
+		}
+		if len(left) == 0 || batcher.Backoff(ctx, backoffSince(start), moved) != nil {
+			return left
+		}
 	}
-	return left, stranded
 }
 
 // unmarked returns the partitions of a marker write that still need a marker.
