@@ -119,13 +119,15 @@ func (h *Health) addReports(reports []nodeReport) {
 			Of: OfBroker, Kind: string(p.Kind), Problem: p.Summary, Meaning: p.Impact, Remedy: p.Remedy,
 			Partitions: append([]string{}, p.Partitions...), OmittedPartitions: p.OmittedPartitions, Brokers: p.Brokers,
 		}
-		if p.Kind == problem.ControllerStorageLost || p.Kind == problem.ControllerRestored || p.Kind == problem.RaftCertificateUntrusted {
-			f.Of = OfControllers
-		}
+		fromBroker := false
 		for _, r := range reports {
 			if slices.ContainsFunc(r.problems, func(other problem.Problem) bool { return p.Same(&other) }) {
 				f.ReportedBy = append(f.ReportedBy, r.node)
+				fromBroker = fromBroker || !r.controller
 			}
+		}
+		if concernsControllers(p.Kind, fromBroker) {
+			f.Of = OfControllers
 		}
 		slices.Sort(f.ReportedBy)
 		if f.ReportedBy = slices.Compact(f.ReportedBy); p.Warning {
@@ -134,6 +136,18 @@ func (h *Health) addReports(reports []nodeReport) {
 			h.Findings = append(h.Findings, f)
 		}
 	}
+}
+
+// concernsControllers reports whether a problem is a finding about the controllers. All other problems, such as an unreachable or demoted broker,
+// are findings about a broker even if a controller reports them.
+func concernsControllers(kind problem.Kind, fromBroker bool) bool {
+	switch kind {
+	case problem.ControllerStorageLost, problem.ControllerRestored, problem.RaftCertificateUntrusted:
+		return true
+	case problem.DiskStalled:
+		return !fromBroker
+	}
+	return false
 }
 
 func (r *nodeReport) failure() Finding {

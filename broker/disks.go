@@ -6,6 +6,8 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 )
@@ -22,7 +24,7 @@ func (b *Broker) openDisks() {
 		if disk == nil {
 			limits := diskspace.Limits{MinFree: node.DiskMinFree, Reserve: node.DiskReserve}
 			var err error
-			if disk, err = diskspace.Open(path, diskspace.Options{Limits: limits, Logger: b.logger}); err != nil {
+			if disk, err = diskspace.Open(path, diskspace.Options{Limits: limits, StallTimeout: node.DiskStallTimeout, Logger: b.logger}); err != nil {
 				b.logger.Warn("cannot monitor disk space of log directory", "path", path, "error", err)
 				continue
 			}
@@ -56,6 +58,23 @@ func (b *Broker) Disks() []diskspace.Status {
 		all = append(all, s)
 	}
 	sorting.By(all, func(a, b diskspace.Status) int { return strings.Compare(a.Directory, b.Directory) })
+	return all
+}
+
+// diskFaults reports whether the broker cannot write to an online log directory or to its metadata log, and which online log directories are low on
+// space or full, in the order of log.dirs. It acquires no lock, so a stalled disk cannot block it.
+func (b *Broker) diskFaults() (stalled bool, low, full []kafka.DirectoryID) {
+	stalled, low, full = b.dirs.DiskFaults()
+	metadata := b.cfg.Disk.Status()
+	return stalled || metadata.Unresponsive || metadata.Stalled, low, full
+}
+
+// diskProblems reports the stalled disks to health checks.
+func (b *Broker) diskProblems() []problem.Problem {
+	all := b.cfg.Disk.Problems(b.cfg.Node.ID)
+	for _, disk := range b.ownDisks {
+		all = append(all, disk.Problems(b.cfg.Node.ID)...)
+	}
 	return all
 }
 

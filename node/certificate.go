@@ -1,17 +1,38 @@
 package node
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
+
+// tlsRefreshInterval is how long health checks and metrics may lag behind the Raft TLS files.
+const tlsRefreshInterval = 2 * time.Second
+
+// cacheTLS keeps health checks and metrics from calling load, which accesses files that may be on a stalled disk. cached returns the latest result
+// of load and never blocks. It is nil if load is nil. refresh updates the result until ctx is done.
+func cacheTLS(load func() *tls.Config) (cached func() *tls.Config, refresh func(context.Context)) {
+	if load == nil {
+		return nil, func(context.Context) {}
+	}
+	var latest atomic.Pointer[tls.Config]
+	latest.Store(load())
+	return latest.Load, func(ctx context.Context) {
+		for clock.Sleep(ctx, tlsRefreshInterval) {
+			latest.Store(load())
+		}
+	}
+}
 
 // certificateExpiry returns a metric for the expiry of the current Raft certificates, or nil if Raft does not use TLS.
 func certificateExpiry(now func() *tls.Config) prometheus.Collector {

@@ -51,6 +51,8 @@ type controllerRole struct {
 	serving   chan struct{} // closed when the listeners accept connections
 	// trustProblems checks the Raft certificate against the Raft CA file.
 	trustProblems func() []problem.Problem
+	// refreshTLS keeps expiry and trustProblems up to date until its context is done.
+	refreshTLS func(context.Context)
 	// addVoter is the request that adds this controller as a voter. It is nil unless auto-join applies.
 	addVoter *kmsg.AddRaftVoterRequest
 	// rescued is the path of the checkpoint that was written from memory after the metadata log was deleted, or nil if there is none.
@@ -84,8 +86,9 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if err := n.rejectSecondQuorum(ctx, identity); err != nil {
 		return nil, err
 	}
-	c := &controllerRole{running: n, instance: identity.Instance, expiry: certificateExpiry(raftConfig.Renewed), serving: make(chan struct{})}
-	c.trustProblems = raftTrustProblems(n.cfg.ID, raftConfig.Renewed)
+	raftTLS, refreshTLS := cacheTLS(raftConfig.Renewed)
+	c := &controllerRole{running: n, instance: identity.Instance, expiry: certificateExpiry(raftTLS), refreshTLS: refreshTLS, serving: make(chan struct{})}
+	c.trustProblems = raftTrustProblems(n.cfg.ID, raftTLS)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.close())

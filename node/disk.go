@@ -27,7 +27,7 @@ func openDisk(node *config.Node, logger *slog.Logger) (*diskspace.Disk, error) {
 		}
 		dir = filepath.Join(dir, nodedir.MetadataDir)
 	}
-	return diskspace.Open(dir, diskspace.Options{Limits: DiskLimits(node), Logger: logger})
+	return diskspace.Open(dir, diskspace.Options{Limits: DiskLimits(node), StallTimeout: node.DiskStallTimeout, Logger: logger})
 }
 
 // reclaimDiskSpace removes a broker's deleted logs if the metadata log's disk is low on space. The broker would remove them after a delay, but it

@@ -157,6 +157,10 @@ func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole
 	n.topicWriter.follow(c, b)
 	if c != nil {
 		group.Go(func() error { return c.run(after) })
+		group.Go(func() error {
+			c.refreshTLS(after)
+			return nil
+		})
 	}
 	if c != nil && b != nil {
 		group.Go(func() error { return b.source.Run(after) })

@@ -23,6 +23,7 @@ func (c *controllerRole) Problems() []problem.Problem {
 	all = append(all, c.storageProblems()...)
 	all = append(all, c.restoredProblems()...)
 	all = append(all, c.trustProblems()...)
+	all = append(all, c.disk.Problems(c.cfg.ID)...)
 	return all
 }
 

@@ -69,6 +69,8 @@ func (l *Log) AppendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 		return Appended{}, err
 	}
 	l.appending.Lock()
+	// The wait for the lock is not tracked, because an index rebuild can hold it for seconds on a working disk.
+	defer l.options.Disk.Begin().End()
 	a, err := l.appendLeader(ready.records, epoch, o)
 	if !a.Duplicate {
 		a.LogAppendTimeMs = ready.logAppendTimeMs
@@ -131,6 +133,7 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 	}
 	a, due, err := l.appendFollower(records, r, nowMs)
 	if due {
+		defer l.options.Disk.Begin().End()
 		err = l.Flush()
 	}
 	return a, err
@@ -139,6 +142,7 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (a Appended, due bool, err error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
+	defer l.options.Disk.Begin().End()
 	if err := l.check(); err != nil {
 		return Appended{}, false, err
 	}

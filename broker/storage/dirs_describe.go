@@ -39,7 +39,10 @@ func (d *Dirs) Describe() []DirectoryState {
 			states = append(states, state)
 			continue
 		}
-		if usage, err := d.o.FS.GetDiskUsage(dir.Path); err == nil {
+		if dir.stalled() { // a new measurement could block
+			last := dir.disk.Status()
+			state.TotalBytes, state.UsableBytes = last.Total, last.Free
+		} else if usage, err := d.o.FS.GetDiskUsage(dir.Path); err == nil {
 			state.TotalBytes, state.UsableBytes = int64(usage.TotalBytes), int64(usage.AvailBytes)
 			if !dir.hasInodes() {
 				state.UsableBytes = 0 // The protocol has no field for inodes.
@@ -63,6 +66,9 @@ func (d *Dirs) describe(e *logEntry) ReplicaState {
 		}
 		state.OffsetLag = max(int64(l.HighWatermark()-l.LogEnd()), 0)
 		return state
+	}
+	if e.parent.stalled() {
+		return state // e.mu is held during I/O, so the size is unavailable
 	}
 	e.mu.Lock()
 	name := e.name

@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
@@ -58,6 +59,28 @@ func (l *Log) HasSpaceFor(w Writer, bytes int) bool {
 // low reports whether the directory's disk is low on space or full.
 func (dir *directory) low() bool {
 	return dir.disk != nil && dir.disk.Status().State != diskspace.Enough
+}
+
+// stalled reports whether an operation on the directory's disk has exceeded the stall timeout.
+func (dir *directory) stalled() bool { return dir.disk != nil && dir.disk.Status().Unresponsive }
+
+// DiskFaults reports whether the disk of any online directory is stalled, and which online directories are low on space or full, in the order of
+// log.dirs. It acquires no lock.
+func (d *Dirs) DiskFaults() (stalled bool, low, full []kafka.DirectoryID) {
+	for _, dir := range d.dirs {
+		if dir.disk == nil || dir.failure.Load() != nil {
+			continue
+		}
+		s := dir.disk.Status()
+		stalled = stalled || s.Unresponsive
+		switch s.State {
+		case diskspace.Low:
+			low = append(low, dir.ID)
+		case diskspace.Full:
+			full = append(full, dir.ID)
+		}
+	}
+	return stalled, low, full
 }
 
 // hasInodes reports whether the directory's disk has enough free inodes for new logs. It refreshes the disk status, because a thousand partitions can

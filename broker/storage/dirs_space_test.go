@@ -214,3 +214,20 @@ func fillKind(t *testing.T, kind string) {
 		t.Fatal(err)
 	}
 }
+
+func TestDiskFaultsListsLowAndFullDirectories(t *testing.T) {
+	var space gauge
+	disk := space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
+	d := &Dirs{dirs: []*directory{{disk: disk}, {disk: disk}, {}}} // online, offline and unmonitored
+	d.dirs[1].failure.Store(&errNotExist)
+	for _, c := range []struct {
+		free      int64
+		low, full int
+	}{{1 << 30, 0, 0}, {10 << 20, 1, 0}, {0, 0, 1}} {
+		space.free.Store(c.free)
+		disk.Refresh()
+		if stalled, low, full := d.DiskFaults(); stalled || len(low) != c.low || len(full) != c.full {
+			t.Errorf("%d bytes free: got stalled=%t, low %v and full %v", c.free, stalled, low, full)
+		}
+	}
+}

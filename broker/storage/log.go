@@ -67,7 +67,7 @@ type Options struct {
 	// SyncParent makes the name of Dir durable. Many logs can share one fsync. It is called with the log's locks held, and may be nil if Dir is already
 	// durable.
 	SyncParent func() error
-	// Disk monitors the disk that contains Dir, for HasSpaceFor. It is nil if the disk is not monitored.
+	// Disk monitors the disk that contains Dir, for HasSpaceFor and for stall detection. It is nil if the disk is not monitored.
 	Disk *diskspace.Disk
 }
 

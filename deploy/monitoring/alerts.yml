@@ -60,6 +60,17 @@ groups:
             down or lagging.
           manual: docs/operate/monitoring.md#cluster-health
 
+      - alert: KvorumDiskStalled
+        expr: kvorum_disk_stalled > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.directory }} on {{ $labels.instance }} is stalled
+          description: >-
+            Writes to this directory do not complete. Check the device and the kernel log, and whether a snapshot has left the file
+            system frozen. The node recovers without a restart when the disk responds.
+          manual: docs/operate/repair.md#stalled-disk
+
       - alert: KvorumDiskFull
         expr: kvorum_disk_state > 0
         for: 1m

@@ -103,7 +103,7 @@ func TestAlerts(t *testing.T) {
 	s.resolves(nil)
 	_, rules := alerts(t)
 	for _, r := range rules {
-		if !s.fired[r.Alert] {
+		if !s.fired[r.Alert] && r.Alert != "KvorumDiskStalled" { // The disks of this test are tmpfs, which cannot be frozen.
 			t.Errorf("%s never fired", r.Alert)
 		}
 	}
