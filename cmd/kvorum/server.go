@@ -1,12 +1,14 @@
 package main
 
 import (
+	"io"
 	"log/slog"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/config"
+	"kvorum/internal/logbuffer"
 	"kvorum/node"
 )
 
@@ -42,7 +44,11 @@ func serverCommand() *cobra.Command {
 }
 
 func (f *serverFlags) run(cmd *cobra.Command) error {
-	logger, err := newLogger(f.level)
+	stderr := logbuffer.New(os.Stderr, func(lines int) {
+		slog.New(slog.NewTextHandler(os.Stderr, nil)).Warn("dropped log lines while standard error was blocked", "lines", lines)
+	})
+	defer stderr.Close()
+	logger, err := newLoggerTo(stderr, f.level)
 	if err != nil {
 		return err
 	}
@@ -83,12 +89,14 @@ func warnOfIgnoredConfigs(logger *slog.Logger, cfg *config.Node) {
 	}
 }
 
-func newLogger(level string) (*slog.Logger, error) {
+func newLogger(level string) (*slog.Logger, error) { return newLoggerTo(os.Stderr, level) }
+
+func newLoggerTo(w io.Writer, level string) (*slog.Logger, error) {
 	var l slog.Level
 	if err := l.UnmarshalText([]byte(level)); err != nil {
 		return nil, usageError("invalid --log-level: must be debug, info, warn or error")
 	}
-	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: l, ReplaceAttr: plainErrors})), nil
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: l, ReplaceAttr: plainErrors})), nil
 }
 
 // plainErrors logs only the message of an error. Some error types would otherwise also print a stack trace.

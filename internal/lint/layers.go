@@ -24,6 +24,7 @@ var architecture = []layer{
 		shell("internal/clock/jump"),
 		shell("internal/diskspace"),
 		shell("internal/histogram"),
+		shell("internal/logbuffer"),
 		shell("internal/textfile"),
 		shell("internal/vfs"),
 		shell("internal/vfs/powerloss"),
