@@ -5,7 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DocumentRequest is the request type shared by the infrequent kvorum-specific APIs that operators invoke. Its parameters are a JSON document whose
+// DocumentRequest is the request type shared by the infrequent kvorum-specific APIs. Its parameters are a JSON document whose
 // schema depends on the API key.
 type DocumentRequest struct {
 	ownMessage

@@ -19,6 +19,7 @@ const (
 	KeyDescribeProblems
 	KeyReadMetadataLog
 	KeySetAsideRecords
+	KeyReportFaults
 )
 
 // TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
@@ -58,6 +59,7 @@ var own = [...]API{
 	{Key: KeyReadMetadataLog, Name: "ReadMetadataLog", Listeners: everywhere, OnBroker: clusterAction, OnController: clusterAction, Forwardable: true},
 	{Key: KeySetAsideRecords, Name: "SetAsideRecords", Listeners: brokers,
 		OnBroker: byHandler("DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
+	{Key: KeyReportFaults, Name: "ReportFaults", Listeners: Controller, OnController: clusterAction},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
@@ -71,6 +73,7 @@ const ownShapes = `20000 0-0 T
 20007 0-0 cdT
 20008 0-0 cdT
 20009 0-0 cdT
+20010 0-0 cdT
 `
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
@@ -82,7 +85,7 @@ func NewRequest(k Key) kmsg.Request {
 		return new(AlterMigrationRequest)
 	case KeyGetReplicaLogInfo:
 		return new(GetReplicaLogInfoRequest)
-	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords:
+	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults:
 		return NewDocumentRequest(k, "", nil)
 	}
 	return kmsg.RequestForKey(int16(k))

@@ -26,6 +26,7 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyDescribeProblems, "", []byte(`{}`)),
 		NewDocumentRequest(KeyReadMetadataLog, "", []byte(`{}`)),
 		NewDocumentRequest(KeySetAsideRecords, "", []byte(`{}`)),
+		FaultReport{Broker: 1}.Request(),
 	}
 }
 

@@ -219,6 +219,18 @@ const (
 	SnapshotLastBatch
 	// LeakRejectedProducer lets a rejected transactional request leave its producer ID in the coordinator's open batch.
 	LeakRejectedProducer
+	// AccuseWithoutProbing reports a peer as unreachable on silence alone, so a broker that was paused accuses its healthy peers.
+	AccuseWithoutProbing
+	// FenceOnAccusation fences a broker that another broker reports as unreachable, although it is in contact with the controller.
+	FenceOnAccusation
+	// FenceWithoutWitness fences a broker that only the controller cannot reach.
+	FenceWithoutWitness
+	// IgnoreISRFloor lets a demotion or the removal of a slow follower leave fewer than max(2, min.insync.replicas) replicas in sync.
+	IgnoreISRFloor
+	// AcknowledgeWithoutLease lets a leader whose lease has expired acknowledge acks=1 records that its followers lack.
+	AcknowledgeWithoutLease
+	// RenewLeaseWhileBehind renews a broker's lease before the broker has applied the committed metadata.
+	RenewLeaseWhileBehind
 	// Bugs is the number of Bug values.
 	Bugs
 )
@@ -239,7 +251,8 @@ var names = [Bugs]string{
 	"UnknownWhileLoading", "LatePromotion", "ForgetChange", "DeliverTwice", "AnyMemberAcknowledges", "IgnoreDeliveryLimit", "IgnoreFailedWrites",
 	"IgnoreProbeResponses", "UnreachableIsHung", "FollowAbortedRecovery", "AssignUnrevoked", "AssignUnrevokedTasks", "AnyShareLeader", "AnyShareState",
 	"LateShareStarts", "SnapshotOnlyUpdate", "PruneToLatest", "KeepLocks", "ElectLastLeader", "TrustLostLog", "DeleteTruncated", "SnapshotLastBatch",
-	"LeakRejectedProducer",
+	"LeakRejectedProducer", "AccuseWithoutProbing", "FenceOnAccusation", "FenceWithoutWitness", "IgnoreISRFloor", "AcknowledgeWithoutLease",
+	"RenewLeaseWhileBehind",
 }
 
 // ReconfigBugs lists the bugs in quorum reconfiguration, which has its own simulation (quorum/voters).

@@ -20,6 +20,15 @@ const (
 // GetReplicaLogInfo. Apache Kafka controllers accept unknown features at level 0.
 const FeatureLogRecovery = "kvorum.log.recovery.version"
 
+// FeatureFastFailover appears only in the registration of a kvorum broker and is never finalized. It tells other nodes that the broker reports faults, and
+// that it stops acknowledging acks=1 writes when it is isolated.
+const FeatureFastFailover = "kvorum.fast.failover.version"
+
+// SupportsFastFailover reports whether a broker has registered with FeatureFastFailover. b may be nil.
+func (b *Broker) SupportsFastFailover() bool {
+	return b != nil && HasFeature(b.Features, FeatureFastFailover)
+}
+
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
 // never finalized, and it disappears when the broker registers again.
 const FeatureGivenUp = "kvorum.given.up"
@@ -31,7 +40,8 @@ func HasFeature(features []FeatureRange, name string) bool {
 
 // BrokerFeatures returns the features with which a kvorum broker registers.
 func BrokerFeatures() []FeatureRange {
-	return append(SupportedFeatures(), FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1})
+	return append(SupportedFeatures(),
+		FeatureRange{Name: FeatureLogRecovery, MaxSupportedVersion: 1}, FeatureRange{Name: FeatureFastFailover, MaxSupportedVersion: 1})
 }
 
 // MetadataVersion is a level of metadata.version (MetadataVersion.java). It determines the version at which each record is written.

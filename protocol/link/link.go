@@ -89,10 +89,15 @@ func Open(ctx context.Context, to kafka.Endpoint, o Options) (*Conn, error) {
 	return c, nil
 }
 
-func (c *Conn) negotiate(ctx context.Context) error {
+// NewAPIVersionsRequest returns the ApiVersions request with which a node identifies itself.
+func NewAPIVersionsRequest() *kmsg.ApiVersionsRequest {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = 3, "kvorum", "4.3"
-	body, err := c.exchange(ctx, req)
+	return req
+}
+
+func (c *Conn) negotiate(ctx context.Context) error {
+	body, err := c.exchange(ctx, NewAPIVersionsRequest())
 	if err != nil {
 		return err
 	}
