@@ -20,6 +20,7 @@ import (
 func (c *controllerRole) Problems() []problem.Problem {
 	var all []problem.Problem
 	all = append(all, c.ctl.OfflinePartitions()...)
+	all = append(all, c.ctl.DemotedBrokers()...)
 	all = append(all, c.storageProblems()...)
 	all = append(all, c.restoredProblems()...)
 	all = append(all, c.trustProblems()...)

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"sync"
 	"syscall"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/listener"
+	"kvorum/protocol/link"
 	"kvorum/quorum/core"
 )
 
@@ -25,7 +23,7 @@ type dialer struct {
 	workQueue[core.Dial]
 	report  func(context.Context, core.Dialed)
 	timeout time.Duration
-	// responseTimeout is how long a peer has to respond after it accepts the connection.
+	// responseTimeout is how long a liveness check waits for the connection, and then for the process.
 	responseTimeout time.Duration
 }
 
@@ -51,32 +49,17 @@ func (d *dialer) dial(ctx context.Context, dial core.Dial) core.Dialed {
 
 // dialAddress connects to one address. A host name that resolves to several IP addresses counts as refused only if the first address refuses. The
 // core dials host names only to learn which IP address accepts connections.
-func (d *dialer) dialAddress(ctx context.Context, address string, send bool) core.DialAnswer {
-	conn, err := (&net.Dialer{Timeout: d.timeout}).DialContext(ctx, "tcp", address)
+func (d *dialer) dialAddress(ctx context.Context, address string, checkLiveness bool) core.DialAnswer {
+	timeout := d.timeout
+	if checkLiveness {
+		timeout = d.responseTimeout
+	}
+	conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return core.DialAnswer{Refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	defer conn.Close()
-	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Responded: send && responds(conn, d.responseTimeout)}
-}
-
-// readAttempts is the number of reads that the wait for a response is split into. A read whose deadline has passed fails even if data has arrived.
-// With several reads, a pause of this process uses up only one of them instead of all of the peer's time.
-const readAttempts = 5
-
-// responds sends a request on conn and reports whether the peer reacts in any way, which only a running process can do. A TLS listener reacts by
-// sending an alert or closing the connection.
-func responds(conn net.Conn, within time.Duration) bool {
-	q := kmsg.NewPtrApiVersionsRequest() // version 0, which every broker supports
-	// A write this small does not block on a new connection. If the connection is closed, the read detects it.
-	_, _ = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, q, 0))
-	for range readAttempts {
-		_ = conn.SetReadDeadline(time.Now().Add(within / readAttempts))
-		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			return true
-		}
-	}
-	return false
+	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Responded: checkLiveness && link.Responds(conn.(*net.TCPConn), d.responseTimeout)}
 }
 
 // ConnectionClosed must be called, with the reason, for every connection that closes on the controller's listeners (listener.Events.Secured).

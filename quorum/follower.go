@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/protocol/errors"
 	"kvorum/protocol/link"
 	"kvorum/quorum/core"
@@ -19,6 +21,8 @@ const (
 	followInterval = 500 * time.Millisecond
 	// followTimeout limits one round of requests to the active controller.
 	followTimeout = 2 * time.Second
+	// slowResponse is how long a request runs before the standby watches for a new active controller.
+	slowResponse = 50 * time.Millisecond
 	// maxFollowResponse limits the size of a response. The responses are short, and the records in a Fetch response are limited by MaxBytes.
 	maxFollowResponse = maxFetchBytes + 64<<10
 	// clientID is the client ID in a controller's requests.
@@ -48,13 +52,15 @@ func (c *Controller) followActive(ctx context.Context) {
 		if !ok {
 			continue
 		}
+		attempt, cancel := c.whileActive(ctx, to)
 		var err error
 		if conn == nil {
-			conn, err = c.connect(ctx, to)
+			conn, err = c.connect(attempt, to)
 		}
 		if err == nil {
-			err = c.followOnce(ctx, conn)
+			err = c.followOnce(attempt, conn)
 		}
+		cancel()
 		if err != nil {
 			// The next tick retries. Health checks report anything that stays missing.
 			c.logger.Debug("request to the active controller failed", "error", err)
@@ -121,15 +127,37 @@ func (c *Controller) isCaughtUp(s *core.State) bool {
 	return s.Active || c.hasActiveEnd() && s.End >= c.activeEnd
 }
 
-// recordActiveEnd records the active controller's log end offset from its response to a Fetch at the end of the local log. Only the active controller
-// responds without an error, and its high watermark is its log end offset.
-func (c *Controller) recordActiveEnd(resp *kmsg.FetchResponse) {
-	if c.hasActiveEnd() || resp.ErrorCode != 0 || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+// recordActiveEnd records the active controller's log end offset from its response to a Fetch that was sent at the given time.
+func (c *Controller) recordActiveEnd(sent time.Time, resp *kmsg.FetchResponse) {
+	end, ok := protocol.CommittedMetadataEnd(resp)
+	if !ok {
 		return
 	}
-	if p := &resp.Topics[0].Partitions[0]; p.ErrorCode == 0 && p.HighWatermark >= 0 && p.DivergingEpoch.EndOffset < 0 {
-		c.activeEnd = kafka.Offset(p.HighWatermark)
+	if c.contact(sent, end); !c.hasActiveEnd() {
+		c.activeEnd = end
 		close(c.activeEndKnown)
+	}
+}
+
+// whileActive returns a context that is canceled once the controller at to is no longer active. A machine that has failed does not close its connections,
+// and the next active controller must receive this node's reports in time.
+func (c *Controller) whileActive(parent context.Context, to kafka.Endpoint) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(parent)
+	end := clock.StartAfter(ctx, slowResponse, func(ctx context.Context) {
+		for ctx.Err() == nil {
+			changed := c.WaitState()
+			if active, _ := c.activeElsewhere(); active != to {
+				cancel()
+			}
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+	})
+	return ctx, func() {
+		cancel()
+		end()
 	}
 }
 
@@ -162,11 +190,12 @@ func (c *Controller) followOnce(ctx context.Context, conn *link.Conn) error {
 			return err
 		}
 	}
+	sent := time.Now()
 	resp, err := conn.Do(ctx, c.positionRequest(state))
 	if err != nil {
 		return err
 	}
-	c.recordActiveEnd(resp.(*kmsg.FetchResponse))
+	c.recordActiveEnd(sent, resp.(*kmsg.FetchResponse))
 	return nil
 }
 

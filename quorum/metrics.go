@@ -32,6 +32,10 @@ var (
 		"Number of brokers that this controller fenced after detecting that their process had exited.")
 	descHanging = desc("kvorum_controller", "brokers_fenced_hanging_total",
 		"Number of brokers that this controller fenced after detecting that their process was hanging.")
+	descUnreachable = desc("kvorum_controller", "brokers_fenced_unreachable_total",
+		"Number of brokers that this controller fenced because neither it nor other brokers could reach them.")
+	descDemoted = desc("kvorum_controller", "brokers_demoted",
+		"Number of brokers that this active controller has demoted because of a disk fault or a partial network partition.")
 	descMonitored = desc("kvorum_controller", "brokers_in_sight",
 		"Number of brokers whose crash this active controller would detect immediately: it holds their heartbeat connection and has connected to all of their "+
 			"listeners.")
@@ -99,6 +103,8 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	counter(descFencings, s.Stats.FencedBySession)
 	counter(descDeaths, s.Stats.FencedOnDeath)
 	counter(descHanging, s.Stats.FencedHanging)
+	counter(descUnreachable, s.Stats.FencedUnreachable)
+	gauge(descDemoted, float64(len(s.Demoted)))
 	gauge(descMonitored, float64(s.MonitoredBrokers))
 	counter(descEvents, s.Stats.EventsHandled)
 	counter(descWithoutWait, s.Stats.RepliesWithoutWait)

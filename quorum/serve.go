@@ -63,7 +63,7 @@ func (c *Controller) Handlers() *protocol.Handlers[listener.Handler] {
 
 // ownKeys returns the APIs served in addition to Apache Kafka's APIs and the APIs that the core decides.
 func (c *Controller) ownKeys() []protocol.Key {
-	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog)
+	return append(slices.Collect(maps.Keys(c.cfg.Own)), protocol.KeyReadMetadataLog, protocol.KeyReportFaults)
 }
 
 // directAPIs are the APIs that are served without a controller decision.

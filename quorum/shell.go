@@ -68,7 +68,8 @@ type Controller struct {
 	logs              *logReader
 	membershipChanger *membershipChanger
 
-	steady clock.Steady
+	steady  clock.Steady
+	contact ContactObserver
 
 	// Owned by the loop.
 	waiting        map[uint64]chan<- core.Reply
@@ -125,6 +126,7 @@ func New(cfg ControllerConfig) (*Controller, error) {
 		waiting:        map[uint64]chan<- core.Reply{},
 		activeEndKnown: make(chan struct{}),
 		done:           make(chan struct{}),
+		contact:        func(time.Time, kafka.Offset) {},
 		steady:         clock.SteadyFrom(time.Now()),
 	}
 	c.prober = newProber(cfg.Dial, cfg.Log.Store().EndOffset, func(ctx context.Context, ev core.Probed) {
@@ -215,6 +217,7 @@ func (c *Controller) Run(ctx context.Context) error {
 			if err = c.syncMembership(); err == nil {
 				err = c.step(core.Tick{})
 			}
+			c.assumeContact(c.State())
 		case <-idle:
 		case <-ctx.Done():
 			return nil
@@ -338,10 +341,13 @@ func (c *Controller) step(ev core.Event) error {
 	}
 	if a := out.Append; a != nil {
 		c.changeEnd.Store(max(c.changeEnd.Load(), int64(a.ChangeEnd))) // must happen before the records can be fetched
+		proposed := time.Now()
 		c.log.Append(a.Epoch, a.Base, a.Batches, func(o raft.Outcome, err error) {
 			if err != nil || !o.Accepted { // an accepted append is observed through the committed log
 				c.report(core.Appended{}, err)
+				return
 			}
+			c.contact(proposed, o.End)
 		})
 	}
 	if out.WakeAtMs > 0 {

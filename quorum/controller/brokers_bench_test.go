@@ -53,7 +53,7 @@ func BenchmarkBalanceLeaders(b *testing.B) {
 	w := benchWorld(b)
 	b.ReportAllocs()
 	for b.Loop() {
-		if d, _ := BalanceLeaders(w.in); d.Records != nil {
+		if d, _ := balanceAll(w.in); d.Records != nil {
 			b.Fatal("unexpected elections in a balanced cluster")
 		}
 	}

@@ -266,7 +266,7 @@ func (h *history) anyElection(t *rapid.T) {
 }
 
 func (h *history) anyPeriodic(t *rapid.T) {
-	d, more := BalanceLeaders(h.in)
+	d, more := balanceAll(h.in)
 	if rapid.Bool().Draw(t, "unclean") {
 		d, more = ElectUnclean(h.in)
 	}

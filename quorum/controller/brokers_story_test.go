@@ -121,7 +121,7 @@ func (s *story) step(t *testing.T, d *datadriven.TestData) string {
 		s.apply(decision)
 		return errorLine(int16(code))
 	case "balance", "elect-unclean":
-		decide := BalanceLeaders
+		decide := balanceAll
 		if d.Cmd == "elect-unclean" {
 			decide = ElectUnclean
 		}

@@ -29,6 +29,8 @@ type Input struct {
 	KRaftVersion int16
 	// Sessions is the soft state of the brokers. A decision only reads it.
 	Sessions *Sessions
+	// Faults holds the confirmed faults of brokers that are not fenced.
+	Faults Faults
 	// Logs holds the log ends that replicas have just reported. It is nil if no reports were requested.
 	Logs LogEnds
 	// Settings is the controller's static configuration.

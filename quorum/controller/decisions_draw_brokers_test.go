@@ -179,7 +179,7 @@ func (e *episode) electLeaders() (Decision, []int16, func()) {
 }
 
 func (e *episode) balanceLeaders() (Decision, []int16, func()) {
-	d, _ := BalanceLeaders(e.in)
+	d, _ := balanceAll(e.in)
 	return d, nil, nil
 }
 

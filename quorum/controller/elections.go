@@ -95,7 +95,9 @@ func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, i
 		return defaultError(errors.ElectionNotNeeded)
 	}
 	c := p.change(ref, part)
-	c.election = electPreferred
+	if p.mayPrefer(part) {
+		c.election = electPreferred
+	}
 	if kind == electionUnclean {
 		c.election, c.cleanOnly = electUnclean, false // the operator has accepted the risk of data loss
 		c.candidates = reportsFor(in, ref.key(), part, c.mayLead).candidates(part)
@@ -109,16 +111,22 @@ func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, i
 	return nil
 }
 
+// mayPrefer reports whether the preferred replica is free of faults. AvoidFaults would otherwise undo its election.
+func (p *partitionPass) mayPrefer(part *image.Partition) bool {
+	return len(part.Replicas) > 0 && !p.impaired(part, part.Replicas[0])
+}
+
 func hasPreferredLeader(p *image.Partition) bool {
 	return len(p.Replicas) > 0 && p.Leader == p.Replicas[0]
 }
 
 // BalanceLeaders moves leadership back to the preferred replicas (auto.leader.rebalance.enable), for at most maxElections partitions. If more is
-// true, some may remain, and the caller should call it again once the records are folded. The decision is not atomic.
-func BalanceLeaders(in Input) (decision Decision, more bool) {
+// true, some may remain, and the caller should call it again once the records are folded. It skips brokers for which stable returns false.
+// The decision is not atomic.
+func BalanceLeaders(in Input, stable func(kafka.BrokerID) bool) (decision Decision, more bool) {
 	pass := newPartitionPass(in)
 	for ref, part := range partitionsOf(in.Image, kafka.NoLeader) {
-		if hasPreferredLeader(part) {
+		if hasPreferredLeader(part) || !pass.mayPrefer(part) || !stable(part.Replicas[0]) {
 			continue
 		}
 		if len(pass.records) >= maxElections {

@@ -127,7 +127,7 @@ func TestPeriodicElectionsAreBounded(t *testing.T) {
 	}
 	w.apply(Decision{Records: records})
 	for _, want := range []int{maxElections, 5, 0} {
-		d, more := BalanceLeaders(w.in)
+		d, more := balanceAll(w.in)
 		if len(d.Records) != want || more != (want == maxElections) {
 			t.Fatalf("got %d elections, more=%v, want %d", len(d.Records), more, want)
 		}
@@ -245,4 +245,9 @@ func anyPartition(img *image.Image, holds func(*image.Partition) bool) bool {
 		}
 	}
 	return false
+}
+
+// balanceAll balances the leaders of a cluster in which every broker is stable.
+func balanceAll(in Input) (Decision, bool) {
+	return BalanceLeaders(in, func(kafka.BrokerID) bool { return true })
 }

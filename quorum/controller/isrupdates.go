@@ -16,6 +16,7 @@ import (
 type partitionPass struct {
 	img      *image.Image
 	settings *Settings
+	faults   Faults
 	rules    partitionRules
 	records  []record.Message
 	changed  map[PartitionKey]*image.Partition // allocated on first use
@@ -48,7 +49,7 @@ type topicRules struct {
 }
 
 func newPartitionPass(in Input) *partitionPass {
-	p := &partitionPass{img: in.Image, settings: in.Settings, rules: rulesOf(in.Image), dead: kafka.NoLeader}
+	p := &partitionPass{img: in.Image, settings: in.Settings, faults: in.Faults, rules: rulesOf(in.Image), dead: kafka.NoLeader}
 	if (in.Settings.FenceOnDeath || p.rules.migratingZk) && in.Sessions != nil {
 		p.presumed = func(id kafka.BrokerID) bool {
 			return in.Sessions.presumedDead(id, in.NowMs)

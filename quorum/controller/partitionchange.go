@@ -40,6 +40,8 @@ type partitionChange struct {
 	// minISR is min.insync.replicas, capped at the replication factor.
 	minISR   int
 	election election
+	// successor is a replica that replaces even a valid leader, or kafka.NoLeader.
+	successor kafka.BrokerID
 	// cleanOnly forbids elections that may lose data, regardless of election.
 	cleanOnly bool
 	// strategy specifies whether and when the replicas' logs are compared. If they are, the last known leader is not elected automatically.
@@ -88,7 +90,7 @@ func rulesOf(img *image.Image) partitionRules {
 func newPartitionChange(topicID kafka.TopicID, id kafka.PartitionID, old *image.Partition, rules partitionRules) *partitionChange {
 	return &partitionChange{
 		old: old, topicID: topicID, id: id, rules: rules,
-		uncleanShutdown: kafka.NoLeader, diskReplaced: kafka.NoLeader,
+		uncleanShutdown: kafka.NoLeader, diskReplaced: kafka.NoLeader, successor: kafka.NoLeader,
 		isr: old.ISR, replicas: old.Replicas, removing: old.Removing, adding: old.Adding, elr: old.ELR,
 		recovery: old.Recovery,
 	}
@@ -182,6 +184,9 @@ func (c *partitionChange) elect(r *record.PartitionChangeRecord) {
 func (c *partitionChange) electLeader() (leader kafka.BrokerID, unclean bool) {
 	if c.election == electPreferred && len(c.replicas) > 0 && c.validLeader(c.replicas[0]) {
 		return c.replicas[0], false
+	}
+	if c.validLeader(c.successor) {
+		return c.successor, false
 	}
 	if c.validLeader(c.old.Leader) {
 		return c.old.Leader, false

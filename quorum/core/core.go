@@ -131,6 +131,7 @@ type Core struct {
 	sessions   *controller.Sessions
 	deaths     deathWatch
 	hangs      hangWatch
+	failover   failover
 	recoveries recoveries
 	memo       controller.Memo
 	parked     parkedReplies
@@ -229,8 +230,9 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 		return out, err
 	}
 	c.reclaim()
-	c.watchDeaths()
 	c.watchHangs()
+	c.watchDeaths()
+	c.watchFaults()
 	c.abortIdle()
 	c.runTimers()
 	c.recover()
@@ -272,6 +274,7 @@ func (c *Core) State() *State {
 
 		UnprobedBrokers:  c.unprobed(),
 		MonitoredBrokers: c.deaths.monitored(),
+		Demoted:          c.failover.demoted,
 
 		Stats: c.stats,
 	}

@@ -40,6 +40,7 @@ func (c *Core) stepConnectionEnded(ev ConnectionEnded) {
 
 func (c *Core) stepDialed(ev Dialed) {
 	if !c.watchesDeaths() {
+		c.deaths.surveyed(ev)
 		return
 	}
 	c.changed = true // MonitoredBrokers
@@ -51,7 +52,6 @@ func (c *Core) stepDialed(ev Dialed) {
 	}
 	if c.watchesHangs() && c.hangs.checkFinished(c.now, c.cfg.Settings.SessionTimeoutMs, ev) &&
 		c.fenceDead(ev.Broker, ev.Epoch, provenHanging) {
-		c.hangs.brokers[ev.Broker].fenced = true
 		c.stats.FencedHanging++
 	}
 }
@@ -60,17 +60,15 @@ func (c *Core) stepDialed(ev Dialed) {
 type fenceReason string
 
 const (
-	provenDead    fenceReason = "it closed its connection and all of its listeners refused connections twice"
-	provenHanging fenceReason = "its process is hanging (its host accepts connections, but the process does not respond)"
+	provenDead        fenceReason = "it closed its connection and all of its listeners refused connections twice"
+	provenHanging     fenceReason = "its process is hanging (its host accepts connections, but the process does not respond)"
+	provenUnreachable fenceReason = "neither this controller nor other brokers can reach it"
 )
 
-// fenceDead fences a broker that is proven dead or hanging. It does nothing if the evidence suggests that this controller is the one that is
+// fenceDead fences a broker that is proven dead, hanging or unreachable. It does nothing if the evidence suggests that this controller is the one that is
 // isolated, or if too much data is waiting to commit. The broker is then fenced when its session expires.
 func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why fenceReason) bool {
-	timeout, hanging := c.cfg.Settings.SessionTimeoutMs, why == provenHanging
-	// A hanging broker is checked again, so brokers that are merely late may postpone its fencing. A crash is proven only once.
-	hangs := func(other kafka.BrokerID) bool { return c.hangs.hangs(other) || hanging && c.hangs.late(other, c.now) }
-	if c.deaths.majoritySuspected(c.pending, c.now, timeout, hangs) {
+	if c.majoritySuspected(why) {
 		c.note(true, "broker %d appears to be down (%s), but so do most brokers: this controller may be partitioned from them; brokers will be fenced only when "+
 			"their sessions expire", id, why)
 		return false
@@ -87,13 +85,25 @@ func (c *Core) fenceDead(id kafka.BrokerID, epoch kafka.BrokerEpoch, why fenceRe
 		return false
 	}
 	presume := c.sessions.PresumeDead
-	if hanging {
+	if why != provenDead {
+		c.hangs.recordFenced(id, c.now)
 		presume = c.sessions.PresumeHanging
 	}
-	until := presume(id, c.now, timeout)
+	until := presume(id, c.now, c.cfg.Settings.SessionTimeoutMs)
 	c.deaths.brokers[id].fencedMs = c.now
+	if c.pending.Broker(id).SupportsFastFailover() {
+		c.failover.probations.recordFault(id, c.now)
+	}
 	c.note(false, "fencing broker %d: %s; delaying elections that may lose data by %d ms", id, why, max(0, until-c.now))
 	return true
+}
+
+// majoritySuspected reports whether most brokers appear to be down. A silent broker is checked again, so brokers that are merely late may postpone its
+// fencing. A crash is proven only once.
+func (c *Core) majoritySuspected(why fenceReason) bool {
+	return c.deaths.majoritySuspected(c.pending, c.now, c.cfg.Settings.SessionTimeoutMs, func(id kafka.BrokerID) bool {
+		return c.hangs.hangs(id) || why != provenDead && c.hangs.late(id, c.now)
+	})
 }
 
 // watchesHangs reports whether hanging brokers are fenced.
@@ -132,8 +142,12 @@ func (c *Core) nextHangMs() int64 {
 
 // watchDeaths starts the dials that are due.
 func (c *Core) watchDeaths() {
-	if c.watchesDeaths() {
+	switch {
+	case c.watchesDeaths():
 		c.out.Dials = append(c.out.Dials, c.deaths.tick(c.pending, c.now)...)
+	case c.cfg.Settings.FenceOnDeath:
+		c.deaths.survey(c.committed(), c.now, c.cfg.Self)
+		c.out.Dials = append(c.out.Dials, c.deaths.tick(c.committed(), c.now)...)
 	}
 }
 

@@ -39,6 +39,8 @@ const (
 	// each time. After maxStartupDials retries, only heartbeats trigger further dials.
 	startupBackoffMs = 100
 	maxStartupDials  = 5
+	// maxSurveyDoublings limits the same delay on a standby controller to about 7 minutes.
+	maxSurveyDoublings = 12
 	// maxListeners limits the number of listeners to dial. A broker with more listeners, which does not occur in practice, is fenced only by session
 	// expiry.
 	maxListeners = 16
@@ -54,6 +56,8 @@ type deathWatch struct {
 // watchedBroker is the state of one broker incarnation.
 type watchedBroker struct {
 	epoch kafka.BrokerEpoch
+	// registration is the version of the registration that listeners was last compared with.
+	registration *image.Broker
 	// conn is the connection of the broker's last heartbeat. It is 0 if there is no connection to watch, because the heartbeat was sent in process or
 	// this controller closed the connection.
 	conn uint64
@@ -74,19 +78,63 @@ type watchedBroker struct {
 	fencedMs int64
 }
 
+// survey schedules a standby controller's first dial of each unfenced broker in another process. The standby thereby learns which addresses accept its
+// connections, and can prove the crash of a broker that dies together with the active controller.
+func (w *deathWatch) survey(img *image.Image, nowMs int64, self kafka.NodeID) {
+	for b := range img.Brokers() {
+		if !b.SupportsFastFailover() || b.Fenced || kafka.NodeID(b.ID) == self {
+			continue
+		}
+		if known := w.watch(b); !known.allReached() && known.dial == 0 && known.dueMs == 0 {
+			known.dueMs = nowMs + startupBackoffMs<<min(known.startupDials, maxSurveyDoublings)
+		}
+	}
+}
+
+// surveyed records the result of a standby controller's dial.
+func (w *deathWatch) surveyed(ev Dialed) {
+	if b := w.finishDial(ev); b != nil {
+		b.recordReached(ev.Answers)
+		b.startupDials++
+	}
+}
+
+// watch returns the state of a broker incarnation, creating it if necessary.
+func (w *deathWatch) watch(b *image.Broker) *watchedBroker {
+	known := w.brokers[b.ID]
+	if known != nil && known.registration == b {
+		return known
+	}
+	if known == nil || known.epoch != b.Epoch || !slices.Equal(known.listeners, listenersOf(b)) {
+		known = newWatched(b)
+		if w.brokers == nil {
+			w.brokers = map[kafka.BrokerID]*watchedBroker{}
+		}
+		w.brokers[b.ID] = known
+	}
+	known.registration = b
+	return known
+}
+
+// reset discards everything except the addresses that have accepted a connection. It is called when the controller's role changes.
+func (w *deathWatch) reset() {
+	for _, b := range w.brokers {
+		*b = watchedBroker{epoch: b.epoch, listeners: b.listeners, reached: b.reached}
+	}
+}
+
 // begin starts watching all unfenced brokers except local, which runs in this process. Their first dials are due at nowMs.
 func (w *deathWatch) begin(img *image.Image, nowMs int64, local kafka.BrokerID) {
-	w.brokers = map[kafka.BrokerID]*watchedBroker{}
+	w.reset()
 	for b := range img.Brokers() {
 		if b.Fenced || b.ID == local {
 			continue
 		}
-		known := newWatched(b)
+		known := w.watch(b)
 		known.noContact = len(known.listeners) > 0
 		if known.noContact {
 			known.dueMs = nowMs
 		}
-		w.brokers[b.ID] = known
 	}
 }
 
@@ -99,14 +147,7 @@ func newWatched(b *image.Broker) *watchedBroker {
 // may be unreached because the broker is starting or because only clients can reach it. Such listeners are dialed again on the 1st, 2nd, 4th, 8th, …
 // heartbeat.
 func (w *deathWatch) recordContact(b *image.Broker, conn uint64) []Dial {
-	known := w.brokers[b.ID]
-	if known == nil || known.epoch != b.Epoch || !slices.Equal(known.listeners, listenersOf(b)) {
-		known = newWatched(b)
-		if w.brokers == nil {
-			w.brokers = map[kafka.BrokerID]*watchedBroker{}
-		}
-		w.brokers[b.ID] = known
-	}
+	known := w.watch(b)
 	if known.suspected { // discard the dial in flight, which was meant to confirm a crash
 		known.dial = 0
 	}
@@ -172,13 +213,22 @@ func (w *deathWatch) ended(img *image.Image, nowMs int64, conn uint64, byPeer bo
 	return kafka.NoLeader, false
 }
 
-// dialed records the result of a dial. It returns the broker that the result proves dead, or kafka.NoLeader.
-func (w *deathWatch) dialed(nowMs int64, ev Dialed) kafka.BrokerID {
+// finishDial returns the broker whose dial has finished, or nil if the result is stale.
+func (w *deathWatch) finishDial(ev Dialed) *watchedBroker {
 	b := w.brokers[ev.Broker]
 	if b == nil || b.epoch != ev.Epoch || b.dial != ev.Number || len(ev.Answers) != len(b.listeners) {
-		return kafka.NoLeader
+		return nil
 	}
 	b.dial = 0
+	return b
+}
+
+// dialed records the result of a dial. It returns the broker that the result proves dead, or kafka.NoLeader.
+func (w *deathWatch) dialed(nowMs int64, ev Dialed) kafka.BrokerID {
+	b := w.finishDial(ev)
+	if b == nil {
+		return kafka.NoLeader
+	}
 	refused := !slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool {
 		return !a.Refused && !(planted.Is(planted.ProofFromSilence) && a.Reached == "")
 	})
@@ -186,7 +236,8 @@ func (w *deathWatch) dialed(nowMs int64, ev Dialed) kafka.BrokerID {
 		b.suspect(0)
 	}
 	if !b.suspected {
-		b.recordReached(nowMs, ev.Answers)
+		b.recordReached(ev.Answers)
+		b.scheduleDial(nowMs)
 		return kafka.NoLeader
 	}
 	b.dials++
@@ -215,13 +266,17 @@ func (b *watchedBroker) suspect(dueMs int64) {
 	b.suspected, b.dials, b.refusals, b.dueMs, b.dial = true, 0, 0, dueMs, 0
 }
 
-// recordReached records which listeners accepted a connection, and schedules the next dial.
-func (b *watchedBroker) recordReached(nowMs int64, responses []DialAnswer) {
+// recordReached records which listeners accepted a connection.
+func (b *watchedBroker) recordReached(responses []DialAnswer) {
 	for i, a := range responses {
 		if a.Reached != "" {
 			b.reached[i] = a.Reached
 		}
 	}
+}
+
+// scheduleDial schedules the next dial of a broker that is not suspected.
+func (b *watchedBroker) scheduleDial(nowMs int64) {
 	switch {
 	case b.noContact:
 		b.dueMs = nowMs + noContactIntervalMs
@@ -265,7 +320,7 @@ func (w *deathWatch) tick(img *image.Image, nowMs int64) (dials []Dial) {
 // nextMs returns the time at which tick must run next, or 0 if nothing is scheduled.
 func (w *deathWatch) nextMs() (next int64) {
 	for _, b := range w.brokers {
-		if b.dueMs > 0 && (next == 0 || b.dueMs < next) {
+		if b.dueMs > 0 && b.dial == 0 && (next == 0 || b.dueMs < next) {
 			next = b.dueMs
 		}
 	}

@@ -250,7 +250,7 @@ type Probe struct {
 	Endpoint image.Endpoint
 }
 
-// Dial requests a connection attempt to every address. The connections are closed immediately. If CheckLiveness is set, a request is sent first, and each
+// Dial requests a connection attempt to every address. The connections are closed immediately. If CheckLiveness is set, each
 // connection stays open until the peer responds or LivenessTimeoutMs elapses.
 type Dial struct {
 	Broker kafka.BrokerID
@@ -306,6 +306,8 @@ type State struct {
 	UnprobedBrokers int
 	// MonitoredBrokers is the number of brokers whose crash this active controller would detect immediately.
 	MonitoredBrokers int
+	// Demoted maps each broker that this active controller has demoted to the reason.
+	Demoted map[kafka.BrokerID]string
 	// SilentReplicas are the live brokers that failed to report a log in the last round of a recovery.
 	SilentReplicas []kafka.BrokerID
 	// CommittedBytes is the number of bytes committed since the last Loaded event or since startup.
@@ -326,6 +328,7 @@ type Stats struct {
 	FencedBySession      int64
 	FencedOnDeath        int64 // brokers fenced because their process had exited
 	FencedHanging        int64 // brokers fenced because their process was hanging
+	FencedUnreachable    int64 // brokers fenced because neither the controller nor other brokers could reach them
 	EventsHandled        int64
 	DecisionRecords      int64
 	RepliesWithoutWait   int64 // replies sent because the propagation wait timed out

@@ -44,7 +44,27 @@ type steadyBroker struct {
 	checkAtMs     int64  // when to start a check unless the broker makes contact first
 	checkNumber   uint64 // dial number of the check in flight, or 0
 	unresponsive  bool   // the host accepted the last check, but the broker did not respond
-	fenced        bool   // fenced for hanging, with no contact since
+	checkFailed   bool   // the broker did not respond to the last check, whether or not its host did
+	fenced        bool   // fenced for its silence, with no contact since
+	// early is true if the check started before the timeout was due, as the first check of a new active controller does. It needs a witness.
+	early    bool
+	fencedMs int64 // when the broker was last fenced for its silence
+}
+
+// begin starts watching the brokers in other processes that are known to fetch continuously. They are checked immediately, because one of them may have
+// failed together with the previous active controller.
+func (w *hangWatch) begin(img *image.Image, nowMs, timeoutMs int64, self kafka.NodeID) {
+	w.brokers = map[kafka.BrokerID]*steadyBroker{}
+	for b := range img.Brokers() {
+		if b.SupportsFastFailover() && !b.Fenced && kafka.NodeID(b.ID) != self {
+			w.brokers[b.ID] = &steadyBroker{epoch: b.Epoch, timeoutMs: timeoutMs, lastContactMs: nowMs, checkAtMs: nowMs}
+		}
+	}
+}
+
+// recordFenced records that a broker was fenced for its silence.
+func (w *hangWatch) recordFenced(id kafka.BrokerID, nowMs int64) {
+	w.brokers[id].fenced, w.brokers[id].fencedMs = true, nowMs
 }
 
 // steady records a Fetch from a broker that fetches continuously.
@@ -54,6 +74,8 @@ func (w *hangWatch) steady(b *image.Broker, nowMs, timeoutMs, sessionMs int64) {
 			w.brokers = map[kafka.BrokerID]*steadyBroker{}
 		}
 		w.brokers[b.ID] = &steadyBroker{epoch: b.Epoch, timeoutMs: timeoutMs}
+	} else if known.fencedMs > 0 && nowMs-known.fencedMs >= stableMs {
+		known.timeoutMs, known.fenced = timeoutMs, false
 	}
 	w.recordContact(b.ID, nowMs, sessionMs)
 }
@@ -68,7 +90,7 @@ func (w *hangWatch) recordContact(id kafka.BrokerID, nowMs, sessionMs int64) {
 	if b.fenced {
 		b.timeoutMs = min(2*b.timeoutMs, max(sessionMs, b.timeoutMs))
 	}
-	b.lastContactMs = nowMs
+	b.lastContactMs, b.checkFailed = nowMs, false
 	b.checkAtMs, b.checkNumber, b.unresponsive, b.fenced = nowMs+b.timeoutMs-LivenessTimeoutMs, 0, false, false
 }
 
@@ -79,7 +101,7 @@ func (w *hangWatch) tick(img *image.Image, nowMs int64) (toCheck []kafka.BrokerI
 		case !b.registered(img, id):
 			delete(w.brokers, id)
 		case b.due(img, id) && nowMs >= b.checkAtMs:
-			b.checkAtMs = nowMs + recheckMs
+			b.checkAtMs, b.early = nowMs+recheckMs, nowMs+LivenessTimeoutMs < b.lastContactMs+b.timeoutMs
 			toCheck = append(toCheck, id)
 		}
 	}
@@ -110,9 +132,9 @@ func (w *hangWatch) checkFinished(nowMs, sessionMs int64, ev Dialed) bool {
 		w.recordContact(ev.Broker, nowMs, sessionMs)
 		return false
 	}
-	b.checkNumber, b.checkAtMs = 0, nowMs+recheckMs
+	b.checkNumber, b.checkAtMs, b.checkFailed = 0, nowMs+recheckMs, true
 	b.unresponsive = planted.Is(planted.UnreachableIsHung) || slices.ContainsFunc(ev.Answers, func(a DialAnswer) bool { return a.Reached != "" })
-	return b.unresponsive
+	return b.unresponsive && !b.early
 }
 
 // hangs reports whether a broker was found to be hanging and has not made contact since.
@@ -125,7 +147,7 @@ func (w *hangWatch) hangs(id kafka.BrokerID) bool {
 // others are only late.
 func (w *hangWatch) late(id kafka.BrokerID, nowMs int64) bool {
 	b := w.brokers[id]
-	return b != nil && nowMs-b.lastContactMs >= lateMs
+	return b != nil && (nowMs-b.lastContactMs >= lateMs || b.checkFailed || b.checkNumber != 0)
 }
 
 // nextMs returns the time at which tick must run next, or 0 if nothing is scheduled.

@@ -134,6 +134,10 @@ func (c *Core) activateIfCaughtUp() {
 	if s.FenceOnDeath {
 		c.deaths.begin(c.pending, c.now, c.local)
 	}
+	if c.watchesHangs() {
+		c.hangs.begin(c.pending, c.now, s.HangTimeoutMs, c.cfg.Self)
+	}
+	c.failover = newFailover()
 	c.replicas.begin()
 	c.brokers.begin()
 	c.timers = c.newTimers()
@@ -186,8 +190,8 @@ func (c *Core) resign(why string) {
 		c.leader = kafka.NoNode
 	}
 	c.pending, c.queue, c.inFlight, c.bytes, c.nextVoters, c.transaction = nil, nil, 0, 0, nil, nil
-	c.deaths = deathWatch{number: c.deaths.number} // keep the counter so that results of earlier dials stay stale
-	c.hangs = hangWatch{}
+	c.deaths.reset()
+	c.hangs, c.failover = hangWatch{}, failover{}
 	c.dropRecoveries()
 	c.resetVoterRequest()
 	c.parked.failAll(c.out, errors.New(errors.NotController, "%s", errors.NotController.Message()))

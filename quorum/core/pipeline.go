@@ -35,6 +35,7 @@ func (c *Core) input(caller controller.Caller) controller.Input {
 		Rand:         c.rand,
 		NextOffset:   c.next,
 		KRaftVersion: c.kraft,
+		Faults:       c.failover.faults,
 		Sessions:     c.sessions,
 		Settings:     &c.cfg.Settings,
 		Memo:         &c.memo,

@@ -111,6 +111,10 @@ func (c *Core) stepRequest(ev Request) {
 		reject(errors.New(errors.NotController, "%s", errors.NotController.Message()))
 		return
 	}
+	if protocol.Key(ev.Body.Key()) == protocol.KeyReportFaults {
+		c.stepFaultReport(ev)
+		return
+	}
 	if c.bytes > c.limits.pendingBytes || c.parked.len()+c.recoveries.requests() >= c.cfg.MaxParked {
 		reject(errors.New(errors.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
 		return

@@ -24,7 +24,7 @@ func (c *Core) newTimers() []timer {
 		timers = append(timers, timer{name: "no-op", every: c.cfg.MaxIdleMs, decide: once(controller.NoOp)})
 	}
 	if c.cfg.BalanceIntervalMs > 0 {
-		timers = append(timers, timer{name: "balance leaders", every: c.cfg.BalanceIntervalMs, decide: controller.BalanceLeaders})
+		timers = append(timers, timer{name: "balance leaders", every: c.cfg.BalanceIntervalMs, decide: c.balanceLeaders})
 	}
 	if c.cfg.UncleanIntervalMs > 0 {
 		timers = append(timers, timer{name: electionTimer, every: c.cfg.UncleanIntervalMs, decide: controller.ElectUnclean})
@@ -65,6 +65,9 @@ func (c *Core) fenceExpired(in controller.Input) (controller.Decision, bool) {
 		return d, false
 	}
 	c.stats.FencedBySession++
+	if c.watchesDeaths() && c.pending.Broker(id).SupportsFastFailover() {
+		c.failover.probations.recordFault(id, c.now)
+	}
 	c.note(false, "fencing broker %d: no heartbeat for %d ms", id, c.cfg.Settings.SessionTimeoutMs)
 	return d, true
 }
@@ -121,7 +124,7 @@ func (c *Core) nextWake() int64 {
 	if due := c.nextProbe(); due > 0 && (next == 0 || due < next) {
 		next = due
 	}
-	if due := c.deaths.nextMs(); c.role == active && due > 0 && (next == 0 || due < next) {
+	if due := c.deaths.nextMs(); due > 0 && (next == 0 || due < next) {
 		next = due
 	}
 	if due := c.nextHangMs(); due > 0 && (next == 0 || due < next) {
@@ -132,6 +135,9 @@ func (c *Core) nextWake() int64 {
 	}
 	if c.role != active || c.bytes > c.limits.pendingBytes || c.transaction != nil {
 		return next // runTimers and recover are suspended
+	}
+	if due := c.nextFaultCheckMs(); due > 0 && (next == 0 || due < next) {
+		next = due
 	}
 	if due := c.recoveries.nextMs(); due > 0 && (next == 0 || due < next) {
 		next = due

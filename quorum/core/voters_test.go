@@ -27,6 +27,7 @@ type soloCore struct {
 	follow  *replay.Replayer
 	steps   []voters.Step // Raft membership steps that the core requested
 	replies []Reply
+	dials   []Dial
 }
 
 func newSoloCore(t *testing.T) *soloCore {
@@ -72,7 +73,7 @@ func (l *soloCore) step(ev Event) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.replies = append(l.replies, out.Replies...)
+	l.replies, l.dials = append(l.replies, out.Replies...), append(l.dials, out.Dials...)
 	if out.Quorum != nil {
 		l.steps = append(l.steps, *out.Quorum)
 	}

@@ -1,0 +1,223 @@
+package core
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+	"kvorum/protocol/errors"
+)
+
+const healthyLayout = "4:[4 5 6] 5:[5 6 4] 6:[6 4 5]"
+
+// faultCluster is a controller with brokers 4, 5 and 6, each of which is the preferred leader of one partition.
+type faultCluster struct {
+	*soloCore
+	// down holds the result of dialing each broker that has no contact with the controller.
+	down map[kafka.BrokerID]DialAnswer
+	// unreachable and disks hold the faults that each broker reports.
+	unreachable map[kafka.BrokerID][]kafka.BrokerID
+	disks       map[kafka.BrokerID]protocol.DiskFaults
+}
+
+func newFaultCluster(t *testing.T, minISR string, oldBrokers ...kafka.BrokerID) *faultCluster {
+	c := &faultCluster{soloCore: newSoloCore(t)}
+	c.start(1, 1, func(cfg *Config) {
+		cfg.Settings.FenceOnDeath, cfg.Settings.HangTimeoutMs, cfg.BalanceIntervalMs = true, 1200, 300_000
+	})
+	topic := kmsg.CreateTopicsRequestTopic{
+		Topic: "t", NumPartitions: -1, ReplicationFactor: -1, Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: &minISR}},
+	}
+	for i := range int32(3) {
+		req := &kmsg.BrokerRegistrationRequest{
+			Version: 4, BrokerID: 4 + i, ClusterID: c.core.cfg.Settings.ClusterID, IncarnationID: [16]byte{1, byte(i)}, PreviousBrokerEpoch: -1,
+			Listeners: []kmsg.BrokerRegistrationRequestListener{{Name: "PLAINTEXT", Host: "localhost", Port: uint16(9092 + i)}},
+			LogDirs:   [][16]byte{testDirectory(kafka.NodeID(4+i), 0)},
+		}
+		for _, f := range image.BrokerFeatures() {
+			if f.Name != image.FeatureFastFailover || !slices.Contains(oldBrokers, kafka.BrokerID(4+i)) {
+				req.Features = append(req.Features,
+					kmsg.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.MinSupportedVersion, MaxSupportedVersion: f.MaxSupportedVersion})
+			}
+		}
+		c.send(req)
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: i, Replicas: []int32{4 + i, 4 + (i+1)%3, 4 + (i+2)%3}})
+	}
+	c.run(500)
+	c.send(&kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{topic}})
+	c.want(healthyLayout)
+	return c
+}
+
+func (c *faultCluster) send(req kmsg.Request) { c.step(Request{Body: req, DeadlineMs: c.now + 1000}) }
+
+// run lets the brokers fetch, send heartbeats, report faults and answer dials for the given time.
+func (c *faultCluster) run(ms int64) {
+	for until := c.now + ms; c.now < until; {
+		c.now += protocol.FaultReportIntervalMs - faultCheckMs
+		for b := range c.core.committed().Brokers() {
+			if _, down := c.down[b.ID]; !down {
+				c.contact(b)
+			}
+		}
+		dials := c.dials
+		c.dials = nil
+		for _, d := range dials {
+			answer, down := c.down[d.Broker]
+			if !down {
+				answer = DialAnswer{Reached: d.Addresses[0], Responded: true}
+			}
+			c.step(Dialed{Broker: d.Broker, Epoch: d.Epoch, Number: d.Number, Answers: []DialAnswer{answer}})
+		}
+		c.now += faultCheckMs
+		c.step(Tick{})
+	}
+}
+
+func (c *faultCluster) contact(b *image.Broker) {
+	c.send(&kmsg.BrokerHeartbeatRequest{BrokerID: int32(b.ID), BrokerEpoch: int64(b.Epoch), CurrentMetadataOffset: int64(c.core.end())})
+	c.step(Fetched{Replica: kafka.NodeID(b.ID), Offset: c.core.end(), Steady: true})
+	r := protocol.FaultReport{Broker: b.ID, Epoch: b.Epoch, Disks: c.disks[b.ID]}
+	for _, id := range c.unreachable[b.ID] {
+		r.Unreachable = append(r.Unreachable, protocol.UnreachablePeer{Broker: id, Epoch: c.core.committed().Broker(id).Epoch, SilentMs: 1200})
+	}
+	if !r.Empty() {
+		c.send(r.Request())
+	}
+}
+
+// want checks the leader and ISR of each partition, followed by the fenced brokers.
+func (c *faultCluster) want(layout string) {
+	c.t.Helper()
+	var got []string
+	for _, p := range c.core.committed().TopicByName("t").Partitions() {
+		got = append(got, fmt.Sprintf("%d:%v", p.Leader, p.ISR))
+	}
+	for b := range c.core.committed().Brokers() {
+		if b.Fenced {
+			got = append(got, fmt.Sprintf("fenced:%d", b.ID))
+		}
+	}
+	if strings.Join(got, " ") != layout {
+		c.t.Fatalf("got %s, want %s", strings.Join(got, " "), layout)
+	}
+}
+
+type (
+	dialResults = map[kafka.BrokerID]DialAnswer
+	accusations = map[kafka.BrokerID][]kafka.BrokerID
+	diskReports = map[kafka.BrokerID]protocol.DiskFaults
+)
+
+var lowDisk = protocol.DiskFaults{Low: []kafka.DirectoryID{testDirectory(4, 0)}}
+
+func TestResponseToReportedFaults(t *testing.T) {
+	const without4 = "5:[5 6] 5:[5 6] 6:[6 5]"
+	stalled := protocol.DiskFaults{Stalled: true}
+	for _, tc := range []struct {
+		name, minISR string
+		old          []kafka.BrokerID
+		down         dialResults
+		unreachable  accusations
+		disks        diskReports
+		want         string
+	}{
+		{name: "silence with a witness", minISR: "2", down: dialResults{4: {}}, unreachable: accusations{5: {4}}, want: without4 + " fenced:4"},
+		{name: "silence without a witness", minISR: "2", down: dialResults{4: {}}, want: healthyLayout},
+		{name: "silence of an old broker", minISR: "2", old: []kafka.BrokerID{4}, down: dialResults{4: {}}, unreachable: accusations{5: {4}}, want: healthyLayout},
+		{name: "one broken link", minISR: "2", unreachable: accusations{4: {6}, 6: {4}}, want: "4:[4 5] 5:[5 6 4] 5:[6 4 5]"},
+		{name: "one broken link at the floor", minISR: "3", unreachable: accusations{4: {6}}, want: "5:[4 5 6] 5:[5 6 4] 5:[6 4 5]"},
+		{name: "a broker accuses all others", minISR: "1", unreachable: accusations{4: {5, 6}}, want: without4},
+		{name: "all links broken", minISR: "1", unreachable: accusations{4: {5, 6}, 5: {6}}, want: healthyLayout},
+		{name: "stalled disk", minISR: "2", disks: diskReports{4: stalled}, want: without4},
+		{name: "stalled disk at the floor", minISR: "3", disks: diskReports{4: stalled}, want: "5:[4 5 6] 5:[5 6 4] 6:[6 4 5]"},
+		{name: "most disks stalled", minISR: "1", disks: diskReports{4: stalled, 5: stalled}, want: healthyLayout},
+		{name: "low disk", minISR: "2", disks: diskReports{4: lowDisk}, want: "5:[4 5 6] 5:[5 6 4] 6:[6 4 5]"},
+		{name: "full disk", minISR: "2", disks: diskReports{4: {Full: lowDisk.Low}}, want: without4},
+		{name: "two faults keep the floor", minISR: "1", disks: diskReports{4: stalled}, unreachable: accusations{5: {6}}, want: "5:[4 5 6] 5:[5 6 4] 6:[6 4 5]"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c := newFaultCluster(t, tc.minISR, tc.old...)
+			c.down, c.unreachable, c.disks = tc.down, tc.unreachable, tc.disks
+			c.run(1500)
+			c.want(tc.want)
+			end := c.core.end()
+			if c.run(5000); c.core.end() != end {
+				t.Errorf("the controller wrote %d more records although the faults did not change", c.core.end()-end)
+			}
+		})
+	}
+}
+
+func TestBriefReportsMoveNothing(t *testing.T) {
+	c := newFaultCluster(t, "2")
+	for range 3 {
+		c.unreachable, c.disks = accusations{4: {5}}, diskReports{6: {Stalled: true}}
+		c.run(500)
+		c.unreachable, c.disks = nil, nil
+		c.run(2000)
+	}
+	c.want(healthyLayout)
+}
+
+func TestNewControllerFencesBrokerThatFailedWithItsPredecessor(t *testing.T) {
+	for name, tc := range map[string]struct {
+		dial        DialAnswer
+		unreachable accusations
+	}{
+		"killed":   {dial: DialAnswer{Refused: true}},
+		"hung":     {dial: DialAnswer{Reached: "localhost:9092"}, unreachable: accusations{5: {4}}},
+		"vanished": {unreachable: accusations{5: {4}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newFaultCluster(t, "2")
+			standby := c.core.cfg
+			standby.Self, c.dials = 2, nil
+			c.core = New(standby)
+			c.step(Committed{Batches: c.log})
+			c.run(1000)
+			c.down, c.unreachable = dialResults{4: tc.dial}, tc.unreachable
+			c.step(Leadership{Term: 2, Self: true})
+			c.run(500)
+			c.want("5:[5 6] 5:[5 6] 6:[6 5] fenced:4")
+		})
+	}
+}
+
+func TestPreferredLeadersReturnAfterDoublingProbation(t *testing.T) {
+	const demoted = "5:[4 5 6] 5:[5 6 4] 6:[6 4 5]"
+	c := newFaultCluster(t, "2")
+	for _, probationMs := range []int64{30_000, 60_000, 120_000} {
+		c.disks = diskReports{4: lowDisk}
+		c.run(2000)
+		c.send(&kmsg.ElectLeadersRequest{Version: 2})
+		c.want(demoted)
+		c.disks = nil
+		c.run(probationMs)
+		c.want(demoted)
+		c.run(reportExpiryMs + restoreIntervalMs)
+		c.want(healthyLayout)
+	}
+}
+
+func TestInvalidFaultReportsAreRejected(t *testing.T) {
+	c := newFaultCluster(t, "2")
+	for _, document := range []string{"", `{"broker":"x"}`, strings.Repeat(" ", 1<<20) + "{}"} {
+		c.send(protocol.NewDocumentRequest(protocol.KeyReportFaults, "", []byte(document)))
+		if err := c.replies[len(c.replies)-1].Err; err == nil || err.Code != errors.InvalidRequest {
+			t.Errorf("%.20q: got %v, want INVALID_REQUEST", document, err)
+		}
+	}
+	c.send(protocol.FaultReport{Broker: 99, Disks: lowDisk}.Request())
+	c.send(protocol.FaultReport{Broker: 4, Epoch: 1, Disks: lowDisk}.Request())
+	if n := len(c.core.failover.reports); n > 0 {
+		t.Errorf("the controller retained %d reports from unregistered brokers", n)
+	}
+}

@@ -1,0 +1,35 @@
+package quorum
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"kvorum/internal/problem"
+	"kvorum/quorum/controller"
+)
+
+// OfflinePartitions explains what each partition without a leader is waiting for. Only the active controller reports
+// them, because the metadata of the others may be out of date. Safe for concurrent use.
+func (c *Controller) OfflinePartitions() []problem.Problem {
+	state := c.State()
+	if !state.Active {
+		return nil
+	}
+	return controller.AwaitingReplicas(state.Image, &c.cfg.Core.Settings, state.SilentReplicas)
+}
+
+// DemotedBrokers explains why brokers are demoted. Only the active controller reports them. Safe for concurrent use.
+func (c *Controller) DemotedBrokers() (all []problem.Problem) {
+	demoted := c.State().Demoted
+	for _, id := range slices.Sorted(maps.Keys(demoted)) {
+		all = append(all, problem.Problem{
+			Kind:    problem.BrokerDemoted,
+			Summary: fmt.Sprintf("broker %d is demoted: %s", id, demoted[id]),
+			Impact:  "other replicas lead its partitions if they can, and those partitions may have fewer in-sync replicas",
+			Remedy:  fmt.Sprintf("repair the fault, which the log of broker %d describes; the broker then recovers automatically", id),
+			Brokers: []int32{int32(id)},
+		})
+	}
+	return all
+}
