@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/broker/controllers"
+	"kvorum/broker/faults"
 	"kvorum/broker/incarnation"
 	"kvorum/broker/lifecycle"
 	"kvorum/broker/lifecycle/core"
@@ -49,6 +50,7 @@ type Broker struct {
 	fetcher   *metadata.Fetcher // feeds source; nil on a combined node
 	visible   *metadata.Visible
 	publisher *publisher
+	faults    *faults.Monitor
 
 	services
 	// identity is the incarnation that this broker starts as, and incarnationFiles persists it. waitReason is the reason why the broker waits for a

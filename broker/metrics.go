@@ -103,6 +103,8 @@ var replicaMetrics = []metric[replica.Counts]{
 		func(n replica.Counts) int64 { return n.ISRExpands }),
 	counter("kafka_replica_manager_failed_isr_updates_total", "ISR updates that the controller rejected.",
 		func(n replica.Counts) int64 { return n.FailedISRUpdates }),
+	counter("kvorum_broker_slow_follower_removals_total", "ISR shrinks that this leader proposed because a follower was much slower than another.",
+		func(n replica.Counts) int64 { return n.SlowFollowerRemovals }),
 }
 
 // dirStats summarizes the current contents of the log directories.

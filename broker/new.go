@@ -85,7 +85,7 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 // assemble creates the components of a broker in dependency order. See logOwner for the one circular dependency.
 func (b *Broker) assemble(ctx context.Context) error {
 	quorum := metacore.QuorumOf(b.cfg.Node)
-	finder, fetching := b.cfg.Finder, metadata.Config{Quorum: quorum, Learned: func(controllers.Leader) {}}
+	finder, fetching := b.cfg.Finder, metadata.Config{Quorum: quorum, Learned: func(controllers.Leader) {}, Contact: b.RecordControllerContact}
 	var discovery *controllers.Discovery
 	if finder == nil {
 		discovery = controllers.NewDiscovery(b.cfg.ClusterID, b.toControllers(), quorum)
@@ -93,6 +93,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 		finder, fetching.Learned, fetching.Successor = discovery, discovery.Learned, discovery.Successor
 	}
 	b.initControllerClients(finder)
+	b.faults = b.newFaultMonitor(quorum.Bootstrap, finder)
 	b.openDisks() // before any write, because a full disk releases its reserve for startup
 	if err := b.openMetadata(fetching); err != nil {
 		return err

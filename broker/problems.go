@@ -11,7 +11,7 @@ import (
 // must not block, also while the broker is starting or fenced. A source may return one problem per partition, because
 // problems with the same text are merged.
 func (b *Broker) Problems() []problem.Problem {
-	all := slices.Concat(b.replicas.TruncationGuard().Problems(), b.replicas.LossProblems(), b.replicas.SupportProblems())
+	all := slices.Concat(b.replicas.TruncationGuard().Problems(), b.replicas.LossProblems(), b.replicas.SupportProblems(), b.faults.Problems(), b.diskProblems())
 	for _, topic := range slices.Sorted(maps.Keys(b.stateLogs)) {
 		all = append(all, b.stateLogs[topic].Problems()...)
 	}

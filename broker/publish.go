@@ -35,6 +35,7 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	p.applyMu.Lock()
 	defer p.applyMu.Unlock()
 	b := p.broker
+	b.faults.Publish(c)
 	if m.Kind == replay.FromSnapshot {
 		b.replicas.PublishSnapshot(c, im)
 	} else {

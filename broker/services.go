@@ -82,7 +82,8 @@ func (b *Broker) openServices() {
 	b.quotas = listener.NewQuotas(quota.Window(node.Quotas))
 	b.replicas = replica.New(replica.Config{
 		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Clock: clock.System, Log: b.logger.With("component", "replica"),
-		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, CatchUp: b.catchUp, Incarnations: incarnations{b},
+		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, Incarnations: incarnations{b},
+		Lease: own.UnreachableTimeout, AcksOneWhileIsolated: own.AcksOneWithoutQuorum, SlowFollower: own.SlowFollower, Traffic: b.faults,
 		Peers: newPeers(&b.cfg), Fetch: replica.FetchConfig(own.Fetch), RackAware: own.RackAware,
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 	})
@@ -222,6 +223,7 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run} {
 		running.Go(func() { run(ctx) })
 	}
+	running.Go(func() { b.faults.Run(ctx, b.replicas) })
 	for _, c := range b.certificates {
 		running.Go(func() { c.Watch(ctx) })
 	}

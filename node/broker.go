@@ -45,6 +45,9 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 	if err != nil {
 		return nil, err
 	}
+	if c != nil {
+		c.ctl.ObserveContact(b.RecordControllerContact)
+	}
 	return &brokerRole{Broker: b, source: source, serving: serving}, nil
 }
 

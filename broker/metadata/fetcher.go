@@ -20,6 +20,7 @@ import (
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/loader"
+	"kvorum/protocol"
 	"kvorum/protocol/link"
 	"kvorum/snapshot"
 )
@@ -34,6 +35,7 @@ type Fetcher struct {
 	link      link.Options  // for connections to controllers
 	timeout   time.Duration // how long to wait for a controller's response
 	learned   func(core.Leader)
+	contact   func(sent time.Time, end kafka.Offset)
 	successor Successor
 	store     *metadatalog.Store
 	snapshots *snapshot.Dir
@@ -196,11 +198,16 @@ func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bo
 	if f.loader.Image().At().Offset >= 0 && f.applied.isApplied(kafka.Offset(req.Topics[0].Partitions[0].FetchOffset)) {
 		req.UnknownTags.Set(kafka.TagRegularFetch, []byte{kafka.TagApplied})
 	}
+	sent := time.Now()
 	body, err := f.exchange(ctx, address, peer, req)
 	if err != nil {
 		return core.Fetched{Address: address, Err: err}
 	}
-	return core.Fetched{Address: address, Resp: body.(*kmsg.FetchResponse)}
+	resp := body.(*kmsg.FetchResponse)
+	if end, ok := protocol.CommittedMetadataEnd(resp); ok && !peer && f.contact != nil {
+		f.contact(sent, end)
+	}
+	return core.Fetched{Address: address, Resp: resp}
 }
 
 func (f *Fetcher) sendFetchSnapshot(ctx context.Context, address kafka.Endpoint, req *kmsg.FetchSnapshotRequest) core.SnapshotFetched {

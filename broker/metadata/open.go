@@ -34,6 +34,8 @@ type Config struct {
 	Disk *diskspace.Disk
 	// Learned is called for each new leader of the quorum.
 	Learned func(core.Leader)
+	// Contact is called with the high watermark in each response of the active controller, and the time at which the request was sent. It may be nil.
+	Contact func(sent time.Time, end kafka.Offset)
 	// Successor is called while a controller's response is overdue. It may be nil.
 	Successor Successor
 	Logger    *slog.Logger
@@ -69,7 +71,7 @@ func Open(cfg Config) (*Fetcher, error) {
 			MaxBytes: brokerCfg.FetchBytes, SnapshotBytes: brokerCfg.SnapshotBytes, BackoffMs: max(1, brokerCfg.MetadataBackoff.Milliseconds()),
 		}, store.EndOffset(), store.LastEpoch()),
 		quorum: cfg.Quorum, link: cfg.Link, timeout: max(brokerCfg.MetadataTimeout, 2*core.MaxWaitMs*time.Millisecond),
-		learned: cfg.Learned, successor: cfg.Successor, logger: cfg.Logger,
+		learned: cfg.Learned, contact: cfg.Contact, successor: cfg.Successor, logger: cfg.Logger,
 		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store, changed: make(chan struct{})},
 		snapshotBytes: metadataCfg.SnapshotBytes, retention: snapshot.Retention{MaxBytes: metadataCfg.RetentionBytes, MaxAgeMs: metadataCfg.Retention.Milliseconds()},
 		steady:   clock.SteadyFrom(time.Now()),

@@ -47,7 +47,11 @@ func (p *Partition) append(records []byte, o AppendOptions) (storage.Appended, u
 	}
 	if !done.Duplicate {
 		p.mu.Lock()
-		p.appended(done.Last+1, len(records), p.owner.nowMs())
+		nowMs := p.owner.nowMs()
+		p.appended(done.Last+1, len(records), nowMs)
+		if o.Acks == acksAll && p.leader != nil && p.leader.StartSample(nowMs) {
+			p.owner.sampled.add(p)
+		}
 		p.mu.Unlock()
 	}
 	return done, leaderGen, nil
@@ -88,16 +92,23 @@ func (p *Partition) mayAppend(o AppendOptions) (kafka.LeaderEpoch, uint64, error
 	return l.Epoch(), p.leaderGen, nil
 }
 
+// leaderSince returns the leader core, or an error if this broker has been a follower since the given leader generation. Its log may then have been
+// truncated. The caller must hold mu.
+func (p *Partition) leaderSince(leaderGen uint64) (*core.Leader, error) {
+	l, err := p.leaderCore(kafka.NoEpoch)
+	if err == nil && p.leaderGen != leaderGen {
+		return nil, errors.New(errors.NotLeaderOrFollower, "broker %d lost and regained leadership of partition %s after the append", p.owner.self, p.name)
+	}
+	return l, err
+}
+
 // committed reports whether the records below upTo, which were appended in the given leader generation, are committed. An error ends the wait
 // (Partition.checkEnoughReplicasReachOffset in Apache Kafka). The caller must hold mu.
 func (p *Partition) committed(upTo kafka.Offset, leaderGen uint64) (bool, error) {
-	l, err := p.leaderCore(kafka.NoEpoch)
+	l, err := p.leaderSince(leaderGen)
 	switch {
 	case err != nil:
 		return false, err
-	case p.leaderGen != leaderGen:
-		// The replica has been a follower since the append, so its log may have been truncated below upTo.
-		return false, errors.New(errors.NotLeaderOrFollower, "broker %d lost and regained leadership of partition %s after the append", p.owner.self, p.name)
 	case l.HighWatermark() < upTo:
 		return false, nil
 	case l.UnderMinISR():

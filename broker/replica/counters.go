@@ -13,6 +13,7 @@ type counters struct {
 	replicationBytesOut, replicationBytesIn              atomic.Int64
 	produceRequests, failedProduce, fetches, failedFetch atomic.Int64
 	isrShrinks, isrExpands, failedISRUpdates             atomic.Int64
+	slowFollowerRemovals                                 atomic.Int64
 }
 
 // Counts is a snapshot of the counters and the partition gauges. The names follow Apache Kafka's BrokerTopicMetrics and ReplicaManager metric groups.
@@ -20,7 +21,7 @@ type Counts struct {
 	// Totals since startup. A request counts once for each of its partitions.
 	MessagesIn, BytesIn, BytesOut, ReplicationBytesOut, ReplicationBytesIn     int64
 	ProduceRequests, FailedProduceRequests, FetchRequests, FailedFetchRequests int64
-	ISRShrinks, ISRExpands, FailedISRUpdates                                   int64
+	ISRShrinks, ISRExpands, FailedISRUpdates, SlowFollowerRemovals             int64
 	// Current partition counts.
 	Partitions, Leaders, UnderReplicated, UnderMinISR, AtMinISR, Offline int
 }
@@ -72,6 +73,7 @@ func (ps *Partitions) Counts() Counts {
 		ProduceRequests: c.produceRequests.Load(), FailedProduceRequests: c.failedProduce.Load(),
 		FetchRequests: c.fetches.Load(), FailedFetchRequests: c.failedFetch.Load(),
 		ISRShrinks: c.isrShrinks.Load(), ISRExpands: c.isrExpands.Load(), FailedISRUpdates: c.failedISRUpdates.Load(),
+		SlowFollowerRemovals: c.slowFollowerRemovals.Load(),
 	}
 	for _, p := range ps.Hosted() {
 		out.Partitions++

@@ -72,7 +72,7 @@ func (ps *Partitions) Reopened(l *storage.Log) {
 // begin creates a new leader core. The caller must hold mu.
 func (p *Partition) begin(s core.State, end kafka.Offset) {
 	l, effects := core.NewLeader(core.LeaderOptions{
-		Self: p.owner.self, LagMaxMs: p.owner.lagMaxMs, State: s, End: end,
+		Self: p.owner.self, LagMaxMs: p.owner.lagMaxMs, SlowFollowerMs: p.owner.slowFollowerMs, State: s, End: end,
 		HighWatermark: p.Log().HighWatermark(), Proposed: p.owner.journal.adopt(p, s), NowMs: p.owner.nowMs(),
 	})
 	p.leader = l

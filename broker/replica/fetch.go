@@ -105,6 +105,9 @@ func (o *FetchOptions) readLimit() visibility {
 // learn immediately, it waits for more until MaxWait expires or ctx is done. It does not wait if more records already exist that only the next fetch
 // can return.
 func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchPartition, out []FetchResult) []FetchResult {
+	if o.isFollower() && ps.traffic != nil {
+		ps.traffic.RecordFetch(o.Replica)
+	}
 	first := len(out)
 	out, pass := ps.read(&o, in, out)
 	mayWait := o.MaxWait > 0 && (len(in) > 0 || o.Idle != nil) && ctx.Err() == nil
@@ -355,6 +358,9 @@ func (p *Partition) recordFollowerFetch(o *FetchOptions, in *FetchPartition) {
 	p.step(core.FollowerFetched{
 		ID: o.Replica, BrokerEpoch: o.BrokerEpoch, Offset: in.Offset, LogStart: in.LogStart, Full: in.MaxBytes == 0, NowMs: o.nowMs,
 	})
+	if p.owner.lease.expired(o.nowMs) != nil {
+		p.commits.reached(in.Offset) // acks=1 writes wait for followers, and the high watermark may not advance
+	}
 	if p.leader.LowWatermark(start) != low {
 		p.commits.all() // a DeleteRecords request may be waiting for the low watermark
 	}

@@ -33,6 +33,8 @@ type fetcher struct {
 	cancelFetch     context.CancelFunc
 	cancelTimer     clock.Timer // pending call of cancelFetch
 	cancelNotBefore time.Time   // earliest time at which the in-flight fetch may be canceled
+	// abort makes the loop abandon its connection, even while it is connecting. It is nil until the loop runs.
+	abort context.CancelFunc
 
 	// The loop owns the remaining fields.
 	link          Link
@@ -101,6 +103,25 @@ func (f *fetcher) interrupt() {
 
 // run fetches until ctx is done.
 func (f *fetcher) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		attempt, abort := context.WithCancel(ctx)
+		f.mu.Lock()
+		f.abort = abort
+		f.mu.Unlock()
+		f.fetchUntilDone(attempt)
+	}
+}
+
+// reconnect makes the loop open a new connection immediately.
+func (f *fetcher) reconnect() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.abort != nil {
+		f.abort()
+	}
+}
+
+func (f *fetcher) fetchUntilDone(ctx context.Context) {
 	defer f.disconnect()
 	for ctx.Err() == nil {
 		f.receive()
@@ -339,6 +360,9 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	resp, err := f.send(ctx, req, true)
 	if err != nil {
 		return 0, err
+	}
+	if f.ps.traffic != nil {
+		f.ps.traffic.RecordResponse(f.source)
 	}
 	response, ok := resp.(*kmsg.FetchResponse)
 	if !ok {

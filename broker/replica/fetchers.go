@@ -125,6 +125,18 @@ func (ps *Partitions) SetFetchers(n int) {
 	}
 }
 
+// Reconnect replaces the fetchers' connections to a broker. After a network outage, the old connections can wait many seconds for a TCP retransmission.
+func (ps *Partitions) Reconnect(source kafka.BrokerID) {
+	fs := ps.fetchers
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	for key, f := range fs.all {
+		if key.source == source {
+			f.reconnect()
+		}
+	}
+}
+
 // index hashes a partition to one of its source's fetchers. The caller must hold mu.
 func (fs *fetchers) index(p *Partition) int {
 	n := fs.perSource

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"context"
 	stderrors "errors"
 	"log/slog"
 	"sync"
@@ -41,14 +40,25 @@ type Config struct {
 	RackAware bool
 	// AcksAllWhileUnconfirmed rejects records with acks=0 or acks=1 while the image is unconfirmed (kvorum.serve.without.quorum.acks.all).
 	AcksAllWhileUnconfirmed bool
-	// CatchUp is called after this process has stalled. It returns when the changes that the controllers made during the stall have been published, or
-	// when no controller responds. If it is nil, stall detection is disabled.
-	CatchUp func(context.Context)
+	// Lease is how long contact with the active controller lets this broker acknowledge acks=1 writes on its own. If it is 0, no contact is needed.
+	Lease time.Duration
+	// AcksOneWhileIsolated keeps acks=1 writes from waiting for unreachable followers after the lease has expired (kvorum.serve.without.quorum.acks.one).
+	AcksOneWhileIsolated bool
+	// SlowFollower is kvorum.replica.slow.follower.ms.
+	SlowFollower time.Duration
+	// Traffic is notified of replica fetches. It may be nil.
+	Traffic TrafficObserver
 	// KeepDeleted is how long the logs of deleted topics are retained (kvorum.topic.restore.window.ms).
 	KeepDeleted time.Duration
 	// ThrottleWindow is the window over which the rates of throttled replicas are measured (replication.quota.window.num and
 	// replication.quota.window.size.seconds).
 	ThrottleWindow quota.Window
+}
+
+// TrafficObserver is notified of replica fetches, which show that other brokers are reachable. It is implemented by faults.Monitor.
+type TrafficObserver interface {
+	RecordFetch(follower kafka.BrokerID)
+	RecordResponse(leader kafka.BrokerID)
 }
 
 // Partitions holds all replicas of this broker. Publish and Close must not be called concurrently. All other methods are safe for concurrent use.
@@ -61,6 +71,12 @@ type Partitions struct {
 	logger     *slog.Logger
 	lagMaxMs   int64
 	controller Controller
+
+	lease                lease
+	acksOneWhileIsolated bool
+	traffic              TrafficObserver
+	slowFollowerMs       int64
+	sampled              sampledPartitions
 
 	incarnations Incarnations
 	losses       losses
@@ -86,9 +102,7 @@ type Partitions struct {
 	straysScanned bool // the scan for stray logs has run
 	// unconfirmed is true while no live quorum has confirmed the image. See MarkUnconfirmed.
 	unconfirmed atomic.Bool
-	acksAll     bool                  // require acks=all while unconfirmed
-	lease       atomic.Pointer[lease] // nil if stall detection is not running
-	catchUp     func(context.Context)
+	acksAll     bool // require acks=all while unconfirmed
 	counters    counters
 	published   chan struct{} // closed by the first Publish
 	coldAdded   chan struct{} // capacity 1; signals that there are cold partitions
@@ -103,12 +117,15 @@ func New(c Config) *Partitions {
 		self: c.Self, dirs: c.Dirs, static: c.Static, clock: c.Clock, steady: clock.SteadyFrom(c.Clock.Now()), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
-		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, catchUp: c.CatchUp,
+		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted,
+		acksOneWhileIsolated: c.AcksOneWhileIsolated, traffic: c.Traffic,
+		slowFollowerMs: c.SlowFollower.Milliseconds(), sampled: sampledPartitions{wake: make(chan struct{}, 1)},
 		hosted: map[kafka.TopicPartition]*Partition{}, coldAdded: make(chan struct{}, 1), published: make(chan struct{}),
 		incarnations: c.Incarnations, losses: losses{wake: make(chan struct{}, 1), replicas: map[*Partition]lostReplica{}},
 	}
 	ps.leaderThrottle = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)
 	ps.followerThrottle = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
+	ps.lease.update(func() { ps.lease.core.DurationMs = c.Lease.Milliseconds() })
 	ps.fetchers = newFetchers(ps)
 	ps.journal = newJournal(ps, c.FS)
 	ps.truncationGuard = newTruncationGuard(ps, c.FS)

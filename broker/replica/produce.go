@@ -62,17 +62,15 @@ type CurrentLeader struct {
 }
 
 // Produce appends records to each partition. With acks=-1, it then waits until the high watermarks have passed the records, the timeout expires, or
-// ctx is done. With acks=1, it waits only after this broker has stalled. It appends one result per partition to out, in order.
+// ctx is done. With acks=1, it waits only if this broker's lease has expired. It appends one result per partition to out, in order.
 func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []ProducePartition, out []ProduceResult) []ProduceResult {
 	first := len(out)
 	for i := range in {
 		out = append(out, ps.produce(o, &in[i]))
 	}
-	switch o.Acks {
-	case acksAll:
-		ps.awaitAcks(ctx, o, nil, out[first:])
-	case 1:
-		ps.awaitLease(ctx, o, out[first:]) // checked after the append, because a stall can happen at any time before it
+	// The lease is checked after the append, because the process or its disk can stall at any time before.
+	if o.Acks == acksAll || o.Acks == 1 && ps.lease.expired(ps.nowMs()) != nil {
+		ps.awaitAcks(ctx, o, out[first:])
 	}
 	for i := range out[first:] {
 		r := &out[first+i]
@@ -120,10 +118,10 @@ func (p *Partition) leads() error {
 	return err
 }
 
-// awaitAcks waits until the records are committed, and sets an error in each result that is not committed in time. If this broker is the only ISR
-// member, it neither waits nor allocates. If renewed, the channel from leaseLapsed, is not nil, a valid lease also ends the wait.
-func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <-chan struct{}, out []ProduceResult) {
-	if !unacknowledged(out) {
+// awaitAcks waits until the records may be acknowledged, and sets an error in each result that is not ready in time. If this broker is the only ISR member,
+// it neither waits nor allocates.
+func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, out []ProduceResult) {
+	if waiting, _ := ps.unacknowledged(o.Acks, out); !waiting {
 		return
 	}
 	start := ps.clock.Now()
@@ -134,13 +132,14 @@ func (ps *Partitions) awaitAcks(ctx context.Context, o ProduceOptions, renewed <
 	defer w.release()
 	timer := ps.clock.NewTimer(o.Timeout)
 	defer timer.Stop()
-	// Check the partitions once more after the lease becomes valid, because leadership may have moved by then.
-	for leased := false; unacknowledged(out) && !leased; {
+	for {
+		waiting, leaseChanged := ps.unacknowledged(o.Acks, out)
+		if !waiting {
+			break
+		}
 		select {
 		case <-w.wake:
-		case <-renewed:
-			renewed = ps.leaseLapsed()
-			leased = renewed == nil
+		case <-leaseChanged:
 		case <-timer.C():
 			expire(out)
 		case <-ctx.Done():
@@ -168,16 +167,26 @@ func watchCommits(out []ProduceResult) *wait {
 	return w
 }
 
-// unacknowledged reports whether any result still has to wait. It marks a committed result as done by clearing its partition.
-func unacknowledged(out []ProduceResult) bool {
-	waiting := false
+// unacknowledged reports whether any result still has to wait. It marks a result as done by clearing its partition. For acks=1, the caller must also check
+// again when leaseChanged is closed.
+func (ps *Partitions) unacknowledged(acks int16, out []ProduceResult) (waiting bool, leaseChanged <-chan struct{}) {
+	ready := (*Partition).committed
+	if acks != acksAll {
+		expired := ps.lease.expired(ps.nowMs())
+		if expired != nil {
+			leaseChanged = expired.replaced
+		}
+		ready = func(p *Partition, upTo kafka.Offset, leaderGen uint64) (bool, error) {
+			return p.replicated(upTo, leaderGen, expired)
+		}
+	}
 	for i := range out {
 		r := &out[i]
 		if r.partition == nil || r.Err != nil {
 			continue
 		}
 		r.partition.mu.Lock()
-		done, err := r.partition.committed(r.Last+1, r.leaderGen)
+		done, err := ready(r.partition, r.Last+1, r.leaderGen)
 		r.partition.mu.Unlock()
 		switch {
 		case err != nil:
@@ -188,7 +197,7 @@ func unacknowledged(out []ProduceResult) bool {
 			waiting = true
 		}
 	}
-	return waiting
+	return waiting, leaseChanged
 }
 
 // expire fails all pending results with REQUEST_TIMED_OUT.

@@ -67,6 +67,7 @@ type removedLog struct {
 
 // publish applies an image. It calls removeLogs with the logs that the image no longer assigns to this broker.
 func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func([]removedLog) error) {
+	defer ps.lease.update(func() { ps.lease.core.RecordApplied(im.At().Offset + 1) })
 	before := ps.image.Swap(im)
 	if !ps.straysScanned && !ps.unconfirmed.Load() {
 		ps.straysScanned = true

@@ -15,7 +15,10 @@ func coreState(a assignment, im *image.Image, minISR int) core.State {
 	for i, id := range a.state.Replicas {
 		r := core.Replica{ID: id, Epoch: kafka.NoBrokerEpoch}
 		if b := im.Broker(id); b != nil {
-			r.Epoch, r.Active = b.Epoch, b.Active()
+			r.Epoch, r.Active, r.FastFailover = b.Epoch, b.Active(), b.SupportsFastFailover()
+			if b.Rack != nil {
+				r.Rack = *b.Rack
+			}
 		}
 		s.Replicas[i] = r
 	}

@@ -21,9 +21,7 @@ func (ps *Partitions) Run(ctx context.Context) {
 	work.Go(func() { ps.runRepairs(ctx) })
 	work.Go(func() { ps.truncationGuard.run(ctx) })
 	work.Go(func() { ps.runLosses(ctx) })
-	if ps.catchUp != nil {
-		work.Go(func() { ps.watchStalls(ctx) })
-	}
+	work.Go(func() { ps.watchSlowFollowers(ctx) })
 	work.Wait()
 }
 

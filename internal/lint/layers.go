@@ -79,10 +79,12 @@ var architecture = []layer{
 		pure("broker/recovery", "metadatalog/image"), // the recovery promises of brokers, which admin requests during quorum recovery
 		pure("broker/metadata/core", "broker/peerlog", "broker/recovery"),
 		shell("broker/metadata", "broker/metadata/core", "broker/incarnation", "broker/recovery", "metadatalog", "metadatalog/image",
-			"metadatalog/loader", "metadatalog/nodedir", "protocol/link", "snapshot"),
+			"metadatalog/loader", "metadatalog/nodedir", "protocol", "protocol/link", "snapshot"),
 		shell("broker/controllers", "broker/metadata/core", "protocol", "protocol/link"), // connection to the active controller
 		shell("broker/producerid"),
 		shell("broker/batcher"),
+		pure("broker/faults/core", "metadatalog/image", "protocol"),
+		shell("broker/faults", "broker/faults/core", "metadatalog/image", "protocol", "protocol/link"),
 		pure("broker/lifecycle/core"),
 		shell("broker/lifecycle", "broker/lifecycle/core", "broker/incarnation", "metadatalog/image", "metadatalog/nodedir"),
 		shell("broker/storage/checkpoint"),
@@ -117,7 +119,7 @@ var architecture = []layer{
 			"broker/group/streams", "broker/handler", "broker/incarnation", "broker/lifecycle", "broker/lifecycle/core", "broker/metadata",
 			"broker/metadata/core", "broker/persister", "broker/producerid", "broker/share", "broker/share/core", "broker/sharestate",
 			"broker/recovery", "broker/replica", "broker/statelog", "broker/statelog/core", "broker/storage", "broker/storage/producer", "broker/transactions",
-			"broker/txn", "listener", "listener/quota", "listener/secure",
+			"broker/txn", "broker/faults", "broker/faults/core", "listener", "listener/quota", "listener/secure",
 			"metadatalog/image", "metadatalog/loader", "metadatalog/nodedir", "metadatalog/replay", "protocol", "protocol/link"),
 	}},
 	{named, "migration: from ZooKeeper and from Apache Kafka controllers", []row{

@@ -11,6 +11,10 @@ type follower struct {
 	registered kafka.BrokerEpoch // broker epoch in the image
 	active     bool              // neither fenced nor shutting down in the image
 
+	fastFailover bool
+	rack         string
+	health       followerHealth
+
 	// epoch is the broker epoch of the follower's last fetch.
 	epoch kafka.BrokerEpoch
 	// end and logStart are -1 until the follower has fetched from this leader. Until then, it is not known to have any record, and the high watermark

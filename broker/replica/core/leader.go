@@ -20,6 +20,8 @@ import (
 type Leader struct {
 	self     kafka.BrokerID
 	lagMaxMs int64
+	slowMs   int64
+	rack     string
 
 	epoch          kafka.LeaderEpoch
 	epochStart     kafka.Offset
@@ -33,6 +35,7 @@ type Leader struct {
 	followers          []follower
 
 	proposal *Proposal // sent to the controller but not decided in the image; nil if none
+	sample   latencySample
 }
 
 // LeaderOptions holds the initial state of a Leader.
@@ -40,6 +43,8 @@ type LeaderOptions struct {
 	Self kafka.BrokerID
 	// LagMaxMs is replica.lag.time.max.ms.
 	LagMaxMs int64
+	// SlowFollowerMs is kvorum.replica.slow.follower.ms. If it is 0, slow followers stay in the ISR.
+	SlowFollowerMs int64
 	// State is the partition's state in the image. Its leader must be Self.
 	State State
 	// End is the log end offset, at which the leader epoch of State starts.
@@ -72,6 +77,10 @@ type Replica struct {
 	Epoch kafka.BrokerEpoch
 	// Active is true if the broker is neither fenced nor shutting down.
 	Active bool
+	// FastFailover is true if the broker may be removed from the ISR before LagMaxMs has passed.
+	FastFailover bool
+	// Rack is broker.rack, or empty.
+	Rack string
 }
 
 // Proposal is an ISR change that the leader requests from the controller (AlterPartition).
@@ -105,7 +114,7 @@ func (p *Proposal) DecidedBy(leader kafka.LeaderEpoch, partition kafka.Partition
 // NewLeader starts a leader epoch. It also returns the effects to carry out immediately.
 func NewLeader(o LeaderOptions) (*Leader, Effects) {
 	l := &Leader{
-		self: o.Self, lagMaxMs: o.LagMaxMs,
+		self: o.Self, lagMaxMs: o.LagMaxMs, slowMs: o.SlowFollowerMs,
 		epoch: o.State.LeaderEpoch, epochStart: o.End, partitionEpoch: o.State.PartitionEpoch,
 		end: o.End, highWatermark: o.HighWatermark,
 	}
@@ -129,13 +138,17 @@ func (l *Leader) applyState(s State) {
 	l.followers = make([]follower, 0, max(0, len(s.Replicas)-1))
 	for _, r := range s.Replicas {
 		if r.ID == l.self {
+			l.rack = r.Rack
 			continue
 		}
 		f := newFollower(r.ID)
 		if i := slices.IndexFunc(old, func(f follower) bool { return f.id == r.ID }); i >= 0 {
 			f = old[i]
 		}
-		f.registered, f.active = r.Epoch, r.Active
+		if f.registered != r.Epoch || !f.active || !r.Active {
+			f.health = followerHealth{} // a broker that was fenced or restarted rejoins as soon as it has caught up
+		}
+		f.registered, f.active, f.fastFailover, f.rack = r.Epoch, r.Active, r.FastFailover, r.Rack
 		l.followers = append(l.followers, f)
 	}
 }
@@ -202,7 +215,7 @@ func (l *Leader) advance(nowMs int64) bool {
 	to := l.end
 	for i := range l.followers {
 		f := &l.followers[i]
-		if f.end < to && (l.InMaximalISR(f.id) || (f.eligible() && f.caughtUp(l.end, nowMs, l.lagMaxMs))) {
+		if f.end < to && (l.InMaximalISR(f.id) || (f.eligible() && !l.heldDown(f, nowMs) && f.caughtUp(l.end, nowMs, l.lagMaxMs))) {
 			to = f.end
 		}
 	}

@@ -49,6 +49,10 @@ type AlterPartitionResult struct {
 // Tick reports the current time. It must be sent at least once per half of LagMaxMs.
 type Tick struct{ NowMs int64 }
 
+// EvaluateSample requests an evaluation of the sample that Leader.StartSample has started.
+type EvaluateSample struct{ NowMs int64 }
+
+func (EvaluateSample) leaderEvent()       {}
 func (Appended) leaderEvent()             {}
 func (FollowerFetched) leaderEvent()      {}
 func (ImageChanged) leaderEvent()         {}
@@ -77,6 +81,8 @@ func (l *Leader) Step(e Event) Effects {
 		return l.answered(e)
 	case Tick:
 		return Effects{Propose: l.shrink(e.NowMs)}
+	case EvaluateSample:
+		return Effects{Propose: l.evaluateSample(e.NowMs)}
 	default:
 		invariant.Broken("leader received an unknown event") // formatting the event would make every event escape to the heap
 		return Effects{}
@@ -126,10 +132,11 @@ func (l *Leader) fetched(e FollowerFetched) Effects {
 		return Effects{}
 	}
 	f.fetch(e, l.end)
+	l.timeFetch(f, e.NowMs)
 	var propose *Proposal
 	if e.Full {
 		propose = l.shrink(e.NowMs)
-	} else {
+	} else if !l.heldDown(f, e.NowMs) {
 		propose = l.expand(f)
 	}
 	return Effects{HighWatermarkMoved: l.advance(e.NowMs), Propose: propose}
@@ -206,6 +213,7 @@ func (l *Leader) changed(e ImageChanged) Effects {
 	if s.LeaderEpoch < l.epoch || s.PartitionEpoch < l.partitionEpoch {
 		return Effects{} // ignore an outdated state
 	}
+	l.holdDownRemoved(s.ISR, e.NowMs)
 	l.applyState(s)
 	if s.LeaderEpoch > l.epoch {
 		l.epoch, l.epochStart = s.LeaderEpoch, l.end

@@ -1,0 +1,44 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"kvorum/broker/controllers"
+	"kvorum/broker/faults"
+	faultscore "kvorum/broker/faults/core"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+)
+
+// newFaultMonitor returns the monitor of this broker's peers and disks. It reports to the bootstrap controllers and to the active controller, which may
+// have joined the quorum later.
+func (b *Broker) newFaultMonitor(bootstrap []kafka.Endpoint, finder controllers.Finder) *faults.Monitor {
+	own := b.cfg.Node.Broker
+	return faults.New(faults.Config{
+		Config: faultscore.Config{
+			Self: kafka.BrokerID(b.cfg.Node.ID), TimeoutMs: own.UnreachableTimeout.Milliseconds(), FetchWaitMs: own.Fetch.MaxWait.Milliseconds(),
+		},
+		Listener: own.InterBrokerListener().Name, BrokerEpoch: b.registrar.Epoch, Link: b.toControllers(), Logger: b.logger,
+		MinISR: func() int { return int(b.layers.Load().Number("min.insync.replicas")) },
+		Disks: func() (d protocol.DiskFaults) {
+			d.Stalled, d.Low, d.Full = b.diskFaults()
+			return d
+		},
+		Controllers: func(ctx context.Context) []kafka.Endpoint {
+			ctx, cancel := context.WithCancel(ctx)
+			cancel() // the finder then returns only a leader that it already knows
+			if active, err := finder.Leader(ctx); err == nil {
+				return append(slices.Clone(bootstrap), active.Address)
+			}
+			return bootstrap
+		},
+	})
+}
+
+// RecordControllerContact records that the active controller's log ended at end when it responded to a request that was sent at the given time. This
+// renews the broker's lease for acks=1 writes. It is safe for concurrent use and does not block.
+func (b *Broker) RecordControllerContact(sent time.Time, end kafka.Offset) {
+	b.replicas.RecordControllerContact(sent, end)
+}

@@ -1,0 +1,173 @@
+// Package core decides which of a broker's leaders and followers are unreachable. Package faults feeds it the replication traffic, sends its probes, and
+// reports the result to the controllers. See docs/internals/design/0017-fast-failover.md.
+package core
+
+import (
+	"maps"
+	"slices"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+)
+
+const (
+	// probeIntervalMs is the interval between the probes of a silent peer. Probes overlap, because TCP repeats a lost SYN only after a second.
+	probeIntervalMs = 250
+	// minProbes is the number of probes that must go unanswered for probeIntervalMs before a peer is unreachable.
+	minProbes = 2
+	// fetchSlackMs is how much later than its maximum wait a fetch may complete before the peer is probed.
+	fetchSlackMs = 200
+	// maxTickMs is the longest interval between two ticks.
+	maxTickMs = 500
+)
+
+// Config configures a Detector.
+type Config struct {
+	Self kafka.BrokerID
+	// TimeoutMs is kvorum.broker.unreachable.timeout.ms, and FetchWaitMs is replica.fetch.wait.max.ms.
+	TimeoutMs, FetchWaitMs int64
+}
+
+// Detector tracks the peers of one broker: the active brokers that lead its replicas or follow it. Replica fetches prove that a peer is reachable, so a
+// healthy cluster needs no probes. A Detector is not safe for concurrent use.
+type Detector struct {
+	cfg Config
+	// leaders counts the partitions that each broker leads and this broker follows. followers counts the reverse.
+	leaders, followers map[kafka.BrokerID]int
+	image              *image.Image
+	peers              map[kafka.BrokerID]*peer // at most one per registered broker
+	wakeAtMs           int64
+}
+
+// peer is the state of one broker incarnation.
+type peer struct {
+	epoch       kafka.BrokerEpoch
+	contactMs   int64
+	probeAtMs   int64
+	probes      int  // probes since the last contact
+	refused     bool // the peer's host refused the last probe
+	unreachable bool
+}
+
+// Effects lists what the shell must do after a tick.
+type Effects struct {
+	// Probe lists the peers to probe on a new connection.
+	Probe []kafka.BrokerID
+	// WakeAtMs is when the next tick is due.
+	WakeAtMs int64
+}
+
+// New returns a detector without peers.
+func New(cfg Config) *Detector {
+	return &Detector{
+		cfg: cfg, leaders: map[kafka.BrokerID]int{}, followers: map[kafka.BrokerID]int{}, image: image.Empty(), peers: map[kafka.BrokerID]*peer{},
+	}
+}
+
+// Apply applies a metadata change. It must be called with every change, in order.
+func (d *Detector) Apply(c *image.Changes) {
+	d.image = c.New
+	for t := range c.Topics() {
+		for p := range t.Partitions() {
+			d.count(p.Old, -1)
+			d.count(p.New, 1)
+		}
+	}
+}
+
+func (d *Detector) count(p *image.Partition, delta int) {
+	switch {
+	case p == nil:
+	case p.Leader == d.cfg.Self:
+		for _, id := range p.Replicas {
+			d.followers[id] += delta
+		}
+	case slices.Contains(p.Replicas, d.cfg.Self):
+		d.leaders[p.Leader] += delta
+	}
+}
+
+// RecordResponse records that a peer responded to a fetch or a probe.
+func (d *Detector) RecordResponse(id kafka.BrokerID, nowMs int64) {
+	if p := d.peers[id]; p != nil {
+		*p = d.newPeer(p.epoch, nowMs)
+	}
+}
+
+// RecordFetch records a fetch from a follower. A firewall can block connections in one direction, so the fetch does not count if this broker also has to
+// reach that peer, or has already failed to.
+func (d *Detector) RecordFetch(id kafka.BrokerID, nowMs int64) {
+	if p := d.peers[id]; p != nil && d.leaders[id] == 0 && !p.unreachable {
+		d.RecordResponse(id, nowMs)
+	}
+}
+
+// RecordFailedProbe records a probe that the peer's host refused, or that timed out.
+func (d *Detector) RecordFailedProbe(id kafka.BrokerID, refused bool) {
+	if p := d.peers[id]; p != nil && p.probes > 0 {
+		p.refused = refused
+	}
+}
+
+func (d *Detector) newPeer(epoch kafka.BrokerEpoch, nowMs int64) peer {
+	return peer{epoch: epoch, contactMs: nowMs, probeAtMs: nowMs + d.cfg.FetchWaitMs + fetchSlackMs}
+}
+
+// Tick advances the time.
+func (d *Detector) Tick(nowMs int64) Effects {
+	d.updatePeers(nowMs)
+	paused := nowMs-d.wakeAtMs >= probeIntervalMs
+	out := Effects{WakeAtMs: nowMs + maxTickMs}
+	for _, id := range slices.Sorted(maps.Keys(d.peers)) { // sorted for determinism
+		p := d.peers[id]
+		if paused && !p.unreachable {
+			p.probes = 0 // this process was paused, so the responses may be waiting in its sockets
+		}
+		if nowMs >= p.probeAtMs {
+			probed := p.probes >= minProbes || planted.Is(planted.AccuseWithoutProbing)
+			p.unreachable = probed && nowMs-p.contactMs >= d.cfg.TimeoutMs
+			p.probes, p.probeAtMs = p.probes+1, nowMs+probeIntervalMs
+			out.Probe = append(out.Probe, id)
+		}
+		out.WakeAtMs = min(out.WakeAtMs, p.probeAtMs)
+	}
+	d.wakeAtMs = out.WakeAtMs
+	return out
+}
+
+// updatePeers aligns the peers with the image. An unreachable peer remains one after the controller has moved the shared partitions, because the controller
+// would otherwise conclude that the link works and move them back.
+func (d *Detector) updatePeers(nowMs int64) {
+	shares := func(id kafka.BrokerID) bool { return id != d.cfg.Self && d.leaders[id]+d.followers[id] > 0 }
+	maps.DeleteFunc(d.peers, func(id kafka.BrokerID, p *peer) bool {
+		b := d.image.Broker(id)
+		return !b.Active() || b.Epoch != p.epoch || !shares(id) && !p.unreachable
+	})
+	for b := range d.image.Brokers() {
+		if d.peers[b.ID] == nil && b.Active() && shares(b.ID) {
+			d.peers[b.ID] = new(d.newPeer(b.Epoch, nowMs))
+		}
+	}
+}
+
+// Unreachable returns the unreachable peers, sorted by ID.
+func (d *Detector) Unreachable(nowMs int64) (all []protocol.UnreachablePeer) {
+	for b := range d.image.Brokers() {
+		if p := d.peers[b.ID]; p != nil && p.unreachable {
+			all = append(all, protocol.UnreachablePeer{Broker: b.ID, Epoch: p.epoch, SilentMs: nowMs - p.contactMs})
+		}
+	}
+	return all
+}
+
+// Stopped returns the peers whose hosts refuse connections, sorted by ID. A refusal shows that the network works and that the peer is not running.
+func (d *Detector) Stopped() (all []kafka.BrokerID) {
+	for b := range d.image.Brokers() {
+		if p := d.peers[b.ID]; p != nil && p.refused {
+			all = append(all, b.ID)
+		}
+	}
+	return all
+}

@@ -1,0 +1,190 @@
+// Package faults observes a broker's peers and disks, and reports their faults to the controllers, which then move leadership or shrink ISRs. It does not
+// wait for a disk or for a metadata update, so it keeps working while the rest of the broker is blocked. See docs/internals/design/0017-fast-failover.md.
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"kvorum/broker/faults/core"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+	"kvorum/protocol/link"
+)
+
+// probeTimeout limits the connection attempt of a probe, and then its wait for the peer. A late response still counts, so a congested link is reported only
+// briefly. The timeout limits the probes in flight to 16 per peer.
+const probeTimeout = 2 * time.Second
+
+// Config configures a Monitor. None of its functions may block.
+type Config struct {
+	core.Config
+	// Listener is the name of the inter-broker listener.
+	Listener    string
+	BrokerEpoch func() kafka.BrokerEpoch
+	MinISR      func() int
+	Disks       func() protocol.DiskFaults
+	// Controllers returns the endpoints to report to, and Link holds the options for those connections.
+	Controllers func(context.Context) []kafka.Endpoint
+	Link        link.Options
+	Logger      *slog.Logger
+}
+
+// Observer receives the monitor's conclusions. Its methods must not block.
+type Observer interface {
+	// SetFailedPeers is called when the unreachable peers or the stopped peers change.
+	SetFailedPeers(unreachable, stopped []kafka.BrokerID)
+	// Reconnect is called when a peer is no longer unreachable. Connections to the peer may still be waiting for a TCP retransmission.
+	Reconnect(kafka.BrokerID)
+}
+
+// Monitor is the shell around a core.Detector. It is safe for concurrent use.
+type Monitor struct {
+	cfg    Config
+	steady clock.Steady
+
+	mu       sync.Mutex // never held during I/O
+	detector *core.Detector
+	image    *image.Image
+
+	// unreachable and stopped are the peers that the observer last received. Run owns them.
+	unreachable, stopped []kafka.BrokerID
+}
+
+// New returns a monitor that has no peers until the first Publish.
+func New(cfg Config) *Monitor {
+	return &Monitor{cfg: cfg, steady: clock.SteadyFrom(time.Now()), detector: core.New(cfg.Config), image: image.Empty()}
+}
+
+func (m *Monitor) nowMs() int64 { return m.steady.Ms(time.Now()) }
+
+// Publish applies a metadata change.
+func (m *Monitor) Publish(c *image.Changes) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.image = c.New
+	m.detector.Apply(c)
+}
+
+// RecordFetch records a fetch from a follower.
+func (m *Monitor) RecordFetch(follower kafka.BrokerID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.detector.RecordFetch(follower, m.nowMs())
+}
+
+// RecordResponse records a response from another broker.
+func (m *Monitor) RecordResponse(peer kafka.BrokerID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.detector.RecordResponse(peer, m.nowMs())
+}
+
+// Run probes silent peers and reports faults until ctx is done.
+func (m *Monitor) Run(ctx context.Context, observer Observer) {
+	var work sync.WaitGroup
+	defer work.Wait()
+	reporters := reporters{options: m.cfg.Link, logger: m.cfg.Logger, current: m.report, work: &work}
+	for {
+		m.mu.Lock()
+		out, im, stopped := m.detector.Tick(m.nowMs()), m.image, m.detector.Stopped()
+		m.mu.Unlock()
+		for _, id := range out.Probe {
+			work.Go(func() { m.probe(ctx, im.Broker(id)) })
+		}
+		report := m.report()
+		if !report.Empty() {
+			reporters.start(ctx, m.cfg.Controllers(ctx))
+		}
+		m.notify(observer, im, brokerIDs(report.Unreachable), stopped)
+		if !clock.Sleep(ctx, time.Duration(out.WakeAtMs-m.nowMs())*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// report returns the current faults.
+func (m *Monitor) report() protocol.FaultReport {
+	return protocol.FaultReport{Broker: m.cfg.Self, Epoch: m.cfg.BrokerEpoch(), Unreachable: m.Unreachable(), Disks: m.cfg.Disks(), MinISR: m.cfg.MinISR()}
+}
+
+// Unreachable returns the leaders and followers that do not respond to this broker.
+func (m *Monitor) Unreachable() []protocol.UnreachablePeer {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.detector.Unreachable(m.nowMs())
+}
+
+func brokerIDs(peers []protocol.UnreachablePeer) (ids []kafka.BrokerID) {
+	for _, p := range peers {
+		ids = append(ids, p.Broker)
+	}
+	return ids
+}
+
+// notify logs the changes since the last tick and passes them to the observer.
+func (m *Monitor) notify(observer Observer, im *image.Image, unreachable, stopped []kafka.BrokerID) {
+	if slices.Equal(unreachable, m.unreachable) && slices.Equal(stopped, m.stopped) {
+		return
+	}
+	observer.SetFailedPeers(unreachable, stopped)
+	for _, id := range unreachable {
+		if !slices.Contains(m.unreachable, id) {
+			to, _ := im.Broker(id).Endpoint(m.cfg.Listener)
+			m.cfg.Logger.Warn("broker is unreachable", "broker", id, "address", to.String())
+		}
+	}
+	for _, id := range m.unreachable {
+		if slices.Contains(unreachable, id) {
+			continue
+		}
+		if observer.Reconnect(id); im.Broker(id).Active() {
+			m.cfg.Logger.Info("broker is reachable again", "broker", id)
+		}
+	}
+	m.unreachable, m.stopped = unreachable, stopped
+}
+
+// probe checks on a new connection whether a peer is running.
+func (m *Monitor) probe(ctx context.Context, peer *image.Broker) {
+	to, ok := peer.Endpoint(m.cfg.Listener)
+	if !ok {
+		return
+	}
+	conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", to.String())
+	if err == nil {
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { conn.Close() })()
+		if link.Responds(conn.(*net.TCPConn), probeTimeout) {
+			m.RecordResponse(peer.ID)
+			return
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.detector.RecordFailedProbe(peer.ID, errors.Is(err, syscall.ECONNREFUSED))
+}
+
+// Problems returns one health problem for each unreachable peer.
+func (m *Monitor) Problems() (all []problem.Problem) {
+	for _, p := range m.Unreachable() {
+		all = append(all, problem.Problem{
+			Kind:    problem.BrokerUnreachable,
+			Summary: fmt.Sprintf("broker %d cannot reach broker %d on listener %s", m.cfg.Self, p.Broker, m.cfg.Listener),
+			Impact:  "the two brokers cannot replicate each other's partitions",
+			Remedy:  fmt.Sprintf("check that broker %d is running, and check the network and firewalls between the two brokers", p.Broker),
+			Brokers: []int32{int32(p.Broker)},
+		})
+	}
+	return all
+}

@@ -1,0 +1,125 @@
+package core
+
+import (
+	"slices"
+	"testing"
+
+	"kvorum/internal/kafka"
+)
+
+// timedLeader leads a partition with followers 2 and 3, and applies its own ISR proposals.
+type timedLeader struct {
+	*Leader
+	state State
+	nowMs int64
+}
+
+func newTimedLeader(change func(*State)) *timedLeader {
+	s := state(1, 1, 3, 1, 1, 2, 3)
+	for i := range s.Replicas {
+		s.Replicas[i].FastFailover = true
+	}
+	change(&s)
+	l := &timedLeader{Leader: lead(s, 0, 0), state: s, nowMs: 1000}
+	l.slowMs = 100
+	return l
+}
+
+func (l *timedLeader) step(e Event) {
+	if p := l.Step(e).Propose; p != nil {
+		l.setISR(members(p)...)
+	}
+}
+
+func (l *timedLeader) setISR(isr ...kafka.BrokerID) {
+	l.state.ISR = isr
+	l.state.PartitionEpoch++
+	l.Step(ImageChanged{State: l.state, NowMs: l.nowMs})
+}
+
+// write appends two records per second, which the followers replicate with the given latencies.
+func (l *timedLeader) write(seconds int, latency2Ms, latency3Ms int64) {
+	for range 2 * seconds {
+		l.step(Appended{End: l.End() + 1, NowMs: l.nowMs})
+		l.StartSample(l.nowMs)
+		l.step(fetch(2, l.End(), l.nowMs+latency2Ms))
+		l.step(fetch(3, l.End(), l.nowMs+latency3Ms))
+		l.nowMs += 500
+		l.step(EvaluateSample{NowMs: l.nowMs})
+	}
+}
+
+func (l *timedLeader) wantISR(t *testing.T, want ...kafka.BrokerID) {
+	t.Helper()
+	if !slices.Equal(l.ISR(), want) {
+		t.Fatalf("at %d ms, the ISR is %v, want %v", l.nowMs, l.ISR(), want)
+	}
+}
+
+func TestSlowFollowerStaysOutUntilItIsFast(t *testing.T) {
+	l := newTimedLeader(func(*State) {})
+	for range 5 {
+		l.write(2, 2, 200)
+		l.write(1, 2, 2)
+	}
+	l.wantISR(t, 1, 2, 3)
+	l.write(3, 2, 200)
+	for range 120 {
+		l.wantISR(t, 1, 2)
+		l.write(1, 2, 200)
+	}
+	l.write(6, 2, 2)
+	l.wantISR(t, 1, 2, 3)
+}
+
+func TestSlowFollowerThatMustStay(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change                 func(*State)
+		latency2Ms, latency3Ms int64
+	}{
+		"all followers are slow":    {func(*State) {}, 100, 400},
+		"below the threshold":       {func(*State) {}, 0, 90},
+		"needed for the min ISR":    {func(s *State) { s.MinISR = 3 }, 2, 400},
+		"only copy in another rack": {func(s *State) { s.Replicas[2].Rack = "remote" }, 2, 400},
+		"older broker":              {func(s *State) { s.Replicas[2].FastFailover = false }, 2, 400},
+		"only follower in sync":     {func(s *State) { s.ISR, s.Replicas[1].Active = []kafka.BrokerID{1, 3}, false }, 2, 400},
+	} {
+		l := newTimedLeader(tc.change)
+		if l.write(20, tc.latency2Ms, tc.latency3Ms); l.PartitionEpoch() != 1 {
+			t.Errorf("%s: the ISR changed to %v", name, l.ISR())
+		}
+	}
+}
+
+func TestDemotedFollowerIsHeldDown(t *testing.T) {
+	l := newTimedLeader(func(*State) {})
+	for _, seconds := range []int{10, 20, 40, 80, 80} {
+		l.step(Appended{End: l.End() + 1, NowMs: l.nowMs})
+		l.step(fetch(2, l.End(), l.nowMs))
+		l.setISR(1, 2)
+		wantHW(t, l.Leader, l.End())
+		l.write(seconds, 1, 1)
+		l.wantISR(t, 1, 2)
+		l.write(1, 1, 1)
+		l.wantISR(t, 1, 2, 3)
+	}
+}
+
+func TestHoldDownEndsBelowTheFloor(t *testing.T) {
+	l := newTimedLeader(func(*State) {})
+	l.setISR(1, 2)
+	l.state.Replicas[1].Active = false
+	l.setISR(1)
+	l.write(1, 1, 1)
+	l.wantISR(t, 1, 3)
+}
+
+func TestFencedFollowerIsNotHeldDown(t *testing.T) {
+	l := newTimedLeader(func(*State) {})
+	for _, active := range []bool{true, false, true} { // the partition can change before the registration
+		l.state.Replicas[2].Active = active
+		l.setISR(1, 2)
+	}
+	l.write(1, 1, 1)
+	l.wantISR(t, 1, 2, 3)
+}

@@ -1,0 +1,96 @@
+package replica
+
+import (
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errors"
+)
+
+const testLease = 1200 * time.Millisecond
+
+// isolated is a leader whose lease has expired and that has since appended a record with acks=1.
+type isolated struct {
+	*world
+	response chan error
+}
+
+func withoutLease(t *testing.T, then func(*testing.T, *isolated)) {
+	// The channels of pooled waits must not cross the boundary of the synctest bubble.
+	forgetWaits := func() { waits = sync.Pool{New: waits.New} }
+	forgetWaits()
+	defer forgetWaits()
+	synctest.Test(t, func(t *testing.T) {
+		w := &isolated{world: newWorld(t), response: make(chan error, 1)}
+		w.ps.clock, w.ps.lease.core.DurationMs = clock.System, testLease.Milliseconds()
+		w.publish(topic("orders"), partition("orders", 0, self, other))
+		w.contact(0)
+		w.mustProduce("orders", 1) // completes although no follower fetches
+		time.Sleep(testLease)
+		go func() { w.response <- w.produce(ProduceOptions{Acks: 1, Timeout: time.Hour}, "orders", 1).Err }()
+		w.wantHeld()
+		then(t, w)
+	})
+}
+
+// contact records a response from a controller whose log has the given number of records that the broker has not applied.
+func (w *isolated) contact(unapplied kafka.Offset) {
+	w.ps.RecordControllerContact(time.Now(), w.image.At().Offset+1+unapplied)
+}
+
+func (w *isolated) wantHeld() {
+	w.t.Helper()
+	time.Sleep(testLease / 2)
+	synctest.Wait()
+	if len(w.response) > 0 {
+		w.t.Fatalf("a leader that may have been replaced responded: %v", <-w.response)
+	}
+}
+
+func TestDeposedLeaderRejectsHeldRecords(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		w.publish(elect("orders", 0, other))
+		wantCode(t, <-w.response, errors.NotLeaderOrFollower)
+	})
+}
+
+func TestLeaderWithoutLeaseAcknowledgesReplicatedRecords(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		count(t, w.follow(other, from("orders", 0, 2)).Records)
+		wantCode(t, <-w.response, errors.None)
+	})
+}
+
+func TestLeaseResumesOnlyWithSettledAndAppliedMetadata(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		w.contact(0) // the records that fence the broker may not be committed yet
+		w.wantHeld()
+		w.contact(1)
+		w.wantHeld()
+		w.publish(topic("payments"))
+		wantCode(t, <-w.response, errors.None)
+		w.mustProduce("orders", 1)
+	})
+}
+
+func TestLeaderWithoutLeaseSkipsOnlyStoppedFollowers(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		failed := []kafka.BrokerID{other}
+		w.ps.SetFailedPeers(failed, nil)
+		w.wantHeld()
+		w.ps.SetFailedPeers(failed, failed)
+		wantCode(t, <-w.response, errors.None)
+	})
+}
+
+func TestAcksOneWhileIsolatedSkipsUnreachableFollowers(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		w.ps.acksOneWhileIsolated = true
+		w.ps.SetFailedPeers([]kafka.BrokerID{other}, nil)
+		wantCode(t, <-w.response, errors.None)
+	})
+}
