@@ -69,6 +69,9 @@ type broker struct {
 	metadataWait, heartbeatWait waiting
 	heartbeatDue                int64
 
+	monitor faultMonitor
+
+	machineFaults
 	recovered
 	sharing
 }
@@ -121,7 +124,7 @@ func (b *broker) start() {
 	b.groupCoordinator, b.election, b.unconfirmed, b.logsDeferred = nil, nil, false, false
 	b.txnCoordinator, b.txnElection, b.sharing = nil, nil, sharing{}
 	b.metadataWait, b.heartbeatWait, b.heartbeatDue = waiting{}, waiting{}, 0
-	b.replay = replay.New(nil)
+	b.replay, b.monitor = replay.New(nil), newFaultMonitor(b.id)
 	b.reload()
 	b.metadata, b.unsynced = b.metadata[:len(b.metadata)-b.unsynced], 0
 	for _, data := range b.metadata {
@@ -188,6 +191,9 @@ func (b *broker) act() {
 	if !b.up || b.paused {
 		return
 	}
+	if b.fastFailover() {
+		b.monitorFaults()
+	}
 	switch p := b.w.rnd.IntN(100); {
 	case p < 15:
 		b.fetchMetadata()
@@ -251,18 +257,22 @@ func (b *broker) fetchMetadata() {
 	if from != b.metadataEnd().Offset {
 		panic("sim: replay offset differs from the end of the metadata log on disk")
 	}
-	instance := b.starts
+	instance, sentAt := b.starts, b.w.now
 	b.w.send(b.node(), c.node(), func() {
 		if !c.active() {
 			return
 		}
 		data, snapshot, epoch := c.raft.Batches(from), c.snapshotFor(b, from), c.state.Epoch
+		renewLease := c.serveSteadyFetch(b, sentAt, from, data)
 		b.w.send(c.node(), b.node(), func() {
 			switch {
 			case b.starts != instance || !b.metadataWait.done(call) || !b.acceptsEpoch(epoch):
+			case b.stalledDisk > 0:
+				renewLease()
 			case snapshot != nil:
 				b.takeSnapshot(snapshot)
 			default:
+				renewLease()
 				b.takeMetadata(data, registered)
 			}
 		})
@@ -328,6 +338,9 @@ func (b *broker) publish() {
 		for id, p := range t.Partitions() {
 			b.assign(im, t, id, p)
 		}
+	}
+	if b.fastFailover() {
+		b.monitor.publish(im, b.published)
 	}
 	b.coordinate(im)
 	b.coordinateTransactions(im)
@@ -405,6 +418,9 @@ func (b *broker) registration() kmsg.Request {
 	req.Listeners = append(req.Listeners, l)
 	req.LogDirs = append(req.LogDirs, b.directory())
 	for _, r := range image.BrokerFeatures() {
+		if r.Name == image.FeatureFastFailover && !b.fastFailover() {
+			continue
+		}
 		f := kmsg.NewBrokerRegistrationRequestFeature()
 		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = r.Name, r.MinSupportedVersion, r.MaxSupportedVersion
 		req.Features = append(req.Features, f)

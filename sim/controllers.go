@@ -39,7 +39,8 @@ type controllerNode struct {
 	state      *quorum.State
 
 	// refused counts the consecutive refused connections to each broker.
-	refused [brokerCount]int
+	refused  [brokerCount]int
+	evidence [brokerCount]silenceEvidence
 	// proven holds the time at which this controller, during its current leadership, decided that each broker is dead, or 0. deciding holds the same for
 	// decisions that are not committed yet.
 	proven, deciding [brokerCount]int64
@@ -98,7 +99,7 @@ func (c *controllerNode) config() quorum.Config {
 		Settings: controller.Settings{
 			ClusterID: clusterID, NodeID: c.id, SessionTimeoutMs: sessionMs, NumPartitions: 1, DefaultReplicationFactor: 3,
 			DeleteTopicEnable: true, FenceOnDeath: c.w.plan.Deaths, UncleanRecovery: recovery, UncleanRecoveryTimeoutMs: 10 * sessionMs,
-			ControllerFeatures: image.SupportedFeatures(), VoterIDs: c.w.firstVoters(),
+			ControllerFeatures: image.SupportedFeatures(), VoterIDs: c.w.firstVoters(), HangTimeoutMs: unreachableMs,
 		},
 		BatchRecords: c.w.plan.BatchRecords,
 		MaxIdleMs:    500, BalanceIntervalMs: balance, UncleanIntervalMs: 300_000, MaxParked: 100,
@@ -297,7 +298,8 @@ func (c *controllerNode) wakeUp() {
 
 // stepEvent passes an event to the core and carries out its effects.
 func (c *controllerNode) stepEvent(ev quorum.Event) {
-	if f, ok := ev.(quorum.Fetched); ok {
+	c.recordAccusations(ev)
+	if f, ok := ev.(quorum.Fetched); ok && f.Replica >= firstController {
 		c.raftState.lastContact[f.Replica-firstController] = c.w.now
 	}
 	out, err := c.core.Step(c.w.now, ev)
@@ -326,6 +328,7 @@ func (c *controllerNode) stepEvent(ev quorum.Event) {
 		}
 		if !c.lost && c.state != nil && c.state.Active && out.State.Active {
 			c.checkSuspicion(out.State)
+			c.checkFailover(c.state, out.State)
 			c.checkUnclean(c.state.Image, out.State.Image)
 		}
 		c.state = out.State

@@ -38,7 +38,8 @@ var Events = []string{
 	"acquisition lock expired", "dead letter written", "share records acknowledged", "share acknowledgement rejected", "share consumer left",
 	"coordinator resignation delayed", "index written back before its log", "full stop", "disk replaced", "stale disk restored",
 	"partition directory removed", "lost log detected", "replica given up", "records lost on every disk", "truncated records set aside",
-	"committed records set aside", "earlier batch deduplicated",
+	"committed records set aside", "earlier batch deduplicated", "disk stalled", "disk low on space", "follower slowed down", "false accusation",
+	"broker demoted", "fenced as unreachable", "slow follower removed", "acks=1 withheld by a deposed leader",
 }
 
 // Add adds the counts of another run.

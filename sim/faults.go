@@ -18,6 +18,8 @@ type Plan struct {
 	Resume bool
 	// Deaths lets controllers fence brokers on proof of death.
 	Deaths bool
+	// FastFailover makes brokers report faults, and adds hang detection. It requires Deaths. With OldBroker, broker 0 runs a release without reports.
+	FastFailover, OldBroker bool
 	// Flush sets flush.messages=1 on every broker, which allows all brokers to lose power at the same time.
 	Flush bool
 	// Unbalanced sets auto.leader.rebalance.enable=false, so that preferred leader elections cannot mask missing elections of other kinds.
@@ -85,6 +87,12 @@ const (
 	LoseQuorum
 	FullStop
 	BackUpDisk
+	CutBrokerLink
+	CutOffFromBrokers
+	StallDisk
+	FillDisk
+	SlowFollower
+	AccuseFalsely
 )
 
 // kinds lists the faults that plans are drawn from. A kind that is listed twice occurs twice as often.
@@ -97,7 +105,9 @@ var faultNames = [...]string{"kill a broker", "power off a broker", "pause a bro
 	"kill a broker and restart it isolated", "power off a broker that is proposed for an ISR", "start a duplicate broker process",
 	"hide a log from a broker without controllers", "fail a broker's disk", "remove a replica and add it back",
 	"power off a broker after an unreplicated burst", "delay a group coordinator's resignation",
-	"kill a controller during a quorum change", "lose all controllers", "stop everything and damage a disk", "back up a disk"}
+	"kill a controller during a quorum change", "lose all controllers", "stop everything and damage a disk", "back up a disk",
+	"cut the link between two brokers", "cut a broker off from the other brokers", "stall a disk", "fill a disk", "slow down a follower",
+	"report a healthy broker as unreachable"}
 
 // String describes the fault and its timing.
 func (f Fault) String() string {
@@ -107,6 +117,26 @@ func (f Fault) String() string {
 // NewPlan generates a plan with a fault about every 2,500 steps. Each seed omits some fault kinds, so that a bug that one fault would mask is exposed
 // by a seed without that fault.
 func NewPlan(seed uint64) Plan {
+	p := basePlan(seed)
+	if p.Deaths && seed%13 < 8 {
+		p.addFastFailover(seed, Isolate, PauseBroker, CutBrokerLink, CutOffFromBrokers, StallDisk, FillDisk, SlowFollower, AccuseFalsely)
+		p.OldBroker = seed%13 == 0
+	}
+	return p
+}
+
+// addFastFailover enables fast failover and adds faults of the given kinds that last long enough to trigger it.
+func (p *Plan) addFastFailover(seed uint64, kinds ...FaultKind) {
+	p.Deaths, p.FastFailover = true, true
+	for i, f := range draw(rand.New(rand.NewPCG(seed, 12)), kinds).Faults {
+		if f.Lasts *= 3; i%3 == 0 {
+			p.Faults = append(p.Faults, f)
+		}
+	}
+	slices.SortStableFunc(p.Faults, func(a, b Fault) int { return a.At - b.At })
+}
+
+func basePlan(seed uint64) Plan {
 	rnd := rand.New(rand.NewPCG(seed, 2))
 	var some []FaultKind
 	for _, k := range kinds {
@@ -291,6 +321,8 @@ func (w *World) inject(f Fault) (end func()) {
 		return w.fakeDeath(b)
 	case SlowDown:
 		return w.slowDown(w.someNode(f.A), f.Lasts)
+	case CutBrokerLink, CutOffFromBrokers, StallDisk, FillDisk, SlowFollower, AccuseFalsely:
+		return w.injectPartial(b, f)
 	}
 	return nil
 }

@@ -26,24 +26,38 @@ func (b *broker) disconnect() {
 	}
 }
 
-// dial probes a broker's only listener. The result reflects the broker's state at the time when the connection attempt arrives.
+// connect returns the result of a connection attempt to a broker's only listener.
+func (w *World) connect(from node, b *broker) quorum.DialAnswer {
+	switch {
+	case w.network.cut[[2]node{from, b.node()}] > 0, w.network.cut[[2]node{b.node(), from}] > 0, b.poweredOff:
+		w.event("dial timed out")
+		return quorum.DialAnswer{}
+	case b.fakeDeaths > 0, !b.up:
+		w.event("dial refused")
+		return quorum.DialAnswer{Refused: true}
+	}
+	// The kernel also accepts connections for a paused process.
+	return quorum.DialAnswer{Reached: fmt.Sprintf("127.0.0.%d:9092", b.id), Responded: !b.paused}
+}
+
+// dial executes a controller's dial. The result reflects the broker's state at the time when the connection attempt arrives.
 func (c *controllerNode) dial(d quorum.Dial) {
 	w, b := c.w, c.w.brokers[d.Broker]
 	w.send(c.node(), c.node(), func() {
-		var a quorum.DialAnswer
-		before := c.refused[b.id]
-		c.refused[b.id] = 0
-		switch {
-		case w.network.cut[[2]node{c.node(), b.node()}] > 0, w.network.cut[[2]node{b.node(), c.node()}] > 0, b.poweredOff:
-			w.event("dial timed out")
-		case b.fakeDeaths > 0, !b.up:
-			a.Refused = true
-			c.refused[b.id] = before + 1
-			w.event("dial refused")
-		default: // the kernel also accepts connections for a paused process
-			a.Reached = fmt.Sprintf("127.0.0.%d:9092", b.id)
+		a := w.connect(c.node(), b)
+		if c.refused[b.id]++; !a.Refused {
+			c.refused[b.id] = 0
 		}
-		c.inbox = append(c.inbox, quorum.Dialed{Broker: d.Broker, Epoch: d.Epoch, Number: d.Number, Answers: []quorum.DialAnswer{a}})
+		report := func() {
+			c.inbox = append(c.inbox, quorum.Dialed{Broker: d.Broker, Epoch: d.Epoch, Number: d.Number, Answers: []quorum.DialAnswer{a}})
+		}
+		failed := d.CheckLiveness && !a.Responded
+		c.evidence[b.id].dialFailed = c.evidence[b.id].dialFailed || failed
+		if failed && !a.Refused {
+			w.sendLate(c.node(), c.node(), livenessSteps, report)
+		} else {
+			report()
+		}
 	})
 }
 

@@ -34,6 +34,8 @@ type partition struct {
 	fetching waiting
 	altering waiting
 	parked   []parked
+	// deposedAt is when the oracle noticed that the controllers had ended the leader epoch, or 0.
+	deposedAt int64
 }
 
 // parked is a produce request that is waiting for the high watermark.
@@ -43,10 +45,15 @@ type parked struct {
 	answer      func(error)
 }
 
-const (
-	lagMaxMs     = 1500     // replica.lag.time.max.ms
-	segmentBytes = 16 << 10 // small, so that a run crosses many segment boundaries
-)
+const segmentBytes = 16 << 10 // small, so that a run crosses many segment boundaries
+
+// lagMaxMs returns replica.lag.time.max.ms. It must leave time for fast failover to act first.
+func (w *World) lagMaxMs() int64 {
+	if w.plan.FastFailover {
+		return 6000
+	}
+	return 1500
+}
 
 // open opens a log from the broker's disk.
 func (b *broker) open(name kafka.TopicPartition, id kafka.TopicID) *partition {
@@ -138,7 +145,7 @@ func (p *partition) coreState(im *image.Image, state *image.Partition) core.Stat
 	for _, id := range state.Replicas {
 		r := core.Replica{ID: id, Epoch: kafka.NoBrokerEpoch}
 		if b := im.Broker(id); b != nil {
-			r.Epoch, r.Active = b.Epoch, b.Active()
+			r.Epoch, r.Active, r.FastFailover = b.Epoch, b.Active(), b.SupportsFastFailover()
 		}
 		s.Replicas = append(s.Replicas, r)
 	}
@@ -148,6 +155,7 @@ func (p *partition) coreState(im *image.Image, state *image.Partition) core.Stat
 // lead starts a leader epoch.
 func (p *partition) lead(s core.State) {
 	p.log.AssignEpochStart(s.LeaderEpoch, p.log.LogEnd())
+	p.deposedAt = 0
 	p.b.w.oracle.elected(p, s.LeaderEpoch)
 	if p.leader != nil {
 		p.applyEffects(p.leader.Step(core.ImageChanged{State: s, NowMs: p.b.w.now}))
@@ -159,7 +167,7 @@ func (p *partition) lead(s core.State) {
 		p.b.id, p.name, s.LeaderEpoch, p.log.LogEnd(), p.log.HighWatermark())
 	p.b.w.event("leader elected")
 	var e core.Effects
-	p.leader, e = core.NewLeader(core.LeaderOptions{Self: p.b.id, LagMaxMs: lagMaxMs, State: s, End: p.log.LogEnd(),
+	p.leader, e = core.NewLeader(core.LeaderOptions{Self: p.b.id, LagMaxMs: p.b.w.lagMaxMs(), SlowFollowerMs: slowFollowerMs, State: s, End: p.log.LogEnd(),
 		HighWatermark: p.log.HighWatermark(), Proposed: p.b.journal[p.name], NowMs: p.b.w.now})
 	p.applyEffects(e)
 }
@@ -212,14 +220,28 @@ func (p *partition) reached(q parked) (error, bool) {
 }
 
 func (p *partition) tick() {
-	if p.leader != nil {
-		p.applyEffects(p.leader.Step(core.Tick{NowMs: p.b.w.now}))
+	if p.leader == nil {
+		return
+	}
+	e := p.leader.Step(core.Tick{NowMs: p.b.w.now})
+	if e.Propose != nil {
+		p.b.w.lagShrinks[partitionVersion{p.name, e.Propose.PartitionEpoch}] = true
+	}
+	if p.applyEffects(e); p.b.fastFailover() {
+		p.evaluateSample()
+		p.checkLease()
 	}
 }
 
 // produce appends a client's batch with acks=all.
 func (p *partition) produce(records []byte, respond func(kafka.Offset, error)) {
-	p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock()}, respond)
+	switch {
+	case p.b.stalledDisk > 0: // the request times out
+	case p.b.lowDisk > 0:
+		respond(0, errors.KafkaStorageError.Err())
+	default:
+		p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock()}, respond)
+	}
 }
 
 // write appends a batch from a client or a coordinator and responds once it is committed.
@@ -245,6 +267,7 @@ func (p *partition) write(records []byte, o storage.AppendOptions, respond func(
 		p.b.w.event("duplicate batch detected")
 	} else {
 		p.applyEffects(p.leader.Step(core.Appended{End: done.Last + 1, NowMs: p.b.w.now}))
+		p.leader.StartSample(p.b.w.now)
 	}
 	p.parked = append(p.parked, parked{upTo: done.Last + 1, leaderships: p.leaderships, answer: func(err error) { respond(done.First, err) }})
 	p.release()
@@ -317,6 +340,9 @@ func (p *partition) fetch() {
 	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.busy(p.b.w.now) {
 		return
 	}
+	if p.b.stalledDisk > 0 || p.b.slowFetches > 0 && !p.b.w.chance(100) {
+		return
+	}
 	fetchReq, ok := p.follower.NextFetch(p.position())
 	if !ok {
 		return
@@ -324,8 +350,10 @@ func (p *partition) fetch() {
 	call, leader := p.fetching.begin(p.b.w.now), p.b.w.brokers[p.leaderID]
 	me, epoch, instance := p.b.id, p.b.epoch, p.b.starts
 	p.b.w.send(p.b.node(), leader.node(), func() {
+		leader.monitor.detector.RecordFetch(me, p.b.w.now)
 		a, records, ok := leader.serve(p.name, me, epoch, fetchReq)
 		p.b.w.send(leader.node(), p.b.node(), func() {
+			p.b.monitor.detector.RecordResponse(leader.id, p.b.w.now)
 			if p.b.starts == instance && p.fetching.done(call) && ok {
 				p.applyFetch(fetchReq, a, records)
 			}

@@ -95,6 +95,16 @@ var focus = map[planted.Bug][]FaultKind{
 	planted.KeepLocks:                   {KillBroker, PauseBroker, ElectPreferred, SlowDown},
 }
 
+// failoverFocus lists the long faults that expose each bug in fast failover.
+var failoverFocus = map[planted.Bug][]FaultKind{
+	planted.AccuseWithoutProbing:    {PauseBroker},
+	planted.FenceOnAccusation:       {AccuseFalsely},
+	planted.FenceWithoutWitness:     {CutOneWay},
+	planted.IgnoreISRFloor:          {AccuseFalsely, StallDisk, CutBrokerLink},
+	planted.AcknowledgeWithoutLease: {Isolate},
+	planted.RenewLeaseWhileBehind:   {StallDisk},
+}
+
 // proofs lists the bugs that appear only if fencing on proof of death is enabled.
 var proofs = []planted.Bug{planted.ProofFromSilence, planted.OneRefusal, planted.ForgetDeferredElections, planted.AllowMassFencing,
 	planted.PrematureUncleanElection, planted.ReplaceWithOtherDirectories, planted.ReplaceBeforeDisconnect}
@@ -136,6 +146,13 @@ func TestPlantedBugs(t *testing.T) {
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
 			plan := NewPlan
+			if some := failoverFocus[bug]; some != nil {
+				plan = func(seed uint64) Plan {
+					p := NewPlanOf(seed, ElectPreferred)
+					p.addFastFailover(seed, some...)
+					return p
+				}
+			}
 			if some := focus[bug]; some != nil {
 				plan = func(seed uint64) Plan {
 					p := NewPlanOf(seed, some...)

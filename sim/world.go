@@ -60,11 +60,13 @@ type World struct {
 	requests         map[uint64]*controllerRequest
 	lastRequest      uint64
 
-	oracle   oracle
-	power    powerBound
-	coverage Coverage
-	trace    []string
-	healing  bool
+	oracle oracle
+	// lagShrinks holds the partition states in which a leader proposed to remove a follower after replica.lag.time.max.ms.
+	lagShrinks map[partitionVersion]bool
+	power      powerBound
+	coverage   Coverage
+	trace      []string
+	healing    bool
 }
 
 // undo is the scheduled end of a fault.
@@ -105,7 +107,7 @@ func New(seed uint64, plan Plan) *World {
 		rnd: rand.New(rand.NewPCG(seed, 1)), peerRand: rand.New(rand.NewPCG(seed, 4)),
 		read: rand.New(rand.NewPCG(seed, 5)), groups: rand.New(rand.NewPCG(seed, 6)),
 		group:    testlog.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102),
-		requests: map[uint64]*controllerRequest{}, oracle: newOracle(), coverage: Coverage{},
+		requests: map[uint64]*controllerRequest{}, oracle: newOracle(), coverage: Coverage{}, lagShrinks: map[partitionVersion]bool{},
 	}
 	if plan.Quorums {
 		w.quorum = newQuorum(w, firstController)

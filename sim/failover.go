@@ -1,0 +1,178 @@
+package sim
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	faults "kvorum/broker/faults/core"
+	"kvorum/broker/replica/core"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+	"kvorum/protocol/batch"
+	quorum "kvorum/quorum/core"
+)
+
+// This file is the simulated counterpart of package broker/faults and of the broker's lease (docs/internals/design/0017-fast-failover.md).
+
+const (
+	unreachableMs  = 1200 // kvorum.broker.unreachable.timeout.ms and kvorum.broker.hang.timeout.ms
+	fetchWaitMs    = 500  // replica.fetch.wait.max.ms
+	slowFollowerMs = 100  // kvorum.replica.slow.follower.ms
+	// livenessSteps is about the number of steps in which a liveness check times out.
+	livenessSteps = 2 * quorum.LivenessTimeoutMs
+)
+
+// faultMonitor is the in-memory failover state of a broker process.
+type faultMonitor struct {
+	detector *faults.Detector
+	lease    core.Lease
+	image    *image.Image
+	// probeResults delivers the results of the probes in flight.
+	probeResults []func()
+	// probeFailed and probeRefused record for the oracle whether a probe of each broker has ever failed or been refused.
+	probeFailed, probeRefused  [brokerCount]bool
+	tickAt, reportAt, steadyAt int64
+	reporting                  bool
+}
+
+// machineFaults counts the active faults that outlast a broker's process.
+type machineFaults struct {
+	stalledDisk, lowDisk int
+	// slowFetches makes the broker a slow follower.
+	slowFetches int
+	// falseAccusations makes the broker report healthy brokers as unreachable.
+	falseAccusations [brokerCount]int
+}
+
+// during increments a fault counter until the returned function is called.
+func (w *World) during(b *broker, counter *int, event string) (end func()) {
+	w.tracef("broker %d: %s", b.id, event)
+	w.event(event)
+	*counter++
+	return func() { *counter-- }
+}
+
+// injectPartial starts a fault that leaves the broker in contact with the controllers.
+func (w *World) injectPartial(b *broker, f Fault) (end func()) {
+	next, last := (b.node()+1)%brokerCount, (b.node()+2)%brokerCount
+	switch f.Kind {
+	case CutBrokerLink:
+		return together(w.cutLink(b.node(), next), w.cutLink(next, b.node()))
+	case CutOffFromBrokers:
+		return together(w.cutLink(b.node(), next), w.cutLink(b.node(), last))
+	case StallDisk:
+		return w.during(b, &b.stalledDisk, "disk stalled")
+	case FillDisk:
+		return w.during(b, &b.lowDisk, "disk low on space")
+	case SlowFollower:
+		return w.during(b, &b.slowFetches, "follower slowed down")
+	default:
+		return w.during(b, &b.falseAccusations[[]node{next, last}[f.B%2]], "false accusation")
+	}
+}
+
+// fastFailover reports whether the broker runs a release with fast failover.
+func (b *broker) fastFailover() bool {
+	return b.w.plan.FastFailover && !(b.w.plan.OldBroker && b.id == 0)
+}
+
+func newFaultMonitor(id kafka.BrokerID) faultMonitor {
+	return faultMonitor{
+		detector: faults.New(faults.Config{Self: id, TimeoutMs: unreachableMs, FetchWaitMs: fetchWaitMs}),
+		lease:    core.Lease{DurationMs: unreachableMs}, image: image.Empty(),
+	}
+}
+
+// publish passes a new image to the detector and the lease.
+func (m *faultMonitor) publish(im *image.Image, end kafka.Offset) {
+	m.detector.Apply(image.Diff(m.image, im))
+	m.image = im
+	m.lease.RecordApplied(end)
+}
+
+// monitorFaults runs the detector and sends the fault report. The tick precedes the probe results, as it can in a process that resumes after a pause.
+func (b *broker) monitorFaults() {
+	m, now := &b.monitor, b.w.now
+	results := m.probeResults
+	if m.probeResults = nil; now >= m.tickAt {
+		out := m.detector.Tick(now)
+		m.tickAt = out.WakeAtMs
+		b.checkAccusations()
+		for _, id := range out.Probe {
+			m.probeResults = append(m.probeResults, b.probe(b.w.brokers[id]))
+		}
+	}
+	for _, deliver := range results {
+		deliver()
+	}
+	if now >= m.reportAt {
+		m.reportAt = now + protocol.FaultReportIntervalMs
+		b.reportFaults()
+	}
+}
+
+// probe connects to a peer and returns the function that delivers the result.
+func (b *broker) probe(peer *broker) func() {
+	m, a := &b.monitor, b.w.connect(b.node(), peer)
+	if a.Responded {
+		return func() { m.detector.RecordResponse(peer.id, b.w.now) }
+	}
+	m.probeFailed[peer.id], m.probeRefused[peer.id] = true, m.probeRefused[peer.id] || a.Refused
+	return func() { m.detector.RecordFailedProbe(peer.id, a.Refused) }
+}
+
+func (b *broker) reportFaults() {
+	m := &b.monitor
+	r := protocol.FaultReport{Broker: b.id, Epoch: b.epoch, Unreachable: m.detector.Unreachable(b.w.now), Disks: protocol.DiskFaults{Stalled: b.stalledDisk > 0}}
+	if b.lowDisk > 0 {
+		r.Disks.Low = []kafka.DirectoryID{b.directory()}
+	}
+	for _, peer := range b.w.brokers {
+		if b.falseAccusations[peer.id] > 0 {
+			r.Unreachable = append(r.Unreachable, protocol.UnreachablePeer{Broker: peer.id, Epoch: peer.epoch, SilentMs: 10 * sessionMs})
+		}
+	}
+	if r.Empty() && !m.reporting {
+		return
+	}
+	m.reporting = !r.Empty()
+	for _, c := range b.w.controllers {
+		if c.active() && !c.paused { // a standby would only reject the report, and a paused controller blocks its connection
+			b.w.callController(b.node(), c, r.Request(), func(kmsg.Response) {})
+		}
+	}
+}
+
+// serveSteadyFetch tells the controller about a broker's metadata fetch, at the rate of long polls. It returns the function that renews the broker's lease
+// when the response arrives. A deposed controller renews no lease, because the simulated Raft does not make it resign in time.
+func (c *controllerNode) serveSteadyFetch(b *broker, sentAt int64, from kafka.Offset, data []byte) (renew func()) {
+	w, end := c.w, from
+	if w.plan.FastFailover && w.now >= b.monitor.steadyAt {
+		b.monitor.steadyAt = w.now + fetchWaitMs
+		c.inbox = append(c.inbox, quorum.Fetched{Replica: kafka.NodeID(b.id), Directory: b.metadataDirectory(), Offset: from, Steady: true})
+	}
+	for v := range batch.All(data) {
+		end = v.EndOffset()
+	}
+	current := w.oracle.latest != nil && end > w.oracle.latest.At().Offset
+	return func() {
+		if current {
+			b.monitor.lease.RecordContact(sentAt, w.now, end)
+		}
+	}
+}
+
+// acknowledgesAlone reports whether the leader would acknowledge the records below upTo now if they had been sent with acks=1.
+func (p *partition) acknowledgesAlone(upTo kafka.Offset) bool {
+	m := &p.b.monitor
+	return p.b.w.now < m.lease.UntilMs() || p.leader.Replicated(upTo, m.detector.Stopped())
+}
+
+// evaluateSample looks for a slow follower.
+func (p *partition) evaluateSample() {
+	e := p.leader.Step(core.EvaluateSample{NowMs: p.b.w.now})
+	if e.Propose != nil {
+		p.b.w.event("slow follower removed")
+	}
+	p.applyEffects(e)
+}

@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+	quorum "kvorum/quorum/core"
+)
+
+// This file checks the invariants of fast failover:
+//
+//	NoFalseAccusation    a broker reports a peer as unreachable only after a probe of that peer has failed
+//	CorroboratedSilence  a broker is fenced as unreachable only if the controller and another broker have both failed to reach it
+//	ISRFloor             only fencing and replica.lag.time.max.ms leave fewer than max(2, min.insync.replicas) replicas in sync
+//	DeposedLeaderWaits   a leader that was deposed more than a lease ago acknowledges no acks=1 record without its followers
+
+// silenceEvidence is what one controller has been told about one broker.
+type silenceEvidence struct {
+	dialFailed bool
+	accusedAt  int64
+}
+
+// partitionVersion identifies one state of a partition.
+type partitionVersion struct {
+	name  kafka.TopicPartition
+	epoch kafka.PartitionEpoch
+}
+
+func (b *broker) checkAccusations() {
+	for _, p := range b.monitor.detector.Unreachable(b.w.now) {
+		if !b.monitor.probeFailed[p.Broker] {
+			b.w.fail("NoFalseAccusation", "broker %d reports broker %d as unreachable, but none of its probes failed", b.id, p.Broker)
+		}
+	}
+}
+
+// recordAccusations records the fault report in an event, if it has one.
+func (c *controllerNode) recordAccusations(ev quorum.Event) {
+	if req, ok := ev.(quorum.Request); ok && protocol.Key(req.Body.Key()) == protocol.KeyReportFaults {
+		r, _ := protocol.ReadFaultReport(req.Body.(*protocol.DocumentRequest))
+		for _, p := range r.Unreachable {
+			c.evidence[p.Broker].accusedAt = c.w.now
+		}
+	}
+}
+
+// checkFailover checks one step of the active controller.
+func (c *controllerNode) checkFailover(was, is *quorum.State) {
+	if len(is.Demoted) > len(was.Demoted) {
+		c.w.event("broker demoted")
+		c.w.tracef("controller %d demotes %v", c.id, is.Demoted)
+	}
+	if is.Stats.FencedUnreachable > was.Stats.FencedUnreachable {
+		c.w.event("fenced as unreachable")
+		if !slices.ContainsFunc(c.evidence[:], func(e silenceEvidence) bool { return e.dialFailed && c.w.now-e.accusedAt < sessionMs }) {
+			c.w.fail("CorroboratedSilence", "controller %d fenced a broker as unreachable on this evidence: %+v", c.id, c.evidence)
+		}
+	}
+	// If decisions are split, a partition can change before the record that fences the broker.
+	if c.w.plan.FastFailover && c.w.plan.BatchRecords == 0 && was.Image.SameBrokers(is.Image) {
+		c.checkFloor(was.Image, is.Image)
+	}
+}
+
+func (c *controllerNode) checkFloor(was, is *image.Image) {
+	for _, name := range allPartitions() {
+		old, now := partitionIn(was, name), partitionIn(is, name)
+		if old == nil || now == nil || now.PartitionEpoch != old.PartitionEpoch+1 || len(now.ISR) >= len(old.ISR) ||
+			!slices.Equal(old.Replicas, now.Replicas) || c.w.lagShrinks[partitionVersion{name, old.PartitionEpoch}] {
+			continue
+		}
+		if len(now.ISR) < 2 { // min.insync.replicas is at most 2
+			c.w.fail("ISRFloor", "the ISR of %s shrank from %v to %v, although no broker was fenced or lagged for long", name, old.ISR, now.ISR)
+		}
+	}
+}
+
+// checkLease checks how a leader would respond to its next record, which no follower has yet.
+func (p *partition) checkLease() {
+	w := p.b.w
+	// A quorum recovery can move the metadata log back.
+	if w.plan.Quorums || !p.deposed() {
+		return
+	}
+	if p.deposedAt == 0 {
+		p.deposedAt = w.now
+	}
+	running := func(id kafka.BrokerID) bool { return id != p.b.id && !p.b.monitor.probeRefused[id] }
+	if w.now-p.deposedAt <= unreachableMs || !slices.ContainsFunc(p.leader.ISR(), running) {
+		return
+	}
+	if w.event("acks=1 withheld by a deposed leader"); p.acknowledgesAlone(p.leader.End() + 1) {
+		w.fail("DeposedLeaderWaits", "broker %d acknowledges acks=1 records for %s %d ms after it was deposed", p.b.id, p.name, w.now-p.deposedAt)
+	}
+}
+
+// earlyFencings returns how many brokers a controller has fenced before their sessions expired.
+func earlyFencings(s quorum.Stats) int64 {
+	return s.FencedOnDeath + s.FencedHanging + s.FencedUnreachable
+}
