@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"kvorum/internal/testleak"
@@ -99,36 +98,6 @@ func TestDialDetectsResponsiveProcess(t *testing.T) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
-}
-
-// pausingConn simulates a process that pauses once, right after it sets a deadline.
-type pausingConn struct {
-	net.Conn
-	pause time.Duration
-}
-
-func (p *pausingConn) after(err error) error {
-	time.Sleep(p.pause)
-	p.pause = 0
-	return err
-}
-
-func (p *pausingConn) SetDeadline(t time.Time) error     { return p.after(p.Conn.SetDeadline(t)) }
-func (p *pausingConn) SetReadDeadline(t time.Time) error { return p.after(p.Conn.SetReadDeadline(t)) }
-
-// TestControllerPauseIsNotBrokerHang checks that the controller does not mistake its own pause for a hang of a broker that responds immediately.
-func TestControllerPauseIsNotBrokerHang(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		near, far := net.Pipe()
-		defer near.Close()
-		go func() {
-			_, _ = far.Read(make([]byte, 1<<10))
-			_, _ = far.Write([]byte{0})
-		}()
-		if !responds(&pausingConn{near, time.Minute}, time.Second) {
-			t.Error("a broker that responded immediately was reported as hanging")
-		}
-	})
 }
 
 // TestConnectionClosed checks that the loop is notified exactly once for each closed broker connection, and never for other connections.

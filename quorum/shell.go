@@ -189,11 +189,11 @@ func (c *Controller) Run(ctx context.Context) error {
 	background.Go(func() { c.logs.run(ctx) })
 	background.Go(func() { c.membershipChanger.run(ctx) })
 
+	c.wake = time.NewTimer(time.Hour)
+	defer c.wake.Stop()
 	if err := c.loadSnapshot(); err != nil {
 		return err
 	}
-	c.wake = time.NewTimer(time.Hour)
-	defer c.wake.Stop()
 	for {
 		changed := c.log.Store().WaitChanged()
 		more, err := c.follow()

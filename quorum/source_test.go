@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -45,7 +46,8 @@ func TestIsCaughtUp(t *testing.T) {
 	} {
 		ctl := &Controller{activeEndKnown: make(chan struct{})}
 		if c.resp != nil {
-			ctl.recordActiveEnd(c.resp)
+			ctl.ObserveContact(func(time.Time, kafka.Offset) {})
+			ctl.recordActiveEnd(time.Now(), c.resp)
 		}
 		if got := ctl.isCaughtUp(&core.State{Active: c.active, End: c.end}); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)

@@ -11,9 +11,15 @@ import (
 // With several reads, a pause of this process uses up only one of them instead of all of the peer's time.
 const readAttempts = 5
 
+// HalfCloser is a connection whose sending side can be closed separately, such as a *net.TCPConn.
+type HalfCloser interface {
+	net.Conn
+	CloseWrite() error
+}
+
 // Responds reports whether the process behind a new connection is running. The kernel accepts connections even for a process that hangs, so Responds closes
 // the sending side and waits for the process to close its own. This needs no credentials, and a TLS listener does not log it as a failed handshake.
-func Responds(conn *net.TCPConn, within time.Duration) bool {
+func Responds(conn HalfCloser, within time.Duration) bool {
 	_ = conn.CloseWrite() // the read detects a broken connection
 	for range readAttempts {
 		_ = conn.SetReadDeadline(time.Now().Add(within / readAttempts))
