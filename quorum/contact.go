@@ -7,8 +7,8 @@ import (
 	"kvorum/quorum/core"
 )
 
-// ContactObserver is told that the committed metadata log ended at end at some time after sent. It must not block. The broker of a combined node uses it
-// to renew its lease for acks=1 writes.
+// ContactObserver receives the time at which a request to the quorum was sent, and the committed end offset in the response. It must not block. The broker
+// of a combined node uses it to renew its lease for acks=1 writes.
 type ContactObserver func(sent time.Time, end kafka.Offset)
 
 // ObserveContact sets the observer of this controller's contact with the quorum. It must be called before Run.

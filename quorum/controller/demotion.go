@@ -24,6 +24,8 @@ type Faults struct {
 	Broken   map[Link]bool
 	Isolated map[kafka.BrokerID]bool
 	Disks    map[kafka.BrokerID]protocol.DiskFaults
+	// Silent contains the brokers that the controller cannot reach but has not fenced. They are not elected and do not count toward the ISR floor.
+	Silent map[kafka.BrokerID]bool
 	// BrokerMinISR is the highest default min.insync.replicas among the reporting brokers.
 	BrokerMinISR int
 }
@@ -37,7 +39,7 @@ func AvoidFaults(in Input) Decision {
 	pass := newPartitionPass(in)
 	pass.singleVisit = true
 	for ref, part := range partitionsOf(in.Image, kafka.NoLeader) {
-		// Other leaders would keep waiting for a follower that the controller has removed.
+		// A leader that runs Apache Kafka or an earlier release would keep waiting for a follower that the controller has removed.
 		if pass.needsFailover(part) && in.Image.Broker(part.Leader).SupportsFastFailover() {
 			pass.avoidFaults(ref, part)
 		}
@@ -53,7 +55,7 @@ func (p *partitionPass) avoidFaults(ref partitionRef, part *image.Partition) {
 	c := p.change(ref, part)
 	best := p.leaderOption(c, part.Leader)
 	for _, id := range part.Replicas {
-		if !c.validLeader(id) {
+		if !c.validLeader(id) || p.faults.Silent[id] {
 			continue
 		}
 		if option := p.leaderOption(c, id); option.betterThan(best, part.Leader) {
@@ -94,10 +96,11 @@ func (o leaderOption) betterThan(other leaderOption, current kafka.BrokerID) boo
 func (p *partitionPass) leaderOption(c *partitionChange, leader kafka.BrokerID) leaderOption {
 	part := c.old
 	working := slices.DeleteFunc(slices.Clone(part.ISR), func(id kafka.BrokerID) bool { return !p.canFollow(part, leader, id) })
+	running := len(slices.DeleteFunc(slices.Clone(working), func(id kafka.BrokerID) bool { return p.faults.Silent[id] }))
 	switch {
 	case !p.acceptsClientRecords(part, leader):
 		return leaderOption{leader, part.ISR, leaderCannotWrite}
-	case len(working) < len(part.ISR) && len(working) < p.isrFloor() && !planted.Is(planted.IgnoreISRFloor):
+	case len(working) < len(part.ISR) && running < p.isrFloor() && !planted.Is(planted.IgnoreISRFloor):
 		return leaderOption{leader, part.ISR, awaitsFollower}
 	case p.faults.Isolated[leader]:
 		return leaderOption{leader, working, leaderIsolated}

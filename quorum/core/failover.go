@@ -102,16 +102,17 @@ func (c *Core) fenceUnreachable() (fenced bool) {
 	return fenced
 }
 
-// confirmedFaults derives the faults to act on from the reports. No kind of fault demotes more than half of the brokers.
+// confirmedFaults derives the faults to act on from the reports.
 func (c *Core) confirmedFaults() controller.Faults {
-	reports, active := c.failover.reports, 0
+	reports, active, silent := c.failover.reports, 0, map[kafka.BrokerID]bool{}
 	for b := range c.pending.Brokers() {
 		if b.Active() {
 			active++
+			silent[b.ID] = c.hangs.silent(b.ID, c.now)
 		}
 	}
-	faults := isolate(reports.links(c.silenceTimeoutMs), active/2, c.compareSuspects)
-	faults.Disks = reports.diskFaults(active / 2)
+	faults := isolate(reports.links(c.silenceTimeoutMs), silent, active/2, c.compareSuspects)
+	faults.Disks, faults.Silent = reports.diskFaults(active/2), silent
 	for _, r := range reports {
 		faults.BrokerMinISR = max(faults.BrokerMinISR, r.MinISR)
 	}
@@ -126,30 +127,22 @@ func (c *Core) silenceTimeoutMs(id kafka.BrokerID) int64 {
 	return cmp.Or(c.cfg.Settings.HangTimeoutMs, c.cfg.Settings.SessionTimeoutMs)
 }
 
-// compareSuspects orders the two brokers of a broken link, so that the greater one is demoted. That is the broker that this controller cannot reach either,
-// or else the broker that was demoted last, so that a flapping link moves leadership only once.
+// compareSuspects orders the two brokers of a broken link, so that the greater one is demoted. That is the broker that was demoted last, so that a flapping
+// link moves leadership only once.
 func (c *Core) compareSuspects(a, b kafka.BrokerID) int {
-	silence := func(id kafka.BrokerID) int64 {
-		if watched := c.hangs.brokers[id]; watched != nil && watched.checkFailed {
-			return c.now - watched.lastContactMs
-		}
-		return 0
-	}
 	probations := c.failover.probations
-	return cmp.Or(cmp.Compare(silence(a), silence(b)), cmp.Compare(probations.isolatedMs(a), probations.isolatedMs(b)), cmp.Compare(a, b))
+	return cmp.Or(cmp.Compare(probations.isolatedMs(a), probations.isolatedMs(b)), cmp.Compare(a, b))
 }
 
-// setFaults replaces the confirmed faults and extends the probation of the affected brokers.
+// setFaults replaces the confirmed faults and extends the probation of the demoted brokers.
 func (c *Core) setFaults(faults controller.Faults) {
-	f, affected := &c.failover, map[kafka.BrokerID]bool{}
-	for l := range faults.Broken {
-		affected[l[0]], affected[l[1]] = true, true
-	}
+	f := &c.failover
+	f.probations.update(c.pending, f.reports, c.now)
 	for id := range faults.Disks {
-		affected[id] = true
+		f.probations.recordFault(id, c.now)
 	}
-	f.probations.update(c.pending, affected, c.now)
 	for id := range faults.Isolated {
+		f.probations.recordFault(id, c.now)
 		f.probations[id].isolatedMs = c.now
 	}
 	if reflect.DeepEqual(faults, f.faults) {
@@ -176,7 +169,7 @@ func (c *Core) setFaults(faults controller.Faults) {
 func demotionReason(faults controller.Faults, id kafka.BrokerID) string {
 	switch disks := faults.Disks[id]; {
 	case disks.Stalled:
-		return "one of its disks is stalled"
+		return "one of its disks is stalled or completely full"
 	case disks.OutOfSpace():
 		return "one of its log directories is out of disk space"
 	case !faults.Isolated[id]:

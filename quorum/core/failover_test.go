@@ -132,6 +132,9 @@ func TestResponseToReportedFaults(t *testing.T) {
 		{name: "silence with a witness", minISR: "2", down: dialResults{4: {}}, unreachable: accusations{5: {4}}, want: without4 + " fenced:4"},
 		{name: "silence without a witness", minISR: "2", down: dialResults{4: {}}, want: healthyLayout},
 		{name: "silence of an old broker", minISR: "2", old: []kafka.BrokerID{4}, down: dialResults{4: {}}, unreachable: accusations{5: {4}}, want: healthyLayout},
+		{name: "most brokers are down", minISR: "1", down: dialResults{5: {}, 6: {}}, unreachable: accusations{4: {5, 6}}, want: healthyLayout},
+		{name: "a silent broker is no successor", minISR: "1", down: dialResults{5: {}}, disks: diskReports{4: stalled}, want: "6:[4 5 6] 5:[5 6 4] 6:[6 4 5]"},
+		{name: "most disks low", minISR: "2", disks: diskReports{4: lowDisk, 5: lowDisk}, want: "6:[4 5 6] 6:[5 6 4] 6:[6 4 5]"},
 		{name: "one broken link", minISR: "2", unreachable: accusations{4: {6}, 6: {4}}, want: "4:[4 5] 5:[5 6 4] 5:[6 4 5]"},
 		{name: "one broken link at the floor", minISR: "3", unreachable: accusations{4: {6}}, want: "5:[4 5 6] 5:[5 6 4] 5:[6 4 5]"},
 		{name: "a broker accuses all others", minISR: "1", unreachable: accusations{4: {5, 6}}, want: without4},
@@ -145,7 +148,9 @@ func TestResponseToReportedFaults(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newFaultCluster(t, tc.minISR, tc.old...)
-			c.down, c.unreachable, c.disks = tc.down, tc.unreachable, tc.disks
+			c.down = tc.down
+			c.run(1000)
+			c.unreachable, c.disks = tc.unreachable, tc.disks
 			c.run(1500)
 			c.want(tc.want)
 			end := c.core.end()
@@ -220,4 +225,13 @@ func TestInvalidFaultReportsAreRejected(t *testing.T) {
 	if n := len(c.core.failover.reports); n > 0 {
 		t.Errorf("the controller retained %d reports from unregistered brokers", n)
 	}
+}
+
+func TestProbationContinuesWhileAFaultIsIgnored(t *testing.T) {
+	c := newFaultCluster(t, "3")
+	c.disks = diskReports{4: {Stalled: true}}
+	c.run(2000)
+	c.disks[6] = c.disks[4]
+	c.run(400_000)
+	c.want("5:[4 5 6] 5:[5 6 4] 6:[6 4 5]")
 }

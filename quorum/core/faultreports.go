@@ -82,16 +82,18 @@ func (rs faultReports) witnessedSilenceMs(id, except kafka.BrokerID) (silentMs i
 	return silentMs
 }
 
-// diskFaults returns the confirmed disk faults. A kind of fault that more than limit brokers report is ignored, because it has a shared cause and the
-// remaining brokers would soon have it too.
+// mention reports whether any report is from or about a broker.
+func (rs faultReports) mention(id kafka.BrokerID) bool {
+	return rs[id] != nil || rs.witnessedSilenceMs(id, kafka.NoLeader) > 0
+}
+
+// diskFaults returns the confirmed disk faults. Stalls are ignored if more than limit brokers report one, because they have a shared cause and the
+// remaining brokers would soon stall too.
 func (rs faultReports) diskFaults(limit int) map[kafka.BrokerID]protocol.DiskFaults {
-	stalled, outOfSpace := 0, 0
+	stalled := 0
 	for _, r := range rs {
 		if r.Disks.Stalled {
 			stalled++
-		}
-		if r.Disks.OutOfSpace() {
-			outOfSpace++
 		}
 	}
 	faults := map[kafka.BrokerID]protocol.DiskFaults{}
@@ -99,7 +101,7 @@ func (rs faultReports) diskFaults(limit int) map[kafka.BrokerID]protocol.DiskFau
 		switch {
 		case r.confirms(r.stalledSinceMs) && stalled <= limit:
 			faults[id] = protocol.DiskFaults{Stalled: true}
-		case r.confirms(r.outOfSpaceSinceMs) && outOfSpace <= limit:
+		case r.confirms(r.outOfSpaceSinceMs):
 			faults[id] = protocol.DiskFaults{Low: r.Disks.Low, Full: r.Disks.Full}
 		}
 	}
@@ -118,10 +120,11 @@ func (rs faultReports) links(timeoutMs func(kafka.BrokerID) int64) map[controlle
 	return links
 }
 
-// isolate attributes the links to as few brokers as it can, by repeatedly choosing the broker with the most links. A broker that reports all its peers is
-// therefore blamed itself. Ties go to the greater broker according to compare. The result covers the chosen brokers that have a confirmed link, and is
-// empty if more than limit brokers are chosen. isolate consumes links.
-func isolate(links map[controller.Link]bool, limit int, compare func(a, b kafka.BrokerID) int) controller.Faults {
+// isolate attributes the links to brokers. It first chooses the silent brokers, which the controller cannot reach either, and then repeatedly the broker
+// with the most links. A broker that accuses healthy peers is therefore blamed itself. Ties go to the greater broker according to compare.
+//
+// The result covers the chosen brokers that have a confirmed link, and is empty if more than limit brokers are chosen. isolate consumes links.
+func isolate(links map[controller.Link]bool, silent map[kafka.BrokerID]bool, limit int, compare func(a, b kafka.BrokerID) int) controller.Faults {
 	f := controller.Faults{Broken: map[controller.Link]bool{}, Isolated: map[kafka.BrokerID]bool{}}
 	for chosen := 0; len(links) > 0; chosen++ {
 		if chosen == limit {
@@ -131,7 +134,11 @@ func isolate(links map[controller.Link]bool, limit int, compare func(a, b kafka.
 		for l := range links {
 			linksOf[l[0]], linksOf[l[1]] = append(linksOf[l[0]], l), append(linksOf[l[1]], l)
 		}
-		worst := slices.MaxFunc(slices.Collect(maps.Keys(linksOf)), func(a, b kafka.BrokerID) int {
+		suspects := slices.Collect(maps.Keys(linksOf))
+		if slices.ContainsFunc(suspects, func(id kafka.BrokerID) bool { return silent[id] }) {
+			suspects = slices.DeleteFunc(suspects, func(id kafka.BrokerID) bool { return !silent[id] })
+		}
+		worst := slices.MaxFunc(suspects, func(a, b kafka.BrokerID) int {
 			return cmp.Or(cmp.Compare(len(linksOf[a]), len(linksOf[b])), compare(a, b))
 		})
 		confirmed := slices.ContainsFunc(linksOf[worst], func(l controller.Link) bool { return links[l] })

@@ -143,6 +143,12 @@ func (w *hangWatch) hangs(id kafka.BrokerID) bool {
 	return b != nil && b.unresponsive
 }
 
+// silent reports whether a broker has failed a liveness check or has made no contact for its timeout.
+func (w *hangWatch) silent(id kafka.BrokerID, nowMs int64) bool {
+	b := w.brokers[id]
+	return b != nil && (b.checkFailed || nowMs-b.lastContactMs >= b.timeoutMs)
+}
+
 // late reports whether contact from a broker is overdue. If several brokers hang at the same time, one is detected first, and at that point the
 // others are only late.
 func (w *hangWatch) late(id kafka.BrokerID, nowMs int64) bool {

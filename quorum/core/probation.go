@@ -41,14 +41,11 @@ func (ps probations) recordFault(id kafka.BrokerID, nowMs int64) {
 	p.faulty, p.faultyMs = true, nowMs
 }
 
-// update records which brokers are affected by a reported fault. A fault also lasts for as long as the broker is fenced.
-func (ps probations) update(img *image.Image, affected map[kafka.BrokerID]bool, nowMs int64) {
-	for id := range affected {
-		ps.recordFault(id, nowMs)
-	}
+// update ends the faults that are over. A fault lasts while the broker is fenced or appears in a report, even if the controller does not act on that report.
+func (ps probations) update(img *image.Image, reports faultReports, nowMs int64) {
 	for id, p := range ps {
 		b := img.Broker(id)
-		if p.faulty = affected[id] || p.faulty && !b.Active(); p.faulty {
+		if p.faulty = p.faulty && (!b.Active() || reports.mention(id)); p.faulty {
 			p.faultyMs = nowMs
 		}
 		if b == nil || nowMs-p.faultyMs >= stableMs {
