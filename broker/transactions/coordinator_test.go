@@ -191,3 +191,23 @@ func TestMarkersAreRedirectedIndependently(t *testing.T) {
 		}
 	})
 }
+
+// Before transaction version 2, a leader cannot reject a duplicate marker, so a request stays in flight while its destination leads any of its partitions.
+func TestOldMarkersAreNotResentToTheSameLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, map[string]kafka.BrokerID{"a": vanished, "b": vanished})
+		o := c.coordinator(memlog.New(t))
+		defer o.Close()
+		p := beginTxn(t, o, "x", "a", "b")
+		o.EndTransaction(t.Context(), txn.End{TransactionalID: "x", Producer: p, Commit: true})
+		synctest.Wait()
+		for _, topic := range []string{"a", "b"} {
+			c.lead(topic, 2)
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+			if resent := c.ended[markerKey{"a", p}]; resent != (topic == "b") {
+				t.Errorf("after %s has moved, the markers were resent: %t", topic, resent)
+			}
+		}
+	})
+}

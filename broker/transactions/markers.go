@@ -47,7 +47,7 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.L
 				c.submitUntilWritten(ctx, p, txn.Marked{Markers: task})
 			}
 		case txn.Abort:
-			if id, err := c.cfg.NewID(ctx); err == nil { // ok error, the timer fires again
+			if id, err := c.cfg.NewID(ctx); err == nil { // on error, the timer fires again
 				task.Fresh = id
 				c.submitUntilWritten(ctx, p, task)
 			}
@@ -113,10 +113,17 @@ func (c *Coordinator) markOn(
 		defer c.metrics.Leaderless.Add(-int64(len(left)))
 	}
 	moved := func() bool { return c.moved(leader, left...) }
+	abandon := moved
+	if m.Version < 2 {
+		// The producer's next transaction has the same epoch, so an abandoned marker that reaches a leader late would end that transaction.
+		abandon = func() bool {
+			return !slices.ContainsFunc(left, func(p kafka.TopicPartition) bool { return !c.moved(leader, p) })
+		}
+	}
 	for start := time.Now(); ; {
 		if leader != kafka.NoLeader {
 			p := &markerWrite{marker: markerOf(m, epoch, left), partitions: left}
-			p.err = c.markers.SendUnlessMoved(ctx, leader, p, moved)
+			p.err = c.markers.SendUnlessMoved(ctx, leader, p, abandon)
 			left = c.unmarked(m, leader, p)
 		}
 		if len(left) == 0 || batcher.Backoff(ctx, backoffSince(start), moved) != nil {
