@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/controllers"
 	"kvorum/broker/faults"
 	faultscore "kvorum/broker/faults/core"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )
@@ -35,6 +36,14 @@ func (b *Broker) newFaultMonitor(bootstrap []kafka.Endpoint, finder controllers.
 			return bootstrap
 		},
 	})
+}
+
+// leaseDuration returns the length of the broker's lease for acks=1 writes, or 0 if they need no lease.
+func leaseDuration(own *config.Broker) time.Duration {
+	if own.AcksOneWithoutQuorum {
+		return 0
+	}
+	return own.UnreachableTimeout
 }
 
 // RecordControllerContact records that the active controller's log ended at end when it responded to a request that was sent at the given time. This

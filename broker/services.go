@@ -83,7 +83,7 @@ func (b *Broker) openServices() {
 	b.replicas = replica.New(replica.Config{
 		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Clock: clock.System, Log: b.logger.With("component", "replica"),
 		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, Incarnations: incarnations{b},
-		Lease: own.UnreachableTimeout, AcksOneWhileIsolated: own.AcksOneWithoutQuorum, SlowFollower: own.SlowFollower, Traffic: b.faults,
+		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults,
 		Peers: newPeers(&b.cfg), Fetch: replica.FetchConfig(own.Fetch), RackAware: own.RackAware,
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 	})

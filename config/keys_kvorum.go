@@ -30,13 +30,15 @@ var kvorumKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.broker.fence.on.death", Type: Boolean, Default: is("true"), Effect: OnController,
 		Doc: "Fences a broker as soon as the active controller can prove that its process has exited: the broker closed its heartbeat connection, and each of " +
 			"its listeners refused a connection twice. Elections that can lose data still wait for broker.session.timeout.ms. If false, a broker is fenced only " +
-			"when its session expires, as in Apache Kafka."},
+			"when its session expires, as in Apache Kafka, and is never demoted because of a disk or network fault."},
 	{Name: "kvorum.broker.hang.timeout.ms", Type: Int, Default: is("1200"), Valid: between(0, 60000), Effect: OnController,
-		Doc: "Time without traffic from a kvorum broker after which the active controller fences it as hung, if its host accepts connections but the broker does " +
-			"not respond to a probe. The timeout doubles for a broker that was fenced this way and then returned. Requires kvorum.broker.fence.on.death. With 0, a " +
-			"hung broker is fenced after broker.session.timeout.ms, which always applies to Apache Kafka brokers."},
-	{Name: "kvorum.broker.unreachable.timeout.ms", Type: Int, Default: is("1200"), Valid: atLeast(1000), Effect: OnBroker,
-		Doc: "How long a leader or follower may be silent and fail probes before this broker reports it to the controllers as unreachable."},
+		Doc: "Time without traffic from a kvorum broker after which the active controller fences it, if the broker does not respond to a probe and " +
+			"either its host accepts connections or another broker cannot reach it. " +
+			"The timeout doubles for a broker that was fenced this way and then returned. Requires kvorum.broker.fence.on.death. With 0, a " +
+			"silent broker is fenced after broker.session.timeout.ms, which always applies to Apache Kafka brokers."},
+	{Name: "kvorum.broker.unreachable.timeout.ms", Type: Int, Default: is("1200"), Valid: atLeast(1200), Effect: OnBroker,
+		Doc: "How long a leader or follower may be silent and fail probes before this broker reports it to the controllers as unreachable. After the " +
+			"same time without controller contact, acks=1 writes wait for the in-sync followers. Keep it equal to kvorum.broker.hang.timeout.ms."},
 	{Name: "kvorum.replica.slow.follower.ms", Type: Int, Default: is("100"), Valid: atLeast(0), Effect: OnBroker,
 		Doc: "Replication latency at which a follower counts as slow. A follower that for 3 seconds takes this long to replicate, and ten times as long as " +
 			"another follower, leaves the ISR if max(2, min.insync.replicas) replicas remain. 0 disables the check."},
@@ -51,8 +53,8 @@ var kvorumKeys = table(ScopeNode, []Key{
 			"metadata. With stale metadata the broker may act as leader of a partition that has a new leader. Such writes would then be lost, whereas acks=all " +
 			"writes are not acknowledged."},
 	{Name: "kvorum.serve.without.quorum.acks.one", Type: Boolean, Default: is("false"), Effect: OnBroker,
-		Doc: "Makes a leader without controller contact acknowledge acks=1 writes without waiting for unreachable in-sync followers. The records can be " +
-			"lost if the leader is the isolated node."},
+		Doc: "Makes a leader without controller contact acknowledge acks=1 writes without waiting for its in-sync followers, as in Apache Kafka. " +
+			"The records are lost if the leader was isolated or paused and has been replaced."},
 	{Name: "kvorum.serve.without.quorum.logins.max.ms", Type: Long, Default: is("-1"), Valid: atLeast(-1), Effect: OnBroker,
 		Doc: "How long a broker that cannot reach a controller keeps authenticating SCRAM users and delegation tokens, whose credentials may have been revoked " +
 			"since. Super users can always authenticate, and the other brokers must be super users. -1 means no limit."},

@@ -74,7 +74,7 @@ type Broker struct {
 	ServeWithoutQuorum bool
 	// AcksAllWithoutQuorum makes a broker that started without a controller reject acks=0 and acks=1 until a controller confirms its metadata.
 	AcksAllWithoutQuorum bool
-	// AcksOneWithoutQuorum makes a leader without controller contact acknowledge acks=1 without waiting for unreachable in-sync followers.
+	// AcksOneWithoutQuorum makes a leader without controller contact acknowledge acks=1 without waiting for its in-sync followers.
 	AcksOneWithoutQuorum bool
 	// LoginsWithoutQuorum is how long a broker that cannot reach a controller keeps authenticating the SCRAM users and delegation tokens in its
 	// metadata. Negative means no limit.

@@ -10,6 +10,10 @@ import (
 // FaultReportIntervalMs is how often a broker repeats its FaultReport while it observes a fault.
 const FaultReportIntervalMs = 250
 
+// TagDiskStalled is a tagged field of a follower's Fetch request, without a value. It asks the leader not to add the follower to an ISR. Apache Kafka and
+// earlier releases ignore it.
+const TagDiskStalled = 20004
+
 // maxFaultReportBytes limits the document of a ReportFaults request. It is enough for about 4,000 unreachable brokers.
 const maxFaultReportBytes = 256 << 10
 

@@ -350,7 +350,6 @@ func (p *partition) fetch() {
 	call, leader := p.fetching.begin(p.b.w.now), p.b.w.brokers[p.leaderID]
 	me, epoch, instance := p.b.id, p.b.epoch, p.b.starts
 	p.b.w.send(p.b.node(), leader.node(), func() {
-		leader.monitor.detector.RecordFetch(me, p.b.w.now)
 		a, records, ok := leader.serve(p.name, me, epoch, fetchReq)
 		p.b.w.send(leader.node(), p.b.node(), func() {
 			p.b.monitor.detector.RecordResponse(leader.id, p.b.w.now)
@@ -366,6 +365,7 @@ func (b *broker) serve(
 	name kafka.TopicPartition, from kafka.BrokerID, epoch kafka.BrokerEpoch, fetchReq core.FetchRequest,
 ) (a core.FetchResponse, records []byte, ok bool) {
 	a.Diverging = kafka.EpochOffset{Epoch: kafka.NoEpoch}
+	reachable := b.monitor.detector.RecordFetch(from, b.w.now)
 	p := b.partition(name)
 	if p == nil || p.leader == nil || fetchReq.LeaderEpoch > p.epoch || !p.leader.Admits(from, epoch) {
 		return a, nil, false
@@ -395,7 +395,9 @@ func (b *broker) serve(
 		records = p.read(fetchReq.Offset, a.LogEnd, b.w.fetchSize())
 		a.Records = len(records) > 0
 	}
-	p.applyEffects(p.leader.Step(core.FollowerFetched{ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: a.LogStart, NowMs: b.w.now}))
+	p.applyEffects(p.leader.Step(core.FollowerFetched{
+		ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: a.LogStart, Faulty: !reachable, NowMs: b.w.now,
+	}))
 	return a, records, true
 }
 

@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -42,16 +43,17 @@ type Config struct {
 
 // Observer receives the monitor's conclusions. Its methods must not block.
 type Observer interface {
-	// SetFailedPeers is called when the unreachable peers or the stopped peers change.
-	SetFailedPeers(unreachable, stopped []kafka.BrokerID)
+	// SetStoppedPeers receives the peers whose hosts refuse connections.
+	SetStoppedPeers([]kafka.BrokerID)
 	// Reconnect is called when a peer is no longer unreachable. Connections to the peer may still be waiting for a TCP retransmission.
 	Reconnect(kafka.BrokerID)
 }
 
 // Monitor is the shell around a core.Detector. It is safe for concurrent use.
 type Monitor struct {
-	cfg    Config
-	steady clock.Steady
+	cfg         Config
+	steady      clock.Steady
+	diskStalled atomic.Bool
 
 	mu       sync.Mutex // never held during I/O
 	detector *core.Detector
@@ -76,11 +78,11 @@ func (m *Monitor) Publish(c *image.Changes) {
 	m.detector.Apply(c)
 }
 
-// RecordFetch records a fetch from a follower.
-func (m *Monitor) RecordFetch(follower kafka.BrokerID) {
+// RecordFetch records a fetch from a follower, and reports whether this broker can reach that follower too.
+func (m *Monitor) RecordFetch(follower kafka.BrokerID) (reachable bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.detector.RecordFetch(follower, m.nowMs())
+	return m.detector.RecordFetch(follower, m.nowMs())
 }
 
 // RecordResponse records a response from another broker.
@@ -89,6 +91,9 @@ func (m *Monitor) RecordResponse(peer kafka.BrokerID) {
 	defer m.mu.Unlock()
 	m.detector.RecordResponse(peer, m.nowMs())
 }
+
+// DiskStalled reports whether one of the broker's disks was stalled at the last tick.
+func (m *Monitor) DiskStalled() bool { return m.diskStalled.Load() }
 
 // Run probes silent peers and reports faults until ctx is done.
 func (m *Monitor) Run(ctx context.Context, observer Observer) {
@@ -103,6 +108,7 @@ func (m *Monitor) Run(ctx context.Context, observer Observer) {
 			work.Go(func() { m.probe(ctx, im.Broker(id)) })
 		}
 		report := m.report()
+		m.diskStalled.Store(report.Disks.Stalled)
 		if !report.Empty() {
 			reporters.start(ctx, m.cfg.Controllers(ctx))
 		}
@@ -137,7 +143,7 @@ func (m *Monitor) notify(observer Observer, im *image.Image, unreachable, stoppe
 	if slices.Equal(unreachable, m.unreachable) && slices.Equal(stopped, m.stopped) {
 		return
 	}
-	observer.SetFailedPeers(unreachable, stopped)
+	observer.SetStoppedPeers(stopped)
 	for _, id := range unreachable {
 		if !slices.Contains(m.unreachable, id) {
 			to, _ := im.Broker(id).Endpoint(m.cfg.Listener)

@@ -19,7 +19,7 @@ const (
 	reportInterval = protocol.FaultReportIntervalMs * time.Millisecond
 	// reportTimeout limits one report, including the connection setup.
 	reportTimeout = 2 * time.Second
-	// unsupportedRetry is how long to wait before asking a controller again whether it accepts reports. It may have been upgraded by then.
+	// unsupportedRetry is how long to wait before querying again whether a controller accepts reports. It may have been upgraded by then.
 	unsupportedRetry = 10 * time.Second
 )
 

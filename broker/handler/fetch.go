@@ -90,6 +90,7 @@ func (f *fetchOp) options() replica.FetchOptions {
 	}
 	if id := follower(f.req); id >= 0 {
 		o.Replica, o.BrokerEpoch = kafka.BrokerID(id), kafka.BrokerEpoch(f.req.ReplicaState.Epoch)
+		_, o.Faulty = protocol.Tagged(&f.req.UnknownTags, protocol.TagDiskStalled)
 	}
 	if o.Replica == replica.Consumer {
 		o.AllowFollower, o.Rack, o.Listener = f.req.Version >= 11, f.req.Rack, f.Listener

@@ -30,7 +30,9 @@ type FetchOptions struct {
 	// Replica is the fetching broker, or Consumer for a client. BrokerEpoch is its broker epoch, or kafka.NoBrokerEpoch if the request has none.
 	Replica     kafka.BrokerID
 	BrokerEpoch kafka.BrokerEpoch
-	Isolation   Isolation
+	// Faulty is true if the follower has a fault that keeps it from joining an ISR.
+	Faulty    bool
+	Isolation Isolation
 	// The fetch waits up to MaxWait for MinBytes. MaxBytes limits the response, but the first batch is returned regardless of its size unless
 	// HardMaxBytes is set (Fetch before v3).
 	MinBytes, MaxBytes int
@@ -105,8 +107,9 @@ func (o *FetchOptions) readLimit() visibility {
 // learn immediately, it waits for more until MaxWait expires or ctx is done. It does not wait if more records already exist that only the next fetch
 // can return.
 func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchPartition, out []FetchResult) []FetchResult {
-	if o.isFollower() && ps.traffic != nil {
-		ps.traffic.RecordFetch(o.Replica)
+	if o.isFollower() && ps.faults != nil {
+		reachable := ps.faults.RecordFetch(o.Replica)
+		o.Faulty = o.Faulty || !reachable
 	}
 	first := len(out)
 	out, pass := ps.read(&o, in, out)
@@ -356,7 +359,7 @@ func (p *Partition) recordFollowerFetch(o *FetchOptions, in *FetchPartition) {
 	start := p.Log().LogStart()
 	low := p.leader.LowWatermark(start)
 	p.step(core.FollowerFetched{
-		ID: o.Replica, BrokerEpoch: o.BrokerEpoch, Offset: in.Offset, LogStart: in.LogStart, Full: in.MaxBytes == 0, NowMs: o.nowMs,
+		ID: o.Replica, BrokerEpoch: o.BrokerEpoch, Offset: in.Offset, LogStart: in.LogStart, Full: in.MaxBytes == 0, Faulty: o.Faulty, NowMs: o.nowMs,
 	})
 	if p.owner.lease.expired(o.nowMs) != nil {
 		p.commits.reached(in.Offset) // acks=1 writes wait for followers, and the high watermark may not advance

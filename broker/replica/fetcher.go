@@ -361,8 +361,8 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if err != nil {
 		return 0, err
 	}
-	if f.ps.traffic != nil {
-		f.ps.traffic.RecordResponse(f.source)
+	if f.ps.faults != nil {
+		f.ps.faults.RecordResponse(f.source)
 	}
 	response, ok := resp.(*kmsg.FetchResponse)
 	if !ok {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 )
 
 // session is the follower's side of a fetch session (FetchSessionHandler in Apache Kafka). It mirrors the partition state that the leader has cached,
@@ -78,6 +79,10 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = int32(f.ps.self), int32(f.ps.self), int64(epoch)
 	req.MinBytes, req.MaxBytes = rules.MinBytes, rules.ResponseBytes
 	req.Topics, req.ForgottenTopics = req.Topics[:0], req.ForgottenTopics[:0]
+	req.UnknownTags = kmsg.Tags{}
+	if f.ps.faults != nil && f.ps.faults.DiskStalled() {
+		req.UnknownTags.Set(protocol.TagDiskStalled, nil)
+	}
 	clear(s.topics)
 	for _, l := range s.changed {
 		l.changed = false

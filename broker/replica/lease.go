@@ -15,14 +15,14 @@ type lease struct {
 
 	mu      sync.Mutex
 	core    core.Lease
-	ignored []kafka.BrokerID
+	stopped []kafka.BrokerID
 }
 
 // leaseState is an immutable view of the lease, which produce requests read without a lock.
 type leaseState struct {
 	untilMs int64
-	// ignored lists the followers for which acks=1 writes never wait.
-	ignored  []kafka.BrokerID
+	// stopped lists the followers for which acks=1 writes never wait.
+	stopped  []kafka.BrokerID
 	replaced chan struct{} // closed when a newer state exists
 }
 
@@ -33,7 +33,7 @@ func (l *lease) update(change func()) {
 	if change(); l.core.DurationMs == 0 {
 		return
 	}
-	if old := l.state.Swap(&leaseState{untilMs: l.core.UntilMs(), ignored: l.ignored, replaced: make(chan struct{})}); old != nil {
+	if old := l.state.Swap(&leaseState{untilMs: l.core.UntilMs(), stopped: l.stopped, replaced: make(chan struct{})}); old != nil {
 		close(old.replaced)
 	}
 }
@@ -51,14 +51,10 @@ func (ps *Partitions) RecordControllerContact(sent time.Time, end kafka.Offset) 
 	ps.lease.update(func() { ps.lease.core.RecordContact(ps.steady.Ms(sent), ps.nowMs(), end) })
 }
 
-// SetFailedPeers sets the brokers that do not respond, and the brokers whose hosts refuse connections. A stopped follower cannot be acting as the leader,
-// so acks=1 writes do not wait for it during a controller outage.
-func (ps *Partitions) SetFailedPeers(unreachable, stopped []kafka.BrokerID) {
-	ps.lease.update(func() {
-		if ps.lease.ignored = stopped; ps.acksOneWhileIsolated {
-			ps.lease.ignored = unreachable
-		}
-	})
+// SetStoppedPeers sets the brokers whose hosts refuse connections. A stopped follower cannot be acting as the leader, so acks=1 writes do not wait for it
+// during a controller outage.
+func (ps *Partitions) SetStoppedPeers(stopped []kafka.BrokerID) {
+	ps.lease.update(func() { ps.lease.stopped = stopped })
 }
 
 // replicated is the counterpart of committed for acks=1 records. expired is the result of lease.expired. The caller must hold mu.
@@ -67,5 +63,5 @@ func (p *Partition) replicated(upTo kafka.Offset, leaderGen uint64, expired *lea
 	if err != nil {
 		return false, err
 	}
-	return expired == nil || l.Replicated(upTo, expired.ignored), nil
+	return expired == nil || l.Replicated(upTo, expired.stopped), nil
 }

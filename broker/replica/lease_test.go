@@ -79,18 +79,9 @@ func TestLeaseResumesOnlyWithSettledAndAppliedMetadata(t *testing.T) {
 
 func TestLeaderWithoutLeaseSkipsOnlyStoppedFollowers(t *testing.T) {
 	withoutLease(t, func(t *testing.T, w *isolated) {
-		failed := []kafka.BrokerID{other}
-		w.ps.SetFailedPeers(failed, nil)
+		w.ps.SetStoppedPeers([]kafka.BrokerID{other + 1})
 		w.wantHeld()
-		w.ps.SetFailedPeers(failed, failed)
-		wantCode(t, <-w.response, errors.None)
-	})
-}
-
-func TestAcksOneWhileIsolatedSkipsUnreachableFollowers(t *testing.T) {
-	withoutLease(t, func(t *testing.T, w *isolated) {
-		w.ps.acksOneWhileIsolated = true
-		w.ps.SetFailedPeers([]kafka.BrokerID{other}, nil)
+		w.ps.SetStoppedPeers([]kafka.BrokerID{other})
 		wantCode(t, <-w.response, errors.None)
 	})
 }

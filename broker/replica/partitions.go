@@ -42,12 +42,10 @@ type Config struct {
 	AcksAllWhileUnconfirmed bool
 	// Lease is how long contact with the active controller lets this broker acknowledge acks=1 writes on its own. If it is 0, no contact is needed.
 	Lease time.Duration
-	// AcksOneWhileIsolated keeps acks=1 writes from waiting for unreachable followers after the lease has expired (kvorum.serve.without.quorum.acks.one).
-	AcksOneWhileIsolated bool
 	// SlowFollower is kvorum.replica.slow.follower.ms.
 	SlowFollower time.Duration
-	// Traffic is notified of replica fetches. It may be nil.
-	Traffic TrafficObserver
+	// Faults may be nil.
+	Faults FaultMonitor
 	// KeepDeleted is how long the logs of deleted topics are retained (kvorum.topic.restore.window.ms).
 	KeepDeleted time.Duration
 	// ThrottleWindow is the window over which the rates of throttled replicas are measured (replication.quota.window.num and
@@ -55,10 +53,11 @@ type Config struct {
 	ThrottleWindow quota.Window
 }
 
-// TrafficObserver is notified of replica fetches, which show that other brokers are reachable. It is implemented by faults.Monitor.
-type TrafficObserver interface {
-	RecordFetch(follower kafka.BrokerID)
+// FaultMonitor is notified of replica fetches, which show that other brokers are reachable. It is implemented by faults.Monitor.
+type FaultMonitor interface {
+	RecordFetch(follower kafka.BrokerID) (reachable bool)
 	RecordResponse(leader kafka.BrokerID)
+	DiskStalled() bool
 }
 
 // Partitions holds all replicas of this broker. Publish and Close must not be called concurrently. All other methods are safe for concurrent use.
@@ -72,11 +71,10 @@ type Partitions struct {
 	lagMaxMs   int64
 	controller Controller
 
-	lease                lease
-	acksOneWhileIsolated bool
-	traffic              TrafficObserver
-	slowFollowerMs       int64
-	sampled              sampledPartitions
+	lease          lease
+	faults         FaultMonitor
+	slowFollowerMs int64
+	sampled        sampledPartitions
 
 	incarnations Incarnations
 	losses       losses
@@ -118,7 +116,7 @@ func New(c Config) *Partitions {
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted,
-		acksOneWhileIsolated: c.AcksOneWhileIsolated, traffic: c.Traffic,
+		faults:         c.Faults,
 		slowFollowerMs: c.SlowFollower.Milliseconds(), sampled: sampledPartitions{wake: make(chan struct{}, 1)},
 		hosted: map[kafka.TopicPartition]*Partition{}, coldAdded: make(chan struct{}, 1), published: make(chan struct{}),
 		incarnations: c.Incarnations, losses: losses{wake: make(chan struct{}, 1), replicas: map[*Partition]lostReplica{}},

@@ -92,7 +92,7 @@ var architecture = []layer{
 		shell("broker/storage", "broker/storage/checkpoint", "broker/storage/producer", "metadatalog/nodedir"),
 		pure("broker/replica/core"),
 		shell("broker/replica", "broker/replica/core", "broker/storage", "broker/storage/producer",
-			"listener/quota", "metadatalog/image"), // replication is throttled with the same quotas code as clients
+			"listener/quota", "metadatalog/image", "protocol"), // replication is throttled with the same quotas code as clients
 		pure("broker/statelog/core"),
 		shell("broker/statelog", "broker/statelog/core"),
 		shell("broker/statelog/memlog", "broker/statelog/core"),

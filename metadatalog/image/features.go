@@ -20,7 +20,7 @@ const (
 // GetReplicaLogInfo. Apache Kafka controllers accept unknown features at level 0.
 const FeatureLogRecovery = "kvorum.log.recovery.version"
 
-// FeatureFastFailover appears only in the registration of a kvorum broker and is never finalized. It tells other nodes that the broker reports faults, and
+// FeatureFastFailover appears only in the registration of a kvorum broker and is never finalized. It indicates that the broker reports faults, and
 // that it stops acknowledging acks=1 writes when it is isolated.
 const FeatureFastFailover = "kvorum.fast.failover.version"
 

@@ -15,7 +15,7 @@ import (
 const (
 	// probeIntervalMs is the interval between the probes of a silent peer. Probes overlap, because TCP repeats a lost SYN only after a second.
 	probeIntervalMs = 250
-	// minProbes is the number of probes that must go unanswered for probeIntervalMs before a peer is unreachable.
+	// minProbes is the number of probes that must get no response for probeIntervalMs before a peer is unreachable.
 	minProbes = 2
 	// fetchSlackMs is how much later than its maximum wait a fetch may complete before the peer is probed.
 	fetchSlackMs = 200
@@ -98,10 +98,12 @@ func (d *Detector) RecordResponse(id kafka.BrokerID, nowMs int64) {
 
 // RecordFetch records a fetch from a follower. A firewall can block connections in one direction, so the fetch does not count if this broker also has to
 // reach that peer, or has already failed to.
-func (d *Detector) RecordFetch(id kafka.BrokerID, nowMs int64) {
-	if p := d.peers[id]; p != nil && d.leaders[id] == 0 && !p.unreachable {
+func (d *Detector) RecordFetch(id kafka.BrokerID, nowMs int64) (reachable bool) {
+	p := d.peers[id]
+	if reachable = p == nil || !p.unreachable; reachable && d.leaders[id] == 0 {
 		d.RecordResponse(id, nowMs)
 	}
+	return reachable
 }
 
 // RecordFailedProbe records a probe that the peer's host refused, or that timed out.

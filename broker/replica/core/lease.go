@@ -59,10 +59,10 @@ func (l *Lease) RecordApplied(end kafka.Offset) {
 func (l *Lease) UntilMs() int64 { return l.untilMs }
 
 // Replicated reports whether a leader without a lease may acknowledge the acks=1 records below upTo. Every in-sync follower must have fetched them, except
-// for the ignored brokers. A follower that has become the leader no longer fetches, so a deposed leader acknowledges nothing. Unlike the high watermark,
+// for the stopped brokers. A follower that has become the leader no longer fetches, so a deposed leader acknowledges nothing. Unlike the high watermark,
 // the result does not depend on min.insync.replicas.
-func (l *Leader) Replicated(upTo kafka.Offset, ignored []kafka.BrokerID) bool {
+func (l *Leader) Replicated(upTo kafka.Offset, stopped []kafka.BrokerID) bool {
 	return planted.Is(planted.AcknowledgeWithoutLease) || !slices.ContainsFunc(l.followers, func(f follower) bool {
-		return f.end < upTo && l.InMaximalISR(f.id) && !slices.Contains(ignored, f.id)
+		return f.end < upTo && l.InMaximalISR(f.id) && !slices.Contains(stopped, f.id)
 	})
 }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -13,7 +14,7 @@ import (
 const (
 	// slowRatio is how many times as long as the fastest follower a slow follower takes. If all followers are slow, the cause is the leader or the load.
 	slowRatio = 10
-	// A follower leaves the ISR after minSlowSamples consecutive slow samples that span slowWindowMs.
+	// A follower leaves the ISR after minSlowSamples consecutive slow evaluations that span slowWindowMs.
 	minSlowSamples = 3
 	slowWindowMs   = 3000
 	// firstHoldDownMs is how long a follower stays out of the ISR after an early removal. The period doubles for each further removal, at most
@@ -33,7 +34,8 @@ type latencySample struct {
 type followerHealth struct {
 	// latencyMs is how long the follower took to replicate the sample, rounded up. It is 0 until then.
 	latencyMs int64
-	// slowSamples counts the consecutive slow samples since slowSinceMs.
+	evaluated bool // latencyMs has been counted
+	// slowSamples counts the consecutive slow evaluations since slowSinceMs. A sample that the follower still lacks counts each time.
 	slowSamples int
 	slowSinceMs int64
 	// heldUntilMs is the end of the latest hold-down period, and removals counts the recent ones.
@@ -49,8 +51,9 @@ func (l *Leader) StartSample(nowMs int64) bool {
 	}
 	l.sample = latencySample{end: l.end, startMs: nowMs}
 	for i := range l.followers {
-		l.followers[i].health.latencyMs = 0
-		l.timeFetch(&l.followers[i], nowMs)
+		f := &l.followers[i]
+		f.health.latencyMs, f.health.evaluated = 0, false
+		l.timeFetch(f, nowMs)
 	}
 	return true
 }
@@ -70,23 +73,19 @@ func (l *Leader) evaluateSample(nowMs int64) *Proposal {
 	if !l.Sampling() {
 		return nil
 	}
-	elapsedMs := nowMs - l.sample.startMs
-	fastestMs, complete := elapsedMs, true
-	for _, f := range l.followers {
-		if f.health.latencyMs > 0 {
-			fastestMs = min(fastestMs, f.health.latencyMs)
-		} else if l.inISR(f.id) {
-			complete = false
-		}
-	}
-	limitMs := max(l.slowMs, slowRatio*fastestMs)
+	elapsedMs, complete := nowMs-l.sample.startMs, true
 	for i := range l.followers {
-		switch f := &l.followers[i]; {
-		case f.health.latencyMs >= limitMs, f.health.latencyMs == 0 && elapsedMs >= limitMs:
+		f := &l.followers[i]
+		h := &f.health
+		switch {
+		case h.evaluated:
+		case cmp.Or(h.latencyMs, elapsedMs) >= l.slowLimitMs(f, elapsedMs):
 			l.recordSlow(f, nowMs)
-		case f.health.latencyMs > 0:
-			f.health.slowSamples = 0
+		case h.latencyMs > 0:
+			h.slowSamples = 0
 		}
+		h.evaluated = h.latencyMs > 0
+		complete = complete && (h.evaluated || !l.inISR(f.id))
 	}
 	if complete {
 		l.sample = latencySample{}
@@ -94,16 +93,24 @@ func (l *Leader) evaluateSample(nowMs int64) *Proposal {
 	return l.removeSlow(nowMs)
 }
 
+// slowLimitMs returns the latency from which a follower is slow. A follower outside the leader's rack is compared only with other such followers, because
+// a distant replica is slow by design.
+func (l *Leader) slowLimitMs(f *follower, elapsedMs int64) int64 {
+	fastestMs := elapsedMs
+	for _, other := range l.followers {
+		if other.health.latencyMs > 0 && (f.rack == l.rack || other.rack != l.rack) {
+			fastestMs = min(fastestMs, other.health.latencyMs)
+		}
+	}
+	return max(l.slowMs, slowRatio*fastestMs)
+}
+
 func (l *Leader) recordSlow(f *follower, nowMs int64) {
 	h := &f.health
-	switch {
-	case !l.dispensable(f):
-		h.slowSamples = 0
-	case l.inISR(f.id):
-		if h.slowSamples++; h.slowSamples == 1 {
-			h.slowSinceMs = l.sample.startMs
-		}
-	case nowMs < h.heldUntilMs: // the follower has not recovered yet
+	if h.slowSamples++; h.slowSamples == 1 {
+		h.slowSinceMs = l.sample.startMs
+	}
+	if nowMs < h.heldUntilMs && l.dispensable(f) { // the follower has not recovered yet
 		h.heldUntilMs = max(h.heldUntilMs, nowMs+l.holdDownMs()/2)
 	}
 }
@@ -111,21 +118,32 @@ func (l *Leader) recordSlow(f *follower, nowMs int64) {
 // removeSlow proposes an ISR without the first follower that has been slow for long enough.
 func (l *Leader) removeSlow(nowMs int64) *Proposal {
 	for i := range l.followers {
-		f := &l.followers[i]
-		if l.proposal != nil || f.health.slowSamples < minSlowSamples || nowMs-f.health.slowSinceMs < slowWindowMs || !l.inISR(f.id) || !l.dispensable(f) {
-			continue
+		switch f := &l.followers[i]; {
+		case !l.inISR(f.id) || f.health.slowSamples < minSlowSamples:
+		case !l.dispensable(f):
+			l.releaseFastFollowers(nowMs)
+		case l.proposal == nil && nowMs-f.health.slowSinceMs >= slowWindowMs:
+			l.holdDown(f, nowMs)
+			return l.propose(slices.DeleteFunc(slices.Clone(l.isr), func(id kafka.BrokerID) bool { return id == f.id }))
 		}
-		l.holdDown(f, nowMs)
-		return l.propose(slices.DeleteFunc(slices.Clone(l.isr), func(id kafka.BrokerID) bool { return id == f.id }))
 	}
 	return nil
+}
+
+// releaseFastFollowers ends the hold-down of the followers that have recovered, so that they can replace an in-sync follower that has failed since.
+func (l *Leader) releaseFastFollowers(nowMs int64) {
+	for i := range l.followers {
+		if h := &l.followers[i].health; h.latencyMs > 0 && h.slowSamples == 0 {
+			h.heldUntilMs = min(h.heldUntilMs, nowMs)
+		}
+	}
 }
 
 // floor returns the smallest ISR that an early removal may leave.
 func (l *Leader) floor() int { return max(2, l.minISR) }
 
 // dispensable reports whether the partition can do without a slow follower. The rest of the ISR must reach the floor. The follower must also not be the
-// only copy outside the leader's rack, because a distant replica is slow by design.
+// only copy outside the leader's rack. A reassignment completes only when all its replicas are in sync at the same time.
 func (l *Leader) dispensable(f *follower) bool {
 	remaining, otherRack := 1, false
 	for _, other := range l.followers {
@@ -133,7 +151,7 @@ func (l *Leader) dispensable(f *follower) bool {
 			remaining, otherRack = remaining+1, otherRack || other.rack != l.rack
 		}
 	}
-	return f.fastFailover && (remaining >= l.floor() || planted.Is(planted.IgnoreISRFloor)) && (otherRack || f.rack == l.rack)
+	return f.fastFailover && l.adding == 0 && (remaining >= l.floor() || planted.Is(planted.IgnoreISRFloor)) && (otherRack || f.rack == l.rack)
 }
 
 // holdDownMs returns the first hold-down period. It is shorter on a broker that is configured to change ISRs quickly.
@@ -153,6 +171,16 @@ func (l *Leader) holdDown(f *follower, nowMs int64) {
 // heldDown reports whether a follower must stay out of the ISR. An ISR below the floor accepts any follower.
 func (l *Leader) heldDown(f *follower, nowMs int64) bool {
 	return nowMs < f.health.heldUntilMs && len(l.isr) >= l.floor()
+}
+
+// keepOut updates a follower that has fetched from outside the ISR. The hold-down of a follower with a known fault ends only after the fault.
+func (l *Leader) keepOut(f *follower, e FollowerFetched) {
+	if e.Faulty && f.fastFailover {
+		f.health.heldUntilMs = max(f.health.heldUntilMs, e.NowMs+l.holdDownMs())
+	}
+	if l.heldDown(f, e.NowMs) {
+		f.caughtUpMs = longAgo // the follower may fail again before the hold-down ends, and the high watermark must not wait for it then
+	}
 }
 
 // holdDownRemoved holds down the followers that the controller has removed from the ISR on its own, although they are not fenced. The high watermark

@@ -81,6 +81,7 @@ func TestSlowFollowerThatMustStay(t *testing.T) {
 		"below the threshold":       {func(*State) {}, 0, 90},
 		"needed for the min ISR":    {func(s *State) { s.MinISR = 3 }, 2, 400},
 		"only copy in another rack": {func(s *State) { s.Replicas[2].Rack = "remote" }, 2, 400},
+		"during a reassignment":     {func(s *State) { s.Adding = 1 }, 2, 400},
 		"older broker":              {func(s *State) { s.Replicas[2].FastFailover = false }, 2, 400},
 		"only follower in sync":     {func(s *State) { s.ISR, s.Replicas[1].Active = []kafka.BrokerID{1, 3}, false }, 2, 400},
 	} {
@@ -121,5 +122,36 @@ func TestFencedFollowerIsNotHeldDown(t *testing.T) {
 		l.setISR(1, 2)
 	}
 	l.write(1, 1, 1)
+	l.wantISR(t, 1, 2, 3)
+}
+
+func TestRecoveredFollowerReplacesAFailingOne(t *testing.T) {
+	l := newTimedLeader(func(*State) {})
+	l.setISR(1, 3)
+	l.write(3, 1, 400)
+	l.wantISR(t, 1, 2)
+}
+
+func TestFaultyFollowerDoesNotRejoinOrBlockWrites(t *testing.T) {
+	l := newTimedLeader(func(s *State) { s.ISR = []kafka.BrokerID{1, 2} })
+	for range 200 {
+		l.nowMs += 500
+		e := fetch(3, l.End(), l.nowMs)
+		e.Faulty = true
+		l.step(e)
+	}
+	l.wantISR(t, 1, 2)
+	l.nowMs += firstHoldDownMs
+	l.step(Appended{End: 1, NowMs: l.nowMs})
+	l.step(fetch(2, 1, l.nowMs))
+	wantHW(t, l.Leader, 1)
+}
+
+func TestStuckFollowerIsRemovedRatherThanOneThatWasSlowOnce(t *testing.T) {
+	l := newTimedLeader(func(s *State) {
+		s.Replicas, s.ISR, s.MinISR = append(s.Replicas, Replica{ID: 4, Epoch: 14, Active: true, FastFailover: true}), append(s.ISR, 4), 3
+	})
+	l.write(1, 1, 150)
+	l.write(3, 1, 1)
 	l.wantISR(t, 1, 2, 3)
 }

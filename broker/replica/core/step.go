@@ -27,8 +27,10 @@ type FollowerFetched struct {
 	// LogStart is the follower's log start offset, or kafka.NoOffset if the request omits it.
 	LogStart kafka.Offset
 	// Full is true if the follower accepts no records because its disk is full. The leader should stop waiting for it.
-	Full  bool
-	NowMs int64
+	Full bool
+	// Faulty is true if the follower has a stalled disk or the leader cannot reach it. The controller would remove it from the ISR again.
+	Faulty bool
+	NowMs  int64
 }
 
 // ImageChanged reports that a new image changed the partition or the brokers of its replicas. Self is still the leader.
@@ -133,6 +135,9 @@ func (l *Leader) fetched(e FollowerFetched) Effects {
 	}
 	f.fetch(e, l.end)
 	l.timeFetch(f, e.NowMs)
+	if !l.InMaximalISR(f.id) {
+		l.keepOut(f, e)
+	}
 	var propose *Proposal
 	if e.Full {
 		propose = l.shrink(e.NowMs)
@@ -148,6 +153,7 @@ func (l *Leader) expand(f *follower) *Proposal {
 	if l.proposal != nil || l.inISR(f.id) || !f.eligible() || f.end < l.highWatermark || f.end < l.epochStart {
 		return nil
 	}
+	f.health.slowSamples = 0 // a follower that is catching up is always slow
 	return l.propose(append(slices.Clone(l.isr), f.id))
 }
 
