@@ -1,13 +1,15 @@
 // Package network runs each process of a test in its own network namespace and injects network partitions between them. An additional namespace, the
 // hub, routes between the hosts and connects them to the test process. A cut is a routing rule in the hub that silently drops packets in one
-// direction, so a process sees only timeouts.
+// direction, so a process sees only timeouts. A Relay adds packet loss, delay and jitter.
 package network
 
 import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -16,18 +18,21 @@ const Outside = -1
 
 // Network is a set of hosts, numbered from 0, connected by a hub. It is not safe for concurrent use.
 type Network struct {
-	t    testing.TB
-	name string // prefix of the namespace names
-	net  string // first two octets of all addresses
-	size int
-	cuts []string // blackhole rules installed in the hub
+	t     testing.TB
+	name  string // prefix of the namespace names
+	net   string // first two octets of all addresses
+	size  int
+	rules []string // routing rules installed in the hub
 }
+
+// created counts the networks of this process, so that concurrent networks have different names.
+var created atomic.Int64
 
 // New creates namespaces for the given number of hosts and removes them when the test ends. If the system does not allow this (not Linux, not root,
 // or no `ip` command), the test is skipped. This applies even with KVORUM_PEERS=required, which covers only peers.
 func New(t testing.TB, hosts int) *Network {
 	t.Helper()
-	n := &Network{t: t, name: fmt.Sprintf("kv%d", os.Getpid()), size: hosts}
+	n := &Network{t: t, name: fmt.Sprintf("kv%x-%x", os.Getpid(), created.Add(1)), size: hosts}
 	if err := ip("netns", "add", n.hub()); err != nil {
 		t.Skipf("skipped: cannot create network namespaces: %v", err)
 	}
@@ -102,21 +107,55 @@ func (n *Network) Wrap(host int) []string { return []string{"ip", "netns", "exec
 // NamespacePath returns the file that refers to a host's network namespace.
 func (n *Network) NamespacePath(host int) string { return "/run/netns/" + n.host(host) }
 
+// Link is one direction of the path between two hosts.
+type Link struct{ From, To int }
+
 // Cut drops all packets from one host to another.
 func (n *Network) Cut(from, to int) {
 	n.t.Helper()
-	rule := fmt.Sprintf("pref 10 from %s to %s blackhole", n.Address(from), n.Address(to))
-	n.must(append([]string{"-n", n.hub(), "rule", "add"}, strings.Fields(rule)...)...)
-	n.cuts = append(n.cuts, rule)
+	n.CutLinks(Link{from, to})
 }
 
-// Heal removes all cuts.
+// CutLinks drops all packets on the links. It uses one command, so that the links fail at nearly the same time.
+func (n *Network) CutLinks(links ...Link) {
+	n.t.Helper()
+	var rules []string
+	for _, l := range links {
+		rules = append(rules, fmt.Sprintf("pref 10 from %s to %s blackhole", n.Address(l.From), n.Address(l.To)))
+	}
+	n.addRules(rules)
+}
+
+// Heal removes all cuts and impairments.
 func (n *Network) Heal() {
 	n.t.Helper()
-	for _, rule := range n.cuts {
-		n.must(append([]string{"-n", n.hub(), "rule", "del"}, strings.Fields(rule)...)...)
+	n.changeRules("del", n.rules)
+	n.rules = nil
+}
+
+// addRules installs the rules that the hub does not have yet.
+func (n *Network) addRules(rules []string) {
+	n.t.Helper()
+	installed := len(n.rules)
+	for _, rule := range rules {
+		if !slices.Contains(n.rules, rule) {
+			n.rules = append(n.rules, rule)
+		}
 	}
-	n.cuts = nil
+	n.changeRules("add", n.rules[installed:])
+}
+
+func (n *Network) changeRules(verb string, rules []string) {
+	n.t.Helper()
+	var script strings.Builder
+	for _, rule := range rules {
+		fmt.Fprintln(&script, "rule", verb, rule)
+	}
+	cmd := exec.Command("ip", "-n", n.hub(), "-batch", "-")
+	cmd.Stdin = strings.NewReader(script.String())
+	if out, err := cmd.CombinedOutput(); err != nil {
+		n.t.Fatalf("%s routing rules %q: %v: %s", verb, rules, err, out)
+	}
 }
 
 func (n *Network) must(args ...string) {
