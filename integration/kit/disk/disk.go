@@ -1,7 +1,7 @@
 //go:build linux
 
 // Package disk gives a node its own small file system, which a test can fill and free while the node runs. It needs a mount namespace (unshare). If
-// the system does not provide one, the test is skipped.
+// the system does not provide one, the test is skipped. An Image can also be frozen, and needs root and a loop device instead.
 package disk
 
 import (
