@@ -105,14 +105,22 @@ func (o Options) hosts(t testing.TB) (hosts []string, firstPort int) {
 // without TLS or SASL. Only their roles and addresses are configured, so min.insync.replicas is 1.
 func FormatSixProcesses(ctx context.Context, t testing.TB, binary string) *Deployment {
 	t.Helper()
-	q := FormatKvorum(ctx, t, Options{Size: 3, Binary: binary, ReleaseVersion: latestRelease})
+	return FormatSixProcessesAt(ctx, t, binary, nil)
+}
+
+// FormatSixProcessesAt is like FormatSixProcesses, but runs the nodes at six places, in the order of their IDs.
+func FormatSixProcessesAt(ctx context.Context, t testing.TB, binary string, places []Place) *Deployment {
+	t.Helper()
+	o := Options{Size: 3, Binary: binary, ReleaseVersion: latestRelease, Places: places}
+	q := FormatKvorum(ctx, t, o)
 	d := &Deployment{Shell: NewShell(t, binary, nil, documentedFirstPort)}
 	for _, c := range q.Controllers {
 		d.Controllers = append(d.Controllers, c.(*Node))
 	}
-	for i, address := range loopback.Addresses(t, 3) {
+	for i, address := range o.addresses(t, o.Size, 3, clientPort) {
 		id := int32(len(d.Controllers) + i + 1)
 		b := &Node{ID: id, Binary: binary, Dir: filepath.Join(d.Dir, fmt.Sprint("broker-", id)), Client: address, Properties: q.brokerProperties(id, address)}
+		b.Wrap = o.wrap(o.Size + i)
 		b.Format(ctx, t, q.ClusterID)
 		d.Brokers = append(d.Brokers, b)
 	}
