@@ -1,0 +1,70 @@
+//go:build linux
+
+package failover
+
+import (
+	"bytes"
+	"os"
+	"testing"
+	"time"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/network"
+	"kvorum/integration/kit/process"
+)
+
+// TestStableWhenAllDisksPause freezes all disks together for 2 s, as a shared storage system can.
+func TestStableWhenAllDisksPause(t *testing.T) {
+	checkStable(t, func(b *testbed) {
+		stall(b, target{victims: b.machines})
+		time.Sleep(2 * time.Second)
+	})
+}
+
+// TestStableUnderCPULoad runs the cluster alongside CPU-bound processes.
+func TestStableUnderCPULoad(t *testing.T) {
+	skipUnlessSet(t, "KVORUM_SOAK")
+	checkStable(t, func(b *testbed) {
+		for range cluster.EnvInt(t, "KVORUM_BUSY_PROCESSES", 20) {
+			defer process.Start(t, process.Spec{Name: "busy loop", Path: "sh", Args: []string{"-c", "while :; do :; done"}, Log: os.DevNull}).Kill()
+		}
+		time.Sleep(envDuration(t, "KVORUM_BUSY", time.Hour))
+		if average, err := os.ReadFile("/proc/loadavg"); err == nil {
+			t.Logf("load average: %s", bytes.Fields(average)[:3])
+		}
+	})
+}
+
+// TestStableUnderPacketLoss drops 1% of the packets between nodes and delays the others by up to 20 ms, in each direction.
+func TestStableUnderPacketLoss(t *testing.T) {
+	skipUnlessSet(t, "KVORUM_SOAK")
+	checkStable(t, func(b *testbed) {
+		b.impair(network.Impairment{Loss: 0.01, Jitter: 20 * time.Millisecond}, links(b.machines, b.machines))
+		time.Sleep(envDuration(t, "KVORUM_LOSSY", 10*time.Minute))
+	})
+}
+
+// checkStable checks that a disturbance fences or demotes no broker and moves no leader. It uses the first selected topology.
+func checkStable(t *testing.T, disturb func(*testbed)) {
+	b := startTestbed(t, kvorum, selectedTopologies(t)[0])
+	before, controller := b.leaders.snapshot(), b.active()
+	w := window{start: time.Now(), minimum: settleTime, limit: recoveryTimeout}
+	b.note("starting the disturbance")
+	disturb(b)
+	b.repair()
+	t.Logf("longest time without a success: %v", w.observe(b.load.probes))
+	b.awaitRecovery()
+	t.Logf("active controller: %d before, %d after", controller.id, b.active().id)
+	var moved []partition
+	for p, after := range b.leaders.snapshot() {
+		if after.LeaderEpoch != before[p].LeaderEpoch { // The epoch also reveals a leader that has moved back.
+			moved = append(moved, p)
+		}
+	}
+	if len(moved) > 0 {
+		t.Errorf("%d partitions have a new leader epoch, including %v", len(moved), moved[0])
+	}
+	b.checkNotLogged(fencingMessage)
+	b.checkNotLogged(demotingMessage)
+	b.checkHistory()
+}
