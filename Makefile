@@ -2,7 +2,7 @@
 
 .PHONY: check test lint microbench fuzz ci soak package test-package pictures demo-migration
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
-.PHONY: bench-readers bench-provision bench-migration bench-console bench-commits
+.PHONY: bench-readers bench-provision bench-migration bench-console bench-commits bench-failover-machines bench-failover-clients
 
 # Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
 check:
@@ -14,7 +14,7 @@ test:
 lint:
 	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; go test ./internal/lint'
 
-# Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and over two hours, so do not use -j.
+# Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and many hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
 bench: bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
 
@@ -31,6 +31,17 @@ bench-latency:
 # Failover on six nodes and on three combined nodes.
 bench-failover:
 	$(BENCH) -run '^TestReplication(Failover|Combined)$$'
+	$(MAKE) bench-failover-machines
+
+FAILOVER = KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 12h -v ./integration/failover
+
+# Prints the outage for each way in which a machine can fail. Needs root and several hours; docs/internals/testing.md explains how to select rows.
+bench-failover-machines:
+	$(FAILOVER) -run '^TestBenchFailover$$'
+
+# Prints the outage that the Java client and librdkafka see, with default and with tuned configs. Needs root.
+bench-failover-clients:
+	$(FAILOVER) -run '^TestBenchClients$$'
 
 # Startup, throughput, latency, TLS and topic creation on one node. Needs 20 GB of disk space.
 bench-node:
