@@ -34,6 +34,14 @@ func TestWritesResumeDuringEachFault(t *testing.T) {
 	}
 }
 
+// TestBrokersLeaveAStalledController checks that dedicated brokers follow the new active controller while the old one still responds but cannot write.
+func TestBrokersLeaveAStalledController(t *testing.T) {
+	b := startTestbed(t, kvorum, sixProcesses)
+	if o := b.measure(fault{name: "stall-active", inject: stall, active: true}, 0, b.load.probes, 28*time.Second); len(o.stalled) > 0 {
+		t.Errorf("the load did not resume during the fault: %v", o)
+	}
+}
+
 // TestDeposedLeaderAcknowledgesNothing checks that a leader that reaches only clients acknowledges no acks=1 record that is sent after another broker
 // reports a new leader. Such a record would be lost.
 func TestDeposedLeaderAcknowledgesNothing(t *testing.T) {

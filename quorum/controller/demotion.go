@@ -123,9 +123,11 @@ func (p *partitionPass) impaired(part *image.Partition, id kafka.BrokerID) bool 
 		slices.ContainsFunc(part.ISR, func(other kafka.BrokerID) bool { return p.faults.Broken[NewLink(id, other)] })
 }
 
+// canFollow reports whether a replica can fetch from a leader. A broker that has also lost the controller would not learn of a new leader.
 func (p *partitionPass) canFollow(part *image.Partition, leader, id kafka.BrokerID) bool {
 	disks := p.faults.Disks[id]
-	return !disks.Stalled && !p.storedIn(part, id, disks.Full) && !p.faults.Broken[NewLink(leader, id)]
+	return !disks.Stalled && !p.storedIn(part, id, disks.Full) && !p.faults.Broken[NewLink(leader, id)] &&
+		!(p.faults.Silent[id] && p.faults.Isolated[id] && leader != part.Leader)
 }
 
 func (p *partitionPass) acceptsClientRecords(part *image.Partition, id kafka.BrokerID) bool {

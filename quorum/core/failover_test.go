@@ -235,3 +235,12 @@ func TestProbationContinuesWhileAFaultIsIgnored(t *testing.T) {
 	c.run(400_000)
 	c.want("5:[4 5 6] 5:[5 6 4] 6:[6 4 5]")
 }
+
+// The broker in the controller's process is no witness for fencing, but its report is enough for a demotion.
+func TestBrokerThatOnlyTheControllersNodeCannotReachIsDemoted(t *testing.T) {
+	c := newFaultCluster(t, "2")
+	c.step(Applied{Broker: 6})
+	c.down, c.unreachable = dialResults{4: {}}, accusations{6: {4}}
+	c.run(2000)
+	c.want("5:[5 6] 5:[5 6 4] 6:[6 5]")
+}

@@ -109,7 +109,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	}
 	h.elig = &eligibility{}
 	h.leads = newLeadership(h.id, h.nodeOf, h.elig)
-	h.factory = &transportFactory{net: h.net, elig: h.elig, tickState: h.leads.tickState, timeoutNow: h.timeoutNow, onRemoved: func() { wake(h.removal) }}
+	h.factory = &transportFactory{net: h.net, elig: h.elig, leads: h.leads, timeoutNow: h.timeoutNow, onRemoved: func() { wake(h.removal) }}
 	return h, nil
 }
 

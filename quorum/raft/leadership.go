@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lni/dragonboat/v4/raftio"
+	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/internal/kafka"
 )
@@ -21,9 +22,10 @@ type leadership struct {
 	elig      *eligibility
 	tickState *tickState // input for Raft's logical clock, which depends on the leader
 
-	mu         sync.Mutex // suspended briefly, never during I/O
-	raft       Leadership // the leadership that Raft reports
-	unwritable bool       // this replica cannot write, so it is not the leader even if Raft says so
+	mu            sync.Mutex // held briefly, never during I/O
+	raft          Leadership // the leadership that Raft reports
+	unwritable    bool       // this replica cannot write, so it is not the leader even if Raft says so
+	heartbeatTerm uint64     // the highest term in a heartbeat from another replica
 }
 
 func newLeadership(self ReplicaID, nodeOf func(ReplicaID) kafka.NodeID, elig *eligibility) *leadership {
@@ -61,6 +63,19 @@ func (l *leadership) setWritable(writable bool) {
 	}
 }
 
+// recordHeartbeats ends this replica's leadership if another replica leads a later term. Raft cannot process the messages while it waits for a stalled
+// disk, and brokers would keep following this controller until then.
+func (l *leadership) recordHeartbeats(messages []raftpb.Message) {
+	for i := range messages {
+		if m, now := &messages[i], l.now.Load(); now.Self && m.Type == raftpb.Heartbeat && m.Term > now.Term {
+			l.mu.Lock()
+			l.heartbeatTerm = max(l.heartbeatTerm, m.Term)
+			l.publish()
+			l.mu.Unlock()
+		}
+	}
+}
+
 // withdraw takes this replica out of the quorum until the process exits. From then on, it reports that there is no leader.
 func (l *leadership) withdraw() {
 	l.mu.Lock()
@@ -72,7 +87,7 @@ func (l *leadership) withdraw() {
 // publish delivers the current leadership. The caller must hold mu.
 func (l *leadership) publish() {
 	n := l.raft
-	if l.unwritable && n.Self || l.elig.lost.Load() {
+	if n.Self && (l.unwritable || n.Term < l.heartbeatTerm) || l.elig.lost.Load() {
 		n.Self, n.Leader = false, kafka.NoNode
 	}
 	l.now.Store(&n)

@@ -20,11 +20,11 @@ import (
 // transport implements dragonboat's transport interface on top of network. Dragonboat creates it through transportFactory and closes it. The network
 // outlives it.
 type transport struct {
-	net       *network
-	elig      *eligibility
-	tickState *tickState
-	messages  raftio.MessageHandler
-	chunks    raftio.ChunkHandler
+	net      *network
+	elig     *eligibility
+	leads    *leadership
+	messages raftio.MessageHandler
+	chunks   raftio.ChunkHandler
 
 	peerConns sync.Map // ReplicaID → *peerConn; the routes' current connections
 	// lastContact is when the last Raft frame arrived, in Unix nanoseconds.
@@ -52,7 +52,7 @@ type commitGuard interface {
 type transportFactory struct {
 	net        *network
 	elig       *eligibility
-	tickState  *tickState
+	leads      *leadership
 	onRemoved  func()
 	timeoutNow chan<- raftpb.MessageBatch
 	created    *transport
@@ -60,7 +60,7 @@ type transportFactory struct {
 
 // Create is called once, by NewNodeHost.
 func (f *transportFactory) Create(_ config.NodeHostConfig, messages raftio.MessageHandler, chunks raftio.ChunkHandler) raftio.ITransport {
-	f.created = &transport{net: f.net, elig: f.elig, tickState: f.tickState, messages: messages, chunks: chunks, onRemoved: f.onRemoved, timeoutNow: f.timeoutNow}
+	f.created = &transport{net: f.net, elig: f.elig, leads: f.leads, messages: messages, chunks: chunks, onRemoved: f.onRemoved, timeoutNow: f.timeoutNow}
 	return f.created
 }
 
@@ -171,7 +171,8 @@ func (t *transport) receive(sender ReplicaID, p purpose, frame []byte) error {
 	if l := t.peerConn(sender); l != nil {
 		l.note(batch.Requests)
 	}
-	t.tickState.recordMessages(sender, batch.Requests, now)
+	t.leads.recordHeartbeats(batch.Requests)
+	t.leads.tickState.recordMessages(sender, batch.Requests, now)
 	gate := t.elig.gate.Load()
 	t.dispatch(filter(batch, func(m *raftpb.Message) bool { return t.elig.mayReceive(m.Type) && gate.passes(m) }))
 	return nil
