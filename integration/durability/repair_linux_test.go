@@ -191,7 +191,6 @@ func (p *procedure) brokerDiskIsFull() {
 	p.Must(p.ctx, "kvorum topic create logs")
 	small.Fill()
 	p.awaitProblem()
-	p.once()
 	p.awaitRecords()
 	p.once()
 	small.Free() // Removing the filler file simulates the space freed by deleting the topic.
