@@ -81,11 +81,15 @@ func (o *operations) awaitAny(ctx context.Context) bool {
 // watchOperations maintains Status.Unresponsive until ctx is done. It performs no disk I/O and does not acquire d.mu.
 func (d *Disk) watchOperations(ctx context.Context) {
 	o, interval := &d.operations, min(stallCheckInterval, d.o.StallTimeout/4)
-	for o.awaitAny(ctx) {
-		previous, start := o.current.Load(), d.o.Now()
+	var start time.Time // when the first operation of a stall started
+	for d.unresponsive.Load() || o.awaitAny(ctx) {
+		previous, age := o.current.Load(), interval
 		o.current.Store(1 - previous)
+		if !d.unresponsive.Load() {
+			start = d.o.Now()
+		}
 		// The age is counted in checks instead of read from a clock, so that a pause of the process adds only one interval.
-		for age := interval; ; age += interval {
+		for ; ; age += interval {
 			if !clock.Sleep(ctx, interval) {
 				return
 			}
@@ -97,7 +101,8 @@ func (d *Disk) watchOperations(ctx context.Context) {
 				d.o.Logger.Error("disk is stalled", "directories", d.directoryList(), "timeout", d.o.StallTimeout)
 			}
 		}
-		if d.unresponsive.Swap(false) {
+		// A very slow disk completes an operation now and then. It has recovered only when it is idle or its operations finish in time.
+		if (age <= d.o.StallTimeout || o.outstanding[1-previous].Load() == 0) && d.unresponsive.Swap(false) {
 			d.notifyChanged()
 			d.o.Logger.Info("disk has recovered from a stall", "directories", d.directoryList(), "duration", d.o.Now().Sub(start).Round(time.Millisecond))
 		}

@@ -50,6 +50,21 @@ func TestStallIsReportedUntilTheOperationEnds(t *testing.T) {
 	})
 }
 
+func TestVerySlowDiskStaysStalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newFakeDisk(t, 100*mib).watch()
+		op := d.Begin()
+		for range 3 {
+			wantStalledAfter(t, d, stallTimeout+time.Second, true)
+			op.End()
+			op = d.Begin()
+			wantStalledAfter(t, d, time.Second, true)
+		}
+		op.End()
+		wantStalledAfter(t, d, stallCheckInterval, false)
+	})
+}
+
 func TestOverlappingOperationsAreNotAStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newFakeDisk(t, 100*mib).watch()
