@@ -6,10 +6,10 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
-	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
+	"kvorum/protocol"
 )
 
 // openDisks starts to monitor the disks of the log directories, once per disk. The disk of the metadata log is already monitored. openDisks must run
@@ -61,12 +61,12 @@ func (b *Broker) Disks() []diskspace.Status {
 	return all
 }
 
-// diskFaults reports whether the broker cannot write to an online log directory or to its metadata log, and which online log directories are low on
-// space or full, in the order of log.dirs. It acquires no lock, so a stalled disk cannot block it.
-func (b *Broker) diskFaults() (stalled bool, low, full []kafka.DirectoryID) {
-	stalled, low, full = b.dirs.DiskFaults()
+// diskFaults returns the faults of the online log directories and of the metadata log's disk. It acquires no lock, so a stalled disk cannot block it.
+func (b *Broker) diskFaults() (d protocol.DiskFaults) {
+	d.StalledDirs, d.Low, d.Full = b.dirs.DiskFaults()
 	metadata := b.cfg.Disk.Status()
-	return stalled || metadata.Unresponsive || metadata.Stalled, low, full
+	d.Stalled = len(d.StalledDirs) > 0 || metadata.Unresponsive || metadata.Stalled
+	return d
 }
 
 // diskProblems reports the stalled disks to health checks.

@@ -10,7 +10,6 @@ import (
 	faultscore "kvorum/broker/faults/core"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/protocol"
 )
 
 // newFaultMonitor returns the monitor of this broker's peers and disks. It reports to the bootstrap controllers and to the active controller, which may
@@ -23,10 +22,7 @@ func (b *Broker) newFaultMonitor(bootstrap []kafka.Endpoint, finder controllers.
 		},
 		Listener: own.InterBrokerListener().Name, BrokerEpoch: b.registrar.Epoch, Link: b.toControllers(), Logger: b.logger,
 		MinISR: func() int { return int(b.layers.Load().Number("min.insync.replicas")) },
-		Disks: func() (d protocol.DiskFaults) {
-			d.Stalled, d.Low, d.Full = b.diskFaults()
-			return d
-		},
+		Disks:  b.diskFaults,
 		Controllers: func(ctx context.Context) []kafka.Endpoint {
 			ctx, cancel := context.WithCancel(ctx)
 			cancel() // the finder then returns only a leader that it already knows

@@ -40,6 +40,8 @@ type UnreachablePeer struct {
 type DiskFaults struct {
 	// Stalled applies to the whole broker, because one stalled disk blocks the replica fetchers and the metadata updates that all directories share.
 	Stalled bool `json:"stalled,omitempty"`
+	// StalledDirs lists the log directories on stalled disks.
+	StalledDirs []kafka.DirectoryID `json:"stalled_dirs,omitempty"`
 	// Low lists the log directories that reject records from clients. Full lists the log directories that also reject records from leaders.
 	Low  []kafka.DirectoryID `json:"low,omitempty"`
 	Full []kafka.DirectoryID `json:"full,omitempty"`

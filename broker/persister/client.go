@@ -98,10 +98,11 @@ func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.O
 		e.ops = append(e.ops, ops[i])
 		e.results[n].Err = errors.CoordinatorNotAvailable.Err()
 	}
+	// An operation that was sent twice to the same coordinator could overwrite a later write, so the request is abandoned only when all have moved.
 	moved := func() bool {
-		return slices.ContainsFunc(indexes, func(i int) bool {
+		return !slices.ContainsFunc(indexes, func(i int) bool {
 			now, ok := c.find(ctx, ops[i].ID())
-			return !ok || now != to
+			return ok && now == to
 		})
 	}
 	if c.batches.SendUnlessMoved(ctx, to, e, moved) != nil {

@@ -64,15 +64,16 @@ func (dir *directory) low() bool {
 // stalled reports whether an operation on the directory's disk has exceeded the stall timeout.
 func (dir *directory) stalled() bool { return dir.disk != nil && dir.disk.Status().Unresponsive }
 
-// DiskFaults reports whether the disk of any online directory is stalled, and which online directories are low on space or full, in the order of
-// log.dirs. It acquires no lock.
-func (d *Dirs) DiskFaults() (stalled bool, low, full []kafka.DirectoryID) {
+// DiskFaults returns the online directories that are stalled, low on space or full, in the order of log.dirs. It acquires no lock.
+func (d *Dirs) DiskFaults() (stalled, low, full []kafka.DirectoryID) {
 	for _, dir := range d.dirs {
 		if dir.disk == nil || dir.failure.Load() != nil {
 			continue
 		}
 		s := dir.disk.Status()
-		stalled = stalled || s.Unresponsive
+		if s.Unresponsive {
+			stalled = append(stalled, dir.ID)
+		}
 		switch s.State {
 		case diskspace.Low:
 			low = append(low, dir.ID)

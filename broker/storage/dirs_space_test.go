@@ -226,8 +226,8 @@ func TestDiskFaultsListsLowAndFullDirectories(t *testing.T) {
 	}{{1 << 30, 0, 0}, {10 << 20, 1, 0}, {0, 0, 1}} {
 		space.free.Store(c.free)
 		disk.Refresh()
-		if stalled, low, full := d.DiskFaults(); stalled || len(low) != c.low || len(full) != c.full {
-			t.Errorf("%d bytes free: got stalled=%t, low %v and full %v", c.free, stalled, low, full)
+		if stalled, low, full := d.DiskFaults(); len(stalled) > 0 || len(low) != c.low || len(full) != c.full {
+			t.Errorf("%d bytes free: got stalled %v, low %v and full %v", c.free, stalled, low, full)
 		}
 	}
 }

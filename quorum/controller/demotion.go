@@ -98,8 +98,11 @@ func (p *partitionPass) leaderOption(c *partitionChange, leader kafka.BrokerID) 
 	working := slices.DeleteFunc(slices.Clone(part.ISR), func(id kafka.BrokerID) bool { return !p.canFollow(part, leader, id) })
 	running := len(slices.DeleteFunc(slices.Clone(working), func(id kafka.BrokerID) bool { return p.faults.Silent[id] }))
 	switch {
-	case !p.acceptsClientRecords(part, leader):
+	case !p.acceptsClientRecords(part, leader), p.faults.Disks[leader].Stalled && leader != part.Leader:
 		return leaderOption{leader, part.ISR, leaderCannotWrite}
+	case p.faults.Disks[leader].Stalled:
+		// Another disk of the leader is stalled. The leader may still write, but might not follow a successor, so it stays if the ISR needs it.
+		return leaderOption{leader, part.ISR, awaitsFollower}
 	case len(working) < len(part.ISR) && running < p.isrFloor() && !planted.Is(planted.IgnoreISRFloor):
 		return leaderOption{leader, part.ISR, awaitsFollower}
 	case p.faults.Isolated[leader]:
@@ -119,7 +122,7 @@ func (p *partitionPass) isrFloor() int {
 
 // impaired reports whether a fault makes a replica a poor leader for the partition.
 func (p *partitionPass) impaired(part *image.Partition, id kafka.BrokerID) bool {
-	return p.faults.Isolated[id] || !p.acceptsClientRecords(part, id) ||
+	return p.faults.Isolated[id] || p.faults.Disks[id].Stalled || !p.acceptsClientRecords(part, id) ||
 		slices.ContainsFunc(part.ISR, func(other kafka.BrokerID) bool { return p.faults.Broken[NewLink(id, other)] })
 }
 
@@ -132,7 +135,7 @@ func (p *partitionPass) canFollow(part *image.Partition, leader, id kafka.Broker
 
 func (p *partitionPass) acceptsClientRecords(part *image.Partition, id kafka.BrokerID) bool {
 	disks := p.faults.Disks[id]
-	return !disks.Stalled && !p.storedIn(part, id, disks.Full) && !p.storedIn(part, id, disks.Low)
+	return !p.storedIn(part, id, disks.StalledDirs) && !p.storedIn(part, id, disks.Full) && !p.storedIn(part, id, disks.Low)
 }
 
 // storedIn reports whether a replica is in one of dirs. The metadata may not record its directory, in which case all of the broker's directories must match.

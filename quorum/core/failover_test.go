@@ -1,7 +1,9 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
+	"kvorum/quorum/controller"
 )
 
 const healthyLayout = "4:[4 5 6] 5:[5 6 4] 6:[6 4 5]"
@@ -116,11 +119,13 @@ type (
 	diskReports = map[kafka.BrokerID]protocol.DiskFaults
 )
 
-var lowDisk = protocol.DiskFaults{Low: []kafka.DirectoryID{testDirectory(4, 0)}}
+var (
+	lowDisk = protocol.DiskFaults{Low: []kafka.DirectoryID{testDirectory(4, 0)}}
+	stalled = protocol.DiskFaults{Stalled: true, StalledDirs: lowDisk.Low}
+)
 
 func TestResponseToReportedFaults(t *testing.T) {
 	const without4 = "5:[5 6] 5:[5 6] 6:[6 5]"
-	stalled := protocol.DiskFaults{Stalled: true}
 	for _, tc := range []struct {
 		name, minISR string
 		old          []kafka.BrokerID
@@ -141,6 +146,8 @@ func TestResponseToReportedFaults(t *testing.T) {
 		{name: "all links broken", minISR: "1", unreachable: accusations{4: {5, 6}, 5: {6}}, want: healthyLayout},
 		{name: "stalled disk", minISR: "2", disks: diskReports{4: stalled}, want: without4},
 		{name: "stalled disk at the floor", minISR: "3", disks: diskReports{4: stalled}, want: "5:[4 5 6] 5:[5 6 4] 6:[6 4 5]"},
+		{name: "another disk is stalled", minISR: "2", disks: diskReports{4: {Stalled: true}}, want: without4},
+		{name: "another disk is stalled at the floor", minISR: "3", disks: diskReports{4: {Stalled: true}}, want: healthyLayout},
 		{name: "most disks stalled", minISR: "1", disks: diskReports{4: stalled, 5: stalled}, want: healthyLayout},
 		{name: "low disk", minISR: "2", disks: diskReports{4: lowDisk}, want: "5:[4 5 6] 5:[5 6 4] 6:[6 4 5]"},
 		{name: "full disk", minISR: "2", disks: diskReports{4: {Full: lowDisk.Low}}, want: without4},
@@ -229,7 +236,7 @@ func TestInvalidFaultReportsAreRejected(t *testing.T) {
 
 func TestProbationContinuesWhileAFaultIsIgnored(t *testing.T) {
 	c := newFaultCluster(t, "3")
-	c.disks = diskReports{4: {Stalled: true}}
+	c.disks = diskReports{4: stalled}
 	c.run(2000)
 	c.disks[6] = c.disks[4]
 	c.run(400_000)
@@ -243,4 +250,24 @@ func TestBrokerThatOnlyTheControllersNodeCannotReachIsDemoted(t *testing.T) {
 	c.down, c.unreachable = dialResults{4: {}}, accusations{6: {4}}
 	c.run(2000)
 	c.want("5:[5 6] 5:[5 6 4] 6:[6 5]")
+}
+
+func TestLinksAmongFiveBrokersAreAttributedToAMinority(t *testing.T) {
+	for name, tc := range map[string]struct {
+		links  []controller.Link
+		silent map[kafka.BrokerID]bool
+		want   []kafka.BrokerID
+	}{
+		"two racks are cut":      {links: []controller.Link{{1, 3}, {1, 4}, {1, 5}, {2, 3}, {2, 4}, {2, 5}}, want: []kafka.BrokerID{1, 2}},
+		"two unrelated links":    {links: []controller.Link{{1, 2}, {3, 4}}, want: []kafka.BrokerID{2, 4}},
+		"three brokers are down": {links: []controller.Link{{1, 3}, {1, 4}, {1, 5}}, silent: map[kafka.BrokerID]bool{3: true, 4: true, 5: true}},
+	} {
+		links := map[controller.Link]bool{}
+		for _, l := range tc.links {
+			links[l] = true
+		}
+		if got := slices.Sorted(maps.Keys(isolate(links, tc.silent, 2, cmp.Compare).Isolated)); !slices.Equal(got, tc.want) {
+			t.Errorf("%s: brokers %v are isolated, want %v", name, got, tc.want)
+		}
+	}
 }

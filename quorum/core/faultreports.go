@@ -100,7 +100,7 @@ func (rs faultReports) diskFaults(limit int) map[kafka.BrokerID]protocol.DiskFau
 	for id, r := range rs {
 		switch {
 		case r.confirms(r.stalledSinceMs) && stalled <= limit:
-			faults[id] = protocol.DiskFaults{Stalled: true}
+			faults[id] = r.Disks
 		case r.confirms(r.outOfSpaceSinceMs):
 			faults[id] = protocol.DiskFaults{Low: r.Disks.Low, Full: r.Disks.Full}
 		}

@@ -89,6 +89,8 @@ func (l *Leader) evaluateSample(nowMs int64) *Proposal {
 	}
 	if complete {
 		l.sample = latencySample{}
+	} else if elapsedMs >= slowWindowMs {
+		l.releaseFastFollowers(nowMs) // an in-sync follower is stuck, even if no other follower is comparable
 	}
 	return l.removeSlow(nowMs)
 }
@@ -110,7 +112,7 @@ func (l *Leader) recordSlow(f *follower, nowMs int64) {
 	if h.slowSamples++; h.slowSamples == 1 {
 		h.slowSinceMs = l.sample.startMs
 	}
-	if nowMs < h.heldUntilMs && l.dispensable(f) { // the follower has not recovered yet
+	if nowMs < h.heldUntilMs && h.slowSamples >= minSlowSamples && l.dispensable(f) { // the follower has not recovered yet
 		h.heldUntilMs = max(h.heldUntilMs, nowMs+l.holdDownMs()/2)
 	}
 }

@@ -155,3 +155,20 @@ func TestStuckFollowerIsRemovedRatherThanOneThatWasSlowOnce(t *testing.T) {
 	l.write(3, 1, 1)
 	l.wantISR(t, 1, 2, 3)
 }
+
+func TestOccasionalSlowSampleDoesNotExtendTheHoldDown(t *testing.T) {
+	l := newTimedLeader(func(*State) {})
+	l.setISR(1, 2)
+	for range 6 {
+		l.write(1, 1, 200)
+		l.write(1, 1, 1)
+	}
+	l.wantISR(t, 1, 2, 3)
+}
+
+func TestRecoveredFollowerRejoinsWhenTheOnlyRemoteFollowerIsStuck(t *testing.T) {
+	l := newTimedLeader(func(s *State) { s.Replicas[2].ID, s.Replicas[2].Rack, s.ISR[2] = 4, "remote", 4 })
+	l.setISR(1, 4)
+	l.write(4, 1, 1)
+	l.wantISR(t, 1, 4, 2)
+}
