@@ -298,7 +298,7 @@ func (c *controllerNode) wakeUp() {
 
 // stepEvent passes an event to the core and carries out its effects.
 func (c *controllerNode) stepEvent(ev quorum.Event) {
-	c.recordAccusations(ev)
+	c.recordEvidence(ev)
 	if f, ok := ev.(quorum.Fetched); ok && f.Replica >= firstController {
 		c.raftState.lastContact[f.Replica-firstController] = c.w.now
 	}

@@ -29,7 +29,7 @@ type faultMonitor struct {
 	image    *image.Image
 	// probeResults delivers the results of the probes in flight.
 	probeResults []func()
-	// probeFailed and probeRefused record for the oracle whether a probe of each broker has ever failed or been refused.
+	// probeFailed and probeRefused record for the oracle whether a probe of each broker has failed or been refused since its last response.
 	probeFailed, probeRefused  [brokerCount]bool
 	tickAt, reportAt, steadyAt int64
 	reporting                  bool
@@ -115,15 +115,25 @@ func (b *broker) monitorFaults() {
 func (b *broker) probe(peer *broker) func() {
 	m, a := &b.monitor, b.w.connect(b.node(), peer)
 	if a.Responded {
-		return func() { m.detector.RecordResponse(peer.id, b.w.now) }
+		return func() { m.recordResponse(peer.id, b.w.now) }
 	}
-	m.probeFailed[peer.id], m.probeRefused[peer.id] = true, m.probeRefused[peer.id] || a.Refused
-	return func() { m.detector.RecordFailedProbe(peer.id, a.Refused) }
+	return func() {
+		m.probeFailed[peer.id], m.probeRefused[peer.id] = true, m.probeRefused[peer.id] || a.Refused
+		m.detector.RecordFailedProbe(peer.id, a.Refused)
+	}
+}
+
+func (m *faultMonitor) recordResponse(peer kafka.BrokerID, now int64) {
+	m.probeFailed[peer], m.probeRefused[peer] = false, false
+	m.detector.RecordResponse(peer, now)
 }
 
 func (b *broker) reportFaults() {
 	m := &b.monitor
 	r := protocol.FaultReport{Broker: b.id, Epoch: b.epoch, Unreachable: m.detector.Unreachable(b.w.now), Disks: protocol.DiskFaults{Stalled: b.stalledDisk > 0}}
+	if r.Disks.Stalled {
+		r.Disks.StalledDirs = []kafka.DirectoryID{b.directory()}
+	}
 	if b.lowDisk > 0 {
 		r.Disks.Low = []kafka.DirectoryID{b.directory()}
 	}

@@ -36,12 +36,22 @@ func (b *broker) checkAccusations() {
 	}
 }
 
-// recordAccusations records the fault report in an event, if it has one.
-func (c *controllerNode) recordAccusations(ev quorum.Event) {
-	if req, ok := ev.(quorum.Request); ok && protocol.Key(req.Body.Key()) == protocol.KeyReportFaults {
-		r, _ := protocol.ReadFaultReport(req.Body.(*protocol.DocumentRequest))
-		for _, p := range r.Unreachable {
-			c.evidence[p.Broker].accusedAt = c.w.now
+// recordEvidence records what an event shows about a broker.
+func (c *controllerNode) recordEvidence(ev quorum.Event) {
+	switch ev := ev.(type) {
+	case quorum.Dialed:
+		e := &c.evidence[ev.Broker]
+		e.dialFailed = e.dialFailed || !ev.Answers[0].Responded
+	case quorum.Fetched:
+		if ev.Steady {
+			c.evidence[ev.Replica].dialFailed = false
+		}
+	case quorum.Request:
+		if req, ok := ev.Body.(*protocol.DocumentRequest); ok {
+			r, _ := protocol.ReadFaultReport(req)
+			for _, p := range r.Unreachable {
+				c.evidence[p.Broker].accusedAt = c.w.now
+			}
 		}
 	}
 }

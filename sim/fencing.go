@@ -51,9 +51,7 @@ func (c *controllerNode) dial(d quorum.Dial) {
 		report := func() {
 			c.inbox = append(c.inbox, quorum.Dialed{Broker: d.Broker, Epoch: d.Epoch, Number: d.Number, Answers: []quorum.DialAnswer{a}})
 		}
-		failed := d.CheckLiveness && !a.Responded
-		c.evidence[b.id].dialFailed = c.evidence[b.id].dialFailed || failed
-		if failed && !a.Refused {
+		if d.CheckLiveness && !a.Responded && !a.Refused {
 			w.sendLate(c.node(), c.node(), livenessSteps, report)
 		} else {
 			report()

@@ -340,7 +340,7 @@ func (p *partition) fetch() {
 	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.busy(p.b.w.now) {
 		return
 	}
-	if p.b.stalledDisk > 0 || p.b.slowFetches > 0 && !p.b.w.chance(100) {
+	if p.b.slowFetches > 0 && !p.b.w.chance(100) {
 		return
 	}
 	fetchReq, ok := p.follower.NextFetch(p.position())
@@ -352,8 +352,8 @@ func (p *partition) fetch() {
 	p.b.w.send(p.b.node(), leader.node(), func() {
 		a, records, ok := leader.serve(p.name, me, epoch, fetchReq)
 		p.b.w.send(leader.node(), p.b.node(), func() {
-			p.b.monitor.detector.RecordResponse(leader.id, p.b.w.now)
-			if p.b.starts == instance && p.fetching.done(call) && ok {
+			p.b.monitor.recordResponse(leader.id, p.b.w.now)
+			if p.b.starts == instance && p.fetching.done(call) && ok && p.b.stalledDisk == 0 {
 				p.applyFetch(fetchReq, a, records)
 			}
 		})
@@ -396,7 +396,7 @@ func (b *broker) serve(
 		a.Records = len(records) > 0
 	}
 	p.applyEffects(p.leader.Step(core.FollowerFetched{
-		ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: a.LogStart, Faulty: !reachable, NowMs: b.w.now,
+		ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: a.LogStart, Faulty: !reachable || b.w.brokers[from].stalledDisk > 0, NowMs: b.w.now,
 	}))
 	return a, records, true
 }

@@ -13,12 +13,13 @@ import (
 )
 
 // TestWritesResumeDuringEachFault checks that the reference cluster fails over without waiting for a broker session to expire, loses nothing, and
-// recovers by itself when the fault ends.
+// recovers by itself when the fault ends. Two faults are left to the benchmark, because their outcome depends on timing: a broker that is cut off from the
+// controller soon loses its session, and a slow follower is not much slower than the others on a busy machine.
 func TestWritesResumeDuringEachFault(t *testing.T) {
 	testbeds := newPool(t, 3)
 	defer testbeds.wait()
 	for _, f := range selectedFaults(t, reference,
-		"kill-active", "hang-active", "vanish-active", "isolate", "stall", "full", "cut-follower", "cut-controller", "slow") {
+		"kill-active", "hang-active", "vanish-active", "isolate", "stall", "full", "cut-follower") {
 		testbeds.run(f.name, func(t *testing.T) {
 			b := startTestbed(t, kvorum, reference)
 			// The limit is below replica.lag.time.max.ms, so the ordinary removal of a lagging follower cannot pass the test.

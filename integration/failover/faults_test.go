@@ -43,7 +43,8 @@ var faults = []fault{
 	{name: "full", title: "Disk is full", inject: fill, goal: 2 * time.Second, onset: 5 * time.Second},
 	{name: "cut-follower", title: "Leader and one follower cannot reach each other", inject: cutFollower, goal: 3 * time.Second},
 	{name: "cut-followers", title: "Leader reaches the controllers but no follower", inject: cutFollowers, only: sixProcesses, goal: 3 * time.Second},
-	{name: "cut-controller", title: "Active controller and one node cannot reach each other", inject: cutController, only: reference, goal: 3 * time.Second},
+	{name: "cut-controller", title: "Active controller and one node cannot reach each other", inject: cutController, only: reference,
+		goal: 3 * time.Second, onset: 12 * time.Second},
 	// This cut does not affect replication, so the load may notice nothing until the broker's session expires.
 	{name: "cut-controller", title: "Active controller and one broker cannot reach each other", inject: cutController, only: sixProcesses,
 		goal: 3 * time.Second, onset: 12 * time.Second},

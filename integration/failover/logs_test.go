@@ -16,10 +16,11 @@ import (
 	"kvorum/integration/kit/manual"
 )
 
-// Parts of the controller's log messages.
+// Parts of the nodes' log messages.
 const (
 	fencingMessage        = "fencing broker "
 	demotingMessage       = "demoting broker "
+	slowFollowerMessage   = "removing a slow follower"
 	sessionExpiredMessage = "no heartbeat for"
 )
 

@@ -44,7 +44,7 @@ func TestStableUnderPacketLoss(t *testing.T) {
 	})
 }
 
-// checkStable checks that a disturbance fences or demotes no broker and moves no leader. It uses the first selected topology.
+// checkStable checks that a disturbance fences or demotes no broker, removes no follower and moves no leader. It uses the first selected topology.
 func checkStable(t *testing.T, disturb func(*testbed)) {
 	b := startTestbed(t, kvorum, selectedTopologies(t)[0])
 	before, controller := b.leaders.snapshot(), b.active()
@@ -66,5 +66,6 @@ func checkStable(t *testing.T, disturb func(*testbed)) {
 	}
 	b.checkNotLogged(fencingMessage)
 	b.checkNotLogged(demotingMessage)
+	b.checkNotLogged(slowFollowerMessage)
 	b.checkHistory()
 }

@@ -40,6 +40,9 @@ type Image struct {
 // an image.
 func MountImage(t testing.TB, dir string) *Image {
 	t.Helper()
+	if _, err := exec.LookPath("fsfreeze"); err != nil {
+		t.Skipf("skipped: cannot freeze a disk image: %v", err)
+	}
 	file := filepath.Join(t.TempDir(), "disk.img")
 	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, imageBytes)); err != nil {
 		t.Fatal(err)

@@ -48,7 +48,9 @@ func New(t testing.TB, hosts int) *Network {
 func (n *Network) join() {
 	n.t.Helper()
 	outside := n.name + "u"
-	n.must("link", "add", outside, "type", "veth", "peer", "name", "out", "netns", n.hub())
+	if err := ip("link", "add", outside, "type", "veth", "peer", "name", "out", "netns", n.hub()); err != nil {
+		n.t.Skipf("skipped: cannot create virtual links: %v", err)
+	}
 	n.must("link", "set", outside, "up")
 	n.must("-n", n.hub(), "link", "set", "lo", "up")
 	n.must("-n", n.hub(), "link", "set", "out", "up")
