@@ -47,3 +47,15 @@ func leaseDuration(own *config.Broker) time.Duration {
 func (b *Broker) RecordControllerContact(sent time.Time, end kafka.Offset) {
 	b.replicas.RecordControllerContact(sent, end)
 }
+
+var faultMetrics = []metric[*Broker]{
+	gauge("kvorum_broker_unreachable_brokers", "Leaders and followers that this broker cannot reach and that are not fenced.",
+		func(b *Broker) int { return len(b.faults.Unreachable()) }),
+	gauge("kvorum_broker_lease_expired", "1 if the broker's metadata may be stale, so that acks=1 writes wait for the in-sync followers, otherwise 0.",
+		func(b *Broker) int {
+			if b.replicas.LeaseExpired() {
+				return 1
+			}
+			return 0
+		}),
+}

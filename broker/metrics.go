@@ -287,6 +287,7 @@ func (c collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
+	collect(out, faultMetrics, c.b)
 	collect(out, lifecycleMetrics, c.b.lifecycleStats())
 	for name, n := range c.b.unanswered() {
 		collect(out, unansweredMetrics, n, name)

@@ -38,7 +38,7 @@ var kvorumKeys = table(ScopeNode, []Key{
 			"silent broker is fenced after broker.session.timeout.ms, which always applies to Apache Kafka brokers."},
 	{Name: "kvorum.broker.unreachable.timeout.ms", Type: Int, Default: is("1200"), Valid: atLeast(1200), Effect: OnBroker,
 		Doc: "How long a leader or follower may be silent and fail probes before this broker reports it to the controllers as unreachable. After the " +
-			"same time without controller contact, acks=1 writes wait for the in-sync followers. Keep it equal to kvorum.broker.hang.timeout.ms."},
+			"same time without controller contact, acks=1 writes wait for the in-sync followers. It should not exceed kvorum.broker.hang.timeout.ms."},
 	{Name: "kvorum.replica.slow.follower.ms", Type: Int, Default: is("100"), Valid: atLeast(0), Effect: OnBroker,
 		Doc: "Replication latency at which a follower counts as slow. A follower that for 3 seconds takes this long to replicate, and ten times as long as " +
 			"another follower, leaves the ISR if max(2, min.insync.replicas) replicas remain. 0 disables the check."},

@@ -27,7 +27,7 @@ func (c *Controller) DemotedBrokers() (all []problem.Problem) {
 			Kind:    problem.BrokerDemoted,
 			Summary: fmt.Sprintf("broker %d is demoted: %s", id, demoted[id]),
 			Impact:  "other replicas lead its partitions if they can, and those partitions may have fewer in-sync replicas",
-			Remedy:  fmt.Sprintf("repair the fault, which the log of broker %d describes; the broker then recovers automatically", id),
+			Remedy:  fmt.Sprintf("repair the disk or network of broker %d; the broker then recovers automatically", id),
 			Brokers: []int32{int32(id)},
 		})
 	}

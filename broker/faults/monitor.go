@@ -187,7 +187,8 @@ func (m *Monitor) Problems() (all []problem.Problem) {
 		all = append(all, problem.Problem{
 			Kind:    problem.BrokerUnreachable,
 			Summary: fmt.Sprintf("broker %d cannot reach broker %d on listener %s", m.cfg.Self, p.Broker, m.cfg.Listener),
-			Impact:  "the two brokers cannot replicate each other's partitions",
+			Impact: "the two brokers cannot replicate each other's partitions; if no controller is active, acks=all and acks=1 writes to those partitions " +
+				"time out (see kvorum.serve.without.quorum.acks.one)",
 			Remedy:  fmt.Sprintf("check that broker %d is running, and check the network and firewalls between the two brokers", p.Broker),
 			Brokers: []int32{int32(p.Broker)},
 		})

@@ -42,9 +42,13 @@ func (ps *Partitions) Confirm() {
 }
 
 // mayBeStaleLeader reports whether other brokers may have led the partition since this broker last had contact with a controller.
-func (p *Partition) mayBeStaleLeader() bool { return p.owner.unconfirmed.Load() }
+func (p *Partition) mayBeStaleLeader() bool {
+	ps := p.owner
+	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
+	return ps.unconfirmed.Load() || ps.LeaseExpired() && state != nil && len(state.Replicas) > 1
+}
 
-// staleLeaderError returns the error for a reader that is ahead of this replica while the image is unconfirmed. The records were not lost, and an error that
+// staleLeaderError returns the error for a reader that is ahead of this replica while the image may be stale. The records were not lost, and an error that
 // implied data loss would make a consumer reset its offset.
 func (p *Partition) staleLeaderError() error {
 	return errors.New(errors.NotLeaderOrFollower, "broker %d is behind the fetch position in partition %s, and no controller has confirmed that it is the leader",

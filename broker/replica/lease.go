@@ -53,6 +53,9 @@ func (ps *Partitions) RecordControllerContact(sent time.Time, end kafka.Offset) 
 	ps.lease.update(func() { ps.lease.core.RecordContact(ps.steady.Ms(sent), ps.nowMs(), end) })
 }
 
+// LeaseExpired reports whether acks=1 writes currently wait for the in-sync followers.
+func (ps *Partitions) LeaseExpired() bool { return ps.lease.expired(ps.nowMs()) != nil }
+
 // SetStoppedPeers sets the brokers whose hosts refuse connections. A stopped follower cannot be acting as the leader, so acks=1 writes do not wait for it
 // during a controller outage.
 func (ps *Partitions) SetStoppedPeers(stopped []kafka.BrokerID) {

@@ -103,3 +103,16 @@ func TestAbandonedLeaderRedirectsConsumersForAMinute(t *testing.T) {
 		wantCode(t, consume(2), errors.None)
 	})
 }
+
+func TestLeaderWithoutLeaseDoesNotResetAConsumerThatIsAhead(t *testing.T) {
+	withoutLease(t, func(t *testing.T, w *isolated) {
+		consume := func() error {
+			return w.ps.Fetch(t.Context(), FetchOptions{Replica: Consumer, MaxBytes: 1 << 20}, []FetchPartition{from("orders", 0, 15)}, nil)[0].Err
+		}
+		wantCode(t, consume(), errors.NotLeaderOrFollower)
+		w.contact(0)
+		w.wantHeld()
+		w.contact(0)
+		wantCode(t, consume(), errors.OffsetOutOfRange)
+	})
+}

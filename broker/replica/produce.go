@@ -69,7 +69,7 @@ func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []Produc
 		out = append(out, ps.produce(o, &in[i]))
 	}
 	// The lease is checked after the append, because the process or its disk can stall at any time before.
-	if o.Acks == acksAll || o.Acks == 1 && ps.lease.expired(ps.nowMs()) != nil {
+	if o.Acks == acksAll || o.Acks == 1 && ps.LeaseExpired() {
 		ps.awaitAcks(ctx, o, out[first:])
 	}
 	for i := range out[first:] {

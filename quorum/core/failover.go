@@ -168,10 +168,12 @@ func (c *Core) setFaults(faults controller.Faults) {
 // demotionReason explains why a broker is demoted. It returns "" if the broker is not.
 func demotionReason(faults controller.Faults, id kafka.BrokerID) string {
 	switch disks := faults.Disks[id]; {
-	case disks.Stalled:
-		return "one of its disks is stalled or completely full"
+	case len(disks.StalledDirs) > 0:
+		return "the disk of one of its log directories is stalled"
 	case disks.OutOfSpace():
 		return "one of its log directories is out of disk space"
+	case disks.Stalled:
+		return "the disk of its metadata log is stalled or full"
 	case !faults.Isolated[id]:
 		return ""
 	}
@@ -182,7 +184,10 @@ func demotionReason(faults controller.Faults, id kafka.BrokerID) string {
 		}
 	}
 	slices.Sort(peers)
-	return fmt.Sprintf("the network between it and brokers %v is down", peers)
+	if len(peers) == 1 {
+		return fmt.Sprintf("its link to broker %d is down", peers[0])
+	}
+	return fmt.Sprintf("its links to brokers %v are down", peers)
 }
 
 // probationEndMs returns the time before which automatic leader balancing skips a broker.
