@@ -41,6 +41,8 @@ type controllerNode struct {
 	// refused counts the consecutive refused connections to each broker.
 	refused  [brokerCount]int
 	evidence [brokerCount]silenceEvidence
+	// silentFencingAt is when this controller last decided to fence a hanging or unreachable broker.
+	silentFencingAt int64
 	// proven holds the time at which this controller, during its current leadership, decided that each broker is dead, or 0. deciding holds the same for
 	// decisions that are not committed yet.
 	proven, deciding [brokerCount]int64

@@ -62,6 +62,9 @@ func (c *controllerNode) checkFailover(was, is *quorum.State) {
 		c.w.event("broker demoted")
 		c.w.tracef("controller %d demotes %v", c.id, is.Demoted)
 	}
+	if is.Stats.FencedHanging+is.Stats.FencedUnreachable > was.Stats.FencedHanging+was.Stats.FencedUnreachable {
+		c.silentFencingAt = c.w.now
+	}
 	if is.Stats.FencedUnreachable > was.Stats.FencedUnreachable {
 		c.w.event("fenced as unreachable")
 		if !slices.ContainsFunc(c.evidence[:], func(e silenceEvidence) bool { return e.dialFailed && c.w.now-e.accusedAt < sessionMs }) {
@@ -104,9 +107,4 @@ func (p *partition) checkLease() {
 	if w.event("acks=1 withheld by a deposed leader"); p.acknowledgesAlone(p.leader.End() + 1) {
 		w.fail("DeposedLeaderWaits", "broker %d acknowledges acks=1 records for %s %d ms after it was deposed", p.b.id, p.name, w.now-p.deposedAt)
 	}
-}
-
-// earlyFencings returns how many brokers a controller has fenced before their sessions expired.
-func earlyFencings(s quorum.Stats) int64 {
-	return s.FencedOnDeath + s.FencedHanging + s.FencedUnreachable
 }

@@ -19,14 +19,7 @@ import (
 func (w *World) markLostOnAllDisks(brokers []*broker) {
 	lost := false
 	for _, name := range names() {
-		known, held := w.oracle.logs[name], 0
-		for _, b := range brokers {
-			stored, n := storedBatches(b.fs, "/"+name.String()), 0
-			for n < min(len(stored), len(known.batches)) && stored[n] == known.batches[n] {
-				n++
-			}
-			held = max(held, n)
-		}
+		known, held := w.oracle.logs[name], w.recoverablePrefix(name, brokers)
 		if held < len(known.batches) {
 			w.tracef("%s is lost from offset %d to %d", name, known.batches[held].base, known.end)
 			known.markLost(held)
@@ -40,6 +33,35 @@ func (w *World) markLostOnAllDisks(brokers []*broker) {
 			b.backup = nil // it may hold lost records, and either of two acknowledged histories is allowed to win
 		}
 	}
+}
+
+// recoverablePrefix returns how many committed batches of a partition an election must preserve. If the logs have forked and only replicas that were out
+// of sync hold the committed branch, a branch with a later epoch can win (docs/reference/guarantees.md).
+func (w *World) recoverablePrefix(name kafka.TopicPartition, brokers []*broker) (held int) {
+	known := w.oracle.logs[name].batches
+	stored, matching := make([][]entry, len(brokers)), make([]int, len(brokers))
+	for i, b := range brokers {
+		stored[i] = storedBatches(b.fs, "/"+name.String())
+		for n := &matching[i]; *n < min(len(stored[i]), len(known)) && stored[i][*n] == known[*n]; {
+			*n++
+		}
+	}
+	for i, b := range brokers {
+		n := matching[i]
+		for j, fork := range matching {
+			if fork < min(n, len(stored[j])) && stored[j][fork].epoch > stored[i][len(stored[i])-1].epoch && !w.electable(name, b.id) {
+				n = fork
+			}
+		}
+		held = max(held, n)
+	}
+	return held
+}
+
+// electable reports whether a replica is in the latest ISR or ELR.
+func (w *World) electable(name kafka.TopicPartition, id kafka.BrokerID) bool {
+	state := partitionIn(w.oracle.latest, name)
+	return slices.Contains(state.ISR, id) || slices.Contains(state.ELR, id)
 }
 
 // storedBatches reads the valid batches at the start of a partition directory, without the product's recovery code.
@@ -109,12 +131,14 @@ func (p *partition) setAside(d core.LogChange) {
 		copied = p.copyTail(d)
 		w.event("truncated records set aside")
 	}
+	// A replica outside the ISR cannot know that a later leader than its own has committed the tail without it (docs/reference/guarantees.md).
+	unaware := p.deposed() && !w.electable(p.name, p.b.id) && d.To >= p.log.HighWatermark()
 	committed := false
 	for _, e := range storedBatches(p.b.fs, "/"+p.name.String()) {
 		if e.base < d.To || !known.has(e) && !slices.Contains(known.lostBatches, e) {
 			continue
 		}
-		if committed = true; !slices.Contains(copied, e) {
+		if committed = true; !slices.Contains(copied, e) && !(unaware && known.has(e)) {
 			w.fail("CommittedRecordsAreSetAside", "broker %d deleted %v of %s, which was committed", p.b.id, e, p.name)
 		}
 	}

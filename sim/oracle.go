@@ -204,6 +204,7 @@ func (t *oracle) elected(p *partition, epoch kafka.LeaderEpoch) {
 			p.b.id, p.name, epoch, end, known.end)
 	default:
 		t.compare(p, 0, known.end)
+		t.committed(p) // a replica that the operator had given up can return in time, with the records that counted as lost
 	}
 }
 

@@ -56,7 +56,7 @@ func (w *World) secondProcess(b *broker, as duplicateKind) {
 		c.inbox = append(c.inbox, quorum.ConnectionEnded{Connection: w.connection(b, c), ByPeer: true})
 	}
 	req := b.duplicateRegistration(as)
-	epoch, instance, fencings := b.epoch, b.starts, earlyFencings(c.state.Stats)
+	epoch, instance, fencings := b.epoch, b.starts, c.state.Stats.FencedOnDeath
 	w.lastRequest++
 	w.requests[w.lastRequest] = &controllerRequest{from: outside, answer: func(r kmsg.Response) {
 		resp, ok := r.(*kmsg.BrokerRegistrationResponse)
@@ -67,7 +67,8 @@ func (w *World) secondProcess(b *broker, as duplicateKind) {
 		case errors.Code(resp.ErrorCode) == errors.DuplicateBrokerRegistration:
 			w.event("second process rejected")
 		case resp.ErrorCode != 0:
-		case c.sessionValid(b.id, epoch) && b.starts == instance && !b.stopping && earlyFencings(c.state.Stats) == fencings && !restart:
+		case c.sessionValid(b.id, epoch) && b.starts == instance && !b.stopping && c.state.Stats.FencedOnDeath == fencings && !restart &&
+			c.silentFencingAt < c.heartbeats[b.id].at:
 			w.fail("NoLivingBrokerIsReplaced", "a second process took the ID of broker %d, whose last heartbeat was %d ms ago",
 				b.id, w.now-c.heartbeats[b.id].at)
 		default: // its session had expired, so it leaves the ISRs and ELRs as after a power loss

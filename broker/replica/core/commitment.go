@@ -70,8 +70,8 @@ func (f *Follower) commitment(to kafka.Offset, at Position) Commitment {
 	case to < at.HighWatermark:
 		// No evidence of a clean handover outweighs the high watermark.
 	case h.led.Epoch != kafka.NoEpoch && h.led.Epoch+1 == f.epoch && to >= h.led.Offset:
-		// This replica appended the records as leader and did not acknowledge them. No other leader can have
-		// committed them, because its direct successor lacks them.
+		// This replica appended the records as leader and did not acknowledge them. Its direct successor lacks them, so only a later leader that never
+		// followed the successor can commit them, and that leader does not count on this replica.
 		return Uncommitted
 	case h.inSync && h.source != kafka.NoLeader && h.source != h.leader:
 		// Another broker was elected and this follower stayed in the ISR, so the election was clean and the new leader
