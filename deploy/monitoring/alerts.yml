@@ -68,7 +68,7 @@ groups:
           summary: The disk of {{ $labels.directory }} on {{ $labels.instance }} is stalled
           description: >-
             Writes to this directory do not complete. Check the device and the kernel log, and whether a snapshot has left the file
-            system frozen. The node recovers without a restart when the disk responds.
+            system frozen. `kvorum cluster health` lists the affected partitions. The node recovers without a restart when the disk responds.
           manual: docs/operate/repair.md#stalled-disk
 
       - alert: KvorumDiskFull
