@@ -57,7 +57,10 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Stop(2)
-	client.ForceMetadataRefresh()
+	// The client uses a cached coordinator until a Metadata response omits that broker. ForceMetadataRefresh would not wait for the response.
+	if _, err := client.Request(ctx, kmsg.NewPtrMetadataRequest()); err != nil {
+		t.Fatal(err)
+	}
 	groups, err := c.DescribeGroups(ctx, "classic", "consumer")
 	if err != nil || len(groups) != 2 {
 		t.Fatalf("%+v, %v", groups, err)
