@@ -71,7 +71,7 @@ type testbed struct {
 	keepLogs   bool // saves the logs even if the test passes
 }
 
-// startTestbed starts a cluster and its load, and returns when they are ready for a fault.
+// startTestbed starts a cluster and its load, and returns when they are ready for a fault. implementation is kvorum, apache or the commit of a release.
 func startTestbed(t *testing.T, implementation, topology string) *testbed {
 	t.Helper()
 	places := make([]cluster.Place, replicas)
@@ -83,10 +83,17 @@ func startTestbed(t *testing.T, implementation, topology string) *testbed {
 	for i := range places {
 		places[i] = cluster.Place{Host: b.network.Address(i), Wrap: b.network.Wrap(i)}
 	}
-	if implementation == apache {
+	switch implementation {
+	case apache:
 		b.startApache(places)
-	} else {
-		b.startKvorum(places)
+	case kvorum:
+		b.startKvorum(cluster.Binary(t), places)
+	default:
+		binary, err := cluster.BuildRelease(implementation)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.startKvorum(binary, places)
 	}
 	b.note("started")
 	b.createTopics()
@@ -99,12 +106,12 @@ func startTestbed(t *testing.T, implementation, topology string) *testbed {
 	return b
 }
 
-func (b *testbed) startKvorum(places []cluster.Place) {
+func (b *testbed) startKvorum(binary string, places []cluster.Place) {
 	format := cluster.FormatReference
 	if len(places) > replicas {
 		format = cluster.FormatSixProcessesAt
 	}
-	b.deployment = format(b.t.Context(), b.t, cluster.Binary(b.t), places)
+	b.deployment = format(b.t.Context(), b.t, binary, places)
 	b.security = b.deployment.Security
 	for _, n := range b.deployment.Nodes {
 		b.machines = append(b.machines, &machine{server: n, id: n.ID, client: n.Client})
