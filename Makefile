@@ -14,7 +14,7 @@ test:
 lint:
 	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; go test ./internal/lint'
 
-# Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and many hours, so do not use -j.
+# Runs the benchmarks and rewrites their tables in docs/reference/benchmarks.md. Needs an otherwise idle machine and over two hours, so do not use -j.
 # For the Go benchmarks of the individual packages, use `make microbench`.
 bench: bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
 
@@ -30,8 +30,7 @@ bench-latency:
 
 # Failover on six nodes and on three combined nodes.
 bench-failover:
-	$(BENCH) -run '^TestReplication(Failover|Combined)$$'
-	$(MAKE) bench-failover-machines
+	$(BENCH) -run '^TestReplicationFailover$$'
 
 FAILOVER = KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 12h -v ./integration/failover
 

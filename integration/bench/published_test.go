@@ -61,18 +61,15 @@ var readmeRows = map[string]struct{ table, row string }{
 	"Six nodes, warmed up: produce latency at 200 records/s, p99": {"latency", "Produce latency at 200 records/s, p99"},
 
 	"Six nodes: failover after a broker process is killed": {"failover", "Six nodes: broker killed"},
-
-	"Three combined nodes: failover after the node with the active controller is killed": {
-		"failover", "Three combined nodes: node with the active controller killed",
-	},
 }
 
 func TestREADMERepeatsThePublishedMedians(t *testing.T) {
 	page := readFiles(t, benchmarksPage)
 	rows := rowsBetween(readFiles(t, "README.md"), "\n## Performance\n", "\n## ")
-	if len(rows) != len(readmeRows) {
-		t.Errorf("the README's table has %d rows, want %d", len(rows), len(readmeRows))
+	if want := len(readmeRows) + 1; len(rows) != want {
+		t.Errorf("the README's table has %d rows, want %d", len(rows), want)
 	}
+	checkMachineFailover(t, page, rows["Three combined nodes: failover after the machine with the active controller vanishes"])
 	for name, source := range readmeRows {
 		begin, end := table{name: source.table}.markers()
 		published := rowsBetween(page, begin, end)[source.row]
@@ -81,6 +78,19 @@ func TestREADMERepeatsThePublishedMedians(t *testing.T) {
 		} else if want := []string{medianIn(published[0]), medianIn(published[1])}; !slices.Equal(rows[name], want) {
 			t.Errorf("the README's row %q has %q, want %q", name, rows[name], want)
 		}
+	}
+}
+
+// checkMachineFailover checks the README's row from integration/failover, whose table has three cells of "median / worst" for each implementation.
+func checkMachineFailover(t *testing.T, page string, got []string) {
+	t.Helper()
+	var want []string
+	for cells := range slices.Chunk(rowsBetween(page, "\n### Three combined nodes\n", "\n#")["Machine vanishes, active controller"], 3) {
+		median, _, _ := strings.Cut(cells[0], " / ")
+		want = append(want, median+" s")
+	}
+	if len(want) == 0 || !slices.Equal(got, want) {
+		t.Errorf("the README's failover after a machine vanishes is %q, want %q", got, want)
 	}
 }
 

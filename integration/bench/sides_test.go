@@ -68,7 +68,6 @@ var sizes = struct {
 	brokerKills          map[side]int
 	hangs                int // number of brokers that are suspended, one at a time
 	controllerKills      map[side]int
-	combinedKills        int
 	replicatedPartitions int           // partitions in the large failover benchmark
 	idlePartitions       int           // partitions without traffic in the latency benchmark
 	removal              time.Duration // wait for the brokers to delete the logs of the idle partitions
@@ -125,7 +124,7 @@ func init() {
 	sizes.restartPartitions, sizes.restartBytes = 6000, 6_700_000_000
 	sizes.load = 10 * time.Minute
 	sizes.replicatedBytes, sizes.replicatedPartitions, sizes.removal = 512<<20, 30_000, 20*time.Second
-	sizes.provisionPartitions, sizes.combinedKills = 10_000, 3
+	sizes.provisionPartitions = 10_000
 	sizes.pairs, sizes.pairBytes, sizes.pairRound = 20, 768<<20, 2*time.Second
 	sizes.groupMembers, sizes.groupPartitions, sizes.heartbeatMembers, sizes.heartbeats = 1000, 10_000, 10_000, 5*time.Second
 	sizes.classicMembers, sizes.classicCommits = 50, 200

@@ -26,7 +26,7 @@ var tables = []table{
 	{"transactions", "bench-replication", []string{"TestReplication/transactions"}},
 	{"replication", "bench-replication", []string{"TestReplication"}},
 	{"latency", "bench-latency", []string{"TestReplicationLatency"}},
-	{"failover", "bench-failover", []string{"TestReplicationFailover", "TestReplicationCombined"}},
+	{"failover", "bench-failover", []string{"TestReplicationFailover"}},
 	{"tls", "bench-node", []string{"TestNodeTraffic/tls"}},
 	{"node", "bench-node", []string{"TestNodeStart", "TestNodePartitions", "TestNodeRestart", "TestNodeTraffic", "TestNodeTopics"}},
 	{"memory", "bench-memory", []string{"TestNodeMemory"}},
