@@ -13,6 +13,7 @@ var architecture = []layer{
 		pure("internal/kafka"),
 		pure("internal/invariant"),
 		pure("internal/problem"),
+		pure("internal/printable"),
 		pure("internal/planted"),
 		pure("internal/sorting"),
 		shell("internal/testcert"),
