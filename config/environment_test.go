@@ -105,14 +105,12 @@ func TestErrorsNameVariables(t *testing.T) {
 	for variable, want := range map[string]string{
 		"KAFKA_NUM_PARTITIONS=many": "KAFKA_NUM_PARTITIONS: " +
 			"Invalid value many for configuration KAFKA_NUM_PARTITIONS: Not a number of type INT",
-		"KAFKA_SASL_JAAS_CONFIG=hunter2": "KAFKA_SASL_JAAS_CONFIG: not supported by this release (JAAS config without a listener and mechanism prefix); use " +
-			"listener.name.LISTENER.MECHANISM.sasl.jaas.config instead",
+		"KAFKA_SASL_OAUTHBEARER_ASSERTION_PRIVATE_KEY_PASSPHRASE=hunter2": "KAFKA_SASL_OAUTHBEARER_ASSERTION_PRIVATE_KEY_PASSPHRASE: not supported by this " +
+			"release (Passphrase of the key that signs OAuth assertions); remove the variable",
 		"KAFKA_BROKER_RACK=\"r1\"": "KAFKA_BROKER_RACK: the surrounding quotes would become part of the value; remove them",
 		"KAFKA_LOG_DIRS= ": "KAFKA_LOG_DIRS: Configuration 'KAFKA_LOG_DIRS' must not be empty. " +
 			"Valid values include: any non-empty value",
 		"KAFKA_node_id=7": "KAFKA_node_id: KAFKA_NODE_ID sets the same config",
-		"KAFKA_CONTROLLER_QUORUM_ELECTION_TIMEOUT_MS=5": "KAFKA_CONTROLLER_QUORUM_ELECTION_TIMEOUT_MS=5: not supported by this release (Maximum time that a " +
-			"KRaft candidate waits for votes); use KAFKA_KVORUM_RAFT_RTT_MS and KAFKA_KVORUM_RAFT_ELECTION_TICKS instead",
 	} {
 		if _, err := environmentNode(t, variable); err == nil || err.Error() != want {
 			t.Errorf("%s:\n got %v\nwant %s", variable, err, want)

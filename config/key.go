@@ -56,7 +56,8 @@ const (
 	Ignored
 	// RejectedOnBroker means OnBroker on a controller and Rejected on a broker.
 	RejectedOnBroker
-	// Rejected means that the config enables something that this release does not support. Any value other than the default is a startup error.
+	// Rejected means that the config enables something that this release does not support, and that ignoring it would weaken security or durability,
+	// or change results. Any value other than the default is a startup error.
 	Rejected
 )
 
@@ -116,7 +117,7 @@ type Key struct {
 	Fallback  []Fallback // the first one that is set wins (ServerTopicConfigSynonyms)
 	Scopes    Scope      // zero means the scope of the table
 	Effect    Effect
-	Instead   string // the configs to use instead of a rejected one
+	Instead   string // the configs to use instead of a rejected or ignored one
 	Internal  bool   // not listed by DescribeConfigs
 	OnlyIfSet bool   // listed by DescribeConfigs only if set, because Apache Kafka 4.3 brokers do not have it
 	Doc       string

@@ -14,7 +14,7 @@ var networkKeys = table(ScopeNode, []Key{
 	{Name: "security.inter.broker.protocol", Type: String, Default: is("PLAINTEXT"),
 		Valid: oneOf("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"), Effect: OnController,
 		Doc: "Security protocol between brokers, used if inter.broker.listener.name is not set."},
-	{Name: "early.start.listeners", Type: List, Default: unset, Valid: listOf(emptyAllowed), Effect: Rejected,
+	{Name: "early.start.listeners", Type: List, Default: unset, Valid: listOf(emptyAllowed), Effect: Ignored,
 		Doc: "Listeners that can start before the authorizer is ready; kvorum opens its listeners once the metadata image is loaded."},
 	{Name: "max.connections", Type: Int, Default: is("2147483647"), Valid: atLeast(0), Scopes: clusterWide, Effect: OnController,
 		Doc: "Maximum number of open connections across all of the broker's listeners. Regardless of this config, each listener accepts at most " +

@@ -154,7 +154,7 @@ func TestNodeRejectsInvalidConfigs(t *testing.T) {
 		{"", "kvorum.raft.voter=1", "line 6: unknown config kvorum.raft.voter; did you mean kvorum.raft.voters?"},
 		{"", "something.else.entirely=1", "line 6: unknown config something.else.entirely; see docs/reference/configuration.md for all configs"},
 		{"", "retention.ms=1", "line 6: retention.ms is a topic config; to set the default for all topics, use log.retention.ms"},
-		{"", "zookeeper.sync.time.ms=1", "line 6: zookeeper.sync.time.ms was removed from Apache Kafka: only a controller that is migrating from ZooKeeper " +
+		{"", "zookeeper.sasl.client=1", "line 6: zookeeper.sasl.client was removed from Apache Kafka: only a controller that is migrating from ZooKeeper " +
 			"connects to it, and it does not use this config; remove the line"},
 		{"", "zookeeper.metadata.migration.enable=true",
 			"line 6: zookeeper.metadata.migration.enable=true needs zookeeper.connect; use the same value as the brokers (host:port,.../chroot)"},
@@ -186,12 +186,10 @@ func TestNodeRejectsInvalidConfigs(t *testing.T) {
 			"line 6: advertised.listeners cannot use the nonroutable meta-address 0.0.0.0:9093; use a routable address"},
 		{"", "listener.security.protocol.map=CONTROLLER:SSL",
 			"listener CONTROLLER: no server certificate is configured; set ssl.keystore.location, or ssl.keystore.key and ssl.keystore.certificate.chain"},
-		{"", "sasl.jaas.config=hunter2", "line 6: sasl.jaas.config: not supported by this release (JAAS config without a listener and mechanism prefix); use " +
-			"listener.name.LISTENER.MECHANISM.sasl.jaas.config instead"},
-		{"", "listener.name.controller.num.network.threads=1",
-			"line 6: listener.name.controller.num.network.threads: this release does not support setting this config per listener; remove the line"},
-		{"", "controller.quorum.election.timeout.ms=500", "line 6: controller.quorum.election.timeout.ms=500: not supported by this release (Maximum time that a " +
-			"KRaft candidate waits for votes); use kvorum.raft.rtt.ms and kvorum.raft.election.ticks instead"},
+		{"", "sasl.server.callback.handler.class=a.B", "line 6: sasl.server.callback.handler.class=a.B: not supported by this release (Java class that " +
+			"verifies SASL credentials; Apache Kafka's handlers are built in); use listener.name.LISTENER.MECHANISM.sasl.server.callback.handler.class instead"},
+		{"", "listener.name.controller.super.users=1",
+			"line 6: listener.name.controller.super.users: this release does not support setting this config per listener; remove the line"},
 		{"", "remote.log.storage.system.enable=true",
 			"line 6: remote.log.storage.system.enable=true: not supported by this release (Enables tiered storage); remove the line"},
 		{"controller.quorum.bootstrap.servers=localhost:9093\n", "",

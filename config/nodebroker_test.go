@@ -107,10 +107,10 @@ func TestBrokerRejectsInvalidConfigs(t *testing.T) {
 		{broker, "", "client.quota.callback.class=x", ": not supported by this release ("},
 		{broker, "", "kvorum.serve.without.quorum.logins.max.ms=7", "kvorum.serve.without.quorum.logins.max.ms needs an authorizer"},
 		{broker, "", "remote.log.storage.system.enable=true", ": not supported by this release ("},
-		{broker, "", "sasl.jaas.config=x", ": not supported by this release ("},
+		{broker, "", "sasl.login.class=x", ": not supported by this release ("},
 		{broker, "", "zookeeper.connect=h:2181\nzookeeper.session.timeout.ms=1000",
 			"zookeeper.connect: kvorum brokers do not support ZooKeeper mode; keep running Apache Kafka on this broker until"},
-		{broker, "", "password.encoder.secret=s", "password.encoder.secret: kvorum brokers do not support ZooKeeper mode"},
+		{broker, "", "zookeeper.metadata.migration.enable=true", "migration.enable: kvorum brokers do not support ZooKeeper mode"},
 		{combined, "", "zookeeper.metadata.migration.enable=true\nzookeeper.connect=h:2181", "a migration from ZooKeeper needs dedicated controllers"},
 		{combined, "CONTROLLER://:9093", "OTHER://:9093", "controller.listener.names: CONTROLLER not found in"},
 	} {

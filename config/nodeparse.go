@@ -143,11 +143,11 @@ func checkLine(n *Node, line Property) (effect bool, err error) {
 func (p *nodeParser) property(n *Node, property Property) {
 	name := property.Name
 	k, ok := Lookup(ScopeNode, name)
-	if base := baseName(name); base != name && isListenerKey(base) {
+	if base := baseName(name); base != name && (isListenerKey(base) || base == "principal.builder.class") {
 		k = listenerKey(base)
 		ok = k != nil
 	}
-	if _, gone := removed[name]; !ok && (gone || foreign(name)) {
+	if !ok && ignoredName(name) {
 		n.WithoutEffect = append(n.WithoutEffect, name)
 		return
 	}
@@ -169,7 +169,7 @@ func (p *nodeParser) property(n *Node, property Property) {
 	}
 	switch {
 	case k.Effect == Rejected || k.Effect == RejectedOnBroker && n.Broker != nil:
-		if v.String() != "" && v.String() != k.Default.Text && !slices.Contains(builtIn[k.Name], v.String()) {
+		if !k.isBuiltIn(v) {
 			p.reject(k, v)
 		}
 	case k.Effect == Ignored || k.Effect != OnController && n.Broker == nil:
@@ -208,12 +208,6 @@ func (p *nodeParser) unknown(name string) {
 	if base != name {
 		p.fail(name, "%s: this release does not support setting this config per listener; remove the line", name)
 		return
-	}
-	for _, prefix := range []string{"rsm.config.", "rlmm.config.", "remote.log."} {
-		if strings.HasPrefix(name, prefix) {
-			p.fail(name, "%s: tiered storage is not supported by this release; remove the line", name)
-			return
-		}
 	}
 	if _, ok := Lookup(ScopeTopic, name); ok {
 		hint := "set it on individual topics"

@@ -78,8 +78,8 @@ func (p *nodeParser) zooKeeper(n *Node) {
 	const enable = "zookeeper.metadata.migration.enable"
 	switch enabled := p.value(enable).Bool; {
 	case !n.Controller:
-		p.rejectZooKeeperConfigs()
-		return
+		p.rejectZooKeeperMode(enable)
+		fallthrough
 	case !enabled: // any ZooKeeper configs are left over from a finished migration
 		for i := range zookeeperKeys {
 			if k := &zookeeperKeys[i]; p.set(k.Name) && k.Effect == OnController && k.Name != enable {
@@ -113,13 +113,14 @@ func (p *nodeParser) checkBrokerAuthentication(listener string) {
 	}
 }
 
-// rejectZooKeeperConfigs rejects ZooKeeper configs on a broker-only node.
-func (p *nodeParser) rejectZooKeeperConfigs() {
-	for i := range zookeeperKeys {
-		if name := zookeeperKeys[i].Name; p.set(name) {
-			p.fail(name, "%s: kvorum brokers do not support ZooKeeper mode; keep running Apache Kafka on this broker until the migration reaches dual write, then "+
-				"start kvorum with process.roles=broker and without zookeeper.* and password.encoder.*", name)
-			return // one error is enough
-		}
+// rejectZooKeeperMode rejects the configs that ask a broker-only node to connect to ZooKeeper.
+func (p *nodeParser) rejectZooKeeperMode(enable string) {
+	name := "zookeeper.connect"
+	if p.value(enable).Bool {
+		name = enable
+	} else if p.value(name).Text == "" {
+		return
 	}
+	p.fail(name, "%s: kvorum brokers do not support ZooKeeper mode; keep running Apache Kafka on this broker until the migration reaches dual write, then "+
+		"start kvorum with process.roles=broker and without zookeeper.* and password.encoder.*", name)
 }

@@ -92,7 +92,7 @@ func (p *nodeParser) login(listener, mechanism, module string) (line jaas.Login,
 	return line, key, true
 }
 
-// builtIn lists, by config name, the Apache Kafka classes whose behavior kvorum implements.
+// builtIn lists, by config name, the Java classes and algorithms whose behavior kvorum implements.
 var builtIn = map[string][]string{
 	handlerKey: {
 		"org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
@@ -104,6 +104,9 @@ var builtIn = map[string][]string{
 		"org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
 		"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
 	},
+	"ssl.provider":               {"SunJSSE"},
+	"ssl.trustmanager.algorithm": {"SunX509", "SunPKIX", "X509", "X.509"},
+	"ssl.engine.factory.class":   {"org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"},
 	oauthPrefix + "jwt.validator.class": {
 		"org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator", "org.apache.kafka.common.security.oauthbearer.BrokerJwtValidator",
 	},

@@ -93,6 +93,7 @@ func (p *nodeParser) hasPassword(listener, mechanism string) bool {
 func (p *nodeParser) clientProperties(l Listener, mechanism string) map[string]string {
 	out, own := map[string]string{}, listenerPrefix+strings.ToLower(l.Name)+"."
 	for _, prefix := range []string{"", own, own + strings.ToLower(mechanism) + "."} {
+		delete(out, jaasKey) // the JAAS config counts only with the last prefix
 		for name, value := range p.layers.Static {
 			key, found := strings.CutPrefix(name, prefix)
 			if kind, _, _ := strings.Cut(key, "."); found && (kind == "ssl" || kind == "sasl") {

@@ -30,7 +30,7 @@ var sections = []struct {
 	{"Quotas, metrics reporters and plugins", "", quotaKeys},
 	{"Tiered storage", "kvorum does not support tiered storage.", remoteKeys},
 	{"ZooKeeper migration", "These configs apply to controllers during a [migration from ZooKeeper](../migrate/zookeeper.md). " +
-		"A broker-only node rejects all of them.", zookeeperKeys},
+		"A broker-only node rejects `zookeeper.connect` and ignores the connection settings.", zookeeperKeys},
 	{"Topic configs", "Set these when you create a topic, or with `kafka-configs --entity-type topics`. " +
 		"An unset topic config takes its value from the node config in the last column.", topicKeys},
 	{"Group configs", "Set these with `kafka-configs --entity-type groups`.", groupKeys},
@@ -53,8 +53,8 @@ To read values from other files or variables, use [config providers](../operate/
 | Status | Meaning |
 |---|---|
 | supported | kvorum applies the config. If the description says "Applies to brokers", a controller-only node validates the value but does not use it. |
-| ignored | kvorum validates the value but does not use it. The config tunes something that kvorum does not have, such as a thread pool. |
-| rejected | kvorum does not support the feature. A node fails to start unless the config is unset, empty or has its default value. |
+| ignored | kvorum validates the value, logs a warning and does not use it. The config tunes something that kvorum does not have, such as a thread pool. |
+| rejected | kvorum lacks the feature, and ignoring it would affect security, durability or results. A node starts only with the default value. |
 
 ## Dynamic configs
 

@@ -26,6 +26,10 @@ var removed = map[string]string{
 	"offsets.commit.required.acks":                   "offset commits always wait for all in-sync replicas",
 	"auto.include.jmx.reporter":                      "use metric.reporters",
 	"alter.config.policy.kraft.compatibility.enable": "policies are not supported",
+	"zookeeper.sync.time.ms":                         "no broker used it",
+	"replica.lag.max.messages":                       "use replica.lag.time.max.ms",
+	"controller.message.queue.size":                  "brokers fetch metadata from the controllers",
+	"log.cleanup.interval.mins":                      "use log.retention.check.interval.ms",
 	"metadata.log.segment.min.bytes":                 "kvorum keeps the metadata log in a single store",
 }
 
@@ -42,11 +46,12 @@ var removedTopicKeys = map[string]string{
 var foreignKeys = []string{
 	"heap.opts", "gc.log.opts", "jvm.performance.opts", "opts", "jmx.opts", "jmx.port", "jmx.hostname",
 	"log4j.opts", "log4j.loggers", "log4j.root.loglevel", "tools.log4j.loglevel",
-	"max.request.size", "max.partition.fetch.bytes",
+	"max.request.size", "max.partition.fetch.bytes", "batch.size", "linger.ms", "buffer.memory", "fetch.min.bytes", "fetch.max.wait.ms",
+	"fetch.message.max.bytes", "max.poll.records", "max.poll.interval.ms", "session.timeout.ms", "heartbeat.interval.ms",
 }
 
 // foreignPrefixes lists the config prefixes of well-known Java plugins.
-var foreignPrefixes = []string{"confluent.", "cruise.control.metrics.", "prometheus.metrics.reporter.", "strimzi."}
+var foreignPrefixes = []string{"confluent.", "cruise.control.metrics.", "kafka.csv.metrics.", "metrics.jmx.", "prometheus.metrics.reporter.", "strimzi."}
 
 // foreign reports whether a name in server.properties is meant for other software.
 func foreign(name string) bool {

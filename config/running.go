@@ -129,7 +129,7 @@ func (l Layers) WithoutEffect() []string {
 	var names []string
 	for _, layer := range []map[string]string{l.Broker, l.Cluster} {
 		for name := range layer {
-			if k := nodeIndex[baseName(name)]; k != nil && k.Effect == Ignored {
+			if k := listenerKey(baseName(name)); k != nil && k.Effect == Ignored {
 				names = append(names, name)
 			}
 		}

@@ -70,7 +70,7 @@ func isMechanismKey(base string) bool { return mechanismKey(base) != "" }
 // lookupMechanismKey returns the definition of a per-mechanism config.
 func lookupMechanismKey(base string) *Key {
 	k := *nodeIndex[mechanismKey(base)]
-	if k.Name == jaasKey || k.Name == handlerKey { // these are rejected only without a listener and mechanism prefix
+	if k.Name == jaasKey || k.Name == handlerKey { // these take effect only with a listener and mechanism prefix
 		k.Effect = OnController
 	}
 	return &k

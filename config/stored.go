@@ -54,6 +54,9 @@ func (l Layers) Follows(name, text string) error {
 	if k == nil || k.Scopes&(ScopeCluster|ScopeBroker) == 0 && !own || l.isListenerSecurityConfig(name) {
 		return nil // an unknown config may belong to a plugin
 	}
+	if k.Effect == Ignored {
+		return nil // the broker logs a warning (WithoutEffect)
+	}
 	fixed := own || k.Effect == Rejected || k.Effect == RejectedOnBroker ||
 		base == "listeners" || base == "listener.security.protocol.map" || base == providersKey ||
 		strings.HasPrefix(k.Name, "sasl.") || strings.HasPrefix(k.Name, "ssl.") // includes prefixed names such as scram-sha-256.sasl.jaas.config
@@ -70,7 +73,7 @@ func (l Layers) Follows(name, text string) error {
 	}
 	now, _ := k.Parse(have) // an invalid value counts as the zero value
 	next, err := k.Parse(text)
-	if err == nil && now.String() == next.String() {
+	if err == nil && (now.String() == next.String() || k.Effect == Rejected && k.isBuiltIn(next)) {
 		return nil
 	}
 	if store {

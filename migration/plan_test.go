@@ -195,8 +195,8 @@ func TestBlockersAreReported(t *testing.T) {
 		{"tiered topic", func(t *znode.Tree) {
 			t.Add("/config/topics/plain", znode.Node{Data: []byte(`{"version":1,"config":{"remote.storage.enable":"true"}}`)})
 		}, nil, "remote-storage", "plain"},
-		{"config rejected by kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Static["metric.reporters"] = "com.example.Reporter" },
-			"kvorum-broker", "metric.reporters (broker 3)"},
+		{"config rejected by kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Static["security.providers"] = "com.example.Provider" },
+			"kvorum-broker", "security.providers (broker 3)"},
 		{"remote storage", nil, func(f *Facts) { f.Brokers[2].Static["remote.log.storage.system.enable"] = "true" }, "remote-storage",
 			"remote.log.storage.system.enable (broker 3)"},
 		{"custom authorizer on kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Configs["authorizer.class.name"] = "com.example.Ranger" }, "kvorum-authorizer",

@@ -117,7 +117,7 @@ func TestPlanWithoutZooKeeper(t *testing.T) {
 func TestBrokerConfig(t *testing.T) {
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "server.properties"), filepath.Join(dir, "kraft.properties")
-	const text = "# a comment\nbroker.id=1\nzookeeper.connect=zk:2181\nmetric.reporters=com.example.Reporter\n"
+	const text = "# a comment\nbroker.id=1\nzookeeper.connect=zk:2181\nsecurity.providers=com.example.Provider\n"
 	if err := os.WriteFile(in, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -126,12 +126,12 @@ func TestBrokerConfig(t *testing.T) {
 		exit int
 		want string // a substring of the output
 	}{
-		{"--to kvorum --controllers c:9093", 2, "--allow metric.reporters"},
+		{"--to kvorum --controllers c:9093", 2, "--allow security.providers"},
 		{"--to kvorum --controllers c:9093 -o json", 2, `"refused": true`},
 		{"--to apache-kraft --out -", 2, "specify them with --controllers"},
 		{"--to apache-kraft --controllers c:9093 --out OUT", 0, "dropped  broker.id=1 (line 2)"},
 		{"--to apache-kraft --controllers c:9093 --out OUT", 1, "already exists: use --overwrite"},
-		{"--to kvorum --controllers c:9093 --allow metric.reporters --out OUT --overwrite", 0, "dropped  metric.reporters"},
+		{"--to kvorum --controllers c:9093 --allow security.providers --out OUT --overwrite", 0, "dropped  security.providers"},
 		{"--to kvorum --controllers c:9093 --allow metric.* --out -", 0, "process.roles=broker"},
 		{"--to kvorum --controllers c:9093 --allow metric.* --out IN --overwrite", 1, "keep the original to be able to roll back"},
 		{"--to zookeeper", 1, "must be migration"},

@@ -82,6 +82,10 @@ func warnOfIgnoredConfigs(logger *slog.Logger, cfg *config.Node) {
 			logger.Warn("ignoring config that was removed from Kafka", "key", key, "reason", why)
 			continue
 		}
+		if instead := config.Replacement(key); instead != "" {
+			logger.Warn("ignoring config that has no effect on this node", "key", key, "use_instead", instead)
+			continue
+		}
 		logger.Warn("ignoring config that has no effect on this node", "key", key)
 	}
 	for _, user := range cfg.CommaSeparatedPrincipals() {
