@@ -118,6 +118,9 @@ func (f *brokerFlags) metrics(cmd *cobra.Command, given []string) ([]string, err
 // access resolves the broker addresses, timeout and credentials. A profile's credentials are used only for the profile's own brokers, unless the
 // profile is named explicitly.
 func (f *brokerFlags) access(cmd *cobra.Command) (admin.Access, error) {
+	if cmd.Flags().Changed(asNodeFlag) {
+		return f.localNodeAccess(cmd, localBrokerListener)
+	}
 	a, err := f.resolve(cmd)
 	if err != nil {
 		return admin.Access{}, err

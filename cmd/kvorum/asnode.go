@@ -1,0 +1,68 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"kvorum/admin"
+	"kvorum/config"
+	"kvorum/listener"
+)
+
+const (
+	// asNodeFlag makes a command connect to the local node with that node's own credentials. Probes and hooks use it, so that one command line works with any
+	// security configuration and a container needs no separate client credentials.
+	asNodeFlag = "as-node"
+	// containerConfig is the value of asNodeFlag that selects the configuration that `kvorum server` reads without --config.
+	containerConfig = "container"
+)
+
+func addAsNode(flags *pflag.FlagSet) {
+	flags.String(asNodeFlag, "", "connect to the local node with its own TLS and SASL settings, from the server.properties `FILE` or the container's configuration")
+	flags.Lookup(asNodeFlag).NoOptDefVal = containerConfig
+}
+
+// localNodeAccess returns the access for --as-node. pick selects the node's listener.
+func (f *brokerFlags) localNodeAccess(cmd *cobra.Command, pick func(*config.Node) (config.Listener, error)) (admin.Access, error) {
+	for _, other := range []string{"brokers", "bootstrap-controller", "command-config", "config", "profile", "option"} {
+		if cmd.Flags().Changed(other) {
+			return admin.Access{}, usageError("--as-node cannot be combined with --" + other + ": the node's configuration supplies the address and credentials")
+		}
+	}
+	file := cmd.Flag(asNodeFlag).Value.String()
+	if file == containerConfig {
+		file = ""
+	}
+	cfg, err := readNode(file)
+	if err != nil {
+		return admin.Access{}, fmt.Errorf("--as-node[=FILE]: %w", err)
+	}
+	l, err := pick(cfg)
+	if err != nil {
+		return admin.Access{}, err
+	}
+	at := l.Advertised // The node's certificate is valid for this host, and usually not for localhost.
+	if at.Host == "" {
+		if at.Host, err = listener.Hostname(); err != nil {
+			return admin.Access{}, err
+		}
+	}
+	security, err := secured(cfg.Peers[l.Name], fmt.Sprintf("the configuration of node %d for listener %s", cfg.ID, l.Name))
+	return admin.Access{Brokers: []string{at.String()}, Timeout: f.timeout, Security: security}, err
+}
+
+func localBrokerListener(cfg *config.Node) (config.Listener, error) {
+	if cfg.Broker == nil {
+		return config.Listener{}, usageError(fmt.Sprintf("--as-node: node %d is not a broker: run this command on a broker", cfg.ID))
+	}
+	return cfg.Broker.InterBrokerListener(), nil
+}
+
+func localControllerListener(cfg *config.Node) (config.Listener, error) {
+	if !cfg.Controller {
+		return config.Listener{}, usageError(fmt.Sprintf("--as-node: node %d is not a controller: run this command on a controller, or use --config", cfg.ID))
+	}
+	return cfg.Listeners[0], nil
+}
