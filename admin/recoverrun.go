@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/recovery"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
 	"kvorum/snapshot"
@@ -177,7 +178,7 @@ func (a Access) takePromises(ctx context.Context, brokers []RecoveryBroker, b *r
 // controllers. meta.properties is written last.
 func (p *RecoveryPlan) write(dir string, v nodedir.Voter, b *recoveryManifest) error {
 	metadata := filepath.Join(dir, nodedir.MetadataDir)
-	if err := os.MkdirAll(metadata, 0o755); err != nil {
+	if err := os.MkdirAll(metadata, vfs.RestrictedDir); err != nil {
 		return err
 	}
 	id := kafka.EpochOffset{Offset: p.NewOffset, Epoch: p.NewEpoch}

@@ -32,7 +32,7 @@ func (v *View) ExportDir(fs vfs.FS, dir string, segmentBytes int64) error {
 	if _, err := fs.Stat(dir); err == nil {
 		return fmt.Errorf("export the metadata log: %s already exists; specify a new directory", dir)
 	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
+	if err := fs.MkdirAll(dir, vfs.RestrictedDir); err != nil {
 		return fmt.Errorf("export the metadata log: %w", err)
 	}
 	if segmentBytes <= 0 {

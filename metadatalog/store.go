@@ -81,7 +81,7 @@ func Open(dir string, o Options) (*Store, error) {
 	open := openCurrent
 	if o.ReadOnly {
 		open = openReadOnly
-	} else if err := o.FS.MkdirAll(dir, 0o755); err != nil {
+	} else if err := o.FS.MkdirAll(dir, vfs.RestrictedDir); err != nil {
 		return nil, fmt.Errorf("create metadata store: %w", err)
 	}
 	e, err := open(o.FS, dir, newPebbleLog(o.Log))

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/record"
 )
 
@@ -121,7 +122,7 @@ func ReadIdentity(metadataDir string) (*Identity, error) {
 
 // WriteIdentity creates metadataDir and durably writes id to it.
 func WriteIdentity(metadataDir string, id *Identity) error {
-	if err := os.MkdirAll(metadataDir, 0o755); err != nil {
+	if err := os.MkdirAll(metadataDir, vfs.RestrictedDir); err != nil {
 		return fmt.Errorf("create the metadata directory: %w", err)
 	}
 	id.Version = identityVersion
