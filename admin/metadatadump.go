@@ -10,6 +10,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/printable"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
@@ -82,7 +83,7 @@ func (d *dump) record(v batch.View, at kafka.Offset, text []byte) error {
 	} else {
 		d.line = fmt.Appendf(d.line, "| offset: %d %s", at, text)
 	}
-	_, err := d.w.Write(append(d.line, '\n'))
+	_, err := d.w.Write(append(printable.JSON(d.line), '\n'))
 	return err
 }
 
@@ -137,12 +138,15 @@ func secretConfig(resource image.ResourceType, name string) bool {
 	return key == nil || key.Sensitive()
 }
 
-// JSONText returns text unchanged if it is a JSON object, and encoded as a JSON string otherwise.
+// JSONText returns text on one line if it is a JSON object, and encoded as a JSON string otherwise. Control characters are escaped.
 func JSONText(text string) string {
 	if strings.HasPrefix(text, "{") && json.Valid([]byte(text)) {
-		return text
+		// In valid JSON, these characters occur only as white space between tokens.
+		text = strings.NewReplacer("\n", " ", "\r", " ", "\t", " ").Replace(text)
+	} else {
+		text = plainJSON(text)
 	}
-	return plainJSON(text)
+	return string(printable.JSON([]byte(text)))
 }
 
 // plainJSON encodes a value as JSON on one line.

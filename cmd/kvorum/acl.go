@@ -65,7 +65,7 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 		if slices.Contains(toCreate, a) {
 			names = append(names, a.String())
 		} else {
-			fmt.Fprintf(cmd.OutOrStdout(), "%s: already exists\n", a)
+			fprintf(cmd.OutOrStdout(), "%s: already exists\n", a)
 		}
 	}
 	if len(toCreate) == 0 {
@@ -95,10 +95,10 @@ func warnOfAccessChange(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	for _, r := range resources {
 		switch was, will := authorizer.Open(before, r), authorizer.Open(after, r); {
 		case was && !will:
-			fmt.Fprintf(cmd.ErrOrStderr(),
+			fprintf(cmd.ErrOrStderr(),
 				"note: %s has no ACLs, so all principals can access it; after this change, only super users and principals allowed by an ACL can\n", r)
 		case will && !was:
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: without an ACL, all principals can access %s (allow.everyone.if.no.acl.found)\n", r)
+			fprintf(cmd.ErrOrStderr(), "warning: without an ACL, all principals can access %s (allow.everyone.if.no.acl.found)\n", r)
 		}
 	}
 }
@@ -213,7 +213,7 @@ func awaitBrokers(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, don
 	}
 	behind, err := c.AwaitApplied(ctx)
 	if err != nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot confirm that all brokers have applied the change: %s\n", withAdvice(err))
+		fprintf(cmd.ErrOrStderr(), "warning: cannot confirm that all brokers have applied the change: %s\n", preformatted(withAdvice(err)))
 	}
 	if len(behind) == 0 {
 		return done

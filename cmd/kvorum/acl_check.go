@@ -73,7 +73,7 @@ func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *o
 		return nil
 	}
 	if authorizer == nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note: the brokers do not report super.users or allow.everyone.if.no.acl.found, so the result ignores both configs")
+		fprintln(cmd.ErrOrStderr(), "note: the brokers do not report super.users or allow.everyone.if.no.acl.found, so the result ignores both configs")
 	}
 	return unhealthyError(fmt.Sprintf("%s is not authorized for at least one operation", principal))
 }

@@ -2,10 +2,14 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"kvorum/admin"
+	"kvorum/admin/declared"
+	"kvorum/internal/printable"
 )
 
 // commands maps each step that package admin recommends to the command or flag that performs it.
@@ -93,27 +97,35 @@ func command(a admin.Advice) string {
 	return commands[a.Step]
 }
 
-// withAdvice returns the message of err, with the recommended command or flag inserted after each wrapped error that carries advice.
+// withAdvice returns the message of err, with the recommended command or flag inserted after each wrapped error that carries advice. It escapes
+// control characters, except for the newlines between joined errors.
 func withAdvice(err error) string {
-	text, from := err.Error(), 0
+	text, rest := "", err.Error()
 	var parts []error
 	switch wrapping := err.(type) {
 	case interface{ Unwrap() error }:
 		parts = []error{wrapping.Unwrap()}
 	case interface{ Unwrap() []error }:
 		parts = wrapping.Unwrap()
+	case declared.FileErrors:
+		escaped := slices.Clone(wrapping)
+		for i, m := range escaped {
+			escaped[i].File, escaped[i].Text = printable.Escape(m.File), printable.Escape(m.Text)
+		}
+		return escaped.Error()
 	}
 	for _, part := range parts {
 		if part == nil {
 			continue
 		}
-		message := part.Error()
-		if at := strings.Index(text[from:], message); at >= 0 { // otherwise err does not include the wrapped message
-			more := withAdvice(part)
-			text = text[:from+at] + more + text[from+at+len(message):]
-			from += at + len(more)
+		if before, after, ok := strings.Cut(rest, part.Error()); ok { // otherwise err does not include the wrapped message
+			if before != "\n" || text == "" {
+				before = printable.Escape(before)
+			}
+			text, rest = text+before+withAdvice(part), after
 		}
 	}
+	text += printable.Escape(rest)
 	if advising, ok := err.(admin.Advising); ok {
 		text = appendAdvice(text, command(advising.Advice()))
 	}
@@ -143,4 +155,10 @@ func withCommands(findings []admin.Finding) {
 }
 
 // unhealthy converts err to an error that makes the process exit with exitUnhealthy.
-func unhealthy(err error) error { return unhealthyError(withAdvice(err)) }
+func unhealthy(err error) error {
+	var lines []error
+	for line := range strings.SplitSeq(withAdvice(err), "\n") {
+		lines = append(lines, unhealthyError(line))
+	}
+	return errors.Join(lines...)
+}

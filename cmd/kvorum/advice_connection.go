@@ -8,10 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-var (
-	recommendedCommand = regexp.MustCompile("`kvorum [^`]+`")
-	shellSafe          = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-)
+var recommendedCommand = regexp.MustCompile("`kvorum [^`]+`")
 
 // withConnection adds the connection options of the running command to each command that text recommends. Without them,
 // a copied command would act on the default profile's cluster instead of the one that was checked.
@@ -21,10 +18,7 @@ func (f *brokerFlags) withConnection(cmd *cobra.Command, text string) string {
 		if value == "" {
 			return
 		}
-		if !shellSafe.MatchString(value) {
-			value = "'" + strings.ReplaceAll(value, "'", `'\''`) + "'"
-		}
-		options.WriteString(" " + flag + " " + value)
+		options.WriteString(" " + flag + " " + shellQuote(value))
 	}
 	add("-b", f.brokers)
 	add("--profile", f.profile)

@@ -176,13 +176,13 @@ func declaredPassword(u declared.UserChange) (string, error) {
 func (d *applyOptions) apply(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired) error {
 	failed := admin.Failures{}
 	if d.out.table() {
-		fmt.Fprintln(cmd.OutOrStdout())
+		fprintln(cmd.OutOrStdout())
 	}
 	d.executor.Done = func(action declared.Action, name string, err error) {
 		if err != nil {
 			failed[name] = err
 		} else if d.out.table() {
-			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", name, pastTense[action])
+			fprintf(cmd.OutOrStdout(), "%s: %s\n", name, pastTense[action])
 		}
 	}
 	err := d.executor.Apply(ctx)

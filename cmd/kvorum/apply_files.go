@@ -54,7 +54,7 @@ func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*de
 		want.Gaps = append(want.Gaps, skippedGaps(skipped, sources)...)
 	}
 	for _, note := range want.Notes {
-		fmt.Fprintln(cmd.ErrOrStderr(), "note:", note)
+		fprintln(cmd.ErrOrStderr(), "note:", note)
 	}
 	return want, nil
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"strconv"
 	"strings"
@@ -28,31 +27,31 @@ func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 		writeUser(&text, u)
 	}
 	for _, a := range p.ACLs {
-		fmt.Fprintf(&text, "%s %s\n", signs[a.Action], admin.DeclaredACL(a.ACL))
+		fprintf(&text, "%s %s\n", signs[a.Action], admin.DeclaredACL(a.ACL))
 	}
 	for _, q := range p.Quotas {
-		fmt.Fprintf(&text, "%s quota for %s\n", signs[q.Action], admin.QuotaEntity(q.QuotaEntity))
+		fprintf(&text, "%s quota for %s\n", signs[q.Action], admin.QuotaEntity(q.QuotaEntity))
 		for _, l := range q.Limits {
 			writeValue(&text, q.Action, l.Key, limitText(l.From), limitText(l.To))
 		}
 	}
 	n := p.Count()
 	if p.Empty() {
-		fmt.Fprintln(&text, "nothing to change")
+		fprintln(&text, "nothing to change")
 	} else {
-		fmt.Fprintf(&text, "\n%d to create, %d to change, %d to delete\n", n[declared.Create], n[declared.Change], n[declared.Delete])
+		fprintf(&text, "\n%d to create, %d to change, %d to delete\n", n[declared.Create], n[declared.Change], n[declared.Delete])
 	}
 	if losingData > 0 {
-		fmt.Fprintf(&text, "warning: this plan deletes data in %s\n", count(losingData, "topic"))
+		fprintf(&text, "warning: this plan deletes data in %s\n", count(losingData, "topic"))
 	}
 	if len(moves) > 0 {
-		fmt.Fprintf(&text, "%s will be reassigned%s\n", partitionCount(len(moves)), copiedSize(moves))
+		fprintf(&text, "%s will be reassigned%s\n", partitionCount(len(moves)), copiedSize(moves))
 	}
 	if p.Kept > 0 {
-		fmt.Fprintf(&text, "%s owned by the files but not declared: use --prune to delete\n", count(p.Kept, "resource"))
+		fprintf(&text, "%s owned by the files but not declared: use --prune to delete\n", count(p.Kept, "resource"))
 	}
 	if p.Spared != "" {
-		fmt.Fprintf(&text, "user %s is owned by the files but not declared: not deleted, because this command authenticates as that user\n", p.Spared)
+		fprintf(&text, "user %s is owned by the files but not declared: not deleted, because this command authenticates as that user\n", p.Spared)
 	}
 	_, err := text.WriteTo(to)
 	return err
@@ -71,39 +70,39 @@ func copiedSize(moves []admin.Move) string {
 }
 
 func writeTopic(to io.Writer, t declared.TopicChange) {
-	fmt.Fprintf(to, "%s topic %s%s\n", signs[t.Action], t.Name, newTopicText(t))
+	fprintf(to, "%s topic %s%s\n", signs[t.Action], t.Name, newTopicText(t))
 	if t.Action == declared.Change {
 		writeNumber(to, "partitions", t.Partitions)
 		writeNumber(to, "replicas", t.Replicas)
 	}
 	if t.Placement != nil {
-		fmt.Fprintf(to, "    replica assignment: %v\n", t.Placement)
+		fprintf(to, "    replica assignment: %v\n", t.Placement)
 	}
 	for _, c := range t.Configs {
 		writeValue(to, t.Action, c.Key, configText(c.From), configText(c.To))
 	}
 	for _, loss := range t.DataLoss {
-		fmt.Fprintf(to, "    ! deletes data: %s\n", loss)
+		fprintf(to, "    ! deletes data: %s\n", loss)
 	}
 }
 
 func writeUser(to io.Writer, u declared.UserChange) {
-	fmt.Fprintf(to, "%s user %s", signs[u.Action], u.Name)
+	fprintf(to, "%s user %s", signs[u.Action], u.Name)
 	if u.Action != declared.Delete {
-		fmt.Fprintf(to, ": set password for %s", strings.Join(u.Mechanisms, " and "))
+		fprintf(to, ": set password for %s", strings.Join(u.Mechanisms, " and "))
 		if u.Iterations > 0 {
-			fmt.Fprintf(to, " with %d iterations", u.Iterations)
+			fprintf(to, " with %d iterations", u.Iterations)
 		}
 	}
-	fmt.Fprintln(to)
+	fprintln(to)
 }
 
 // writeValue prints a value and, unless the resource is being created, its previous value.
 func writeValue(to io.Writer, action declared.Action, key, before, after string) {
 	if action == declared.Create {
-		fmt.Fprintf(to, "    %s: %s\n", key, after)
+		fprintf(to, "    %s: %s\n", key, after)
 	} else {
-		fmt.Fprintf(to, "    %s: %s -> %s\n", key, before, after)
+		fprintf(to, "    %s: %s -> %s\n", key, before, after)
 	}
 }
 
@@ -127,7 +126,7 @@ func newTopicText(t declared.TopicChange) string {
 
 func writeNumber(to io.Writer, name string, c *declared.NumberChange) {
 	if c != nil {
-		fmt.Fprintf(to, "    %s: %d -> %d\n", name, c.From, c.To)
+		fprintf(to, "    %s: %d -> %d\n", name, c.From, c.To)
 	}
 }
 

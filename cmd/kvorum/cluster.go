@@ -48,7 +48,7 @@ func clusterInfo(flags *brokerFlags) *cobra.Command {
 					Nodes []admin.NodeState `json:"nodes,omitempty"`
 				}{info, c.Nodes(ctx, addresses, nodeQueryTimeout)}
 				if out.table() {
-					fmt.Fprintf(cmd.OutOrStdout(), "cluster %s: %s, %s, %s, %s\n\n", info.ClusterID,
+					fprintf(cmd.OutOrStdout(), "cluster %s: %s, %s, %s, %s\n\n", info.ClusterID,
 						count(len(info.Brokers), "broker"), count(info.Topics, "topic"), count(info.Partitions, "partition"), count(info.Replicas, "replica"))
 				}
 				features := [][]string{{"FEATURE", "LEVEL", "SUPPORTED"}}

@@ -84,18 +84,18 @@ func showHealth(cmd *cobra.Command, flags *brokerFlags, h *admin.Health) {
 	if !h.Healthy {
 		state, brokers = "not healthy", "available brokers"
 	}
-	fmt.Fprintf(w, "%s: %s, %s %s\n", state, count(h.Partitions, "partition"), brokers, ids(h.Brokers))
+	fprintf(w, "%s: %s, %s %s\n", state, count(h.Partitions, "partition"), brokers, ids(h.Brokers))
 	for _, f := range h.Findings {
-		fmt.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f), f.Meaning, f.Remedy)
+		fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f), f.Meaning, f.Remedy)
 		if len(f.Partitions) > 0 {
-			fmt.Fprintf(w, "  %s\n", abbreviateList(f.Partitions))
+			fprintf(w, "  %s\n", abbreviateList(f.Partitions))
 		}
 		showReport(w, &f)
 	}
 	for _, f := range h.Warnings {
-		fmt.Fprintf(w, "\nwarning: %s: %s\n  action: %s\n", f.Problem, f.Meaning, f.Remedy)
+		fprintf(w, "\nwarning: %s: %s\n  action: %s\n", f.Problem, f.Meaning, f.Remedy)
 		if f.Kind != "" && len(f.Partitions) > 0 {
-			fmt.Fprintf(w, "  %s\n", abbreviateList(f.Partitions))
+			fprintf(w, "  %s\n", abbreviateList(f.Partitions))
 		}
 		showReport(w, &f)
 	}
@@ -104,17 +104,17 @@ func showHealth(cmd *cobra.Command, flags *brokerFlags, h *admin.Health) {
 		if h.Healthy {
 			remedy = flags.withConnection(cmd, "run a preferred leader election with `kvorum partitions elect`")
 		}
-		fmt.Fprintf(w, "\n%s not led by the preferred replica: %s\n", countWithVerb(h.NotPreferred, "partition"), remedy)
+		fprintf(w, "\n%s not led by the preferred replica: %s\n", countWithVerb(h.NotPreferred, "partition"), remedy)
 	}
 }
 
 // showReport prints the origin of a finding that nodes reported themselves.
 func showReport(w io.Writer, f *admin.Finding) {
 	if f.OmittedPartitions > 0 {
-		fmt.Fprintf(w, "  %s did not fit in the report\n", count(f.OmittedPartitions, "more partition"))
+		fprintf(w, "  %s did not fit in the report\n", count(f.OmittedPartitions, "more partition"))
 	}
 	if len(f.ReportedBy) > 0 {
-		fmt.Fprintf(w, "  reported by node %s\n", ids(f.ReportedBy))
+		fprintf(w, "  reported by node %s\n", ids(f.ReportedBy))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/internal/printable"
 )
 
 // aclsTool implements kafka-acls.sh (AclCommand). compat_acls_options.go converts its options to ACLs.
@@ -53,10 +54,10 @@ func (t *aclsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	var errorFromCode *responseError
 	switch {
 	case errors.As(err, &argument):
-		fmt.Fprintf(t.out, "Error while executing ACL command: %s\njava.lang.IllegalArgumentException: %s\n", argument, argument)
+		fprintf(t.out, "Error while executing ACL command: %s\njava.lang.IllegalArgumentException: %s\n", argument, argument)
 	case errors.As(err, &errorFromCode):
 		text := javaError(errorFromCode.err, errorFromCode.message)
-		fmt.Fprintf(t.out, "Error while executing ACL command: %s\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text, text)
+		fprintf(t.out, "Error while executing ACL command: %s\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text, text)
 	default:
 		return err
 	}
@@ -88,13 +89,13 @@ func (t *aclsTool) runAdd(ctx context.Context) error {
 			if !slices.Contains(existing, a) {
 				return false
 			}
-			fmt.Fprintf(t.out, "Acl (pattern=%s, entry=%s) already exists.\n", javaPattern(r.ACLResource), javaACL(a))
+			fprintf(t.out, "Acl (pattern=%s, entry=%s) already exists.\n", javaPattern(r.ACLResource), javaACL(a))
 			return true
 		})
 		if len(fresh) == 0 {
 			continue
 		}
-		fmt.Fprintf(t.out, "Adding ACLs for resource `%s`: \n %s\n\n", javaPattern(r.ACLResource), javaACLs(fresh))
+		fprintf(t.out, "Adding ACLs for resource `%s`: \n %s\n\n", javaPattern(r.ACLResource), javaACLs(fresh))
 		if err := t.create(ctx, fresh); err != nil {
 			return err
 		}
@@ -109,13 +110,13 @@ func (t *aclsTool) runRemove(ctx context.Context, stdin io.Reader) error {
 	}
 	responses := bufio.NewScanner(stdin)
 	for _, r := range wanted {
-		question := fmt.Sprintf("Are you sure you want to remove ACLs: \n %s\n from resource filter `%s`? (y/n)", javaACLs(r.entries), javaPattern(r.ACLResource))
+		question := preformat("Are you sure you want to remove ACLs: \n %s\n from resource filter `%s`? (y/n)", javaACLs(r.entries), javaPattern(r.ACLResource))
 		if len(r.entries) == 0 {
-			question = fmt.Sprintf("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)", javaPattern(r.ACLResource))
+			question = preformat("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)", javaPattern(r.ACLResource))
 			r.entries = []admin.ACL{{ACLResource: r.ACLResource}}
 		}
 		if !t.force {
-			fmt.Fprintln(t.out, question)
+			fprintln(t.out, question)
 			if !responses.Scan() || !strings.EqualFold(responses.Text(), "y") {
 				continue
 			}
@@ -149,7 +150,7 @@ func (t *aclsTool) runList(ctx context.Context) error {
 		if err := checkJavaPrincipal(p); err != nil {
 			return err
 		}
-		fmt.Fprintf(t.out, "ACLs for principal `%s`\n", p)
+		fprintf(t.out, "ACLs for principal `%s`\n", p)
 		t.print(slices.DeleteFunc(slices.Clone(found), func(a admin.ACL) bool { return a.Principal != p }))
 	}
 	return nil
@@ -159,7 +160,7 @@ func (t *aclsTool) runList(ctx context.Context) error {
 func (t *aclsTool) print(entries []admin.ACL) {
 	for _, r := range resourcesOf(entries) {
 		of := slices.DeleteFunc(slices.Clone(entries), func(a admin.ACL) bool { return a.ACLResource != r })
-		fmt.Fprintf(t.out, "Current ACLs for resource `%s`: \n %s\n\n", javaPattern(r), javaACLs(of))
+		fprintf(t.out, "Current ACLs for resource `%s`: \n %s\n\n", javaPattern(r), javaACLs(of))
 	}
 }
 
@@ -172,12 +173,12 @@ func javaACL(a admin.ACL) string {
 	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%s)", a.Principal, a.Host, a.Operation, a.Permission)
 }
 
-func javaACLs(entries []admin.ACL) string {
+func javaACLs(entries []admin.ACL) preformatted {
 	lines := make([]string, len(entries))
 	for i, a := range entries {
-		lines[i] = "\t" + javaACL(a)
+		lines[i] = "\t" + printable.Escape(javaACL(a))
 	}
-	return strings.Join(lines, "\n")
+	return preformatted(strings.Join(lines, "\n"))
 }
 
 // describe returns the ACLs of a resource, or all ACLs if r is the zero value.

@@ -54,7 +54,7 @@ func (t *allGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		if !t.wants(&g, cmd.Flags().Changed("protocol")) {
 			continue
 		}
-		row := []string{g.Group, typeOf(&g), g.ProtocolType}
+		row := escapeAll([]string{g.Group, typeOf(&g), g.ProtocolType})
 		for _, cell := range row {
 			width = max(width, len(cell))
 		}
@@ -64,7 +64,7 @@ func (t *allGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		for i, cell := range row {
 			row[i] = fmt.Sprintf("%-*s", width, cell)
 		}
-		fmt.Fprintln(t.out, strings.Join(row, " "))
+		fprintln(t.out, strings.Join(row, " "))
 	}
 	return nil
 }

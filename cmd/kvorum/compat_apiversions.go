@@ -34,7 +34,7 @@ func (t *apiVersionsTool) run(ctx context.Context, _ *cobra.Command) error {
 		if b.Rack != nil {
 			rack = *b.Rack
 		}
-		fmt.Fprintf(t.out, "%s (id: %d rack: %s isFenced: false) -> ", net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), b.NodeID, rack)
+		fprintf(t.out, "%s (id: %d rack: %s isFenced: false) -> ", net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), b.NodeID, rack)
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "kvorum-compat", compatVersion
 		resp, err := req.RequestWith(ctx, t.client.Broker(int(b.NodeID)))
@@ -42,10 +42,10 @@ func (t *apiVersionsTool) run(ctx context.Context, _ *cobra.Command) error {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
 		if err != nil {
-			fmt.Fprintf(t.out, "ERROR: %v\n", err)
+			fprintf(t.out, "ERROR: %v\n", err)
 			continue
 		}
-		fmt.Fprintln(t.out, usableVersions(resp))
+		fprintln(t.out, preformatted(usableVersions(resp)))
 	}
 	return nil
 }

@@ -192,7 +192,7 @@ func (t *configsTool) runDescribe(ctx context.Context, name string) error {
 		own = resource.own
 	} else if t.entityType == "topics" {
 		if found, err := t.admin.ListTopicsWithInternal(ctx, name); err == nil && !found.Has(name) {
-			fmt.Fprintf(t.out, "The topic '%s' doesn't exist and doesn't have dynamic config.\n", name)
+			fprintf(t.out, "The topic '%s' doesn't exist and doesn't have dynamic config.\n", name)
 			return nil
 		}
 		var err error
@@ -210,7 +210,7 @@ func (t *configsTool) runDescribe(ctx context.Context, name string) error {
 			return err
 		}
 		if name != "" && !slices.Contains(live.NodeIDs(), ids[0]) {
-			fmt.Fprintf(t.out, "The broker '%s' doesn't exist and doesn't have dynamic config.\n", name)
+			fprintf(t.out, "The broker '%s' doesn't exist and doesn't have dynamic config.\n", name)
 			return nil
 		}
 		if configs, err = t.admin.DescribeBrokerConfigs(ctx, ids...); err != nil {
@@ -229,9 +229,9 @@ func (t *configsTool) print(name string, configs kadm.ResourceConfigs, own kmsg.
 	kind := map[bool]string{false: "Dynamic", true: "All"}[t.all]
 	single := strings.TrimSuffix(t.entityType, "s")
 	if name == "" {
-		fmt.Fprintln(t.out, "Default configs for brokers in the cluster are:")
+		fprintln(t.out, "Default configs for brokers in the cluster are:")
 	} else {
-		fmt.Fprintf(t.out, "%s configs for %s %s are:\n", kind, single, name)
+		fprintf(t.out, "%s configs for %s %s are:\n", kind, single, name)
 	}
 	for _, resource := range configs {
 		sorting.By(resource.Configs, func(a, b kadm.Config) int { return strings.Compare(a.Key, b.Key) })
@@ -243,7 +243,7 @@ func (t *configsTool) print(name string, configs kadm.ResourceConfigs, own kmsg.
 			for i, s := range c.Synonyms {
 				synonyms[i] = fmt.Sprintf("%s:%s=%s", sourceName(s.Source), s.Key, nullable(s.Value))
 			}
-			fmt.Fprintf(t.out, "  %s=%s sensitive=%v synonyms={%s}\n", c.Key, nullable(c.Value), c.Sensitive, strings.Join(synonyms, ", "))
+			fprintf(t.out, "  %s=%s sensitive=%v synonyms={%s}\n", c.Key, nullable(c.Value), c.Sensitive, strings.Join(synonyms, ", "))
 		}
 	}
 }
@@ -292,9 +292,9 @@ func (t *configsTool) runAlter(ctx context.Context, stderr io.Writer) error {
 		}
 	}
 	if t.entityType == "brokers" && t.entityName == "" {
-		fmt.Fprintln(t.out, "Completed updating default config for brokers in the cluster.")
+		fprintln(t.out, "Completed updating default config for brokers in the cluster.")
 	} else {
-		fmt.Fprintf(t.out, "Completed updating config for %s.\n", what)
+		fprintf(t.out, "Completed updating config for %s.\n", what)
 	}
 	return nil
 }
@@ -302,7 +302,7 @@ func (t *configsTool) runAlter(ctx context.Context, stderr io.Writer) error {
 // configsFailed prints a rejected change in the format of kafka-configs.sh.
 func configsFailed(stderr io.Writer, err error, message string) error {
 	text := javaError(err, &message)
-	fmt.Fprintf(stderr, "Error while executing config command\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text)
+	fprintf(stderr, "Error while executing config command\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text)
 	return exitCode{}
 }
 

@@ -53,7 +53,7 @@ func (t *consoleTool) loadProperties(of, part, warn string) (err error) {
 		{len(t.oldLineArgs) > 0, "--property", "--" + part + "-property"},
 	} {
 		if w.used {
-			fmt.Fprintf(t.out, "%s %s is deprecated and will be removed in a future version. Use %s instead.\n", warn, w.old, w.now)
+			fprintf(t.out, "%s %s is deprecated and will be removed in a future version. Use %s instead.\n", warn, w.old, w.now)
 		}
 	}
 	if t.oldClientFile != "" {

@@ -81,11 +81,15 @@ func (t *consumerTool) run(ctx context.Context, cmd *cobra.Command) error {
 	}
 	defer consumer.Close()
 	t.log = cmd.ErrOrStderr()
+	terminal := isTerminal(t.out)
 	out := bufio.NewWriterSize(t.out, 64<<10)
 	err = t.read(ctx, consumer, func(r *kgo.Record) error {
 		text, err := format(r)
 		if err != nil && !t.skip {
 			return err
+		}
+		if terminal {
+			text = escapeRecord(text)
 		}
 		_, err = out.Write(text)
 		return err
@@ -95,7 +99,7 @@ func (t *consumerTool) run(ctx context.Context, cmd *cobra.Command) error {
 		defer cancel()
 		err = errors.Join(err, consumer.CommitMarkedOffsets(committing))
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "Processed a total of %d messages\n", t.printed)
+	fprintf(cmd.ErrOrStderr(), "Processed a total of %d messages\n", t.printed)
 	return err
 }
 
@@ -122,7 +126,7 @@ func (t *consumerTool) read(ctx context.Context, consumer *kgo.Client, show func
 			return err
 		}
 		if err := fatalFetchError(fetches); err != nil {
-			fmt.Fprintf(t.log, "ERROR Error processing message, terminating consumer process: %s\n", javaError(err, nil))
+			fprintf(t.log, "ERROR Error processing message, terminating consumer process: %s\n", javaError(err, nil))
 			return nil
 		}
 		if err := t.damage(ctx, consumer, fetches); err != nil {

@@ -101,7 +101,7 @@ func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
 	}
 	sorting.By(resp.SupportedFeatures, func(a, b kmsg.ApiVersionsResponseSupportedFeature) int { return strings.Compare(a.Name, b.Name) })
 	for _, f := range resp.SupportedFeatures {
-		fmt.Fprintf(cmd.OutOrStdout(), "Feature: %-40s  SupportedMinVersion: %-15s  SupportedMaxVersion: %-15s  "+
+		fprintf(cmd.OutOrStdout(), "Feature: %-40s  SupportedMinVersion: %-15s  SupportedMaxVersion: %-15s  "+
 			"FinalizedVersionLevel: %-15s  Epoch: %s\n",
 			f.Name, javaLevel(f.Name, f.MinVersion), javaLevel(f.Name, f.MaxVersion), javaLevel(f.Name, levels[f.Name]), epoch)
 	}
@@ -189,7 +189,7 @@ func (t *featuresTool) levels(cmd *cobra.Command, name string) (map[string]int16
 		return levels, nil
 	}
 	if t.metadata != "" {
-		fmt.Fprintln(cmd.OutOrStdout(), " `metadata` flag is deprecated and may be removed in a future release.")
+		fprintln(cmd.OutOrStdout(), " `metadata` flag is deprecated and may be removed in a future release.")
 		v, err := javaRelease(t.metadata)
 		if err != nil {
 			return nil, err
@@ -253,13 +253,13 @@ func (t *featuresTool) report(cmd *cobra.Command, name string, levels map[string
 		}
 		switch {
 		case rejected != nil && t.dryRun:
-			fmt.Fprintf(cmd.OutOrStdout(), "Can not %s. %s\n", target, controllerMessage(rejected, resp))
+			fprintf(cmd.OutOrStdout(), "Can not %s. %s\n", target, controllerMessage(rejected, resp))
 		case rejected != nil:
-			fmt.Fprintf(cmd.OutOrStdout(), "Could not %s. %s\n", target, controllerMessage(rejected, resp))
+			fprintf(cmd.OutOrStdout(), "Could not %s. %s\n", target, controllerMessage(rejected, resp))
 		case t.dryRun:
-			fmt.Fprintf(cmd.OutOrStdout(), "%s can be %s\n", feature, done)
+			fprintf(cmd.OutOrStdout(), "%s can be %s\n", feature, done)
 		default:
-			fmt.Fprintf(cmd.OutOrStdout(), "%s was %s\n", feature, done)
+			fprintf(cmd.OutOrStdout(), "%s was %s\n", feature, done)
 		}
 	}
 	if rejected != nil {
@@ -285,9 +285,9 @@ func (t *featuresTool) versionMapping(_ context.Context, cmd *cobra.Command) err
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "metadata.version=%d (%s)\n", v, release)
+	fprintf(cmd.OutOrStdout(), "metadata.version=%d (%s)\n", v, release)
 	for _, f := range image.KafkaFeatures(v) {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s=%d\n", f.Name, f.Level)
+		fprintf(cmd.OutOrStdout(), "%s=%d\n", f.Name, f.Level)
 	}
 	return nil
 }
@@ -303,7 +303,7 @@ func (t *featuresTool) dependencies(_ context.Context, cmd *cobra.Command) error
 			if v < image.MinMetadataVersion || v > image.MaxMetadataVersion {
 				return apacheError("Unknown metadata.version %d", level)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s=%d (%s) has no dependencies.\n", name, level, v)
+			fprintf(cmd.OutOrStdout(), "%s=%d (%s) has no dependencies.\n", name, level, v)
 			continue
 		}
 		steps := slices.DeleteFunc(image.FeatureSteps(), func(s image.FeatureStep) bool { return s.Name != name })
@@ -314,10 +314,10 @@ func (t *featuresTool) dependencies(_ context.Context, cmd *cobra.Command) error
 		case i < 0 && level != 0:
 			return apacheError("No feature:%s with feature level %d", name, level)
 		case i < 0 || steps[i].Needs == 0:
-			fmt.Fprintf(cmd.OutOrStdout(), "%s=%d has no dependencies.\n", name, level)
+			fprintf(cmd.OutOrStdout(), "%s=%d has no dependencies.\n", name, level)
 		default:
 			v := steps[i].Needs
-			fmt.Fprintf(cmd.OutOrStdout(), "%s=%d requires:\n    %s=%d (%s)\n", name, level, image.FeatureMetadataVersion, v, v)
+			fprintf(cmd.OutOrStdout(), "%s=%d requires:\n    %s=%d (%s)\n", name, level, image.FeatureMetadataVersion, v, v)
 		}
 	}
 	return nil

@@ -71,7 +71,7 @@ func (t *groupsTool) listOneType(ctx context.Context, valid []string, listed lis
 	rows := [][]string{{"GROUP", "STATE"}}
 	for _, g := range groups {
 		if t.state == "" {
-			fmt.Fprintln(t.out, g.Group)
+			fprintln(t.out, g.Group)
 		}
 		rows = append(rows, []string{g.Group, g.GroupState})
 	}

@@ -133,11 +133,11 @@ func (g *shownGroup) take(m *kadm.ConsumerGroupMember) {
 func (t *groupsTool) runDescribe(cmd *cobra.Command, g *shownGroup) error {
 	switch g.State {
 	case "Empty":
-		fmt.Fprintf(cmd.ErrOrStderr(), "\nConsumer group '%s' has no active members.\n", g.Group)
+		fprintf(cmd.ErrOrStderr(), "\nConsumer group '%s' has no active members.\n", g.Group)
 	case "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling":
-		fmt.Fprintf(cmd.ErrOrStderr(), "\nWarning: Consumer group '%s' is rebalancing.\n", g.Group)
+		fprintf(cmd.ErrOrStderr(), "\nWarning: Consumer group '%s' is rebalancing.\n", g.Group)
 	}
-	fmt.Fprintln(t.out)
+	fprintln(t.out)
 	rows := t.offsetRows(g)
 	switch {
 	case t.members:

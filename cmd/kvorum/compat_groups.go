@@ -91,7 +91,7 @@ func validateExpression(cmd *cobra.Command, e string) error {
 	if why := consumer.ExpressionProblem(e); why != "" {
 		verdict = "is invalid: " + why + "."
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "The regular expression `%s` %s\n", e, verdict)
+	_, err := fprintf(cmd.OutOrStdout(), "The regular expression `%s` %s\n", e, verdict)
 	return err
 }
 
@@ -123,8 +123,8 @@ func (t *groupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 			if err := g.Error(); err != nil && err != kerr.GroupIDNotFound {
 				text = javaError(err, nil)
 			}
-			fmt.Fprintf(t.out, "\nError: Executing consumer group command failed due to %s\n", text)
-			fmt.Fprintf(cmd.ErrOrStderr(), "java.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text)
+			fprintf(t.out, "\nError: Executing consumer group command failed due to %s\n", text)
+			fprintf(cmd.ErrOrStderr(), "java.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text)
 			continue // the Apache Kafka tool exits with status 0
 		}
 		if err := t.runDescribe(cmd, g); err != nil {
@@ -167,7 +167,7 @@ func (t *groupsTool) runList(ctx context.Context) error {
 		return writeTable(t.out, rows)
 	}
 	for _, row := range rows[1:] {
-		fmt.Fprintln(t.out, row[0])
+		fprintln(t.out, row[0])
 	}
 	return nil
 }
@@ -215,13 +215,13 @@ func (t *groupsTool) runDelete(ctx context.Context) error {
 	}
 	switch {
 	case len(failed) == 0:
-		fmt.Fprintf(t.out, "Deletion of requested consumer groups (%s) was successful.\n", strings.Join(deleted, ", "))
+		fprintf(t.out, "Deletion of requested consumer groups (%s) was successful.\n", strings.Join(deleted, ", "))
 		return nil
 	default:
-		fmt.Fprintf(t.out, "\nError: Deletion of some consumer groups failed:\n%s\n", strings.Join(failed, "\n"))
+		fprintf(t.out, "\nError: Deletion of some consumer groups failed:\n%s\n", joinLines(failed))
 	}
 	if len(deleted) > 0 {
-		fmt.Fprintf(t.out, "\nThese consumer groups were deleted successfully: %s\n", strings.Join(deleted, ", "))
+		fprintf(t.out, "\nThese consumer groups were deleted successfully: %s\n", strings.Join(deleted, ", "))
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (t *offsetsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		}
 	}
 	if len(chosen) == 0 {
-		fmt.Fprintln(cmd.ErrOrStderr(), "Error occurred: Could not match any topic-partitions with the specified filters")
+		fprintln(cmd.ErrOrStderr(), "Error occurred: Could not match any topic-partitions with the specified filters")
 		return exitCode{}
 	}
 	found, err := t.listed(ctx, chosen, at)
@@ -77,7 +77,7 @@ func (t *offsetsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	}
 	for _, p := range chosen {
 		if offset, ok := found[p.Topic][p.Partition]; ok && offset >= 0 {
-			fmt.Fprintf(t.out, "%s:%d:%d\n", p.Topic, p.Partition, offset)
+			fprintf(t.out, "%s:%d:%d\n", p.Topic, p.Partition, offset)
 		}
 	}
 	return nil
@@ -210,18 +210,18 @@ func (t *recordsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		}
 		offsets.AddOffset(p.Topic, p.Partition, p.Offset, -1)
 	}
-	fmt.Fprintln(t.out, "Executing records delete operation")
+	fprintln(t.out, "Executing records delete operation")
 	responses, err := t.admin.DeleteRecords(ctx, offsets)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintln(t.out, "Records delete operation completed:")
+	fprintln(t.out, "Records delete operation completed:")
 	for _, o := range offsets.Sorted() {
 		r, _ := responses.Lookup(o.Topic, o.Partition)
 		if r.Err != nil {
-			fmt.Fprintf(t.out, "partition: %s-%d\terror: %s\n", o.Topic, o.Partition, javaError(r.Err, nil))
+			fprintf(t.out, "partition: %s-%d\terror: %s\n", o.Topic, o.Partition, javaError(r.Err, nil))
 		} else {
-			fmt.Fprintf(t.out, "partition: %s-%d\tlow_watermark: %d\n", o.Topic, o.Partition, r.LowWatermark)
+			fprintf(t.out, "partition: %s-%d\tlow_watermark: %d\n", o.Topic, o.Partition, r.LowWatermark)
 		}
 	}
 	return nil

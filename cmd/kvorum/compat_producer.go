@@ -85,7 +85,7 @@ func (t *producerTool) write(ctx context.Context, cmd *cobra.Command, producer *
 	prompt := isTerminal(cmd.InOrStdin()) && isTerminal(t.out)
 	for {
 		if prompt {
-			fmt.Fprint(t.out, ">")
+			fprintf(t.out, ">")
 		}
 		if !in.Scan() {
 			break
@@ -103,7 +103,7 @@ func (t *producerTool) write(ctx context.Context, cmd *cobra.Command, producer *
 		// Like the Apache Kafka tool, report a rejected record and continue with the rest.
 		producer.Produce(ctx, r, func(r *kgo.Record, err error) {
 			if err != nil {
-				fmt.Fprintf(cmd.ErrOrStderr(), "ERROR Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
+				fprintf(cmd.ErrOrStderr(), "ERROR Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
 					r.Topic, sizeOf(r.Key), sizeOf(r.Value), err)
 			}
 		})

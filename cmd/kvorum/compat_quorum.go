@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,7 +73,7 @@ func (t *quorumTool) addController() *cobra.Command {
 					return err
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s controller %d with directory id %s and endpoints: %s\n", did, change.NodeID,
+			_, err = fprintf(cmd.OutOrStdout(), "%s controller %d with directory id %s and endpoints: %s\n", did, change.NodeID,
 				change.DirectoryID, strings.Join(endpoints, ", "))
 			return err
 		},
@@ -135,7 +136,7 @@ func (t *quorumTool) removeController() *cobra.Command {
 					return err
 				}
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s KRaft controller %d with directory id %s\n", did, id, parsed)
+			_, err = fprintf(cmd.OutOrStdout(), "%s KRaft controller %d with directory id %s\n", did, id, parsed)
 			return err
 		},
 	}
@@ -162,7 +163,7 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 	} else if err != nil {
 		return err
 	}
-	if _, err := fmt.Fprintf(out, "%s KRaft controller %d with directory id %s\n", removed, gone.NodeID, gone.DirectoryID); err != nil {
+	if _, err := fprintf(out, "%s KRaft controller %d with directory id %s\n", removed, gone.NodeID, gone.DirectoryID); err != nil {
 		return err
 	}
 	if !dryRun {
@@ -177,7 +178,7 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 			return fmt.Errorf("Failed to unregister controller %d: %w. %s", gone.NodeID, err, how)
 		}
 	}
-	_, err := fmt.Fprintf(out, "%s KRaft controller %d\n", unregistered, gone.NodeID)
+	_, err := fprintf(out, "%s KRaft controller %d\n", unregistered, gone.NodeID)
 	return err
 }
 
@@ -226,14 +227,14 @@ func (t *quorumTool) describe(ctx context.Context, cmd *cobra.Command) error {
 		return err
 	}
 	if t.status {
-		_, err := fmt.Fprint(cmd.OutOrStdout(), quorumSummary(cluster.ClusterID, resp))
+		_, err := io.WriteString(cmd.OutOrStdout(), quorumSummary(cluster.ClusterID, resp))
 		return err
 	}
 	rows, err := t.replicas(&resp.Topics[0].Partitions[0], time.Now())
 	if err != nil {
 		return err
 	}
-	return writeTable(cmd.OutOrStdout(), rows)
+	return javaTable(cmd.OutOrStdout(), rows)
 }
 
 // replicas returns the table of replicas: the leader, then the other voters, then the observers.
@@ -271,8 +272,8 @@ func (t *quorumTool) formatTimestamp(ms int64, now time.Time, what string) (stri
 	}
 	ago := now.UnixMilli() - ms
 	if ms <= 0 || ago < 0 {
-		return "", fmt.Errorf("Error while computing relative time, possible drift in system clock.\nCurrent timestamp is %d, %s timestamp is %d",
-			now.UnixMilli(), what, ms)
+		return "", multilineError("Error while computing relative time, possible drift in system clock.",
+			fmt.Sprintf("Current timestamp is %d, %s timestamp is %d", now.UnixMilli(), what, ms))
 	}
 	return decimal(ago) + " ms ago", nil
 }
@@ -304,10 +305,10 @@ func quorumSummary(cluster string, resp *kmsg.DescribeQuorumResponse) string {
 	case leader.LastCaughtUpTimestamp != -1 && slowest.LastCaughtUpTimestamp != -1:
 		since = leader.LastCaughtUpTimestamp - slowest.LastCaughtUpTimestamp
 	}
-	return fmt.Sprintf("ClusterId:              %s\nLeaderId:               %d\nLeaderEpoch:            %d\nHighWatermark:          %d\n"+
+	return string(preformat("ClusterId:              %s\nLeaderId:               %d\nLeaderEpoch:            %d\nHighWatermark:          %d\n"+
 		"MaxFollowerLag:         %d\nMaxFollowerLagTimeMs:   %d\nCurrentVoters:          %s\nCurrentObservers:       %s\n",
 		cluster, p.LeaderID, p.LeaderEpoch, p.HighWatermark, leader.LogEndOffset-slowest.LogEndOffset, since,
-		quorumNodes(p.CurrentVoters, resp.Nodes), quorumNodes(p.Observers, resp.Nodes))
+		quorumNodes(p.CurrentVoters, resp.Nodes), quorumNodes(p.Observers, resp.Nodes)))
 }
 
 // quorumNodes formats replicas in the JSON layout of the Apache Kafka tool, which omits unknown fields.

@@ -53,9 +53,9 @@ func (t *configsTool) runQuotas(ctx context.Context, stderr io.Writer) error {
 		return err
 	}
 	if t.entityDefault {
-		fmt.Fprintf(t.out, "Completed updating default config for %s in the cluster.\n", t.entityType)
+		fprintf(t.out, "Completed updating default config for %s in the cluster.\n", t.entityType)
 	} else {
-		fmt.Fprintf(t.out, "Completed updating config for %s %s.\n", strings.TrimSuffix(t.entityType, "s"), t.entityName)
+		fprintf(t.out, "Completed updating config for %s %s.\n", strings.TrimSuffix(t.entityType, "s"), t.entityName)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (t *configsTool) describeQuotas(ctx context.Context) error {
 			values = append(values, v.Key+"="+javaFloat(v.Value, 64))
 		}
 		slices.Sort(values)
-		fmt.Fprintf(t.out, "Quota configs for %s are %s\n", quotaEntity(q.Entity), strings.Join(values, ", "))
+		fprintf(t.out, "Quota configs for %s are %s\n", quotaEntity(q.Entity), strings.Join(values, ", "))
 	}
 	if len(t.named) > 1 || t.entityType != "users" || t.entityDefault {
 		return nil
@@ -227,7 +227,7 @@ func (t *configsTool) describeCredentials(ctx context.Context) error {
 			continue // the user has no credentials, which is not an error
 		}
 		if u.Err != nil {
-			fmt.Fprintf(t.out, "Error retrieving SCRAM credential configs for user-principal '%s': %s\n", u.User, javaError(u.Err, &u.ErrMessage))
+			fprintf(t.out, "Error retrieving SCRAM credential configs for user-principal '%s': %s\n", u.User, javaError(u.Err, &u.ErrMessage))
 			continue
 		}
 		var infos []string
@@ -238,7 +238,7 @@ func (t *configsTool) describeCredentials(ctx context.Context) error {
 				}
 			}
 		}
-		fmt.Fprintf(t.out, "SCRAM credential configs for user-principal '%s' are %s\n", u.User, strings.Join(infos, ", "))
+		fprintf(t.out, "SCRAM credential configs for user-principal '%s' are %s\n", u.User, strings.Join(infos, ", "))
 	}
 	return nil
 }

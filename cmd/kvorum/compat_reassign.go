@@ -89,17 +89,17 @@ func (t *reassignTool) outcome(err error) error {
 	if err == nil {
 		return nil
 	}
-	fmt.Fprintln(t.out, err)
+	fprintln(t.out, preformatted(withAdvice(err)))
 	return exitCode{}
 }
 
 // failure returns an error followed by the Java exception class and its causes. The Apache Kafka tool prints them, and scripts may search for them.
 func failure(class, message string, causes ...string) error {
-	text := "Error: " + message + "\n" + class + ": " + message
+	lines := []string{class + ": " + message}
 	for _, c := range causes {
-		text += "\nCaused by: " + c
+		lines = append(lines, "Caused by: "+c)
 	}
-	return fmt.Errorf("%s", text)
+	return multilineError("Error: "+message, lines...)
 }
 
 // adminFailed returns the error for invalid input (AdminCommandFailedException).
@@ -118,10 +118,10 @@ func (t *reassignTool) runList(ctx context.Context) error {
 		return executionFailed(javaError(err, nil))
 	}
 	if len(moving) == 0 {
-		fmt.Fprintln(t.out, "No partition reassignments found.")
+		fprintln(t.out, "No partition reassignments found.")
 		return nil
 	}
-	fmt.Fprintln(t.out, "Current partition reassignments:")
+	fprintln(t.out, "Current partition reassignments:")
 	for _, m := range moving {
 		line := fmt.Sprintf("%s: replicas: %s.", partitionName(m.Topic, m.Partition), commas(m.Replicas))
 		if len(m.Adding) > 0 {
@@ -130,7 +130,7 @@ func (t *reassignTool) runList(ctx context.Context) error {
 		if len(m.Removing) > 0 {
 			line += " removing: " + commas(m.Removing) + "."
 		}
-		fmt.Fprintln(t.out, line)
+		fprintln(t.out, line)
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func (t *reassignTool) runGenerate(ctx context.Context) error {
 		proposed = append(proposed, own...)
 	}
 	sorting.By(proposed, comparePlaced)
-	fmt.Fprintf(t.out, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n",
+	fprintf(t.out, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n",
 		assignmentJSON(now, t.replicaDirs(ctx, now)), assignmentJSON(proposed, nil))
 	return nil
 }
@@ -237,12 +237,12 @@ func (t *reassignTool) runExecute(ctx context.Context, plan *reassignment) error
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(t.out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n",
+	fprintf(t.out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n",
 		assignmentJSON(now, t.replicaDirs(ctx, now)))
 	if err := t.begin(ctx, plan, moving, now); err != nil {
 		return err
 	}
-	fmt.Fprintf(t.out, "Successfully started partition reassignment%s for %s\n", plural(len(plan.partitions)), strings.Join(plan.names(), ","))
+	fprintf(t.out, "Successfully started partition reassignment%s for %s\n", plural(len(plan.partitions)), strings.Join(plan.names(), ","))
 	return t.moveDirs(ctx, plan.dirs)
 }
 
@@ -252,7 +252,7 @@ func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []a
 	err := t.setThrottles(ctx, plan, moving, now)
 	if err == nil {
 		if errs := t.reassign(ctx, plan.partitions, false); len(errs) > 0 {
-			err = fmt.Errorf("Error reassigning partition(s):\n%s", strings.Join(errs, "\n"))
+			err = multilineError("Error reassigning partition(s):", errs...)
 		}
 	}
 	if err == nil || t.throttle < 0 && t.dirThrottle < 0 {
@@ -294,21 +294,21 @@ func (t *reassignTool) runVerify(ctx context.Context, plan *reassignment) error 
 	if err != nil {
 		return executionFailed(javaError(err, nil))
 	}
-	fmt.Fprintln(t.out, "Status of partition reassignment:")
+	fprintln(t.out, "Status of partition reassignment:")
 	for _, p := range plan.sorted() {
 		name, has := p.name(), topics[p.Topic].Partitions[p.Partition].Replicas
 		switch {
 		case slices.ContainsFunc(moving, func(m admin.Moving) bool { return m.Topic == p.Topic && m.Partition == p.Partition }):
-			fmt.Fprintf(t.out, "Reassignment of partition %s is still in progress.\n", name)
+			fprintf(t.out, "Reassignment of partition %s is still in progress.\n", name)
 		case slices.Equal(has, p.Replicas):
-			fmt.Fprintf(t.out, "Reassignment of partition %s is completed.\n", name)
+			fprintf(t.out, "Reassignment of partition %s is completed.\n", name)
 		default:
-			fmt.Fprintf(t.out, "There is no active reassignment of partition %s, but replica set is %s rather than %s.\n",
+			fprintf(t.out, "There is no active reassignment of partition %s, but replica set is %s rather than %s.\n",
 				name, commas(has), commas(p.Replicas))
 		}
 	}
 	lines, ongoing := t.dirStates(ctx, plan.dirs)
-	fmt.Fprintln(t.out, strings.Join(lines, "\n"))
+	fprintln(t.out, joinLines(lines))
 	if len(moving) > 0 || ongoing || t.keepThrottles {
 		return nil
 	}
@@ -324,19 +324,19 @@ func (t *reassignTool) runCancel(ctx context.Context, plan *reassignment) error 
 		return !slices.ContainsFunc(moving, func(m admin.Moving) bool { return m.Topic == p.Topic && m.Partition == p.Partition })
 	})
 	if len(active) == 0 {
-		fmt.Fprintln(t.out, "None of the specified partition reassignments are active.")
+		fprintln(t.out, "None of the specified partition reassignments are active.")
 	} else {
 		if errs := t.reassign(ctx, active, true); len(errs) > 0 {
-			return fmt.Errorf("Error cancelling partition reassignment%s for:\n%s", plural(len(errs)), strings.Join(errs, "\n"))
+			return multilineError("Error cancelling partition reassignment"+plural(len(errs))+" for:", errs...)
 		}
 		names := make([]string, len(active))
 		for i, p := range active {
 			names[i] = p.name()
 		}
-		fmt.Fprintf(t.out, "Successfully cancelled partition reassignment%s for: %s\n", plural(len(active)), strings.Join(names, ","))
+		fprintf(t.out, "Successfully cancelled partition reassignment%s for: %s\n", plural(len(active)), strings.Join(names, ","))
 	}
 	if back := t.dirsToCancel(ctx, plan.dirs); len(back) == 0 {
-		fmt.Fprint(t.out, "None of the specified partition moves are active.") // the Apache Kafka tool prints no newline either
+		fprintf(t.out, "None of the specified partition moves are active.") // the Apache Kafka tool prints no newline either
 	} else if err := t.moveDirs(ctx, back); err != nil {
 		return err
 	}

@@ -184,7 +184,7 @@ func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string
 				return failure("org.apache.kafka.tools.AdminCommandFailedException",
 					"Failed to alter dir for "+r.String(), "java.util.concurrent.ExecutionException: "+cause, cause)
 			}
-			fmt.Fprintf(t.out, "Successfully started moving log directory to %s for replica %s with broker %d \n",
+			fprintf(t.out, "Successfully started moving log directory to %s for replica %s with broker %d \n",
 				left[r], partitionName(r.topic, r.partition), r.broker)
 			delete(left, r)
 		}

@@ -29,7 +29,7 @@ func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, mov
 	if t.throttle < 0 && t.dirThrottle < 0 {
 		return nil
 	}
-	fmt.Fprintln(t.out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
+	fprintln(t.out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
 	if t.throttle >= 0 {
 		leaders, followers, brokers := throttled(plan, moving, now)
 		for topic := range leaders {
@@ -44,7 +44,7 @@ func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, mov
 		if err := t.setRates(ctx, brokers, t.throttle, rateConfigs...); err != nil {
 			return err
 		}
-		fmt.Fprintf(t.out, "The inter-broker throttle limit was set to %d B/s\n", t.throttle)
+		fprintf(t.out, "The inter-broker throttle limit was set to %d B/s\n", t.throttle)
 	}
 	if t.dirThrottle >= 0 {
 		var brokers []int32
@@ -54,7 +54,7 @@ func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, mov
 		if err := t.setRates(ctx, brokers, t.dirThrottle, dirRateConfig); err != nil {
 			return err
 		}
-		fmt.Fprintf(t.out, "The replica-alter-dir throttle limit was set to %d B/s\n", t.dirThrottle)
+		fprintf(t.out, "The replica-alter-dir throttle limit was set to %d B/s\n", t.dirThrottle)
 	}
 	return nil
 }
@@ -156,8 +156,8 @@ func (t *reassignTool) clearThrottles(ctx context.Context, plan *reassignment) e
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
 	topics := plan.topics()
-	fmt.Fprintf(t.out, "Clearing broker-level throttles on broker%s %s\n", plural(len(brokers)), commas(brokers))
-	fmt.Fprintf(t.out, "Clearing topic-level throttles on topic%s %s\n", plural(len(topics)), strings.Join(topics, ","))
+	fprintf(t.out, "Clearing broker-level throttles on broker%s %s\n", plural(len(brokers)), commas(brokers))
+	fprintf(t.out, "Clearing topic-level throttles on topic%s %s\n", plural(len(topics)), strings.Join(topics, ","))
 	if err := t.alterBrokers(ctx, live.NodeIDs(), removals(allRateConfigs)); err != nil {
 		return err
 	}

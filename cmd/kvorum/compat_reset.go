@@ -66,14 +66,14 @@ func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 		return usageError("One of the reset scopes should be defined: --all-topics, --topic.")
 	}
 	if !t.reset.dryRun && !t.reset.execute {
-		fmt.Fprintln(cmd.ErrOrStderr(), "WARN: No action will be performed as the --execute option is missing.")
+		fprintln(cmd.ErrOrStderr(), "WARN: No action will be performed as the --execute option is missing.")
 	}
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
 	for _, group := range slices.Sorted(slices.Values(t.groups)) {
 		offsets, err := t.resetGroup(ctx, cmd, group)
 		if err != nil {
-			fmt.Fprintf(t.out, "\nError: Executing consumer group command failed due to %s\n", serverText(err, nil))
-			fmt.Fprintln(cmd.ErrOrStderr(), javaError(err, nil))
+			fprintf(t.out, "\nError: Executing consumer group command failed due to %s\n", serverText(err, nil))
+			fprintln(cmd.ErrOrStderr(), javaError(err, nil))
 			return nil
 		}
 		for _, o := range offsets.Sorted() {
@@ -86,14 +86,14 @@ func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 // printNewOffsets prints the new offsets as a table or, with --export, as CSV for --from-file.
 func (t *groupsTool) printNewOffsets(rows [][]string) error {
 	if !t.reset.export {
-		fmt.Fprintln(t.out)
+		fprintln(t.out)
 		return writeTable(t.out, rows)
 	}
 	for _, row := range rows[1:] {
 		if len(t.groups) == 1 {
 			row = row[1:]
 		}
-		fmt.Fprintln(t.out, strings.Join(row, ","))
+		fprintln(t.out, strings.Join(row, ","))
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group s
 	}
 	for _, g := range described {
 		if g.Error() == nil && g.State != "Empty" && g.State != "Dead" {
-			fmt.Fprintf(t.out, "\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", group, g.State)
+			fprintf(t.out, "\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", group, g.State)
 			return nil, nil
 		}
 	}
@@ -181,7 +181,7 @@ func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetTargets, topic s
 		return now.At, nil // not clamped
 	case places.timed != nil:
 		if at = places.timed[topic][partition]; at < 0 {
-			fmt.Fprintf(t.out, "\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", partition, topic)
+			fprintf(t.out, "\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", partition, topic)
 			at = last
 		}
 	}
@@ -318,11 +318,11 @@ func (t *groupsTool) runDeleteOffsets(ctx context.Context) error {
 	}
 	switch {
 	case failed != nil:
-		fmt.Fprintf(t.out, "\nError: %s\n\n", serverText(failed, nil))
+		fprintf(t.out, "\nError: %s\n\n", serverText(failed, nil))
 	case rejected:
-		fmt.Fprint(t.out, "\nError: Encountered some partition-level error, see the follow-up details.\n\n")
+		fprintf(t.out, "\nError: Encountered some partition-level error, see the follow-up details.\n\n")
 	default:
-		fmt.Fprintf(t.out, "Request succeeded for deleting offsets from group %s.\n\n", t.groups[0])
+		fprintf(t.out, "Request succeeded for deleting offsets from group %s.\n\n", t.groups[0])
 	}
 	return writeTable(t.out, rows)
 }

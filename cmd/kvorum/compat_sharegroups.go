@@ -86,7 +86,7 @@ func (t *shareGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		err = t.runDescribe(ctx, cmd)
 	}
 	if rejected := new(kerr.Error); errors.As(err, &rejected) { // the Apache Kafka tool exits with status 0
-		fmt.Fprintf(t.out, "\nError: Executing share group command failed due to %s\n", responseJavaError(err))
+		fprintf(t.out, "\nError: Executing share group command failed due to %s\n", responseJavaError(err))
 		return nil
 	}
 	return err
@@ -145,13 +145,13 @@ func (t *shareGroupsTool) runDescribe(ctx context.Context, cmd *cobra.Command) e
 				return err
 			}
 			if rows = t.offsetRows(g.GroupID, offsets); len(rows) == 1 {
-				fmt.Fprintf(t.out, "\nShare group '%s' has no offset information.\n", g.GroupID)
+				fprintf(t.out, "\nShare group '%s' has no offset information.\n", g.GroupID)
 			}
 		}
 		if len(rows) == 1 {
 			continue
 		}
-		fmt.Fprintln(t.out)
+		fprintln(t.out)
 		if err := writeTable(t.out, rows); err != nil {
 			return err
 		}
@@ -161,7 +161,7 @@ func (t *shareGroupsTool) runDescribe(ctx context.Context, cmd *cobra.Command) e
 
 func (t *shareGroupsTool) warnIfEmpty(cmd *cobra.Command, g *kmsg.ShareGroupDescribeResponseGroup) {
 	if g.GroupState == "Empty" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "\nShare group '%s' has no active members.\n", g.GroupID)
+		fprintf(cmd.ErrOrStderr(), "\nShare group '%s' has no active members.\n", g.GroupID)
 	}
 }
 
@@ -274,15 +274,15 @@ func (t *shareGroupsTool) runDelete(ctx context.Context) error {
 	}
 	names := strings.Join(slices.Sorted(maps.Values(deleted)), ", ")
 	if len(failed) == 0 {
-		fmt.Fprintf(t.out, "Deletion of requested share groups (%s) was successful.\n", names)
+		fprintf(t.out, "Deletion of requested share groups (%s) was successful.\n", names)
 		return nil
 	}
-	fmt.Fprint(t.out, "\nError: Deletion of some share groups failed:\n")
+	fprintf(t.out, "\nError: Deletion of some share groups failed:\n")
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
-		fmt.Fprintf(t.out, "* Group '%s' could not be deleted due to: %s\n", name, failed[name])
+		fprintf(t.out, "* Group '%s' could not be deleted due to: %s\n", name, failed[name])
 	}
 	if len(deleted) > 0 {
-		fmt.Fprintf(t.out, "\nThese share groups were deleted successfully: %s\n", names)
+		fprintf(t.out, "\nThese share groups were deleted successfully: %s\n", names)
 	}
 	return nil
 }
@@ -367,7 +367,7 @@ func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 	}
 	whole := kerr.ErrorForCode(response.ErrorCode)
 	if whole != nil {
-		fmt.Fprintf(t.out, "\nError: %s\n", serverText(whole, response.ErrorMessage))
+		fprintf(t.out, "\nError: %s\n", serverText(whole, response.ErrorMessage))
 	}
 	status := map[string]string{}
 	for _, topic := range t.reset.topics {
@@ -384,6 +384,6 @@ func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 	for _, topic := range slices.Sorted(maps.Keys(status)) {
 		rows = append(rows, []string{topic, status[topic]})
 	}
-	fmt.Fprintln(t.out)
+	fprintln(t.out)
 	return writeTable(t.out, rows)
 }

@@ -39,7 +39,7 @@ func (t *streamsGroupsTool) runDescribe(ctx context.Context) error {
 			}
 		}
 		if t.state != "" && g.State == "Empty" {
-			fmt.Fprintf(t.out, "\nError: Streams group '%s' has no active members.\n", name)
+			fprintf(t.out, "\nError: Streams group '%s' has no active members.\n", name)
 		}
 		if t.state == "" && len(g.Members) == 0 {
 			continue // the Apache Kafka tool prints nothing for a group without members

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -84,7 +83,7 @@ func (t *streamsGroupsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		err = t.runDescribe(ctx)
 	}
 	if rejected := new(kerr.Error); errors.As(err, &rejected) {
-		fmt.Fprintf(t.out, "\nError: Executing streams group command failed due to %s\n", responseJavaError(err))
+		fprintf(t.out, "\nError: Executing streams group command failed due to %s\n", responseJavaError(err))
 		return exitCode{}
 	}
 	return err
@@ -174,7 +173,7 @@ func (t *streamsGroupsTool) internalTopics(g *streamsGroup) (topics []string) {
 			case strings.HasPrefix(of.Topic, g.Group+"-") && kafka.StreamsTopic.MatchString(of.Topic):
 				topics = append(topics, of.Topic)
 			default:
-				fmt.Fprintf(t.out, "\nError: The internal topic '%s' is not inferred as internal and thus will not be deleted with the group '%s'.\n",
+				fprintf(t.out, "\nError: The internal topic '%s' is not inferred as internal and thus will not be deleted with the group '%s'.\n",
 					of.Topic, g.Group)
 			}
 		}

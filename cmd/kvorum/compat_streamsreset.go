@@ -39,7 +39,7 @@ func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, 
 		return nil, err
 	}
 	if g.State != "Empty" && g.State != "Dead" {
-		fmt.Fprintf(t.out, "\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", name, g.State)
+		fprintf(t.out, "\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", name, g.State)
 		return nil, nil
 	}
 	committed, err := t.inputOffsets(ctx, g)
@@ -48,7 +48,7 @@ func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, 
 	}
 	for _, word := range t.reset.topics {
 		if topic, _, _ := strings.Cut(word, ":"); len(committed[topic]) == 0 {
-			fmt.Fprintf(t.out, "\nError: One or more topics are not part of the group '%s'.\n", name)
+			fprintf(t.out, "\nError: One or more topics are not part of the group '%s'.\n", name)
 			return nil, nil
 		}
 	}
@@ -64,7 +64,7 @@ func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, 
 		internal = t.internalTopics(g)
 	}
 	if err := t.deleteTopics(ctx, internal); err != nil {
-		fmt.Fprintf(t.out, "\nError: Deleting internal topics for group '%s' failed due to %s\n", name, javaError(err, nil))
+		fprintf(t.out, "\nError: Deleting internal topics for group '%s' failed due to %s\n", name, javaError(err, nil))
 	}
 	return offsets, nil
 }
@@ -130,21 +130,21 @@ func (t *streamsGroupsTool) runDelete(ctx context.Context) error {
 	names := strings.Join(deleted, ", ")
 	switch {
 	case len(failed) == 0:
-		fmt.Fprintf(t.out, "Deletion of requested streams groups (%s) was successful.\n", names)
+		fprintf(t.out, "Deletion of requested streams groups (%s) was successful.\n", names)
 	default:
-		fmt.Fprintf(t.out, "\nError: Deletion of some streams groups failed:\n%s\n", strings.Join(failed, "\n"))
+		fprintf(t.out, "\nError: Deletion of some streams groups failed:\n%s\n", joinLines(failed))
 		if len(deleted) > 0 {
-			fmt.Fprintf(t.out, "\nThese streams groups were deleted successfully: %s.\n", names)
+			fprintf(t.out, "\nThese streams groups were deleted successfully: %s.\n", names)
 		}
 	}
 	if len(internal) == 0 {
 		return nil
 	}
 	if err := t.deleteTopics(ctx, internal); err != nil {
-		fmt.Fprintf(t.out, "Deletion of some associated internal topics failed:\n* %s\n", javaError(err, nil))
+		fprintf(t.out, "Deletion of some associated internal topics failed:\n* %s\n", javaError(err, nil))
 		return nil
 	}
-	fmt.Fprintf(t.out, "Deletion of associated internal topics of the streams groups (%s) was successful.\n", names)
+	fprintf(t.out, "Deletion of associated internal topics of the streams groups (%s) was successful.\n", names)
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -18,12 +17,12 @@ const (
 func (t *streamsGroupsTool) printTopology(g *streamsGroup) bool {
 	switch g.TopologyDescriptionStatus {
 	case descriptionAvailable:
-		fmt.Fprintln(t.out, topologyText(g.TopologyDescription))
+		fprintln(t.out, preformatted(topologyText(g.TopologyDescription)))
 		return true
 	case descriptionFailed:
-		fmt.Fprintf(t.out, "\nError: The broker failed to fetch the topology description for streams group '%s'. See the broker logs for details.\n", g.Group)
+		fprintf(t.out, "\nError: The broker failed to fetch the topology description for streams group '%s'. See the broker logs for details.\n", g.Group)
 	default: // not stored, or the broker does not support descriptions
-		fmt.Fprintf(t.out, "\nError: No topology description is stored for streams group '%s'.\n", g.Group)
+		fprintf(t.out, "\nError: No topology description is stored for streams group '%s'.\n", g.Group)
 	}
 	return false
 }
@@ -33,21 +32,21 @@ func topologyText(d *kmsg.StreamsGroupDescribeResponseGroupTopologyDescription) 
 	var b strings.Builder
 	b.WriteString("Topologies:\n")
 	for _, s := range d.Subtopologies {
-		fmt.Fprintf(&b, "   Sub-topology: %s\n", s.SubtopologyID)
+		fprintf(&b, "   Sub-topology: %s\n", s.SubtopologyID)
 		for i := range s.Nodes {
-			fmt.Fprintf(&b, "    %s\n", nodeText(&s.Nodes[i], s.Nodes))
+			fprintf(&b, "    %s\n", nodeText(&s.Nodes[i], s.Nodes))
 		}
 		b.WriteByte('\n')
 	}
 	for i := range d.GlobalStores {
 		nodes := []kmsg.TopologyDescriptionNode{d.GlobalStores[i].Source, d.GlobalStores[i].Processor}
-		fmt.Fprintf(&b, "   Sub-topology: %d for global store (will not generate tasks)\n    %s\n    %s\n\n", len(d.Subtopologies)+i,
+		fprintf(&b, "   Sub-topology: %d for global store (will not generate tasks)\n    %s\n    %s\n\n", len(d.Subtopologies)+i,
 			nodeText(&nodes[0], nodes), nodeText(&nodes[1], nodes))
 	}
 	return b.String()
 }
 
-func nodeText(n *kmsg.TopologyDescriptionNode, all []kmsg.TopologyDescriptionNode) string {
+func nodeText(n *kmsg.TopologyDescriptionNode, all []kmsg.TopologyDescriptionNode) preformatted {
 	var before []string
 	for _, o := range all {
 		if slices.Contains(o.Successors, n.Name) {
@@ -60,18 +59,18 @@ func nodeText(n *kmsg.TopologyDescriptionNode, all []kmsg.TopologyDescriptionNod
 		}
 		return strings.Join(sortedUnique(list), ", ")
 	}
-	to, from := "\n      --> "+names(n.Successors), "\n      <-- "+names(before)
+	to, from := preformat("\n      --> %s", names(n.Successors)), preformat("\n      <-- %s", names(before))
 	switch n.NodeType {
 	case 1:
-		return fmt.Sprintf("Source: %s (topics: [%s])%s", n.Name, strings.Join(sortedUnique(n.SourceTopics), ", "), to)
+		return preformat("Source: %s (topics: [%s])%s", n.Name, strings.Join(sortedUnique(n.SourceTopics), ", "), to)
 	case 2:
-		return fmt.Sprintf("Processor: %s (stores: [%s])%s%s", n.Name, strings.Join(sortedUnique(n.Stores), ", "), to, from)
+		return preformat("Processor: %s (stores: [%s])%s%s", n.Name, strings.Join(sortedUnique(n.Stores), ", "), to, from)
 	}
 	topic := "null" // the topic is chosen per record
 	if n.SinkTopic != nil {
 		topic = *n.SinkTopic
 	}
-	return fmt.Sprintf("Sink: %s (topic: %s)%s", n.Name, topic, from)
+	return preformat("Sink: %s (topic: %s)%s", n.Name, topic, from)
 }
 
 // sortedUnique returns the strings sorted and without duplicates.

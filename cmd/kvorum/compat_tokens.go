@@ -90,7 +90,7 @@ func (t *tokensTool) run(ctx context.Context, cmd *cobra.Command) error {
 	err := do(ctx)
 	if errors.As(err, new(*kerr.Error)) {
 		text := javaError(err, nil)
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text, text)
+		fprintf(cmd.ErrOrStderr(), "%s\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text, text)
 		return exitCode{}
 	}
 	return err
@@ -105,7 +105,7 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(t.out, "Calling create token operation with renewers :%s , max-life-time-period :%d\n", principalList(renewers), t.life)
+	fprintf(t.out, "Calling create token operation with renewers :%s , max-life-time-period :%d\n", principalList(renewers), t.life)
 	req := kadm.CreateDelegationToken{Renewers: renewers, MaxLifetime: time.Duration(t.life) * time.Millisecond}
 	if len(owners) > 0 {
 		req.Owner = &owners[0]
@@ -114,7 +114,7 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(t.out, "Created delegation token with tokenId : %s\n", created.TokenID)
+	fprintf(t.out, "Created delegation token with tokenId : %s\n", created.TokenID)
 	t.print(created)
 	return nil
 }
@@ -134,10 +134,10 @@ func (t *tokensTool) runChange(ctx context.Context, cmd *cobra.Command) error {
 		verb, change, by = "expire", t.admin.ExpireDelegationToken, t.expiry
 	}
 	period := map[string]string{"renew": "renew-time-period", "expire": "expiry-time-period"}[verb]
-	fmt.Fprintf(t.out, "Calling %s token operation with hmac :%s , %s :%d\n", verb, hmac, period, by)
+	fprintf(t.out, "Calling %s token operation with hmac :%s , %s :%d\n", verb, hmac, period, by)
 	until, err := change(ctx, raw, time.Duration(by)*time.Millisecond)
 	if err == nil {
-		fmt.Fprintf(t.out, "Completed %s operation. New expiry date : %s", verb, javaMinute(until))
+		fprintf(t.out, "Completed %s operation. New expiry date : %s", verb, javaMinute(until))
 	}
 	return err
 }
@@ -148,9 +148,9 @@ func (t *tokensTool) runDescribe(ctx context.Context) error {
 		return err
 	}
 	if len(owners) == 0 {
-		fmt.Fprintln(t.out, "Calling describe token operation for current user.")
+		fprintln(t.out, "Calling describe token operation for current user.")
 	} else {
-		fmt.Fprintf(t.out, "Calling describe token operation for owners: %s\n", principalList(owners))
+		fprintf(t.out, "Calling describe token operation for owners: %s\n", principalList(owners))
 	}
 	found, err := t.admin.DescribeDelegationTokens(ctx, owners...)
 	if err != nil {
@@ -159,16 +159,16 @@ func (t *tokensTool) runDescribe(ctx context.Context) error {
 	if len(owners) == 0 {
 		found = nil // despite its message, the Apache Kafka tool sends an empty owner list, which matches no tokens
 	}
-	fmt.Fprintf(t.out, "Total number of tokens : %d", len(found))
+	fprintf(t.out, "Total number of tokens : %d", len(found))
 	t.print(found...)
 	return nil
 }
 
 func (t *tokensTool) print(tokens ...kadm.DelegationToken) {
 	const row = "\n%-15s %-30s %-15s %-15s %-25s %-15s %-15s %-15s\n"
-	fmt.Fprintf(t.out, row, "TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")
+	fprintf(t.out, row, "TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")
 	for _, d := range tokens {
-		fmt.Fprintf(t.out, row, d.TokenID, base64.StdEncoding.EncodeToString(d.HMAC), javaPrincipal(d.Owner), javaPrincipal(d.TokenRequesterPrincipal),
+		fprintf(t.out, row, d.TokenID, base64.StdEncoding.EncodeToString(d.HMAC), javaPrincipal(d.Owner), javaPrincipal(d.TokenRequesterPrincipal),
 			principalList(d.Renewers), javaMinute(d.IssueTimestamp), javaMinute(d.ExpiryTimestamp), javaMinute(d.MaxTimestamp))
 	}
 }

@@ -83,9 +83,9 @@ func (t *topicsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		do = t.runDelete
 	}
 	if err := do(ctx); err != nil {
-		fmt.Fprintf(t.out, "Error while executing topic command : %v\n", err)
+		fprintf(t.out, "Error while executing topic command : %v\n", err)
 		if answered := (*responseError)(nil); errors.As(err, &answered) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "ERROR %s (org.apache.kafka.tools.TopicCommand)\n", javaError(answered.err, answered.message))
+			fprintf(cmd.ErrOrStderr(), "ERROR %s (org.apache.kafka.tools.TopicCommand)\n", javaError(answered.err, answered.message))
 		}
 		return exitCode{}
 	}
@@ -94,7 +94,7 @@ func (t *topicsTool) run(ctx context.Context, cmd *cobra.Command) error {
 
 func (t *topicsTool) runCreate(ctx context.Context) error {
 	if strings.ContainsAny(t.topic, "._") {
-		fmt.Fprintln(t.out, "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. "+
+		fprintln(t.out, "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') could collide. "+
 			"To avoid issues it is best to use either, but not both.")
 	}
 	if t.partitions == 0 || t.partitions < -1 {
@@ -131,7 +131,7 @@ func (t *topicsTool) runCreate(ctx context.Context) error {
 			return &responseError{err, r.ErrorMessage}
 		}
 	}
-	fmt.Fprintf(t.out, "Created topic %s.\n", t.topic)
+	fprintf(t.out, "Created topic %s.\n", t.topic)
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (t *topicsTool) matching(ctx context.Context) ([]string, error) {
 func (t *topicsTool) runList(ctx context.Context) error {
 	names, err := t.matching(ctx)
 	for _, name := range names {
-		fmt.Fprintln(t.out, name)
+		fprintln(t.out, name)
 	}
 	return err
 }
@@ -261,7 +261,7 @@ func (t *topicsTool) runDescribe(ctx context.Context) error {
 			return
 		}
 		if !t.chosen && len(d.Partitions) > 0 {
-			fmt.Fprintf(t.out, "Topic: %s\tTopicId: %s\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n",
+			fprintf(t.out, "Topic: %s\tTopicId: %s\tPartitionCount: %d\tReplicationFactor: %d\tConfigs: %s\n",
 				*d.Topic, kafka.UUID(d.TopicID), len(d.Partitions), t.replicationFactor(*d.Topic, d.Partitions[0]), strings.Join(own[*d.Topic], ","))
 		}
 		for _, p := range d.Partitions {
@@ -303,11 +303,11 @@ func (t *topicsTool) partition(topic string, p kmsg.DescribeTopicPartitionsRespo
 		}
 		return strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ",")
 	}
-	changing := ""
+	var changing preformatted
 	if m, ok := t.moving[partitionName(topic, p.Partition)]; ok {
-		changing = fmt.Sprintf("\tAdding Replicas: %s\tRemoving Replicas: %s", list(m.Adding), list(m.Removing))
+		changing = preformat("\tAdding Replicas: %s\tRemoving Replicas: %s", list(m.Adding), list(m.Removing))
 	}
-	fmt.Fprintf(t.out, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s%s\tElr: %s\tLastKnownElr: %s\n",
+	fprintf(t.out, "\tTopic: %s\tPartition: %d\tLeader: %s\tReplicas: %s\tIsr: %s%s\tElr: %s\tLastKnownElr: %s\n",
 		topic, p.Partition, leader, list(p.Replicas), list(p.ISR), changing, list(p.EligibleLeaderReplicas), list(p.LastKnownELR))
 }
 

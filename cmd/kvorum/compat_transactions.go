@@ -240,7 +240,7 @@ func (t *transactionsTool) findHanging(ctx context.Context, cmd *cobra.Command) 
 
 // toolError prints an error as the Apache Kafka tool does and makes the command fail.
 func toolError(cmd *cobra.Command, text string) error {
-	fmt.Fprintln(cmd.ErrOrStderr(), text)
+	fprintln(cmd.ErrOrStderr(), text)
 	return exitCode{}
 }
 
@@ -252,16 +252,16 @@ func toolFailed(cmd *cobra.Command, what string, err error) error {
 func javaTable(to io.Writer, rows [][]string) error {
 	widths := make([]int, len(rows[0]))
 	for _, row := range rows {
-		for i, cell := range row {
+		for i, cell := range escapeAll(row) {
 			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
 		}
 	}
 	for _, row := range rows {
 		var line strings.Builder
-		for i, cell := range row {
-			fmt.Fprintf(&line, "%-*s\t", widths[i], cell)
+		for i, cell := range escapeAll(row) {
+			fprintf(&line, "%-*s\t", widths[i], cell)
 		}
-		if _, err := fmt.Fprintln(to, line.String()); err != nil {
+		if _, err := fprintln(to, preformatted(line.String())); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/config"
+	"kvorum/internal/printable"
 )
 
 // Shell completion fetches its candidates from the cluster that the command would connect to. The placeholders in a command's usage line and the
@@ -22,6 +23,9 @@ import (
 // completionTimeout limits how long the user waits after pressing Tab. A reachable cluster responds within milliseconds, and an unreachable cluster
 // would return no candidates anyway.
 const completionTimeout = 400 * time.Millisecond
+
+// activeHelpMarker starts a line that the completion scripts display as a message from kvorum.
+const activeHelpMarker = "_activeHelp_"
 
 // names returns the completion candidates for an argument or flag value.
 type names func(ctx context.Context, cmd *cobra.Command) ([]string, error)
@@ -101,6 +105,9 @@ func (n names) begin(cmd *cobra.Command, before, partial string, given []string)
 	for _, name := range all {
 		if !strings.HasPrefix(name, partial) || slices.Contains(given, name) {
 			continue
+		}
+		if printable.Escape(name) != name || strings.HasPrefix(name, activeHelpMarker) {
+			continue // The completion protocol has no escaping, and an escaped name would refer to another object.
 		}
 		if strings.HasSuffix(name, "=") {
 			how |= cobra.ShellCompDirectiveNoSpace

@@ -81,7 +81,7 @@ func (e *editing) run(ctx context.Context, cmd *cobra.Command, path string, befo
 		}
 	}
 	if len(set)+len(remove) == 0 {
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no changes")
+		_, err := fprintln(cmd.OutOrStdout(), "no changes")
 		return err
 	}
 	a := alteration{broker: e.broker, set: set, remove: remove, anyKey: e.anyKey}

@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,7 +14,7 @@ func addYes(cmd *cobra.Command, yes *bool) {
 
 // confirm prompts the user and returns an error unless the answer is yes.
 func confirm(cmd *cobra.Command, question string) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
+	fprintf(cmd.ErrOrStderr(), "%s [y/N] ", question)
 	answered := make(chan string, 1)
 	go func() { // keeps blocking on input if the command is interrupted
 		line, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
@@ -23,14 +22,14 @@ func confirm(cmd *cobra.Command, question string) error {
 	}()
 	select {
 	case <-cmd.Context().Done():
-		fmt.Fprintln(cmd.ErrOrStderr())
+		fprintln(cmd.ErrOrStderr())
 		return errors.New("interrupted: no changes made")
 	case line := <-answered:
 		switch answer := strings.ToLower(strings.TrimSpace(line)); {
 		case answer == "y" || answer == "yes":
 			return nil
 		case line == "":
-			fmt.Fprintln(cmd.ErrOrStderr())
+			fprintln(cmd.ErrOrStderr())
 			return errors.New("no confirmation on standard input, no changes made: use --yes to skip the prompt")
 		}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -123,7 +122,7 @@ func serveConsole(cmd *cobra.Command, options console.Options, port *consolePort
 	if len(options.Login) == 0 {
 		address += "?token=" + pages.Token()
 	}
-	fmt.Fprintln(cmd.OutOrStdout(), address)
+	fprintln(cmd.OutOrStdout(), address)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, stop := context.WithCancel(cmd.Context())

@@ -63,9 +63,9 @@ func (f *controllerFlags) routesFor(cmd *cobra.Command, key protocol.Key, contro
 	controllers, clusterID, declined := w.controllers.Fallback(cmd.Context(), key, fallbackControllers)
 	switch {
 	case declined != nil:
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", withAdvice(declined))
+		fprintln(cmd.ErrOrStderr(), "kvorum:", preformatted(withAdvice(declined)))
 	case clusterID != "":
-		fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: the controllers cannot be reached through the brokers; using the controller at %s (cluster %s)\n",
+		fprintf(cmd.ErrOrStderr(), "kvorum: the controllers cannot be reached through the brokers; using the controller at %s (cluster %s)\n",
 			strings.Join(controllers.Brokers, ","), clusterID)
 	}
 	w.controllers = controllers

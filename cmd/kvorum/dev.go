@@ -91,7 +91,7 @@ func (f *devFlags) run(cmd *cobra.Command) (err error) {
 		Logger: logger, ShutdownTimeout: devShutdownTimeout,
 		Ready: func(s node.Serving) {
 			f.warn(cmd.ErrOrStderr())
-			fmt.Fprintf(cmd.OutOrStdout(), "Kafka clients can connect to %s (cluster %s, data in %s). Press Ctrl-C to stop.\n", advertisedAddress(cfg, s), s.ClusterID,
+			fprintf(cmd.OutOrStdout(), "Kafka clients can connect to %s (cluster %s, data in %s). Press Ctrl-C to stop.\n", advertisedAddress(cfg, s), s.ClusterID,
 				f.dir)
 		},
 	})

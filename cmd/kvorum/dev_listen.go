@@ -76,7 +76,7 @@ func advertisedAddress(cfg *config.Node, s node.Serving) string {
 // warn prints a security warning if the broker is reachable from outside this machine.
 func (f *devFlags) warn(w io.Writer) {
 	if f.reachableRemotely() {
-		fmt.Fprintf(w, "Warning: authentication is disabled. Any client that can reach port %d on %s can read, change and delete all data in this cluster. Use "+
+		fprintf(w, "Warning: authentication is disabled. Any client that can reach port %d on %s can read, change and delete all data in this cluster. Use "+
 			"it only on a trusted network.\n", f.port, f.listen)
 	}
 }

@@ -87,7 +87,7 @@ func (f *seekFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 	if err := f.out.print(cmd, plan, rows); err != nil || !f.dryRun || !f.out.table() {
 		return err
 	}
-	_, err = fmt.Fprintln(cmd.OutOrStdout(), "\ndry run: no changes made")
+	_, err = fprintf(cmd.OutOrStdout(), "\ndry run: no changes made\n")
 	return err
 }
 

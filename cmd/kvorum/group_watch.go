@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/signal"
@@ -53,16 +52,14 @@ func printEvent(cmd *cobra.Command, out *output, e *admin.GroupEvent) error {
 	w := cmd.OutOrStdout()
 	switch out.format {
 	case jsonForm:
-		line := json.NewEncoder(w)
-		line.SetEscapeHTML(false)
-		return line.Encode(e)
+		return writeJSON(w, e, "")
 	case yamlForm:
-		if _, err := fmt.Fprintln(w, "---"); err != nil {
+		if _, err := fprintln(w, "---"); err != nil {
 			return err
 		}
 		return out.print(cmd, e, nil)
 	}
-	_, err := fmt.Fprintln(w, time.UnixMilli(e.TimeMs).Format(time.TimeOnly)+"  "+eventText(e))
+	_, err := fprintln(w, time.UnixMilli(e.TimeMs).Format(time.TimeOnly)+"  "+eventText(e))
 	return err
 }
 

@@ -7,7 +7,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -53,18 +52,18 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	case errors.As(err, new(exitCode)):
 		return exitError
 	case cmd.Name() == diffName && cmd.Parent() == root: // diff reserves exitError for differences
-		fmt.Fprintln(stderr, "kvorum:", withAdvice(err))
+		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
 		return exitUnhealthy
 	case errors.As(err, &failed):
 		for line := range strings.SplitSeq(withAdvice(err), "\n") {
-			fmt.Fprintln(stderr, "kvorum:", line)
+			fprintln(stderr, "kvorum:", line)
 		}
 		return exitError
 	case errors.As(err, &unhealthy):
-		fmt.Fprintln(stderr, "kvorum:", err)
+		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
 		return exitUnhealthy
 	}
-	fmt.Fprintln(stderr, "kvorum:", withAdvice(err))
+	fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
 	return exitError
 }
 

@@ -34,7 +34,7 @@ func withMetadata(cmd *cobra.Command, path string, f func(m *admin.Metadata, w i
 		return err
 	}
 	if err := m.Complete(); err != nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", withAdvice(err))
+		fprintln(cmd.ErrOrStderr(), "kvorum:", preformatted(withAdvice(err)))
 	}
 	out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
 	defer func() { err = errors.Join(err, out.Flush(), m.Close()) }()
@@ -88,10 +88,10 @@ func (f *stateFlags) node(cmd *cobra.Command, m *admin.Metadata, args []string) 
 		return admin.Node{}, "", err
 	}
 	for _, d := range state.Damaged {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: skipped a corrupt checkpoint:", d)
+		fprintln(cmd.ErrOrStderr(), "kvorum: skipped a corrupt checkpoint:", d)
 	}
 	if state.OpenTransaction != kafka.NoOffset {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: the metadata transaction that started at offset "+
+		fprintln(cmd.ErrOrStderr(), "kvorum: the metadata transaction that started at offset "+
 			strconv.FormatInt(int64(state.OpenTransaction), 10)+" is still open: its records are not included in this state")
 	}
 	path := nodeOf(args, 1)
@@ -126,11 +126,11 @@ func (o *output) leaf(w io.Writer, path, value string) error {
 	var err error
 	switch o.format {
 	case "table":
-		_, err = fmt.Fprintf(w, "%s = %s\n", path, value)
+		_, err = fprintf(w, "%s = %s\n", path, value)
 	case "json":
-		_, err = fmt.Fprintf(w, "{\"path\":%s,\"value\":%s}\n", admin.JSONText(path), admin.JSONText(value))
+		_, err = fprintf(w, "{\"path\":%s,\"value\":%s}\n", admin.JSONText(path), admin.JSONText(value))
 	case "yaml":
-		_, err = fmt.Fprintf(w, "- path: %s\n  value: %s\n", admin.JSONText(path), admin.JSONText(value))
+		_, err = fprintf(w, "- path: %s\n  value: %s\n", admin.JSONText(path), admin.JSONText(value))
 	default:
 		err = o.check()
 	}
@@ -181,7 +181,7 @@ func metadataExport() *cobra.Command {
 				return err
 			}
 			if r.Doubt != "" {
-				fmt.Fprintln(cmd.ErrOrStderr(), "kvorum:", r.Doubt)
+				fprintln(cmd.ErrOrStderr(), "kvorum:", r.Doubt)
 			}
 			return out.print(cmd, r, [][]string{
 				{"DIRECTORY", "CLUSTER", "NODE", "DIRECTORY ID", "LOG", "LAST EPOCH", "CHECKPOINTS"},

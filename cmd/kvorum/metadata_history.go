@@ -50,7 +50,7 @@ func stateWhen(cmd *cobra.Command, m *admin.Metadata, when string) (*admin.State
 		return nil, err
 	}
 	if len(places) > 1 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: because the controllers' clocks differ, %s matches offsets %v: using the last one\n", when, places)
+		fprintf(cmd.ErrOrStderr(), "kvorum: because the controllers' clocks differ, %s matches offsets %v: using the last one\n", when, places)
 	}
 	return m.StateAt(places[len(places)-1])
 }
@@ -160,15 +160,15 @@ func stateOfArg(cmd *cobra.Command, m *admin.Metadata, place string) (*admin.Sta
 
 func writeDifference(w io.Writer, format string, d admin.Difference) error {
 	if format == "json" {
-		_, err := fmt.Fprintf(w, "{\"path\":%s,\"before\":%s,\"after\":%s}\n", admin.JSONText(d.Path), valueJSON(d.Before), valueJSON(d.After))
+		_, err := fprintf(w, "{\"path\":%s,\"before\":%s,\"after\":%s}\n", admin.JSONText(d.Path), valueJSON(d.Before), valueJSON(d.After))
 		return err
 	}
 	var err error
 	if d.Before != nil {
-		_, err = fmt.Fprintf(w, "- %s = %s\n", d.Path, *d.Before)
+		_, err = fprintf(w, "- %s = %s\n", d.Path, *d.Before)
 	}
 	if d.After != nil {
-		_, after := fmt.Fprintf(w, "+ %s = %s\n", d.Path, *d.After)
+		_, after := fprintf(w, "+ %s = %s\n", d.Path, *d.After)
 		err = errors.Join(err, after)
 	}
 	return err
@@ -215,9 +215,9 @@ func metadataBlame() *cobra.Command {
 				return err
 			}
 			if len(changes) == 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "kvorum: the available history has no changes to %q; list the paths with `kvorum metadata tree`\n", args[0])
+				fprintf(cmd.ErrOrStderr(), "kvorum: the available history has no changes to %q; list the paths with `kvorum metadata tree`\n", args[0])
 			} else if !slices.ContainsFunc(changes, func(c admin.Change) bool { return c.Author != nil }) {
-				fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: no principal is recorded for these changes: kvorum controllers record it if "+
+				fprintln(cmd.ErrOrStderr(), "kvorum: no principal is recorded for these changes: kvorum controllers record it if "+
 					"kvorum.metadata.authors.enable=true; for earlier changes, try the audit files (--audit)")
 			}
 			rows := [][]string{{"OFFSET", "TIME", "PRINCIPAL", "CLIENT", "PATH", "RECORD"}}

@@ -159,7 +159,7 @@ func (f *migrateFlags) plan(cmd *cobra.Command) (*migration.Plan, error) {
 	}
 	p, err := f.read(cmd)
 	if skipped != nil {
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: the controllers were not checked:", withAdvice(skipped))
+		fprintln(cmd.ErrOrStderr(), "kvorum: the controllers were not checked:", preformatted(withAdvice(skipped)))
 	}
 	return p, err
 }
@@ -187,7 +187,7 @@ func (f *migrateFlags) watch(cmd *cobra.Command) (stop func()) {
 
 // showProgress writes a line every two seconds until stop is closed.
 func showProgress(w io.Writer, read *atomic.Int64, stop chan struct{}) {
-	everyTwoSeconds(stop, func() { fmt.Fprintf(w, "%d znodes read\n", read.Load()) })
+	everyTwoSeconds(stop, func() { fprintf(w, "%d znodes read\n", read.Load()) })
 }
 
 // everyTwoSeconds calls f until stop is closed.
@@ -235,7 +235,7 @@ func migratePlan() *cobra.Command {
 // printPlan prints the plan in human-readable form.
 func printPlan(cmd *cobra.Command, out *output, p *migration.Plan) error {
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "cluster %s at %s, phase %s, metadata.version %s\n\n", orDash(p.ClusterID), p.Connect, p.Phase, orDash(p.MetadataVersion))
+	fprintf(w, "cluster %s at %s, phase %s, metadata.version %s\n\n", orDash(p.ClusterID), p.Connect, p.Phase, orDash(p.MetadataVersion))
 	rows := [][]string{{"BROKER", "ADDRESS", "KAFKA", "PROTOCOL", "LOG DIRS", "REPLICAS", "MIGRATION MODE"}}
 	for _, b := range p.Brokers {
 		rows = append(rows, []string{strconv.Itoa(int(b.ID)), orDash(b.Address), orDash(b.Version), orDash(b.Protocol),
@@ -245,33 +245,33 @@ func printPlan(cmd *cobra.Command, out *output, p *migration.Plan) error {
 		return err
 	}
 	c := p.Counts
-	fmt.Fprintf(w, "\nto convert: %d topics, %d partitions, %d topic configs, %d broker configs (%d passwords), %d SCRAM credentials, "+
+	fprintf(w, "\nto convert: %d topics, %d partitions, %d topic configs, %d broker configs (%d passwords), %d SCRAM credentials, "+
 		"%d quotas, %d ACLs, %d delegation tokens\n",
 		c.Topics, c.Partitions, c.TopicConfigs, c.BrokerConfigs, c.Passwords, c.Users, c.Quotas, c.ACLs, c.Tokens)
-	fmt.Fprintf(w, "total: %d metadata records from %d znodes\n%s\n\n", c.Records, c.ZNodes, p.Estimate)
+	fprintf(w, "total: %d metadata records from %d znodes\n%s\n\n", c.Records, c.ZNodes, p.Estimate)
 	printFindings(w, p.Findings)
 	printSteps(w, p.Steps)
-	fmt.Fprintln(w, "\nThe controllers perform their steps automatically. Run kvorum migrate status to see the next step.")
+	fprintf(w, "\nThe controllers perform their steps automatically. Run kvorum migrate status to see the next step.\n")
 	return nil
 }
 
 func printSteps(w io.Writer, steps []migration.Step) {
 	for i, s := range steps {
-		fmt.Fprintf(w, "\n%d. %s\n", i+1, s.Title)
+		fprintf(w, "\n%d. %s\n", i+1, s.Title)
 		if s.Why != "" {
-			fmt.Fprintf(w, "   %s\n", s.Why)
+			fprintf(w, "   %s\n", s.Why)
 		}
 		for _, n := range s.Nodes {
-			fmt.Fprintf(w, "   %s:\n", n.Node)
+			fprintf(w, "   %s:\n", n.Node)
 			for _, line := range n.Remove {
-				fmt.Fprintf(w, "     - %s\n", line)
+				fprintf(w, "     - %s\n", line)
 			}
 			for _, line := range n.Add {
-				fmt.Fprintf(w, "     + %s\n", line)
+				fprintf(w, "     + %s\n", line)
 			}
 		}
 		for _, command := range s.Commands {
-			fmt.Fprintf(w, "   $ %s\n", command)
+			fprintf(w, "   $ %s\n", command)
 		}
 	}
 }
@@ -279,13 +279,13 @@ func printSteps(w io.Writer, steps []migration.Step) {
 // printFindings prints each finding as a paragraph, because the texts are too long for a table.
 func printFindings(w io.Writer, findings []migration.Finding) {
 	if len(findings) == 0 {
-		fmt.Fprintln(w, "no problems found")
+		fprintln(w, "no problems found")
 		return
 	}
 	for _, f := range findings {
-		fmt.Fprintf(w, "%-8s %s: %s\n", f.Severity, f.Check, f.Text)
+		fprintf(w, "%-8s %s: %s\n", f.Severity, f.Check, f.Text)
 		if f.Do != "" {
-			fmt.Fprintf(w, "         -> %s\n", f.Do)
+			fprintf(w, "         -> %s\n", f.Do)
 		}
 	}
 }

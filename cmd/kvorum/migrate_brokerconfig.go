@@ -136,7 +136,7 @@ func (f *brokerConfigFlags) explain(cmd *cobra.Command, out *output, r *brokerco
 		printNote(cmd.OutOrStdout(), &n)
 	}
 	if same > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "%d other configs are unchanged\n", same)
+		fprintf(cmd.OutOrStdout(), "%d other configs are unchanged\n", same)
 	}
 	return nil
 }
@@ -151,15 +151,15 @@ func printNote(w io.Writer, n *brokerconfig.Note) {
 	if n.Action == brokerconfig.Dropped || n.Action == brokerconfig.Refused {
 		value = n.From
 	}
-	fmt.Fprintf(w, "%-8s %s=%s%s\n", n.Action, n.Key, value, line)
+	fprintf(w, "%-8s %s=%s%s\n", n.Action, n.Key, value, line)
 	if n.Action == brokerconfig.Changed {
-		fmt.Fprintf(w, "         previous value: %s\n", n.From)
+		fprintf(w, "         previous value: %s\n", n.From)
 	}
 	if n.Why != "" {
-		fmt.Fprintf(w, "         %s\n", n.Why)
+		fprintf(w, "         %s\n", n.Why)
 	}
 	if n.Allowable {
-		fmt.Fprintf(w, "         -> --allow %s\n", n.Key)
+		fprintf(w, "         -> --allow %s\n", n.Key)
 	}
 }
 

@@ -36,7 +36,7 @@ func (f *migrateFlags) connect(cmd *cobra.Command) error {
 	case err == nil:
 		f.Migration = m
 	case implicit:
-		fmt.Fprintln(cmd.ErrOrStderr(), "kvorum: not using the current profile:", withAdvice(err))
+		fprintln(cmd.ErrOrStderr(), "kvorum: not using the current profile:", preformatted(withAdvice(err)))
 	default:
 		return err
 	}

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"kvorum/migration/export"
@@ -47,9 +45,9 @@ func (f *migrateFlags) export(cmd *cobra.Command, file string) (*export.Export, 
 }
 
 func printExport(cmd *cobra.Command, e *export.Export) {
-	fmt.Fprintf(cmd.OutOrStdout(), "Exported %d znodes to %s.\n", e.Nodes, e.File)
+	fprintf(cmd.OutOrStdout(), "Exported %d znodes to %s.\n", e.Nodes, e.File)
 	if e.Offset != e.OffsetAfter {
-		fmt.Fprintf(cmd.OutOrStdout(), "The controllers wrote to ZooKeeper during the export: changes between offsets %d and %d may be missing.\n",
+		fprintf(cmd.OutOrStdout(), "The controllers wrote to ZooKeeper during the export: changes between offsets %d and %d may be missing.\n",
 			e.Offset, e.OffsetAfter)
 	}
 }

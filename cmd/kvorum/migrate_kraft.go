@@ -96,7 +96,7 @@ func printKRaftPlan(cmd *cobra.Command, out *output, p *kraft.Plan) error {
 		return out.print(cmd, p, nil)
 	}
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "cluster %s, metadata.version %s, kraft.version %d, metadata up to offset %d\n\n",
+	fprintf(w, "cluster %s, metadata.version %s, kraft.version %d, metadata up to offset %d\n\n",
 		orDash(p.ClusterID), p.MetadataVersion, p.KRaftVersion, p.Offset)
 	rows := [][]string{{"NODE", "ROLE", "ADDRESS", "KAFKA", "LOG DIRS", "REPLICAS", "FENCED"}}
 	for _, c := range p.Controllers {
@@ -110,7 +110,7 @@ func printKRaftPlan(cmd *cobra.Command, out *output, p *kraft.Plan) error {
 		return err
 	}
 	c := p.Counts
-	fmt.Fprintf(w,
+	fprintf(w,
 		"\nto import: %d topics, %d partitions, %d configs (%d passwords), %d SCRAM credentials, %d quotas, %d ACLs, %d delegation tokens\n%s\n\n",
 		c.Topics, c.Partitions, c.Configs, c.Passwords, c.Users, c.Quotas, c.ACLs, c.Tokens, p.Estimate)
 	printFindings(w, p.Findings)
@@ -166,25 +166,25 @@ func printKRaftComparison(cmd *cobra.Command, out *output, c *kraft.Comparison) 
 		return out.print(cmd, c, nil)
 	}
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "%d items compared (before: offset %d, epoch %d; now: offset %d, epoch %d)\n",
+	fprintf(w, "%d items compared (before: offset %d, epoch %d; now: offset %d, epoch %d)\n",
 		c.Items, c.BeforeEnd.Offset, c.BeforeEnd.Epoch, c.NowEnd.Offset, c.NowEnd.Epoch)
 	for _, d := range c.Differences {
-		fmt.Fprintf(w, "\n%-9s %s\n", d.Kind, d.Path)
+		fprintf(w, "\n%-9s %s\n", d.Kind, d.Path)
 		for _, side := range [][2]string{{"before", d.Before}, {"now", d.Now}} {
 			if side[1] != "" {
-				fmt.Fprintf(w, "          %-6s  %s\n", side[0], side[1])
+				fprintf(w, "          %-6s  %s\n", side[0], side[1])
 			}
 		}
 	}
 	for i, path := range c.New {
 		if i == maxNewPaths {
-			fmt.Fprintf(w, "new       and %d more\n", len(c.New)-i)
+			fprintf(w, "new       and %d more\n", len(c.New)-i)
 			break
 		}
-		fmt.Fprintf(w, "new       %s\n", path)
+		fprintf(w, "new       %s\n", path)
 	}
 	if c.Equal() {
-		fmt.Fprintln(w, "no items are missing or different")
+		fprintln(w, "no items are missing or different")
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func showWork(cmd *cobra.Command, what string) (stop func()) {
 	go func() {
 		defer close(done)
 		everyTwoSeconds(ended, func() {
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s (%v elapsed)\n", what, time.Since(start).Round(time.Second))
+			fprintf(cmd.ErrOrStderr(), "%s (%v elapsed)\n", what, time.Since(start).Round(time.Second))
 		})
 	}()
 	return func() {

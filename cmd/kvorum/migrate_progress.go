@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/internal/clock"
+	"kvorum/internal/printable"
 	"kvorum/migration/driver"
 	migrating "kvorum/migration/progress"
 	"kvorum/protocol"
@@ -84,10 +85,10 @@ func watchMigration(cmd *cobra.Command, controllers admin.Access, out *output) e
 			return nil
 		case now == last:
 		case err != nil:
-			fmt.Fprintln(cmd.ErrOrStderr(), now)
+			fprintln(cmd.ErrOrStderr(), now)
 		default:
 			if out.table() {
-				fmt.Fprintf(cmd.OutOrStdout(), "--- %s\n", time.Now().Format(time.TimeOnly))
+				fprintf(cmd.OutOrStdout(), "--- %s\n", time.Now().Format(time.TimeOnly))
 			}
 			if err := printProgress(cmd, out, p); err != nil {
 				return err
@@ -133,7 +134,7 @@ func printProgress(cmd *cobra.Command, out *output, p *migrating.Progress) error
 	for _, b := range p.Told {
 		syncRows = append(syncRows, []string{strconv.Itoa(int(b.Broker)), b.Address, offsetText(b.Offset), strconv.FormatInt(b.Lag, 10), orDash(b.Error)})
 	}
-	fmt.Fprintln(cmd.OutOrStdout())
+	fprintln(cmd.OutOrStdout())
 	return out.print(cmd, p, syncRows)
 }
 
@@ -155,24 +156,24 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 			if err != nil {
 				return unhealthy(err)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "The migration is in state %s, brokers in ZooKeeper mode: %s, in KRaft mode: %s.\n%s\n",
-				p.State, migrating.List(p.ZooKeeperMode), migrating.List(p.KRaftMode), does(p))
+			fprintf(cmd.OutOrStdout(), "The migration is in state %s, brokers in ZooKeeper mode: %s, in KRaft mode: %s.\n%s\n",
+				p.State, migrating.List(p.ZooKeeperMode), migrating.List(p.KRaftMode), preformatted(does(p)))
 			if first != nil {
 				if err := first(cmd, p, w, execute); err != nil {
 					return err
 				}
 			}
 			if !execute {
-				fmt.Fprintln(cmd.OutOrStdout(), "No changes made. Use --execute to apply.")
+				fprintln(cmd.OutOrStdout(), "No changes made. Use --execute to apply.")
 				return nil
 			}
 			start := time.Now()
 			if err := w.controllers.AlterMigration(cmd.Context(), action); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Done in %v.\n", time.Since(start).Round(time.Millisecond))
+			fprintf(cmd.OutOrStdout(), "Done in %v.\n", time.Since(start).Round(time.Millisecond))
 			if p, _, err := w.controllers.MigrationProgress(cmd.Context()); err == nil {
-				fmt.Fprintf(cmd.OutOrStdout(), "Next step: %s.\n", p.Next())
+				fprintf(cmd.OutOrStdout(), "Next step: %s.\n", p.Next())
 			}
 			return nil
 		},
@@ -241,7 +242,8 @@ func migrateRollback() *cobra.Command {
 					migrating.List(p.KRaftMode))
 			}
 			if p.Reason != "" {
-				return "The migration has stopped: " + p.Reason + ".\nRollback takes over ZooKeeper even if another KRaft controller has claimed it, so stop that " +
+				return "The migration has stopped: " + printable.Escape(p.Reason) +
+					".\nRollback takes over ZooKeeper even if another KRaft controller has claimed it, so stop that " +
 					"controller first. If a broker is already the controller, the data in ZooKeeper is left as it is, and later changes made by these controllers are not " +
 					"written to it."
 			}

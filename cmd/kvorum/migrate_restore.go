@@ -1,8 +1,6 @@
 package main
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
@@ -62,18 +60,18 @@ func printRestore(cmd *cobra.Command, r *admin.ZooKeeperRestore, executed bool) 
 	if r.FromExport {
 		from = "the export"
 	}
-	fmt.Fprintf(w, "Comparing %s with the end of the metadata log (offset %d): %d znodes differ.\n", from, r.Offset, len(r.Changed))
+	fprintf(w, "Comparing %s with the end of the metadata log (offset %d): %d znodes differ.\n", from, r.Offset, len(r.Changed))
 	for _, d := range r.Changed {
-		fmt.Fprintf(w, "  %-9s %s\n", d.Kind, d.Path)
+		fprintf(w, "  %-9s %s\n", d.Kind, d.Path)
 	}
-	fmt.Fprintln(w, "Not restored:")
+	fprintln(w, "Not restored:")
 	for _, text := range r.Lost {
-		fmt.Fprintf(w, "  %s\n", text)
+		fprintf(w, "  %s\n", text)
 	}
 	if !executed {
-		fmt.Fprintln(w, "No changes made. Use --execute to apply.")
+		fprintln(w, "No changes made. Use --execute to apply.")
 		return
 	}
-	fmt.Fprintf(w, "Created %d znodes from the export and applied %d later writes. Next step: start the brokers in ZooKeeper mode.\n",
+	fprintf(w, "Created %d znodes from the export and applied %d later writes. Next step: start the brokers in ZooKeeper mode.\n",
 		r.Created, r.Written)
 }

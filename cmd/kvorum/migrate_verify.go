@@ -70,17 +70,17 @@ func printComparison(cmd *cobra.Command, out *output, c *mirror.Comparison) erro
 		return out.print(cmd, c, nil)
 	}
 	w := cmd.OutOrStdout()
-	fmt.Fprintf(w, "offset %d, epoch %d: %d znodes compared\nZooKeeper     %s\nmetadata log  %s\n", c.Offset, c.Epoch, c.Items, c.ZooKeeperHash, c.ImageHash)
+	fprintf(w, "offset %d, epoch %d: %d znodes compared\nZooKeeper     %s\nmetadata log  %s\n", c.Offset, c.Epoch, c.Items, c.ZooKeeperHash, c.ImageHash)
 	for _, d := range c.Differences {
-		fmt.Fprintf(w, "\n%-9s %s\n", d.Kind, d.Path)
+		fprintf(w, "\n%-9s %s\n", d.Kind, d.Path)
 		for _, side := range [][2]string{{"ZooKeeper", d.ZooKeeper}, {"metadata log", d.Image}} {
 			if side[1] != "" {
-				fmt.Fprintf(w, "          %-12s  %s\n", side[0], side[1])
+				fprintf(w, "          %-12s  %s\n", side[0], side[1])
 			}
 		}
 	}
 	for _, text := range c.OnlyInLog {
-		fmt.Fprintf(w, "\nonly in the log: %s\n", text)
+		fprintf(w, "\nonly in the log: %s\n", text)
 	}
 	return nil
 }

@@ -1,13 +1,18 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"kvorum/internal/printable"
 )
 
 // The output formats that every command with a result supports.
@@ -34,10 +39,7 @@ func (o *output) table() bool { return o.format == tableForm }
 func (o *output) print(cmd *cobra.Command, value any, rows [][]string) error {
 	switch o.format {
 	case jsonForm:
-		e := json.NewEncoder(cmd.OutOrStdout())
-		e.SetIndent("", "  ")
-		e.SetEscapeHTML(false)
-		return e.Encode(value)
+		return writeJSON(cmd.OutOrStdout(), value, "  ")
 	case yamlForm:
 		return writeYAML(cmd.OutOrStdout(), value)
 	case tableForm:
@@ -49,7 +51,7 @@ func (o *output) print(cmd *cobra.Command, value any, rows [][]string) error {
 // printOr is like print, but prints the message nothing instead of an empty table.
 func (o *output) printOr(cmd *cobra.Command, nothing string, value any, rows [][]string) error {
 	if o.table() && len(rows) < 2 {
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), nothing)
+		_, err := fprintln(cmd.OutOrStdout(), nothing)
 		return err
 	}
 	return o.print(cmd, value, rows)
@@ -66,7 +68,7 @@ func (o *output) tables(cmd *cobra.Command, value any, tables ...[][]string) err
 			continue
 		}
 		if !first {
-			fmt.Fprintln(cmd.OutOrStdout())
+			fprintln(cmd.OutOrStdout())
 		}
 		first = false
 		if err := writeTable(cmd.OutOrStdout(), rows); err != nil {
@@ -79,15 +81,22 @@ func (o *output) tables(cmd *cobra.Command, value any, tables ...[][]string) err
 func writeTable(to io.Writer, rows [][]string) error {
 	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
-		for i, cell := range row {
-			if i > 0 {
-				fmt.Fprint(w, "\t")
-			}
-			fmt.Fprint(w, cell)
-		}
-		fmt.Fprintln(w)
+		fprintln(w, preformatted(strings.Join(escapeAll(row), "\t")))
 	}
 	return w.Flush()
+}
+
+// writeJSON writes value as JSON, on one line if indent is empty.
+func writeJSON(to io.Writer, value any, indent string) error {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetIndent("", indent)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(value); err != nil {
+		return err
+	}
+	_, err := to.Write(printable.JSON(text.Bytes()))
+	return err
 }
 
 // writeYAML converts value through JSON, so that both formats have the same field names in the same order. JSON is valid YAML, so only the style
@@ -98,22 +107,25 @@ func writeYAML(to io.Writer, value any) error {
 		return err
 	}
 	var root yaml.Node
-	if err := yaml.Unmarshal(text, &root); err != nil {
+	if err := yaml.Unmarshal(printable.JSON(text), &root); err != nil {
 		return err
 	}
 	plain(&root)
-	e := yaml.NewEncoder(to)
+	var out bytes.Buffer
+	e := yaml.NewEncoder(&out)
 	e.SetIndent(2)
-	if err := e.Encode(&root); err != nil {
+	if err := errors.Join(e.Encode(&root), e.Close()); err != nil {
 		return err
 	}
-	return e.Close()
+	_, err = to.Write(printable.JSON(out.Bytes()))
+	return err
 }
 
 // plain removes JSON's flow style and quoting from a node and its descendants. The encoder adds quotes where a value would otherwise not parse as a
 // string.
 func plain(n *yaml.Node) {
-	if n.Value != "<<" { // unquoted, it would be a YAML merge key
+	// An unquoted << is a merge key, and only a double-quoted string can contain escape sequences.
+	if n.Value != "<<" && printable.Escape(n.Value) == n.Value {
 		n.Style = 0
 	}
 	for _, c := range n.Content {

@@ -135,7 +135,7 @@ func showLoads(cmd *cobra.Command, plan *admin.BalancePlan) error {
 	if err := writeTable(cmd.OutOrStdout(), rows); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(cmd.OutOrStdout())
+	_, err := fprintln(cmd.OutOrStdout())
 	return err
 }
 

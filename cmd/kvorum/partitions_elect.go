@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 
@@ -84,7 +83,8 @@ func showElections(cmd *cobra.Command, out *output, plan []admin.Election, dryRu
 	if err := out.printOr(cmd, "no leader would change", plan, rows); err != nil || len(plan) == 0 || !out.table() {
 		return err
 	}
-	return reportResult(cmd, dryRun, "elect the preferred leader", "preferred leader elected", []string{"\n" + partitionCount(len(plan))})
+	fprintln(cmd.OutOrStdout())
+	return reportResult(cmd, dryRun, "elect the preferred leader", "preferred leader elected", []string{partitionCount(len(plan))})
 }
 
 func showUncleanElections(cmd *cobra.Command, out *output, plan []admin.UncleanElection, dryRun bool) error {
@@ -100,15 +100,16 @@ func showUncleanElections(cmd *cobra.Command, out *output, plan []admin.UncleanE
 		return err
 	}
 	if impossible > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s: no replica is reachable, so no leader can be elected\n", partitionCount(impossible))
+		fprintf(cmd.OutOrStdout(), "\n%s: no replica is reachable, so no leader can be elected\n", partitionCount(impossible))
 	}
 	if impossible == len(plan) {
 		return nil
 	}
-	if err := reportResult(cmd, dryRun, "elect a new leader", "new leader elected", []string{"\n" + partitionCount(len(plan)-impossible)}); err != nil {
+	fprintln(cmd.OutOrStdout())
+	if err := reportResult(cmd, dryRun, "elect a new leader", "new leader elected", []string{partitionCount(len(plan) - impossible)}); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), "The controller elects one of the candidates (the best log, if it can compare them). "+
+	_, err := fprintln(cmd.OutOrStdout(), "The controller elects one of the candidates (the best log, if it can compare them). "+
 		"Acknowledged records that the new leader lacks are lost, including all that only the given-up replicas hold.")
 	return err
 }

@@ -62,8 +62,8 @@ func (f *moveFlags) move(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 		return w.wait(ctx, cmd, f.out.table())
 	}
 	if f.out.table() {
-		fmt.Fprintln(cmd.OutOrStdout(),
-			"\nreassignments started: `kvorum partitions wait` waits for them and removes the throttle, and `status` shows their progress")
+		fprintf(cmd.OutOrStdout(),
+			"\nreassignments started: `kvorum partitions wait` waits for them and removes the throttle, and `status` shows their progress\n")
 	}
 	return nil
 }
@@ -89,10 +89,10 @@ func (f *moveFlags) show(cmd *cobra.Command, moves []admin.Move) error {
 		return err
 	}
 	if len(fewer) > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s with a lower replication factor than now: %s\n", partitionCount(len(fewer)), abbreviateList(fewer))
+		fprintf(cmd.OutOrStdout(), "\n%s with a lower replication factor than now: %s\n", partitionCount(len(fewer)), abbreviateList(fewer))
 	}
 	if len(replaced) > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s with a reassignment in progress, which this plan replaces: %s\n", partitionCount(len(replaced)),
+		fprintf(cmd.OutOrStdout(), "\n%s with a reassignment in progress, which this plan replaces: %s\n", partitionCount(len(replaced)),
 			abbreviateList(replaced))
 	}
 	return nil

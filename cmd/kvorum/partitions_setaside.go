@@ -85,7 +85,7 @@ func setAsideExport(flags *brokerFlags) *cobra.Command {
 			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 -f '%o %k %v\\n'\n" +
 			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 --segment > 00000000000000000000.log",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			format, err := recordFormat("--format", layout)
+			format, err := recordFormat(cmd.OutOrStdout(), "--format", layout)
 			if err != nil {
 				return err
 			}
@@ -150,7 +150,7 @@ func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *ad
 		copies = append(copies, found...)
 	}
 	if f.dryRun {
-		fmt.Fprintln(cmd.ErrOrStderr(), "Dry run: these copies would be deleted.")
+		fprintln(cmd.ErrOrStderr(), "Dry run: these copies would be deleted.")
 		return errors.Join(f.out.print(cmd, copies, setAsideRows(copies)), list.Incomplete)
 	}
 	if !f.yes {

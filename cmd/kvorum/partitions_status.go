@@ -34,7 +34,7 @@ func partitionsStatus(flags *brokerFlags) *cobra.Command {
 				}
 				throttled, err := c.Throttled(ctx)
 				if err == nil && len(throttled) > 0 {
-					fmt.Fprintf(cmd.OutOrStdout(), "\nreplicas of %s are throttled: change the rate with `kvorum partitions throttle`, or remove it with off\n",
+					fprintf(cmd.OutOrStdout(), "\nreplicas of %s are throttled: change the rate with `kvorum partitions throttle`, or remove it with off\n",
 						abbreviateList(throttled))
 				}
 				return err
@@ -82,7 +82,7 @@ func partitionsWait(flags *brokerFlags) *cobra.Command {
 					return err
 				}
 				if len(moving) == 0 {
-					fmt.Fprintln(cmd.OutOrStdout(), "no reassignments in progress")
+					fprintln(cmd.OutOrStdout(), "no reassignments in progress")
 					return c.Unthrottle(ctx, topics)
 				}
 				w := reassignWaiter{cluster: c, moves: movesOf(moving), topics: topics}
@@ -131,7 +131,7 @@ func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster) erro
 	if err := c.UnthrottleAll(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintln(cmd.OutOrStdout(), "all replication throttles removed")
+	fprintln(cmd.OutOrStdout(), "all replication throttles removed")
 	return nil
 }
 
@@ -146,7 +146,7 @@ func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, ra
 	if err := c.Throttle(ctx, movesOf(moving), int64(rate)); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "throttled to %[2]s/s per broker for the reassignment of %[1]s\n", partitionCount(len(moving)), bytesText(int64(rate)))
+	fprintf(cmd.OutOrStdout(), "throttled to %[2]s/s per broker for the reassignment of %[1]s\n", partitionCount(len(moving)), bytesText(int64(rate)))
 	return nil
 }
 
@@ -176,7 +176,8 @@ func partitionsCancel(flags *brokerFlags) *cobra.Command {
 				if err := showMoving(cmd, &out, moving); err != nil || len(moving) == 0 || !out.table() {
 					return err
 				}
-				return reportResult(cmd, dryRun, "cancel the reassignment", "reassignment canceled", []string{"\n" + partitionCount(len(moving))})
+				fprintln(cmd.OutOrStdout())
+				return reportResult(cmd, dryRun, "cancel the reassignment", "reassignment canceled", []string{partitionCount(len(moving))})
 			})
 		},
 	}

@@ -46,7 +46,7 @@ func (w *reassignWaiter) wait(ctx context.Context, cmd *cobra.Command, verbose b
 		err = errors.New("interrupted")
 	case ended && err == nil && verbose:
 		took := time.Since(start)
-		fmt.Fprintf(cmd.OutOrStdout(), "\n%s reassigned in %v%s\n", partitionCount(len(w.moves)), took.Round(time.Second/10), copiedText(w.moves, took))
+		fprintf(cmd.OutOrStdout(), "\n%s reassigned in %v%s\n", partitionCount(len(w.moves)), took.Round(time.Second/10), copiedText(w.moves, took))
 		return w.reportNonPreferredLeaders(ctx, cmd)
 	case ended:
 		return err
@@ -141,7 +141,7 @@ func (w *reassignWaiter) reportNonPreferredLeaders(ctx context.Context, cmd *cob
 		return !slices.ContainsFunc(w.moves, func(m admin.Move) bool { return m.Topic == e.Topic && m.Partition == e.Partition })
 	})
 	if len(plan) > 0 {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s not led by the preferred replica yet: run `kvorum partitions elect` to move leadership now\n", partitionCount(len(plan)))
+		fprintf(cmd.OutOrStdout(), "%s not led by the preferred replica yet: run `kvorum partitions elect` to move leadership now\n", partitionCount(len(plan)))
 	}
 	return nil
 }

@@ -145,7 +145,7 @@ func changeProfile(done string, change func(all *profiles, name string) error) f
 		if err := all.write(); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "profile %s %s\n", args[0], done)
+		fprintf(cmd.OutOrStdout(), "profile %s %s\n", args[0], done)
 		return nil
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -38,10 +37,10 @@ func (p *progress) update(format string, args ...any) {
 	p.format = ""
 	if p.terminal {
 		p.next = now.Add(200 * time.Millisecond)
-		fmt.Fprint(p.to, "\r\x1b[K"+truncateToWidth(fmt.Sprintf(format, args...), p.width()))
+		fprintf(p.to, "\r\x1b[K%s", truncateToWidth(string(preformat(format, args...)), p.width()))
 	} else {
 		p.next = now.Add(10 * time.Second)
-		fmt.Fprintf(p.to, format+"\n", args...)
+		fprintf(p.to, format+"\n", args...)
 	}
 	p.shown = true
 }
@@ -54,7 +53,7 @@ type progressClearingWriter struct {
 
 func (h *progressClearingWriter) Write(b []byte) (int, error) {
 	if h.progress.shown && h.progress.terminal {
-		fmt.Fprint(h.progress.to, "\r\x1b[K")
+		fprintf(h.progress.to, "\r\x1b[K")
 	}
 	return h.Writer.Write(b)
 }
@@ -64,9 +63,9 @@ func (p *progress) end() {
 	switch {
 	case !p.shown:
 	case p.terminal:
-		fmt.Fprint(p.to, "\r\x1b[K")
+		fprintf(p.to, "\r\x1b[K")
 	case p.format != "":
-		fmt.Fprintf(p.to, p.format+"\n", p.args...)
+		fprintf(p.to, p.format+"\n", p.args...)
 	}
 }
 

@@ -138,8 +138,8 @@ func quorumStatus() *cobra.Command {
 			}
 			now := time.Now()
 			if out.table() {
-				fmt.Fprintf(cmd.OutOrStdout(), "cluster %s, active controller %d, epoch %d, high watermark %d\n%s%s\n",
-					status.ClusterID, status.Leader, status.Epoch, status.HighWatermark, downgradeStatus(status), staleRegistrations(status, now))
+				fprintf(cmd.OutOrStdout(), "cluster %s, active controller %d, epoch %d, high watermark %d\n%s%s\n",
+					status.ClusterID, status.Leader, status.Epoch, status.HighWatermark, preformatted(downgradeStatus(status)), preformatted(staleRegistrations(status, now)))
 			}
 			rows := [][]string{{"NODE", "ROLE", "LOG END", "LAG", "LAST CAUGHT UP", "ADDRESS", "DIRECTORY ID"}}
 			for _, r := range status.Voters {
@@ -182,7 +182,7 @@ func downgradeStatus(s *admin.QuorumStatus) string {
 func staleRegistrations(s *admin.QuorumStatus, now time.Time) string {
 	var text strings.Builder
 	for _, id := range s.Left(now) {
-		fmt.Fprintf(&text, "controller %d has left the quorum but is still registered: unregister it with `kvorum quorum remove %d`\n", id, id)
+		fprintf(&text, "controller %d has left the quorum but is still registered: unregister it with `kvorum quorum remove %d`\n", id, id)
 	}
 	return text.String()
 }

@@ -95,7 +95,7 @@ func limitNames(after string) []string {
 func limitsHelp() string {
 	var text strings.Builder
 	for _, l := range limits {
-		fmt.Fprintf(&text, "  %-25s %s\n", l.key, l.of)
+		fprintf(&text, "  %-25s %s\n", l.key, l.of)
 	}
 	return strings.TrimSuffix(text.String(), "\n")
 }

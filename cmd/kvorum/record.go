@@ -3,10 +3,13 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/internal/printable"
 )
 
 // formatHelp describes the record format placeholders that produce and consume share.
@@ -19,11 +22,11 @@ const formatHelp = "Format placeholders:\n\n" +
 
 func appendJSON(b []byte, r *kgo.Record) ([]byte, error) {
 	text, err := json.Marshal(admin.RecordOf(r))
-	return append(append(b, text...), '\n'), err
+	return append(append(b, printable.JSON(text)...), '\n'), err
 }
 
-// recordFormat returns a function that formats records according to layout, or as JSON.
-func recordFormat(flag, layout string) (func([]byte, *kgo.FetchPartition, *kgo.Record) ([]byte, error), error) {
+// recordFormat returns a function that formats records according to layout, or as JSON. Records are byte-exact unless to is a terminal.
+func recordFormat(to io.Writer, flag, layout string) (func([]byte, *kgo.FetchPartition, *kgo.Record) ([]byte, error), error) {
 	if layout == jsonForm {
 		return func(b []byte, _ *kgo.FetchPartition, r *kgo.Record) ([]byte, error) { return appendJSON(b, r) }, nil
 	}
@@ -31,7 +34,12 @@ func recordFormat(flag, layout string) (func([]byte, *kgo.FetchPartition, *kgo.R
 	if err != nil {
 		return nil, usageError(fmt.Sprintf("%s: %v", flag, err))
 	}
+	// A layout with its own control characters, such as colors, asks for raw output.
+	escape := isTerminal(to) && !strings.Contains(layout, `\x`) && !strings.Contains(layout, `\r`) && !strings.ContainsAny(layout, "\x1b\r")
 	return func(b []byte, p *kgo.FetchPartition, r *kgo.Record) ([]byte, error) {
+		if escape {
+			return append(b, escapeRecord(f.AppendPartitionRecord(nil, p, r))...), nil
+		}
 		return f.AppendPartitionRecord(b, p, r), nil
 	}, nil
 }

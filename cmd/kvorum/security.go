@@ -134,7 +134,7 @@ func secret(stderr io.Writer, option, value string) (string, error) {
 		return content, nil
 	}
 	if value != "" {
-		fmt.Fprintf(stderr, "warning: other users of this machine can see the secret in the process list; use %s=file:PATH or %s=env:NAME\n", option, option)
+		fprintf(stderr, "warning: other users of this machine can see the secret in the process list; use %s=file:PATH or %s=env:NAME\n", option, option)
 		return value, nil
 	}
 	return promptSecret(stderr, option, "password")
@@ -146,8 +146,8 @@ func promptSecret(stderr io.Writer, option, what string) (string, error) {
 	if !term.IsTerminal(input) {
 		return "", usageError(fmt.Sprintf("cannot prompt for %s without a terminal: use %s=file:PATH or %s=env:NAME", option, option, option))
 	}
-	fmt.Fprintf(stderr, "%s: ", what)
+	fprintf(stderr, "%s: ", what)
 	text, err := term.ReadPassword(input)
-	fmt.Fprintln(stderr)
+	fprintln(stderr)
 	return string(text), err
 }

@@ -37,7 +37,7 @@ func storageRandomUUID() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintln(cmd.OutOrStdout(), id)
+			fprintln(cmd.OutOrStdout(), id)
 			return nil
 		},
 	}

@@ -89,7 +89,7 @@ func (f *formatFlags) runSecure(cmd *cobra.Command, out *output) error {
 	}
 	if f.dryRun {
 		for _, file := range files[1:] {
-			fmt.Fprintf(cmd.OutOrStdout(), "# %s\n%s\n", file.File, file.content)
+			fprintf(cmd.OutOrStdout(), "# %s\n%s\n", file.File, preformatted(file.content))
 		}
 		return nil
 	}
@@ -113,7 +113,7 @@ func (c *secureCluster) show(cmd *cobra.Command, out *output, files []tlsFile) e
 	if err := out.print(cmd, files, rows); err != nil || !out.table() {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "\nCopy each directory to its machine, and run this command in it:\n  kvorum server --config server.properties\n"+
+	fprintf(cmd.OutOrStdout(), "\nCopy each directory to its machine, and run this command in it:\n  kvorum server --config server.properties\n"+
 		"Then check the cluster from here:\n  kvorum cluster health -b %s --command-config %s\n", c.list(clientsPort, false, false), files[0].File)
 	return nil
 }
@@ -229,10 +229,10 @@ func (c *secureCluster) properties(n *secureNode) string {
 		bound, advertised = append(bound, l+"://"+n.listen(ports[l]).String()), append(advertised, l+"://"+n.at(ports[l]).String())
 	}
 	var text strings.Builder
-	fmt.Fprintf(&text, secureProperties, n.id, roles, n.id, strings.Join(bound, ","), strings.Join(advertised, ","),
+	fprintf(&text, secureProperties, n.id, roles, n.id, strings.Join(bound, ","), strings.Join(advertised, ","),
 		c.list(controllerPort, true, false), nodesUser, firstUser, nodesUser)
 	if n.controller {
-		fmt.Fprintf(&text, secureRaft, n.listen(raftPort), c.list(raftPort, true, true))
+		fprintf(&text, secureRaft, n.listen(raftPort), c.list(raftPort, true, true))
 	}
 	if len(c.nodes) < 3 {
 		text.WriteString(singleReplicaDefaults)

@@ -35,11 +35,11 @@ func storageVerify() *cobra.Command {
 				return err
 			}
 			if out.table() {
-				fmt.Fprintf(cmd.OutOrStdout(), "%d partitions, %d segments, %d batches, %d records, %s: %d problems\n",
+				fprintf(cmd.OutOrStdout(), "%d partitions, %d segments, %d batches, %d records, %s: %d problems\n",
 					v.Partitions, v.Segments, v.Batches, v.Records, bytesText(v.Bytes), len(v.Findings))
 			}
 			if out.table() && v.Running {
-				fmt.Fprintln(cmd.OutOrStdout(), "a broker is running on this directory: data that it is still writing was not checked")
+				fprintln(cmd.OutOrStdout(), "a broker is running on this directory: data that it is still writing was not checked")
 			}
 			if len(v.Findings) > 0 {
 				return unhealthyError(fmt.Sprintf("%d problems in %s: a broker truncates a corrupt log tail automatically at startup; for corruption elsewhere, stop "+

@@ -264,9 +264,9 @@ func topicAlterConfig(flags *brokerFlags) *cobra.Command {
 func reportResult(cmd *cobra.Command, dryRun bool, would, did string, names []string) error {
 	for _, name := range names {
 		if dryRun {
-			fmt.Fprintf(cmd.OutOrStdout(), "%s: would %s\n", name, would)
+			fprintf(cmd.OutOrStdout(), "%s: would %s\n", name, would)
 		} else {
-			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", name, did)
+			fprintf(cmd.OutOrStdout(), "%s: %s\n", name, did)
 		}
 	}
 	return nil

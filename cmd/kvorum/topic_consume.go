@@ -86,7 +86,7 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	if err := f.parse(); err != nil {
 		return err
 	}
-	format, err := recordFormat("--format", f.format)
+	format, err := recordFormat(cmd.OutOrStdout(), "--format", f.format)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (f *consumeFlags) warn(cmd *cobra.Command, r *kgo.Record) {
 			continue
 		}
 		f.warned[note.Problem] = true
-		fmt.Fprintf(cmd.ErrOrStderr(), "%s, offset %d: printed without decoding: %s\n", partitionName(r.Topic, r.Partition), r.Offset, note.Problem)
+		fprintf(cmd.ErrOrStderr(), "%s, offset %d: printed without decoding: %s\n", partitionName(r.Topic, r.Partition), r.Offset, note.Problem)
 	}
 }
 

@@ -88,7 +88,7 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 		return err
 	}
 	next := func() (*kgo.Record, error) { return f.schemas.next(ctx, cmd, f, read) }
-	format, err := recordFormat("--output-format", f.written)
+	format, err := recordFormat(cmd.OutOrStdout(), "--output-format", f.written)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/schemas"
+	"kvorum/internal/printable"
 	"kvorum/internal/textfile"
 )
 
@@ -131,7 +132,7 @@ func (s *produceSchemas) next(ctx context.Context, cmd *cobra.Command, f *produc
 			return nil, err
 		}
 		s.mismatched++
-		fmt.Fprintln(cmd.ErrOrStderr(), err)
+		fprintln(cmd.ErrOrStderr(), err)
 	}
 }
 
@@ -182,5 +183,5 @@ func (s *produceSchemas) describe(ctx context.Context, r *kgo.Record) ([]byte, e
 		}
 		line += fmt.Sprintf(" %s %s (%d bytes%s),", part.name, text, len(part.data), by)
 	}
-	return []byte(strings.TrimSuffix(line, ",") + "\n"), nil
+	return []byte(printable.Escape(strings.TrimSuffix(line, ",")) + "\n"), nil
 }

@@ -124,9 +124,9 @@ func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, 
 	}
 	for _, f := range distinct {
 		if list := strings.Join(topics[f], ", "); f.Restorable == admin.FullyRestorable {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: %s %s: `kvorum topic restore` restores a topic, `kvorum topic purge` frees its disk space\n", list, f)
+			fprintf(cmd.ErrOrStderr(), "note: %s %s: `kvorum topic restore` restores a topic, `kvorum topic purge` frees its disk space\n", list, f)
 		} else {
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s %s\n", list, f)
+			fprintf(cmd.ErrOrStderr(), "warning: %s %s\n", list, f)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +29,7 @@ func transactionResolve(flags *brokerFlags) *cobra.Command {
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				ids, err := c.ResolveTransactions(ctx, dryRun, commit, ids...)
 				if len(ids) == 0 && err == nil {
-					_, err = fmt.Fprintln(cmd.OutOrStdout(), "no transactions are in state Unknown")
+					_, err = fprintln(cmd.OutOrStdout(), "no transactions are in state Unknown")
 					return err
 				}
 				return reportEach(cmd, dryRun, "resolve", "resolved", ids, err)

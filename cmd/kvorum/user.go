@@ -70,7 +70,7 @@ func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 		return err
 	}
 	if n.generate {
-		fmt.Fprintf(cmd.OutOrStdout(), "password: %s\n", password)
+		fprintf(cmd.OutOrStdout(), "password: %s\n", password)
 	}
 	return awaitBrokers(ctx, cmd, c, nil)
 }
@@ -224,8 +224,8 @@ func warnOfLeftoverACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 		principal := "User:" + name
 		entries, err := c.ACLs(ctx, admin.ACL{Principal: principal}) // fails if the cluster has no authorizer
 		if err == nil && len(entries) > 0 {
-			fmt.Fprintf(cmd.ErrOrStderr(), "note: ACLs for %s still exist: delete them with `kvorum acl delete --allow %s --deny %s`\n",
-				principal, principal, principal)
+			fprintf(cmd.ErrOrStderr(), "note: ACLs for %s still exist: delete them with `kvorum acl delete --allow %s --deny %s`\n",
+				principal, shellQuote(principal), shellQuote(principal))
 		}
 	}
 }

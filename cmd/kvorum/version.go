@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
 	"runtime/debug"
 
@@ -86,7 +85,7 @@ func addVersionFlag(cmd *cobra.Command, line string) {
 		if !*requested {
 			return nil
 		}
-		if _, err := fmt.Fprintln(cmd.OutOrStdout(), line); err != nil {
+		if _, err := fprintln(cmd.OutOrStdout(), line); err != nil {
 			return err
 		}
 		return errAnswered

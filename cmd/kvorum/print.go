@@ -1,0 +1,103 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"kvorum/internal/printable"
+)
+
+// Commands print text with fprintf and fprintln instead of package fmt. Clients choose names such as group IDs, so any argument can contain terminal
+// escape sequences or line breaks. Only the format string and preformatted arguments may control the layout.
+
+// preformatted is text that is printed unchanged. The names in it must already be escaped.
+type preformatted string
+
+// fprintf is like fmt.Fprintf, but escapes the control characters in its arguments.
+func fprintf(w io.Writer, format string, args ...any) (int, error) {
+	return io.WriteString(w, string(preformat(format, args...)))
+}
+
+// fprintln is like fmt.Fprintln, but escapes the control characters in its arguments.
+func fprintln(w io.Writer, args ...any) (int, error) { return fmt.Fprintln(w, escapeArgs(args)...) }
+
+// preformat returns the text that fprintf would print.
+func preformat(format string, args ...any) preformatted {
+	if false {
+		_ = fmt.Sprintf(format, args...) // This is the documented way to make go vet check the callers.
+	}
+	return preformatted(fmt.Sprintf(format, escapeArgs(args)...))
+}
+
+// joinLines escapes each line and joins the lines with newlines.
+func joinLines(lines []string) preformatted {
+	return preformatted(strings.Join(escapeAll(lines), "\n"))
+}
+
+func escapeAll(texts []string) []string {
+	all := make([]string, len(texts))
+	for i, text := range texts {
+		all[i] = printable.Escape(text)
+	}
+	return all
+}
+
+func escapeArgs(args []any) []any {
+	all := slices.Clone(args)
+	for i, arg := range all {
+		switch arg.(type) {
+		case preformatted, int: // An int can be the width in %*s.
+		default:
+			all[i] = escapedArg{arg}
+		}
+	}
+	return all
+}
+
+// escapedArg escapes a value after it is formatted, so that it also covers errors, slices and String methods.
+type escapedArg struct{ value any }
+
+func (a escapedArg) Format(s fmt.State, verb rune) {
+	fmt.Fprint(s, printable.Escape(fmt.Sprintf(fmt.FormatString(s, verb), a.value)))
+}
+
+// multilineError returns an error that is printed on several lines. A newline within a single message would be escaped.
+func multilineError(first string, rest ...string) error {
+	all := []error{errors.New(first)}
+	for _, line := range rest {
+		all = append(all, errors.New(line))
+	}
+	return errors.Join(all...)
+}
+
+var shellSafe = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// shellQuote quotes an argument of a suggested command, so that a shell passes it on unchanged.
+func shellQuote(arg string) string {
+	switch {
+	case shellSafe.MatchString(arg):
+		return arg
+	case printable.Escape(arg) == arg:
+		return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+	}
+	quoted := []byte("$'")
+	for _, c := range []byte(arg) {
+		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
+			quoted = fmt.Appendf(quoted, `\%03o`, c)
+		} else {
+			quoted = append(quoted, c)
+		}
+	}
+	return string(quoted) + "'"
+}
+
+var recordField = regexp.MustCompile(`[^\n\t]+`)
+
+// escapeRecord escapes a formatted record for a terminal. It keeps tabs and newlines, which separate fields and records.
+func escapeRecord(text []byte) []byte {
+	return []byte(recordField.ReplaceAllStringFunc(string(text), printable.Escape))
+}
