@@ -182,6 +182,16 @@ func TestUsableBrokers(t *testing.T) {
 	}
 }
 
+func TestTopicIsCreatedWhileABrokerIsCleanlyStopped(t *testing.T) {
+	c := newCluster(t, image.MV43IV0, aBroker(1), aBroker(2), aBroker(3, shuttingDown, fenced))
+	c.mustCreate(newTopic("a", 3, 3))
+	for id, p := range c.im.TopicByName("a").Partitions() {
+		if !slices.Contains(p.Replicas, 3) || slices.Contains(p.ISR, 3) || p.Leader == 3 {
+			t.Errorf("partition %d: got %+v, want broker 3 as a replica outside the ISR", id, p)
+		}
+	}
+}
+
 func BenchmarkPlace20000Partitions(b *testing.B) {
 	var brokers []*image.Broker
 	for i := range 100 {
