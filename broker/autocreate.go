@@ -10,8 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/controllers"
 	"kvorum/broker/coordinator"
+	"kvorum/broker/handler"
+	"kvorum/broker/metadata"
 	"kvorum/broker/persister"
 	"kvorum/broker/transactions"
 	"kvorum/config"
@@ -27,6 +28,8 @@ const (
 	maxCreating = 1024
 	// createTimeout limits the duration of an auto-creation, whichever request waits for it.
 	createTimeout = 30 * time.Second
+	// visibleTimeout limits the wait for a created topic to reach this broker. The topic never appears if it is deleted again immediately.
+	visibleTimeout = time.Second
 	// deleteCooldown is how long the name of a deleted topic is excluded from auto-creation. Without it, a client that has not yet seen the deletion
 	// would recreate the topic immediately.
 	deleteCooldown = time.Second
@@ -35,16 +38,55 @@ const (
 )
 
 // autoCreate creates topics on first use (AutoTopicCreationManager). It does not send a second request for a topic whose creation is in progress.
+//
+// A creation outlives the request that caused it. A client waits only briefly, and a slow controller would otherwise never create the topic.
 type autoCreate struct {
-	client *controllers.Client
-	node   *config.Node
-	wait   func(context.Context, func(*image.Image) bool) error
-	logger *slog.Logger
+	controllers topicControllers
+	node        *config.Node
+	wait        func(context.Context, func(*image.Image) bool) error
+	logger      *slog.Logger
+	// queue never blocks, because each creation in it has at least one of the maxCreating topics.
+	queue chan *creation
 
 	mu       sync.Mutex
-	creating map[string]chan struct{} // closed when the creation has succeeded or failed
+	creating map[string]*creation
 	// cooldowns maps the names of recently deleted topics to their deletion time.
 	cooldowns map[string]time.Time
+}
+
+// topicControllers sends CreateTopics requests to the active controller.
+type topicControllers interface {
+	handler.Controllers
+	Do(context.Context, kmsg.Request) (kmsg.Response, error)
+}
+
+// creation is one CreateTopics request.
+type creation struct {
+	topics []kmsg.CreateTopicsRequestTopic
+	by     *listener.Request // nil if the broker creates the topics for itself
+	done   chan struct{}
+	failed map[string]string // the reason for each topic that was not created; complete when done is closed
+}
+
+func newAutoCreate(controllers topicControllers, node *config.Node, visible *metadata.Visible, logger *slog.Logger) *autoCreate {
+	return &autoCreate{
+		controllers: controllers, node: node, wait: visible.Wait, logger: logger,
+		queue: make(chan *creation, maxCreating), creating: map[string]*creation{}, cooldowns: map[string]time.Time{},
+	}
+}
+
+// run sends the queued requests until ctx is canceled.
+func (a *autoCreate) run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	for {
+		select {
+		case c := <-a.queue:
+			running.Go(func() { a.create(ctx, c) })
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // deleted starts the cooldown of each topic that c deletes.
@@ -61,87 +103,111 @@ func (a *autoCreate) deleted(c *image.Changes, now time.Time) {
 
 // Create implements handler.AutoCreate.
 func (a *autoCreate) Create(ctx context.Context, by *listener.Request, names []string) {
-	mine, others := a.claim(names, time.Now())
-	if len(mine) > 0 {
-		a.create(ctx, by, mine)
+	topics := make([]kmsg.CreateTopicsRequestTopic, min(len(names), maxCreating))
+	for i := range topics {
+		topics[i] = a.topic(names[i])
 	}
-	for _, other := range others {
+	a.CreateWithSettings(ctx, by, topics)
+}
+
+// CreateWithSettings implements handler.AutoCreate.
+func (a *autoCreate) CreateWithSettings(ctx context.Context, by *listener.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]string {
+	failed := map[string]string{}
+	for name, c := range a.start(by, topics, time.Now()) {
 		select {
-		case <-other:
+		case <-c.done:
+			if reason, ok := c.failed[name]; ok {
+				failed[name] = reason
+			}
 		case <-ctx.Done():
 		}
 	}
+	return failed
 }
 
-// claim splits names into the topics that the caller must create and the creations that are already in progress. Names in cooldown and names beyond
-// maxCreating are in neither result.
-func (a *autoCreate) claim(names []string, now time.Time) (mine []string, others []chan struct{}) {
+// start queues one request for the topics that are not being created yet, and returns the creation of each topic. It skips topics in cooldown and
+// topics beyond maxCreating.
+func (a *autoCreate) start(by *listener.Request, topics []kmsg.CreateTopicsRequestTopic, now time.Time) map[string]*creation {
+	next := &creation{done: make(chan struct{}), failed: map[string]string{}}
+	if by != nil { // The listener reuses the request when its handler returns.
+		next.by = &listener.Request{Request: &protocol.Request{Header: by.Header}, Principal: by.Principal, Client: by.Client}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.cooldowns, func(_ string, at time.Time) bool { return now.Sub(at) >= deleteCooldown })
-	for _, name := range names {
-		if _, cooling := a.cooldowns[name]; cooling {
+	started := map[string]*creation{}
+	for _, t := range topics {
+		if _, cooling := a.cooldowns[t.Topic]; cooling {
 			continue
 		}
-		if other, ok := a.creating[name]; ok {
-			others = append(others, other)
-		} else if len(a.creating) < maxCreating {
-			a.creating[name] = make(chan struct{})
-			mine = append(mine, name)
+		if a.creating[t.Topic] == nil && len(a.creating) < maxCreating {
+			a.creating[t.Topic] = next
+			next.topics = append(next.topics, t)
+		}
+		if c := a.creating[t.Topic]; c != nil {
+			started[t.Topic] = c
 		}
 	}
-	return mine, others
+	if len(next.topics) > 0 {
+		a.queue <- next
+	}
+	return started
 }
 
 // create sends a CreateTopics request and waits until the created topics appear in this broker's image.
-func (a *autoCreate) create(ctx context.Context, by *listener.Request, names []string) {
-	ctx, cancel := context.WithTimeout(ctx, createTimeout)
-	defer cancel()
-	defer func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		for _, name := range names {
-			close(a.creating[name])
-			delete(a.creating, name)
-		}
-	}()
+func (a *autoCreate) create(ctx context.Context, c *creation) {
+	defer a.finish(c)
 	req := kmsg.NewPtrCreateTopicsRequest()
-	req.TimeoutMillis = int32(createTimeout.Milliseconds())
-	for _, name := range names {
-		req.Topics = append(req.Topics, a.topic(name))
-	}
-	body, err := a.send(ctx, by, req)
-	if err != nil {
-		a.logger.Warn("topic auto-creation request failed", "topics", len(names), "error", err)
+	req.TimeoutMillis, req.Topics = int32(createTimeout.Milliseconds()), c.topics
+	body, err := a.send(ctx, c.by, req)
+	if ctx.Err() != nil {
 		return
 	}
-	for _, t := range body.(*kmsg.CreateTopicsResponse).Topics {
-		switch code := errors.Code(t.ErrorCode); code {
-		case errors.None, errors.TopicAlreadyExists:
-			if a.wait(ctx, func(im *image.Image) bool { return im.TopicByName(t.Topic) != nil }) != nil {
-				return
-			}
-		default:
-			text := ""
-			if t.ErrorMessage != nil {
-				text = *t.ErrorMessage
-			}
-			a.logger.Warn("failed to auto-create topic", "topic", t.Topic, "error", code, "message", text)
+	if err != nil {
+		a.logger.Warn("topic auto-creation request failed", "topics", len(c.topics), "error", err)
+		for _, t := range c.topics {
+			c.failed[t.Topic] = errors.CodeOf(err).Message()
 		}
+		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, visibleTimeout)
+	defer cancel()
+	for _, t := range body.(*kmsg.CreateTopicsResponse).Topics {
+		code := errors.Code(t.ErrorCode)
+		if code == errors.None || code == errors.TopicAlreadyExists {
+			_ = a.wait(ctx, func(im *image.Image) bool { return im.TopicByName(t.Topic) != nil }) // After a timeout, the client retries.
+			continue
+		}
+		c.failed[t.Topic] = code.Message()
+		if t.ErrorMessage != nil && *t.ErrorMessage != "" {
+			c.failed[t.Topic] = *t.ErrorMessage
+		}
+		a.logger.Warn("failed to auto-create topic", "topic", t.Topic, "error", code, "message", c.failed[t.Topic])
+	}
+}
+
+func (a *autoCreate) finish(c *creation) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, t := range c.topics {
+		delete(a.creating, t.Topic)
+	}
+	close(c.done)
 }
 
 // send sends req to the active controller. If by is nil, the broker sends it as its own request. Otherwise it forwards req in an Envelope on behalf
 // of the client, which must be authorized to create topics.
 func (a *autoCreate) send(ctx context.Context, by *listener.Request, req *kmsg.CreateTopicsRequest) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, createTimeout)
+	defer cancel()
 	if by == nil {
-		return a.client.Do(ctx, req)
+		return a.controllers.Do(ctx, req)
 	}
 	api, _ := protocol.Lookup(protocol.Key(req.Key()))
 	req.Version = api.Max
 	header := by.Header
 	header.Key, header.Version = api.Key, api.Max
-	return a.client.Forward(ctx, by.Principal, by.Client.Addr(), &protocol.Request{Header: header, API: api, Body: req})
+	return a.controllers.Forward(ctx, by.Principal, by.Client.Addr(), &protocol.Request{Header: header, API: api, Body: req})
 }
 
 // topic returns the CreateTopics entry for name. Internal topics get their own settings, and other topics get the broker's defaults

@@ -1,13 +1,23 @@
 package broker
 
 import (
+	"context"
+	"log/slog"
+	"maps"
 	"slices"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/handler"
+	"kvorum/broker/metadata"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol/errors"
 )
 
 // TestDeletedTopicCooldown checks that a client that has not yet seen a deletion cannot auto-create the topic again during the cooldown.
@@ -36,22 +46,58 @@ func TestDeletedTopicCooldown(t *testing.T) {
 		{"unchanged", image.Diff(with, with), 0, []string{"gone", "other"}},
 		{"already recreated", image.Diff(with, again), 0, []string{"other"}},
 	} {
-		a := &autoCreate{creating: map[string]chan struct{}{}, cooldowns: map[string]time.Time{}}
+		a := newAutoCreate(nil, nil, metadata.NewVisible(), nil)
 		a.deleted(c.changes, now)
-		if mine, _ := a.claim([]string{"gone", "other"}, now.Add(c.after)); !slices.Equal(mine, c.made) {
-			t.Errorf("%s: got topics to create %v, want %v", c.name, mine, c.made)
+		if got := slices.Sorted(maps.Keys(a.start(nil, topicsNamed("gone", "other"), now.Add(c.after)))); !slices.Equal(got, c.made) {
+			t.Errorf("%s: got topics to create %v, want %v", c.name, got, c.made)
 		}
 	}
 }
 
-// TestConcurrentAutoCreateSendsOneRequest checks that a second caller waits for the creation that the first caller started.
-func TestConcurrentAutoCreateSendsOneRequest(t *testing.T) {
-	a := &autoCreate{creating: map[string]chan struct{}{}, cooldowns: map[string]time.Time{}}
-	mine, others := a.claim([]string{"a", "b"}, time.Now())
-	if len(mine) != 2 || len(others) != 0 {
-		t.Fatalf("first caller creates %v and waits for %d, want [a b] and 0", mine, len(others))
+func topicsNamed(names ...string) (topics []kmsg.CreateTopicsRequestTopic) {
+	for _, name := range names {
+		topics = append(topics, kmsg.CreateTopicsRequestTopic{Topic: name})
 	}
-	if mine, others = a.claim([]string{"b", "c"}, time.Now()); !slices.Equal(mine, []string{"c"}) || len(others) != 1 {
-		t.Errorf("second caller creates %v and waits for %d, want [c] and 1", mine, len(others))
+	return topics
+}
+
+// slowControllers takes five seconds to reject a request.
+type slowControllers struct {
+	handler.Controllers
+	mu      sync.Mutex
+	handled []string
+}
+
+func (s *slowControllers) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(5 * time.Second):
 	}
+	resp := kmsg.NewPtrCreateTopicsResponse()
+	for _, t := range req.(*kmsg.CreateTopicsRequest).Topics {
+		s.mu.Lock()
+		s.handled = append(s.handled, t.Topic)
+		s.mu.Unlock()
+		resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{Topic: t.Topic, ErrorCode: int16(errors.PolicyViolation)})
+	}
+	return resp, nil
+}
+
+// TestAutoCreationOutlivesItsRequest also checks that a second caller shares the creation that the first caller started.
+func TestAutoCreationOutlivesItsRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controllers := new(slowControllers)
+		a := newAutoCreate(controllers, nil, metadata.NewVisible(), slog.New(slog.DiscardHandler))
+		go a.run(t.Context())
+		brief, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if failed := a.CreateWithSettings(brief, nil, topicsNamed("a", "b")); len(failed) > 0 {
+			t.Errorf("got failures %v before the controller responded", failed)
+		}
+		failed := a.CreateWithSettings(t.Context(), nil, topicsNamed("b", "c"))
+		if len(failed) != 2 || failed["b"] != errors.PolicyViolation.Message() || !slices.Equal(controllers.handled, []string{"a", "b", "c"}) {
+			t.Errorf("got failures %v after requests for %v, want failures of b and c, and each topic requested once", failed, controllers.handled)
+		}
+	})
 }

@@ -100,10 +100,7 @@ func (b *Broker) openServices() {
 	b.stateLogs = map[string]*statelog.Runtime{
 		coordinator.Topic: b.groups.Runtime, transactions.Topic: b.transactions.Runtime, persister.Topic: b.shareStates.Runtime,
 	}
-	b.autoCreate = &autoCreate{
-		client: b.forwarding, node: node, wait: b.visible.Wait, logger: b.logger, creating: map[string]chan struct{}{},
-		cooldowns: map[string]time.Time{},
-	}
+	b.autoCreate = newAutoCreate(b.forwarding, node, b.visible, b.logger)
 	b.openShares()
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
@@ -220,7 +217,7 @@ func (b *Broker) directoryFailed(id kafka.DirectoryID, _ error) {
 func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run} {
+	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run} {
 		running.Go(func() { run(ctx) })
 	}
 	running.Go(func() { b.faults.Run(ctx, b.replicas) })

@@ -109,8 +109,10 @@ type Controllers interface {
 type AutoCreate interface {
 	// Create requests the topics from the active controller, each with the settings for its name and the broker's defaults. It returns when the image
 	// contains the topics that were created, or when ctx is canceled. It sends no second request for a topic whose creation is in progress. The request
-	// is sent on behalf of the client that sent by, or of the broker itself if by is nil.
+	// is sent on behalf of the client that sent by, or of the broker itself if by is nil. The creation continues after ctx is canceled.
 	Create(ctx context.Context, by *listener.Request, names []string)
+	// CreateWithSettings is like Create for topics whose settings the caller chooses. It returns the reason for each topic that is known to have failed.
+	CreateWithSettings(ctx context.Context, by *listener.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]string
 }
 
 // ProducerIDs allocates IDs for idempotent producers. No ID is allocated twice in the lifetime of the cluster.
