@@ -71,7 +71,7 @@ func (b *Broker) lags(ctx context.Context, out chan<- prometheus.Metric, limit i
 		l.at = time.Now()
 	}
 	emitLags(l.groups, l.ends, func(d *prometheus.Desc, value float64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)
+		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, escaped(labels)...)
 	})
 }
 

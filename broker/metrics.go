@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/transactions"
 	"kvorum/internal/kafka"
+	"kvorum/internal/printable"
 	"kvorum/listener/secure"
 )
 
@@ -43,9 +44,18 @@ func counter[T any](name, help string, read func(T) int64, labels ...string) met
 
 // collect reads each metric in all from one value and emits it with the given labels.
 func collect[T any](out chan<- prometheus.Metric, all []metric[T], from T, labels ...string) {
+	labels = escaped(labels)
 	for _, m := range all {
 		out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.read(from), labels...)
 	}
+}
+
+// escaped escapes label values in place. Prometheus rejects values that are not UTF-8, and a group ID can contain any bytes.
+func escaped(labels []string) []string {
+	for i := range labels {
+		labels[i] = printable.Escape(labels[i])
+	}
+	return labels
 }
 
 // kafka.server:type=BrokerTopicMetrics.

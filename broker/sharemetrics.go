@@ -83,7 +83,7 @@ var shareCoordinatorMetrics = []metric[*statelog.Metrics]{
 
 // average returns a summary with only a sum and a count. There can be many groups, and a histogram would add twenty lines for each.
 func average(d *prometheus.Desc, count int64, sum float64, labels ...string) prometheus.Metric {
-	return prometheus.MustNewConstSummary(d, uint64(count), sum, nil, labels...)
+	return prometheus.MustNewConstSummary(d, uint64(count), sum, nil, escaped(labels)...)
 }
 
 func (c collector) shares(out chan<- prometheus.Metric) {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -66,7 +67,11 @@ func (o *statusSources) handler() *http.ServeMux {
 	if o.broker != nil {
 		registry.MustRegister(o.broker.Collector())
 	}
-	scrape := promhttp.HandlerFor(dashboards.Gatherer(registry), promhttp.HandlerOpts{DisableCompression: true, MaxRequestsInFlight: maxScrapes})
+	scrape := promhttp.HandlerFor(dashboards.Gatherer(registry), promhttp.HandlerOpts{
+		DisableCompression: true, MaxRequestsInFlight: maxScrapes,
+		// A failing collector loses only its own metrics. promhttp_metric_handler_errors_total counts the failures.
+		ErrorHandling: promhttp.ContinueOnError, Registry: registry, ErrorLog: scrapeLog{o.logger},
+	})
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
 		scrape.ServeHTTP(w, r)
@@ -77,6 +82,14 @@ func (o *statusSources) handler() *http.ServeMux {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Alive }) })
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Ready }) })
 	return mux
+}
+
+// scrapeLog logs the errors of a scrape under one message, so that they are rate limited together.
+type scrapeLog struct{ log *slog.Logger }
+
+// Println implements promhttp.Logger.
+func (s scrapeLog) Println(v ...any) {
+	s.log.Warn("metrics are missing from a scrape", "error", fmt.Sprintf("%.2000s", fmt.Sprint(v...)))
 }
 
 // disks returns the status of the metadata log directory and of the broker's log directories, without duplicates.
