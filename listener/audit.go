@@ -7,27 +7,27 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/loglimit"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
 )
 
-// Audit records who did what, in the log and in an optional audit trail. The log has one line for every request that changes the cluster, whatever
-// its outcome (dry runs change nothing), and one for every denied request. The line gives the principal, the client address, the operation and the
-// outcome. A trail also receives authentications, and can opt in to produce and fetch requests. Only resource names are taken from a request body,
-// because the rest may be secret.
+// Audit records who did what, in the log and in an optional audit trail. The API table has the rule for each API. The log receives changes to the
+// cluster, exports of the metadata log and denied requests. A trail also receives authentications, and can opt in to reads and writes of records.
 //
-// Log lines for denied requests are rate limited, like every line that an arbitrary peer can trigger. The other lines are not, because a flood could
-// then hide a change. They come only from principals that may change the cluster, and the controller mutation quota limits their rate.
+// Lines about a request that may have changed something are exempt from the log's rate limit, because a flood could otherwise hide the change. Lines
+// about other requests are limited, because any client can trigger them.
 //
 // A nil Audit writes nothing. An Audit is safe for concurrent use.
 type Audit struct {
 	log     *slog.Logger
 	denials bool
-	denied  logLimiter
+	exports logDedup // An export takes many requests, and the console repeats them for as long as it runs.
 	codes   sync.Map // response reflect.Type to *protocol.Codes; bounded by the API table
 
 	trail AuditTrail // nil if no trail is configured
@@ -76,7 +76,7 @@ type AuditKind uint8
 const (
 	AuditOthers  AuditKind = iota // operations that are audited only if denied
 	AuditLogins                   // SASL or client certificate authentication
-	AuditChanges                  // operations that change the cluster
+	AuditChanges                  // operations that change the cluster or export its metadata log
 	AuditWrites
 	AuditReads
 )
@@ -90,6 +90,8 @@ type AuditEvent struct {
 	ClientID  string
 	Resources AuditResources
 	Detail    string // errors of a denied or failed operation
+	// NoEffect is true if the operation is known to have had no effect on any of its resources.
+	NoEffect bool
 }
 
 // Refused reports whether the event is an authentication failure or an authorization denial.
@@ -100,31 +102,45 @@ func (e *AuditEvent) Refused() bool {
 // Record audits a completed request if it qualifies. resp is nil if there is no response or its content is unknown. In that case only Produce
 // requests are audited, because with acks=0 they have no response.
 func (a *Audit) Record(sender Requester, r *protocol.Request, resp kmsg.Response) {
+	a.record(sender, r, resp, auditSubject{})
+}
+
+// record is like Record. A subject that is not zero replaces the rule in the API table.
+func (a *Audit) record(sender Requester, r *protocol.Request, resp kmsg.Response, subject auditSubject) {
 	if a == nil {
 		return
 	}
-	var resources AuditResources
-	changes, kind := false, auditKind(r.Body)
-	if kind == AuditOthers {
-		if resources, changes = changedResources(r.Body); changes && !isDryRun(r.Body) {
-			kind = AuditChanges
-		}
+	if subject.rule == 0 {
+		subject = auditSubjectOf(r)
 	}
+	kind := auditKinds[subject.rule]
 	wanted := kind == AuditChanges || a.wants(kind)
 	if !wanted && !a.denials || resp == nil && kind != AuditWrites {
 		return
 	}
-	var o outcome
+	o := outcome{effect: true}
 	if resp != nil {
 		o = a.outcome(resp)
 	}
-	if !wanted && !o.denied || slices.Contains(o.errors, errors.NotController) {
-		return // the client retries NOT_CONTROLLER on the active controller, which audits the request
+	if !wanted && !o.denied || !o.effect && slices.Contains(o.errors, errors.NotController) {
+		return // The client retries NOT_CONTROLLER on the active controller, which audits the request.
 	}
-	if !changes {
-		resources = a.accessedResources(r.Body, resp, o.denied)
+	if subject.rule == protocol.AuditExport && !o.denied && (!o.effect || a.exportedRecently(sender, r.Key)) {
+		return
 	}
-	a.write(sender, r, kind, resources, &o)
+	o.effect = o.effect && (kind == AuditChanges || !o.denied)
+	a.write(sender, r, kind, a.resources(r.Body, resp, subject, &o), &o)
+	if wanted && o.denied && kind != AuditChanges { // A denied topic must not hide the reads or writes of the other topics.
+		allowed := resourceList{limit: maxAuditNames}
+		if a.collect(&allowed, resp, allowedNames); len(allowed.named) > 0 {
+			a.write(sender, r, kind, &allowed, &outcome{effect: true})
+		}
+	}
+}
+
+func (a *Audit) exportedRecently(sender Requester, api protocol.Key) bool {
+	_, due := a.exports.keyDue(dedupKey{from: sender.Client, text: api.String() + " " + sender.Principal.String()}, time.Now())
+	return !due
 }
 
 // auditWithoutResponse is like Record for a request that closes its connection instead of getting a response, such as an unauthorized Produce with
@@ -134,55 +150,40 @@ func (a *Audit) auditWithoutResponse(sender Requester, r *protocol.Request, err 
 	if a == nil || !a.denials || !denials[code] {
 		return
 	}
-	a.write(sender, r, AuditOthers, a.accessedResources(r.Body, nil, true), &outcome{denied: true, errors: []errors.Code{code}})
+	o := &outcome{denied: true, errors: []errors.Code{code}}
+	a.write(sender, r, AuditOthers, a.resources(r.Body, nil, auditSubject{}, o), o)
 }
 
-func (a *Audit) write(sender Requester, r *protocol.Request, kind AuditKind, resources AuditResources, o *outcome) {
-	id := ""
+func (a *Audit) write(sender Requester, r *protocol.Request, kind AuditKind, resources *resourceList, o *outcome) {
+	e := AuditEvent{Kind: kind, Outcome: o.String(), Operation: r.Key.String(), Requester: sender, Detail: o.codes(), NoEffect: !o.effect}
 	if r.ClientID != nil {
-		id = truncateName(*r.ClientID)
+		e.ClientID = truncateName(*r.ClientID)
 	}
-	if a.trail != nil && (o.denied || a.trail.Wants(kind)) {
-		a.trail.Record(AuditEvent{
-			Kind: kind, Outcome: o.String(), Operation: r.Key.String(), Requester: sender, ClientID: id, Resources: resources, Detail: o.codes(),
-		})
-	}
-	if kind != AuditChanges && !o.denied {
-		return
-	}
-	args := []any{"outcome", o.String(), "api", r.Key.String(), "principal", truncateName(sender.Principal.String()), "client", sender.Client, "client_id", id,
-		"listener", sender.Listener, "forwarded", sender.Forwarder.IsValid()}
-	if sender.Forwarder.IsValid() {
-		args = append(args, "forwarder", sender.Forwarder)
-	}
-	args = append(args, "resources", resources.String())
-	if len(o.errors) > 0 {
-		args = append(args, "errors", o.codes())
-	}
-	if o.denied {
-		a.denied.info(a.log, "audit", args...)
-		return
-	}
-	a.log.Info("audit", args...)
-}
-
-// auditKind classifies a client's Produce as AuditWrites and its Fetch as AuditReads. It returns AuditOthers for all other requests.
-func auditKind(body kmsg.Request) AuditKind {
-	switch body := body.(type) {
-	case *kmsg.ProduceRequest:
-		return AuditWrites
-	case *kmsg.FetchRequest:
-		if body.ReplicaID < 0 && body.ReplicaState.ID < 0 { // other fetches come from replicas
-			return AuditReads
+	for e.Resources = range resources.events {
+		if a.trail != nil && (o.denied || a.trail.Wants(kind)) {
+			a.trail.Record(e)
+		}
+		if kind == AuditChanges || o.denied {
+			a.logEvent(&e)
 		}
 	}
-	return AuditOthers
 }
 
-// isDryRun reports whether a request only validates a change. Every request type that supports this uses the same field name.
-func isDryRun(body kmsg.Request) bool {
-	field := reflect.ValueOf(body).Elem().FieldByName("ValidateOnly")
-	return field.IsValid() && field.Bool()
+func (a *Audit) logEvent(e *AuditEvent) {
+	args := []any{"outcome", e.Outcome, "api", e.Operation, "principal", truncate(e.Principal.String(), maxAuditText), "client", e.Client,
+		"client_id", e.ClientID, "listener", e.Listener, "forwarded", e.Forwarder.IsValid()}
+	if e.Forwarder.IsValid() {
+		args = append(args, "forwarder", e.Forwarder)
+	}
+	args = append(args, "resources", e.Resources.String())
+	if e.Detail != "" {
+		args = append(args, "errors", e.Detail)
+	}
+	log := loglimit.Exempt(a.log)
+	if e.NoEffect {
+		log = loglimit.Separate(a.log, e.Outcome+" "+e.Operation)
+	}
+	log.Info("audit", args...)
 }
 
 // maxAuditErrors is the maximum number of distinct errors in one audit line.
@@ -191,6 +192,7 @@ const maxAuditErrors = 5
 // outcome summarizes the error codes in a response.
 type outcome struct {
 	denied bool
+	effect bool          // at least one part of the request succeeded, or has an unknown result
 	errors []errors.Code // the first distinct codes
 }
 
@@ -200,8 +202,12 @@ func (a *Audit) outcome(resp kmsg.Response) (o outcome) {
 	if !ok {
 		codes, _ = a.codes.LoadOrStore(t, protocol.CodesOf(t))
 	}
-	codes.(*protocol.Codes).Each(reflect.ValueOf(resp).Elem(), func(code int64) {
+	message := reflect.ValueOf(resp).Elem()
+	summary := codes.(*protocol.Codes).StartsWithSummary(message)
+	codes.(*protocol.Codes).Each(message, func(code int64) {
 		c := errors.Code(code)
+		o.effect = o.effect || c == errors.None && !summary || c == errors.RequestTimedOut || c == errors.UnknownServerError
+		summary = false
 		o.denied = o.denied || denials[c]
 		if c != errors.None && len(o.errors) < maxAuditErrors && !slices.Contains(o.errors, c) {
 			o.errors = append(o.errors, c)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/loglimit"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
 )
@@ -18,7 +19,7 @@ import (
 // audited creates an Audit for a node with or without an authorizer. It returns the log output and a function that audits a request from alice.
 func audited(denials bool) (*bytes.Buffer, func(kmsg.Request, kmsg.Response)) {
 	var out bytes.Buffer
-	a := NewAudit(slog.New(slog.NewTextHandler(&out, nil)), denials)
+	a := NewAudit(loglimit.New(slog.New(slog.NewTextHandler(&out, nil))), denials)
 	who := Requester{Principal: protocol.Principal{Type: "User", Name: "alice"}, Client: netip.MustParseAddr("10.1.2.3"), Listener: "PLAINTEXT"}
 	id := "cli"
 	return &out, func(req kmsg.Request, resp kmsg.Response) {
@@ -39,7 +40,7 @@ func TestAudit(t *testing.T) {
 	topic := func(name string) *kmsg.DeleteTopicsRequest {
 		return &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: &name}, {TopicID: [16]byte{15: 1}}}}
 	}
-	secret := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "bob",
+	secret := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "bob", Mechanism: 2,
 		Salt: []byte("hidden"), SaltedPassword: []byte("hidden")}}}
 	token := &kmsg.ExpireDelegationTokenRequest{HMAC: []byte("hidden")}
 	denied := &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{ErrorCode: int16(errors.TopicAuthorizationFailed)}}}
@@ -66,7 +67,7 @@ func TestAudit(t *testing.T) {
 		{"a denied dry run", true, &kmsg.CreatePartitionsRequest{ValidateOnly: true},
 			&kmsg.CreatePartitionsResponse{Topics: []kmsg.CreatePartitionsResponseTopic{{ErrorCode: int16(errors.TopicAuthorizationFailed)}}},
 			"outcome=denied api=CreatePartitions"},
-		{"credentials", false, secret, &kmsg.AlterUserSCRAMCredentialsResponse{}, "resources=user:bob\n"},
+		{"credentials", false, secret, &kmsg.AlterUserSCRAMCredentialsResponse{}, `resources="user:bob (SET SCRAM-SHA-512)"`},
 		{"a token", false, token, &kmsg.ExpireDelegationTokenResponse{}, `resources=""`},
 		{"a read", true, &kmsg.MetadataRequest{}, &kmsg.MetadataResponse{}, ""},
 		{"a denied read", true, &kmsg.MetadataRequest{}, denied, "outcome=denied api=Metadata"},
@@ -87,19 +88,24 @@ func TestAuditIsBounded(t *testing.T) {
 	out, answered := audited(true)
 	req, resp := kmsg.NewPtrCreateTopicsRequest(), kmsg.NewPtrCreateTopicsResponse()
 	for i := range 5000 {
-		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: strings.Repeat("\x00", 30_000)})
+		req.Topics = append(req.Topics, kmsg.CreateTopicsRequestTopic{Topic: strings.Repeat("\x00", 30_000-i)})
 		resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{ErrorCode: int16(70 + i%30)})
 	}
 	answered(req, resp)
-	if line := out.String(); len(line) > 8<<10 || !strings.Contains(line, " and 4990 more") || strings.Count(line, ",") > maxAuditNames+maxAuditErrors {
-		t.Errorf("unexpected line of %d bytes: %.300s", len(line), line)
+	if text := out.String(); strings.Count(text, "\n") != maxRejectedNames/namesPerEvent || !strings.Contains(text, " and 4900 more") {
+		t.Errorf("got %d lines for a rejected request, want 100 names and a count of the others", strings.Count(text, "\n"))
+	}
+	for line := range strings.Lines(out.String()) {
+		if len(line) > 24<<10 || strings.Count(line, ",") > namesPerEvent+maxAuditErrors {
+			t.Errorf("unexpected line of %d bytes: %.300s", len(line), line)
+		}
 	}
 	out.Reset()
 	for range 1000 {
 		answered(&kmsg.DeleteGroupsRequest{Groups: []string{"g"}},
 			&kmsg.DeleteGroupsResponse{Groups: []kmsg.DeleteGroupsResponseGroup{{ErrorCode: int16(errors.GroupAuthorizationFailed)}}})
 	}
-	if n := strings.Count(out.String(), "\n"); n == 0 || n > 10*linesPerSecond {
+	if n := strings.Count(out.String(), "\n"); n == 0 || n > 2*loglimit.Burst {
 		t.Errorf("got %d lines for 1000 denials, want a few", n)
 	}
 	out.Reset()
@@ -111,25 +117,6 @@ func TestAuditIsBounded(t *testing.T) {
 	}
 }
 
-// TestEveryChangeIsAudited checks that every API that is forwarded to the controller is audited, except for read-only and inter-node APIs.
-func TestEveryChangeIsAudited(t *testing.T) {
-	silent := map[string]bool{"ListPartitionReassignments": true, "DescribeQuorum": true, "AllocateProducerIds": true}
-	for api := range protocol.APIs {
-		if !api.Forwardable {
-			continue
-		}
-		if _, ok := changedResources(kmsg.RequestForKey(int16(api.Key))); ok == silent[api.Name] {
-			t.Errorf("%s: audited = %v, want the opposite", api.Name, ok)
-		}
-	}
-	for _, req := range []kmsg.Request{&kmsg.DeleteRecordsRequest{}, &kmsg.DeleteGroupsRequest{}, &kmsg.OffsetDeleteRequest{},
-		&kmsg.AlterReplicaLogDirsRequest{}, &protocol.AlterMigrationRequest{}} {
-		if _, ok := changedResources(req); !ok {
-			t.Errorf("%T is not audited", req)
-		}
-	}
-}
-
 // TestDryRunsChangeNothing checks that a dry run is recognized for every audited request that supports one.
 func TestDryRunsChangeNothing(t *testing.T) {
 	found := 0
@@ -138,7 +125,7 @@ func TestDryRunsChangeNothing(t *testing.T) {
 		if req == nil {
 			continue
 		}
-		if _, ok := changedResources(req); !ok {
+		if api, ok := protocol.Lookup(protocol.Key(key)); !ok || api.Audit != protocol.AuditChange {
 			continue
 		}
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(req).Elem()) {

@@ -263,7 +263,7 @@ func (c *conn) recordServed(x *exchange, r *Request, before protocol.Key, served
 		c.before.key = before // the next request was delayed by that earlier request too
 	}
 	if !r.audited {
-		c.l.cfg.Audit.Record(r.requester(), r.Request, served.Response)
+		c.l.cfg.Audit.record(r.requester(), r.Request, served.Response, r.auditAs)
 	}
 	if c.l.cfg.Events.Served != nil {
 		c.l.cfg.Events.Served(*served)

@@ -3,10 +3,8 @@ package listener
 import (
 	"errors"
 	"io"
-	"log/slog"
 	"net/netip"
 	"os"
-	"sync"
 	"syscall"
 	"time"
 
@@ -101,34 +99,4 @@ func ioReason(err error, timeout Reason) Reason {
 		return PeerReset
 	}
 	return PeerLost
-}
-
-// logLimiter limits peer-triggered log lines to linesPerSecond, so that a hostile peer cannot flood the log. It counts the lines that it drops.
-type logLimiter struct {
-	mu      sync.Mutex
-	second  int64
-	passed  int
-	dropped int
-}
-
-const linesPerSecond = 10
-
-func (g *logLimiter) info(log *slog.Logger, msg string, args ...any) {
-	g.mu.Lock()
-	if now := time.Now().Unix(); now != g.second {
-		g.second, g.passed = now, 0
-	}
-	g.passed++
-	if g.passed > linesPerSecond {
-		g.dropped++
-		g.mu.Unlock()
-		return
-	}
-	dropped := g.dropped
-	g.dropped = 0
-	g.mu.Unlock()
-	if dropped > 0 {
-		args = append(args, "lines_left_out_before", dropped)
-	}
-	log.Info(msg, args...)
 }

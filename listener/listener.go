@@ -163,12 +163,9 @@ type Listener struct {
 	cfg  Config
 	sock net.Listener
 
-	draining         chan struct{}  // closed when the listener stops accepting requests
-	running          sync.WaitGroup // the accept loop and every connection
-	logLimiter       logLimiter
-	slowLimiter      logLimiter                   // for slow request lines
-	mismatchLimiters [numMismatchKinds]logLimiter // for protocol mismatch lines, one per kind
-	logDedup         logDedup                     // for closed connection lines
+	draining chan struct{}  // closed when the listener stops accepting requests
+	running  sync.WaitGroup // the accept loop and every connection
+	logDedup logDedup       // for closed connection lines
 
 	mu              sync.Mutex
 	state           state
@@ -317,7 +314,7 @@ func (l *Listener) accept(ctx context.Context) {
 			return
 		}
 		wait = min(max(2*wait, 5*time.Millisecond), time.Second)
-		l.logLimiter.info(l.cfg.Log, "accept failed", "error", err, "retry_in", wait)
+		l.cfg.Log.Info("accept failed", "error", err, "retry_in", wait)
 		if !l.pause(wait) {
 			return
 		}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 	"unicode"
+
+	"kvorum/internal/loglimit"
 )
 
 // logDedup suppresses repeated log lines about closed connections. A client with the wrong settings or certificate retries several times per second,
@@ -18,7 +20,7 @@ type logDedup struct {
 
 const (
 	dedupInterval = time.Minute
-	// maxDedupEntries exceeds the number of clients that are expected to fail at the same time. Beyond it, the logLimiter still bounds the log rate. At
+	// maxDedupEntries exceeds the number of clients that are expected to fail at the same time. Beyond it, package loglimit still bounds the log rate. At
 	// 300 bytes each, the entries use 300 KiB.
 	maxDedupEntries = 1000
 )
@@ -32,12 +34,15 @@ type dedupKey struct {
 
 type dedupEntry struct {
 	at   time.Time // when the line was last logged
-	more int       // logDedup suppressed since then
+	more int       // lines suppressed since then
 }
 
 // due reports whether the line should be logged, and how many equivalent lines were suppressed before it.
 func (r *logDedup) due(from netip.Addr, why Reason, text string, now time.Time) (suppressed int, due bool) {
-	key := dedupKey{from, why, strings.Clone(truncateName(strings.Map(withoutDigits, text)))}
+	return r.keyDue(dedupKey{from, why, strings.Clone(truncateName(strings.Map(withoutDigits, text)))}, now)
+}
+
+func (r *logDedup) keyDue(key dedupKey, now time.Time) (suppressed int, due bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if known := r.seen[key]; known != nil && now.Sub(known.at) < dedupInterval {
@@ -78,5 +83,5 @@ func (l *Listener) report(c *conn, why Reason, err error, msg string, args ...an
 	if suppressed > 0 {
 		args = append(args, "equal_lines_left_out_before", suppressed)
 	}
-	l.limiterFor(err).info(l.cfg.Log, msg, args...)
+	loglimit.Separate(l.cfg.Log, logClass(why, err)).Info(msg, args...)
 }

@@ -18,7 +18,6 @@ const (
 	withHTTP
 	withoutSASL
 	unexpectedSASL
-	numMismatchKinds
 )
 
 // mismatchError describes a protocol mismatch for the log.
@@ -59,12 +58,12 @@ func (l *Listener) security() kafka.SecurityProtocol {
 	return kafka.Plaintext
 }
 
-// limiterFor returns the log rate limiter for a connection that was closed with err.
-func (l *Listener) limiterFor(err error) *logLimiter {
+// logClass returns the rate limit class of the log line for a closed connection.
+func logClass(why Reason, err error) string {
 	if m := (*mismatchError)(nil); errors.As(err, &m) {
-		return &l.mismatchLimiters[m.kind]
+		return fmt.Sprint("mismatch ", m.kind)
 	}
-	return &l.logLimiter
+	return why.String()
 }
 
 // detectOtherProtocol returns a mismatchError if head is the start of a TLS handshake or an HTTP request, and nil otherwise.

@@ -39,6 +39,7 @@ type Request struct {
 	Conn      ConnID
 	Received  time.Time // when the last byte of the frame arrived
 
+	auditAs  auditSubject // zero unless the handler replaced the rule in the API table
 	exchange *exchange
 	frame    *frame
 	quotas   *Quotas   // nil means no quotas

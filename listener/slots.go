@@ -218,9 +218,8 @@ func (l *Listener) awaitSlot() bool {
 			l.mu.Lock()
 			open, unauthenticated := len(l.conns), l.unauthenticated
 			l.mu.Unlock()
-			l.logLimiter.info(l.cfg.Log, "connection limit reached (max.connections or ulimit -n); new connections wait until others close or authenticate",
-				"connections",
-				open, "not_logged_in", unauthenticated)
+			l.cfg.Log.Info("connection limit reached (max.connections or ulimit -n); new connections wait until others close or authenticate",
+				"connections", open, "not_logged_in", unauthenticated)
 		}
 		var again <-chan time.Time
 		if later := l.cfg.Slots.evictUnauthenticated(l, time.Now()); later > 0 {

@@ -25,7 +25,7 @@ func (c *conn) logIfSlow(r *Request, s *Served, before protocol.Key) {
 	if s.Behind > 0 {
 		behind = []any{"behind", before.String(), "behind_ms", ms(s.Behind)}
 	}
-	c.l.slowLimiter.info(c.l.cfg.Log, "slow request", append([]any{"api", s.Key.String(), "version", s.Version, "client_id", truncateName(r.clientID()),
+	c.l.cfg.Log.Info("slow request", append([]any{"api", s.Key.String(), "version", s.Version, "client_id", truncateName(r.clientID()),
 		"principal", r.Principal.String(), "client", r.Client, "conn", c.id, "correlation_id", r.CorrelationID, "took_ms", ms(took),
 		"total_ms", ms(s.Behind + s.Total()), "queue_ms", ms(s.Waited), "local_ms", ms(s.Handled - s.Remote), "remote_ms", ms(s.Remote),
 		"parked_ms", ms(s.Parked),
@@ -38,9 +38,11 @@ func ms(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 // maxLoggedName is the maximum number of bytes logged for a name that the peer chose.
 const maxLoggedName = 128
 
-func truncateName(name string) string {
-	if len(name) <= maxLoggedName {
-		return name
+func truncateName(name string) string { return truncate(name, maxLoggedName) }
+
+func truncate(text string, limit int) string {
+	if len(text) <= limit {
+		return text
 	}
-	return name[:maxLoggedName] + "..."
+	return text[:limit] + "..."
 }

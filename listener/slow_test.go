@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/loglimit"
 	"kvorum/protocol"
 )
 
@@ -19,7 +20,7 @@ import (
 // count, and a flood of slow requests is rate limited.
 func TestSlowRequests(t *testing.T) {
 	var out bytes.Buffer
-	l := &Listener{cfg: Config{Name: "PLAINTEXT", SlowRequest: time.Second, Log: slog.New(slog.NewTextHandler(&out, nil))}}
+	l := &Listener{cfg: Config{Name: "PLAINTEXT", SlowRequest: time.Second, Log: loglimit.New(slog.New(slog.NewTextHandler(&out, nil)))}}
 	c := &conn{l: l, id: 7}
 	id := strings.Repeat("x", 500)
 	body := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
@@ -47,7 +48,7 @@ func TestSlowRequests(t *testing.T) {
 	for range 1000 {
 		c.logIfSlow(r, &slow, 0)
 	}
-	if lines := strings.Count(out.String(), "\n"); lines > 10*linesPerSecond {
+	if lines := strings.Count(out.String(), "\n"); lines > 2*loglimit.Burst {
 		t.Errorf("got %d lines, want them rate limited", lines)
 	}
 	l.cfg.SlowRequest = 0

@@ -16,6 +16,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/loglimit"
 	"kvorum/listener"
 	"kvorum/listener/auditfile"
 	"kvorum/listener/meter"
@@ -66,6 +67,7 @@ type running struct {
 
 // Run runs the node until ctx is canceled. The node's directories must be formatted.
 func Run(ctx context.Context, cfg *config.Node, o Options) error {
+	o.Logger = loglimit.New(o.Logger)
 	meta, err := checkDirectories(cfg)
 	if err != nil {
 		return err

@@ -58,6 +58,8 @@ type API struct {
 	Listeners    ListenerSet
 	// OnBroker and OnController are the authorization rules for each listener kind.
 	OnBroker, OnController Rule
+	// Audit is the audit rule for allowed requests.
+	Audit AuditRule
 	// Forwardable is true if the request may be sent in an Envelope (ApiKeys.forwardable).
 	Forwardable bool
 

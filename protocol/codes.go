@@ -1,6 +1,9 @@
 package protocol
 
-import "reflect"
+import (
+	"reflect"
+	"slices"
+)
 
 // Codes locates the error codes in a message type: all fields named ErrorCode in the message and in its arrays, at any depth. They match what Apache
 // Kafka's AbstractResponse.errorCounts counts. Codes is safe for concurrent use.
@@ -44,4 +47,10 @@ func (c *Codes) Each(message reflect.Value, each func(code int64)) {
 			l.of.Each(list.Index(j), each)
 		}
 	}
+}
+
+// StartsWithSummary reports whether the first code that Each yields belongs to the whole message and is followed by codes for its elements. Such a
+// code is 0 even if every element failed.
+func (c *Codes) StartsWithSummary(message reflect.Value) bool {
+	return len(c.fields) > 0 && slices.ContainsFunc(c.lists, func(l codesOfList) bool { return message.Field(l.field).Len() > 0 })
 }

@@ -48,18 +48,21 @@ func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 // own holds the table entries of kvorum-specific requests, indexed by key minus FirstOwnKey. These requests have shapes and are validated like
 // Kafka's.
 var own = [...]API{
-	{Key: KeyDescribeMigration, Name: "DescribeMigration", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
-	{Key: KeyAlterMigration, Name: "AlterMigration", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyGetReplicaLogInfo, Name: "GetReplicaLogInfo", Listeners: brokers, OnBroker: clusterAction},
-	{Key: KeyRecoverQuorum, Name: "RecoverQuorum", Listeners: brokers, OnBroker: alter},
-	{Key: KeyDeletedTopics, Name: "DeletedTopics", Listeners: brokers, OnBroker: alter},
-	{Key: KeyRestoreTopic, Name: "RestoreTopic", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyRestoreUser, Name: "RestoreUser", Listeners: everywhere, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyDescribeProblems, Name: "DescribeProblems", Listeners: everywhere, OnBroker: describe, OnController: describe, Forwardable: true},
-	{Key: KeyReadMetadataLog, Name: "ReadMetadataLog", Listeners: everywhere, OnBroker: clusterAction, OnController: clusterAction, Forwardable: true},
-	{Key: KeySetAsideRecords, Name: "SetAsideRecords", Listeners: brokers,
+	{Key: KeyDescribeMigration, Name: "DescribeMigration", Listeners: everywhere, Audit: AuditDenials,
+		OnBroker: describe, OnController: describe, Forwardable: true},
+	{Key: KeyAlterMigration, Name: "AlterMigration", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeyGetReplicaLogInfo, Name: "GetReplicaLogInfo", Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
+	{Key: KeyRecoverQuorum, Name: "RecoverQuorum", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
+	{Key: KeyDeletedTopics, Name: "DeletedTopics", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
+	{Key: KeyRestoreTopic, Name: "RestoreTopic", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeyRestoreUser, Name: "RestoreUser", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
+	{Key: KeyDescribeProblems, Name: "DescribeProblems", Listeners: everywhere, Audit: AuditDenials,
+		OnBroker: describe, OnController: describe, Forwardable: true},
+	{Key: KeyReadMetadataLog, Name: "ReadMetadataLog", Listeners: everywhere, Audit: AuditExport,
+		OnBroker: clusterAction, OnController: clusterAction, Forwardable: true},
+	{Key: KeySetAsideRecords, Name: "SetAsideRecords", Listeners: brokers, Audit: AuditChange,
 		OnBroker: byHandler("DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
-	{Key: KeyReportFaults, Name: "ReportFaults", Listeners: Controller, OnController: clusterAction},
+	{Key: KeyReportFaults, Name: "ReportFaults", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
 }
 
 // ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.

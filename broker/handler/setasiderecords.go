@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/storage"
+	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
 )
@@ -25,12 +26,15 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	case err != nil:
 		err = errors.New(errors.InvalidRequest, "the request is not valid JSON: %v", err)
 	case q.Action == protocol.ListSetAside && req.Subject == "":
+		c.AuditOnlyIfDenied()
 		all := c.mayCluster(kmsg.ACLOperationDescribe)
 		res.Document, err = json.Marshal(slices.DeleteFunc(store.List(), func(a storage.SetAside) bool {
 			return !all && !c.mayTopic(kmsg.ACLOperationDescribe, a.Topic)
 		}))
 	case q.Action == protocol.ReadSetAside && req.Subject == "":
+		c.AuditAs(protocol.AuditDenials, listener.AuditResource{Type: "set-aside-records", Name: q.ID})
 		err = c.withSetAside(q.ID, kmsg.ACLOperationRead, func(a storage.SetAside) (err error) {
+			c.AuditAs(protocol.AuditRead, listener.AuditResource{Type: "topic", Name: a.Topic, Detail: "set-aside records " + q.ID})
 			res.Data, err = store.Read(a, q.Position, maxSetAsideRead)
 			return err
 		})

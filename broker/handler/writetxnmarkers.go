@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"regexp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,6 +24,10 @@ import (
 // follower stalls, the coordinator resends the affected markers, and the other transactions in the request are not delayed further.
 const markerCommitTimeout = 5 * time.Second
 
+// coordinatorClientID matches the client IDs of kvorum's and Apache Kafka's transaction coordinators. They send markers for every transaction, and
+// nothing else in a request distinguishes them from an operator who aborts a transaction.
+var coordinatorClientID = regexp.MustCompile(`^broker-\d+-(transactions|txn-marker-sender)$`)
+
 // writeTxnMarkers handles WriteTxnMarkers (key 27, versions 1 to 2; KafkaApis.handleWriteTxnMarkersRequest).
 //
 // It ends transactions in partitions that this broker leads, regardless of which broker coordinates them. It appends the marker to each partition as
@@ -37,6 +42,9 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Respo
 		return listener.Reply(protocol.Failure(c.Request.Request, errors.ClusterAuthorizationFailed.Err())), nil
 	}
 	c.Exempt() // sent by coordinators
+	if c.ClientID != nil && coordinatorClientID.MatchString(*c.ClientID) && c.mayCluster(kmsg.ACLOperationClusterAction) {
+		c.AuditOnlyIfDenied()
+	}
 	ctx, cancel := context.WithTimeout(ctx, min(markerCommitTimeout, h.cfg.Broker.MarkerTimeout))
 	defer cancel()
 	writer := markers{Handlers: h, ctx: ctx}

@@ -77,8 +77,9 @@ type response struct {
 }
 
 type resource struct {
-	Type string `json:"type"`
-	Name string `json:"name"`
+	Type   string `json:"type"`
+	Name   string `json:"name"`
+	Detail string `json:"data,omitempty"`
 }
 
 type endpoint struct {

@@ -40,7 +40,7 @@ type occurrences struct {
 
 // These are the event classes. A line is about 600 bytes, so a flood from unauthenticated clients takes five hours to fill ten files of 100 MiB.
 const (
-	refused = iota // denied requests and failed authentications, which any client can cause
+	refused = iota // denied requests, rejected changes and failed authentications, which any client can cause
 	changes        // cluster changes, which the controller mutation quota limits
 	other
 	classes
@@ -89,7 +89,7 @@ func newTrail(cfg *config.Audit, node kafka.NodeID, put Put, by *metrics, log *s
 	t := &Trail{
 		cfg: *cfg, put: put, metrics: by, format: newFormat(node),
 		log: log.With("component", "audit"), stop: make(chan struct{}), ended: make(chan struct{}),
-		classes: [classes]eventClass{refused: {burst: 1000, refill: 100}, changes: {burst: 5000, refill: 5000}, other: {burst: 1000, refill: 1000}},
+		classes: [classes]eventClass{refused: {burst: 1000, refill: 100}, changes: {burst: 10_000, refill: 5000}, other: {burst: 1000, refill: 1000}},
 	}
 	for i := range t.classes {
 		t.classes[i].tokens = t.classes[i].burst
@@ -154,10 +154,10 @@ func (t *Trail) Record(e listener.AuditEvent) {
 
 func classOf(e *listener.AuditEvent) int {
 	switch {
-	case e.Refused():
-		return refused
-	case e.Kind == listener.AuditChanges:
+	case e.Kind == listener.AuditChanges && !e.NoEffect:
 		return changes
+	case e.Refused() || e.Kind == listener.AuditChanges:
+		return refused
 	}
 	return other
 }
