@@ -285,7 +285,7 @@ func (k *retainedTopics) find(nameOrID string) (found *DeletedTopic, err error) 
 	}
 	if found == nil {
 		return nil, advise(ListDeleted, "deleted topic %s not found on any broker: brokers retain a deleted topic for kvorum.topic.restore.window.ms, and only "+
-			"while they have enough disk space", nameOrID)
+			"while they have enough disk space; with an authorizer, the principal also needs DESCRIBE_CONFIGS on the topic", nameOrID)
 	}
 	return found, nil
 }

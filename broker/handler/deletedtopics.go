@@ -1,40 +1,74 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
 )
 
 // deletedTopics handles a kvorum-specific request. It lists the logs of retained topics (deleted but restorable) on this broker, and can hold or
 // purge the logs of one topic.
+//
+// The list has each topic's configs, so it omits topics without DESCRIBE_CONFIGS. Omitting only the configs would let a restore lose them.
 func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.DeletedTopicsQuery
 	err := json.Unmarshal(req.Document, &q)
-	if err == nil && (q.Do == protocol.PurgeDeleted) != (req.Subject != "") {
-		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
-	}
-	if err == nil {
-		switch q.Do {
-		case protocol.ListDeleted:
-		case protocol.HoldDeleted:
-			h.cfg.LogDirs.Hold(q.TopicID)
-		case protocol.PurgeDeleted:
-			h.cfg.LogDirs.Purge(q.TopicID)
-		default:
-			err = errors.New(errors.InvalidRequest, "unknown action %q", q.Do)
-		}
+	switch {
+	case err != nil:
+		err = errors.New(errors.InvalidRequest, "the request is not valid JSON: %v", err)
+	case q.Do == protocol.ListDeleted && req.Subject == "":
+		c.AuditOnlyIfDenied()
+	case q.Do == protocol.HoldDeleted && req.Subject == "":
+		c.AuditOnlyIfDenied()
+		h.cfg.LogDirs.Hold(q.TopicID)
+	case q.Do == protocol.PurgeDeleted && req.Subject != "":
+		err = c.purge(q.TopicID)
+	default:
+		err = errors.New(errors.InvalidRequest, "action %q with subject %q is not supported", q.Do, req.Subject)
 	}
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	if err == nil {
-		res.Document, err = json.Marshal(h.cfg.LogDirs.RetainedLogs())
+		res.Document, err = json.Marshal(slices.DeleteFunc(h.cfg.LogDirs.RetainedLogs(), func(l storage.RetainedLog) bool {
+			return !c.mayTopic(kmsg.ACLOperationDescribeConfigs, l.Topic)
+		}))
 	}
 	if err != nil {
-		return protocol.Failure(c.Request.Request, errors.New(errors.InvalidRequest, "%v", err))
+		return protocol.Failure(c.Request.Request, err)
 	}
 	return res
+}
+
+// purge removes the retained logs of a topic. It authorizes and audits the topic's stored name, because the request can specify any name.
+func (c *call) purge(id kafka.TopicID) error {
+	name, known := c.retainedName(id)
+	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: cmp.Or(name, id.String()), Detail: "purge"})
+	switch {
+	case c.mayCluster(kmsg.ACLOperationDelete), known && c.mayTopic(kmsg.ACLOperationDelete, name):
+		c.cfg.LogDirs.Purge(id)
+	case known:
+		return errors.New(errors.TopicAuthorizationFailed, "purging a deleted topic requires DELETE on the topic")
+	}
+	return nil
+}
+
+// retainedName returns the name of a topic that this broker retains, or whose deletion it has not applied yet.
+func (c *call) retainedName(id kafka.TopicID) (string, bool) {
+	if t := c.image.Topic(id); t != nil {
+		return t.Name, true
+	}
+	for _, l := range c.cfg.LogDirs.RetainedLogs() {
+		if l.TopicID == id {
+			return l.Topic, true
+		}
+	}
+	return "", false
 }

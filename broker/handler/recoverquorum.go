@@ -8,18 +8,30 @@ import (
 
 	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
+	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/errors"
 )
 
 // recoverQuorum handles the kvorum-specific requests of a quorum recovery. The recovery queries this broker's view of the cluster, reads its copy of
-// the metadata, and obtains a recovery promise that the broker will not return to the old quorum. The copy contains password hashes. ALTER on the
-// cluster is enough to read them, because such a principal could grant itself the permission to fetch them anyway.
+// the metadata, and obtains a recovery promise that the broker will not return to the old quorum.
 func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q recovery.Request
 	err := json.Unmarshal(req.Document, &q)
 	if err == nil && q.Do.Changes() != (req.Subject != "") {
 		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
+	}
+	exports := q.Do == recovery.Copy || q.Do == recovery.Read
+	switch {
+	case exports:
+		c.AuditAs(protocol.AuditExport, listener.MetadataLogResource)
+	case q.Do.Changes():
+		c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "recovery", Name: q.Recovery.String(), Detail: string(q.Do)})
+	default:
+		c.AuditOnlyIfDenied()
+	}
+	if denied := c.authorizeRecovery(exports); denied != nil {
+		return protocol.Failure(c.Request.Request, denied)
 	}
 	var a recovery.Response
 	res := req.ResponseKind().(*protocol.DocumentResponse)
@@ -37,6 +49,21 @@ func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.Docum
 		return protocol.Failure(c.Request.Request, errors.New(errors.InvalidRequest, "%v", err))
 	}
 	return res
+}
+
+// authorizeRecovery requires the permission that Apache Kafka requires for the metadata log, which contains secrets. Every action needs it, so that
+// a recovery is rejected before it has changed anything.
+//
+// Without an authorizer, the permission cannot be granted. A client listener then serves the metadata only while the controllers are unreachable.
+func (c *call) authorizeRecovery(exports bool) error {
+	switch {
+	case c.mayReplicate():
+	case c.requester != nil:
+		return errors.New(errors.ClusterAuthorizationFailed, "quorum recovery requires a super user, or ALTER and CLUSTER_ACTION on the cluster")
+	case exports && !c.cfg.NoController():
+		return errors.New(errors.ClusterAuthorizationFailed, "the controllers are reachable, so only the inter-broker listener serves the metadata")
+	}
+	return nil
 }
 
 // logEnds returns the end offsets of this broker's logs. Controllers get the same information from GetReplicaLogInfo.

@@ -46,6 +46,9 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 }
 
 func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
+	if err := authorizeRestore(in.Caller, t); err != nil {
+		return err
+	}
 	if err := checkRestoredName(in, t); err != nil {
 		return err
 	}
@@ -77,6 +80,20 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
 				return errors.New(errors.InvalidReplicaAssignment, "Partition %d: ISR member %d is not a replica or is listed more than once.", i, id)
 			}
 		}
+	}
+	return nil
+}
+
+// authorizeRestore requires the permissions of the CreateTopics and DeleteTopics requests that have the same effect on the metadata.
+func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errors.Error {
+	may := func(operation int8) bool {
+		return c.authorized(operation, resourceCluster, kafka.ClusterResource) || c.authorized(operation, resourceTopic, t.Name)
+	}
+	switch {
+	case !may(opCreate):
+		return errors.New(errors.TopicAuthorizationFailed, "Restoring topic '%s' requires CREATE on the topic.", t.Name)
+	case !t.Replace.IsZero() && !may(opDelete):
+		return errors.New(errors.TopicAuthorizationFailed, "Replacing topic '%s' requires DELETE on the topic.", t.Name)
 	}
 	return nil
 }
