@@ -14,10 +14,14 @@ import (
 // add expands a parsed item into individual ACLs.
 func (a *aclItem) add(n *yaml.Node) {
 	a.resolveScalars()
+	report := a.errorf
+	if a.inKubernetes { // Charts often use one list of operations for all resources, and Kafka stores such ACLs.
+		report = a.note
+	}
 	for _, r := range a.resources {
 		for _, o := range a.operations {
 			if o != kmsg.ACLOperationAll && !slices.Contains(protocol.ACLOperations(r.Type), o) {
-				a.errorf(n, "operation %s does not apply to a %s", operationName(o), strings.ToLower(r.Type.String()))
+				report(n, "operation %s does not apply to a %s", operationName(o), strings.ToLower(r.Type.String()))
 			}
 			a.pairs = append(a.pairs, ACL{Resource: r, Operation: o})
 		}

@@ -114,6 +114,10 @@ func (r *reader) texts(n *yaml.Node, what string) []string {
 
 // readHosts rejects an empty list, which would otherwise extend the ACL to all hosts.
 func (a *aclItem) readHosts(n *yaml.Node) {
+	if a.inKubernetes && isNull(n) { // Kubernetes drops the field, and Strimzi then uses its default.
+		a.tolerate(n, ScopeUsers, "host has no value, so the ACL applies to all hosts: set a host, or remove the field")
+		return
+	}
 	if isEmpty(n) {
 		a.errorf(n, "hosts is empty: list the hosts, or remove the field to match all hosts")
 		return

@@ -19,8 +19,10 @@ type reader struct {
 	normalized map[string]string // cache of normalizeName for field names
 	// lookup resolves the environment variables that topicctl files can refer to. If it is nil, variables are not expanded.
 	lookup func(string) (string, bool)
-	// skipped holds the resources of other kinds that were already inspected. Aliases can list one resource many times.
+	// skipped holds the skipped nodes that were already reported. Aliases can list one node many times.
 	skipped map[*yaml.Node]bool
+	// inKubernetes is set while the reader is in a Kubernetes resource.
+	inKubernetes bool
 }
 
 // maxVisits is the initial value of reader.left. It allows 50,000 topics with a few configs each, which takes a few seconds to read.
@@ -67,8 +69,8 @@ func (f field) holding(scope Scope) field {
 	return f
 }
 
-// ignored returns a field that is accepted but has no effect on the cluster.
-func ignored(names ...string) field { return field{names: names, read: func(*yaml.Node) {}} }
+// ignored returns a field that is accepted but has no effect on the cluster. As in newField, several names are synonyms.
+func ignored(names string) field { return newField(names, func(*yaml.Node) {}) }
 
 // normalizeName makes replicationFactor, replication_factor and replication-factor equivalent.
 func normalizeName(name string) string { return separators.Replace(strings.ToLower(name)) }
@@ -136,7 +138,7 @@ func (r *reader) entries(n *yaml.Node, what string, canonical func(string) strin
 type merge struct {
 	*reader
 	canonical func(string) string
-	seen      map[string]int // line number by canonical name
+	seen      map[string]int // index in found by canonical name
 	found     []entry
 }
 
@@ -159,11 +161,11 @@ func (m *merge) add(n *yaml.Node, depth int) {
 			continue
 		}
 		name := m.canonical(key.Value)
-		switch line, exists := m.seen[name]; {
+		switch index, exists := m.seen[name]; {
 		case own[name]:
-			m.errorf(key, "duplicate key %s, first defined on line %d", key.Value, line)
+			m.repeat(&m.found[index], entry{key, value}, depth > 0)
 		case !exists:
-			m.seen[name] = key.Line
+			m.seen[name] = len(m.found)
 			m.found = append(m.found, entry{key, value})
 		}
 		own[name] = true
@@ -209,7 +211,7 @@ type mapping struct {
 	entries []entry
 }
 
-// mapping reads n. A duplicate key is an error: it usually means that two documents were joined without a separator.
+// mapping reads n. See merge.repeat for duplicate keys.
 func (r *reader) mapping(n *yaml.Node, what string) mapping {
 	return mapping{n, r.entries(n, what, func(name string) string { return name })}
 }

@@ -47,7 +47,8 @@ func (r *reader) otherKind(resource mapping, kind string) {
 	r.skipped[resource.node] = true
 	r.note(resource.node, "%s is neither KafkaTopic nor KafkaUser, and is skipped", kind)
 	_, misspelled := config.Nearest(kind, []string{"KafkaTopic", "KafkaUser"})
-	embeds := anyNode(resource.node, func(n *yaml.Node) bool {
+	// The definitions in Strimzi's own chart name its kinds, but cannot contain resources.
+	embeds := kind != "CustomResourceDefinition" && anyNode(resource.node, func(n *yaml.Node) bool {
 		return strings.Contains(n.Value, "KafkaTopic") || strings.Contains(n.Value, "KafkaUser")
 	})
 	joined := slices.ContainsFunc(resource.entries, func(e entry) bool { return r.isSection(e.key.Value) || e.key.Value == "meta" })
@@ -115,8 +116,13 @@ func (r *reader) protectTopic(resource mapping, name string) {
 	}
 }
 
+// maxNotes limits the notes, which aliases can multiply.
+const maxNotes = 10_000
+
 func (r *reader) note(n *yaml.Node, format string, args ...any) {
-	r.out.Notes = append(r.out.Notes, r.mistake(n, format, args...))
+	if len(r.out.Notes) < maxNotes {
+		r.out.Notes = append(r.out.Notes, r.mistake(n, format, args...))
+	}
 }
 
 func (r *reader) kafkaTopic(spec *yaml.Node, t Topic) {
@@ -126,8 +132,9 @@ func (r *reader) kafkaTopic(spec *yaml.Node, t Topic) {
 		newField("replicas", func(n *yaml.Node) { t.Replicas = r.number(n, "replicas", 1) }),
 		newField("config", func(n *yaml.Node) { t.Configs = r.configs(n) }).holding(ScopeTopics))
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
-		if t.Configs[key] == nil { // Strimzi rejects this too. It is what a template renders for a missing value.
-			r.errorf(spec, "config %s of topic %s has no value: set a value, or remove the config", key, t.Name)
+		if t.Configs[key] == nil { // A template renders this for a missing value, so it must not reset the config.
+			delete(t.Configs, key)
+			r.tolerate(&yaml.Node{Line: spec.Line}, ScopeTopics, "config %s of topic %s has no value, and is skipped: set a value, or remove it", key, t.Name)
 		}
 	}
 	if t.Name == "" {
@@ -154,7 +161,7 @@ func (r *reader) kafkaUser(spec *yaml.Node, u User) {
 	}
 	r.object(spec, "the spec of "+u.Name,
 		newField("authentication", func(n *yaml.Node) {
-			r.object(n, "authentication", ignored("type", "renewalDays", "validityDays"),
+			r.object(n, "authentication", ignored("type"), ignored("renewalDays"), ignored("validityDays"),
 				newField("password", func(n *yaml.Node) { u.Password = r.password(n, name) }))
 		}),
 		newField("authorization", func(n *yaml.Node) { r.authorization(n, name) }).holding(ScopeUsers),

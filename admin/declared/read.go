@@ -52,7 +52,7 @@ func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 			*r.mistakes = append(*r.mistakes, syntaxError(r.file, text, err))
 			return
 		}
-		if len(n.Content) > 0 && !isNull(n.Content[0]) {
+		if len(n.Content) > 0 && !isNull(n.Content[0]) && !isHelmPreamble(n.Content[0]) {
 			empty = false
 			r.document(n.Content[0], lookup)
 		}
@@ -61,6 +61,7 @@ func (r *reader) documents(text string, lookup func(string) (string, bool)) {
 
 // document detects the format of a document and reads it.
 func (r *reader) document(n *yaml.Node, lookup func(string) (string, bool)) {
+	r.inKubernetes = isKubernetes(n)
 	switch top := r.mapping(n, "the file"); {
 	case !isNull(top.get("apiVersion")) && !isNull(top.get("kind")):
 		r.kubernetes(top)

@@ -87,7 +87,7 @@ func minNonZero[N int | int64](a, b N) N {
 // placement reads the replica placement strategy.
 func (r *reader) placement(n *yaml.Node, t *Topic) {
 	strategy := &yaml.Node{}
-	r.object(n, "placement", ignored("picker", "staticRackAssignments"),
+	r.object(n, "placement", ignored("picker"), ignored("staticRackAssignments"),
 		newField("strategy", func(n *yaml.Node) { strategy = n }),
 		newField("staticAssignments", func(n *yaml.Node) { t.Placement = r.brokers(n) }))
 	switch strategy.Value {

@@ -11,7 +11,7 @@ func (r *reader) topics(n *yaml.Node) {
 	r.named(n, "topic", func(t namedNode) {
 		topic := Topic{Name: t.name, At: r.at(t.at)}
 		r.object(t.body, "topic "+t.name,
-			ignored("name", "topic", "description", "owner", "labels"),
+			ignored("name topic"), ignored("description"), ignored("owner"), ignored("labels"),
 			newField("partitions num.partitions partition_count", func(n *yaml.Node) { topic.Partitions = r.number(n, "partitions", 1) }),
 			newField("replicas replication_factor replication", func(n *yaml.Node) { topic.Replicas = r.number(n, "replicas", 1) }),
 			newField("configs config settings", func(n *yaml.Node) { topic.Configs = r.configs(n) }).holding(ScopeTopics),

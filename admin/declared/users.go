@@ -31,7 +31,7 @@ func (r *reader) users(n *yaml.Node) {
 		name := strings.TrimPrefix(t.name, "User:")
 		u, hasCredentials := User{Name: name, At: r.at(t.at)}, true
 		r.object(t.body, "user "+name,
-			ignored("name", "user", "description", "owner", "labels"),
+			ignored("name user"), ignored("description"), ignored("owner"), ignored("labels"),
 			newField("password", func(n *yaml.Node) { u.Password = r.password(n, name) }),
 			newField("mechanisms mechanism", func(n *yaml.Node) { u.Mechanisms, hasCredentials = r.scram(n), len(r.items(n)) > 0 }),
 			newField("iterations", func(n *yaml.Node) { u.Iterations = r.number(n, "iterations", 4096) }),

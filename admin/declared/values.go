@@ -23,6 +23,9 @@ func (r *reader) value(n *yaml.Node, what string) string {
 	for _, name := range r.emptyVariables(resolveAlias(n).Value) {
 		r.errorf(n, "the variable %s in %s is empty: set the variable", name, what)
 	}
+	if text := resolveAlias(n).Value; r.inKubernetes && helmFloat.MatchString(text) {
+		return kafkaValue(&yaml.Node{Kind: yaml.ScalarNode, Tag: "!!float", Value: text})
+	}
 	return r.scalar(n, what, kafkaValue)
 }
 
