@@ -1,11 +1,13 @@
 package schemas
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -24,10 +26,14 @@ const (
 	bearerTokenKey = "bearer.auth.token"
 )
 
-// Open returns a registry client configured from client properties, or nil if they specify no registry. It sends no request.
+// Open returns a registry client configured from client properties, or nil if they specify no registry. It sends no request. An unsupported
+// authentication method fails only when a schema is needed, so that an application's properties still work for topics without schemas.
 func Open(properties map[string]string) (*Registry, error) {
 	if strings.Trim(properties[URLKey], " ,") == "" {
 		return nil, nil
+	}
+	if err := checkCredentialsSources(properties); err != nil {
+		return &Registry{unsupported: err}, nil
 	}
 	var urls []string
 	hosts := transport{}
@@ -77,23 +83,28 @@ func tlsProperties(properties map[string]string) map[string]string {
 	return own
 }
 
+// property returns the value of a property that can be set with or without the schema.registry. prefix.
+func property(properties map[string]string, key string) string {
+	return cmp.Or(properties[prefix+key], properties[key])
+}
+
+// checkCredentialsSources returns an error if the properties select an unsupported authentication method.
+func checkCredentialsSources(properties map[string]string) error {
+	check := func(key string, supported ...string) error {
+		if source := strings.ToUpper(strings.TrimSpace(property(properties, key))); source != "" && !slices.Contains(supported, source) {
+			return fmt.Errorf("cannot authenticate to the schema registry: unsupported %s=%s: must be one of %s", key, source, strings.Join(supported, ", "))
+		}
+		return nil
+	}
+	return cmp.Or(check(basicSource, "URL", "USER_INFO"), check(bearerSource, "STATIC_TOKEN"))
+}
+
 // credentials returns the options for authenticating to the registry. A user name and password in the URL need no option.
 func credentials(properties map[string]string) ([]sr.ClientOpt, error) {
-	value := func(key string) string {
-		if own := properties[prefix+key]; own != "" {
-			return own
-		}
-		return properties[key]
-	}
-	for key, known := range map[string]string{basicSource: "URL USER_INFO", bearerSource: "STATIC_TOKEN"} {
-		if source := strings.ToUpper(value(key)); source != "" && !strings.Contains(known, source) {
-			return nil, fmt.Errorf("unsupported %s=%s: must be one of %s", key, source, strings.ReplaceAll(known, " ", ", "))
-		}
-	}
-	if token := value(bearerTokenKey); token != "" {
+	if token := property(properties, bearerTokenKey); token != "" {
 		return []sr.ClientOpt{sr.BearerToken(token)}, nil
 	}
-	if info := value(basicUserInfo); info != "" {
+	if info := property(properties, basicUserInfo); info != "" {
 		user, password, ok := strings.Cut(info, ":")
 		if !ok {
 			return nil, errors.New(basicUserInfo + " must have the form USER:PASSWORD")

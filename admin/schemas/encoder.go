@@ -38,6 +38,9 @@ var ErrUnregistered = errors.New("is not registered under")
 // Encoder returns an encoder for the schema that c selects for a topic's keys or values. It does not register the schema. The caller calls Register
 // once it knows that a record can be encoded.
 func (r *Registry) Encoder(ctx context.Context, c *Choice, topic string, key bool) (*Encoder, error) {
+	if r.unsupported != nil {
+		return nil, r.unsupported
+	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	e := &Encoder{ID: c.ID}

@@ -33,6 +33,8 @@ const (
 type Registry struct {
 	client  *sr.Client
 	timeout time.Duration // for fetching one schema and its references
+	// unsupported is set if the configured authentication method is not supported. Every lookup then fails without a request.
+	unsupported error
 
 	mu      sync.Mutex
 	schemas map[string]*schema // by ID
@@ -50,6 +52,9 @@ type schema struct {
 // find returns the schema with the given numeric ID or GUID. It caches the result.
 func (r *Registry) find(ctx context.Context, id schemaID) (*schema, error) {
 	name := id.String()
+	if r.unsupported != nil {
+		return nil, r.unsupported
+	}
 	if s, err := r.cached(name); s != nil || err != nil {
 		return s, err
 	}
@@ -166,7 +171,8 @@ func (r *references) follow(ctx context.Context, all []sr.SchemaReference) error
 		if r.seen[to] = ""; len(r.seen) > maxReferences {
 			return fmt.Errorf("the schema has more than %d references", maxReferences)
 		}
-		found, err := r.client.SchemaByVersion(ctx, to.Subject, to.Version)
+		// Records outlive their subjects. The registry still serves a soft-deleted schema by ID, but by version only with this parameter.
+		found, err := r.client.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), to.Subject, to.Version)
 		if err != nil {
 			return fmt.Errorf("referenced version %d of subject %s: %w", to.Version, to.Subject, err)
 		}

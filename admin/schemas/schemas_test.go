@@ -18,7 +18,7 @@ const guid = "89791762-2336-4186-9674-299b90a802e2"
 var responses = map[string]map[string]any{
 	"/schemas/ids/1": {"schema": `{"type":"record","name":"Order","fields":[{"name":"id","type":"long"},{"name":"by","type":"shop.Customer"}]}`,
 		"references": []any{map[string]any{"name": "shop.Customer", "subject": "customer", "version": 3}}},
-	"/subjects/customer/versions/3": {"subject": "customer", "version": 3, "id": 11,
+	"/subjects/customer/versions/3": {"subject": "customer", "version": 3, "id": 11, "deleted": true, // a soft-deleted reference
 		"schema": `{"type":"record","name":"Customer","namespace":"shop","fields":[{"name":"name","type":"string"}]}`},
 	"/schemas/ids/2":         {"schemaType": "PROTOBUF", "schema": `syntax = "proto3"; message A { string a = 1; } message B { int32 b = 1; }`},
 	"/schemas/ids/3":         {"schemaType": "JSON", "schema": `{"type":"object"}`},
@@ -45,7 +45,7 @@ func mock(t *testing.T, requests *atomic.Int32) string {
 			}
 		case r.URL.Path == "/schemas/ids/67":
 			<-r.Context().Done()
-		case response == nil:
+		case response == nil, response["deleted"] == true && r.URL.Query().Get("deleted") != "true":
 			w.WriteHeader(http.StatusNotFound)
 			fmt.Fprint(w, `{"error_code":40403,"message":"Schema not found"}`)
 		default:
@@ -163,7 +163,6 @@ func TestOpen(t *testing.T) {
 		{"schema.registry.url", "ftp://me:secret@registry", "ftp://me:xxxxx@registry"},
 		{"schema.registry.url", "http://me:secret@ registry", "invalid URL"},
 		{"basic.auth.user.info", "reader", "USER:PASSWORD"},
-		{"basic.auth.credentials.source", "SASL_INHERIT", "must be one of URL, USER_INFO"},
 		{"schema.registry.ssl.truststore.location", "/none/there", "/none/there"},
 	} {
 		properties := map[string]string{"schema.registry.url": "registry:8081,https://other:8081"}
@@ -171,5 +170,24 @@ func TestOpen(t *testing.T) {
 		if _, err := Open(properties); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s=%s: %v, want %q", c.key, c.value, err, c.want)
 		}
+	}
+}
+
+func TestUnsupportedAuthenticationAffectsOnlyRecordsWithSchemas(t *testing.T) {
+	var requests atomic.Int32
+	for key, source := range map[string]string{basicSource: "SASL_INHERIT", prefix + bearerSource: "OAUTHBEARER"} {
+		r := open(t, map[string]string{URLKey: mock(t, &requests), key: source})
+		if got, note := r.Decode(t.Context(), []byte("plain"), nil); string(got) != "plain" || note != (Note{}) {
+			t.Errorf("%s: a plain record decodes to %q, %+v", source, got, note)
+		}
+		if _, note := r.Decode(t.Context(), []byte("\x00\x00\x00\x00\x03{}"), nil); !strings.Contains(note.Problem, source) {
+			t.Errorf("%s: a record with a schema has the note %+v", source, note)
+		}
+		if _, err := r.Encoder(t.Context(), &Choice{ID: 3}, "orders", false); err == nil || !strings.Contains(err.Error(), source) {
+			t.Errorf("%s: Encoder returned %v", source, err)
+		}
+	}
+	if n := requests.Load(); n != 0 {
+		t.Errorf("got %d unauthenticated requests", n)
 	}
 }

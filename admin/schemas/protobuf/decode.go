@@ -73,7 +73,11 @@ func (s *Schema) at(indexes []int) (*message, error) {
 	return m, nil
 }
 
-type decoder struct{ jsontext.Text }
+type decoder struct {
+	jsontext.Text
+	// discarded counts the bytes that were written for corrupt Any values and then removed. A limit on it bounds the decoding time.
+	discarded int
+}
 
 // occurrence is one field value in wire format, either a number or bytes.
 type occurrence struct {
@@ -153,6 +157,8 @@ func (d *decoder) message(m *message, data []byte, depth int) error {
 	case m.name == timestampName || m.name == durationName:
 		d.timeValue(m.name, int64(last(found[1]).number), int32(last(found[2]).number))
 		return nil
+	case m.name == anyName:
+		return d.unpack(m, found, depth)
 	case m.name == valueName:
 		for _, f := range m.fields {
 			if len(found[f.id]) > 0 && f.enum == nil {
@@ -165,6 +171,11 @@ func (d *decoder) message(m *message, data []byte, depth int) error {
 		return d.field(m.fields[0], found[m.fields[0].id], depth)
 	}
 	d.Raw("{")
+	return d.finishObject(m, found, depth)
+}
+
+// finishObject writes the fields of a message and the closing brace.
+func (d *decoder) finishObject(m *message, found map[int32][]occurrence, depth int) error {
 	for _, f := range m.fields {
 		if len(found[f.id]) > 0 || f.implicit && (f.repeated || f.kind > kindGroup) {
 			d.Name(f.name)

@@ -97,6 +97,9 @@ func (m *message) encode(to []byte, v any, depth int) ([]byte, error) {
 	if !ok {
 		return nil, jsonvalue.Mismatch(v, "an object for "+m.name)
 	}
+	if _, typed := object[typeMember]; typed && m.name == anyName {
+		return m.pack(to, object, depth)
+	}
 	return m.members(to, object, depth)
 }
 

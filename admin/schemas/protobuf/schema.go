@@ -1,6 +1,6 @@
 // Package protobuf parses .proto files and converts between JSON and Protobuf records. It understands the parts of the language that define fields
 // and their encoding, and skips other options, services and extensions. It treats files and records as untrusted: time and memory use are bounded by
-// the size of the input. A full compiler (bufbuild/protocompile) and Protobuf's own JSON package would add 2.3 MB to the binary.
+// the size of the input.
 package protobuf
 
 import (
@@ -22,6 +22,8 @@ type message struct {
 	inner  []*message
 	entry  bool // whether it is a map entry, with the fields key and value
 	oneofs int  // number of oneofs
+	// anyTypes is set only for google.protobuf.Any. It holds all messages of the schema and its imports, by full name.
+	anyTypes map[string]*message
 }
 
 type field struct {
@@ -102,6 +104,10 @@ func Parse(text string, references ...string) (*Schema, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the .proto file: %w", err)
 	}
+	if err := p.addReflectionTypes(); err != nil {
+		return nil, err
+	}
+	p.messages[anyName].anyTypes = p.messages
 	for _, f := range p.unresolved {
 		if err := p.resolve(f); err != nil {
 			return nil, err
