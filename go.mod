@@ -2,6 +2,9 @@ module kvorum
 
 go 1.26.0
 
+// Java accepts certificates with negative serial numbers, and some CAs still in use have them.
+godebug x509negativeserial=1
+
 require (
 	github.com/IBM/sarama v1.61.1
 	github.com/cockroachdb/datadriven v1.0.3-0.20250407164829-2945557346d5

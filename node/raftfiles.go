@@ -2,12 +2,15 @@ package node
 
 import (
 	"crypto/tls"
-	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"sync"
 	"time"
+
+	"kvorum/security/login"
+	"kvorum/security/stores"
 )
 
 // raftFiles holds the TLS files of the Raft listener. If they change, they are reloaded for the next connection. Existing connections are not
@@ -68,7 +71,7 @@ func (f *raftFiles) current() *tls.Config {
 
 // loadRaftTLS loads the Raft TLS config. Both sides of a connection must present a certificate signed by the controllers' dedicated CA.
 func loadRaftTLS(certificateFile, keyFile, caFile string) (*tls.Config, error) {
-	certificate, err := tls.LoadX509KeyPair(certificateFile, keyFile)
+	certificate, err := loadRaftKeyPair(certificateFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("load kvorum.raft.tls.certificate.file and key.file: %w", err)
 	}
@@ -76,12 +79,38 @@ func loadRaftTLS(certificateFile, keyFile, caFile string) (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load kvorum.raft.tls.ca.file: %w", err)
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("load kvorum.raft.tls.ca.file: no certificate found in %s", caFile)
+	var parser stores.Parser
+	pool, err := parser.Pool(pem, "")
+	if err != nil {
+		return nil, fmt.Errorf("load kvorum.raft.tls.ca.file: %s: %w", caFile, err)
 	}
+	login.WarnSkipped(caFile, parser.Skipped)
 	return &tls.Config{
 		Certificates: []tls.Certificate{certificate}, RootCAs: pool, ClientCAs: pool,
 		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
 	}, nil
+}
+
+// loadRaftKeyPair loads a PEM key with every usable certificate in certificateFile. During a CA rotation, the file can hold chains to both CAs.
+func loadRaftKeyPair(certificateFile, keyFile string) (tls.Certificate, error) {
+	chain, chainErr := os.ReadFile(certificateFile)
+	key, keyErr := os.ReadFile(keyFile)
+	if err := errors.Join(chainErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	pairs, err := new(stores.Parser).Inline(string(key), string(chain), "")
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	var parser stores.Parser
+	all, err := parser.Trusted(chain, "")
+	login.WarnSkipped(certificateFile, parser.Skipped)
+	pair := pairs[0]
+	pair.Certificate = pair.Certificate[:1]
+	for _, c := range all {
+		if !c.Equal(pair.Leaf) {
+			pair.Certificate = append(pair.Certificate, c.Raw)
+		}
+	}
+	return pair, err
 }

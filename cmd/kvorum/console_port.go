@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvorum/security/login"
 	"kvorum/security/stores"
 )
 
@@ -75,10 +76,12 @@ func (p *consolePort) read() (*tls.Certificate, error) {
 		}
 		content = bytes.Join([][]byte{key, chain}, []byte("\n"))
 	}
-	pairs, err := stores.Keys(content, "", "")
+	var parser stores.Parser
+	pairs, err := parser.Keys(content, "", "")
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.certificate, err)
 	}
+	login.WarnSkipped(p.certificate, parser.Skipped)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last = &pairs[0]

@@ -10,6 +10,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/logbuffer"
 	"kvorum/node"
+	"kvorum/security/login"
 )
 
 // serverFlags holds the flags of `kvorum server`.
@@ -58,6 +59,8 @@ func (f *serverFlags) run(cmd *cobra.Command) error {
 	}
 	reduceStartupGC(startGCDuration)
 	logger = logger.With("node", int32(s.node.ID))
+	login.SetLogger(logger)
+	defer login.SetLogger(nil)
 	thisBuild().log(logger)
 	s.log(logger)
 	if err := formatFirst(&s, logger); err != nil {

@@ -26,14 +26,14 @@ func TestCertificatesOfACluster(t *testing.T) {
 		"--client", "orders")...)
 	for _, f := range created {
 		content := readAll(t, f.File)
-		_, err := stores.Keys(content, "", "")
+		_, err := new(stores.Parser).Keys(content, "", "")
 		private := strings.Contains(string(content), "PRIVATE KEY")
 		info, statErr := os.Stat(f.File)
 		if statErr != nil || private && info.Mode().Perm() != 0o600 || private != (err == nil) && !strings.HasSuffix(f.File, ".key") {
 			t.Errorf("%+v: %v, %v", f, info, err)
 		}
 		if !private {
-			if _, err := stores.Trusted(content, ""); err != nil {
+			if _, err := new(stores.Parser).Trusted(content, ""); err != nil {
 				t.Errorf("%+v: %v", f, err)
 			}
 		}
@@ -88,7 +88,7 @@ func readAll(t *testing.T, path string) []byte {
 
 func signedBy(t *testing.T, c *x509.Certificate, file string) bool {
 	t.Helper()
-	trusted, err := stores.Pool(readAll(t, file), "")
+	trusted, err := new(stores.Parser).Pool(readAll(t, file), "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -143,7 +143,8 @@ var architecture = []layer{
 		shell("node/dashboards"),
 		shell("node", "node/dashboards", "broker", "broker/controllers", "quorum", "quorum/controller", "quorum/core", "quorum/raft",
 			"listener", "listener/auditfile", "listener/meter", "listener/quota", "listener/secure", "metadatalog", "metadatalog/image", "metadatalog/nodedir",
-			"migration/driver", "migration/progress", "migration/run", "migration/zk", "protocol", "protocol/link", "security", "security/login"),
+			"migration/driver", "migration/progress", "migration/run", "migration/zk", "protocol", "protocol/link", "security", "security/login",
+			"security/principal", "security/stores"),
 	}},
 	{named, "interfaces: what operators and applications call", []row{
 		pure("admin/declared", "protocol"), // topics as code: admin reads the cluster and applies the plan

@@ -167,10 +167,11 @@ func (p *provider) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	keys, err := jwt.ParseKeys(text)
+	keys, skipped, err := jwt.ParseKeys(text)
 	if err != nil {
 		return err
 	}
+	client.WarnSkipped("sasl.oauthbearer.jwks.endpoint.url", skipped)
 	p.keys.Store(&keys)
 	return nil
 }

@@ -268,16 +268,18 @@ func (s *Server) load(keys, trusted []byte) (*material, error) {
 }
 
 func (s *Server) pairs(content []byte) (pairs []tls.Certificate, err error) {
+	var parser stores.Parser
 	from, store := "ssl.keystore.location="+s.settings.Keys.File, s.settings.Keys
 	if store.File == "" {
 		from = "ssl.keystore.key"
-		pairs, err = stores.Inline(store.Key, store.PEM, s.settings.KeyPassword)
+		pairs, err = parser.Inline(store.Key, store.PEM, s.settings.KeyPassword)
 	} else {
-		pairs, err = stores.Keys(content, store.Password, s.settings.KeyPassword)
+		pairs, err = parser.Keys(content, store.Password, s.settings.KeyPassword)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listener %s: %s: %w", s.name, from, err)
 	}
+	client.WarnSkipped(from, parser.Skipped)
 	return pairs, nil
 }
 
@@ -290,9 +292,11 @@ func (s *Server) clientCAs(content []byte) (*x509.CertPool, error) {
 	if store.File == "" {
 		from = "ssl.truststore.certificates"
 	}
-	pool, err := stores.Pool(content, store.Password)
+	var parser stores.Parser
+	pool, err := parser.Pool(content, store.Password)
 	if err != nil {
 		return nil, fmt.Errorf("listener %s: %s: %w", s.name, from, err)
 	}
+	client.WarnSkipped(from, parser.Skipped)
 	return pool, nil
 }

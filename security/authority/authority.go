@@ -103,7 +103,7 @@ func sign(c *x509.Certificate, by *Pair) (*Pair, error) {
 
 // Read parses a Pair from PEM. Both arguments may be the same text.
 func Read(key, certificate []byte) (*Pair, error) {
-	pairs, err := stores.Inline(string(key), string(certificate), "")
+	pairs, err := new(stores.Parser).Inline(string(key), string(certificate), "")
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,6 @@ import (
 	"crypto/ed25519"
 	"crypto/rsa"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -20,43 +19,6 @@ import (
 
 // Keys is an immutable set of a provider's public signing keys.
 type Keys []jose.JSONWebKey
-
-// maxKeys limits the size of a JWKS, because a token without a key ID is tried against every key. Providers typically have only a few.
-const maxKeys = 100
-
-// minRSABits is the minimum size of an RSA key (RFC 7518, 3.3).
-const minRSABits = 2048
-
-// ParseKeys parses a JWKS (RFC 7517). It skips keys that are unsupported or not meant for signature verification.
-func ParseKeys(text []byte) (Keys, error) {
-	var set struct {
-		Keys []json.RawMessage `json:"keys"`
-	}
-	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, fmt.Errorf("invalid JWKS: %w", err)
-	}
-	var keys Keys
-	for _, raw := range set.Keys {
-		var key jose.JSONWebKey
-		if err := key.UnmarshalJSON(raw); err != nil || key.Use != "" && key.Use != "sig" {
-			continue
-		}
-		if key = key.Public(); !key.Valid() { // a symmetric key has no public part
-			continue
-		}
-		if rsaKey, ok := key.Key.(*rsa.PublicKey); ok && rsaKey.N.BitLen() < minRSABits {
-			continue
-		}
-		keys = append(keys, key)
-	}
-	switch {
-	case len(keys) == 0:
-		return nil, errors.New("JWKS has no usable signature verification key")
-	case len(keys) > maxKeys:
-		return nil, fmt.Errorf("JWKS has %d keys, which exceeds the limit of %d", len(keys), maxKeys)
-	}
-	return keys, nil
-}
 
 // ErrUnknownKey means that no key in the set matches the token. The provider may have rotated its keys.
 var ErrUnknownKey = errors.New("signing key not found in the provider's JWKS")

@@ -29,7 +29,7 @@ func keySet(t testing.TB, private ...jose.JSONWebKey) Keys {
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys, err := ParseKeys(text)
+	keys, _, err := ParseKeys(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,10 +213,23 @@ func TestKeySets(t *testing.T) {
 		`{}`:                                  "no usable signature verification key",
 		`<html>`:                              "invalid JWKS",
 	} {
-		keys, err := ParseKeys([]byte(text))
+		keys, _, err := ParseKeys([]byte(text))
 		if want == "" && (err != nil || len(keys) != 1 || keys[0].KeyID != "good") || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%.60s: got %d keys, %v; want %q", text, len(keys), err, want)
 		}
+	}
+}
+
+func TestUnusableMetadataDoesNotDisableKey(t *testing.T) {
+	key := jose.JSONWebKey{Key: curve(t, elliptic.P256())}
+	public, err := key.Public().MarshalJSON()
+	if err != nil {
+		t.Fatal(err)
+	}
+	padded := strings.TrimSuffix(string(public), `"}`) + `=","x5c":["AAAA"],"x5t":"?"}`
+	keys, skipped, err := ParseKeys([]byte("\ufeff" + `{"keys":[` + padded + `,{"kty":"future","kid":"next"},{"use":"enc"},7]}`))
+	if err != nil || len(keys) != 1 || len(skipped) != 2 || !strings.Contains(skipped[0].Error(), `key 2 (kid "next")`) {
+		t.Errorf("got %d keys, skipped %v, error %v", len(keys), skipped, err)
 	}
 }
 

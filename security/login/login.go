@@ -121,14 +121,17 @@ func (s *Settings) configureTLS(p map[string]string) error {
 		return err
 	}
 	if trusted != nil {
-		if s.tls.RootCAs, err = stores.Pool(trusted, p["ssl.truststore.password"]); err != nil {
+		var parser stores.Parser
+		if s.tls.RootCAs, err = parser.Pool(trusted, p["ssl.truststore.password"]); err != nil {
 			return fmt.Errorf("%s: %w", from, err)
 		}
+		WarnSkipped(from, parser.Skipped)
 	}
 	password := p["ssl.key.password"]
 	if password == "" {
 		password = p["ssl.keystore.password"]
 	}
+	var parser stores.Parser
 	keys, from, err := content(p, "ssl.keystore.location", "ssl.keystore.key")
 	switch {
 	case err != nil:
@@ -136,13 +139,14 @@ func (s *Settings) configureTLS(p map[string]string) error {
 	case keys == nil:
 		return nil
 	case from == "ssl.keystore.key":
-		s.tls.Certificates, err = stores.Inline(string(keys), p["ssl.keystore.certificate.chain"], password)
+		s.tls.Certificates, err = parser.Inline(string(keys), p["ssl.keystore.certificate.chain"], password)
 	default:
-		s.tls.Certificates, err = stores.Keys(keys, p["ssl.keystore.password"], password)
+		s.tls.Certificates, err = parser.Keys(keys, p["ssl.keystore.password"], password)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", from, err)
 	}
+	WarnSkipped(from, parser.Skipped)
 	return nil
 }
 

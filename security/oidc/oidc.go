@@ -153,7 +153,9 @@ func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 		return nil, fmt.Errorf("%s: %w", address, err)
 	}
 	if text, err = p.read(ctx, m.Keys); err == nil {
-		m.keys, err = jwt.ParseKeys(text)
+		var skipped []error
+		m.keys, skipped, err = jwt.ParseKeys(text)
+		login.WarnSkipped("the OIDC provider's JWKS", skipped)
 	}
 	return m, err
 }

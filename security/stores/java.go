@@ -5,7 +5,6 @@ import (
 	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -14,7 +13,7 @@ import (
 
 // javaKeys returns the key pairs in a JKS store. As in Apache Kafka, a key with a different password is an error. Skipping it would let the store
 // determine which certificate clients see.
-func javaKeys(content []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
+func (p *Parser) javaKeys(content []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
 	store, err := load(content, storePassword)
 	if err != nil {
 		return nil, err
@@ -28,32 +27,33 @@ func javaKeys(content []byte, storePassword, keyPassword string) ([]tls.Certific
 		if err != nil {
 			return nil, fmt.Errorf("key %s: %w", alias, errPassword)
 		}
-		p, err := javaPair(entry)
+		found, err := p.javaPair(alias, entry)
 		if err != nil {
-			return nil, fmt.Errorf("key %s: %w", alias, err)
+			p.skip("key "+alias, err)
+			continue
 		}
-		out = append(out, p)
+		out = append(out, found)
 	}
 	if len(out) == 0 {
-		return nil, errors.New("no private key found")
+		return nil, p.explain(errNoKey)
 	}
 	return out, nil
 }
 
-func javaPair(entry keystore.PrivateKeyEntry) (tls.Certificate, error) {
+func (p *Parser) javaPair(alias string, entry keystore.PrivateKeyEntry) (tls.Certificate, error) {
 	key, err := x509.ParsePKCS8PrivateKey(entry.PrivateKey)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	chain, err := parseCertificates(entry.CertificateChain)
-	if err != nil {
-		return tls.Certificate{}, err
+	var chain []*x509.Certificate
+	for i, c := range entry.CertificateChain {
+		chain = p.appendCertificate(chain, fmt.Sprintf("%d of key %s", i+1, alias), c.Content)
 	}
 	return pair(key, chain)
 }
 
 // javaTrusted returns the trusted certificates in a JKS store.
-func javaTrusted(content []byte, password string) ([]*x509.Certificate, error) {
+func (p *Parser) javaTrusted(content []byte, password string) ([]*x509.Certificate, error) {
 	if password == "" {
 		content = withEmptyPassword(content)
 	}
@@ -61,15 +61,15 @@ func javaTrusted(content []byte, password string) ([]*x509.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	var raw []keystore.Certificate
+	var out []*x509.Certificate
 	for _, alias := range store.Aliases() {
 		if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
-			raw = append(raw, entry.Certificate)
+			out = p.appendCertificate(out, alias, entry.Certificate.Content)
 		} else if chain, err := store.GetPrivateKeyEntryCertificateChain(alias); err == nil && len(chain) > 0 {
-			raw = append(raw, chain[0])
+			out = p.appendCertificate(out, alias, chain[0].Content)
 		}
 	}
-	return parseCertificates(raw)
+	return out, nil
 }
 
 // load opens a JKS store. If loading fails but succeeds without the integrity check, the store is intact and the password is wrong.
@@ -93,16 +93,4 @@ func withEmptyPassword(content []byte) []byte {
 	h.Write([]byte("Mighty Aphrodite")) // a constant of the JKS format
 	h.Write(content[:body])
 	return h.Sum(slices.Clone(content[:body]))
-}
-
-func parseCertificates(raw []keystore.Certificate) ([]*x509.Certificate, error) {
-	out := make([]*x509.Certificate, 0, len(raw))
-	for _, r := range raw {
-		c, err := x509.ParseCertificate(r.Content)
-		if err != nil {
-			return nil, fmt.Errorf("certificate %d: %w", len(out)+1, err)
-		}
-		out = append(out, c)
-	}
-	return out, nil
 }

@@ -9,41 +9,52 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/youmark/pkcs8"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // block is one PEM block.
 type block struct {
 	label string
 	bytes []byte
+	err   error // set if the block cannot be decoded
 }
 
 // blocks parses PEM as leniently as Java does. It accepts a value from server.properties whose newlines have become spaces, which encoding/pem
 // rejects. Text outside the blocks is ignored.
+//
+// Text that ends inside a block is an error, so that a reload never uses a partially written file.
 func blocks(text []byte) ([]block, error) {
 	const begin, end, dashes = "-----BEGIN ", "-----END ", "-----"
 	var out []block
-	for {
-		_, rest, found := bytes.Cut(text, []byte(begin))
-		if !found {
-			return out, nil
-		}
-		label, rest, _ := bytes.Cut(rest, []byte(dashes))
+	parts := bytes.Split(decodeText(text), []byte(begin))[1:]
+	for i, part := range parts {
+		label, rest, _ := bytes.Cut(part, []byte(dashes))
 		body, rest, _ := bytes.Cut(rest, []byte(end))
-		last, rest, found := bytes.Cut(rest, []byte(dashes))
-		if !found || !bytes.Equal(label, last) {
-			return nil, fmt.Errorf("PEM: unterminated %s", describeLabel(label))
-		}
-		if bytes.Contains(body, []byte("Proc-Type:")) {
-			return nil, errors.New("PEM: private key uses legacy OpenSSL encryption; convert it with: openssl pkcs8 -topk8 -in FILE -out NEW")
-		}
+		last, _, found := bytes.Cut(rest, []byte(dashes))
 		decoded, err := base64.StdEncoding.DecodeString(string(bytes.Join(bytes.Fields(body), nil)))
-		if err != nil {
-			return nil, fmt.Errorf("PEM: corrupt %s: %w", describeLabel(label), err)
+		switch {
+		case !found || !bytes.Equal(label, last):
+			err = fmt.Errorf("PEM: unterminated %s", describeLabel(label))
+			if i == len(parts)-1 || !bytes.HasSuffix(label, []byte("CERTIFICATE")) {
+				return nil, err
+			}
+		case bytes.Contains(body, []byte("Proc-Type:")):
+			err = errors.New("PEM: private key uses legacy OpenSSL encryption; convert it with: openssl pkcs8 -topk8 -in FILE -out NEW")
+		case err != nil:
+			err = fmt.Errorf("PEM: corrupt %s: %w", describeLabel(label), err)
 		}
-		out = append(out, block{string(label), decoded})
-		text = rest
+		out = append(out, block{string(label), decoded, err})
 	}
+	return out, nil
+}
+
+// decodeText converts text with a byte order mark to UTF-8. PowerShell writes UTF-16 when it redirects the output of a command.
+func decodeText(text []byte) []byte {
+	if decoded, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), text); err == nil {
+		return decoded
+	}
+	return text
 }
 
 // describeLabel returns a safe description of a label for errors. If the dashes are malformed, the parsed label can extend into the private key.
@@ -57,39 +68,41 @@ func describeLabel(label []byte) string {
 }
 
 // certificates returns the certificates in a PEM text.
-func certificates(text []byte) ([]*x509.Certificate, error) {
+func (p *Parser) certificates(text []byte) ([]*x509.Certificate, error) {
 	found, err := blocks(text)
 	if err != nil {
 		return nil, err
 	}
 	var out []*x509.Certificate
+	position := 0
 	for _, b := range found {
 		if !strings.HasSuffix(b.label, "CERTIFICATE") { // includes X509 CERTIFICATE and TRUSTED CERTIFICATE
 			continue
 		}
-		c, err := x509.ParseCertificate(b.bytes)
-		if err != nil {
-			return nil, fmt.Errorf("PEM: certificate %d: %w", len(out)+1, err)
+		if position++; b.err != nil {
+			p.skip(fmt.Sprint("certificate ", position), b.err)
+			continue
 		}
-		out = append(out, c)
+		out = p.appendCertificate(out, fmt.Sprint(position), b.bytes)
 	}
 	return out, nil
 }
 
 // pemPair parses a private key and its certificate chain.
-func pemPair(key, chain []byte, password string) (tls.Certificate, error) {
+func (p *Parser) pemPair(key, chain []byte, password string) (tls.Certificate, error) {
 	private, err := privateKey(key, password)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	signed, err := certificates(chain)
+	signed, err := p.certificates(chain)
 	if err != nil {
 		return tls.Certificate{}, err
 	}
 	if len(signed) == 0 {
-		return tls.Certificate{}, errors.New("no certificate found for the private key")
+		return tls.Certificate{}, p.explain(errors.New("no certificate found for the private key"))
 	}
-	return pair(private, signed)
+	found, err := pair(private, signed)
+	return found, p.explain(err)
 }
 
 // privateKey parses the first private key in a PEM text.
@@ -99,6 +112,9 @@ func privateKey(text []byte, password string) (any, error) {
 		return nil, err
 	}
 	for _, b := range found {
+		if b.err != nil && strings.HasSuffix(b.label, "PRIVATE KEY") {
+			return nil, b.err
+		}
 		var key any
 		switch b.label {
 		case "PRIVATE KEY":
@@ -108,7 +124,10 @@ func privateKey(text []byte, password string) (any, error) {
 		case "EC PRIVATE KEY":
 			key, err = x509.ParseECPrivateKey(b.bytes)
 		case "ENCRYPTED PRIVATE KEY":
-			return decrypt(b.bytes, password)
+			if password == "" {
+				return nil, errors.New("private key is encrypted, but no password is configured")
+			}
+			return decryptKey(b.bytes, password)
 		default:
 			continue // a certificate or EC parameters
 		}
@@ -117,21 +136,5 @@ func privateKey(text []byte, password string) (any, error) {
 		}
 		return key, nil
 	}
-	return nil, errors.New("no private key found")
-}
-
-func decrypt(encrypted []byte, password string) (any, error) {
-	if password == "" {
-		return nil, errors.New("private key is encrypted, but no password is configured")
-	}
-	key, _, err := pkcs8.ParsePrivateKey(encrypted, []byte(password))
-	switch {
-	case err == nil:
-		return key, nil
-	case strings.Contains(err.Error(), "only PBES2 supported"):
-		return nil, errors.New("private key uses an unsupported legacy encryption scheme; convert it with: openssl pkcs8 -topk8 -v2 aes-256-cbc -in FILE -out NEW")
-	case strings.Contains(err.Error(), "password"), strings.Contains(err.Error(), "padding"):
-		return nil, errPassword
-	}
-	return nil, fmt.Errorf("invalid encrypted private key: %w", err)
+	return nil, errNoKey
 }

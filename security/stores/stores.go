@@ -9,9 +9,36 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"software.sslmate.com/src/go-pkcs12"
 )
+
+// Parser parses one store. It skips an entry that Go cannot use, such as a certificate on an unsupported curve, if a usable entry remains. The zero
+// value is ready to use.
+type Parser struct {
+	// Skipped describes the skipped entries. The caller reports them as warnings.
+	Skipped []error
+}
+
+func (p *Parser) skip(entry string, err error) {
+	p.Skipped = append(p.Skipped, fmt.Errorf("%s: %w", entry, err))
+}
+
+// explain adds the first skipped entry to an error about a missing key or certificate, because that entry is the likely cause.
+func (p *Parser) explain(err error) error {
+	if err == nil || len(p.Skipped) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; skipped %w", err, p.Skipped[0])
+}
+
+// appendCertificate appends a certificate if it is usable. Negative serial numbers require the godebug setting in go.mod.
+func (p *Parser) appendCertificate(to []*x509.Certificate, name string, der []byte) []*x509.Certificate {
+	c, err := x509.ParseCertificate(der)
+	if err != nil {
+		p.skip("certificate "+name, err)
+		return to
+	}
+	return append(to, c)
+}
 
 // format is the encoding of a store.
 type format uint8
@@ -37,7 +64,7 @@ func detectFormat(content []byte) (format, error) {
 	case bytes.HasPrefix(content, jceksMagic):
 		return 0,
 			errors.New("JCEKS stores are not supported; convert the store with: keytool -importkeystore -srckeystore FILE -destkeystore NEW -deststoretype pkcs12")
-	case bytes.Contains(content, []byte("-----BEGIN ")):
+	case bytes.Contains(decodeText(content), []byte("-----BEGIN ")):
 		return formatPEM, nil
 	case len(content) > 0 && content[0] == 0x30: // ASN.1 SEQUENCE
 		return formatPKCS12, nil
@@ -49,27 +76,23 @@ func detectFormat(content []byte) (format, error) {
 
 // Keys returns the key pairs in a keystore, each with its chain in leaf-first order. storePassword opens the store, and keyPassword decrypts its
 // keys.
-func Keys(content []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
+func (p *Parser) Keys(content []byte, storePassword, keyPassword string) ([]tls.Certificate, error) {
 	kind, err := detectFormat(content)
 	if err != nil {
 		return nil, err
 	}
 	switch kind {
 	case formatJKS:
-		return javaKeys(content, storePassword, keyPassword)
+		return p.javaKeys(content, storePassword, keyPassword)
 	case formatPKCS12:
-		key, first, rest, err := pkcs12.DecodeChain(content, storePassword)
-		if err != nil {
-			return nil, pkcs12Error(err)
-		}
-		return one(pair(key, append([]*x509.Certificate{first}, rest...)))
+		return p.pkcs12Keys(content, storePassword, keyPassword)
 	}
-	return one(pemPair(content, content, keyPassword))
+	return one(p.pemPair(content, content, keyPassword))
 }
 
 // Inline returns the key pair for a PEM private key and certificate chain that are given directly in the configuration.
-func Inline(key, chain, keyPassword string) ([]tls.Certificate, error) {
-	return one(pemPair([]byte(key), []byte(chain), keyPassword))
+func (p *Parser) Inline(key, chain, keyPassword string) ([]tls.Certificate, error) {
+	return one(p.pemPair([]byte(key), []byte(chain), keyPassword))
 }
 
 func one(pair tls.Certificate, err error) ([]tls.Certificate, error) {
@@ -81,7 +104,7 @@ func one(pair tls.Certificate, err error) ([]tls.Certificate, error) {
 
 // Trusted returns the certificates in a truststore. As in Java, the integrity check is skipped if there is no password, and the leaf certificate of
 // any key pair in the store is trusted.
-func Trusted(content []byte, password string) ([]*x509.Certificate, error) {
+func (p *Parser) Trusted(content []byte, password string) ([]*x509.Certificate, error) {
 	kind, err := detectFormat(content)
 	if err != nil {
 		return nil, err
@@ -89,21 +112,21 @@ func Trusted(content []byte, password string) ([]*x509.Certificate, error) {
 	var trusted []*x509.Certificate
 	switch kind {
 	case formatJKS:
-		trusted, err = javaTrusted(content, password)
+		trusted, err = p.javaTrusted(content, password)
 	case formatPKCS12:
-		trusted, err = pkcs12Trusted(content, password)
+		trusted, err = p.pkcs12Trusted(content, password)
 	default:
-		trusted, err = certificates(content)
+		trusted, err = p.certificates(content)
 	}
 	if err == nil && len(trusted) == 0 {
-		err = errors.New("store contains no trusted certificates")
+		err = p.explain(errors.New("store contains no trusted certificates"))
 	}
 	return trusted, err
 }
 
 // Pool is like Trusted but returns a certificate pool for crypto/tls.
-func Pool(content []byte, password string) (*x509.CertPool, error) {
-	trusted, err := Trusted(content, password)
+func (p *Parser) Pool(content []byte, password string) (*x509.CertPool, error) {
+	trusted, err := p.Trusted(content, password)
 	if err != nil {
 		return nil, err
 	}
@@ -114,39 +137,40 @@ func Pool(content []byte, password string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-func pkcs12Trusted(content []byte, password string) ([]*x509.Certificate, error) {
-	trusted, err := pkcs12.DecodeTrustStore(content, password)
-	if err == nil || errors.Is(err, pkcs12.ErrIncorrectPassword) {
-		return trusted, pkcs12Error(err)
+// Leaves returns the certificates that identify the owner of a keystore, a PEM chain or a DER certificate. A PEM file needs neither a key nor a
+// password.
+func (p *Parser) Leaves(content []byte, storePassword, keyPassword string) (leaves []*x509.Certificate, err error) {
+	if c, err := x509.ParseCertificate(content); err == nil {
+		return []*x509.Certificate{c}, nil
 	}
-	if key, first, rest, keyErr := pkcs12.DecodeChain(content, password); keyErr == nil {
-		all := append([]*x509.Certificate{first}, rest...)
-		p, err := pair(key, all)
-		if err != nil {
-			return nil, err
+	pairs, err := p.Keys(content, storePassword, keyPassword)
+	for _, pair := range pairs {
+		leaves = append(leaves, pair.Leaf)
+	}
+	if kind, formatErr := detectFormat(content); err == nil || formatErr != nil || kind != formatPEM {
+		return leaves, err
+	}
+	chain, err := p.certificates(content)
+	if err != nil {
+		return nil, err
+	}
+	if len(p.Skipped) > 0 { // If the skipped certificate is the leaf, its CA would be mistaken for the owner.
+		return nil, p.Skipped[0]
+	}
+	for _, c := range chain {
+		if !slices.ContainsFunc(chain, func(other *x509.Certificate) bool {
+			return bytes.Equal(other.RawIssuer, c.RawSubject) && !bytes.Equal(other.RawSubject, c.RawSubject)
+		}) {
+			leaves = append(leaves, c)
 		}
-		return append([]*x509.Certificate{p.Leaf}, importedCertificates(p.Certificate, all)...), nil
 	}
-	return nil, fmt.Errorf("%w; import the certificates with keytool -importcert, which marks them as trusted, or use PEM", pkcs12Error(err))
+	if len(leaves) == 0 {
+		return nil, errors.New("no certificate found")
+	}
+	return leaves, nil
 }
 
-// importedCertificates returns the certificates that were imported separately into a PKCS#12 store with a key. They are the ones that remain after
-// each certificate of the key's chain is removed once.
-func importedCertificates(chain [][]byte, all []*x509.Certificate) (imported []*x509.Certificate) {
-	for _, raw := range chain {
-		i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return bytes.Equal(c.Raw, raw) })
-		all = slices.Delete(slices.Clone(all), i, i+1)
-	}
-	return all
-}
-
-// pkcs12Error maps the library's password and decryption errors to errPassword.
-func pkcs12Error(err error) error {
-	if errors.Is(err, pkcs12.ErrIncorrectPassword) || errors.Is(err, pkcs12.ErrDecryption) {
-		return errPassword
-	}
-	return err
-}
+var errNoKey = errors.New("no private key found")
 
 // errPassword is the error for a wrong password in every format.
 var errPassword = errors.New("incorrect password")
