@@ -45,6 +45,7 @@ func warnIfPeersUnauthorized(node *config.Node, logger *slog.Logger) {
 	if !node.Authorizer {
 		return
 	}
+	warnOfSuperUserSpelling(node.SuperUsers, logger)
 	listeners := slices.Clone(node.Listeners)
 	if node.Broker != nil {
 		listeners = append(listeners, node.Broker.InterBrokerListener())

@@ -46,6 +46,7 @@ func aclCreate(flags *brokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnOfSubjectSpelling(cmd, slices.Concat(w.allow, w.deny))
 			return flags.cluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return createACLs(ctx, cmd, c, entries, dryRun) })
 		},
 	}

@@ -56,6 +56,14 @@ func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*de
 	for _, note := range want.Notes {
 		fprintln(cmd.ErrOrStderr(), "note:", note)
 	}
+	var principals []string
+	for _, acl := range want.ACLs {
+		if !acl.Delete {
+			principals = append(principals, acl.Principal)
+		}
+	}
+	slices.Sort(principals)
+	warnOfSubjectSpelling(cmd, slices.Compact(principals))
 	return want, nil
 }
 

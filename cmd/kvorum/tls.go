@@ -12,7 +12,7 @@ import (
 
 func tlsCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "tls", Short: "Create CAs and TLS certificates for nodes and clients", Args: cobra.NoArgs, RunE: needSubcommand}
-	cmd.AddCommand(tlsInit(), tlsIssue(), tlsRenew())
+	cmd.AddCommand(tlsInit(), tlsIssue(), tlsRenew(), tlsPrincipal())
 	return cmd
 }
 
