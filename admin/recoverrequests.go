@@ -55,7 +55,9 @@ func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Req
 	switch code := errors.Code(body.ErrorCode); {
 	case code == errors.None:
 		err = json.Unmarshal(body.Document, &response)
-	case body.ErrorMessage != nil && code != errors.ClusterAuthorizationFailed:
+	case body.ErrorMessage != nil && code == errors.ClusterAuthorizationFailed:
+		err = errors.New(code, "%s", *body.ErrorMessage)
+	case body.ErrorMessage != nil:
 		err = stderrors.New(*body.ErrorMessage)
 	default:
 		err = code.Err()

@@ -21,17 +21,16 @@ func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.Docum
 	if err == nil && q.Do.Changes() != (req.Subject != "") {
 		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
 	}
-	exports := q.Do == recovery.Copy || q.Do == recovery.Read
 	switch {
-	case exports:
+	case q.Do == recovery.Copy || q.Do == recovery.Read:
 		c.AuditAs(protocol.AuditExport, listener.MetadataLogResource)
+		if denied := c.authorizeMetadataCopy(); denied != nil {
+			return protocol.Failure(c.Request.Request, denied)
+		}
 	case q.Do.Changes():
 		c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "recovery", Name: q.Recovery.String(), Detail: string(q.Do)})
 	default:
 		c.AuditOnlyIfDenied()
-	}
-	if denied := c.authorizeRecovery(exports); denied != nil {
-		return protocol.Failure(c.Request.Request, denied)
 	}
 	var a recovery.Response
 	res := req.ResponseKind().(*protocol.DocumentResponse)
@@ -51,16 +50,15 @@ func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.Docum
 	return res
 }
 
-// authorizeRecovery requires the permission that Apache Kafka requires for the metadata log, which contains secrets. Every action needs it, so that
-// a recovery is rejected before it has changed anything.
+// authorizeMetadataCopy requires the permission that Apache Kafka requires for the metadata log, which contains secrets.
 //
 // Without an authorizer, the permission cannot be granted. A client listener then serves the metadata only while the controllers are unreachable.
-func (c *call) authorizeRecovery(exports bool) error {
+func (c *call) authorizeMetadataCopy() error {
 	switch {
 	case c.mayReplicate():
 	case c.requester != nil:
-		return errors.New(errors.ClusterAuthorizationFailed, "quorum recovery requires a super user, or ALTER and CLUSTER_ACTION on the cluster")
-	case exports && !c.cfg.NoController():
+		return errors.New(errors.ClusterAuthorizationFailed, "copying a broker's metadata requires a super user or CLUSTER_ACTION on the cluster")
+	case !c.cfg.NoController():
 		return errors.New(errors.ClusterAuthorizationFailed, "the controllers are reachable, so only the inter-broker listener serves the metadata")
 	}
 	return nil
