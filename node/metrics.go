@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -16,6 +15,7 @@ import (
 	"kvorum/broker"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/loglimit"
 	"kvorum/internal/problem"
 	"kvorum/node/dashboards"
 	"kvorum/quorum"
@@ -70,7 +70,7 @@ func (o *statusSources) handler() *http.ServeMux {
 	scrape := promhttp.HandlerFor(dashboards.Gatherer(registry), promhttp.HandlerOpts{
 		DisableCompression: true, MaxRequestsInFlight: maxScrapes,
 		// A failing collector loses only its own metrics. promhttp_metric_handler_errors_total counts the failures.
-		ErrorHandling: promhttp.ContinueOnError, Registry: registry, ErrorLog: scrapeLog{o.logger},
+		ErrorHandling: promhttp.ContinueOnError, Registry: registry, ErrorLog: loglimit.ForLibrary(o.logger, "metrics are missing from a scrape"),
 	})
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
@@ -82,14 +82,6 @@ func (o *statusSources) handler() *http.ServeMux {
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Alive }) })
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Ready }) })
 	return mux
-}
-
-// scrapeLog logs the errors of a scrape under one message, so that they are rate limited together.
-type scrapeLog struct{ log *slog.Logger }
-
-// Println implements promhttp.Logger.
-func (s scrapeLog) Println(v ...any) {
-	s.log.Warn("metrics are missing from a scrape", "error", fmt.Sprintf("%.2000s", fmt.Sprint(v...)))
 }
 
 // disks returns the status of the metadata log directory and of the broker's log directories, without duplicates.

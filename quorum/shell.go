@@ -299,9 +299,12 @@ func (c *Controller) handle(q queued) error {
 func (c *Controller) step(ev core.Event) error {
 	out, err := c.core.Step(c.nowMs(), ev)
 	for _, n := range out.Notes {
-		if n.Error {
+		switch {
+		case n.Cause != nil:
+			c.logger.Error(n.Text, "error", n.Cause)
+		case n.Error:
 			c.logger.Error(n.Text)
-		} else {
+		default:
 			c.logger.Info(n.Text)
 		}
 	}

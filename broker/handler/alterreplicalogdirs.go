@@ -38,7 +38,7 @@ func (h *Handlers) alterReplicaLogDirs(_ context.Context, c *call, req *kmsg.Alt
 		out := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 		out.Partition = int32(p.Partition)
 		if err := h.cfg.Replicas.AlterLogDir(p, wanted[p]); err != nil {
-			c.cfg.Log.Warn("cannot move replica to another log directory", "partition", p.String(), "path", wanted[p], "error", err)
+			c.cfg.Log.Warn("cannot move replica to another log directory", "replica", p.String(), "directory", wanted[p], "error", err)
 			out.ErrorCode = int16(errors.CodeOf(err))
 		}
 		res.Topics[i].Partitions = append(res.Topics[i].Partitions, out)

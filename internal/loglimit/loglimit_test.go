@@ -27,6 +27,7 @@ func TestOnlyRepeatedLinesAreLimited(t *testing.T) {
 		"one partition":               {func(l *slog.Logger, _ int) { l.Warn("m", "partition", "a-0") }, Burst},
 		"many partitions":             {func(l *slog.Logger, i int) { l.With("partition", i).Warn("m") }, lines},
 		"many files":                  {func(l *slog.Logger, i int) { l.Warn("m", "path", i) }, lines},
+		"library errors":              {func(l *slog.Logger, i int) { ForLibrary(l, "m").Print("a\n", i) }, Burst},
 		"exempt":                      {func(l *slog.Logger, _ int) { Exempt(l.With("a", 1)).Info("m") }, lines},
 		"debug":                       {func(l *slog.Logger, _ int) { l.Debug("m") }, lines},
 	} {

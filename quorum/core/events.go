@@ -285,6 +285,8 @@ type Note struct {
 	// Error is true if the message needs an operator's attention.
 	Error bool
 	Text  string
+	// Cause is the variable part of an error that a client can trigger. Log lines are rate limited by their text, so that text must be constant.
+	Cause error
 }
 
 // State is an immutable snapshot of the core's state for use by request handlers.

@@ -164,7 +164,7 @@ func (c *Core) stepRequest(ev Request) {
 			text = *message
 		}
 		if code == errors.UnknownServerError {
-			c.note(true, "%s: %v", kmsg.NameForKey(ev.Body.Key()), err)
+			c.out.Notes = append(c.out.Notes, Note{Error: true, Text: kmsg.NameForKey(ev.Body.Key()) + " request failed", Cause: err})
 		}
 		reject(errors.New(code, "%s", text))
 		return
