@@ -26,6 +26,7 @@ var architecture = []layer{
 		shell("internal/diskspace"),
 		shell("internal/histogram"),
 		shell("internal/logbuffer"),
+		shell("internal/loglimit"),
 		shell("internal/textfile"),
 		shell("internal/vfs"),
 		shell("internal/vfs/powerloss"),
