@@ -66,6 +66,8 @@ type Node struct {
 	Console, ConsoleChanges bool
 	// ConsoleRegistry is the path of the console's schema registry properties file, or empty if there is none.
 	ConsoleRegistry string
+	// ConsoleURL is the console's URL at a reverse proxy.
+	ConsoleURL PublicURL
 	// ConsoleOAuth is the OpenID Connect provider for console login, or nil if there is none.
 	ConsoleOAuth *ConsoleOAuth
 	// MaxRequestBytes is the maximum size of a request.
