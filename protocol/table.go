@@ -26,8 +26,8 @@ const (
 	nowhere     = ListenerSet(0)
 )
 
-// table is the API table, indexed by key. Versions, listeners and forwardable flags match Apache Kafka 4.4.0, except for a few versions that
-// kvorum does not serve. A test compares the table with a dump of Apache Kafka's ApiKeys and lists those exceptions. The authorization rules follow
+// table is the API table, indexed by key. Versions, listeners and forwardable flags match Apache Kafka 4.4.0.
+// A test compares the table with a dump of Apache Kafka's ApiKeys. The authorization rules follow
 // ControllerApis and KafkaApis. The ranges also work for 3.9 brokers, which use the highest version that both sides support.
 //
 // Unlike Apache Kafka controllers, kvorum controllers serve DescribeLogDirs to report their disk usage. Keys 4 to 7 were removed with ZooKeeper mode;
@@ -177,9 +177,9 @@ var table = [...]API{
 	{Key: 85, Name: "WriteShareGroupState", Min: 0, Max: 1, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
 	{Key: 86, Name: "DeleteShareGroupState", Min: 0, Max: 0, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
 	{Key: 87, Name: "ReadShareGroupStateSummary", Min: 0, Max: 1, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
-	{Key: 88, Name: "StreamsGroupHeartbeat", Min: 0, Max: 0, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials,
+	{Key: 88, Name: "StreamsGroupHeartbeat", Min: 0, Max: 1, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials,
 		OnBroker: byHandler("READ on GROUP, DESCRIBE and CREATE on topics")},
-	{Key: 89, Name: "StreamsGroupDescribe", Min: 0, Max: 0, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials,
+	{Key: 89, Name: "StreamsGroupDescribe", Min: 0, Max: 1, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials,
 		OnBroker: byHandler("DESCRIBE on each GROUP")},
 	{Key: 90, Name: "DescribeShareGroupOffsets", Min: 0, Max: 1, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials,
 		OnBroker: byHandler("DESCRIBE on each GROUP and TOPIC")},
@@ -187,7 +187,8 @@ var table = [...]API{
 		OnBroker: byHandler("READ on GROUP and each TOPIC")},
 	{Key: 92, Name: "DeleteShareGroupOffsets", Min: 0, Max: 0, AnnouncedMin: 0, Listeners: brokers, Audit: AuditChange,
 		OnBroker: byHandler("DELETE on GROUP, READ on each TOPIC")},
-	{Key: 93, Name: "StreamsGroupTopologyDescriptionUpdate", Min: 0, Max: -1, AnnouncedMin: 0, Listeners: nowhere},
+	{Key: 93, Name: "StreamsGroupTopologyDescriptionUpdate", Min: 0, Max: 0, AnnouncedMin: 0, Listeners: brokers, Audit: AuditDenials,
+		OnBroker: byHandler("READ on GROUP")},
 	{Key: 94, Name: "UnregisterController", Min: 0, Max: 0, AnnouncedMin: 0, Listeners: everywhere, Audit: AuditChange,
 		OnBroker: alter, OnController: alter, Forwardable: true},
 }

@@ -40,13 +40,6 @@ func apacheAPIs(t *testing.T, version string) (apis []apacheAPI) {
 	return apis
 }
 
-// unserved holds the latest Apache Kafka API versions that kvorum does not serve.
-var unserved = map[string]int{
-	"StreamsGroupHeartbeat":                 1,
-	"StreamsGroupDescribe":                  1,
-	"StreamsGroupTopologyDescriptionUpdate": 0, // Apache Kafka serves it with a plugin that stores descriptions
-}
-
 func TestTableMatchesApacheKafka(t *testing.T) {
 	apis := apacheAPIs(t, "4.4.0")
 	if len(apis) != len(table) {
@@ -54,11 +47,6 @@ func TestTableMatchesApacheKafka(t *testing.T) {
 	}
 	for _, want := range apis {
 		a := &table[want.key]
-		if high, ok := unserved[want.name]; ok && high == want.high {
-			if want.high--; want.high < want.low {
-				want.listeners = ""
-			}
-		}
 		var l ListenerSet
 		if strings.Contains(want.listeners, "BROKER") {
 			l |= Broker | InterBroker

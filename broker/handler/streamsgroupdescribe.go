@@ -9,7 +9,7 @@ import (
 	"kvorum/protocol/errors"
 )
 
-// streamsGroupDescribe handles StreamsGroupDescribe (key 89, version 0; KafkaApis.handleStreamsGroupDescribe). It hides a group entirely if the group
+// streamsGroupDescribe handles StreamsGroupDescribe (key 89, versions 0 and 1; KafkaApis.handleStreamsGroupDescribe). It hides a group entirely if the group
 // uses a topic that the client may not describe.
 func (h *Handlers) streamsGroupDescribe(ctx context.Context, c *call, req *kmsg.StreamsGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)

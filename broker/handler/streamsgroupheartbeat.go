@@ -21,7 +21,7 @@ type StreamsGroups interface {
 	StreamsGroupDescribe(context.Context, *kmsg.StreamsGroupDescribeRequest) *kmsg.StreamsGroupDescribeResponse
 }
 
-// streamsGroupHeartbeat handles StreamsGroupHeartbeat (key 88, version 0; KafkaApis.handleStreamsGroupHeartbeat). A Streams group member sends it to
+// streamsGroupHeartbeat handles StreamsGroupHeartbeat (key 88, versions 0 and 1; KafkaApis.handleStreamsGroupHeartbeat). A Streams group member sends it to
 // keep its membership alive and to receive its tasks. The handler also creates the application's missing internal topics.
 func (h *Handlers) streamsGroupHeartbeat(ctx context.Context, c *call, req *kmsg.StreamsGroupHeartbeatRequest) kmsg.Response {
 	var a *streams.Response
