@@ -119,13 +119,14 @@ var replicaMetrics = []metric[replica.Counts]{
 
 // dirStats summarizes the current contents of the log directories.
 type dirStats struct {
-	offline, open   int
-	bytes, retained int64
+	offline, cordoned, open int
+	bytes, retained         int64
 }
 
 // kafka.log:type=LogManager.
 var directoryMetrics = []metric[dirStats]{
 	gauge("kafka_log_manager_offline_log_directory_count", "Log directories that have failed.", func(d dirStats) int { return d.offline }),
+	gauge("kafka_log_manager_cordoned_log_directory_count", "Log directories that accept no new replicas.", func(d dirStats) int { return d.cordoned }),
 	gauge("kvorum_log_open_logs", "Open logs. Other logs are opened on first use.", func(d dirStats) int { return d.open }),
 	gauge("kvorum_log_open_bytes", "Total size of the open logs in bytes.", func(d dirStats) int64 { return d.bytes }),
 	gauge("kvorum_log_deleted_bytes", "Total size in bytes of deleted topics that can still be restored.", func(d dirStats) int64 { return d.retained }),
@@ -337,7 +338,7 @@ func (b *Broker) lifecycleStats() lifecycleStats {
 
 func (c collector) logs(out chan<- prometheus.Metric) {
 	dirs := c.b.dirs
-	d := dirStats{offline: len(c.b.cfg.Node.LogDirs) - len(dirs.Online())}
+	d := dirStats{offline: len(c.b.cfg.Node.LogDirs) - len(dirs.Online()), cordoned: len(dirs.Cordoned())}
 	d.open, d.bytes = dirs.SizeOf()
 	d.retained = dirs.RetainedBytes()
 	collect(out, directoryMetrics, d)

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/lifecycle"
 	"kvorum/broker/lifecycle/core"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
@@ -21,8 +22,9 @@ import (
 // An image becomes visible to clients only after every component has applied it. The broker can therefore already serve everything that its Metadata
 // responses describe.
 type publisher struct {
-	broker  *Broker
-	applyMu sync.Mutex // held while an image is applied
+	broker     *Broker
+	applyMu    sync.Mutex     // held while an image is applied
+	cordonedBy *config.Layers // the configs that cordon applied last
 }
 
 var _ loader.Publisher = (*publisher)(nil)
@@ -36,6 +38,8 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	defer p.applyMu.Unlock()
 	b := p.broker
 	b.faults.Publish(c)
+	layers := p.layers(c, im)
+	p.cordon(layers)
 	if m.Kind == replay.FromSnapshot {
 		b.replicas.PublishSnapshot(c, im)
 	} else {
@@ -45,13 +49,13 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	b.transactions.Configure(transactionWorld(b.cfg.Node.Broker.Transactions, im))
 	b.electCoordinators(c, im)
 	b.shares.Follow(c)
-	p.configs(c, im)
+	p.configs(layers)
 	p.quotas(c, im)
 	b.visible.Publish(im)
 	if lifecycle.RegistrationOutdated(c, b.registration) {
 		b.registrar.Notify(core.RegistrationOutdated{})
 	}
-	b.registrar.Notify(core.Published{Offset: im.At().Offset})
+	b.registrar.Notify(core.Published{Offset: im.At().Offset, Cordoned: b.cordonedReport(im)})
 }
 
 // confirm is called when the controllers have confirmed the latest image. It completes the work that was deferred until then.
@@ -62,18 +66,23 @@ func (p *publisher) confirm() {
 	p.broker.electRemaining(p.broker.visible.Load())
 }
 
-// configs applies this broker's dynamic configs if they changed.
-func (p *publisher) configs(c *image.Changes, im *image.Image) {
+// layers returns this broker's configs as of the image. If they have not changed, it returns the same pointer as before.
+func (p *publisher) layers(c *image.Changes, im *image.Image) *config.Layers {
 	self := strconv.Itoa(int(p.broker.cfg.Node.ID))
 	for change := range c.Configs() {
 		r := change.Either()
 		if r.Resource.Type == image.ResourceBroker && (r.Resource.Name == "" || r.Resource.Name == self) {
-			layers := p.broker.layersOf(im)
-			before := p.broker.layers.Swap(layers)
-			p.broker.applyDynamicConfigs(layers)
-			p.broker.logConfigNotices(before, layers)
-			return
+			return p.broker.layersOf(im)
 		}
+	}
+	return p.broker.layers.Load()
+}
+
+// configs applies this broker's dynamic configs if they changed.
+func (p *publisher) configs(layers *config.Layers) {
+	if before := p.broker.layers.Swap(layers); before != layers {
+		p.broker.applyDynamicConfigs(layers)
+		p.broker.logConfigNotices(before, layers)
 	}
 }
 

@@ -41,7 +41,7 @@ var scopesOf = map[string]Scope{"node": ScopeNode, "dynbroker": ScopeCluster, "t
 func TestRegistryMatchesApacheKafka(t *testing.T) {
 	seen := make(map[*Key]bool)
 	var order = make(map[string][]string)
-	for _, line := range lines(t, "apache-4.3.1-keys.tsv") {
+	for _, line := range lines(t, "apache-4.4.0-keys.tsv") {
 		f := strings.Split(line, "\t")
 		k, ok := Lookup(scopesOf[f[0]], f[1])
 		if !ok {
@@ -51,7 +51,7 @@ func TestRegistryMatchesApacheKafka(t *testing.T) {
 		seen[k] = true
 		order[f[0]] = append(order[f[0]], f[1])
 		valid := ""
-		if k.Valid != nil {
+		if _, later := k.Valid.(notInternal); k.Valid != nil && !later { // Apache Kafka applies that rule outside its ConfigDef
 			valid = k.Valid.String()
 		}
 		deflt := "-"
@@ -193,7 +193,7 @@ func TestValidationMatchesApacheKafka(t *testing.T) {
 }
 
 // TestDescribeMatchesApacheKafka compares the descriptions with the recorded DescribeConfigs responses of an Apache Kafka broker with the same
-// configs.
+// configs. TestAPIsAndConfigsMatchLiveApacheKafka in integration/answers checks that no other configs are described.
 func TestDescribeMatchesApacheKafka(t *testing.T) {
 	cluster := map[string]string{"log.retention.ms": "7777", "compression.type": "zstd", "my.secret.password": "x",
 		"min.insync.replicas": "1", "log.roll.ms": "86400000"}
@@ -235,7 +235,6 @@ func TestDescribeMatchesApacheKafka(t *testing.T) {
 			continue
 		}
 		e := got[id][i]
-		got[id] = slices.Delete(got[id], i, i+1)
 		r := row{want.Scope, want.Resource, e.Name, e.Value, e.Source, e.Sensitive, e.ReadOnly, e.Type, [][3]any{}}
 		for _, s := range e.Synonyms {
 			var value any
@@ -253,13 +252,6 @@ func TestDescribeMatchesApacheKafka(t *testing.T) {
 		b, _ := json.Marshal(want)
 		if string(a) != string(b) {
 			t.Errorf("%s\n got %s\nwant %s", id, a, b)
-		}
-	}
-	for id, rest := range got {
-		for _, e := range rest {
-			if !unknownToApache(e.Name) {
-				t.Errorf("%s: Apache Kafka does not describe %s", id, e.Name)
-			}
 		}
 	}
 }

@@ -78,6 +78,7 @@ const consoleOIDC = both + "kvorum.metrics.listener=127.0.0.1:9999\nkvorum.conso
 // special lists the configs that need a specific base configuration or a value in a specific format.
 var special = map[string]struct{ base, value string }{
 	"advertised.listeners":             {both, "PLAINTEXT://elsewhere:9092"},
+	cordonedKey:                        {both, "*"},
 	"authorizer.class.name":            {one, StandardAuthorizer},
 	"super.users":                      {authorizing, "User:a"},
 	"allow.everyone.if.no.acl.found":   {authorizing, "true"},
@@ -132,6 +133,7 @@ var special = map[string]struct{ base, value string }{
 	"connections.max.reauth.ms":                           {scramNode, "7000"},
 	"sasl.oauthbearer.clock.skew.seconds":                 {oauthNode, "7"},
 	"sasl.oauthbearer.expected.audience":                  {oauthNode, "a"},
+	"sasl.oauthbearer.allow.unverified.audience":          {oauthNode, "true"},
 	"sasl.oauthbearer.expected.issuer":                    {oauthNode, "a"},
 	"sasl.oauthbearer.jwks.endpoint.url":                  {oauthNode, "file:///keys"},
 	"sasl.oauthbearer.jwks.endpoint.refresh.ms":           {oauthNode, "7"},

@@ -16,7 +16,7 @@ func TestGroupKeysOfApache44(t *testing.T) {
 		"share.assignment.interval.ms": "0", "share.assignor.offload.enable": "false", "streams.session.timeout.ms": "50000",
 		"streams.heartbeat.interval.ms": "6000", "streams.num.standby.replicas": "1", "streams.initial.rebalance.delay.ms": "0",
 		"streams.assignment.interval.ms": "0", "streams.assignor.offload.enable": "false", "streams.task.offset.interval.ms": "20000",
-		"streams.num.warmup.replicas": "3", "streams.rack.aware.assignment.tags": "zone, cluster", "streams.acceptable.recovery.lag": "5",
+		"streams.num.warmup.replicas": "3", "streams.rack.aware.assignment.tags": "zone,cluster", "streams.acceptable.recovery.lag": "5",
 		"streams.assignor.name": "com.example.OurAssignor", "errors.deadletterqueue.topic.name": "dlq.orders",
 		"errors.deadletterqueue.copy.record.enable": "true",
 	}

@@ -118,8 +118,8 @@ type Key struct {
 	Scopes    Scope      // zero means the scope of the table
 	Effect    Effect
 	Instead   string // the configs to use instead of a rejected or ignored one
-	Internal  bool   // not listed by DescribeConfigs
-	OnlyIfSet bool   // listed by DescribeConfigs only if set, because Apache Kafka 4.3 brokers do not have it
+	Internal  bool   // internal in Apache Kafka; listed by DescribeConfigs only if set
+	OnlyIfSet bool   // listed by DescribeConfigs only if set, because Apache Kafka does not have it
 	Doc       string
 }
 

@@ -17,6 +17,9 @@ func (p *nodeParser) directories(n *Node) {
 			p.fail(key, "%s: %s and %s are the same directory; list it only once", key, n.LogDirs[j], dir)
 		}
 	}
+	if err := checkCordoned(p.value(cordonedKey).List, n.LogDirs); err != nil && n.Broker != nil {
+		p.fail(cordonedKey, "%v", err)
+	}
 	n.MetadataLogDir = n.LogDirs[0] // neither list can be empty
 	if dir := p.value("metadata.log.dir").Text; dir != "" {
 		n.MetadataLogDir = dir

@@ -17,9 +17,10 @@ type OAuth struct {
 	// TLS holds the ssl.* properties for fetching an https: URL.
 	TLS map[string]string
 	// Issuer is the required iss claim, or empty to skip the check. Audience lists the accepted aud claims. If it is empty, only tokens without an
-	// audience are accepted.
-	Issuer   string
-	Audience []string
+	// audience are accepted, unless AnyAudience is true.
+	Issuer      string
+	Audience    []string
+	AnyAudience bool
 	// ClockSkew is the allowed difference between the provider's clock and this node's clock.
 	ClockSkew time.Duration
 	// Subject and Scope are the names of the claims that hold the user name and the scope.
@@ -39,7 +40,7 @@ func (p *nodeParser) oauth(listener string) *OAuth {
 		Keys: value("jwks.endpoint.url").Text, Refresh: milliseconds(value("jwks.endpoint.refresh.ms").Int),
 		Backoff:    milliseconds(value("jwks.endpoint.retry.backoff.ms").Int),
 		MaxBackoff: milliseconds(value("jwks.endpoint.retry.backoff.max.ms").Int),
-		Issuer:     value("expected.issuer").Text, Audience: value("expected.audience").List,
+		Issuer:     value("expected.issuer").Text, Audience: value("expected.audience").List, AnyAudience: value("allow.unverified.audience").Bool,
 		ClockSkew: time.Duration(max(0, value("clock.skew.seconds").Int)) * time.Second,
 		Subject:   value("sub.claim.name").Text, Scope: value("scope.claim.name").Text,
 		TLS: map[string]string{},

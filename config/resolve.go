@@ -77,6 +77,9 @@ func (l Layers) fallback(k *Key) (string, Source) {
 		}
 		return v.String(), source
 	}
+	if !k.Default.Set() && len(k.Fallback) > 0 {
+		k = nodeIndex[k.Fallback[0].Name]
+	}
 	return k.Default.Text, FromDefault
 }
 
@@ -161,11 +164,12 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 	for i := range keys {
 		k := &keys[i]
 		text, set := configs[k.Name]
-		if k.Internal || k.OnlyIfSet && !set {
+		if !set && !k.alwaysDescribed() {
 			continue
 		}
 		e := Entry{Name: k.Name, Type: k.Type, Sensitive: k.Sensitive(), Doc: k.Description()}
 		if set {
+			text = k.normalize(text)
 			e.Synonyms = append(e.Synonyms, Synonym{k.Name, visibleValue(text, e.Sensitive), own})
 		} else {
 			text, _ = l.fallback(k)
@@ -188,12 +192,16 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 func (l Layers) DescribeBroker() []Entry {
 	var entries []Entry
 	for _, k := range Keys(ScopeNode) {
-		if !k.Internal && !k.OnlyIfSet {
-			entries = append(entries, l.brokerEntry(k.Name))
+		if k.alwaysDescribed() {
+			e := l.brokerEntry(k.Name)
+			if e.Value != nil { // as in Apache Kafka, the synonyms keep the original text
+				*e.Value = k.normalize(*e.Value)
+			}
+			entries = append(entries, e)
 		}
 	}
 	for _, name := range l.names() {
-		if k := nodeIndex[name]; k == nil || k.Scopes&ScopeNode == 0 || k.OnlyIfSet {
+		if k := nodeIndex[name]; k == nil || k.Scopes&ScopeNode == 0 || !k.alwaysDescribed() {
 			entries = append(entries, l.brokerEntry(name))
 		}
 	}
@@ -282,7 +290,7 @@ func (l Layers) synonyms(name string, sensitive bool) []Synonym {
 		}
 	}
 	for _, n := range names {
-		if k := nodeIndex[n]; k != nil && k.Default.Set() {
+		if k := nodeIndex[n]; k != nil && k.Scopes&ScopeNode != 0 && k.Default.Set() {
 			all = append(all, Synonym{n, visibleValue(k.Default.Text, sensitive), FromDefault})
 		}
 	}
@@ -291,6 +299,19 @@ func (l Layers) synonyms(name string, sensitive bool) []Synonym {
 		return nil
 	}
 	return all[own:]
+}
+
+// alwaysDescribed reports whether DescribeConfigs lists the config even if it is not set.
+func (k *Key) alwaysDescribed() bool { return !k.Internal && !k.OnlyIfSet }
+
+// normalize returns the canonical form of a value, such as "true" for " TRUE". It returns an invalid value unchanged, so that the operator can see it.
+// Like Apache Kafka, it also leaves the value of an internal config unchanged.
+func (k *Key) normalize(text string) string {
+	v, err := k.Parse(text)
+	if err != nil || k.Internal {
+		return text
+	}
+	return v.String()
 }
 
 func visibleValue(text string, sensitive bool) *string {

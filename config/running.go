@@ -28,6 +28,8 @@ type Running struct {
 	MaxConnections, MaxPerIP int
 	Hosts                    map[string]int
 	ConnectionRate           float64
+	// CordonedDirs lists the entries of log.dirs that cordoned.log.dirs selects.
+	CordonedDirs []string
 }
 
 // Running returns the current values of the dynamic broker configs.
@@ -40,6 +42,7 @@ func (l Layers) Running() Running {
 		ConnectionRate:    connectionRate(l.Number("max.connection.creation.rate")),
 		DeadLetterPrefix:  l.value(nodeIndex["errors.deadletterqueue.topic.name.prefix"]).Text,
 		CreateDeadLetters: l.flag("errors.deadletterqueue.auto.create.topics.enable"),
+		CordonedDirs:      l.cordonedDirs(),
 	}
 	r.Hosts, _ = parseHostLimits(l.value(nodeIndex[hostLimitsKey]).Text) // invalid entries were already rejected or ignored
 	if !l.flag("log.cleaner.enable") {                                   // a static config

@@ -46,7 +46,7 @@ func (l Layers) usable(scope Scope, stored map[string]string) (accepted map[stri
 }
 
 // Follows returns an error for a dynamic update that Apache Kafka's brokers apply but kvorum's do not, so that the update does not appear to succeed.
-// This covers listeners, most TLS and SASL configs, plugins and cordoned log directories. Setting a config to its current value is always allowed.
+// This covers listeners, most TLS and SASL configs, and plugins. Setting a config to its current value is always allowed.
 func (l Layers) Follows(name, text string) error {
 	base := baseName(name)
 	k := listenerKey(base)
@@ -159,7 +159,7 @@ func (l Layers) conflicts() (errs []error) {
 		must(whole.Int < 0 || local == -2 || local >= 0 && local <= whole.Int, "log.local.retention.%s=%d must not exceed log.retention.%s=%d",
 			what, local, what, whole.Int)
 	}
-	for _, err := range []error{ValidateTopic(nil, l), ValidateGroup(nil, l)} {
+	for _, err := range []error{ValidateTopic(nil, l), ValidateGroup(nil, l), checkCordoned(l.value(nodeIndex[cordonedKey]).List, l.logDirs())} {
 		if err != nil {
 			errs = append(errs, err)
 		}

@@ -21,9 +21,8 @@ type TopicSupport struct {
 // cleanupKeys decide which records retention and compaction delete.
 var cleanupKeys = []string{"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms"}
 
-// harmlessKeys need no warning when the broker cannot apply them. The first two only affect tiered topics in Apache Kafka 4.4.
-// Releases before 4.0 accepted segment sizes below the current minimum.
-var harmlessKeys = []string{"remote.copy.lag.ms", "remote.copy.lag.bytes", "segment.bytes", "segment.index.bytes"}
+// harmlessKeys need no warning when the broker cannot apply them. Releases before 4.0 accepted segment sizes below the current minimum.
+var harmlessKeys = []string{"segment.bytes", "segment.index.bytes"}
 
 // CheckTopicSupport examines the configs that are set on a topic.
 func CheckTopicSupport(configs map[string]string) TopicSupport {

@@ -2,12 +2,12 @@ package handler
 
 import (
 	"context"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 	"kvorum/protocol/errors"
 )
 
@@ -35,7 +35,7 @@ func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.Describ
 	for _, d := range h.cfg.LogDirs.Describe() {
 		out := kmsg.NewDescribeLogDirsResponseDir()
 		out.Dir, out.TotalBytes, out.UsableBytes = d.Path, d.TotalBytes, d.UsableBytes
-		out.IsCordoned = c.cordoned(d.ID)
+		out.IsCordoned = d.Cordoned && !c.image.MetadataVersion().Before(image.MV43IV0)
 		if d.Err != nil {
 			out.ErrorCode = int16(errors.KafkaStorageError)
 		}
@@ -57,10 +57,4 @@ func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.Describ
 		res.Dirs = append(res.Dirs, out)
 	}
 	return res
-}
-
-// cordoned reports whether this broker's registration marks a directory as closed to new partitions (KIP-1066).
-func (c *call) cordoned(dir kafka.DirectoryID) bool {
-	b := c.image.Broker(c.cfg.Self)
-	return b != nil && slices.Contains(b.CordonedDirectories, dir)
 }

@@ -215,6 +215,12 @@ func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
 	for _, id := range h.Offline {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, id)
 	}
+	if h.Cordoned != nil {
+		req.CordonedLogDirs = make([][16]byte, len(h.Cordoned))
+		for i, id := range h.Cordoned {
+			req.CordonedLogDirs[i] = id
+		}
+	}
 	body, err := r.sendHeartbeat(timed, req)
 	if err != nil {
 		r.Notify(core.HeartbeatResult{Err: err})

@@ -4,6 +4,7 @@ import (
 	"context"
 	stderrors "errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -107,9 +108,9 @@ func (ms *moves) list() map[*Partition]*move {
 // AlterLogDir moves a replica to the log directory at path while the replica keeps serving (ReplicaManager.alterReplicaLogDirs in Apache Kafka). It
 // returns once the move has started. It cancels any move to a different directory, and a move to the replica's current directory does nothing else.
 //
-// The errors are INVALID_TOPIC_EXCEPTION if the name is too long (storage.CanMove), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, REPLICA_NOT_AVAILABLE if
-// this broker has no replica of the partition, and UNKNOWN_TOPIC_OR_PARTITION. After the last two, the directory is remembered in case the replica is
-// created later.
+// The errors are INVALID_TOPIC_EXCEPTION if the name is too long (storage.CanMove), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, INVALID_REPLICA_ASSIGNMENT
+// if the directory is cordoned, REPLICA_NOT_AVAILABLE if this broker has no replica of the partition, and UNKNOWN_TOPIC_OR_PARTITION. After the last
+// two, the directory is remembered in case the replica is created later.
 func (ps *Partitions) AlterLogDir(tp kafka.TopicPartition, path string) error {
 	if err := storage.CanMove(tp); err != nil {
 		return err
@@ -117,6 +118,9 @@ func (ps *Partitions) AlterLogDir(tp kafka.TopicPartition, path string) error {
 	to, err := ps.dirs.DirectoryAt(path)
 	if err != nil {
 		return err
+	}
+	if slices.Contains(ps.dirs.Cordoned(), to) {
+		return errors.New(errors.InvalidReplicaAssignment, "log directory %s is cordoned; choose another one or remove it from cordoned.log.dirs", path)
 	}
 	p, err := ps.Lookup(tp)
 	switch errors.CodeOf(err) {

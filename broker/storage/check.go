@@ -23,7 +23,7 @@ func newSettings(c LogConfig) *settings {
 	}
 	return &settings{LogConfig: c, rules: batch.Rules{
 		Compression: compression, KeepCodec: keep,
-		MaxSize:   int(c.MaxMessageBytes),
+		MaxSize: int(c.MaxMessageBytes), MaxRecordSize: int(c.MaxRecordBytes),
 		Compacted: c.Compact, LogAppendTime: c.LogAppendTime,
 		MaxBeforeMs: c.TimestampBeforeMs, MaxAfterMs: c.TimestampAfterMs,
 	}}

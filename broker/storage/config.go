@@ -15,6 +15,7 @@ type LogConfig struct {
 	IndexBytes         int64 // segment.index.bytes
 	IndexIntervalBytes int64
 	MaxMessageBytes    int64
+	MaxRecordBytes     int64 // max.decompressed.message.bytes
 	FlushMessages      int64
 	FlushMs            int64
 
@@ -61,6 +62,7 @@ func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 		IndexBytes:         number("segment.index.bytes"),
 		IndexIntervalBytes: number("index.interval.bytes"),
 		MaxMessageBytes:    number("max.message.bytes"),
+		MaxRecordBytes:     number("max.decompressed.message.bytes"),
 		FlushMessages:      number("flush.messages"),
 		FlushMs:            number("flush.ms"),
 

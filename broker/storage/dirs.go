@@ -146,6 +146,7 @@ type directory struct {
 	clean              bool              // the last shutdown was clean
 	epoch              kafka.BrokerEpoch // broker epoch in the clean shutdown marker
 	failure            atomic.Pointer[error]
+	cordoned           atomic.Bool  // listed in cordoned.log.dirs
 	exhaustionLoggedMs atomic.Int64 // when resource exhaustion was last logged
 	logs               int          // number of current logs; guarded by Dirs.mu
 

@@ -48,7 +48,7 @@ func (d *Dirs) reserve(p kafka.TopicPartition, topic kafka.TopicID, config LogCo
 	if err != nil {
 		return nil, err
 	}
-	if preferred := d.preferred[p]; preferred != nil && preferred.offline() == nil {
+	if preferred := d.preferred[p]; preferred != nil && preferred.offline() == nil && !preferred.cordoned.Load() {
 		parent = preferred
 	}
 	delete(d.preferred, p)

@@ -17,6 +17,7 @@ type DirectoryState struct {
 	// TotalBytes and UsableBytes describe the disk. They are -1 if unknown.
 	TotalBytes, UsableBytes int64
 	Replicas                []ReplicaState
+	Cordoned                bool
 }
 
 // ReplicaState describes a replica in a log directory.
@@ -39,6 +40,7 @@ func (d *Dirs) Describe() []DirectoryState {
 			states = append(states, state)
 			continue
 		}
+		state.Cordoned = dir.cordoned.Load()
 		if dir.stalled() { // a new measurement could block
 			last := dir.disk.Status()
 			state.TotalBytes, state.UsableBytes = last.Total, last.Free

@@ -175,9 +175,12 @@ func (d *Dirs) expediteRetention() {
 	}
 }
 
-// betterThan reports whether dir is a better location for a new log than another directory. It prefers a directory that has enough space, and then
-// the one with fewer logs. Dirs.mu must be held.
+// betterThan reports whether dir is a better location for a new log than another directory. It prefers a directory that is not cordoned, then one
+// that has enough space, and then the one with fewer logs. Dirs.mu must be held.
 func (dir *directory) betterThan(than *directory) bool {
+	if cordoned := dir.cordoned.Load(); cordoned != than.cordoned.Load() {
+		return !cordoned
+	}
 	if low := dir.low(); low != than.low() {
 		return !low
 	}

@@ -18,6 +18,8 @@ type Rules struct {
 	KeepCodec   bool
 	// MaxSize is max.message.bytes, which limits the stored size of a whole batch.
 	MaxSize int
+	// MaxRecordSize is max.decompressed.message.bytes, which limits each record of a compressed batch, excluding its length prefix. 0 means no limit.
+	MaxRecordSize int
 	// Compacted is true if cleanup.policy includes compact. Every record must then have a key.
 	Compacted bool
 	// LogAppendTime is message.timestamp.type=LogAppendTime.
@@ -63,7 +65,7 @@ type Produced struct {
 //   - The batch is within the size limit and has a valid checksum.
 //   - It has the declared number of records, and no control records.
 //   - It has a sequence number if it has a producer ID.
-//   - Keys and timestamps satisfy r.
+//   - Keys, timestamps and record sizes satisfy r.
 //
 // If the offset deltas are not 0 to n-1, the records are renumbered, because some clients set them incorrectly. Apache Kafka does the same for
 // compressed batches, but stores the wrong offsets of uncompressed ones. If the topic uses CreateTime, a batch that carries the append time of
@@ -108,6 +110,9 @@ func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
 			return Produced{}, rejectInflate(err)
 		}
 		inflated = s.buf
+		if rejection := r.checkRecordSizes(inflated); rejection != nil {
+			return Produced{}, rejection
+		}
 	}
 	if rejection := w.check(inflated); rejection != nil {
 		return Produced{}, rejection
@@ -120,6 +125,26 @@ func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
 		return w.stamp(v, false), nil
 	}
 	return r.rebuild(&w, inflated)
+}
+
+// checkRecordSizes applies MaxRecordSize to decompressed records. It stops as soon as the remaining bytes are within the limit, so it costs nothing
+// by default. It leaves malformed records to recordCheck.
+func (r *Rules) checkRecordSizes(b []byte) *Rejection {
+	for r.recordTooLarge(int64(len(b))) {
+		size, n := varint(b)
+		if n <= 0 || size <= 0 || size > int64(len(b)-n) {
+			break
+		}
+		if r.recordTooLarge(size) {
+			return rejectRecordSize(size, r.MaxRecordSize)
+		}
+		b = b[n+int(size):]
+	}
+	return nil
+}
+
+func (r *Rules) recordTooLarge(size int64) bool {
+	return r.MaxRecordSize > 0 && size > int64(r.MaxRecordSize)
 }
 
 // rebuild recompresses the records of a valid batch with the topic's codec.

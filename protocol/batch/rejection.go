@@ -37,6 +37,10 @@ func rejectSize(size, limit int) *Rejection {
 	return reject(errors.MessageTooLarge, "record batch of %d bytes exceeds the topic's max.message.bytes of %d", size, limit)
 }
 
+func rejectRecordSize(size int64, limit int) *Rejection {
+	return reject(errors.InvalidRecord, "Invalid record size: %d exceeds the configured maximum record size of %d.", size, limit)
+}
+
 // rejectInflate converts a decompression error. A batch that exceeds the limit gets MESSAGE_TOO_LARGE, which makes clients split it. Any other
 // failure gets CORRUPT_MESSAGE.
 func rejectInflate(err error) *Rejection {

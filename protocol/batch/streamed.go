@@ -51,6 +51,8 @@ func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Rejection {
 	for i := range w.view.Count() {
 		o, err := s.next()
 		switch {
+		case w.rules.recordTooLarge(s.size):
+			return rejectRecordSize(s.size, w.rules.MaxRecordSize)
 		case s.overLimit():
 			return rejectInflate(tooLarge(limit))
 		case stderrors.Is(err, errMalformed), stderrors.Is(err, io.EOF):
@@ -82,6 +84,7 @@ type recordStream struct {
 	r       *bufio.Reader
 	limited *io.LimitedReader // the source of r
 	limit   int
+	size    int64 // declared size of the current record
 	left    int64 // unread bytes of the current record
 }
 
@@ -110,7 +113,8 @@ var errMalformed = stderrors.New("malformed record")
 
 // next validates and skips one record. It is the streaming version of anyRecord.
 func (s *recordStream) next() (o Outline, err error) {
-	if s.left, err = binary.ReadVarint(s.r); err == nil && s.left <= 0 {
+	s.size, err = binary.ReadVarint(s.r)
+	if s.left = s.size; err == nil && s.left <= 0 {
 		err = errMalformed
 	}
 	if err == nil {

@@ -99,3 +99,26 @@ func TestStreamedValidationMatchesInMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestMaxRecordSizeLimitsEachCompressedRecord(t *testing.T) {
+	const largest = 1007 // a 1000-byte value and the record's other fields
+	for _, c := range codecs {
+		b := NewBuilder(c.Default())
+		for _, size := range []int{900, 900, 1000} {
+			b.Add(testNow, nil, make([]byte, size))
+		}
+		sent := b.AppendTo(nil, 0, -1)
+		for limit, want := range map[int]errors.Code{0: errors.None, largest: errors.None, largest - 1: errors.InvalidRecord} {
+			r := lenient()
+			r.MaxRecordSize = limit
+			if c == None {
+				want = errors.None
+			} else if _, err := r.validateLarge(&recordCheck{rules: r, view: sent, nowMs: testNow}, MaxInflated); errors.CodeOf(err) != want {
+				t.Errorf("%s as a stream, limit %d: got %v, want %v", c, limit, err, want)
+			}
+			if _, err := r.Validate(sent, testNow); errors.CodeOf(err) != want {
+				t.Errorf("%s, limit %d: got %v, want %v", c, limit, err, want)
+			}
+		}
+	}
+}

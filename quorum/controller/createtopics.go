@@ -285,6 +285,10 @@ func manualReplicas(im *image.Image, ids []int32, factor int) ([]kafka.BrokerID,
 			return nil, errors.New(errors.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
+		if allCordoned(im.Broker(id)) {
+			return nil, errors.New(errors.InvalidReplicaAssignment,
+				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
+		}
 		if i > 0 && sorted[i-1] == id {
 			return nil, errors.New(errors.InvalidReplicaAssignment,
 				"The manual partition assignment includes the broker %d more than once.", id)

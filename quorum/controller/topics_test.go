@@ -179,15 +179,19 @@ func TestCreatedTopicRecords(t *testing.T) {
 	}
 }
 
-// The expected list comes from a response of Apache Kafka 4.3.1 (the creation of __transaction_state in the golden trace).
+// The expected list comes from a response of Apache Kafka 4.3.1 (the creation of __transaction_state in the golden trace), with the defaults of
+// the four configs that 4.4.0 added.
 func TestCreateTopicsConfigsMatchApacheKafka(t *testing.T) {
 	const want = `cleanup.policy=compact/1 compression.gzip.level=-1/5 compression.lz4.level=9/5 compression.type=uncompressed/1 ` +
-		`compression.zstd.level=3/5 delete.retention.ms=86400000/5 file.delete.delay.ms=60000/5 flush.messages=9223372036854775807/5 ` +
+		`compression.zstd.level=3/5 delete.retention.ms=86400000/5 errors.deadletterqueue.group.enable=false/5 ` +
+		`file.delete.delay.ms=60000/5 flush.messages=9223372036854775807/5 ` +
 		`flush.ms=9223372036854775807/5 follower.replication.throttled.replicas=/5 index.interval.bytes=4096/5 ` +
 		`leader.replication.throttled.replicas=/5 local.retention.bytes=-2/5 local.retention.ms=-2/5 max.compaction.lag.ms=9223372036854775807/5 ` +
+		`max.decompressed.message.bytes=2147483639/5 ` +
 		`max.message.bytes=1048588/5 message.timestamp.after.max.ms=3600000/5 message.timestamp.before.max.ms=9223372036854775807/5 ` +
 		`message.timestamp.type=CreateTime/5 min.cleanable.dirty.ratio=0.5/5 min.compaction.lag.ms=0/5 min.insync.replicas=1/1 ` +
-		`preallocate=false/5 remote.log.copy.disable=false/5 remote.log.delete.on.disable=false/5 remote.storage.enable=false/5 ` +
+		`preallocate=false/5 remote.copy.lag.bytes=-1/5 remote.copy.lag.ms=0/5 ` +
+		`remote.log.copy.disable=false/5 remote.log.delete.on.disable=false/5 remote.storage.enable=false/5 ` +
 		`retention.bytes=-1/5 retention.ms=604800000/5 segment.bytes=104857600/1 segment.index.bytes=10485760/5 segment.jitter.ms=0/5 ` +
 		`segment.ms=604800000/5 unclean.leader.election.enable=false/1`
 	c := newCluster(t, image.MV43IV0, someBrokers(2)...)

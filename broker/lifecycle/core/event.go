@@ -29,7 +29,11 @@ type HeartbeatResult struct {
 }
 
 // Published reports that every publisher has applied the metadata image at Offset.
-type Published struct{ Offset kafka.Offset }
+type Published struct {
+	Offset kafka.Offset
+	// Cordoned lists the cordoned log directories to report as of that image. An empty list uncordons all directories, and nil reports nothing.
+	Cordoned []kafka.DirectoryID
+}
 
 // RegistrationOutdated reports that the registration predates an upgrade and lacks fields that the cluster's metadata.version now supports.
 type RegistrationOutdated struct{}
@@ -85,4 +89,5 @@ type Heartbeat struct {
 	Offset                  kafka.Offset
 	WantFence, WantShutDown bool
 	Offline                 []kafka.DirectoryID
+	Cordoned                []kafka.DirectoryID // see Published
 }

@@ -40,6 +40,7 @@ type Lifecycle struct {
 	wanted, sent kafka.UUID
 	// published is the offset of the latest image that every publisher has applied.
 	published kafka.Offset
+	cordoned  []kafka.DirectoryID // see Published
 	// ready is true once the broker has completed its local startup work.
 	ready bool
 	// unfenced is the state reported by the last heartbeat response.
@@ -156,6 +157,10 @@ func (l *Lifecycle) backOff(nowMs int64) {
 
 func (l *Lifecycle) stepPublished(ev Published) {
 	l.published = max(l.published, ev.Offset)
+	if l.state != Starting && ev.Cordoned != nil && (l.cordoned == nil || !slices.Equal(l.cordoned, ev.Cordoned)) {
+		l.dirty = true
+	}
+	l.cordoned = ev.Cordoned
 	l.caughtUp()
 }
 
@@ -280,6 +285,9 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 		out.Heartbeat = &Heartbeat{
 			Epoch: l.epoch, Offset: l.published, WantFence: l.state == Starting || l.state == Recovery && !l.ready,
 			WantShutDown: l.state == PendingShutdown || l.superseded(), Offline: slices.Clone(l.offline),
+		}
+		if l.state != Starting { // until the broker has caught up, its image may hold an outdated cordoned.log.dirs
+			out.Heartbeat.Cordoned = l.cordoned
 		}
 	}
 	if l.state == PendingShutdown {

@@ -63,7 +63,7 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 		}
 		return ev
 	case "published":
-		return Published{kafka.Offset(number("offset"))}
+		return Published{Offset: kafka.Offset(number("offset"))}
 	case "outgrown":
 		return RegistrationOutdated{}
 	case "ready":
