@@ -2,13 +2,14 @@ package admin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/internal/jsonfile"
 )
 
 // Move is a partition reassignment from one replica list to another. The first replica is the preferred leader.
@@ -45,7 +46,8 @@ type PlanPartition struct {
 // ParsePlan parses a PlanFile and returns the target replicas by topic and partition.
 func ParsePlan(text []byte) (map[string]map[int32][]int32, error) {
 	file := PlanFile{Version: 1} // Apache Kafka's tool also accepts a file without a version
-	if err := json.Unmarshal(text, &file); err != nil {
+	lines, err := jsonfile.UnmarshalList(text, &file, "partitions", "partition")
+	if err != nil {
 		return nil, fmt.Errorf("parse the plan: %w", err)
 	}
 	if file.Version != 1 || len(file.Partitions) == 0 {
@@ -53,14 +55,14 @@ func ParsePlan(text []byte) (map[string]map[int32][]int32, error) {
 			"{\"version\":1,\"partitions\":[{\"topic\":...,\"partition\":...,\"replicas\":[...]}]}", file.Version, len(file.Partitions))
 	}
 	plan := map[string]map[int32][]int32{}
-	for _, p := range file.Partitions {
+	for i, p := range file.Partitions {
 		switch {
 		case p.Topic == "" || len(p.Replicas) == 0:
-			return nil, fmt.Errorf("the plan has a partition without a topic or replicas: %+v", p)
+			return nil, fmt.Errorf("line %d: the plan has a partition without a topic or replicas", lines[i])
 		case slices.ContainsFunc(p.LogDirs, func(d string) bool { return d != "any" }):
-			return nil, fmt.Errorf("the plan assigns %s-%d to a specific log directory, which is not supported: use \"any\"", p.Topic, p.Partition)
+			return nil, fmt.Errorf("line %d: the plan assigns %s-%d to a specific log directory, which is not supported: use \"any\"", lines[i], p.Topic, p.Partition)
 		case plan[p.Topic][p.Partition] != nil:
-			return nil, fmt.Errorf("the plan lists %s-%d twice", p.Topic, p.Partition)
+			return nil, fmt.Errorf("line %d: the plan lists %s-%d twice", lines[i], p.Topic, p.Partition)
 		}
 		add(plan, p.Topic, p.Partition, p.Replicas)
 	}

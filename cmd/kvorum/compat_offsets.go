@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/textfile"
 )
 
@@ -200,13 +200,17 @@ func (t *recordsTool) run(ctx context.Context, cmd *cobra.Command) error {
 			Offset    int64
 		}
 	}
-	if err := json.Unmarshal([]byte(text), &file); err != nil {
+	lines, err := jsonfile.UnmarshalList([]byte(text), &file, "partitions", "topic", "partition", "offset")
+	if err != nil {
 		return fmt.Errorf("read %s: %w", t.file, err)
 	}
+	if file.Partitions == nil {
+		return fmt.Errorf(`read %s: line 1: missing field "partitions"`, t.file)
+	}
 	var offsets kadm.Offsets
-	for _, p := range file.Partitions {
+	for i, p := range file.Partitions {
 		if _, twice := offsets.Lookup(p.Topic, p.Partition); twice {
-			return fmt.Errorf("%s: %s-%d is there twice", t.file, p.Topic, p.Partition)
+			return fmt.Errorf("%s: line %d: duplicate partition %s-%d", t.file, lines[i], p.Topic, p.Partition)
 		}
 		offsets.AddOffset(p.Topic, p.Partition, p.Offset, -1)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/sorting"
 )
 
@@ -56,7 +57,7 @@ func parseReassignment(text []byte) (*reassignment, error) {
 		Version    *int
 		Partitions []placedPartition
 	}
-	if err := parsePlanFile(text, &file, func() *int { return file.Version }); err != nil {
+	if err := parsePlanFile(text, &file, func() *int { return file.Version }, "partitions", "topic", "partition", "replicas"); err != nil {
 		return nil, err
 	}
 	r := &reassignment{partitions: file.Partitions, dirs: map[replicaOn]string{}}
@@ -82,7 +83,7 @@ func parseTopicsToMove(text []byte) ([]string, error) {
 		Version *int
 		Topics  []struct{ Topic string }
 	}
-	if err := parsePlanFile(text, &file, func() *int { return file.Version }); err != nil {
+	if err := parsePlanFile(text, &file, func() *int { return file.Version }, "topics", "topic"); err != nil {
 		return nil, err
 	}
 	var topics []string
@@ -95,10 +96,10 @@ func parseTopicsToMove(text []byte) ([]string, error) {
 	return topics, nil
 }
 
-// parsePlanFile parses one of the tool's JSON files. The version must be 1 or absent.
-func parsePlanFile(text []byte, file any, version func() *int) error {
+// parsePlanFile parses one of the tool's JSON files. The version must be 1 or absent, and each entry of list must have the required fields.
+func parsePlanFile(text []byte, file any, version func() *int, list string, required ...string) error {
 	const class = "org.apache.kafka.server.common.AdminOperationException"
-	if err := json.Unmarshal(text, file); err != nil {
+	if _, err := jsonfile.UnmarshalList(text, file, list, required...); err != nil {
 		return failure(class, "The input string is not a valid JSON: "+err.Error())
 	}
 	if v := version(); v != nil && *v != 1 {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -149,32 +148,35 @@ func wantedReplicas(args []string, file string) (map[string]map[int32][]int32, e
 		if err != nil {
 			return nil, err
 		}
-		return admin.ParsePlan([]byte(text))
+		plan, err := admin.ParsePlan([]byte(text))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+		return plan, nil
 	}
-	var plan admin.PlanFile
-	plan.Version = 1
+	plan := map[string]map[int32][]int32{}
 	for _, arg := range args {
 		name, list, ok := strings.Cut(arg, "=")
 		topic, partition, okName := cutLast(name, "-")
 		id, err := strconv.ParseInt(partition, 10, 32)
-		if !ok || !okName || err != nil {
+		if !ok || !okName || topic == "" || err != nil {
 			return nil, usageError(fmt.Sprintf("invalid argument %q: expected TOPIC-PARTITION=BROKER,BROKER,...", arg))
 		}
-		p := admin.PlanPartition{Topic: topic, Partition: int32(id)}
+		if plan[topic] == nil {
+			plan[topic] = map[int32][]int32{}
+		}
+		if plan[topic][int32(id)] != nil {
+			return nil, usageError(fmt.Sprintf("the plan lists %s twice", name))
+		}
 		for text := range strings.SplitSeq(list, ",") {
 			b, err := strconv.ParseInt(text, 10, 32)
 			if err != nil {
 				return nil, usageError(fmt.Sprintf("invalid argument %q: %q is not a broker ID", arg, text))
 			}
-			p.Replicas = append(p.Replicas, int32(b))
+			plan[topic][int32(id)] = append(plan[topic][int32(id)], int32(b))
 		}
-		plan.Partitions = append(plan.Partitions, p)
 	}
-	text, err := json.Marshal(plan)
-	if err != nil {
-		return nil, err
-	}
-	return admin.ParsePlan(text)
+	return plan, nil
 }
 
 func cutLast(s, sep string) (before, after string, ok bool) {

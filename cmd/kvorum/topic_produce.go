@@ -5,14 +5,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
-	"kvorum/internal/textfile"
 )
 
 // produceFlags holds the flags of `kvorum topic produce`, which have the same names as in rpk.
@@ -119,7 +117,7 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 	if err != nil {
 		return nil, err
 	}
-	in, err := kgo.NewRecordReader(f.input(from), f.format)
+	in, err := newRecordInput(from, f.format)
 	if err != nil {
 		return nil, usageError("--format: " + err.Error())
 	}
@@ -127,7 +125,7 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 		return nil, usageError("specify a topic, or read it from the input with %t in --format")
 	}
 	return func() (*kgo.Record, error) {
-		r, err := in.ReadRecord()
+		r, err := in.next()
 		if err != nil {
 			return nil, err
 		}
@@ -145,17 +143,6 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 		r.Headers = append(r.Headers, headers...)
 		return r, nil
 	}, nil
-}
-
-// sized matches formats with length prefixes or binary numbers, whose input can contain arbitrary bytes.
-var sized = regexp.MustCompile(`%[TKV]|\{(big|little|byte)`)
-
-// input normalizes line endings if the format is line-oriented text.
-func (f *produceFlags) input(in io.Reader) io.Reader {
-	if !strings.HasSuffix(f.format, "\\n") && !strings.HasSuffix(f.format, "\n") || sized.MatchString(f.format) {
-		return in
-	}
-	return textfile.Lines(in)
 }
 
 func recordHeaders(items []string) ([]kgo.RecordHeader, error) {

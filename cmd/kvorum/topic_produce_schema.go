@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,6 +15,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/schemas"
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/printable"
 	"kvorum/internal/textfile"
 )
@@ -76,6 +80,11 @@ func (s *produceSchemas) choice(flag, text, message string) (*schemas.Choice, er
 	if c.Message, c.Register = message, s.register; c.File != "" {
 		if c.Text, err = textfile.Read(c.File); err != nil {
 			return nil, err
+		}
+		if slices.Contains([]string{".avsc", ".avro", ".json"}, filepath.Ext(c.File)) {
+			if err := jsonfile.Unmarshal([]byte(c.Text), new(json.RawMessage)); err != nil {
+				return nil, fmt.Errorf("%s: invalid JSON: %w", c.File, err)
+			}
 		}
 	}
 	return &c, nil

@@ -14,6 +14,7 @@ var architecture = []layer{
 		pure("internal/invariant"),
 		pure("internal/problem"),
 		pure("internal/printable"),
+		pure("internal/jsonfile"),
 		pure("internal/planted"),
 		pure("internal/sorting"),
 		shell("internal/testcert"),
