@@ -10,12 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/schemas"
+	"kvorum/internal/kafka"
 	"kvorum/security/login"
 )
 
 // Access holds the settings for connecting to a cluster.
 type Access struct {
-	// Brokers are the bootstrap addresses, as HOST:PORT.
+	// Brokers are the bootstrap addresses, as HOST:PORT or LISTENER://HOST:PORT. The listener name is ignored.
 	Brokers []string
 	// Timeout limits each request, including retries.
 	Timeout time.Duration
@@ -77,6 +78,7 @@ func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string,
 		address string
 	}
 	got, failed := firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (opened, error) {
+		address = kafka.BootstrapAddress(address)
 		one := a
 		one.Brokers = []string{address}
 		client, err := kgo.NewClient(one.options(more...)...)
@@ -97,10 +99,19 @@ func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string,
 	return got.client, got.address, nil
 }
 
+// addresses returns a.Brokers as HOST:PORT.
+func (a Access) addresses() []string {
+	all := make([]string, len(a.Brokers))
+	for i, address := range a.Brokers {
+		all[i] = kafka.BootstrapAddress(address)
+	}
+	return all
+}
+
 // options returns the options that all franz-go clients share.
 func (a Access) options(more ...kgo.Opt) []kgo.Opt {
 	return slices.Concat([]kgo.Opt{
-		kgo.SeedBrokers(a.Brokers...), kgo.ClientID(clientID), kgo.RetryTimeout(a.Timeout),
+		kgo.SeedBrokers(a.addresses()...), kgo.ClientID(clientID), kgo.RetryTimeout(a.Timeout),
 		// A repeated request must see a newly created topic immediately.
 		kgo.MetadataMinAge(100 * time.Millisecond),
 	}, a.connectOptions(), more)

@@ -26,7 +26,7 @@ func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []stri
 		return a, "", nil
 	}
 	want, failed := probe.clusterID(ctx, false)
-	if failed != nil && (key == protocol.KeyAlterMigration || slices.ContainsFunc(a.Brokers, remote)) {
+	if failed != nil && (key == protocol.KeyAlterMigration || slices.ContainsFunc(a.addresses(), remote)) {
 		return a, "", advise(ConfigureControllers, "the brokers are unavailable, so the controllers cannot be reached through them")
 	}
 	direct := Access{Brokers: addresses, Timeout: a.Timeout, Security: a.ControllerSecurity}

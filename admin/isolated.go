@@ -40,7 +40,7 @@ func (a Access) quorumElsewhere(ctx context.Context) (_ describedQuorum, ok bool
 	}
 	var others []string
 	for _, b := range cluster.Brokers {
-		if address := kafka.HostPort(b.Host, uint16(b.Port)); !slices.Contains(a.Brokers, address) && len(others) < nodeConcurrency {
+		if address := kafka.HostPort(b.Host, uint16(b.Port)); !slices.Contains(a.addresses(), address) && len(others) < nodeConcurrency {
 			others = append(others, address)
 		}
 	}

@@ -157,7 +157,7 @@ func (a Access) sendToController(ctx context.Context, address string, req kmsg.R
 
 // queryNode is like sendToController for any node. peer is "controller" or "broker".
 func (a Access) queryNode(ctx context.Context, peer, address string, req kmsg.Request) (kmsg.Response, error) {
-	at, err := config.ParseEndpoint(address)
+	at, err := config.ParseEndpoint(kafka.BootstrapAddress(address))
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/kafka"
 	"kvorum/protocol/errors"
 )
 
@@ -26,6 +27,7 @@ const responseTimeout = 5 * time.Second
 // sendRequest sends one request to one node and returns the response.
 func sendRequest[S kmsg.Response](ctx context.Context, address string, timeout time.Duration, req kmsg.Request, more ...kgo.Opt) (S, error) {
 	var none S
+	address = kafka.BootstrapAddress(address)
 	options := []kgo.Opt{kgo.SeedBrokers(address), kgo.RequestRetries(0), kgo.ClientID(clientID), kgo.Dialer(newDialer(nil).dial)}
 	client, err := kgo.NewClient(append(options, more...)...)
 	if err != nil {

@@ -77,7 +77,7 @@ func parseVoter(s string) (Voter, error) {
 	if err != nil || n < 0 {
 		return Voter{}, fmt.Errorf("%q does not start with a node ID", s)
 	}
-	e, err := ParseEndpoint(address)
+	e, err := ParseEndpoint(kafka.BootstrapAddress(address))
 	if err == nil && e.Host == "" {
 		err = fmt.Errorf("%q has no host", s)
 	}
@@ -103,7 +103,7 @@ type bootstrapValid struct{}
 
 func (bootstrapValid) check(name string, v Value) *Error {
 	for _, entry := range v.List {
-		if e, err := ParseEndpoint(entry); err != nil || e.Host == "" {
+		if e, err := ParseEndpoint(kafka.BootstrapAddress(entry)); err != nil || e.Host == "" {
 			return invalid("Failed to parse host name from %s for the configuration %s. Each entry should be in the form \"{host}:{port}\"", entry, name)
 		}
 	}

@@ -290,7 +290,7 @@ func (p *nodeParser) identity(n *Node) {
 func (p *nodeParser) quorum(n *Node) {
 	n.Voters = p.voters("controller.quorum.voters")
 	for _, entry := range p.value("controller.quorum.bootstrap.servers").List {
-		e, err := ParseEndpoint(entry)
+		e, err := ParseEndpoint(kafka.BootstrapAddress(entry))
 		if err != nil {
 			panic("config: bootstrap servers are invalid after validation: " + err.Error())
 		}

@@ -54,6 +54,16 @@ func (e Endpoint) Known() bool { return e.Host != "" }
 // String returns host:port.
 func (e Endpoint) String() string { return HostPort(e.Host, e.Port) }
 
+// BootstrapAddress returns the host:port part of a bootstrap address. Like Apache Kafka's clients, it ignores surrounding white space and a listener
+// name, as in PLAINTEXT://host:port. The name does not select the security protocol.
+func BootstrapAddress(text string) string {
+	text = strings.TrimSpace(text)
+	if _, address, ok := strings.Cut(text, "://"); ok && address != "" {
+		return address
+	}
+	return text
+}
+
 // HostPort returns host:port, with brackets around an IPv6 address.
 func HostPort(host string, port uint16) string {
 	if strings.ContainsRune(host, ':') {
