@@ -30,11 +30,13 @@ func (f *formatFlags) runImport(cmd *cobra.Command, out *output) error {
 			return err
 		}
 	}
-	do := i.Run
-	if f.dryRun {
-		do = i.Plan
+	plan, err := i.Plan()
+	if err == nil {
+		err = checkFirstStart(node, plan.ClusterID, plan.Voters)
 	}
-	plan, err := do()
+	if err == nil && !f.dryRun {
+		plan, err = i.Run()
+	}
 	if err != nil {
 		return err
 	}

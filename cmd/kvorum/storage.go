@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -131,15 +132,22 @@ func (f *formatFlags) run(cmd *cobra.Command, out *output) error {
 	if len(f.secure) > 0 {
 		return f.runSecure(cmd, out)
 	}
-	format, err := f.format()
+	cfg, err := readNode(f.configFile)
 	if err != nil {
 		return err
 	}
-	do := format.Run
-	if f.dryRun {
-		do = format.Plan
+	format, err := f.format(cfg)
+	if err != nil {
+		return err
 	}
-	results, err := do()
+	results, err := format.Plan()
+	if err == nil && results[0].Formatted { // The metadata log directory is new.
+		noteIgnoredOptions(cmd, format)
+		err = checkFirstStart(cfg, format.ClusterID, format.Voters)
+	}
+	if err == nil && !f.dryRun {
+		results, err = format.Run()
+	}
 	if err != nil {
 		return err
 	}
@@ -174,8 +182,9 @@ func withPassword(cmd *cobra.Command, text string) (string, error) {
 }
 
 // format builds the format operation from server.properties and the flags.
-func (f *formatFlags) format() (*admin.Format, error) {
-	cfg, err := readNode(f.configFile)
+func (f *formatFlags) format(cfg *config.Node) (*admin.Format, error) {
+	// One script often formats every node, so these options are validated even on a node that ignores them.
+	bootstrap, err := f.bootstrap(cfg.Migration != nil)
 	if err != nil {
 		return nil, err
 	}
@@ -190,9 +199,7 @@ func (f *formatFlags) format() (*admin.Format, error) {
 		format.Joins = true
 		return format, f.checkJoiner(cfg)
 	}
-	if format.Bootstrap, err = f.bootstrap(cfg.Migration != nil); err != nil {
-		return nil, err
-	}
+	format.Bootstrap = bootstrap
 	if len(cfg.Listeners) == 0 {
 		return nil, fmt.Errorf("%s: no controller listener is configured", f.configFile)
 	}
@@ -216,26 +223,44 @@ func (f *formatFlags) voters(cfg *config.Node) ([]nodedir.Voter, error) {
 			return own.Voters, nil
 		}
 	}
+	if len(cfg.Voters) == max(len(cfg.Raft.Voters), 1) { // As in Apache Kafka, controller.quorum.voters makes the options unnecessary.
+		return firstVoters(cfg, f.clusterID)
+	}
 	return nil, usageError("a controller requires --standalone, --initial-controllers, --no-initial-controllers or --import")
 }
 
-// checkJoiner validates the options of a controller that joins a running cluster. It rejects settings that come from the cluster, and a configuration
-// that lists no other controller to contact.
+// checkJoiner rejects a joining controller whose configuration lists no other controller to contact.
 func (f *formatFlags) checkJoiner(cfg *config.Node) error {
-	if f.releaseVersion != "" || len(f.features) > 0 || len(f.scram) > 0 {
-		return usageError("--no-initial-controllers cannot be used with --release-version, --feature or --add-scram: the controller gets these from the cluster " +
-			"that it joins")
-	}
 	if len(cfg.Raft.Voters) < 2 {
 		return fmt.Errorf("%s: kvorum.raft.voters must list this controller and the controllers that it joins, as id@host:port", f.configFile)
 	}
 	return nil
 }
 
-// checkBroker rejects the flags that apply only to controllers.
-func (f *formatFlags) checkBroker() error {
-	if f.standalone || f.initialControllers != "" || f.releaseVersion != "" || len(f.features) > 0 || len(f.scram) > 0 {
-		return usageError("this is a broker-only node: specify the cluster ID (-t), but no controller, version, feature or SCRAM options")
+// checkBroker validates the quorum options on a broker-only node.
+func (f *formatFlags) checkBroker() (err error) {
+	if f.standalone {
+		return usageError("--standalone requires a controller, but this is a broker-only node: remove the option, or add controller to process.roles")
+	}
+	if f.initialControllers != "" {
+		_, err = nodedir.ParseVoters(f.initialControllers, "")
+	}
+	return err
+}
+
+// noteIgnoredOptions names the options that have no effect because the node is not an initial controller.
+func noteIgnoredOptions(cmd *cobra.Command, format *admin.Format) {
+	given := slices.DeleteFunc([]string{"initial-controllers", "release-version", "feature", "add-scram"},
+		func(flag string) bool { return !cmd.Flags().Changed(flag) })
+	if len(given) > 0 && len(format.Voters) == 0 {
+		fprintf(cmd.ErrOrStderr(), "note: ignoring --%s: this node gets the cluster's metadata from the controllers\n", strings.Join(given, ", --"))
+	}
+}
+
+// checkFirstStart rejects a node that could not start, while the operator can still format it with other options.
+func checkFirstStart(cfg *config.Node, clusterID string, voters []nodedir.Voter) error {
+	if err := node.CheckFirstStart(cfg, clusterID, voters); err != nil {
+		return fmt.Errorf("not formatting, because the node would fail to start: %w", err)
 	}
 	return nil
 }

@@ -104,6 +104,9 @@ func (c *Config) raftDir() string { return filepath.Join(c.Dir, raftFiles) }
 // raftFiles is the name of dragonboat's directory inside the metadata log directory.
 const raftFiles = "raft"
 
+// Check returns the error that New would return for an invalid configuration. It does not access the disk or the network.
+func Check(c Config) error { return c.validate() }
+
 // validate checks the configuration and fills in the defaults.
 func (c *Config) validate() error {
 	if c.Timing == (Timing{}) {
