@@ -129,7 +129,7 @@ func flagError(name, instead string) func(*cobra.Command, error) error {
 		if withAdvice := explainFlag(cmd, err); !errors.As(err, new(*pflag.NotExistError)) || strings.Contains(withAdvice.Error(), "did you mean") {
 			return withAdvice
 		}
-		return fmt.Errorf("%w: this word of %s.sh is not taken; `%s` may do what you want, see its --help", err, name, instead)
+		return fmt.Errorf("%w: this replacement for %s.sh does not support the option; see the help of `%s` for an alternative", err, name, instead)
 	}
 }
 

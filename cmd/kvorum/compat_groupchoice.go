@@ -6,26 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // lister lists the groups of a tool's group types that are in one of the states. nil states match all groups.
 type lister func(ctx context.Context, states []string) ([]kmsg.ListGroupsResponseGroup, error)
-
-// allowSeparateStateValue lets the optional value of --state follow the flag as a separate argument.
-func (t *groupsTool) allowSeparateStateValue(cmd *cobra.Command) {
-	run := cmd.RunE
-	cmd.Args = cobra.MaximumNArgs(1)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 && t.state != anyState {
-			return usageError(fmt.Sprintf("%q is no flag", args[0]))
-		} else if len(args) > 0 {
-			t.state = args[0]
-		}
-		return run(cmd, nil)
-	}
-}
 
 // chooseGroups expands --all-groups to the list of all groups.
 func (t *groupsTool) chooseGroups(ctx context.Context, listed lister) error {

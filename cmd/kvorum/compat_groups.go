@@ -41,24 +41,13 @@ func compatGroups() *cobra.Command {
 		if cmd.Flags().Changed("validate-regex") { // the only action that does not connect to a broker
 			cmd.Flag("bootstrap-server").Annotations = nil
 		}
-		return cobra.MaximumNArgs(2)(cmd, args)
+		return cobra.NoArgs(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("validate-regex") {
 			return validateExpression(cmd, t.expression)
 		}
-		for _, value := range args { // optional values of --state or --type
-			types := strings.Contains("classic,consumer", strings.ToLower(value))
-			switch {
-			case t.kind == anyState && (types || t.state != anyState):
-				t.kind = value
-			case t.state == anyState:
-				t.state = value
-			default:
-				return usageError(fmt.Sprintf("%q is no flag", value))
-			}
-		}
-		return run(cmd, nil)
+		return run(cmd, args)
 	}
 	f := cmd.Flags()
 	f.StringVar(&t.expression, "validate-regex", "", "check whether a regular expression is valid for a consumer subscription")

@@ -43,23 +43,7 @@ func compatProducer() *cobra.Command {
 	t.ignore(cmd, "batch-size", "max-partition-memory-bytes", "message-send-max-retries", "retry-backoff-ms", "timeout", "request-timeout-ms",
 		"metadata-expiry-ms", "max-block-ms", "max-memory-bytes", "socket-buffer-size")
 	must(cmd.MarkFlagRequired("topic"))
-	allowSeparateValue(cmd, &t.codec, "compression-codec")
 	return cmd
-}
-
-// allowSeparateValue lets the optional value of a flag follow it as a separate argument, as in the Java tools.
-func allowSeparateValue(cmd *cobra.Command, value *string, flag string) {
-	run, alone := cmd.RunE, cmd.Flags().Lookup(flag).NoOptDefVal
-	cmd.Args = cobra.MaximumNArgs(1)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			if !cmd.Flags().Changed(flag) || *value != alone {
-				return usageError(fmt.Sprintf("%q is no flag", args[0]))
-			}
-			*value = args[0]
-		}
-		return run(cmd, nil)
-	}
 }
 
 func (t *producerTool) run(ctx context.Context, cmd *cobra.Command) error {

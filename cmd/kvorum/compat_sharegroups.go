@@ -29,7 +29,6 @@ func compatShareGroups() *cobra.Command {
 			"  kvorum compat kafka-share-groups --bootstrap-server 127.0.0.1:9092 --describe --group jobs\n"+
 			"  kvorum compat kafka-share-groups --bootstrap-server 127.0.0.1:9092 --reset-offsets --group jobs --topic orders --to-earliest --execute",
 		t.run)
-	t.allowSeparateStateValue(cmd)
 	actions(cmd,
 		action{&t.list, "list", "list share groups"},
 		action{&t.describe, "describe", "describe share groups"},

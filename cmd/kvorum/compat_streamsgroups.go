@@ -30,7 +30,6 @@ func compatStreamsGroups() *cobra.Command {
 			"  kvorum compat kafka-streams-groups --bootstrap-server 127.0.0.1:9092 --describe --group enricher --members\n"+
 			"  kvorum compat kafka-streams-groups --bootstrap-server 127.0.0.1:9092 --reset-offsets --group enricher --all-input-topics --to-earliest --dry-run",
 		t.run)
-	t.allowSeparateStateValue(cmd)
 	actions(cmd,
 		action{&t.list, "list", "list streams groups"},
 		action{&t.describe, "describe", "describe streams groups"},

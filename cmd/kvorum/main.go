@@ -38,11 +38,10 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
 		addCompletion(root) // only on demand, to keep other commands' startup fast
 	}
-	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := execute(ctx, root, args)
 	err = explainFlagSets(err)
 	var unhealthy unhealthyError
 	var failed admin.Failures
@@ -65,6 +64,17 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	}
 	fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
 	return exitError
+}
+
+// execute runs the command that args select, and returns that command.
+func execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
+	args, err := translateToolArgs(root, args)
+	if err != nil {
+		return root, err
+	}
+	warnOfRepeatedFlags(root, args)
+	root.SetArgs(args)
+	return root.ExecuteContextC(ctx)
 }
 
 // rootFor is like rootCommand, but if args start a node it builds only that command. This shortens the node's startup time.

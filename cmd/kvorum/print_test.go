@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -88,6 +89,19 @@ func TestSuggestedArgumentsSurviveTheShell(t *testing.T) {
 		checkEscaped(t, "shellQuote", shellQuote(arg))
 		if got, err := exec.CommandContext(t.Context(), "bash", "-c", "printf %s "+shellQuote(arg)).Output(); err != nil || string(got) != arg {
 			t.Errorf("%s expands to %q: %v", shellQuote(arg), got, err)
+		}
+	}
+}
+
+func TestCommandsDoNotBypassEscaping(t *testing.T) {
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	direct := regexp.MustCompile(`\b(fmt\.(Fp|P)|cmd\.P)rint\w*\(`)
+	for _, file := range files {
+		if call := direct.Find(readAll(t, file)); call != nil && file != "print.go" && !strings.HasSuffix(file, "_test.go") {
+			t.Errorf("%s calls %s): use fprintf or fprintln, which escape client-chosen names", file, call)
 		}
 	}
 }
