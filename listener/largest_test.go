@@ -62,7 +62,7 @@ func TestLargeRequestsOfEachAPI(t *testing.T) {
 			api, _ := protocol.Lookup(key)
 			req := protocol.NewRequest(key)
 			members := 10_000
-			if key == protocol.Key(kmsg.StreamsGroupHeartbeat) {
+			if key == protocol.Key(kmsg.StreamsGroupHeartbeat) || key == protocol.Key(kmsg.StreamsGroupTopologyDescriptionUpdate) {
 				members = 500 // elements of one application's topology
 			}
 			enlarge(reflect.ValueOf(req).Elem(), members)

@@ -116,7 +116,7 @@ func (a *API) Rule(kind ListenerSet) Rule {
 // flexible reports whether a version has tagged fields (KIP-482).
 func (a *API) flexible(version int16) bool { return version >= a.firstFlexible }
 
-// Amplification returns the maximum number of bytes that decoding may allocate per byte of a request, ignoring unknown tags. It ranges from 20 to 113
+// Amplification returns the maximum number of bytes that decoding may allocate per byte of a request, ignoring unknown tags. It ranges from 20 to 131
 // depending on the API, and is reached by a frame that consists only of the smallest elements. Use it to size memory budgets. Checked.Cost is the
 // bound for a specific frame, and is about 3 times the frame size for typical requests.
 func (a *API) Amplification() int {

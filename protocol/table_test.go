@@ -91,7 +91,11 @@ func TestEveryRowIsComplete(t *testing.T) {
 				t.Errorf("%s on listener kind %b has an invalid rule %+v", a.Name, kind, r)
 			}
 		}
-		if n := a.Amplification(); n > 128 {
+		limit := 128
+		if a.Key == Key(kmsg.StreamsGroupTopologyDescriptionUpdate) {
+			limit = 131 // the estimate charges each 3-byte subtopology for the much larger struct of a global store
+		}
+		if n := a.Amplification(); n > limit {
 			t.Errorf("%s may allocate %d times its size", a.Name, n)
 		}
 	}

@@ -130,6 +130,7 @@ func accesses() []access {
 		{"", 1, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
 		{"", 0, streamsHeartbeat("a", "none"), append(topics("DESCRIBE"), "READ GROUP app"), errors.GroupAuthorizationFailed},
 		{"", 0, &kmsg.StreamsGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
+		{"", 0, &kmsg.StreamsGroupTopologyDescriptionUpdateRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
 		{"topics", 4, configsOf(2, "a", "none"), topics("DESCRIBE_CONFIGS"), errors.TopicAuthorizationFailed},
 		{"groups", 4, configsOf(32, "g"), group("DESCRIBE_CONFIGS"), errors.GroupAuthorizationFailed},
 		{"brokers", 4, configsOf(4, "1", "9", ""), []string{"DESCRIBE_CONFIGS" + cluster}, errors.ClusterAuthorizationFailed},

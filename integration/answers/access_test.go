@@ -10,6 +10,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
+	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
 )
 
@@ -25,7 +26,7 @@ func TestAccess(t *testing.T) {
 			"sasl.enabled.mechanisms":        "PLAIN", "listener.name.login.plain.sasl.jaas.config": passwords,
 			"offsets.topic.num.partitions": "1", "auto.create.topics.enable": "true",
 		},
-		directories: 1, logins: true, run: (*recorder).access, golden: "testdata/apache-4.3.1-access.txt", differences: accessDifferences,
+		directories: 1, logins: true, run: (*recorder).access, version: peer.V44, golden: "testdata/apache-4.4.0-access.txt", differences: accessDifferences,
 	}.compare(t)
 }
 

@@ -42,7 +42,7 @@ func TestResponsesMatchApacheKafka(t *testing.T) {
 			"auto.create.topics.enable": "true", "num.partitions": "2", "log.message.timestamp.before.max.ms": "9223372036854775807",
 			"offsets.topic.num.partitions": "4", "transaction.state.log.num.partitions": "4",
 		},
-		directories: 1, run: (*recorder).allAPIs, golden: "testdata/apache-4.3.1.txt", differences: differences,
+		directories: 1, run: (*recorder).allAPIs, version: peer.V44, golden: "testdata/apache-4.4.0-all.txt", differences: differences,
 	}.compare(t)
 }
 
@@ -106,7 +106,7 @@ func (s scenario) record(ctx context.Context, t *testing.T, format func(map[stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.address = node.Bootstrap
+	a.address, a.controller = node.Bootstrap, node.ControllerListener
 	_, other, err := net.SplitHostPort(node.ControllerListener)
 	if err != nil {
 		t.Fatal(err)

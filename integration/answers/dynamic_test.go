@@ -11,16 +11,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/config"
+	"kvorum/integration/kit/peer"
 )
 
 // TestDynamicConfigs requests a change of each broker config, both for one broker and cluster-wide, and compares the result with Apache Kafka's.
 // kvorum applies every change that it accepts (see TestEveryDynamicKey in package config) and rejects the others with an error.
 func TestDynamicConfigs(t *testing.T) {
-	const golden = "testdata/apache-4.3.1-dynamic.txt"
-	scenario{properties: map[string]string{}, directories: 1, run: (*recorder).dynamic, golden: golden, differences: unsupportedChanges(golden)}.compare(t)
+	const golden = "testdata/apache-4.4.0-dynamic.txt"
+	scenario{
+		properties: map[string]string{}, directories: 1, run: (*recorder).dynamic, version: peer.V44, golden: golden, differences: unsupportedChanges(golden),
+	}.compare(t)
 }
 
-// unsupportedChanges returns the config changes that Apache Kafka accepts and kvorum rejects.
+// unsupportedChanges returns the config changes that Apache Kafka accepts and kvorum rejects, or the reverse.
 func unsupportedChanges(golden string) map[string]string {
 	recorded, _ := os.ReadFile(golden) // the file does not exist before the first -update
 	taken, known := parseTranscript(string(recorded)), map[string]string{}
@@ -30,6 +33,7 @@ func unsupportedChanges(golden string) map[string]string {
 			known[k.Name+"="+value] = "kvorum does not support the change and rejects it"
 		}
 	}
+	known["metric.reporters=other"] = "Apache Kafka cannot load the class, and kvorum ignores the config"
 	return known
 }
 
@@ -80,7 +84,7 @@ func changed(k *config.Key) string {
 		"max.connections.per.ip.overrides": "127.0.0.1:9",
 		"log.cleaner.min.cleanable.ratio":  "0.25", "log.cleaner.io.buffer.load.factor": "0.5", "log.cleaner.dedupe.buffer.size": "134217729",
 		"log.cleaner.max.compaction.lag.ms": "1000000", "compression.gzip.level": "5", "compression.lz4.level": "5",
-		"compression.zstd.level": "5",
+		"compression.zstd.level": "5", "max.decompressed.message.bytes": "1000000",
 	}[k.Name]; ok {
 		return value
 	}

@@ -41,6 +41,7 @@ func (a *recorder) newGroups() {
 	a.streamsErrors()
 	a.streamsGroup()
 	a.wrongGroupTypes()
+	a.streamsV1()
 }
 
 // createTopics creates topics with two partitions each, and waits until they are in the broker's metadata.

@@ -22,9 +22,6 @@ func TestGroupToolsMatchApacheKafka(t *testing.T) {
 			"group.streams.initial.rebalance.delay.ms": "0",
 		},
 		directories: 1, run: func(a *recorder) { a.useTools(tools) }, version: peer.V44, golden: "testdata/apache-4.4.0-grouptools.txt",
-		differences: map[string]string{
-			"kafka-streams-groups --describe --group s --state --verbose": "the assignor name requires version 1 of StreamsGroupDescribe",
-		},
 	}.compare(t)
 }
 

@@ -63,4 +63,5 @@ func (a *recorder) kafka44() {
 	a.step("UpdateFeatures: back by force", only(2), update("metadata.version", 32, 3))
 	a.step("UpdateFeatures: as it is", only(1, 2), update("metadata.version", 33, 1))
 	a.step("UpdateFeatures: share.version", only(2), update("share.version", 2, 1))
+	a.decompressedSize()
 }

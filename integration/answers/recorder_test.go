@@ -22,6 +22,7 @@ const timeout = 20 * time.Second
 type recorder struct {
 	*testing.T
 	address    string
+	controller string // address of the controller listener
 	login      string // address of the SASL listener, if any; used instead of address when user is set
 	user       string // SASL user, or unauthenticated, or "" for the plaintext listener
 	conn       net.Conn

@@ -1,6 +1,10 @@
 package answers
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 type (
 	streamsHeartbeatRequest = kmsg.StreamsGroupHeartbeatRequest
@@ -109,8 +113,26 @@ func (a *recorder) streamsGroup() {
 	a.describeStreams("StreamsGroupDescribe without w1")
 }
 
+// streamsV1 covers what Kafka 4.4 added: the recovery lag, required client tags, and topology descriptions on a broker without a plugin.
+func (a *recorder) streamsV1() {
+	a.step("StreamsGroupHeartbeat with the default recovery lag", only(1), streamsHeartbeat("v1", "w", 0))
+	a.setConfigs(kmsg.ConfigResourceTypeGroupConfig, "tagged", "streams.rack.aware.assignment.tags", "zone", "streams.acceptable.recovery.lag", "7")
+	a.step("StreamsGroupHeartbeat that joins without a required tag", only(1), streamsHeartbeat("tagged", "w", 0))
+	a.step("StreamsGroupHeartbeat without a required tag", only(0, 1), streamsHeartbeat("tagged", "w", 2, activeTasks(0, 1)))
+	a.step("StreamsGroupHeartbeat with a fenced epoch", only(1), streamsHeartbeat("v1", "w", 9))
+	for _, group := range []string{"v1", "unknown", ""} {
+		a.step("StreamsGroupTopologyDescriptionUpdate of group "+strconv.Quote(group), only(0), func() kmsg.Request {
+			return &kmsg.StreamsGroupTopologyDescriptionUpdateRequest{Group: group, MemberID: "w"}
+		})
+	}
+	a.step("StreamsGroupDescribe with the topology description", only(1), func() kmsg.Request {
+		return &kmsg.StreamsGroupDescribeRequest{Groups: []string{"v1", "missing", "unknown", ""}, IncludeTopologyDescription: true}
+	})
+	a.step("StreamsGroupHeartbeat that leaves", only(1), streamsHeartbeat("v1", "w", -1))
+}
+
 func (a *recorder) describeStreams(what string) {
-	a.step(what, only(0), func() kmsg.Request {
+	a.step(what, only(0, 1), func() kmsg.Request {
 		return &kmsg.StreamsGroupDescribeRequest{Groups: []string{"s", "missing", "nobody", ""}, IncludeAuthorizedOperations: true}
 	})
 }

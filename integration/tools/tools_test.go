@@ -35,7 +35,8 @@ func TestToolOutputMatchesApacheKafka(t *testing.T) {
 		if !*update && os.Getenv("KVORUM_APACHE") != "all" {
 			t.Skip("skipped: the tool output for Apache Kafka is recorded; set KVORUM_APACHE=all to check the recording")
 		}
-		transcript := runSteps(ctx, t, kit, driver, cluster.FormatSingleApache(ctx, t, kit, driver, properties))
+		server := peer.Require(t, peer.V44) // the tools are from 4.3.1, but the node is the release that kvorum implements
+		transcript := runSteps(ctx, t, kit, driver, cluster.FormatSingleApache(ctx, t, server, server.StartDriver(t), properties))
 		if !*update {
 			compare(t, golden, transcript, nil)
 		} else if err := os.WriteFile(golden, []byte(transcript), 0o644); err != nil {

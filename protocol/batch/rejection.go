@@ -38,7 +38,7 @@ func rejectSize(size, limit int) *Rejection {
 }
 
 func rejectRecordSize(size int64, limit int) *Rejection {
-	return reject(errors.InvalidRecord, "Invalid record size: %d exceeds the configured maximum record size of %d.", size, limit)
+	return reject(errors.InvalidRecord, "decompressed record of %d bytes exceeds the topic's max.decompressed.message.bytes of %d", size, limit)
 }
 
 // rejectInflate converts a decompression error. A batch that exceeds the limit gets MESSAGE_TOO_LARGE, which makes clients split it. Any other

@@ -125,6 +125,8 @@ func TestClaims(t *testing.T) {
 		{map[string]any{"aud": "x"}, config.OAuth{Audience: []string{"w", "x"}}, "", time.Hour},
 		{map[string]any{"aud": []string{"v", "x"}}, config.OAuth{Audience: []string{"w", "x"}}, "", time.Hour},
 		{map[string]any{"aud": []string{"v"}}, config.OAuth{Audience: []string{"w", "x"}}, `audience ["v"] (aud) does not match`, 0},
+		{map[string]any{"aud": "x"}, config.OAuth{AnyAudience: true}, "", time.Hour},
+		{map[string]any{"aud": "x"}, config.OAuth{AnyAudience: true, Audience: []string{"w"}}, "does not match", 0},
 		{nil, config.OAuth{Audience: []string{"w"}}, "does not match sasl.oauthbearer.expected.audience", 0},
 		{map[string]any{"scope": "a b"}, config.OAuth{}, "", time.Hour},
 		{map[string]any{"scope": []string{"a", "b"}}, config.OAuth{}, "", time.Hour},
