@@ -25,8 +25,11 @@ func writeArchive(path string, p *program, shared []file) error {
 		dir := strings.TrimSuffix(filepath.Base(path), ".tar.gz") + "/"
 		for _, f := range files {
 			mode := int64(0o644)
-			if f.name == "kvorum" {
+			switch f.name {
+			case "kvorum":
 				mode = 0o755
+			case "server.properties": // Operators add passwords to this file.
+				mode = 0o600
 			}
 			t.add(tar.Header{Name: dir + f.name, Mode: mode}, f.data)
 		}

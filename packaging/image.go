@@ -105,6 +105,7 @@ func imageLayer(p *program, shared []file) (v1.Layer, error) {
 			t.add(tar.Header{Name: "usr/share/doc/kvorum/" + f.name, Mode: 0o644}, f.data)
 		}
 	}
+	// This file has no secrets and is never edited in place. It is world-readable so that the container can run with any user ID.
 	t.add(tar.Header{Name: "etc/kafka/docker/server.properties", Mode: 0o644}, imageProperties)
 	t.add(tar.Header{Name: "usr/bin/kvorum", Mode: 0o755}, binary)
 	if err := errors.Join(t.err, t.Close()); err != nil {

@@ -163,7 +163,8 @@ func printNote(w io.Writer, n *brokerconfig.Note) {
 	}
 }
 
-// write writes the new file with the permissions of the original, because it may contain passwords. An existing file is replaced atomically.
+// write writes the new file with the permissions of the original, but never world-readable, because it may contain passwords.
+// An existing file is replaced atomically.
 func (f *brokerConfigFlags) write(stdout io.Writer, from, text string) error {
 	switch f.out {
 	case "":
@@ -191,7 +192,7 @@ func (f *brokerConfigFlags) write(stdout io.Writer, from, text string) error {
 	}
 	defer os.Remove(temporary.Name())
 	_, err = temporary.WriteString(text)
-	if err = errors.Join(err, temporary.Chmod(old.Mode().Perm()), temporary.Sync(), temporary.Close()); err != nil {
+	if err = errors.Join(err, temporary.Chmod(old.Mode().Perm()&^0o007), temporary.Sync(), temporary.Close()); err != nil {
 		return err
 	}
 	return os.Rename(temporary.Name(), f.out)

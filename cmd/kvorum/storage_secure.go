@@ -80,7 +80,7 @@ func (f *formatFlags) runSecure(cmd *cobra.Command, out *output) error {
 		content: []byte(c.login(password)), mode: secretFile}}
 	var formats []*admin.Format
 	for _, n := range c.nodes {
-		files = append(files, tlsFile{File: filepath.Join(n.dir, "server.properties"), GoesTo: n.destination(), content: []byte(c.properties(&n)), mode: publicFile})
+		files = append(files, tlsFile{File: filepath.Join(n.dir, "server.properties"), GoesTo: n.destination(), content: []byte(c.properties(&n)), mode: secretFile})
 		format := c.format(&n, bootstrap)
 		if _, err := format.Plan(); err != nil {
 			return err

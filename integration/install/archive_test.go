@@ -50,6 +50,9 @@ func checkArchive(t *testing.T, packages, platform string) {
 			t.Errorf("the archive has no %s: %v", file, err)
 		}
 	}
+	if stat, err := os.Stat(filepath.Join(dir, "server.properties")); err == nil && stat.Mode().Perm() != 0o600 {
+		t.Errorf("server.properties has mode %v, want 0600", stat.Mode())
+	}
 	info, err := buildinfo.ReadFile(filepath.Join(dir, "kvorum"))
 	if err != nil {
 		t.Fatal(err)

@@ -15,12 +15,15 @@ const (
 	serviceState  = "systemctl show --value --property ActiveState kvorum"
 	servicePID    = "systemctl show --value --property MainPID kvorum"
 	health        = "kvorum cluster health"
+	configModes   = "stat --format '%a %U:%G' /etc/kvorum/server.properties /etc/default/kvorum | sort --unique"
+	restricted    = "640 root:kvorum"
 )
 
 func (f *fixture) testInstallAndRemove(t *testing.T) {
 	m := f.boot(t, isolated)
 	m.run(f.page.block(t, debianSection, 0)...)
 	m.expect(serviceState, "inactive")
+	m.expect(configModes, restricted)
 	m.run("test ! -e /var/lib/kvorum/data") // Storage is not formatted until the first start.
 	m.run(`cd /usr/share/doc/kvorum; grep -o 'docs/[a-z/-]*\.md' monitoring/alerts.yml | xargs -n 1 test -s`)
 	m.run(f.page.inline(t, "kvorum version") + " | grep -Fw " + f.version)
@@ -62,6 +65,7 @@ func (f *fixture) testUpgrade(t *testing.T) {
 	m.run("grep -x log.retention.hours=24 /etc/kvorum/server.properties", "grep 'This line is new' /etc/kvorum/server.properties.dpkg-dist")
 	m.expect("cat /etc/default/kvorum", environment)
 	m.expect(servicePID, pid)
+	m.expect(configModes, restricted)
 
 	m.run(f.page.inline(t, "sudo systemctl restart"))
 	m.await("journalctl -u kvorum | grep -F version=" + f.version)
@@ -82,6 +86,7 @@ func (f *fixture) testThreeNodes(t *testing.T) {
 		m.upload(node.Dir, "node")
 		m.dir = "/root/node"
 		m.run(f.page.block(t, section, 0)...)
+		m.expect(configModes, restricted)
 		machines = append(machines, m)
 	}
 	workstation.Await(t.Context(), health+" -b 10.0.0.1:9092 --command-config admin.properties", "brokers 1,2,3")

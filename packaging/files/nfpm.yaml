@@ -14,7 +14,8 @@ depends: [adduser]
 umask: 0o022
 contents:
   - {src: "${PROGRAM}", dst: /usr/bin/kvorum, expand: true, file_info: {mode: 0o755}}
-  - {src: "${SHARED}/server.properties", dst: /etc/kvorum/server.properties, expand: true, type: config, file_info: {mode: 0o644}}
+  # postinst assigns this file to the group kvorum, which does not exist yet when the package is unpacked.
+  - {src: "${SHARED}/server.properties", dst: /etc/kvorum/server.properties, expand: true, type: config, file_info: {mode: 0o640}}
   - {src: "${FILES}/kvorum.service", dst: /lib/systemd/system/kvorum.service, expand: true, file_info: {mode: 0o644}}
   - {src: "${SHARED}/completions/kvorum.bash", dst: /usr/share/bash-completion/completions/kvorum, expand: true, file_info: {mode: 0o644}}
   - {src: "${SHARED}/completions/_kvorum", dst: /usr/share/zsh/vendor-completions/_kvorum, expand: true, file_info: {mode: 0o644}}
