@@ -20,7 +20,7 @@ const (
 )
 
 func addAsNode(flags *pflag.FlagSet) {
-	flags.String(asNodeFlag, "", "connect to the local node with its own TLS and SASL settings, from the server.properties `FILE` or the container's configuration")
+	flags.String(asNodeFlag, "", "connect to the local node with its own credentials, from the server.properties `FILE` or the container's configuration")
 	flags.Lookup(asNodeFlag).NoOptDefVal = containerConfig
 }
 

@@ -18,6 +18,7 @@ func clusterCommand() *cobra.Command {
 		Use: "cluster", Short: "Inspect and manage brokers, health, configs, log directories and features", Args: cobra.NoArgs, RunE: needSubcommand,
 	}
 	flags.add(cmd)
+	addAsNode(cmd.PersistentFlags())
 	cmd.AddCommand(clusterInfo(&flags), clusterBrokers(&flags), clusterHealth(&flags), clusterConfig(&flags), clusterLogDirs(&flags),
 		clusterMaintenance(&flags), clusterUnregister(&flags), clusterFeatures(&flags))
 	return cmd

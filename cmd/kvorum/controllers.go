@@ -49,6 +49,9 @@ func (f *controllerFlags) addAddresses(cmd *cobra.Command, timeout time.Duration
 
 // access resolves the controller addresses, timeout and credentials.
 func (f *controllerFlags) access(cmd *cobra.Command) (admin.Access, error) {
+	if cmd.Flags().Changed(asNodeFlag) {
+		return f.localNodeAccess(cmd, localControllerListener)
+	}
 	w, err := f.clusterRoutes(cmd, "")
 	return w.controllers, err
 }

@@ -162,6 +162,7 @@ func quorumStatus() *cobra.Command {
 		},
 	}
 	from.add(cmd, 5*time.Second)
+	addAsNode(cmd.Flags())
 	out.add(cmd)
 	return cmd
 }

@@ -129,3 +129,22 @@ func probes(t *testing.T, c *corev1.Container) {
 		}
 	}
 }
+
+// TestSpreadIgnoresTaintedNodes guards against two scheduling faults. A tainted node that counts as an empty host blocks a second pod on every other host.
+// If it does not count and minDomains is unset, draining one of three hosts puts two replicas on the same host.
+func TestSpreadIgnoresTaintedNodes(t *testing.T) {
+	for _, o := range manifests(t) {
+		s, ok := o.(*appsv1.StatefulSet)
+		if !ok {
+			continue
+		}
+		for _, c := range s.Spec.Template.Spec.TopologySpreadConstraints {
+			if c.NodeTaintsPolicy == nil || *c.NodeTaintsPolicy != corev1.NodeInclusionPolicyHonor {
+				t.Errorf("%s: the spread over %s counts tainted nodes", s.Name, c.TopologyKey)
+			}
+			if (c.WhenUnsatisfiable == corev1.DoNotSchedule) != (c.MinDomains != nil) {
+				t.Errorf("%s: the spread over %s must set minDomains if and only if it is mandatory", s.Name, c.TopologyKey)
+			}
+		}
+	}
+}

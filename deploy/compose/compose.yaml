@@ -8,7 +8,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 6m # a controlled shutdown can take up to 5 minutes
   healthcheck:
-    test: [CMD, kvorum, cluster, brokers]
+    test: [CMD, kvorum, cluster, brokers, --as-node]
     start_period: 1m
 x-settings: &settings
   CLUSTER_ID: ${CLUSTER_ID:?set it to the output of "kvorum storage random-uuid"}

@@ -55,13 +55,18 @@ spec:
         fsGroupChangePolicy: OnRootMismatch # avoids changing the ownership of every file on each start
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
-        # No host gets a second pod while another host has none, even if that host is temporarily drained.
+        # No host gets a second pod while another host has none. Hosts with a taint that the pod does not tolerate,
+        # such as control plane nodes, do not count. A drained host is tainted too, so minDomains keeps its pod
+        # from moving to one of two remaining hosts. Remove minDomains for a test cluster with fewer than three hosts.
         - maxSkew: 1
+          minDomains: 3
           topologyKey: kubernetes.io/hostname
+          nodeTaintsPolicy: Honor
           whenUnsatisfiable: DoNotSchedule
           labelSelector: {matchLabels: {app: kvorum-broker}}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
+          nodeTaintsPolicy: Honor
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {app: kvorum-broker}}
       containers:
@@ -90,13 +95,14 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 9404}
+          # With --as-node, a command uses this broker's inter-broker listener and its TLS and SASL settings.
           lifecycle:
             preStop:
-              exec: {command: [kvorum, cluster, maintenance, start]}
+              exec: {command: [kvorum, cluster, maintenance, start, --as-node]}
           # A rolling restart moves on to the next broker only after the cluster is healthy and this
           # broker leads its share of the partitions again.
           startupProbe:
-            exec: {command: [kvorum, cluster, maintenance, stop, --when-healthy]}
+            exec: {command: [kvorum, cluster, maintenance, stop, --when-healthy, --as-node]}
             periodSeconds: 5
             timeoutSeconds: 60
             failureThreshold: 1000000000 # effectively unlimited, because restarting this pod cannot fix other nodes

@@ -59,13 +59,18 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
-        # No host gets a second pod while another host has none, even if that host is temporarily drained.
+        # No host gets a second pod while another host has none. Hosts with a taint that the pod does not tolerate,
+        # such as control plane nodes, do not count. A drained host is tainted too, so minDomains keeps its pod
+        # from moving to one of two remaining hosts. Remove minDomains for a test cluster with fewer than three hosts.
         - maxSkew: 1
+          minDomains: 3
           topologyKey: kubernetes.io/hostname
+          nodeTaintsPolicy: Honor
           whenUnsatisfiable: DoNotSchedule
           labelSelector: {matchLabels: {app: kvorum-controller}}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
+          nodeTaintsPolicy: Honor
           whenUnsatisfiable: ScheduleAnyway
           labelSelector: {matchLabels: {app: kvorum-controller}}
       containers:
@@ -85,7 +90,7 @@ spec:
             - {name: http, containerPort: 9404}
           # A rolling restart moves on to the next controller only after the quorum is healthy again.
           startupProbe:
-            exec: {command: [kvorum, quorum, status, --bootstrap-controller, "localhost:9093"]}
+            exec: {command: [kvorum, quorum, status, --as-node]}
             periodSeconds: 5
             timeoutSeconds: 30
             failureThreshold: 1000000000 # effectively unlimited, because restarting this pod cannot fix other nodes

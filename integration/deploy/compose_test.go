@@ -13,6 +13,7 @@ type composeFile struct {
 	Services map[string]struct {
 		Command     []string
 		Environment map[string]string
+		Healthcheck struct{ Test []string }
 	}
 }
 
@@ -78,6 +79,7 @@ func startCompose(t *testing.T, starts int) (*machine, []container) {
 		m.start(c)
 	}
 	for _, c := range nodes {
+		m.until(c, f.Services[c.name].Healthcheck.Test[2:]...)
 		m.until(c, "cluster", "health")
 	}
 	return m, nodes

@@ -54,8 +54,14 @@ type podContainer struct {
 			} `yaml:"fieldRef"`
 		} `yaml:"valueFrom"`
 	}
-	StartupProbe struct{ Exec command } `yaml:"startupProbe"`
-	Lifecycle    struct {
+	StartupProbe   struct{ Exec command } `yaml:"startupProbe"`
+	LivenessProbe  httpProbe              `yaml:"livenessProbe"`
+	ReadinessProbe httpProbe              `yaml:"readinessProbe"`
+	Ports          []struct {
+		Name          string
+		ContainerPort int `yaml:"containerPort"`
+	}
+	Lifecycle struct {
 		PreStop struct{ Exec command } `yaml:"preStop"`
 	}
 	VolumeMounts []struct {
@@ -64,12 +70,17 @@ type podContainer struct {
 	} `yaml:"volumeMounts"`
 }
 
+type httpProbe struct {
+	HTTPGet struct{ Path, Port string } `yaml:"httpGet"`
+}
+
 type command struct{ Command []string }
 
 // set is a StatefulSet: its pods and the commands that Kubernetes runs in each pod.
 type set struct {
 	pods                  []container
 	startupProbe, preStop []string // the startup probe and the preStop hook
+	httpProbes            []string // the liveness and readiness probes, as :PORT/PATH
 }
 
 // objects holds the manifests of a directory.
@@ -126,6 +137,13 @@ func (o *objects) set(t *testing.T, name string) set {
 	m := o.find(t, "StatefulSet", name)
 	c := &m.Spec.Template.Spec.Containers[0]
 	s := set{startupProbe: c.StartupProbe.Exec.Command, preStop: c.Lifecycle.PreStop.Exec.Command}
+	for _, probe := range []httpProbe{c.LivenessProbe, c.ReadinessProbe} {
+		for _, port := range c.Ports {
+			if port.Name == probe.HTTPGet.Port {
+				s.httpProbes = append(s.httpProbes, fmt.Sprintf(":%d%s", port.ContainerPort, probe.HTTPGet.Path))
+			}
+		}
+	}
 	for i := range m.Spec.Replicas {
 		ordinal := fmt.Sprint(m.Spec.Ordinals.Start + i)
 		pod := name + "-" + ordinal
