@@ -113,6 +113,9 @@ func (c *Cluster) DescribeGroups(ctx context.Context, names ...string) ([]Group,
 	ctx, cancel := c.within(ctx)
 	defer cancel()
 	lags, err := c.lags(ctx, names)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) && len(names) > 0 {
+		return c.describeAuthorized(ctx, names)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("describe groups %s: %w", strings.Join(names, ", "), err)
 	}
@@ -239,4 +242,44 @@ func deleteEach(
 		left = slices.DeleteFunc(left, func(name string) bool { _, answered := all[name]; return answered })
 		return all, err
 	})
+}
+
+// describeAuthorized describes groups whose members consume topics that the principal cannot describe. It reports only partitions with committed offsets,
+// from which the coordinator omits those topics.
+func (c *Cluster) describeAuthorized(ctx context.Context, names []string) ([]Group, error) {
+	groups, failed := []Group{}, Failures{}
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		described, err := c.describeClassic(ctx, name)
+		g := classicGroup(&described)
+		if errors.Is(err, kerr.GroupIDNotFound) || described.State == stateDead {
+			g, err = c.describeNewer(ctx, name)
+		} else if err == nil {
+			err = c.addOffsets(ctx, &g, nil)
+			g.attributeOffsets()
+			g.share()
+		}
+		if err != nil {
+			failed[name] = groupError("describe", name, err)
+			continue
+		}
+		groups = append(groups, g)
+	}
+	c.addRebalances(ctx, groups)
+	return groups, failed.err()
+}
+
+// attributeOffsets sets the member of each offset from the members' assignments.
+func (g *Group) attributeOffsets() {
+	owners := map[string]*GroupMember{}
+	for i := range g.Members {
+		for _, partition := range g.Members[i].Assigned {
+			owners[partition] = &g.Members[i]
+		}
+	}
+	for i := range g.Offsets {
+		o := &g.Offsets[i]
+		if m := owners[fmt.Sprintf("%s-%d", o.Topic, o.Partition)]; m != nil {
+			o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
+		}
+	}
 }

@@ -101,3 +101,15 @@ func (t *Topics) Configs(ctx context.Context, name string) ([]BrokerConfig, erro
 	sorting.By(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
 	return configs, nil
 }
+
+// Metadata returns a topic's partitions without its configs. Unlike Describe, it does not require the DESCRIBE_CONFIGS permission.
+func (t *Topics) Metadata(ctx context.Context, name string) (Topic, error) {
+	found, err := t.metadata(ctx, []string{name})
+	if err != nil {
+		return Topic{}, err
+	}
+	if len(found) == 0 {
+		return Topic{}, noTopic(name)
+	}
+	return found[0], nil
+}
