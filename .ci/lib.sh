@@ -44,13 +44,13 @@ install() {
 }
 
 # tools installs what the other stages need in addition to Go: a C compiler for the race detector, Java and Maven for Apache Kafka, the runtimes of clients in
-# other languages, Prometheus, Chromium, a KDC, and the GSSAPI module for kcat. integration/clients downloads the client libraries itself.
+# other languages, Prometheus, Chromium, nginx, a KDC, and the GSSAPI module for kcat. integration/clients downloads the client libraries itself.
 tools() {
   command -v go > /dev/null || { echo "go not found: install the version specified in go.mod" >&2; return 1; }
   install git git && install cc gcc && install javac default-jdk-headless && install mvn maven
   install ip iproute2
   install python3 python3 && install node nodejs && install npm npm && install kcat kcat
-  install prometheus prometheus && install chromium chromium
+  install prometheus prometheus && install chromium chromium && PATH=$PATH:/usr/sbin install nginx nginx
   PATH=$PATH:/usr/sbin install kadmin.local krb5-admin-server && install kinit krb5-user
   compgen -G '/usr/lib/*/sasl2/libgssapiv2.so*' > /dev/null || install libgssapiv2 libsasl2-modules-gssapi-mit
   python3 -c 'import ensurepip, venv' 2> /dev/null || install python3-venv python3-venv

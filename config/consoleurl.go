@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"path"
 	"regexp"
 	"strings"
@@ -19,24 +18,26 @@ type PublicURL struct {
 	Prefix string
 }
 
-// prefixSyntax matches paths that need no escaping in a URL or in a cookie's Path attribute.
-var prefixSyntax = regexp.MustCompile(`^(/[A-Za-z0-9._~-]+)+$`)
+// publicURLSyntax captures the scheme, host, port and path. It matches only URLs that need no escaping in an Origin header or a cookie's Path attribute.
+var publicURLSyntax = regexp.MustCompile(`^((?i)https?)://([\w.-]+|\[[[:xdigit:]:.]+\])(:\d{1,5})?((?:/[\w.~-]+)*)/?$`)
 
 // ParsePublicURL parses a URL such as https://ops.example.com/kafka. It returns the zero value for empty text.
 func ParsePublicURL(text string) (PublicURL, error) {
 	if text == "" {
 		return PublicURL{}, nil
 	}
-	u, err := url.Parse(text)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.User != nil || strings.ContainsAny(text, "?#") {
-		return PublicURL{}, errors.New("expected an http or https URL without credentials, query or fragment, such as https://ops.example.com/kafka")
+	parts := publicURLSyntax.FindStringSubmatch(text)
+	if parts == nil {
+		return PublicURL{}, errors.New("expected http[s]://HOST[:PORT][/PATH] with only letters, digits and -._~/ in the path, such as https://ops.example.com/kafka")
 	}
-	prefix := strings.TrimSuffix(u.EscapedPath(), "/")
-	if prefix != "" && (!prefixSyntax.MatchString(prefix) || path.Clean(prefix) != prefix) {
-		return PublicURL{}, fmt.Errorf("invalid path %q: use only letters, digits and -._~ in each segment, and no relative segments", prefix)
+	scheme, host, port, prefix := strings.ToLower(parts[1]), parts[2], parts[3], parts[4]
+	if prefix != "" && path.Clean(prefix) != prefix {
+		return PublicURL{}, fmt.Errorf("invalid path %q: remove the relative segments", prefix)
 	}
-	defaultPort := map[string]string{"http": ":80", "https": ":443"}[u.Scheme]
-	return PublicURL{Origin: u.Scheme + "://" + strings.TrimSuffix(strings.ToLower(u.Host), defaultPort), Host: u.Hostname(), Prefix: prefix}, nil
+	if scheme == "http" && port == ":80" || scheme == "https" && port == ":443" {
+		port = ""
+	}
+	return PublicURL{Origin: scheme + "://" + strings.ToLower(host) + port, Host: strings.Trim(host, "[]"), Prefix: prefix}, nil
 }
 
 // HTTPS reports whether browsers connect with TLS.
@@ -44,8 +45,8 @@ func (u PublicURL) HTTPS() bool { return strings.HasPrefix(u.Origin, "https:") }
 
 // ParseAuthorizationParameters parses additional parameters for an OAuth authorization request, each as NAME=VALUE. A name can be repeated. It rejects the
 // parameters on which the security of the login flow depends.
-func ParseAuthorizationParameters(pairs []string) (url.Values, error) {
-	values := url.Values{}
+func ParseAuthorizationParameters(pairs []string) (map[string][]string, error) {
+	values := map[string][]string{}
 	for _, pair := range pairs {
 		name, value, ok := strings.Cut(pair, "=")
 		if !ok || name == "" {
@@ -55,7 +56,7 @@ func ParseAuthorizationParameters(pairs []string) (url.Values, error) {
 		case "response_type", "response_mode", "client_id", "redirect_uri", "scope", "state", "nonce", "code_challenge", "code_challenge_method":
 			return nil, fmt.Errorf("parameter %s is controlled by the console: remove it", name)
 		}
-		values.Add(name, value)
+		values[name] = append(values[name], value)
 	}
 	return values, nil
 }

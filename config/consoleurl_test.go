@@ -1,6 +1,9 @@
 package config
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func TestParsePublicURL(t *testing.T) {
 	for text, want := range map[string]PublicURL{
@@ -19,7 +22,7 @@ func TestParsePublicURL(t *testing.T) {
 }
 
 func TestParseAuthorizationParameters(t *testing.T) {
-	if got, err := ParseAuthorizationParameters([]string{"resource=a=b", "resource=c d"}); err != nil || got.Encode() != "resource=a%3Db&resource=c+d" {
+	if got, err := ParseAuthorizationParameters([]string{"resource=a=b", "resource=c d"}); err != nil || !slices.Equal(got["resource"], []string{"a=b", "c d"}) {
 		t.Errorf("got %v, %v", got, err)
 	}
 	for _, pair := range []string{"audience", "=x", "state=fixed", "redirect_uri=x"} {

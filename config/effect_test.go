@@ -95,6 +95,8 @@ var special = map[string]struct{ base, value string }{
 	"kvorum.console.oauth.issuer":        {consoleOIDC, "https://other.example.com"},
 	"kvorum.console.oauth.client.id":     {consoleOIDC, "other"},
 	"kvorum.console.oauth.client.secret": {consoleOIDC, "other"},
+	"kvorum.console.public.url":          {consoleOIDC, "https://ops.example.com/kafka"},
+	"kvorum.console.oauth.parameters":    {consoleOIDC, "audience=kafka"},
 	"kvorum.console.oauth.scope":         {consoleOIDC, "other"},
 	"kvorum.console.oauth.ca.file":       {consoleOIDC, "other"},
 	"kvorum.raft.listener":               {both, "127.0.0.1:9998"},

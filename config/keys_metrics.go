@@ -2,16 +2,23 @@ package config
 
 import "kvorum/internal/kafka"
 
-// metricsKeys defines the security configs of kvorum.metrics.listener.
+// metricsKeys defines the security and reverse proxy configs of kvorum.metrics.listener.
 var metricsKeys = table(ScopeNode, []Key{
 	{Name: metricsProtocol, Type: String, Default: is("PLAINTEXT"), Valid: oneOf("PLAINTEXT", "SSL"), Effect: OnController,
 		Doc: "Security protocol of kvorum.metrics.listener. With SSL, the node presents the certificate in ssl.keystore.location. With ssl.client.auth=required, " +
 			"clients also need a certificate signed by a CA in ssl.truststore.location. To override an ssl.* config for this port only, use the listener name " +
 			"metrics, as in listener.name.metrics.ssl.client.auth."},
+	{Name: consoleURL, Type: String, Default: is(""), Effect: OnController,
+		Doc: "URL at which browsers reach the console through a reverse proxy, such as https://ops.example.com/kafka. It determines the path prefix, the " +
+			"OpenID Connect redirect URI and the cookie attributes. Empty means the address of each request."},
+	{Name: consoleParameters, Type: List, Default: is(""), Effect: OnController,
+		Doc: "Additional parameters of the console's OpenID Connect authorization request, as comma-separated NAME=VALUE pairs, such as audience=kafka."},
 })
 
 const (
-	metricsProtocol = "kvorum.metrics.security.protocol"
+	metricsProtocol   = "kvorum.metrics.security.protocol"
+	consoleURL        = "kvorum.console.public.url"
+	consoleParameters = "kvorum.console.oauth.parameters"
 	// MetricsName is the listener name of the HTTP port in per-listener configs.
 	MetricsName = "METRICS"
 )
@@ -33,6 +40,13 @@ func (p *nodeParser) metrics(n *Node) {
 	if n.ConsoleRegistry != "" && !n.Console {
 		n.WithoutEffect = append(n.WithoutEffect, registry)
 	}
+	var err error
+	if n.ConsoleURL, err = ParsePublicURL(p.value(consoleURL).Text); err != nil {
+		p.fail(consoleURL, "%s: %w", consoleURL, err)
+	}
+	if n.ConsoleURL.Origin != "" && !n.Console {
+		n.WithoutEffect = append(n.WithoutEffect, consoleURL)
+	}
 	p.consoleOAuth(n)
 }
 
@@ -44,6 +58,8 @@ type ConsoleOAuth struct {
 	Scope string
 	// Trusted is the path of the CA file that verifies the provider's certificate, or empty for the system CAs.
 	Trusted string
+	// Parameters holds additional parameters of the authorization request.
+	Parameters map[string][]string
 }
 
 func (p *nodeParser) consoleOAuth(n *Node) {
@@ -52,12 +68,19 @@ func (p *nodeParser) consoleOAuth(n *Node) {
 	text := func(name string) string { return p.value(name).Text }
 	o := &ConsoleOAuth{Issuer: text(issuer), Client: text(client), Secret: text(prefix + "client.secret"), Scope: text(prefix + "scope"),
 		Trusted: text(prefix + "ca.file")}
+	var err error
+	if o.Parameters, err = ParseAuthorizationParameters(p.value(consoleParameters).List); err != nil {
+		p.fail(consoleParameters, "%s: %w", consoleParameters, err)
+	}
 	switch {
 	case n.Console && o.Issuer != "" && o.Client == "":
 		p.fail(issuer, "%s is not set; set it to the console's client ID at the OpenID Connect provider", client)
 	case n.Console && o.Issuer != "":
 		n.ConsoleOAuth = o
 	default:
+		if len(o.Parameters) > 0 {
+			n.WithoutEffect = append(n.WithoutEffect, consoleParameters)
+		}
 		for _, name := range []string{issuer, client, prefix + "client.secret", prefix + "scope", prefix + "ca.file"} {
 			if text(name) != "" {
 				n.WithoutEffect = append(n.WithoutEffect, name)

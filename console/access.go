@@ -13,9 +13,10 @@ import (
 
 // serveUsers serves logged-in users, and shows the login page to all others.
 func (c *Console) serveUsers(w http.ResponseWriter, r *http.Request) {
-	if !isSecureTransport(r) {
+	if !c.isSecureTransport(r) {
 		c.fail(w, r, http.StatusForbidden, "Cannot log in without TLS, because your password and data would be exposed on the network. Use HTTPS "+
-			"(kvorum.metrics.security.protocol=SSL), or connect from the node's own host, for example through ssh -L.")
+			"(kvorum.metrics.security.protocol=SSL), or connect from the node's own host, for example through ssh -L. Behind a TLS proxy, set "+
+			"kvorum.console.public.url and have the proxy send X-Forwarded-Proto.")
 		return
 	}
 	if c.handleOAuth(w, r) {
@@ -60,19 +61,14 @@ func (c *Console) serveRenewed(w http.ResponseWriter, r *http.Request, sess *ses
 func (c *Console) serveAnonymous(w http.ResponseWriter, r *http.Request) {
 	if !c.allowedHost(r) {
 		c.fail(w, r, http.StatusForbidden, "Host name not allowed. This console has no authentication, so it accepts only IP addresses and the host names in its "+
-			"node's configuration. Otherwise another site could point its own name here (DNS rebinding) and read the console through your browser.")
+			"node's configuration, such as kvorum.console.public.url. Otherwise another site could "+
+			"point its own name here (DNS rebinding) and read the console through your browser.")
 		return
 	}
 	c.serve(w, r, c.tokenSession())
 }
 
-// isSecureTransport reports whether the connection is safe from eavesdropping, because it uses TLS or comes from loopback.
-func isSecureTransport(r *http.Request) bool {
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return r.TLS != nil || err == nil && from.Addr().Unmap().IsLoopback()
-}
-
-// allowedHost reports whether the request's host name is one that no other site can own: an IP address, one of AllowedHosts, or a name without dots. With
+// allowedHost reports whether the request's host name is one that no other site can own: an IP address, a configured name, or a name without dots. With
 // TLS, the server certificate guarantees that.
 func (c *Console) allowedHost(r *http.Request) bool {
 	host := r.Host
@@ -81,6 +77,6 @@ func (c *Console) allowedHost(r *http.Request) bool {
 	}
 	host = strings.TrimSuffix(strings.Trim(host, "[]"), ".")
 	_, err := netip.ParseAddr(host)
-	return r.TLS != nil || err == nil || !strings.Contains(host, ".") ||
+	return r.TLS != nil || err == nil || !strings.Contains(host, ".") || strings.EqualFold(host, c.options.PublicURL.Host) ||
 		slices.ContainsFunc(c.options.AllowedHosts, func(name string) bool { return strings.EqualFold(name, host) })
 }

@@ -62,10 +62,9 @@ func (p *plan) identify(r *http.Request) error {
 }
 
 func (c *Console) act(a *action) http.HandlerFunc {
-	origin := http.NewCrossOriginProtection()
 	return func(w http.ResponseWriter, r *http.Request) {
 		r.Body = http.MaxBytesReader(w, r.Body, formBytes)
-		switch err := errors.Join(r.ParseForm(), origin.Check(r)); {
+		switch err := errors.Join(r.ParseForm(), c.checkOrigin(r)); {
 		case !c.options.AllowChanges:
 			c.fail(w, r, http.StatusForbidden,
 				"This console is read-only. To allow changes, start it with --read-only=false or, on a node, set kvorum.console.changes.enable=true.")
@@ -109,9 +108,9 @@ func (c *Console) report(w http.ResponseWriter, r *http.Request, a *action, v *p
 	case isAPIRequest(r):
 		writeJSON(w, status, p)
 	case p.Done:
-		http.Redirect(w, r, p.then, http.StatusSeeOther)
+		c.redirect(w, r, p.then)
 	default:
-		write(w, status, layout(r, p.title, a.under, showPlan(v, p, requested != "")))
+		c.write(w, status, layout(r, p.title, a.under, showPlan(v, p, requested != "")))
 	}
 }
 

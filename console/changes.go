@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"kvorum/admin"
 	"kvorum/console/markup"
 	"kvorum/internal/kafka"
@@ -47,9 +49,12 @@ func (v *pageRequest) history(do func(*admin.Metadata) error) error {
 	case <-v.ctx.Done():
 		return v.ctx.Err()
 	}
-	controllers, err := v.throughControllers()
+	controllers, withheld, err := v.throughControllers()
 	if err != nil {
 		return err
+	}
+	if withheld {
+		return kerr.ClusterAuthorizationFailed
 	}
 	return controllers.History(v.ctx, do)
 }

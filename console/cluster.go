@@ -1,11 +1,10 @@
 package console
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
 	"kvorum/console/markup"
@@ -16,19 +15,24 @@ type overview struct {
 	Health *admin.Health      `json:"health"`
 	Info   *admin.ClusterInfo `json:"info"`
 	Disks  []admin.LogDir     `json:"log_dirs"`
+	// Problems explains the parts that the user is not authorized to see. Health is nil if it is one of them.
+	Problems map[string]string `json:"problems,omitempty"`
 
 	samples []sample // served as JSON at /load
 }
 
+// healthPart is the key in Problems for the health check.
+const healthPart = "health"
+
+// loadOverview must succeed for a user without ACLs, because every user lands on this page after login.
 func loadOverview(v *pageRequest) (o overview, err error) {
-	o.Health, err = v.cluster.Health(v.ctx)
-	if errors.Is(err, kerr.ClusterAuthorizationFailed) { // Every user lands on this page after login.
-		err = fmt.Errorf("the cluster overview requires the DESCRIBE permission on the cluster; the Topics and Groups pages list what you can access (%w)", err)
-	}
-	if err != nil {
+	switch o.Health, err = v.cluster.Health(v.ctx); {
+	case isDenied(err):
+		o.Problems = map[string]string{healthPart: "The health check requires the DESCRIBE and DESCRIBE_CONFIGS permissions on the cluster. " +
+			"The figures include only the topics that you can access."}
+	case err != nil:
 		return o, err
-	}
-	if v.options.Remedies != nil {
+	case v.options.Remedies != nil:
 		v.options.Remedies(o.Health.Findings)
 		v.options.Remedies(o.Health.Warnings)
 	}
@@ -36,6 +40,11 @@ func loadOverview(v *pageRequest) (o overview, err error) {
 		return o, err
 	}
 	o.samples = v.visibleSamples()
+	if o.Health == nil { // LogDirs would report each denied request as a failed disk.
+		if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationDescribe); err != nil || !may {
+			return o, err
+		}
+	}
 	o.Disks, err = v.cluster.LogDirs(v.ctx, nil)
 	for i := range o.Disks {
 		o.Disks[i].Topics = nil // Per-topic sizes are served at /topics.
@@ -43,21 +52,33 @@ func loadOverview(v *pageRequest) (o overview, err error) {
 	return o, err
 }
 
-func showOverview(v *pageRequest, o overview) markup.Part {
-	var findings markup.Parts
+// showHealth renders the status line and the findings.
+func showHealth(o *overview) (how, findings markup.Parts) {
+	if o.Health == nil {
+		return markup.Parts{badge("quiet", "unknown"), markup.Text(o.Problems[healthPart])}, nil
+	}
 	for _, f := range o.Health.Findings {
 		findings = append(findings, finding("bad", f))
 	}
 	for _, f := range o.Health.Warnings {
 		findings = append(findings, finding("warn", f))
 	}
-	how := markup.Parts{badge("good", "healthy"), markup.Text("All brokers are up and all partitions are fully replicated.")}
+	how = markup.Parts{badge("good", "healthy"), markup.Text("All brokers are up and all partitions are fully replicated.")}
 	if !o.Health.Healthy {
 		problems := markup.Text(" problems, most severe first.")
 		if len(o.Health.Findings) == 1 {
 			problems = " problem."
 		}
 		how = markup.Parts{badge("bad", "unhealthy"), markup.Number(len(o.Health.Findings)), problems}
+	}
+	return how, findings
+}
+
+func showOverview(v *pageRequest, o overview) markup.Part {
+	how, findings := showHealth(&o)
+	dirs := disksTable(o.Disks)
+	if o.Health == nil && o.Disks == nil {
+		dirs = notice("Viewing log directories requires " + describeCluster + ".")
 	}
 	up, used, capacity := 0, int64(0), int64(0)
 	for i := range o.Info.Brokers {
@@ -82,7 +103,7 @@ func showOverview(v *pageRequest, o overview) markup.Part {
 		state(how),
 		stats(stat{"Brokers up", markup.Text(fmt.Sprintf("%d of %d", up, len(o.Info.Brokers)))}, stat{"Topics", grouped(o.Info.Topics)},
 			stat{"Partitions", grouped(o.Info.Partitions)}, stat{"Disk usage", disks}),
-		findings, samples, brokersTable(o.Info.Brokers), disksTable(o.Disks),
+		findings, samples, brokersTable(o.Info.Brokers), dirs,
 		markup.El("p", markup.Class("quiet"), markup.Text("Cluster ID "+o.Info.ClusterID)),
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"embed"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/config"
 	"kvorum/security/login"
 	"kvorum/security/oidc"
 )
@@ -41,6 +43,11 @@ type Options struct {
 	Controllers []string
 	// AsNode specifies that ControllerSecurity holds a node's credentials. They are used only for logged-in users with the CLUSTER_ACTION permission.
 	AsNode bool
+	// SeparateControllerConfig specifies that the operator configured ControllerSecurity for the controllers alone. If Login is set, its credentials are used
+	// for users with the CLUSTER_ACTION permission, because a controller listener often does not accept the users' own.
+	SeparateControllerConfig bool
+	// PublicURL is the console's URL at a reverse proxy, if there is one.
+	PublicURL config.PublicURL
 	// Login lists the SASL mechanisms that users can log in with: those in login.Passwords, and OAUTHBEARER. If it is empty, any holder of the console's
 	// token has the permissions of Access.
 	Login []string
@@ -106,7 +113,7 @@ func New(o Options) *Console {
 	}
 	c.mux.HandleFunc("POST "+logoutPath, c.logout)
 	for _, path := range []string{loginPath, certificatePath} { // Reached by a tab that reloads after submitting a login form.
-		c.mux.Handle("GET "+path, http.RedirectHandler("/", http.StatusSeeOther))
+		c.mux.Handle("GET "+path, http.RedirectHandler(c.publicPath("/"), http.StatusSeeOther))
 	}
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		c.fail(w, r, http.StatusNotFound, "Page not found.")
@@ -117,15 +124,21 @@ func New(o Options) *Console {
 // Token returns the console's access token. A browser passes it once as ?token=, and an API client sends it as a bearer token.
 func (c *Console) Token() string { return c.token }
 
-// ServeHTTP implements http.Handler. In token mode it rejects requests without the token, because every local process and every page open in a
-// browser can reach a loopback port.
+// ServeHTTP implements http.Handler.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("Content-Security-Policy", "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src data:; "+
 		"form-action 'self'; frame-ancestors 'none'; base-uri 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Referrer-Policy", "no-referrer")
+	// On plain HTTP, browsers send no Sec-Fetch-Site, so checkOrigin depends on the Origin header. With no-referrer, that header would be "null".
+	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cache-Control", "no-store")
+	c.stripPrefix(w, r, c.authenticateAndServe)
+}
+
+// authenticateAndServe serves a request in the console's authentication mode. In token mode it rejects requests without the token, because every local process
+// and every page open in a browser can reach a loopback port.
+func (c *Console) authenticateAndServe(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case len(c.options.Login) > 0:
 		c.serveUsers(w, r)
@@ -136,7 +149,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if given := r.URL.Query().Get("token"); given != "" && r.Method == http.MethodGet && c.validToken(given) {
 		c.setCookie(w, r, given, cookieSeconds)
-		http.Redirect(w, r, "/", http.StatusSeeOther) // Remove the token from the URL and the browser history.
+		c.redirect(w, r, "/") // Remove the token from the URL and the browser history.
 		return
 	}
 	sess := c.authenticateToken(r)
@@ -166,7 +179,7 @@ func (c *Console) markViewed() {
 // setCookie sets the session cookie.
 func (c *Console) setCookie(w http.ResponseWriter, r *http.Request, value string, seconds int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: c.cookie, Value: value, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteStrictMode,
+		Name: c.cookie, Value: value, Path: c.publicPath("/"), MaxAge: seconds, HttpOnly: true, Secure: c.browserUsesTLS(r), SameSite: http.SameSiteStrictMode,
 	})
 }
 
@@ -241,5 +254,8 @@ func (c *Console) load(r *http.Request, p *page) (v *pageRequest, data any, err 
 		data, err = p.load(v)
 		return err
 	})
+	if isDenied(err) && p.requires != "" {
+		err = fmt.Errorf("this page requires %s: %w", p.requires, err)
+	}
 	return v, data, err
 }

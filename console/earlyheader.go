@@ -21,13 +21,13 @@ type earlyHeader struct {
 	w     http.ResponseWriter
 	timer *time.Timer
 
-	mu             sync.Mutex
-	validFormToken bool
-	over           bool // set once the handler has taken over the writer
+	mu   sync.Mutex
+	sent bool
+	over bool // set once the handler has taken over the writer
 }
 
 // startEarlyHeader schedules the page header to be sent, unless finish is called first.
-func startEarlyHeader(w http.ResponseWriter, r *http.Request, p *page) *earlyHeader {
+func (c *Console) startEarlyHeader(w http.ResponseWriter, r *http.Request, p *page) *earlyHeader {
 	e := &earlyHeader{w: w}
 	title := p.title(&pageRequest{Request: r})
 	e.timer = time.AfterFunc(earlyHeaderDelay, func() {
@@ -37,11 +37,11 @@ func startEarlyHeader(w http.ResponseWriter, r *http.Request, p *page) *earlyHea
 			return
 		}
 		waiting := markup.El("p", markup.Class("waiting"), markup.A("role", "status"), markup.Text("Loading…"))
-		top, _ := bytes.CutSuffix(markup.Page(layout(r, title, p.under, waiting)), pageEnd)
+		top, _ := bytes.CutSuffix(markup.Page(c.options.PublicURL.Prefix, layout(r, title, p.under, waiting)), pageEnd)
 		headers(w, http.StatusOK)
 		_, _ = w.Write(top) // A write error means that the client disconnected.
 		_ = http.NewResponseController(w).Flush()
-		e.validFormToken = true
+		e.sent = true
 	})
 	return e
 }
@@ -52,5 +52,5 @@ func (e *earlyHeader) finish() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.over = true
-	return e.validFormToken
+	return e.sent
 }

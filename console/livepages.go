@@ -22,7 +22,7 @@ type snapshot struct {
 type pageState struct {
 	snapshot
 	version int           // number of refreshes so far
-	updated chan struct{} // startSecured at the next refresh
+	updated chan struct{} // closed at the next refresh
 	due     time.Time     // time of the next refresh
 }
 
@@ -35,7 +35,7 @@ type livePage struct {
 
 // livePages tracks all open pages.
 type livePages struct {
-	over chan struct{} // startSecured when the console shuts down
+	over chan struct{} // closed when the console shuts down
 	end  func()
 
 	mu        sync.Mutex

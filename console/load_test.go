@@ -29,7 +29,7 @@ func TestChartHistoryIsBounded(t *testing.T) {
 			t.Fatalf("%+v", m)
 		}
 	}
-	figures := string(markup.Page(markup.El("main", charts(all))))
+	figures := string(markup.Page("", markup.El("main", charts(all))))
 	if strings.Count(figures, "<figure") != len(graphs) || !strings.Contains(figures, ">10.0 records/s<") ||
 		!strings.Contains(figures, "max 10.0 from 06:00 to 11:59 UTC") || len(figures) > 10_000 {
 		t.Errorf("%d bytes: %s", len(figures), figures)
@@ -65,7 +65,7 @@ func TestNodeSamples(t *testing.T) {
 			t.Errorf("sample %d: got %+v, want %+v", i, got, want)
 		}
 	}
-	if figures := string(markup.Page(markup.El("main", charts(p.all())))); strings.Count(figures, "<figure") != len(graphs)+len(nodeGraphs) {
+	if figures := string(markup.Page("", markup.El("main", charts(p.all())))); strings.Count(figures, "<figure") != len(graphs)+len(nodeGraphs) {
 		t.Errorf("charts are missing: %s", figures)
 	}
 }

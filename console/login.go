@@ -59,7 +59,7 @@ func (c *Console) handleLogin(w http.ResponseWriter, r *http.Request, before *se
 		return
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, loginBytes)
-	if err := http.NewCrossOriginProtection().Check(r); err != nil {
+	if err := c.checkOrigin(r); err != nil {
 		c.showLogin(w, r, http.StatusBadRequest, err.Error())
 		return
 	}
@@ -72,7 +72,7 @@ func (c *Console) handleLogin(w http.ResponseWriter, r *http.Request, before *se
 		c.end(r.Context(), before)
 	}
 	c.setCookie(w, r, c.sessions.begin(sess, time.Now()).secret, cookieSeconds)
-	http.Redirect(w, r, "/", http.StatusSeeOther)
+	c.redirect(w, r, "/")
 }
 
 // authenticateForm returns a session for a submitted login form, if the cluster accepts the credentials.
@@ -115,7 +115,7 @@ func (c *Console) showLogin(w http.ResponseWriter, r *http.Request, status int, 
 	if why != "" {
 		alert = problem(why)
 	}
-	write(w, status, layout(r, "Log in", "", markup.Parts{
+	c.write(w, status, layout(r, "Log in", "", markup.Parts{
 		alert, markup.El("p", markup.Text("Log in as a cluster user. The console applies that user's permissions.")),
 		c.certificateForm(r), c.providerLink(), c.passwordForm(),
 	}))
@@ -167,7 +167,7 @@ func (c *Console) logout(w http.ResponseWriter, r *http.Request) {
 	}
 	c.end(r.Context(), s)
 	c.setCookie(w, r, "", -1)
-	http.Redirect(w, r, "/", http.StatusSeeOther)
+	c.redirect(w, r, "/")
 }
 
 // userMenu renders the user name and logout button in the page header.

@@ -18,15 +18,21 @@ type migrationStatus struct {
 	Why      string             `json:"why,omitempty"`
 
 	onZooKeeper bool
+	requires    string // the permission that the user lacks, if any
 }
 
 func loadMigration(v *pageRequest) (m migrationStatus, _ error) {
-	controllers, err := v.throughControllers()
+	controllers, withheld, err := v.throughControllers()
 	if err == nil {
 		m.Progress, _, err = controllers.MigrationProgress(v.ctx)
 	}
 	if err != nil {
 		m.onZooKeeper = errors.Is(err, admin.ErrOnZooKeeper)
+		if isDenied(err) {
+			m.requires = describeCluster
+		} else if withheld && !controllers.ThroughBrokers {
+			m.requires = readMetadataLog
+		}
 		m.Why = v.cluster.Explain(v.ctx, err).Error()
 		return m, context.Cause(v.ctx)
 	}
@@ -51,6 +57,8 @@ var phases = []phase{
 func showMigration(_ *pageRequest, m migrationStatus) markup.Part {
 	p := m.Progress
 	switch {
+	case m.requires != "":
+		return notice("The migration status requires " + m.requires + ".")
 	case p == nil && m.onZooKeeper:
 		return markup.Parts{state(markup.Text("This cluster runs on ZooKeeper.")),
 			markup.El("p", prose("`kvorum migrate plan` shows what a migration would do, without changing anything.")),
@@ -120,18 +128,4 @@ func brokersIn[T ~int32](ids []T) markup.Text {
 		return "none"
 	}
 	return markup.Text(strings.ReplaceAll(progress.List(ids), ",", ", "))
-}
-
-// throughControllers returns the access to the controllers. It uses the addresses in the options, or else discovers them through the brokers.
-func (v *pageRequest) throughControllers() (admin.Access, error) {
-	security, err := v.controllers()
-	if err != nil {
-		return admin.Access{}, err
-	}
-	if len(v.options.Controllers) > 0 {
-		return admin.Access{Brokers: v.options.Controllers, Timeout: v.access.Timeout, Security: security}, nil
-	}
-	through := v.access
-	through.ThroughBrokers, through.ControllerSecurity = true, security
-	return through, nil
 }

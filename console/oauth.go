@@ -54,12 +54,9 @@ func (c *Console) secretsOf(flow string) oidc.Secrets {
 	return oidc.Secrets{State: of("state"), Nonce: of("nonce"), Verifier: of("verifier")}
 }
 
-// callbackURL returns the redirect URL for the provider, based on the host that the browser used.
-func callbackURL(r *http.Request) string {
-	if r.TLS != nil {
-		return "https://" + r.Host + callbackPath
-	}
-	return "http://" + r.Host + callbackPath
+// callbackURL returns the redirect URI for the provider.
+func (c *Console) callbackURL(r *http.Request) string {
+	return c.origin(r) + c.publicPath(callbackPath)
 }
 
 // handleOAuth handles the redirect to the provider and the callback. It reports whether the request was one of the two.
@@ -83,7 +80,7 @@ func (c *Console) handleOAuth(w http.ResponseWriter, r *http.Request) bool {
 
 func (c *Console) redirectToProvider(w http.ResponseWriter, r *http.Request) {
 	flow := rand.Text()
-	address, err := c.options.OAuth.AuthorizationURL(r.Context(), callbackURL(r), c.secretsOf(flow))
+	address, err := c.options.OAuth.AuthorizationURL(r.Context(), c.callbackURL(r), c.secretsOf(flow))
 	if err != nil {
 		c.showLogin(w, r, http.StatusBadGateway, err.Error())
 		return
@@ -107,8 +104,8 @@ func (c *Console) handleCallback(w http.ResponseWriter, r *http.Request) {
 	}
 	c.setCookie(w, r, c.sessions.begin(sess, time.Now()).secret, cookieSeconds)
 	// A redirect would still count as a cross-site request, for which browsers withhold the session cookie.
-	w.Header().Set("Refresh", "0; url=/")
-	write(w, http.StatusOK, layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", "/"), markup.Text("Continue")))))
+	w.Header().Set("Refresh", "0; url="+c.publicPath("/"))
+	c.write(w, http.StatusOK, layout(r, "You are logged in", "", markup.El("p", markup.El("a", markup.Local("href", "/"), markup.Text("Continue")))))
 }
 
 func (c *Console) setFlows(w http.ResponseWriter, r *http.Request, flows []string) {
@@ -117,7 +114,8 @@ func (c *Console) setFlows(w http.ResponseWriter, r *http.Request, flows []strin
 		seconds = -1
 	}
 	http.SetCookie(w, &http.Cookie{
-		Name: c.flowCookie(), Value: strings.Join(flows, "."), Path: "/login/", MaxAge: seconds, HttpOnly: true, Secure: r.TLS != nil, SameSite: http.SameSiteLaxMode,
+		Name: c.flowCookie(), Value: strings.Join(flows, "."), Path: c.publicPath("/login/"), MaxAge: seconds,
+		HttpOnly: true, Secure: c.browserUsesTLS(r), SameSite: http.SameSiteLaxMode,
 	})
 }
 
@@ -140,7 +138,7 @@ func (c *Console) fromProvider(r *http.Request, secrets oidc.Secrets) (session, 
 	if rejected := q.Get("error"); rejected != "" {
 		return session{}, fmt.Errorf("the OAuth provider denied the login: %.100s %.300s", rejected, q.Get("error_description"))
 	}
-	grant, user, err := c.options.OAuth.Exchange(r.Context(), callbackURL(r), q.Get("code"), secrets)
+	grant, user, err := c.options.OAuth.Exchange(r.Context(), c.callbackURL(r), q.Get("code"), secrets)
 	if err != nil {
 		return session{}, err
 	}
@@ -152,7 +150,7 @@ func (c *Console) fromProvider(r *http.Request, secrets oidc.Secrets) (session, 
 			"this console connects to (%w)", err)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		err = fmt.Errorf("the OAuth login succeeded, but the brokers rejected the token; see the broker log for the reason. The token may lack the claim with "+
-			"the user name (sasl.oauthbearer.sub.claim.name), or the brokers' audience, for which the console must request another scope (%w)", err)
+			"the user name (sasl.oauthbearer.sub.claim.name), or the brokers' audience, which may require a scope or an authorization parameter (%w)", err)
 	}
 	return s, err
 }
@@ -239,5 +237,9 @@ func (c *Console) providerLink() markup.Part {
 	if c.options.OAuth == nil {
 		return markup.Parts{}
 	}
-	return markup.El("p", markup.El("a", markup.Local("href", providerPath), markup.Text("Log in with "+cmp.Or(c.options.OAuth.Name(), "the OAuth provider"))))
+	start := providerPath
+	if origin := c.options.PublicURL.Origin; origin != "" { // The flow cookie must belong to the host that receives the callback.
+		start = origin + c.publicPath(providerPath)
+	}
+	return markup.El("p", markup.El("a", markup.Local("href", start), markup.Text("Log in with "+cmp.Or(c.options.OAuth.Name(), "the OAuth provider"))))
 }

@@ -120,7 +120,7 @@ func TestOAuthLogin(t *testing.T) {
 		}
 		// Check the content, because a slow page sends its status before the cluster responds.
 		_, page := v.request(http.MethodGet, s.URL+"/", nil)
-		if strings.Contains(page, "the Topics and Groups pages list what you can access") != (want != http.StatusOK) {
+		if strings.Contains(page, "The health check requires") != (want != http.StatusOK) {
 			t.Errorf("%s opens the overview: %s", user, page)
 		}
 		if status, text := v.request(http.MethodPost, s.URL+"/api/v1/topics", url.Values{"name": {"orders"}}); status != want {

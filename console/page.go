@@ -2,18 +2,16 @@ package console
 
 import (
 	"encoding/json"
-	stderrors "errors"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"kvorum/admin"
 	"kvorum/console/markup"
-	"kvorum/protocol/errors"
+	"kvorum/internal/printable"
 )
 
 // page is one route of the console.
@@ -22,6 +20,10 @@ type page struct {
 	pattern, api string
 	// under is the navigation entry that the page belongs to.
 	under string
+	// requires names the permission without which the page has no data.
+	requires string
+	// ifDenied, if not nil, renders the parts of the page that remain useful without that permission.
+	ifDenied func(*pageRequest) markup.Part
 	// live determines whether the page refreshes while it is open.
 	live liveness
 	// took is the duration of the latest load of the page's data, in nanoseconds.
@@ -73,19 +75,15 @@ type badRequestError struct{ error }
 
 func statusOf(err error) int {
 	// Advice to list the topics or groups means that the named one does not exist.
-	if a := admin.Advising(nil); stderrors.As(err, &a) && slices.Contains([]admin.Step{admin.ListTopics, admin.ListGroups}, a.Advice().Step) {
+	if a := admin.Advising(nil); errors.As(err, &a) && slices.Contains([]admin.Step{admin.ListTopics, admin.ListGroups}, a.Advice().Step) {
 		return http.StatusNotFound
 	}
-	if bad := (badRequestError{}); stderrors.As(err, &bad) {
+	if bad := (badRequestError{}); errors.As(err, &bad) {
 		return http.StatusBadRequest
 	}
-	rejected, kafkaErr := (*kerr.Error)(nil), (*errors.Error)(nil)
-	if stderrors.As(err, &kafkaErr) {
-		stderrors.As(kerr.ErrorForCode(int16(kafkaErr.Code)), &rejected)
-	}
-	if rejected != nil || stderrors.As(err, &rejected) {
+	if rejected := kafkaErrorOf(err); rejected != nil {
 		switch {
-		case strings.HasSuffix(rejected.Message, "AUTHORIZATION_FAILED"), strings.HasSuffix(rejected.Message, "AUTHENTICATION_FAILED"):
+		case isDenied(err), strings.HasSuffix(rejected.Message, "AUTHENTICATION_FAILED"):
 			return http.StatusForbidden
 		case !rejected.Retriable:
 			return http.StatusBadRequest
@@ -100,21 +98,24 @@ func (c *Console) html(p *page) http.HandlerFunc {
 			c.follow(w, r, p)
 			return
 		}
-		top := startEarlyHeader(w, r, p)
+		top := c.startEarlyHeader(w, r, p)
 		defer top.finish() // If the page panics, the timer must not write the header afterwards.
 		v, data, err := c.load(r, p)
 		status, content := http.StatusOK, markup.Part(nil)
 		if err != nil { // A live page keeps refreshing, because the cluster may recover.
 			status, content = statusOf(err), problem(err.Error())
+			if p.ifDenied != nil && isDenied(err) {
+				content = markup.Parts{p.ifDenied(v), content}
+			}
 		} else {
 			content = p.show(v, data)
 		}
 		content = p.content(content)
 		if top.finish() {
-			_, _ = w.Write(append(markup.Inner(content), pageEnd...)) // A write error means that the client disconnected.
+			_, _ = w.Write(append(markup.Inner(c.options.PublicURL.Prefix, content), pageEnd...)) // A write error means that the client disconnected.
 			return
 		}
-		write(w, status, layout(r, p.title(&pageRequest{Request: r}), p.under, content))
+		c.write(w, status, layout(r, p.title(&pageRequest{Request: r}), p.under, content))
 	}
 }
 
@@ -130,9 +131,14 @@ func (c *Console) json(p *page) http.HandlerFunc {
 }
 
 func writeJSON(w http.ResponseWriter, status int, data any) {
+	text, err := json.Marshal(data)
+	if err != nil {
+		writeJSON(w, http.StatusInternalServerError, map[string]string{"error": "encode the response: " + err.Error()})
+		return
+	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(data) // A write error means that the client disconnected.
+	_, _ = w.Write(append(printable.JSON(text), '\n')) // A write error means that the client disconnected.
 }
 
 // fail responds with an error, as JSON or HTML depending on the request.
@@ -141,7 +147,7 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, status int, why s
 		writeJSON(w, status, map[string]string{"error": why})
 		return
 	}
-	write(w, status, layout(r, http.StatusText(status), "", problem(why)))
+	c.write(w, status, layout(r, http.StatusText(status), "", problem(why)))
 }
 
 // isAPIRequest reports whether the request is for the JSON API.
@@ -151,9 +157,9 @@ func problem(why string) markup.Part {
 	return markup.El("p", markup.Class("problem"), markup.A("role", "alert"), markup.Text(why))
 }
 
-func write(w http.ResponseWriter, status int, doc *markup.Element) {
+func (c *Console) write(w http.ResponseWriter, status int, doc *markup.Element) {
 	headers(w, status)
-	_, _ = w.Write(markup.Page(doc)) // A write error means that the client disconnected.
+	_, _ = w.Write(markup.Page(c.options.PublicURL.Prefix, doc)) // A write error means that the client disconnected.
 }
 
 func headers(w http.ResponseWriter, status int) {

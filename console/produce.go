@@ -40,7 +40,7 @@ func planProduce(v *pageRequest) (*plan, error) {
 	}
 	p.do = func(ctx context.Context) error {
 		written, err := v.cluster.Write(ctx, how, record)
-		p.then = fmt.Sprintf("%s?partition=%d&from=%d", markup.Path("topics", topic, "records"), written.Partition, written.Offset)
+		p.then = fmt.Sprintf("%s?partition=%d&from=%d&produced", markup.Path("topics", topic, "records"), written.Partition, written.Offset)
 		return err
 	}
 	_, err = loadTopic(v) // Check that the topic exists.

@@ -118,6 +118,15 @@ func showRecords(v *pageRequest, f *searchResult) markup.Part {
 	}
 }
 
+// showProduceOnly renders the records page for a user who cannot read the topic but may be allowed to write to it.
+func showProduceOnly(v *pageRequest) markup.Part {
+	var confirmation markup.Part
+	if v.URL.Query().Has("produced") {
+		confirmation = state(badge("good", "done"), markup.Text("The record was produced."))
+	}
+	return markup.Parts{topicViews(v, v.PathValue("topic")), confirmation, produceForm(v)}
+}
+
 // decoded renders a key or value, followed by the error if schema decoding failed.
 func decoded(text, problem string) markup.Part {
 	if problem == "" {

@@ -17,7 +17,7 @@ import (
 	"kvorum/migration/progress"
 )
 
-func renderHTML(parts ...markup.Part) string { return string(markup.Inner(parts...)) }
+func renderHTML(parts ...markup.Part) string { return string(markup.Inner("", parts...)) }
 
 func TestEveryMigrationStateHasPhase(t *testing.T) {
 	for s := driver.WaitForQuorum; s <= driver.KRaft; s++ {

@@ -60,7 +60,7 @@ func loadSecurity(v *pageRequest) (s security, err error) {
 }
 
 func showSecurity(v *pageRequest, s security) markup.Part {
-	var problems, users, quotas markup.Parts
+	var problems markup.Parts
 	for _, of := range slices.Sorted(maps.Keys(s.Problems)) {
 		if s.open && of == accessList {
 			continue
@@ -85,15 +85,25 @@ func showSecurity(v *pageRequest, s security) markup.Part {
 	if len(s.SuperUsers) > 0 {
 		problems = append(problems, markup.El("p", markup.El("strong", markup.Text("Super users: ")), markup.Text(strings.Join(s.SuperUsers, ", "))))
 	}
-	users = append(users, table("SCRAM users", "No SCRAM users.", textColumns("User", "Mechanisms"), userLines))
-	quotas = append(quotas, table("Quotas", "No quotas.", textColumns("Entity", "Limits"), quotaLines))
-	return markup.Parts{problems, showGrants(v, &s), users, quotas, certificatesTable(s.Certificates, time.Now())}
+	loaded := func(of string, part markup.Part) markup.Part { // An empty table would claim that nothing exists.
+		if s.Problems[of] != "" {
+			return nil
+		}
+		return part
+	}
+	return markup.Parts{problems, showGrants(v, &s),
+		loaded("users", table("SCRAM users", "No SCRAM users.", textColumns("User", "Mechanisms"), userLines)),
+		loaded("quotas", table("Quotas", "No quotas.", textColumns("Entity", "Limits"), quotaLines)),
+		loaded("certificates", certificatesTable(s.Certificates, time.Now()))}
 }
 
 func showGrants(v *pageRequest, s *security) markup.Part {
 	if s.open {
 		return state(badge("warn", "unsecured"),
 			prose("The cluster has no authorizer, so all operations are allowed. To enable one, set `authorizer.class.name` in `server.properties` on all nodes."))
+	}
+	if s.Problems[accessList] != "" {
+		return nil
 	}
 	return markup.Parts{pagination(v, s.Grants, "/security"), grantsTables(s.Grants.Items)}
 }

@@ -5,11 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
 	"kvorum/security/login"
@@ -52,23 +48,6 @@ func (s *session) in(ctx context.Context) context.Context {
 func sessionOf(ctx context.Context) *session {
 	s, _ := ctx.Value(sessionKey{}).(*session)
 	return s
-}
-
-var errNoClusterAction = fmt.Errorf("reading the metadata log requires the CLUSTER_ACTION permission on the cluster: %w", kerr.ClusterAuthorizationFailed)
-
-// controllers returns the security settings that the request may use to connect to the controllers.
-func (v *pageRequest) controllers() (*login.Settings, error) {
-	if !v.options.AsNode {
-		return sessionOf(v.ctx).controllers, nil
-	}
-	may, err := v.cluster.May(v.ctx, kmsg.ACLOperationClusterAction)
-	if err == nil && !may {
-		err = errNoClusterAction
-	}
-	if err != nil {
-		return nil, err
-	}
-	return v.options.ControllerSecurity, nil
 }
 
 // formToken returns the CSRF token that every mutating form includes. Other sites can make a browser submit a form, but cannot read the token.

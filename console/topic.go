@@ -18,19 +18,44 @@ type topicDetails struct {
 	Replicas []admin.ReplicaSize `json:"replicas"`
 	// Effective lists all configs that apply to the topic, with their sources.
 	Effective []admin.BrokerConfig `json:"effective_configs"`
+	// Problems explains the parts that the user is not authorized to see.
+	Problems map[string]string `json:"problems,omitempty"`
 }
 
-func loadTopicDetails(v *pageRequest) (d topicDetails, err error) {
+// configsPart is the key in Problems for a topic's configs.
+const configsPart = "configs"
+
+// loadEditable loads the partitions of a topic and, if the user is authorized to see them, its configs.
+func loadEditable(v *pageRequest) (d topicDetails, err error) {
+	if d.Topic, err = loadTopic(v); err != nil {
+		return d, err
+	}
 	topics := v.cluster.Topics()
 	defer topics.Close()
-	found, err := topics.Describe(v.ctx, []string{v.PathValue("topic")})
+	if d.Effective, err = topics.Configs(v.ctx, d.Name); isDenied(err) {
+		d.Problems = map[string]string{configsPart: "Viewing the configs requires the DESCRIBE_CONFIGS permission on the topic."}
+		return d, nil
+	}
+	d.Configs = map[string]string{}
+	for _, c := range d.Effective {
+		if c.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {
+			d.Configs[c.Key] = c.Value
+		}
+	}
+	return d, err
+}
+
+func loadTopicDetails(v *pageRequest) (topicDetails, error) {
+	d, err := loadEditable(v)
 	if err != nil {
 		return d, err
 	}
+	topics := v.cluster.Topics()
+	defer topics.Close()
+	found := []admin.Topic{d.Topic}
 	topics.Offsets(v.ctx, found)
 	d.Topic, d.Replicas = found[0], topics.Sizes(v.ctx, found)
-	d.Effective, err = topics.Configs(v.ctx, d.Name)
-	return d, err
+	return d, nil
 }
 
 func showTopic(v *pageRequest, d topicDetails) markup.Part {
@@ -43,10 +68,17 @@ func showTopic(v *pageRequest, d topicDetails) markup.Part {
 	for _, r := range d.Replicas {
 		onDisks += r.Bytes
 	}
+	if len(d.Replicas) == 0 { // The size is unknown, because only users with DESCRIBE on the cluster can see log directories.
+		onDisks = -1
+	}
+	configs := configsTable(d.Effective)
+	if why := d.Problems[configsPart]; why != "" {
+		configs = notice(why)
+	}
 	return markup.Parts{
 		topicViews(v, d.Name), state(stateOf(&d.Topic)),
 		stats(stat{"Partitions", grouped(len(d.Partitions))}, stat{"Records", grouped(records)}, stat{"Size", size(onDisks)}),
-		partitionsTable(&d), configsTable(d.Effective),
+		partitionsTable(&d), configs,
 	}
 }
 

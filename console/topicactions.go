@@ -8,6 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kvorum/admin"
 	"kvorum/console/markup"
 )
@@ -52,7 +55,7 @@ func planCreate(v *pageRequest) (*plan, error) {
 
 // planConfigure plans to replace a topic's config overrides with "configs", if present, and to increase its partition count to "partitions".
 func planConfigure(v *pageRequest) (*plan, error) {
-	topic, err := loadTopic(v)
+	topic, err := loadEditable(v)
 	if err != nil {
 		return nil, err
 	}
@@ -62,6 +65,8 @@ func planConfigure(v *pageRequest) (*plan, error) {
 	}
 	if _, present := v.PostForm["configs"]; !present { // An API client may only be adding partitions.
 		configs = topic.Configs
+	} else if topic.Problems[configsPart] != "" { // ALTER_CONFIGS implies DESCRIBE_CONFIGS.
+		return nil, fmt.Errorf("changing the configs of topic %s requires the ALTER_CONFIGS permission: %w", topic.Name, kerr.TopicAuthorizationFailed)
 	}
 	var removed []string
 	set := maps.Clone(configs)
@@ -110,7 +115,8 @@ func planDelete(v *pageRequest) (*plan, error) {
 	err = inTopics(func(t *admin.Topics) error {
 		if forecast, exists := t.ForecastRestore(v.ctx, []string{topic.Name})[topic.Name]; exists {
 			p.Note = "This topic " + forecast.String() + "."
-			if forecast.Restorable == admin.FullyRestorable {
+			mayList, _ := v.cluster.May(v.ctx, kmsg.ACLOperationAlter) // This only selects the next page.
+			if mayList && forecast.Restorable == admin.FullyRestorable {
 				p.then = "/deleted"
 			}
 		}

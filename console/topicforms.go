@@ -40,15 +40,19 @@ func createForm(v *pageRequest) markup.Part {
 }
 
 // showChange renders the forms that edit a topic. They have their own page, because the topic page would refresh while the user types.
-func showChange(v *pageRequest, t admin.Topic) markup.Part {
+func showChange(v *pageRequest, t topicDetails) markup.Part {
 	var configs strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
 		configs.WriteString(key + "=" + t.Configs[key] + "\n")
 	}
+	overrides := textarea("Config overrides, one per line (omitted configs use the cluster default)", "configs", configs.String(), "retention.ms=86400000")
+	if why := t.Problems[configsPart]; why != "" {
+		overrides = notice(why)
+	}
 	return markup.Parts{
 		topicViews(v, t.Name),
 		v.form(markup.Path("topics", t.Name, "configure"), "Preview changes",
-			textarea("Config overrides, one per line (omitted configs use the cluster default)", "configs", configs.String(), "retention.ms=86400000"),
+			overrides,
 			input("Partitions", "partitions", string(markup.Number(len(t.Partitions))), "")),
 		markup.El("div", markup.Class("danger"), v.form(markup.Path("topics", t.Name, "delete"), "Delete this topic")),
 	}

@@ -128,14 +128,11 @@ func stateOf(t *admin.Topic) markup.Part {
 	return badge("good", "in sync")
 }
 
+// loadTopic loads the partitions of a topic, but not its configs.
 func loadTopic(v *pageRequest) (admin.Topic, error) {
 	topics := v.cluster.Topics()
 	defer topics.Close()
-	found, err := topics.Describe(v.ctx, []string{v.PathValue("topic")})
-	if err != nil {
-		return admin.Topic{}, err
-	}
-	return found[0], nil
+	return topics.Metadata(v.ctx, v.PathValue("topic"))
 }
 
 // changesAt returns the URL of the history of a metadata path.

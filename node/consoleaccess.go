@@ -41,6 +41,8 @@ type ConsoleAccess struct {
 	Stats func() RequestStats
 	// Names lists the host names by which a browser can reach the console on this node.
 	Names []string
+	// PublicURL is the console's URL at a reverse proxy.
+	PublicURL config.PublicURL
 	// Changes reports whether the console may change the cluster.
 	Changes bool
 	// Registry is the path of the schema registry properties file, or empty if there is none.
@@ -96,7 +98,7 @@ func loginListener(cfg *config.Node, all []image.Endpoint) (at kafka.Endpoint, m
 
 func newConsoleAccess(cfg *config.Node, im *image.Image, e kafka.Endpoint, mechanisms []string) *ConsoleAccess {
 	d := &ConsoleAccess{Listener: e.Listener, Security: e.Security, Mechanisms: mechanisms, Trusted: trustedAt(cfg, e), Changes: cfg.ConsoleChanges,
-		Registry: cfg.ConsoleRegistry}
+		Registry: cfg.ConsoleRegistry, PublicURL: cfg.ConsoleURL}
 	if at := cfg.ControllerListener; len(mechanisms) == 0 {
 		d.Controllers = trustedAt(cfg, kafka.Endpoint{Listener: at.Name, Security: at.Security})
 	} else {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"net/http"
 	"sync"
 	"time"
@@ -10,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/config"
 	"kvorum/console"
+	"kvorum/internal/loglimit"
 	"kvorum/security/login"
 )
 
@@ -23,7 +26,7 @@ func consoleCommand() *cobra.Command {
 	var readOnly bool
 	var entry consoleLogin
 	var controllerAddresses []string
-	var schemaRegistry string
+	var schemaRegistry, publicURL string
 	var port consolePort
 	cmd := &cobra.Command{
 		Use: "console", Short: "Start the web console", Args: cobra.NoArgs,
@@ -40,8 +43,13 @@ func consoleCommand() *cobra.Command {
 		Example: "  kvorum console\n  kvorum console -b broker1:9092 --port 8090\n  kvorum console --read-only=false\n" +
 			"  kvorum console -b broker1:9092 --login\n" +
 			"  kvorum console -b broker1:9092 --oauth-issuer https://login.example.com --oauth-client kvorum\n" +
+			"  kvorum console --login --public-url https://ops.example.com/kafka\n" +
 			"  curl -H \"Authorization: Bearer TOKEN\" http://127.0.0.1:8080/api/v1/topics",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			public, err := config.ParsePublicURL(publicURL)
+			if err != nil {
+				return usageError("--public-url: " + err.Error())
+			}
 			flags.registry = &schemaRegistry
 			access, err := flags.access(cmd)
 			if err != nil {
@@ -63,12 +71,13 @@ func consoleCommand() *cobra.Command {
 			}
 			return serveConsole(cmd, console.Options{
 				Access: access, ControllerSecurity: controllers, Controllers: controllerAddresses, Login: entry.mechanisms, OAuth: provider,
-				AllowChanges: !readOnly, Remedies: withCommands,
+				AllowChanges: !readOnly, Remedies: withCommands, PublicURL: public, SeparateControllerConfig: controllers != access.Security,
 			}, &port)
 		},
 	}
 	flags.addFor(cmd, 10*time.Second)
 	port.add(cmd)
+	cmd.Flags().StringVar(&publicURL, "public-url", "", "`URL` at which browsers reach the console through a reverse proxy; it can have a path prefix")
 	cmd.Flags().BoolVar(&readOnly, "read-only", true, "disable all changes; with --login, the default is false")
 	entry.add(cmd)
 	flags.addRegistry(cmd, &schemaRegistry)
@@ -117,8 +126,12 @@ func serveConsole(cmd *cobra.Command, options console.Options, port *consolePort
 	if err != nil {
 		return err
 	}
+	if public := options.PublicURL; public.Origin != "" {
+		address = public.Origin + public.Prefix + "/"
+	}
 	pages := console.New(options)
-	server := &http.Server{Handler: pages, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+	server := &http.Server{Handler: pages, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute,
+		ErrorLog: loglimit.ForLibrary(loglimit.New(slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))), "HTTP connection failed")}
 	if len(options.Login) == 0 {
 		address += "?token=" + pages.Token()
 	}

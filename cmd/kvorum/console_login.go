@@ -15,6 +15,7 @@ import (
 // consoleLogin holds the user authentication flags of `kvorum console`.
 type consoleLogin struct {
 	mechanisms []string
+	parameters []string
 	provider   oidc.Settings
 }
 
@@ -27,6 +28,7 @@ func (l *consoleLogin) add(cmd *cobra.Command) {
 	f.StringVar(&l.provider.Client, "oauth-client", "", "OAuth client `ID` of the console")
 	f.StringVar(&l.provider.Secret, "oauth-secret", "", "OAuth client secret, as file:PATH or env:NAME (omit for a public client)")
 	f.StringVar(&l.provider.Scope, "oauth-scope", "", "space-separated OAuth scopes to request in addition to openid")
+	f.StringArrayVar(&l.parameters, "oauth-parameter", nil, "additional authorization request parameter, as NAME=VALUE, such as audience=kafka (repeatable)")
 	f.StringVar(&l.provider.Trusted, "oauth-ca", "", "`FILE` with the CA certificates that verify the provider (default: the system trust store)")
 }
 
@@ -39,7 +41,7 @@ func (l *consoleLogin) resolve(cmd *cobra.Command) (*oidc.Provider, error) {
 		}
 	}
 	if l.provider.Issuer == "" {
-		for _, name := range []string{"oauth-client", "oauth-secret", "oauth-scope", "oauth-ca"} {
+		for _, name := range []string{"oauth-client", "oauth-secret", "oauth-scope", "oauth-parameter", "oauth-ca"} {
 			if cmd.Flags().Changed(name) {
 				return nil, usageError("--" + name + " requires --oauth-issuer")
 			}
@@ -55,8 +57,11 @@ func (l *consoleLogin) resolve(cmd *cobra.Command) (*oidc.Provider, error) {
 	if !slices.Contains(l.mechanisms, config.OAuthBearer) {
 		l.mechanisms = append(l.mechanisms, config.OAuthBearer)
 	}
+	var err error
+	if l.provider.Parameters, err = config.ParseAuthorizationParameters(l.parameters); err != nil {
+		return nil, usageError("--oauth-parameter: " + err.Error())
+	}
 	if l.provider.Secret != "" {
-		var err error
 		if l.provider.Secret, err = secret(cmd.ErrOrStderr(), "--oauth-secret", l.provider.Secret); err != nil {
 			return nil, err
 		}

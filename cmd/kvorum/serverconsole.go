@@ -19,7 +19,7 @@ const consoleRequestTimeout = 10 * time.Second
 func nodeConsole(d *node.ConsoleAccess) (node.Console, error) {
 	o := console.Options{
 		Login: d.Mechanisms, AllowAnonymous: len(d.Mechanisms) == 0, AsNode: len(d.Mechanisms) > 0, Brokers: d.Brokers, AllowedHosts: d.Names,
-		CertPrincipal: d.ClientPrincipal, WatcherName: d.WatcherName,
+		CertPrincipal: d.ClientPrincipal, WatcherName: d.WatcherName, PublicURL: d.PublicURL,
 		AllowChanges: d.Changes, Remedies: withCommands, Served: func() console.Served { return console.Served(d.Stats()) },
 		Access: admin.Access{Timeout: consoleRequestTimeout},
 	}

@@ -103,7 +103,7 @@
     if (!charts || fetching || samples.at(-1)?.time_ms >= latest) return;
     fetching = true;
     try {
-      const response = await fetch(`/api/v1/load?since=${samples.at(-1)?.time_ms ?? 0}`, {headers: {"HX-Request": "true"}});
+      const response = await fetch(`api/v1/load?since=${samples.at(-1)?.time_ms ?? 0}`, {headers: {"HX-Request": "true"}});
       if (!response.ok) return; // live.js reports the error.
       const oldest = latest - 6 * 3600_000;
       samples = samples.concat(await response.json()).filter(m => m.time_ms >= oldest);

@@ -8,6 +8,7 @@ import (
 	"html"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // Part is a component of an element: an attribute, a child element or text.
@@ -21,7 +22,10 @@ type Element struct {
 }
 
 // Attr is an attribute. Attributes that hold a URL must be created with To or Local.
-type Attr struct{ name, value string }
+type Attr struct {
+	name, value string
+	rooted      bool // The value is an absolute path, to which rendering adds the path prefix.
+}
 
 // Text is text content. It is escaped on output.
 type Text string
@@ -53,18 +57,18 @@ func A(name, value string) Attr {
 	case "href", "src", "action", "hx-get", "style":
 		panic("markup: " + name + " is not allowed in A: use To or Local for URLs")
 	}
-	return Attr{name, value}
+	return Attr{name: name, value: value}
 }
 
 // Class returns a class attribute.
-func Class(name string) Attr { return Attr{"class", name} }
+func Class(name string) Attr { return A("class", name) }
 
 // Local returns an attribute whose value is a trusted URL built by the program.
-func Local(name, address string) Attr { return Attr{name, address} }
+func Local(name, address string) Attr { return Attr{name, address, strings.HasPrefix(address, "/")} }
 
 // To returns an href to the page with the given path segments. A segment may contain any character.
 func To(segments ...string) Attr {
-	return Attr{"href", Path(segments...)}
+	return Local("href", Path(segments...))
 }
 
 // Path returns a URL path with each segment escaped.
@@ -99,30 +103,33 @@ func Number[N ~int | ~int32 | ~int64](n N) Text { return Text(strconv.FormatInt(
 // void lists the elements that have no end tag.
 var void = map[string]bool{"meta": true, "link": true, "input": true, "br": true, "hr": true}
 
-// Page renders a complete HTML document.
-func Page(e *Element) []byte { return e.append([]byte("<!doctype html>\n")) }
+// Page renders a complete HTML document. It adds prefix to every URL that is an absolute path.
+func Page(prefix string, e *Element) []byte { return e.append([]byte("<!doctype html>\n"), prefix) }
 
-// Inner renders parts without an enclosing element.
-func Inner(parts ...Part) []byte { return El("div", parts...).content(nil) }
+// Inner is like Page, but renders parts without an enclosing element.
+func Inner(prefix string, parts ...Part) []byte { return El("div", parts...).content(nil, prefix) }
 
-func (e *Element) append(to []byte) []byte {
+func (e *Element) append(to []byte, prefix string) []byte {
 	to = append(append(to, '<'), e.name...)
 	for _, a := range e.attrs {
 		to = append(append(append(to, ' '), a.name...), `="`...)
-		to = append(append(to, html.EscapeString(a.value)...), '"')
+		if a.rooted {
+			a.value = prefix + a.value
+		}
+		to = append(append(to, html.EscapeString(strings.ToValidUTF8(a.value, "\uFFFD"))...), '"')
 	}
 	to = append(to, '>')
 	if void[e.name] {
 		return to
 	}
-	return append(append(append(e.content(to), "</"...), e.name...), '>')
+	return append(append(append(e.content(to, prefix), "</"...), e.name...), '>')
 }
 
-func (e *Element) content(to []byte) []byte {
+func (e *Element) content(to []byte, prefix string) []byte {
 	for _, p := range e.parts {
 		switch p := p.(type) {
 		case *Element:
-			to = p.append(to)
+			to = p.append(to, prefix)
 		case Text:
 			to = append(to, html.EscapeString(visible(string(p)))...)
 		}
@@ -130,17 +137,20 @@ func (e *Element) content(to []byte) []byte {
 	return to
 }
 
-// visible escapes invisible characters and bidirectional controls, which could reorder the surrounding text.
+// visible escapes invalid UTF-8, invisible characters, and bidirectional controls, which could reorder the surrounding text.
 func visible(s string) string {
-	if strings.IndexFunc(s, hidden) < 0 {
-		return strings.ToValidUTF8(s, "\uFFFD")
+	if strings.IndexFunc(s, hidden) < 0 && utf8.ValidString(s) {
+		return s
 	}
 	var b strings.Builder
-	for _, r := range s {
-		if hidden(r) {
+	for i, r := range s {
+		switch {
+		case r == utf8.RuneError && !strings.HasPrefix(s[i:], "\uFFFD"):
+			b.WriteString(`\x` + strconv.FormatUint(uint64(s[i]), 16))
+		case hidden(r):
 			q := strconv.QuoteRuneToASCII(r)
 			b.WriteString(q[1 : len(q)-1])
-		} else {
+		default:
 			b.WriteRune(r)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 func TestUserInputIsEscaped(t *testing.T) {
-	got := string(Page(El("p", Class(`a" onclick="x`), To("topics", `a/b?c#d"e`), Text("<script>alert(1)</script> & \u202egpj.exe\x00"), nil,
+	got := string(Page("", El("p", Class(`a" onclick="x`), To("topics", `a/b?c#d"e`), Text("<script>alert(1)</script> & \u202egpj.exe\x00"), nil,
 		Parts{El("br"), Number(int32(7))})))
 	const want = `<!doctype html>
 <p class="a&#34; onclick=&#34;x" href="/topics/a%2Fb%3Fc%23d%22e">&lt;script&gt;alert(1)&lt;/script&gt; &amp; \u202egpj.exe\x00<br>7</p>`
@@ -39,7 +39,7 @@ func FuzzText(f *testing.F) {
 	f.Add("</p><script>", `" x="`)
 	f.Add("\xff\x00\u202e", "&amp;")
 	f.Fuzz(func(t *testing.T, text, value string) {
-		doc, err := html.Parse(strings.NewReader(string(Page(El("p", A("title", value), Text(text))))))
+		doc, err := html.Parse(strings.NewReader(string(Page("", El("p", A("title", value), Text(text))))))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/integration/kit/loopback"
 	"kvorum/internal/testoauth"
 )
 
@@ -67,7 +68,7 @@ func (p *tab) actions(host string) {
 
 // login logs in as a cluster user and checks that the console shows only the topics that the user can access.
 func (s *shop) login(t *testing.T, b *chromium) {
-	host := s.console("--login=SCRAM-SHA-512")
+	host := byName(s.console("--login=SCRAM-SHA-512"))
 	p := b.tab(t)
 	p.visit(host)
 	p.auditPage("/login")
@@ -89,16 +90,24 @@ func (s *shop) login(t *testing.T, b *chromium) {
 	p.expectError("403 (Forbidden)")
 }
 
-// oauthLogin logs in through an OAuth provider on another site, which redirects the browser back with an authorization code.
+// oauthLogin logs in through an OAuth provider on another site, which redirects the browser back with an authorization code. The console is
+// behind nginx, with TLS and a path prefix.
 func (s *shop) oauthLogin(t *testing.T, b *chromium) {
-	host := s.console("--oauth-issuer="+s.provider.URL, "--oauth-client="+testoauth.Console)
+	backend := loopback.Address(t)
+	host := s.consoleAt(backend, "--oauth-issuer="+s.provider.URL, "--oauth-client="+testoauth.Console, "--oauth-parameter=audience=kafka",
+		"--public-url="+startNginx(t, backend))
 	p := b.tab(t)
+	p.acceptTestCertificates()
 	p.visit(host)
 	p.auditPage("/login with OAuth")
 	p.follow("main a")
+	if at := p.text("location.href"); !strings.Contains(at, "audience=kafka") {
+		t.Errorf("the authorization request has no audience: %s", at)
+	}
 	p.fill("[name=user]", anna)
 	p.follow("button")
 	p.awaitURL(host) // The browser must send the console's cookies although the redirect came from another site.
+	p.checkProxiedCookies()
 	p.visit(host + "topics")
 	p.shows("orders")
 	if text := p.text("document.body.innerText"); strings.Contains(text, "invoices") || !strings.Contains(text, anna) {

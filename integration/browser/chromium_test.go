@@ -22,6 +22,13 @@ const waitTimeout = 30 * time.Second
 // crossSiteHost is a second loopback address, which the browser treats as a different site.
 const crossSiteHost = "127.0.0.2"
 
+// consoleHost is a name that the browser resolves to 127.0.0.1 but does not treat as loopback. On plain HTTP it then sends no Sec-Fetch headers and rejects
+// Secure cookies, as with a remote host.
+const consoleHost = "console.kvorum.test"
+
+// byName replaces the loopback address in a URL with consoleHost.
+func byName(address string) string { return strings.Replace(address, "127.0.0.1", consoleHost, 1) }
+
 // chromium is a headless browser. It is controlled with the DevTools protocol over two pipes, so that no other process can connect to it.
 type chromium struct {
 	to io.Writer
@@ -52,7 +59,7 @@ func launch(t testing.TB) *chromium {
 	peer.Available(t, "chromium", err)
 	args := []string{
 		"--headless", "--remote-debugging-pipe", "--user-data-dir=" + filepath.Join(t.TempDir(), "profile"),
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE " + crossSiteHost,
+		"--no-proxy-server", "--host-resolver-rules=MAP " + consoleHost + " 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE " + crossSiteHost,
 		"--disable-background-networking", "--disable-component-update", "--disable-sync",
 		"--disable-quic", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars", "--no-first-run", "--force-color-profile=srgb",
 	}

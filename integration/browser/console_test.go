@@ -71,12 +71,13 @@ func TestConsole(t *testing.T) {
 }
 
 func (s *shop) open(t *testing.T, b *chromium) {
-	address := s.console("--read-only=false")
+	direct := s.console("--read-only=false")
+	address := byName(direct)
 	host, _, _ := strings.Cut(address, "?")
 	p := b.tab(t)
 	p.visit(address)
 	p.charts()
-	b.tab(t).staysUpToDate(address)
+	b.tab(t).staysUpToDate(direct)
 	for _, one := range pages {
 		path := strings.ReplaceAll(one.path, "GROUP", group)
 		p.visit(host + path[1:])

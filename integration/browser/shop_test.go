@@ -184,7 +184,13 @@ func (s *shop) startTraffic(pace func(i int) (records int, pause time.Duration))
 // console starts `kvorum console` for this cluster and returns the URL that it prints.
 func (s *shop) console(words ...string) string {
 	s.Helper()
-	_, port, _ := strings.Cut(loopback.Address(s), ":")
+	return s.consoleAt(loopback.Address(s), words...)
+}
+
+// consoleAt is like console, but listens at the given loopback address.
+func (s *shop) consoleAt(listen string, words ...string) string {
+	s.Helper()
+	_, port, _ := strings.Cut(listen, ":")
 	log := filepath.Join(s.TempDir(), "console.log")
 	words = append([]string{"console", "-b", s.brokers[0].Client, "--port", port}, words...)
 	if s.file != "" {

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -42,6 +43,7 @@ func (p *Provider) AuthorizationURL(ctx context.Context, back string, s Secrets)
 	}
 	challenge := sha256.Sum256([]byte(s.Verifier))
 	q := at.Query()
+	maps.Copy(q, p.settings.Parameters)
 	for name, value := range map[string]string{
 		"response_type": "code", "client_id": p.settings.Client, "redirect_uri": back, "scope": strings.Join(scopes, " "),
 		"state": s.State, "nonce": s.Nonce, "code_challenge": base64.RawURLEncoding.EncodeToString(challenge[:]), "code_challenge_method": "S256",

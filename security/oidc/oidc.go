@@ -28,6 +28,8 @@ type Settings struct {
 	Scope string
 	// Trusted is a file with the CAs for the provider's certificate, or "" to use the system CAs.
 	Trusted string
+	// Parameters holds additional parameters of the authorization request, such as audience. They cannot override the standard parameters.
+	Parameters map[string][]string
 }
 
 // Provider is a client for one OpenID Connect provider. It is safe for concurrent use.

@@ -1,0 +1,48 @@
+package console
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+	"kvorum/security/login"
+)
+
+// sharesControllerCredentials reports whether the console connects to the controllers on behalf of logged-in users. A separate config with TLS but without
+// credentials only supplies the truststore for the users' own logins.
+func (o *Options) sharesControllerCredentials() bool {
+	if len(o.Login) == 0 || !o.SeparateControllerConfig {
+		return o.AsNode
+	}
+	tls := o.ControllerSecurity.TLS("")
+	return tls == nil || len(tls.Certificates) > 0 || o.ControllerSecurity.SASL() != nil
+}
+
+// throughControllers returns the user's access to the controllers. The controllers cannot authorize a user who connects with the console's credentials, so the
+// console checks the user's permission with a broker first. If the user lacks it, withheld is true and the access has the user's own credentials.
+func (v *pageRequest) throughControllers() (access admin.Access, withheld bool, err error) {
+	own := sessionOf(v.ctx).controllers
+	if !v.options.sharesControllerCredentials() {
+		return v.controllersWith(own), false, nil
+	}
+	asUser := v.controllersWith(cmp.Or(own, v.access.Security))
+	if may, err := v.cluster.May(v.ctx, kmsg.ACLOperationClusterAction); err != nil || !may {
+		return asUser, true, err
+	}
+	shared := v.controllersWith(v.options.ControllerSecurity)
+	if !shared.ThroughBrokers && shared.RejectsClient(v.ctx) { // The listener expects each user's own login.
+		return asUser, false, nil
+	}
+	return shared, false, nil
+}
+
+// controllersWith uses the controller addresses in the options, or else discovers them through the brokers.
+func (v *pageRequest) controllersWith(security *login.Settings) admin.Access {
+	if len(v.options.Controllers) > 0 {
+		return admin.Access{Brokers: v.options.Controllers, Timeout: v.access.Timeout, Security: security}
+	}
+	through := v.access
+	through.ThroughBrokers, through.ControllerSecurity = true, security
+	return through
+}

@@ -1,0 +1,76 @@
+package console
+
+import (
+	"cmp"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"strings"
+)
+
+// stripPrefix removes the public URL's path prefix, so that routes and pages are independent of it. A path without the prefix is served unchanged, for
+// proxies that strip the prefix and for scripts that connect directly.
+func (c *Console) stripPrefix(w http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
+	switch prefix := c.options.PublicURL.Prefix; {
+	case prefix != "" && r.URL.Path == prefix:
+		c.redirect(w, r, (&url.URL{Path: "/", RawQuery: r.URL.RawQuery}).String())
+	case strings.HasPrefix(r.URL.Path, prefix+"/"):
+		http.StripPrefix(prefix, next).ServeHTTP(w, r)
+	default:
+		next(w, r)
+	}
+}
+
+// publicPath returns the path at which browsers request a route.
+func (c *Console) publicPath(route string) string { return c.options.PublicURL.Prefix + route }
+
+// redirect sends the browser to a route of the console.
+func (c *Console) redirect(w http.ResponseWriter, r *http.Request, route string) {
+	http.Redirect(w, r, c.publicPath(route), http.StatusSeeOther)
+}
+
+// origin returns the scheme and host of the console as the browser sees them. Without a public URL, it trusts the X-Forwarded headers only from a proxy on
+// this host. The result must not be used for access checks, because a script in a browser on this host can set those headers too.
+func (c *Console) origin(r *http.Request) string {
+	if public := c.options.PublicURL.Origin; public != "" {
+		return public
+	}
+	host, https := r.Host, r.TLS != nil
+	if fromLoopback(r) {
+		host, https = cmp.Or(forwarded(r, "Host"), host), https || forwarded(r, "Proto") == "https"
+	}
+	if https {
+		return "https://" + host
+	}
+	return "http://" + host
+}
+
+// browserUsesTLS reports whether cookies must have the Secure attribute.
+func (c *Console) browserUsesTLS(r *http.Request) bool {
+	return strings.HasPrefix(c.origin(r), "https:")
+}
+
+// isSecureTransport reports whether users may send credentials on a connection. It must use TLS, or come from loopback or from the TLS proxy that the operator
+// has declared with the public URL. The check protects users from mistakes: a client that forges the header exposes only its own credentials.
+func (c *Console) isSecureTransport(r *http.Request) bool {
+	return r.TLS != nil || fromLoopback(r) || c.options.PublicURL.HTTPS() && forwarded(r, "Proto") == "https"
+}
+
+// checkOrigin rejects a form that another site made the browser submit. The public origin is accepted explicitly, because a proxy may rewrite the Host header.
+func (c *Console) checkOrigin(r *http.Request) error {
+	if public := c.options.PublicURL.Origin; public != "" && r.Header.Get("Origin") == public {
+		return nil
+	}
+	return http.NewCrossOriginProtection().Check(r)
+}
+
+// forwarded returns the value of an X-Forwarded header that the proxy nearest to the browser set.
+func forwarded(r *http.Request, name string) string {
+	first, _, _ := strings.Cut(r.Header.Get("X-Forwarded-"+name), ",")
+	return strings.ToLower(strings.TrimSpace(first))
+}
+
+func fromLoopback(r *http.Request) bool {
+	from, err := netip.ParseAddrPort(r.RemoteAddr)
+	return err == nil && from.Addr().Unmap().IsLoopback()
+}
