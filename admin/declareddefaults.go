@@ -43,7 +43,7 @@ func (c *Cluster) retentionDefaults(ctx context.Context, topics map[string]decla
 	}
 	broker := config.Layers{Static: c.configsOf(ctx, &brokers[up])}
 	for _, key := range keys {
-		if _, known := defaults[key]; !known && len(broker.Static) > 0 {
+		if _, known := defaults[key]; !known && len(broker.Static) > 0 && !broker.DefaultIsPlaceholder(key) {
 			value, _ := broker.Topic(nil, key)
 			defaults[key] = value.String()
 		}

@@ -77,7 +77,9 @@ func limitsOf(values map[string]string) diskspace.Limits {
 
 func (c *Cluster) diskLimits(ctx context.Context, b *BrokerInfo) diskspace.Limits {
 	values := defaultLimits()
-	maps.Copy(values, c.configsOf(ctx, b, minFreeKey, reserveKey))
+	reported := c.configsOf(ctx, b, minFreeKey, reserveKey)
+	maps.DeleteFunc(reported, func(_, value string) bool { return config.HasPlaceholder(value) })
+	maps.Copy(values, reported)
 	return limitsOf(values)
 }
 

@@ -222,7 +222,7 @@ func listenerAddresses(s *znode.Snapshot, protocol kafka.SecurityProtocol) []str
 }
 
 func queryBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migration.BrokerFacts {
-	f := migration.BrokerFacts{ID: id, Configs: map[string]string{}, Static: map[string]string{}, Hidden: map[string]bool{}}
+	f := migration.BrokerFacts{ID: id, Configs: map[string]string{}, Static: map[string]string{}, Dynamic: map[string]string{}, Hidden: map[string]bool{}}
 	all, err := adm.DescribeBrokerConfigs(ctx, int32(id))
 	if err != nil {
 		f.Err = err
@@ -243,6 +243,14 @@ func queryBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migra
 				f.Static[c.Key] = c.MaybeValue()
 				key, known := config.Lookup(config.ScopeNode, c.Key)
 				f.Hidden[c.Key] = c.Value == nil && known && !key.Sensitive()
+			}
+			if c.Source == kmsg.ConfigSourceDynamicBrokerConfig || c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig {
+				f.Dynamic[c.Key] = c.MaybeValue()
+				for _, s := range slices.Backward(c.Synonyms) { // only the synonyms have the overridden static value
+					if s.Source == kmsg.ConfigSourceStaticBrokerConfig && strings.HasSuffix(c.Key, s.Key) {
+						f.Static[c.Key] = text(s.Value)
+					}
+				}
 			}
 		}
 	}

@@ -1,11 +1,14 @@
 package broker
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 
 	"kvorum/broker/group"
 	"kvorum/broker/storage"
 	"kvorum/config"
+	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 	"kvorum/listener"
 )
@@ -30,8 +33,8 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	if err := b.reloadListenerSecurity(layers); err != nil {
 		b.logger.Error("cannot apply listener security configs, keeping the previous settings", "error", err)
 	}
-	b.logger.Info("applied dynamic broker configs", "fetchers", running.Fetchers, "cleaner_threads", running.Cleaner.Threads,
-		"recovery_threads", running.RecoveryThreads, "max_connections", running.MaxConnections)
+	b.logger.Info("applied dynamic broker configs", "broker_keys", slices.Sorted(maps.Keys(layers.Broker)), "cluster_keys",
+		slices.Sorted(maps.Keys(layers.Cluster)))
 }
 
 // logConfigNotices logs the dynamic configs that override listener settings in server.properties, and the dynamic configs that have no effect. It
@@ -40,9 +43,35 @@ func (b *Broker) logConfigNotices(before, now *config.Layers) {
 	if set := now.EntranceKeys(); len(set) > 0 && !now.SameEntrances(*before) {
 		b.logger.Info("dynamic configs override the listener certificates and SASL settings in server.properties", "keys", set)
 	}
+	for _, u := range now.Unresolved() {
+		if !slices.Contains(before.Unresolved(), u) {
+			b.logger.Error("cannot resolve a dynamic config", "key", u.Name, "reason", u.Reason, "impact", u.Impact)
+		}
+	}
 	if ineffective := now.WithoutEffect(); len(ineffective) > 0 && !slices.Equal(ineffective, before.WithoutEffect()) {
 		b.logger.Warn("dynamic configs are stored and displayed but have no effect on kvorum brokers", "keys", ineffective)
 	}
+}
+
+// configProblems reports the stored configs whose placeholders this broker cannot resolve.
+func (b *Broker) configProblems() []problem.Problem {
+	var all []problem.Problem
+	for _, u := range b.layers.Load().Unresolved() {
+		all = append(all, problem.Problem{
+			Kind: problem.ConfigUnresolved, Impact: u.Impact,
+			Summary: fmt.Sprintf("broker %d cannot resolve the dynamic config %s: %s", b.cfg.Node.ID, u.Name, u.Reason),
+			Remedy:  "provide the value on that broker, and then set the config again or restart the broker; or delete the config",
+		})
+	}
+	return all
+}
+
+// redact hides the values of config providers in a text for the log.
+func (b *Broker) redact(text string) string {
+	if layers := b.layers.Load(); layers != nil {
+		return layers.Redact(text)
+	}
+	return text
 }
 
 func tuning(r config.Running) storage.Tuning {

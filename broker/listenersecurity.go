@@ -27,15 +27,17 @@ func (b *Broker) checkListenerSecurity(now, next config.Layers) error {
 // same file path again takes effect immediately.
 func (b *Broker) reloadListenerSecurity(layers *config.Layers) error {
 	settings, err := b.cfg.Node.ListenerSecurity(*layers)
+	if err == nil || len(layers.Unresolved()) > 0 { // an invalid config elsewhere must not keep a disabled password valid
+		for _, l := range b.logins {
+			l.SetPasswords(settings.Passwords[l.Listener()])
+		}
+	}
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, c := range b.certificates {
 		errs = append(errs, c.Renew(settings.TLS[c.Listener()]))
-	}
-	for _, l := range b.logins {
-		l.SetPasswords(settings.Passwords[l.Listener()])
 	}
 	return errors.Join(append(errs, b.cfg.Dialer.Renew(settings.Peers))...)
 }

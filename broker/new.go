@@ -15,6 +15,7 @@ import (
 	"kvorum/broker/metadata"
 	metacore "kvorum/broker/metadata/core"
 	"kvorum/config"
+	"kvorum/config/external"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/problem"
 	"kvorum/listener"
@@ -74,8 +75,9 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 		cfg.ShutdownTimeout = DefaultShutdownTimeout
 	}
 	b := &Broker{
-		cfg: cfg, logger: cfg.Logger.With("component", "broker"), startedAt: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
+		cfg: cfg, startedAt: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
 	}
+	b.logger = external.RedactingLogger(cfg.Logger, b.redact).With("component", "broker")
 	if err := b.assemble(ctx); err != nil {
 		return nil, errors.Join(err, b.closeAll(ctx))
 	}

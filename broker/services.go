@@ -81,7 +81,7 @@ func (b *Broker) openServices() {
 	self := kafka.BrokerID(node.ID)
 	b.quotas = listener.NewQuotas(quota.Window(node.Quotas))
 	b.replicas = replica.New(replica.Config{
-		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Clock: clock.System, Log: b.logger.With("component", "replica"),
+		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Resolver: node.Resolver, Clock: clock.System, Log: b.logger.With("component", "replica"),
 		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, Incarnations: incarnations{b},
 		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults,
 		Peers: newPeers(&b.cfg), Fetch: replica.FetchConfig(own.Fetch), RackAware: own.RackAware,

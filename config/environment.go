@@ -103,7 +103,7 @@ func settable(key string) bool {
 	base := baseName(key)
 	_, known := Lookup(ScopeNode, base)
 	_, gone := Removed(key)
-	return known || gone || isMechanismKey(base) && base != key // per-mechanism configs need a listener prefix
+	return known || gone || isProviderConfig(key) || isMechanismKey(base) && base != key // per-mechanism configs need a listener prefix
 }
 
 // mayBeEmpty reports whether an empty value for a config is passed on rather than ignored.

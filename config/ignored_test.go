@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -14,6 +15,13 @@ func TestTuningConfigsAreIgnoredStatically(t *testing.T) {
 		if effect, err := CheckBrokerLine(Property{Name: name, Value: value}); effect || err != nil {
 			t.Errorf("%s: effect %v, error %v", line, effect, err)
 		}
+	}
+}
+
+func TestTooSmallRequestMemoryIsIgnored(t *testing.T) {
+	n := mustNode(t, both+"queued.max.request.bytes=5")
+	if n.Connections.MaxQueuedRequestBytes != -1 || !slices.Contains(n.WithoutEffect, "queued.max.request.bytes") {
+		t.Errorf("limit %d, warnings %v", n.Connections.MaxQueuedRequestBytes, n.WithoutEffect)
 	}
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,7 +19,7 @@ type ListenerSecurity struct {
 // ListenerSecurity reads the listener security configs from the layers. This broker's dynamic per-listener configs override the static ones. The error
 // describes invalid or conflicting configs and never contains a secret.
 func (n *Node) ListenerSecurity(l Layers) (*ListenerSecurity, error) {
-	p := &nodeParser{lines: map[string]int{}, layers: Layers{Static: maps.Clone(l.Static)}}
+	p := &nodeParser{lines: map[string]int{}, layers: Layers{Static: maps.Clone(l.Static)}, jaasFile: n.jaasFile}
 	maps.Copy(p.layers.Static, l.listenerSecurityConfigs())
 	for name := range p.layers.Static {
 		p.lines[name] = 0 // marks the config as set, with no line number for errors
@@ -28,6 +29,9 @@ func (n *Node) ListenerSecurity(l Layers) (*ListenerSecurity, error) {
 		own := &n.Broker.Listeners[i]
 		if own.TLS != nil {
 			out.TLS[own.Name] = p.tls(own)
+			if l.storeUnresolved(listenerPrefix + strings.ToLower(own.Name) + "." + truststorePrefix) {
+				out.TLS[own.Name].Trusted = Store{Disabled: true} // the static truststore may hold a CA that the operator has removed
+			}
 		}
 		if own.SASL != nil && slices.Contains(own.SASL.Mechanisms, Plain) {
 			out.Passwords[own.Name] = p.passwords(own.Name)
@@ -35,6 +39,11 @@ func (n *Node) ListenerSecurity(l Layers) (*ListenerSecurity, error) {
 	}
 	p.peers(&next)
 	out.Peers = next.Peers
+	// An unresolved JAAS config can leave a listener without users. Layers.Unresolved reports that, and the other settings must still apply.
+	p.errs = slices.DeleteFunc(p.errs, func(err error) bool {
+		e, ok := errors.AsType[*NodeError](err)
+		return ok && l.origins.broker[e.Key].err != nil
+	})
 	return out, p.failed()
 }
 
@@ -50,7 +59,7 @@ func (l Layers) EntranceKeys() []string { return slices.Sorted(maps.Keys(l.liste
 func (l Layers) listenerSecurityConfigs() map[string]string {
 	out := map[string]string{}
 	for name, value := range l.Broker {
-		if l.isListenerSecurityConfig(name) {
+		if l.isListenerSecurityConfig(name) && !l.storeUnresolved(name) {
 			out[name] = value
 		}
 	}

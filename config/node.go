@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/security/jaas"
 )
 
 // Node is the parsed and validated server.properties of a node. It is immutable after ParseNode returns.
@@ -82,6 +83,10 @@ type Node struct {
 	// WithoutEffect lists the configs that are set but have no effect on this node. The caller should log them at startup so that none is ignored
 	// silently.
 	WithoutEffect []string
+	// Resolver resolves the placeholders in dynamic configs. It is nil unless the Node comes from LoadNode.
+	Resolver *Resolver
+
+	jaasFile jaas.File
 }
 
 // Directories returns all directories of the node, starting with the metadata log directory.

@@ -220,7 +220,6 @@ func TestNodeRejectsInvalidConfigs(t *testing.T) {
 			"inconsistent topic defaults: conflict topic config setting min.compaction.lag.ms (9) > max.compaction.lag.ms (5)"},
 		{"", "group.consumer.max.session.timeout.ms=44999",
 			"inconsistent group defaults: consumer.session.timeout.ms must be less than or equal to group.consumer.max.session.timeout.ms"},
-		{"", "queued.max.request.bytes=5", "line 6: queued.max.request.bytes=5 is less than the minimum of 67108864; the node could never read the largest requests"},
 		{"", "bogus=1\nnum.partitions=x", "line 6: unknown config bogus; see docs/reference/configuration.md for all configs\n" +
 			"line 7: Invalid value x for configuration num.partitions: Not a number of type INT"},
 	} {

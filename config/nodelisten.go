@@ -264,8 +264,8 @@ func (p *nodeParser) connections(n *Node) {
 	n.ReplicationQuotas = p.window("replication.quota.window.num", "replication.quota.window.size.seconds")
 	n.MutationQuotas = p.window("controller.quota.window.num", "controller.quota.window.size.seconds")
 	if bytes := n.Connections.MaxQueuedRequestBytes; bytes >= 0 && bytes < minQueuedRequestBytes {
-		p.fail("queued.max.request.bytes", "queued.max.request.bytes=%d is less than the minimum of %d; the node could never read the largest requests",
-			bytes, minQueuedRequestBytes)
+		n.Connections.MaxQueuedRequestBytes = -1
+		n.WithoutEffect = append(n.WithoutEffect, "queued.max.request.bytes")
 	}
 }
 

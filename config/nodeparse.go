@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/security/jaas"
 )
 
 // maxErrors limits the number of errors reported for a file that is not a configuration at all, such as a log or an image.
@@ -19,12 +20,16 @@ type nodeParser struct {
 	from   map[string]string // the variable or flag that set a config, if it is not from the file
 	layers Layers
 	errs   []error
+
+	jaasFile jaas.File
 }
 
 // ParseNode parses and validates the configuration of a node. The error lists every problem with its line number and how to fix it.
-func ParseNode(properties Properties) (*Node, error) {
-	p := &nodeParser{lines: make(map[string]int), from: make(map[string]string), layers: Layers{Static: properties.Map()}}
-	n := &Node{Static: properties.Map()}
+func ParseNode(properties Properties) (*Node, error) { return parseNodeWith(properties, nil) }
+
+func parseNodeWith(properties Properties, jaasFile jaas.File) (*Node, error) {
+	p := &nodeParser{lines: make(map[string]int), from: make(map[string]string), layers: Layers{Static: properties.Map()}, jaasFile: jaasFile}
+	n := &Node{Static: properties.Map(), jaasFile: jaasFile}
 	p.roles(n)
 	for _, property := range properties {
 		p.lines[property.Name], p.from[property.Name] = property.Line, property.From
@@ -38,7 +43,7 @@ func ParseNode(properties Properties) (*Node, error) {
 	if err := p.failed(); err != nil {
 		return nil, err
 	}
-	p.providers()
+	p.providers(properties)
 	p.identity(n)
 	p.quorum(n)
 	p.listeners(n)

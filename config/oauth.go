@@ -76,6 +76,7 @@ func (p *nodeParser) checkJWKS(listener string, o *OAuth) {
 // login parses the JAAS config for one mechanism of a listener. ok is false if the config is missing or invalid. An invalid config is also recorded
 // as an error.
 func (p *nodeParser) login(listener, mechanism, module string) (line jaas.Login, key string, ok bool) {
+	p.useJAASFile(listener, mechanism)
 	key = ownKey(listener, mechanism, jaasKey)
 	text, set := p.layers.Static[key]
 	if !set {

@@ -40,6 +40,7 @@ func (p *nodeParser) peer(n *Node, l Listener, key string) {
 	mechanism := ""
 	if l.Security.SASL() {
 		mechanism = p.value(key).Text
+		p.useJAASFile(l.Name, mechanism)
 		own := n.listener(l.Name)
 		if !p.checkPeerMechanism(own, l.Name, key, mechanism) || !p.hasPassword(l.Name, mechanism) {
 			return

@@ -29,7 +29,7 @@ func TestFill(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		filled, err := p.Fill(lookups)
+		filled, _, err := p.Resolve(func(class string, _ map[string]string) (Provider, error) { return lookups[class], nil })
 		got, _ := filled.Get("a")
 		if err != nil {
 			got = err.Error()
@@ -38,13 +38,14 @@ func TestFill(t *testing.T) {
 			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 		if old, _ := p.Get("a"); !strings.HasSuffix(text, old) {
-			t.Errorf("Fill modified the original value %q", old)
+			t.Errorf("Resolve modified the original value %q", old)
 		}
 	}
 	mustNode(t, both+named)
 	for lines, want := range map[string]string{
 		"config.providers=f": "provider f has no class; set config.providers.f.class",
-		named + "config.providers.f.param.allowed.paths=/run/secrets": "config provider parameters are not supported",
+		named + "config.providers.f.param.allowed.path=/run":  "unknown provider config",
+		named + "config.providers.g.param.allowed.paths=/run": "restricts no provider",
 	} {
 		if _, err := parseNode(t, both+lines); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", lines, err, want)

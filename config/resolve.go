@@ -24,6 +24,8 @@ const (
 // stored configs.
 type Layers struct {
 	Broker, Cluster, Static map[string]string
+
+	origins origins
 }
 
 // Synonym is one source that defines a value for a config. Value is nil if it is sensitive.
@@ -183,13 +185,14 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 		if len(e.Synonyms) > 0 {
 			e.Source = e.Synonyms[0].Source
 		}
-		entries = append(entries, e)
+		entries = append(entries, l.conceal(k, e, !set))
 	}
 	return entries
 }
 
 // DescribeBroker describes the node's configs: the public configs in the registry and any others that are set.
 func (l Layers) DescribeBroker() []Entry {
+	l = l.asWritten()
 	var entries []Entry
 	for _, k := range Keys(ScopeNode) {
 		if k.alwaysDescribed() {

@@ -48,6 +48,9 @@ func (l Layers) usable(scope Scope, stored map[string]string) (accepted map[stri
 // Follows returns an error for a dynamic update that Apache Kafka's brokers apply but kvorum's do not, so that the update does not appear to succeed.
 // This covers listeners, most TLS and SASL configs, and plugins. Setting a config to its current value is always allowed.
 func (l Layers) Follows(name, text string) error {
+	if isProviderConfig(name) {
+		return l.checkProviderUpdate(name, text)
+	}
 	base := baseName(name)
 	k := listenerKey(base)
 	own := base != name && isListenerKey(base) && !slices.Contains(listenerLimits, base) // Apache Kafka applies these on restart
@@ -58,7 +61,7 @@ func (l Layers) Follows(name, text string) error {
 		return nil // the broker logs a warning (WithoutEffect)
 	}
 	fixed := own || k.Effect == Rejected || k.Effect == RejectedOnBroker ||
-		base == "listeners" || base == "listener.security.protocol.map" || base == providersKey ||
+		base == "listeners" || base == "listener.security.protocol.map" ||
 		strings.HasPrefix(k.Name, "sasl.") || strings.HasPrefix(k.Name, "ssl.") // includes prefixed names such as scram-sha-256.sasl.jaas.config
 	if !fixed {
 		return nil

@@ -32,10 +32,12 @@ type TLS struct {
 type Store struct {
 	File, Password string
 	Key, PEM       string // Key is empty for a truststore
+	// Disabled marks a truststore whose dynamic configs cannot be resolved. It trusts no certificate.
+	Disabled bool
 }
 
 // Set reports whether the store is configured.
-func (s Store) Set() bool { return s.File != "" || s.PEM != "" }
+func (s Store) Set() bool { return s.File != "" || s.PEM != "" || s.Disabled }
 
 // ClientAuth specifies whether clients must present a certificate (ssl.client.auth).
 type ClientAuth uint8

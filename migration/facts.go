@@ -41,6 +41,8 @@ type BrokerFacts struct {
 	// Configs holds every config that has a value, and Static holds the configs set in server.properties. Brokers never return the values of passwords.
 	Configs map[string]string
 	Static  map[string]string
+	// Dynamic holds the per-broker and cluster-wide dynamic configs that are in effect.
+	Dynamic map[string]string
 	// Hidden holds the configs in Static that are not passwords but whose values the broker still withholds. These are configs defined by an authorizer
 	// or another plugin.
 	Hidden map[string]bool

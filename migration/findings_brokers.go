@@ -147,7 +147,7 @@ func checkBrokerConfigs(f *Facts) []Finding {
 	for _, target := range brokerconfig.Targets {
 		out = append(out, f.refused(target, reported, func(b *BrokerFacts) []brokerconfig.Note { return notes(f, b, target) })...)
 	}
-	return append(out, checkListeners(&f.ClusterFacts)...)
+	return slices.Concat(out, checkListeners(&f.ClusterFacts), checkDynamicConfigs(&f.ClusterFacts), checkWithheldClasses(&f.ClusterFacts))
 }
 
 // refused returns a finding for each broker config that the target step rejects. It skips the configs in reported and adds the new ones, so that each
@@ -184,7 +184,7 @@ func (a *ClusterFacts) KvorumBrokers() []Finding {
 }
 
 // compatibilityChecks lists the checks for features that kvorum brokers do not support.
-var compatibilityChecks = []func(*ClusterFacts) []Finding{checkListeners, checkFormats, checkClients}
+var compatibilityChecks = []func(*ClusterFacts) []Finding{checkListeners, checkDynamicConfigs, checkWithheldClasses, checkFormats, checkClients}
 
 // checkedElsewhere reports whether a dedicated check covers the config.
 func checkedElsewhere(key string, target brokerconfig.Target) bool {

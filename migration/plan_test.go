@@ -195,6 +195,14 @@ func TestBlockersAreReported(t *testing.T) {
 		{"tiered topic", func(t *znode.Tree) {
 			t.Add("/config/topics/plain", znode.Node{Data: []byte(`{"version":1,"config":{"remote.storage.enable":"true"}}`)})
 		}, nil, "remote-storage", "plain"},
+		{"custom replica selector", nil, func(f *Facts) { f.Brokers[2].Static["replica.selector.class"] = "com.example.Selector" },
+			"kvorum-broker", "replica.selector.class (broker 3)"},
+		{"invalid mapping rule", nil, func(f *Facts) { f.Brokers[2].Static["ssl.principal.mapping.rules"] = "RULE:^(?<=a(.*)$/$1/" },
+			"kvorum-broker", "ssl.principal.mapping.rules (broker 3)"},
+		{"dynamic client authentication", nil, func(f *Facts) {
+			f.Brokers[2].Dynamic = map[string]string{"listener.name.a.ssl.client.auth": "required"}
+		},
+			"kvorum-dynamic-config", "ssl.client.auth (broker 3)"},
 		{"config rejected by kvorum brokers", nil, func(f *Facts) { f.Brokers[2].Static["security.providers"] = "com.example.Provider" },
 			"kvorum-broker", "security.providers (broker 3)"},
 		{"remote storage", nil, func(f *Facts) { f.Brokers[2].Static["remote.log.storage.system.enable"] = "true" }, "remote-storage",

@@ -180,7 +180,7 @@ func (b *BrokerFacts) lines() map[string]string {
 		if value == "" && brokerconfig.Secret(key) {
 			value = "(hidden)" // brokers never return passwords
 		}
-		if !b.Hidden[key] { // a withheld value cannot be checked
+		if !b.Hidden[key] && !strings.HasPrefix(key, "config.providers.") { // a withheld value cannot be checked
 			values[key] = value
 		}
 	}
@@ -230,5 +230,9 @@ func decide(values map[string]string, target brokerconfig.Target, b *BrokerFacts
 	if values["controller.quorum.voters"] == "" && values["controller.quorum.bootstrap.servers"] == "" {
 		o.Controllers = votersPlaceholder
 	}
-	return brokerconfig.Decide(properties, o)
+	notes := brokerconfig.Decide(properties, o)
+	if target == brokerconfig.Kvorum {
+		return brokerconfig.CheckReported(notes)
+	}
+	return notes
 }

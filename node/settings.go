@@ -251,6 +251,7 @@ func settingsOf(node *config.Node, meta *nodedir.MetaProperties, identity *noded
 		DelegationTokenMaxMs:     node.Tokens.MaxLifetime.Milliseconds(),
 		DelegationTokenExpiryMs:  node.Tokens.Expiry.Milliseconds(),
 		Static:                   node.Static,
+		Resolver:                 node.Resolver,
 		ControllerFeatures:       image.SupportedFeatures(),
 	}
 	if node.Migration != nil {

@@ -1,8 +1,8 @@
 package handler
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -127,7 +127,7 @@ func (h *Handlers) validateLocally(c *call, a *alteration) *errors.Error {
 	case a.resource.Type == image.ResourceBroker && !c.mayCluster(kmsg.ACLOperationAlterConfigs):
 		return nil
 	case a.resource.Type == image.ResourceBroker:
-		return h.checkBroker(a.resource, a.change)
+		return h.checkBroker(a.resource, a.keys, a.change)
 	case a.resource.Type == image.ResourceBrokerLogger && a.loggers:
 		return h.checkLoggers(c, a.resource, a.keys)
 	default:
@@ -223,7 +223,7 @@ func (h *Handlers) checkNodeID(name string) *errors.Error {
 
 // checkBroker validates the dynamic configs that this broker, or all brokers, would have after the change. Like Apache Kafka, it reports every
 // invalid value as INVALID_REQUEST (KAFKA-13609).
-func (h *Handlers) checkBroker(r image.Resource, change func(map[string]string) *errors.Error) *errors.Error {
+func (h *Handlers) checkBroker(r image.Resource, keys []string, change func(map[string]string) *errors.Error) *errors.Error {
 	scope := config.ScopeCluster
 	if r.Name != "" {
 		scope = config.ScopeBroker
@@ -232,32 +232,30 @@ func (h *Handlers) checkBroker(r image.Resource, change func(map[string]string) 
 		}
 	}
 	now := h.cfg.Layers()
-	values := map[string]string{} // omits stored but ignored values, so that they cannot block a change
-	if scope == config.ScopeBroker {
-		maps.Copy(values, now.Broker)
-	} else {
-		maps.Copy(values, now.Cluster)
-	}
+	values := now.Written(scope)
 	if err := change(values); err != nil {
 		return err
 	}
-	if err := config.ValidateBroker(scope, values); err != nil {
-		return errors.New(errors.InvalidRequest, "%s", err)
-	}
-	next := now
-	if scope == config.ScopeBroker {
-		next.Broker = values
-	} else {
-		next.Cluster = values
-	}
-	err := config.ValidateRunning(now, next)
-	if err == nil && h.cfg.CheckListenerSecurity != nil {
-		err = h.cfg.CheckListenerSecurity(now, next)
+	next, err := now.Changed(scope, values, keys)
+	if err == nil {
+		err = now.ValidateChange(next, h.checkLayers)
 	}
 	if err != nil {
 		return errors.New(errors.InvalidRequest, "%s", err)
 	}
 	return nil
+}
+
+// checkLayers returns an error if this broker cannot switch from the configs in now to the configs in next.
+func (h *Handlers) checkLayers(now, next config.Layers) error {
+	err := cmp.Or(config.ValidateBroker(config.ScopeBroker, next.Broker), config.ValidateBroker(config.ScopeCluster, next.Cluster))
+	if err == nil {
+		err = config.ValidateRunning(now, next)
+	}
+	if err == nil && h.cfg.CheckListenerSecurity != nil {
+		err = h.cfg.CheckListenerSecurity(now, next)
+	}
+	return err
 }
 
 // applyChanges applies the operations of an incremental request to values (ConfigAdminManager.prepareIncrementalConfigs).

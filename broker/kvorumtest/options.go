@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"kvorum/config"
+	"kvorum/config/external"
 )
 
 // Option configures a cluster. Pass options to Start, StartCluster or New.
@@ -87,5 +88,5 @@ func (o *options) node(m *member, controller string) (*config.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	return config.ParseNode(properties)
+	return external.LoadNode(properties, "")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage"
+	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -24,8 +25,10 @@ type Config struct {
 	FS   vfs.FS
 	// Static holds server.properties, which provides the defaults for topic configs.
 	Static map[string]string
-	Clock  clock.Clock
-	Log    *slog.Logger
+	// Resolver resolves the placeholders in dynamic broker configs. It may be nil.
+	Resolver *config.Resolver
+	Clock    clock.Clock
+	Log      *slog.Logger
 	// LagMax is replica.lag.time.max.ms.
 	LagMax time.Duration
 	// Controller sends requests to the active controller. BrokerEpoch returns this broker's current epoch.
@@ -64,6 +67,7 @@ type FaultMonitor interface {
 type Partitions struct {
 	self       kafka.BrokerID
 	dirs       *storage.Dirs
+	resolver   *config.Resolver
 	static     map[string]string
 	clock      clock.Clock
 	steady     clock.Steady
@@ -112,7 +116,7 @@ type Partitions struct {
 // New returns a Partitions that hosts nothing until the first Publish.
 func New(c Config) *Partitions {
 	ps := &Partitions{
-		self: c.Self, dirs: c.Dirs, static: c.Static, clock: c.Clock, steady: clock.SteadyFrom(c.Clock.Now()), logger: c.Log,
+		self: c.Self, dirs: c.Dirs, static: c.Static, resolver: c.Resolver, clock: c.Clock, steady: clock.SteadyFrom(c.Clock.Now()), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted,

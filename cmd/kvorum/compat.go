@@ -98,13 +98,13 @@ func (t *compatTool) command(name, short, instead, example string, run func(cont
 
 const commandConfigUsage = "client properties file"
 
-// clientProperties reads the --command-config file. It returns nil if no file is given. The tools use the security properties and ignore those that
-// tune the Java client.
+// clientProperties reads the --command-config file and resolves its placeholders. It returns nil if no file is given. The tools use the security
+// properties and ignore those that tune the Java client.
 func clientProperties(file string) (map[string]string, error) {
 	if file == "" {
 		return nil, nil
 	}
-	found, err := readProperties(file)
+	found, err := resolvedProperties(file, nil)
 	if err != nil {
 		return nil, err
 	}

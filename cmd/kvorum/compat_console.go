@@ -56,14 +56,18 @@ func (t *consoleTool) loadProperties(of, part, warn string) (err error) {
 			fprintf(t.out, "%s %s is deprecated and will be removed in a future version. Use %s instead.\n", warn, w.old, w.now)
 		}
 	}
-	if t.oldClientFile != "" {
-		if t.properties, err = clientProperties(t.oldClientFile); err != nil {
-			return err
-		}
-	}
-	if t.properties, err = withPropertyArgs(t.properties, append(t.clientArgs, t.oldClientArgs...)); err != nil {
+	args, err := withPropertyArgs(nil, append(t.clientArgs, t.oldClientArgs...))
+	if err != nil {
 		return err
 	}
+	if t.oldClientFile != "" {
+		t.commandConfig = t.oldClientFile
+	}
+	all, err := resolvedProperties(t.commandConfig, args)
+	if err != nil {
+		return err
+	}
+	t.properties = all.Map()
 	if t.lineFile != "" {
 		found, err := readProperties(t.lineFile)
 		if err != nil {

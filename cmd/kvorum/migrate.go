@@ -126,12 +126,12 @@ func (f *migrateFlags) load(cmd *cobra.Command) error {
 // zooKeeper returns the ZooKeeper connection settings from the broker's config file, overridden by the flags.
 func (f *migrateFlags) zooKeeper() (z config.ZooKeeper, err error) {
 	if f.config != "" {
-		properties, err := readProperties(f.config)
+		properties, err := zooKeeperProperties(f.config)
 		if err != nil {
 			return z, err
 		}
 		if z, err = config.ParseZooKeeper(properties); err != nil {
-			return z, fmt.Errorf("%s: %w", f.config, err)
+			return z, fmt.Errorf("%s: %w", f.config, withoutResolvedValues(f.config, err))
 		}
 	}
 	if f.tls && z.TLS == nil {

@@ -13,9 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"kvorum/config/external"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textfile"
 	"kvorum/migration/brokerconfig"
+	"kvorum/node"
 	"kvorum/security/jaas"
 )
 
@@ -81,7 +83,8 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output, name string) er
 		return err
 	}
 	if f.Target == brokerconfig.Kvorum {
-		if f.JAAS, err = readJAAS(cmp.Or(f.jaasFile, jaas.FileOf(os.Getenv("KAFKA_OPTS")))); err != nil {
+		f.Providers, f.CheckFiles = external.NewProvider, node.CheckListenerFiles
+		if f.JAAS, err = external.ReadJAAS(cmp.Or(f.jaasFile, jaas.FileOf(javaOptions())), javaOptions()); err != nil {
 			return err
 		}
 	}
@@ -100,22 +103,6 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output, name string) er
 		return unhealthyError(fmt.Sprintf("%d configs in %s were refused: no file was written", n, name))
 	}
 	return f.write(stdout, name, result.Text)
-}
-
-// readJAAS reads a broker's JAAS file, if there is one.
-func readJAAS(name string) (jaas.File, error) {
-	if name == "" {
-		return nil, nil
-	}
-	text, err := textfile.ReadProperties(name)
-	if err != nil {
-		return nil, err
-	}
-	logins, err := jaas.ParseFile(text)
-	if err != nil {
-		return nil, fmt.Errorf("JAAS file %s: %w", name, err)
-	}
-	return logins, nil
 }
 
 // explain prints the notes on the conversion.

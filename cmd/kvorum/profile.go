@@ -161,7 +161,7 @@ func profileCreate() *cobra.Command {
 					continue
 				}
 				if *file, err = filepath.Abs(*file); err == nil {
-					_, err = clientProperties(*file)
+					_, err = readProperties(*file) // placeholders are resolved when the profile is used
 				}
 				if err != nil {
 					return err

@@ -1,36 +1,76 @@
 package main
 
 import (
-	"errors"
+	"cmp"
+	"fmt"
+	"log/slog"
+	"maps"
 	"os"
-	"path/filepath"
+	"slices"
 	"strings"
 
 	"kvorum/config"
+	"kvorum/config/external"
+	"kvorum/security/jaas"
 )
 
-// configProviders holds the config providers that resolve ${...} references in server.properties, so that the file does not need to contain secrets.
-var configProviders = map[string]config.Provider{
-	config.FileProvider: func(path, key string) (string, error) {
-		properties, err := readFile(path)
-		value, ok := properties.Get(key)
-		if err == nil && !ok {
-			err = errors.New("key not found in the file")
+// javaOptions returns the JVM options that Apache Kafka's scripts would use. They can name a JAAS file.
+func javaOptions() string { return os.Getenv("KAFKA_OPTS") }
+
+// resolvedProperties reads a client properties file, if there is one, applies the overrides, and resolves the placeholders in both.
+func resolvedProperties(file string, overrides map[string]string) (all config.Properties, err error) {
+	if file != "" {
+		if all, err = readProperties(file); err != nil {
+			return nil, err
 		}
-		return value, err
-	},
-	config.DirectoryProvider: func(path, key string) (string, error) {
-		if filepath.Base(key) != key {
-			return "", errors.New("not the name of a file in the directory")
+	}
+	for _, name := range slices.Sorted(maps.Keys(overrides)) {
+		all = all.With(config.Properties{{Name: name, Value: overrides[name]}})
+	}
+	return resolveProperties(cmp.Or(file, "client properties"), all)
+}
+
+// zooKeeperProperties reads the ZooKeeper configs of a broker's file. The broker's other secrets need not be available to this process.
+func zooKeeperProperties(file string) (config.Properties, error) {
+	all, err := readProperties(file)
+	if err != nil {
+		return nil, err
+	}
+	return resolveProperties(file, slices.DeleteFunc(all, func(p config.Property) bool {
+		return !strings.Contains(p.Name, "zookeeper.") && !strings.HasPrefix(p.Name, "password.encoder.") && !strings.HasPrefix(p.Name, "config.providers")
+	}))
+}
+
+func resolveProperties(source string, written config.Properties) (config.Properties, error) {
+	all, _, err := written.Resolve(external.NewProvider)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", source, err)
+	}
+	return all, nil
+}
+
+// withoutResolvedValues hides the values of a file's placeholders in an error. It reads the file again, so that the commands can pass properties
+// around as plain maps. A pipe cannot be read twice.
+func withoutResolvedValues(file string, err error) error {
+	if info, missing := os.Stat(file); err == nil || missing != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	written, _ := readProperties(file) // the first read has reported any error
+	_, resolver, _ := written.Resolve(external.NewProvider)
+	return resolver.RedactError(err)
+}
+
+// logExternalSources logs the node's JAAS file, and the static configs that look like placeholders but are used literally.
+func logExternalSources(logger *slog.Logger, cfg *config.Node) {
+	path := jaas.FileOf(javaOptions())
+	if _, err := external.ReadJAAS(path, javaOptions()); err != nil {
+		logger.Warn("ignoring the JAAS file in KAFKA_OPTS", "error", err)
+	} else if path != "" {
+		logger.Info("loaded the JAAS file in KAFKA_OPTS", "file", path)
+	}
+	for _, name := range slices.Sorted(maps.Keys(cfg.Static)) {
+		if config.HasPlaceholder(cfg.Static[name]) {
+			logger.Warn("using ${...} as literal text, because config.providers declares no such provider", "key", name)
 		}
-		text, err := os.ReadFile(filepath.Join(path, key))
-		return strings.TrimRight(string(text), "\r\n"), err
-	},
-	config.EnvironmentProvider: func(_, key string) (string, error) {
-		value, ok := os.LookupEnv(key)
-		if !ok {
-			return "", errors.New("environment variable is not set")
-		}
-		return value, nil
-	},
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"kvorum/config/external"
 	"kvorum/internal/kafka"
 	"kvorum/security/login"
 )
@@ -40,16 +41,21 @@ func (o securityOptions) over(cmd *cobra.Command, properties map[string]string, 
 		merged = map[string]string{}
 	}
 	if err := o.into(cmd, merged); err != nil {
-		return nil, err
+		return nil, withoutResolvedValues(file, err)
 	}
-	return secured(merged, "-X")
+	settings, err := secured(merged, "-X")
+	return settings, withoutResolvedValues(file, err)
 }
 
 // secured converts client properties to security settings. from names their source in errors.
 func secured(properties map[string]string, from string) (*login.Settings, error) {
+	properties, err := external.WithClientJAAS(properties, javaOptions())
+	if err != nil {
+		return nil, err
+	}
 	settings, err := login.FromProperties(properties)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", from, err)
+		return nil, fmt.Errorf("%s: %w", from, withoutResolvedValues(from, err))
 	}
 	return settings, nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/config"
+	"kvorum/config/external"
 	"kvorum/internal/logbuffer"
 	"kvorum/node"
 	"kvorum/security/login"
@@ -58,7 +59,7 @@ func (f *serverFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	reduceStartupGC(startGCDuration)
-	logger = logger.With("node", int32(s.node.ID))
+	logger = external.RedactingLogger(logger, s.node.Resolver.Redact).With("node", int32(s.node.ID))
 	login.SetLogger(logger)
 	defer login.SetLogger(nil)
 	thisBuild().log(logger)
@@ -66,9 +67,9 @@ func (f *serverFlags) run(cmd *cobra.Command) error {
 	if err := formatFirst(&s, logger); err != nil {
 		return s.explain(err)
 	}
-	return s.explain(node.Run(cmd.Context(), s.node, node.Options{
+	return s.node.Resolver.RedactError(s.explain(node.Run(cmd.Context(), s.node, node.Options{
 		Logger: logger, Ready: func(node.Serving) { logger.Info("serving") }, Console: nodeConsole,
-	}))
+	})))
 }
 
 // warnOfIgnoredConfigs logs the lines of server.properties that have no effect or an unexpected effect, so that no config is ignored silently.

@@ -10,7 +10,9 @@ import (
 	"strings"
 
 	"kvorum/config"
+	"kvorum/config/external"
 	"kvorum/internal/textfile"
+	"kvorum/security/jaas"
 )
 
 // settings holds the node's configuration and its sources. The order of precedence is flags, environment variables, the file, and the defaults.
@@ -57,10 +59,7 @@ func readSettings(path string, overrides []string) (s settings, err error) {
 	if err != nil {
 		return s, err
 	}
-	all, err := file.With(s.environment.Properties).With(s.overrides).WithListeners().Fill(configProviders)
-	if err == nil {
-		s.node, err = config.ParseNode(all)
-	}
+	s.node, err = external.LoadNode(file.With(s.environment.Properties).With(s.overrides).WithListeners(), javaOptions())
 	return s, withConfigSource(s.file, err)
 }
 
@@ -160,6 +159,7 @@ func (s *settings) log(logger *slog.Logger) {
 	}
 	for _, v := range s.environment.Ignored {
 		switch {
+		case v.Name == "KAFKA_OPTS" && jaas.FileOf(javaOptions()) != "": // logExternalSources reports the JAAS file
 		case v.Reason != "":
 			logger.Warn("ignoring environment variable", "variable", v.Name, "reason", v.Reason)
 		case v.Suggestion != "":
@@ -168,5 +168,6 @@ func (s *settings) log(logger *slog.Logger) {
 			logger.Info("ignoring environment variable", "variable", v.Name)
 		}
 	}
+	logExternalSources(logger, s.node)
 	warnOfIgnoredConfigs(logger, s.node)
 }

@@ -36,6 +36,7 @@ var architecture = []layer{
 		shell("protocol/batch"),
 		pure("security/jaas"),
 		pure("config"),
+		shell("config/external"),
 		pure("metadatalog/record"),
 		shell("metadatalog/record/gen"),
 	}},
@@ -129,7 +130,7 @@ var architecture = []layer{
 		pure("migration/znode"),
 		shell("migration/zk", "migration/znode", "security/login"),
 		pure("migration/export", "migration/znode"),
-		pure("migration/brokerconfig", "metadatalog/image"), // a broker's server.properties, used by both the plan and the command
+		pure("migration/brokerconfig", "metadatalog/image", "security/principal"), // a broker's server.properties, used by both the plan and the command
 		pure("migration/convert", "migration/znode", "metadatalog/image"),
 		pure("migration", "migration/brokerconfig", "migration/convert", "migration/znode", "metadatalog/image"),
 		shell("migration/kraft", "migration", "migration/convert", "metadatalog/image"),

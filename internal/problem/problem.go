@@ -34,6 +34,8 @@ const (
 	BrokerUnreachable Kind = "broker-unreachable"
 	// BrokerDemoted is a broker from which the controller has moved leadership because of a disk or network fault.
 	BrokerDemoted Kind = "broker-demoted"
+	// ConfigUnresolved is a stored dynamic config whose placeholders the broker cannot resolve.
+	ConfigUnresolved Kind = "config-unresolved"
 )
 
 // Problem is one condition on one node. It carries its own text, so that a client of an older release can display a

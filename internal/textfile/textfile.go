@@ -38,6 +38,11 @@ func ReadProperties(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return DecodeProperties(path, content)
+}
+
+// DecodeProperties is like ReadProperties for content that the caller has read from path.
+func DecodeProperties(path string, content []byte) (string, error) {
 	text, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), content)
 	if err != nil {
 		return "", fmt.Errorf("%s: decode text: %w", path, err)

@@ -21,8 +21,8 @@ func (s *Server) Renew(next *config.TLS) error {
 	if err != nil {
 		return err
 	}
-	if m.from != s.current.Load().from {
-		if err := m.checkExpiry(); err != nil {
+	if m.from != s.current.Load().from || next.Trusted.Disabled != s.settings.Trusted.Disabled {
+		if err := m.checkExpiry(); err != nil && !next.Trusted.Disabled {
 			return err
 		}
 		s.activate(m)
@@ -53,7 +53,7 @@ func (s *Server) Check(next *config.TLS, nodes bool) error {
 		return config.StoreUpdateError("Cannot add SSL truststore to an existing listener for which no truststore was configured.")
 	}
 	now := s.current.Load()
-	if err := checkNames(now.config.Certificates, m.config.Certificates, next); err != nil || !nodes {
+	if err := checkNames(now.config.Certificates, m.config.Certificates, next); err != nil || !nodes || s.settings.Trusted.Disabled {
 		return err
 	}
 	if err := now.verifyPeer(m); err != nil {

@@ -2,6 +2,7 @@ package secure
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
 	"path/filepath"
@@ -66,6 +67,18 @@ func TestCheckStoreChange(t *testing.T) {
 	if err := f.open(t).Check(&config.TLS{Keys: f.listener.TLS.Keys, Trusted: config.Store{File: f.trust}}, false); err == nil ||
 		!strings.Contains(err.Error(), "Cannot add SSL truststore to an existing listener") {
 		t.Errorf("adding a truststore: got %v", err)
+	}
+}
+
+func TestDisabledTruststoreTrustsNothingUntilItIsReplaced(t *testing.T) {
+	f := newFiles(t, testcert.New(t, "authority"), time.Hour)
+	s, disabled := f.open(t), *f.listener.TLS
+	disabled.Trusted = config.Store{Disabled: true}
+	if err := s.Renew(&disabled); err != nil || !s.Config().ClientCAs.Equal(x509.NewCertPool()) {
+		t.Errorf("the listener still trusts a CA: %v", err)
+	}
+	if err := s.Check(f.listener.TLS, true); err != nil {
+		t.Error(err)
 	}
 }
 

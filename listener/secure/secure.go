@@ -286,6 +286,9 @@ func (s *Server) pairs(content []byte) (pairs []tls.Certificate, err error) {
 // clientCAs returns the CAs for verifying client certificates. A nil pool means the system CAs.
 func (s *Server) clientCAs(content []byte) (*x509.CertPool, error) {
 	from, store := "ssl.truststore.location="+s.settings.Trusted.File, s.settings.Trusted
+	if store.Disabled {
+		return x509.NewCertPool(), nil
+	}
 	if !store.Set() {
 		return nil, nil
 	}

@@ -119,7 +119,7 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 
 func (n *Node) describeNode(r image.Resource) ([]config.Entry, *errors.Error) {
 	if r.Name == "" {
-		return config.DescribeCluster(n.Layers.Cluster), nil
+		return config.DescribeCluster(n.Layers.Written(config.ScopeCluster)), nil
 	}
 	if err := n.checkNodeID(r.Name, true); err != nil {
 		return nil, err

@@ -42,6 +42,9 @@ type Options struct {
 	ControllerProtocol string
 	// JAAS is the broker's JAAS file, or nil if there is none. Apache Kafka brokers continue to read the file itself.
 	JAAS jaas.File
+	// Providers resolves placeholders, and CheckFiles loads the files of a listener. They only validate the Kvorum target, and may be nil.
+	Providers  config.ProviderFactory
+	CheckFiles func(*config.Listener) error
 }
 
 // Action is what the conversion does with a config.
@@ -115,30 +118,12 @@ func Convert(text string, o Options) (*Result, error) {
 	r := &Result{Notes: Decide(properties, o)}
 	out := write(text, properties, r.Notes, o.Target)
 	if o.Target == Kvorum {
-		r.validate(out)
+		r.validate(out, o)
 	}
 	if len(r.Refused()) == 0 {
 		r.Text = out
 	}
 	return r, nil
-}
-
-// validate parses the new file as kvorum does at startup, and records errors that checking one line at a time cannot find.
-func (r *Result) validate(text string) {
-	properties, err := config.Parse(text)
-	if err != nil {
-		panic(fmt.Sprintf("brokerconfig: cannot parse the generated file: %v", err))
-	}
-	_, err = config.ParseNode(properties)
-	for _, e := range config.NodeErrors(err) {
-		i := slices.IndexFunc(r.Notes, func(n Note) bool { return n.Key == e.Key })
-		switch {
-		case i < 0:
-			r.Notes = append(r.Notes, Note{Key: e.Key, Action: Refused, Why: e.Err.Error()})
-		case r.Notes[i].Action != Refused:
-			r.Notes[i] = r.Notes[i].refused(e.Err.Error(), false)
-		}
-	}
 }
 
 // write generates the new text. It copies the old lines, replaces or omits the lines of changed or dropped configs, and appends the added configs

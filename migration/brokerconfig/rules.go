@@ -126,8 +126,11 @@ func kvorum(n Note, p config.Property) Note {
 	if slices.Contains(policies, p.Name) && p.Value != "" {
 		return n.refused(policyWhy, true)
 	}
-	if strings.Contains(p.Value, "${") {
-		return n.refused("this value comes from a config provider (config.providers) and cannot be resolved here; write the literal value instead", false)
+	if config.HasPlaceholder(p.Value) && !unknown(p.Name) {
+		return n // Result.validate checks the resolved value
+	}
+	if err := checkMappingRules(p); err != nil {
+		return n.refused(err.Error(), false)
 	}
 	effect, err := config.CheckBrokerLine(p)
 	switch {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"kvorum/config"
-	"kvorum/security/jaas"
 )
 
 const (
@@ -78,27 +77,17 @@ func (f *file) controllerMechanism() string {
 	return cmp.Or(f.values[controllerMechanismKey], f.value(interBrokerMechanismKey))
 }
 
-// modules maps each SASL mechanism to its login module class in a JAAS file.
-var modules = map[string]string{
-	"PLAIN": "PlainLoginModule", "SCRAM-SHA-256": "ScramLoginModule", "SCRAM-SHA-512": "ScramLoginModule", "OAUTHBEARER": "OAuthBearerLoginModule",
-	"GSSAPI": "Krb5LoginModule",
-}
-
-// logins converts the entries in the broker's JAAS file to sasl.jaas.config lines for the broker's listeners and the controller listener. kvorum
-// brokers read these from server.properties.
+// logins converts the entries in the broker's JAAS file to sasl.jaas.config lines for the broker's listeners and the controller listener, so that
+// the new file does not depend on KAFKA_OPTS.
 func (f *file) logins() []want {
 	var out []want
 	add := func(listener string, mechanisms ...string) {
-		section := f.o.JAAS[strings.ToLower(listener)+".KafkaServer"]
-		if section == nil {
-			section = f.o.JAAS["KafkaServer"]
-		}
 		for _, mechanism := range mechanisms {
 			mechanism = strings.TrimSpace(mechanism)
-			module, key := "."+modules[mechanism], listenerKey(listener, strings.ToLower(mechanism)+"."+jaasConfig)
-			i := slices.IndexFunc(section, func(l jaas.Login) bool { return module != "." && strings.HasSuffix(l.Module, module) })
-			if i >= 0 && !f.has(key) && !slices.ContainsFunc(out, func(w want) bool { return w.key == key }) {
-				out = append(out, want{key: key, value: section[i].Line(), why: "from the broker's JAAS file"})
+			key := listenerKey(listener, strings.ToLower(mechanism)+"."+jaasConfig)
+			login, found := f.o.JAAS.Server(listener, mechanism)
+			if found && !f.has(key) && !slices.ContainsFunc(out, func(w want) bool { return w.key == key }) {
+				out = append(out, want{key: key, value: login.Line(), why: "from the broker's JAAS file"})
 			}
 		}
 	}

@@ -223,6 +223,9 @@ func TestFindingsAreReported(t *testing.T) {
 		{"unsupported SASL mechanism", func(f *Facts) {
 			f.ClusterFacts.Brokers[0].Configs = map[string]string{"listeners": "PLAINTEXT://:9092,TLS://:9094",
 				"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,TLS:SASL_SSL", "sasl.enabled.mechanisms": "OTHER"}
+			f.ClusterFacts.Brokers[0].Static["sasl.enabled.mechanisms"] = "OTHER"
+			f.ClusterFacts.Brokers[0].Static["sasl.mechanism.inter.broker.protocol"] = "PLAIN"
+			f.ClusterFacts.Brokers[0].Static["ssl.keystore.location"] = "/keys"
 		}, nil, "kvorum-listener", migration.Later, "TLS"},
 		{"custom authorizer", func(f *Facts) {
 			f.ClusterFacts.Brokers[0].Static["authorizer.class.name"] = "com.example.Ranger"

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"strings"
 
 	"kvorum/config"
+	"kvorum/config/external"
 	"kvorum/internal/textfile"
 	"kvorum/security/jaas"
 	"kvorum/security/login"
@@ -60,13 +60,9 @@ func (s *Security) readLogin(file, javaOptions string) error {
 	if file == "" {
 		return nil
 	}
-	text, err := os.ReadFile(file)
+	sections, err := external.ReadJAAS(file, javaOptions)
 	if err != nil {
 		return fmt.Errorf("read ZooKeeper credentials: %w", err)
-	}
-	sections, err := jaas.ParseFile(string(text))
-	if err != nil {
-		return fmt.Errorf("invalid JAAS file %s: %w", file, err)
 	}
 	logins := sections[section]
 	switch {
@@ -89,7 +85,7 @@ func (s *Security) readLogin(file, javaOptions string) error {
 func digestLogin(l jaas.Login) (Login, error) {
 	out := Login{User: l.Options["username"], Password: l.Options["password"]}
 	switch {
-	case !strings.HasSuffix(l.Module, ".DigestLoginModule"):
+	case !strings.HasSuffix(l.Module, ".DigestLoginModule") && l.Module != jaas.Module(config.Plain): // ZooKeeper's client accepts either
 		return Login{}, fmt.Errorf("unsupported Java login module %s; for a username and password, use org.apache.zookeeper.server.auth.DigestLoginModule", l.Module)
 	case out.User == "" || out.Password == "":
 		return Login{}, errors.New("missing username or password")

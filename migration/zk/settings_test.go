@@ -46,7 +46,7 @@ func TestReadSecurity(t *testing.T) {
 		{config.ZooKeeper{TLS: map[string]string{}}, "", "tls"},
 		{config.ZooKeeper{SetACL: true}, "", "requires an identity to own the znodes"},
 		{config.ZooKeeper{TLS: map[string]string{"ssl.truststore.location": trusted}, SetACL: true}, "", "requires an identity to own the znodes"},
-		{config.ZooKeeper{}, option + "/gone", "read ZooKeeper credentials: open /gone"},
+		{config.ZooKeeper{}, option + "/gone", "read ZooKeeper credentials: read the JAAS file: open /gone"},
 		{config.ZooKeeper{JAASFile: kerberos}, "", "has no section Client"},
 		{config.ZooKeeper{JAASFile: other}, "", "expected { after no"},
 		{config.ZooKeeper{}, option + kerberos + " -Dzookeeper.sasl.clientconfig=Kerberos", "set either useTicketCache=true"},

@@ -143,6 +143,11 @@ func checkConfigChange(in Input, c *configChange) *errors.Error {
 	if err := checkResourceConfig(in, c.resource, proposed, current); err != nil {
 		return err
 	}
+	if c.resource.Type == image.ResourceBroker && !in.Caller.Forwarded { // a forwarding broker has resolved the placeholders with its own providers
+		if _, err := in.layers().Changed(config.ScopeBroker, proposed, sortedKeys(c.write)); err != nil {
+			return errors.New(errors.InvalidConfig, "%s; if only the brokers can resolve this value, send the change to a broker", err)
+		}
+	}
 	return checkResourceExists(in, c.resource)
 }
 
@@ -216,7 +221,7 @@ func checkResourceConfig(in Input, r image.Resource, proposed, current map[strin
 		if err := describe.TopicName(r.Name); err != nil {
 			return err
 		}
-		return wireError(config.ValidateTopicChange(current, proposed, in.layers()))
+		return wireError(in.layers().Validate(func(l config.Layers) error { return config.ValidateTopicChange(current, proposed, l) }))
 	case image.ResourceBroker:
 		return wireError(config.ValidateBrokerName(r.Name))
 	case image.ResourceClientMetrics:
@@ -225,7 +230,7 @@ func checkResourceConfig(in Input, r image.Resource, proposed, current map[strin
 		if r.Name == "" {
 			return errors.New(errors.InvalidRequest, "Default group resources are not allowed.")
 		}
-		return wireError(config.ValidateGroupChange(current, proposed, in.layers()))
+		return wireError(in.layers().Validate(func(l config.Layers) error { return config.ValidateGroupChange(current, proposed, l) }))
 	}
 	return unexpectedType(r.Type)
 }

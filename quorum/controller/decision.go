@@ -9,6 +9,7 @@ package controller
 import (
 	"math/rand/v2"
 
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -107,6 +108,7 @@ type Settings struct {
 	DelegationTokenMaxMs     int64                // delegation.token.max.lifetime.ms
 	DelegationTokenExpiryMs  int64                // delegation.token.expiry.time.ms
 	Static                   map[string]string    // the node's static properties, the last fallback for a topic's effective config
+	Resolver                 *config.Resolver     // resolves placeholders in dynamic configs; nil has no providers
 	ControllerFeatures       []image.FeatureRange // the features that this binary supports, including metadata.version
 	VoterIDs                 []kafka.NodeID       // the voters of the quorum
 }

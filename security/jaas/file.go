@@ -78,7 +78,11 @@ func (l Login) Line() string {
 	var b strings.Builder
 	b.WriteString(l.Module + " required")
 	for _, name := range slices.Sorted(maps.Keys(l.Options)) {
-		b.WriteString(" " + name + `="` + quoting.Replace(l.Options[name]) + `"`)
+		value := quoting.Replace(l.Options[name])
+		if tokens, _ := split(name); len(tokens) != 1 || tokens[0] != (token{name, word}) {
+			name = `"` + quoting.Replace(name) + `"`
+		}
+		b.WriteString(" " + name + `="` + value + `"`)
 	}
 	return b.String() + ";"
 }
