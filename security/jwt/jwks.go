@@ -10,6 +10,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"kvorum/internal/jsonfile"
 )
 
 // maxKeys limits the size of a JWKS, because a token without a key ID is tried against every key. Providers typically have only a few.
@@ -24,10 +26,7 @@ func ParseKeys(text []byte) (keys Keys, skipped []error, err error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err == nil {
-		err = json.Unmarshal(text, &set)
-	}
-	if errors.As(err, new(*json.UnmarshalTypeError)) {
-		err = errors.New(`expected an object with a list named "keys"`)
+		err = jsonfile.Unmarshal(text, &set)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("invalid JWKS: %w", err)
