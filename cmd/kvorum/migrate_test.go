@@ -132,8 +132,8 @@ func TestBrokerConfig(t *testing.T) {
 		{"--to apache-kraft --controllers c:9093 --out OUT", 0, "dropped  broker.id=1 (line 2)"},
 		{"--to apache-kraft --controllers c:9093 --out OUT", 1, "already exists: use --overwrite"},
 		{"--to kvorum --controllers c:9093 --allow security.providers --out OUT --overwrite", 0, "dropped  security.providers"},
-		{"--to kvorum --controllers c:9093 --allow metric.* --out -", 0, "process.roles=broker"},
-		{"--to kvorum --controllers c:9093 --allow metric.* --out IN --overwrite", 1, "keep the original to be able to roll back"},
+		{"--to kvorum --controllers c:9093 --allow security.* --out -", 0, "process.roles=broker"},
+		{"--to kvorum --controllers c:9093 --allow security.* --out IN --overwrite", 1, "keep the original to be able to roll back"},
 		{"--to zookeeper", 1, "must be migration"},
 		{"--to migration --controllers 1@c", 1, "invalid controllers"},
 	} {

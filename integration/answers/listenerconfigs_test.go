@@ -50,7 +50,6 @@ var listenerDifferences = map[string]string{
 	"mechanisms":                    needsRestart,
 	"sessions":                      needsRestart,
 	"sessions of a mechanism":       needsRestart,
-	"the login of all mechanisms":   "kvorum requires a JAAS config per mechanism",
 	"a certificate with a password": "kvorum ignores a password that the keystore does not need",
 	"a type of store that is none":  "kvorum detects the store format from the content",
 	"users of PLAIN that are none":  "Apache Kafka accepts the value, and authentication fails for all users after the next restart",
