@@ -90,7 +90,8 @@ func CheckReported(notes []Note) []Note {
 		case n.Key == voters || n.Key == bootstrapServers: // the plan may not know the controllers yet
 			p = config.Property{Name: bootstrapServers, Value: "controller:9093"}
 		}
-		unknown[n.Key] = n.value == "" || n.Action == Added || config.IsSecret(n.Key)
+		// The plan includes the default of security.inter.broker.protocol, which would conflict with a secured inter.broker.listener.name.
+		unknown[n.Key] = n.value == "" || n.Action == Added || config.IsSecret(n.Key) || n.Key == "security.inter.broker.protocol"
 		if _, err := config.CheckBrokerLine(p); err == nil {
 			properties = append(properties, p)
 		}

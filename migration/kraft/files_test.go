@@ -33,7 +33,8 @@ func securedFacts(t *testing.T, more ...record.Record) *Facts {
 	b := &f.ClusterFacts.Brokers[0]
 	b.Static["ssl.keystore.location"] = "/keys"
 	b.Configs = map[string]string{"inter.broker.listener.name": "INSIDE", "listener.security.protocol.map": "INSIDE:SASL_SSL,QUORUM:SASL_SSL",
-		"sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512", "listeners": "INSIDE://:9091", "sasl.enabled.mechanisms": "SCRAM-SHA-512"}
+		"sasl.mechanism.inter.broker.protocol": "SCRAM-SHA-512", "listeners": "INSIDE://:9091", "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+		"security.inter.broker.protocol": "PLAINTEXT"}
 	return f
 }
 
