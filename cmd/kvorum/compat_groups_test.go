@@ -167,7 +167,7 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 	check("kafka-groups --list --consumer", `GROUP TYPE PROTOCOL old Classic`)
 	check("kafka-groups --list --group-type streams", `GROUP TYPE PROTOCOL enricher Streams streams`)
 	check("kafka-streams-groups --list", `enricher`)
-	check(of+"--describe --state --verbose", `GROUP COORDINATOR \(ID\) ASSIGNOR STATE GROUP-EPOCH .* enricher \S+ \(1\) Stable (\d+) (\d+) 1`)
+	check(of+"--describe --state --verbose", `GROUP COORDINATOR \(ID\) ASSIGNOR STATE GROUP-EPOCH .* enricher \S+ \(1\) sticky Stable (\d+) (\d+) 1`)
 	check(of+"--describe --members", `GROUP MEMBER PROCESS CLIENT-ID ASSIGNMENTS enricher m1 p1 \S+ ACTIVE: 0:\[0,1\];`)
 	check(of+"--describe", `GROUP TOPIC PARTITION OFFSET-LAG enricher orders 0 1 enricher orders 1 0 enricher rates 0 0`)
 	r := kvorum(t, "group", "describe", "enricher", "--brokers", broker)
