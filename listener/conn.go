@@ -189,6 +189,8 @@ func (c *conn) handler(r *protocol.Checked, f *frame) (Handler, error) {
 		}
 	}
 	switch {
+	case c.session.begun && !c.session.open:
+		return rejectDuringExchange, nil
 	case r.Key == protocol.KeyAPIVersions:
 		return c.apiVersions, nil
 	case c.session.auth != nil && isLogin(r.Key):

@@ -38,6 +38,7 @@ type Login struct {
 type session struct {
 	auth  Authenticator // nil if the listener does not use SASL
 	open  bool          // the client is authenticated and is not re-authenticating
+	begun bool          // the client has sent a SaslHandshake request
 	ends  time.Time     // session expiry; zero means never
 	again time.Time     // start of the latest re-authentication; zero if there has been none
 }
@@ -76,6 +77,7 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 	if shake, ok := r.Body.(*kmsg.SASLHandshakeRequest); ok {
 		mechanism := truncateName(shake.Mechanism)
 		c.mechanism.Store(&mechanism)
+		c.session.begun = true
 	}
 	resp, login, err := c.session.auth.Step(ctx, r)
 	switch {
@@ -97,6 +99,12 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 func (c *conn) rejectSASL(ctx context.Context, r *Request) (Response, error) {
 	resp, _ := rejectReauthentication(ctx, r) // never returns an error
 	return resp, c.mismatch(unexpectedSASL, "attempted SASL authentication, but this listener does not use SASL")
+}
+
+// rejectDuringExchange responds to a request that interrupts a SASL exchange, and closes the connection (SaslServerAuthenticator.handleSaslToken).
+func rejectDuringExchange(_ context.Context, r *Request) (Response, error) {
+	err := errors.New(errors.IllegalSASLState, "client sent %s between SaslHandshake and the end of authentication", r.Key)
+	return Reply(protocol.Failure(r.Request, err)), err
 }
 
 // rejectReauthentication responds to a SASL request from an authenticated client whose session does not expire or has only just started

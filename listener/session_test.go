@@ -183,3 +183,19 @@ func (ackRequiredAuth) Step(_ context.Context, r *Request) (Response, *Login, er
 	}
 	return Reply(r.Response()), nil, errors.SASLAuthenticationFailed.Err()
 }
+
+func TestAPIVersionsAfterHandshakeIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := startInBubble(t, func(c *Config) {
+			c.Authenticate = func() Authenticator { return &expiringAuth{} }
+		}, bindEcho)
+		c := l.dial(t)
+		c.saslHandshake(errors.None)
+		c.send(kmsg.NewPtrApiVersionsRequest())
+		resp := kmsg.NewPtrApiVersionsResponse()
+		if c.receive(resp); resp.ErrorCode != int16(errors.IllegalSASLState) {
+			t.Fatalf("got error code %d, want %s", resp.ErrorCode, errors.IllegalSASLState)
+		}
+		c.ended()
+	})
+}
