@@ -9,7 +9,6 @@ import (
 
 	"kvorum/broker/share"
 	"kvorum/broker/share/core"
-	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
@@ -95,16 +94,35 @@ func (f *shareFetchOp) begin(ctx context.Context) error {
 	if r.ShareSessionEpoch == share.InitialEpoch && acknowledges {
 		return errors.InvalidRequest.Err()
 	}
-	read, err := f.cfg.ShareSessions.Begin(*r.GroupID, core.MemberID(*r.MemberID), r.ShareSessionEpoch, uint64(f.Conn), add, forget)
-	if errors.CodeOf(err) == errors.ShareSessionLimitReached { // delay the response, because the client retries immediately
-		start := f.cfg.Clock.Now()
-		clock.Sleep(ctx, time.Duration(max(0, r.MaxWaitMillis))*time.Millisecond)
-		f.Parked(f.cfg.Clock.Now().Sub(start))
-	}
+	read, err := f.beginSession(ctx, add, forget)
 	if err == nil {
 		f.collect(read)
 	}
 	return err
+}
+
+// beginSession opens or updates the share session. If the session cache is full, it delays the request, because the client would retry immediately.
+// It then tries again, because a client that reconnects can be faster than the cleanup of its old connection.
+func (f *shareFetchOp) beginSession(ctx context.Context, add, forget share.PartitionKeys) (share.PartitionKeys, error) {
+	r := f.req
+	begin := func() (share.PartitionKeys, error) {
+		return f.cfg.ShareSessions.Begin(*r.GroupID, core.MemberID(*r.MemberID), r.ShareSessionEpoch, uint64(f.Conn), add, forget)
+	}
+	read, err := begin()
+	if errors.CodeOf(err) != errors.ShareSessionLimitReached {
+		return read, err
+	}
+	start := f.cfg.Clock.Now()
+	defer func() { f.Parked(f.cfg.Clock.Now().Sub(start)) }()
+	delay := f.cfg.Clock.NewTimer(time.Duration(max(0, r.MaxWaitMillis)) * time.Millisecond)
+	defer delay.Stop()
+	select {
+	case <-ctx.Done():
+		return nil, err
+	case <-delay.C():
+		r.MaxWaitMillis = 0 // the delay has used up the wait
+		return begin()
+	}
 }
 
 // collect splits the session's partitions into readable and rejected ones.

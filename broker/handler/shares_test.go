@@ -296,6 +296,29 @@ func TestShareSessions(t *testing.T) {
 	}
 }
 
+// skippingClock calls during instead of letting the time of a timer pass.
+type skippingClock struct {
+	clock.Clock
+	during func()
+}
+
+func (c skippingClock) NewTimer(time.Duration) clock.Timer {
+	c.during()
+	return c.Clock.NewTimer(0)
+}
+
+func TestShareFetchTakesASessionFreedDuringItsDelay(t *testing.T) {
+	w, _ := newShares(t, 1)
+	w.handlers.cfg.Clock = skippingClock{clock.System, func() { w.handlers.cfg.ShareSessions.End("g", "1") }}
+	for _, member := range []string{"1", "2", "3"} {
+		(&consumer{w: w, group: "g", member: member}).fetch()
+	}
+	ada := consumer{w: w, group: "g", member: "ada", wait: time.Hour} // the test times out if the request waits a second time
+	if got := code(ada.fetch().ErrorCode); got != errors.None {
+		t.Errorf("got %v, want a new session", got)
+	}
+}
+
 // TestShareSessionEndsWithItsConnection checks that a disconnected member's records are available to other members immediately.
 func TestShareSessionEndsWithItsConnection(t *testing.T) {
 	w, _ := newShares(t, 1)
