@@ -356,6 +356,9 @@ func TestDescribeQuorumAndCluster(t *testing.T) {
 		len(resp.Nodes) != 3 {
 		t.Fatalf("got quorum %+v, nodes %+v", p, resp.Nodes)
 	}
+	if resp.ErrorMessage == nil || p.ErrorMessage == nil {
+		t.Error("got a null error message, want an empty one")
+	}
 	if o := p.Observers[0]; o.ReplicaID != 1 || o.ReplicaDirectoryID != (kafka.DirectoryID{4}) ||
 		o.LogEndOffset != int64(w.store.EndOffset()) || o.LastCaughtUpTimestamp != o.LastFetchTimestamp {
 		t.Errorf("got observer %+v", o)

@@ -191,6 +191,9 @@ func (t *step) deleteOffsets(q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResp
 	t.out.Splittable = true
 	g, ok := t.groups.Get(q.Group)
 	switch {
+	case q.Group == "":
+		a.ErrorCode = int16(errors.InvalidGroupID)
+		return a
 	case !ok || t.isModern(q.Group) && !t.hasClassicOffsets(q.Group):
 		a.ErrorCode = int16(errors.GroupIDNotFound)
 		return a

@@ -187,6 +187,9 @@ func TestLoadNonClassicGroups(t *testing.T) {
 	if a := w.roundTrip(q).(*kmsg.OffsetDeleteResponse); errors.Code(a.ErrorCode) != errors.GroupIDNotFound {
 		t.Errorf("OffsetDelete for a share group: got %v, want GROUP_ID_NOT_FOUND", errors.Code(a.ErrorCode))
 	}
+	if a := w.roundTrip(kmsg.NewPtrOffsetDeleteRequest()).(*kmsg.OffsetDeleteResponse); errors.Code(a.ErrorCode) != errors.InvalidGroupID {
+		t.Errorf("OffsetDelete without a group ID: got %v, want INVALID_GROUP_ID", errors.Code(a.ErrorCode))
+	}
 	if share.Step(Env{NowMs: far, WallMs: far, Config: &Defaults}, Expire{Limit: 1000}); len(share.List(nil, []string{"share"})) != 1 {
 		t.Errorf("share group expired although the share coordinator holds its state: %+v", share.List(nil, nil))
 	}

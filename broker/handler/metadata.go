@@ -210,11 +210,11 @@ func (c *call) partitionMetadata(version int16, id kafka.PartitionID, p *image.P
 	return out
 }
 
-// withEndpoint returns the brokers that have an endpoint on the client's listener.
+// withEndpoint returns the unfenced brokers that have an endpoint on the client's listener.
 func (c *call) withEndpoint(brokers []kafka.BrokerID) []int32 {
 	out := []int32{}
 	for _, id := range brokers {
-		if _, ok := c.endpoint(id); ok {
+		if _, ok := c.endpoint(id); ok && !c.image.Broker(id).Fenced {
 			out = append(out, int32(id))
 		}
 	}

@@ -303,3 +303,12 @@ func TestBrokerWithoutControllerAdvertisesItself(t *testing.T) {
 		t.Errorf("with a controller: got controller IDs %v, want both brokers", got)
 	}
 }
+
+func TestMetadataV0OmitsFencedReplicas(t *testing.T) {
+	w := newFixture(t)
+	w.publish(topic("a"), partition("a", 0, self, other), broker(other, fenced))
+	p := send[*kmsg.MetadataResponse](w, 0, named("a")).Topics[0].Partitions[0]
+	if code(p.ErrorCode) != errors.ReplicaNotAvailable || !slices.Equal(p.Replicas, []int32{1}) {
+		t.Errorf("got %+v, want REPLICA_NOT_AVAILABLE and only replica 1", p)
+	}
+}

@@ -314,7 +314,8 @@ func TestRecordErrors(t *testing.T) {
 	r.Compacted = false
 	_, err = r.Validate(bytes.Clone(data), testNow)
 	if !stderrors.As(err, &rejection) || rejection.Wire.Code != errors.InvalidTimestamp || len(rejection.Records) != 2 ||
-		rejection.Records[0].Index != 0 || rejection.Records[1].Index != 4 {
+		rejection.Records[0].Index != 0 || rejection.Records[1].Index != 4 ||
+		rejection.Wire.Message != "One or more records have been rejected due to invalid timestamp" {
 		t.Fatalf("%+v", rejection)
 	}
 	r.LogAppendTime = true

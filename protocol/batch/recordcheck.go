@@ -244,6 +244,9 @@ func (w *recordCheck) rejection() *Rejection {
 	}
 	first := w.errors[0]
 	r := reject(w.code, "%d of %d records were rejected; the first is record %d: %s", w.bad, w.view.Count(), first.Index, first.Message)
+	if w.code == errors.InvalidTimestamp { // this is Apache Kafka's message; the record errors have the details
+		r = reject(w.code, "One or more records have been rejected due to invalid timestamp")
+	}
 	r.Records = w.errors
 	return r
 }

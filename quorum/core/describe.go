@@ -21,6 +21,7 @@ type replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
 // (KafkaRaftClient.handleDescribeQuorumRequest).
 func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuorumResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeQuorumResponse)
+	resp.ErrorMessage = new(string) // on success, Apache Kafka sends empty messages rather than null
 	for _, t := range req.Topics {
 		topic := kmsg.NewDescribeQuorumResponseTopic()
 		topic.Topic = t.Topic
@@ -105,6 +106,7 @@ func (c *Core) describeQuorumPartition(topic string, partition int32) kmsg.Descr
 		return p
 	}
 	p.LeaderID, p.LeaderEpoch, p.HighWatermark = int32(c.leader), int32(c.epoch), int64(c.end())
+	p.ErrorMessage = new(string)
 	isVoter := map[replicaKey]bool{}
 	if c.voters != nil {
 		for _, v := range c.voters.Voters {
