@@ -17,6 +17,7 @@ var dashboardSeries = map[string][]string{
 	"strimzi/strimzi-kafka-operator packaging/examples/metrics/grafana-dashboards/strimzi-kafka.json": {
 		`kafka_cluster_partition_atminisr 4`, `kafka_cluster_partition_replicascount{partition="0",topic="orders"} 1`,
 		`kafka_cluster_partition_underminisr 0`,
+		`kafka_controller_controllerstats_uncleanleaderelections_total 0`,
 		`kafka_controller_kafkacontroller_activecontrollercount 1`, `kafka_controller_kafkacontroller_offlinepartitionscount 0`,
 		`kafka_log_log_size{partition="0",topic="orders"}`, `kafka_server_brokertopicmetrics_bytesin_total{topic="orders"}`,
 		`kafka_server_brokertopicmetrics_bytesout_total{topic="orders"}`,

@@ -28,6 +28,8 @@ var (
 		"Number of partitions whose leader is not the preferred replica.")
 	descNewActive = desc("kafka_controller", "new_active_controllers_count",
 		"Number of controller elections that this node has seen.")
+	descUnclean = desc("kafka_controller_stats", "unclean_leader_elections_total",
+		"Number of partition leaders that this controller elected although they may lack committed records.")
 	descDeaths = desc("kvorum_controller", "brokers_fenced_on_death_total",
 		"Number of brokers that this controller fenced after detecting that their process had exited.")
 	descHanging = desc("kvorum_controller", "brokers_fenced_hanging_total",
@@ -101,6 +103,7 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	gauge(descImbalance, float64(skewed))
 	counter(descNewActive, s.Stats.NewActiveControllers)
 	counter(descFencings, s.Stats.FencedBySession)
+	counter(descUnclean, s.Stats.UncleanElections)
 	counter(descDeaths, s.Stats.FencedOnDeath)
 	counter(descHanging, s.Stats.FencedHanging)
 	counter(descUnreachable, s.Stats.FencedUnreachable)

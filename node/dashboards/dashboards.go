@@ -22,6 +22,7 @@ type bean struct {
 
 // beans is searched in order, and the first matching prefix wins.
 var beans = []bean{
+	{prefix: "kafka_controller_stats_", as: []string{"kafka_controller_controllerstats_"}},
 	{prefix: "kafka_controller_", as: []string{"kafka_controller_kafkacontroller_"}},
 	{prefix: "kafka_broker_topic_", as: []string{"kafka_server_brokertopicmetrics_"}},
 	{prefix: "kafka_replica_manager_", as: []string{"kafka_server_replicamanager_"}},

@@ -157,3 +157,26 @@ func EnablesElections(d Decision) bool {
 		return false
 	})
 }
+
+// UncleanElections returns the number of elections among records that may have lost data. The records apply to the image before.
+func UncleanElections(before *image.Image, records []record.Message) (n int64) {
+	for _, m := range records {
+		if r, ok := m.Record.(*record.PartitionChangeRecord); ok && r.Leader >= 0 && electsUncleanly(before.Topic(r.TopicID), r) {
+			n++
+		}
+	}
+	return n
+}
+
+func electsUncleanly(topic *image.Topic, r *record.PartitionChangeRecord) bool {
+	if r.LeaderRecoveryState == int8(image.Recovering) {
+		return true
+	}
+	if topic == nil {
+		return false
+	}
+	// The record does not repeat the state of a partition that is already recovering.
+	old := topic.Partition(r.PartitionID)
+	return old != nil && old.Recovery == image.Recovering && r.LeaderRecoveryState != int8(image.Recovered) &&
+		!slices.Contains(old.ISR, r.Leader) && !slices.Contains(old.ELR, r.Leader)
+}

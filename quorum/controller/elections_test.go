@@ -251,3 +251,21 @@ func anyPartition(img *image.Image, holds func(*image.Partition) bool) bool {
 func balanceAll(in Input) (Decision, bool) {
 	return BalanceLeaders(in, func(kafka.BrokerID) bool { return true })
 }
+
+func TestUncleanElectionsAreCounted(t *testing.T) {
+	w := newWorld(t, image.MV39IV0, nil)
+	w.start(1, 2)
+	w.topic(1, "a", map[string]string{"unclean.leader.election.enable": "true"}, []kafka.BrokerID{1, 2})
+	for _, step := range []struct {
+		name   string
+		leader kafka.BrokerID
+		want   int64
+	}{{"in-sync follower", 1, 0}, {"out-of-sync follower", 2, 1}, {"partition is already recovering", 1, 1}} {
+		before, end := w.in.Image, len(w.log)
+		w.fence(step.leader)
+		if got := UncleanElections(before, w.log[end:]); got != step.want {
+			t.Errorf("%s: got %d unclean elections, want %d", step.name, got, step.want)
+		}
+		w.unfence(step.leader)
+	}
+}

@@ -331,6 +331,7 @@ type Stats struct {
 	FencedOnDeath        int64 // brokers fenced because their process had exited
 	FencedHanging        int64 // brokers fenced because their process was hanging
 	FencedUnreachable    int64 // brokers fenced because neither the controller nor other brokers could reach them
+	UncleanElections     int64 // partition leader elections by this controller that may have lost data
 	EventsHandled        int64
 	DecisionRecords      int64
 	RepliesWithoutWait   int64 // replies sent because the propagation wait timed out

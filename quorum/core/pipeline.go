@@ -57,6 +57,7 @@ func (c *Core) apply(d controller.Decision) error {
 	if err != nil {
 		return err
 	}
+	c.stats.UncleanElections += controller.UncleanElections(c.pending, d.Records)
 	c.pending = folded
 	if _, only := d.Records[0].Record.(*record.NoOpRecord); only && len(d.Records) == 1 {
 		batches[0].noOp = true
