@@ -33,6 +33,15 @@ func (g *Groups) dispatch(ctx context.Context, id string, c group.Client, q kmsg
 	return Response(q, a, code)
 }
 
+// PartitionOf returns the partition of __consumer_offsets that stores a group. As in Apache Kafka, the error is NOT_COORDINATOR until the topic exists.
+func (g *Groups) PartitionOf(id string) (kafka.PartitionID, error) {
+	p, err := g.Runtime.PartitionOf(id)
+	if err != nil {
+		return p, errors.NotCoordinator.Err()
+	}
+	return p, nil
+}
+
 // JoinGroup returns when the join phase of the rebalance completes. The caller must not modify the request until then. This applies to all methods of
 // Groups.
 func (g *Groups) JoinGroup(ctx context.Context, c group.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {

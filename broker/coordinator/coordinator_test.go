@@ -374,7 +374,7 @@ func TestLoadingAndResigned(t *testing.T) {
 			t.Error(code)
 		}
 		g.SetPartitions(0)
-		if code := g.commit("g", "t", 0, 2); code != errors.CoordinatorNotAvailable {
+		if code := g.commit("g", "t", 0, 2); code != errors.NotCoordinator {
 			t.Error(code)
 		}
 		if c, complete := g.Count(ctx); !complete || c.ClassicGroups() != 0 {
