@@ -5,5 +5,4 @@ package answers
 var differences = map[string]string{
 	"Produce without a key, v8":  "kvorum words the errors for rejected records differently",
 	"Produce without a key, v13": "kvorum words the errors for rejected records differently",
-	"DescribeQuorum, v2":         "kvorum's controllers return null where Apache Kafka returns an empty string",
 }

@@ -45,7 +45,6 @@ var saslDifferences = map[string]string{
 	"a request in the middle":                   "Apache Kafka returns an error before it closes the connection",
 	"a request in the middle of a second login": "Apache Kafka returns an error before it closes the connection",
 	"ApiVersions twice":                         "kvorum lets an unauthenticated client repeat ApiVersions",
-	"ApiVersions in the middle":                 "kvorum lets an unauthenticated client send ApiVersions at any time",
 	"a second login by another mechanism":       "Apache Kafka closes the connection instead of returning an error",
 	"a second login by a mechanism that is off": "Apache Kafka closes the connection instead of returning an error",
 	"a token for a group":                       "a client that authenticated with the token would act as the user with the group's name",
