@@ -1,0 +1,19 @@
+package peer
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// ClusterTestJars returns the directory with the jars of a release's own integration tests and their dependencies, downloading them if necessary.
+func ClusterTestJars(t testing.TB, v Version) string {
+	t.Helper()
+	SkipUnlessEnabled(t)
+	name := "the test suite of Apache Kafka " + string(v)
+	home, unlock, err := lockHome()
+	Available(t, name, err)
+	defer unlock()
+	jars := filepath.Join(home, "clustertests-"+string(v))
+	Available(t, name, fetch("clustertests.xml", v, home, jars))
+	return jars
+}
