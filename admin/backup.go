@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
@@ -144,7 +145,7 @@ func ReadBackup(dir string) (*Backup, *State, error) {
 	}
 	b := new(Backup)
 	if err == nil {
-		err = json.Unmarshal(text, b)
+		err = jsonfile.Unmarshal(text, b)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the backup in %s: %w", dir, err)

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
@@ -141,7 +141,7 @@ func (s *source) readQuorumState() error {
 		return err
 	}
 	var q quorumState
-	if err := json.Unmarshal(text, &q); err != nil {
+	if err := jsonfile.Unmarshal(text, &q); err != nil {
 		return fmt.Errorf("invalid quorum-state file %s: %w", path, err)
 	}
 	if q.DataVersion > 1 || q.LeaderEpoch < 0 {

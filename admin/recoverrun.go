@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/recovery"
 	"kvorum/internal/clock"
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
@@ -62,7 +63,7 @@ func manifestIn(dir string) (*recoveryManifest, error) {
 	}
 	b := new(recoveryManifest)
 	if err == nil {
-		err = json.Unmarshal(text, b)
+		err = jsonfile.Unmarshal(text, b)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the recovery state in %s: %w", dir, err)

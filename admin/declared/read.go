@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"kvorum/internal/jsonfile"
 )
 
 // Source is an input file.
@@ -137,8 +139,16 @@ func (r *reader) isTemplate(top mapping, e entry) bool {
 
 var yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)$`)
 
+// jsonStart matches the start of a JSON object.
+var jsonStart = regexp.MustCompile(`^\s*\{\s*"`)
+
 // syntaxError converts a YAML parser error to an error with a line number, and explains the common causes.
 func syntaxError(file, text string, err error) Mistake {
+	if jsonStart.MatchString(text) && !strings.Contains(text, "\n---") { // The YAML parser would report the wrong line, or blame a tab.
+		if line, reason := jsonfile.SyntaxError([]byte(text)); line > 0 {
+			return Mistake{Place{file, line}, "invalid JSON: " + reason}
+		}
+	}
 	m := Mistake{Place{File: file}, err.Error()}
 	parts := yamlError.FindStringSubmatch(err.Error())
 	if parts == nil {

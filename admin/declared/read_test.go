@@ -127,3 +127,10 @@ func TestAliasExpansionIsBounded(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestJSONSyntaxErrorGivesItsOwnLine(t *testing.T) {
+	_, err := Read([]Source{{"f", "{\n\t\"topics\": [\n\t\t{\"name\": \"a\"}\n\t\t{\"name\": \"b\"}\n\t]\n}\n"}}, nil)
+	if err == nil || !strings.HasPrefix(err.Error(), "f:4: invalid JSON") {
+		t.Errorf("got %v, want a JSON error on line 4", err)
+	}
+}

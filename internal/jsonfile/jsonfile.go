@@ -18,20 +18,43 @@ import (
 func Unmarshal(text []byte, into any) error {
 	err := json.Unmarshal(text, into)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return explainSyntax(text, syntax)
+		line, reason := explainSyntax(text, syntax)
+		return fmt.Errorf("line %d: %s", line, reason)
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return fmt.Errorf("line %d: %s: expected %s, found %s", lineAt(text, wrong.Offset), cmp.Or(strings.ToLower(wrong.Field), "top-level value"),
-			describe(wrong.Type), strings.Replace(wrong.Value, "bool", "boolean", 1))
+		return fmt.Errorf("line %d: %w", lineAt(text, wrong.Offset), explainType(wrong, "top-level value"))
 	}
 	return err
 }
 
+// UnmarshalValue is like Unmarshal for a part of a file. Its errors have no line, because only the caller knows where the part is.
+func UnmarshalValue(text []byte, into any) error {
+	err := json.Unmarshal(text, into)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return explainType(wrong, "wrong type")
+	}
+	return err
+}
+
+// explainType describes a value of the wrong type. The message starts with the field name, or with unnamed if the value is not in a field.
+func explainType(err *json.UnmarshalTypeError, unnamed string) error {
+	return fmt.Errorf("%s: expected %s, found %s", cmp.Or(strings.ToLower(err.Field), unnamed), describe(err.Type),
+		strings.Replace(err.Value, "bool", "boolean", 1))
+}
+
+// SyntaxError returns the line and the cause of the first syntax error in text. The line is 0 if text is valid JSON.
+func SyntaxError(text []byte) (line int, reason string) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
+		return explainSyntax(text, syntax)
+	}
+	return 0, ""
+}
+
 const space = " \t\r\n"
 
-func explainSyntax(text []byte, err *json.SyntaxError) error {
+func explainSyntax(text []byte, err *json.SyntaxError) (line int, reason string) {
 	if len(bytes.Trim(text, space)) == 0 {
-		return errors.New("line 1: the file is empty")
+		return 1, "the file is empty"
 	}
 	at, reason := max(err.Offset-1, 0), err.Error()
 	before := bytes.TrimRight(text[:at], space)
@@ -44,7 +67,7 @@ func explainSyntax(text []byte, err *json.SyntaxError) error {
 	case r > unicode.MaxASCII: // Package json would report only the first byte, as another character.
 		reason = fmt.Sprintf("invalid character %q; JSON requires ASCII quotation marks and spaces", r)
 	}
-	return fmt.Errorf("line %d: %s", lineAt(text, at), reason)
+	return lineAt(text, at), reason
 }
 
 func lineAt(text []byte, offset int64) int {

@@ -45,3 +45,9 @@ func FuzzUnmarshalList(f *testing.F) {
 		}
 	})
 }
+
+func TestErrorInAValueHasNoGoTypeName(t *testing.T) {
+	if err, want := UnmarshalValue([]byte(`{}`), new([]int32)), "wrong type: expected an array, found object"; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}

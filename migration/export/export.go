@@ -15,6 +15,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
 	"kvorum/migration/znode"
 )
@@ -113,7 +114,7 @@ func Read(r io.Reader) (*Export, *znode.Tree, error) {
 // parseLine adds the znode in one line to the tree.
 func parseLine(line []byte, tree *znode.Tree) error {
 	n := node{}
-	if err := json.Unmarshal(line, &n); err != nil {
+	if err := jsonfile.UnmarshalValue(line, &n); err != nil {
 		return err
 	}
 	if _, duplicate := tree.Get(n.Path); duplicate || n.Path == "" || n.Path[0] != '/' {
@@ -133,7 +134,7 @@ func parseLine(line []byte, tree *znode.Tree) error {
 // checkFooter verifies the znode count and checksum in the footer.
 func (e *Export) checkFooter(line []byte, tree *znode.Tree, digest string) error {
 	last := footer{OffsetAfter: kafka.NoOffset}
-	if err := json.Unmarshal(line, &last); err != nil {
+	if err := jsonfile.UnmarshalValue(line, &last); err != nil {
 		return fmt.Errorf("invalid footer line: %w", err)
 	}
 	if last.Nodes != tree.Len() || last.SHA256 != digest {

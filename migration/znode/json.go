@@ -8,6 +8,8 @@ import (
 	"math"
 	"strconv"
 	"unicode/utf8"
+
+	"kvorum/internal/jsonfile"
 )
 
 // MaxData is the maximum size of a znode that is decoded. It is four times ZooKeeper's request limit, unless jute.maxbuffer was raised on every
@@ -29,7 +31,7 @@ func parse(data []byte) (object, error) {
 		return nil, errors.New("the znode is not a JSON object: invalid UTF-8")
 	}
 	var o object
-	if err := json.Unmarshal(data, &o); err != nil {
+	if err := jsonfile.UnmarshalValue(data, &o); err != nil {
 		return nil, fmt.Errorf("the znode is not a JSON object: %w", err)
 	}
 	if o == nil {
@@ -62,7 +64,7 @@ func get[T any](o object, name string) (T, error) {
 	if !o.has(name) {
 		return v, fmt.Errorf("%q is missing", name)
 	}
-	if err := json.Unmarshal(o[name], &v); err != nil {
+	if err := jsonfile.UnmarshalValue(o[name], &v); err != nil {
 		return v, fmt.Errorf("invalid value for %q: %w", name, err)
 	}
 	return v, nil

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"kvorum/internal/jsonfile"
 )
 
 // MaxBytes is the maximum size of the input in bytes. It equals the limit for JSON decoded from a record.
@@ -32,6 +34,10 @@ func Parse(text []byte) (v any, err error) {
 	}
 	if len(bytes.TrimSpace(text)) == 0 {
 		return nil, errors.New("invalid JSON: the input is empty")
+	}
+	// The caller reports the position of a single line, such as one record of an input file.
+	if bytes.ContainsRune(bytes.TrimSpace(text), '\n') && !json.Valid(text) {
+		return nil, fmt.Errorf("invalid JSON: %w", jsonfile.Unmarshal(text, &v))
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
