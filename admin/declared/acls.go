@@ -84,18 +84,16 @@ func (a *aclItem) fields() []field {
 	list := func(to *[]string, what string) func(*yaml.Node) {
 		return func(n *yaml.Node) { *to = a.texts(n, what) }
 	}
-	hosts := newField("hosts host", a.readHosts)
-	hosts.null = true
 	return []field{
 		newField("allow", list(&a.allow, "allow")).holding(ScopeUsers),
 		newField("deny", list(&a.deny, "deny")).holding(ScopeUsers),
 		newField("principals principal", list(&a.principals, "principals")).holding(ScopeUsers),
-		newField("permission type permission_type", a.readPermission),
+		newField("permission type permission_type", a.readPermission).nullable(),
 		newField("operations operation", a.readOperations).holding(ScopeUsers),
 		newField("resources resource", a.readResources).holding(ScopeUsers),
 		newField("produce", func(n *yaml.Node) { a.readRole(n, producing) }).holding(ScopeUsers),
 		newField("consume", func(n *yaml.Node) { a.readRole(n, consuming) }).holding(ScopeUsers),
-		hosts,
+		newField("hosts host", a.readHosts).nullable(),
 		newField("resource_type", func(n *yaml.Node) { a.kind = a.text(n, "resource_type") }),
 		newField("pattern pattern_type", func(n *yaml.Node) { a.pattern = a.text(n, "pattern") }).holding(ScopeUsers),
 		newField("delete", func(n *yaml.Node) { a.delete = a.boolean(n, "delete") }),
@@ -114,10 +112,6 @@ func (r *reader) texts(n *yaml.Node, what string) []string {
 
 // readHosts rejects an empty list, which would otherwise extend the ACL to all hosts.
 func (a *aclItem) readHosts(n *yaml.Node) {
-	if a.inKubernetes && isNull(n) { // Kubernetes drops the field, and Strimzi then uses its default.
-		a.tolerate(n, ScopeUsers, "host has no value, so the ACL applies to all hosts: set a host, or remove the field")
-		return
-	}
 	if isEmpty(n) {
 		a.errorf(n, "hosts is empty: list the hosts, or remove the field to match all hosts")
 		return
@@ -128,8 +122,10 @@ func (a *aclItem) readHosts(n *yaml.Node) {
 }
 
 func (a *aclItem) readPermission(n *yaml.Node) {
-	switch text := a.text(n, "permission"); strings.ToLower(text) {
-	case "allow", "":
+	switch text := a.textOrNone(n, "permission"); strings.ToLower(text) {
+	case "": // The lost value may have been deny, and pruning would then delete the DENY ACL.
+		a.tolerate(n, ScopeUsers, "the permission type has no value, so the ACL allows access: set allow or deny")
+	case "allow":
 	case "deny":
 		a.denies = true
 	default:
@@ -198,14 +194,14 @@ func (a *aclItem) resourceObject(n *yaml.Node) {
 	a.object(n, "the resource",
 		newField("type", func(n *yaml.Node) { kind = a.text(n, "type") }),
 		newField("name", func(n *yaml.Node) { name = a.text(n, "name") }),
-		newField("pattern_type pattern", func(n *yaml.Node) { pattern = a.text(n, "pattern") }),
+		newField("pattern_type pattern", func(n *yaml.Node) { pattern = a.text(n, "pattern") }).holding(ScopeUsers),
 		newField("principal", func(n *yaml.Node) { a.principals = a.texts(n, "principal") }),
 		newField("host", func(n *yaml.Node) {
 			if n.Kind != yaml.ScalarNode || n.Value != "" { // For topicctl, an empty host means all hosts.
 				a.readHosts(n)
 			}
 		}),
-		newField("permission", a.readPermission),
+		newField("permission", a.readPermission).nullable(),
 	)
 	a.addResource(n, kind, name, pattern)
 }

@@ -23,6 +23,8 @@ type reader struct {
 	skipped map[*yaml.Node]bool
 	// inKubernetes is set while the reader is in a Kubernetes resource.
 	inKubernetes bool
+	// usedKeys is set while the reader is in a mapping in which only these keys affect the cluster.
+	usedKeys []string
 }
 
 // maxVisits is the initial value of reader.left. It allows 50,000 topics with a few configs each, which takes a few seconds to read.
@@ -66,6 +68,12 @@ func newField(names string, read func(*yaml.Node)) field {
 // holding marks a field as one that contains declarations of the given scope.
 func (f field) holding(scope Scope) field {
 	f.holds = scope
+	return f
+}
+
+// nullable returns a field that is read even if its value is null.
+func (f field) nullable() field {
+	f.null = true
 	return f
 }
 
@@ -163,7 +171,7 @@ func (m *merge) add(n *yaml.Node, depth int) {
 		name := m.canonical(key.Value)
 		switch index, exists := m.seen[name]; {
 		case own[name]:
-			m.repeat(&m.found[index], entry{key, value}, depth > 0)
+			m.repeat(m.found[index], entry{key, value})
 		case !exists:
 			m.seen[name] = len(m.found)
 			m.found = append(m.found, entry{key, value})

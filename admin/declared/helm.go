@@ -7,8 +7,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Helm renders text, so its output often has repeated keys and missing values. Kubernetes accepts these, and so does the reader within a Kubernetes
-// resource. If a declaration may have been lost, the reader reports it and records a gap.
+// Helm renders text, so its output often has repeated keys and missing values. Within a Kubernetes resource, the reader accepts the repeated keys that
+// have only one interpretation. If a declaration may have been lost, the reader reports it and records a gap.
 
 // isKubernetes reports whether a document has the fields that identify a Kubernetes resource.
 func isKubernetes(n *yaml.Node) bool { return hasKey(n, "apiVersion") && hasKey(n, "kind") }
@@ -42,14 +42,20 @@ func (r *reader) tolerate(n *yaml.Node, scope Scope, format string, args ...any)
 // resourceFields are repeated only if the separator between two resources is missing.
 var resourceFields = []string{"apiVersion", "kind", "metadata", "spec", "items"}
 
-// repeat handles a key that a mapping defines again. In a Kubernetes resource, the last value applies.
-func (m *merge) repeat(first *entry, again entry, merged bool) {
-	switch a, b := first.value, again.value; {
-	case !m.inKubernetes || merged || first.key.Value != again.key.Value || slices.Contains(resourceFields, again.key.Value):
-		m.errorf(again.key, "duplicate key %s, first defined on line %d", again.key.Value, first.key.Line)
-		return
-	case a.Kind != yaml.ScalarNode || b.Kind != yaml.ScalarNode || a.Value != b.Value:
-		m.tolerate(again.key, ScopeAll, "the key %s replaces the value on line %d: remove one of the two", again.key.Value, first.key.Line)
+// repeat checks a key that a mapping defines again. Two different values are an error, because choosing one could turn a DENY ACL into an ALLOW ACL,
+// or shorten a topic's retention.
+func (m *merge) repeat(first, again entry) {
+	key, a, b := again.key.Value, first.value, again.value
+	same := a.Kind == yaml.ScalarNode && b.Kind == yaml.ScalarNode && a.Value == b.Value && isNull(a) == isNull(b)
+	unused := m.usedKeys != nil && !slices.Contains(m.usedKeys, key)
+	if !m.inKubernetes || slices.Contains(resourceFields, key) || !same && !unused {
+		m.errorf(again.key, "duplicate key %s, first defined on line %d", key, first.key.Line)
 	}
-	*first = again
+}
+
+// metadata is like mapping for a part of a resource's metadata. Only the given keys affect the cluster, so the other keys can repeat.
+func (r *reader) metadata(n *yaml.Node, what string, keys ...string) mapping {
+	r.usedKeys = keys
+	defer func() { r.usedKeys = nil }()
+	return r.mapping(n, what)
 }

@@ -33,11 +33,10 @@ func TestHelmOutput(t *testing.T) {
 		{"topics", preamble + crd + topic + `{config: {retention.ms: "6.048e+08"}}`, "shop-b 0 0 retention.ms=604800000", ""},
 		{"topics", preamble, "", "the file declares nothing"},
 		{"topics", topic + "{config: {retention.ms: }}", "shop-b 0 0", "has no value"},
-		{"topics", topic + "{config: {retention.ms: 1, retention.ms: 2}}", "shop-b 0 0 retention.ms=2", "replaces the value"},
-		{"topics", topic + "{topicName: shop-a, topicName: shop-c}", "shop-c 0 0", "replaces the value"},
+		{"topics", kafkaTopicHeader + "metadata: {name: shop-b, labels: {a: b}, labels: {}, annotations: {x: a, x: b}}\nspec: {}", "shop-b 0 0", ""},
 		{"users", acl + "host: '*'\n    operations: [Read]\n    host: \"*\"", "READ *", ""},
 		{"users", acl + "operations: [Write]", "WRITE *", ""},
-		{"users", acl + "operations: [Read]\n    host:", "READ *", "host has no value"},
+		{"users", acl + "operations: [Read]\n    type:", "READ *", "permission type has no value"},
 	} {
 		d, err := Read([]Source{{"f", c.text}}, nil)
 		got := formatTopics(d)
@@ -50,5 +49,29 @@ func TestHelmOutput(t *testing.T) {
 		if _, err := planPrune(c.owns, c.text); (err != nil) != (c.gap != "") || err != nil && !strings.Contains(err.Error(), c.gap) {
 			t.Errorf("%s\npruning returned %v, want %q", c.text, err, c.gap)
 		}
+	}
+}
+
+func TestAmbiguousHelmOutputIsRejected(t *testing.T) {
+	const (
+		topic = kafkaTopicHeader + "metadata: {name: shop-b}\nspec: "
+		acl   = kafkaUserHeader + "metadata: {name: shop}\nspec:\n authorization:\n  acls:\n  - operations: [Read]\n    resource: {type: topic, name: a"
+	)
+	for _, c := range []struct{ text, want string }{
+		{acl + "}\n    host:", "hosts is empty"},
+		{acl + "}\n    host: 10.0.0.1\n    host: '*'", "duplicate key host"},
+		{acl + "}\n    type: deny\n    type: allow", "duplicate key type"},
+		{acl + "}\n    operations: [All]", "duplicate key operations"},
+		{acl + ", name: '*'}", "duplicate key name"},
+		{topic + "{config: {retention.ms: -1, retention.ms: 1}}", "duplicate key retention.ms"},
+		{kafkaTopicHeader + "metadata: {name: a, name: b}", "duplicate key name"},
+		{kafkaTopicHeader + "metadata: {name: a, annotations: {strimzi.io/managed: 'false'}, annotations: {}}", "duplicate key annotations"},
+	} {
+		if _, err := Read([]Source{{"f", c.text}}, nil); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s\ngot %v, want %q", c.text, err, c.want)
+		}
+	}
+	if _, err := planPrune("users", acl+", patternType: }"); err == nil || !strings.Contains(err.Error(), "patternType has no value") {
+		t.Errorf("pruning with an empty patternType returned %v", err)
 	}
 }

@@ -63,7 +63,7 @@ var objectMetaFields = strings.Fields(`name generateName namespace selfLink uid 
 
 // strimzi reads a KafkaTopic or KafkaUser.
 func (r *reader) strimzi(resource mapping, kind string, scope Scope) {
-	n, meta, spec := resource.node, r.mapping(resource.get("metadata"), "metadata"), resource.get("spec")
+	n, meta, spec := resource.node, r.metadata(resource.get("metadata"), "metadata", "name", "annotations", "deletionTimestamp"), resource.get("spec")
 	r.extraFields(resource, "apiVersion", "kind", "metadata", "spec", "status")
 	r.extraFields(meta, objectMetaFields...)
 	name := r.textOrNone(meta.get("name"), "metadata.name")
@@ -92,7 +92,7 @@ func (r *reader) strimzi(resource mapping, kind string, scope Scope) {
 
 // unmanagedBecause returns why Strimzi would not reconcile a resource, or "" if it would.
 func (r *reader) unmanagedBecause(meta mapping) string {
-	annotations := r.mapping(meta.get("annotations"), "annotations")
+	annotations := r.metadata(meta.get("annotations"), "annotations", "strimzi.io/managed", "strimzi.io/pause-reconciliation")
 	switch {
 	case strings.EqualFold(annotations.get("strimzi.io/managed").Value, "false"):
 		return "has the annotation strimzi.io/managed=false"
