@@ -7,35 +7,41 @@ import (
 	"slices"
 
 	"kvorum/config"
-	"kvorum/listener/secure"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol/link"
 	"kvorum/quorum/raft"
 )
 
-// CheckFirstStart returns the error that would stop a node after it is formatted with the given voters. A broker or a joining controller has no
-// voters. It writes nothing and does not use the network, so it cannot detect a port that is in use.
-func CheckFirstStart(cfg *config.Node, clusterID string, voters []nodedir.Voter) error {
-	logger := slog.New(slog.DiscardHandler)
-	if cfg.Controller {
-		if err := checkFirstQuorum(cfg, clusterID, voters, logger); err != nil {
-			return err
+// CheckFiles loads the certificates, key stores, keytabs and JWKS files of a node, and returns an error for each listener that could not start with
+// them. It does not use the network.
+func CheckFiles(cfg *config.Node) (failed []error) {
+	add := func(err error) {
+		if err != nil {
+			failed = append(failed, err)
 		}
+	}
+	if cfg.Controller && cfg.Raft.TLS() {
+		_, err := loadRaftTLS(cfg.Raft.CertificateFile, cfg.Raft.KeyFile, cfg.Raft.CAFile)
+		add(err)
 	}
 	listeners := append(slices.Clone(cfg.Listeners), config.Listener{Name: config.MetricsName, TLS: cfg.MetricsTLS})
 	if cfg.Broker != nil {
 		listeners = append(listeners, cfg.Broker.Listeners...)
 	}
 	for i := range listeners {
-		if err := checkListenerFiles(&listeners[i], logger); err != nil {
-			return err
-		}
+		add(CheckListenerFiles(&listeners[i]))
 	}
-	_, err := link.NewDialer(cfg.Peers, logger)
-	return err
+	_, err := link.NewDialer(cfg.Peers, slog.New(slog.DiscardHandler))
+	add(err)
+	return failed
 }
 
-func checkFirstQuorum(cfg *config.Node, clusterID string, voters []nodedir.Voter, logger *slog.Logger) error {
+// CheckFirstQuorum returns the error that would stop a node after it is formatted with the given voters. A broker or a joining controller has no
+// voters. It writes nothing and needs no certificates.
+func CheckFirstQuorum(cfg *config.Node, clusterID string, voters []nodedir.Voter) error {
+	if !cfg.Controller {
+		return nil
+	}
 	// Formatting generates the instance ID and a missing directory ID, so any valid values can stand in for them.
 	meta := &nodedir.MetaProperties{ClusterID: clusterID, NodeID: cfg.ID, DirectoryID: nodedir.DerivedDirectoryID(clusterID, cfg.ID)}
 	identity := &nodedir.Identity{Instance: 1, Voters: slices.Clone(voters), Joins: len(voters) == 0}
@@ -49,20 +55,9 @@ func checkFirstQuorum(cfg *config.Node, clusterID string, voters []nodedir.Voter
 		return fmt.Errorf("kvorum.raft.voters lists %d controllers, but the initial quorum has only one; specify all initial controllers, or remove the "+
 			"others from the config", len(cfg.Raft.Voters))
 	}
-	raftConfig, err := RaftConfig(cfg, meta, identity, logger)
+	raftConfig, err := quorumConfig(cfg, meta, identity, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	return raft.Check(raftConfig)
-}
-
-// checkListenerFiles loads the key stores, the keytab and the JWKS file of a listener.
-func checkListenerFiles(l *config.Listener, logger *slog.Logger) (err error) {
-	if l.TLS != nil {
-		_, err = secure.Open(l, logger)
-	}
-	if err == nil && l.SASL != nil {
-		_, err = secure.OpenLogins(l, secure.CredentialSource{}, logger)
-	}
-	return err
+	return raft.CheckQuorum(raftConfig)
 }

@@ -28,6 +28,18 @@ import (
 
 // RaftConfig returns the Raft configuration of a controller.
 func RaftConfig(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity, logger *slog.Logger) (raft.Config, error) {
+	cfg, err := quorumConfig(node, meta, identity, logger)
+	if err != nil || !node.Raft.TLS() {
+		return cfg, err
+	}
+	files := &raftFiles{certificate: node.Raft.CertificateFile, key: node.Raft.KeyFile, ca: node.Raft.CAFile, logger: logger}
+	cfg.TLS, err = files.open()
+	cfg.Renewed = files.current
+	return cfg, err
+}
+
+// quorumConfig is like RaftConfig, but does not load the certificates.
+func quorumConfig(node *config.Node, meta *nodedir.MetaProperties, identity *nodedir.Identity, logger *slog.Logger) (raft.Config, error) {
 	cfg := raft.Config{
 		ClusterID: meta.ClusterID, NodeID: meta.NodeID, DirectoryID: meta.DirectoryID, Instance: identity.Instance,
 		Dir:           filepath.Join(node.MetadataLogDir, nodedir.MetadataDir),
@@ -45,17 +57,7 @@ func RaftConfig(node *config.Node, meta *nodedir.MetaProperties, identity *noded
 	} else {
 		err = formattedPeers(&cfg, node, identity, logger)
 	}
-	if err != nil {
-		return cfg, err
-	}
-	if node.Raft.TLS() {
-		files := &raftFiles{certificate: node.Raft.CertificateFile, key: node.Raft.KeyFile, ca: node.Raft.CAFile, logger: logger}
-		if cfg.TLS, err = files.open(); err != nil {
-			return cfg, err
-		}
-		cfg.Renewed = files.current
-	}
-	return cfg, nil
+	return cfg, err
 }
 
 // formattedPeers sets the peers to the controllers that the directory was formatted with, at their addresses in kvorum.raft.voters. Any other

@@ -32,7 +32,7 @@ func (f *formatFlags) runImport(cmd *cobra.Command, out *output) error {
 	}
 	plan, err := i.Plan()
 	if err == nil {
-		err = checkFirstStart(node, plan.ClusterID, plan.Voters)
+		err = checkFirstStart(cmd, node, plan.ClusterID, plan.Voters)
 	}
 	if err == nil && !f.dryRun {
 		plan, err = i.Run()

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -143,7 +144,7 @@ func (f *formatFlags) run(cmd *cobra.Command, out *output) error {
 	results, err := format.Plan()
 	if err == nil && results[0].Formatted { // The metadata log directory is new.
 		noteIgnoredOptions(cmd, format)
-		err = checkFirstStart(cfg, format.ClusterID, format.Voters)
+		err = checkFirstStart(cmd, cfg, format.ClusterID, format.Voters)
 	}
 	if err == nil && !f.dryRun {
 		results, err = format.Run()
@@ -258,11 +259,22 @@ func noteIgnoredOptions(cmd *cobra.Command, format *admin.Format) {
 }
 
 // checkFirstStart rejects a node that could not start, while the operator can still format it with other options.
-func checkFirstStart(cfg *config.Node, clusterID string, voters []nodedir.Voter) error {
-	if err := node.CheckFirstStart(cfg, clusterID, voters); err != nil {
-		return fmt.Errorf("not formatting, because the node would fail to start: %w", err)
+// A file that cannot be opened causes only a warning, because an init container or another user may format the node before its keys are available.
+func checkFirstStart(cmd *cobra.Command, cfg *config.Node, clusterID string, voters []nodedir.Voter) error {
+	if err := node.CheckFirstQuorum(cfg, clusterID, voters); err != nil {
+		return cannotStart(cfg, err)
+	}
+	for _, err := range node.CheckFiles(cfg) {
+		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+			return cannotStart(cfg, err)
+		}
+		fprintf(cmd.ErrOrStderr(), "warning: the node cannot start until it can read this file: %s\n", preformatted(withAdvice(cfg.Resolver.RedactError(err))))
 	}
 	return nil
+}
+
+func cannotStart(cfg *config.Node, err error) error {
+	return fmt.Errorf("not formatting, because node %d would fail to start: %w", cfg.ID, cfg.Resolver.RedactError(err))
 }
 
 // bootstrap returns the records that initialize an empty metadata log, according to the flags.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -85,6 +86,9 @@ func (f *formatFlags) runSecure(cmd *cobra.Command, out *output) error {
 		if _, err := format.Plan(); err != nil {
 			return err
 		}
+		if err := c.check(cmd, &n, format.Voters); err != nil {
+			return err
+		}
 		formats = append(formats, format)
 	}
 	if f.dryRun {
@@ -102,6 +106,24 @@ func (f *formatFlags) runSecure(cmd *cobra.Command, out *output) error {
 		}
 	}
 	return c.show(cmd, out, files)
+}
+
+// check validates the generated configuration as if the node started in its directory.
+func (c *secureCluster) check(cmd *cobra.Command, n *secureNode, voters []nodedir.Voter) error {
+	properties, err := config.Parse(c.properties(n))
+	if err != nil {
+		return err
+	}
+	for i, p := range properties {
+		if strings.HasSuffix(p.Value, ".pem") || p.Name == "log.dirs" {
+			properties[i].Value = filepath.Join(n.dir, p.Value)
+		}
+	}
+	cfg, err := config.LoadNode(properties, config.Sources{})
+	if err != nil {
+		return fmt.Errorf("--secure: the configuration for %s would be invalid: %w", n.dir, err)
+	}
+	return checkFirstStart(cmd, cfg, c.id, voters)
 }
 
 // show prints the generated files and the next steps.
@@ -143,6 +165,9 @@ func (f *formatFlags) readSecure() (*secureCluster, error) {
 			if other.host == n.host {
 				n.firstPort = other.firstPort + 10
 			}
+		}
+		if n.firstPort < max(f.firstPort, 1) || n.firstPort > math.MaxUint16-raftPort {
+			return nil, usageError(fmt.Sprintf("invalid --first-port %d: the ports of node %d must be between 1 and 65535", f.firstPort, n.id))
 		}
 		c.nodes = append(c.nodes, n)
 	}

@@ -49,6 +49,9 @@ func NewBootstrap(level image.MetadataVersion, features map[string]int16, creden
 		case wanted == 0:
 			delete(levels, name)
 		default:
+			if reason := unmetDependency(name, wanted, map[string]int16{image.FeatureMetadataVersion: int16(level)}); reason != "" {
+				return nil, fmt.Errorf("%s: use a later release version, or omit the feature", reason)
+			}
 			levels[name] = wanted
 		}
 	}

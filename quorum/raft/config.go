@@ -104,11 +104,18 @@ func (c *Config) raftDir() string { return filepath.Join(c.Dir, raftFiles) }
 // raftFiles is the name of dragonboat's directory inside the metadata log directory.
 const raftFiles = "raft"
 
-// Check returns the error that New would return for an invalid configuration. It does not access the disk or the network.
-func Check(c Config) error { return c.validate() }
+// CheckQuorum returns the error that New would return for invalid IDs, timing or peers. It does not check TLS, or access the disk or the network.
+func CheckQuorum(c Config) error { return c.validateQuorum() }
 
 // validate checks the configuration and fills in the defaults.
 func (c *Config) validate() error {
+	if err := c.validateQuorum(); err != nil {
+		return err
+	}
+	return c.validateSecurity()
+}
+
+func (c *Config) validateQuorum() error {
 	if c.Timing == (Timing{}) {
 		c.Timing = DefaultTiming()
 	}
@@ -138,10 +145,7 @@ func (c *Config) validate() error {
 	case c.Timing.Heartbeat == 0 || c.Timing.Election <= 2*c.Timing.Heartbeat:
 		return fmt.Errorf("raft: election timeout of %d ticks must be more than twice the heartbeat interval of %d ticks", c.Timing.Election, c.Timing.Heartbeat)
 	}
-	if err := c.validatePeers(); err != nil {
-		return err
-	}
-	return c.validateSecurity()
+	return c.validatePeers()
 }
 
 func (c *Config) validatePeers() error {
