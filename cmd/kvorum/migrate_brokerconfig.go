@@ -84,7 +84,8 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output, name string) er
 	}
 	if f.Target == brokerconfig.Kvorum {
 		f.Providers, f.CheckFiles = external.NewProvider, node.CheckListenerFiles
-		if f.JAAS, err = external.ReadJAAS(cmp.Or(f.jaasFile, jaas.FileOf(javaOptions())), javaOptions()); err != nil {
+		f.jaasFile = cmp.Or(f.jaasFile, jaas.FileOf(javaOptions()))
+		if f.JAAS, err = external.ReadJAAS(f.jaasFile, javaOptions()); err != nil {
 			return err
 		}
 	}
@@ -102,7 +103,7 @@ func (f *brokerConfigFlags) run(cmd *cobra.Command, out *output, name string) er
 	if n := len(result.Refused()); n > 0 {
 		return unhealthyError(fmt.Sprintf("%d configs in %s were refused: no file was written", n, name))
 	}
-	return f.write(stdout, name, result.Text)
+	return f.write(stdout, cmd.ErrOrStderr(), name, result.Text)
 }
 
 // explain prints the notes on the conversion.
@@ -150,9 +151,9 @@ func printNote(w io.Writer, n *brokerconfig.Note) {
 	}
 }
 
-// write writes the new file with the permissions of the original, but never world-readable, because it may contain passwords.
-// An existing file is replaced atomically.
-func (f *brokerConfigFlags) write(stdout io.Writer, from, text string) error {
+// write writes the new file with the permissions of the original, because the broker often runs as another user than this command. A file that can
+// contain passwords from a JAAS file is never world-readable. An existing file is replaced atomically.
+func (f *brokerConfigFlags) write(stdout, stderr io.Writer, from, text string) error {
 	switch f.out {
 	case "":
 		return nil
@@ -173,13 +174,18 @@ func (f *brokerConfigFlags) write(stdout io.Writer, from, text string) error {
 	case !f.overwrite:
 		return usageError(fmt.Sprintf("file %s already exists: use --overwrite to replace it", f.out))
 	}
+	mode := old.Mode().Perm()
+	if f.Target == brokerconfig.Kvorum && f.jaasFile != "" && mode&0o007 != 0 {
+		mode &^= 0o007
+		fprintf(stderr, "note: %s is not world-readable, because it can contain passwords from %s: check that the broker's user can read it\n", f.out, f.jaasFile)
+	}
 	temporary, err := os.CreateTemp(filepath.Dir(f.out), filepath.Base(f.out)+".*")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(temporary.Name())
 	_, err = temporary.WriteString(text)
-	if err = errors.Join(err, temporary.Chmod(old.Mode().Perm()&^0o007), temporary.Sync(), temporary.Close()); err != nil {
+	if err = errors.Join(err, temporary.Chmod(mode), temporary.Sync(), temporary.Close()); err != nil {
 		return err
 	}
 	return os.Rename(temporary.Name(), f.out)

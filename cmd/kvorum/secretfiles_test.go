@@ -32,3 +32,19 @@ func TestSecretsAreNotWorldReadable(t *testing.T) {
 		}
 	}
 }
+
+func TestConvertedConfigKeepsItsModeUnlessItGainsPasswords(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("KAFKA_OPTS", "")
+	write(t, "in", "broker.id=1\nzookeeper.connect=zk:2181\n")
+	write(t, "jaas", `KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b"; };`)
+	if err := os.Chmod("in", 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for options, want := range map[string]fs.FileMode{"apache-kraft": 0o644, "kvorum": 0o644, "kvorum --jaas-file jaas": 0o640} {
+		r := kvorum(t, strings.Fields("migrate broker-config in --controllers c:9093 --out out --overwrite --to "+options)...)
+		if info, err := os.Stat("out"); r.code != exitOK || err != nil || info.Mode() != want || strings.Contains(r.stderr, "note:") != (want == 0o640) {
+			t.Errorf("%s: want mode %v, got %v, %v: %+v", options, want, info, err, r)
+		}
+	}
+}
