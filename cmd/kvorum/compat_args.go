@@ -39,6 +39,8 @@ var (
 	firstValueOptions = []string{"to-offset", "to-datetime", "from-file"}
 	// optionalListOptions have no effect if their value is omitted.
 	optionalListOptions = []string{"principal", "owner-principal", "renewer-principal"}
+	// confirmingOptions permit a change, so a stray "false" after them is not ignored.
+	confirmingOptions = []string{"--execute", "--force"}
 )
 
 // translateJOpt follows JOpt Simple: an option has one or two dashes and cannot be abbreviated, stray values are ignored, and a single-valued option
@@ -66,6 +68,8 @@ func translateJOpt(tool *cobra.Command, args []string) (out []string, _ error) {
 			// JOpt Simple ignores the value of a switch, but --execute=false must not execute.
 			if hasValue {
 				option += "=" + value
+			} else if slices.Contains(confirmingOptions, option) && i+1 < len(args) && strings.EqualFold(args[i+1], "false") {
+				return nil, usageError(option + " takes no value: omit the option to disable it")
 			}
 			out = append(out, option)
 			continue
