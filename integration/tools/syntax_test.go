@@ -31,7 +31,7 @@ var syntaxCases = []string{
 // TestCompatParsesOptionsLikeApacheKafka runs each command line with the Apache Kafka tool and with `kvorum compat`, against the same node. Both must
 // fail, or both must print the same words and tabs.
 func TestCompatParsesOptionsLikeApacheKafka(t *testing.T) {
-	ctx, driver := t.Context(), peer.Require(t, peer.V43).StartDriver(t)
+	ctx, driver := t.Context(), peer.Require(t, peer.V44).StartDriver(t)
 	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{"num.partitions": "1", "offsets.topic.num.partitions": "1"})
 	node.StartReady(ctx, t)
 	defer node.Stop(t)

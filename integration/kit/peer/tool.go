@@ -57,7 +57,7 @@ var (
 		MetadataShell:      "org.apache.kafka.shell.MetadataShell",
 		MetadataQuorum:     "org.apache.kafka.tools.MetadataQuorumCommand",
 		Topics:             "org.apache.kafka.tools.TopicCommand",
-		Configs:            "kafka.admin.ConfigCommand",
+		Configs:            "org.apache.kafka.tools.ConfigCommand",
 		ACLs:               "org.apache.kafka.tools.AclCommand",
 		Features:           "org.apache.kafka.tools.FeatureCommand",
 		ConsumerGroups:     "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
@@ -108,6 +108,9 @@ func (o Output) String() string {
 func (k *Kit) class(tool Tool) string {
 	if c := before40[tool]; c != "" && k.Version.major() < 4 {
 		return c
+	}
+	if tool == Configs && (k.Version == V39 || k.Version == V43) { // The class moved in 4.4.
+		return "kafka.admin.ConfigCommand"
 	}
 	c := classes[tool]
 	if c == "" {
