@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"kvorum/internal/printable"
 	"kvorum/internal/sorting"
 )
 
@@ -90,12 +91,24 @@ func (t *groupsTool) printNewOffsets(rows [][]string) error {
 		return writeTable(t.out, rows)
 	}
 	for _, row := range rows[1:] {
-		if len(t.groups) == 1 {
-			row = row[1:]
+		line := strings.Join(row[1:], ",")
+		if len(t.groups) != 1 {
+			line = csvField(row[0]) + "," + line
 		}
-		fprintln(t.out, strings.Join(row, ","))
+		if isTerminal(t.out) { // In a file, an escaped group ID would name another group.
+			line = printable.Escape(line)
+		}
+		fprintln(t.out, preformatted(line))
 	}
 	return nil
+}
+
+// csvField quotes text if readOffsets would otherwise split, trim or skip it. A csv.Writer does not quote a comment marker or a trailing space.
+func csvField(text string) string {
+	if strings.ContainsAny(text, ",\"\r\n") || strings.HasPrefix(text, "#") || strings.TrimSpace(text) != text {
+		return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+	}
+	return text
 }
 
 func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group string) (kadm.Offsets, error) {

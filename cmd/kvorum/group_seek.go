@@ -119,6 +119,7 @@ func readOffsets(path, group string) (map[string]map[int32]int64, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", path, err)
 		}
+		first := fields[0]
 		for i := range fields {
 			fields[i] = strings.TrimSpace(fields[i])
 		}
@@ -126,6 +127,10 @@ func readOffsets(path, group string) (map[string]map[int32]int64, error) {
 			continue
 		}
 		if len(fields) == 4 && group != "" {
+			// Spaces in a quoted group ID are part of the ID. Only quotes can move the second field from its expected column.
+			if _, column := lines.FieldPos(1); column != len(first)+2 {
+				fields[0] = first
+			}
 			if fields[0] != group {
 				continue
 			}

@@ -259,6 +259,6 @@ func migrateResume() *cobra.Command {
 			if p.Reason == "" {
 				return "The migration has not stopped, so resume has no effect."
 			}
-			return "The migration has stopped: " + p.Reason
+			return "The migration has stopped: " + printable.Escape(p.Reason)
 		}, nil)
 }

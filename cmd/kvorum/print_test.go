@@ -105,3 +105,20 @@ func TestCommandsDoNotBypassEscaping(t *testing.T) {
 		}
 	}
 }
+
+func TestExportedOffsetsKeepTheirGroupIDs(t *testing.T) {
+	broker := kvorumtest.Start(t)
+	mustRun(t, broker, "topic create orders")
+	groups := []string{"a,b", `a"b`, "#a", "a\tb", "other ", "a\nother"}
+	args := strings.Fields("compat kafka-consumer-groups --reset-offsets --topic orders --to-earliest --dry-run --export --bootstrap-server " + broker)
+	for _, group := range groups {
+		args = append(args, "--group", group)
+	}
+	file := filepath.Join(t.TempDir(), "offsets.csv")
+	write(t, file, kvorum(t, args...).stdout+" padded , orders, 0, 0\n")
+	for _, group := range append(groups, "padded", "other") {
+		if offsets, err := readOffsets(file, group); err != nil || (len(offsets) == 0) != (group == "other") {
+			t.Errorf("group %q has the offsets %v: %v", group, offsets, err)
+		}
+	}
+}
