@@ -66,7 +66,7 @@ func TestGroupIDsStayTextInMetricsAndLogs(t *testing.T) {
 		t.Errorf("got status %d, want 200 and %s", status, want)
 	}
 	consumer.Close()
-	if log := stop(); strings.ContainsAny(log, "\x1b\xfc") || !strings.Contains(log, escaped) {
+	if log := stop(); strings.Contains(log, "\x1b") || strings.Contains(log, "\xfc") || !strings.Contains(log, escaped) {
 		t.Errorf("the log does not have the escaped group ID: %q", log)
 	}
 }

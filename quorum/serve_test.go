@@ -178,7 +178,7 @@ func TestEnvelope(t *testing.T) {
 	for _, want := range []string{
 		`msg=audit outcome=ok api=IncrementalAlterConfigs principal=User:alice client=10.1.2.3 `,
 		`msg=audit outcome=denied api=IncrementalAlterConfigs principal=User:mallory client=10.1.2.3 `,
-		`forwarded=true forwarder=127.0.0.1 resources=BROKER: errors=CLUSTER_AUTHORIZATION_FAILED`,
+		`forwarded=true forwarder=127.0.0.1 resources="BROKER: (SET leader.replication.throttled.replicas)" errors=CLUSTER_AUTHORIZATION_FAILED`,
 	} {
 		if !strings.Contains(audited.String(), want) {
 			t.Errorf("missing %q in\n%s", want, audited.String())
@@ -220,7 +220,7 @@ func TestForwardedInProcess(t *testing.T) {
 	if got := send("alice", alter); got != nil {
 		t.Errorf("standby controller: got %v, want nil", got)
 	}
-	if text := audited.String(); strings.Count(text, "\n") != 2 || strings.Count(text, "forwarded=true forwarder=127.0.0.1 resources=BROKER:") != 2 {
+	if text := audited.String(); strings.Count(text, "\n") != 2 || strings.Count(text, `forwarded=true forwarder=127.0.0.1 resources="BROKER:`) != 2 {
 		t.Errorf("want two audited requests, got\n%s", text)
 	}
 }
