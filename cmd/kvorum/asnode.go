@@ -24,6 +24,19 @@ func addAsNode(flags *pflag.FlagSet) {
 	flags.Lookup(asNodeFlag).NoOptDefVal = containerConfig
 }
 
+// localNode reads the configuration that --as-node selects.
+func localNode(cmd *cobra.Command) (*config.Node, error) {
+	file := cmd.Flag(asNodeFlag).Value.String()
+	if file == containerConfig {
+		file = ""
+	}
+	cfg, err := readNode(file)
+	if err != nil {
+		return nil, fmt.Errorf("--as-node[=FILE]: %w", err)
+	}
+	return cfg, nil
+}
+
 // localNodeAccess returns the access for --as-node. pick selects the node's listener.
 func (f *brokerFlags) localNodeAccess(cmd *cobra.Command, pick func(*config.Node) (config.Listener, error)) (admin.Access, error) {
 	for _, other := range []string{"brokers", "bootstrap-controller", "command-config", "config", "profile", "option"} {
@@ -31,13 +44,9 @@ func (f *brokerFlags) localNodeAccess(cmd *cobra.Command, pick func(*config.Node
 			return admin.Access{}, usageError("--as-node cannot be combined with --" + other + ": the node's configuration supplies the address and credentials")
 		}
 	}
-	file := cmd.Flag(asNodeFlag).Value.String()
-	if file == containerConfig {
-		file = ""
-	}
-	cfg, err := readNode(file)
+	cfg, err := localNode(cmd)
 	if err != nil {
-		return admin.Access{}, fmt.Errorf("--as-node[=FILE]: %w", err)
+		return admin.Access{}, err
 	}
 	l, err := pick(cfg)
 	if err != nil {

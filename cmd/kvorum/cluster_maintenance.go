@@ -31,10 +31,20 @@ func clusterMaintenance(flags *brokerFlags) *cobra.Command {
 	return cmd
 }
 
-// addLocalBrokerFlag is like addRequiredBrokerFlag, but the flag defaults to the node ID in the environment. This is for commands in a broker's
+// addLocalBrokerFlag is like addRequiredBrokerFlag, but the flag defaults to the ID of the local node. This is for commands in a broker's
 // container, where the ID cannot always be substituted into the command line.
 func addLocalBrokerFlag(cmd *cobra.Command, broker *int32) {
-	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: $"+nodeVariable+", which is set in a broker's container)")
+	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: the node.id of --as-node, or $"+nodeVariable+")")
+	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { // Cobra checks the required flags after this hook.
+		if cmd.Flags().Changed("broker") || !cmd.Flags().Changed(asNodeFlag) {
+			return nil
+		}
+		cfg, err := localNode(cmd)
+		if err != nil {
+			return err
+		}
+		return cmd.Flags().Set("broker", strconv.Itoa(int(cfg.ID)))
+	}
 	id, err := strconv.ParseInt(os.Getenv(nodeVariable), 10, 32)
 	if err != nil {
 		must(cmd.MarkFlagRequired("broker"))
@@ -205,7 +215,8 @@ func showMaintenance(cmd *cobra.Command, out *output, m *admin.Maintenance, chec
 		return unhealthyError(fmt.Sprintf("broker %d leads %s and is the preferred leader of %d: move leadership with `kvorum cluster maintenance start`",
 			m.Broker, count(m.Leads, "partition"), m.Preferred))
 	case len(m.Short) > 0:
-		return unhealthyError(fmt.Sprintf("%s would reject acks=all writes without broker %d: wait until the other replicas are in sync (`kvorum cluster health`)",
+		return unhealthyError(fmt.Sprintf("%s would reject acks=all writes without broker %d: wait until the other replicas are in sync "+
+			"(`kvorum cluster health`). If they are, raise the replication factor above min.insync.replicas (`kvorum partitions balance --topics TOPIC --replicas N`)",
 			count(len(m.Short), "partition"), m.Broker))
 	}
 	return nil

@@ -45,6 +45,10 @@ func TestCommandsThroughTheProfile(t *testing.T) {
 	node.Must(ctx, "kvorum quorum status -c server.properties")
 	node.Must(ctx, "kvorum compat kafka-metadata-quorum --bootstrap-controller 10.0.0.2:9093 --command-config server.properties describe --status")
 	node.Must(ctx, "kvorum metadata at now /topics -c server.properties")
+	node.Await(ctx, "kvorum cluster maintenance stop --as-node=server.properties --dry-run -o json", `"broker": 1`)
+	node.Await(ctx, "kvorum cluster maintenance stop --as-node=server.properties --broker 2 --dry-run -o json", `"broker": 2`)
+	d.Must(ctx, "kvorum topic create pair --partitions 3 --replicas 2")
+	node.Await(ctx, "! kvorum cluster maintenance start --as-node=server.properties", "raise the replication factor")
 
 	d.Must(ctx, "PASSWORD=secret kvorum user create ops --password=env:PASSWORD")
 	d.Must(ctx, "kvorum acl create --allow User:ops --operation describe,alter,describe-configs cluster")
