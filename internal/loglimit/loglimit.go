@@ -28,21 +28,41 @@ func New(log *slog.Logger) *slog.Logger {
 
 // Exempt returns a logger that is not limited, for lines that must never be lost.
 func Exempt(log *slog.Logger) *slog.Logger {
-	if h, ok := log.Handler().(handler); ok {
-		return slog.New(h.Handler)
-	}
-	return log
+	return slog.New(optionHandler{log.Handler(), options{exempt: true}})
 }
 
 // Separate returns a logger with buckets of its own for a class of lines, so that one cause of a message cannot hide another. Clients must not be
 // able to choose the class.
 func Separate(log *slog.Logger, class string) *slog.Logger {
-	h, ok := log.Handler().(handler)
-	if !ok {
-		return log
-	}
-	h.scope += " " + class
-	return slog.New(h)
+	return slog.New(optionHandler{log.Handler(), options{class: class}})
+}
+
+// options travel in the context of a line, so that they reach the limiter through any handler that wraps it.
+type options struct {
+	exempt bool
+	class  string
+}
+
+type optionsKey struct{}
+
+type optionHandler struct {
+	slog.Handler
+	options options
+}
+
+// Handle implements slog.Handler.
+func (h optionHandler) Handle(ctx context.Context, r slog.Record) error {
+	return h.Handler.Handle(context.WithValue(ctx, optionsKey{}, h.options), r)
+}
+
+// WithAttrs implements slog.Handler.
+func (h optionHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return optionHandler{h.Handler.WithAttrs(attrs), h.options}
+}
+
+// WithGroup implements slog.Handler.
+func (h optionHandler) WithGroup(name string) slog.Handler {
+	return optionHandler{h.Handler.WithGroup(name), h.options}
 }
 
 type handler struct {
@@ -53,10 +73,11 @@ type handler struct {
 
 // Handle implements slog.Handler.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
-	if r.Level < slog.LevelInfo {
+	o, _ := ctx.Value(optionsKey{}).(options)
+	if o.exempt || r.Level < slog.LevelInfo {
 		return h.Handler.Handle(ctx, r)
 	}
-	k := key{message: r.Message, scope: h.scope}
+	k := key{message: r.Message, class: o.class, scope: h.scope}
 	for a := range r.Attrs {
 		k.scope += scopeOf(a)
 	}
@@ -96,7 +117,7 @@ func scopeOf(a slog.Attr) string {
 	return ""
 }
 
-type key struct{ message, scope string }
+type key struct{ message, class, scope string }
 
 type bucket struct {
 	fullAt     time.Time // when all tokens will have been refilled
