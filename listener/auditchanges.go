@@ -1,8 +1,8 @@
 package listener
 
 import (
+	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -44,12 +44,12 @@ func (l *resourceList) addDataChange(req kmsg.Request, resp kmsg.Response) bool 
 	case *kmsg.AlterConfigsRequest:
 		for _, c := range r.Resources {
 			names := joined(c.Configs, func(c kmsg.AlterConfigsRequestResourceConfig) string { return c.Name })
-			l.add(c.ResourceType.String(), c.ResourceName, names)
+			l.addEach(c.ResourceType.String(), c.ResourceName, names)
 		}
 	case *kmsg.IncrementalAlterConfigsRequest:
 		for _, c := range r.Resources {
 			operations := joined(c.Configs, func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) string { return c.Op.String() + " " + c.Name })
-			l.add(c.ResourceType.String(), c.ResourceName, operations)
+			l.addEach(c.ResourceType.String(), c.ResourceName, operations)
 		}
 	default:
 		return false
@@ -94,7 +94,7 @@ func (l *resourceList) addAccessChange(req kmsg.Request, resp kmsg.Response) boo
 				return choose(o.Remove, "DELETE "+o.Key, fmt.Sprintf("SET %s=%g", o.Key, o.Value))
 			})
 			for _, e := range entry.Entity {
-				l.add("quota", e.Type+" "+nameOrWildcard(e.Name), operations)
+				l.addEach("quota", e.Type+" "+nameOrWildcard(e.Name), operations)
 			}
 		}
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
@@ -162,12 +162,24 @@ func (l *resourceList) addClusterChange(req kmsg.Request) bool {
 		l.add("migration", r.Action.String(), "")
 	case *protocol.DocumentRequest:
 		if r.Subject != "" {
-			l.add(subjectTypes[protocol.Key(r.Key())], r.Subject, "")
+			l.add(subjectTypes[protocol.Key(r.Key())], r.Subject, documentDetail(r))
 		}
 	default:
 		return false
 	}
 	return true
+}
+
+// documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes.
+func documentDetail(r *protocol.DocumentRequest) string {
+	var t struct { // the fields of protocol.RestoredTopic that have a fixed size
+		TopicID kafka.TopicID `json:"topic_id"`
+		Replace kafka.TopicID `json:"replace"`
+	}
+	if protocol.Key(r.Key()) != protocol.KeyRestoreTopic || json.Unmarshal(r.Document, &t) != nil {
+		return ""
+	}
+	return "restore ID " + t.TopicID.String() + choose(t.Replace.IsZero(), "", "; delete ID "+t.Replace.String())
 }
 
 func nameOrWildcard(name *string) string {
@@ -184,14 +196,29 @@ func choose(condition bool, yes, no string) string {
 	return no
 }
 
-// joined formats the elements of list until the text exceeds maxAuditText.
-func joined[T any](list []T, format func(T) string) string {
-	var text strings.Builder
-	for i := 0; i < len(list) && text.Len() <= maxAuditText; i++ {
-		if i > 0 {
-			text.WriteString("; ")
+// joined formats the elements of list as one or more details. It starts a new detail before one would be truncated, so that the first configs of a
+// request cannot hide the others.
+func joined[T any](list []T, format func(T) string) []string {
+	const separator = "; "
+	details := []string{""}
+	for _, element := range list {
+		switch text, last := format(element), &details[len(details)-1]; {
+		case *last == "":
+			*last = text
+		case len(*last)+len(separator)+len(text) > maxAuditText:
+			details = append(details, text)
+		default:
+			*last += separator + text
 		}
-		text.WriteString(format(list[i]))
 	}
-	return text.String()
+	return details
+}
+
+// addEach adds a resource once for each detail.
+func (l *resourceList) addEach(kind, name string, details []string) {
+	fit := min(len(details), l.limit-len(l.named))
+	for _, detail := range details[:fit] {
+		l.add(kind, name, detail)
+	}
+	l.omitted += len(details) - fit
 }

@@ -39,7 +39,8 @@ func auditSubjectOf(r *protocol.Request) auditSubject {
 	rule := api.Audit
 	switch body := r.Body.(type) {
 	case *kmsg.FetchRequest:
-		if body.ReplicaID >= 0 || body.ReplicaState.ID >= 0 {
+		// Before version 15, the handler ignores ReplicaState, but a consumer can still send that tagged field.
+		if body.ReplicaID >= 0 || body.Version >= 15 && body.ReplicaState.ID >= 0 {
 			rule = protocol.AuditDenials
 		} else if fetchesOnlyMetadataLog(body) {
 			rule = protocol.AuditExport

@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"reflect"
@@ -80,7 +81,16 @@ func TestEveryChangeNamesItsResourcesAndNoSecrets(t *testing.T) {
 func TestAuditDescribesTheChange(t *testing.T) {
 	acl := kmsg.CreateACLsRequestCreation{Principal: "User:eve", Host: "*", ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "orders",
 		ResourcePatternType: kmsg.ACLResourcePatternTypePrefixed, Operation: kmsg.ACLOperationRead, PermissionType: kmsg.ACLPermissionTypeDeny}
+	restore, err := json.Marshal(protocol.RestoredTopic{TopicID: [16]byte{15: 2}, Replace: [16]byte{15: 3}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	configs := []kmsg.AlterConfigsRequestResourceConfig{{Name: strings.Repeat("x", maxAuditText)}, {Name: "second"}, {Name: "third"}}
 	for want, req := range map[string]kmsg.Request{
+		"topic:a (restore ID AAAAAAAAAAAAAAAAAAAAAg; delete ID AAAAAAAAAAAAAAAAAAAAAw)": protocol.NewDocumentRequest(protocol.KeyRestoreTopic, "a", restore),
+
+		":1 (second; third)": &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceName: "1", Configs: configs}}},
+
 		"acl:User:eve on TOPIC orders (DENY READ; PREFIXED; host *)": &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{acl}},
 		"topic:* (unclean)": &kmsg.ElectLeadersRequest{ElectionType: 1},
 		"group:g,topic:a":   &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "a"}}},
@@ -137,6 +147,19 @@ func TestDeniedTopicDoesNotHideOtherReads(t *testing.T) {
 	} {
 		if e := to.next(t); e.text() != want {
 			t.Errorf("got %q, want %q", e.text(), want)
+		}
+	}
+}
+
+func TestReplicaStateExemptsAFetchOnlyFromVersion15(t *testing.T) {
+	for version, want := range map[int16]protocol.AuditRule{12: protocol.AuditRead, 14: protocol.AuditRead, 15: protocol.AuditDenials} {
+		sent, received := kmsg.NewPtrFetchRequest(), &kmsg.FetchRequest{Version: version}
+		sent.Version, sent.ReplicaState.ID = version, 1
+		if err := received.ReadFrom(sent.AppendTo(nil)); err != nil {
+			t.Fatal(err)
+		}
+		if got := auditSubjectOf(&protocol.Request{Header: protocol.Header{Key: protocol.Key(sent.Key())}, Body: received}).rule; got != want {
+			t.Errorf("version %d: got rule %d, want %d", version, got, want)
 		}
 	}
 }
