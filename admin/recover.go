@@ -179,7 +179,7 @@ func (p *RecoveryPlan) survivingDirectory(v *nodedir.Voter, im *image.Image) (ka
 // evaluate classifies the brokers and decides whether the selected copy is sufficient.
 func (p *RecoveryPlan) evaluate(r *Recovery) {
 	last := p.image.At().Offset
-	var ahead, missing []kafka.BrokerID
+	var ahead, missing, denied []kafka.BrokerID
 	p.brokerStates = recovery.Brokers{
 		Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}, Fenced: map[kafka.BrokerID]bool{}, Stopped: map[kafka.BrokerID]bool{},
 		GivenUp: map[kafka.BrokerID]bool{}, ELR: p.image.ELREnabled(),
@@ -193,6 +193,8 @@ func (p *RecoveryPlan) evaluate(r *Recovery) {
 	for _, b := range p.Brokers {
 		p.brokerStates.Fenced[b.ID], p.brokerStates.Stopped[b.ID] = b.Fenced, b.stopped
 		switch {
+		case b.denied:
+			denied = append(denied, b.ID)
 		case b.lostMetadata:
 			p.brokerStates.Ahead[b.ID] = true
 		case b.Offset > last:
@@ -207,6 +209,8 @@ func (p *RecoveryPlan) evaluate(r *Recovery) {
 	}
 	p.refusal, p.Problem = nil, ""
 	switch {
+	case len(denied) > 0: // without the promises and log ends of these brokers, a recovery could split the cluster or lose records
+		p.refusal = errRecoveryDenied(denied)
 	case len(ahead) > 0 && r.Take == "":
 		p.refusal = advise(NameBrokers, "brokers %v are ahead of the latest copy, which ends at offset %d: specify the log directory of one of them (stop a "+
 			"combined node first), or fetch the copy of a running kvorum broker", ahead, last+1)

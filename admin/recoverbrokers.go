@@ -26,6 +26,7 @@ type RecoveryBroker struct {
 
 	address string             // the address at which it responded
 	answer  *recovery.Response // nil for an Apache Kafka broker or a combined node
+	denied  bool               // the principal is not authorized for RecoverQuorum on any listener
 	// stopped is true if the broker's log directory was specified. lostMetadata is true if that directory has no metadata log, so the broker may have
 	// applied any number of records that no copy has.
 	stopped, lostMetadata bool
@@ -114,6 +115,7 @@ func (a Access) queryBrokerOffset(ctx context.Context, b *image.Broker) Recovery
 	type reportedOffset struct {
 		offset  kafka.Offset
 		address string
+		answer  *recovery.Response
 	}
 	at, failed := firstSuccess(ctx, addresses, func(ctx context.Context, address string) (none reportedOffset, err error) {
 		req := kmsg.NewPtrApiVersionsRequest()
@@ -125,15 +127,19 @@ func (a Access) queryBrokerOffset(ctx context.Context, b *image.Broker) Recovery
 		if resp.FinalizedFeaturesEpoch < 0 {
 			return none, errors.New("the broker has not loaded any metadata since it started")
 		}
-		return reportedOffset{kafka.Offset(resp.FinalizedFeaturesEpoch), address}, nil
+		reported := reportedOffset{offset: kafka.Offset(resp.FinalizedFeaturesEpoch), address: address}
+		switch response, _, err := a.sendRecovery(ctx, address, recovery.Request{Do: recovery.Look}); {
+		case err == nil:
+			reported.answer = &response
+		case recoveryDenied(err): // another listener can map the same credentials to an authorized principal
+			return none, err
+		}
+		return reported, nil
 	}, func(reportedOffset) {})
 	if failed != nil {
-		result.Why = reasons(addresses, failed)
+		result.Why, result.denied = reasons(addresses, failed), slices.ContainsFunc(failed, recoveryDenied)
 		return result
 	}
-	result.Offset, result.address = at.offset, at.address
-	if response, _, err := a.sendRecovery(ctx, at.address, recovery.Request{Do: recovery.Look}); err == nil {
-		result.answer = &response
-	}
+	result.Offset, result.address, result.answer = at.offset, at.address, at.answer
 	return result
 }

@@ -35,6 +35,7 @@ type RecoveryState struct {
 	Recovery kafka.UUID `json:"recovery"`
 
 	answer recovery.Response
+	denied bool
 }
 
 // sendRecovery sends a RecoverQuorum request to a kvorum broker.
@@ -65,6 +66,12 @@ func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Req
 	return response, body.Data, err
 }
 
+func recoveryDenied(err error) bool { return errors.CodeOf(err) == errors.ClusterAuthorizationFailed }
+
+func errRecoveryDenied(brokers []kafka.BrokerID) error {
+	return fmt.Errorf("brokers %v denied the recovery request: authenticate as a super user, or as a principal with ALTER on the cluster", brokers)
+}
+
 // RecoveryStates returns the recovery state of every broker.
 func (a Access) RecoveryStates(ctx context.Context) ([]RecoveryState, error) {
 	_, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Look})
@@ -75,6 +82,15 @@ func (a Access) RecoveryStates(ctx context.Context) ([]RecoveryState, error) {
 // controllers that this recovery created.
 func (a Access) GiveUpRecovery(ctx context.Context, id kafka.UUID) ([]RecoveryState, error) {
 	_, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Release, Recovery: id})
+	var denied []kafka.BrokerID
+	for _, s := range states {
+		if s.denied {
+			denied = append(denied, s.ID)
+		}
+	}
+	if len(denied) > 0 {
+		err = errRecoveryDenied(denied)
+	}
 	return states, err
 }
 
@@ -107,7 +123,7 @@ func (a Access) queryBrokers(ctx context.Context, q recovery.Request) (cluster s
 func (s *RecoveryState) query(ctx context.Context, a Access, q recovery.Request) {
 	response, _, err := a.sendRecovery(ctx, s.Address, q)
 	if err != nil {
-		s.Error, s.EndOffset = err.Error(), kafka.NoOffset
+		s.Error, s.EndOffset, s.denied = err.Error(), kafka.NoOffset, recoveryDenied(err)
 		return
 	}
 	s.answer = response

@@ -58,7 +58,7 @@ func (c *call) authorizeMetadataCopy() error {
 	case c.mayReplicate():
 	case c.requester != nil:
 		return errors.New(errors.ClusterAuthorizationFailed, "copying a broker's metadata requires a super user or CLUSTER_ACTION on the cluster")
-	case !c.cfg.NoController():
+	case c.cfg.NoController == nil || !c.cfg.NoController():
 		return errors.New(errors.ClusterAuthorizationFailed, "the controllers are reachable, so only the inter-broker listener serves the metadata")
 	}
 	return nil
