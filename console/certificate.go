@@ -29,7 +29,7 @@ const delegatedLife = time.Hour
 // does not have the user's private key, so it authenticates to the brokers with a delegation token (KIP-48). Only a super user can create a token for
 // another principal (KIP-373).
 func (c *Console) certPrincipal(r *http.Request) (string, error) {
-	if c.options.CertPrincipal == nil || c.options.Watcher == nil || !c.acceptsMechanism(config.ScramSHA512) {
+	if c.options.CertPrincipal == nil || c.options.Watcher == nil || !c.acceptsMechanism(config.ScramSHA512) || c.throughProxy(r) {
 		return "", nil
 	}
 	if ends := certExpiry(r); !ends.IsZero() && time.Now().After(ends) { // The certificate expired after the TLS handshake.

@@ -56,6 +56,12 @@ func (c *Console) isSecureTransport(r *http.Request) bool {
 	return r.TLS != nil || fromLoopback(r) || c.options.PublicURL.HTTPS() && forwarded(r, "Proto") == "https"
 }
 
+// throughProxy reports whether the declared proxy has terminated the browser's connection. A client certificate then identifies the proxy, and must not
+// log in everyone who can reach the proxy.
+func (c *Console) throughProxy(r *http.Request) bool {
+	return c.options.PublicURL.Origin != "" && cmp.Or(forwarded(r, "Proto"), forwarded(r, "For"), forwarded(r, "Host"), r.Header.Get("Forwarded")) != ""
+}
+
 // checkOrigin rejects a form that another site made the browser submit. The public origin is accepted explicitly, because a proxy may rewrite the Host header.
 func (c *Console) checkOrigin(r *http.Request) error {
 	if public := c.options.PublicURL.Origin; public != "" && r.Header.Get("Origin") == public {

@@ -90,3 +90,14 @@ func TestOnlyThePublicHostIsAddedToTheAllowedHosts(t *testing.T) {
 		}
 	}
 }
+
+func TestCertificateOfAProxyDoesNotLogIn(t *testing.T) {
+	watcher := noBroker(t)
+	o := Options{Login: []string{config.ScramSHA512}, Watcher: &watcher, CertPrincipal: func(*http.Request) (string, error) { return "User:owner", nil }}
+	for header, offered := range map[string]bool{"Accept": true, "X-Forwarded-Proto": false, "X-Forwarded-For": false, "Forwarded": false} {
+		w := serveAt(t, o, "https://ops.test", remotePeer, http.MethodGet, "https://node/", header, "https")
+		if strings.Contains(w.Body.String(), "User:owner") != offered {
+			t.Errorf("with %s: %s", header, w.Body)
+		}
+	}
+}
