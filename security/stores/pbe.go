@@ -51,7 +51,7 @@ func decryptKey(der []byte, password string) (any, error) {
 	plain, err := decrypt(info.Scheme, info.Data, password)
 	if errors.Is(err, errScheme) {
 		// The library adds PBES2 with scrypt or 3DES.
-		key, _, libraryErr := pkcs8.ParsePrivateKey(der, []byte(password))
+		key, libraryErr := parseWithLibrary(der, info.Scheme, password)
 		switch {
 		case libraryErr == nil:
 			return key, nil
@@ -64,6 +64,31 @@ func decryptKey(der []byte, password string) (any, error) {
 		return nil, err
 	}
 	return x509.ParsePKCS8PrivateKey(plain)
+}
+
+// maxScryptCost limits the product of scrypt's parameters, and so its memory to 128 MiB. It is eight times the default of OpenSSL.
+const maxScryptCost = 1 << 20
+
+// parseWithLibrary guards youmark/pkcs8, which accepts any scrypt cost, and panics if the IV or the data has the wrong length. A client can supply a key
+// in a dynamic config.
+func parseWithLibrary(der []byte, scheme pkix.AlgorithmIdentifier, password string) (key any, err error) {
+	var parts struct{ KDF pkix.AlgorithmIdentifier }
+	var scrypt struct {
+		Salt    []byte
+		N, R, P int
+	}
+	if _, err := asn1.Unmarshal(scheme.Parameters.FullBytes, &parts); err == nil && parts.KDF.Algorithm.String() != oidPBKDF2 {
+		if _, err := asn1.Unmarshal(parts.KDF.Parameters.FullBytes, &scrypt); err != nil || float64(scrypt.N)*float64(scrypt.R)*float64(scrypt.P) > maxScryptCost {
+			return nil, errScheme
+		}
+	}
+	defer func() {
+		if recover() != nil {
+			err = errScheme
+		}
+	}()
+	key, _, err = pkcs8.ParsePrivateKey(der, []byte(password))
+	return key, err
 }
 
 // decrypt returns the DER value that data encrypts.

@@ -192,9 +192,10 @@ func pair(key any, certificates []*x509.Certificate) (tls.Certificate, error) {
 	}
 	out := tls.Certificate{PrivateKey: key, Leaf: certificates[at]}
 	for next := certificates[at]; next != nil; next = issuer(next, certificates) {
-		if out.Certificate = append(out.Certificate, next.Raw); len(out.Certificate) > len(certificates) {
-			break // the certificates form a signing cycle
+		if slices.ContainsFunc(out.Certificate, func(raw []byte) bool { return bytes.Equal(raw, next.Raw) }) {
+			break // cross-signed CAs form a cycle
 		}
+		out.Certificate = append(out.Certificate, next.Raw)
 	}
 	return out, nil
 }
