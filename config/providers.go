@@ -51,11 +51,14 @@ type Resolver struct {
 	// invalid holds the errors of the providers that could not be created. They stop a node, but stop a client only if it uses the provider.
 	invalid []error
 	static  resolutions
+	// deferred is true if only the brokers resolve the dynamic configs (see Deferred).
+	deferred bool
 }
 
 // resolution records how the placeholders in one value were resolved.
 type resolution struct {
 	written string   // the value with its placeholders
+	value   string   // the value with the placeholders replaced
 	parts   []string // what the providers returned
 	err     error    // the first failure
 }
@@ -146,6 +149,8 @@ func (r *Resolver) resolve(written string, required func(text, provider string) 
 		switch {
 		case size > maxResolvedBytes:
 			err = fmt.Errorf("the value exceeds the limit of %d bytes", maxResolvedBytes)
+		case r.isDeferred() && (r.providers[match[1]] != nil || required(text, match[1])):
+			err = errDeferred
 		case r != nil && r.providers[match[1]] != nil:
 			part, err = r.providers[match[1]](match[2], match[3])
 		case required != nil && required(text, match[1]):
@@ -162,6 +167,7 @@ func (r *Resolver) resolve(written string, required func(text, provider string) 
 		res.parts, size = append(res.parts, part), size+len(part)
 		return part
 	})
+	res.value = value
 	return value, res
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -29,6 +30,19 @@ func (o origins) of(source Source) resolutions {
 	return nil
 }
 
+// Deferred returns a Resolver that recognizes the placeholders in dynamic configs but never calls a provider. Controllers use it, because they apply
+// none of these values, and a stalled file system must not block their event loop.
+func (r *Resolver) Deferred() *Resolver {
+	if r == nil {
+		return &Resolver{deferred: true}
+	}
+	return &Resolver{providers: r.providers, static: r.static, deferred: true}
+}
+
+func (r *Resolver) isDeferred() bool { return r != nil && r.deferred }
+
+var errDeferred = errors.New("controllers do not resolve placeholders in dynamic configs; send the change to a broker")
+
 // Layers is like NewLayers, but first resolves the placeholders in the stored configs. The text of a placeholder that cannot be resolved is never
 // used as a value (see Layers.Unresolved).
 func (r *Resolver) Layers(broker, cluster, static map[string]string) (l Layers, ignored []string) {
@@ -38,6 +52,9 @@ func (r *Resolver) Layers(broker, cluster, static map[string]string) (l Layers, 
 	cluster, o.cluster = r.resolveLayer(cluster, declared)
 	l, ignored = NewLayers(broker, cluster, static)
 	l.origins = o
+	if !r.isDeferred() {
+		l.Broker, l.Cluster = o.broker.suspendCleanup(l.Broker), o.cluster.suspendCleanup(l.Cluster)
+	}
 	for i, text := range ignored {
 		ignored[i] = redact(text, 1, l.resolvedParts())
 	}
@@ -67,9 +84,7 @@ func (r *Resolver) resolveLayer(written map[string]string, declared []string) (m
 			continue
 		}
 		delete(values, name)
-		if safe, ok := retainEverything[name]; ok {
-			values[name] = safe
-		} else if k.Name == jaasKey {
+		if k.Name == jaasKey {
 			values[name] = withoutUnresolvedOptions(value)
 		}
 	}
@@ -115,6 +130,21 @@ var retainEverything = map[string]string{
 	"log.cleaner.delete.retention.ms": centuryMs, "log.cleaner.min.compaction.lag.ms": centuryMs,
 }
 
+// suspendCleanup adds the value in retainEverything for each cleanup config whose placeholder has no usable value. It runs after NewLayers, which would
+// ignore such a value if it conflicted with another config.
+func (r resolutions) suspendCleanup(values map[string]string) map[string]string {
+	for name, safe := range retainEverything {
+		res, hasPlaceholder := r[name]
+		if _, usable := values[name]; hasPlaceholder && !usable {
+			res.err = cmp.Or(res.err, errUnusableValue)
+			r[name], values[name] = res, safe
+		}
+	}
+	return values
+}
+
+var errUnusableValue = errors.New("the resolved value is out of range or conflicts with another config")
+
 // centuryMs is effectively unlimited, and does not overflow when it is added to a timestamp.
 const centuryMs = "3155760000000"
 
@@ -157,7 +187,7 @@ func (l Layers) unresolvedImpact(name string) string {
 	case !l.isListenerSecurityConfig(name):
 		return "the broker ignores this config"
 	case strings.HasPrefix(base, truststorePrefix):
-		return "the listener accepts no client certificates"
+		return "the listener accepts no client certificates, and the broker verifies other nodes with the truststore in server.properties"
 	case strings.HasPrefix(base, keystorePrefix):
 		return "the dynamic keystore is disabled, and the listener uses the keystore in server.properties"
 	}
@@ -209,7 +239,7 @@ func (l Layers) Changed(scope Scope, written map[string]string, requested []stri
 			return Layers{}, invalid("%s: %s", name, err)
 		}
 	}
-	if scope == ScopeBroker {
+	if values = origin.suspendCleanup(values); scope == ScopeBroker {
 		l.Broker, l.origins.broker = values, origin
 	} else {
 		l.Cluster, l.origins.cluster = values, origin

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"kvorum/security/jaas"
 )
 
 // A principal that can alter configs can put a placeholder for any secret into any config. Every resolved value is therefore confidential, whatever
@@ -42,9 +44,12 @@ func (l Layers) conceal(k *Key, e Entry, inherited bool) Entry {
 // inheritsResolved reports whether the default of a topic or group config comes from a config provider.
 func (l Layers) inheritsResolved(k *Key) bool {
 	for _, f := range k.Fallback {
-		if _, source, set := l.text(f.Name); set {
-			_, resolved := l.origins.of(source)[f.Name]
-			return resolved && quotable(f.Name)
+		_, effective, _ := l.text(f.Name)
+		for _, source := range []Source{FromBroker, FromCluster, FromStatic} {
+			res, resolved := l.origins.of(source)[f.Name]
+			if source == effective || errors.Is(res.err, errDeferred) {
+				return resolved && quotable(f.Name)
+			}
 		}
 	}
 	return false
@@ -106,6 +111,7 @@ func (l Layers) resolvedParts() []string {
 	var parts []string
 	for _, source := range []Source{FromBroker, FromCluster, FromStatic} {
 		parts = append(parts, l.origins.of(source).parts(quotable)...)
+		parts = append(parts, l.origins.of(source).jaasLocations()...)
 	}
 	return parts
 }
@@ -120,6 +126,22 @@ func (r resolutions) parts(of func(name string) bool) []string {
 	return parts
 }
 
+// jaasLocations returns the resolved JAAS options that errors quote. It omits passwords, because hiding one in an unrelated text would reveal it.
+func (r resolutions) jaasLocations() (values []string) {
+	for name, res := range r {
+		if !strings.HasSuffix(name, jaasKey) {
+			continue
+		}
+		login, _ := jaas.Parse(res.value) // an invalid entry has no options
+		for _, option := range []string{"keyTab", "ticketCache", "principal", "ssl.truststore.location", "ssl.keystore.location"} {
+			if value := login.Options[option]; !strings.Contains(res.written, value) {
+				values = append(values, value)
+			}
+		}
+	}
+	return values
+}
+
 // minDistinctive is the length from which a piece of a value is unlikely to appear in unrelated text.
 const minDistinctive = 4
 
@@ -131,15 +153,20 @@ func (r *Resolver) Redact(text string) string {
 	return Layers{origins: origins{resolver: r}}.Redact(text)
 }
 
+// RedactMessage is like Redact, but also hides the short and the sensitive values of the configs that the text names.
+func (r *Resolver) RedactMessage(text string) string { return r.redactAbout("", text) }
+
+func (r *Resolver) redactAbout(key, text string) string {
+	return r.Redact(redact(text, 1, r.static.parts(func(name string) bool { return name == key || strings.Contains(text, name) })))
+}
+
 // RedactError hides the resolved values in an error about the properties file itself.
 func (r *Resolver) RedactError(err error) error {
 	if err == nil || r == nil {
 		return err
 	}
 	hide := func(err error, key string) error {
-		text := err.Error()
-		related := r.static.parts(func(name string) bool { return name == key || strings.Contains(text, name) })
-		if hidden := r.Redact(redact(text, 1, related)); hidden != text {
+		if hidden := r.redactAbout(key, err.Error()); hidden != err.Error() {
 			return errors.New(hidden)
 		}
 		return err

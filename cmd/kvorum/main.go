@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/config/external"
 	"kvorum/security/login"
 )
 
@@ -28,7 +29,7 @@ const (
 )
 
 func main() {
-	login.SetLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)))
+	login.SetLogger(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), withoutResolvedValues))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 	stop()
@@ -54,18 +55,18 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	case errors.As(err, new(exitCode)):
 		return exitError
 	case cmd.Name() == diffName && cmd.Parent() == root: // diff reserves exitError for differences
-		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
+		fprintln(stderr, "kvorum:", preformatted(withoutResolvedValues(withAdvice(err))))
 		return exitUnhealthy
 	case errors.As(err, &failed):
-		for line := range strings.SplitSeq(withAdvice(err), "\n") {
+		for line := range strings.SplitSeq(withoutResolvedValues(withAdvice(err)), "\n") {
 			fprintln(stderr, "kvorum:", line)
 		}
 		return exitError
 	case errors.As(err, &unhealthy):
-		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
+		fprintln(stderr, "kvorum:", preformatted(withoutResolvedValues(withAdvice(err))))
 		return exitUnhealthy
 	}
-	fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
+	fprintln(stderr, "kvorum:", preformatted(withoutResolvedValues(withAdvice(err))))
 	return exitError
 }
 

@@ -131,7 +131,7 @@ func (f *migrateFlags) zooKeeper() (z config.ZooKeeper, err error) {
 			return z, err
 		}
 		if z, err = config.ParseZooKeeper(properties); err != nil {
-			return z, fmt.Errorf("%s: %w", f.config, withoutResolvedValues(f.config, err))
+			return z, fmt.Errorf("%s: %w", f.config, err)
 		}
 	}
 	if f.tls && z.TLS == nil {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"kvorum/config"
 	"kvorum/config/external"
@@ -42,22 +43,24 @@ func zooKeeperProperties(file string) (config.Properties, error) {
 }
 
 func resolveProperties(source string, written config.Properties) (config.Properties, error) {
-	all, _, err := written.Resolve(external.NewProvider)
+	all, resolver, err := written.Resolve(external.NewProvider)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", source, err)
 	}
+	resolvers.Store(source, resolver)
 	return all, nil
 }
 
-// withoutResolvedValues hides the values of a file's placeholders in an error. It reads the file again, so that the commands can pass properties
-// around as plain maps. A pipe cannot be read twice.
-func withoutResolvedValues(file string, err error) error {
-	if info, missing := os.Stat(file); err == nil || missing != nil || !info.Mode().IsRegular() {
-		return err
+// resolvers maps each properties file that this process has read to its *config.Resolver. Commands pass properties around as plain maps, and any later
+// error can quote an address or a path from them.
+var resolvers sync.Map
+
+// withoutResolvedValues hides the values of config providers in the text of an error.
+func withoutResolvedValues(text string) string {
+	for _, r := range resolvers.Range {
+		text = r.(*config.Resolver).RedactMessage(text)
 	}
-	written, _ := readProperties(file) // the first read has reported any error
-	_, resolver, _ := written.Resolve(external.NewProvider)
-	return resolver.RedactError(err)
+	return text
 }
 
 // logExternalSources logs the node's JAAS file, and the static configs that look like placeholders but are used literally.

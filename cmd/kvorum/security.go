@@ -41,10 +41,9 @@ func (o securityOptions) over(cmd *cobra.Command, properties map[string]string, 
 		merged = map[string]string{}
 	}
 	if err := o.into(cmd, merged); err != nil {
-		return nil, withoutResolvedValues(file, err)
+		return nil, err
 	}
-	settings, err := secured(merged, "-X")
-	return settings, withoutResolvedValues(file, err)
+	return secured(merged, "-X")
 }
 
 // secured converts client properties to security settings. from names their source in errors.
@@ -55,7 +54,7 @@ func secured(properties map[string]string, from string) (*login.Settings, error)
 	}
 	settings, err := login.FromProperties(properties)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", from, withoutResolvedValues(from, err))
+		return nil, fmt.Errorf("%s: %w", from, err)
 	}
 	return settings, nil
 }

@@ -60,6 +60,9 @@ func readSettings(path string, overrides []string) (s settings, err error) {
 		return s, err
 	}
 	s.node, err = external.LoadNode(file.With(s.environment.Properties).With(s.overrides).WithListeners(), javaOptions())
+	if err == nil {
+		resolvers.Store(s.file, s.node.Resolver)
+	}
 	return s, withConfigSource(s.file, err)
 }
 

@@ -16,10 +16,10 @@ type redactingHandler struct {
 	redact func(string) string
 }
 
-var locationKeys = map[string]bool{"error": true, "file": true, "path": true, "url": true, "host": true, "keytab": true}
+var locationKeys = map[string]bool{"error": true, "file": true, "path": true, "url": true, "host": true, "keytab": true, "source": true}
 
 func (h redactingHandler) attr(a slog.Attr) slog.Attr {
-	if !locationKeys[a.Key] {
+	if _, isError := a.Value.Any().(error); !isError && !locationKeys[a.Key] {
 		return a
 	}
 	text := a.Value.String()

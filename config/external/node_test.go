@@ -107,6 +107,31 @@ func TestUnresolvedCleanupConfigsDeleteNothing(t *testing.T) {
 	}
 }
 
+func TestCleanupStaysSuspendedDespiteConflicts(t *testing.T) {
+	t.Setenv("ZERO", "0")
+	n := load(t, withUsers+"log.cleaner.max.compaction.lag.ms=86400000", "")
+	l, _ := stored(t, n, values{"log.retention.ms": "${env:ZERO}", "log.cleaner.min.compaction.lag.ms": "${env:UNSET}"})
+	retention, _ := l.Topic(nil, "retention.ms")
+	lag, _ := l.Topic(nil, "min.compaction.lag.ms")
+	if retention.Int != -1 || lag.Int < 86400000 || len(l.Unresolved()) != 2 {
+		t.Errorf("retention %v, lag %v, unresolved %v", retention, lag, l.Unresolved())
+	}
+}
+
+func TestControllerNeitherReportsNorEnforcesAValueThatOnlyBrokersKnow(t *testing.T) {
+	for _, r := range []*config.Resolver{nil, load(t, withUsers, "").Resolver} {
+		l, _ := r.Deferred().Layers(nil, values{"log.cleaner.min.compaction.lag.ms": "${env:NUMBER}"}, nil)
+		if err := config.ValidateTopic(values{"max.compaction.lag.ms": "1000"}, l); err != nil {
+			t.Error(err)
+		}
+		for _, e := range l.DescribeTopic(nil) {
+			if (e.Value == nil) != (e.Name == "min.compaction.lag.ms") {
+				t.Errorf("%+v", e)
+			}
+		}
+	}
+}
+
 func TestProvidersAreStatic(t *testing.T) {
 	l, _ := stored(t, load(t, withUsers, ""), nil)
 	for line, accepted := range map[string]bool{
@@ -156,9 +181,17 @@ func TestNoConfigRevealsAResolvedValue(t *testing.T) {
 func TestLoggedErrorsHideResolvedValues(t *testing.T) {
 	n := load(t, withUsers+"ssl.keystore.location=/keys/${env:WORD}", "")
 	var out strings.Builder
-	RedactingLogger(slog.New(slog.NewTextHandler(&out, nil)), n.Resolver.Redact).With("a", 1).Warn("failed", "error", errors.New("open /keys/hunter2"))
-	if !strings.Contains(out.String(), `a=1 error="open /keys/[hidden]"`) {
+	RedactingLogger(slog.New(slog.NewTextHandler(&out, nil)), n.Resolver.Redact).With("a", 1).Warn("failed", "error", errors.New("open /keys/hunter2"),
+		"cause", errors.New("hunter2"), "source", "/keys/hunter2")
+	if strings.Contains(out.String(), "hunter2") || !strings.Contains(out.String(), `a=1 error="open /keys/[hidden]"`) {
 		t.Error(out.String())
+	}
+}
+
+func TestErrorsHideAResolvedKeytabPath(t *testing.T) {
+	n := load(t, withUsers+"listener.name.apps.gssapi.sasl.jaas.config="+config.KerberosModule+` required keyTab="/${env:WORD}" principal=kafka;`, "")
+	if got := n.Resolver.Redact("kafka: open /hunter2"); got != "kafka: open [hidden]" {
+		t.Error(got)
 	}
 }
 

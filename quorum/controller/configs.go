@@ -145,7 +145,7 @@ func checkConfigChange(in Input, c *configChange) *errors.Error {
 	}
 	if c.resource.Type == image.ResourceBroker && !in.Caller.Forwarded { // a forwarding broker has resolved the placeholders with its own providers
 		if _, err := in.layers().Changed(config.ScopeBroker, proposed, sortedKeys(c.write)); err != nil {
-			return errors.New(errors.InvalidConfig, "%s; if only the brokers can resolve this value, send the change to a broker", err)
+			return errors.New(errors.InvalidConfig, "%s", err)
 		}
 	}
 	return checkResourceExists(in, c.resource)

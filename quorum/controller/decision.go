@@ -108,7 +108,7 @@ type Settings struct {
 	DelegationTokenMaxMs     int64                // delegation.token.max.lifetime.ms
 	DelegationTokenExpiryMs  int64                // delegation.token.expiry.time.ms
 	Static                   map[string]string    // the node's static properties, the last fallback for a topic's effective config
-	Resolver                 *config.Resolver     // resolves placeholders in dynamic configs; nil has no providers
+	Resolver                 *config.Resolver     // recognizes placeholders in dynamic configs; nil has no providers
 	ControllerFeatures       []image.FeatureRange // the features that this binary supports, including metadata.version
 	VoterIDs                 []kafka.NodeID       // the voters of the quorum
 }
