@@ -122,7 +122,7 @@ func TestEachPageShowsWhatTheUserMaySee(t *testing.T) {
 	}
 	u.sees("/", "1 of 1", "unknown", "!healthy", "!mark bad")
 	u.sees("/api/v1/cluster", `"health":null`, `"problems"`)
-	u.sees("/security", "!No ACLs", "!No SCRAM", "!No quotas")
+	u.sees("/security", "!No ACLs", "!No SCRAM", "!No quotas", "users: this part requires "+describeCluster, "requires the DESCRIBE_CONFIGS")
 	u.sees("/migration", describeCluster, "!No migration")
 
 	u.allow(kadm.OpWrite, kadm.NewACLs().Topics("orders"))

@@ -33,20 +33,22 @@ const accessList = "access control list"
 
 func loadSecurity(v *pageRequest) (s security, err error) {
 	s.Problems = map[string]string{}
-	note := func(of string, err error) {
-		if err != nil {
+	note := func(of, requires string, err error) {
+		if isDenied(err) {
+			s.Problems[of] = "this part requires " + requires + ": " + err.Error()
+		} else if err != nil {
 			s.Problems[of] = v.cluster.Explain(v.ctx, err).Error()
 		}
 	}
 	s.ACLs, err = v.cluster.ACLs(v.ctx, admin.ACL{})
 	s.open = errors.Is(err, kerr.SecurityDisabled)
-	note(accessList, err)
+	note(accessList, describeCluster, err)
 	s.Users, err = v.cluster.Users(v.ctx)
-	note("users", err)
+	note("users", describeCluster, err)
 	s.Quotas, err = v.cluster.Quotas(v.ctx, admin.QuotaEntity{})
-	note("quotas", err)
+	note("quotas", "the DESCRIBE_CONFIGS permission on the cluster", err)
 	s.Certificates, err = v.cluster.Certificates(v.ctx)
-	note("certificates", err)
+	note("certificates", describeCluster, err)
 	authorizer := v.cluster.Authorizer(v.ctx)
 	s.SuperUsers = []string{}
 	if authorizer != nil {
