@@ -71,6 +71,9 @@ func principalsInFile(file, password, keyPassword string, rules principal.Rules)
 	}
 	var parser stores.Parser
 	leaves, err := parser.Leaves(content, password, keyPassword)
+	if stores.IsIncorrectPassword(err) {
+		return nil, fmt.Errorf("%s: %w: specify it with --password, and use --key-password if the key has its own", file, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -31,6 +31,12 @@ func TestPrincipalOfEachStoreFormat(t *testing.T) {
 	}
 }
 
+func TestPrincipalNamesThePasswordFlags(t *testing.T) {
+	if r := kvorum(t, "tls", "principal", "../../security/stores/testdata/keys.jks"); !strings.Contains(r.stderr, "--key-password") {
+		t.Errorf("got %+v", r)
+	}
+}
+
 func TestACLCreateSuggestsCertificatePrincipal(t *testing.T) {
 	const want = `User:1.2.840.113549.1.9.1=#1603614062,CN=Müller\, Jo`
 	email := pkix.AttributeTypeAndValue{

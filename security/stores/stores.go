@@ -175,6 +175,9 @@ var errNoKey = errors.New("no private key found")
 // errPassword is the error for a wrong password in every format.
 var errPassword = errors.New("incorrect password")
 
+// IsIncorrectPassword reports whether a store could not be read because of its password or its key password.
+func IsIncorrectPassword(err error) bool { return errors.Is(err, errPassword) }
+
 // pair combines a key with its certificates. Files can list certificates in any order, but TLS requires the leaf first, followed by each issuer in
 // turn.
 func pair(key any, certificates []*x509.Certificate) (tls.Certificate, error) {

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kvorum/broker/kvorumtest"
+	"kvorum/config"
+)
+
+func TestConsoleToolsHideResolvedValuesInErrors(t *testing.T) {
+	t.Setenv("WORD", "hunter2")
+	t.Cleanup(resolvers.Clear)
+	file := filepath.Join(t.TempDir(), "client.properties")
+	text := "config.providers=env\nconfig.providers.env.class=" + config.EnvironmentProvider + "\n"
+	brokers := kvorumtest.StartCluster(t, 1)
+	for tool, property := range map[string]string{"producer": "acks=${env:WORD}", "consumer": "auto.offset.reset=${env:WORD}"} {
+		for line, argument := range map[string]string{property: "client.id=a", "": property} {
+			if err := os.WriteFile(file, []byte(text+line), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			r := kvorum(t, "compat", "kafka-console-"+tool, "--bootstrap-server", brokers.Bootstrap, "--topic", "a", "--command-config", file,
+				"--command-property", argument)
+			if !strings.Contains(r.stderr, "[hidden]") || strings.Contains(r.stdout+r.stderr, "hunter2") {
+				t.Errorf("%s with %s: got %+v", tool, argument, r)
+			}
+		}
+	}
+}
