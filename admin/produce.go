@@ -268,9 +268,9 @@ func (w *producer) explain(r *kgo.Record, err error) error {
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return advise(CreateTopic, "topic %s does not exist", r.Topic)
 	case w.Partition >= 0:
-		return fmt.Errorf("a record for %s-%d was not acknowledged: %w", r.Topic, w.Partition, err)
+		return fmt.Errorf("a record for %s-%d was not acknowledged: %w", r.Topic, w.Partition, w.rejections.withMessage(err))
 	}
-	return fmt.Errorf("a record for topic %s was not acknowledged: %w", r.Topic, err)
+	return fmt.Errorf("a record for topic %s was not acknowledged: %w", r.Topic, w.rejections.withMessage(err))
 }
 
 // read sends the records from next to the queue and then closes the queue.

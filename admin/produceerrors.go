@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -16,6 +17,18 @@ import (
 type produceErrors struct {
 	mu   sync.Mutex
 	last error // nil until a record is rejected
+	// explained holds, for each error code, the last error that had a message. franz-go reports only the code.
+	explained map[error]error
+}
+
+// withMessage adds the broker's message to an error that franz-go reported, if the broker sent one.
+func (r *produceErrors) withMessage(err error) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if code, ok := errors.AsType[*kerr.Error](err); ok && r.explained[code] != nil {
+		return r.explained[code]
+	}
+	return err
 }
 
 func (r *produceErrors) why() error {
@@ -48,10 +61,14 @@ func (r *produceErrors) note(resp *kmsg.ProduceResponse) {
 			if err == nil {
 				continue
 			}
-			if p.ErrorMessage != nil {
-				err = refused(err, *p.ErrorMessage)
-			}
 			r.mu.Lock()
+			if code := err; p.ErrorMessage != nil {
+				if r.explained == nil {
+					r.explained = map[error]error{}
+				}
+				err = refused(code, *p.ErrorMessage)
+				r.explained[code] = err
+			}
 			r.last = fmt.Errorf("partition %d: %w", p.Partition, err)
 			r.mu.Unlock()
 			return

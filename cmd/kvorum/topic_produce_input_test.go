@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"kvorum/broker/kvorumtest"
 )
 
 func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
@@ -29,5 +31,14 @@ func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
 		if got += err.Error(); got != c.want {
 			t.Errorf("%s of %q: got %q, want %q", c.format, c.input, got, c.want)
 		}
+	}
+}
+
+func TestProduceReportsTheBrokersMessage(t *testing.T) {
+	broker := kvorumtest.Start(t)
+	mustRun(t, broker, "topic create orders --topic-config max.decompressed.message.bytes=1000")
+	r := kvorumReads(t, strings.Repeat("a", 5000), "topic", "produce", "orders", "-z", "gzip", "-b", broker)
+	if r.code != exitError || !strings.Contains(r.stderr, "1000") {
+		t.Errorf("the error does not give the limit: %+v", r)
 	}
 }
