@@ -78,12 +78,16 @@ func (o *output) tables(cmd *cobra.Command, value any, tables ...[][]string) err
 	return nil
 }
 
+// writeTable uses a single write, so that a line on standard error cannot split a row if both streams are merged.
 func writeTable(to io.Writer, rows [][]string) error {
-	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	var text bytes.Buffer
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		fprintln(w, preformatted(strings.Join(escapeAll(row), "\t")))
 	}
-	return w.Flush()
+	must(w.Flush())
+	_, err := text.WriteTo(to)
+	return err
 }
 
 // writeJSON writes value as JSON, on one line if indent is empty.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os/exec"
 	"path/filepath"
@@ -120,5 +121,15 @@ func TestExportedOffsetsKeepTheirGroupIDs(t *testing.T) {
 		if offsets, err := readOffsets(file, group); err != nil || (len(offsets) == 0) != (group == "other") {
 			t.Errorf("group %q has the offsets %v: %v", group, offsets, err)
 		}
+	}
+}
+
+func TestTableIsOneWrite(t *testing.T) {
+	from, to := io.Pipe() // A read returns the data of at most one write.
+	defer from.Close()
+	go func() { to.CloseWithError(writeTable(to, [][]string{{"A", "B"}, {"1", "2"}})) }()
+	got := make([]byte, 100)
+	if n, err := from.Read(got); string(got[:n]) != "A  B\n1  2\n" {
+		t.Errorf("the first write is %q: %v", got[:n], err)
 	}
 }
