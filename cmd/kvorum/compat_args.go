@@ -19,6 +19,10 @@ func translateToolArgs(root *cobra.Command, args []string) ([]string, error) {
 	if len(args) < 2 || args[0] != "compat" {
 		return args, nil
 	}
+	args = slices.Concat(args[:1], []string{strings.TrimSuffix(args[1], ".sh")}, args[2:])
+	if native, ok := nativeReplacements[args[1]]; ok {
+		return nil, usageError(fmt.Sprintf("kvorum compat does not include %s: use `kvorum %s`", args[1], native))
+	}
 	tool, _, _ := root.Find(args[:2])
 	if tool == nil || tool.Name() != args[1] {
 		return args, nil // Cobra reports the unknown tool.
@@ -29,6 +33,12 @@ func translateToolArgs(root *cobra.Command, args []string) ([]string, error) {
 	}
 	rest, err := translate(tool, args[2:])
 	return slices.Concat(args[:2], rest), err
+}
+
+// nativeReplacements maps the Apache Kafka tools that have no compat command to the equivalent kvorum command.
+var nativeReplacements = map[string]string{
+	"kafka-leader-election": "partitions elect", "kafka-log-dirs": "cluster log-dirs", "kafka-cluster": "cluster", "kafka-storage": "storage",
+	"kafka-metadata-shell": "metadata", "kafka-server-start": "server",
 }
 
 // These JOpt Simple options behave differently from what their flag types imply.

@@ -16,6 +16,8 @@ func TestNoOptionIsDroppedSilently(t *testing.T) {
 		{"compat kafka-consumer-groups --execute=false --to-offset 1 --to-offset 2", "--execute=false --to-offset=1", "using the first value"},
 		{"compat kafka-consumer-groups --execute false", "", "--execute takes no value"},
 		{"compat kafka-acls --remove -force False", "", "--force takes no value"},
+		{"compat kafka-topics.sh -list", "--list", ""},
+		{"compat kafka-log-dirs.sh --describe", "", "use `kvorum cluster log-dirs`"},
 		{"compat kafka-console-producer --compression-codec lz4 -h", "--compression-codec=lz4 -h", ""},
 		{"compat kafka-transactions --boot a l --bootstrap-server b", "--bootstrap-server=a list --bootstrap-server=b", "using the last value"},
 		{"compat kafka-transactions --topic a abort", "--topic=a abort", ""},
