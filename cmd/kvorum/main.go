@@ -18,7 +18,6 @@ import (
 
 	"kvorum/admin"
 	"kvorum/config/external"
-	"kvorum/security/login"
 )
 
 // Exit statuses, which scripts may rely on.
@@ -29,7 +28,8 @@ const (
 )
 
 func main() {
-	login.SetLogger(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), withoutResolvedValues))
+	// A dependency redirects package log to its own format. This restores one format for all libraries that use a default logger.
+	slog.SetDefault(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), withoutResolvedValues))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 	stop()
