@@ -219,7 +219,7 @@ func (b *Broker) electRemaining(im *image.Image) {
 
 // layersOf returns the node configs that are in effect in im.
 func (b *Broker) layersOf(im *image.Image) *config.Layers {
-	layers, ignored := im.Layers(b.cfg.Node.ID, b.cfg.Node.Static, b.cfg.Node.Resolver)
+	layers, ignored := im.ResolvedLayers(b.cfg.Node.ID, b.cfg.Node.Static, b.cfg.Node.Resolver)
 	if len(ignored) > 0 {
 		b.logger.Warn("ignoring stored broker configs that no broker can apply; remove them with kafka-configs --entity-type brokers --delete-config", "ignored",
 			ignored)

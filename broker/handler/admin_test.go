@@ -126,7 +126,7 @@ func TestAlterConfigsWithStoredInvalidValue(t *testing.T) {
 	var w *fixture
 	w = newFixture(t, func(c *Config) {
 		c.Layers = func() config.Layers {
-			l, _ := w.image.Load().Layers(kafka.NodeID(self), nil, nil)
+			l, _ := w.image.Load().Layers(kafka.NodeID(self), nil)
 			return l
 		}
 	})

@@ -39,7 +39,7 @@ func (ps *Partitions) newSettings(im *image.Image) *settings {
 	cluster := im.Config(image.Resource{Type: image.ResourceBroker})
 	known := ps.layers.Load()
 	if known == nil || known.own != own || known.cluster != cluster {
-		layers, _ := im.Layers(kafka.NodeID(ps.self), ps.static, ps.resolver) // the broker reports ignored configs elsewhere
+		layers, _ := im.ResolvedLayers(kafka.NodeID(ps.self), ps.static, ps.resolver) // the broker reports ignored configs elsewhere
 		known = &nodeLayers{own, cluster, layers, sync.OnceValue(func() *setting { return newSetting(layers, nil) })}
 		ps.layers.Store(known)
 	}

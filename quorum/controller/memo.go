@@ -49,7 +49,7 @@ func (m *Memo) layersOf(im *image.Image, s *Settings) config.Layers {
 	if m != nil && m.layers != nil && m.own == own && m.all == all {
 		return *m.layers
 	}
-	layers, _ := im.Layers(s.NodeID, s.Static, s.Resolver.Deferred())
+	layers, _ := im.ResolvedLayers(s.NodeID, s.Static, s.Resolver.Deferred())
 	if m != nil {
 		m.own, m.all, m.layers = own, all, &layers
 		m.defaults = nil // an unchanged value may now come from a config provider
