@@ -98,8 +98,10 @@ func command(a admin.Advice) string {
 }
 
 // withAdvice returns the message of err, with the recommended command or flag inserted after each wrapped error that carries advice. It escapes
-// control characters, except for the newlines between joined errors.
-func withAdvice(err error) string {
+// control characters, except for the newlines between joined errors, and hides the values of config providers.
+func withAdvice(err error) string { return withoutResolvedValues(insertAdvice(err)) }
+
+func insertAdvice(err error) string {
 	text, rest := "", err.Error()
 	var parts []error
 	switch wrapping := err.(type) {
@@ -122,7 +124,7 @@ func withAdvice(err error) string {
 			if before != "\n" || text == "" {
 				before = printable.Escape(before)
 			}
-			text, rest = text+before+withAdvice(part), after
+			text, rest = text+before+insertAdvice(part), after
 		}
 	}
 	text += printable.Escape(rest)

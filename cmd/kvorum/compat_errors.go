@@ -59,7 +59,7 @@ func javaClass(code errors.Code) string {
 func javaError(err error, message *string) string {
 	var k *kerr.Error
 	if !stderrors.As(err, &k) {
-		return err.Error()
+		return withoutResolvedValues(err.Error())
 	}
 	return javaClass(errors.Code(k.Code)) + ": " + serverText(err, message)
 }
@@ -73,7 +73,7 @@ func serverText(err error, message *string) string {
 	case stderrors.As(err, &k):
 		return errors.Code(k.Code).Message()
 	}
-	return err.Error()
+	return withoutResolvedValues(err.Error())
 }
 
 // responseJavaError is like javaError, but takes the broker's message from err if it has one.

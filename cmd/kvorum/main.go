@@ -55,18 +55,18 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	case errors.As(err, new(exitCode)):
 		return exitError
 	case cmd.Name() == diffName && cmd.Parent() == root: // diff reserves exitError for differences
-		fprintln(stderr, "kvorum:", preformatted(withoutResolvedValues(withAdvice(err))))
+		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
 		return exitUnhealthy
 	case errors.As(err, &failed):
-		for line := range strings.SplitSeq(withoutResolvedValues(withAdvice(err)), "\n") {
+		for line := range strings.SplitSeq(withAdvice(err), "\n") {
 			fprintln(stderr, "kvorum:", line)
 		}
 		return exitError
 	case errors.As(err, &unhealthy):
-		fprintln(stderr, "kvorum:", preformatted(withoutResolvedValues(withAdvice(err))))
+		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
 		return exitUnhealthy
 	}
-	fprintln(stderr, "kvorum:", preformatted(withoutResolvedValues(withAdvice(err))))
+	fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
 	return exitError
 }
 

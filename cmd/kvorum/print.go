@@ -49,8 +49,10 @@ func escapeAll(texts []string) []string {
 func escapeArgs(args []any) []any {
 	all := slices.Clone(args)
 	for i, arg := range all {
-		switch arg.(type) {
+		switch arg := arg.(type) {
 		case preformatted, int: // An int can be the width in %*s.
+		case error:
+			all[i] = escapedArg{withoutResolvedValues(arg.Error())}
 		default:
 			all[i] = escapedArg{arg}
 		}

@@ -29,3 +29,21 @@ func TestConsoleToolsHideResolvedValuesInErrors(t *testing.T) {
 		}
 	}
 }
+
+// Compat tools print most errors themselves, in the format of Apache Kafka's tools.
+func TestErrorFormatsHideResolvedValues(t *testing.T) {
+	t.Setenv("WORD", "hunter2")
+	t.Cleanup(resolvers.Clear)
+	_, err := resolvedProperties("", map[string]string{
+		"config.providers": "env", "config.providers.env.class": config.EnvironmentProvider, "ssl.truststore.location": "${env:WORD}",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = os.ReadFile("hunter2")
+	for i, text := range []string{withAdvice(err), javaError(err, nil), serverText(err, nil), string(preformat("%v", err))} {
+		if !strings.HasPrefix(text, "open [hidden]:") {
+			t.Errorf("format %d: got %q", i, text)
+		}
+	}
+}
