@@ -120,6 +120,7 @@ var topicVerdicts = map[string]struct {
 	"index.interval.bytes":            {applied, "1"},
 	"internal.segment.bytes":          {applied, "100"},
 	"max.compaction.lag.ms":           {applied, "1"},
+	"max.decompressed.message.bytes":  {applied, "1"},
 	"max.message.bytes":               {applied, "1"},
 	"message.timestamp.after.max.ms":  {applied, "1"},
 	"message.timestamp.before.max.ms": {applied, "1"},
@@ -141,9 +142,11 @@ var topicVerdicts = map[string]struct {
 	"unclean.recovery.strategy":               {elsewhere, "None"}, // the controllers
 
 	"preallocate": {harmless, "true"},
-	// Apache Kafka also ignores these four unless the topic is tiered.
+	// Apache Kafka also ignores these configs unless the topic is tiered.
 	"local.retention.bytes":        {harmless, "1"},
 	"local.retention.ms":           {harmless, "1"},
+	"remote.copy.lag.bytes":        {harmless, "1"},
+	"remote.copy.lag.ms":           {harmless, "1"},
 	"remote.log.copy.disable":      {harmless, "true"},
 	"remote.log.delete.on.disable": {harmless, "true"},
 
