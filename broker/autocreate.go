@@ -65,7 +65,7 @@ type creation struct {
 	topics []kmsg.CreateTopicsRequestTopic
 	by     *listener.Request // nil if the broker creates the topics for itself
 	done   chan struct{}
-	failed map[string]string // the reason for each topic that was not created; complete when done is closed
+	failed func(topic, reason string) // called for each topic that was not created, before done is closed
 }
 
 func newAutoCreate(controllers topicControllers, node *config.Node, visible *metadata.Visible, logger *slog.Logger) *autoCreate {
@@ -107,28 +107,23 @@ func (a *autoCreate) Create(ctx context.Context, by *listener.Request, names []s
 	for i := range topics {
 		topics[i] = a.topic(names[i])
 	}
-	a.CreateWithSettings(ctx, by, topics)
+	a.CreateWithSettings(ctx, by, topics, func(_, _ string) {})
 }
 
 // CreateWithSettings implements handler.AutoCreate.
-func (a *autoCreate) CreateWithSettings(ctx context.Context, by *listener.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]string {
-	failed := map[string]string{}
-	for name, c := range a.start(by, topics, time.Now()) {
+func (a *autoCreate) CreateWithSettings(ctx context.Context, by *listener.Request, topics []kmsg.CreateTopicsRequestTopic, failed func(topic, reason string)) {
+	for _, c := range a.start(by, topics, failed, time.Now()) {
 		select {
 		case <-c.done:
-			if reason, ok := c.failed[name]; ok {
-				failed[name] = reason
-			}
 		case <-ctx.Done():
 		}
 	}
-	return failed
 }
 
 // start queues one request for the topics that are not being created yet, and returns the creation of each topic. It skips topics in cooldown and
 // topics beyond maxCreating.
-func (a *autoCreate) start(by *listener.Request, topics []kmsg.CreateTopicsRequestTopic, now time.Time) map[string]*creation {
-	next := &creation{done: make(chan struct{}), failed: map[string]string{}}
+func (a *autoCreate) start(by *listener.Request, topics []kmsg.CreateTopicsRequestTopic, failed func(string, string), now time.Time) map[string]*creation {
+	next := &creation{done: make(chan struct{}), failed: failed}
 	if by != nil { // The listener reuses the request when its handler returns.
 		next.by = &listener.Request{Request: &protocol.Request{Header: by.Header}, Principal: by.Principal, Client: by.Client}
 	}
@@ -166,7 +161,7 @@ func (a *autoCreate) create(ctx context.Context, c *creation) {
 	if err != nil {
 		a.logger.Warn("topic auto-creation request failed", "topics", len(c.topics), "error", err)
 		for _, t := range c.topics {
-			c.failed[t.Topic] = errors.CodeOf(err).Message()
+			c.failed(t.Topic, errors.CodeOf(err).Message())
 		}
 		return
 	}
@@ -178,11 +173,12 @@ func (a *autoCreate) create(ctx context.Context, c *creation) {
 			_ = a.wait(ctx, func(im *image.Image) bool { return im.TopicByName(t.Topic) != nil }) // After a timeout, the client retries.
 			continue
 		}
-		c.failed[t.Topic] = code.Message()
+		reason := code.Message()
 		if t.ErrorMessage != nil && *t.ErrorMessage != "" {
-			c.failed[t.Topic] = *t.ErrorMessage
+			reason = *t.ErrorMessage
 		}
-		a.logger.Warn("failed to auto-create topic", "topic", t.Topic, "error", code, "message", c.failed[t.Topic])
+		a.logger.Warn("failed to auto-create topic", "topic", t.Topic, "error", code, "message", reason)
+		c.failed(t.Topic, reason)
 	}
 }
 

@@ -48,7 +48,7 @@ func TestDeletedTopicCooldown(t *testing.T) {
 	} {
 		a := newAutoCreate(nil, nil, metadata.NewVisible(), nil)
 		a.deleted(c.changes, now)
-		if got := slices.Sorted(maps.Keys(a.start(nil, topicsNamed("gone", "other"), now.Add(c.after)))); !slices.Equal(got, c.made) {
+		if got := slices.Sorted(maps.Keys(a.start(nil, topicsNamed("gone", "other"), nil, now.Add(c.after)))); !slices.Equal(got, c.made) {
 			t.Errorf("%s: got topics to create %v, want %v", c.name, got, c.made)
 		}
 	}
@@ -84,7 +84,8 @@ func (s *slowControllers) Do(ctx context.Context, req kmsg.Request) (kmsg.Respon
 	return resp, nil
 }
 
-// TestAutoCreationOutlivesItsRequest also checks that a second caller shares the creation that the first caller started.
+// TestAutoCreationOutlivesItsRequest also checks that a second caller shares the creation that the first caller started, and that the
+// first caller learns of failures after it has stopped waiting.
 func TestAutoCreationOutlivesItsRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		controllers := new(slowControllers)
@@ -92,12 +93,18 @@ func TestAutoCreationOutlivesItsRequest(t *testing.T) {
 		go a.run(t.Context())
 		brief, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if failed := a.CreateWithSettings(brief, nil, topicsNamed("a", "b")); len(failed) > 0 {
-			t.Errorf("got failures %v before the controller responded", failed)
+		failed := make(chan string, 4)
+		report := func(topic, reason string) { failed <- topic + ": " + reason }
+		a.CreateWithSettings(brief, nil, topicsNamed("a", "b"), report)
+		if len(failed) > 0 {
+			t.Errorf("got failure %q before the controller responded", <-failed)
 		}
-		failed := a.CreateWithSettings(t.Context(), nil, topicsNamed("b", "c"))
-		if len(failed) != 2 || failed["b"] != errors.PolicyViolation.Message() || !slices.Equal(controllers.handled, []string{"a", "b", "c"}) {
-			t.Errorf("got failures %v after requests for %v, want failures of b and c, and each topic requested once", failed, controllers.handled)
+		a.CreateWithSettings(t.Context(), nil, topicsNamed("b", "c"), report)
+		if len(failed) != 3 || !slices.Equal(controllers.handled, []string{"a", "b", "c"}) {
+			t.Fatalf("got %d failures after requests for %v, want one request and one failure for each topic", len(failed), controllers.handled)
+		}
+		if got, want := <-failed, "a: "+errors.PolicyViolation.Message(); got != want {
+			t.Errorf("got failure %q, want %q", got, want)
 		}
 	})
 }

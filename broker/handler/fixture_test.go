@@ -127,16 +127,14 @@ func (w *fixture) Create(_ context.Context, _ *listener.Request, names []string)
 }
 
 // CreateWithSettings passes the topics to w.forward.
-func (w *fixture) CreateWithSettings(ctx context.Context, _ *listener.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]string {
-	failed := map[string]string{}
+func (w *fixture) CreateWithSettings(ctx context.Context, _ *listener.Request, topics []kmsg.CreateTopicsRequestTopic, failed func(topic, reason string)) {
 	if resp, err := w.Do(ctx, &kmsg.CreateTopicsRequest{Topics: topics}); err == nil {
 		for _, t := range resp.(*kmsg.CreateTopicsResponse).Topics {
 			if t.ErrorCode != 0 {
-				failed[t.Topic] = code(t.ErrorCode).Message()
+				failed(t.Topic, code(t.ErrorCode).Message())
 			}
 		}
 	}
-	return failed
 }
 
 func (w *fixture) Do(_ context.Context, req kmsg.Request) (kmsg.Response, error) {

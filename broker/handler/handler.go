@@ -111,8 +111,9 @@ type AutoCreate interface {
 	// contains the topics that were created, or when ctx is canceled. It sends no second request for a topic whose creation is in progress. The request
 	// is sent on behalf of the client that sent by, or of the broker itself if by is nil. The creation continues after ctx is canceled.
 	Create(ctx context.Context, by *listener.Request, names []string)
-	// CreateWithSettings is like Create for topics whose settings the caller chooses. It returns the reason for each topic that is known to have failed.
-	CreateWithSettings(ctx context.Context, by *listener.Request, topics []kmsg.CreateTopicsRequestTopic) map[string]string
+	// CreateWithSettings is like Create for topics whose settings the caller chooses. It calls failed for each topic that it
+	// requested and could not create, even if the failure occurs after CreateWithSettings has returned.
+	CreateWithSettings(ctx context.Context, by *listener.Request, topics []kmsg.CreateTopicsRequestTopic, failed func(topic, reason string))
 }
 
 // ProducerIDs allocates IDs for idempotent producers. No ID is allocated twice in the lifetime of the cluster.

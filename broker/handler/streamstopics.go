@@ -73,14 +73,10 @@ func (h *Handlers) createStreamsTopics(ctx context.Context, c *call, a *streams.
 		ctx, cancel := context.WithTimeout(ctx, creationWait)
 		defer cancel()
 		defer c.beginWait()()
-		failed := h.cfg.AutoCreate.CreateWithSettings(ctx, c.Request, due)
-		for _, t := range due {
-			if text, ok := failed[t.Topic]; ok {
-				text = fmt.Sprintf("%s (%s)", t.Topic, text)
-				h.streamsTopics.backOff(t.Topic, rejectedTopic{text, now.Add(backoff)})
-				reason = append(reason, text)
-			}
-		}
+		h.cfg.AutoCreate.CreateWithSettings(ctx, c.Request, due, func(topic, why string) {
+			h.streamsTopics.backOff(topic, rejectedTopic{fmt.Sprintf("%s (%s)", topic, why), h.cfg.Clock.Now().Add(backoff)})
+		})
+		_, reason = h.streamsTopics.due(a.Create, now)
 	}
 	if more := len(reason) - 3; more > 0 {
 		reason = append(reason[:3:3], fmt.Sprintf("and %d more", more))
