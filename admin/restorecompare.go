@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -73,10 +73,19 @@ func compareTopic(now Topic, backup *image.Topic, configs map[string]string) com
 			return comparison{RestoredDifferent, fmt.Sprintf("the replication factor is %d, and %d in the backup", len(p.Replicas), targetReplicas(was))}
 		}
 	}
-	if !maps.Equal(now.Configs, configs) {
+	if !sameTopicConfigs(now.Configs, configs) {
 		return comparison{RestoredDifferent, "the configs differ"}
 	}
 	return comparison{state: RestoredSame}
+}
+
+func sameTopicConfigs(described, stored map[string]string) bool {
+	for key, value := range stored {
+		if now, set := described[key]; !set || !config.SameValue(config.ScopeTopic, key, now, value) {
+			return false
+		}
+	}
+	return len(described) == len(stored)
 }
 
 // targetReplicas is the replication factor of a partition once a reassignment in progress has completed.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/config"
 	"kvorum/metadatalog/image"
 )
 
@@ -15,9 +16,10 @@ import (
 var ownConfigs = map[image.ResourceType]struct {
 	name   string
 	source kmsg.ConfigSource
+	scope  config.Scope
 }{
-	image.ResourceGroup:         {"group", kmsg.ConfigSourceGroupConfig},
-	image.ResourceClientMetrics: {"client-metrics", kmsg.ConfigSourceClientMetricsConfig},
+	image.ResourceGroup:         {"group", kmsg.ConfigSourceGroupConfig, config.ScopeGroup},
+	image.ResourceClientMetrics: {"client-metrics", kmsg.ConfigSourceClientMetricsConfig, config.ScopeClientMetrics},
 }
 
 // otherConfigs restores group configs and client metrics subscriptions.
@@ -34,7 +36,7 @@ func (r *restoration) otherConfigs(ctx context.Context) error {
 		for _, key := range c.Keys() {
 			value, _ := c.Get(key)
 			now, set := current[key]
-			r.note(RestoreConfigs, kind.name+" "+c.Resource.Name+" "+key, set, sameIf(now == value), func() error {
+			r.note(RestoreConfigs, kind.name+" "+c.Resource.Name+" "+key, set, sameIf(config.SameValue(kind.scope, key, now, value)), func() error {
 				return r.cluster.setConfig(ctx, c.Resource, key, value, r.dryRun)
 			})
 		}

@@ -317,6 +317,17 @@ func (k *Key) normalize(text string) string {
 	return v.String()
 }
 
+// SameValue reports whether two texts mean the same value of a config. DescribeConfigs normalizes values, so its text can differ from the stored text.
+func SameValue(scope Scope, name, a, b string) bool {
+	k, known := Lookup(scope, name)
+	if a == b || !known {
+		return a == b
+	}
+	x, errA := k.Parse(a)
+	y, errB := k.Parse(b)
+	return errA == nil && errB == nil && x.String() == y.String()
+}
+
 func visibleValue(text string, sensitive bool) *string {
 	if sensitive {
 		return nil

@@ -123,17 +123,8 @@ func compareConfigs(want map[string]*string, have map[string]string) []ConfigCha
 
 // sameConfig compares values after parsing them as Kafka does, so "compact, delete" equals "compact,delete".
 func sameConfig(key string, a, b *string) bool {
-	if a == nil || b == nil || *a == *b {
-		return a == b || a != nil && b != nil
+	if a == nil || b == nil {
+		return a == b
 	}
-	k, known := config.Lookup(config.ScopeTopic, key)
-	if !known {
-		return false
-	}
-	x, err := k.Parse(*a)
-	if err != nil {
-		return false
-	}
-	y, err := k.Parse(*b)
-	return err == nil && x.String() == y.String()
+	return config.SameValue(config.ScopeTopic, key, *a, *b)
 }

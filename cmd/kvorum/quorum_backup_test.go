@@ -91,3 +91,21 @@ func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
 		}
 	}
 }
+
+// A backup has the text of a config as it was set, and DescribeConfigs returns the normalized value.
+func TestRestoreComparesConfigsByValue(t *testing.T) {
+	broker, dir := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{
+		Name: "orders", Configs: map[string]string{"cleanup.policy": "compact, delete", "min.cleanable.dirty.ratio": "0.10"},
+	})), filepath.Join(t.TempDir(), "backup")
+	done(t, "compat", "kafka-configs", "--bootstrap-server", broker, "--alter", "--entity-type", "groups", "--entity-name", "g",
+		"--add-config", "share.renew.acknowledge.enable=FALSE")
+	done(t, "cluster", "config", "set", "log.cleaner.min.cleanable.ratio=0.10", "-b", broker)
+	done(t, "quorum", "backup", dir, "-b", broker)
+	if r := kvorum(t, "quorum", "restore", dir, "--dry-run", "-b", broker); r.code != exitOK || strings.Contains(r.stdout, " different") {
+		t.Errorf("the cluster differs from its own backup: %+v", r)
+	}
+	done(t, "topic", "alter-config", "orders", "--set", "min.cleanable.dirty.ratio=0.2", "-b", broker)
+	if r := kvorum(t, "quorum", "restore", dir, "--dry-run", "-b", broker); !strings.Contains(r.stdout, "the configs differ") {
+		t.Errorf("a changed config is not reported: %+v", r)
+	}
+}
