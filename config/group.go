@@ -54,7 +54,7 @@ func ValidateGroupChange(current, proposed map[string]string, defaults Layers) e
 		return err
 	}
 	name, ok := proposed[assignorKey]
-	assignors := defaults.value(nodeIndex["group.streams.assignors"]).List
+	assignors := defaults.assignors("group.streams.assignors")
 	if old, had := current[assignorKey]; ok && !(had && old == name) && !slices.Contains(assignors, strings.TrimFunc(name, javaSpace)) {
 		return invalid("%s '%s' is not a registered task assignor. Registered assignors are: [%s].", assignorKey, name, strings.Join(assignors, ", "))
 	}

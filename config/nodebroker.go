@@ -271,7 +271,7 @@ func (p *nodeParser) groupRules() GroupRules {
 		OffsetsRetention: time.Duration(p.int("offsets.retention.minutes")) * time.Minute, RetentionCheck: p.millis("offsets.retention.check.interval.ms"),
 		CommitTimeout: p.millis("offsets.commit.timeout.ms"), Ranges: p.layers.GroupRanges(),
 		Consumers:         slices.Contains(p.value("group.coordinator.rebalance.protocols").List, "consumer"),
-		ConsumerAssignors: p.value("group.consumer.assignors").List, ConsumerMaxSize: p.int("group.consumer.max.size"),
+		ConsumerAssignors: p.layers.assignors("group.consumer.assignors"), ConsumerMaxSize: p.int("group.consumer.max.size"),
 		ConsumerAssignment: p.layers.Running().AssignmentInterval,
 		ConsumerSession:    p.millis("group.consumer.session.timeout.ms"), ConsumerHeartbeat: p.heartbeat("consumer"),
 		PatternRefresh: p.millis("group.consumer.regex.refresh.interval.ms"), Migration: strings.ToLower(p.value("group.consumer.migration.policy").Text),

@@ -92,6 +92,9 @@ func warnOfIgnoredConfigs(logger *slog.Logger, cfg *config.Node) {
 		}
 		logger.Warn("ignoring config that has no effect on this node", "key", key)
 	}
+	for _, p := range config.CustomAssignors(cfg.Static) {
+		logger.Warn("ignoring custom assignor; groups on kvorum brokers use the built-in assignors", "key", p.Name, "assignor", p.Value)
+	}
 	for _, user := range cfg.CommaSeparatedPrincipals() {
 		logger.Warn("comma-separated users are treated as one user name; separate users with semicolons", "user", user)
 	}

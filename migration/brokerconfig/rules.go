@@ -132,6 +132,9 @@ func kvorum(n Note, p config.Property) Note {
 	if err := checkMappingRules(p); err != nil {
 		return n.refused(err.Error(), false)
 	}
+	if custom := config.CustomAssignors(map[string]string{p.Name: p.Value}); len(custom) > 0 {
+		return n.refused("kvorum cannot load the assignor "+custom[0].Value+", so assignments would change; list only built-in assignors", true)
+	}
 	effect, err := config.CheckBrokerLine(p)
 	switch {
 	case err != nil:

@@ -25,6 +25,9 @@ func TestConversionReportsWhatWouldStopTheBroker(t *testing.T) {
 		{line: "num.replica.fetchers=${env:CONVERT_WORD}", note: "Not a number", refused: true},
 		{line: "num.replica.fetchers=${env:CONVERT_UNSET}", note: "is not set", refused: true},
 		{line: "ssl.key.password=${env:CONVERT_UNSET}", note: "not checked"},
+		{line: "group.consumer.assignors=org.apache.kafka.coordinator.group.assignor.RangeAssignor"},
+		{line: "group.consumer.assignors=range,a.B", note: "assignor a.B", refused: true},
+		{line: "group.streams.assignors=a.B", note: "assignor a.B", refused: true},
 		{files: fs.ErrNotExist, note: "not checked"},
 		{files: errors.New("unsupported key"), note: "unsupported key", refused: true},
 	} {

@@ -29,18 +29,10 @@ var Defaults = Rules{
 	ExpressionRefreshMs: 600_000, Upgrade: true, Downgrade: true, ClassicMaxSize: 1<<31 - 1,
 }
 
-// Assignors converts a configured list into assignor names. It accepts Apache Kafka's class names and skips unknown entries. If no entry is valid, it
-// returns all assignors.
+// Assignors returns the built-in assignors among the configured names, or all built-in assignors if the list has none.
 func Assignors(list []string) []string {
-	classes := map[string]string{
-		"org.apache.kafka.coordinator.group.assignor.UniformAssignor": "uniform",
-		"org.apache.kafka.coordinator.group.assignor.RangeAssignor":   "range",
-	}
 	var names []string
 	for _, name := range list {
-		if class, ok := classes[name]; ok {
-			name = class
-		}
 		if assignor.Named[name] != nil && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
