@@ -43,6 +43,8 @@ type BalancePlan struct {
 // PlanBalance proposes an even replica assignment that needs few reassignments. It moves one replica at a time from the most loaded broker to the
 // least loaded one until the balance stops improving. It then balances the preferred leaders in the same way by reordering replicas. The plan never
 // reduces the number of racks that a partition spans, and increases it if possible.
+//
+// A broker whose log directories are all cordoned receives no replicas. It keeps the replicas that it has, unless the options drain it.
 func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, error) {
 	m, all, err := c.toBalance(ctx, o)
 	if err != nil {
@@ -52,6 +54,12 @@ func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, err
 	if err != nil {
 		return nil, err
 	}
+	cordoned := c.cordonedBrokers(ctx, brokers)
+	for _, p := range all {
+		if excluded := without(cordoned, p.replicas); len(brokers)-len(excluded) < cmp.Or(max(o.Replicas, 0), len(p.replicas)) {
+			return nil, fmt.Errorf("too few brokers are available for %s-%d: %w", p.topic, p.partition, cordonedError(excluded))
+		}
+	}
 	racks := map[int32]string{}
 	for _, b := range m.Brokers {
 		if b.Rack != nil {
@@ -59,7 +67,7 @@ func (c *Cluster) PlanBalance(ctx context.Context, o Balance) (*BalancePlan, err
 		}
 	}
 	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}, Before: loads(all, m.Brokers.NodeIDs())}
-	f := &balancer{brokers: brokers, racks: racks, weight: unitWeight}
+	f := &balancer{brokers: brokers, cordoned: cordoned, racks: racks, weight: unitWeight}
 	if o.Bytes {
 		if f.slack, err = sortBySize(all, len(brokers)); err != nil {
 			return nil, err

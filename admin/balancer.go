@@ -46,11 +46,12 @@ func sortBySize(all []*assignment, brokers int) (slack int64, err error) {
 
 // balancer assigns replicas to brokers.
 type balancer struct {
-	brokers []int32
-	racks   map[int32]string
-	weight  func(*assignment) int64
-	slack   int64
-	load    map[int32]int64 // total weight per broker
+	brokers  []int32
+	cordoned []int32 // the subset of brokers that replicas move neither to nor from
+	racks    map[int32]string
+	weight   func(*assignment) int64
+	slack    int64
+	load     map[int32]int64 // total weight per broker
 }
 
 // spread sets each partition's replication factor (0 keeps it) and then moves replicas until three conditions hold: all replicas are on the target
@@ -70,6 +71,9 @@ func (f *balancer) spread(all []*assignment, replicas int) {
 		changed = false
 		for _, p := range all {
 			for i, r := range p.replicas {
+				if slices.Contains(f.cordoned, r) {
+					continue
+				}
 				to, in := f.best(p, i)
 				more, w := in-p.inRacks(i, r, f.racks), f.weight(p)
 				if in > 0 && (!slices.Contains(f.brokers, r) || more > 0 || more == 0 && w > 0 && f.load[r] > f.load[to]+w+f.slack) {
@@ -87,7 +91,7 @@ func (f *balancer) spread(all []*assignment, replicas int) {
 // or 0 if no other broker is available.
 func (f *balancer) best(p *assignment, i int) (to int32, in int) {
 	for _, b := range f.brokers {
-		if slices.Contains(p.replicas, b) {
+		if slices.Contains(p.replicas, b) || slices.Contains(f.cordoned, b) {
 			continue
 		}
 		if n := p.inRacks(i, b, f.racks); n > in || n == in && f.load[b] < f.load[to] {

@@ -24,6 +24,8 @@ type LogDir struct {
 	Bytes       int64         `json:"bytes"` // total size of all partitions
 	Partitions  int           `json:"partitions"`
 	Topics      []LogDirTopic `json:"topics"`
+	// Cordoned reports whether cordoned.log.dirs keeps new replicas out of the directory.
+	Cordoned bool `json:"cordoned,omitempty"`
 }
 
 // LogDirTopic is a topic's disk usage in one directory.
@@ -86,7 +88,7 @@ func (c *Cluster) logDirsOf(ctx context.Context, b *BrokerInfo) ([]LogDir, error
 }
 
 func logDirOf(broker int32, d *kmsg.DescribeLogDirsResponseDir) LogDir {
-	dir := LogDir{Broker: broker, Dir: d.Dir, TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Topics: []LogDirTopic{}}
+	dir := LogDir{Broker: broker, Dir: d.Dir, TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Topics: []LogDirTopic{}, Cordoned: d.IsCordoned}
 	if err := errors.Code(d.ErrorCode).Err(); err != nil {
 		dir.Error = err.Error()
 	}

@@ -114,6 +114,9 @@ func (c *Cluster) PlanMoves(ctx context.Context, wanted map[string]map[int32][]i
 			}
 		}
 	}
+	if err := c.checkNotCordoned(ctx, moves, under); err != nil {
+		return nil, err
+	}
 	c.fillMoveSizes(ctx, moves)
 	return moves, nil
 }

@@ -174,7 +174,11 @@ func clusterLogDirs(flags *brokerFlags) *cobra.Command {
 					if d.Error != "" {
 						missing++
 					}
-					rows = append(rows, []string{id, orDash(d.Dir), strconv.Itoa(d.Partitions), bytesText(d.Bytes),
+					dir := orDash(d.Dir)
+					if d.Cordoned {
+						dir += " (cordoned)"
+					}
+					rows = append(rows, []string{id, dir, strconv.Itoa(d.Partitions), bytesText(d.Bytes),
 						bytesText(d.UsableBytes), bytesText(d.TotalBytes), orDash(d.Error)})
 					for _, t := range d.Topics {
 						each = append(each, []string{id, d.Dir, t.Topic, strconv.Itoa(t.Partitions), bytesText(t.Bytes), strconv.Itoa(t.Moving)})

@@ -257,7 +257,7 @@ func manualAssignment(im *image.Image, req *kmsg.CreateTopicsRequestTopic) ([][]
 // checkManualReplicas validates a user-specified replica list (validateManualPartitionAssignment). The list must have factor entries, unless factor
 // is -1. At least one of the brokers must be active.
 func checkManualReplicas(im *image.Image, partition int32, ids []int32, factor int) ([]kafka.BrokerID, *errors.Error) {
-	replicas, err := manualReplicas(im, ids, factor)
+	replicas, err := manualReplicas(im, ids, factor, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +270,9 @@ func checkManualReplicas(im *image.Image, partition int32, ids []int32, factor i
 		"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.", partition)
 }
 
-func manualReplicas(im *image.Image, ids []int32, factor int) ([]kafka.BrokerID, *errors.Error) {
+// manualReplicas validates the brokers in a replica list. Unlike in Apache Kafka, a cordoned broker may stay in the list if it is one of the current
+// replicas. Otherwise one cordoned broker would prevent moving leadership or replicas off any broker that shares a partition with it.
+func manualReplicas(im *image.Image, ids []int32, factor int, current []kafka.BrokerID) ([]kafka.BrokerID, *errors.Error) {
 	if len(ids) == 0 {
 		return nil, errors.New(errors.InvalidReplicaAssignment,
 			"The manual partition assignment includes an empty replica list.")
@@ -285,7 +287,7 @@ func manualReplicas(im *image.Image, ids []int32, factor int) ([]kafka.BrokerID,
 			return nil, errors.New(errors.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
-		if allCordoned(im.Broker(id)) {
+		if allCordoned(im.Broker(id)) && !slices.Contains(current, id) {
 			return nil, errors.New(errors.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}

@@ -69,7 +69,15 @@ func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kms
 
 // beginReassignment sets the target replicas. Replicas that are being removed are kept until the new ones are in sync (changePartitionReassignment).
 func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayResize bool) *errors.Error {
-	target, err := manualReplicas(p.img, ids, -1)
+	uncordoned := func(id int32) bool {
+		b := p.img.Broker(kafka.BrokerID(id))
+		return b != nil && !allCordoned(b)
+	}
+	current := c.old.Replicas
+	if !slices.ContainsFunc(ids, uncordoned) {
+		current = nil // As in Apache Kafka, a reassignment must not leave the partition only on cordoned brokers.
+	}
+	target, err := manualReplicas(p.img, ids, -1, current)
 	if err != nil {
 		return err
 	}
