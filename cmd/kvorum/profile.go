@@ -57,6 +57,13 @@ func readProfiles() (*profiles, error) {
 	if err == nil {
 		err = yaml.Unmarshal(text, p)
 	}
+	if invalid, ok := errors.AsType[*yaml.TypeError](err); ok { // The library's message has several lines and names Go types.
+		problem := invalid.Errors[0]
+		if line, _, ok := strings.Cut(problem, "cannot unmarshal"); ok {
+			problem = line + "wrong type of value: a profile is a mapping, and its brokers, controllers and metrics are lists"
+		}
+		err = errors.New(problem)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the profiles in %s: %w", path, err)
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -63,5 +64,21 @@ func TestNoHome(t *testing.T) {
 	}
 	if r := kvorum(t, "profile", "list"); r.code != exitOK {
 		t.Errorf("profile list: %+v", r)
+	}
+}
+
+func TestMalformedProfileReportsTheLine(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	t.Setenv("HOME", t.TempDir())
+	kvorum(t, "profile", "create", "a", "--brokers", "127.0.0.1:1")
+	path, err := profilesFile()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte("profiles:\n  a:\n    brokers: host:9092\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := kvorum(t, "profile", "list"); r.code != exitError || !strings.Contains(r.stderr, "profiles.yaml: line 3: wrong type of value") {
+		t.Errorf("got %+v", r)
 	}
 }
