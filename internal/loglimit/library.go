@@ -6,7 +6,7 @@ import (
 	"log/slog"
 )
 
-// maxLibraryText limits the text of a line, in bytes. It leaves room for a stack trace.
+// maxLibraryText limits the text of a line, in bytes. It is large enough for a stack trace.
 const maxLibraryText = 8 << 10
 
 // ForLibrary returns a logger for a library that formats its own errors, such as net/http. The errors become warnings with one message, so that they
