@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/history"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs/powerloss"
 )
@@ -178,9 +180,11 @@ func (p *powerTestbed) losePower(plan []func(*powerTestbed)) {
 // records that it lost, and the history must detect that. It takes 10 s.
 func TestPowerLossDetectsPlantedBug(t *testing.T) {
 	p := startPowerTestbed(t, testbedOptions{}, planted.ResumeAfterPowerLoss.String(), "")
-	for range 20 {
+	p.load.finish()
+	for round := range 20 {
 		p.awaitInSync()
-		p.load.finish() // Later iterations write nothing, but can still lose data that is not fsynced.
+		// A round can miss the bug, because the power loss may spare the leader's log. Whatever remains counts as synced, so each round needs new records.
+		p.writeToEachPartition(round)
 		brokers := p.random.Perm(numBrokers)
 		for i := range brokers {
 			brokers[i] += numControllers
@@ -200,9 +204,29 @@ func TestPowerLossDetectsPlantedBug(t *testing.T) {
 		}
 		p.awaitInSync()
 		if violations := p.load.violations(p.ctx, t); len(violations) > 0 {
-			t.Logf("found after %+v: %d violations, the first: %s", lost, len(violations), violations[0])
+			t.Logf("found in round %d after %+v: %d violations, the first: %s", round, lost, len(violations), violations[0])
 			return
 		}
 	}
 	t.Error("the planted bug was not detected: brokers resumed after a power loss, but no record was missing")
+}
+
+// writeToEachPartition adds one acknowledged record to each partition and to the history.
+func (p *powerTestbed) writeToEachPartition(round int) {
+	client, err := p.load.client(kgo.DefaultProduceTopic(recordsTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(p.ctx, recoveryTimeout)
+	defer cancel()
+	for partition := range int32(partitions) {
+		value := fmt.Sprintf("round%d-%d", round, partition)
+		p.load.history.Sent(value)
+		r, err := client.ProduceSync(ctx, &kgo.Record{Partition: partition, Value: []byte(value)}).First()
+		if err != nil {
+			p.t.Fatal(err)
+		}
+		p.load.history.Acked(value, history.Position{Partition: partition, Offset: r.Offset})
+	}
 }

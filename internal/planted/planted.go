@@ -45,7 +45,8 @@ const (
 	StaleControllerCommits
 	// AnyTermClaims accepts a claim from the leader of an old Raft term.
 	AnyTermClaims
-	// ResumeAfterPowerLoss lets a broker resume its incarnation although it has lost data that was not fsynced.
+	// ResumeAfterPowerLoss lets a broker resume its incarnation although it has lost data that was not fsynced. It includes TrustLostLog,
+	// because the first follower to fetch would otherwise reveal the loss and mask the bug.
 	ResumeAfterPowerLoss
 	// ResumeLeaving lets a broker resume its incarnation after it requested a controlled shutdown.
 	ResumeLeaving

@@ -13,7 +13,7 @@ import (
 // records in place of the lost ones, so a follower's first fetch is compared with the log end at the restart instead.
 func (l *Leader) ProvesLoss(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offset, logEnd kafka.Offset) bool {
 	f := l.follower(id)
-	if f == nil || lastEpoch != l.epoch || planted.Is(planted.TrustLostLog) {
+	if f == nil || lastEpoch != l.epoch || planted.Is(planted.TrustLostLog) || planted.Is(planted.ResumeAfterPowerLoss) {
 		return false
 	}
 	return offset > logEnd || f.end == kafka.NoOffset && offset > l.epochStart
