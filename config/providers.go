@@ -85,11 +85,11 @@ func (p Properties) Resolve(factory ProviderFactory) (Properties, *Resolver, err
 		if isProviderConfig(property.Name) {
 			continue
 		}
-		switch value, res := r.resolve(property.Value, nil); {
+		switch res := r.resolve(property.Value, nil); {
 		case res.err != nil:
 			errs = append(errs, p.errorAt(property.Name, "%w", res.err))
 		case len(res.parts) > 0:
-			out[i].Value, r.static[property.Name] = value, res
+			out[i].Value, r.static[property.Name] = res.value, res
 		}
 	}
 	return out, r, errors.Join(errs...)
@@ -140,7 +140,7 @@ const unresolvedMark = "\uffff"
 
 // resolve replaces the placeholders in one value. The replacements are not searched for further placeholders. Text that names an undeclared provider
 // stays as it is, unless required reports that it was meant as a placeholder.
-func (r *Resolver) resolve(written string, required func(text, provider string) bool) (string, resolution) {
+func (r *Resolver) resolve(written string, required func(text, provider string) bool) resolution {
 	res, size := resolution{written: written}, 0
 	value := placeholder.ReplaceAllStringFunc(written, func(text string) string {
 		match := placeholder.FindStringSubmatch(text)
@@ -168,7 +168,7 @@ func (r *Resolver) resolve(written string, required func(text, provider string) 
 		return part
 	})
 	res.value = value
-	return value, res
+	return res
 }
 
 func isProviderConfig(name string) bool { return strings.HasPrefix(name+".", providersKey+".") }

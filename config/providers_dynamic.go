@@ -70,22 +70,22 @@ func (r *Resolver) resolveLayer(written map[string]string, declared []string) (m
 			continue // kvorum never uses an unknown config, so it has no reason to read a secret for it
 		}
 		// If the operator removes a provider from server.properties, its placeholders must not turn into passwords.
-		value, res := r.resolve(text, func(match, provider string) bool {
+		res := r.resolve(text, func(match, provider string) bool {
 			return provider != "" && slices.Contains(declared, provider) || isWholeValue(k, text, match)
 		})
 		if res.err == nil && len(res.parts) == 0 {
 			continue
 		}
 		if res.err == nil {
-			res.err = checkResolved(k, value)
+			res.err = checkResolved(k, res.value)
 		}
-		values[name], all[name] = value, res
+		values[name], all[name] = res.value, res
 		if res.err == nil {
 			continue
 		}
 		delete(values, name)
 		if k.Name == jaasKey {
-			values[name] = withoutUnresolvedOptions(value)
+			values[name] = withoutUnresolvedOptions(res.value)
 		}
 	}
 	return values, all

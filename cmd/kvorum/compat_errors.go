@@ -59,7 +59,7 @@ func javaClass(code errors.Code) string {
 func javaError(err error, message *string) string {
 	var k *kerr.Error
 	if !stderrors.As(err, &k) {
-		return withoutResolvedValues(err.Error())
+		return serverText(err, nil)
 	}
 	return javaClass(errors.Code(k.Code)) + ": " + serverText(err, message)
 }
