@@ -2,7 +2,7 @@ package admin
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"syscall"
@@ -13,7 +13,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -59,7 +59,7 @@ func (c *Cluster) AwaitApplied(ctx context.Context) ([]Behind, error) {
 	eachBroker(brokers, func(i int, _ *BrokerInfo) { followers[i].await(within, end) })
 	var behind []Behind
 	for i, f := range followers {
-		if f.err != nil && !stderrors.Is(f.err, syscall.ECONNREFUSED) {
+		if f.err != nil && !errors.Is(f.err, syscall.ECONNREFUSED) {
 			behind = append(behind, Behind{brokers[i].ID, reason(f.err)})
 		}
 	}
@@ -113,13 +113,13 @@ func (c *Cluster) follow(ctx context.Context, b *BrokerInfo) *follower {
 		return f
 	}
 	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
-		f.reportsOffset = f.reportsOffset || errors.Code(r.ErrorCode) == errors.None && len(r.Configs) > 0
+		f.reportsOffset = f.reportsOffset || errcode.Code(r.ErrorCode) == errcode.None && len(r.Configs) > 0
 	}
 	return f
 }
 
 // errOlderState means that a broker responds but did not apply the change in time.
-var errOlderState = stderrors.New("timed out waiting for it to apply the latest metadata")
+var errOlderState = errors.New("timed out waiting for it to apply the latest metadata")
 
 // await waits until the broker has applied the metadata log up to end, exclusive.
 func (f *follower) await(ctx context.Context, end kafka.Offset) {

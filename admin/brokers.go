@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/internal/sorting"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // BrokerState combines two observations: whether the broker responds to a request, and whether the controller has fenced it. Neither is sufficient
@@ -70,7 +70,7 @@ func (c *Cluster) described(ctx context.Context) (*kmsg.DescribeClusterResponse,
 	req.IncludeFencedBrokers = true
 	got, err := c.client.SeedBrokers()[0].Request(within, req)
 	if err == nil {
-		err = errors.Code(got.(*kmsg.DescribeClusterResponse).ErrorCode).Err()
+		err = errcode.Code(got.(*kmsg.DescribeClusterResponse).ErrorCode).Err()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("list brokers: %w", err)

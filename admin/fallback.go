@@ -2,7 +2,7 @@ package admin
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Fallback returns direct access to the controllers at addresses if requests with key cannot be routed through the
@@ -65,7 +65,7 @@ func remote(address string) bool {
 func (a Access) RejectsClient(ctx context.Context) bool {
 	return slices.ContainsFunc(a.probeControllers(ctx), func(err error) bool {
 		var network *net.OpError
-		unreachable := timedOut(err) || stderrors.As(err, &network) && network.Op == "dial"
+		unreachable := timedOut(err) || errors.As(err, &network) && network.Op == "dial"
 		return !unreachable
 	})
 }
@@ -74,7 +74,7 @@ func (a Access) RejectsClient(ctx context.Context) bool {
 // each address. ApiVersions is no such test, because a SASL listener answers it before authentication.
 func (a Access) probeControllers(ctx context.Context) []error {
 	_, failed := a.clusterID(ctx, true)
-	if stderrors.As(stderrors.Join(failed...), new(*errors.Error)) {
+	if errors.As(errors.Join(failed...), new(*errcode.Error)) {
 		return nil
 	}
 	return failed
@@ -91,6 +91,6 @@ func (a Access) clusterID(ctx context.Context, controllers bool) (string, []erro
 		if err != nil {
 			return "", err
 		}
-		return resp.ClusterID, errors.Code(resp.ErrorCode).Err()
+		return resp.ClusterID, errcode.Code(resp.ErrorCode).Err()
 	}, func(string) {})
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -39,7 +39,7 @@ func (h *Health) checkSecurity(ctx context.Context, c *Cluster, brokers, control
 func (c *Cluster) certificateExpiry(ctx context.Context, address string) (ends time.Time) {
 	conn, err := c.access.dialer.dial(ctx, "tcp", address)
 	var invalid x509.CertificateInvalidError
-	if stderrors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.NotAfter.Before(time.Now()) {
+	if errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.NotAfter.Before(time.Now()) {
 		return invalid.Cert.NotAfter
 	}
 	if err != nil {

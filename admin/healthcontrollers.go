@@ -2,7 +2,7 @@ package admin
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -51,7 +51,7 @@ func (a Access) withCauses(ctx context.Context, failed []error) []error {
 	var wg sync.WaitGroup
 	for i, err := range failed {
 		var none *NoController
-		if !stderrors.As(err, &none) {
+		if !errors.As(err, &none) {
 			continue
 		}
 		wg.Go(func() {

@@ -12,7 +12,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/diskspace"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // checkDisks finds failed log directories and disks that are low on space. kvorum and Apache Kafka 3.3 or later report disk usage. A broker that
@@ -114,7 +114,7 @@ func configValues(resp *kmsg.DescribeConfigsResponse) map[string]string {
 
 // diskFinding returns the finding for one log directory, or nil if the directory is healthy.
 func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits diskspace.Limits) *Finding {
-	if err := errors.Code(d.ErrorCode).Err(); err != nil {
+	if err := errcode.Code(d.ErrorCode).Err(); err != nil {
 		return &Finding{
 			Of: OfBroker, Problem: fmt.Sprintf("log directory %s of broker %d is offline", d.Dir, broker), Partitions: []string{},
 			Meaning: "the replicas in this directory cannot be read or written",

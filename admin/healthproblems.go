@@ -12,7 +12,7 @@ import (
 
 	"kvorum/internal/problem"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // forwardAttempts is the number of brokers through which a health check tries to reach the active controller.
@@ -63,7 +63,7 @@ func (c *Cluster) collectProblems(ctx context.Context, brokers, controllers []Br
 func (c *Cluster) dedicatedControllerReport(ctx context.Context, controller *BrokerInfo) nodeReport {
 	r := nodeReport{node: controller.ID, controller: true}
 	r.problems, r.err = c.access.controllerProblems(ctx, controller.address())
-	if errors.CodeOf(r.err) == errors.ClusterAuthorizationFailed {
+	if errcode.CodeOf(r.err) == errcode.ClusterAuthorizationFailed {
 		r.err = nil
 	}
 	return r
@@ -160,7 +160,7 @@ func (r *nodeReport) failure() Finding {
 		Meaning: "this check is incomplete, because only the node itself can detect conditions such as a lost log",
 		Remedy:  "check again, and read the node's log if the error persists",
 	}
-	if errors.CodeOf(r.err) == errors.ClusterAuthorizationFailed {
+	if errcode.CodeOf(r.err) == errcode.ClusterAuthorizationFailed {
 		f.Remedy = "run the check as a principal that has the DESCRIBE permission on the cluster"
 	}
 	return f

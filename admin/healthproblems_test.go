@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // reportingBroker starts a listener that responds to DescribeProblems with report. If report is nil the listener does
@@ -48,7 +48,7 @@ func TestHealthCollectsAndMergesProblems(t *testing.T) {
 	brokers := []BrokerInfo{
 		reportingBroker(t, 1, nil),
 		reportingBroker(t, 2, func(protocol.ProblemsQuery) ([]problem.Problem, error) {
-			return nil, errors.New(errors.InvalidRequest, "broken")
+			return nil, errcode.New(errcode.InvalidRequest, "broken")
 		}),
 		reportingBroker(t, 3, func(q protocol.ProblemsQuery) ([]problem.Problem, error) {
 			if q.ActiveController {
@@ -81,7 +81,7 @@ func TestHealthCollectsAndMergesProblems(t *testing.T) {
 func TestUnreachableActiveControllerIsAFindingOnlyIfItKnowsTheRequest(t *testing.T) {
 	broker := reportingBroker(t, 1, func(q protocol.ProblemsQuery) ([]problem.Problem, error) {
 		if q.ActiveController {
-			return nil, errors.New(errors.RequestTimedOut, "not forwarded")
+			return nil, errcode.New(errcode.RequestTimedOut, "not forwarded")
 		}
 		return nil, nil
 	})

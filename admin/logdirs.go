@@ -3,14 +3,14 @@ package admin
 import (
 	"cmp"
 	"context"
-	stderrors "errors"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/sorting"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // LogDir describes one log directory of a broker. If Error is set and Dir is empty, the broker did not report its directories.
@@ -66,7 +66,7 @@ func (c *Cluster) LogDirs(ctx context.Context, wanted []int32) ([]LogDir, error)
 }
 
 // errNoResponse is the error for a broker that is down or hung.
-var errNoResponse = stderrors.New("the broker is not responding")
+var errNoResponse = errors.New("the broker is not responding")
 
 func (c *Cluster) logDirsOf(ctx context.Context, b *BrokerInfo) ([]LogDir, error) {
 	if !b.Answers() {
@@ -74,7 +74,7 @@ func (c *Cluster) logDirsOf(ctx context.Context, b *BrokerInfo) ([]LogDir, error
 	}
 	resp, err := sendRequest[*kmsg.DescribeLogDirsResponse](ctx, b.address(), c.access.Timeout, kmsg.NewPtrDescribeLogDirsRequest(), c.access.connectOptions()...)
 	if err == nil {
-		err = errors.Code(resp.ErrorCode).Err()
+		err = errcode.Code(resp.ErrorCode).Err()
 	}
 	if err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func (c *Cluster) logDirsOf(ctx context.Context, b *BrokerInfo) ([]LogDir, error
 
 func logDirOf(broker int32, d *kmsg.DescribeLogDirsResponseDir) LogDir {
 	dir := LogDir{Broker: broker, Dir: d.Dir, TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Topics: []LogDirTopic{}, Cordoned: d.IsCordoned}
-	if err := errors.Code(d.ErrorCode).Err(); err != nil {
+	if err := errcode.Code(d.ErrorCode).Err(); err != nil {
 		dir.Error = err.Error()
 	}
 	for _, topic := range d.Topics {

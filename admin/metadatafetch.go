@@ -3,7 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,7 +16,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/snapshot"
 )
 
@@ -76,7 +76,7 @@ const (
 func (f *metadataFetch) step(ctx context.Context) (done bool, err error) {
 	address := f.access.Brokers[f.next%len(f.access.Brokers)]
 	part, err := f.fetch(ctx, address, f.end)
-	if errors.CodeOf(err) == errors.ClusterAuthorizationFailed {
+	if errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed {
 		return false, fmt.Errorf("fetch the metadata log from %s: not authorized: authenticate as a node, a super user of the controllers, or a principal with "+
 			"CLUSTER_ACTION on the cluster (%w)", address, err)
 	}
@@ -87,11 +87,11 @@ func (f *metadataFetch) step(ctx context.Context) (done bool, err error) {
 		f.epoch = reported
 		return false, nil // retry with the new leader epoch
 	}
-	err = errors.Code(part.ErrorCode).Err()
+	err = errcode.Code(part.ErrorCode).Err()
 	if err == nil && part.HighWatermark < 0 {
 		// Apache Kafka's LeaderState has no high watermark until a majority has fetched from a new leader. Treating that as an empty log would report all
 		// metadata as missing.
-		err = stderrors.New("the controller was just elected and has no high watermark yet")
+		err = errors.New("the controller was just elected and has no high watermark yet")
 	}
 	if err != nil {
 		return false, f.nextController(ctx, fmt.Errorf("fetch the metadata log from %s: %w", address, err))
@@ -134,10 +134,10 @@ func (f *metadataFetch) fetch(ctx context.Context, address string, at kafka.Epoc
 	body, err := f.access.readMetadataLog(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: f.epoch, Offset: at.Offset, Epoch: at.Epoch})
 	resp, _ := body.(*kmsg.FetchResponse)
 	if err == nil {
-		err = errors.Code(resp.ErrorCode).Err()
+		err = errcode.Code(resp.ErrorCode).Err()
 	}
 	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
-		err = stderrors.New("the response does not contain exactly one partition")
+		err = errors.New("the response does not contain exactly one partition")
 	}
 	if err != nil {
 		return nil, err
@@ -159,7 +159,7 @@ func (f *metadataFetch) appendCommitted(part *kmsg.FetchResponseTopicPartition) 
 		}
 		if err := v.CheckCRC(); err != nil || v.BaseOffset() != f.end.Offset {
 			return false, fmt.Errorf("fetch the metadata log: batch at offset %d (expected offset %d): %w",
-				v.BaseOffset(), f.end.Offset, stderrors.Join(err, stderrors.New("the batch is corrupt or out of sequence")))
+				v.BaseOffset(), f.end.Offset, errors.Join(err, errors.New("the batch is corrupt or out of sequence")))
 		}
 		f.end = kafka.EpochOffset{Offset: v.EndOffset(), Epoch: v.Epoch()}
 		n += v.Size()
@@ -192,7 +192,7 @@ func appendFile(path string, data []byte) error {
 		return err
 	}
 	_, err = file.Write(data)
-	return stderrors.Join(err, file.Close())
+	return errors.Join(err, file.Close())
 }
 
 // snapshot copies a snapshot. Fetching continues at the snapshot's end offset.
@@ -225,16 +225,16 @@ func (f *metadataFetch) piece(ctx context.Context, address string, id kafka.Epoc
 	body, err := f.access.readMetadataLog(ctx, address, q)
 	resp, _ := body.(*kmsg.FetchSnapshotResponse)
 	if err == nil {
-		err = errors.Code(resp.ErrorCode).Err()
+		err = errcode.Code(resp.ErrorCode).Err()
 	}
 	if err != nil {
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, stderrors.New("the response does not contain exactly one partition")
+		return nil, errors.New("the response does not contain exactly one partition")
 	}
 	partition := &resp.Topics[0].Partitions[0]
-	if err := errors.Code(partition.ErrorCode).Err(); err != nil {
+	if err := errcode.Code(partition.ErrorCode).Err(); err != nil {
 		return nil, err
 	}
 	if partition.Position != position || len(partition.Bytes) == 0 {

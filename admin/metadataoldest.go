@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // FetchHistory is like FetchMetadata, but copies everything that the controllers still have: their oldest snapshot and all later records.
@@ -56,7 +56,7 @@ func (f *metadataFetch) oldest(ctx context.Context, address string, resp *kmsg.F
 	}
 	for epoch := first.Epoch(); epoch >= 0; {
 		err := f.snapshot(ctx, address, kafka.EpochOffset{Offset: start, Epoch: epoch})
-		if errors.CodeOf(err) != errors.SnapshotNotFound {
+		if errcode.CodeOf(err) != errcode.SnapshotNotFound {
 			return err
 		}
 		lower, err := f.fetch(ctx, address, kafka.EpochOffset{Offset: start + 1, Epoch: epoch - 1})

@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/migration/progress"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -62,10 +62,10 @@ func (a Access) MigrationProgress(ctx context.Context) (p *progress.Progress, ad
 func migrationUnknown(problems []error) error {
 	for _, err := range problems {
 		if !strings.Contains(err.Error(), "zookeeper.metadata.migration.enable is not set") {
-			return fmt.Errorf("no controller reported the migration status: %w", stderrors.Join(problems...))
+			return fmt.Errorf("no controller reported the migration status: %w", errors.Join(problems...))
 		}
 	}
-	return fmt.Errorf("no migration is configured: %w", stderrors.Join(problems...))
+	return fmt.Errorf("no migration is configured: %w", errors.Join(problems...))
 }
 
 // migrationAt requests the migration status from one controller.
@@ -122,7 +122,7 @@ func (a Access) alterMigration(ctx context.Context, action protocol.MigrationAct
 		return false, err
 	}
 	if !p.Active {
-		return true, stderrors.New("none of the reachable controllers is active: specify all controllers")
+		return true, errors.New("none of the reachable controllers is active: specify all controllers")
 	}
 	req := &protocol.AlterMigrationRequest{Action: action, TimeoutMillis: int32(a.Timeout.Milliseconds())}
 	a.Timeout += responseSlack
@@ -132,20 +132,20 @@ func (a Access) alterMigration(ctx context.Context, action protocol.MigrationAct
 	}
 	body := resp.(*protocol.AlterMigrationResponse)
 	// A broker stops waiting for a forwarded request after a minute, which may be less than the client's timeout.
-	code := errors.Code(body.ErrorCode)
-	return code == errors.NotController || a.ThroughBrokers && code == errors.RequestTimedOut, failureOf(body.ErrorCode, body.ErrorMessage)
+	code := errcode.Code(body.ErrorCode)
+	return code == errcode.NotController || a.ThroughBrokers && code == errcode.RequestTimedOut, failureOf(body.ErrorCode, body.ErrorMessage)
 }
 
 // responseSlack is the extra time that the client waits beyond the timeout in the request.
 const responseSlack = 2 * time.Second
 
 func failureOf(code int16, message *string) error {
-	err := errors.Code(code).Err()
-	if errors.Code(code) == errors.ClusterAuthorizationFailed {
+	err := errcode.Code(code).Err()
+	if errcode.Code(code) == errcode.ClusterAuthorizationFailed {
 		return fmt.Errorf("%w Set super.users and allow.everyone.if.no.acl.found on the controllers as in the brokers' server.properties", err)
 	}
 	if err != nil && message != nil {
-		return stderrors.New(*message)
+		return errors.New(*message)
 	}
 	return err
 }

@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +15,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // QuorumStatus is the state of the metadata quorum, as reported by the active controller.
@@ -68,7 +68,7 @@ type QuorumReplica struct {
 // tolerates.
 func (s *QuorumStatus) Healthy(now time.Time) error {
 	if s.Leader < 0 {
-		return stderrors.New("no controller is active")
+		return errors.New("no controller is active")
 	}
 	if behind := s.behind(now); len(behind) > 0 {
 		return fmt.Errorf("%s; %d of %d controllers are up to date", describeLagging(behind), len(s.Voters)-len(behind), len(s.Voters))
@@ -162,7 +162,7 @@ func (a Access) describeQuorum(ctx context.Context, controllers bool) (described
 	if failed == nil {
 		return got, nil
 	}
-	if !controllers && stderrors.As(stderrors.Join(failed...), new(*NoController)) {
+	if !controllers && errors.As(errors.Join(failed...), new(*NoController)) {
 		if got, ok := a.quorumElsewhere(ctx); ok {
 			return got, nil
 		}
@@ -176,15 +176,15 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 	all := reasons(addresses, failed)
 	var none *NoController
 	switch {
-	case stderrors.Is(stderrors.Join(failed...), ErrOnZooKeeper):
+	case errors.Is(errors.Join(failed...), ErrOnZooKeeper):
 		return ErrOnZooKeeper
-	case !controllers && stderrors.As(stderrors.Join(failed...), &none):
+	case !controllers && errors.As(errors.Join(failed...), &none):
 		return none
-	case !controllers && slices.ContainsFunc(failed, func(err error) bool { return errors.CodeOf(err) == errors.ClusterAuthorizationFailed }):
-		return &brokerError{kerr.ClusterAuthorizationFailed, "describing the quorum requires the DESCRIBE permission on the cluster", stderrors.Join(failed...)}
+	case !controllers && slices.ContainsFunc(failed, func(err error) bool { return errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed }):
+		return &brokerError{kerr.ClusterAuthorizationFailed, "describing the quorum requires the DESCRIBE permission on the cluster", errors.Join(failed...)}
 	case !controllers:
 		return unreachableError(addresses, failed)
-	case stderrors.As(stderrors.Join(failed...), &none):
+	case errors.As(errors.Join(failed...), &none):
 		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space: "+
 			"start the controllers that are down. Brokers that were already serving clients continue to do so",
 			reasons(addresses, a.withCauses(ctx, failed)))
@@ -247,7 +247,7 @@ func quorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := errors.Code(found.ErrorCode).Err(); err != nil {
+	if err := errcode.Code(found.ErrorCode).Err(); err != nil {
 		return nil, nil, fmt.Errorf("describe the cluster: %w", err)
 	}
 	if controllers {
@@ -282,16 +282,16 @@ func quorumFrom(ctx context.Context, address string, controllers bool, timeout t
 // notActive converts err to a NoController if that is its cause. The node at address has just responded, or a node that responded has reported it as
 // the active controller.
 func notActive(resp *kmsg.DescribeQuorumResponse, err error, controllers bool, address string) error {
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	switch {
-	case code == errors.NotController, code == errors.NotLeaderOrFollower: // it was active but has lost its majority
+	case code == errcode.NotController, code == errcode.NotLeaderOrFollower: // it was active but has lost its majority
 		return &NoController{}
-	case controllers && code == errors.UnknownServerError:
+	case controllers && code == errcode.UnknownServerError:
 		return &NoController{Said: fmt.Sprintf("it reports the controller at %s as active, but the request to that controller failed: %s", address, reason(err))}
-	case !controllers && code == errors.RequestTimedOut && resp.ErrorMessage != nil:
+	case !controllers && code == errcode.RequestTimedOut && resp.ErrorMessage != nil:
 		_, cause, _ := strings.Cut(*resp.ErrorMessage, "no controller is active: ")
 		return &NoController{Said: cause}
-	case !controllers && (timedOut(err) || code == errors.RequestTimedOut):
+	case !controllers && (timedOut(err) || code == errcode.RequestTimedOut):
 		return &NoController{}
 	}
 	return err
@@ -306,13 +306,13 @@ func addressesOf(found *kmsg.DescribeClusterResponse) map[kafka.NodeID]string {
 }
 
 func checkQuorum(resp *kmsg.DescribeQuorumResponse) error {
-	if err := errors.Code(resp.ErrorCode).Err(); err != nil {
+	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
 		return err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return stderrors.New("the response does not describe the metadata log")
+		return errors.New("the response does not describe the metadata log")
 	}
-	return errors.Code(resp.Topics[0].Partitions[0].ErrorCode).Err()
+	return errcode.Code(resp.Topics[0].Partitions[0].ErrorCode).Err()
 }
 
 // fill sets the status from a response that was received at now. It converts timestamps from the active controller's clock to the local clock, using

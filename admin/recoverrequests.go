@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -17,7 +17,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/sorting"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/snapshot"
 )
 
@@ -53,20 +53,20 @@ func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Req
 		return response, nil, err
 	}
 	body := resp.(*protocol.DocumentResponse)
-	switch code := errors.Code(body.ErrorCode); {
-	case code == errors.None:
+	switch code := errcode.Code(body.ErrorCode); {
+	case code == errcode.None:
 		err = json.Unmarshal(body.Document, &response)
-	case body.ErrorMessage != nil && code == errors.ClusterAuthorizationFailed:
-		err = errors.New(code, "%s", *body.ErrorMessage)
+	case body.ErrorMessage != nil && code == errcode.ClusterAuthorizationFailed:
+		err = errcode.New(code, "%s", *body.ErrorMessage)
 	case body.ErrorMessage != nil:
-		err = stderrors.New(*body.ErrorMessage)
+		err = errors.New(*body.ErrorMessage)
 	default:
 		err = code.Err()
 	}
 	return response, body.Data, err
 }
 
-func recoveryDenied(err error) bool { return errors.CodeOf(err) == errors.ClusterAuthorizationFailed }
+func recoveryDenied(err error) bool { return errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed }
 
 func errRecoveryDenied(brokers []kafka.BrokerID) error {
 	return fmt.Errorf("brokers %v denied the recovery request: authenticate as a super user, or as a principal with ALTER on the cluster", brokers)
@@ -172,7 +172,7 @@ func (a Access) readSnapshot(ctx context.Context, from *RecoveryState, path stri
 	for q.Position < min(from.answer.Size, maxSnapshotBytes) {
 		_, data, err := a.sendRecovery(ctx, from.Address, q)
 		if err == nil && len(data) == 0 {
-			err = stderrors.New("empty response")
+			err = errors.New("empty response")
 		}
 		if err == nil {
 			err = appendFile(path, data)

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // responseTimeout is the timeout for requests that a healthy node handles immediately. A node that exceeds it counts as unresponsive. A hung process still
@@ -94,7 +94,7 @@ func unreachableError(addresses []string, failed []error) error {
 	switch {
 	case slices.ContainsFunc(failed, isAuthenticationError):
 		message := fmt.Sprintf("authentication failed at %s: check the username, password and SASL mechanism", all)
-		return &brokerError{kerr.SaslAuthenticationFailed, message, stderrors.Join(failed...)}
+		return &brokerError{kerr.SaslAuthenticationFailed, message, errors.Join(failed...)}
 	case slices.ContainsFunc(failed, silent):
 		return advise(ShowControllers,
 			"no broker is reachable at %s: check the addresses and that a broker is running; a broker that is starting may be waiting for an active controller", all)
@@ -106,17 +106,17 @@ func unreachableError(addresses []string, failed []error) error {
 
 // isAuthenticationError reports whether a broker responded and rejected the SASL credentials or mechanism.
 func isAuthenticationError(err error) bool {
-	return stderrors.Is(err, kerr.SaslAuthenticationFailed) || stderrors.Is(err, kerr.UnsupportedSaslMechanism)
+	return errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism)
 }
 
 // silent reports whether a node did not respond in time, as opposed to refusing the connection.
-func silent(err error) bool { return timedOut(err) || stderrors.Is(err, errUnresponsive) }
+func silent(err error) bool { return timedOut(err) || errors.Is(err, errUnresponsive) }
 
 // unexplained reports whether err leaves open that no broker is running at the address.
 func unexplained(err error) bool {
-	untrusted := stderrors.As(err, new(x509.UnknownAuthorityError)) || stderrors.As(err, new(x509.HostnameError)) ||
-		stderrors.As(err, new(x509.CertificateInvalidError))
-	return !untrusted && !stderrors.Is(err, errController) && !stderrors.Is(err, kerr.IllegalSaslState)
+	untrusted := errors.As(err, new(x509.UnknownAuthorityError)) || errors.As(err, new(x509.HostnameError)) ||
+		errors.As(err, new(x509.CertificateInvalidError))
+	return !untrusted && !errors.Is(err, errController) && !errors.Is(err, kerr.IllegalSaslState)
 }
 
 func reason(err error) string {
@@ -124,37 +124,37 @@ func reason(err error) string {
 	var none *NoController
 	var closed *kgo.ErrFirstReadEOF
 	switch {
-	case stderrors.As(err, &none) && none.Said != "":
+	case errors.As(err, &none) && none.Said != "":
 		return none.Said
 	case none != nil:
 		return "running, but knows of no active controller"
-	case stderrors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
-	case stderrors.As(err, &unknown):
+	case errors.As(err, &unknown):
 		return fmt.Sprintf("host %s not found", unknown.Name)
 	case timedOut(err):
 		return "timed out"
-	case stderrors.Is(err, kerr.SaslAuthenticationFailed):
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		_, message, _ := strings.Cut(err.Error(), kerr.SaslAuthenticationFailed.Error()+": ")
 		return cmp.Or(message, "authentication failed")
-	case stderrors.Is(err, kerr.IllegalSaslState):
+	case errors.Is(err, kerr.IllegalSaslState):
 		return "this listener does not use SASL: check security.protocol"
-	case errors.CodeOf(err) == errors.MismatchedEndpointType:
+	case errcode.CodeOf(err) == errcode.MismatchedEndpointType:
 		return "this is a broker listener: use the port of a controller listener"
-	case stderrors.As(err, &closed):
+	case errors.As(err, &closed):
 		return "connection closed by the server: check that the port is a Kafka client listener and that security.protocol matches it"
 	}
 	return err.Error()
 }
 
 // errController means that a broker request was sent to a controller listener.
-var errController = stderrors.New("this is a controller listener: use the port of a broker listener")
+var errController = errors.New("this is a controller listener: use the port of a broker listener")
 
 // explainClosed returns errController if the node that closed the connection is a controller, and err otherwise. Controllers also speak the Kafka
 // protocol, but close the connection on a request that only brokers serve.
 func explainClosed(ctx context.Context, address string, err error, more ...kgo.Opt) error {
 	var closed *kgo.ErrFirstReadEOF
-	if !stderrors.As(err, &closed) {
+	if !errors.As(err, &closed) {
 		return err
 	}
 	req := kmsg.NewPtrApiVersionsRequest()
@@ -170,5 +170,5 @@ func explainClosed(ctx context.Context, address string, err error, more ...kgo.O
 // timedOut reports whether err is a timeout.
 func timedOut(err error) bool {
 	var timed net.Error
-	return stderrors.Is(err, context.DeadlineExceeded) || stderrors.As(err, &timed) && timed.Timeout()
+	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timed) && timed.Timeout()
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -59,7 +59,7 @@ func (a Access) queryRetained(ctx context.Context, q protocol.DeletedTopicsQuery
 	}
 	if len(k.addresses) == 0 {
 		failed = slices.CompactFunc(failed, func(a, b error) bool { return a.Error() == b.Error() }) // all brokers report the same denial
-		return nil, fmt.Errorf("no broker reported its retained topics: %w", stderrors.Join(failed...))
+		return nil, fmt.Errorf("no broker reported its retained topics: %w", errors.Join(failed...))
 	}
 	sorting.By(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
 	for _, t := range k.topics {

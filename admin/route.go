@@ -3,7 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -12,7 +12,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // toControllers returns an Access whose Brokers are the controllers, given the outcome of DescribeQuorum through the brokers.
@@ -24,7 +24,7 @@ func (a Access) toControllers(quorum *kmsg.DescribeQuorumResponse, err error) (A
 				direct.Brokers = append(direct.Brokers, kafka.HostPort(n.Listeners[0].Host, n.Listeners[0].Port))
 			}
 		}
-	} else if !stderrors.Is(err, ErrOnZooKeeper) || len(a.Controllers) == 0 {
+	} else if !errors.Is(err, ErrOnZooKeeper) || len(a.Controllers) == 0 {
 		return direct, err
 	}
 	if len(direct.Brokers) == 0 {
@@ -43,7 +43,7 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 		return a, nil
 	}
 	found, err := a.describeQuorum(ctx, false)
-	notForwarded := stderrors.New("the brokers cannot forward this request, because they or the controllers run Apache Kafka or an earlier release")
+	notForwarded := errors.New("the brokers cannot forward this request, because they or the controllers run Apache Kafka or an earlier release")
 	if err == nil && protocol.ServesOwnRequest(&found.quorum.UnknownTags, key) {
 		if !slices.Contains(a.Brokers, found.address) { // The given brokers are isolated.
 			a.Brokers = []string{found.address}
@@ -53,7 +53,7 @@ func (a Access) route(ctx context.Context, key protocol.Key) (Access, error) {
 			return a, nil
 		} else if rejected {
 			notForwarded = &brokerError{kerr.ClusterAuthorizationFailed, "reading the metadata log through a broker requires a super user, " +
-				"or an ACL that allows CLUSTER_ACTION on the cluster", errors.ClusterAuthorizationFailed.Err()}
+				"or an ACL that allows CLUSTER_ACTION on the cluster", errcode.ClusterAuthorizationFailed.Err()}
 		}
 	}
 	onZooKeeper := err != nil
@@ -81,13 +81,13 @@ func (a Access) forwarder(ctx context.Context, key protocol.Key) (address string
 		serves, err := a.servesOwn(ctx, address, a.Timeout, key)
 		switch {
 		case !serves:
-			return "", stderrors.Join(stderrors.ErrUnsupported, err)
+			return "", errors.Join(errors.ErrUnsupported, err)
 		case key == protocol.KeyReadMetadataLog:
 			_, err = a.readMetadataLog(ctx, address, protocol.MetadataLogQuery{LeaderEpoch: kafka.NoEpoch}) // returns no records
 		}
 		return address, err
 	}, func(string) {})
-	return address, slices.ContainsFunc(failed, func(err error) bool { return errors.CodeOf(err) == errors.ClusterAuthorizationFailed })
+	return address, slices.ContainsFunc(failed, func(err error) bool { return errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed })
 }
 
 // readMetadataLog sends the Fetch or FetchSnapshot request of q to the controller at address, or with ThroughBrokers to

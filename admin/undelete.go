@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // DeletedTopic is a deleted topic whose logs the brokers still retain.
@@ -110,7 +110,7 @@ func (t *Topics) DeleteForGood(ctx context.Context, names []string) error {
 	}
 	deleted := t.Delete(ctx, names)
 	var failed Failures
-	if deleted != nil && !stderrors.As(deleted, &failed) {
+	if deleted != nil && !errors.As(deleted, &failed) {
 		return deleted
 	}
 	for _, name := range names {
@@ -234,7 +234,7 @@ func (c *Cluster) endOpen(ctx context.Context, topic string, end TransactionEnd)
 	for _, t := range hanging {
 		marker := t.Abort()
 		marker.Commit = end == CommitOpen
-		err = stderrors.Join(err, c.mark(ctx, marker))
+		err = errors.Join(err, c.mark(ctx, marker))
 	}
 	if err != nil {
 		return advise(FindHanging, "the topic was restored, but transactions in it may still be open: %w", err)
@@ -243,9 +243,9 @@ func (c *Cluster) endOpen(ctx context.Context, topic string, end TransactionEnd)
 }
 
 func documentError(resp *protocol.DocumentResponse) error {
-	code := errors.Code(resp.ErrorCode)
-	if code != errors.None && code != errors.ClusterAuthorizationFailed && resp.ErrorMessage != nil {
-		return stderrors.New(*resp.ErrorMessage)
+	code := errcode.Code(resp.ErrorCode)
+	if code != errcode.None && code != errcode.ClusterAuthorizationFailed && resp.ErrorMessage != nil {
+		return errors.New(*resp.ErrorMessage)
 	}
 	return code.Err()
 }

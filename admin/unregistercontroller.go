@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // UnregisterController removes a controller's registration, which requires metadata.version 4.4-IV2. A running controller registers again. a.Brokers
@@ -20,16 +20,16 @@ func (a Access) UnregisterController(ctx context.Context, id kafka.NodeID, contr
 // unregister implements UnregisterController and returns errors that carry their Kafka error code.
 func (a Access) unregister(ctx context.Context, id kafka.NodeID, controllers bool) error {
 	for {
-		err := a.sendToActive(ctx, controllers, func(node string, timeout time.Duration) (errors.Code, *string, error) {
+		err := a.sendToActive(ctx, controllers, func(node string, timeout time.Duration) (errcode.Code, *string, error) {
 			req := kmsg.NewPtrUnregisterControllerRequest()
 			req.ControllerID = int32(id)
 			resp, err := sendRequest[*kmsg.UnregisterControllerResponse](ctx, node, timeout, req, a.connectOptions()...)
 			if err != nil {
-				return errors.None, nil, err
+				return errcode.None, nil, err
 			}
-			return errors.Code(resp.ErrorCode), resp.ErrorMessage, nil
+			return errcode.Code(resp.ErrorCode), resp.ErrorMessage, nil
 		})
-		if code := errors.CodeOf(err); code != errors.NotController && code != errors.NotLeaderOrFollower || !clock.Sleep(ctx, quorumRetryBackoff) {
+		if code := errcode.CodeOf(err); code != errcode.NotController && code != errcode.NotLeaderOrFollower || !clock.Sleep(ctx, quorumRetryBackoff) {
 			return err
 		}
 	}

@@ -2,7 +2,7 @@ package admin
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,7 +13,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // VoterChange is a plan to add one controller to the quorum or to remove one.
@@ -187,7 +187,7 @@ func (a Access) ChangeVoters(ctx context.Context, plan *VoterChange, controllers
 	}
 	if plan.Unregisters {
 		err := a.unregister(ctx, plan.NodeID, controllers)
-		if err != nil && errors.CodeOf(err) != errors.ControllerIDNotRegistered {
+		if err != nil && errcode.CodeOf(err) != errcode.ControllerIDNotRegistered {
 			return fmt.Errorf("the controller is no longer a voter, but unregistering it failed: %w", controllerError(err))
 		}
 	}
@@ -198,17 +198,17 @@ func (a Access) ChangeVoters(ctx context.Context, plan *VoterChange, controllers
 func (a Access) changeVoters(ctx context.Context, plan *VoterChange, controllers bool) error {
 	for retrying := false; ; retrying = true {
 		err := a.sendVoterChange(ctx, plan, controllers)
-		code := errors.CodeOf(err)
+		code := errcode.CodeOf(err)
 		switch {
-		case err == nil, retrying && plan.Add && code == errors.DuplicateVoter, retrying && !plan.Add && code == errors.VoterNotFound:
+		case err == nil, retrying && plan.Add && code == errcode.DuplicateVoter, retrying && !plan.Add && code == errcode.VoterNotFound:
 			return nil // an earlier attempt succeeded, but its response was lost
-		case code == errors.InvalidVoterKey && plan.observed: // the controller has come back with a new disk since the plan was made
+		case code == errcode.InvalidVoterKey && plan.observed: // the controller has come back with a new disk since the plan was made
 			replanned, err := a.PlanVoterChange(ctx, true, plan.NodeID)
 			if err != nil {
 				return err
 			}
 			plan.DirectoryID = replanned.DirectoryID
-		case code != errors.UnknownServerError && code != errors.NotController && code != errors.NotLeaderOrFollower:
+		case code != errcode.UnknownServerError && code != errcode.NotController && code != errcode.NotLeaderOrFollower:
 			return controllerError(err)
 		}
 		if !clock.Sleep(ctx, quorumRetryBackoff) {
@@ -219,8 +219,8 @@ func (a Access) changeVoters(ctx context.Context, plan *VoterChange, controllers
 
 // controllerError reduces an error response to the active controller's message.
 func controllerError(err error) error {
-	var coded *errors.Error
-	if !stderrors.As(err, &coded) {
+	var coded *errcode.Error
+	if !errors.As(err, &coded) {
 		return err
 	}
 	return refused(kerr.ErrorForCode(int16(coded.Code)), coded.Message)
@@ -228,7 +228,7 @@ func controllerError(err error) error {
 
 // sendVoterChange requests the change. An error from the active controller carries its error code.
 func (a Access) sendVoterChange(ctx context.Context, plan *VoterChange, controllers bool) error {
-	return a.sendToActive(ctx, controllers, func(node string, timeout time.Duration) (errors.Code, *string, error) {
+	return a.sendToActive(ctx, controllers, func(node string, timeout time.Duration) (errcode.Code, *string, error) {
 		return a.requestVoter(ctx, node, plan, timeout)
 	})
 }
@@ -236,7 +236,7 @@ func (a Access) sendVoterChange(ctx context.Context, plan *VoterChange, controll
 // sendToActive sends a request to the active controller, or to each broker in turn until one responds. An error from the active controller carries its
 // error code.
 func (a Access) sendToActive(ctx context.Context, controllers bool,
-	request func(node string, timeout time.Duration) (errors.Code, *string, error)) error {
+	request func(node string, timeout time.Duration) (errcode.Code, *string, error)) error {
 	nodes := a.Brokers
 	if controllers {
 		_, found, err := a.DescribeQuorum(ctx, true)
@@ -258,9 +258,9 @@ func (a Access) sendToActive(ctx context.Context, controllers bool,
 		code, message, err := request(node, timeout)
 		switch {
 		case err != nil:
-			failed = stderrors.Join(failed, fmt.Errorf("request to %s: %w", node, err))
-		case code != errors.None && message != nil:
-			return errors.New(code, "%s", *message)
+			failed = errors.Join(failed, fmt.Errorf("request to %s: %w", node, err))
+		case code != errcode.None && message != nil:
+			return errcode.New(code, "%s", *message)
 		default:
 			return code.Err()
 		}
@@ -272,16 +272,16 @@ func (a Access) sendToActive(ctx context.Context, controllers bool,
 const removeVoterTimeout = 40 * time.Second
 
 // requestVoter sends the request to one node.
-func (a Access) requestVoter(ctx context.Context, node string, plan *VoterChange, timeout time.Duration) (errors.Code, *string, error) {
+func (a Access) requestVoter(ctx context.Context, node string, plan *VoterChange, timeout time.Duration) (errcode.Code, *string, error) {
 	if !plan.Add {
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
 		req.ClusterID, req.VoterID, req.VoterDirectoryID = plan.cluster(), int32(plan.NodeID), plan.DirectoryID
 		more := append([]kgo.Opt{kgo.RequestTimeoutOverhead(removeVoterTimeout)}, a.connectOptions()...)
 		resp, err := sendRequest[*kmsg.RemoveRaftVoterResponse](ctx, node, timeout, req, more...)
 		if err != nil {
-			return errors.None, nil, err
+			return errcode.None, nil, err
 		}
-		return errors.Code(resp.ErrorCode), resp.ErrorMessage, nil
+		return errcode.Code(resp.ErrorCode), resp.ErrorMessage, nil
 	}
 	req := kmsg.NewPtrAddRaftVoterRequest()
 	req.ClusterID, req.TimeoutMillis = plan.cluster(), int32(timeout.Milliseconds())
@@ -293,7 +293,7 @@ func (a Access) requestVoter(ctx context.Context, node string, plan *VoterChange
 	}
 	resp, err := sendRequest[*kmsg.AddRaftVoterResponse](ctx, node, timeout, req, a.connectOptions()...)
 	if err != nil {
-		return errors.None, nil, err
+		return errcode.None, nil, err
 	}
-	return errors.Code(resp.ErrorCode), resp.ErrorMessage, nil
+	return errcode.Code(resp.ErrorCode), resp.ErrorMessage, nil
 }

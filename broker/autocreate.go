@@ -19,7 +19,7 @@ import (
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -161,15 +161,15 @@ func (a *autoCreate) create(ctx context.Context, c *creation) {
 	if err != nil {
 		a.logger.Warn("topic auto-creation request failed", "topics", len(c.topics), "error", err)
 		for _, t := range c.topics {
-			c.failed(t.Topic, errors.CodeOf(err).Message())
+			c.failed(t.Topic, errcode.CodeOf(err).Message())
 		}
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, visibleTimeout)
 	defer cancel()
 	for _, t := range body.(*kmsg.CreateTopicsResponse).Topics {
-		code := errors.Code(t.ErrorCode)
-		if code == errors.None || code == errors.TopicAlreadyExists {
+		code := errcode.Code(t.ErrorCode)
+		if code == errcode.None || code == errcode.TopicAlreadyExists {
 			_ = a.wait(ctx, func(im *image.Image) bool { return im.TopicByName(t.Topic) != nil }) // After a timeout, the client retries.
 			continue
 		}

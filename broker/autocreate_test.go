@@ -17,7 +17,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestDeletedTopicCooldown checks that a client that has not yet seen a deletion cannot auto-create the topic again during the cooldown.
@@ -79,7 +79,7 @@ func (s *slowControllers) Do(ctx context.Context, req kmsg.Request) (kmsg.Respon
 		s.mu.Lock()
 		s.handled = append(s.handled, t.Topic)
 		s.mu.Unlock()
-		resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{Topic: t.Topic, ErrorCode: int16(errors.PolicyViolation)})
+		resp.Topics = append(resp.Topics, kmsg.CreateTopicsResponseTopic{Topic: t.Topic, ErrorCode: int16(errcode.PolicyViolation)})
 	}
 	return resp, nil
 }
@@ -103,7 +103,7 @@ func TestAutoCreationOutlivesItsRequest(t *testing.T) {
 		if len(failed) != 3 || !slices.Equal(controllers.handled, []string{"a", "b", "c"}) {
 			t.Fatalf("got %d failures after requests for %v, want one request and one failure for each topic", len(failed), controllers.handled)
 		}
-		if got, want := <-failed, "a: "+errors.PolicyViolation.Message(); got != want {
+		if got, want := <-failed, "a: "+errcode.PolicyViolation.Message(); got != want {
 			t.Errorf("got failure %q, want %q", got, want)
 		}
 	})

@@ -2,7 +2,7 @@ package broker
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"sync"
 	"time"
 
@@ -10,7 +10,7 @@ import (
 
 	"kvorum/broker/batcher"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // endOffsets queries partition leaders for their end offsets (NetworkPartitionMetadataClient).
@@ -48,7 +48,7 @@ func (e *endOffsets) endOffset(ctx context.Context, tp kafka.TopicPartition) (ka
 	for {
 		to, ok := e.leader(tp)
 		if !ok || to == kafka.NoLeader {
-			return 0, errors.LeaderNotAvailable.Err()
+			return 0, errcode.LeaderNotAvailable.Err()
 		}
 		one := &endQuery{TopicPartition: tp}
 		err := e.batcher.SendUnlessMoved(ctx, to, one, func() bool {
@@ -58,8 +58,8 @@ func (e *endOffsets) endOffset(ctx context.Context, tp kafka.TopicPartition) (ka
 		if err == nil {
 			return one.end, one.err
 		}
-		if !stderrors.Is(err, batcher.ErrMoved) {
-			return 0, errors.New(errors.NetworkException, "no response from broker %d, the leader of %s", to, tp)
+		if !errors.Is(err, batcher.ErrMoved) {
+			return 0, errcode.New(errcode.NetworkException, "no response from broker %d, the leader of %s", to, tp)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func listEnds(ctx context.Context, by batcher.Link, queries []*endQuery) error {
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(e.Partition), -1, -1
 		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: e.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
-		byPartition[e.TopicPartition], e.err = e, errors.UnknownServerError.Err()
+		byPartition[e.TopicPartition], e.err = e, errcode.UnknownServerError.Err()
 	}
 	body, err := by.Do(ctx, req)
 	if err != nil {
@@ -82,7 +82,7 @@ func listEnds(ctx context.Context, by batcher.Link, queries []*endQuery) error {
 	for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
 			if e := byPartition[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; e != nil {
-				e.end, e.err = kafka.Offset(p.Offset), errors.Code(p.ErrorCode).Err()
+				e.end, e.err = kafka.Offset(p.Offset), errcode.Code(p.ErrorCode).Err()
 			}
 		}
 	}

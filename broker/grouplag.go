@@ -16,7 +16,7 @@ import (
 	"kvorum/broker/group"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -214,7 +214,7 @@ func (b *Broker) requestEnds(
 	ends := make(map[kafka.TopicPartition]kafka.Offset, len(of))
 	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
 		for _, p := range t.Partitions {
-			if errors.Code(p.ErrorCode) == errors.None {
+			if errcode.Code(p.ErrorCode) == errcode.None {
 				ends[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}] = kafka.Offset(p.Offset)
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -33,7 +33,7 @@ import (
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // services holds the components that serve client requests, and their dependencies.
@@ -127,7 +127,7 @@ func (b *Broker) allocateProducerIDs(ctx context.Context) (producerid.Block, err
 		return producerid.Block{}, err
 	}
 	resp := body.(*kmsg.AllocateProducerIDsResponse)
-	if err := errors.Code(resp.ErrorCode).Err(); err != nil {
+	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
 		return producerid.Block{}, err
 	}
 	if resp.ProducerIDStart < 0 || resp.ProducerIDLen <= 0 {
@@ -164,7 +164,7 @@ func (b *Broker) metadataLog() handler.MetadataLog {
 // recover handles a quorum recovery request. It fails on a combined node, whose only copy of the metadata log belongs to its controller.
 func (b *Broker) recover(q recovery.Request) (recovery.Response, []byte, error) {
 	if b.fetcher == nil {
-		return recovery.Response{}, nil, stderrors.New("this node is also a controller: stop it and use its metadata log directory instead")
+		return recovery.Response{}, nil, errors.New("this node is also a controller: stop it and use its metadata log directory instead")
 	}
 	return b.fetcher.Recover(q, b.sinceControllerResponse())
 }
@@ -198,7 +198,7 @@ func (b *Broker) openDirs(owner *logOwner) error {
 }
 
 // errNoDirectory stops a broker that has no online log directory left.
-var errNoDirectory = stderrors.New("all log directories have failed")
+var errNoDirectory = errors.New("all log directories have failed")
 
 // directoryFailed takes the partitions of a failed directory offline and notifies the active controller, which elects new leaders. As in Apache
 // Kafka, the broker stops if no directory is left.

@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // openShares creates the components that deliver records to share groups. The replicas and the share coordinator client must already exist.
@@ -151,8 +151,8 @@ func (b *Broker) createDeadLetterTopic(ctx context.Context, name string) error {
 		return fmt.Errorf("create the dead-letter topic %s: %w", name, err)
 	}
 	for _, t := range body.(*kmsg.CreateTopicsResponse).Topics {
-		if code := errors.Code(t.ErrorCode); code != errors.None && code != errors.TopicAlreadyExists {
-			return errors.New(code, "failed to create dead-letter topic %s", name)
+		if code := errcode.Code(t.ErrorCode); code != errcode.None && code != errcode.TopicAlreadyExists {
+			return errcode.New(code, "failed to create dead-letter topic %s", name)
 		}
 	}
 	return b.visible.Wait(ctx, func(im *image.Image) bool { return im.TopicByName(name) != nil })

@@ -1,13 +1,13 @@
 package console
 
 import (
-	stderrors "errors"
+	"errors"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/console/markup"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // These phrases tell a user which ACL to ask for.
@@ -22,10 +22,10 @@ const (
 
 // kafkaErrorOf returns the error code with which the cluster rejected a request, or nil if err has none.
 func kafkaErrorOf(err error) (rejected *kerr.Error) {
-	if own := (*errors.Error)(nil); stderrors.As(err, &own) && stderrors.As(kerr.ErrorForCode(int16(own.Code)), &rejected) {
+	if own := (*errcode.Error)(nil); errors.As(err, &own) && errors.As(kerr.ErrorForCode(int16(own.Code)), &rejected) {
 		return rejected
 	}
-	stderrors.As(err, &rejected)
+	errors.As(err, &rejected)
 	return rejected
 }
 

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/loglimit"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Audit records who did what, in the log and in an optional audit trail. The API table has the rule for each API. The log receives changes to the
@@ -122,7 +122,7 @@ func (a *Audit) record(sender Requester, r *protocol.Request, resp kmsg.Response
 	if resp != nil {
 		o = a.outcome(resp)
 	}
-	if !wanted && !o.denied || !o.effect && slices.Contains(o.errors, errors.NotController) {
+	if !wanted && !o.denied || !o.effect && slices.Contains(o.errors, errcode.NotController) {
 		return // The client retries NOT_CONTROLLER on the active controller, which audits the request.
 	}
 	if subject.rule == protocol.AuditExport && !o.denied && (!o.effect || a.exportedRecently(sender, r.Key)) {
@@ -146,11 +146,11 @@ func (a *Audit) exportedRecently(sender Requester, api protocol.Key) bool {
 // auditWithoutResponse is like Record for a request that closes its connection instead of getting a response, such as an unauthorized Produce with
 // acks=0.
 func (a *Audit) auditWithoutResponse(sender Requester, r *protocol.Request, err error) {
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	if a == nil || !a.denials || !denials[code] {
 		return
 	}
-	o := &outcome{denied: true, errors: []errors.Code{code}}
+	o := &outcome{denied: true, errors: []errcode.Code{code}}
 	a.write(sender, r, AuditOthers, a.resources(r.Body, nil, auditSubject{}, o), o)
 }
 
@@ -192,8 +192,8 @@ const maxAuditErrors = 5
 // outcome summarizes the error codes in a response.
 type outcome struct {
 	denied bool
-	effect bool          // at least one part of the request succeeded, or has an unknown result
-	errors []errors.Code // the first distinct codes
+	effect bool           // at least one part of the request succeeded, or has an unknown result
+	errors []errcode.Code // the first distinct codes
 }
 
 func (a *Audit) outcome(resp kmsg.Response) (o outcome) {
@@ -205,11 +205,11 @@ func (a *Audit) outcome(resp kmsg.Response) (o outcome) {
 	message := reflect.ValueOf(resp).Elem()
 	summary := codes.(*protocol.Codes).StartsWithSummary(message)
 	codes.(*protocol.Codes).Each(message, func(code int64) {
-		c := errors.Code(code)
-		o.effect = o.effect || c == errors.None && !summary || c == errors.RequestTimedOut || c == errors.UnknownServerError
+		c := errcode.Code(code)
+		o.effect = o.effect || c == errcode.None && !summary || c == errcode.RequestTimedOut || c == errcode.UnknownServerError
 		summary = false
 		o.denied = o.denied || denials[c]
-		if c != errors.None && len(o.errors) < maxAuditErrors && !slices.Contains(o.errors, c) {
+		if c != errcode.None && len(o.errors) < maxAuditErrors && !slices.Contains(o.errors, c) {
 			o.errors = append(o.errors, c)
 		}
 	})
@@ -217,9 +217,9 @@ func (a *Audit) outcome(resp kmsg.Response) (o outcome) {
 }
 
 // denials is the set of error codes that mean that the principal is not authorized.
-var denials = map[errors.Code]bool{
-	errors.TopicAuthorizationFailed: true, errors.GroupAuthorizationFailed: true, errors.ClusterAuthorizationFailed: true,
-	errors.TransactionalIDAuthorizationFailed: true, errors.DelegationTokenAuthorizationFailed: true, errors.DelegationTokenOwnerMismatch: true,
+var denials = map[errcode.Code]bool{
+	errcode.TopicAuthorizationFailed: true, errcode.GroupAuthorizationFailed: true, errcode.ClusterAuthorizationFailed: true,
+	errcode.TransactionalIDAuthorizationFailed: true, errcode.DelegationTokenAuthorizationFailed: true, errcode.DelegationTokenOwnerMismatch: true,
 }
 
 // String returns "ok", "denied" or "failed". The last two apply if any part of the request was denied or failed.

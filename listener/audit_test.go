@@ -13,7 +13,7 @@ import (
 
 	"kvorum/internal/loglimit"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // audited creates an Audit for a node with or without an authorizer. It returns the log output and a function that audits a request from alice.
@@ -27,7 +27,7 @@ func audited(denials bool) (*bytes.Buffer, func(kmsg.Request, kmsg.Response)) {
 	}
 }
 
-func deleted(codes ...errors.Code) *kmsg.DeleteTopicsResponse {
+func deleted(codes ...errcode.Code) *kmsg.DeleteTopicsResponse {
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	for _, c := range codes {
 		resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{ErrorCode: int16(c)})
@@ -43,7 +43,7 @@ func TestAudit(t *testing.T) {
 	secret := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "bob", Mechanism: 2,
 		Salt: []byte("hidden"), SaltedPassword: []byte("hidden")}}}
 	token := &kmsg.ExpireDelegationTokenRequest{HMAC: []byte("hidden")}
-	denied := &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{ErrorCode: int16(errors.TopicAuthorizationFailed)}}}
+	denied := &kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{ErrorCode: int16(errcode.TopicAuthorizationFailed)}}}
 	for _, c := range []struct {
 		name    string
 		denials bool
@@ -51,21 +51,21 @@ func TestAudit(t *testing.T) {
 		resp    kmsg.Response
 		want    string // empty if no line is expected
 	}{
-		{"a change", false, topic("orders"), deleted(errors.None, errors.None),
+		{"a change", false, topic("orders"), deleted(errcode.None, errcode.None),
 			`msg=audit outcome=ok api=DeleteTopics principal=User:alice client=10.1.2.3 client_id=cli ` +
 				`listener=PLAINTEXT forwarded=false resources=topic:orders,topic:AAAAAAAAAAAAAAAAAAAAAQ` + "\n"},
-		{"a partly failed change", false, topic("orders"), deleted(errors.UnknownTopicOrPartition, errors.None, errors.UnknownTopicOrPartition,
-			errors.RequestTimedOut), "outcome=failed api=DeleteTopics"},
-		{"error codes of a partly failed change", false, topic("orders"), deleted(errors.UnknownTopicOrPartition, errors.None, errors.UnknownTopicOrPartition,
-			errors.RequestTimedOut), "errors=UNKNOWN_TOPIC_OR_PARTITION,REQUEST_TIMED_OUT\n"},
-		{"a denied change", false, topic("orders"), deleted(errors.TopicAuthorizationFailed, errors.None), "outcome=denied api=DeleteTopics"},
-		{"not the active controller", true, topic("orders"), deleted(errors.NotController), ""},
+		{"a partly failed change", false, topic("orders"), deleted(errcode.UnknownTopicOrPartition, errcode.None, errcode.UnknownTopicOrPartition,
+			errcode.RequestTimedOut), "outcome=failed api=DeleteTopics"},
+		{"error codes of a partly failed change", false, topic("orders"), deleted(errcode.UnknownTopicOrPartition, errcode.None, errcode.UnknownTopicOrPartition,
+			errcode.RequestTimedOut), "errors=UNKNOWN_TOPIC_OR_PARTITION,REQUEST_TIMED_OUT\n"},
+		{"a denied change", false, topic("orders"), deleted(errcode.TopicAuthorizationFailed, errcode.None), "outcome=denied api=DeleteTopics"},
+		{"not the active controller", true, topic("orders"), deleted(errcode.NotController), ""},
 		{"no response", true, topic("orders"), nil, ""},
 		{"a dry run", true, &kmsg.CreateTopicsRequest{ValidateOnly: true}, kmsg.NewPtrCreateTopicsResponse(), ""},
 		{"a dry run that fails", true, &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: true},
-			&kmsg.IncrementalAlterConfigsResponse{Resources: []kmsg.IncrementalAlterConfigsResponseResource{{ErrorCode: int16(errors.InvalidConfig)}}}, ""},
+			&kmsg.IncrementalAlterConfigsResponse{Resources: []kmsg.IncrementalAlterConfigsResponseResource{{ErrorCode: int16(errcode.InvalidConfig)}}}, ""},
 		{"a denied dry run", true, &kmsg.CreatePartitionsRequest{ValidateOnly: true},
-			&kmsg.CreatePartitionsResponse{Topics: []kmsg.CreatePartitionsResponseTopic{{ErrorCode: int16(errors.TopicAuthorizationFailed)}}},
+			&kmsg.CreatePartitionsResponse{Topics: []kmsg.CreatePartitionsResponseTopic{{ErrorCode: int16(errcode.TopicAuthorizationFailed)}}},
 			"outcome=denied api=CreatePartitions"},
 		{"credentials", false, secret, &kmsg.AlterUserSCRAMCredentialsResponse{}, `resources="user:bob (SET SCRAM-SHA-512)"`},
 		{"a token", false, token, &kmsg.ExpireDelegationTokenResponse{}, `resources=""`},
@@ -103,7 +103,7 @@ func TestAuditIsBounded(t *testing.T) {
 	out.Reset()
 	for range 1000 {
 		answered(&kmsg.DeleteGroupsRequest{Groups: []string{"g"}},
-			&kmsg.DeleteGroupsResponse{Groups: []kmsg.DeleteGroupsResponseGroup{{ErrorCode: int16(errors.GroupAuthorizationFailed)}}})
+			&kmsg.DeleteGroupsResponse{Groups: []kmsg.DeleteGroupsResponseGroup{{ErrorCode: int16(errcode.GroupAuthorizationFailed)}}})
 	}
 	if n := strings.Count(out.String(), "\n"); n == 0 || n > 2*loglimit.Burst {
 		t.Errorf("got %d lines for 1000 denials, want a few", n)

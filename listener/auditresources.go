@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // nameFields lists the fields that name the resource of a message or of one of its elements, with the resource type. The first non-empty field is
@@ -97,8 +97,8 @@ func (t *resourceCollector) selects(v reflect.Value) bool {
 	if !field.IsValid() {
 		return false
 	}
-	code := errors.Code(field.Int())
-	return t.selection == deniedNames && denials[code] || t.selection == allowedNames && code == errors.None
+	code := errcode.Code(field.Int())
+	return t.selection == deniedNames && denials[code] || t.selection == allowedNames && code == errcode.None
 }
 
 // name returns the resource that the struct v names, or the zero value if it names none.

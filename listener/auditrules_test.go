@@ -13,7 +13,7 @@ import (
 
 	"kvorum/internal/loglimit"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func servedAPIs(yield func(*protocol.API) bool) {
@@ -104,7 +104,7 @@ func TestAuditDescribesTheChange(t *testing.T) {
 
 // TestFloodCannotHideAChange checks that rejected changes are rate limited, but that a request is fully logged if any part of it succeeded.
 func TestFloodCannotHideAChange(t *testing.T) {
-	for _, rejection := range []errors.Code{errors.TopicAuthorizationFailed, errors.UnknownTopicOrPartition} {
+	for _, rejection := range []errcode.Code{errcode.TopicAuthorizationFailed, errcode.UnknownTopicOrPartition} {
 		out, record := audited(true)
 		large := new(kmsg.DeleteTopicsRequest)
 		for i := range 1005 {
@@ -114,7 +114,7 @@ func TestFloodCannotHideAChange(t *testing.T) {
 		if n := strings.Count(out.String(), "\n"); n > 2*loglimit.Burst {
 			t.Errorf("%s: got %d lines, want them rate limited", rejection, n)
 		}
-		if record(large, deleted(rejection, errors.None)); strings.Count(out.String(), "topic:t") != len(large.TopicNames) {
+		if record(large, deleted(rejection, errcode.None)); strings.Count(out.String(), "topic:t") != len(large.TopicNames) {
 			t.Errorf("%s: got %d names, want all %d", rejection, strings.Count(out.String(), "topic:t"), len(large.TopicNames))
 		}
 	}
@@ -140,7 +140,7 @@ func TestDeniedTopicDoesNotHideOtherReads(t *testing.T) {
 		&protocol.Request{Header: protocol.Header{Key: protocol.Key(req.Key())}, Body: req},
 		&kmsg.ShareFetchResponse{Topics: []kmsg.ShareFetchResponseTopic{
 			{TopicID: [16]byte{15: 2}, Partitions: make([]kmsg.ShareFetchResponseTopicPartition, 2)},
-			{TopicID: [16]byte{15: 3}, Partitions: []kmsg.ShareFetchResponseTopicPartition{{ErrorCode: int16(errors.TopicAuthorizationFailed)}}},
+			{TopicID: [16]byte{15: 3}, Partitions: []kmsg.ShareFetchResponseTopicPartition{{ErrorCode: int16(errcode.TopicAuthorizationFailed)}}},
 		}})
 	for _, want := range []string{
 		"denied ShareFetch User:ANONYMOUS topic:AAAAAAAAAAAAAAAAAAAAAw TOPIC_AUTHORIZATION_FAILED", "ok ShareFetch User:ANONYMOUS topic:AAAAAAAAAAAAAAAAAAAAAg ",

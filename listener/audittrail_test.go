@@ -2,7 +2,7 @@ package listener
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -13,7 +13,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // trail is an AuditTrail that stores events in memory.
@@ -66,7 +66,7 @@ func (e *AuditEvent) text() string {
 func TestTrailNamesResources(t *testing.T) {
 	orders, secret := kafka.UUID{15: 1}, kafka.UUID{15: 2}
 	names := func(id kafka.UUID) string { return map[kafka.UUID]string{orders: "orders", secret: "secret"}[id] }
-	denied, group := int16(errors.TopicAuthorizationFailed), int16(errors.GroupAuthorizationFailed)
+	denied, group := int16(errcode.TopicAuthorizationFailed), int16(errcode.GroupAuthorizationFailed)
 	consumer := kmsg.NewPtrFetchRequest()
 	for _, c := range []struct {
 		name  string
@@ -147,7 +147,7 @@ func TestTrailRecordsAuthentication(t *testing.T) {
 		}
 	}
 	c := &conn{l: users}
-	users.cfg.Audit.authFailed(c, AuthFailed, claimed{stderrors.New("wrong password")})
+	users.cfg.Audit.authFailed(c, AuthFailed, claimed{errors.New("wrong password")})
 	if e := to.next(t); e.text() != "failed  User:mallory  wrong password" {
 		t.Errorf("failure with a claimed user name: got %q", e.text())
 	}
@@ -159,7 +159,7 @@ func TestDenialWithoutResponseIsAudited(t *testing.T) {
 	l := start(t, func(c *Config) {
 		onBroker(func(h *protocol.Handlers[Handler]) {
 			h.Bind(protocol.KeyProduce, func(context.Context, *Request) (Response, error) {
-				return Response{}, errors.TopicAuthorizationFailed.Err()
+				return Response{}, errcode.TopicAuthorizationFailed.Err()
 			})
 		})(c)
 		c.Audit = NewAudit(slog.New(slog.DiscardHandler), true).WithTrail(to, nil)

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // conn is one client connection. It has this lifecycle:
@@ -141,7 +141,7 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 	checked, err := protocol.Check(f.bytes)
 	if err != nil {
 		x.awaitAhead()
-		if checked.Key == protocol.KeyAPIVersions && errors.CodeOf(err) == errors.UnsupportedVersion {
+		if checked.Key == protocol.KeyAPIVersions && errcode.CodeOf(err) == errcode.UnsupportedVersion {
 			c.write(protocol.AppendResponse(c.out[:0], checked.CorrelationID, protocol.APIVersionsFallback()))
 			return 0
 		}
@@ -163,7 +163,7 @@ func (c *conn) answer(x *exchange, f *frame) (mute time.Duration) {
 	decoded := &c.l.cfg.Budget.decoded
 	cost := int64(checked.Cost)
 	if cost > decoded.max {
-		x.closeAfterPending(BadRequest, errors.New(errors.InvalidRequest, "decoding %s would take %d bytes, the budget has %d", checked.Key, cost, decoded.max))
+		x.closeAfterPending(BadRequest, errcode.New(errcode.InvalidRequest, "decoding %s would take %d bytes, the budget has %d", checked.Key, cost, decoded.max))
 		return 0
 	}
 	var free bool
@@ -313,13 +313,13 @@ func (c *conn) apiVersions(_ context.Context, r *Request) (Response, error) {
 	return Reply(c.l.cfg.Handlers.APIVersions(req, features)), nil
 }
 
-var errWrongNode = errors.New(errors.RebootstrapRequired, "client expected a different node")
+var errWrongNode = errcode.New(errcode.RebootstrapRequired, "client expected a different node")
 
 // answerToken passes a raw SASL token to the authenticator and writes a raw token in response. As in Apache Kafka, a failed authentication gets no
 // response.
 func (c *conn) answerToken(x *exchange, f *frame) {
 	if c.session.open {
-		c.endLogged(BadRequest, errors.New(errors.IllegalSASLState, "client sent a SASL token after authentication had completed"))
+		c.endLogged(BadRequest, errcode.New(errcode.IllegalSASLState, "client sent a SASL token after authentication had completed"))
 		return
 	}
 	body := kmsg.NewPtrSASLAuthenticateRequest()

@@ -12,7 +12,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func all(*Request) bool { return true }
@@ -47,14 +47,14 @@ func TestReauthenticationBehindSlowRequest(t *testing.T) {
 			})
 		})
 		c := l.dial(t)
-		c.saslHandshake(errors.None)
-		c.saslAuthenticate("alice", errors.None)
+		c.saslHandshake(errcode.None)
+		c.saslAuthenticate("alice", errcode.None)
 		time.Sleep(life * 9 / 10)
 		c.sendBytes(protocol.AppendRequest(protocol.AppendRequest(nil, 1, nil, heartbeat(1)), 2, nil, shake()))
 		if first, second := c.receive(newHeartbeatResponse()), c.receive(shake().ResponseKind()); first != 1 || second != 2 {
 			t.Errorf("got correlation IDs %d and %d, want 1 and 2", first, second)
 		}
-		c.saslAuthenticate("alice", errors.None)
+		c.saslAuthenticate("alice", errcode.None)
 		c.checkHeartbeat()
 	})
 }

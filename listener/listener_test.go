@@ -3,7 +3,7 @@ package listener
 import (
 	"context"
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -17,7 +17,7 @@ import (
 
 	"kvorum/internal/testleak"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestMain(m *testing.M) { testleak.Main(m) }
@@ -116,7 +116,7 @@ func (c *client) receive(resp kmsg.Response) int32 {
 // ended waits for the server to close the connection.
 func (c *client) ended() {
 	c.t.Helper()
-	if n, err := io.Copy(io.Discard, c); n != 0 || stderrors.Is(err, os.ErrDeadlineExceeded) {
+	if n, err := io.Copy(io.Discard, c); n != 0 || errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Fatalf("read %d bytes (%v), want the connection to be closed", n, err)
 	}
 }
@@ -232,7 +232,7 @@ func TestParkedRequest(t *testing.T) {
 	quick.send(heartbeat(1))
 	quick.receive(newHeartbeatResponse())
 	_ = slow.Close()
-	if err := <-ended; !stderrors.Is(err, context.Canceled) {
+	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	ends.want(t, PeerClosed)
@@ -268,7 +268,7 @@ func TestTheNextRequestIsAnsweredAfterOneWithoutReply(t *testing.T) {
 func TestHandlerErrorCloses(t *testing.T) {
 	var ends *closes
 	l := start(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) {
-		h.Bind(63, func(context.Context, *Request) (Response, error) { return Response{}, stderrors.New("handler failed") })
+		h.Bind(63, func(context.Context, *Request) (Response, error) { return Response{}, errors.New("handler failed") })
 	})
 	c := dial(t, l)
 	c.send(heartbeat(1))
@@ -296,7 +296,7 @@ func TestAPIVersions(t *testing.T) {
 	req.Version, req.ClusterID, req.NodeID = 5, &cluster, 4
 	c.send(req)
 	misrouted := req.ResponseKind().(*kmsg.ApiVersionsResponse)
-	if c.receive(misrouted); misrouted.ErrorCode != int16(errors.RebootstrapRequired) || len(misrouted.ApiKeys) != 0 {
+	if c.receive(misrouted); misrouted.ErrorCode != int16(errcode.RebootstrapRequired) || len(misrouted.ApiKeys) != 0 {
 		t.Errorf("request for a different node: got %+v", misrouted)
 	}
 	// An unknown version gets the fallback response, and the connection also stays open.
@@ -304,7 +304,7 @@ func TestAPIVersions(t *testing.T) {
 	frame[7] = 42
 	c.sendBytes(frame)
 	fallback := kmsg.NewPtrApiVersionsResponse()
-	if id := c.receive(fallback); id != 77 || fallback.ErrorCode != int16(errors.UnsupportedVersion) || len(fallback.ApiKeys) != 1 ||
+	if id := c.receive(fallback); id != 77 || fallback.ErrorCode != int16(errcode.UnsupportedVersion) || len(fallback.ApiKeys) != 1 ||
 		fallback.ApiKeys[0].MaxVersion != 5 {
 		t.Errorf("%d %+v", id, fallback)
 	}
@@ -368,7 +368,7 @@ func TestCloseDropsWhenTimeIsUp(t *testing.T) {
 	<-began
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := l.Close(ctx); !stderrors.Is(err, context.Canceled) {
+	if err := l.Close(ctx); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	c.ended()

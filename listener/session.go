@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Authenticator authenticates the client of one connection, and re-authenticates it before its session expires (KIP-368). Step receives only
@@ -46,7 +46,7 @@ type session struct {
 // minReauthInterval is the minimum time between re-authentications on a connection, as in Apache Kafka.
 const minReauthInterval = time.Second
 
-var errSessionExpired = errors.New(errors.SASLAuthenticationFailed, "SASL session expired and the client did not re-authenticate")
+var errSessionExpired = errcode.New(errcode.SASLAuthenticationFailed, "SASL session expired and the client did not re-authenticate")
 
 // admit checks a request on a SASL listener against the session state. received is when the request arrived. admit reports whether the request is part of
 // authentication, and returns an error if it must not be served.
@@ -103,12 +103,12 @@ func (c *conn) rejectSASL(ctx context.Context, r *Request) (Response, error) {
 
 // rejectDuringExchange responds to a request that interrupts a SASL exchange, and closes the connection (SaslServerAuthenticator.handleSaslToken).
 func rejectDuringExchange(_ context.Context, r *Request) (Response, error) {
-	err := errors.New(errors.IllegalSASLState, "client sent %s between SaslHandshake and the end of authentication", r.Key)
+	err := errcode.New(errcode.IllegalSASLState, "client sent %s between SaslHandshake and the end of authentication", r.Key)
 	return Reply(protocol.Failure(r.Request, err)), err
 }
 
 // rejectReauthentication responds to a SASL request from an authenticated client whose session does not expire or has only just started
 // (KafkaApis.handleSaslHandshakeRequest).
 func rejectReauthentication(_ context.Context, r *Request) (Response, error) {
-	return Reply(protocol.Failure(r.Request, errors.New(errors.IllegalSASLState, "%s request received after successful authentication", r.Key))), nil
+	return Reply(protocol.Failure(r.Request, errcode.New(errcode.IllegalSASLState, "%s request received after successful authentication", r.Key))), nil
 }

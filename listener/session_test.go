@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // expiringAuth is an Authenticator whose sessions expire after life, or never if life is 0.
@@ -39,7 +39,7 @@ func saslAuthRequest(name string) *kmsg.SASLAuthenticateRequest {
 }
 
 // saslHandshake sends a SaslHandshake request and checks the error code of the response.
-func (c *client) saslHandshake(want errors.Code) {
+func (c *client) saslHandshake(want errcode.Code) {
 	c.t.Helper()
 	c.send(shake())
 	resp := shake().ResponseKind().(*kmsg.SASLHandshakeResponse)
@@ -48,7 +48,7 @@ func (c *client) saslHandshake(want errors.Code) {
 	}
 }
 
-func (c *client) saslAuthenticate(name string, want errors.Code) {
+func (c *client) saslAuthenticate(name string, want errcode.Code) {
 	c.t.Helper()
 	c.send(saslAuthRequest(name))
 	resp := saslAuthRequest("").ResponseKind().(*kmsg.SASLAuthenticateResponse)
@@ -75,8 +75,8 @@ func testSessions(t *testing.T) {
 	}, bindEcho)
 	begin := func() *client {
 		c := l.dial(t)
-		c.saslHandshake(errors.None)
-		c.saslAuthenticate("alice", errors.None)
+		c.saslHandshake(errcode.None)
+		c.saslAuthenticate("alice", errcode.None)
 		return c
 	}
 
@@ -89,11 +89,11 @@ func testSessions(t *testing.T) {
 		if first, second := steady.receive(newHeartbeatResponse()), steady.receive(shake().ResponseKind()); first != before || second != again {
 			t.Errorf("sent correlation IDs %d and %d, got %d and %d", before, again, first, second)
 		}
-		steady.saslAuthenticate("alice", errors.None)
+		steady.saslAuthenticate("alice", errcode.None)
 	}
 	time.Sleep(life + time.Second)
-	steady.saslHandshake(errors.None) // re-authentication is allowed after expiry
-	steady.saslAuthenticate("alice", errors.None)
+	steady.saslHandshake(errcode.None) // re-authentication is allowed after expiry
+	steady.saslAuthenticate("alice", errcode.None)
 	steady.checkHeartbeat()
 
 	for _, c := range []struct {
@@ -102,15 +102,15 @@ func testSessions(t *testing.T) {
 		want   Reason
 	}{
 		{"no re-authentication", func(c *client) { time.Sleep(life + time.Second); c.send(heartbeat(1)) }, SessionOver},
-		{"request during re-authentication", func(c *client) { c.saslHandshake(errors.None); c.send(heartbeat(1)) }, BadRequest},
+		{"request during re-authentication", func(c *client) { c.saslHandshake(errcode.None); c.send(heartbeat(1)) }, BadRequest},
 		{"re-authentication times out", func(c *client) {
-			c.saslHandshake(errors.None)
+			c.saslHandshake(errcode.None)
 			time.Sleep(DefaultAuthTimeout + time.Second)
 			c.send(saslAuthRequest("alice"))
 		}, SessionOver},
 		{"re-authentication as another user", func(c *client) {
-			c.saslHandshake(errors.None)
-			c.saslAuthenticate("mallory", errors.None) // the test Authenticator fails without setting an error code
+			c.saslHandshake(errcode.None)
+			c.saslAuthenticate("mallory", errcode.None) // the test Authenticator fails without setting an error code
 		}, AuthFailed},
 	} {
 		t.Log(c.name)
@@ -130,14 +130,14 @@ func testUnnecessaryReauthentication(t *testing.T) {
 			c.Authenticate = func() Authenticator { return &expiringAuth{life: life} }
 		}, bindEcho)
 		c := l.dial(t)
-		c.saslHandshake(errors.None)
-		c.saslAuthenticate("alice", errors.None)
+		c.saslHandshake(errcode.None)
+		c.saslAuthenticate("alice", errcode.None)
 		if life > 0 {
-			c.saslHandshake(errors.None)
-			c.saslAuthenticate("alice", errors.None)
+			c.saslHandshake(errcode.None)
+			c.saslAuthenticate("alice", errcode.None)
 		}
-		c.saslHandshake(errors.IllegalSASLState) // the session does not expire, or this is the second attempt within a second
-		c.saslAuthenticate("alice", errors.IllegalSASLState)
+		c.saslHandshake(errcode.IllegalSASLState) // the session does not expire, or this is the second attempt within a second
+		c.saslAuthenticate("alice", errcode.IllegalSASLState)
 		c.checkHeartbeat()
 	}
 }
@@ -163,11 +163,11 @@ func TestUnacknowledgedAuthFailure(t *testing.T) {
 	}, nil)
 	for _, leaves := range []bool{true, false} {
 		c := dial(t, l)
-		c.saslHandshake(errors.None)
+		c.saslHandshake(errcode.None)
 		if leaves {
 			c.Close()
 		} else {
-			c.saslAuthenticate("", errors.None)
+			c.saslAuthenticate("", errcode.None)
 			c.ended()
 		}
 		ends.want(t, AuthFailed)
@@ -179,9 +179,9 @@ type ackRequiredAuth struct{}
 
 func (ackRequiredAuth) Step(_ context.Context, r *Request) (Response, *Login, error) {
 	if r.Key == protocol.KeySASLHandshake {
-		return Reply(r.Response()), &Login{Refused: errors.SASLAuthenticationFailed.Err()}, nil
+		return Reply(r.Response()), &Login{Refused: errcode.SASLAuthenticationFailed.Err()}, nil
 	}
-	return Reply(r.Response()), nil, errors.SASLAuthenticationFailed.Err()
+	return Reply(r.Response()), nil, errcode.SASLAuthenticationFailed.Err()
 }
 
 func TestAPIVersionsAfterHandshakeIsRejected(t *testing.T) {
@@ -190,11 +190,11 @@ func TestAPIVersionsAfterHandshakeIsRejected(t *testing.T) {
 			c.Authenticate = func() Authenticator { return &expiringAuth{} }
 		}, bindEcho)
 		c := l.dial(t)
-		c.saslHandshake(errors.None)
+		c.saslHandshake(errcode.None)
 		c.send(kmsg.NewPtrApiVersionsRequest())
 		resp := kmsg.NewPtrApiVersionsResponse()
-		if c.receive(resp); resp.ErrorCode != int16(errors.IllegalSASLState) {
-			t.Fatalf("got error code %d, want %s", resp.ErrorCode, errors.IllegalSASLState)
+		if c.receive(resp); resp.ErrorCode != int16(errcode.IllegalSASLState) {
+			t.Fatalf("got error code %d, want %s", resp.ErrorCode, errcode.IllegalSASLState)
 		}
 		c.ended()
 	})

@@ -3,7 +3,7 @@ package listener
 import (
 	"context"
 	"crypto/tls"
-	stderrors "errors"
+	"errors"
 	"net"
 	"sync"
 	"time"
@@ -91,7 +91,7 @@ func handshakeReason(err error) Reason {
 
 // handshakeError replaces the low-level record header error of crypto/tls with its usual cause, a client that does not use TLS.
 func (c *conn) handshakeError(err error) error {
-	if plain := (tls.RecordHeaderError{}); stderrors.As(err, &plain) {
+	if plain := (tls.RecordHeaderError{}); errors.As(err, &plain) {
 		return c.mismatch(withoutTLS, "does not use TLS, but this listener requires it")
 	}
 	return err

@@ -5,7 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509/pkix"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -31,7 +31,7 @@ func (c certified) Principal(state *tls.ConnectionState) (protocol.Principal, er
 	}
 	name := state.PeerCertificates[0].Subject.CommonName
 	if name == "nobody" {
-		return protocol.Principal{}, stderrors.New("no rule for nobody")
+		return protocol.Principal{}, errors.New("no rule for nobody")
 	}
 	return protocol.Principal{Type: "User", Name: name}, nil
 }
@@ -188,13 +188,13 @@ func TestTLSCloseDoesNotBlock(t *testing.T) {
 		written <- err
 	}()
 	under.end()
-	if err := <-written; !stderrors.Is(err, os.ErrDeadlineExceeded) {
+	if err := <-written; !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("write in progress: got %v, want a timeout", err)
 	}
 	if err := under.SetWriteDeadline(time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := under.Write([]byte("farewell")); !stderrors.Is(err, os.ErrDeadlineExceeded) {
+	if _, err := under.Write([]byte("farewell")); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("write to a client that does not read: got %v, want a timeout", err)
 	}
 }

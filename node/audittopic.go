@@ -3,7 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -15,7 +15,7 @@ import (
 	"kvorum/listener/auditfile"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -77,7 +77,7 @@ func (a *auditTopic) write(lines []byte) (rest []byte, err error) {
 func (a *auditTopic) append(im *image.Image, lines []byte) error {
 	topic := im.TopicByName(a.cfg.Audit.Topic)
 	if topic == nil {
-		return stderrors.New("audit topic not found; create it")
+		return errors.New("audit topic not found; create it")
 	}
 	var leader kafka.Endpoint
 	number := kafka.PartitionID(int(a.cfg.ID) % max(1, topic.PartitionCount()))
@@ -127,9 +127,9 @@ func (a *auditTopic) send(leader kafka.Endpoint, req *kmsg.ProduceRequest) error
 // produceError returns the error that a Produce response reports for its only partition.
 func produceError(resp *kmsg.ProduceResponse) error {
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return stderrors.New("the leader's Produce response has no result for the partition")
+		return errors.New("the leader's Produce response has no result for the partition")
 	}
-	return errors.Code(resp.Topics[0].Partitions[0].ErrorCode).Err()
+	return errcode.Code(resp.Topics[0].Partitions[0].ErrorCode).Err()
 }
 
 func (a *auditTopic) disconnect() {

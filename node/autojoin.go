@@ -2,7 +2,7 @@ package node
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 	"kvorum/quorum/raft"
 )
@@ -59,7 +59,7 @@ func (c *controllerRole) autoJoinQuorum(ctx context.Context) {
 func (c *controllerRole) requestAddVoter(ctx context.Context) error {
 	state := c.ctl.State()
 	if state.Voters == nil {
-		return stderrors.New("the metadata log has no voter set yet")
+		return errors.New("the metadata log has no voter set yet")
 	}
 	var req kmsg.Request = c.addVoter
 	for _, v := range state.Voters.Voters {
@@ -78,7 +78,7 @@ func (c *controllerRole) requestAddVoter(ctx context.Context) error {
 			return c.sendVoterChange(ctx, c.cfg.ControllerListener.At(config.Endpoint{Host: e.Host, Port: e.Port}), req)
 		}
 	}
-	return stderrors.New("no other controller is active")
+	return errors.New("no other controller is active")
 }
 
 func (c *controllerRole) sendVoterChange(ctx context.Context, leader kafka.Endpoint, req kmsg.Request) error {
@@ -95,18 +95,18 @@ func (c *controllerRole) sendVoterChange(ctx context.Context, leader kafka.Endpo
 	if err != nil {
 		return err
 	}
-	var code errors.Code
+	var code errcode.Code
 	var message *string
 	switch resp := response.(type) {
 	case *kmsg.AddRaftVoterResponse:
-		code, message = errors.Code(resp.ErrorCode), resp.ErrorMessage
+		code, message = errcode.Code(resp.ErrorCode), resp.ErrorMessage
 	case *kmsg.RemoveRaftVoterResponse:
-		code, message = errors.Code(resp.ErrorCode), resp.ErrorMessage
+		code, message = errcode.Code(resp.ErrorCode), resp.ErrorMessage
 	}
-	if code != errors.None && code != errors.DuplicateVoter && message != nil {
-		return stderrors.New(*message)
+	if code != errcode.None && code != errcode.DuplicateVoter && message != nil {
+		return errors.New(*message)
 	}
-	if code == errors.DuplicateVoter {
+	if code == errcode.DuplicateVoter {
 		return nil // the change is already in progress
 	}
 	return code.Err()

@@ -11,7 +11,7 @@ import (
 	"kvorum/migration/progress"
 	"kvorum/migration/run"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum"
 )
 
@@ -36,7 +36,7 @@ func migrationHandlers(node kafka.NodeID, r *run.Runner) map[protocol.Key]quorum
 	}
 }
 
-var errNoMigration = errors.New(errors.InvalidRequest,
+var errNoMigration = errcode.New(errcode.InvalidRequest,
 	"this controller is not part of a migration from ZooKeeper: zookeeper.metadata.migration.enable is not set")
 
 func describeMigration(p progress.Progress, req *protocol.Request) kmsg.Response {
@@ -74,10 +74,10 @@ func progressOf(node kafka.NodeID, r *run.Runner) progress.Progress {
 // maxAlterWait limits how long a client can wait for an AlterMigration response. An action that has started continues after the timeout.
 const maxAlterWait = 10 * time.Minute
 
-func alterMigration(ctx context.Context, r *run.Runner, req *protocol.AlterMigrationRequest) *errors.Error {
+func alterMigration(ctx context.Context, r *run.Runner, req *protocol.AlterMigrationRequest) *errcode.Error {
 	before := r.Status()
 	if !before.Leads {
-		return errors.New(errors.NotController, "this controller is not the active controller")
+		return errcode.New(errcode.NotController, "this controller is not the active controller")
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(max(0, time.Duration(req.TimeoutMillis)*time.Millisecond), maxAlterWait))
 	defer cancel()
@@ -92,15 +92,15 @@ func alterMigration(ctx context.Context, r *run.Runner, req *protocol.AlterMigra
 	case protocol.RollBackMigration:
 		err = r.RollBack(ctx)
 	default:
-		return errors.New(errors.InvalidRequest, "unknown migration action %d", req.Action)
+		return errcode.New(errcode.InvalidRequest, "unknown migration action %d", req.Action)
 	}
 	switch now := r.Status(); {
 	case err == nil:
 		return nil
 	case !now.Leads || now.Epoch != before.Epoch:
-		return errors.New(errors.NotController, "%v", err)
+		return errcode.New(errcode.NotController, "%v", err)
 	case ctx.Err() != nil:
-		return errors.New(errors.RequestTimedOut, "%v: the action continues in the background; check the migration status", err)
+		return errcode.New(errcode.RequestTimedOut, "%v: the action continues in the background; check the migration status", err)
 	}
-	return errors.New(errors.PolicyViolation, "%v", err)
+	return errcode.New(errcode.PolicyViolation, "%v", err)
 }

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/raft"
 )
 
@@ -46,7 +46,7 @@ func (c *controllerRole) restoredProblems() []problem.Problem {
 func (c *controllerRole) describeProblems(_ context.Context, r *protocol.Request) kmsg.Response {
 	q, err := protocol.ReadProblemsQuery(r)
 	if err == nil && q.ActiveController && !c.ctl.State().Active {
-		err = errors.NotController.Err()
+		err = errcode.NotController.Err()
 	}
 	if err != nil {
 		return protocol.Failure(r, err)

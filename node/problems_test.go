@@ -10,7 +10,7 @@ import (
 	"kvorum/admin"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -40,9 +40,9 @@ func TestDescribeProblemsOnBothRoles(t *testing.T) {
 		if resp := exchange(ctx, t, address, versions).(*kmsg.ApiVersionsResponse); !protocol.ServesOwnRequest(&resp.UnknownTags, protocol.KeyDescribeProblems) {
 			t.Errorf("%s does not list DescribeProblems", address)
 		}
-		for document, want := range map[string]errors.Code{`{}`: errors.None, `{"active_controller":true}`: errors.None, `[`: errors.InvalidRequest} {
+		for document, want := range map[string]errcode.Code{`{}`: errcode.None, `{"active_controller":true}`: errcode.None, `[`: errcode.InvalidRequest} {
 			resp := exchange(ctx, t, address, protocol.NewDocumentRequest(protocol.KeyDescribeProblems, "", []byte(document))).(*protocol.DocumentResponse)
-			if errors.Code(resp.ErrorCode) != want || want == errors.None && string(resp.Document) != "[]" {
+			if errcode.Code(resp.ErrorCode) != want || want == errcode.None && string(resp.Document) != "[]" {
 				t.Errorf("%s responds to %s with error %d and %q", address, document, resp.ErrorCode, resp.Document)
 			}
 		}

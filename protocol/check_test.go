@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestCostBoundsDecoding checks that the computed cost is an upper bound on what kmsg allocates. It uses random frames, frames with unknown tags, and
@@ -142,32 +142,32 @@ func TestMalformedRequestsAreRejected(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		frame []byte
-		code  errors.Code
+		code  errcode.Code
 	}{
-		"empty":                    {nil, errors.InvalidRequest},
-		"no client id":             {head(18, 0)[:8], errors.InvalidRequest},
-		"long client id":           {append(head(18, 0)[:8], 0x7f, 0xff, 'a'), errors.InvalidRequest},
-		"unknown key":              {head(999, 0), errors.UnsupportedVersion},
-		"negative key":             {head(-5, 0), errors.UnsupportedVersion},
-		"unknown kvorum key":       {head(29999, 0), errors.UnsupportedVersion},
-		"version too high":         {head(18, 99), errors.UnsupportedVersion},
-		"version too low":          {head(1, 3), errors.UnsupportedVersion},
-		"negative version":         {head(18, -1), errors.UnsupportedVersion},
-		"ZooKeeper-mode request":   {head(4, 0), errors.UnsupportedVersion},
-		"4 billion header tags":    {head(18, 3, 0xff, 0xff, 0xff, 0xff, 0x0f), errors.InvalidRequest},
-		"4 billion body tags":      {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0x0f), errors.InvalidRequest},
-		"varint of 33 bits":        {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0x1f), errors.InvalidRequest},
-		"unterminated varint":      {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errors.InvalidRequest},
-		"null name":                {head(18, 3, 0, 0), errors.InvalidRequest},
-		"tag larger than the body": {head(18, 3, 0, 2, 'a', 2, 'b', 1, 9, 0x7f), errors.InvalidRequest},
-		"2 billion topics":         {head(19, 7, 0, 0xff, 0xff, 0xff, 0xff, 0x07), errors.InvalidRequest},
-		"2 billion topics, v2":     {head(19, 2, 0x7f, 0xff, 0xff, 0xff), errors.InvalidRequest},
-		"null topics":              {head(19, 2, 0xff, 0xff, 0xff, 0xff), errors.InvalidRequest},
-		"tag from version 1":       {head(63, 0, append(make([]byte, 23), 1, 0, 1, 0xff)...), errors.InvalidRequest},
-		"truncated":                {head(63, 1, 0, 0, 0, 0, 1), errors.InvalidRequest},
+		"empty":                    {nil, errcode.InvalidRequest},
+		"no client id":             {head(18, 0)[:8], errcode.InvalidRequest},
+		"long client id":           {append(head(18, 0)[:8], 0x7f, 0xff, 'a'), errcode.InvalidRequest},
+		"unknown key":              {head(999, 0), errcode.UnsupportedVersion},
+		"negative key":             {head(-5, 0), errcode.UnsupportedVersion},
+		"unknown kvorum key":       {head(29999, 0), errcode.UnsupportedVersion},
+		"version too high":         {head(18, 99), errcode.UnsupportedVersion},
+		"version too low":          {head(1, 3), errcode.UnsupportedVersion},
+		"negative version":         {head(18, -1), errcode.UnsupportedVersion},
+		"ZooKeeper-mode request":   {head(4, 0), errcode.UnsupportedVersion},
+		"4 billion header tags":    {head(18, 3, 0xff, 0xff, 0xff, 0xff, 0x0f), errcode.InvalidRequest},
+		"4 billion body tags":      {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0x0f), errcode.InvalidRequest},
+		"varint of 33 bits":        {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0x1f), errcode.InvalidRequest},
+		"unterminated varint":      {head(18, 3, 0, 2, 'a', 2, 'b', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errcode.InvalidRequest},
+		"null name":                {head(18, 3, 0, 0), errcode.InvalidRequest},
+		"tag larger than the body": {head(18, 3, 0, 2, 'a', 2, 'b', 1, 9, 0x7f), errcode.InvalidRequest},
+		"2 billion topics":         {head(19, 7, 0, 0xff, 0xff, 0xff, 0xff, 0x07), errcode.InvalidRequest},
+		"2 billion topics, v2":     {head(19, 2, 0x7f, 0xff, 0xff, 0xff), errcode.InvalidRequest},
+		"null topics":              {head(19, 2, 0xff, 0xff, 0xff, 0xff), errcode.InvalidRequest},
+		"tag from version 1":       {head(63, 0, append(make([]byte, 23), 1, 0, 1, 0xff)...), errcode.InvalidRequest},
+		"truncated":                {head(63, 1, 0, 0, 0, 0, 1), errcode.InvalidRequest},
 	} {
 		_, err := Decode(tc.frame)
-		if errors.CodeOf(err) != tc.code {
+		if errcode.CodeOf(err) != tc.code {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -190,7 +190,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		c, err := Check(frame)
 		if err != nil {
-			if code := errors.CodeOf(err); code != errors.InvalidRequest && code != errors.UnsupportedVersion {
+			if code := errcode.CodeOf(err); code != errcode.InvalidRequest && code != errcode.UnsupportedVersion {
 				t.Fatalf("unexpected error code: %v", err)
 			}
 			return
@@ -200,7 +200,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("passed validation but failed to decode: %v", err)
 		}
 		if env, ok := req.Body.(*kmsg.EnvelopeRequest); ok {
-			if _, err := OpenEnvelope(env, func(Key, int16) error { return nil }); err != nil && errors.CodeOf(err) == errors.UnknownServerError {
+			if _, err := OpenEnvelope(env, func(Key, int16) error { return nil }); err != nil && errcode.CodeOf(err) == errcode.UnknownServerError {
 				t.Fatalf("unexpected error code: %v", err)
 			}
 		}
@@ -233,7 +233,7 @@ func FuzzBody(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%s version %d passed validation but failed to decode: %v", api.Name, version, err)
 		}
-		if resp := Failure(req, errors.InvalidRequest.Err()); len(AppendResponse(nil, 1, resp)) < 8 {
+		if resp := Failure(req, errcode.InvalidRequest.Err()); len(AppendResponse(nil, 1, resp)) < 8 {
 			t.Fatalf("%s version %d: the error response is empty", api.Name, version)
 		}
 	})

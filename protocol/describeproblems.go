@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/problem"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ProblemsQuery is the document of a DescribeProblems request. The response's document is a list of problem.Problem.
@@ -19,7 +19,7 @@ type ProblemsQuery struct {
 // ReadProblemsQuery decodes the document of a DescribeProblems request.
 func ReadProblemsQuery(r *Request) (q ProblemsQuery, err error) {
 	if err := json.Unmarshal(r.Body.(*DocumentRequest).Document, &q); err != nil {
-		return q, errors.New(errors.InvalidRequest, "invalid DescribeProblems document: %v", err)
+		return q, errcode.New(errcode.InvalidRequest, "invalid DescribeProblems document: %v", err)
 	}
 	return q, nil
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Principal identifies the sender of a request (KafkaPrincipal).
@@ -44,14 +44,14 @@ func OpenEnvelope(env *kmsg.EnvelopeRequest, served func(Key, int16) error) (Env
 	}
 	var ok bool
 	if e.Client, ok = netip.AddrFromSlice(env.ClientHostAddress); !ok {
-		return e, errors.New(errors.InvalidRequest, "invalid client address length of %d bytes", len(env.ClientHostAddress))
+		return e, errcode.New(errcode.InvalidRequest, "invalid client address length of %d bytes", len(env.ClientHostAddress))
 	}
 	inner, err := Check(env.RequestData)
 	if inner.API == nil {
-		return e, errors.New(errors.InvalidRequest, "invalid request header in the envelope: %v", err)
+		return e, errcode.New(errcode.InvalidRequest, "invalid request header in the envelope: %v", err)
 	}
 	if !inner.API.Forwardable {
-		return e, errors.New(errors.InvalidRequest, "%s is not eligible for forwarding", inner.API.Name)
+		return e, errcode.New(errcode.InvalidRequest, "%s is not eligible for forwarding", inner.API.Name)
 	}
 	if err == nil {
 		err = served(inner.Key, inner.Version)
@@ -60,7 +60,7 @@ func OpenEnvelope(env *kmsg.EnvelopeRequest, served func(Key, int16) error) (Env
 		e.Request, err = inner.Decode()
 	}
 	if err != nil {
-		return e, errors.New(errors.UnsupportedVersion, "cannot decode the request in the envelope: %v", err)
+		return e, errcode.New(errcode.UnsupportedVersion, "cannot decode the request in the envelope: %v", err)
 	}
 	return e, nil
 }
@@ -90,7 +90,7 @@ func innerCost(body []byte) int {
 func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	if HasNotController(body) {
-		resp.ErrorCode = int16(errors.NotController)
+		resp.ErrorCode = int16(errcode.NotController)
 		return resp
 	}
 	body.SetVersion(inner.Version)
@@ -100,18 +100,18 @@ func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 
 // HasNotController reports whether a response contains NOT_CONTROLLER at any depth.
 func HasNotController(body kmsg.Response) bool {
-	return hasError(reflect.ValueOf(body), errors.NotController)
+	return hasError(reflect.ValueOf(body), errcode.NotController)
 }
 
 // FailEnvelope returns the error response for an Envelope that could not be opened.
 func FailEnvelope(err error) *kmsg.EnvelopeResponse {
 	resp := kmsg.NewPtrEnvelopeResponse()
-	resp.ErrorCode = int16(errors.CodeOf(err))
+	resp.ErrorCode = int16(errcode.CodeOf(err))
 	return resp
 }
 
 // hasError reports whether v has an ErrorCode field equal to code, at any depth.
-func hasError(v reflect.Value, code errors.Code) bool {
+func hasError(v reflect.Value, code errcode.Code) bool {
 	switch v.Kind() {
 	case reflect.Pointer:
 		return !v.IsNil() && hasError(v.Elem(), code)
@@ -146,7 +146,7 @@ var principalShape = shape{{kind: 'c', min: 1}, {kind: 'c', min: 1}, {kind: '1',
 // int16 version and DefaultPrincipalData.
 func decodePrincipal(data []byte) (Principal, error) {
 	fail := func(why string) (Principal, error) {
-		return Principal{}, errors.New(errors.PrincipalDeserializationFailure, "invalid principal in the envelope: %s", why)
+		return Principal{}, errcode.New(errcode.PrincipalDeserializationFailure, "invalid principal in the envelope: %s", why)
 	}
 	if len(data) < 2 {
 		return fail("missing version")

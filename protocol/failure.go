@@ -5,14 +5,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Failure returns a response that fails the whole request with err, like getErrorResponse in Apache Kafka's request classes. It sets the top-level
 // error if the response has one, and the error of every item if it does not or if Apache Kafka sets both. It supports every API. The only response
 // without any error field is DescribeLogDirs before version 3, which is empty, as in Apache Kafka.
 func Failure(r *Request, err error) kmsg.Response {
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	resp := r.Response()
 	setError(reflect.ValueOf(resp).Elem(), code, message)
 	switch req := r.Body.(type) {
@@ -35,7 +35,7 @@ func Failure(r *Request, err error) kmsg.Response {
 }
 
 // setError sets the ErrorCode and ErrorMessage fields of a struct, if it has them, and sets the fields in unknownOnError to -1.
-func setError(v reflect.Value, code errors.Code, message *string) {
+func setError(v reflect.Value, code errcode.Code, message *string) {
 	for i := range v.NumField() {
 		f := v.Field(i)
 		switch name := v.Type().Field(i).Name; {
@@ -64,7 +64,7 @@ var requestListNames = map[string]string{"Coordinators": "CoordinatorKeys", "Tra
 
 // failItems fails every item of a request. For each response array that corresponds to a request array, it adds one element per request item, with
 // the item's identity and the error, recursively. Other arrays, such as a group's members, stay empty.
-func failItems(req, resp reflect.Value, code errors.Code, message *string) {
+func failItems(req, resp reflect.Value, code errcode.Code, message *string) {
 	for i := range resp.NumField() {
 		field := resp.Type().Field(i)
 		if field.Type.Kind() != reflect.Slice || field.Type.Elem().Kind() != reflect.Struct {

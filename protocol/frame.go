@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Header is a request's header (RequestHeader v0, v1 and v2).
@@ -38,7 +38,7 @@ type Checked struct {
 // FixedHeader parses the first MinFrame bytes, which are common to all requests.
 func FixedHeader(frame []byte) (Header, error) {
 	if len(frame) < MinFrame {
-		return Header{}, errors.New(errors.InvalidRequest, "request of %d bytes is too short for a header", len(frame))
+		return Header{}, errcode.New(errcode.InvalidRequest, "request of %d bytes is too short for a header", len(frame))
 	}
 	return Header{
 		Key:           Key(binary.BigEndian.Uint16(frame)),
@@ -57,10 +57,10 @@ func Check(frame []byte) (Checked, error) {
 	}
 	api, ok := Lookup(h.Key)
 	if !ok {
-		return Checked{Header: h}, errors.New(errors.UnsupportedVersion, "unknown API key %d", int16(h.Key))
+		return Checked{Header: h}, errcode.New(errcode.UnsupportedVersion, "unknown API key %d", int16(h.Key))
 	}
 	if !api.Served(h.Version) {
-		return Checked{Header: h, API: api}, errors.New(errors.UnsupportedVersion,
+		return Checked{Header: h, API: api}, errcode.New(errcode.UnsupportedVersion,
 			"%s version %d is not supported, only versions %d to %d", api.Name, h.Version, api.Min, api.Max)
 	}
 	body, err := h.readRest(api, frame)
@@ -69,7 +69,7 @@ func Check(frame []byte) (Checked, error) {
 	}
 	cost, err := check(api.shapes[h.Version], api.structSize, body)
 	if err != nil {
-		return Checked{Header: h, API: api}, errors.New(errors.InvalidRequest,
+		return Checked{Header: h, API: api}, errcode.New(errcode.InvalidRequest,
 			"%s version %d: %v", api.Name, h.Version, err)
 	}
 	if h.Key == keyEnvelope {
@@ -88,11 +88,11 @@ func (h *Header) readRest(api *API, frame []byte) ([]byte, error) {
 		return rest, nil // the only request with header v0
 	}
 	if len(rest) < 2 {
-		return nil, errors.New(errors.InvalidRequest, "%s request header ends before the client ID", api.Name)
+		return nil, errcode.New(errcode.InvalidRequest, "%s request header ends before the client ID", api.Name)
 	}
 	n := int(int16(binary.BigEndian.Uint16(rest)))
 	if rest = rest[2:]; n > len(rest) {
-		return nil, errors.New(errors.InvalidRequest, "client ID in the %s request has length %d, but only %d bytes remain", api.Name, n, len(rest))
+		return nil, errcode.New(errcode.InvalidRequest, "client ID in the %s request has length %d, but only %d bytes remain", api.Name, n, len(rest))
 	}
 	if n >= 0 {
 		id := string(rest[:n])
@@ -103,7 +103,7 @@ func (h *Header) readRest(api *API, frame []byte) ([]byte, error) {
 	}
 	c := checker{src: rest}
 	if err := c.walk(headerTags); err != nil {
-		return nil, errors.New(errors.InvalidRequest, "invalid tagged fields in the %s request header: %v", api.Name, err)
+		return nil, errcode.New(errcode.InvalidRequest, "invalid tagged fields in the %s request header: %v", api.Name, err)
 	}
 	return rest[c.at:], nil
 }
@@ -118,7 +118,7 @@ func (c Checked) Decode() (*Request, error) {
 	body := NewRequest(c.Key)
 	body.SetVersion(c.Version)
 	if err := body.ReadFrom(c.body); err != nil {
-		return nil, errors.New(errors.InvalidRequest, "%s version %d: %v", c.API.Name, c.Version, err)
+		return nil, errcode.New(errcode.InvalidRequest, "%s version %d: %v", c.API.Name, c.Version, err)
 	}
 	return &Request{Header: c.Header, API: c.API, Body: body}, nil
 }

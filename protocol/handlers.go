@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The API keys that a listener treats specially. It handles ApiVersions and SASL itself, and reuses the frame buffers of Produce requests.
@@ -74,10 +74,10 @@ func (h *Handlers[H]) BindVersions(k Key, minVersion, maxVersion int16, handler 
 func (h *Handlers[H]) Lookup(k Key, version int16) (handler H, err error) {
 	b, ok := h.bound[k]
 	if !ok {
-		return handler, errors.New(errors.UnsupportedVersion, "%s is not served on this listener", k)
+		return handler, errcode.New(errcode.UnsupportedVersion, "%s is not served on this listener", k)
 	}
 	if version < b.min || version > b.max {
-		return handler, errors.New(errors.UnsupportedVersion, "%s version %d is not supported, only versions %d to %d", k, version, b.min, b.max)
+		return handler, errcode.New(errcode.UnsupportedVersion, "%s version %d is not supported, only versions %d to %d", k, version, b.min, b.max)
 	}
 	return b.handler, nil
 }
@@ -148,10 +148,10 @@ func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kms
 	resp := req.ResponseKind().(*kmsg.ApiVersionsResponse)
 	switch {
 	case !wellFormed(req):
-		resp.ErrorCode = int16(errors.InvalidRequest)
+		resp.ErrorCode = int16(errcode.InvalidRequest)
 		return resp
 	case f.Misrouted(req):
-		resp.ErrorCode = int16(errors.RebootstrapRequired)
+		resp.ErrorCode = int16(errcode.RebootstrapRequired)
 		return resp
 	}
 	resp.ApiKeys = h.announced()
@@ -211,7 +211,7 @@ func versionsOf(k Key) kmsg.ApiVersionsResponseApiKey {
 func APIVersionsFallback() *kmsg.ApiVersionsResponse {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.Version = 0
-	resp.ErrorCode = int16(errors.UnsupportedVersion)
+	resp.ErrorCode = int16(errcode.UnsupportedVersion)
 	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{versionsOf(KeyAPIVersions)}
 	return resp
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A client fails if a response contains an array with more than MaxElements elements. If such a response has a top-level error field, as the
@@ -59,7 +59,7 @@ func oversizeResponse(body kmsg.Response) kmsg.Response {
 		return nil
 	}
 	empty, rejection := body.RequestKind().ResponseKind(), body.RequestKind().ResponseKind()
-	code, message := errors.From(errors.New(errors.InvalidRequest,
+	code, message := errcode.From(errcode.New(errcode.InvalidRequest,
 		"the response would list %d %s, but Kafka clients accept at most %d: request fewer", n, name, MaxElements))
 	setError(reflect.ValueOf(rejection).Elem(), code, message)
 	if bytes.Equal(rejection.AppendTo(nil), empty.AppendTo(nil)) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestElementLimits checks that the limits of Apache Kafka 4.4's decoders are accepted, and that one more element is rejected.
@@ -62,12 +62,12 @@ func TestOversizeResponseBecomesError(t *testing.T) {
 		}
 		switch got := got.(type) {
 		case *kmsg.ListGroupsResponse:
-			if errors.Code(got.ErrorCode) != errors.InvalidRequest || len(got.Groups) > 0 {
-				t.Errorf("got %d groups and %s, want no groups and INVALID_REQUEST", len(got.Groups), errors.Code(got.ErrorCode))
+			if errcode.Code(got.ErrorCode) != errcode.InvalidRequest || len(got.Groups) > 0 {
+				t.Errorf("got %d groups and %s, want no groups and INVALID_REQUEST", len(got.Groups), errcode.Code(got.ErrorCode))
 			}
 		case *kmsg.DescribeACLsResponse:
-			if errors.Code(got.ErrorCode) != errors.InvalidRequest || len(got.Resources) > 0 || got.ErrorMessage == nil {
-				t.Errorf("got %d resources and %s, want no resources and INVALID_REQUEST with a message", len(got.Resources), errors.Code(got.ErrorCode))
+			if errcode.Code(got.ErrorCode) != errcode.InvalidRequest || len(got.Resources) > 0 || got.ErrorMessage == nil {
+				t.Errorf("got %d resources and %s, want no resources and INVALID_REQUEST with a message", len(got.Resources), errcode.Code(got.ErrorCode))
 			}
 		}
 	}

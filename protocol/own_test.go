@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ownRequests returns one request for each kvorum-specific API, with all fields set.
@@ -50,7 +50,7 @@ func TestOwnRequests(t *testing.T) {
 				t.Errorf("%T truncated to %d bytes decoded without an error", req, n)
 			}
 		}
-		failed := Failure(got, errors.New(errors.ClusterAuthorizationFailed, "no"))
+		failed := Failure(got, errcode.New(errcode.ClusterAuthorizationFailed, "no"))
 		response := AppendResponse(nil, 7, failed)
 		back := got.Response()
 		if id, err := ReadResponse(response[4:], back); err != nil || id != 7 || !bytes.Equal(back.AppendTo(nil), failed.AppendTo(nil)) {

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // FaultReportIntervalMs is how often a broker repeats its FaultReport while it observes a fault.
@@ -62,12 +62,12 @@ func (r FaultReport) Request() *DocumentRequest {
 }
 
 // ReadFaultReport decodes the document of a ReportFaults request.
-func ReadFaultReport(req *DocumentRequest) (r FaultReport, _ *errors.Error) {
+func ReadFaultReport(req *DocumentRequest) (r FaultReport, _ *errcode.Error) {
 	if len(req.Document) > maxFaultReportBytes {
-		return r, errors.New(errors.InvalidRequest, "the ReportFaults document has %d bytes, but the limit is %d", len(req.Document), maxFaultReportBytes)
+		return r, errcode.New(errcode.InvalidRequest, "the ReportFaults document has %d bytes, but the limit is %d", len(req.Document), maxFaultReportBytes)
 	}
 	if err := json.Unmarshal(req.Document, &r); err != nil {
-		return r, errors.New(errors.InvalidRequest, "invalid ReportFaults document: %v", err)
+		return r, errcode.New(errcode.InvalidRequest, "invalid ReportFaults document: %v", err)
 	}
 	return r, nil
 }

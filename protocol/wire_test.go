@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestRecordedFramesRoundTrip checks that frames recorded between Apache Kafka 3.9.2 and 4.3.1 brokers and controllers decode and encode to the same
@@ -121,28 +121,28 @@ func TestEnvelope(t *testing.T) {
 	for name, tc := range map[string]struct {
 		data, principal, client []byte
 		served                  func(Key, int16) error
-		code                    errors.Code
+		code                    errcode.Code
 	}{
-		"good":                {whole(create), alice, home, serve, errors.None},
-		"ipv6":                {whole(create), alice, make([]byte, 16), serve, errors.None},
-		"no principal":        {whole(create), nil, home, serve, errors.PrincipalDeserializationFailure},
-		"principal version 1": {whole(create), append([]byte{0, 1}, alice[2:]...), home, serve, errors.PrincipalDeserializationFailure},
-		"truncated principal": {whole(create), alice[:5], home, serve, errors.PrincipalDeserializationFailure},
-		"bad address":         {whole(create), alice, home[:3], serve, errors.InvalidRequest},
-		"no header":           {nil, alice, home, serve, errors.InvalidRequest},
-		"unknown key":         {[]byte{9, 9, 0, 0, 0, 0, 0, 0}, alice, home, serve, errors.InvalidRequest},
-		"not forwardable":     {whole(heartbeat), alice, home, serve, errors.InvalidRequest},
-		"unknown version":     {old, alice, home, serve, errors.UnsupportedVersion},
-		"truncated body":      {whole(create)[:14], alice, home, serve, errors.UnsupportedVersion},
-		"not bound":           {whole(create), alice, home, func(Key, int16) error { return errors.UnsupportedVersion.Err() }, errors.UnsupportedVersion},
+		"good":                {whole(create), alice, home, serve, errcode.None},
+		"ipv6":                {whole(create), alice, make([]byte, 16), serve, errcode.None},
+		"no principal":        {whole(create), nil, home, serve, errcode.PrincipalDeserializationFailure},
+		"principal version 1": {whole(create), append([]byte{0, 1}, alice[2:]...), home, serve, errcode.PrincipalDeserializationFailure},
+		"truncated principal": {whole(create), alice[:5], home, serve, errcode.PrincipalDeserializationFailure},
+		"bad address":         {whole(create), alice, home[:3], serve, errcode.InvalidRequest},
+		"no header":           {nil, alice, home, serve, errcode.InvalidRequest},
+		"unknown key":         {[]byte{9, 9, 0, 0, 0, 0, 0, 0}, alice, home, serve, errcode.InvalidRequest},
+		"not forwardable":     {whole(heartbeat), alice, home, serve, errcode.InvalidRequest},
+		"unknown version":     {old, alice, home, serve, errcode.UnsupportedVersion},
+		"truncated body":      {whole(create)[:14], alice, home, serve, errcode.UnsupportedVersion},
+		"not bound":           {whole(create), alice, home, func(Key, int16) error { return errcode.UnsupportedVersion.Err() }, errcode.UnsupportedVersion},
 	} {
 		env := kmsg.NewPtrEnvelopeRequest()
 		env.RequestData, env.RequestPrincipal, env.ClientHostAddress = tc.data, tc.principal, tc.client
 		e, err := OpenEnvelope(env, tc.served)
-		if errors.CodeOf(err) != tc.code {
+		if errcode.CodeOf(err) != tc.code {
 			t.Errorf("%s: %v", name, err)
 		}
-		if tc.code == errors.None && (e.Principal.String() != "User:alice" || !e.Principal.TokenAuthenticated ||
+		if tc.code == errcode.None && (e.Principal.String() != "User:alice" || !e.Principal.TokenAuthenticated ||
 			e.Request.Body.(*kmsg.CreateTopicsRequest).Topics[0].Topic != "a") {
 			t.Errorf("%s: %+v", name, e)
 		}
@@ -191,8 +191,8 @@ func TestSealEnvelope(t *testing.T) {
 	if id, err := ReadResponse(sealed.ResponseData, got); err != nil || id != 9 || sealed.ErrorCode != 0 || !reflect.DeepEqual(got, resp) {
 		t.Errorf("id %d, %+v, %v", id, got, err)
 	}
-	resp.Topics[1].ErrorCode = int16(errors.NotController)
-	if sealed := SealEnvelope(inner, resp); sealed.ErrorCode != int16(errors.NotController) || sealed.ResponseData != nil {
+	resp.Topics[1].ErrorCode = int16(errcode.NotController)
+	if sealed := SealEnvelope(inner, resp); sealed.ErrorCode != int16(errcode.NotController) || sealed.ResponseData != nil {
 		t.Errorf("inner NOT_CONTROLLER: got envelope %+v", sealed)
 	}
 }
@@ -208,7 +208,7 @@ func TestHandlers(t *testing.T) {
 		k Key
 		v int16
 	}{{63, 3}, {63, -1}, {1, 18}, {1, 11}, {62, 0}, {999, 0}} {
-		if _, err := h.Lookup(bad.k, bad.v); errors.CodeOf(err) != errors.UnsupportedVersion {
+		if _, err := h.Lookup(bad.k, bad.v); errcode.CodeOf(err) != errcode.UnsupportedVersion {
 			t.Errorf("%v: %v", bad, err)
 		}
 	}
@@ -262,7 +262,7 @@ func TestAPIVersions(t *testing.T) {
 			t.Errorf("version %d: %+v", v, resp)
 		}
 		req.ClientSoftwareName = "bad name"
-		if code := h.APIVersions(req, f).ErrorCode; (code == int16(errors.InvalidRequest)) != (v >= 3) {
+		if code := h.APIVersions(req, f).ErrorCode; (code == int16(errcode.InvalidRequest)) != (v >= 3) {
 			t.Errorf("version %d with a bad software name: %d", v, code)
 		}
 	}
@@ -271,7 +271,7 @@ func TestAPIVersions(t *testing.T) {
 	if k := b.APIVersions(kmsg.NewPtrApiVersionsRequest(), f).ApiKeys[0]; k.MinVersion != 0 || k.MaxVersion != 13 {
 		t.Errorf("Produce is advertised as %+v", k)
 	}
-	if fb := APIVersionsFallback(); fb.Version != 0 || fb.ErrorCode != int16(errors.UnsupportedVersion) || len(fb.ApiKeys) != 1 ||
+	if fb := APIVersionsFallback(); fb.Version != 0 || fb.ErrorCode != int16(errcode.UnsupportedVersion) || len(fb.ApiKeys) != 1 ||
 		fb.ApiKeys[0].MaxVersion != 5 {
 		t.Errorf("%+v", fb)
 	}
@@ -285,16 +285,16 @@ func TestAPIVersionsDetectsMisrouting(t *testing.T) {
 		version          int16
 		cluster          string // "" means null
 		node             int32
-		want             errors.Code
-		wantOnController errors.Code // controllers do not set Features.ClusterID
+		want             errcode.Code
+		wantOnController errcode.Code // controllers do not set Features.ClusterID
 	}{
-		{5, "", -1, errors.None, errors.None},
-		{5, "here", 3, errors.None, errors.None},
-		{5, "here", 4, errors.RebootstrapRequired, errors.None},
-		{5, "there", 3, errors.RebootstrapRequired, errors.None},
-		{5, "here", -1, errors.InvalidRequest, errors.InvalidRequest},
-		{5, "", 3, errors.InvalidRequest, errors.InvalidRequest},
-		{4, "there", 4, errors.None, errors.None},
+		{5, "", -1, errcode.None, errcode.None},
+		{5, "here", 3, errcode.None, errcode.None},
+		{5, "here", 4, errcode.RebootstrapRequired, errcode.None},
+		{5, "there", 3, errcode.RebootstrapRequired, errcode.None},
+		{5, "here", -1, errcode.InvalidRequest, errcode.InvalidRequest},
+		{5, "", 3, errcode.InvalidRequest, errcode.InvalidRequest},
+		{4, "there", 4, errcode.None, errcode.None},
 	} {
 		req := kmsg.NewPtrApiVersionsRequest()
 		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion, req.NodeID = c.version, "a", "1", c.node
@@ -302,10 +302,10 @@ func TestAPIVersionsDetectsMisrouting(t *testing.T) {
 			req.ClusterID = &c.cluster
 		}
 		resp := h.APIVersions(req, Features{ClusterID: "here", NodeID: 3})
-		if errors.Code(resp.ErrorCode) != c.want || (len(resp.ApiKeys) == 0) != (c.want != errors.None) {
+		if errcode.Code(resp.ErrorCode) != c.want || (len(resp.ApiKeys) == 0) != (c.want != errcode.None) {
 			t.Errorf("%+v: %+v", c, resp)
 		}
-		if code := h.APIVersions(req, Features{}).ErrorCode; errors.Code(code) != c.wantOnController {
+		if code := h.APIVersions(req, Features{}).ErrorCode; errcode.Code(code) != c.wantOnController {
 			t.Errorf("%+v: got error code %d from a controller", c, code)
 		}
 	}

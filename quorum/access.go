@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 	"kvorum/security"
 )
@@ -22,7 +22,7 @@ type Authorizer func(im *image.Image, q security.Action) bool
 //
 // Until this controller has replayed its log, requests from principals other than super users wait instead of being denied, because an Apache Kafka
 // broker exits if a controller denies it the permissions of a broker.
-func (c *Controller) authorize(ctx context.Context, from origin, api *protocol.API) *errors.Error {
+func (c *Controller) authorize(ctx context.Context, from origin, api *protocol.API) *errcode.Error {
 	rule := api.Rule(protocol.Controller)
 	if rule.Reason != "" || c.cfg.Authorize == nil {
 		return nil
@@ -33,14 +33,14 @@ func (c *Controller) authorize(ctx context.Context, from origin, api *protocol.A
 			return nil
 		}
 		if replayed {
-			return errors.New(errors.ClusterAuthorizationFailed, "%s", errors.ClusterAuthorizationFailed.Message())
+			return errcode.New(errcode.ClusterAuthorizationFailed, "%s", errcode.ClusterAuthorizationFailed.Message())
 		}
 		select {
 		case <-changed:
 		case <-c.done:
-			return errors.New(errors.NotController, "this controller is shutting down")
+			return errcode.New(errcode.NotController, "this controller is shutting down")
 		case <-ctx.Done():
-			return errors.New(errors.RequestTimedOut, "this controller has not replayed its metadata log yet")
+			return errcode.New(errcode.RequestTimedOut, "this controller has not replayed its metadata log yet")
 		}
 	}
 }

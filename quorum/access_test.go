@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 	"kvorum/security"
 )
@@ -41,25 +41,25 @@ func TestAuthorizationWaitsForLogReplay(t *testing.T) {
 	}
 	c.state.Store(at(3))
 	fetch, _ := protocol.Lookup(protocol.Key(kmsg.Fetch))
-	send := func(ctx context.Context, name string) errors.Code {
+	send := func(ctx context.Context, name string) errcode.Code {
 		err := c.authorize(ctx, origin{principal: protocol.Principal{Type: "User", Name: name}}, fetch)
 		if err == nil {
-			return errors.None
+			return errcode.None
 		}
 		return err.Code
 	}
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	if root, broker := send(over, "root"), send(over, "broker"); root != errors.None || broker != errors.RequestTimedOut {
+	if root, broker := send(over, "root"), send(over, "broker"); root != errcode.None || broker != errcode.RequestTimedOut {
 		t.Errorf("before replay: got %s for the super user and %s for the broker", root, broker)
 	}
-	waiting := make(chan errors.Code)
+	waiting := make(chan errcode.Code)
 	go func() { waiting <- send(t.Context(), "broker") }()
 	c.publish(at(5))
-	if got := <-waiting; got != errors.None {
+	if got := <-waiting; got != errcode.None {
 		t.Errorf("after replay: got %s for the broker, want no error", got)
 	}
-	if got := send(t.Context(), "mallory"); got != errors.ClusterAuthorizationFailed {
+	if got := send(t.Context(), "mallory"); got != errcode.ClusterAuthorizationFailed {
 		t.Errorf("got %s for an unauthorized principal", got)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 )
 
@@ -23,7 +23,7 @@ const (
 func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.FetchRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.FetchResponse)
 	part, code := c.fetchPartition(req)
-	if code != errors.None {
+	if code != errcode.None {
 		resp.ErrorCode = int16(code)
 		return resp
 	}
@@ -91,18 +91,18 @@ func sleep(ctx context.Context, changed <-chan struct{}, wait time.Duration) boo
 }
 
 // fetchPartition returns the single partition that a metadata log Fetch may request, or a top-level error code.
-func (c *Controller) fetchPartition(req *kmsg.FetchRequest) (*kmsg.FetchRequestTopicPartition, errors.Code) {
+func (c *Controller) fetchPartition(req *kmsg.FetchRequest) (*kmsg.FetchRequestTopicPartition, errcode.Code) {
 	if req.ClusterID != nil && *req.ClusterID != c.cfg.ClusterID {
-		return nil, errors.InconsistentClusterID
+		return nil, errcode.InconsistentClusterID
 	}
 	if len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].Partition != 0 {
-		return nil, errors.InvalidRequest
+		return nil, errcode.InvalidRequest
 	}
 	t := &req.Topics[0]
 	if req.Version >= 13 && kafka.TopicID(t.TopicID) != kafka.MetadataTopicID || req.Version < 13 && t.Topic != kafka.MetadataTopic {
-		return nil, errors.InvalidRequest
+		return nil, errcode.InvalidRequest
 	}
-	return &t.Partitions[0], errors.None
+	return &t.Partitions[0], errcode.None
 }
 
 // readLog builds the Fetch response for the partition from the current state, without waiting.
@@ -112,15 +112,15 @@ func (c *Controller) readLog(req *kmsg.FetchRequest, part *kmsg.FetchRequestTopi
 	result.HighWatermark = -1
 	state := c.state.Load()
 	result.CurrentLeader.LeaderID, result.CurrentLeader.LeaderEpoch = int32(state.Leader), int32(state.Epoch)
-	reject := func(code errors.Code) kmsg.FetchResponseTopicPartition {
+	reject := func(code errcode.Code) kmsg.FetchResponseTopicPartition {
 		result.ErrorCode = int16(code)
 		return result
 	}
 	if req.MaxWaitMillis < 0 || part.FetchOffset < 0 || part.LastFetchedEpoch < 0 ||
 		part.CurrentLeaderEpoch < 0 || part.LastFetchedEpoch > part.CurrentLeaderEpoch {
-		return reject(errors.InvalidRequest)
+		return reject(errcode.InvalidRequest)
 	}
-	if code := checkEpoch(state, kafka.LeaderEpoch(part.CurrentLeaderEpoch)); code != errors.None {
+	if code := checkEpoch(state, kafka.LeaderEpoch(part.CurrentLeaderEpoch)); code != errcode.None {
 		return reject(code)
 	}
 	store := c.log.Store()
@@ -140,13 +140,13 @@ func (c *Controller) readLog(req *kmsg.FetchRequest, part *kmsg.FetchRequestTopi
 	data, err := store.Read(from, int(min(max(req.MaxBytes, 1), maxFetchBytes)))
 	if err != nil {
 		c.logger.Error("failed to read the metadata log for a fetch", "offset", from, "error", err)
-		return reject(errors.UnknownServerError)
+		return reject(errcode.UnknownServerError)
 	}
 	if store.LastEpoch() > state.Epoch {
 		// The log contains another controller's claim, so the records just read may belong to the new epoch. If a broker received them from the leader of
 		// an older epoch, its next Fetch would be invalid for every controller.
 		result.HighWatermark, result.LogStartOffset = -1, -1
-		return reject(errors.NotLeaderOrFollower)
+		return reject(errcode.NotLeaderOrFollower)
 	}
 	result.RecordBatches = data
 	// Read the high watermark after the records so that no record is above it. A replica must never receive a record that it is not allowed to apply.
@@ -169,14 +169,14 @@ func (c *Controller) snapshotFor(from kafka.Offset, epoch kafka.LeaderEpoch) (ka
 }
 
 // checkEpoch validates a replica's leader epoch against this controller's (KafkaRaftClient.validateLeaderOnlyRequest).
-func checkEpoch(state *core.State, epoch kafka.LeaderEpoch) errors.Code {
+func checkEpoch(state *core.State, epoch kafka.LeaderEpoch) errcode.Code {
 	switch {
 	case epoch < state.Epoch:
-		return errors.FencedLeaderEpoch
+		return errcode.FencedLeaderEpoch
 	case epoch > state.Epoch:
-		return errors.UnknownLeaderEpoch
+		return errcode.UnknownLeaderEpoch
 	case !state.Active:
-		return errors.NotLeaderOrFollower
+		return errcode.NotLeaderOrFollower
 	}
-	return errors.None
+	return errcode.None
 }

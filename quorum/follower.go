@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 	"kvorum/quorum/core"
 )
@@ -179,8 +179,8 @@ func (c *Controller) followOnce(ctx context.Context, conn *link.Conn) error {
 		if err != nil {
 			return err
 		}
-		code := errors.Code(resp.(*kmsg.ControllerRegistrationResponse).ErrorCode)
-		if err := code.Err(); err != nil && code != errors.NotController {
+		code := errcode.Code(resp.(*kmsg.ControllerRegistrationResponse).ErrorCode)
+		if err := code.Err(); err != nil && code != errcode.NotController {
 			return fmt.Errorf("register this controller: %w", err)
 		}
 	}

@@ -2,14 +2,14 @@ package quorum
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"time"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
@@ -37,7 +37,7 @@ func (l *logReader) run(ctx context.Context) {
 
 func (l *logReader) query(ctx context.Context, q core.LogQuery) core.LogsReported {
 	ev := core.LogsReported{Broker: q.Broker, Round: q.Round}
-	err := stderrors.New("the broker has no listener that this controller can use; set inter.broker.listener.name")
+	err := errors.New("the broker has no listener that this controller can use; set inter.broker.listener.name")
 	for _, at := range q.Endpoints {
 		if ev.Logs, err = l.read(ctx, at, q.Partitions); err == nil {
 			return ev
@@ -93,7 +93,7 @@ func logEnds(requested []controller.PartitionKey,
 	for i := range resp.Topics {
 		for _, p := range resp.Topics[i].Partitions {
 			key := controller.PartitionKey{Topic: resp.Topics[i].TopicID, Partition: kafka.PartitionID(p.Partition)}
-			if err := errors.Code(p.ErrorCode).Err(); err != nil {
+			if err := errcode.Code(p.ErrorCode).Err(); err != nil {
 				if firstErr == nil {
 					firstErr = fmt.Errorf("GetReplicaLogInfo: %w", err)
 				}

@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/testleak"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
@@ -90,7 +90,7 @@ func TestLogQuery(t *testing.T) {
 			}
 			resp.Topics = append(resp.Topics, out)
 		}
-		resp.Topics[1].Partitions[0].ErrorCode = int16(errors.KafkaStorageError)
+		resp.Topics[1].Partitions[0].ErrorCode = int16(errcode.KafkaStorageError)
 		return resp
 	})
 	end := func(offset kafka.Offset) controller.LogEnd {
@@ -106,7 +106,7 @@ func TestLogQuery(t *testing.T) {
 		}
 	}
 	refusing := serveLogInfo(t, func(req *protocol.GetReplicaLogInfoRequest) *protocol.GetReplicaLogInfoResponse {
-		return protocol.Failure(&protocol.Request{Body: req}, errors.ClusterAuthorizationFailed.Err()).(*protocol.GetReplicaLogInfoResponse)
+		return protocol.Failure(&protocol.Request{Body: req}, errcode.ClusterAuthorizationFailed.Err()).(*protocol.GetReplicaLogInfoResponse)
 	})
 	if got := queryOnce(t, requested, refusing); !strings.Contains(got.Problem, "CLUSTER_AUTHORIZATION_FAILED") {
 		t.Errorf("%q", got.Problem)

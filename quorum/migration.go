@@ -6,7 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 )
 
@@ -76,7 +76,7 @@ func (c *Controller) Append(ctx context.Context, e kafka.LeaderEpoch, records []
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
 	case <-c.done:
-		return 0, errors.New(errors.NotController, "this controller is shutting down")
+		return 0, errcode.New(errcode.NotController, "this controller is shutting down")
 	}
 	select {
 	case response := <-reply:
@@ -85,7 +85,7 @@ func (c *Controller) Append(ctx context.Context, e kafka.LeaderEpoch, records []
 		}
 		return response.End - 1, nil
 	case <-c.done:
-		return 0, errors.New(errors.NotController, "this controller is shutting down")
+		return 0, errcode.New(errcode.NotController, "this controller is shutting down")
 	case <-ctx.Done():
 		select {
 		case c.events <- queued{event: core.Cancelled{ID: id}}:

@@ -2,13 +2,13 @@ package quorum
 
 import (
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // probeVersion is the ApiVersions version that probes use. It is the first version with finalized_features_epoch (KIP-584), and every broker in a
@@ -46,13 +46,13 @@ func (a *probeResponse) ReadFrom(body []byte) (err error) {
 	return err
 }
 
-var errShortProbe = stderrors.New("response is truncated")
+var errShortProbe = errors.New("response is truncated")
 
 // readProbe extracts the finalized features epoch from the body of an ApiVersions v3 response. A broker can register any address, so the body is
 // untrusted: every skip is bounds-checked, and every iteration consumes input.
 func readProbe(body []byte) (kafka.Offset, error) {
 	r := probeReader{rest: body}
-	if code := errors.Code(binary.BigEndian.Uint16(r.take(2))); r.short == nil && code != errors.None {
+	if code := errcode.Code(binary.BigEndian.Uint16(r.take(2))); r.short == nil && code != errcode.None {
 		return 0, code.Err()
 	}
 	for keys := r.uvarint(); keys > 1 && r.short == nil; keys-- {
@@ -77,7 +77,7 @@ func readProbe(body []byte) (kafka.Offset, error) {
 	case epoch >= 0:
 		return kafka.Offset(epoch), nil
 	}
-	return 0, stderrors.New("response has no finalized_features_epoch: the peer is not a broker in a KRaft cluster")
+	return 0, errors.New("response has no finalized_features_epoch: the peer is not a broker in a KRaft cluster")
 }
 
 // probeReader reads from a frame. Reads past the end return zeros.

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // readMetadataLog handles ReadMetadataLog. It returns NOT_CONTROLLER unless this controller is active, so that
@@ -15,10 +15,10 @@ import (
 func (c *Controller) readMetadataLog(ctx context.Context, r *protocol.Request) kmsg.Response {
 	var q protocol.MetadataLogQuery
 	if err := json.Unmarshal(r.Body.(*protocol.DocumentRequest).Document, &q); err != nil {
-		return protocol.Failure(r, errors.New(errors.InvalidRequest, "invalid ReadMetadataLog document: %v", err))
+		return protocol.Failure(r, errcode.New(errcode.InvalidRequest, "invalid ReadMetadataLog document: %v", err))
 	}
 	if !c.State().Active {
-		return protocol.Failure(r, errors.NotController.Err())
+		return protocol.Failure(r, errcode.NotController.Err())
 	}
 	resp := r.Response().(*protocol.DocumentResponse)
 	switch req := q.Request().(type) {

@@ -17,7 +17,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 	"kvorum/security"
 )
@@ -33,8 +33,8 @@ func TestFetchResponses(t *testing.T) {
 	cases := []struct {
 		name   string
 		change func(*kmsg.FetchRequest, *partition)
-		top    errors.Code
-		code   errors.Code
+		top    errcode.Code
+		code   errcode.Code
 		bytes  bool
 		diverg kafka.LeaderEpoch // expected diverging epoch, or -1 for none
 	}{
@@ -43,22 +43,22 @@ func TestFetchResponses(t *testing.T) {
 			p.FetchOffset, p.LastFetchedEpoch = int64(end), int32(epoch)
 		}, 0, 0, false, -1},
 		{"no cluster id", func(r *kmsg.FetchRequest, _ *partition) { r.ClusterID = nil }, 0, 0, true, -1},
-		{"wrong cluster ID", func(r *kmsg.FetchRequest, _ *partition) { r.ClusterID = &other }, errors.InconsistentClusterID, 0, false, -1},
+		{"wrong cluster ID", func(r *kmsg.FetchRequest, _ *partition) { r.ClusterID = &other }, errcode.InconsistentClusterID, 0, false, -1},
 		{"wrong cluster ID and partition", func(r *kmsg.FetchRequest, p *partition) { r.ClusterID, p.Partition = &other, 1 },
-			errors.InconsistentClusterID, 0, false, -1},
-		{"wrong partition", func(_ *kmsg.FetchRequest, p *partition) { p.Partition = 1 }, errors.InvalidRequest, 0, false, -1},
-		{"wrong topic", func(r *kmsg.FetchRequest, _ *partition) { r.Topics[0].TopicID = kafka.TopicID{1} }, errors.InvalidRequest, 0,
+			errcode.InconsistentClusterID, 0, false, -1},
+		{"wrong partition", func(_ *kmsg.FetchRequest, p *partition) { p.Partition = 1 }, errcode.InvalidRequest, 0, false, -1},
+		{"wrong topic", func(r *kmsg.FetchRequest, _ *partition) { r.Topics[0].TopicID = kafka.TopicID{1} }, errcode.InvalidRequest, 0,
 			false, -1},
 		{"two partitions", func(r *kmsg.FetchRequest, p *partition) {
 			r.Topics[0].Partitions = append(r.Topics[0].Partitions, *p)
-		}, errors.InvalidRequest, 0, false, -1},
-		{"negative wait", func(r *kmsg.FetchRequest, _ *partition) { r.MaxWaitMillis = -1 }, 0, errors.InvalidRequest, false, -1},
-		{"negative offset", func(_ *kmsg.FetchRequest, p *partition) { p.FetchOffset = -1 }, 0, errors.InvalidRequest, false, -1},
-		{"negative last fetched epoch", func(_ *kmsg.FetchRequest, p *partition) { p.LastFetchedEpoch = -1 }, 0, errors.InvalidRequest, false, -1},
+		}, errcode.InvalidRequest, 0, false, -1},
+		{"negative wait", func(r *kmsg.FetchRequest, _ *partition) { r.MaxWaitMillis = -1 }, 0, errcode.InvalidRequest, false, -1},
+		{"negative offset", func(_ *kmsg.FetchRequest, p *partition) { p.FetchOffset = -1 }, 0, errcode.InvalidRequest, false, -1},
+		{"negative last fetched epoch", func(_ *kmsg.FetchRequest, p *partition) { p.LastFetchedEpoch = -1 }, 0, errcode.InvalidRequest, false, -1},
 		{"last fetched epoch above the current epoch", func(_ *kmsg.FetchRequest, p *partition) { p.LastFetchedEpoch = p.CurrentLeaderEpoch + 1 }, 0,
-			errors.InvalidRequest, false, -1},
-		{"older epoch", func(_ *kmsg.FetchRequest, p *partition) { p.CurrentLeaderEpoch-- }, 0, errors.FencedLeaderEpoch, false, -1},
-		{"newer epoch", func(_ *kmsg.FetchRequest, p *partition) { p.CurrentLeaderEpoch++ }, 0, errors.UnknownLeaderEpoch, false, -1},
+			errcode.InvalidRequest, false, -1},
+		{"older epoch", func(_ *kmsg.FetchRequest, p *partition) { p.CurrentLeaderEpoch-- }, 0, errcode.FencedLeaderEpoch, false, -1},
+		{"newer epoch", func(_ *kmsg.FetchRequest, p *partition) { p.CurrentLeaderEpoch++ }, 0, errcode.UnknownLeaderEpoch, false, -1},
 		{"past the log end", func(_ *kmsg.FetchRequest, p *partition) {
 			p.FetchOffset, p.LastFetchedEpoch = int64(end)+5, int32(epoch)
 		}, 0, 0, false, epoch},
@@ -74,14 +74,14 @@ func TestFetchResponses(t *testing.T) {
 				c.change(req, &req.Topics[0].Partitions[0])
 			}
 			resp := w.send(req).(*kmsg.FetchResponse)
-			if errors.Code(resp.ErrorCode) != c.top {
+			if errcode.Code(resp.ErrorCode) != c.top {
 				t.Errorf("v%d %s: top-level error %d, want %d", version, c.name, resp.ErrorCode, c.top)
 			}
 			if c.top != 0 {
 				continue
 			}
 			p := resp.Topics[0].Partitions[0]
-			if errors.Code(p.ErrorCode) != c.code || len(p.RecordBatches) > 0 != c.bytes || kafka.LeaderEpoch(p.DivergingEpoch.Epoch) != c.diverg {
+			if errcode.Code(p.ErrorCode) != c.code || len(p.RecordBatches) > 0 != c.bytes || kafka.LeaderEpoch(p.DivergingEpoch.Epoch) != c.diverg {
 				t.Errorf("v%d %s: error %d, %d bytes, diverging %+v; want %d, %v, %d", version, c.name, p.ErrorCode, len(p.RecordBatches),
 					p.DivergingEpoch, c.code, c.bytes, c.diverg)
 			}
@@ -126,7 +126,7 @@ func TestFetchWaits(t *testing.T) {
 	w.cluster.Elect(kafka.NoNode)
 	w.wait(func(s *core.State) bool { return !s.Active })
 	p = w.send(w.fetchRequest(17, 0, 0)).(*kmsg.FetchResponse).Topics[0].Partitions[0]
-	if errors.Code(p.ErrorCode) != errors.NotLeaderOrFollower || p.CurrentLeader.LeaderID != -1 {
+	if errcode.Code(p.ErrorCode) != errcode.NotLeaderOrFollower || p.CurrentLeader.LeaderID != -1 {
 		t.Errorf("former leader returned error %d, leader %d", p.ErrorCode, p.CurrentLeader.LeaderID)
 	}
 }
@@ -150,7 +150,7 @@ func TestEnvelope(t *testing.T) {
 		}
 	})
 	alter := setThrottled("x")
-	for who, want := range map[string]errors.Code{"alice": errors.None, "mallory": errors.ClusterAuthorizationFailed} {
+	for who, want := range map[string]errcode.Code{"alice": errcode.None, "mallory": errcode.ClusterAuthorizationFailed} {
 		resp := w.send(envelopeOf(t, protocol.Principal{Type: "User", Name: who}, alter)).(*kmsg.EnvelopeResponse)
 		if resp.ErrorCode != 0 {
 			t.Fatalf("%s: got envelope error %d", who, resp.ErrorCode)
@@ -160,19 +160,19 @@ func TestEnvelope(t *testing.T) {
 		if id, err := protocol.ReadResponse(resp.ResponseData, inner); err != nil || id != 9 {
 			t.Fatalf("%s: %v, correlation id %d", who, err, id)
 		}
-		if got := errors.Code(inner.Resources[0].ErrorCode); got != want {
+		if got := errcode.Code(inner.Resources[0].ErrorCode); got != want {
 			t.Errorf("%s: got %s, want %s", who, got, want)
 		}
 	}
-	outer := func(inner kmsg.Request) errors.Code {
-		return errors.Code(w.send(envelopeOf(t, protocol.Principal{Type: "User", Name: "alice"}, inner)).(*kmsg.EnvelopeResponse).ErrorCode)
+	outer := func(inner kmsg.Request) errcode.Code {
+		return errcode.Code(w.send(envelopeOf(t, protocol.Principal{Type: "User", Name: "alice"}, inner)).(*kmsg.EnvelopeResponse).ErrorCode)
 	}
-	if got := outer(w.fetchRequest(17, 0, 0)); got != errors.InvalidRequest {
+	if got := outer(w.fetchRequest(17, 0, 0)); got != errcode.InvalidRequest {
 		t.Errorf("forwarded Fetch: got %s", got)
 	}
 	w.cluster.Elect(kafka.NoNode)
 	w.wait(func(s *core.State) bool { return !s.Active })
-	if got := outer(alter); got != errors.NotController {
+	if got := outer(alter); got != errcode.NotController {
 		t.Errorf("envelope to a standby controller: got %s", got)
 	}
 	for _, want := range []string{
@@ -207,8 +207,8 @@ func TestForwardedInProcess(t *testing.T) {
 			netip.MustParseAddr("127.0.0.1"), r)
 	}
 	alter := setThrottled("x")
-	for who, want := range map[string]errors.Code{"alice": errors.None, "mallory": errors.ClusterAuthorizationFailed} {
-		if got := errors.Code(send(who, alter).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode); got != want {
+	for who, want := range map[string]errcode.Code{"alice": errcode.None, "mallory": errcode.ClusterAuthorizationFailed} {
+		if got := errcode.Code(send(who, alter).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode); got != want {
 			t.Errorf("%s: got %s, want %s", who, got, want)
 		}
 	}
@@ -291,7 +291,7 @@ func TestAuthorization(t *testing.T) {
 		req.SetVersion(api.Max)
 		fill(req, w)
 		resp := w.send(req)
-		if code := firstError(reflect.ValueOf(resp)); code != errors.ClusterAuthorizationFailed {
+		if code := firstError(reflect.ValueOf(resp)); code != errcode.ClusterAuthorizationFailed {
 			t.Errorf("unauthorized %s: got %s", api.Name, code)
 		}
 	}
@@ -321,7 +321,7 @@ func fill(req kmsg.Request, w *testController) {
 }
 
 // firstError returns the first nonzero error code in a response.
-func firstError(v reflect.Value) errors.Code {
+func firstError(v reflect.Value) errcode.Code {
 	switch v.Kind() {
 	case reflect.Pointer:
 		return firstError(v.Elem())
@@ -333,7 +333,7 @@ func firstError(v reflect.Value) errors.Code {
 		}
 	case reflect.Struct:
 		if f := v.FieldByName("ErrorCode"); f.IsValid() && f.Int() != 0 {
-			return errors.Code(f.Int())
+			return errcode.Code(f.Int())
 		}
 		for i := range v.NumField() {
 			if code := firstError(v.Field(i)); code != 0 {
@@ -374,7 +374,7 @@ func TestDescribeQuorumAndCluster(t *testing.T) {
 		t.Errorf("got cluster %+v", c)
 	}
 	cluster.EndpointType = 1
-	if c := w.send(cluster).(*kmsg.DescribeClusterResponse); errors.Code(c.ErrorCode) != errors.MismatchedEndpointType {
+	if c := w.send(cluster).(*kmsg.DescribeClusterResponse); errcode.Code(c.ErrorCode) != errcode.MismatchedEndpointType {
 		t.Errorf("broker endpoint type: got error %d, want MISMATCHED_ENDPOINT_TYPE", c.ErrorCode)
 	}
 }

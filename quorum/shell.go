@@ -2,7 +2,7 @@ package quorum
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -16,7 +16,7 @@ import (
 	"kvorum/listener"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 	"kvorum/quorum/core"
 	"kvorum/quorum/raft"
@@ -374,7 +374,7 @@ func (c *Controller) publish(s *core.State) {
 
 // report passes the outcome of a proposal to the loop. It may block while the loop is busy, so the log calls it on a dedicated goroutine.
 func (c *Controller) report(ev core.Event, err error) {
-	if err != nil && !stderrors.Is(err, raft.ErrClosed) {
+	if err != nil && !errors.Is(err, raft.ErrClosed) {
 		c.logger.Warn("proposal outcome is unknown", "error", err)
 	}
 	select {
@@ -388,7 +388,7 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 	if c.behind(c.State()) && core.Decides(int16(r.Key)) {
 		// The loop would return the same error, but only after replaying the next chunk of the log. Fail now, because another controller may already be
 		// active.
-		return protocol.Failure(r, errors.New(errors.NotController, "%s", errors.NotController.Message()))
+		return protocol.Failure(r, errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 	}
 	if timeout <= 0 {
 		timeout = defaultTimeout
@@ -403,9 +403,9 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 	select {
 	case c.events <- queued{event: ev, reply: reply}:
 	case <-ctx.Done():
-		return protocol.Failure(r, errors.New(errors.RequestTimedOut, "timed out waiting for the controller to process the request"))
+		return protocol.Failure(r, errcode.New(errcode.RequestTimedOut, "timed out waiting for the controller to process the request"))
 	case <-c.done:
-		return protocol.Failure(r, errors.New(errors.NotController, "this controller is shutting down"))
+		return protocol.Failure(r, errcode.New(errcode.NotController, "this controller is shutting down"))
 	}
 	select {
 	case response := <-reply:
@@ -414,13 +414,13 @@ func (c *Controller) submit(ctx context.Context, from origin, r *protocol.Reques
 		}
 		return response.Response
 	case <-c.done:
-		return protocol.Failure(r, errors.New(errors.NotController, "this controller is shutting down"))
+		return protocol.Failure(r, errcode.New(errcode.NotController, "this controller is shutting down"))
 	case <-ctx.Done():
 		select {
 		case c.events <- queued{event: core.Cancelled{ID: id}}:
 		default: // the reply goes to its buffered channel and is discarded
 		}
-		return protocol.Failure(r, errors.New(errors.RequestTimedOut, "the client disconnected"))
+		return protocol.Failure(r, errcode.New(errcode.RequestTimedOut, "the client disconnected"))
 	}
 }
 

@@ -2,7 +2,7 @@ package quorum
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -15,7 +15,7 @@ import (
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 	"kvorum/snapshot"
 )
@@ -94,13 +94,13 @@ func (s *snapshotCatalog) Range() (latest, earliest kafka.EpochOffset, ok bool) 
 func (s *snapshotCatalog) ReadChunk(id kafka.EpochOffset, position int64, maxBytes int) (piece []byte, size int64, err error) {
 	chunk, err := s.dir.Load().ReadChunk(id, position, maxBytes)
 	switch {
-	case stderrors.Is(err, snapshot.ErrNotFound):
-		return nil, 0, errors.SnapshotNotFound.Err()
-	case stderrors.Is(err, snapshot.ErrPosition):
-		return nil, 0, errors.PositionOutOfRange.Err()
+	case errors.Is(err, snapshot.ErrNotFound):
+		return nil, 0, errcode.SnapshotNotFound.Err()
+	case errors.Is(err, snapshot.ErrPosition):
+		return nil, 0, errcode.PositionOutOfRange.Err()
 	case err != nil:
 		s.logger.Error("failed to read a snapshot for another node", "snapshot", snapshot.Name(id), "position", position, "error", err)
-		return nil, 0, errors.UnknownServerError.Err()
+		return nil, 0, errcode.UnknownServerError.Err()
 	}
 	return chunk.Bytes, chunk.Size, nil
 }
@@ -190,7 +190,7 @@ func (c *Controller) dropOldSnapshots() {
 func (c *Controller) SaveSnapshotIn(dir string) (string, error) {
 	state := c.State()
 	if state.Image.At().Offset < 0 {
-		return "", stderrors.New("the controller has no metadata yet")
+		return "", errors.New("the controller has no metadata yet")
 	}
 	target, err := openSnapshots(dir, c.cfg.Snapshots, c.logger)
 	if err == nil {
@@ -232,7 +232,7 @@ func (s *snapshotCatalog) clean(store *metadatalog.Store) error {
 	for len(dir.List()) > 1 {
 		start, deleted, err := dir.Expire(retention, now, store.LogBytes())
 		if err != nil || !deleted {
-			return stderrors.Join(err, dir.Purge(now))
+			return errors.Join(err, dir.Purge(now))
 		}
 		if err := store.TrimTo(start); err != nil {
 			return err

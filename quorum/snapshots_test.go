@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/testlog"
 	"kvorum/metadatalog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 	"kvorum/quorum/raft"
 	"kvorum/snapshot"
@@ -88,27 +88,27 @@ func TestFetchSnapshot(t *testing.T) {
 		id        kafka.EpochOffset
 		position  int64
 		change    func(*kmsg.FetchSnapshotRequest)
-		top, code errors.Code
+		top, code errcode.Code
 	}{
-		{"wrong cluster ID", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.ClusterID = &other }, errors.InconsistentClusterID, 0},
-		{"no topics", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.Topics = nil }, errors.InvalidRequest, 0},
-		{"wrong topic", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.Topics[0].Topic = "x" }, 0, errors.UnknownTopicOrPartition},
+		{"wrong cluster ID", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.ClusterID = &other }, errcode.InconsistentClusterID, 0},
+		{"no topics", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.Topics = nil }, errcode.InvalidRequest, 0},
+		{"wrong topic", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.Topics[0].Topic = "x" }, 0, errcode.UnknownTopicOrPartition},
 		{"wrong partition", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.Topics[0].Partitions[0].Partition = 1 }, 0,
-			errors.UnknownTopicOrPartition},
+			errcode.UnknownTopicOrPartition},
 		{"older epoch", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.Topics[0].Partitions[0].CurrentLeaderEpoch-- }, 0,
-			errors.FencedLeaderEpoch},
+			errcode.FencedLeaderEpoch},
 		{"newer epoch", id, 0, func(r *kmsg.FetchSnapshotRequest) { r.Topics[0].Partitions[0].CurrentLeaderEpoch++ }, 0,
-			errors.UnknownLeaderEpoch},
-		{"no such snapshot", kafka.EpochOffset{Offset: 1, Epoch: 1}, 0, nil, 0, errors.SnapshotNotFound},
-		{"the bootstrap snapshot", kafka.EpochOffset{}, 0, nil, 0, errors.SnapshotNotFound},
-		{"before the start", id, -1, nil, 0, errors.PositionOutOfRange},
-		{"at the end", id, int64(len(want)), nil, 0, errors.PositionOutOfRange},
+			errcode.UnknownLeaderEpoch},
+		{"no such snapshot", kafka.EpochOffset{Offset: 1, Epoch: 1}, 0, nil, 0, errcode.SnapshotNotFound},
+		{"the bootstrap snapshot", kafka.EpochOffset{}, 0, nil, 0, errcode.SnapshotNotFound},
+		{"before the start", id, -1, nil, 0, errcode.PositionOutOfRange},
+		{"at the end", id, int64(len(want)), nil, 0, errcode.PositionOutOfRange},
 	}
 	for _, c := range cases {
 		resp := w.snapshotChunk(c.id, c.position, 100, c.change)
-		if errors.Code(resp.ErrorCode) != c.top {
+		if errcode.Code(resp.ErrorCode) != c.top {
 			t.Errorf("%s: top-level error %d, want %s", c.name, resp.ErrorCode, c.top)
-		} else if c.top == 0 && errors.Code(resp.Topics[0].Partitions[0].ErrorCode) != c.code {
+		} else if c.top == 0 && errcode.Code(resp.Topics[0].Partitions[0].ErrorCode) != c.code {
 			t.Errorf("%s: error %d, want %s", c.name, resp.Topics[0].Partitions[0].ErrorCode, c.code)
 		}
 	}

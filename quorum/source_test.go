@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 )
 
@@ -36,9 +36,9 @@ func TestIsCaughtUp(t *testing.T) {
 		{"longer", false, respond(100, nil), 101, true},
 		{"shorter", false, respond(100, nil), 99, false},
 		{"not the active controller", false, respond(100, func(r *kmsg.FetchResponse) {
-			r.Topics[0].Partitions[0].ErrorCode = int16(errors.NotLeaderOrFollower)
+			r.Topics[0].Partitions[0].ErrorCode = int16(errcode.NotLeaderOrFollower)
 		}), 100, false},
-		{"wrong cluster ID", false, respond(100, func(r *kmsg.FetchResponse) { r.ErrorCode = int16(errors.InconsistentClusterID) }), 100, false},
+		{"wrong cluster ID", false, respond(100, func(r *kmsg.FetchResponse) { r.ErrorCode = int16(errcode.InconsistentClusterID) }), 100, false},
 		{"no high watermark", false, respond(-1, nil), 100, false},
 		{"diverging epoch", false, respond(100, func(r *kmsg.FetchResponse) { r.Topics[0].Partitions[0].DivergingEpoch.EndOffset = 7 }), 100,
 			false},

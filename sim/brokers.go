@@ -12,7 +12,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // broker is a simulated broker. It is the shell around the cores of its partitions and includes its disk.
@@ -443,9 +443,9 @@ func (b *broker) onHeartbeatResponse(r kmsg.Response) {
 	if !ok {
 		return
 	}
-	switch errors.Code(resp.ErrorCode) {
-	case errors.None:
-	case errors.StaleBrokerEpoch, errors.BrokerIDNotRegistered:
+	switch errcode.Code(resp.ErrorCode) {
+	case errcode.None:
+	case errcode.StaleBrokerEpoch, errcode.BrokerIDNotRegistered:
 		b.w.tracef("broker %d has a stale or unknown registration", b.id)
 		b.w.event("registered again")
 		b.epoch, b.heartbeatDue = kafka.NoBrokerEpoch, 0

@@ -6,7 +6,7 @@ import (
 	"kvorum/broker/coordinator"
 	"kvorum/broker/group"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -99,9 +99,9 @@ func (c *committer) commit(w *World, to *broker, partition int32) {
 	c.sent++
 	offset := c.sent
 	c.request(w, to, commitRequest(c.group, partition, offset), func(_ *groupCoordinator, r kmsg.Response) func() {
-		code := errors.Code(r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+		code := errcode.Code(r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 		return func() {
-			if code == errors.None && partition == rising {
+			if code == errcode.None && partition == rising {
 				c.known = max(c.known, offset)
 				w.event("commit acknowledged")
 			}

@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const consumerCount = 2
@@ -68,7 +68,7 @@ func (c *consumer) act(w *World) {
 
 // validate requests the end offset of the last record's epoch from a new leader (OffsetForLeaderEpoch). Committed records must never be truncated.
 func (r *fetchState) validate(w *World, p *partition) {
-	if code := p.admits(r.epoch); code != errors.None {
+	if code := p.admits(r.epoch); code != errcode.None {
 		return
 	}
 	w.event("consumer followed a leader")
@@ -84,7 +84,7 @@ func (r *fetchState) validate(w *World, p *partition) {
 
 // seekEnd requests the end offset of the partition (ListOffsets).
 func (r *fetchState) seekEnd(w *World, p *partition) {
-	if code := p.admits(r.epoch); code != errors.None {
+	if code := p.admits(r.epoch); code != errcode.None {
 		return
 	}
 	end := p.log.HighWatermark()
@@ -103,7 +103,7 @@ func (r *fetchState) seekEnd(w *World, p *partition) {
 
 // fetch reads the next records and checks that they are committed.
 func (r *fetchState) fetch(w *World, p *partition) {
-	if code := p.admits(r.epoch); code != errors.None {
+	if code := p.admits(r.epoch); code != errcode.None {
 		return
 	}
 	hw, end := p.log.HighWatermark(), p.log.LogEnd()
@@ -130,13 +130,13 @@ func (r *fetchState) fetch(w *World, p *partition) {
 }
 
 // admits returns the error for a consumer request with the given leader epoch, or NONE if the request is served.
-func (p *partition) admits(epoch kafka.LeaderEpoch) errors.Code {
+func (p *partition) admits(epoch kafka.LeaderEpoch) errcode.Code {
 	code := core.CheckEpoch(p.epoch, epoch)
-	if code == errors.UnknownLeaderEpoch {
+	if code == errcode.UnknownLeaderEpoch {
 		p.b.w.event("consumer reached a stale leader")
 	}
-	if code == errors.None && p.leader == nil {
-		code = errors.NotLeaderOrFollower
+	if code == errcode.None && p.leader == nil {
+		code = errcode.NotLeaderOrFollower
 	}
 	return code
 }

@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/testlog"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	quorum "kvorum/quorum/core"
 	"kvorum/quorum/raft"
@@ -63,7 +63,7 @@ type controllerRequest struct {
 	instance int
 	answer   func(resp kmsg.Response)
 	// refused is called instead of answer if the response is an error. If it is nil, answer is called with nil.
-	refused func(*errors.Error)
+	refused func(*errcode.Error)
 	// heartbeat is the arrival time of a heartbeat request. heartbeatInfo is zero if the broker requests fencing or shutdown.
 	heartbeat     int64
 	heartbeatInfo heartbeatInfo

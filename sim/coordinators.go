@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // In a plan with groups, __consumer_offsets exists with one partition, and its leader runs the production group coordinator on statelog's core. The
@@ -61,7 +61,7 @@ type groupRequest struct {
 }
 
 // Respond implements statelog.Caller.
-func (r *groupRequest) Respond(response any, code errors.Code) {
+func (r *groupRequest) Respond(response any, code errcode.Code) {
 	if _, ok := r.body.(*kmsg.StreamsGroupHeartbeatRequest); ok {
 		r.response = streamsResponse(response, code)
 		return
@@ -202,7 +202,7 @@ func (g *groupCoordinator) turn() {
 func (g *groupCoordinator) commitAsFormerMember(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) {
 	stale := *q
 	stale.MemberID, stale.Generation = "former-member", 1
-	g.direct = append(g.direct, &statelog.Request{Event: group.ClientRequest{Body: &stale, Guard: guard}, From: caller(func(any, errors.Code) {})})
+	g.direct = append(g.direct, &statelog.Request{Event: group.ClientRequest{Body: &stale, Guard: guard}, From: caller(func(any, errcode.Code) {})})
 }
 
 // sendResponses sends the responses that the core has produced.
@@ -308,9 +308,9 @@ func (l stateLog) deposed() bool {
 func (l stateLog) led() error {
 	switch {
 	case l.p.epoch != l.epoch:
-		return errors.New(errors.FencedLeaderEpoch, "leader epoch %d is fenced", l.epoch)
+		return errcode.New(errcode.FencedLeaderEpoch, "leader epoch %d is fenced", l.epoch)
 	case l.p.leader == nil:
-		return errors.New(errors.NotLeaderOrFollower, "not the leader")
+		return errcode.New(errcode.NotLeaderOrFollower, "not the leader")
 	}
 	return nil
 }
@@ -331,7 +331,7 @@ func (l stateLog) Append(records []byte, o statelog.AppendOptions) (kafka.Offset
 	}
 	if p.leader.UnderMinISR() {
 		w.event("commit rejected under min ISR")
-		return 0, errors.New(errors.NotEnoughReplicas, "not enough in-sync replicas")
+		return 0, errcode.New(errcode.NotEnoughReplicas, "not enough in-sync replicas")
 	}
 	if p.deposed() {
 		w.event("zombie coordinator appended")

@@ -5,7 +5,7 @@ import (
 
 	"kvorum/broker/group/streams"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // consumerProtocol is the consumer group protocol (KIP-848).
@@ -24,7 +24,7 @@ var consumerProtocol = groupProtocol{
 	},
 	parse: func(r kmsg.Response) heartbeatResult {
 		a := r.(*kmsg.ConsumerGroupHeartbeatResponse)
-		t := heartbeatResult{code: errors.Code(a.ErrorCode), epoch: a.MemberEpoch}
+		t := heartbeatResult{code: errcode.Code(a.ErrorCode), epoch: a.MemberEpoch}
 		if a.Assignment != nil {
 			t.owned = []int32{}
 			for _, topic := range a.Assignment.Topics {
@@ -56,7 +56,7 @@ var streamsProtocol = groupProtocol{
 	},
 	parse: func(r kmsg.Response) heartbeatResult {
 		a := r.(*kmsg.StreamsGroupHeartbeatResponse)
-		t := heartbeatResult{code: errors.Code(a.ErrorCode), epoch: a.MemberEpoch}
+		t := heartbeatResult{code: errcode.Code(a.ErrorCode), epoch: a.MemberEpoch}
 		if a.ActiveTasks != nil {
 			t.owned = []int32{}
 			for _, tasks := range a.ActiveTasks {
@@ -68,7 +68,7 @@ var streamsProtocol = groupProtocol{
 }
 
 // streamsResponse converts a coordinator's result to a StreamsGroupHeartbeat response.
-func streamsResponse(response any, code errors.Code) kmsg.Response {
+func streamsResponse(response any, code errcode.Code) kmsg.Response {
 	if a, ok := response.(*streams.Response); ok {
 		return a.StreamsGroupHeartbeatResponse
 	}

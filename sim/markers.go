@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // markerTask tracks a transaction's markers until every partition has one and the coordinator has recorded the completion.
@@ -36,7 +36,7 @@ func (d *txnCoordinator) do(task any) {
 		d.markerTasks = append(d.markerTasks, e)
 	case txn.Abort:
 		task.Fresh = d.b.w.transactions.newID()
-		d.queue = append(d.queue, &statelog.Request{Event: task, From: caller(func(any, errors.Code) {})})
+		d.queue = append(d.queue, &statelog.Request{Event: task, From: caller(func(any, errcode.Code) {})})
 	}
 }
 
@@ -85,8 +85,8 @@ func (d *txnCoordinator) finish(e *markerTask) {
 	}
 	e.completing = true
 	done := txn.Marked{Markers: e.Markers}
-	d.queue = append(d.queue, &statelog.Request{Event: done, From: caller(func(_ any, code errors.Code) {
-		if e.completing = false; code != errors.None {
+	d.queue = append(d.queue, &statelog.Request{Event: done, From: caller(func(_ any, code errcode.Code) {
+		if e.completing = false; code != errcode.None {
 			return
 		}
 		for i := range d.markerTasks {
@@ -119,7 +119,7 @@ func (d *txnCoordinator) sendMarker(e *markerTask, p *pendingMarker, to *broker)
 				d.checkMarkerAccepted(to, p.name, m, err)
 			}
 			w.send(to.node(), d.b.node(), func() {
-				if d.b.txnCoordinator == d && p.done(call) && txn.MarkerDone(errors.CodeOf(err)) {
+				if d.b.txnCoordinator == d && p.done(call) && txn.MarkerDone(errcode.CodeOf(err)) {
 					e.drop(p)
 				}
 			})
@@ -137,10 +137,10 @@ func (w *World) markLate(to *broker, name kafka.TopicPartition, m marker) {
 		return
 	}
 	to.mark(name, m, func(err error) {
-		switch errors.CodeOf(err) {
-		case errors.InvalidProducerEpoch:
+		switch errcode.CodeOf(err) {
+		case errcode.InvalidProducerEpoch:
 			w.event("late marker rejected")
-		case errors.TransactionCoordinatorFenced:
+		case errcode.TransactionCoordinatorFenced:
 			w.event("late marker of a fenced coordinator")
 		}
 	})
@@ -149,8 +149,8 @@ func (w *World) markLate(to *broker, name kafka.TopicPartition, m marker) {
 // checkMarkerAccepted checks that a leader does not reject the current coordinator's marker. The coordinator would have to retry forever or leave the
 // transaction open.
 func (d *txnCoordinator) checkMarkerAccepted(by *broker, name kafka.TopicPartition, m marker, err error) {
-	switch errors.CodeOf(err) {
-	case errors.InvalidProducerEpoch, errors.TransactionCoordinatorFenced, errors.InvalidTxnState, errors.CorruptMessage:
+	switch errcode.CodeOf(err) {
+	case errcode.InvalidProducerEpoch, errcode.TransactionCoordinatorFenced, errcode.InvalidTxnState, errcode.CorruptMessage:
 		if q := by.partition(name); d.b.txnCoordinator == d && !d.deposed() && q != nil && !q.deposed() {
 			d.b.w.fail("MarkersAreAccepted", "marker with epoch %d for producer %d from coordinator epoch %d failed with %v on broker %d for %s",
 				m.ProducerEpoch, m.ProducerID, d.epoch, err, by.id, name)
@@ -169,18 +169,18 @@ func (b *broker) mark(name kafka.TopicPartition, m marker, respond func(error)) 
 	q := b.partition(name)
 	switch {
 	case q == nil:
-		respond(errors.New(errors.UnknownTopicOrPartition, "replica not found"))
+		respond(errcode.New(errcode.UnknownTopicOrPartition, "replica not found"))
 	case name != offsetsPartition:
 		now := b.wallClock()
 		q.write(batch.AppendEndTxn(nil, 0, q.epoch, now, m.EndTxn),
 			storage.AppendOptions{Origin: producer.Coordinator, NowMs: now, TransactionVersion: m.version},
 			func(_ kafka.Offset, err error) { respond(err) })
 	case b.groupCoordinator == nil:
-		respond(errors.New(errors.NotCoordinator, "not the group coordinator"))
+		respond(errcode.New(errcode.NotCoordinator, "not the group coordinator"))
 	default:
 		b.groupCoordinator.direct = append(b.groupCoordinator.direct, &statelog.Request{
 			Marker: &statelog.Marker{EndTxn: m.EndTxn, TransactionVersion: m.version},
-			From:   caller(func(_ any, code errors.Code) { respond(code.Err()) }),
+			From:   caller(func(_ any, code errcode.Code) { respond(code.Err()) }),
 		})
 	}
 }

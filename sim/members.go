@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -62,11 +62,11 @@ func (m *member) act(w *World) {
 }
 
 // onError applies an error response to the member.
-func (m *member) onError(code errors.Code) {
+func (m *member) onError(code errcode.Code) {
 	switch code {
-	case errors.UnknownMemberID, errors.FencedInstanceID:
+	case errcode.UnknownMemberID, errcode.FencedInstanceID:
 		*m = member{waiting: m.waiting}
-	case errors.RebalanceInProgress, errors.IllegalGeneration:
+	case errcode.RebalanceInProgress, errcode.IllegalGeneration:
 		m.generation, m.synced, m.former = 0, false, max(m.former, m.generation)
 	}
 }
@@ -83,10 +83,10 @@ func (m *member) join(w *World, to *broker) {
 	m.request(w, to, q, func(_ *groupCoordinator, r kmsg.Response) func() {
 		a := r.(*kmsg.JoinGroupResponse)
 		return func() {
-			switch code := errors.Code(a.ErrorCode); code {
-			case errors.None:
+			switch code := errcode.Code(a.ErrorCode); code {
+			case errcode.None:
 				m.id, m.generation, m.others = a.MemberID, a.Generation, a.Members
-			case errors.MemberIDRequired:
+			case errcode.MemberIDRequired:
 				m.id = a.MemberID
 			default:
 				m.onError(code)
@@ -111,7 +111,7 @@ func (m *member) sync(w *World, to *broker) {
 		}
 		return func() {
 			m.synced = a.ErrorCode == 0
-			m.onError(errors.Code(a.ErrorCode))
+			m.onError(errcode.Code(a.ErrorCode))
 		}
 	})
 }
@@ -141,7 +141,7 @@ func (m *member) heartbeat(w *World, to *broker) {
 	q := kmsg.NewPtrHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.Generation = 3, membersGroup, m.id, m.generation
 	m.request(w, to, q, func(_ *groupCoordinator, r kmsg.Response) func() {
-		return func() { m.onError(errors.Code(r.(*kmsg.HeartbeatResponse).ErrorCode)) }
+		return func() { m.onError(errcode.Code(r.(*kmsg.HeartbeatResponse).ErrorCode)) }
 	})
 }
 
@@ -156,12 +156,12 @@ func (m *member) commit(w *World, to *broker) {
 	}
 	latest := w.generations.latest
 	m.request(w, to, q, func(from *groupCoordinator, r kmsg.Response) func() {
-		code := errors.Code(r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
-		if code == errors.None && q.Generation < latest {
+		code := errcode.Code(r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+		if code == errcode.None && q.Generation < latest {
 			w.fail("FencedMembersCommitNothing", "broker %d (coordinator epoch %d) acknowledged a commit for generation %d that was sent during generation %d",
 				from.b.id, from.epoch, q.Generation, latest)
 		}
-		if code == errors.None {
+		if code == errcode.None {
 			w.event("member committed")
 		}
 		return func() {

@@ -5,7 +5,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/testlog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	quorum "kvorum/quorum/core"
 )
@@ -58,8 +58,8 @@ func (o *operator) act() {
 		w.lastRequest++
 		w.requests[w.lastRequest] = &controllerRequest{
 			from:    outside,
-			answer:  func(kmsg.Response) { o.onResponse(call, want, c, errors.None) },
-			refused: func(err *errors.Error) { o.onResponse(call, want, c, err.Code) },
+			answer:  func(kmsg.Response) { o.onResponse(call, want, c, errcode.None) },
+			refused: func(err *errcode.Error) { o.onResponse(call, want, c, err.Code) },
 		}
 		c.inbox = append(c.inbox, quorum.Request{ID: w.lastRequest, Caller: controller.Caller{Principal: "User:sim", Host: "127.0.0.1"},
 			Body: want.request(), DeadlineMs: w.now + operatorMs*3/4})
@@ -100,7 +100,7 @@ func (x voterChange) request() kmsg.Request {
 }
 
 // onResponse handles a response. The change is retried after a retriable error or a lost response.
-func (o *operator) onResponse(call uint64, want voterChange, by *controllerNode, code errors.Code) {
+func (o *operator) onResponse(call uint64, want voterChange, by *controllerNode, code errcode.Code) {
 	w := o.q.w
 	if !o.done(call) {
 		return
@@ -108,15 +108,15 @@ func (o *operator) onResponse(call uint64, want voterChange, by *controllerNode,
 	o.pauseUntil = w.now + 50
 	w.tracef("controller %d responds with %s", by.id, code)
 	switch code {
-	case errors.None:
+	case errcode.None:
 		o.q.checkResponse(want)
 		o.finish(want)
-	case errors.DuplicateVoter, errors.VoterNotFound:
+	case errcode.DuplicateVoter, errcode.VoterNotFound:
 		if !o.reversed {
 			w.fail("QuorumChangeResponses", "controller %d returned %s for a quorum change (voter %d, add=%t)", by.id, code, want.target.Node, want.add)
 		}
 		o.finish(want)
-	case errors.RequestTimedOut, errors.NotController, errors.NotLeaderOrFollower, errors.PolicyViolation:
+	case errcode.RequestTimedOut, errcode.NotController, errcode.NotLeaderOrFollower, errcode.PolicyViolation:
 		w.event("quorum change retried")
 	default:
 		w.fail("QuorumChangeResponses", "controller %d returned %s for a quorum change (voter %d, add=%t)", by.id, code, want.target.Node, want.add)

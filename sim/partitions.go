@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // partition is one replica. It consists of the production log, the production leader or follower core, and the shell between them.
@@ -209,11 +209,11 @@ func (p *partition) release() {
 func (p *partition) reached(q parked) (error, bool) {
 	switch {
 	case p.leader == nil || p.leaderships != q.leaderships:
-		return errors.New(errors.NotLeaderOrFollower, "no longer the leader"), true
+		return errcode.New(errcode.NotLeaderOrFollower, "no longer the leader"), true
 	case p.leader.HighWatermark() < q.upTo:
 		return nil, false
 	case p.leader.UnderMinISR():
-		return errors.New(errors.NotEnoughReplicasAfterAppend, "not enough in-sync replicas"), true
+		return errcode.New(errcode.NotEnoughReplicasAfterAppend, "not enough in-sync replicas"), true
 	default:
 		return nil, true
 	}
@@ -238,7 +238,7 @@ func (p *partition) produce(records []byte, respond func(kafka.Offset, error)) {
 	switch {
 	case p.b.stalledDisk > 0: // the request times out
 	case p.b.lowDisk > 0:
-		respond(0, errors.KafkaStorageError.Err())
+		respond(0, errcode.KafkaStorageError.Err())
 	default:
 		p.write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.b.wallClock()}, respond)
 	}
@@ -247,12 +247,12 @@ func (p *partition) produce(records []byte, respond func(kafka.Offset, error)) {
 // write appends a batch from a client or a coordinator and responds once it is committed.
 func (p *partition) write(records []byte, o storage.AppendOptions, respond func(kafka.Offset, error)) {
 	if p.leader == nil {
-		respond(0, errors.New(errors.NotLeaderOrFollower, "not the leader"))
+		respond(0, errcode.New(errcode.NotLeaderOrFollower, "not the leader"))
 		return
 	}
 	if p.leader.UnderMinISR() {
 		p.b.w.event("produce rejected under min ISR")
-		respond(0, errors.New(errors.NotEnoughReplicas, "not enough in-sync replicas"))
+		respond(0, errcode.New(errcode.NotEnoughReplicas, "not enough in-sync replicas"))
 		return
 	}
 	if p.deposed() {
@@ -320,7 +320,7 @@ func (p *partition) altered(change *core.Proposal, r kmsg.Response) {
 	a := core.AlterPartitionResult{Proposal: change, Outcome: core.Failed, NowMs: p.b.w.now}
 	if resp, ok := r.(*kmsg.AlterPartitionResponse); ok && resp.ErrorCode == 0 && len(resp.Topics) == 1 {
 		part := resp.Topics[0].Partitions[0]
-		a.Outcome, a.PartitionEpoch = core.OutcomeOf(errors.Code(part.ErrorCode)), kafka.PartitionEpoch(part.PartitionEpoch)
+		a.Outcome, a.PartitionEpoch = core.OutcomeOf(errcode.Code(part.ErrorCode)), kafka.PartitionEpoch(part.PartitionEpoch)
 	}
 	if a.Withdrawn() && p.b.journal[p.name] == change {
 		delete(p.b.journal, p.name)

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const producerCount = 4
@@ -164,7 +164,7 @@ func (l *partitionClient) request(w *World, to *broker, what func(q *partition, 
 			}
 			if err != nil && q != nil && q.deposed() {
 				// The current leader may have the state that this one lacks. Clients cannot detect this, as in Apache Kafka.
-				err = errors.New(errors.NotLeaderOrFollower, "error from a stale leader: %v", err)
+				err = errcode.New(errcode.NotLeaderOrFollower, "error from a stale leader: %v", err)
 			}
 			w.send(to.node(), outside, func() {
 				if l.waiting.done(call) {
@@ -173,7 +173,7 @@ func (l *partitionClient) request(w *World, to *broker, what func(q *partition, 
 			})
 		}
 		if q == nil {
-			respond(0, errors.New(errors.UnknownTopicOrPartition, "replica not found"))
+			respond(0, errcode.New(errcode.UnknownTopicOrPartition, "replica not found"))
 			return
 		}
 		what(q, respond)
@@ -196,10 +196,10 @@ func (p *client) fill(w *World, l *partitionClient) {
 
 // onResponse checks the response to a batch and reports whether it is an acknowledgement.
 func (p *client) onResponse(w *World, name kafka.TopicPartition, from *broker, sent sentBatch, at kafka.Offset, err error) bool {
-	switch errors.CodeOf(err) {
-	case errors.None:
+	switch errcode.CodeOf(err) {
+	case errcode.None:
 		w.oracle.acknowledged(w, name, at, p.id, sent.sequence, sent.count)
-	case errors.OutOfOrderSequenceNumber, errors.InvalidProducerEpoch, errors.CorruptMessage, errors.DuplicateSequenceNumber:
+	case errcode.OutOfOrderSequenceNumber, errcode.InvalidProducerEpoch, errcode.CorruptMessage, errcode.DuplicateSequenceNumber:
 		w.fail("Idempotence", "producer %d, with one request in flight, got %v from broker %d for sequence %d of %s; %s",
 			p.id, err, from.id, sent.sequence, name, w.describe())
 	default:
@@ -232,7 +232,7 @@ func (w *World) createTopics() {
 				if c := w.activeController(); c != nil && !created[name] {
 					w.callController(outside, c, w.createTopic(name), func(r kmsg.Response) {
 						if resp, ok := r.(*kmsg.CreateTopicsResponse); ok {
-							created[name] = resp.Topics[0].ErrorCode == 0 || errors.Code(resp.Topics[0].ErrorCode) == errors.TopicAlreadyExists
+							created[name] = resp.Topics[0].ErrorCode == 0 || errcode.Code(resp.Topics[0].ErrorCode) == errcode.TopicAlreadyExists
 						}
 					})
 				}

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	quorum "kvorum/quorum/core"
 )
@@ -64,7 +64,7 @@ func (w *World) secondProcess(b *broker, as duplicateKind) {
 		restart := as == sameDirs && (b.lastDisconnect == instance || c.heartbeats[b.id].instance != instance)
 		switch {
 		case !ok:
-		case errors.Code(resp.ErrorCode) == errors.DuplicateBrokerRegistration:
+		case errcode.Code(resp.ErrorCode) == errcode.DuplicateBrokerRegistration:
 			w.event("second process rejected")
 		case resp.ErrorCode != 0:
 		case c.sessionValid(b.id, epoch) && b.starts == instance && !b.stopping && c.state.Stats.FencedOnDeath == fencings && !restart &&

@@ -5,7 +5,7 @@ import (
 	statelog "kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // sharesPartition is the only partition of __share_group_state.
@@ -67,7 +67,7 @@ func (b *broker) resignShareCoordinator() {
 	b.shareCoordinator = nil
 	k.core.Resign()
 	for _, r := range k.queue {
-		r.From.Respond(nil, errors.NotCoordinator)
+		r.From.Respond(nil, errcode.NotCoordinator)
 	}
 }
 
@@ -98,14 +98,14 @@ func (k *shareCoordinator) deposed() bool {
 // submitShareOp submits an operation to the broker's share coordinator. answer is called on that broker.
 func (b *broker) submitShareOp(q sharestate.Op, respond func(sharestate.Result)) {
 	if b.shareCoordinator == nil {
-		respond(sharestate.Result{Err: errors.NotCoordinator.Err()})
+		respond(sharestate.Result{Err: errcode.NotCoordinator.Err()})
 		return
 	}
 	instance := b.starts
-	b.shareCoordinator.queue = append(b.shareCoordinator.queue, &statelog.Request{Event: sharestate.Ops{q}, From: caller(func(a any, code errors.Code) {
+	b.shareCoordinator.queue = append(b.shareCoordinator.queue, &statelog.Request{Event: sharestate.Ops{q}, From: caller(func(a any, code errcode.Code) {
 		switch found, _ := a.([]sharestate.Result); {
 		case b.starts != instance:
-		case code != errors.None:
+		case code != errcode.None:
 			respond(sharestate.Result{Err: code.Err()})
 		default:
 			respond(found[0])

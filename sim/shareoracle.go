@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/share/core"
 	"kvorum/broker/sharestate"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // shareModel is the oracle's model of a share-partition's records during one state epoch.
@@ -117,10 +117,10 @@ func (l *committedLog) find(at kafka.Offset) (entry, bool) {
 // decided checks a share coordinator's response.
 func (s *shares) decided(to *broker, q *sharestate.Op, a *sharestate.Result) {
 	if a.Err != nil {
-		switch errors.CodeOf(a.Err) {
-		case errors.FencedLeaderEpoch:
+		switch errcode.CodeOf(a.Err) {
+		case errcode.FencedLeaderEpoch:
 			to.w.event("share coordinator fenced a leader epoch")
-		case errors.FencedStateEpoch:
+		case errcode.FencedStateEpoch:
 			to.w.event("share coordinator fenced a state epoch")
 		}
 		return

@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/share/core"
 	"kvorum/broker/sharestate"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // sharePartition is an in-memory share-partition on a broker that is, or believes that it is, the partition leader. It replaces the broker/share
@@ -77,7 +77,7 @@ func (b *broker) sharedBy(name kafka.TopicPartition) *sharePartition {
 	if s := b.findShared(name); s != nil && s.epoch >= p.epoch {
 		return s
 	} else if s != nil {
-		s.end(errors.NotLeaderOrFollower.Err())
+		s.end(errcode.NotLeaderOrFollower.Err())
 	}
 	s := &sharePartition{w: b.w, p: p, epoch: p.epoch, waiting: map[core.Ticket][]func(error){}}
 	b.shared = append(b.shared, s)
@@ -135,7 +135,7 @@ func (s *sharePartition) load() {
 func (s *sharePartition) turn() {
 	w := s.w
 	if s.p.leader == nil || s.p.epoch != s.epoch {
-		s.end(errors.NotLeaderOrFollower.Err())
+		s.end(errcode.NotLeaderOrFollower.Err())
 		return
 	}
 	if s.core != nil {
@@ -145,7 +145,7 @@ func (s *sharePartition) turn() {
 		s.write()
 		s.writeDeadLetters()
 		if s.retire && s.writing == 0 && len(s.letters) == 0 && s.core.Settled() {
-			s.end(errors.NotLeaderOrFollower.Err())
+			s.end(errcode.NotLeaderOrFollower.Err())
 			return
 		}
 	}
@@ -159,7 +159,7 @@ func (s *sharePartition) send() {
 		return
 	}
 	if s.w.now >= q.giveUpAt {
-		s.answered(q, sharestate.Result{Err: errors.CoordinatorNotAvailable.Err()})
+		s.answered(q, sharestate.Result{Err: errcode.CoordinatorNotAvailable.Err()})
 		return
 	}
 	at := partitionIn(b.replay.Image(), sharesPartition)
@@ -179,8 +179,8 @@ func (s *sharePartition) send() {
 				if !q.done(call) || s.shareCall != q {
 					return
 				}
-				switch errors.CodeOf(a.Err) {
-				case errors.NotCoordinator, errors.CoordinatorNotAvailable, errors.CoordinatorLoadInProgress:
+				switch errcode.CodeOf(a.Err) {
+				case errcode.NotCoordinator, errcode.CoordinatorNotAvailable, errcode.CoordinatorLoadInProgress:
 				default:
 					s.answered(q, a)
 				}
@@ -221,7 +221,7 @@ func (s *sharePartition) written(err error) {
 	for _, t := range waiters {
 		t(err)
 	}
-	if errors.CodeOf(err) == errors.NotLeaderOrFollower { // reachable is a new leader, or the offsets were reset
+	if errcode.CodeOf(err) == errcode.NotLeaderOrFollower { // reachable is a new leader, or the offsets were reset
 		s.w.event("stale share-partition stopped")
 		s.end(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const subscriberCount = 3
@@ -37,7 +37,7 @@ type groupProtocol struct {
 }
 
 type heartbeatResult struct {
-	code  errors.Code
+	code  errcode.Code
 	epoch int32
 	owned []int32 // nil if the assignment is unchanged
 }
@@ -83,7 +83,7 @@ func (s *subscribers) act(w *World) {
 		m.sure = false
 		w.callGroupCoordinator(&m.waiting, s.group, to, q, func(from *groupCoordinator, r kmsg.Response) func() {
 			a := s.protocol.parse(r)
-			if a.code == errors.None && !from.deposed() {
+			if a.code == errcode.None && !from.deposed() {
 				s.checkResponse(w, from, m, a, latest)
 			}
 			return func() { m.apply(a) }
@@ -112,12 +112,12 @@ func (s *subscribers) checkResponse(w *World, from *groupCoordinator, m *subscri
 // apply applies a heartbeat response to the member.
 func (m *subscriber) apply(a heartbeatResult) {
 	switch a.code {
-	case errors.None:
+	case errcode.None:
 		m.epoch, m.sure = a.epoch, a.owned == nil || slices.Equal(a.owned, m.owned)
 		if a.owned != nil {
 			m.owned = a.owned
 		}
-	case errors.UnknownMemberID, errors.FencedMemberEpoch:
+	case errcode.UnknownMemberID, errcode.FencedMemberEpoch:
 		m.epoch, m.owned = 0, nil
 	}
 }

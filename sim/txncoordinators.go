@@ -6,7 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // txnCoordinator is the in-memory transaction coordinator of a broker that is, or believes that it is, the leader of transactionsPartition.
@@ -19,10 +19,10 @@ type txnCoordinator struct {
 }
 
 // caller receives a response from a core.
-type caller func(response any, code errors.Code)
+type caller func(response any, code errcode.Code)
 
 // Respond implements statelog.Caller.
-func (c caller) Respond(response any, code errors.Code) { c(response, code) }
+func (c caller) Respond(response any, code errcode.Code) { c(response, code) }
 
 // coordinateTransactions schedules the transaction coordinator's reaction to an image, as coordinate does for groups.
 func (b *broker) coordinateTransactions(im *image.Image) {
@@ -71,7 +71,7 @@ func (b *broker) resignTxnCoordinator() {
 	b.txnCoordinator = nil
 	d.core.Resign()
 	for _, r := range d.queue {
-		r.From.Respond(nil, errors.NotCoordinator)
+		r.From.Respond(nil, errcode.NotCoordinator)
 	}
 }
 
@@ -144,9 +144,9 @@ func (w *World) callTxnCoordinator(to *broker, q *txnRequest) {
 		case q.over():
 		case q.about != nil && partitionIn(to.replay.Image(), *q.about) == nil:
 			// A coordinator that does not know the partition yet would treat it as deleted when the transaction ends.
-			respond(txn.Result{Code: errors.UnknownTopicOrPartition, Producer: txn.NoProducer})
+			respond(txn.Result{Code: errcode.UnknownTopicOrPartition, Producer: txn.NoProducer})
 		case to.txnCoordinator == nil:
-			respond(txn.Result{Code: errors.NotCoordinator, Producer: txn.NoProducer})
+			respond(txn.Result{Code: errcode.NotCoordinator, Producer: txn.NoProducer})
 		default:
 			to.txnCoordinator.submit(q, txn.NoProducer.ID, respond)
 		}
@@ -160,19 +160,19 @@ const minHoldMs = 50
 // submit queues a request for the core, and resubmits it with a new producer ID if it needs one.
 func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond func(txn.Result)) {
 	begins, since := false, d.b.w.now
-	r := &statelog.Request{From: caller(func(response any, code errors.Code) {
+	r := &statelog.Request{From: caller(func(response any, code errcode.Code) {
 		a, _ := response.(txn.Result)
-		if code == errors.None {
+		if code == errcode.None {
 			code = a.Code
 		}
-		if begins && code == errors.ConcurrentTransactions && d.b.w.now-since < minHoldMs {
+		if begins && code == errcode.ConcurrentTransactions && d.b.w.now-since < minHoldMs {
 			d.b.w.fail("ConcurrentInitIsHeld", "broker %d rejected InitProducerId immediately while the previous transaction was completing", d.b.id)
 		}
-		if code != errors.None && d.deposed() {
-			code = errors.NotCoordinator // its successor may have the missing state; clients cannot detect this, as in Apache Kafka
+		if code != errcode.None && d.deposed() {
+			code = errcode.NotCoordinator // its successor may have the missing state; clients cannot detect this, as in Apache Kafka
 		}
 		switch {
-		case code != errors.None:
+		case code != errcode.None:
 			respond(txn.Result{Code: code, Producer: txn.NoProducer})
 		case !a.NeedsID:
 			respond(a)

@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // txnProducer is a producer with a transactional ID. With protocol version 2, ending a transaction bumps the producer epoch, and leaders add
@@ -101,7 +101,7 @@ func (p *txnProducer) begin(w *World) {
 	p.request(w, false, nil, func(fresh kafka.ProducerID) statelog.Event {
 		return txn.Init{TransactionalID: p.name(), TimeoutMs: transactionMs, Expected: is, Fresh: fresh}
 	}, func(a txn.Result) {
-		if a.Code != errors.None {
+		if a.Code != errcode.None {
 			p.onError(w, "InitProducerId", a.Code)
 			return
 		}
@@ -241,7 +241,7 @@ func (p *txnProducer) send(w *World, l *txnPartition) {
 		if p.is != is || p.number != number || p.decision == aborted {
 			return // the producer has moved on without the response
 		}
-		if code := errors.CodeOf(err); code != errors.None {
+		if code := errcode.CodeOf(err); code != errcode.None {
 			p.onError(w, "a write to "+l.name.String(), code)
 			return
 		}
@@ -257,7 +257,7 @@ func (p *txnProducer) send(w *World, l *txnPartition) {
 func (p *txnProducer) add(w *World, l *txnPartition) {
 	q := txn.Add{TransactionalID: p.name(), Producer: p.is, Partitions: []kafka.TopicPartition{l.name}, MayHold: true}
 	p.request(w, false, &l.name, func(kafka.ProducerID) statelog.Event { return q }, func(a txn.Result) {
-		if a.Code != errors.None {
+		if a.Code != errcode.None {
 			p.onError(w, "AddPartitionsToTxn", a.Code)
 			return
 		}
@@ -271,7 +271,7 @@ func (p *txnProducer) end(w *World) {
 	p.request(w, p.version >= 2, nil, func(fresh kafka.ProducerID) statelog.Event {
 		return txn.End{TransactionalID: p.name(), Producer: is, Commit: commit, Version: p.version, Fresh: fresh}
 	}, func(a txn.Result) {
-		if a.Code != errors.None {
+		if a.Code != errcode.None {
 			p.onError(w, "EndTxn", a.Code)
 			return
 		}
@@ -289,17 +289,17 @@ func (p *txnProducer) end(w *World) {
 }
 
 // onError handles an error response. After a fatal error, a producer without a competitor restarts, and any other producer stops.
-func (p *txnProducer) onError(w *World, what string, code errors.Code) {
+func (p *txnProducer) onError(w *World, what string, code errcode.Code) {
 	switch code {
 	default:
 		return // retriable
-	case errors.ProducerFenced, errors.InvalidProducerEpoch, errors.InvalidProducerIDMapping, errors.InvalidTxnState, errors.TransactionAbortable,
-		errors.OutOfOrderSequenceNumber, errors.DuplicateSequenceNumber, errors.CorruptMessage:
+	case errcode.ProducerFenced, errcode.InvalidProducerEpoch, errcode.InvalidProducerIDMapping, errcode.InvalidTxnState, errcode.TransactionAbortable,
+		errcode.OutOfOrderSequenceNumber, errcode.DuplicateSequenceNumber, errcode.CorruptMessage:
 	}
 	late := p.began > 0 && w.now-p.began >= transactionMs || w.coverage["clock jumped"] > 0
 	// A new coordinator does not know the previous epoch, which a producer that missed its epoch bump would need in order to continue.
 	missedBump := p.state == uninitialized && p.is != txn.NoProducer
-	if p.latest(w) && !late && !missedBump || p.state == ending && code == errors.InvalidTxnState {
+	if p.latest(w) && !late && !missedBump || p.state == ending && code == errcode.InvalidTxnState {
 		w.fail("NoSpuriousFencing", "%s got %v for %s as %v, %d ms after its transaction %d started; %s",
 			p.name(), code, what, p.is, w.now-p.began, p.number, w.describe())
 	}

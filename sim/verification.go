@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // join obtains the verification guard for a transactional write and then performs the write, like the Produce and TxnOffsetCommit handlers. If the
@@ -19,7 +19,7 @@ import (
 func (p *partition) join(id string, first producer.GuardRequest, write func(kafka.Guard), reject func(error)) {
 	w := p.b.w
 	if p.leader == nil {
-		reject(errors.New(errors.NotLeaderOrFollower, "not the leader"))
+		reject(errcode.New(errcode.NotLeaderOrFollower, "not the leader"))
 		return
 	}
 	guard, err := p.log.Guard(first, p.b.wallClock())
@@ -33,7 +33,7 @@ func (p *partition) join(id string, first producer.GuardRequest, write func(kafk
 	}
 	leader, _ := w.leaderBy(p.b, transactionsPartition)
 	if leader == kafka.NoLeader {
-		reject(errors.New(errors.NotEnoughReplicas, "no transaction coordinator"))
+		reject(errcode.New(errcode.NotEnoughReplicas, "no transaction coordinator"))
 		return
 	}
 	add := txn.Add{
@@ -44,8 +44,8 @@ func (p *partition) join(id string, first producer.GuardRequest, write func(kafk
 	q := &txnRequest{from: p.b.node(), about: &p.name, over: func() bool { return false }, onResponse: func(a txn.Result) {
 		switch {
 		case p.b.starts != instance:
-		case a.Code != errors.None:
-			reject(errors.New(a.Code, "rejected by the transaction coordinator"))
+		case a.Code != errcode.None:
+			reject(errcode.New(a.Code, "rejected by the transaction coordinator"))
 		default:
 			write(guard)
 		}
@@ -72,7 +72,7 @@ func (p *partition) commitIn(id string, first producer.GuardRequest, offset int6
 	p.join(id, first, func(guard kafka.Guard) {
 		g := p.b.groupCoordinator
 		if g == nil {
-			reject(errors.New(errors.NotCoordinator, "not the group coordinator"))
+			reject(errcode.New(errcode.NotCoordinator, "not the group coordinator"))
 			return
 		}
 		q := kmsg.NewPtrTxnOffsetCommitRequest()
@@ -83,9 +83,9 @@ func (p *partition) commitIn(id string, first producer.GuardRequest, offset int6
 		q.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: topics[0], Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{at}}}
 		g.direct = append(g.direct, &statelog.Request{
 			Event: group.ClientRequest{Client: group.Client{ID: id, Host: "/127.0.0.1"}, Body: q, Guard: guard},
-			From: caller(func(response any, code errors.Code) {
+			From: caller(func(response any, code errcode.Code) {
 				a := coordinator.Response(q, response, code).(*kmsg.TxnOffsetCommitResponse)
-				respond(0, errors.Code(a.Topics[0].Partitions[0].ErrorCode).Err())
+				respond(0, errcode.Code(a.Topics[0].Partitions[0].ErrorCode).Err())
 			}),
 		})
 		g.commitAsFormerMember(q, guard)

@@ -2,7 +2,7 @@ package controllers
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"reflect"
 	"sync"
@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/metadata/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -110,10 +110,10 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 	for {
 		leader, err := c.leader(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), stderrors.Join(err, last))
+			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), errors.Join(err, last))
 		}
 		resp, err := c.attempt(ctx, leader, req, note)
-		if err == nil || stderrors.Is(err, link.ErrNoVersion) {
+		if err == nil || errors.Is(err, link.ErrNoVersion) {
 			return resp, err
 		}
 		last = err
@@ -123,7 +123,7 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 			return nil, &noController{c.options.ClientID, c.silence()}
 		}
 		if !clock.Sleep(ctx, pause) {
-			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), stderrors.Join(ctx.Err(), last))
+			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), errors.Join(ctx.Err(), last))
 		}
 		pause = min(2*pause, maxRetryBackoff)
 	}
@@ -153,7 +153,7 @@ func (c *Client) CountUnanswered(counts map[string]int64) {
 }
 
 // errNotController represents a NOT_CONTROLLER response.
-var errNotController = stderrors.New("not the active controller")
+var errNotController = errors.New("not the active controller")
 
 func (c *Client) attempt(ctx context.Context, leader Leader, req kmsg.Request, note func() error) (kmsg.Response, error) {
 	ctx, cancel := clock.WithIdleTimeout(ctx, c.limit)
@@ -170,7 +170,7 @@ func (c *Client) attempt(ctx context.Context, leader Leader, req kmsg.Request, n
 		return nil, err
 	}
 	c.release(conn)
-	if topError(resp) == errors.NotController {
+	if topError(resp) == errcode.NotController {
 		return nil, fmt.Errorf("send %s to controller %s: %w", kmsg.NameForKey(req.Key()), leader.Address, errNotController)
 	}
 	return resp, nil
@@ -223,10 +223,10 @@ func (c *Client) release(used *link.Conn) {
 }
 
 // topError returns the top-level error code of resp, or None if the response has no such field.
-func topError(resp kmsg.Response) errors.Code {
+func topError(resp kmsg.Response) errcode.Code {
 	field := reflect.ValueOf(resp).Elem().FieldByName("ErrorCode")
 	if !field.IsValid() || field.Kind() != reflect.Int16 {
-		return errors.None
+		return errcode.None
 	}
-	return errors.Code(field.Int())
+	return errcode.Code(field.Int())
 }

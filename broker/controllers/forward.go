@@ -2,7 +2,7 @@ package controllers
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"net/netip"
 	"time"
@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -61,23 +61,23 @@ func (c *Client) Forward(ctx context.Context, principal protocol.Principal, from
 	env.ClientHostAddress = from.AsSlice()
 	body, err := c.do(ctx, env, r.Body, nil)
 	var none *noController
-	if stderrors.As(err, &none) {
-		return nil, errors.New(errors.RequestTimedOut, "%v", none)
+	if errors.As(err, &none) {
+		return nil, errcode.New(errcode.RequestTimedOut, "%v", none)
 	}
 	if err != nil {
-		return nil, errors.New(errors.RequestTimedOut, "cannot forward the request to the active controller: %v", err)
+		return nil, errcode.New(errcode.RequestTimedOut, "cannot forward the request to the active controller: %v", err)
 	}
 	result := body.(*kmsg.EnvelopeResponse)
-	switch code := errors.Code(result.ErrorCode); code {
-	case errors.None:
-	case errors.UnsupportedVersion:
-		return nil, errors.New(errors.UnsupportedVersion, "the active controller does not support version %d of %s", r.Version, r.API.Name)
+	switch code := errcode.Code(result.ErrorCode); code {
+	case errcode.None:
+	case errcode.UnsupportedVersion:
+		return nil, errcode.New(errcode.UnsupportedVersion, "the active controller does not support version %d of %s", r.Version, r.API.Name)
 	default:
-		return nil, errors.New(errors.UnknownServerError, "the active controller rejected the forwarded %s request: %v", r.API.Name, code.Err())
+		return nil, errcode.New(errcode.UnknownServerError, "the active controller rejected the forwarded %s request: %v", r.API.Name, code.Err())
 	}
 	resp := r.Response()
 	if _, err := protocol.ReadResponse(result.ResponseData, resp); err != nil {
-		return nil, errors.New(errors.UnknownServerError, "invalid response to the forwarded %s request: %v", r.API.Name, err)
+		return nil, errcode.New(errcode.UnknownServerError, "invalid response to the forwarded %s request: %v", r.API.Name, err)
 	}
 	return resp, nil
 }

@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/group/streams"
 	"kvorum/internal/kafka"
 	"kvorum/internal/sorting"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // OffsetFetch reads the committed offsets of one group (before v8) or of several groups. With RequireStable, it waits until all earlier offset
@@ -83,10 +83,10 @@ func (g *Groups) DescribeGroups(ctx context.Context, q *kmsg.DescribeGroupsReque
 
 func (g *Groups) describe(ctx context.Context, version int16, id string) kmsg.DescribeGroupsResponseGroup {
 	p, err := g.PartitionOf(id)
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	if err == nil {
 		var found kmsg.DescribeGroupsResponseGroup
-		if code = g.read(ctx, p, func(s *group.State) { found = s.Describe(version, id) }); code == errors.None {
+		if code = g.read(ctx, p, func(s *group.State) { found = s.Describe(version, id) }); code == errcode.None {
 			return found
 		}
 	}
@@ -102,7 +102,7 @@ func (g *Groups) Members(ctx context.Context, id string) int {
 		return 0
 	}
 	var n int
-	if code := g.read(ctx, p, func(s *group.State) { n = s.Members(id) }); code != errors.None {
+	if code := g.read(ctx, p, func(s *group.State) { n = s.Members(id) }); code != errcode.None {
 		return 0 // the partition's loop may still write to n
 	}
 	return n
@@ -119,9 +119,9 @@ func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kms
 		var found []kmsg.ListGroupsResponseGroup
 		code := g.read(ctx, p, func(s *group.State) { found = s.List(q.StatesFilter, q.TypesFilter) })
 		switch code {
-		case errors.None:
+		case errcode.None:
 			a.Groups = append(a.Groups, found...)
-		case errors.NotCoordinator:
+		case errcode.NotCoordinator:
 		default:
 			a.Groups, a.ErrorCode = nil, int16(code)
 			return a
@@ -142,7 +142,7 @@ func (g *Groups) Count(ctx context.Context) (group.Counts, bool) {
 	}
 	for _, p := range g.Led() {
 		code := g.read(ctx, p, func(s *group.State) { s.Count(&counts) })
-		if code == errors.CoordinatorNotAvailable { // the loop may still update counts, so do not return it
+		if code == errcode.CoordinatorNotAvailable { // the loop may still update counts, so do not return it
 			return group.Counts{}, false
 		}
 	}
@@ -169,7 +169,7 @@ func (g *Groups) DeleteGroups(ctx context.Context, c group.Client, q *kmsg.Delet
 		switch {
 		case seen[id]:
 		case err != nil:
-			a.Groups = append(a.Groups, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(errors.CodeOf(err))})
+			a.Groups = append(a.Groups, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(errcode.CodeOf(err))})
 		default:
 			byPartition[p] = append(byPartition[p], id)
 		}

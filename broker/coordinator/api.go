@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // dispatch sends a request for one group to the group's partition and waits for the response. If ctx is done first, the request may still be
@@ -18,7 +18,7 @@ import (
 func (g *Groups) dispatch(ctx context.Context, id string, c group.Client, q kmsg.Request) kmsg.Response {
 	p, err := g.PartitionOf(id)
 	if err != nil {
-		return Response(q, nil, errors.CodeOf(err))
+		return Response(q, nil, errcode.CodeOf(err))
 	}
 	var random [16]byte
 	switch q := q.(type) {
@@ -37,7 +37,7 @@ func (g *Groups) dispatch(ctx context.Context, id string, c group.Client, q kmsg
 func (g *Groups) PartitionOf(id string) (kafka.PartitionID, error) {
 	p, err := g.Runtime.PartitionOf(id)
 	if err != nil {
-		return p, errors.NotCoordinator.Err()
+		return p, errcode.NotCoordinator.Err()
 	}
 	return p, nil
 }
@@ -76,7 +76,7 @@ func (g *Groups) TxnOffsetCommit(
 ) *kmsg.TxnOffsetCommitResponse {
 	p, err := g.PartitionOf(q.Group)
 	if err != nil {
-		return Response(q, nil, errors.CodeOf(err)).(*kmsg.TxnOffsetCommitResponse)
+		return Response(q, nil, errcode.CodeOf(err)).(*kmsg.TxnOffsetCommitResponse)
 	}
 	a, code := g.Submit(ctx, p, core.Request{Event: group.ClientRequest{Client: c, Body: q, Guard: guard}})
 	return Response(q, a, code).(*kmsg.TxnOffsetCommitResponse)

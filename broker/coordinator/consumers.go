@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/group/share"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ConsumerGroupHeartbeat keeps a member of a consumer group alive and returns its assignment (GroupCoordinatorService.consumerGroupHeartbeat).
@@ -39,14 +39,14 @@ func (g *Groups) describeConsumers(ctx context.Context, id string) kmsg.Consumer
 	d := kmsg.NewConsumerGroupDescribeResponseGroup()
 	d.Group = id
 	if id == "" {
-		d.ErrorCode = int16(errors.InvalidGroupID)
+		d.ErrorCode = int16(errcode.InvalidGroupID)
 		return d
 	}
 	p, err := g.PartitionOf(id)
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	if err == nil {
 		var found kmsg.ConsumerGroupDescribeResponseGroup
-		if code = g.read(ctx, p, func(s *group.State) { found = s.DescribeConsumers(g.config.Load(), id) }); code == errors.None {
+		if code = g.read(ctx, p, func(s *group.State) { found = s.DescribeConsumers(g.config.Load(), id) }); code == errcode.None {
 			return found
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestMain(m *testing.M) { testleak.Main(m) }
@@ -44,21 +44,21 @@ func (g *Groups) elect(m *memlog.Log) {
 }
 
 // commit commits an offset without being a member of the group.
-func (g *Groups) commit(id, topic string, partition int32, offset int64) errors.Code {
+func (g *Groups) commit(id, topic string, partition int32, offset int64) errcode.Code {
 	q := commitRequest(id, topic, partition, offset)
-	return errors.Code(g.OffsetCommit(context.Background(), testClient, q).Topics[0].Partitions[0].ErrorCode)
+	return errcode.Code(g.OffsetCommit(context.Background(), testClient, q).Topics[0].Partitions[0].ErrorCode)
 }
 
-func (g *Groups) fetchOffset(id, topic string, partition int32, stable bool) (int64, errors.Code) {
+func (g *Groups) fetchOffset(id, topic string, partition int32, stable bool) (int64, errcode.Code) {
 	q := kmsg.NewPtrOffsetFetchRequest()
 	q.Version, q.RequireStable = 9, stable
 	q.Groups = []kmsg.OffsetFetchRequestGroup{{Group: id, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: topic, Partitions: []int32{partition}}}}}
 	r := g.OffsetFetch(context.Background(), testClient, q).Groups[0]
 	if r.ErrorCode != 0 {
-		return -1, errors.Code(r.ErrorCode)
+		return -1, errcode.Code(r.ErrorCode)
 	}
 	p := r.Topics[0].Partitions[0]
-	return p.Offset, errors.Code(p.ErrorCode)
+	return p.Offset, errcode.Code(p.ErrorCode)
 }
 
 // rebalanceTimeoutMs is the rebalance timeout of the test members.
@@ -75,7 +75,7 @@ func joinRequest(id, member string) *kmsg.JoinGroupRequest {
 // join joins like a consumer, which first obtains a member ID.
 func (g *Groups) join(ctx context.Context, id, member string) *kmsg.JoinGroupResponse {
 	a := g.JoinGroup(ctx, testClient, joinRequest(id, member))
-	if errors.Code(a.ErrorCode) == errors.MemberIDRequired {
+	if errcode.Code(a.ErrorCode) == errcode.MemberIDRequired {
 		a = g.JoinGroup(ctx, testClient, joinRequest(id, a.MemberID))
 	}
 	return a
@@ -91,16 +91,16 @@ func (g *Groups) sync(ctx context.Context, id string, j *kmsg.JoinGroupResponse)
 	return g.SyncGroup(ctx, testClient, q)
 }
 
-func (g *Groups) heartbeat(id string, j *kmsg.JoinGroupResponse) errors.Code {
+func (g *Groups) heartbeat(id string, j *kmsg.JoinGroupResponse) errcode.Code {
 	q := kmsg.NewPtrHeartbeatRequest()
 	q.Version, q.Group, q.MemberID, q.Generation = 4, id, j.MemberID, j.Generation
-	return errors.Code(g.Heartbeat(context.Background(), testClient, q).ErrorCode)
+	return errcode.Code(g.Heartbeat(context.Background(), testClient, q).ErrorCode)
 }
 
 func (g *Groups) state(id string) string {
 	q := &kmsg.DescribeGroupsRequest{Version: 5, Groups: []string{id}}
 	d := g.DescribeGroups(context.Background(), q).Groups[0]
-	return fmt.Sprintf("%s %d %v", d.State, len(d.Members), errors.Code(d.ErrorCode))
+	return fmt.Sprintf("%s %d %v", d.State, len(d.Members), errcode.Code(d.ErrorCode))
 }
 
 // Two consumers form a group, the coordinator fails over, one consumer dies, and the other continues.
@@ -132,11 +132,11 @@ func TestGroupLifecycle(t *testing.T) {
 			t.Error(s)
 		}
 		time.Sleep(9 * time.Second)
-		if code := g.heartbeat("g", joined[0]); code != errors.None {
+		if code := g.heartbeat("g", joined[0]); code != errcode.None {
 			t.Error(code)
 		}
 		time.Sleep(2 * time.Second) // the other member's session expires
-		if code := g.heartbeat("g", joined[0]); code != errors.RebalanceInProgress {
+		if code := g.heartbeat("g", joined[0]); code != errcode.RebalanceInProgress {
 			t.Error(code)
 		}
 		again := g.join(ctx, "g", joined[0].MemberID)
@@ -177,7 +177,7 @@ func TestConcurrentCommitsShareBatch(t *testing.T) {
 		var w sync.WaitGroup
 		commit := func(i int) {
 			w.Go(func() {
-				if code := g.commit("g", "t", int32(i), int64(i)); code != errors.None {
+				if code := g.commit("g", "t", int32(i), int64(i)); code != errcode.None {
 					t.Error(code)
 				}
 			})
@@ -208,14 +208,14 @@ func TestFailedAppend(t *testing.T) {
 		m := memlog.New(t)
 		g := newGroups(t, m)
 		synctest.Wait()
-		if code := g.commit("g", "t", 0, 1); code != errors.None {
+		if code := g.commit("g", "t", 0, 1); code != errcode.None {
 			t.Fatal(code)
 		}
-		m.Fail(errors.NotEnoughReplicas.Err())
-		if code := g.commit("g", "t", 0, 2); code != errors.CoordinatorNotAvailable {
+		m.Fail(errcode.NotEnoughReplicas.Err())
+		if code := g.commit("g", "t", 0, 2); code != errcode.CoordinatorNotAvailable {
 			t.Error(code)
 		}
-		if code := g.commit("new", "t", 0, 2); code != errors.CoordinatorNotAvailable {
+		if code := g.commit("new", "t", 0, 2); code != errcode.CoordinatorNotAvailable {
 			t.Error(code)
 		}
 		if s := g.state("new"); s != "Dead 0 NONE" {
@@ -225,7 +225,7 @@ func TestFailedAppend(t *testing.T) {
 		if o, _ := g.fetchOffset("g", "t", 0, true); o != 1 {
 			t.Errorf("got offset %d, want 1", o)
 		}
-		if code := g.commit("g", "t", 0, 3); code != errors.None {
+		if code := g.commit("g", "t", 0, 3); code != errcode.None {
 			t.Error(code)
 		}
 		g.elect(m)
@@ -245,7 +245,7 @@ func TestTimerRetriesAfterFailedAppend(t *testing.T) {
 		synctest.Wait()
 		j := g.join(t.Context(), "g", "")
 		g.sync(t.Context(), "g", j)
-		m.Fail(errors.NotEnoughReplicas.Err())
+		m.Fail(errcode.NotEnoughReplicas.Err())
 		time.Sleep(11 * time.Second)
 		if s := g.state("g"); s != "Stable 1 NONE" {
 			t.Error(s)
@@ -267,7 +267,7 @@ func TestUncommittedWritesAreInvisible(t *testing.T) {
 		synctest.Wait()
 		g.commit("g", "t", 0, 1)
 		m.Hold(true)
-		var codes [3]errors.Code
+		var codes [3]errcode.Code
 		var stable int64
 		var w sync.WaitGroup
 		w.Go(func() { codes[0] = g.commit("g", "t", 0, 2) })
@@ -281,7 +281,7 @@ func TestUncommittedWritesAreInvisible(t *testing.T) {
 		time.Sleep(time.Second)
 		m.Hold(false)
 		w.Wait()
-		if codes != [3]errors.Code{} || stable < 2 {
+		if codes != [3]errcode.Code{} || stable < 2 {
 			t.Errorf("error codes %v, stable offset %d; want no errors and an offset of at least 2", codes, stable)
 		}
 		if o, _ := g.fetchOffset("g", "t", 0, false); o != 3 {
@@ -289,7 +289,7 @@ func TestUncommittedWritesAreInvisible(t *testing.T) {
 		}
 		m.Hold(true)
 		start := time.Now()
-		if code := g.commit("g", "t", 0, 4); code != errors.CoordinatorNotAvailable || time.Since(start) != 5*time.Second {
+		if code := g.commit("g", "t", 0, 4); code != errcode.CoordinatorNotAvailable || time.Since(start) != 5*time.Second {
 			t.Errorf("got %v after %v, want COORDINATOR_NOT_AVAILABLE after 5s", code, time.Since(start))
 		}
 		if o, _ := g.fetchOffset("g", "t", 0, false); o != 3 {
@@ -312,7 +312,7 @@ func TestLoadAboveHighWatermark(t *testing.T) {
 		g.elect(m)
 		synctest.Wait()
 		for _, stable := range []bool{false, true} { // consumers before 3.9 do not handle COORDINATOR_NOT_AVAILABLE here
-			if o, code := g.fetchOffset("g", "t", 0, stable); code != errors.NotCoordinator {
+			if o, code := g.fetchOffset("g", "t", 0, stable); code != errcode.NotCoordinator {
 				t.Errorf("fetched offset %d (%v), want NOT_COORDINATOR", o, code)
 			}
 		}
@@ -341,13 +341,13 @@ func TestLoadingAndResigned(t *testing.T) {
 		m.Loading = make(chan struct{})
 		g.elect(m)
 		synctest.Wait()
-		if code := g.commit("g", "t", 0, 2); code != errors.CoordinatorLoadInProgress {
+		if code := g.commit("g", "t", 0, 2); code != errcode.CoordinatorLoadInProgress {
 			t.Error(code)
 		}
-		if a := g.ListGroups(ctx, &kmsg.ListGroupsRequest{}); errors.Code(a.ErrorCode) != errors.CoordinatorLoadInProgress {
+		if a := g.ListGroups(ctx, &kmsg.ListGroupsRequest{}); errcode.Code(a.ErrorCode) != errcode.CoordinatorLoadInProgress {
 			t.Errorf("%+v", a)
 		}
-		if code := g.heartbeat("g", &kmsg.JoinGroupResponse{}); code != errors.None {
+		if code := g.heartbeat("g", &kmsg.JoinGroupResponse{}); code != errcode.None {
 			t.Error(code)
 		}
 		if c, complete := g.Count(ctx); !complete || c.ClassicGroups() != 0 || c.Offsets != 0 {
@@ -367,14 +367,14 @@ func TestLoadingAndResigned(t *testing.T) {
 		synctest.Wait()
 		m.Lead()
 		g.Resign(0, 2)
-		if a := <-response; errors.Code(a.ErrorCode) != errors.NotCoordinator {
+		if a := <-response; errcode.Code(a.ErrorCode) != errcode.NotCoordinator {
 			t.Errorf("%+v", a)
 		}
-		if code := g.commit("g", "t", 0, 2); code != errors.NotCoordinator {
+		if code := g.commit("g", "t", 0, 2); code != errcode.NotCoordinator {
 			t.Error(code)
 		}
 		g.SetPartitions(0)
-		if code := g.commit("g", "t", 0, 2); code != errors.NotCoordinator {
+		if code := g.commit("g", "t", 0, 2); code != errcode.NotCoordinator {
 			t.Error(code)
 		}
 		if c, complete := g.Count(ctx); !complete || c.ClassicGroups() != 0 {
@@ -394,10 +394,10 @@ func TestDeposedCoordinatorFailsRequests(t *testing.T) {
 		go func() { response <- g.join(context.Background(), "h", "") }()
 		synctest.Wait()
 		m.Lead()
-		if code := g.commit("g", "t", 0, 2); code != errors.NotCoordinator {
+		if code := g.commit("g", "t", 0, 2); code != errcode.NotCoordinator {
 			t.Error(code)
 		}
-		if a := <-response; errors.Code(a.ErrorCode) != errors.NotCoordinator {
+		if a := <-response; errcode.Code(a.ErrorCode) != errcode.NotCoordinator {
 			t.Errorf("%+v", a)
 		}
 		g.Close()
@@ -422,7 +422,7 @@ func TestTransaction(t *testing.T) {
 		}
 		g.elect(m)
 		synctest.Wait()
-		if _, code := g.fetchOffset("g", "t", 0, true); code != errors.UnstableOffsetCommit {
+		if _, code := g.fetchOffset("g", "t", 0, true); code != errcode.UnstableOffsetCommit {
 			t.Error(code)
 		}
 		if err := g.EndTransaction(ctx, 0, batch.EndTxn{ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 1, Commit: true}, 2); err != nil {
@@ -431,12 +431,12 @@ func TestTransaction(t *testing.T) {
 		if _, last := m.Last(); last != 2 {
 			t.Errorf("marker was appended with transaction version %d, want 2", last)
 		}
-		if o, code := g.fetchOffset("g", "t", 0, true); o != 5 || code != errors.None {
+		if o, code := g.fetchOffset("g", "t", 0, true); o != 5 || code != errcode.None {
 			t.Errorf("%d %v", o, code)
 		}
 		g.elect(m)
 		synctest.Wait()
-		if o, code := g.fetchOffset("g", "t", 0, true); o != 5 || code != errors.None {
+		if o, code := g.fetchOffset("g", "t", 0, true); o != 5 || code != errcode.None {
 			t.Errorf("%d %v", o, code)
 		}
 		g.Close()
@@ -481,7 +481,7 @@ func TestBatchLimits(t *testing.T) {
 		g := newGroups(t, m)
 		synctest.Wait()
 		runConcurrently(60, func(i int) {
-			if code := g.commit("g", "topic", int32(i), 1); code != errors.None {
+			if code := g.commit("g", "topic", int32(i), 1); code != errcode.None {
 				t.Error(code)
 			}
 		})
@@ -490,15 +490,15 @@ func TestBatchLimits(t *testing.T) {
 		big.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "u", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 50)}}
 		runConcurrently(10, func(i int) {
 			if i == 5 {
-				if a := g.OffsetCommit(ctx, testClient, big); errors.Code(a.Topics[0].Partitions[49].ErrorCode) != errors.InvalidCommitOffsetSize {
+				if a := g.OffsetCommit(ctx, testClient, big); errcode.Code(a.Topics[0].Partitions[49].ErrorCode) != errcode.InvalidCommitOffsetSize {
 					t.Errorf("%+v", a)
 				}
-			} else if code := g.commit("h", "topic", int32(i), 1); code != errors.None {
+			} else if code := g.commit("h", "topic", int32(i), 1); code != errcode.None {
 				t.Error(code)
 			}
 		})
 		a := g.DeleteGroups(ctx, testClient, &kmsg.DeleteGroupsRequest{Version: 2, Groups: []string{"g", "g", "none"}})
-		if len(a.Groups) != 2 || a.Groups[0].ErrorCode != 0 || errors.Code(a.Groups[1].ErrorCode) != errors.GroupIDNotFound {
+		if len(a.Groups) != 2 || a.Groups[0].ErrorCode != 0 || errcode.Code(a.Groups[1].ErrorCode) != errcode.GroupIDNotFound {
 			t.Errorf("%+v", a)
 		}
 		g.elect(m)
@@ -520,12 +520,12 @@ func TestAcknowledgedCommitsAreVisible(t *testing.T) {
 		const states = 64 // number of states that a core retains
 		acknowledged := make([]bool, states+10)
 		for i := range acknowledged {
-			go func() { acknowledged[i] = g.commit("g", "t", 0, int64(i)) == errors.None }()
+			go func() { acknowledged[i] = g.commit("g", "t", 0, int64(i)) == errcode.None }()
 			synctest.Wait()
 		}
 		m.SetHighWatermark(states + 5)
 		synctest.Wait()
-		if o, code := g.fetchOffset("g", "t", 0, false); code != errors.None || o < states-2 || slices.Contains(acknowledged[o+1:], true) {
+		if o, code := g.fetchOffset("g", "t", 0, false); code != errcode.None || o < states-2 || slices.Contains(acknowledged[o+1:], true) {
 			t.Errorf("fetched offset %d (%v), acknowledged commits: %v", o, code, acknowledged)
 		}
 		m.Hold(false)
@@ -558,11 +558,11 @@ func TestHighWatermarkOfOtherEpochIsIgnored(t *testing.T) {
 		others.Turn(env, nil)
 	}
 	other := pendingCommit{body: commitRequest("g", "t", 0, 8)}
-	if others.Turn(env, other.request()); other.code() != errors.None {
+	if others.Turn(env, other.request()); other.code() != errcode.None {
 		t.Fatalf("commit on the new leader failed: %+v", other.response)
 	}
 	c.Turn(env, nil)
-	if commit.response == nil || commit.code() != errors.NotCoordinator {
+	if commit.response == nil || commit.code() != errcode.NotCoordinator {
 		t.Errorf("%+v", commit.response)
 	}
 }
@@ -583,10 +583,10 @@ func (a *pendingCommit) request() []*core.Request {
 	return []*core.Request{&r}
 }
 
-func (a *pendingCommit) Respond(response any, code errors.Code) {
+func (a *pendingCommit) Respond(response any, code errcode.Code) {
 	a.response = Response(a.body, response, code)
 }
 
-func (a *pendingCommit) code() errors.Code {
-	return errors.Code(a.response.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+func (a *pendingCommit) code() errcode.Code {
+	return errcode.Code(a.response.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/memlog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // rounds is the number of crashes in each crash test.
@@ -56,7 +56,7 @@ func committer(ctx context.Context, g *Groups, l *ledger, name string, partition
 		next := l.sent[key] + 1
 		l.mu.Unlock()
 		l.committing(key, next)
-		if g.commit(name, "t", partition, next) == errors.None {
+		if g.commit(name, "t", partition, next) == errcode.None {
 			l.committed(key, next)
 		}
 		time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond)
@@ -68,9 +68,9 @@ func runMember(ctx context.Context, t *testing.T, g *Groups, l *ledger, name str
 	member := ""
 	for ctx.Err() == nil {
 		j := g.join(ctx, name, member)
-		switch errors.Code(j.ErrorCode) {
-		case errors.None:
-		case errors.UnknownMemberID:
+		switch errcode.Code(j.ErrorCode) {
+		case errcode.None:
+		case errcode.UnknownMemberID:
 			member = ""
 			continue
 		default:
@@ -83,7 +83,7 @@ func runMember(ctx context.Context, t *testing.T, g *Groups, l *ledger, name str
 		} else {
 			time.Sleep(time.Duration(1+rand.IntN(50)) * time.Millisecond) // the client's retry backoff
 		}
-		for ctx.Err() == nil && g.heartbeat(name, j) == errors.None {
+		for ctx.Err() == nil && g.heartbeat(name, j) == errcode.None {
 			time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond)
 			if rand.IntN(30) == 0 {
 				break // rejoin to trigger a rebalance
@@ -126,7 +126,7 @@ func faults(ctx context.Context, m *memlog.Log) {
 		time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond)
 		switch rand.IntN(3) {
 		case 0:
-			m.Fail(errors.NotEnoughReplicas.Err())
+			m.Fail(errcode.NotEnoughReplicas.Err())
 		case 1:
 			m.Fail(nil)
 			m.Hold(false)
@@ -144,7 +144,7 @@ func checkOffsets(t *testing.T, m *memlog.Log, l *ledger, round int) {
 	for key, acked := range l.acknowledged {
 		name, partition := key[:len(key)-1], int32(key[len(key)-1]-'0')
 		o, code := g.fetchOffset(name, "t", partition, true)
-		if code != errors.None || o < acked || o > l.sent[key] {
+		if code != errcode.None || o < acked || o > l.sent[key] {
 			t.Fatalf("round %d: %s: got offset %d (%v), want between %d (acknowledged) and %d (sent)", round, key, o, code, acked, l.sent[key])
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Topic is the name of the topic that stores groups and offsets (Topic.GROUP_METADATA_TOPIC_NAME).
@@ -90,7 +90,7 @@ func (g *Groups) uuid() (b [16]byte) {
 }
 
 // read calls f with the committed state of a partition.
-func (g *Groups) read(ctx context.Context, p kafka.PartitionID, f func(*group.State)) errors.Code {
+func (g *Groups) read(ctx context.Context, p kafka.PartitionID, f func(*group.State)) errcode.Code {
 	_, code := g.Submit(ctx, p, core.Request{Read: func(s core.State) any {
 		f(s.(*group.Core).State)
 		return nil

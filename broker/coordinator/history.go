@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/group"
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/sorting"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Rebalances returns the most recent rebalances of a group since this broker became its coordinator, oldest first. It returns nil if they cannot be
@@ -18,7 +18,7 @@ func (g *Groups) Rebalances(ctx context.Context, id string) []rebalancelog.Rebal
 		return nil
 	}
 	var found []rebalancelog.Rebalance
-	if code := g.read(ctx, p, func(s *group.State) { found = s.Rebalances(id) }); code != errors.None {
+	if code := g.read(ctx, p, func(s *group.State) { found = s.Rebalances(id) }); code != errcode.None {
 		return nil // the partition's loop may still write to found
 	}
 	return found
@@ -30,7 +30,7 @@ func (g *Groups) RebalanceLoops(ctx context.Context) []rebalancelog.RebalanceLoo
 	var all []rebalancelog.RebalanceLoop
 	for _, p := range g.Led() {
 		var found []rebalancelog.RebalanceLoop
-		if code := g.read(ctx, p, func(s *group.State) { found = s.RebalanceLoops(now) }); code == errors.None {
+		if code := g.read(ctx, p, func(s *group.State) { found = s.RebalanceLoops(now) }); code == errcode.None {
 			all = append(all, found...)
 		}
 	}

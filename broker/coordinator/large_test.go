@@ -8,15 +8,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/memlog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A subscription or an assignment may be as large as the topic's maximum batch size, which is 1 MiB by default.
 func TestLargeSubscriptions(t *testing.T) {
 	for _, c := range []struct {
 		limit, bytes int
-		want         errors.Code
-	}{{10 << 20, 5_000_000, errors.None}, {1 << 20, 2_000_000, errors.InvalidRequest}} {
+		want         errcode.Code
+	}{{10 << 20, 5_000_000, errcode.None}, {1 << 20, 2_000_000, errcode.InvalidRequest}} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx := context.Background()
 			m := memlog.New(t)
@@ -26,19 +26,19 @@ func TestLargeSubscriptions(t *testing.T) {
 			q := joinRequest("g", "")
 			q.Protocols[0].Metadata = make([]byte, c.bytes)
 			j := g.JoinGroup(ctx, testClient, q)
-			if errors.Code(j.ErrorCode) == errors.MemberIDRequired {
+			if errcode.Code(j.ErrorCode) == errcode.MemberIDRequired {
 				q.MemberID = j.MemberID
 				j = g.JoinGroup(ctx, testClient, q)
 			}
-			if errors.Code(j.ErrorCode) != c.want {
-				t.Fatalf("join with %d bytes and a limit of %d: unexpected result %v", c.bytes, c.limit, errors.Code(j.ErrorCode))
+			if errcode.Code(j.ErrorCode) != c.want {
+				t.Fatalf("join with %d bytes and a limit of %d: unexpected result %v", c.bytes, c.limit, errcode.Code(j.ErrorCode))
 			}
-			if c.want == errors.None {
+			if c.want == errcode.None {
 				s := kmsg.NewPtrSyncGroupRequest()
 				s.Version, s.Group, s.MemberID, s.Generation = 5, "g", j.MemberID, j.Generation
 				s.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: j.MemberID, MemberAssignment: make([]byte, c.bytes)}}
 				if a := g.SyncGroup(ctx, testClient, s); a.ErrorCode != 0 || len(a.MemberAssignment) != c.bytes {
-					t.Errorf("sync: %v with %d bytes", errors.Code(a.ErrorCode), len(a.MemberAssignment))
+					t.Errorf("sync: %v with %d bytes", errcode.Code(a.ErrorCode), len(a.MemberAssignment))
 				}
 			}
 			g.Close()

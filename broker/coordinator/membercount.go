@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/group"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // memberCountInterval is the maximum age of the member count that determines heartbeat intervals.
@@ -45,7 +45,7 @@ func (g *Groups) count() {
 
 func (g *Groups) memberCount(p kafka.PartitionID) int {
 	members, code := g.Submit(context.Background(), p, core.Request{Read: func(s core.State) any { return s.(*group.Core).ModernMemberCount() }})
-	if code != errors.None {
+	if code != errcode.None {
 		return 0
 	}
 	return members.(int)

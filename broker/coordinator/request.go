@@ -5,7 +5,7 @@ import (
 
 	"kvorum/broker/group"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Request converts a client's request for one group into a request for the core. random is used to generate a member ID.
@@ -17,7 +17,7 @@ func Request(c group.Client, random [16]byte, q kmsg.Request) core.Request {
 }
 
 // Response returns the response to send to the client. This is the core's result or, if the request failed, an error response with the given code.
-func Response(q kmsg.Request, response any, code errors.Code) kmsg.Response {
+func Response(q kmsg.Request, response any, code errcode.Code) kmsg.Response {
 	a, ok := response.(kmsg.Response)
 	if !ok {
 		a = errorResponse(q, code)
@@ -35,7 +35,7 @@ func offsetFetchResponse(s *group.State, q *kmsg.OffsetFetchRequest) kmsg.Respon
 }
 
 // errorResponse returns the response for a request that failed as a whole.
-func errorResponse(q kmsg.Request, code errors.Code) kmsg.Response {
+func errorResponse(q kmsg.Request, code errcode.Code) kmsg.Response {
 	c := int16(code)
 	switch q := q.(type) {
 	case *kmsg.ConsumerGroupHeartbeatRequest:
@@ -56,7 +56,7 @@ func errorResponse(q kmsg.Request, code errors.Code) kmsg.Response {
 		return a
 	case *kmsg.HeartbeatRequest:
 		a := kmsg.NewPtrHeartbeatResponse()
-		if code != errors.CoordinatorLoadInProgress {
+		if code != errcode.CoordinatorLoadInProgress {
 			a.ErrorCode = c // while the partition is loading, the member is assumed to be alive
 		}
 		return a
@@ -79,9 +79,9 @@ func errorResponse(q kmsg.Request, code errors.Code) kmsg.Response {
 		}
 		return a
 	case *kmsg.OffsetFetchRequest:
-		if code == errors.CoordinatorNotAvailable {
+		if code == errcode.CoordinatorNotAvailable {
 			// Consumers before 3.9 treat this error as fatal here (GroupCoordinatorService.handleOffsetFetchException).
-			c = int16(errors.NotCoordinator)
+			c = int16(errcode.NotCoordinator)
 		}
 		a := kmsg.NewPtrOffsetFetchResponse()
 		for _, g := range q.Groups {
@@ -92,9 +92,9 @@ func errorResponse(q kmsg.Request, code errors.Code) kmsg.Response {
 	return nil
 }
 
-func failedCommit(q *kmsg.OffsetCommitRequest, code errors.Code) kmsg.Response {
-	if code == errors.UnknownServerError {
-		code = errors.InvalidCommitOffsetSize // the commit does not fit in one batch
+func failedCommit(q *kmsg.OffsetCommitRequest, code errcode.Code) kmsg.Response {
+	if code == errcode.UnknownServerError {
+		code = errcode.InvalidCommitOffsetSize // the commit does not fit in one batch
 	}
 	a := kmsg.NewPtrOffsetCommitResponse()
 	for _, t := range q.Topics {

@@ -14,7 +14,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const restoreWindow = time.Minute
@@ -92,7 +92,7 @@ func TestShareGroupPositionAfterTopicRestore(t *testing.T) {
 	failOver := func(r *restoreFixture) { r.elect(r.log); synctest.Wait() }
 	deleteGroup := func(r *restoreFixture) {
 		if a := r.DeleteGroups(r.t.Context(), testClient, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}); a.Groups[0].ErrorCode != 0 {
-			r.t.Errorf("failed to delete the group: %v", errors.Code(a.Groups[0].ErrorCode))
+			r.t.Errorf("failed to delete the group: %v", errcode.Code(a.Groups[0].ErrorCode))
 		}
 	}
 	const byConfig = -1 // the group starts according to share.auto.offset.reset

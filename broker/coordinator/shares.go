@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Persister is the client of the share coordinators (persister.Client). All requests in one call have the same verb and group. The responses are in
@@ -53,8 +53,8 @@ func (g *Groups) awaitInitialized(ctx context.Context, id string) bool {
 	start := g.Clock.Now()
 	for waited := false; err == nil && g.Clock.Now().Sub(start) < initializeTimeout; waited = true {
 		initializing, code := g.Submit(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).IsInitializing(id) }})
-		if code != errors.None || initializing == false {
-			return waited && code == errors.None
+		if code != errcode.None || initializing == false {
+			return waited && code == errcode.None
 		}
 		clock.Sleep(ctx, 10*time.Millisecond)
 	}
@@ -74,14 +74,14 @@ func (g *Groups) ShareGroupDescribe(ctx context.Context, q *kmsg.ShareGroupDescr
 func (g *Groups) describeShare(ctx context.Context, id string) kmsg.ShareGroupDescribeResponseGroup {
 	d := kmsg.NewShareGroupDescribeResponseGroup()
 	if d.GroupID = id; id == "" {
-		d.ErrorCode = int16(errors.InvalidGroupID)
+		d.ErrorCode = int16(errcode.InvalidGroupID)
 		return d
 	}
 	p, err := g.PartitionOf(id)
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	if err == nil {
 		var found kmsg.ShareGroupDescribeResponseGroup
-		if code = g.read(ctx, p, func(s *group.State) { found = s.DescribeShare(g.config.Load(), id) }); code == errors.None {
+		if code = g.read(ctx, p, func(s *group.State) { found = s.DescribeShare(g.config.Load(), id) }); code == errcode.None {
 			return found
 		}
 	}
@@ -90,10 +90,10 @@ func (g *Groups) describeShare(ctx context.Context, id string) kmsg.ShareGroupDe
 }
 
 // SharePartitions returns the partitions that a share group has started to consume, or nil if the group does not exist.
-func (g *Groups) SharePartitions(ctx context.Context, id string) (parts share.Parts, _ errors.Code) {
+func (g *Groups) SharePartitions(ctx context.Context, id string) (parts share.Parts, _ errcode.Code) {
 	p, err := g.PartitionOf(id)
 	if err != nil {
-		return nil, errors.CodeOf(err)
+		return nil, errcode.CodeOf(err)
 	}
 	found, code := g.Submit(ctx, p, core.Request{Read: func(s core.State) any { return s.(*group.Core).SharePartitions(id) }})
 	parts, _ = found.(share.Parts)
@@ -115,7 +115,7 @@ func (g *Groups) AlterShareGroupOffsets(
 	}
 	rejected, delivered := g.initialize(ctx, p, altered.Initialize)
 	if !delivered { // the next coordinator will not see the result and will start the group from its configs
-		a = share.AlterErrorResponse(errors.NotCoordinator.Err()).(*share.Altered).AlterShareGroupOffsetsResponse
+		a = share.AlterErrorResponse(errcode.NotCoordinator.Err()).(*share.Altered).AlterShareGroupOffsetsResponse
 		a.Version = q.Version
 		return a
 	}
@@ -147,7 +147,7 @@ func (g *Groups) DeleteShareGroupOffsets(
 	failed := map[kafka.TopicID]error{}
 	for i, response := range g.persister.Ask(ctx, requests) {
 		// A share coordinator that has no state for a deleted topic rejects the request.
-		gone := errors.CodeOf(response.Err) == errors.UnknownTopicOrPartition && !g.topicExists(requests[i].Topic)
+		gone := errcode.CodeOf(response.Err) == errcode.UnknownTopicOrPartition && !g.topicExists(requests[i].Topic)
 		if response.Err != nil && !gone {
 			failed[requests[i].Topic] = response.Err
 		}
@@ -177,7 +177,7 @@ func (g *Groups) deleteShareState(ctx context.Context, c group.Client, p kafka.P
 		for _, id := range ids {
 			found[id] = s.IsShareGroup(id)
 		}
-	}) != errors.None {
+	}) != errcode.None {
 		shares = nil // the group types are unknown; the deletion will fail too
 	}
 	for _, id := range ids {
@@ -201,13 +201,13 @@ func (g *Groups) deleteShareState(ctx context.Context, c group.Client, p kafka.P
 }
 
 // dispatchShare sends a request to a share group. If there is no response, the error code gives the reason.
-func dispatchShare[A kmsg.Response](ctx context.Context, g *Groups, c group.Client, id string, q kmsg.Request) (p kafka.PartitionID, a A, _ errors.Code) {
+func dispatchShare[A kmsg.Response](ctx context.Context, g *Groups, c group.Client, id string, q kmsg.Request) (p kafka.PartitionID, a A, _ errcode.Code) {
 	if id == "" {
-		return -1, a, errors.InvalidGroupID
+		return -1, a, errcode.InvalidGroupID
 	}
 	p, err := g.PartitionOf(id)
 	if err != nil {
-		return p, a, errors.CodeOf(err)
+		return p, a, errcode.CodeOf(err)
 	}
 	response, code := g.Submit(ctx, p, Request(c, [16]byte{}, q))
 	a, _ = response.(A)
@@ -215,7 +215,7 @@ func dispatchShare[A kmsg.Response](ctx context.Context, g *Groups, c group.Clie
 }
 
 func errorCodeAndMessage(err error) (int16, *string) {
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	if message == nil {
 		text := code.Message()
 		message = &text
@@ -264,8 +264,8 @@ func (g *Groups) initialize(ctx context.Context, p kafka.PartitionID, task share
 func (g *Groups) deliver(ctx context.Context, p kafka.PartitionID, e core.Event) bool {
 	for backoff := 10 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		_, code := g.Submit(ctx, p, core.Request{Event: e})
-		if code == errors.None || code == errors.NotCoordinator || !clock.Sleep(ctx, backoff) {
-			return code == errors.None
+		if code == errcode.None || code == errcode.NotCoordinator || !clock.Sleep(ctx, backoff) {
+			return code == errcode.None
 		}
 	}
 }

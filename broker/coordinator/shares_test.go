@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // fakePersister is a share coordinator that calls onRequest and then accepts every request.
@@ -39,21 +39,21 @@ func TestAlterShareOffsetsDuringCoordinatorChange(t *testing.T) {
 			}
 		}
 		g.Follow(d.Changes(d.Apply(image.Position{Offset: 1})))
-		alter := func() (topLevel, partition errors.Code) {
+		alter := func() (topLevel, partition errcode.Code) {
 			q := &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "orders",
 				Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 5}}}}}
 			a := g.AlterShareGroupOffsets(context.Background(), testClient, q)
 			if len(a.Topics) == 0 {
-				return errors.Code(a.ErrorCode), errors.None
+				return errcode.Code(a.ErrorCode), errcode.None
 			}
-			return errors.Code(a.ErrorCode), errors.Code(a.Topics[0].Partitions[0].ErrorCode)
+			return errcode.Code(a.ErrorCode), errcode.Code(a.Topics[0].Partitions[0].ErrorCode)
 		}
 		synctest.Wait()
-		if topLevel, partition := alter(); topLevel != errors.None || partition != errors.None {
+		if topLevel, partition := alter(); topLevel != errcode.None || partition != errcode.None {
 			t.Errorf("got top-level error %v and partition error %v, want none", topLevel, partition)
 		}
 		onRequest = func() { g.Resign(0, 1000) }
-		if topLevel, _ := alter(); topLevel != errors.NotCoordinator {
+		if topLevel, _ := alter(); topLevel != errcode.NotCoordinator {
 			t.Errorf("got %v, want NOT_COORDINATOR", topLevel)
 		}
 	})

@@ -7,13 +7,13 @@ import (
 
 	"kvorum/broker/group"
 	"kvorum/broker/group/streams"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // StreamsGroupHeartbeat keeps a member of a streams group alive and returns its tasks (GroupCoordinatorService.streamsGroupHeartbeat).
 func (g *Groups) StreamsGroupHeartbeat(ctx context.Context, c group.Client, q *kmsg.StreamsGroupHeartbeatRequest) *streams.Response {
 	p, err := g.PartitionOf(q.Group)
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	if err == nil {
 		var response any
 		response, code = g.Submit(ctx, p, Request(c, [16]byte{}, q))
@@ -37,14 +37,14 @@ func (g *Groups) StreamsGroupDescribe(ctx context.Context, q *kmsg.StreamsGroupD
 func (g *Groups) describeStreams(ctx context.Context, id string, description bool) kmsg.StreamsGroupDescribeResponseGroup {
 	d := kmsg.NewStreamsGroupDescribeResponseGroup()
 	if d.Group = id; id == "" {
-		d.ErrorCode = int16(errors.InvalidGroupID)
+		d.ErrorCode = int16(errcode.InvalidGroupID)
 		return d
 	}
 	p, err := g.PartitionOf(id)
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	if err == nil {
 		var found kmsg.StreamsGroupDescribeResponseGroup
-		if code = g.read(ctx, p, func(s *group.State) { found = s.DescribeStreams(id, description) }); code == errors.None {
+		if code = g.read(ctx, p, func(s *group.State) { found = s.DescribeStreams(id, description) }); code == errcode.None {
 			return found
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/memlog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestUnconfirmedCoordinatorProvesLeadership checks a coordinator that was elected from an unconfirmed metadata image. It must serve no group state,
@@ -17,7 +17,7 @@ func TestUnconfirmedCoordinatorProvesLeadership(t *testing.T) {
 		m := memlog.New(t)
 		g := newGroups(t, m)
 		synctest.Wait()
-		if code := g.commit("g", "t", 0, 7); code != errors.None {
+		if code := g.commit("g", "t", 0, 7); code != errcode.None {
 			t.Fatal(code)
 		}
 		_, before := m.Count()
@@ -26,10 +26,10 @@ func TestUnconfirmedCoordinatorProvesLeadership(t *testing.T) {
 		l := m.Lead()
 		g.ElectUnconfirmed(0, l.Epoch, l)
 		synctest.Wait()
-		if at, code := g.fetchOffset("g", "t", 0, false); code != errors.CoordinatorLoadInProgress {
+		if at, code := g.fetchOffset("g", "t", 0, false); code != errcode.CoordinatorLoadInProgress {
 			t.Errorf("fetch before leadership is proven: got offset %d, %v; want COORDINATOR_LOAD_IN_PROGRESS", at, code)
 		}
-		if code := g.commit("g", "t", 0, 8); code != errors.CoordinatorLoadInProgress {
+		if code := g.commit("g", "t", 0, 8); code != errcode.CoordinatorLoadInProgress {
 			t.Errorf("commit before leadership is proven: got %v, want COORDINATOR_LOAD_IN_PROGRESS", code)
 		}
 		if _, records := m.Count(); records != before+1 {
@@ -38,10 +38,10 @@ func TestUnconfirmedCoordinatorProvesLeadership(t *testing.T) {
 
 		m.Hold(false)
 		synctest.Wait()
-		if at, code := g.fetchOffset("g", "t", 0, false); at != 7 || code != errors.None {
+		if at, code := g.fetchOffset("g", "t", 0, false); at != 7 || code != errcode.None {
 			t.Errorf("fetch after leadership is proven: got offset %d, %v; want 7", at, code)
 		}
-		if code := g.commit("g", "t", 0, 8); code != errors.None {
+		if code := g.commit("g", "t", 0, 8); code != errcode.None {
 			t.Error(code)
 		}
 		if groups := g.ListGroups(t.Context(), kmsg.NewPtrListGroupsRequest()).Groups; len(groups) != 1 {

@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // List returns the groups that are in one of the given states and have one of the given types. An empty filter matches all groups. Matching is
@@ -99,7 +99,7 @@ func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGr
 	g, ok := s.groups.Get(id)
 	if foreign := s.isModern(id); !ok || foreign {
 		if version >= 6 {
-			a.ErrorCode = int16(errors.GroupIDNotFound)
+			a.ErrorCode = int16(errcode.GroupIDNotFound)
 			message := fmt.Sprintf("Group %s not found.", id)
 			if foreign {
 				message = fmt.Sprintf("Group %s is not a classic group.", id)
@@ -135,11 +135,11 @@ func (t *step) deleteGroups(q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsRespo
 		g, ok := t.groups.Get(id)
 		switch foreign := t.isModern(id); {
 		case g != nil && g.phase != Empty, foreign && t.hasModernMember(id):
-			r.ErrorCode = int16(errors.NonEmptyGroup)
+			r.ErrorCode = int16(errcode.NonEmptyGroup)
 		case ok && t.shareGroup(id) != nil && !t.shareGroup(id).IsDeletable(t.env.Config.Topics):
-			r.ErrorCode = int16(errors.NonEmptyGroup) // the group has started to consume a partition since its state was deleted
+			r.ErrorCode = int16(errcode.NonEmptyGroup) // the group has started to consume a partition since its state was deleted
 		case !ok || foreign && !t.isEmptyConvertible(id) && t.shareGroup(id) == nil:
-			r.ErrorCode = int16(errors.GroupIDNotFound)
+			r.ErrorCode = int16(errcode.GroupIDNotFound)
 		default:
 			t.deleteGroup(g)
 		}
@@ -192,13 +192,13 @@ func (t *step) deleteOffsets(q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResp
 	g, ok := t.groups.Get(q.Group)
 	switch {
 	case q.Group == "":
-		a.ErrorCode = int16(errors.InvalidGroupID)
+		a.ErrorCode = int16(errcode.InvalidGroupID)
 		return a
 	case !ok || t.isModern(q.Group) && !t.hasClassicOffsets(q.Group):
-		a.ErrorCode = int16(errors.GroupIDNotFound)
+		a.ErrorCode = int16(errcode.GroupIDNotFound)
 		return a
 	case g.phase != Empty && g.protocolType != consumerType:
-		a.ErrorCode = int16(errors.NonEmptyGroup)
+		a.ErrorCode = int16(errcode.NonEmptyGroup)
 		return a
 	}
 	for _, topic := range q.Topics {
@@ -211,7 +211,7 @@ func (t *step) deleteOffsets(q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResp
 			_, committed := t.offsets.Get(key)
 			switch {
 			case t.subscribed(g, topic.Topic):
-				rp.ErrorCode = int16(errors.GroupSubscribedToTopic)
+				rp.ErrorCode = int16(errcode.GroupSubscribedToTopic)
 			case committed || t.isPending(key):
 				t.dropOffset(key)
 				t.out.Deletions++

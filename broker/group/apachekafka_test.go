@@ -9,7 +9,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // These are behaviors of Apache Kafka 4.4 that clients and tools can observe. Each case is named after the method that implements it there.
@@ -42,7 +42,7 @@ func TestApacheKafkaBehaviors(t *testing.T) {
 			w.heartbeat(consumerHeartbeat("m", 0))
 			q, instance := consumerHeartbeat("other", 5), "i"
 			q.InstanceID = &instance
-			return errors.Code(w.roundTrip(q).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode).String()
+			return errcode.Code(w.roundTrip(q).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode).String()
 		}},
 		{
 			"GroupMetadataManager.classicGroupJoinToConsumerGroup: a member gets its ID before its subscription is parsed",
@@ -52,7 +52,7 @@ func TestApacheKafkaBehaviors(t *testing.T) {
 				q := classicJoin([]byte{0})
 				first := w.roundTrip(q).(*kmsg.JoinGroupResponse)
 				q.MemberID = first.MemberID
-				return fmt.Sprint(errors.Code(first.ErrorCode), ", then ", errors.Code(w.roundTrip(q).(*kmsg.JoinGroupResponse).ErrorCode))
+				return fmt.Sprint(errcode.Code(first.ErrorCode), ", then ", errcode.Code(w.roundTrip(q).(*kmsg.JoinGroupResponse).ErrorCode))
 			},
 		},
 		{
@@ -61,11 +61,11 @@ func TestApacheKafkaBehaviors(t *testing.T) {
 			func(w *harness) string {
 				a, _ := w.heartbeat(consumerHeartbeat("m", 0))
 				long, short := strings.Repeat("m", w.config.OffsetMetadataMax+1), ""
-				commit := func(metadata *string) errors.Code {
+				commit := func(metadata *string) errcode.Code {
 					q := kmsg.NewPtrOffsetCommitRequest()
 					q.Version, q.Group, q.MemberID, q.Generation = 10, "g", "m", a.MemberEpoch-1
 					q.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Metadata: metadata}}}}
-					return errors.Code(w.roundTrip(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+					return errcode.Code(w.roundTrip(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 				}
 				return fmt.Sprint(commit(&long), ", then ", commit(&short))
 			},
@@ -109,7 +109,7 @@ func (w *harness) configure(key, value string) {
 // described formats the DescribeGroups response for a group and its members.
 func (w *harness) described(id string) string {
 	d := w.state.Describe(6, id)
-	text := fmt.Sprint(d.State, " ", errors.Code(d.ErrorCode))
+	text := fmt.Sprint(d.State, " ", errcode.Code(d.ErrorCode))
 	for _, m := range d.Members {
 		text += fmt.Sprintf(" %q", m.MemberAssignment)
 	}

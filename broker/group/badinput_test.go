@@ -11,15 +11,15 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // expectRejected sends a heartbeat and checks that it is rejected without changing any state.
-func (w *harness) expectRejected(what string, want errors.Code, q *kmsg.ConsumerGroupHeartbeatRequest) {
+func (w *harness) expectRejected(what string, want errcode.Code, q *kmsg.ConsumerGroupHeartbeatRequest) {
 	w.t.Helper()
 	before, written := w.state.describe(nil), len(w.log)
 	a := w.roundTrip(q).(*kmsg.ConsumerGroupHeartbeatResponse)
-	if got := errors.Code(a.ErrorCode); got != want || a.ErrorMessage == nil {
+	if got := errcode.Code(a.ErrorCode); got != want || a.ErrorMessage == nil {
 		w.t.Errorf("%s: got %v %v, want %v with a message", what, got, a.ErrorMessage, want)
 	}
 	if w.state.describe(nil) != before || len(w.log) != written {
@@ -43,12 +43,12 @@ func TestUnexpectedMemberEpochIsFenced(t *testing.T) {
 		q.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{{TopicID: c.image.TopicByName("t").ID, Partitions: partitions}}
 		return q
 	}
-	w.expectRejected("next epoch", errors.FencedMemberEpoch, consumerHeartbeat("m", now.MemberEpoch+1))
-	w.expectRejected("maximum epoch", errors.FencedMemberEpoch, consumerHeartbeat("m", 1<<31-1))
-	w.expectRejected("previous epoch without owned partitions", errors.FencedMemberEpoch, consumerHeartbeat("m", first.MemberEpoch))
-	w.expectRejected("previous epoch with a partition that was never assigned", errors.FencedMemberEpoch, owns(first.MemberEpoch, 0, 99))
-	w.expectRejected("much older epoch", errors.FencedMemberEpoch, owns(first.MemberEpoch-1, 0))
-	w.expectRejected("unknown member", errors.UnknownMemberID, consumerHeartbeat("x", now.MemberEpoch))
+	w.expectRejected("next epoch", errcode.FencedMemberEpoch, consumerHeartbeat("m", now.MemberEpoch+1))
+	w.expectRejected("maximum epoch", errcode.FencedMemberEpoch, consumerHeartbeat("m", 1<<31-1))
+	w.expectRejected("previous epoch without owned partitions", errcode.FencedMemberEpoch, consumerHeartbeat("m", first.MemberEpoch))
+	w.expectRejected("previous epoch with a partition that was never assigned", errcode.FencedMemberEpoch, owns(first.MemberEpoch, 0, 99))
+	w.expectRejected("much older epoch", errcode.FencedMemberEpoch, owns(first.MemberEpoch-1, 0))
+	w.expectRejected("unknown member", errcode.UnknownMemberID, consumerHeartbeat("x", now.MemberEpoch))
 	if a, _ := w.heartbeat(owns(first.MemberEpoch, 0, 1, 2, 3)); a.MemberEpoch != now.MemberEpoch {
 		t.Errorf("member that missed a response got epoch %d, want %d", a.MemberEpoch, now.MemberEpoch)
 	}
@@ -65,14 +65,14 @@ func TestDuplicateInstanceID(t *testing.T) {
 		return q
 	}
 	first, had := w.heartbeat(as("first", 0))
-	w.expectRejected("second process joins", errors.UnreleasedInstanceID, as("second", 0))
-	w.expectRejected("second process sends a heartbeat without joining", errors.FencedInstanceID, as("second", first.MemberEpoch))
-	w.expectRejected("second process leaves on behalf of the first", errors.FencedInstanceID, as("second", -1))
+	w.expectRejected("second process joins", errcode.UnreleasedInstanceID, as("second", 0))
+	w.expectRejected("second process sends a heartbeat without joining", errcode.FencedInstanceID, as("second", first.MemberEpoch))
+	w.expectRejected("second process leaves on behalf of the first", errcode.FencedInstanceID, as("second", -1))
 	w.heartbeat(as("first", -2))
 	if _, has := w.heartbeat(as("second", 0)); has != had {
 		t.Errorf("restarted process got %d partitions, want %d", has, had)
 	}
-	w.expectRejected("first process after it was replaced", errors.FencedInstanceID, as("first", first.MemberEpoch))
+	w.expectRejected("first process after it was replaced", errcode.FencedInstanceID, as("first", first.MemberEpoch))
 	if n := len(w.state.DescribeConsumers(&w.config, "g").Members); n != 1 {
 		t.Errorf("got %d members, want 1", n)
 	}
@@ -89,15 +89,15 @@ func TestCostlyExpressions(t *testing.T) {
 		return q
 	}
 	costly := strings.Repeat("(a{1000})", 40)
-	w.expectRejected("new group", errors.InvalidRegularExpression, by("m", costly))
+	w.expectRejected("new group", errcode.InvalidRegularExpression, by("m", costly))
 	if found := w.state.List(nil, nil); len(found) != 0 {
 		t.Errorf("rejected heartbeat created a group: %+v", found)
 	}
 	for n := range 100 {
 		w.heartbeat(by(fmt.Sprint("m", n), fmt.Sprintf("t%d.*", n)))
 	}
-	w.expectRejected("group with members", errors.InvalidRegularExpression, by("m", costly))
-	w.expectRejected("one expression over the group's limit", errors.InvalidRegularExpression, by("m", "another"))
+	w.expectRejected("group with members", errcode.InvalidRegularExpression, by("m", costly))
+	w.expectRejected("one expression over the group's limit", errcode.InvalidRegularExpression, by("m", "another"))
 	w.heartbeat(by("m", "t7.*")) // another member already uses this expression
 	w.check()
 }
@@ -183,7 +183,7 @@ func TestStreamsSourceTopicRecreated(t *testing.T) {
 		}
 		a := w.roundTrip(q).(*streams.Response)
 		if a.ErrorCode != 0 {
-			t.Fatal(errors.Code(a.ErrorCode), *a.ErrorMessage)
+			t.Fatal(errcode.Code(a.ErrorCode), *a.ErrorMessage)
 		}
 		if epoch = a.MemberEpoch; a.ActiveTasks != nil {
 			tasks = a.ActiveTasks

@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // committer identifies the sender of an offset commit.
@@ -25,7 +25,7 @@ type committer struct {
 
 // validateCommit decides whether offsets may be committed. It returns the group if the commit also refreshes the member's session
 // (OffsetMetadataManager.validateOffsetCommit, ClassicGroup.validateOffsetCommit).
-func (t *step) validateCommit(c committer) (keepAlive *group, _ errors.Code) {
+func (t *step) validateCommit(c committer) (keepAlive *group, _ errcode.Code) {
 	g, ok := t.groups.Get(c.group)
 	switch o := t.modern(c.group); {
 	case o != nil:
@@ -33,32 +33,32 @@ func (t *step) validateCommit(c committer) (keepAlive *group, _ errors.Code) {
 			Member: c.member, Instance: c.instance, Epoch: c.generation, Transactional: c.transactional, Version: c.version, Partitions: c.partitions,
 		})
 	case t.isModern(c.group):
-		return nil, errors.GroupIDNotFound // share group offsets are stored by the share coordinator
+		return nil, errcode.GroupIDNotFound // share group offsets are stored by the share coordinator
 	case !ok && c.generation < 0:
-		return nil, errors.None // from a standalone consumer or an admin client
+		return nil, errcode.None // from a standalone consumer or an admin client
 	case !ok && (c.transactional && c.version >= 6 || !c.transactional && c.version >= 9):
-		return nil, errors.GroupIDNotFound
+		return nil, errcode.GroupIDNotFound
 	case !ok:
-		return nil, errors.IllegalGeneration
+		return nil, errcode.IllegalGeneration
 	case c.generation < 0 && g.phase == Empty:
-		return nil, errors.None
+		return nil, errcode.None
 	case c.generation >= 0 || c.member != "" || c.instance != nil:
-		if code := g.validate(c.member, c.instance); code != errors.None {
+		if code := g.validate(c.member, c.instance); code != errcode.None {
 			return nil, code
 		}
 		if c.generation != g.generation && !planted.Is(planted.AnyGenerationCommits) {
-			return nil, errors.IllegalGeneration
+			return nil, errcode.IllegalGeneration
 		}
 	case !c.transactional:
-		return nil, errors.UnknownMemberID // a non-member cannot commit while the group has members
+		return nil, errcode.UnknownMemberID // a non-member cannot commit while the group has members
 	}
 	if c.transactional {
-		return nil, errors.None // versions before 3 do not identify the member
+		return nil, errcode.None // versions before 3 do not identify the member
 	}
 	if g.phase == CompletingRebalance {
-		return nil, errors.RebalanceInProgress
+		return nil, errcode.RebalanceInProgress
 	}
-	return g, errors.None
+	return g, errcode.None
 }
 
 // commit writes offsets. For v10, the handler has already resolved topic IDs to names and removed the topics that do not exist.
@@ -100,7 +100,7 @@ func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
 				c.TopicID = kafka.TopicID{} // the only record version with an expiry time has no topic ID
 			}
 			pc := code
-			if pc == errors.None {
+			if pc == errcode.None {
 				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, -1, &c)
 			}
 			r.Partitions = append(r.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(pc)})
@@ -127,7 +127,7 @@ func (t *step) commitInTransaction(q *kmsg.TxnOffsetCommitRequest, guard kafka.G
 	}
 	_, code := t.validateCommit(sender)
 	if q.Group == "" {
-		code = errors.InvalidGroupID
+		code = errcode.InvalidGroupID
 	}
 	producer := kafka.ProducerID(q.ProducerID)
 	t.out.Transaction = &core.Transaction{Producer: producer, Epoch: q.ProducerEpoch, Guard: guard}
@@ -140,7 +140,7 @@ func (t *step) commitInTransaction(q *kmsg.TxnOffsetCommitRequest, guard kafka.G
 				CommitMs: t.env.WallMs, ExpireMs: -1, TopicID: topic.TopicID,
 			}
 			pc := code
-			if pc == errors.None {
+			if pc == errcode.None {
 				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, producer, &c)
 			}
 			r.Partitions = append(r.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(pc)})
@@ -156,9 +156,9 @@ func (t *step) tooLong(metadata string) bool {
 }
 
 // writeOffset writes one offset, unless its metadata is too long.
-func (t *step) writeOffset(ref offsetRef, producer kafka.ProducerID, c *Committed) errors.Code {
+func (t *step) writeOffset(ref offsetRef, producer kafka.ProducerID, c *Committed) errcode.Code {
 	if t.tooLong(c.Metadata) {
-		return errors.OffsetMetadataTooLarge
+		return errcode.OffsetMetadataTooLarge
 	}
 	key := ref.key()
 	if was, ok := t.offsets.Get(string(key)); ok && planted.Is(planted.ObsoleteEpoch) {
@@ -168,7 +168,7 @@ func (t *step) writeOffset(ref offsetRef, producer kafka.ProducerID, c *Committe
 	t.storeOffset(ref, string(key), producer, c)
 	t.write(core.Record{Key: key, Value: c.value()})
 	t.out.Commits++
-	return errors.None
+	return errcode.None
 }
 
 // noEpochBefore returns the leader epoch of a request, or NoEpoch if the request version predates the field.

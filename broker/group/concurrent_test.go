@@ -14,7 +14,7 @@ import (
 	"kvorum/broker/statelog/memlog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // concurrent sends a population's requests through the real core, several per turn.
@@ -208,7 +208,7 @@ func TestRejectedTransactionalCommitLeavesOtherCommitsOutsideItsTransaction(t *t
 	commit.Version, commit.Group, commit.Generation = 8, "other", -1
 	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 42}}}}
 	calls := d.Turn(w.requestEvent("a", transactionalCommit("g", "non-member", 7)), w.requestEvent("b", commit))
-	if code := errors.Code(calls[0].Response.(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode); code != errors.IllegalGeneration {
+	if code := errcode.Code(calls[0].Response.(*kmsg.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode); code != errcode.IllegalGeneration {
 		t.Fatalf("the transactional commit returned %v", code)
 	}
 	d.Turn(&core.Marker{EndTxn: batch.EndTxn{ProducerID: 1}})
@@ -225,11 +225,11 @@ func TestFailedAssignmentFailsWaitingMembersAndRebalances(t *testing.T) {
 		codec   batch.Codec
 		bytes   int
 		failure error
-		want    errors.Code
+		want    errcode.Code
 	}{
-		"too large":              {batch.None, 2 << 20, nil, errors.UnknownServerError},
-		"too large uncompressed": {batch.LZ4, batch.DefaultInflateLimit, nil, errors.UnknownServerError},
-		"too few replicas":       {batch.None, 1, errors.NotEnoughReplicas.Err(), errors.CoordinatorNotAvailable},
+		"too large":              {batch.None, 2 << 20, nil, errcode.UnknownServerError},
+		"too large uncompressed": {batch.LZ4, batch.DefaultInflateLimit, nil, errcode.UnknownServerError},
+		"too few replicas":       {batch.None, 1, errcode.NotEnoughReplicas.Err(), errcode.CoordinatorNotAvailable},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newHarness(t)
@@ -248,7 +248,7 @@ func TestFailedAssignmentFailsWaitingMembersAndRebalances(t *testing.T) {
 			if leader := sync(0, c.bytes); leader.Code != c.want || follower.Code != c.want {
 				t.Errorf("the leader received %v and the waiting member %v, want %v", leader.Code, follower.Code, c.want)
 			}
-			if late, _ := sync(2, 0).Response.(*kmsg.SyncGroupResponse); late == nil || errors.Code(late.ErrorCode) != errors.RebalanceInProgress {
+			if late, _ := sync(2, 0).Response.(*kmsg.SyncGroupResponse); late == nil || errcode.Code(late.ErrorCode) != errcode.RebalanceInProgress {
 				t.Errorf("a member that syncs later received %+v", late)
 			}
 			d.Reloaded()

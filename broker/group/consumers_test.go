@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // consumerHeartbeat returns the heartbeat of a member that subscribes to topic t.
@@ -25,7 +25,7 @@ func (w *harness) heartbeat(q *kmsg.ConsumerGroupHeartbeatRequest) (a *kmsg.Cons
 	w.t.Helper()
 	a = w.roundTrip(q).(*kmsg.ConsumerGroupHeartbeatResponse)
 	if a.ErrorCode != 0 {
-		w.t.Fatalf("%s in epoch %d: %v: %s", q.MemberID, q.MemberEpoch, errors.Code(a.ErrorCode), kind.Text(a.ErrorMessage))
+		w.t.Fatalf("%s in epoch %d: %v: %s", q.MemberID, q.MemberEpoch, errcode.Code(a.ErrorCode), kind.Text(a.ErrorMessage))
 	}
 	if a.Assignment == nil {
 		return a, -1

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // upgrade converts a non-empty classic group to a consumer group when a member that uses the consumer protocol joins. The existing members keep their
@@ -26,17 +26,17 @@ func (t *step) upgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	for _, m := range g.all() {
 		up, target, err := consumer.Upgraded(m.asConsumer(), g.generation, kind.Text(name), m.assignment, t.env.Config.Topics)
 		if err != nil {
-			code, why := errors.From(err)
-			return errors.New(code, "Cannot upgrade classic group %s to consumer group because %s", g.id, kind.Text(why))
+			code, why := errcode.From(err)
+			return errcode.New(code, "Cannot upgrade classic group %s to consumer group because %s", g.id, kind.Text(why))
 		}
 		members, targets = append(members, up), append(targets, target)
 	}
 	for _, m := range g.all() {
 		if m.join != 0 {
-			t.rejectJoin(m.join, m.id, errors.RebalanceInProgress)
+			t.rejectJoin(m.join, m.id, errcode.RebalanceInProgress)
 		}
 		if m.sync != 0 {
-			t.rejectSync(m.sync, errors.RebalanceInProgress)
+			t.rejectSync(m.sync, errcode.RebalanceInProgress)
 		}
 		t.stopTimer(SessionTimer, g, m.id)
 	}
@@ -55,7 +55,7 @@ func (t *step) upgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 func (t *step) mayUpgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	rules := &t.env.Config.Consumer
 	reject := func(why string) error {
-		return errors.New(errors.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
+		return errcode.New(errcode.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
 	}
 	known := g.member(q.MemberID) != nil
 	if q.InstanceID != nil && !known {
@@ -69,7 +69,7 @@ func (t *step) mayUpgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error
 	case g.members.Len() > rules.MaxSize:
 		return reject("the group size exceeds the consumer group maximum size")
 	case g.members.Len() == rules.MaxSize && !known:
-		return errors.New(errors.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules.MaxSize)
+		return errcode.New(errcode.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules.MaxSize)
 	}
 	return nil
 }

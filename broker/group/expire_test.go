@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestOffsetRetentionStartsWhenGroupStops covers a group that consumes an idle topic for a long time and then stops briefly. The group must keep its
@@ -40,7 +40,7 @@ func TestOffsetRetentionStartsWhenGroupStops(t *testing.T) {
 			c.grow("orders", 1)
 			w := c.harness
 			w.config.InitialRebalanceDelayMs, w.nowMs = 0, 1_000_000
-			if got := w.commitStandalone("g", 9); got != errors.None {
+			if got := w.commitStandalone("g", 9); got != errcode.None {
 				t.Fatal(got)
 			}
 			leave := joinGroup(w)
@@ -79,7 +79,7 @@ func TestOffsetsCommittedToEmptyGroupGetFullRetention(t *testing.T) {
 	w.advance(0)
 	w.roundTrip(&kmsg.LeaveGroupRequest{Group: "g", MemberID: w.responses[0].Response.(*kmsg.JoinGroupResponse).MemberID})
 	w.nowMs += w.config.OffsetsRetentionMs - 1
-	if got := w.commitStandalone("g", 9); got != errors.None {
+	if got := w.commitStandalone("g", 9); got != errcode.None {
 		t.Fatal(got)
 	}
 	for _, want := range []int64{9, -1} {

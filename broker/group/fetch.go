@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // FetchOffsets returns the committed offsets of the requested topics, or of all topics if Topics is nil. It works for groups of every type. A group
@@ -17,7 +17,7 @@ func (s *State) FetchOffsets(q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.
 	a := kmsg.NewOffsetFetchResponseGroup()
 	a.Group = q.Group
 	if o := s.modern(q.Group); o != nil {
-		if code := o.MayFetch(q.MemberID, q.MemberEpoch); code != errors.None {
+		if code := o.MayFetch(q.MemberID, q.MemberEpoch); code != errcode.None {
 			a.ErrorCode = int16(code)
 			return a
 		}
@@ -66,7 +66,7 @@ func (s *State) partitionResponse(partition int32, key string, c *Committed, sta
 	r := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: &none}
 	switch {
 	case stable && s.isPending(key):
-		r.ErrorCode = int16(errors.UnstableOffsetCommit)
+		r.ErrorCode = int16(errcode.UnstableOffsetCommit)
 	case c != nil:
 		r.Offset, r.LeaderEpoch, r.Metadata = int64(c.Offset), int32(c.LeaderEpoch), &c.Metadata
 	}

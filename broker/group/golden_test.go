@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // golden calls f for each batch of a __consumer_offsets segment that Apache Kafka wrote.
@@ -147,7 +147,7 @@ func TestLoadNonClassicGroups(t *testing.T) {
 	if len(f.Topics) != 1 || f.Topics[0].Partitions[0].Offset != 46 {
 		t.Errorf("%+v", f)
 	}
-	if d := s.Describe(6, "golden-consumer"); errors.Code(d.ErrorCode) != errors.GroupIDNotFound || d.State != "Dead" {
+	if d := s.Describe(6, "golden-consumer"); errcode.Code(d.ErrorCode) != errcode.GroupIDNotFound || d.State != "Dead" {
 		t.Errorf("%+v", d)
 	}
 	if d := load(t, "apache-4.3.1/offsets-1.log").Describe(6, "golden-share"); d.ErrorCode == 0 {
@@ -179,16 +179,16 @@ func TestLoadNonClassicGroups(t *testing.T) {
 	}
 	share := load(t, "apache-4.3.1/offsets-1.log")
 	w := newHarness(t)
-	if w.state = share; w.commitStandalone("golden-share", 1) != errors.GroupIDNotFound {
+	if w.state = share; w.commitStandalone("golden-share", 1) != errcode.GroupIDNotFound {
 		t.Error("OffsetCommit for a share group did not fail with GROUP_ID_NOT_FOUND")
 	}
 	q := kmsg.NewPtrOffsetDeleteRequest()
 	q.Group = "golden-share"
-	if a := w.roundTrip(q).(*kmsg.OffsetDeleteResponse); errors.Code(a.ErrorCode) != errors.GroupIDNotFound {
-		t.Errorf("OffsetDelete for a share group: got %v, want GROUP_ID_NOT_FOUND", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(q).(*kmsg.OffsetDeleteResponse); errcode.Code(a.ErrorCode) != errcode.GroupIDNotFound {
+		t.Errorf("OffsetDelete for a share group: got %v, want GROUP_ID_NOT_FOUND", errcode.Code(a.ErrorCode))
 	}
-	if a := w.roundTrip(kmsg.NewPtrOffsetDeleteRequest()).(*kmsg.OffsetDeleteResponse); errors.Code(a.ErrorCode) != errors.InvalidGroupID {
-		t.Errorf("OffsetDelete without a group ID: got %v, want INVALID_GROUP_ID", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(kmsg.NewPtrOffsetDeleteRequest()).(*kmsg.OffsetDeleteResponse); errcode.Code(a.ErrorCode) != errcode.InvalidGroupID {
+		t.Errorf("OffsetDelete without a group ID: got %v, want INVALID_GROUP_ID", errcode.Code(a.ErrorCode))
 	}
 	if share.Step(Env{NowMs: far, WallMs: far, Config: &Defaults}, Expire{Limit: 1000}); len(share.List(nil, []string{"share"})) != 1 {
 		t.Errorf("share group expired although the share coordinator holds its state: %+v", share.List(nil, nil))

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/group/consumer"
 	"kvorum/broker/group/kind"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // groupType describes a supported group type other than classic.
@@ -227,11 +227,11 @@ func (t *step) consumerHeartbeat(r Request, q *kmsg.ConsumerGroupHeartbeatReques
 	switch {
 	case t.consumers(q.Group) != nil:
 	case t.isModern(q.Group), exists && q.MemberEpoch != 0:
-		err = errors.New(errors.GroupIDNotFound, "Group %s is not a consumer group.", q.Group)
+		err = errcode.New(errcode.GroupIDNotFound, "Group %s is not a consumer group.", q.Group)
 	case !exists && q.MemberEpoch < 0:
-		err = errors.New(errors.GroupIDNotFound, "Group %s not found.", q.Group)
+		err = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", q.Group)
 	case !exists && q.MemberEpoch != 0:
-		err = errors.New(errors.GroupIDNotFound, "Consumer group %s not found.", q.Group)
+		err = errcode.New(errcode.GroupIDNotFound, "Consumer group %s not found.", q.Group)
 	case q.SubscribedTopicRegex != nil && consumer.CheckExpression(*q.SubscribedTopicRegex) != nil:
 		err = consumer.CheckExpression(*q.SubscribedTopicRegex) // reject before any record is written
 	case converts:
@@ -270,6 +270,6 @@ func (s *State) DescribeConsumers(c *Config, id string) kmsg.ConsumerGroupDescri
 	if _, ok := s.groups.Get(id); !ok {
 		message = fmt.Sprintf("Group %s not found.", id)
 	}
-	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errors.GroupIDNotFound), &message
+	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
 	return a
 }

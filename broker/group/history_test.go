@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/group/streams"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // reasons formats a group's rebalance history as users see it.
@@ -56,7 +56,7 @@ func TestReasonsOfConsumerGroups(t *testing.T) {
 		}
 		_, out := w.request("billing", q)
 		if a := out.Replies[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse); a.ErrorCode != 0 {
-			t.Fatalf("%s in epoch %d: %v", member, epoch, errors.Code(a.ErrorCode))
+			t.Fatalf("%s in epoch %d: %v", member, epoch, errcode.Code(a.ErrorCode))
 		}
 		return out
 	}
@@ -158,7 +158,7 @@ func TestReasonsOfStreamsGroups(t *testing.T) {
 		_, out := w.request("app", q)
 		a := out.Replies[0].Response.(*streams.Response)
 		if a.ErrorCode != 0 {
-			t.Fatal(errors.Code(a.ErrorCode), *a.ErrorMessage)
+			t.Fatal(errcode.Code(a.ErrorCode), *a.ErrorMessage)
 		}
 		epoch = a.MemberEpoch
 		return out

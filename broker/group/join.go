@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -58,20 +58,20 @@ func (t *step) joinGroup(r Request, q *kmsg.JoinGroupRequest) {
 	}
 	switch {
 	case q.Group == "":
-		t.rejectJoin(token, q.MemberID, errors.InvalidGroupID)
+		t.rejectJoin(token, q.MemberID, errcode.InvalidGroupID)
 	case q.SessionTimeoutMillis < t.env.Config.MinSessionTimeoutMs || q.SessionTimeoutMillis > t.env.Config.MaxSessionTimeoutMs:
-		t.rejectJoin(token, q.MemberID, errors.InvalidSessionTimeout)
+		t.rejectJoin(token, q.MemberID, errcode.InvalidSessionTimeout)
 	case len(q.Protocols) > maxProtocols || !t.env.withinLimits(j.protocols):
-		t.rejectJoin(token, q.MemberID, errors.InvalidRequest)
+		t.rejectJoin(token, q.MemberID, errcode.InvalidRequest)
 	case exists && t.consumers(q.Group) != nil:
 		t.routeConsumer(r, q.Group) // consumer groups also accept classic protocol members
 	case exists && t.isModern(q.Group):
-		t.rejectJoin(token, "", errors.InconsistentGroupProtocol)
+		t.rejectJoin(token, "", errcode.InconsistentGroupProtocol)
 	case !exists && q.MemberID != "":
-		t.rejectJoin(token, q.MemberID, errors.UnknownMemberID)
+		t.rejectJoin(token, q.MemberID, errcode.UnknownMemberID)
 	case q.MemberID == "" && len(j.idPrefix()) > maxIDPrefix:
 		// Apache Kafka fails to serialize such a member ID, which it reports with this error.
-		t.rejectJoin(token, "", errors.UnknownServerError)
+		t.rejectJoin(token, "", errcode.UnknownServerError)
 	case !exists:
 		t.createGroup(&j)
 	default:
@@ -91,7 +91,7 @@ func (e *Env) withinLimits(protocols []protocol) bool {
 func (t *step) createGroup(j *joinAttempt) {
 	g := newGroup(j.req.Group, t.env.WallMs)
 	if !g.supports(j.req.ProtocolType, j.protocols) {
-		t.rejectJoin(j.token, "", errors.InconsistentGroupProtocol)
+		t.rejectJoin(j.token, "", errcode.InconsistentGroupProtocol)
 		return
 	}
 	t.dropModern(g.id)
@@ -105,22 +105,22 @@ func (t *step) joinExisting(g *group, j *joinAttempt) {
 	switch {
 	case !t.accepts(g, j):
 		g.remove(id)
-		t.rejectJoin(j.token, "", errors.GroupMaxSizeReached)
+		t.rejectJoin(j.token, "", errcode.GroupMaxSizeReached)
 	case !g.supports(j.req.ProtocolType, j.protocols):
-		t.rejectJoin(j.token, id, errors.InconsistentGroupProtocol)
+		t.rejectJoin(j.token, id, errcode.InconsistentGroupProtocol)
 	case g.bytes+size(j.protocols) > maxGroupBytes:
-		t.rejectJoin(j.token, id, errors.GroupMaxSizeReached)
+		t.rejectJoin(j.token, id, errcode.GroupMaxSizeReached)
 	case id == "":
 		t.joinNew(g, j)
 	case g.isPendingMember(id):
 		if j.req.InstanceID != nil {
 			// Only dynamic members receive pending member IDs.
-			t.rejectJoin(j.token, id, errors.UnknownMemberID)
+			t.rejectJoin(j.token, id, errcode.UnknownMemberID)
 			return
 		}
 		t.admit(g, j, id)
 	default:
-		if code := g.validate(id, j.req.InstanceID); code != errors.None {
+		if code := g.validate(id, j.req.InstanceID); code != errcode.None {
 			t.rejectJoin(j.token, id, code)
 			return
 		}
@@ -168,12 +168,12 @@ func (t *step) joinNew(g *group, j *joinAttempt) {
 	}
 	// KIP-394: the member receives an ID and must rejoin with it.
 	if g.pendingMembers.Len() >= maxPendingMembers {
-		t.rejectJoin(j.token, "", errors.GroupMaxSizeReached)
+		t.rejectJoin(j.token, "", errcode.GroupMaxSizeReached)
 		return
 	}
 	g.pendingMembers.Set(id, struct{}{})
 	t.setTimer(SessionTimer, g, id, j.req.SessionTimeoutMillis)
-	t.rejectJoin(j.token, id, errors.MemberIDRequired)
+	t.rejectJoin(j.token, id, errcode.MemberIDRequired)
 }
 
 // idPrefix returns the prefix of a new member's ID. This is the instance ID for a static member and the client ID otherwise.
@@ -219,7 +219,7 @@ func (t *step) rejoin(g *group, j *joinAttempt, m *member) {
 	case g.phase == CompletingRebalance && same, g.phase == Stable && same && g.leader != m.id:
 		t.respond(j.token, g.joinResponse(m, false))
 	case g.phase == Empty:
-		t.rejectJoin(j.token, m.id, errors.UnknownMemberID)
+		t.rejectJoin(j.token, m.id, errcode.UnknownMemberID)
 	default:
 		if why := g.rejoinCause(j, m, same); why != "" {
 			t.addCause(g.id, m.cause(why, kind.Text(j.req.Reason)))
@@ -245,7 +245,7 @@ func (g *group) rejoinCause(j *joinAttempt, m *member, same bool) rebalancelog.W
 // fails the earlier request so that it does not wait forever.
 func (t *step) update(g *group, j *joinAttempt, m *member) *member {
 	if m.join != 0 {
-		t.rejectJoin(m.join, m.id, errors.RebalanceInProgress)
+		t.rejectJoin(m.join, m.id, errcode.RebalanceInProgress)
 	}
 	return g.change(m, func(m *member) {
 		m.protocols, m.join = j.protocols, j.token
@@ -258,11 +258,11 @@ func (t *step) update(g *group, j *joinAttempt, m *member) *member {
 func (t *step) replaceStatic(g *group, j *joinAttempt, old *member, id string) {
 	if old.join != 0 {
 		a := kmsg.NewPtrJoinGroupResponse()
-		a.MemberID, a.ErrorCode = old.id, int16(errors.FencedInstanceID)
+		a.MemberID, a.ErrorCode = old.id, int16(errcode.FencedInstanceID)
 		t.respond(old.join, a)
 	}
 	if old.sync != 0 {
-		t.rejectSync(old.sync, errors.FencedInstanceID)
+		t.rejectSync(old.sync, errcode.FencedInstanceID)
 	}
 	previousLeader := g.leader
 	wasSyncing := g.phase == CompletingRebalance
@@ -324,7 +324,7 @@ func (g *group) joinResponse(m *member, skip bool) *kmsg.JoinGroupResponse {
 	return a
 }
 
-func (t *step) rejectJoin(token core.Token, id string, code errors.Code) {
+func (t *step) rejectJoin(token core.Token, id string, code errcode.Code) {
 	a := kmsg.NewPtrJoinGroupResponse()
 	a.MemberID, a.ErrorCode = id, int16(code)
 	t.respond(token, a)

@@ -5,7 +5,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // leaveGroup removes members. In v3 and later, a request can name several members, and an admin client can identify them by instance ID alone. In
@@ -13,7 +13,7 @@ import (
 func (t *step) leaveGroup(q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	a := kmsg.NewPtrLeaveGroupResponse()
 	if q.Group == "" {
-		a.ErrorCode = int16(errors.InvalidGroupID)
+		a.ErrorCode = int16(errcode.InvalidGroupID)
 		return a
 	}
 	leaving := q.Members
@@ -22,11 +22,11 @@ func (t *step) leaveGroup(q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	}
 	g, left := t.edit(q.Group), false
 	for _, l := range leaving {
-		code := errors.UnknownMemberID
+		code := errcode.UnknownMemberID
 		if g != nil {
 			code = t.leave(g, l)
 		}
-		left = left || code == errors.None
+		left = left || code == errcode.None
 		r := kmsg.NewLeaveGroupResponseMember()
 		r.MemberID, r.InstanceID, r.ErrorCode = l.MemberID, l.InstanceID, int16(code)
 		a.Members = append(a.Members, r)
@@ -40,28 +40,28 @@ func (t *step) leaveGroup(q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	return a
 }
 
-func (t *step) leave(g *group, l kmsg.LeaveGroupRequestMember) errors.Code {
+func (t *step) leave(g *group, l kmsg.LeaveGroupRequestMember) errcode.Code {
 	id := l.MemberID
 	switch {
 	case id == "":
 		if l.InstanceID == nil {
-			return errors.UnknownMemberID
+			return errcode.UnknownMemberID
 		}
 		var ok bool
 		if id, ok = g.static.Get(*l.InstanceID); !ok {
-			return errors.UnknownMemberID
+			return errcode.UnknownMemberID
 		}
 	case g.isPendingMember(id):
 		g.remove(id)
 		t.stopTimer(SessionTimer, g, id)
-		return errors.None
+		return errcode.None
 	default:
-		if code := g.validate(id, l.InstanceID); code != errors.None {
+		if code := g.validate(id, l.InstanceID); code != errcode.None {
 			return code
 		}
 	}
 	t.stopTimer(SessionTimer, g, id)
 	t.addCause(g.id, g.member(id).cause(rebalancelog.Left, kind.Text(l.Reason)))
 	t.removeMember(g, g.member(id))
-	return errors.None
+	return errcode.None
 }

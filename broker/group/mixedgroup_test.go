@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // mixedGroup is a harness with one group whose members use both the classic and the consumer protocol. The members follow the coordinator's
@@ -147,8 +147,8 @@ func (c *mixedGroup) heartbeat(m *testConsumer) {
 		if r == nil {
 			return
 		}
-		switch code := errors.Code(r.ErrorCode); code {
-		case errors.None:
+		switch code := errcode.Code(r.ErrorCode); code {
+		case errcode.None:
 			m.epoch, m.subscriptionChanged = r.MemberEpoch, false
 			if r.Assignment != nil {
 				var all []kind.Partition
@@ -159,11 +159,11 @@ func (c *mixedGroup) heartbeat(m *testConsumer) {
 				}
 				c.setOwned(m, all)
 			}
-		case errors.FencedMemberEpoch, errors.UnknownMemberID, errors.GroupIDNotFound:
+		case errcode.FencedMemberEpoch, errcode.UnknownMemberID, errcode.GroupIDNotFound:
 			m.restart()
-		case errors.FencedInstanceID:
+		case errcode.FencedInstanceID:
 			m.stopped = true
-		case errors.UnreleasedInstanceID:
+		case errcode.UnreleasedInstanceID:
 		default:
 			c.rt.Fatalf("ConsumerGroupHeartbeat returned %s: %s", code, kind.Text(r.ErrorMessage))
 		}
@@ -179,17 +179,17 @@ func (c *mixedGroup) join(m *testConsumer) {
 		if r == nil {
 			return
 		}
-		switch code := errors.Code(r.ErrorCode); code {
-		case errors.None:
+		switch code := errcode.Code(r.ErrorCode); code {
+		case errcode.None:
 			m.id, m.epoch = r.MemberID, r.Generation
 			c.sync(m, r)
-		case errors.MemberIDRequired:
+		case errcode.MemberIDRequired:
 			m.id = r.MemberID
-		case errors.UnknownMemberID:
+		case errcode.UnknownMemberID:
 			m.id = ""
-		case errors.FencedInstanceID:
+		case errcode.FencedInstanceID:
 			m.stopped = true
-		case errors.RebalanceInProgress:
+		case errcode.RebalanceInProgress:
 		default:
 			c.rt.Fatalf("JoinGroup returned %s", code)
 		}
@@ -259,17 +259,17 @@ func (c *mixedGroup) beat(m *testConsumer) {
 		if r == nil {
 			return
 		}
-		switch code := errors.Code(r.ErrorCode); code {
-		case errors.None:
+		switch code := errcode.Code(r.ErrorCode); code {
+		case errcode.None:
 			if m.subscriptionChanged {
 				m.restart()
 			}
-		case errors.UnknownMemberID:
+		case errcode.UnknownMemberID:
 			m.id = ""
 			m.restart()
-		case errors.FencedInstanceID:
+		case errcode.FencedInstanceID:
 			m.stopped = true
-		case errors.RebalanceInProgress, errors.IllegalGeneration:
+		case errcode.RebalanceInProgress, errcode.IllegalGeneration:
 			m.restart()
 		default:
 			c.rt.Fatalf("Heartbeat returned %s", code)

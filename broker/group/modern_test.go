@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // streamsGroup loads the records that Apache Kafka writes for a streams group with the given members, and one committed offset.
@@ -52,21 +52,21 @@ func (w *harness) roundTrip(body kmsg.Request) kmsg.Response {
 	return w.responses[0].Response.(kmsg.Response)
 }
 
-func (w *harness) commitStandalone(id string, offset int64) errors.Code {
+func (w *harness) commitStandalone(id string, offset int64) errcode.Code {
 	w.t.Helper()
 	q := kmsg.NewPtrOffsetCommitRequest()
 	q.Version, q.Group, q.Generation = 9, id, -1
 	q.Topics = []kmsg.OffsetCommitRequestTopic{{
 		Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
 	}}
-	return errors.Code(w.roundTrip(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+	return errcode.Code(w.roundTrip(q).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 }
 
-func (w *harness) delete(id string) errors.Code {
+func (w *harness) delete(id string) errcode.Code {
 	w.t.Helper()
 	q := kmsg.NewPtrDeleteGroupsRequest()
 	q.Groups = []string{id}
-	return errors.Code(w.roundTrip(q).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode)
+	return errcode.Code(w.roundTrip(q).(*kmsg.DeleteGroupsResponse).Groups[0].ErrorCode)
 }
 
 func (w *harness) offsetOf(id string) int64 {
@@ -89,15 +89,15 @@ func joinRequest(id, member string) *kmsg.JoinGroupRequest {
 func TestAnEmptyStreamsGroupCanBeUsed(t *testing.T) {
 	w := newHarness(t)
 	w.streamsGroup("billing")
-	if got := w.commitStandalone("billing", 9); got != errors.None || w.offsetOf("billing") != 9 {
+	if got := w.commitStandalone("billing", 9); got != errcode.None || w.offsetOf("billing") != 9 {
 		t.Fatalf("commit: got %s and offset %d, want no error and 9", got, w.offsetOf("billing"))
 	}
-	if a := w.roundTrip(joinRequest("billing", "gone")).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.UnknownMemberID ||
+	if a := w.roundTrip(joinRequest("billing", "gone")).(*kmsg.JoinGroupResponse); errcode.Code(a.ErrorCode) != errcode.UnknownMemberID ||
 		!w.state.isModern("billing") {
 		t.Fatalf("join with an unknown member ID: %+v", a)
 	}
 	a := w.roundTrip(joinRequest("billing", "")).(*kmsg.JoinGroupResponse)
-	if errors.Code(a.ErrorCode) != errors.MemberIDRequired {
+	if errcode.Code(a.ErrorCode) != errcode.MemberIDRequired {
 		t.Fatalf("join: %+v", a)
 	}
 	w.request("client", joinRequest("billing", a.MemberID))
@@ -114,10 +114,10 @@ func TestAnEmptyStreamsGroupCanBeUsed(t *testing.T) {
 func TestAnEmptyStreamsGroupCanBeDeleted(t *testing.T) {
 	w := newHarness(t)
 	w.streamsGroup("billing")
-	if got := w.delete("billing"); got != errors.None || len(w.state.List(nil, nil)) != 0 || w.offsetOf("billing") != -1 {
+	if got := w.delete("billing"); got != errcode.None || len(w.state.List(nil, nil)) != 0 || w.offsetOf("billing") != -1 {
 		t.Errorf("delete returned %s, remaining groups: %+v", got, w.state.List(nil, nil))
 	}
-	if got := w.delete("billing"); got != errors.GroupIDNotFound {
+	if got := w.delete("billing"); got != errcode.GroupIDNotFound {
 		t.Errorf("second delete: got %s, want GROUP_ID_NOT_FOUND", got)
 	}
 	w.check()
@@ -147,13 +147,13 @@ func TestLoadedStreamsMembersExpire(t *testing.T) {
 	w.step(core.Loaded{})
 	rejected := func(when string) {
 		t.Helper()
-		if got := w.delete("billing"); got != errors.NonEmptyGroup {
+		if got := w.delete("billing"); got != errcode.NonEmptyGroup {
 			t.Errorf("%s: delete: %s", when, got)
 		}
-		if got := w.commitStandalone("billing", 9); got != errors.UnknownMemberID {
+		if got := w.commitStandalone("billing", 9); got != errcode.UnknownMemberID {
 			t.Errorf("%s: commit: %s", when, got)
 		}
-		if a := w.roundTrip(joinRequest("billing", "")).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.InconsistentGroupProtocol {
+		if a := w.roundTrip(joinRequest("billing", "")).(*kmsg.JoinGroupResponse); errcode.Code(a.ErrorCode) != errcode.InconsistentGroupProtocol {
 			t.Errorf("%s: join: %+v", when, a)
 		}
 	}
@@ -165,7 +165,7 @@ func TestLoadedStreamsMembersExpire(t *testing.T) {
 		t.Errorf("after the session timeout: %+v", l)
 	}
 	w.check()
-	if got := w.delete("billing"); got != errors.None {
+	if got := w.delete("billing"); got != errcode.None {
 		t.Errorf("delete: %s", got)
 	}
 	w.check()
@@ -180,11 +180,11 @@ func TestJoinWithLargeProtocols(t *testing.T) {
 	for _, name := range []string{"range", "sticky"} {
 		q.Protocols = append(q.Protocols, kmsg.JoinGroupRequestProtocol{Name: name, Metadata: make([]byte, 900<<10)})
 	}
-	if a := w.roundTrip(q).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.MemberIDRequired {
-		t.Errorf("two protocols of 900 KiB: %v", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(q).(*kmsg.JoinGroupResponse); errcode.Code(a.ErrorCode) != errcode.MemberIDRequired {
+		t.Errorf("two protocols of 900 KiB: %v", errcode.Code(a.ErrorCode))
 	}
 	q.Protocols[1].Metadata = make([]byte, maxProtocolBytes+1)
-	if a := w.roundTrip(q).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.InvalidRequest {
-		t.Errorf("protocol that exceeds the record size limit: %v", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(q).(*kmsg.JoinGroupResponse); errcode.Code(a.ErrorCode) != errcode.InvalidRequest {
+		t.Errorf("protocol that exceeds the record size limit: %v", errcode.Code(a.ErrorCode))
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // population is a harness with clients that send random, mostly valid requests.
@@ -235,7 +235,7 @@ func (p *population) learn() {
 		if !ok || r.MemberID == "" || r.MemberID == "non-member" {
 			continue
 		}
-		if code := errors.Code(r.ErrorCode); code == errors.None || code == errors.MemberIDRequired {
+		if code := errcode.Code(r.ErrorCode); code == errcode.None || code == errcode.MemberIDRequired {
 			for g := range p.ids {
 				if !slices.Contains(p.ids[g], r.MemberID) && len(p.ids[g]) < 6 {
 					p.ids[g] = append(p.ids[g], r.MemberID)

@@ -5,7 +5,7 @@ import (
 
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // rebalanceOrComplete starts a rebalance. If the join phase is already in progress, it completes the phase once all members have joined.
@@ -45,7 +45,7 @@ func (t *step) prepareRebalance(g *group) {
 func (t *step) resetAssignments(g *group) {
 	for _, m := range g.all() {
 		if m.sync != 0 {
-			t.rejectSync(m.sync, errors.RebalanceInProgress)
+			t.rejectSync(m.sync, errcode.RebalanceInProgress)
 			t.resetSession(g, m)
 		}
 		if m.sync != 0 || m.assignment != nil {
@@ -157,10 +157,10 @@ func (t *step) sessionTimeout(g *group, id string) {
 // removeMember fails a member's pending requests and removes the member.
 func (t *step) removeMember(g *group, m *member) {
 	if m.join != 0 {
-		t.rejectJoin(m.join, "", errors.UnknownMemberID)
+		t.rejectJoin(m.join, "", errcode.UnknownMemberID)
 	}
 	if m.sync != 0 {
-		t.rejectSync(m.sync, errors.UnknownMemberID)
+		t.rejectSync(m.sync, errcode.UnknownMemberID)
 	}
 	g.remove(m.id)
 }

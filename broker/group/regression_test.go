@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/group/consumer"
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/streams"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Regression tests for bugs reported against other coordinators with the newer group protocols. Each test cites the Apache Kafka issue, if there is
@@ -71,7 +71,7 @@ func (c *mixedGroup) byExpression(member string, epoch int32, e string) *kmsg.Co
 	}
 	a := out.Replies[0].Response.(*kmsg.ConsumerGroupHeartbeatResponse)
 	if a.ErrorCode != 0 {
-		c.t.Fatal(errors.Code(a.ErrorCode))
+		c.t.Fatal(errcode.Code(a.ErrorCode))
 	}
 	return a
 }
@@ -113,7 +113,7 @@ func TestClassicMemberInheritsNoExpression(t *testing.T) {
 	join.InstanceID, join.Protocols[0].Metadata = &instance, subscription("t")
 	a := c.roundTrip(join).(*kmsg.JoinGroupResponse)
 	if a.ErrorCode != 0 {
-		t.Fatal(errors.Code(a.ErrorCode))
+		t.Fatal(errcode.Code(a.ErrorCode))
 	}
 	for _, m := range c.state.DescribeConsumers(&c.config, "g").Members {
 		if m.MemberID != a.MemberID {
@@ -176,8 +176,8 @@ func TestRepeatedRequests(t *testing.T) {
 		t.Errorf("got %d rebalances, want 1", n)
 	}
 	w.heartbeat(consumerHeartbeat("m", -1))
-	if a := w.roundTrip(consumerHeartbeat("m", -1)).(*kmsg.ConsumerGroupHeartbeatResponse); errors.Code(a.ErrorCode) != errors.UnknownMemberID {
-		t.Errorf("second leave: got %v, want UNKNOWN_MEMBER_ID", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(consumerHeartbeat("m", -1)).(*kmsg.ConsumerGroupHeartbeatResponse); errcode.Code(a.ErrorCode) != errcode.UnknownMemberID {
+		t.Errorf("second leave: got %v, want UNKNOWN_MEMBER_ID", errcode.Code(a.ErrorCode))
 	}
 	w.check()
 }
@@ -199,11 +199,11 @@ func TestFencedStreamsMemberRejoins(t *testing.T) {
 		c.grow("t", 1)
 		epoch = beat(epoch).MemberEpoch
 	}
-	if a := beat(epoch + 5); errors.Code(a.ErrorCode) != errors.FencedMemberEpoch {
-		t.Fatalf("future epoch: got %v, want FENCED_MEMBER_EPOCH", errors.Code(a.ErrorCode))
+	if a := beat(epoch + 5); errcode.Code(a.ErrorCode) != errcode.FencedMemberEpoch {
+		t.Fatalf("future epoch: got %v, want FENCED_MEMBER_EPOCH", errcode.Code(a.ErrorCode))
 	}
 	if a := beat(0); a.ErrorCode != 0 || a.MemberEpoch != epoch || len(a.ActiveTasks) != 1 || len(a.ActiveTasks[0].Partitions) != 7 {
-		t.Errorf("rejoin returned %v with epoch %d and tasks %v", errors.Code(a.ErrorCode), a.MemberEpoch, a.ActiveTasks)
+		t.Errorf("rejoin returned %v with epoch %d and tasks %v", errcode.Code(a.ErrorCode), a.MemberEpoch, a.ActiveTasks)
 	}
 	w.check()
 }
@@ -222,10 +222,10 @@ func TestCommitWithEarlierEpoch(t *testing.T) {
 	}
 	for _, c := range []struct {
 		epoch, partition int32
-		want             errors.Code
+		want             errcode.Code
 	}{
-		{now.MemberEpoch, 0, errors.None}, {first.MemberEpoch, 0, errors.None}, {first.MemberEpoch, 4, errors.StaleMemberEpoch},
-		{now.MemberEpoch + 1, 0, errors.StaleMemberEpoch},
+		{now.MemberEpoch, 0, errcode.None}, {first.MemberEpoch, 0, errcode.None}, {first.MemberEpoch, 4, errcode.StaleMemberEpoch},
+		{now.MemberEpoch + 1, 0, errcode.StaleMemberEpoch},
 	} {
 		q := kmsg.NewPtrOffsetCommitRequest()
 		q.Version, q.Group, q.MemberID, q.Generation = 9, "g", "m", c.epoch
@@ -235,7 +235,7 @@ func TestCommitWithEarlierEpoch(t *testing.T) {
 			Topic: "t", TopicID: w.config.Topics.Named("t").ID, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p},
 		}}
 		a := w.roundTrip(q).(*kmsg.OffsetCommitResponse)
-		if got := errors.Code(a.Topics[0].Partitions[0].ErrorCode); got != c.want {
+		if got := errcode.Code(a.Topics[0].Partitions[0].ErrorCode); got != c.want {
 			t.Errorf("%s: got %v, want %v", fmt.Sprintf("partition %d in epoch %d", c.partition, c.epoch), got, c.want)
 		}
 	}

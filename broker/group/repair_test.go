@@ -10,11 +10,11 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/broker/statelog/memlog"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestJoinIsRejectedIfTheMemberIDWouldBeTooLong(t *testing.T) {
-	for length, want := range map[int]errors.Code{maxIDPrefix: errors.None, maxIDPrefix + 1: errors.UnknownServerError} {
+	for length, want := range map[int]errcode.Code{maxIDPrefix: errcode.None, maxIDPrefix + 1: errcode.UnknownServerError} {
 		for _, static := range []bool{false, true} {
 			w := newHarness(t)
 			client, q := strings.Repeat("x", length), joinAs("g", "")
@@ -25,8 +25,8 @@ func TestJoinIsRejectedIfTheMemberIDWouldBeTooLong(t *testing.T) {
 				w.advance(3000)
 			}
 			a := w.responses[0].Response.(*kmsg.JoinGroupResponse)
-			if errors.Code(a.ErrorCode) != want || want == errors.None && len(a.MemberID) != maxString {
-				t.Errorf("%d bytes, static %t: %v and a member ID of %d bytes, want %v", length, static, errors.Code(a.ErrorCode), len(a.MemberID), want)
+			if errcode.Code(a.ErrorCode) != want || want == errcode.None && len(a.MemberID) != maxString {
+				t.Errorf("%d bytes, static %t: %v and a member ID of %d bytes, want %v", length, static, errcode.Code(a.ErrorCode), len(a.MemberID), want)
 			}
 		}
 	}

@@ -5,7 +5,7 @@ import (
 
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // rolledBack discards the JoinGroup and SyncGroup requests that failed in a rollback. A group whose assignment could not be stored rebalances, as in
@@ -46,7 +46,7 @@ func (t *step) waitsIn(q kmsg.Request) (id string, assigns bool) {
 		return q.Group, false
 	case *kmsg.SyncGroupRequest:
 		g, ok := t.groups.Get(q.Group)
-		return q.Group, ok && g.phase == CompletingRebalance && g.leader == q.MemberID && g.validateSync(q) == errors.None
+		return q.Group, ok && g.phase == CompletingRebalance && g.leader == q.MemberID && g.validateSync(q) == errcode.None
 	}
 	return "", false
 }

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/share"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 var shareGroups = &groupType{
@@ -42,10 +42,10 @@ func (t *step) routeShare(r Request) {
 	switch {
 	case t.shareGroup(id) != nil:
 	case exists:
-		t.respond(r.Token, rejected(errors.New(errors.GroupIDNotFound, "Group %s is not a share group.", id)))
+		t.respond(r.Token, rejected(errcode.New(errcode.GroupIDNotFound, "Group %s is not a share group.", id)))
 		return
 	case !creates:
-		t.respond(r.Token, rejected(errors.New(errors.GroupIDNotFound, "%s %s not found.", noun, id)))
+		t.respond(r.Token, rejected(errcode.New(errcode.GroupIDNotFound, "%s %s not found.", noun, id)))
 		return
 	default:
 		t.createModern(id, shareGroups)
@@ -88,7 +88,7 @@ func (s *State) DescribeShare(c *Config, id string) kmsg.ShareGroupDescribeRespo
 	if _, ok := s.groups.Get(id); !ok {
 		message = fmt.Sprintf("Group %s not found.", id)
 	}
-	a.GroupID, a.ErrorCode, a.ErrorMessage = id, int16(errors.GroupIDNotFound), &message
+	a.GroupID, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
 	return a
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Regression tests for bugs reported against static membership. Each test cites the Apache Kafka issue.
@@ -79,12 +79,12 @@ func TestStaticMemberRejoinsFullGroup(t *testing.T) {
 	sync.Group, sync.MemberID, sync.InstanceID, sync.Generation = "classic", w.responses[0].Response.(*kmsg.JoinGroupResponse).MemberID, &instance, 1
 	w.roundTrip(sync)
 	if a := w.roundTrip(join).(*kmsg.JoinGroupResponse); a.ErrorCode != 0 {
-		t.Errorf("classic static member rejoins: got %v, want no error", errors.Code(a.ErrorCode))
+		t.Errorf("classic static member rejoins: got %v, want no error", errcode.Code(a.ErrorCode))
 	}
 	other := "j"
 	join.InstanceID = &other
-	if a := w.roundTrip(join).(*kmsg.JoinGroupResponse); errors.Code(a.ErrorCode) != errors.GroupMaxSizeReached {
-		t.Errorf("different instance joins: got %v, want GROUP_MAX_SIZE_REACHED", errors.Code(a.ErrorCode))
+	if a := w.roundTrip(join).(*kmsg.JoinGroupResponse); errcode.Code(a.ErrorCode) != errcode.GroupMaxSizeReached {
+		t.Errorf("different instance joins: got %v, want GROUP_MAX_SIZE_REACHED", errcode.Code(a.ErrorCode))
 	}
 	for _, q := range []*kmsg.ConsumerGroupHeartbeatRequest{consumerHeartbeat("a", 0), consumerHeartbeat("a", -2), consumerHeartbeat("b", 0)} {
 		q.InstanceID = &instance

@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/group/streams"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Config holds the coordinator configs that decisions depend on.
@@ -240,17 +240,17 @@ func (t *step) resetSession(g *group, m *member) {
 
 // validate checks that a request comes from a member of the group. If the request has an instance ID, it also checks that another process has not
 // taken over that ID (KIP-345).
-func (g *group) validate(memberID string, instance *string) errors.Code {
+func (g *group) validate(memberID string, instance *string) errcode.Code {
 	if instance != nil {
 		switch id, ok := g.static.Get(*instance); {
 		case !ok:
-			return errors.UnknownMemberID
+			return errcode.UnknownMemberID
 		case id != memberID:
-			return errors.FencedInstanceID
+			return errcode.FencedInstanceID
 		}
 	}
 	if g.member(memberID) == nil {
-		return errors.UnknownMemberID
+		return errcode.UnknownMemberID
 	}
-	return errors.None
+	return errcode.None
 }

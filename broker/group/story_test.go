@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The stories in testdata/stories show the responses, records and timers for each event. A member ID is shown as its client ID (or instance ID) and
@@ -244,7 +244,7 @@ func showAnswer(r any) string {
 	switch r := r.(type) {
 	case *kmsg.JoinGroupResponse:
 		if r.ErrorCode != 0 {
-			return fmt.Sprintf("%v as %q", errors.Code(r.ErrorCode), r.MemberID)
+			return fmt.Sprintf("%v as %q", errcode.Code(r.ErrorCode), r.MemberID)
 		}
 		var members []string
 		for _, m := range r.Members {
@@ -254,28 +254,28 @@ func showAnswer(r any) string {
 			*r.Protocol, r.LeaderID, members, r.SkipAssignment)
 	case *kmsg.SyncGroupResponse:
 		if r.ErrorCode != 0 {
-			return errors.Code(r.ErrorCode).String()
+			return errcode.Code(r.ErrorCode).String()
 		}
 		return fmt.Sprintf("synced %q", r.MemberAssignment)
 	case *kmsg.HeartbeatResponse:
-		return errors.Code(r.ErrorCode).String()
+		return errcode.Code(r.ErrorCode).String()
 	case *kmsg.LeaveGroupResponse:
-		s := errors.Code(r.ErrorCode).String()
+		s := errcode.Code(r.ErrorCode).String()
 		for _, m := range r.Members {
-			s += fmt.Sprintf(" %s %v", m.MemberID, errors.Code(m.ErrorCode))
+			s += fmt.Sprintf(" %s %v", m.MemberID, errcode.Code(m.ErrorCode))
 		}
 		return s
 	case *kmsg.OffsetCommitResponse:
-		return errors.Code(r.Topics[0].Partitions[0].ErrorCode).String()
+		return errcode.Code(r.Topics[0].Partitions[0].ErrorCode).String()
 	case *kmsg.TxnOffsetCommitResponse:
-		return errors.Code(r.Topics[0].Partitions[0].ErrorCode).String()
+		return errcode.Code(r.Topics[0].Partitions[0].ErrorCode).String()
 	case *kmsg.OffsetDeleteResponse:
 		if r.ErrorCode != 0 {
-			return errors.Code(r.ErrorCode).String()
+			return errcode.Code(r.ErrorCode).String()
 		}
-		return "partition " + errors.Code(r.Topics[0].Partitions[0].ErrorCode).String()
+		return "partition " + errcode.Code(r.Topics[0].Partitions[0].ErrorCode).String()
 	case *kmsg.DeleteGroupsResponse:
-		return errors.Code(r.Groups[0].ErrorCode).String()
+		return errcode.Code(r.Groups[0].ErrorCode).String()
 	}
 	return fmt.Sprintf("%+v", r)
 }
@@ -285,15 +285,15 @@ func showFetch(g kmsg.OffsetFetchResponseGroup) string {
 	for _, t := range g.Topics {
 		for _, p := range t.Partitions {
 			fmt.Fprintf(&b, "%s-%d: %d epoch %d %s %v\n", t.Topic, p.Partition, p.Offset, p.LeaderEpoch, brief(*p.Metadata),
-				errors.Code(p.ErrorCode))
+				errcode.Code(p.ErrorCode))
 		}
 	}
-	return b.String() + errors.Code(g.ErrorCode).String() + "\n"
+	return b.String() + errcode.Code(g.ErrorCode).String() + "\n"
 }
 
 func showDescribed(g kmsg.DescribeGroupsResponseGroup) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s type %q protocol %q %v\n", g.State, g.ProtocolType, g.Protocol, errors.Code(g.ErrorCode))
+	fmt.Fprintf(&b, "%s type %q protocol %q %v\n", g.State, g.ProtocolType, g.Protocol, errcode.Code(g.ErrorCode))
 	for _, m := range g.Members {
 		fmt.Fprintf(&b, "  %s %s %s %d bytes %q\n", m.MemberID, m.ClientID, m.ClientHost, len(m.ProtocolMetadata), m.MemberAssignment)
 	}

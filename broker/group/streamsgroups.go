@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/streams"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 var streamsGroups = &groupType{
@@ -45,11 +45,11 @@ func (t *step) validateNewStreamsGroup(r Request, q *kmsg.StreamsGroupHeartbeatR
 	g, exists := t.groups.Get(q.Group)
 	switch {
 	case t.isModern(q.Group), exists && (g.phase != Empty || q.MemberEpoch != 0):
-		return errors.New(errors.GroupIDNotFound, "Group %s is not a streams group.", q.Group)
+		return errcode.New(errcode.GroupIDNotFound, "Group %s is not a streams group.", q.Group)
 	case q.MemberEpoch < 0:
-		return errors.New(errors.GroupIDNotFound, "Group %s not found.", q.Group)
+		return errcode.New(errcode.GroupIDNotFound, "Group %s not found.", q.Group)
 	case q.MemberEpoch > 0:
-		return errors.New(errors.GroupIDNotFound, "Streams group %s not found.", q.Group)
+		return errcode.New(errcode.GroupIDNotFound, "Streams group %s not found.", q.Group)
 	}
 	groupEnv := kind.World{
 		NowMs: t.env.NowMs, WallMs: t.env.WallMs, Topics: t.env.Config.Topics, Rules: &t.env.Config.Streams, Ranges: t.env.Config.Ranges,
@@ -67,6 +67,6 @@ func (s *State) DescribeStreams(id string, description bool) kmsg.StreamsGroupDe
 	if _, ok := s.groups.Get(id); !ok {
 		message = fmt.Sprintf("Group %s not found.", id)
 	}
-	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errors.GroupIDNotFound), &message
+	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
 	return a
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/streams"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func streamsHeartbeat(id, member string, epoch int32) *kmsg.StreamsGroupHeartbeatRequest {
@@ -25,7 +25,7 @@ func streamsHeartbeat(id, member string, epoch int32) *kmsg.StreamsGroupHeartbea
 // A streams group replaces an empty classic group and keeps its offsets.
 func TestStreamsGroupReplacesEmptyClassicGroup(t *testing.T) {
 	w := newHarness(t)
-	if got := w.commitStandalone("billing", 9); got != errors.None {
+	if got := w.commitStandalone("billing", 9); got != errcode.None {
 		t.Fatal(got)
 	}
 	loop := streamsHeartbeat("billing", "m", 0)
@@ -35,11 +35,11 @@ func TestStreamsGroupReplacesEmptyClassicGroup(t *testing.T) {
 		"leave without joining": streamsHeartbeat("other", "m", -1),
 	} {
 		if a := w.roundTrip(q).(*streams.Response); a.ErrorCode == 0 || len(w.state.List(nil, []string{"classic"})) != 1 {
-			t.Errorf("%s: got %v and groups %+v, want an error and only the classic group", what, errors.Code(a.ErrorCode), w.state.List(nil, nil))
+			t.Errorf("%s: got %v and groups %+v, want an error and only the classic group", what, errcode.Code(a.ErrorCode), w.state.List(nil, nil))
 		}
 	}
 	if a := w.roundTrip(streamsHeartbeat("billing", "m", 0)).(*streams.Response); a.ErrorCode != 0 || a.MemberEpoch == 0 {
-		t.Fatalf("%v %+v", errors.Code(a.ErrorCode), a.StreamsGroupHeartbeatResponse)
+		t.Fatalf("%v %+v", errcode.Code(a.ErrorCode), a.StreamsGroupHeartbeatResponse)
 	}
 	l := w.state.List(nil, nil)
 	if len(l) != 1 || l[0].GroupType != "Streams" || l[0].GroupState != streams.NotReady || w.offsetOf("billing") != 9 {
@@ -48,7 +48,7 @@ func TestStreamsGroupReplacesEmptyClassicGroup(t *testing.T) {
 	if d := w.state.DescribeStreams("billing", false); d.ErrorCode != 0 || len(d.Members) != 1 || d.Topology == nil {
 		t.Errorf("unexpected description: %+v", d)
 	}
-	if d := w.state.DescribeStreams("none", false); errors.Code(d.ErrorCode) != errors.GroupIDNotFound {
+	if d := w.state.DescribeStreams("none", false); errcode.Code(d.ErrorCode) != errcode.GroupIDNotFound {
 		t.Errorf("unknown group: got %+v, want GROUP_ID_NOT_FOUND", d)
 	}
 	w.check()

@@ -6,23 +6,23 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func (t *step) syncGroup(token core.Token, q *kmsg.SyncGroupRequest) {
 	if q.Group == "" {
-		t.rejectSync(token, errors.InvalidGroupID)
+		t.rejectSync(token, errcode.InvalidGroupID)
 		return
 	}
 	g := t.edit(q.Group)
-	if code := g.validateSync(q); code != errors.None {
+	if code := g.validateSync(q); code != errcode.None {
 		t.rejectSync(token, code)
 		return
 	}
 	m := g.member(q.MemberID)
 	if m.sync != 0 {
 		// The client has abandoned its earlier SyncGroup.
-		t.rejectSync(m.sync, errors.RebalanceInProgress)
+		t.rejectSync(m.sync, errcode.RebalanceInProgress)
 	}
 	g.pendingSync.Delete(m.id)
 	if g.pendingSync.Len() == 0 {
@@ -38,23 +38,23 @@ func (t *step) syncGroup(token core.Token, q *kmsg.SyncGroupRequest) {
 	}
 }
 
-func (g *group) validateSync(q *kmsg.SyncGroupRequest) errors.Code {
+func (g *group) validateSync(q *kmsg.SyncGroupRequest) errcode.Code {
 	if g == nil || g.phase == Empty {
-		return errors.UnknownMemberID
+		return errcode.UnknownMemberID
 	}
-	if code := g.validate(q.MemberID, q.InstanceID); code != errors.None {
+	if code := g.validate(q.MemberID, q.InstanceID); code != errcode.None {
 		return code
 	}
 	switch {
 	case q.Generation != g.generation:
-		return errors.IllegalGeneration
+		return errcode.IllegalGeneration
 	case q.ProtocolType != nil && g.protocolType != "" && *q.ProtocolType != g.protocolType,
 		q.Protocol != nil && g.protocol != nil && *q.Protocol != *g.protocol:
-		return errors.InconsistentGroupProtocol
+		return errcode.InconsistentGroupProtocol
 	case g.phase == PreparingRebalance:
-		return errors.RebalanceInProgress
+		return errcode.RebalanceInProgress
 	}
-	return errors.None
+	return errcode.None
 }
 
 // assign applies the leader's assignment. It makes the group stable, writes its record and responds to all waiting members. A member that the leader
@@ -93,30 +93,30 @@ func (g *group) syncResponse(m *member) *kmsg.SyncGroupResponse {
 	return a
 }
 
-func (t *step) rejectSync(token core.Token, code errors.Code) {
+func (t *step) rejectSync(token core.Token, code errcode.Code) {
 	a := kmsg.NewPtrSyncGroupResponse()
 	a.ErrorCode = int16(code)
 	t.respond(token, a)
 }
 
 // heartbeat refreshes a member's session.
-func (t *step) heartbeat(q *kmsg.HeartbeatRequest) errors.Code {
+func (t *step) heartbeat(q *kmsg.HeartbeatRequest) errcode.Code {
 	if q.Group == "" {
-		return errors.InvalidGroupID
+		return errcode.InvalidGroupID
 	}
 	g, ok := t.groups.Get(q.Group)
 	if !ok {
-		return errors.UnknownMemberID
+		return errcode.UnknownMemberID
 	}
-	if code := g.validate(q.MemberID, q.InstanceID); code != errors.None {
+	if code := g.validate(q.MemberID, q.InstanceID); code != errcode.None {
 		return code
 	}
 	if q.Generation != g.generation {
-		return errors.IllegalGeneration
+		return errcode.IllegalGeneration
 	}
 	t.resetSession(g, g.member(q.MemberID))
 	if g.phase == PreparingRebalance {
-		return errors.RebalanceInProgress
+		return errcode.RebalanceInProgress
 	}
-	return errors.None
+	return errcode.None
 }

@@ -17,7 +17,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/security"
 )
 
@@ -61,7 +61,7 @@ type access struct {
 	request kmsg.Request
 	needs   []string
 	// denied is the only error that a client without permissions gets, whether or not the requested resource exists.
-	denied errors.Code
+	denied errcode.Code
 }
 
 // accesses returns the test cases for all APIs except controllerAuthorized and openAPIs. Topic "a" exists, and topic "none" does not.
@@ -72,71 +72,71 @@ func accesses() []access {
 		return append([]string{operation + " GROUP g"}, more...)
 	}
 	return slices.Concat([]access{
-		{"", 9, produceBoth(nil, records("x")), topics("WRITE"), errors.TopicAuthorizationFailed},
+		{"", 9, produceBoth(nil, records("x")), topics("WRITE"), errcode.TopicAuthorizationFailed},
 		{"transactional", 9, produceBoth(ref("x"), transactional()), append(topics("WRITE"), "WRITE TRANSACTIONAL_ID x"),
-			errors.TransactionalIDAuthorizationFailed},
-		{"", 12, fetchBoth(-1), topics("READ"), errors.TopicAuthorizationFailed},
-		{"replica", 12, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
-		{"replica with topic IDs", 14, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
-		{"", 5, listBoth(-1), topics("DESCRIBE"), errors.TopicAuthorizationFailed},
-		{"replica", 5, listBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
-		{"", 4, epochsOfBoth(), topics("DESCRIBE"), errors.TopicAuthorizationFailed},
-		{"replica", 4, epochsOfBoth(), []string{"CLUSTER_ACTION" + cluster}, errors.TopicAuthorizationFailed},
-		{"", 12, named("a", "none"), topics("DESCRIBE"), errors.TopicAuthorizationFailed},
+			errcode.TransactionalIDAuthorizationFailed},
+		{"", 12, fetchBoth(-1), topics("READ"), errcode.TopicAuthorizationFailed},
+		{"replica", 12, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errcode.TopicAuthorizationFailed},
+		{"replica with topic IDs", 14, fetchBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errcode.TopicAuthorizationFailed},
+		{"", 5, listBoth(-1), topics("DESCRIBE"), errcode.TopicAuthorizationFailed},
+		{"replica", 5, listBoth(int32(other)), []string{"CLUSTER_ACTION" + cluster}, errcode.TopicAuthorizationFailed},
+		{"", 4, epochsOfBoth(), topics("DESCRIBE"), errcode.TopicAuthorizationFailed},
+		{"replica", 4, epochsOfBoth(), []string{"CLUSTER_ACTION" + cluster}, errcode.TopicAuthorizationFailed},
+		{"", 12, named("a", "none"), topics("DESCRIBE"), errcode.TopicAuthorizationFailed},
 		{"", 0, &kmsg.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 9,
-			Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}, {Topic: "none"}}}, topics("DESCRIBE"), errors.TopicAuthorizationFailed},
+			Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "a"}, {Topic: "none"}}}, topics("DESCRIBE"), errcode.TopicAuthorizationFailed},
 		{"", 2, &kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{
 			{Topic: "a", Partitions: make([]kmsg.DeleteRecordsRequestTopicPartition, 1)},
 			{Topic: "none", Partitions: make([]kmsg.DeleteRecordsRequestTopicPartition, 1)},
-		}}, topics("DELETE"), errors.TopicAuthorizationFailed},
+		}}, topics("DELETE"), errcode.TopicAuthorizationFailed},
 		{"", 0, &kmsg.DescribeProducersRequest{Topics: []kmsg.DescribeProducersRequestTopic{
-			{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}}, topics("READ"), errors.TopicAuthorizationFailed},
-		{"", 4, initProducer(nil), []string{"IDEMPOTENT_WRITE" + cluster}, errors.ClusterAuthorizationFailed},
-		{"WRITE on any topic", 4, initProducer(nil), []string{"WRITE TOPIC other"}, errors.ClusterAuthorizationFailed},
-		{"transactional", 4, initProducer(ref("x")), []string{"WRITE TRANSACTIONAL_ID x"}, errors.TransactionalIDAuthorizationFailed},
+			{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}}, topics("READ"), errcode.TopicAuthorizationFailed},
+		{"", 4, initProducer(nil), []string{"IDEMPOTENT_WRITE" + cluster}, errcode.ClusterAuthorizationFailed},
+		{"WRITE on any topic", 4, initProducer(nil), []string{"WRITE TOPIC other"}, errcode.ClusterAuthorizationFailed},
+		{"transactional", 4, initProducer(ref("x")), []string{"WRITE TRANSACTIONAL_ID x"}, errcode.TransactionalIDAuthorizationFailed},
 		{"", 3, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", Topics: []kmsg.AddPartitionsToTxnRequestTopic{
 			{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}}, append(topics("WRITE"), "WRITE TRANSACTIONAL_ID x"),
-			errors.TransactionalIDAuthorizationFailed},
-		{"broker", 4, &kmsg.AddPartitionsToTxnRequest{}, []string{"CLUSTER_ACTION" + cluster}, errors.ClusterAuthorizationFailed},
+			errcode.TransactionalIDAuthorizationFailed},
+		{"broker", 4, &kmsg.AddPartitionsToTxnRequest{}, []string{"CLUSTER_ACTION" + cluster}, errcode.ClusterAuthorizationFailed},
 		{"", 3, &kmsg.AddOffsetsToTxnRequest{TransactionalID: "x", Group: "g"}, group("READ", "WRITE TRANSACTIONAL_ID x"),
-			errors.TransactionalIDAuthorizationFailed},
-		{"", 3, &kmsg.EndTxnRequest{TransactionalID: "x"}, []string{"WRITE TRANSACTIONAL_ID x"}, errors.TransactionalIDAuthorizationFailed},
-		{"", 3, offsetsOfBoth(), group("READ", append(topics("READ"), "WRITE TRANSACTIONAL_ID x")...), errors.TransactionalIDAuthorizationFailed},
+			errcode.TransactionalIDAuthorizationFailed},
+		{"", 3, &kmsg.EndTxnRequest{TransactionalID: "x"}, []string{"WRITE TRANSACTIONAL_ID x"}, errcode.TransactionalIDAuthorizationFailed},
+		{"", 3, offsetsOfBoth(), group("READ", append(topics("READ"), "WRITE TRANSACTIONAL_ID x")...), errcode.TransactionalIDAuthorizationFailed},
 		{"", 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x"}}, []string{"DESCRIBE TRANSACTIONAL_ID x"},
-			errors.TransactionalIDAuthorizationFailed},
-		{"", 1, endTransaction(), []string{"ALTER" + cluster}, errors.ClusterAuthorizationFailed},
-		{"broker", 1, endTransaction(), []string{"CLUSTER_ACTION" + cluster}, errors.ClusterAuthorizationFailed},
-		{"group", 4, coordinatorOf(coordinatorGroup, "g"), group("DESCRIBE"), errors.GroupAuthorizationFailed},
+			errcode.TransactionalIDAuthorizationFailed},
+		{"", 1, endTransaction(), []string{"ALTER" + cluster}, errcode.ClusterAuthorizationFailed},
+		{"broker", 1, endTransaction(), []string{"CLUSTER_ACTION" + cluster}, errcode.ClusterAuthorizationFailed},
+		{"group", 4, coordinatorOf(coordinatorGroup, "g"), group("DESCRIBE"), errcode.GroupAuthorizationFailed},
 		{"transaction", 4, coordinatorOf(coordinatorTransaction, "x"), []string{"DESCRIBE TRANSACTIONAL_ID x"},
-			errors.TransactionalIDAuthorizationFailed},
+			errcode.TransactionalIDAuthorizationFailed},
 		{"share group", 6, coordinatorOf(coordinatorShare, "g:id:0"), []string{"CLUSTER_ACTION" + cluster},
-			errors.ClusterAuthorizationFailed},
-		{"", 7, &kmsg.JoinGroupRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
-		{"", 3, &kmsg.SyncGroupRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
-		{"", 4, &kmsg.HeartbeatRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
-		{"", 4, &kmsg.LeaveGroupRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
-		{"", 8, commitBoth(), group("READ", topics("READ")...), errors.GroupAuthorizationFailed},
+			errcode.ClusterAuthorizationFailed},
+		{"", 7, &kmsg.JoinGroupRequest{Group: "g"}, group("READ"), errcode.GroupAuthorizationFailed},
+		{"", 3, &kmsg.SyncGroupRequest{Group: "g"}, group("READ"), errcode.GroupAuthorizationFailed},
+		{"", 4, &kmsg.HeartbeatRequest{Group: "g"}, group("READ"), errcode.GroupAuthorizationFailed},
+		{"", 4, &kmsg.LeaveGroupRequest{Group: "g"}, group("READ"), errcode.GroupAuthorizationFailed},
+		{"", 8, commitBoth(), group("READ", topics("READ")...), errcode.GroupAuthorizationFailed},
 		{"", 8, &kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g", Topics: []kmsg.OffsetFetchRequestGroupTopic{
 			{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}}}}, group("DESCRIBE", topics("DESCRIBE")...),
-			errors.GroupAuthorizationFailed},
+			errcode.GroupAuthorizationFailed},
 		{"", 0, &kmsg.OffsetDeleteRequest{Group: "g", Topics: []kmsg.OffsetDeleteRequestTopic{
 			{Topic: "a", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)},
 			{Topic: "none", Partitions: make([]kmsg.OffsetDeleteRequestTopicPartition, 1)}}}, group("DELETE", topics("READ")...),
-			errors.GroupAuthorizationFailed},
-		{"", 5, &kmsg.DescribeGroupsRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
-		{"", 2, &kmsg.DeleteGroupsRequest{Groups: []string{"g", "h"}}, group("DELETE", "DELETE GROUP h"), errors.GroupAuthorizationFailed},
+			errcode.GroupAuthorizationFailed},
+		{"", 5, &kmsg.DescribeGroupsRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errcode.GroupAuthorizationFailed},
+		{"", 2, &kmsg.DeleteGroupsRequest{Groups: []string{"g", "h"}}, group("DELETE", "DELETE GROUP h"), errcode.GroupAuthorizationFailed},
 		{"", 1, &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", SubscribedTopicNames: []string{"a", "none"}}, group("READ", topics("DESCRIBE")...),
-			errors.GroupAuthorizationFailed},
-		{"", 1, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
-		{"", 0, streamsHeartbeat("a", "none"), append(topics("DESCRIBE"), "READ GROUP app"), errors.GroupAuthorizationFailed},
-		{"", 0, &kmsg.StreamsGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
-		{"", 0, &kmsg.StreamsGroupTopologyDescriptionUpdateRequest{Group: "g"}, group("READ"), errors.GroupAuthorizationFailed},
-		{"topics", 4, configsOf(2, "a", "none"), topics("DESCRIBE_CONFIGS"), errors.TopicAuthorizationFailed},
-		{"groups", 4, configsOf(32, "g"), group("DESCRIBE_CONFIGS"), errors.GroupAuthorizationFailed},
-		{"brokers", 4, configsOf(4, "1", "9", ""), []string{"DESCRIBE_CONFIGS" + cluster}, errors.ClusterAuthorizationFailed},
+			errcode.GroupAuthorizationFailed},
+		{"", 1, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errcode.GroupAuthorizationFailed},
+		{"", 0, streamsHeartbeat("a", "none"), append(topics("DESCRIBE"), "READ GROUP app"), errcode.GroupAuthorizationFailed},
+		{"", 0, &kmsg.StreamsGroupDescribeRequest{Groups: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errcode.GroupAuthorizationFailed},
+		{"", 0, &kmsg.StreamsGroupTopologyDescriptionUpdateRequest{Group: "g"}, group("READ"), errcode.GroupAuthorizationFailed},
+		{"topics", 4, configsOf(2, "a", "none"), topics("DESCRIBE_CONFIGS"), errcode.TopicAuthorizationFailed},
+		{"groups", 4, configsOf(32, "g"), group("DESCRIBE_CONFIGS"), errcode.GroupAuthorizationFailed},
+		{"brokers", 4, configsOf(4, "1", "9", ""), []string{"DESCRIBE_CONFIGS" + cluster}, errcode.ClusterAuthorizationFailed},
 		{"loggers", 1, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{
 			change(kmsg.ConfigResourceTypeBrokerLogger, "1", "kafka", "INFO")}}, []string{"ALTER_CONFIGS" + cluster},
-			errors.ClusterAuthorizationFailed},
+			errcode.ClusterAuthorizationFailed},
 	}, shareAccesses(), clusterAccesses())
 }
 
@@ -158,7 +158,7 @@ func clusterAccesses() (rows []access) {
 		api, _ := protocol.Lookup(protocol.Key(req.Key()))
 		rule := api.Rule(protocol.Broker)
 		rows = append(rows, access{
-			version: api.Max, request: req, denied: errors.ClusterAuthorizationFailed,
+			version: api.Max, request: req, denied: errcode.ClusterAuthorizationFailed,
 			needs: []string{rule.Operation.String() + " " + rule.Resource.String() + " " + kafka.ClusterResource},
 		})
 	}
@@ -193,11 +193,11 @@ func TestEveryAPIIsAuthorized(t *testing.T) {
 	for _, row := range accesses() {
 		delete(untested, kmsg.Key(row.request.Key()))
 		t.Run(kmsg.NameForKey(row.request.Key())+" "+row.what, func(t *testing.T) {
-			codes := func(listed ...string) []errors.Code {
+			codes := func(listed ...string) []errcode.Code {
 				allowed.set(listed...)
 				return codesOf(send[kmsg.Response](w, row.version, row.request))
 			}
-			if got := codes(); !slices.Equal(got, []errors.Code{row.denied}) {
+			if got := codes(); !slices.Equal(got, []errcode.Code{row.denied}) {
 				t.Errorf("without permissions: got %v, want %v", got, row.denied)
 			}
 			if got := codes(row.needs...); slices.ContainsFunc(got, isDenial) {
@@ -255,10 +255,10 @@ func TestAutoCreateRequiresCreatePermission(t *testing.T) {
 	w.autoCreates = true
 	for name, c := range map[string]struct {
 		right string
-		code  errors.Code
+		code  errcode.Code
 	}{
-		"x": {"READ TOPIC x", errors.TopicAuthorizationFailed}, "y": {"CREATE TOPIC y", errors.None},
-		"z": {"CREATE CLUSTER kafka-cluster", errors.None},
+		"x": {"READ TOPIC x", errcode.TopicAuthorizationFailed}, "y": {"CREATE TOPIC y", errcode.None},
+		"z": {"CREATE CLUSTER kafka-cluster", errcode.None},
 	} {
 		allowed.set("DESCRIBE TOPIC "+name, c.right)
 		req := named(name)
@@ -288,7 +288,7 @@ func TestAuthorizerReceivesClientIdentity(t *testing.T) {
 		cfg.Authorizer = secured{}
 		cfg.Broker.Listeners = []config.Listener{{Name: "CLIENTS", Security: kafka.SASLPlaintext}, {Name: "INSIDE", Security: kafka.Plaintext}}
 	})
-	for listener, want := range map[string]errors.Code{"CLIENTS": errors.None, "INSIDE": errors.ClusterAuthorizationFailed} {
+	for listener, want := range map[string]errcode.Code{"CLIENTS": errcode.None, "INSIDE": errcode.ClusterAuthorizationFailed} {
 		res := sendAs[*kmsg.DescribeClientQuotasResponse](w, listener, "c", 1, &kmsg.DescribeClientQuotasRequest{})
 		if code(res.ErrorCode) != want {
 			t.Errorf("listener %s: %+v", listener, res)
@@ -297,17 +297,17 @@ func TestAuthorizerReceivesClientIdentity(t *testing.T) {
 }
 
 // codesOf returns the distinct error codes in a response.
-func codesOf(resp kmsg.Response) []errors.Code {
-	found := map[errors.Code]bool{}
-	protocol.CodesOf(reflect.TypeOf(resp).Elem()).Each(reflect.ValueOf(resp).Elem(), func(code int64) { found[errors.Code(code)] = true })
-	delete(found, errors.None)
+func codesOf(resp kmsg.Response) []errcode.Code {
+	found := map[errcode.Code]bool{}
+	protocol.CodesOf(reflect.TypeOf(resp).Elem()).Each(reflect.ValueOf(resp).Elem(), func(code int64) { found[errcode.Code(code)] = true })
+	delete(found, errcode.None)
 	return slices.Sorted(maps.Keys(found))
 }
 
-func isDenial(code errors.Code) bool {
+func isDenial(code errcode.Code) bool {
 	switch code {
-	case errors.TopicAuthorizationFailed, errors.GroupAuthorizationFailed, errors.ClusterAuthorizationFailed,
-		errors.TransactionalIDAuthorizationFailed:
+	case errcode.TopicAuthorizationFailed, errcode.GroupAuthorizationFailed, errcode.ClusterAuthorizationFailed,
+		errcode.TransactionalIDAuthorizationFailed:
 		return true
 	}
 	return false

@@ -7,21 +7,21 @@ import (
 
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // addOffsetsToTxn handles AddOffsetsToTxn (key 25, versions 0 to 4; KafkaApis.handleAddOffsetsToTxnRequest). It adds the __consumer_offsets partition
 // of a group to a transaction. Producers that implement KIP-890 do not send this request.
 func (h *Handlers) addOffsetsToTxn(ctx context.Context, c *call, req *kmsg.AddOffsetsToTxnRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.AddOffsetsToTxnResponse)
-	code := errors.None
+	code := errcode.None
 	switch {
 	case !c.mayTransaction(kmsg.ACLOperationWrite, req.TransactionalID):
-		code = errors.TransactionalIDAuthorizationFailed
+		code = errcode.TransactionalIDAuthorizationFailed
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		code = errors.GroupAuthorizationFailed
+		code = errcode.GroupAuthorizationFailed
 	case req.TransactionalID == "":
-		code = errors.InvalidRequest
+		code = errcode.InvalidRequest
 	default:
 		code = h.addOffsets(ctx, c, req)
 	}
@@ -29,11 +29,11 @@ func (h *Handlers) addOffsetsToTxn(ctx context.Context, c *call, req *kmsg.AddOf
 	return res
 }
 
-func (h *Handlers) addOffsets(ctx context.Context, c *call, req *kmsg.AddOffsetsToTxnRequest) errors.Code {
+func (h *Handlers) addOffsets(ctx context.Context, c *call, req *kmsg.AddOffsetsToTxnRequest) errcode.Code {
 	defer c.beginWait()()
 	p, ok := c.offsetsPartition(ctx, req.Group)
 	if !ok {
-		return errors.CoordinatorNotAvailable
+		return errcode.CoordinatorNotAvailable
 	}
 	return h.cfg.Transactions.AddPartitions(ctx, txn.Add{
 		TransactionalID: req.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch},

@@ -9,7 +9,7 @@ import (
 
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // maxConcurrentTransactions limits how many transactions of one request are processed concurrently. Each one waits until the coordinator's result is
@@ -47,7 +47,7 @@ func (h *Handlers) addPartitionsToTxn(ctx context.Context, c *call, req *kmsg.Ad
 func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddPartitionsToTxnRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	if !c.mayCluster(kmsg.ACLOperationClusterAction) {
-		res.ErrorCode = int16(errors.ClusterAuthorizationFailed)
+		res.ErrorCode = int16(errcode.ClusterAuthorizationFailed)
 		return res
 	}
 	c.Exempt()
@@ -77,7 +77,7 @@ func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddP
 
 // addPartitions adds partitions to one transaction, or verifies them, and returns an error code for each partition. A broker has already authorized
 // the partitions that it sends, so for such requests addPartitions does not modify c and can run concurrently.
-func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction) []errors.Code {
+func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction) []errcode.Code {
 	client := version < 4
 	q := txn.Add{
 		TransactionalID: t.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(t.ProducerID), Epoch: t.ProducerEpoch}, MayHold: true, Brief: !client,
@@ -90,13 +90,13 @@ func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t 
 			q.Partitions = append(q.Partitions, kafka.TopicPartition{Topic: topic.Topic, Partition: kafka.PartitionID(p)})
 		}
 	}
-	all := func(code errors.Code) []errors.Code { return slices.Repeat([]errors.Code{code}, len(q.Partitions)) }
+	all := func(code errcode.Code) []errcode.Code { return slices.Repeat([]errcode.Code{code}, len(q.Partitions)) }
 	if client && !c.mayTransaction(kmsg.ACLOperationWrite, q.TransactionalID) {
-		return all(errors.TransactionalIDAuthorizationFailed)
+		return all(errcode.TransactionalIDAuthorizationFailed)
 	}
-	codes, failed := all(errors.OperationNotAttempted), false
+	codes, failed := all(errcode.OperationNotAttempted), false
 	for i, p := range q.Partitions {
-		if code := c.addable(p, client); code != errors.None {
+		if code := c.addable(p, client); code != errcode.None {
 			codes[i], failed = code, true
 		}
 	}
@@ -104,7 +104,7 @@ func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t 
 	case failed || len(codes) == 0:
 		return codes
 	case q.TransactionalID == "":
-		return all(errors.InvalidRequest)
+		return all(errcode.InvalidRequest)
 	case t.VerifyOnly:
 		return h.cfg.Transactions.VerifyPartitions(ctx, q)
 	default:
@@ -113,12 +113,12 @@ func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t 
 }
 
 // addable returns the reason why a partition cannot be added to a transaction, or NONE if it can.
-func (c *call) addable(p kafka.TopicPartition, client bool) errors.Code {
+func (c *call) addable(p kafka.TopicPartition, client bool) errcode.Code {
 	if client && (kafka.InternalTopic(p.Topic) || !c.mayTopic(kmsg.ACLOperationWrite, p.Topic)) {
-		return errors.TopicAuthorizationFailed
+		return errcode.TopicAuthorizationFailed
 	}
 	if t := c.image.TopicByName(p.Topic); t == nil || t.Partition(p.Partition) == nil {
-		return errors.UnknownTopicOrPartition
+		return errcode.UnknownTopicOrPartition
 	}
-	return errors.None
+	return errcode.None
 }

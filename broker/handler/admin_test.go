@@ -16,7 +16,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The controller's response is returned unchanged. If the controller does not respond, the whole request fails.
@@ -25,7 +25,7 @@ func TestForwardedResponsesAreReturnedUnchanged(t *testing.T) {
 	w.forward = func(req kmsg.Request) (kmsg.Response, error) {
 		res := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 		topic := kmsg.NewCreateTopicsResponseTopic()
-		topic.Topic, topic.ErrorCode = req.(*kmsg.CreateTopicsRequest).Topics[0].Topic, int16(errors.PolicyViolation)
+		topic.Topic, topic.ErrorCode = req.(*kmsg.CreateTopicsRequest).Topics[0].Topic, int16(errcode.PolicyViolation)
 		res.Topics = append(res.Topics, topic)
 		return res, nil
 	}
@@ -33,12 +33,12 @@ func TestForwardedResponsesAreReturnedUnchanged(t *testing.T) {
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "new"}}
 	for version := int16(2); version <= 7; version++ {
 		res := send[*kmsg.CreateTopicsResponse](w, version, req)
-		if len(res.Topics) != 1 || res.Topics[0].Topic != "new" || code(res.Topics[0].ErrorCode) != errors.PolicyViolation {
+		if len(res.Topics) != 1 || res.Topics[0].Topic != "new" || code(res.Topics[0].ErrorCode) != errcode.PolicyViolation {
 			t.Errorf("v%d: %+v", version, res)
 		}
 	}
-	w.forward = func(kmsg.Request) (kmsg.Response, error) { return nil, errors.RequestTimedOut.Err() }
-	if res := send[*kmsg.CreateTopicsResponse](w, 7, req); code(res.Topics[0].ErrorCode) != errors.RequestTimedOut {
+	w.forward = func(kmsg.Request) (kmsg.Response, error) { return nil, errcode.RequestTimedOut.Err() }
+	if res := send[*kmsg.CreateTopicsResponse](w, 7, req); code(res.Topics[0].ErrorCode) != errcode.RequestTimedOut {
 		t.Errorf("%+v", res)
 	}
 }
@@ -80,9 +80,9 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 	// Use the cluster-wide default, because the last resource would otherwise duplicate the first.
 	req.Resources[len(req.Resources)-1].ResourceName = ""
 	res := send[*kmsg.IncrementalAlterConfigsResponse](w, 1, req)
-	want := []errors.Code{
-		errors.InvalidRequest, errors.None, errors.InvalidRequest, errors.InvalidRequest, errors.InvalidRequest, errors.InvalidRequest,
-		errors.InvalidRequest, errors.InvalidConfig, errors.InvalidRequest, errors.None,
+	want := []errcode.Code{
+		errcode.InvalidRequest, errcode.None, errcode.InvalidRequest, errcode.InvalidRequest, errcode.InvalidRequest, errcode.InvalidRequest,
+		errcode.InvalidRequest, errcode.InvalidConfig, errcode.InvalidRequest, errcode.None,
 	}
 	for i, r := range res.Resources {
 		if code(r.ErrorCode) != want[i] || r.ResourceName != req.Resources[i].ResourceName {
@@ -114,7 +114,7 @@ func TestAlterConfigs(t *testing.T) {
 		one(kmsg.ConfigResourceTypeBrokerLogger, "1", "2"),
 	}
 	res := send[*kmsg.AlterConfigsResponse](w, 2, req)
-	for i, want := range []errors.Code{errors.InvalidRequest, errors.None, errors.InvalidRequest} {
+	for i, want := range []errcode.Code{errcode.InvalidRequest, errcode.None, errcode.InvalidRequest} {
 		if code(res.Resources[i].ErrorCode) != want {
 			t.Errorf("%d: %+v", i, res.Resources[i])
 		}
@@ -171,7 +171,7 @@ func TestDescribeConfigs(t *testing.T) {
 		{ResourceType: kmsg.ConfigResourceTypeBrokerLogger, ResourceName: "1"},
 	}
 	res := send[*kmsg.DescribeConfigsResponse](w, 4, req)
-	for i, want := range []errors.Code{errors.None, errors.UnknownTopicOrPartition, errors.None, errors.InvalidRequest, errors.None} {
+	for i, want := range []errcode.Code{errcode.None, errcode.UnknownTopicOrPartition, errcode.None, errcode.InvalidRequest, errcode.None} {
 		if code(res.Resources[i].ErrorCode) != want {
 			t.Errorf("%d: %+v", i, res.Resources[i])
 		}
@@ -203,7 +203,7 @@ func TestListConfigResources(t *testing.T) {
 		t.Errorf("topics: %+v", res)
 	}
 	req.ResourceTypes = []int8{99}
-	if res := send[*kmsg.ListConfigResourcesResponse](w, 1, req); code(res.ErrorCode) != errors.UnsupportedVersion {
+	if res := send[*kmsg.ListConfigResourcesResponse](w, 1, req); code(res.ErrorCode) != errcode.UnsupportedVersion {
 		t.Errorf("%+v", res)
 	}
 }
@@ -220,8 +220,8 @@ func TestDeleteRecordsAndEpochs(t *testing.T) {
 	}
 	res := send[*kmsg.DeleteRecordsResponse](w, 2, req)
 	a := res.Topics[0].Partitions
-	if a[0].ErrorCode != 0 || a[0].LowWatermark != 2 || code(a[1].ErrorCode) != errors.UnknownTopicOrPartition ||
-		code(res.Topics[1].Partitions[0].ErrorCode) != errors.UnknownTopicOrPartition {
+	if a[0].ErrorCode != 0 || a[0].LowWatermark != 2 || code(a[1].ErrorCode) != errcode.UnknownTopicOrPartition ||
+		code(res.Topics[1].Partitions[0].ErrorCode) != errcode.UnknownTopicOrPartition {
 		t.Errorf("%+v", res)
 	}
 	epochs := kmsg.NewPtrOffsetForLeaderEpochRequest()
@@ -235,7 +235,7 @@ func TestDeleteRecordsAndEpochs(t *testing.T) {
 	}
 	epochs.Topics[0].Partitions[0].CurrentLeaderEpoch = 9
 	if got := send[*kmsg.OffsetForLeaderEpochResponse](w, 4, epochs).Topics[0].Partitions[0]; code(got.ErrorCode) !=
-		errors.UnknownLeaderEpoch || got.EndOffset != -1 {
+		errcode.UnknownLeaderEpoch || got.EndOffset != -1 {
 		t.Errorf("%+v", got)
 	}
 }
@@ -272,7 +272,7 @@ func TestInitProducerID(t *testing.T) {
 		}
 	}
 	id := "t"
-	for name, want := range map[string]errors.Code{"": errors.InvalidRequest, "t": errors.InvalidTransactionTimeout} {
+	for name, want := range map[string]errcode.Code{"": errcode.InvalidRequest, "t": errcode.InvalidTransactionTimeout} {
 		id = name
 		req.TransactionalID = &id
 		if res := send[*kmsg.InitProducerIDResponse](w, 4, req); code(res.ErrorCode) != want || res.ProducerID != -1 {
@@ -280,7 +280,7 @@ func TestInitProducerID(t *testing.T) {
 		}
 	}
 	req.TransactionalID, req.ProducerID = nil, 5
-	if res := send[*kmsg.InitProducerIDResponse](w, 4, req); code(res.ErrorCode) != errors.InvalidRequest {
+	if res := send[*kmsg.InitProducerIDResponse](w, 4, req); code(res.ErrorCode) != errcode.InvalidRequest {
 		t.Errorf("%+v", res)
 	}
 }
@@ -327,8 +327,8 @@ func TestWriteTxnMarkers(t *testing.T) {
 	m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "a", Partitions: []int32{0, 5}}}
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{m}
 	res := send[*kmsg.WriteTxnMarkersResponse](w, 1, req)
-	codes := []errors.Code{code(res.Markers[0].Topics[0].Partitions[0].ErrorCode), code(res.Markers[0].Topics[0].Partitions[1].ErrorCode)}
-	if !slices.Equal(codes, []errors.Code{errors.None, errors.UnknownTopicOrPartition}) {
+	codes := []errcode.Code{code(res.Markers[0].Topics[0].Partitions[0].ErrorCode), code(res.Markers[0].Topics[0].Partitions[1].ErrorCode)}
+	if !slices.Equal(codes, []errcode.Code{errcode.None, errcode.UnknownTopicOrPartition}) {
 		t.Fatalf("%v", codes)
 	}
 	p = send[*kmsg.FetchResponse](w, 12, committed).Topics[0].Partitions[0]
@@ -344,8 +344,8 @@ func TestMarkerOfAnUnknownTransaction(t *testing.T) {
 	m.ProducerID, m.ProducerEpoch, m.Committed = 9, 4, true
 	m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: kafka.TransactionsTopic, Partitions: []int32{3}}}
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{m}
-	for returned, want := range map[errors.Code]errors.Code{
-		errors.None: errors.None, errors.InvalidProducerIDMapping: errors.InvalidProducerIDMapping, errors.NotCoordinator: errors.NotLeaderOrFollower,
+	for returned, want := range map[errcode.Code]errcode.Code{
+		errcode.None: errcode.None, errcode.InvalidProducerIDMapping: errcode.InvalidProducerIDMapping, errcode.NotCoordinator: errcode.NotLeaderOrFollower,
 	} {
 		w.transactions.code = returned
 		got := send[*kmsg.WriteTxnMarkersResponse](w, 1, req).Markers[0].Topics[0].Partitions[0]
@@ -363,7 +363,7 @@ func TestMarkerOfAnUnknownTransaction(t *testing.T) {
 type endingGroups struct {
 	idleGroups
 	together chan struct{} // autoCreates each EndTransaction call wait for a concurrent one
-	code     errors.Code
+	code     errcode.Code
 }
 
 func (g *endingGroups) EndTransaction(context.Context, kafka.PartitionID, batch.EndTxn, int16) error {
@@ -382,9 +382,9 @@ func TestMarkersForOffsetsTopic(t *testing.T) {
 	req, m := kmsg.NewPtrWriteTxnMarkersRequest(), kmsg.NewWriteTxnMarkersRequestMarker()
 	m.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: kafka.OffsetsTopic, Partitions: []int32{0, 1}}}
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{m}
-	for returned, want := range map[errors.Code]errors.Code{
-		errors.None: errors.None, errors.CoordinatorLoadInProgress: errors.NotLeaderOrFollower, errors.NotCoordinator: errors.NotLeaderOrFollower,
-		errors.InvalidProducerEpoch: errors.InvalidProducerEpoch,
+	for returned, want := range map[errcode.Code]errcode.Code{
+		errcode.None: errcode.None, errcode.CoordinatorLoadInProgress: errcode.NotLeaderOrFollower, errcode.NotCoordinator: errcode.NotLeaderOrFollower,
+		errcode.InvalidProducerEpoch: errcode.InvalidProducerEpoch,
 	} {
 		groups.code = returned
 		for _, p := range send[*kmsg.WriteTxnMarkersResponse](w, 2, req).Markers[0].Topics[0].Partitions {
@@ -407,10 +407,10 @@ func TestFollowerDescribesItsReplica(t *testing.T) {
 		len(got.ActiveProducers) != 1 || got.ActiveProducers[0].ProducerID != 9 {
 		t.Errorf("%+v", got)
 	}
-	for replica, want := range map[int32]errors.Code{debuggingReplica: errors.None, -1: errors.NotLeaderOrFollower} {
+	for replica, want := range map[int32]errcode.Code{debuggingReplica: errcode.None, -1: errcode.NotLeaderOrFollower} {
 		req := listOf("a", -1)
 		req.ReplicaID = replica
-		if got := send[*kmsg.ListOffsetsResponse](w, 5, req).Topics[0].Partitions[0]; code(got.ErrorCode) != want || want == errors.None &&
+		if got := send[*kmsg.ListOffsetsResponse](w, 5, req).Topics[0].Partitions[0]; code(got.ErrorCode) != want || want == errcode.None &&
 			got.Offset != 1 {
 			t.Errorf("as replica %d: %+v", replica, got)
 		}
@@ -424,18 +424,18 @@ func TestTokensRequireAuthentication(t *testing.T) {
 	for _, req := range []kmsg.Request{create, kmsg.NewPtrDescribeDelegationTokenRequest()} {
 		switch res := send[kmsg.Response](w, 3, req).(type) {
 		case *kmsg.CreateDelegationTokenResponse:
-			if code(res.ErrorCode) != errors.DelegationTokenRequestNotAllowed || res.PrincipalName != "bob" ||
+			if code(res.ErrorCode) != errcode.DelegationTokenRequestNotAllowed || res.PrincipalName != "bob" ||
 				res.TokenRequesterPrincipalName != "ANONYMOUS" {
 				t.Errorf("%+v", res)
 			}
 		case *kmsg.DescribeDelegationTokenResponse:
-			if code(res.ErrorCode) != errors.DelegationTokenRequestNotAllowed {
+			if code(res.ErrorCode) != errcode.DelegationTokenRequestNotAllowed {
 				t.Errorf("%+v", res)
 			}
 		}
 	}
 	if res := send[*kmsg.DescribeACLsResponse](w, 2, &kmsg.DescribeACLsRequest{ResourceType: 1, ResourcePatternType: 1, Operation: 1,
-		PermissionType: 1}); code(res.ErrorCode) != errors.SecurityDisabled {
+		PermissionType: 1}); code(res.ErrorCode) != errcode.SecurityDisabled {
 		t.Errorf("%+v", res)
 	}
 }

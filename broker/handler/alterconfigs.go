@@ -12,7 +12,7 @@ import (
 	"kvorum/config"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // This file handles AlterConfigs (key 33, versions 0 to 2) and IncrementalAlterConfigs (key 44, versions 0 to 1; ConfigAdminManager).
@@ -28,7 +28,7 @@ type alteration struct {
 	nulls    []string // the keys that lack a required value
 	loggers  bool     // whether the request type may change logger levels
 	// change applies the alteration to the resource's values. Null values must have been rejected already.
-	change func(values map[string]string) *errors.Error
+	change func(values map[string]string) *errcode.Error
 }
 
 // altered is the result for one resource. It has the same layout in both responses.
@@ -106,20 +106,20 @@ func (h *Handlers) alter(c *call, wanted []alteration, forwardBody func(pending 
 		if n < len(results) {
 			all[i] = results[n]
 		} else {
-			all[i].ErrorCode = int16(errors.UnknownServerError)
+			all[i].ErrorCode = int16(errcode.UnknownServerError)
 		}
 	}
 	return all
 }
 
 var (
-	errDuplicateResource = errors.New(errors.InvalidRequest, "Each resource must appear at most once.")
-	errDuplicateKey      = errors.New(errors.InvalidRequest, "Error due to duplicate config keys")
+	errDuplicateResource = errcode.New(errcode.InvalidRequest, "Each resource must appear at most once.")
+	errDuplicateKey      = errcode.New(errcode.InvalidRequest, "Error due to duplicate config keys")
 )
 
 // validateLocally returns an error if this broker rejects an alteration, or nil if the controller must decide. A client that may not alter broker
 // configs is left to the controller, so that validation errors reveal nothing about this broker's values.
-func (h *Handlers) validateLocally(c *call, a *alteration) *errors.Error {
+func (h *Handlers) validateLocally(c *call, a *alteration) *errcode.Error {
 	if err := checkKeys(a.keys, a.nulls); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func changesOf(requested *kmsg.IncrementalAlterConfigsRequestResource) alteratio
 			a.nulls = append(a.nulls, ch.Name)
 		}
 	}
-	a.change = func(values map[string]string) *errors.Error {
+	a.change = func(values map[string]string) *errcode.Error {
 		return applyChanges(a.resource, values, requested.Configs)
 	}
 	return a
@@ -164,7 +164,7 @@ func replacementOf(requested *kmsg.AlterConfigsRequestResource) alteration {
 			a.nulls = append(a.nulls, requested.Configs[i].Name)
 		}
 	}
-	a.change = func(values map[string]string) *errors.Error {
+	a.change = func(values map[string]string) *errcode.Error {
 		clear(values)
 		for i := range requested.Configs {
 			values[requested.Configs[i].Name] = *requested.Configs[i].Value
@@ -175,55 +175,55 @@ func replacementOf(requested *kmsg.AlterConfigsRequestResource) alteration {
 }
 
 // checkKeys rejects duplicate keys and keys without a value.
-func checkKeys(names, nulls []string) *errors.Error {
+func checkKeys(names, nulls []string) *errcode.Error {
 	sorted := slices.Clone(names)
 	slices.Sort(sorted)
 	switch {
 	case len(slices.Compact(sorted)) < len(names):
 		return errDuplicateKey
 	case len(nulls) > 0:
-		return errors.New(errors.InvalidRequest, "Null value not supported for : %s", strings.Join(nulls, ", "))
+		return errcode.New(errcode.InvalidRequest, "Null value not supported for : %s", strings.Join(nulls, ", "))
 	}
 	return nil
 }
 
-func checkType(r image.Resource) *errors.Error {
+func checkType(r image.Resource) *errcode.Error {
 	switch r.Type {
 	case image.ResourceTopic, image.ResourceClientMetrics, image.ResourceGroup:
 		return nil
 	}
-	return errors.New(errors.InvalidRequest, "Unknown resource type %d", int8(r.Type))
+	return errcode.New(errcode.InvalidRequest, "Unknown resource type %d", int8(r.Type))
 }
 
 // checkLoggers validates a change of logger levels. Every logger name is rejected, because a kvorum node has none of Apache Kafka's Java loggers.
-func (h *Handlers) checkLoggers(c *call, r image.Resource, names []string) *errors.Error {
+func (h *Handlers) checkLoggers(c *call, r image.Resource, names []string) *errcode.Error {
 	if !c.mayCluster(kmsg.ACLOperationAlterConfigs) {
-		return &errors.Error{Code: errors.ClusterAuthorizationFailed}
+		return &errcode.Error{Code: errcode.ClusterAuthorizationFailed}
 	}
 	if err := h.checkNodeID(r.Name); err != nil {
 		return err
 	}
 	for _, name := range names {
-		return errors.New(errors.InvalidConfig, "Logger %s does not exist!", name)
+		return errcode.New(errcode.InvalidConfig, "Logger %s does not exist!", name)
 	}
 	return nil
 }
 
 // checkNodeID checks that a resource name is this node's ID.
-func (h *Handlers) checkNodeID(name string) *errors.Error {
+func (h *Handlers) checkNodeID(name string) *errcode.Error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	switch {
 	case err != nil:
-		return errors.New(errors.InvalidRequest, "Node id must be an integer, but it is: %s", name)
+		return errcode.New(errcode.InvalidRequest, "Node id must be an integer, but it is: %s", name)
 	case int32(id) != int32(h.cfg.Self):
-		return errors.New(errors.InvalidRequest, "Unexpected broker id, expected %d, but received %s", h.cfg.Self, name)
+		return errcode.New(errcode.InvalidRequest, "Unexpected broker id, expected %d, but received %s", h.cfg.Self, name)
 	}
 	return nil
 }
 
 // checkBroker validates the dynamic configs that this broker, or all brokers, would have after the change. Like Apache Kafka, it reports every
 // invalid value as INVALID_REQUEST (KAFKA-13609).
-func (h *Handlers) checkBroker(r image.Resource, keys []string, change func(map[string]string) *errors.Error) *errors.Error {
+func (h *Handlers) checkBroker(r image.Resource, keys []string, change func(map[string]string) *errcode.Error) *errcode.Error {
 	scope := config.ScopeCluster
 	if r.Name != "" {
 		scope = config.ScopeBroker
@@ -241,7 +241,7 @@ func (h *Handlers) checkBroker(r image.Resource, keys []string, change func(map[
 		err = now.ValidateChange(next, h.checkLayers)
 	}
 	if err != nil {
-		return errors.New(errors.InvalidRequest, "%s", err)
+		return errcode.New(errcode.InvalidRequest, "%s", err)
 	}
 	return nil
 }
@@ -259,7 +259,7 @@ func (h *Handlers) checkLayers(now, next config.Layers) error {
 }
 
 // applyChanges applies the operations of an incremental request to values (ConfigAdminManager.prepareIncrementalConfigs).
-func applyChanges(r image.Resource, values map[string]string, changes []kmsg.IncrementalAlterConfigsRequestResourceConfig) *errors.Error {
+func applyChanges(r image.Resource, values map[string]string, changes []kmsg.IncrementalAlterConfigsRequestResourceConfig) *errcode.Error {
 	scope := config.ScopeCluster
 	if r.Name != "" {
 		scope = config.ScopeBroker
@@ -277,11 +277,11 @@ func applyChanges(r image.Resource, values map[string]string, changes []kmsg.Inc
 				verb = "append"
 			}
 			if !config.IsList(scope, ch.Name) {
-				return errors.New(errors.InvalidConfig, "Config value %s is not allowed for config key: %s", verb, ch.Name)
+				return errcode.New(errcode.InvalidConfig, "Config value %s is not allowed for config key: %s", verb, ch.Name)
 			}
 			values[ch.Name] = changeList(values[ch.Name], *ch.Value, add)
 		default:
-			return errors.New(errors.InvalidRequest, "Unknown operation type %d", int8(ch.Op))
+			return errcode.New(errcode.InvalidRequest, "Unknown operation type %d", int8(ch.Op))
 		}
 	}
 	return nil

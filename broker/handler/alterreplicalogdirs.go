@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // alterReplicaLogDirs handles AlterReplicaLogDirs (key 34, versions 1 and 2; KIP-113, KafkaApis.handleAlterReplicaLogDirsRequest). It starts to move
@@ -39,7 +39,7 @@ func (h *Handlers) alterReplicaLogDirs(_ context.Context, c *call, req *kmsg.Alt
 		out.Partition = int32(p.Partition)
 		if err := h.cfg.Replicas.AlterLogDir(p, wanted[p]); err != nil {
 			c.cfg.Log.Warn("cannot move replica to another log directory", "replica", p.String(), "directory", wanted[p], "error", err)
-			out.ErrorCode = int16(errors.CodeOf(err))
+			out.ErrorCode = int16(errcode.CodeOf(err))
 		}
 		res.Topics[i].Partitions = append(res.Topics[i].Partitions, out)
 	}

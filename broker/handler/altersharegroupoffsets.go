@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // alterShareGroupOffsets handles AlterShareGroupOffsets (key 91, version 0; KafkaApis.handleAlterShareGroupOffsetsRequest). It resets the start
@@ -16,7 +16,7 @@ func (h *Handlers) alterShareGroupOffsets(ctx context.Context, c *call, req *kms
 		return res
 	}
 	if !c.allBrokersSupport(ctx, c.cfg.ShareGroupsProbe) { // the request may create the group
-		res.ErrorCode, res.ErrorMessage = withMessage(errors.CoordinatorNotAvailable)
+		res.ErrorCode, res.ErrorMessage = withMessage(errcode.CoordinatorNotAvailable)
 		return res
 	}
 	allowed := *req
@@ -34,7 +34,7 @@ func (h *Handlers) alterShareGroupOffsets(ctx context.Context, c *call, req *kms
 		for _, p := range t.Partitions {
 			rp := kmsg.NewAlterShareGroupOffsetsResponseTopicPartition()
 			rp.Partition = p.Partition
-			rp.ErrorCode, rp.ErrorMessage = withMessage(errors.TopicAuthorizationFailed)
+			rp.ErrorCode, rp.ErrorMessage = withMessage(errcode.TopicAuthorizationFailed)
 			r.Partitions = append(r.Partitions, rp)
 		}
 		rejected = append(rejected, r)
@@ -51,15 +51,15 @@ func (h *Handlers) alterShareGroupOffsets(ctx context.Context, c *call, req *kms
 func (c *call) checkShareGroupAccess(operation kmsg.ACLOperation, id string) (int16, *string) {
 	switch {
 	case !c.servesShares():
-		return withMessage(errors.UnsupportedVersion)
+		return withMessage(errcode.UnsupportedVersion)
 	case !c.mayGroup(operation, id):
-		return withMessage(errors.GroupAuthorizationFailed)
+		return withMessage(errcode.GroupAuthorizationFailed)
 	}
 	return 0, nil
 }
 
 // withMessage returns an error code with its default message, as Apache Kafka does in share group responses.
-func withMessage(code errors.Code) (int16, *string) {
+func withMessage(code errcode.Code) (int16, *string) {
 	text := code.Message()
 	return int16(code), &text
 }

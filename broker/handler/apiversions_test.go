@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The advertised APIs are exactly the bound APIs, and every unbound API has a reason.
@@ -57,7 +57,7 @@ func TestControllerOnlyAPIsAreNotBound(t *testing.T) {
 		for api := range protocol.APIs {
 			if api.Listeners == protocol.Controller {
 				found++
-				if _, err := bound.Lookup(api.Key, api.Max); errors.CodeOf(err) != errors.UnsupportedVersion {
+				if _, err := bound.Lookup(api.Key, api.Max); errcode.CodeOf(err) != errcode.UnsupportedVersion {
 					t.Errorf("%s: %v", api.Name, err)
 				}
 			}

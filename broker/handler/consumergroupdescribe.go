@@ -5,14 +5,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // consumerGroupDescribe handles ConsumerGroupDescribe (key 69, versions 0 and 1; KafkaApis.handleConsumerGroupDescribe). It hides a group if any
 // member is assigned a topic that the client may not describe.
 func (h *Handlers) consumerGroupDescribe(ctx context.Context, c *call, req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
-	reject := func(id string, code errors.Code) {
+	reject := func(id string, code errcode.Code) {
 		g := kmsg.NewConsumerGroupDescribeResponseGroup()
 		g.Group, g.ErrorCode = id, int16(code)
 		res.Groups = append(res.Groups, g)
@@ -22,16 +22,16 @@ func (h *Handlers) consumerGroupDescribe(ctx context.Context, c *call, req *kmsg
 	for _, id := range req.Groups {
 		switch {
 		case !c.servesConsumers():
-			reject(id, errors.UnsupportedVersion)
+			reject(id, errcode.UnsupportedVersion)
 		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			reject(id, errors.GroupAuthorizationFailed)
+			reject(id, errcode.GroupAuthorizationFailed)
 		default:
 			allowed.Groups = append(allowed.Groups, id)
 		}
 	}
 	for _, g := range h.cfg.Groups.ConsumerGroupDescribe(ctx, &allowed).Groups {
 		if !c.mayDescribeAssignments(&g) {
-			reject(g.Group, errors.TopicAuthorizationFailed)
+			reject(g.Group, errcode.TopicAuthorizationFailed)
 			message := "The group has described topic(s) that the client is not authorized to describe."
 			res.Groups[len(res.Groups)-1].ErrorMessage = &message
 			continue

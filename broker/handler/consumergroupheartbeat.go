@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // servesConsumers reports whether the consumer group protocol is enabled both on this broker and in the cluster
@@ -25,21 +25,21 @@ func (c *call) allBrokersSupport(ctx context.Context, by FeatureProbe) bool {
 // consumerGroupHeartbeat handles ConsumerGroupHeartbeat (key 68, versions 0 and 1; KafkaApis.handleConsumerGroupHeartbeat). v1 adds regular
 // expression subscriptions and client-generated member IDs.
 func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
-	code := errors.None
+	code := errcode.None
 	switch {
 	case !c.servesConsumers():
-		code = errors.UnsupportedVersion
+		code = errcode.UnsupportedVersion
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		code = errors.GroupAuthorizationFailed
+		code = errcode.GroupAuthorizationFailed
 	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ConsumerGroupsProbe):
-		code = errors.CoordinatorNotAvailable
+		code = errcode.CoordinatorNotAvailable
 	}
 	for _, topic := range req.SubscribedTopicNames {
-		if code == errors.None && !c.mayTopic(kmsg.ACLOperationDescribe, topic) {
-			code = errors.TopicAuthorizationFailed
+		if code == errcode.None && !c.mayTopic(kmsg.ACLOperationDescribe, topic) {
+			code = errcode.TopicAuthorizationFailed
 		}
 	}
-	if code != errors.None {
+	if code != errcode.None {
 		res := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
 		res.ErrorCode = int16(code)
 		return res

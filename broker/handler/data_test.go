@@ -1,7 +1,7 @@
 package handler
 
 import (
-	stderrors "errors"
+	"errors"
 	"io"
 	"testing"
 
@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // records returns one batch with the given values.
@@ -82,7 +82,7 @@ func TestProduceErrors(t *testing.T) {
 	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self), topic("far"), partition("far", 0, other), topic("__consumer_offsets"),
 		partition("__consumer_offsets", 0, self))
-	w.transactions.code = errors.TransactionAbortable
+	w.transactions.code = errcode.TransactionAbortable
 	corrupt := records("x")
 	corrupt[len(corrupt)-1] ^= 1
 	var txn batch.Builder
@@ -93,16 +93,16 @@ func TestProduceErrors(t *testing.T) {
 		name  string
 		topic string
 		data  []byte
-		code  errors.Code
+		code  errcode.Code
 	}{
-		{"unknown topic", "none", records("x"), errors.UnknownTopicOrPartition},
-		{"not the leader", "far", records("x"), errors.NotLeaderOrFollower},
-		{"corrupt", "a", corrupt, errors.CorruptMessage},
-		{"two batches", "a", append(records("x"), records("y")...), errors.InvalidRecord},
-		{"no batch", "a", []byte{}, errors.InvalidRecord},
-		{"transactional", "a", txn.AppendTo(nil, 0, 0), errors.InvalidTxnState},
-		{"transactional, not the leader", "far", txn.AppendTo(nil, 0, 0), errors.NotLeaderOrFollower},
-		{"internal", "__consumer_offsets", records("x"), errors.InvalidTopicException},
+		{"unknown topic", "none", records("x"), errcode.UnknownTopicOrPartition},
+		{"not the leader", "far", records("x"), errcode.NotLeaderOrFollower},
+		{"corrupt", "a", corrupt, errcode.CorruptMessage},
+		{"two batches", "a", append(records("x"), records("y")...), errcode.InvalidRecord},
+		{"no batch", "a", []byte{}, errcode.InvalidRecord},
+		{"transactional", "a", txn.AppendTo(nil, 0, 0), errcode.InvalidTxnState},
+		{"transactional, not the leader", "far", txn.AppendTo(nil, 0, 0), errcode.NotLeaderOrFollower},
+		{"internal", "__consumer_offsets", records("x"), errcode.InvalidTopicException},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			req, id := produceTo(c.topic, 0, c.data), "id"
@@ -112,17 +112,17 @@ func TestProduceErrors(t *testing.T) {
 				t.Errorf("%v: %+v", code(p.ErrorCode), p)
 			}
 			req.Acks = 0
-			if _, err := w.roundTrip("CLIENTS", "c", 9, req); !stderrors.Is(err, io.EOF) {
+			if _, err := w.roundTrip("CLIENTS", "c", 9, req); !errors.Is(err, io.EOF) {
 				t.Errorf("acks=0: got %v, want a closed connection", err)
 			}
 		})
 	}
-	if p := w.produce(13, produceTo("none", 0, records("x"))); code(p.ErrorCode) != errors.UnknownTopicID {
+	if p := w.produce(13, produceTo("none", 0, records("x"))); code(p.ErrorCode) != errcode.UnknownTopicID {
 		t.Errorf("%+v", p)
 	}
 	req := produceTo("a", 0, records("x"))
 	req.Acks = 2
-	if p := w.produce(9, req); code(p.ErrorCode) != errors.InvalidRequiredAcks {
+	if p := w.produce(9, req); code(p.ErrorCode) != errcode.InvalidRequiredAcks {
 		t.Errorf("%+v", p)
 	}
 	if p := send[*kmsg.FetchResponse](w, 12, fetchOf("a", 0)).Topics[0].Partitions[0]; p.HighWatermark != 0 {
@@ -141,7 +141,7 @@ func TestResponsesIncludeCurrentLeader(t *testing.T) {
 	}
 	fetch := send[*kmsg.FetchResponse](w, 16, fetchOf("far", 0))
 	f := fetch.Topics[0].Partitions[0]
-	if code(f.ErrorCode) != errors.NotLeaderOrFollower || f.CurrentLeader.LeaderID != 2 || len(fetch.Brokers) != 1 {
+	if code(f.ErrorCode) != errcode.NotLeaderOrFollower || f.CurrentLeader.LeaderID != 2 || len(fetch.Brokers) != 1 {
 		t.Errorf("%+v %+v", f, fetch.Brokers)
 	}
 }
@@ -154,12 +154,12 @@ func TestListOffsets(t *testing.T) {
 		version   int16
 		timestamp int64
 		offset    int64
-		code      errors.Code
+		code      errcode.Code
 	}{
-		{1, -1, 3, errors.None}, {1, -2, 0, errors.None}, {11, -1, 3, errors.None}, {11, -2, 0, errors.None},
-		{7, -3, 0, errors.None}, {6, -3, -1, errors.UnsupportedVersion}, {8, -4, 0, errors.None}, {7, -4, -1, errors.UnsupportedVersion},
-		{9, -5, -1, errors.None}, {8, -5, -1, errors.UnsupportedVersion}, {11, -6, -1, errors.None}, {10, -6, -1, errors.UnsupportedVersion},
-		{11, -7, -1, errors.UnsupportedVersion}, {5, 1_700_000_000_000, 0, errors.None}, {5, 1_700_000_000_001, -1, errors.None},
+		{1, -1, 3, errcode.None}, {1, -2, 0, errcode.None}, {11, -1, 3, errcode.None}, {11, -2, 0, errcode.None},
+		{7, -3, 0, errcode.None}, {6, -3, -1, errcode.UnsupportedVersion}, {8, -4, 0, errcode.None}, {7, -4, -1, errcode.UnsupportedVersion},
+		{9, -5, -1, errcode.None}, {8, -5, -1, errcode.UnsupportedVersion}, {11, -6, -1, errcode.None}, {10, -6, -1, errcode.UnsupportedVersion},
+		{11, -7, -1, errcode.UnsupportedVersion}, {5, 1_700_000_000_000, 0, errcode.None}, {5, 1_700_000_000_001, -1, errcode.None},
 	} {
 		res := send[*kmsg.ListOffsetsResponse](w, c.version, listOf("a", c.timestamp))
 		if p := res.Topics[0].Partitions[0]; code(p.ErrorCode) != c.code || p.Offset != c.offset {
@@ -168,11 +168,11 @@ func TestListOffsets(t *testing.T) {
 	}
 	twice := listOf("a", -1)
 	twice.Topics = append(twice.Topics, twice.Topics[0])
-	if res := send[*kmsg.ListOffsetsResponse](w, 5, twice); code(res.Topics[0].Partitions[0].ErrorCode) != errors.InvalidRequest {
+	if res := send[*kmsg.ListOffsetsResponse](w, 5, twice); code(res.Topics[0].Partitions[0].ErrorCode) != errcode.InvalidRequest {
 		t.Errorf("%+v", res)
 	}
 	if res := send[*kmsg.ListOffsetsResponse](w, 5, listOf("none", -1)).Topics[0]; code(res.Partitions[0].ErrorCode) !=
-		errors.UnknownTopicOrPartition {
+		errcode.UnknownTopicOrPartition {
 		t.Errorf("%+v", res)
 	}
 }
@@ -192,14 +192,14 @@ func TestUnauthorizedReplicaFetchIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		listener   string
 		authorizer Authorizer
-		code       errors.Code
+		code       errcode.Code
 		committed  kafka.Offset
 	}{
-		{"OUTSIDE", nil, errors.TopicAuthorizationFailed, 0},
-		{"OUTSIDE", openToAll{}, errors.TopicAuthorizationFailed, 0},
-		{"OUTSIDE", nodesOnly(), errors.None, 1},
-		{"INSIDE", denyAll{}, errors.TopicAuthorizationFailed, 0},
-		{"INSIDE", nil, errors.None, 1},
+		{"OUTSIDE", nil, errcode.TopicAuthorizationFailed, 0},
+		{"OUTSIDE", openToAll{}, errcode.TopicAuthorizationFailed, 0},
+		{"OUTSIDE", nodesOnly(), errcode.None, 1},
+		{"INSIDE", denyAll{}, errcode.TopicAuthorizationFailed, 0},
+		{"INSIDE", nil, errcode.None, 1},
 	} {
 		w := newFixture(t, func(cfg *Config) { cfg.Authorizer = c.authorizer })
 		w.publish(topic("a"), partition("a", 0, self, other))
@@ -252,7 +252,7 @@ func TestFetchSession(t *testing.T) {
 		if len(got.Topics) != 1 || got.Topics[0].Topic != "b" && kafka.TopicID(got.Topics[0].TopicID) != topicID("b") {
 			t.Fatalf("v%d: %+v", version, got)
 		}
-		if got := next(3); code(got.ErrorCode) != errors.InvalidFetchSessionEpoch {
+		if got := next(3); code(got.ErrorCode) != errcode.InvalidFetchSessionEpoch {
 			t.Errorf("v%d: reused epoch: %+v", version, got)
 		}
 		if got := next(4, func(r *kmsg.FetchRequest) {
@@ -265,9 +265,9 @@ func TestFetchSession(t *testing.T) {
 			t.Errorf("v%d: forgotten partition was returned: %+v", version, got)
 		}
 		w.publish(&record.RemoveTopicRecord{TopicID: topicID("b")})
-		want := errors.UnknownTopicOrPartition
+		want := errcode.UnknownTopicOrPartition
 		if version >= 13 {
-			want = errors.UnknownTopicID
+			want = errcode.UnknownTopicID
 		}
 		for epoch := int32(6); epoch < 8; epoch++ { // an error is repeated in every response
 			if got := next(epoch); len(got.Topics) != 1 || code(got.Topics[0].Partitions[0].ErrorCode) != want {
@@ -277,7 +277,7 @@ func TestFetchSession(t *testing.T) {
 		if got := next(-1); got.SessionID != 0 || w.handlers.sessions.len() != 0 {
 			t.Errorf("v%d: %+v", version, got)
 		}
-		if got := next(8); code(got.ErrorCode) != errors.FetchSessionIDNotFound {
+		if got := next(8); code(got.ErrorCode) != errcode.FetchSessionIDNotFound {
 			t.Errorf("v%d: %+v", version, got)
 		}
 	}
@@ -291,7 +291,7 @@ func TestFetchSessionNamesOrIDs(t *testing.T) {
 	id := send[*kmsg.FetchResponse](w, 12, first).SessionID
 	req := fetchOf("a", 0)
 	req.SessionID, req.SessionEpoch = id, 1
-	if res := send[*kmsg.FetchResponse](w, 13, req); code(res.ErrorCode) != errors.FetchSessionTopicIDError {
+	if res := send[*kmsg.FetchResponse](w, 13, req); code(res.ErrorCode) != errcode.FetchSessionTopicIDError {
 		t.Errorf("%+v", res)
 	}
 }
@@ -301,14 +301,14 @@ func TestFullDiskErrorHasMessage(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want string
-	}{{replica.ErrFull, replica.ErrFull.Message}, {errors.KafkaStorageError.Err(), ""}} {
+	}{{replica.ErrFull, replica.ErrFull.Message}, {errcode.KafkaStorageError.Err(), ""}} {
 		var out kmsg.ProduceResponseTopicPartition
 		(&produceOp{}).fail(&out, c.err)
 		text := ""
 		if out.ErrorMessage != nil {
 			text = *out.ErrorMessage
 		}
-		if out.ErrorCode != int16(errors.KafkaStorageError) || text != c.want {
+		if out.ErrorCode != int16(errcode.KafkaStorageError) || text != c.want {
 			t.Errorf("%v is reported as code %d with message %q", c.err, out.ErrorCode, text)
 		}
 	}

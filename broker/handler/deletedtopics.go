@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // deletedTopics handles a kvorum-specific request. It lists the logs of retained topics (deleted but restorable) on this broker, and can hold or
@@ -24,7 +24,7 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 	err := json.Unmarshal(req.Document, &q)
 	switch {
 	case err != nil:
-		err = errors.New(errors.InvalidRequest, "the request is not valid JSON: %v", err)
+		err = errcode.New(errcode.InvalidRequest, "the request is not valid JSON: %v", err)
 	case q.Do == protocol.ListDeleted && req.Subject == "":
 		c.AuditOnlyIfDenied()
 	case q.Do == protocol.HoldDeleted && req.Subject == "":
@@ -33,7 +33,7 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 	case q.Do == protocol.PurgeDeleted && req.Subject != "":
 		err = c.purge(q.TopicID)
 	default:
-		err = errors.New(errors.InvalidRequest, "action %q with subject %q is not supported", q.Do, req.Subject)
+		err = errcode.New(errcode.InvalidRequest, "action %q with subject %q is not supported", q.Do, req.Subject)
 	}
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	if err == nil {
@@ -55,7 +55,7 @@ func (c *call) purge(id kafka.TopicID) error {
 	case c.mayCluster(kmsg.ACLOperationDelete), known && c.mayTopic(kmsg.ACLOperationDelete, name):
 		c.cfg.LogDirs.Purge(id)
 	case known:
-		return errors.New(errors.TopicAuthorizationFailed, "purging a deleted topic requires DELETE on the topic")
+		return errcode.New(errcode.TopicAuthorizationFailed, "purging a deleted topic requires DELETE on the topic")
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // deleteGroups handles DeleteGroups (key 42, versions 0 to 3; KafkaApis.handleDeleteGroupsRequest).
@@ -22,7 +22,7 @@ func (h *Handlers) deleteGroups(ctx context.Context, c *call, req *kmsg.DeleteGr
 		if c.mayGroup(kmsg.ACLOperationDelete, id) {
 			allowed.Groups = append(allowed.Groups, id)
 		} else {
-			rejected = append(rejected, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(errors.GroupAuthorizationFailed)})
+			rejected = append(rejected, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(errcode.GroupAuthorizationFailed)})
 		}
 	}
 	endWait := c.beginWait()

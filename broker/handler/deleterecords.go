@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // deleteRecords handles DeleteRecords (key 21, versions 0 to 2; KIP-107, KafkaApis.handleDeleteRecordsRequest). It advances log start offsets to the
@@ -26,7 +26,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, c *call, req *kmsg.DeleteR
 			to := &out.Partitions[j]
 			to.Partition, to.LowWatermark = requested.Partitions[j].Partition, int64(kafka.NoOffset)
 			if !allowed {
-				to.ErrorCode = int16(errors.TopicAuthorizationFailed)
+				to.ErrorCode = int16(errcode.TopicAuthorizationFailed)
 				continue
 			}
 			p := replica.DeleteRecordsPartition{Offset: kafka.Offset(requested.Partitions[j].Offset)}
@@ -39,7 +39,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, c *call, req *kmsg.DeleteR
 	results := h.cfg.Replicas.DeleteRecords(ctx, timeout, in, nil)
 	endWait()
 	for i, r := range results {
-		at[i].ErrorCode, at[i].LowWatermark = int16(errors.CodeOf(r.Err)), int64(r.LowWatermark)
+		at[i].ErrorCode, at[i].LowWatermark = int16(errcode.CodeOf(r.Err)), int64(r.LowWatermark)
 	}
 	return res
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // deleteShareGroupOffsets handles DeleteShareGroupOffsets (key 92, version 0; KafkaApis.handleDeleteShareGroupOffsetsRequest). It deletes the offsets
@@ -25,7 +25,7 @@ func (h *Handlers) deleteShareGroupOffsets(ctx context.Context, c *call, req *km
 		}
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		r.Topic = t.Topic
-		r.ErrorCode, r.ErrorMessage = withMessage(errors.TopicAuthorizationFailed)
+		r.ErrorCode, r.ErrorMessage = withMessage(errcode.TopicAuthorizationFailed)
 		rejected = append(rejected, r)
 	}
 	defer c.beginWait()()

@@ -8,7 +8,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // describeConfigs handles DescribeConfigs (key 32, versions 1 to 4; ConfigHelper.describeConfigs). Topic, group and client metrics configs come from
@@ -21,7 +21,7 @@ func (h *Handlers) describeConfigs(_ context.Context, c *call, req *kmsg.Describ
 		switch image.ResourceType(req.Resources[i].ResourceType) {
 		case image.ResourceTopic, image.ResourceBroker, image.ResourceBrokerLogger, image.ResourceClientMetrics, image.ResourceGroup:
 		default:
-			return rejectConfigs(c, errors.InvalidRequest)
+			return rejectConfigs(c, errcode.InvalidRequest)
 		}
 	}
 	return describe.Configs(c.image, describe.Node{
@@ -33,7 +33,7 @@ func (h *Handlers) describeConfigs(_ context.Context, c *call, req *kmsg.Describ
 }
 
 // rejectConfigs fails all resources with code and its default message.
-func rejectConfigs(c *call, code errors.Code) kmsg.Response {
+func rejectConfigs(c *call, code errcode.Code) kmsg.Response {
 	resp := protocol.Failure(c.Request.Request, code.Err())
 	text := code.Message()
 	for i := range resp.(*kmsg.DescribeConfigsResponse).Resources {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // setRebalancesTag adds list to a response as a JSON tagged field for kvorum's own commands. It does nothing if list is empty.
@@ -34,7 +34,7 @@ func (h *Handlers) describeGroups(ctx context.Context, c *call, req *kmsg.Descri
 			continue
 		}
 		g := kmsg.NewDescribeGroupsResponseGroup()
-		g.Group, g.ErrorCode = id, int16(errors.GroupAuthorizationFailed)
+		g.Group, g.ErrorCode = id, int16(errcode.GroupAuthorizationFailed)
 		res.Groups = append(res.Groups, g)
 	}
 	_, wantsRebalances := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances)

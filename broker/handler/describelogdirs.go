@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // LogDirs provides access to this broker's log directories. It is implemented by storage.Dirs.
@@ -37,7 +37,7 @@ func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.Describ
 		out.Dir, out.TotalBytes, out.UsableBytes = d.Path, d.TotalBytes, d.UsableBytes
 		out.IsCordoned = d.Cordoned && !c.image.MetadataVersion().Before(image.MV43IV0)
 		if d.Err != nil {
-			out.ErrorCode = int16(errors.KafkaStorageError)
+			out.ErrorCode = int16(errcode.KafkaStorageError)
 		}
 		byTopic := map[string]int{}
 		for _, r := range d.Replicas {

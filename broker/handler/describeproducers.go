@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // describeProducers handles DescribeProducers (key 61, version 0; KIP-664, KafkaApis.handleDescribeProducersRequest). It returns the producer state,
@@ -20,7 +20,7 @@ func (h *Handlers) describeProducers(_ context.Context, c *call, req *kmsg.Descr
 		out.Topic, out.Partitions = requested.Topic, make([]kmsg.DescribeProducersResponseTopicPartition, len(requested.Partitions))
 		rejection := describe.TopicName(requested.Topic)
 		if rejection == nil && !c.mayTopic(kmsg.ACLOperationRead, requested.Topic) {
-			rejection = &errors.Error{Code: errors.TopicAuthorizationFailed, Message: errors.TopicAuthorizationFailed.Message()}
+			rejection = &errcode.Error{Code: errcode.TopicAuthorizationFailed, Message: errcode.TopicAuthorizationFailed.Message()}
 		}
 		for j, id := range requested.Partitions {
 			to := &out.Partitions[j]
@@ -32,7 +32,7 @@ func (h *Handlers) describeProducers(_ context.Context, c *call, req *kmsg.Descr
 			}
 			active, err := h.producersOf(tp)
 			if err != nil {
-				code := errors.CodeOf(err)
+				code := errcode.CodeOf(err)
 				to.ErrorCode = int16(code)
 				if text := code.Message(); c.image.TopicByName(requested.Topic) == nil {
 					to.ErrorMessage = &text // as in Apache Kafka, only an unknown topic gets a message
@@ -53,7 +53,7 @@ func (h *Handlers) producersOf(tp kafka.TopicPartition) ([]kmsg.DescribeProducer
 	}
 	log := p.Log()
 	if log == nil {
-		return out, errors.New(errors.NotLeaderOrFollower, "broker %d has no log for partition %s yet", h.cfg.Self, tp)
+		return out, errcode.New(errcode.NotLeaderOrFollower, "broker %d has no log for partition %s yet", h.cfg.Self, tp)
 	}
 	for _, e := range log.Producers() {
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/sharestate"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // EndOffsets looks up the end offsets of partitions on whichever brokers lead them.
@@ -26,12 +26,12 @@ func (h *Handlers) describeShareGroupOffsets(ctx context.Context, c *call, req *
 		g := kmsg.NewDescribeShareGroupOffsetsResponseGroup()
 		switch g.GroupID = req.Groups[i].GroupID; {
 		case !c.servesShares():
-			g.ErrorCode = int16(errors.UnsupportedVersion)
+			g.ErrorCode = int16(errcode.UnsupportedVersion)
 		case !c.mayGroup(kmsg.ACLOperationDescribe, g.GroupID):
-			g.ErrorCode = int16(errors.GroupAuthorizationFailed)
+			g.ErrorCode = int16(errcode.GroupAuthorizationFailed)
 		default:
-			var code errors.Code
-			if g.Topics, code = c.sharedOffsets(ctx, &req.Groups[i]); code != errors.None {
+			var code errcode.Code
+			if g.Topics, code = c.sharedOffsets(ctx, &req.Groups[i]); code != errcode.None {
 				g.ErrorCode, g.ErrorMessage = withMessage(code)
 			}
 		}
@@ -42,12 +42,12 @@ func (h *Handlers) describeShareGroupOffsets(ctx context.Context, c *call, req *
 
 // sharedOffsets returns the offsets of one share group.
 func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffsetsRequestGroup) (
-	topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, _ errors.Code,
+	topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic, _ errcode.Code,
 ) {
 	requested := q.Topics
 	if requested == nil {
 		parts, code := c.cfg.ShareGroups.SharePartitions(ctx, q.GroupID)
-		if code != errors.None {
+		if code != errcode.None {
 			return nil, code
 		}
 		for _, t := range parts {
@@ -68,7 +68,7 @@ func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffs
 			p.Partition, p.StartOffset, p.Lag = n, -1, -1
 			switch {
 			case hidden:
-				p.ErrorCode, p.ErrorMessage = withMessage(errors.TopicAuthorizationFailed)
+				p.ErrorCode, p.ErrorMessage = withMessage(errcode.TopicAuthorizationFailed)
 			case is != nil:
 				t.TopicID, slots = is.ID, append(slots, p)
 				queries = append(queries, sharestate.Op{
@@ -80,7 +80,7 @@ func (c *call) sharedOffsets(ctx context.Context, q *kmsg.DescribeShareGroupOffs
 	if len(queries) > 0 {
 		c.summarize(ctx, queries, slots)
 	}
-	return topics, errors.None
+	return topics, errcode.None
 }
 
 // summarize fills in the group's start offset and lag for each partition. A partition for which the share coordinator returns no state is reported as
@@ -101,7 +101,7 @@ func (c *call) summarize(ctx context.Context, queries []sharestate.Op, out []*km
 		lags = append(lags, func(end kafka.Offset, err error) {
 			if p.Lag = int64(end-a.Start) - int64(a.Complete); err != nil {
 				p.StartOffset, p.LeaderEpoch, p.Lag = 0, 0, -1 // matches Apache Kafka's response
-				p.ErrorCode, p.ErrorMessage = withMessage(errors.CodeOf(err))
+				p.ErrorCode, p.ErrorMessage = withMessage(errcode.CodeOf(err))
 			}
 		})
 	}

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // describeTopicPartitions handles DescribeTopicPartitions (key 75, version 0; KIP-966, DescribeTopicPartitionsRequestHandler).
@@ -29,7 +29,7 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, c *call, req *kmsg
 	for name := range names {
 		if !c.mayTopic(kmsg.ACLOperationDescribe, name) {
 			if len(req.Topics) > 0 {
-				t := describedTopic(name, errors.TopicAuthorizationFailed)
+				t := describedTopic(name, errcode.TopicAuthorizationFailed)
 				t.IsInternal = false
 				hidden = append(hidden, t)
 			}
@@ -65,13 +65,13 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, c *call, req *kmsg
 }
 
 // topicsFromCursor returns the topic names to describe in sorted order, starting at the cursor's topic.
-func (c *call) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (iter.Seq[string], *errors.Error) {
+func (c *call) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (iter.Seq[string], *errcode.Error) {
 	from := ""
 	if req.Cursor != nil {
 		from = req.Cursor.Topic
 	}
 	if req.Cursor != nil && req.Cursor.Partition < 0 {
-		return nil, errors.New(errors.InvalidRequest, "DescribeTopicPartitionsRequest cursor partition must be valid: %d", req.Cursor.Partition)
+		return nil, errcode.New(errcode.InvalidRequest, "DescribeTopicPartitionsRequest cursor partition must be valid: %d", req.Cursor.Partition)
 	}
 	if len(req.Topics) == 0 {
 		return func(yield func(string) bool) {
@@ -91,12 +91,12 @@ func (c *call) topicsFromCursor(req *kmsg.DescribeTopicPartitionsRequest) (iter.
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if req.Cursor != nil && (len(names) == 0 || names[0] != from) {
-		return nil, errors.New(errors.InvalidRequest, "DescribeTopicPartitionsRequest topic list should contain the cursor topic: %s", from)
+		return nil, errcode.New(errcode.InvalidRequest, "DescribeTopicPartitionsRequest topic list should contain the cursor topic: %s", from)
 	}
 	return slices.Values(names), nil
 }
 
-func describedTopic(name string, code errors.Code) kmsg.DescribeTopicPartitionsResponseTopic {
+func describedTopic(name string, code errcode.Code) kmsg.DescribeTopicPartitionsResponseTopic {
 	t := kmsg.NewDescribeTopicPartitionsResponseTopic()
 	t.Topic, t.ErrorCode, t.AuthorizedOperations = &name, int16(code), noOperations
 	t.IsInternal, t.Partitions = kafka.InternalTopic(name), []kmsg.DescribeTopicPartitionsResponseTopicPartition{}
@@ -105,7 +105,7 @@ func describedTopic(name string, code errors.Code) kmsg.DescribeTopicPartitionsR
 
 // describePartitions describes up to limit partitions, beginning with partition start. next is the partition to continue with, or -1 if none remain.
 func (c *call) describePartitions(topic *image.Topic, start, limit int) (t kmsg.DescribeTopicPartitionsResponseTopic, next int) {
-	t = describedTopic(topic.Name, errors.None)
+	t = describedTopic(topic.Name, errcode.None)
 	t.TopicID, t.AuthorizedOperations = topic.ID, c.operations(kmsg.ACLResourceTypeTopic, topic.Name)
 	end := min(topic.PartitionCount(), start+limit)
 	for i := start; i < end; i++ {

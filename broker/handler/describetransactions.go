@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // describeTransactions handles DescribeTransactions (key 65, version 0; KafkaApis.handleDescribeTransactionsRequest) for the transactions that this
@@ -18,9 +18,9 @@ func (h *Handlers) describeTransactions(ctx context.Context, c *call, req *kmsg.
 		out.TransactionalID = id
 		switch {
 		case !c.mayTransaction(kmsg.ACLOperationDescribe, id):
-			out.ErrorCode = int16(errors.TransactionalIDAuthorizationFailed)
+			out.ErrorCode = int16(errcode.TransactionalIDAuthorizationFailed)
 		case id == "":
-			out.ErrorCode = int16(errors.InvalidRequest)
+			out.ErrorCode = int16(errcode.InvalidRequest)
 		default:
 			out = h.cfg.Transactions.Describe(ctx, id)
 			out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.DescribeTransactionsResponseTransactionStateTopic) bool {

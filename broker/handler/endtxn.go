@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // endTxn handles EndTxn (key 26, versions 0 to 5; KafkaApis.handleEndTxnRequest).
@@ -19,10 +19,10 @@ func (h *Handlers) endTxn(ctx context.Context, c *call, req *kmsg.EndTxnRequest)
 	res.ProducerID, res.ProducerEpoch = -1, -1
 	switch {
 	case !c.mayTransaction(kmsg.ACLOperationWrite, req.TransactionalID):
-		res.ErrorCode = int16(errors.TransactionalIDAuthorizationFailed)
+		res.ErrorCode = int16(errcode.TransactionalIDAuthorizationFailed)
 		return res
 	case req.TransactionalID == "":
-		res.ErrorCode = int16(errors.InvalidRequest)
+		res.ErrorCode = int16(errcode.InvalidRequest)
 		return res
 	}
 	q := txn.End{

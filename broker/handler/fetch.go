@@ -12,7 +12,7 @@ import (
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // fetch handles Fetch (key 1, versions 4 to 18; KafkaApis.handleFetchRequest).
@@ -33,7 +33,7 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 	c.ReleaseFrame() // the decoded Fetch does not reference the frame, and it may wait a long time
 	replicates := follower(req) >= 0 && c.mayReplicate()
 	plan, code := h.sessions.begin(req, replicates, h.steady.Ms(h.cfg.Clock.Now()))
-	if code != errors.None {
+	if code != errcode.None {
 		res := req.ResponseKind().(*kmsg.FetchResponse)
 		res.ErrorCode, res.Topics = int16(code), []kmsg.FetchResponseTopic{}
 		return listener.Reply(res), nil
@@ -78,7 +78,7 @@ type fetchOp struct {
 // rejection is a partition that is rejected without being read.
 type rejection struct {
 	of   *cachedPartition
-	code errors.Code
+	code errcode.Code
 }
 
 func (f *fetchOp) options() replica.FetchOptions {
@@ -129,7 +129,7 @@ func (f *fetchOp) buildEmptyResponse() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != f.plan.epoch {
-		f.res.ErrorCode = int16(errors.InvalidFetchSessionEpoch)
+		f.res.ErrorCode = int16(errcode.InvalidFetchSessionEpoch)
 		return
 	}
 	f.res.SessionID = s.id
@@ -157,7 +157,7 @@ func (f *fetchOp) collect(parts []*cachedPartition) {
 	for _, p := range parts {
 		in := p.want
 		if denied {
-			f.rejected = append(f.rejected, rejection{p, errors.TopicAuthorizationFailed})
+			f.rejected = append(f.rejected, rejection{p, errcode.TopicAuthorizationFailed})
 			continue
 		}
 		if !p.key.id.IsZero() {
@@ -165,13 +165,13 @@ func (f *fetchOp) collect(parts []*cachedPartition) {
 				t = f.image.Topic(p.key.id)
 			}
 			if t == nil {
-				f.rejected = append(f.rejected, rejection{p, errors.UnknownTopicID})
+				f.rejected = append(f.rejected, rejection{p, errcode.UnknownTopicID})
 				continue
 			}
 			in.Topic = t.Name
 		}
 		if !f.replicates && !f.mayTopic(kmsg.ACLOperationRead, in.Topic) {
-			f.rejected = append(f.rejected, rejection{p, errors.TopicAuthorizationFailed})
+			f.rejected = append(f.rejected, rejection{p, errcode.TopicAuthorizationFailed})
 			continue
 		}
 		f.in, f.of = append(f.in, in), append(f.of, p)
@@ -187,7 +187,7 @@ func (f *fetchOp) buildResponse() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if f.plan.incremental && s.epoch != f.plan.epoch {
-			f.res.ErrorCode = int16(errors.InvalidFetchSessionEpoch)
+			f.res.ErrorCode = int16(errcode.InvalidFetchSessionEpoch)
 			return
 		}
 		f.res.SessionID = s.id
@@ -208,7 +208,7 @@ func (f *fetchOp) buildResponse() {
 // count updates the topic metrics for one partition read. Bytes sent to followers are counted in package replica, as one total for all topics.
 func (f *fetchOp) count(in *replica.FetchPartition, r *replica.FetchResult) {
 	if r.Err != nil {
-		if code := errors.CodeOf(r.Err); code == errors.UnknownTopicOrPartition || code == errors.UnknownTopicID {
+		if code := errcode.CodeOf(r.Err); code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicID {
 			return
 		}
 	}
@@ -245,12 +245,12 @@ func (f *fetchOp) put(of *cachedPartition, p kmsg.FetchResponseTopicPartition, r
 	t.Partitions = append(t.Partitions, p)
 }
 
-func emptyPartition(id kafka.PartitionID, code errors.Code) kmsg.FetchResponseTopicPartition {
+func emptyPartition(id kafka.PartitionID, code errcode.Code) kmsg.FetchResponseTopicPartition {
 	p := kmsg.NewFetchResponseTopicPartition()
 	p.Partition, p.ErrorCode = int32(id), int16(code)
 	p.HighWatermark, p.LastStableOffset, p.LogStartOffset, p.PreferredReadReplica = -1, -1, -1, -1
 	switch code {
-	case errors.UnknownTopicID, errors.UnknownTopicOrPartition, errors.TopicAuthorizationFailed:
+	case errcode.UnknownTopicID, errcode.UnknownTopicOrPartition, errcode.TopicAuthorizationFailed:
 		// For errors that KafkaApis raises itself, Apache Kafka returns an empty list of aborted transactions instead of null.
 		p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
@@ -260,11 +260,11 @@ func emptyPartition(id kafka.PartitionID, code errors.Code) kmsg.FetchResponseTo
 // partition converts the result of one read to a response partition, without the records.
 func (f *fetchOp) partition(in *replica.FetchPartition, r *replica.FetchResult) kmsg.FetchResponseTopicPartition {
 	if r.Err != nil {
-		p := emptyPartition(in.Partition, errors.CodeOf(r.Err))
+		p := emptyPartition(in.Partition, errcode.CodeOf(r.Err))
 		f.setLeaderHint(&p, r.Leader)
 		return p
 	}
-	p := emptyPartition(in.Partition, errors.None)
+	p := emptyPartition(in.Partition, errcode.None)
 	p.HighWatermark, p.LastStableOffset, p.LogStartOffset = int64(r.HighWatermark), int64(r.LastStable), int64(r.LogStart)
 	p.PreferredReadReplica = int32(r.Preferred)
 	if r.Diverging.Epoch != kafka.NoEpoch {
@@ -283,8 +283,8 @@ func (f *fetchOp) partition(in *replica.FetchPartition, r *replica.FetchResult) 
 
 // setLeaderHint adds the current leader and its endpoint to the response, from v16.
 func (f *fetchOp) setLeaderHint(p *kmsg.FetchResponseTopicPartition, leader replica.CurrentLeader) {
-	code := errors.Code(p.ErrorCode)
-	if f.req.Version < 16 || code != errors.NotLeaderOrFollower && code != errors.FencedLeaderEpoch {
+	code := errcode.Code(p.ErrorCode)
+	if f.req.Version < 16 || code != errcode.NotLeaderOrFollower && code != errcode.FencedLeaderEpoch {
 		return
 	}
 	p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leader.ID), int32(leader.Epoch)

@@ -10,7 +10,7 @@ import (
 
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // These session epochs mark a full fetch (FetchMetadata.INITIAL_EPOCH, FINAL_EPOCH).
@@ -97,7 +97,7 @@ type fetchContext struct {
 
 // begin creates, continues or closes the session of a request and returns the partitions to read (FetchManager.newContext). privileged is true for a
 // follower. The error code is set if the session cannot be used.
-func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (fetchContext, errors.Code) {
+func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (fetchContext, errcode.Code) {
 	byID := req.Version >= 13
 	if req.SessionEpoch == initialEpoch || req.SessionEpoch == finalEpoch || req.Version < 7 {
 		if req.SessionID != 0 {
@@ -107,22 +107,22 @@ func (s *sessions) begin(req *kmsg.FetchRequest, privileged bool, nowMs int64) (
 		if req.SessionEpoch == initialEpoch && req.Version >= 7 {
 			ctx.session = s.create(ctx.parts, privileged, byID, nowMs)
 		}
-		return ctx, errors.None
+		return ctx, errcode.None
 	}
 	found := s.find(req.SessionID)
 	if found == nil {
-		return fetchContext{}, errors.FetchSessionIDNotFound
+		return fetchContext{}, errcode.FetchSessionIDNotFound
 	}
 	found.mu.Lock()
 	defer found.mu.Unlock()
 	switch {
 	case found.epoch != req.SessionEpoch:
-		return fetchContext{}, errors.InvalidFetchSessionEpoch
+		return fetchContext{}, errcode.InvalidFetchSessionEpoch
 	case found.byID != byID:
-		return fetchContext{}, errors.FetchSessionTopicIDError
+		return fetchContext{}, errcode.FetchSessionTopicIDError
 	}
 	found.update(req)
-	return s.proceed(found, nowMs), errors.None
+	return s.proceed(found, nowMs), errcode.None
 }
 
 // proceed advances a session and returns the partitions that its next fetch reads. The caller must hold e.mu.

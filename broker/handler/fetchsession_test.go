@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // initialFetch returns a Fetch for n partitions that requests a new session.
@@ -48,7 +48,7 @@ func TestSessionEviction(t *testing.T) {
 			first, _ := s.begin(c.existing, c.existing.ReplicaID >= 0, 0)
 			first.session.lastUsedMs = c.usedMs
 			second, code := s.begin(c.fresh, c.fresh.ReplicaID >= 0, c.nowMs)
-			if code != errors.None || (second.session != nil) != c.evicted || s.len() != 1 {
+			if code != errcode.None || (second.session != nil) != c.evicted || s.len() != 1 {
 				t.Errorf("new session created: %v, error %v", second.session != nil, code)
 			}
 			if (s.find(first.session.id) == nil) != c.evicted {
@@ -74,7 +74,7 @@ func TestSessionPartitionsAreBounded(t *testing.T) {
 	grow := initialFetch(100_000, -1)
 	grow.SessionID, grow.SessionEpoch = first.session.id, 1
 	ctx, code := s.begin(grow, false, 11)
-	if code != errors.None || ctx.session != nil || len(ctx.parts) != 100_000 {
+	if code != errcode.None || ctx.session != nil || len(ctx.parts) != 100_000 {
 		t.Errorf("session that grows beyond the limit: kept %v, error %v", ctx.session != nil, code)
 	}
 	held := 0
@@ -101,7 +101,7 @@ func TestFollowersAreExemptFromSessionPartitionLimit(t *testing.T) {
 	}
 	grow := initialFetch(maxSessionPartitions, 5)
 	grow.SessionID, grow.SessionEpoch = ctx.session.id, 1
-	if ctx, code := s.begin(grow, true, 1); code != errors.None || ctx.session == nil {
+	if ctx, code := s.begin(grow, true, 1); code != errcode.None || ctx.session == nil {
 		t.Fatalf("the follower lost its session after adding partitions: %v", code)
 	}
 	s.remove(ctx.session.id)
@@ -120,7 +120,7 @@ func BenchmarkIncrementalFetch(b *testing.B) {
 			b.ReportAllocs()
 			for i := range b.N {
 				req.SessionEpoch = int32(i + 1)
-				if _, code := s.begin(req, false, 0); code != errors.None {
+				if _, code := s.begin(req, false, 0); code != errcode.None {
 					b.Fatal(code)
 				}
 			}

@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/statelog"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // These are the coordinator types (FindCoordinatorRequest.CoordinatorType).
@@ -32,7 +32,7 @@ func (h *Handlers) findCoordinator(ctx context.Context, c *call, req *kmsg.FindC
 		found := c.coordinator(ctx, req, req.CoordinatorKey)
 		text := "NONE" // Errors.NONE.message()
 		if found.ErrorCode != 0 {
-			text = errors.Code(found.ErrorCode).Message()
+			text = errcode.Code(found.ErrorCode).Message()
 		}
 		res.ErrorCode, res.ErrorMessage = found.ErrorCode, &text
 		res.NodeID, res.Host, res.Port = found.NodeID, found.Host, found.Port
@@ -50,9 +50,9 @@ func (c *call) coordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest
 	text := ""
 	out.Key, out.NodeID, out.Port, out.ErrorMessage = key, -1, -1, &text
 	b, e, code := c.findCoordinator(ctx, req, key)
-	if code != errors.None {
+	if code != errcode.None {
 		out.ErrorCode = int16(code)
-		if req.CoordinatorType < coordinatorGroup || req.CoordinatorType > coordinatorShare || code == errors.ClusterAuthorizationFailed {
+		if req.CoordinatorType < coordinatorGroup || req.CoordinatorType > coordinatorShare || code == errcode.ClusterAuthorizationFailed {
 			text = code.Message() // Apache Kafka fails the whole request in these cases
 		}
 		return out
@@ -63,44 +63,44 @@ func (c *call) coordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest
 
 func (c *call) findCoordinator(
 	ctx context.Context, req *kmsg.FindCoordinatorRequest, key string,
-) (kafka.BrokerID, image.Endpoint, errors.Code) {
-	none := func(code errors.Code) (kafka.BrokerID, image.Endpoint, errors.Code) {
+) (kafka.BrokerID, image.Endpoint, errcode.Code) {
+	none := func(code errcode.Code) (kafka.BrokerID, image.Endpoint, errcode.Code) {
 		return -1, image.Endpoint{}, code
 	}
 	switch kind := req.CoordinatorType; {
 	case kind == coordinatorGroup && !c.mayGroup(kmsg.ACLOperationDescribe, key):
-		return none(errors.GroupAuthorizationFailed)
+		return none(errcode.GroupAuthorizationFailed)
 	case kind == coordinatorTransaction && !c.may(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, key):
-		return none(errors.TransactionalIDAuthorizationFailed)
+		return none(errcode.TransactionalIDAuthorizationFailed)
 	case kind == coordinatorGroup:
 	case kind == coordinatorTransaction:
 	case kind == coordinatorShare && req.Version >= 6 && !c.mayCluster(kmsg.ACLOperationClusterAction):
-		return none(errors.ClusterAuthorizationFailed)
+		return none(errcode.ClusterAuthorizationFailed)
 	case kind == coordinatorShare && req.Version >= 6:
 		if _, err := sharestate.ParseID(key); err != nil {
-			return none(errors.InvalidRequest)
+			return none(errcode.InvalidRequest)
 		}
 	default:
-		return none(errors.InvalidRequest)
+		return none(errcode.InvalidRequest)
 	}
 	name := kafka.OffsetsTopic
 	switch req.CoordinatorType {
 	case coordinatorTransaction:
 		if name = kafka.TransactionsTopic; !c.transactionsSupported(ctx) {
-			return none(errors.CoordinatorNotAvailable)
+			return none(errcode.CoordinatorNotAvailable)
 		}
 	case coordinatorShare:
 		name = kafka.ShareStateTopic
 	}
 	topic := c.stateTopic(ctx, name)
 	if topic == nil {
-		return none(errors.CoordinatorNotAvailable)
+		return none(errcode.CoordinatorNotAvailable)
 	}
 	p := topic.Partition(statelog.PartitionOf(key, int32(topic.PartitionCount())))
 	if b, e, ok := c.alive(p.Leader); ok {
-		return b.ID, e, errors.None
+		return b.ID, e, errcode.None
 	}
-	return none(errors.CoordinatorNotAvailable)
+	return none(errcode.CoordinatorNotAvailable)
 }
 
 // stateTopic returns a coordinator state topic. If the topic does not exist, stateTopic creates it and waits briefly. It returns nil if the topic

@@ -27,7 +27,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // maxWait is how long a test waits for an expected event.
@@ -269,4 +269,4 @@ func (w *fixture) listen(name string) string {
 	return w.listeners[name]
 }
 
-func code(c int16) errors.Code { return errors.Code(c) }
+func code(c int16) errcode.Code { return errcode.Code(c) }

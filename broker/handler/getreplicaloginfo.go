@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // getReplicaLogInfo handles GetReplicaLogInfo (specific to kvorum; KIP-966). The active controller requests the log end offsets of this broker's
@@ -16,7 +16,7 @@ import (
 // replicate.
 func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.GetReplicaLogInfoRequest) kmsg.Response {
 	if !c.mayReplicate() {
-		return protocol.Failure(c.Request.Request, errors.ClusterAuthorizationFailed.Err())
+		return protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())
 	}
 	// Read the broker epoch first, so that all offsets read afterwards belong to this process.
 	res := &protocol.GetReplicaLogInfoResponse{BrokerEpoch: int64(h.cfg.BrokerEpoch())}
@@ -28,7 +28,7 @@ func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.G
 			end, err := h.logEnd(c, requested.TopicID, kafka.PartitionID(id))
 			out.Partitions[j] = protocol.GetReplicaLogInfoResponseTopicPartition{
 				Partition: id, LastWrittenLeaderEpoch: int32(end.Last.Epoch), CurrentLeaderEpoch: int32(end.Current),
-				LogEndOffset: int64(end.Last.Offset), ErrorCode: int16(errors.CodeOf(err)), Epochs: end.Epochs,
+				LogEndOffset: int64(end.Last.Offset), ErrorCode: int16(errcode.CodeOf(err)), Epochs: end.Epochs,
 				HighWatermark: int64(end.HighWatermark),
 			}
 		}
@@ -39,7 +39,7 @@ func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.G
 func (h *Handlers) logEnd(c *call, topic kafka.TopicID, id kafka.PartitionID) (replica.LogEnd, error) {
 	t := c.image.Topic(topic)
 	if t == nil {
-		return replica.LogEnd{}, errors.UnknownTopicID.Err()
+		return replica.LogEnd{}, errcode.UnknownTopicID.Err()
 	}
 	p, err := h.cfg.Replicas.Lookup(kafka.TopicPartition{Topic: t.Name, Partition: id})
 	if err != nil {

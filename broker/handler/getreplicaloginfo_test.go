@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The broker reports its log end offset regardless of which broker leads, along with the latest leader epoch that it knows.
@@ -26,9 +26,9 @@ func TestGetReplicaLogInfo(t *testing.T) {
 	want := []protocol.GetReplicaLogInfoResponseTopic{
 		{TopicID: topicID("a"), Partitions: partitions{
 			{CurrentLeaderEpoch: 1, LogEndOffset: 2, Epochs: []kafka.EpochStart{{}}},
-			{Partition: 1, ErrorCode: int16(errors.NotLeaderOrFollower)},
+			{Partition: 1, ErrorCode: int16(errcode.NotLeaderOrFollower)},
 		}},
-		{TopicID: topicID("b"), Partitions: partitions{{ErrorCode: int16(errors.UnknownTopicID)}}},
+		{TopicID: topicID("b"), Partitions: partitions{{ErrorCode: int16(errcode.UnknownTopicID)}}},
 	}
 	got := send[*protocol.GetReplicaLogInfoResponse](w, 0, req)
 	if got.BrokerEpoch != int64(epochOf(self)) || !reflect.DeepEqual(got.Topics, want) {
@@ -36,7 +36,7 @@ func TestGetReplicaLogInfo(t *testing.T) {
 	}
 	denied := newFixture(t, func(c *Config) { c.Authorizer = denyAll{} })
 	if got := send[*protocol.GetReplicaLogInfoResponse](denied, 0, req).Topics[0].Partitions[0]; code(got.ErrorCode) !=
-		errors.ClusterAuthorizationFailed {
+		errcode.ClusterAuthorizationFailed {
 		t.Errorf("without CLUSTER_ACTION: %+v", got)
 	}
 }
@@ -45,8 +45,8 @@ func TestGetReplicaLogInfo(t *testing.T) {
 func TestGetReplicaLogInfoRequiresReplicaPermission(t *testing.T) {
 	for _, c := range []struct {
 		authorizer Authorizer
-		code       errors.Code
-	}{{nil, errors.ClusterAuthorizationFailed}, {openToAll{}, errors.ClusterAuthorizationFailed}, {nodesOnly(), errors.None}} {
+		code       errcode.Code
+	}{{nil, errcode.ClusterAuthorizationFailed}, {openToAll{}, errcode.ClusterAuthorizationFailed}, {nodesOnly(), errcode.None}} {
 		w := newFixture(t, func(cfg *Config) { cfg.Authorizer = c.authorizer })
 		w.publish(topic("a"), partition("a", 0, self))
 		req := &protocol.GetReplicaLogInfoRequest{Topics: []protocol.GetReplicaLogInfoRequestTopic{{TopicID: topicID("a"), Partitions: []int32{0}}}}

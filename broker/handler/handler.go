@@ -20,7 +20,7 @@ import (
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Config holds the configuration and dependencies of one broker's handlers.
@@ -253,7 +253,7 @@ func (h *Handlers) guard(kind protocol.ListenerSet, next serve) listener.Handler
 		}
 		rule := r.API.Rule(protocol.Broker)
 		if rule.Reason == "" && !c.may(rule.Operation, rule.Resource, kafka.ClusterResource) {
-			return listener.Reply(protocol.Failure(r.Request, errors.ClusterAuthorizationFailed.Err())), nil
+			return listener.Reply(protocol.Failure(r.Request, errcode.ClusterAuthorizationFailed.Err())), nil
 		}
 		return next(ctx, c)
 	}

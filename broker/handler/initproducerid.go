@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // initProducerID handles InitProducerId (key 22, versions 0 to 5; KafkaApis.handleInitProducerIdRequest).
@@ -20,12 +20,12 @@ func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitPr
 	res.ProducerID, res.ProducerEpoch = -1, -1
 	switch {
 	case req.TransactionalID != nil && !c.mayTransaction(kmsg.ACLOperationWrite, *req.TransactionalID):
-		res.ErrorCode = int16(errors.TransactionalIDAuthorizationFailed)
+		res.ErrorCode = int16(errcode.TransactionalIDAuthorizationFailed)
 	case req.TransactionalID == nil && !c.mayCluster(kmsg.ACLOperationIdempotentWrite) &&
 		!c.mayAny(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTopic):
-		res.ErrorCode = int16(errors.ClusterAuthorizationFailed)
+		res.ErrorCode = int16(errcode.ClusterAuthorizationFailed)
 	case req.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1), req.TransactionalID != nil && *req.TransactionalID == "":
-		res.ErrorCode = int16(errors.InvalidRequest)
+		res.ErrorCode = int16(errcode.InvalidRequest)
 	case req.TransactionalID != nil:
 		a := h.initTransactional(ctx, c, req)
 		res.ErrorCode = int16(fencedSince(4, req.Version, a.Code))
@@ -33,7 +33,7 @@ func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitPr
 	default:
 		id, err := h.cfg.ProducerIDs.Next(ctx)
 		if err != nil {
-			res.ErrorCode = int16(errors.CodeOf(err))
+			res.ErrorCode = int16(errcode.CodeOf(err))
 			return res
 		}
 		res.ProducerID, res.ProducerEpoch = int64(id), 0
@@ -43,7 +43,7 @@ func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitPr
 
 func (h *Handlers) initTransactional(ctx context.Context, c *call, req *kmsg.InitProducerIDRequest) txn.Result {
 	if limit := h.cfg.Broker.Transactions.MaxTimeout.Milliseconds(); req.TransactionTimeoutMillis <= 0 || int64(req.TransactionTimeoutMillis) > limit {
-		return txn.Result{Code: errors.InvalidTransactionTimeout, Producer: txn.NoProducer}
+		return txn.Result{Code: errcode.InvalidTransactionTimeout, Producer: txn.NoProducer}
 	}
 	q := txn.Init{TransactionalID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis, Expected: txn.NoProducer}
 	if req.Version >= 3 {

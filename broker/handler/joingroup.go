@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // joinGroup handles JoinGroup (key 11, versions 0 to 9; KafkaApis.handleJoinGroupRequest).
@@ -15,7 +15,7 @@ import (
 func (h *Handlers) joinGroup(ctx context.Context, c *call, req *kmsg.JoinGroupRequest) kmsg.Response {
 	if !c.mayGroup(kmsg.ACLOperationRead, req.Group) {
 		res := req.ResponseKind().(*kmsg.JoinGroupResponse)
-		res.ErrorCode, res.Generation = int16(errors.GroupAuthorizationFailed), -1
+		res.ErrorCode, res.Generation = int16(errcode.GroupAuthorizationFailed), -1
 		res.Members = []kmsg.JoinGroupResponseMember{}
 		return res
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // leaveGroup handles LeaveGroup (key 13, versions 0 to 5; KafkaApis.handleLeaveGroupRequest). A request names one member before v3, and any number
@@ -13,7 +13,7 @@ import (
 func (h *Handlers) leaveGroup(ctx context.Context, c *call, req *kmsg.LeaveGroupRequest) kmsg.Response {
 	if !c.mayGroup(kmsg.ACLOperationRead, req.Group) {
 		res := req.ResponseKind().(*kmsg.LeaveGroupResponse)
-		res.ErrorCode = int16(errors.GroupAuthorizationFailed)
+		res.ErrorCode = int16(errcode.GroupAuthorizationFailed)
 		return res
 	}
 	defer c.beginWait()()

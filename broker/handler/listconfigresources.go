@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // listedResources holds the config resource types that can be listed, in the order of Apache Kafka's response.
@@ -27,7 +27,7 @@ func (h *Handlers) listConfigResources(_ context.Context, c *call, req *kmsg.Lis
 	}
 	for _, t := range req.ResourceTypes {
 		if req.Version > 0 && !slices.Contains(served, image.ResourceType(t)) {
-			res.ErrorCode = int16(errors.UnsupportedVersion)
+			res.ErrorCode = int16(errcode.UnsupportedVersion)
 			return res
 		}
 	}

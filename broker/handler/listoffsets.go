@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // earliestPending requests the first offset that has not been uploaded to remote storage (KIP-1023). kvorum has no remote storage, so no such offset
@@ -43,11 +43,11 @@ func (h *Handlers) listOffsets(_ context.Context, c *call, req *kmsg.ListOffsets
 			var err error
 			switch {
 			case !allowed:
-				err = errors.TopicAuthorizationFailed.Err()
+				err = errcode.TopicAuthorizationFailed.Err()
 			case duplicate[tp]:
-				reported[tp], err = true, errors.InvalidRequest.Err()
+				reported[tp], err = true, errcode.InvalidRequest.Err()
 			case !timestampServed(req.Version, p.Timestamp):
-				err = errors.UnsupportedVersion.Err()
+				err = errcode.UnsupportedVersion.Err()
 			default:
 				result, err = h.offsetOf(req, tp, p)
 			}
@@ -121,9 +121,9 @@ func listedOffset(version int16, partition int32, a replica.OffsetResult, err er
 		out.Timestamp, out.Offset, out.LeaderEpoch = a.TimestampMs, int64(a.Offset), int32(a.Epoch)
 		return out
 	}
-	code := errors.CodeOf(err)
-	if code == errors.OffsetNotAvailable && version < 5 {
-		code = errors.LeaderNotAvailable
+	code := errcode.CodeOf(err)
+	if code == errcode.OffsetNotAvailable && version < 5 {
+		code = errcode.LeaderNotAvailable
 	}
 	out.ErrorCode = int16(code)
 	return out

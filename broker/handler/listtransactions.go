@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/txn"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // listTransactions handles ListTransactions (key 66, versions 0 to 2; KafkaApis.handleListTransactionsRequest). It lists the transactional IDs that
@@ -22,7 +22,7 @@ func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.List
 	if p := req.TransactionalIDPattern; req.Version >= 2 && p != nil && *p != "" {
 		var err error
 		if f.IDs, err = regexp.Compile("^(?:" + *p + ")$"); err != nil {
-			res.ErrorCode = int16(errors.InvalidRegularExpression)
+			res.ErrorCode = int16(errcode.InvalidRegularExpression)
 			return res
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // metadata handles Metadata (key 3, versions 0 to 13; KafkaApis.handleTopicMetadataRequest).
@@ -54,14 +54,14 @@ func (h *Handlers) metadata(ctx context.Context, c *call, req *kmsg.MetadataRequ
 }
 
 // checkMetadata rejects topic IDs and null topic names, which versions before 12 do not support.
-func checkMetadata(req *kmsg.MetadataRequest) *errors.Error {
+func checkMetadata(req *kmsg.MetadataRequest) *errcode.Error {
 	for i := range req.Topics {
 		switch t := &req.Topics[i]; {
 		case req.Version >= 12:
 		case t.Topic == nil:
-			return errors.New(errors.InvalidRequest, "Topic name can not be null for version %d", req.Version)
+			return errcode.New(errcode.InvalidRequest, "Topic name can not be null for version %d", req.Version)
 		case !kafka.TopicID(t.TopicID).IsZero():
-			return errors.New(errors.InvalidRequest, "Topic IDs are not supported in requests for version %d", req.Version)
+			return errcode.New(errcode.InvalidRequest, "Topic IDs are not supported in requests for version %d", req.Version)
 		}
 	}
 	return nil
@@ -74,9 +74,9 @@ func (c *call) requestedTopics(req *kmsg.MetadataRequest) []kmsg.MetadataRespons
 		for _, id := range byID {
 			switch t := c.image.Topic(id); {
 			case t == nil:
-				out = append(out, absentTopic(nil, id, errors.UnknownTopicID))
+				out = append(out, absentTopic(nil, id, errcode.UnknownTopicID))
 			case !c.mayTopic(kmsg.ACLOperationDescribe, t.Name):
-				out = append(out, absentTopic(nil, id, errors.TopicAuthorizationFailed))
+				out = append(out, absentTopic(nil, id, errcode.TopicAuthorizationFailed))
 			default:
 				out = append(out, c.topicMetadata(req, t))
 			}
@@ -86,13 +86,13 @@ func (c *call) requestedTopics(req *kmsg.MetadataRequest) []kmsg.MetadataRespons
 	for _, name := range requestedNames(req) {
 		switch t := c.image.TopicByName(name); {
 		case !c.mayTopic(kmsg.ACLOperationDescribe, name):
-			hidden := absentTopic(&name, kafka.ZeroUUID, errors.TopicAuthorizationFailed)
+			hidden := absentTopic(&name, kafka.ZeroUUID, errcode.TopicAuthorizationFailed)
 			hidden.IsInternal = false
 			out = append(out, hidden)
 		case t != nil:
 			out = append(out, c.topicMetadata(req, t))
 		case c.wantsCreation(req) && !c.mayCreate(name):
-			out = append(out, absentTopic(&name, kafka.ZeroUUID, errors.TopicAuthorizationFailed))
+			out = append(out, absentTopic(&name, kafka.ZeroUUID, errcode.TopicAuthorizationFailed))
 		default:
 			absent := absentTopic(&name, kafka.ZeroUUID, unknownTopic(name))
 			absent.AuthorizedOperations = c.topicOperations(req, name)
@@ -164,7 +164,7 @@ func (c *call) mayCreate(topic string) bool {
 	return c.mayCluster(kmsg.ACLOperationCreate) || c.mayTopic(kmsg.ACLOperationCreate, topic)
 }
 
-func absentTopic(name *string, id kafka.TopicID, code errors.Code) kmsg.MetadataResponseTopic {
+func absentTopic(name *string, id kafka.TopicID, code errcode.Code) kmsg.MetadataResponseTopic {
 	t := kmsg.NewMetadataResponseTopic()
 	t.Topic, t.TopicID, t.ErrorCode, t.AuthorizedOperations = name, id, int16(code), noOperations
 	t.IsInternal = name != nil && kafka.InternalTopic(*name)
@@ -201,11 +201,11 @@ func (c *call) partitionMetadata(version int16, id kafka.PartitionID, p *image.P
 	}
 	switch _, ok := c.endpoint(p.Leader); {
 	case !ok && version >= 6 && c.image.Broker(p.Leader) != nil:
-		out.ErrorCode, out.Leader = int16(errors.ListenerNotFound), int32(kafka.NoLeader)
+		out.ErrorCode, out.Leader = int16(errcode.ListenerNotFound), int32(kafka.NoLeader)
 	case !ok:
-		out.ErrorCode, out.Leader = int16(errors.LeaderNotAvailable), int32(kafka.NoLeader)
+		out.ErrorCode, out.Leader = int16(errcode.LeaderNotAvailable), int32(kafka.NoLeader)
 	case len(out.Replicas) < len(p.Replicas) || len(out.ISR) < len(p.ISR):
-		out.ErrorCode = int16(errors.ReplicaNotAvailable)
+		out.ErrorCode = int16(errcode.ReplicaNotAvailable)
 	}
 	return out
 }

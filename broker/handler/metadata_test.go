@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/coordinator"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func named(names ...string) *kmsg.MetadataRequest {
@@ -67,8 +67,8 @@ func TestMetadataByListener(t *testing.T) {
 	w.publish(topic("a"), partition("a", 0, self, other), partition("a", 1, other, self))
 	for _, c := range []struct {
 		version int16
-		leader  errors.Code
-	}{{0, errors.LeaderNotAvailable}, {5, errors.LeaderNotAvailable}, {6, errors.ListenerNotFound}, {13, errors.ListenerNotFound}} {
+		leader  errcode.Code
+	}{{0, errcode.LeaderNotAvailable}, {5, errcode.LeaderNotAvailable}, {6, errcode.ListenerNotFound}, {13, errcode.ListenerNotFound}} {
 		res := sendAs[*kmsg.MetadataResponse](w, "INSIDE", "c", c.version, named("a"))
 		if len(res.Brokers) != 1 || res.Brokers[0].Host != "inside" || res.Brokers[0].Port != 9093 {
 			t.Errorf("v%d: brokers %+v", c.version, res.Brokers)
@@ -78,7 +78,7 @@ func TestMetadataByListener(t *testing.T) {
 			t.Errorf("v%d: %+v", c.version, lost)
 		}
 		if c.version == 0 {
-			if code(led.ErrorCode) != errors.ReplicaNotAvailable || len(led.Replicas) != 1 {
+			if code(led.ErrorCode) != errcode.ReplicaNotAvailable || len(led.Replicas) != 1 {
 				t.Errorf("v0: %+v", led)
 			}
 			continue
@@ -105,7 +105,7 @@ func TestMetadataOmitsFencedBrokers(t *testing.T) {
 	gone := partition("a", 0, other, self)
 	gone.Leader = kafka.NoLeader
 	w.publish(gone)
-	if p := send[*kmsg.MetadataResponse](w, 12, named("a")).Topics[0].Partitions[0]; code(p.ErrorCode) != errors.LeaderNotAvailable {
+	if p := send[*kmsg.MetadataResponse](w, 12, named("a")).Topics[0].Partitions[0]; code(p.ErrorCode) != errcode.LeaderNotAvailable {
 		t.Errorf("%+v", p)
 	}
 }
@@ -118,14 +118,14 @@ func TestMetadataCreatesTopics(t *testing.T) {
 		enabled bool
 		topic   string
 		made    bool
-		code    errors.Code
+		code    errcode.Code
 	}{
-		{"allowed", 12, true, true, "new", true, errors.None},
-		{"disabled by the client", 12, false, true, "new", false, errors.UnknownTopicOrPartition},
-		{"version that cannot opt out", 3, false, true, "new", true, errors.None},
-		{"disabled by the broker", 12, true, false, "new", false, errors.UnknownTopicOrPartition},
-		{"invalid name", 12, true, true, "a/b", false, errors.InvalidTopicException},
-		{"name of two dots", 12, true, true, "..", false, errors.InvalidTopicException},
+		{"allowed", 12, true, true, "new", true, errcode.None},
+		{"disabled by the client", 12, false, true, "new", false, errcode.UnknownTopicOrPartition},
+		{"version that cannot opt out", 3, false, true, "new", true, errcode.None},
+		{"disabled by the broker", 12, true, false, "new", false, errcode.UnknownTopicOrPartition},
+		{"invalid name", 12, true, true, "a/b", false, errcode.InvalidTopicException},
+		{"name of two dots", 12, true, true, "..", false, errcode.InvalidTopicException},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newFixture(t, func(cfg *Config) { cfg.Broker.AutoCreateTopics = c.enabled })
@@ -151,7 +151,7 @@ func TestMetadataByID(t *testing.T) {
 	other := "b"
 	req.Topics = []kmsg.MetadataRequestTopic{{TopicID: topicID("a")}, {TopicID: topicID("none")}, {Topic: &other}}
 	res := send[*kmsg.MetadataResponse](w, 12, req)
-	if len(res.Topics) != 2 || *res.Topics[0].Topic != "a" || code(res.Topics[1].ErrorCode) != errors.UnknownTopicID ||
+	if len(res.Topics) != 2 || *res.Topics[0].Topic != "a" || code(res.Topics[1].ErrorCode) != errcode.UnknownTopicID ||
 		res.Topics[1].Topic != nil {
 		t.Errorf("%+v", res.Topics)
 	}
@@ -161,7 +161,7 @@ func TestMetadataByID(t *testing.T) {
 	res = send[*kmsg.MetadataResponse](w, 10, &kmsg.MetadataRequest{
 		Topics: []kmsg.MetadataRequestTopic{{Topic: &other, TopicID: topicID("a")}},
 	})
-	if code(res.Topics[0].ErrorCode) != errors.InvalidRequest {
+	if code(res.Topics[0].ErrorCode) != errcode.InvalidRequest {
 		t.Errorf("topic ID in v10: %+v", res.Topics)
 	}
 }
@@ -195,7 +195,7 @@ func TestDescribeCluster(t *testing.T) {
 	if len(res.Brokers) != 2 || !res.Brokers[1].IsFenced {
 		t.Errorf("%+v", res)
 	}
-	for kind, want := range map[int8]errors.Code{2: errors.MismatchedEndpointType, 9: errors.UnsupportedEndpointType} {
+	for kind, want := range map[int8]errcode.Code{2: errcode.MismatchedEndpointType, 9: errcode.UnsupportedEndpointType} {
 		req.EndpointType = kind
 		if res := send[*kmsg.DescribeClusterResponse](w, 1, req); code(res.ErrorCode) != want {
 			t.Errorf("type %d: %+v", kind, res)
@@ -230,15 +230,15 @@ func TestDescribeTopicPartitions(t *testing.T) {
 	req.ResponsePartitionLimit = 100
 	req.Topics = []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: "none"}, {Topic: "b"}, {Topic: "b"}, {Topic: "?"}}
 	res := send[*kmsg.DescribeTopicPartitionsResponse](w, 0, req)
-	var codes []errors.Code
+	var codes []errcode.Code
 	for _, topic := range res.Topics {
 		codes = append(codes, code(topic.ErrorCode))
 	}
-	if want := []errors.Code{errors.InvalidTopicException, errors.None, errors.UnknownTopicOrPartition}; !slices.Equal(codes, want) {
+	if want := []errcode.Code{errcode.InvalidTopicException, errcode.None, errcode.UnknownTopicOrPartition}; !slices.Equal(codes, want) {
 		t.Errorf("%v", codes)
 	}
 	req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: "a"}
-	if res := send[*kmsg.DescribeTopicPartitionsResponse](w, 0, req); code(res.Topics[0].ErrorCode) != errors.InvalidRequest {
+	if res := send[*kmsg.DescribeTopicPartitionsResponse](w, 0, req); code(res.Topics[0].ErrorCode) != errcode.InvalidRequest {
 		t.Errorf("%+v", res)
 	}
 }
@@ -248,7 +248,7 @@ func TestFindCoordinator(t *testing.T) {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorKey, req.CoordinatorKeys = "g", []string{"g"}
 	for _, version := range []int16{0, 3} {
-		if res := send[*kmsg.FindCoordinatorResponse](w, version, req); code(res.ErrorCode) != errors.CoordinatorNotAvailable || res.NodeID != -1 {
+		if res := send[*kmsg.FindCoordinatorResponse](w, version, req); code(res.ErrorCode) != errcode.CoordinatorNotAvailable || res.NodeID != -1 {
 			t.Errorf("v%d: %+v", version, res)
 		}
 	}
@@ -268,12 +268,12 @@ func TestFindCoordinator(t *testing.T) {
 		w.created[len(w.created)-1] != kafka.TransactionsTopic {
 		t.Errorf("%+v; created %q", res, w.created)
 	}
-	w.transactions.code = errors.UnsupportedVersion
-	if res := send[*kmsg.FindCoordinatorResponse](w, 6, req); code(res.Coordinators[0].ErrorCode) != errors.CoordinatorNotAvailable {
+	w.transactions.code = errcode.UnsupportedVersion
+	if res := send[*kmsg.FindCoordinatorResponse](w, 6, req); code(res.Coordinators[0].ErrorCode) != errcode.CoordinatorNotAvailable {
 		t.Errorf("with a broker that does not support transactions: %+v", res)
 	}
 	req.CoordinatorType = coordinatorShare
-	if res := send[*kmsg.FindCoordinatorResponse](w, 5, req); code(res.Coordinators[0].ErrorCode) != errors.InvalidRequest {
+	if res := send[*kmsg.FindCoordinatorResponse](w, 5, req); code(res.Coordinators[0].ErrorCode) != errcode.InvalidRequest {
 		t.Errorf("%+v", res)
 	}
 }
@@ -308,7 +308,7 @@ func TestMetadataV0OmitsFencedReplicas(t *testing.T) {
 	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self, other), broker(other, fenced))
 	p := send[*kmsg.MetadataResponse](w, 0, named("a")).Topics[0].Partitions[0]
-	if code(p.ErrorCode) != errors.ReplicaNotAvailable || !slices.Equal(p.Replicas, []int32{1}) {
+	if code(p.ErrorCode) != errcode.ReplicaNotAvailable || !slices.Equal(p.Replicas, []int32{1}) {
 		t.Errorf("got %+v, want REPLICA_NOT_AVAILABLE and only replica 1", p)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/peerlog"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // MetadataLog is this broker's copy of the metadata log (metadatalog.Store).
@@ -30,7 +30,7 @@ func (h *Handlers) fetchOrMetadata(ctx context.Context, c *call) (listener.Respo
 func (h *Handlers) fetchMetadata(c *call, req *kmsg.FetchRequest) kmsg.Response {
 	if !c.mayCluster(kmsg.ACLOperationClusterAction) {
 		res := req.ResponseKind().(*kmsg.FetchResponse)
-		peerlog.Reject(res, errors.ClusterAuthorizationFailed)
+		peerlog.Reject(res, errcode.ClusterAuthorizationFailed)
 		return res
 	}
 	res, err := peerlog.Serve(h.cfg.MetadataLog, h.cfg.ClusterID, req)

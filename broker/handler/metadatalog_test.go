@@ -11,7 +11,7 @@ import (
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/security"
 )
 
@@ -48,8 +48,8 @@ func TestFetchOfTheMetadataLog(t *testing.T) {
 		offset  int64
 		epoch   int32
 		change  func(*kmsg.FetchRequest)
-		top     errors.Code
-		code    errors.Code
+		top     errcode.Code
+		code    errcode.Code
 		records []byte
 		diverge int64
 	}{
@@ -61,10 +61,10 @@ func TestFetchOfTheMetadataLog(t *testing.T) {
 		{name: "fetcher is ahead", offset: 12, epoch: 4, diverge: -1},
 		{name: "unknown epoch", offset: 7, epoch: 2, diverge: 5},
 		{name: "fetcher has more records in an epoch", offset: 7, epoch: 1, diverge: 5},
-		{name: "before the log start", offset: -1, code: errors.OffsetOutOfRange, diverge: -1},
-		{name: "different cluster ID", change: func(r *kmsg.FetchRequest) { *r.ClusterID = "another" }, top: errors.InconsistentClusterID},
-		{name: "no cluster ID", change: func(r *kmsg.FetchRequest) { r.ClusterID = nil }, top: errors.InconsistentClusterID},
-		{name: "wrong partition", change: func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].Partition = 1 }, top: errors.InvalidRequest},
+		{name: "before the log start", offset: -1, code: errcode.OffsetOutOfRange, diverge: -1},
+		{name: "different cluster ID", change: func(r *kmsg.FetchRequest) { *r.ClusterID = "another" }, top: errcode.InconsistentClusterID},
+		{name: "no cluster ID", change: func(r *kmsg.FetchRequest) { r.ClusterID = nil }, top: errcode.InconsistentClusterID},
+		{name: "wrong partition", change: func(r *kmsg.FetchRequest) { r.Topics[0].Partitions[0].Partition = 1 }, top: errcode.InvalidRequest},
 	} {
 		id := w.handlers.cfg.ClusterID
 		req := fetchOf("a", c.offset)
@@ -77,7 +77,7 @@ func TestFetchOfTheMetadataLog(t *testing.T) {
 		if code(res.ErrorCode) != c.top {
 			t.Errorf("%s: got %v, want %v", c.name, code(res.ErrorCode), c.top)
 		}
-		if c.top != errors.None {
+		if c.top != errcode.None {
 			continue
 		}
 		p := res.Topics[0].Partitions[0]
@@ -101,7 +101,7 @@ func TestFetchOfTheMetadataLogIsRejected(t *testing.T) {
 	req := fetchOf("a", 0)
 	req.Topics[0].TopicID = kafka.MetadataTopicID
 	denied := newFixture(t, func(c *Config) { c.MetadataLog, c.Authorizer = store, denyAll{} })
-	if res := send[*kmsg.FetchResponse](denied, 17, req); code(res.ErrorCode) != errors.ClusterAuthorizationFailed {
+	if res := send[*kmsg.FetchResponse](denied, 17, req); code(res.ErrorCode) != errcode.ClusterAuthorizationFailed {
 		t.Errorf("denied: %+v", res)
 	}
 	outside := newFixture(t, func(c *Config) { c.MetadataLog = store })
@@ -109,7 +109,7 @@ func TestFetchOfTheMetadataLogIsRejected(t *testing.T) {
 		"disabled":        send[*kmsg.FetchResponse](newFixture(t), 17, req),
 		"client listener": sendAs[*kmsg.FetchResponse](outside, "OUTSIDE", "client", 17, req),
 	} {
-		if p := res.Topics[0].Partitions[0]; code(p.ErrorCode) != errors.UnknownTopicID || len(p.RecordBatches) > 0 {
+		if p := res.Topics[0].Partitions[0]; code(p.ErrorCode) != errcode.UnknownTopicID || len(p.RecordBatches) > 0 {
 			t.Errorf("%s: %+v", what, p)
 		}
 	}

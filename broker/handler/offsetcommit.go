@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // offsetCommit handles OffsetCommit (key 8, versions 2 to 10; KafkaApis.handleOffsetCommitRequest).
@@ -15,9 +15,9 @@ import (
 // static members, and v10 identifies topics by ID.
 func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.OffsetCommitResponse)
-	denied := errors.None
+	denied := errcode.None
 	if !c.mayGroup(kmsg.ACLOperationRead, req.Group) {
-		denied = errors.GroupAuthorizationFailed
+		denied = errcode.GroupAuthorizationFailed
 	}
 	res.Topics = make([]kmsg.OffsetCommitResponseTopic, 0, len(req.Topics))
 	accepted := *req
@@ -30,7 +30,7 @@ func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCo
 		})
 		out := res.Topics[i].Partitions
 		name, code := c.groupTopic(req.Version >= 10, requested.Topic, requested.TopicID)
-		if denied != errors.None {
+		if denied != errcode.None {
 			code = denied
 		}
 		topic := kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: requested.TopicID}
@@ -40,10 +40,10 @@ func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCo
 		for j := range requested.Partitions {
 			out[j].Partition = requested.Partitions[j].Partition
 			switch {
-			case code != errors.None:
+			case code != errcode.None:
 				out[j].ErrorCode = int16(code)
 			case c.image.TopicByName(name).Partition(kafka.PartitionID(out[j].Partition)) == nil:
-				out[j].ErrorCode = int16(errors.UnknownTopicOrPartition)
+				out[j].ErrorCode = int16(errcode.UnknownTopicOrPartition)
 			default:
 				topic.Partitions = append(topic.Partitions, requested.Partitions[j])
 				at = append(at, &out[j].ErrorCode)
@@ -53,7 +53,7 @@ func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCo
 			accepted.Topics = append(accepted.Topics, topic)
 		}
 	}
-	if len(accepted.Topics) == 0 && (denied != errors.None || len(req.Topics) > 0) {
+	if len(accepted.Topics) == 0 && (denied != errcode.None || len(req.Topics) > 0) {
 		return res
 	}
 	endWait := c.beginWait()
@@ -69,19 +69,19 @@ func (h *Handlers) offsetCommit(ctx context.Context, c *call, req *kmsg.OffsetCo
 
 // groupTopic resolves the name of a topic in a request about group offsets. It returns an error code if the topic is unknown or the client may not
 // read it.
-func (c *call) groupTopic(byID bool, name string, id kafka.TopicID) (string, errors.Code) {
+func (c *call) groupTopic(byID bool, name string, id kafka.TopicID) (string, errcode.Code) {
 	if byID {
 		t := c.image.Topic(id)
 		if t == nil {
-			return "", errors.UnknownTopicID
+			return "", errcode.UnknownTopicID
 		}
 		name = t.Name
 	}
 	switch {
 	case !c.mayTopic(kmsg.ACLOperationRead, name):
-		return name, errors.TopicAuthorizationFailed
+		return name, errcode.TopicAuthorizationFailed
 	case c.image.TopicByName(name) == nil:
-		return name, errors.UnknownTopicOrPartition
+		return name, errcode.UnknownTopicOrPartition
 	}
-	return name, errors.None
+	return name, errcode.None
 }

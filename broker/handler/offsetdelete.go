@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // offsetDelete handles OffsetDelete (key 47, version 0; KIP-496, KafkaApis.handleOffsetDeleteRequest). Unknown topics and partitions are rejected,
@@ -14,7 +14,7 @@ import (
 func (h *Handlers) offsetDelete(ctx context.Context, c *call, req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
 	if !c.mayGroup(kmsg.ACLOperationDelete, req.Group) {
-		res.ErrorCode = int16(errors.GroupAuthorizationFailed)
+		res.ErrorCode = int16(errcode.GroupAuthorizationFailed)
 		return res
 	}
 	accepted := *req
@@ -31,10 +31,10 @@ func (h *Handlers) offsetDelete(ctx context.Context, c *call, req *kmsg.OffsetDe
 		for j := range requested.Partitions {
 			out[j].Partition = requested.Partitions[j].Partition
 			switch {
-			case code != errors.None:
+			case code != errcode.None:
 				out[j].ErrorCode = int16(code)
 			case c.image.TopicByName(requested.Topic).Partition(kafka.PartitionID(out[j].Partition)) == nil:
-				out[j].ErrorCode = int16(errors.UnknownTopicOrPartition)
+				out[j].ErrorCode = int16(errcode.UnknownTopicOrPartition)
 			default:
 				topic.Partitions = append(topic.Partitions, requested.Partitions[j])
 				at = append(at, &out[j].ErrorCode)

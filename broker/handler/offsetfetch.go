@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // offsetFetch handles OffsetFetch (key 9, versions 1 to 10; KafkaApis.handleOffsetFetchRequest).
@@ -40,7 +40,7 @@ func (h *Handlers) offsetFetchOne(ctx context.Context, c *call, req *kmsg.Offset
 	res.ErrorCode, res.Topics = found.ErrorCode, []kmsg.OffsetFetchResponseTopic{}
 	if found.ErrorCode != 0 && req.Version < 2 { // v1 has no top-level error code
 		for i := range requested.Topics {
-			found.Topics = append(found.Topics, rejectedOffsets(&requested.Topics[i], errors.Code(found.ErrorCode)))
+			found.Topics = append(found.Topics, rejectedOffsets(&requested.Topics[i], errcode.Code(found.ErrorCode)))
 		}
 	}
 	for _, t := range found.Topics {
@@ -63,7 +63,7 @@ func (h *Handlers) fetchOffsets(
 	out := kmsg.NewOffsetFetchResponseGroup()
 	out.Group, out.Topics = requested.Group, []kmsg.OffsetFetchResponseGroupTopic{}
 	if !c.mayGroup(kmsg.ACLOperationDescribe, requested.Group) {
-		out.ErrorCode = int16(errors.GroupAuthorizationFailed)
+		out.ErrorCode = int16(errcode.GroupAuthorizationFailed)
 		return out
 	}
 	byID := req.Version >= 10
@@ -76,7 +76,7 @@ func (h *Handlers) fetchOffsets(
 		if byID {
 			topic := c.image.Topic(t.TopicID)
 			if topic == nil {
-				rejected = append(rejected, rejectedOffsets(&t, errors.UnknownTopicID))
+				rejected = append(rejected, rejectedOffsets(&t, errcode.UnknownTopicID))
 				continue
 			}
 			t.Topic = topic.Name
@@ -84,7 +84,7 @@ func (h *Handlers) fetchOffsets(
 			t.TopicID = topic.ID // exclude the offsets of an earlier topic with the same name
 		}
 		if !c.mayTopic(kmsg.ACLOperationDescribe, t.Topic) {
-			rejected = append(rejected, rejectedOffsets(&t, errors.TopicAuthorizationFailed))
+			rejected = append(rejected, rejectedOffsets(&t, errcode.TopicAuthorizationFailed))
 			continue
 		}
 		one.Topics = append(one.Topics, t)
@@ -128,7 +128,7 @@ func (c *call) showOffsets(byID bool, t *kmsg.OffsetFetchResponseGroupTopic) boo
 	return c.mayTopic(kmsg.ACLOperationDescribe, t.Topic)
 }
 
-func rejectedOffsets(t *kmsg.OffsetFetchRequestGroupTopic, code errors.Code) kmsg.OffsetFetchResponseGroupTopic {
+func rejectedOffsets(t *kmsg.OffsetFetchRequestGroupTopic, code errcode.Code) kmsg.OffsetFetchResponseGroupTopic {
 	none := ""
 	out := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
 	for _, p := range t.Partitions {

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // offsetForLeaderEpoch handles OffsetForLeaderEpoch (key 23, versions 2 to 4; KIP-101, KIP-279, KIP-320,
@@ -22,13 +22,13 @@ func (h *Handlers) offsetForLeaderEpoch(_ context.Context, c *call, req *kmsg.Of
 		for j := range requested.Partitions {
 			p, to := &requested.Partitions[j], &out.Partitions[j]
 			to.Partition, to.LeaderEpoch, to.EndOffset = p.Partition, int32(kafka.NoEpoch), int64(kafka.NoOffset)
-			found, err := kafka.EpochOffset{}, errors.TopicAuthorizationFailed.Err()
+			found, err := kafka.EpochOffset{}, errcode.TopicAuthorizationFailed.Err()
 			if allowed {
 				tp := kafka.TopicPartition{Topic: requested.Topic, Partition: kafka.PartitionID(p.Partition)}
 				found, err = h.epochEnd(tp, kafka.LeaderEpoch(p.CurrentLeaderEpoch), kafka.LeaderEpoch(p.LeaderEpoch))
 			}
 			if err != nil {
-				to.ErrorCode = int16(errors.CodeOf(err))
+				to.ErrorCode = int16(errcode.CodeOf(err))
 				continue
 			}
 			to.LeaderEpoch, to.EndOffset = int32(found.Epoch), int64(found.Offset)

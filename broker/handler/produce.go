@@ -2,7 +2,7 @@ package handler
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"time"
 
@@ -13,7 +13,7 @@ import (
 	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // adminClient is the client ID that may write to internal topics (AdminUtils.ADMIN_CLIENT_ID).
@@ -103,7 +103,7 @@ func (p *produceOp) collect() {
 			}
 			if err != nil {
 				p.rejected = err
-				to.ErrorCode = int16(errors.CodeOf(err)) // no message, as in Apache Kafka
+				to.ErrorCode = int16(errcode.CodeOf(err)) // no message, as in Apache Kafka
 				continue
 			}
 			if v.Transactional() {
@@ -117,12 +117,12 @@ func (p *produceOp) collect() {
 		}
 	}
 	if id := p.req.TransactionID; p.transactional && (id == nil || !p.may(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTransactionalId, *id)) {
-		p.rejectAll(errors.TransactionalIDAuthorizationFailed)
+		p.rejectAll(errcode.TransactionalIDAuthorizationFailed)
 	}
 }
 
 // rejectAll fails all partitions with code and discards the collected appends.
-func (p *produceOp) rejectAll(code errors.Code) {
+func (p *produceOp) rejectAll(code errcode.Code) {
 	p.in, p.at, p.joining, p.rejected = nil, nil, nil, code.Err()
 	for i := range p.res.Topics {
 		for j := range p.res.Topics[i].Partitions {
@@ -137,12 +137,12 @@ func (p *produceOp) topic(requested *kmsg.ProduceRequestTopic) (string, error) {
 	if p.req.Version >= 13 {
 		t := p.image.Topic(requested.TopicID)
 		if t == nil {
-			return "", errors.UnknownTopicID.Err()
+			return "", errcode.UnknownTopicID.Err()
 		}
 		name = t.Name
 	}
 	if !p.mayTopic(kmsg.ACLOperationWrite, name) {
-		return "", errors.TopicAuthorizationFailed.Err()
+		return "", errcode.TopicAuthorizationFailed.Err()
 	}
 	return name, nil
 }
@@ -162,7 +162,7 @@ func (p *produceOp) buildResponse() (failed error) {
 		if to.ErrorRecords != nil {
 			to.LogStartOffset = p.logStart(p.in[i].TopicPartition)
 		}
-		if errors.CodeOf(r.Err) == errors.NotLeaderOrFollower {
+		if errcode.CodeOf(r.Err) == errcode.NotLeaderOrFollower {
 			p.setLeaderHint(to, r.Leader)
 		}
 	}
@@ -172,22 +172,22 @@ func (p *produceOp) buildResponse() (failed error) {
 // count updates the topic metrics for one append. Topics that this broker does not host get no counters. A batch that was appended but not
 // acknowledged in time counts as bytes in, because it is in the log.
 func (p *produceOp) count(in *replica.ProducePartition, r *replica.ProduceResult) {
-	code := errors.None
+	code := errcode.None
 	if r.Err != nil {
-		code = errors.CodeOf(r.Err)
+		code = errcode.CodeOf(r.Err)
 	}
-	if code == errors.UnknownTopicOrPartition || code == errors.UnknownTopicID || code == errors.InvalidTopicException {
+	if code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicID || code == errcode.InvalidTopicException {
 		return
 	}
 	t := p.topics.of(in.Topic, p.image)
 	t.ProduceRequests.Add(1)
 	switch code {
-	case errors.None, errors.RequestTimedOut, errors.NotEnoughReplicasAfterAppend:
+	case errcode.None, errcode.RequestTimedOut, errcode.NotEnoughReplicasAfterAppend:
 		t.BytesIn.Add(int64(len(in.Records)))
-		if !r.Duplicate && code == errors.None {
+		if !r.Duplicate && code == errcode.None {
 			t.MessagesIn.Add(int64(r.Last - r.First + 1))
 		}
-	case errors.MessageTooLarge, errors.RecordListTooLarge:
+	case errcode.MessageTooLarge, errcode.RecordListTooLarge:
 		t.BytesRejected.Add(int64(len(in.Records)))
 		t.FailedProduceRequests.Add(1)
 	default:
@@ -197,16 +197,16 @@ func (p *produceOp) count(in *replica.ProducePartition, r *replica.ProduceResult
 
 // fail sets the error of a partition. As in Apache Kafka, rejected batches get an error message. The only other error with a message is a full disk.
 func (p *produceOp) fail(to *kmsg.ProduceResponseTopicPartition, err error) {
-	code, text := errors.From(err)
+	code, text := errcode.From(err)
 	to.ErrorCode = int16(code)
 	if err == replica.ErrFull {
 		to.ErrorMessage = text
 	}
 	var rejection *batch.Rejection
-	if !stderrors.As(err, &rejection) {
+	if !errors.As(err, &rejection) {
 		return
 	}
-	if code == errors.InvalidRecord || code == errors.InvalidTimestamp {
+	if code == errcode.InvalidRecord || code == errcode.InvalidTimestamp {
 		to.ErrorMessage = text // Apache Kafka sends a message only for these codes
 	}
 	for _, r := range rejection.Records {

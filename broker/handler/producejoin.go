@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // joining is a transactional batch that is waiting to be appended. at is its index in produceOp.in.
@@ -39,7 +39,7 @@ func (p *produceOp) join(ctx context.Context) {
 	var pending []int
 	for _, j := range p.joining {
 		if j.first.Producer != first.Producer || j.first.Epoch != first.Epoch {
-			p.rejectAll(errors.InvalidProducerIDMapping)
+			p.rejectAll(errcode.InvalidProducerIDMapping)
 			return
 		}
 		in := &p.in[j.at]
@@ -60,25 +60,25 @@ func (p *produceOp) join(ctx context.Context) {
 
 // produceJoinError translates a coordinator error to a code that the producer understands. Retriable errors become NOT_ENOUGH_REPLICAS, because old
 // clients retry that error without first looking for a new leader.
-func produceJoinError(version int16, code errors.Code) errors.Code {
+func produceJoinError(version int16, code errcode.Code) errcode.Code {
 	switch code {
-	case errors.ConcurrentTransactions:
+	case errcode.ConcurrentTransactions:
 		if version >= 12 {
 			return code
 		}
-		return errors.NotEnoughReplicas
-	case errors.NetworkException, errors.CoordinatorLoadInProgress, errors.CoordinatorNotAvailable, errors.NotCoordinator,
-		errors.OperationNotAttempted: // the coordinator does not know another partition of the request yet
-		return errors.NotEnoughReplicas
-	case errors.ProducerFenced:
-		return errors.InvalidProducerEpoch
-	case errors.TransactionAbortable:
+		return errcode.NotEnoughReplicas
+	case errcode.NetworkException, errcode.CoordinatorLoadInProgress, errcode.CoordinatorNotAvailable, errcode.NotCoordinator,
+		errcode.OperationNotAttempted: // the coordinator does not know another partition of the request yet
+		return errcode.NotEnoughReplicas
+	case errcode.ProducerFenced:
+		return errcode.InvalidProducerEpoch
+	case errcode.TransactionAbortable:
 		if version >= 11 {
 			return code
 		}
-		return errors.InvalidTxnState
-	case errors.ClusterAuthorizationFailed: // this broker was denied, not the client
-		return errors.InvalidTxnState
+		return errcode.InvalidTxnState
+	case errcode.ClusterAuthorizationFailed: // this broker was denied, not the client
+		return errcode.InvalidTxnState
 	}
 	return code
 }

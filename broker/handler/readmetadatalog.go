@@ -5,7 +5,7 @@ import (
 
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // readMetadataLog handles a kvorum-specific request by forwarding a read of the metadata log to the active controller. The log contains password
@@ -13,7 +13,7 @@ import (
 // exposed, so the permission must be granted explicitly there, as it must be for a replica.
 func (h *Handlers) readMetadataLog(ctx context.Context, c *call) (listener.Response, error) {
 	if !c.mayReplicate() {
-		return listener.Reply(protocol.Failure(c.Request.Request, errors.ClusterAuthorizationFailed.Err())), nil
+		return listener.Reply(protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())), nil
 	}
 	return h.forward(ctx, c)
 }

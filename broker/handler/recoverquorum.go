@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // recoverQuorum handles the kvorum-specific requests of a quorum recovery. The recovery queries this broker's view of the cluster, reads its copy of
@@ -19,7 +19,7 @@ func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.Docum
 	var q recovery.Request
 	err := json.Unmarshal(req.Document, &q)
 	if err == nil && q.Do.Changes() != (req.Subject != "") {
-		err = errors.New(errors.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
+		err = errcode.New(errcode.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
 	}
 	switch {
 	case q.Do == recovery.Copy || q.Do == recovery.Read:
@@ -45,7 +45,7 @@ func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.Docum
 		res.Document, err = json.Marshal(a)
 	}
 	if err != nil {
-		return protocol.Failure(c.Request.Request, errors.New(errors.InvalidRequest, "%v", err))
+		return protocol.Failure(c.Request.Request, errcode.New(errcode.InvalidRequest, "%v", err))
 	}
 	return res
 }
@@ -57,9 +57,9 @@ func (c *call) authorizeMetadataCopy() error {
 	switch {
 	case c.mayReplicate():
 	case c.requester != nil:
-		return errors.New(errors.ClusterAuthorizationFailed, "copying a broker's metadata requires a super user or CLUSTER_ACTION on the cluster")
+		return errcode.New(errcode.ClusterAuthorizationFailed, "copying a broker's metadata requires a super user or CLUSTER_ACTION on the cluster")
 	case c.cfg.NoController == nil || !c.cfg.NoController():
-		return errors.New(errors.ClusterAuthorizationFailed, "the controllers are reachable, so only the inter-broker listener serves the metadata")
+		return errcode.New(errcode.ClusterAuthorizationFailed, "the controllers are reachable, so only the inter-broker listener serves the metadata")
 	}
 	return nil
 }

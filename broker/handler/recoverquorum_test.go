@@ -5,7 +5,7 @@ import (
 
 	"kvorum/broker/recovery"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestRecoveryCopyRequiresTheMetadataLogPermission(t *testing.T) {
@@ -37,7 +37,7 @@ func TestRecoveryCopyRequiresTheMetadataLogPermission(t *testing.T) {
 		w.bound = w.handlers.Bind(protocol.Broker)
 		for _, document := range []string{`{"do":"copy"}`, `{"do":"read"}`} {
 			got := send[*protocol.DocumentResponse](w, 0, protocol.NewDocumentRequest(protocol.KeyRecoverQuorum, "", []byte(document)))
-			if (len(got.Data) > 0) != c.allowed || (code(got.ErrorCode) == errors.ClusterAuthorizationFailed) == c.allowed {
+			if (len(got.Data) > 0) != c.allowed || (code(got.ErrorCode) == errcode.ClusterAuthorizationFailed) == c.allowed {
 				t.Errorf("%s, %s: got %s and %q, want allowed = %t", name, document, code(got.ErrorCode), got.Data, c.allowed)
 			}
 		}

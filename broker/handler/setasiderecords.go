@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // maxSetAsideRead limits the memory that one read of set-aside records takes, in bytes.
@@ -24,7 +24,7 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	err := json.Unmarshal(req.Document, &q)
 	switch {
 	case err != nil:
-		err = errors.New(errors.InvalidRequest, "the request is not valid JSON: %v", err)
+		err = errcode.New(errcode.InvalidRequest, "the request is not valid JSON: %v", err)
 	case q.Action == protocol.ListSetAside && req.Subject == "":
 		c.AuditOnlyIfDenied()
 		all := c.mayCluster(kmsg.ACLOperationDescribe)
@@ -43,7 +43,7 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 			h.cfg.Log.Info("set-aside records deleted", "id", q.ID, "principal", c.Principal.String())
 		}
 	default:
-		err = errors.New(errors.InvalidRequest, "action %q with subject %q is not supported", q.Action, req.Subject)
+		err = errcode.New(errcode.InvalidRequest, "action %q with subject %q is not supported", q.Action, req.Subject)
 	}
 	if err != nil {
 		return protocol.Failure(c.Request.Request, err)
@@ -55,17 +55,17 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(storage.SetAside) error) error {
 	a, found := c.cfg.Replicas.TruncationGuard().Find(id)
 	if !found {
-		return errors.New(errors.ResourceNotFound, "the broker has no set-aside records with ID %q", id)
+		return errcode.New(errcode.ResourceNotFound, "the broker has no set-aside records with ID %q", id)
 	}
 	if !c.mayTopic(operation, a.Topic) {
-		return errors.New(errors.TopicAuthorizationFailed, "%s is not authorized to %s the topic of these records", c.Principal, operation)
+		return errcode.New(errcode.TopicAuthorizationFailed, "%s is not authorized to %s the topic of these records", c.Principal, operation)
 	}
 	// The ACLs for a name may have been granted for a later topic, and must not expose the records of a deleted topic with that name.
 	if topic := c.image.TopicByName(a.Topic); (topic == nil || topic.ID != a.TopicID) && !c.mayCluster(kmsg.ACLOperationAlter) {
-		return errors.New(errors.TopicAuthorizationFailed, "the topic of these records was deleted, so %s also needs ALTER on the cluster", c.Principal)
+		return errcode.New(errcode.TopicAuthorizationFailed, "the topic of these records was deleted, so %s also needs ALTER on the cluster", c.Principal)
 	}
 	if err := use(a); err != nil {
-		return errors.New(errors.KafkaStorageError, "%v", err)
+		return errcode.New(errcode.KafkaStorageError, "%v", err)
 	}
 	return nil
 }

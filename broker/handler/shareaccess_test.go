@@ -18,7 +18,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // idleShares is a fake coordinator whose share groups are all empty.
@@ -44,8 +44,8 @@ func (idleShares) DeleteShareGroupOffsets(
 	return q.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
 }
 
-func (idleShares) SharePartitions(context.Context, string) (members.Parts, errors.Code) {
-	return nil, errors.None
+func (idleShares) SharePartitions(context.Context, string) (members.Parts, errcode.Code) {
+	return nil, errcode.None
 }
 
 func (idleShares) Handle(_ context.Context, q kmsg.Request) kmsg.Response { return q.ResponseKind() }
@@ -91,25 +91,25 @@ func shareAccesses() (rows []access) {
 		&kmsg.ReadShareGroupStateSummaryRequest{GroupID: "g", Topics: []kmsg.ReadShareGroupStateSummaryRequestTopic{
 			{Partitions: make([]kmsg.ReadShareGroupStateSummaryRequestTopicPartition, 1)}}},
 	} {
-		rows = append(rows, access{"", 0, req, []string{"CLUSTER_ACTION CLUSTER " + kafka.ClusterResource}, errors.ClusterAuthorizationFailed})
+		rows = append(rows, access{"", 0, req, []string{"CLUSTER_ACTION CLUSTER " + kafka.ClusterResource}, errcode.ClusterAuthorizationFailed})
 	}
 	return slices.Concat(rows, []access{
 		{"", 1, &kmsg.ShareGroupHeartbeatRequest{GroupID: "g", MemberID: "m", SubscribedTopicNames: []string{"a", "none"}},
-			group("READ", topics("DESCRIBE")...), errors.GroupAuthorizationFailed},
-		{"", 1, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errors.GroupAuthorizationFailed},
+			group("READ", topics("DESCRIBE")...), errcode.GroupAuthorizationFailed},
+		{"", 1, &kmsg.ShareGroupDescribeRequest{GroupIDs: []string{"g", "h"}}, group("DESCRIBE", "DESCRIBE GROUP h"), errcode.GroupAuthorizationFailed},
 		{"", 2, &kmsg.ShareFetchRequest{GroupID: ref("g"), MemberID: ref("m"), Topics: []kmsg.ShareFetchRequestTopic{
 			{TopicID: topicID("a"), Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}}, group("READ", "READ TOPIC a"),
-			errors.GroupAuthorizationFailed},
-		{"", 2, &kmsg.ShareAcknowledgeRequest{GroupID: ref("g"), MemberID: ref("m")}, group("READ"), errors.GroupAuthorizationFailed},
+			errcode.GroupAuthorizationFailed},
+		{"", 2, &kmsg.ShareAcknowledgeRequest{GroupID: ref("g"), MemberID: ref("m")}, group("READ"), errcode.GroupAuthorizationFailed},
 		{"", 1, &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g",
 			Topics: []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}}}},
-			group("DESCRIBE", topics("DESCRIBE")...), errors.GroupAuthorizationFailed},
+			group("DESCRIBE", topics("DESCRIBE")...), errcode.GroupAuthorizationFailed},
 		{"", 0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 			{Topic: "a", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)},
 			{Topic: "none", Partitions: make([]kmsg.AlterShareGroupOffsetsRequestTopicPartition, 1)}}},
-			group("READ", topics("READ")...), errors.GroupAuthorizationFailed},
+			group("READ", topics("READ")...), errcode.GroupAuthorizationFailed},
 		{"", 0, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "a"}, {Topic: "none"}}},
-			group("DELETE", topics("READ")...), errors.GroupAuthorizationFailed},
+			group("DELETE", topics("READ")...), errcode.GroupAuthorizationFailed},
 	})
 }
 
@@ -130,16 +130,16 @@ func TestShareGroupsWaitForOldBrokers(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		run  func() int16
-		want errors.Code // with an old broker
+		want errcode.Code // with an old broker
 	}{
-		{"member joins", heartbeat(0), errors.CoordinatorNotAvailable},
-		{"existing member sends a heartbeat", heartbeat(3), errors.None},
-		{"member leaves", heartbeat(-1), errors.None},
-		{"admin sets offsets", alter, errors.CoordinatorNotAvailable},
+		{"member joins", heartbeat(0), errcode.CoordinatorNotAvailable},
+		{"existing member sends a heartbeat", heartbeat(3), errcode.None},
+		{"member leaves", heartbeat(-1), errcode.None},
+		{"admin sets offsets", alter, errcode.CoordinatorNotAvailable},
 	} {
 		for _, old := range []bool{true, false} {
 			w.everywhere.old = old
-			if got := errors.Code(c.run()); old && got != c.want || !old && got != errors.None {
+			if got := errcode.Code(c.run()); old && got != c.want || !old && got != errcode.None {
 				t.Errorf("%s, old broker %t: got %v", c.what, old, got)
 			}
 		}

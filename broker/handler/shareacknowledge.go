@@ -2,7 +2,7 @@ package handler
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"sync/atomic"
 	"unicode/utf16"
 
@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/share/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // maxMemberIDLen is the maximum length of a client-generated member ID (KafkaApis.isMemberIdValid).
@@ -22,13 +22,13 @@ const maxMemberIDLen = 36
 func (c *call) shareMember(group, member *string) error {
 	switch {
 	case c.image.FeatureLevel(image.FeatureShareVersion) < 1:
-		return errors.UnsupportedVersion.Err()
+		return errcode.UnsupportedVersion.Err()
 	case group == nil:
-		return errors.InvalidRequest.Err()
+		return errcode.InvalidRequest.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, *group):
-		return errors.GroupAuthorizationFailed.Err()
+		return errcode.GroupAuthorizationFailed.Err()
 	case member == nil || *member == "" || len(utf16.Encode([]rune(*member))) > maxMemberIDLen:
-		return errors.InvalidRequest.Err()
+		return errcode.InvalidRequest.Err()
 	}
 	return nil
 }
@@ -42,7 +42,7 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 		err = c.cfg.ShareSessions.Acknowledge(*req.GroupID, core.MemberID(*req.MemberID), req.ShareSessionEpoch)
 	}
 	if err != nil {
-		res.ErrorCode = int16(errors.CodeOf(err))
+		res.ErrorCode = int16(errcode.CodeOf(err))
 		return res
 	}
 	group, member := *req.GroupID, core.MemberID(*req.MemberID)
@@ -75,7 +75,7 @@ func (c *call) buildAckResponse(ctx context.Context, acks shareAcks, res *kmsg.S
 	acks.each(ctx, func(id kafka.TopicID, n kafka.PartitionID, err error) {
 		p := kmsg.NewShareAcknowledgeResponseTopicPartition()
 		p.Partition = int32(n)
-		if code := errors.CodeOf(err); code != errors.None {
+		if code := errcode.CodeOf(err); code != errcode.None {
 			p.ErrorCode, p.ErrorMessage = int16(code), shareMessage(err)
 			if leader, ok := c.sharedLeader(id, n, code); ok {
 				p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = leader.id, leader.epoch
@@ -125,21 +125,21 @@ func acknowledgement(first, last int64, types []int8) core.Acknowledgement {
 func (a *shareAcks) add(id kafka.TopicID, partition int32, batches []core.Acknowledgement) {
 	p := share.Acknowledged{Part: share.Part{ID: id}, Batches: batches}
 	p.Partition = kafka.PartitionID(partition)
-	code := errors.None
+	code := errcode.None
 	if a.image.Topic(id) == nil {
-		code = errors.UnknownTopicID
+		code = errcode.UnknownTopicID
 	} else if !a.valid(batches) {
-		code = errors.InvalidRequest
+		code = errcode.InvalidRequest
 	} else {
 		code = a.sharedPart(&p.Part)
 	}
 	switch {
-	case code != errors.None:
+	case code != errcode.None:
 		a.bad = append(a.bad, shareRejection{id, p.Partition, code})
 	case len(batches) > 0:
 		a.good = append(a.good, p)
 	default:
-		a.empty = append(a.empty, shareRejection{id, p.Partition, errors.None})
+		a.empty = append(a.empty, shareRejection{id, p.Partition, errcode.None})
 	}
 }
 
@@ -171,7 +171,7 @@ func (a *shareAcks) begin(group string, member core.MemberID) {
 func (a *shareAcks) each(ctx context.Context, report func(kafka.TopicID, kafka.PartitionID, error)) {
 	defer a.beginWait()()
 	for _, r := range a.bad {
-		report(r.id, r.partition, &errors.Error{Code: r.code})
+		report(r.id, r.partition, &errcode.Error{Code: r.code})
 	}
 	if len(a.good) > 0 { // otherwise Apache Kafka omits these partitions from the response
 		for _, r := range a.empty {
@@ -191,9 +191,9 @@ func (a *shareAcks) each(ctx context.Context, report func(kafka.TopicID, kafka.P
 
 // shareMessage returns the message for an error. As in Apache Kafka, errors in the request itself have no message.
 func shareMessage(err error) *string {
-	text := errors.CodeOf(err).Message()
-	var wire *errors.Error
-	if stderrors.As(err, &wire) {
+	text := errcode.CodeOf(err).Message()
+	var wire *errcode.Error
+	if errors.As(err, &wire) {
 		text = wire.Message
 	}
 	if text == "" {
@@ -208,9 +208,9 @@ type sharedLeader struct {
 	node      kmsg.ShareFetchResponseNodeEndpoint // NodeID is -1 if the client cannot reach the leader
 }
 
-func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errors.Code) (sharedLeader, bool) {
+func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errcode.Code) (sharedLeader, bool) {
 	topic := c.cfg.Image().Topic(id)
-	if code != errors.NotLeaderOrFollower && code != errors.FencedLeaderEpoch || topic == nil || topic.Partition(n) == nil {
+	if code != errcode.NotLeaderOrFollower && code != errcode.FencedLeaderEpoch || topic == nil || topic.Partition(n) == nil {
 		return sharedLeader{}, false
 	}
 	p := topic.Partition(n)

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // shareFetch handles ShareFetch (key 78, versions 1 and 2; KafkaApis.handleShareFetchRequest).
@@ -25,7 +25,7 @@ func (h *Handlers) shareFetch(ctx context.Context, c *call) (listener.Response, 
 	c.ReleaseFrame() // the decoded request does not reference the frame, and it may wait a long time
 	f := shareFetchOp{call: c, req: req, res: req.ResponseKind().(*kmsg.ShareFetchResponse), at: map[partitionKey]int{}}
 	if err := f.begin(ctx); err != nil {
-		f.res.ErrorCode = int16(errors.CodeOf(err))
+		f.res.ErrorCode = int16(errcode.CodeOf(err))
 		return listener.Reply(f.res), nil
 	}
 	acks := f.acknowledge()
@@ -64,7 +64,7 @@ type shareFetchOp struct {
 type shareRejection struct {
 	id        kafka.TopicID
 	partition kafka.PartitionID
-	code      errors.Code
+	code      errcode.Code
 }
 
 // begin validates the request in the same order as Apache Kafka and determines the partitions to read.
@@ -75,7 +75,7 @@ func (f *shareFetchOp) begin(ctx context.Context) error {
 	r := f.req
 	wants := r.MaxBytes != 0 || r.MinBytes != 0 || r.MaxRecords != 0 || r.MaxWaitMillis != 0
 	if r.IsRenewAck && wants || r.ShareAcquireMode < 0 || r.ShareAcquireMode > 1 {
-		return errors.InvalidRequest.Err()
+		return errcode.InvalidRequest.Err()
 	}
 	var add, forget share.PartitionKeys
 	acknowledges := false
@@ -92,7 +92,7 @@ func (f *shareFetchOp) begin(ctx context.Context) error {
 		}
 	}
 	if r.ShareSessionEpoch == share.InitialEpoch && acknowledges {
-		return errors.InvalidRequest.Err()
+		return errcode.InvalidRequest.Err()
 	}
 	read, err := f.beginSession(ctx, add, forget)
 	if err == nil {
@@ -109,7 +109,7 @@ func (f *shareFetchOp) beginSession(ctx context.Context, add, forget share.Parti
 		return f.cfg.ShareSessions.Begin(*r.GroupID, core.MemberID(*r.MemberID), r.ShareSessionEpoch, uint64(f.Conn), add, forget)
 	}
 	read, err := begin()
-	if errors.CodeOf(err) != errors.ShareSessionLimitReached {
+	if errcode.CodeOf(err) != errcode.ShareSessionLimitReached {
 		return read, err
 	}
 	start := f.cfg.Clock.Now()
@@ -130,7 +130,7 @@ func (f *shareFetchOp) collect(read share.PartitionKeys) {
 	for _, p := range read {
 		part := share.Part{ID: p.ID()}
 		part.Partition = p.Number()
-		if code := f.sharedPart(&part); code != errors.None {
+		if code := f.sharedPart(&part); code != errcode.None {
 			f.rejected = append(f.rejected, shareRejection{p.ID(), p.Number(), code})
 		} else {
 			f.parts = append(f.parts, part)
@@ -139,18 +139,18 @@ func (f *shareFetchOp) collect(read share.PartitionKeys) {
 }
 
 // sharedPart checks that a partition exists and that the client may read it, and fills in its topic name.
-func (c *call) sharedPart(p *share.Part) errors.Code {
+func (c *call) sharedPart(p *share.Part) errcode.Code {
 	topic := c.image.Topic(p.ID)
 	switch {
 	case topic == nil:
-		return errors.UnknownTopicID
+		return errcode.UnknownTopicID
 	case !c.mayTopic(kmsg.ACLOperationRead, topic.Name):
-		return errors.TopicAuthorizationFailed
+		return errcode.TopicAuthorizationFailed
 	case topic.Partition(p.Partition) == nil:
-		return errors.UnknownTopicOrPartition
+		return errcode.UnknownTopicOrPartition
 	}
 	p.Topic = topic.Name
-	return errors.None
+	return errcode.None
 }
 
 // acknowledge submits the acknowledgements in the request without waiting for their outcome.
@@ -192,7 +192,7 @@ func (f *shareFetchOp) buildResponse(ctx context.Context, results []share.Result
 	bytes := 0
 	for i := range results {
 		r, part := &results[i], &f.parts[i]
-		p := f.partition(part.ID, part.Partition, errors.CodeOf(r.Err), len(r.Acquired) > 0)
+		p := f.partition(part.ID, part.Partition, errcode.CodeOf(r.Err), len(r.Acquired) > 0)
 		if p == nil {
 			continue
 		}
@@ -215,7 +215,7 @@ func (f *shareFetchOp) buildResponse(ctx context.Context, results []share.Result
 	}
 	acks.each(ctx, func(id kafka.TopicID, partition kafka.PartitionID, err error) {
 		p := f.add(id, partition)
-		if code := errors.CodeOf(err); code != errors.None {
+		if code := errcode.CodeOf(err); code != errcode.None {
 			p.AcknowledgeErrorCode, p.AcknowledgeErrorMessage = int16(code), shareMessage(err)
 		}
 	})
@@ -225,9 +225,9 @@ func (f *shareFetchOp) buildResponse(ctx context.Context, results []share.Result
 
 // partition adds a partition that was read to the response. It returns nil if the response can omit the partition.
 func (f *shareFetchOp) partition(
-	id kafka.TopicID, n kafka.PartitionID, code errors.Code, records bool,
+	id kafka.TopicID, n kafka.PartitionID, code errcode.Code, records bool,
 ) *kmsg.ShareFetchResponseTopicPartition {
-	if !f.cfg.ShareSessions.MustInclude(*f.req.GroupID, core.MemberID(*f.req.MemberID), share.NewPartitionKey(id, int32(n)), code != errors.None, records) {
+	if !f.cfg.ShareSessions.MustInclude(*f.req.GroupID, core.MemberID(*f.req.MemberID), share.NewPartitionKey(id, int32(n)), code != errcode.None, records) {
 		return nil
 	}
 	p := f.add(id, n)

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // shareGroupDescribe handles ShareGroupDescribe (key 77, version 1; KafkaApis.handleShareGroupDescribe). It hides a group if any member is assigned a
@@ -13,7 +13,7 @@ import (
 func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.ShareGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ShareGroupDescribeResponse)
 	res.Groups = []kmsg.ShareGroupDescribeResponseGroup{}
-	reject := func(id string, code errors.Code, message *string) {
+	reject := func(id string, code errcode.Code, message *string) {
 		g := kmsg.NewShareGroupDescribeResponseGroup()
 		g.GroupID, g.ErrorCode, g.ErrorMessage = id, int16(code), message
 		res.Groups = append(res.Groups, g)
@@ -23,9 +23,9 @@ func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.Sh
 	for _, id := range req.GroupIDs {
 		switch {
 		case !c.servesShares():
-			reject(id, errors.UnsupportedVersion, nil)
+			reject(id, errcode.UnsupportedVersion, nil)
 		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			reject(id, errors.GroupAuthorizationFailed, nil)
+			reject(id, errcode.GroupAuthorizationFailed, nil)
 		default:
 			allowed.GroupIDs = append(allowed.GroupIDs, id)
 		}
@@ -36,7 +36,7 @@ func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.Sh
 	for _, g := range h.cfg.ShareGroups.ShareGroupDescribe(ctx, &allowed).Groups {
 		if !c.mayDescribeShareAssignments(&g) {
 			message := "The group has described topic(s) that the client is not authorized to describe."
-			reject(g.GroupID, errors.TopicAuthorizationFailed, &message)
+			reject(g.GroupID, errcode.TopicAuthorizationFailed, &message)
 			continue
 		}
 		if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {

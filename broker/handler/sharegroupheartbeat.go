@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/share"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // shareGroupHeartbeat handles ShareGroupHeartbeat (key 76, version 1; KafkaApis.handleShareGroupHeartbeat). A share group member sends it to keep its
@@ -28,17 +28,17 @@ const maxHeartbeatMemberIDLen = 36
 func (c *call) checkShareMember(ctx context.Context, req *kmsg.ShareGroupHeartbeatRequest) error {
 	switch {
 	case !c.servesShares():
-		return errors.UnsupportedVersion.Err()
+		return errcode.UnsupportedVersion.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, req.GroupID):
-		return errors.GroupAuthorizationFailed.Err()
+		return errcode.GroupAuthorizationFailed.Err()
 	case req.MemberID == "" || len(utf16.Encode([]rune(req.MemberID))) > maxHeartbeatMemberIDLen:
-		return errors.InvalidRequest.Err()
+		return errcode.InvalidRequest.Err()
 	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ShareGroupsProbe):
-		return errors.CoordinatorNotAvailable.Err()
+		return errcode.CoordinatorNotAvailable.Err()
 	}
 	for _, topic := range req.SubscribedTopicNames {
 		if !c.mayTopic(kmsg.ACLOperationDescribe, topic) {
-			return errors.TopicAuthorizationFailed.Err()
+			return errcode.TopicAuthorizationFailed.Err()
 		}
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/group/share"
 	"kvorum/broker/sharestate"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ShareGroups is the group coordinator for share groups. Each response has the version of its request.
@@ -19,7 +19,7 @@ type ShareGroups interface {
 	AlterShareGroupOffsets(context.Context, group.Client, *kmsg.AlterShareGroupOffsetsRequest) *kmsg.AlterShareGroupOffsetsResponse
 	DeleteShareGroupOffsets(context.Context, group.Client, *kmsg.DeleteShareGroupOffsetsRequest) *kmsg.DeleteShareGroupOffsetsResponse
 	// SharePartitions returns the partitions that a share group has started to consume.
-	SharePartitions(ctx context.Context, id string) (share.Parts, errors.Code)
+	SharePartitions(ctx context.Context, id string) (share.Parts, errcode.Code)
 }
 
 // ShareStates is this broker's share coordinator. It handles the request types that sharestate.ParseRequest supports.

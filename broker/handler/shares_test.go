@@ -20,7 +20,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // memStore is an in-memory share coordinator.
@@ -72,7 +72,7 @@ func (k *memStore) Write(ctx context.Context, key share.Key, leader kafka.Leader
 	defer k.mu.Unlock()
 	s := k.states[key]
 	if leader < s.leader {
-		return errors.NotLeaderOrFollower.Err()
+		return errcode.NotLeaderOrFollower.Err()
 	}
 	s.start = max(s.start, state.Start)
 	for _, b := range state.Batches {
@@ -258,36 +258,36 @@ func TestShareSessions(t *testing.T) {
 	w, _ := newShares(t, 1)
 	produceJobs(w, 0, "a")
 	ada := consumer{w: w, group: "g", member: "ada"}
-	fetchAt := func(c consumer, epoch int32, acks ...kmsg.ShareFetchRequestTopicPartition) errors.Code {
+	fetchAt := func(c consumer, epoch int32, acks ...kmsg.ShareFetchRequestTopicPartition) errcode.Code {
 		c.epoch = epoch
 		return code(c.fetch(acks...).ErrorCode)
 	}
 	tests := []struct {
 		name string
-		got  func() errors.Code
-		want errors.Code
+		got  func() errcode.Code
+		want errcode.Code
 	}{
-		{"no session", func() errors.Code { return fetchAt(ada, 1) }, errors.ShareSessionNotFound},
-		{"close without a session", func() errors.Code { return fetchAt(ada, -1) }, errors.ShareSessionNotFound},
-		{"acknowledgements in the initial fetch", func() errors.Code { return fetchAt(ada, 0, ackOf(0, 0, 1)) }, errors.InvalidRequest},
-		{"open", func() errors.Code { return fetchAt(ada, 0) }, errors.None},
-		{"wrong epoch", func() errors.Code { return fetchAt(ada, 2) }, errors.InvalidShareSessionEpoch},
-		{"next epoch", func() errors.Code { return fetchAt(ada, 1) }, errors.None},
-		{"close", func() errors.Code { return fetchAt(ada, -1) }, errors.None},
-		{"fetch after close", func() errors.Code { return fetchAt(ada, 2) }, errors.ShareSessionNotFound},
-		{"empty member ID", func() errors.Code { return fetchAt(consumer{w: w, group: "g"}, 0) }, errors.InvalidRequest},
-		{"member ID too long", func() errors.Code {
+		{"no session", func() errcode.Code { return fetchAt(ada, 1) }, errcode.ShareSessionNotFound},
+		{"close without a session", func() errcode.Code { return fetchAt(ada, -1) }, errcode.ShareSessionNotFound},
+		{"acknowledgements in the initial fetch", func() errcode.Code { return fetchAt(ada, 0, ackOf(0, 0, 1)) }, errcode.InvalidRequest},
+		{"open", func() errcode.Code { return fetchAt(ada, 0) }, errcode.None},
+		{"wrong epoch", func() errcode.Code { return fetchAt(ada, 2) }, errcode.InvalidShareSessionEpoch},
+		{"next epoch", func() errcode.Code { return fetchAt(ada, 1) }, errcode.None},
+		{"close", func() errcode.Code { return fetchAt(ada, -1) }, errcode.None},
+		{"fetch after close", func() errcode.Code { return fetchAt(ada, 2) }, errcode.ShareSessionNotFound},
+		{"empty member ID", func() errcode.Code { return fetchAt(consumer{w: w, group: "g"}, 0) }, errcode.InvalidRequest},
+		{"member ID too long", func() errcode.Code {
 			return fetchAt(consumer{w: w, group: "g", member: strings.Repeat("x", 37)}, 0)
-		}, errors.InvalidRequest},
-		{"three sessions are allowed", func() errors.Code {
+		}, errcode.InvalidRequest},
+		{"three sessions are allowed", func() errcode.Code {
 			for _, m := range []string{"1", "2", "3"} {
-				if c := fetchAt(consumer{w: w, group: "g", member: m}, 0); c != errors.None {
+				if c := fetchAt(consumer{w: w, group: "g", member: m}, 0); c != errcode.None {
 					return c
 				}
 			}
-			return errors.None
-		}, errors.None},
-		{"fourth session exceeds the limit", func() errors.Code { return fetchAt(ada, 0) }, errors.ShareSessionLimitReached},
+			return errcode.None
+		}, errcode.None},
+		{"fourth session exceeds the limit", func() errcode.Code { return fetchAt(ada, 0) }, errcode.ShareSessionLimitReached},
 	}
 	for _, test := range tests {
 		if got := test.got(); got != test.want {
@@ -314,7 +314,7 @@ func TestShareFetchTakesASessionFreedDuringItsDelay(t *testing.T) {
 		(&consumer{w: w, group: "g", member: member}).fetch()
 	}
 	ada := consumer{w: w, group: "g", member: "ada", wait: time.Hour} // the test times out if the request waits a second time
-	if got := code(ada.fetch().ErrorCode); got != errors.None {
+	if got := code(ada.fetch().ErrorCode); got != errcode.None {
 		t.Errorf("got %v, want a new session", got)
 	}
 }
@@ -349,7 +349,7 @@ func TestAcknowledgementsCountWhenStored(t *testing.T) {
 	ada := consumer{w: w, group: "g", member: "ada", wait: maxWait}
 	ada.fetch()
 	ada.wait = 0
-	k.fail(errors.CoordinatorNotAvailable.Err())
+	k.fail(errcode.CoordinatorNotAvailable.Err())
 	if s := got(ada.fetch(ackOf(0, 1, 1))); s != "NONE COORDINATOR_NOT_AVAILABLE" {
 		t.Errorf("acknowledgement that was not stored: got %s", s)
 	}

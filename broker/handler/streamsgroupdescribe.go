@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // streamsGroupDescribe handles StreamsGroupDescribe (key 89, versions 0 and 1; KafkaApis.handleStreamsGroupDescribe). It hides a group entirely if the group
@@ -19,9 +19,9 @@ func (h *Handlers) streamsGroupDescribe(ctx context.Context, c *call, req *kmsg.
 	for _, id := range req.Groups {
 		switch {
 		case !c.servesStreams():
-			res.Groups = append(res.Groups, hiddenGroup(id, errors.UnsupportedVersion.Err()))
+			res.Groups = append(res.Groups, hiddenGroup(id, errcode.UnsupportedVersion.Err()))
 		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			res.Groups = append(res.Groups, hiddenGroup(id, errors.GroupAuthorizationFailed.Err()))
+			res.Groups = append(res.Groups, hiddenGroup(id, errcode.GroupAuthorizationFailed.Err()))
 		default:
 			allowed.Groups = append(allowed.Groups, id)
 		}
@@ -31,7 +31,7 @@ func (h *Handlers) streamsGroupDescribe(ctx context.Context, c *call, req *kmsg.
 	}
 	for _, g := range h.cfg.Streams.StreamsGroupDescribe(ctx, &allowed).Groups {
 		if !c.mayDescribeAll(g.Topology) {
-			g = hiddenGroup(g.Group, errors.New(errors.TopicAuthorizationFailed,
+			g = hiddenGroup(g.Group, errcode.New(errcode.TopicAuthorizationFailed,
 				"The described group uses topics that the client is not authorized to describe."))
 		} else if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
 			g.AuthorizedOperations = c.operations(kmsg.ACLResourceTypeGroup, g.Group)
@@ -44,7 +44,7 @@ func (h *Handlers) streamsGroupDescribe(ctx context.Context, c *call, req *kmsg.
 // hiddenGroup returns a group description that contains only an error.
 func hiddenGroup(id string, err error) kmsg.StreamsGroupDescribeResponseGroup {
 	g := kmsg.NewStreamsGroupDescribeResponseGroup()
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	g.Group, g.ErrorCode, g.ErrorMessage, g.Members = id, int16(code), message, []kmsg.StreamsGroupDescribeResponseGroupMember{}
 	return g
 }

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // StreamsGroups is the group coordinator for Streams groups. Each response has the version of its request.
@@ -46,11 +46,11 @@ func (c *call) servesStreams() bool {
 func (c *call) checkStreams(ctx context.Context, req *kmsg.StreamsGroupHeartbeatRequest) error {
 	switch {
 	case !c.servesStreams():
-		return errors.UnsupportedVersion.Err()
+		return errcode.UnsupportedVersion.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		return errors.GroupAuthorizationFailed.Err()
+		return errcode.GroupAuthorizationFailed.Err()
 	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.StreamsGroupsProbe):
-		return errors.CoordinatorNotAvailable.Err()
+		return errcode.CoordinatorNotAvailable.Err()
 	case req.Topology != nil:
 		if err := c.checkTopics(streams.Topics(req.Topology)); err != nil {
 			return err
@@ -64,13 +64,13 @@ func (c *call) checkTopics(topics []string) error {
 		return strings.Join(slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !is(name) }), ",")
 	}
 	if internal := named(kafka.InternalTopic); internal != "" {
-		return errors.New(errors.StreamsInvalidTopology, "Use of Kafka internal topics %s in a Kafka Streams topology is prohibited.", internal)
+		return errcode.New(errcode.StreamsInvalidTopology, "Use of Kafka internal topics %s in a Kafka Streams topology is prohibited.", internal)
 	}
 	if illegal := named(func(name string) bool { return describe.TopicName(name) != nil }); illegal != "" {
-		return errors.New(errors.StreamsInvalidTopology, "Topic names %s are not valid topic names.", illegal)
+		return errcode.New(errcode.StreamsInvalidTopology, "Topic names %s are not valid topic names.", illegal)
 	}
 	if slices.ContainsFunc(topics, func(name string) bool { return !c.mayTopic(kmsg.ACLOperationDescribe, name) }) {
-		return errors.TopicAuthorizationFailed.Err()
+		return errcode.TopicAuthorizationFailed.Err()
 	}
 	return nil
 }

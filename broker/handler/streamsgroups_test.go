@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/group/streams"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // streamsGroups is a coordinator whose groups lack the topics "log" and "r".
@@ -63,7 +63,7 @@ func TestStreamsInternalTopicsAreCreated(t *testing.T) {
 			names = append(names, topic.Topic)
 			r := kmsg.NewCreateTopicsResponseTopic()
 			if r.Topic = topic.Topic; topic.Topic == "r" {
-				r.ErrorCode = int16(errors.PolicyViolation)
+				r.ErrorCode = int16(errcode.PolicyViolation)
 			}
 			res.Topics = append(res.Topics, r)
 		}
@@ -72,7 +72,7 @@ func TestStreamsInternalTopicsAreCreated(t *testing.T) {
 	}
 	for range 2 {
 		a := send[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat("in"))
-		want := "Internal topics are missing: log, r; Creation failed: r (" + errors.PolicyViolation.Message() + ")."
+		want := "Internal topics are missing: log, r; Creation failed: r (" + errcode.PolicyViolation.Message() + ")."
 		if len(a.Status) != 1 || a.Status[0].StatusDetail != want {
 			t.Fatalf("got status %+v, want %q", a.Status, want)
 		}
@@ -88,7 +88,7 @@ func TestStreamsRequestsAreChecked(t *testing.T) {
 		topic, want string
 	}{{"__consumer_offsets", "prohibited"}, {"a b", "not valid"}} {
 		a := send[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat(c.topic))
-		if code(a.ErrorCode) != errors.StreamsInvalidTopology || !strings.Contains(*a.ErrorMessage, c.want) {
+		if code(a.ErrorCode) != errcode.StreamsInvalidTopology || !strings.Contains(*a.ErrorMessage, c.want) {
 			t.Errorf("%s: %v %v", c.topic, code(a.ErrorCode), a.ErrorMessage)
 		}
 	}
@@ -98,11 +98,11 @@ func TestStreamsRequestsAreChecked(t *testing.T) {
 		t.Errorf("%+v", a.Groups)
 	}
 	w.publish(&record.FeatureLevelRecord{Name: image.FeatureStreamsVersion})
-	if a := send[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat("in")); code(a.ErrorCode) != errors.UnsupportedVersion {
+	if a := send[*kmsg.StreamsGroupHeartbeatResponse](w, 0, streamsHeartbeat("in")); code(a.ErrorCode) != errcode.UnsupportedVersion {
 		t.Errorf("without the feature: %v", code(a.ErrorCode))
 	}
 	a := send[*kmsg.StreamsGroupDescribeResponse](w, 0, describe)
-	if len(a.Groups) != 1 || code(a.Groups[0].ErrorCode) != errors.UnsupportedVersion {
+	if len(a.Groups) != 1 || code(a.Groups[0].ErrorCode) != errcode.UnsupportedVersion {
 		t.Errorf("without the feature: %+v", a.Groups)
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // streamsGroupTopologyDescriptionUpdate handles StreamsGroupTopologyDescriptionUpdate (key 93, version 0; KIP-1331). Apache Kafka stores topology
@@ -14,14 +14,14 @@ func (h *Handlers) streamsGroupTopologyDescriptionUpdate(_ context.Context, c *c
 	var err error
 	switch {
 	case !c.servesStreams():
-		err = errors.UnsupportedVersion.Err()
+		err = errcode.UnsupportedVersion.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		err = errors.GroupAuthorizationFailed.Err()
+		err = errcode.GroupAuthorizationFailed.Err()
 	default:
-		err = errors.New(errors.UnsupportedVersion, "The broker has no streams group topology description plugin configured.")
+		err = errcode.New(errcode.UnsupportedVersion, "The broker has no streams group topology description plugin configured.")
 	}
 	res := req.ResponseKind().(*kmsg.StreamsGroupTopologyDescriptionUpdateResponse)
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	res.ErrorCode, res.ErrorMessage = int16(code), message
 	return res
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // syncGroup handles SyncGroup (key 14, versions 0 to 5; KafkaApis.handleSyncGroupRequest).
@@ -16,10 +16,10 @@ func (h *Handlers) syncGroup(ctx context.Context, c *call, req *kmsg.SyncGroupRe
 	res.MemberAssignment = []byte{}
 	switch {
 	case req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil):
-		res.ErrorCode = int16(errors.InconsistentGroupProtocol)
+		res.ErrorCode = int16(errcode.InconsistentGroupProtocol)
 		return res
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		res.ErrorCode = int16(errors.GroupAuthorizationFailed)
+		res.ErrorCode = int16(errcode.GroupAuthorizationFailed)
 		return res
 	}
 	defer c.beginWait()()

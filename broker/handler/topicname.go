@@ -2,13 +2,13 @@ package handler
 
 import (
 	"kvorum/metadatalog/describe"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // unknownTopic returns the error code for a topic that does not exist.
-func unknownTopic(name string) errors.Code {
+func unknownTopic(name string) errcode.Code {
 	if describe.TopicName(name) != nil {
-		return errors.InvalidTopicException
+		return errcode.InvalidTopicException
 	}
-	return errors.UnknownTopicOrPartition
+	return errcode.UnknownTopicOrPartition
 }

@@ -7,22 +7,22 @@ import (
 
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Transactions is the transaction coordinator (transactions.Coordinator).
 type Transactions interface {
 	InitProducerID(context.Context, txn.Init) txn.Result
-	AddPartitions(context.Context, txn.Add) errors.Code
-	VerifyPartitions(context.Context, txn.Add) []errors.Code
+	AddPartitions(context.Context, txn.Add) errcode.Code
+	VerifyPartitions(context.Context, txn.Add) []errcode.Code
 	EndTransaction(context.Context, txn.End) txn.Result
 	Describe(ctx context.Context, transactionalID string) kmsg.DescribeTransactionsResponseTransactionState
-	List(context.Context, txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code)
+	List(context.Context, txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errcode.Code)
 	// Join verifies with a transaction's coordinator that partitions led by this broker belong to the transaction. With transaction version 2, it adds
 	// them instead.
-	Join(context.Context, txn.Add) []errors.Code
+	Join(context.Context, txn.Add) []errcode.Code
 	// Resolve applies an operator's decision to a transaction whose records were lost from a partition of __transaction_state.
-	Resolve(context.Context, kafka.PartitionID, txn.Resolve) errors.Code
+	Resolve(context.Context, kafka.PartitionID, txn.Resolve) errcode.Code
 	// SupportedByAll reports whether all of the given brokers support transactions.
 	SupportedByAll(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
 }
@@ -50,9 +50,9 @@ func (c *call) mayTransaction(operation kmsg.ACLOperation, id string) bool {
 
 // fencedSince replaces PRODUCER_FENCED with the equivalent INVALID_PRODUCER_EPOCH if version is below known, the first request version that supports
 // PRODUCER_FENCED (KIP-588).
-func fencedSince(known, version int16, code errors.Code) errors.Code {
-	if code == errors.ProducerFenced && version < known {
-		return errors.InvalidProducerEpoch
+func fencedSince(known, version int16, code errcode.Code) errcode.Code {
+	if code == errcode.ProducerFenced && version < known {
+		return errcode.InvalidProducerEpoch
 	}
 	return code
 }

@@ -14,17 +14,17 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // transactions is a fake coordinator that returns a fixed code and records its requests.
 type transactions struct {
 	mu        sync.Mutex
 	requested []any
-	code      errors.Code
+	code      errcode.Code
 }
 
-func (t *transactions) receive(q any) errors.Code {
+func (t *transactions) receive(q any) errcode.Code {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.requested = append(t.requested, q)
@@ -32,7 +32,7 @@ func (t *transactions) receive(q any) errors.Code {
 }
 
 func (t *transactions) respond(q any) txn.Result {
-	if code := t.receive(q); code != errors.None {
+	if code := t.receive(q); code != errcode.None {
 		return txn.Result{Code: code, Producer: txn.NoProducer}
 	}
 	return txn.Result{Producer: txn.Producer{ID: 7, Epoch: 3}}
@@ -40,20 +40,20 @@ func (t *transactions) respond(q any) txn.Result {
 
 func (t *transactions) InitProducerID(_ context.Context, q txn.Init) txn.Result { return t.respond(q) }
 func (t *transactions) EndTransaction(_ context.Context, q txn.End) txn.Result  { return t.respond(q) }
-func (t *transactions) AddPartitions(_ context.Context, q txn.Add) errors.Code  { return t.receive(q) }
-func (t *transactions) Join(ctx context.Context, q txn.Add) []errors.Code {
+func (t *transactions) AddPartitions(_ context.Context, q txn.Add) errcode.Code { return t.receive(q) }
+func (t *transactions) Join(ctx context.Context, q txn.Add) []errcode.Code {
 	return t.VerifyPartitions(ctx, q)
 }
-func (t *transactions) VerifyPartitions(_ context.Context, q txn.Add) []errors.Code {
-	return slices.Repeat([]errors.Code{t.receive(q)}, len(q.Partitions))
+func (t *transactions) VerifyPartitions(_ context.Context, q txn.Add) []errcode.Code {
+	return slices.Repeat([]errcode.Code{t.receive(q)}, len(q.Partitions))
 }
 
-func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txn.Resolve) errors.Code {
+func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txn.Resolve) errcode.Code {
 	return t.receive(q)
 }
 
 func (t *transactions) SupportedByAll(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
-	return len(brokers) == 2 && t.code == errors.None
+	return len(brokers) == 2 && t.code == errcode.None
 }
 
 func (t *transactions) Describe(_ context.Context, id string) kmsg.DescribeTransactionsResponseTransactionState {
@@ -62,7 +62,7 @@ func (t *transactions) Describe(_ context.Context, id string) kmsg.DescribeTrans
 	}
 }
 
-func (t *transactions) List(_ context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code) {
+func (t *transactions) List(_ context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errcode.Code) {
 	return []kmsg.ListTransactionsResponseTransactionState{{TransactionalID: "x"}, {TransactionalID: "y"}}, t.receive(f)
 }
 
@@ -97,8 +97,8 @@ func TestProduceInTransactions(t *testing.T) {
 		req.Topics = append(req.Topics, produceTo("far", 0, inTransaction(producer, 0)).Topics[0])
 		res := send[*kmsg.ProduceResponse](w, version, req)
 		ours, far := res.Topics[0].Partitions, res.Topics[1].Partitions
-		codes := []errors.Code{code(ours[0].ErrorCode), code(ours[1].ErrorCode), code(far[0].ErrorCode)}
-		if !slices.Equal(codes, []errors.Code{errors.None, errors.None, errors.NotLeaderOrFollower}) {
+		codes := []errcode.Code{code(ours[0].ErrorCode), code(ours[1].ErrorCode), code(far[0].ErrorCode)}
+		if !slices.Equal(codes, []errcode.Code{errcode.None, errcode.None, errcode.NotLeaderOrFollower}) {
 			t.Errorf("v%d: %v", version, codes)
 		}
 		want := txn.Add{TransactionalID: "x", Producer: txn.Producer{ID: producer}, Version: protocol,
@@ -115,31 +115,31 @@ func TestProduceInTransactions(t *testing.T) {
 	two := produceTo("a", 0, inTransaction(1, 0))
 	two.TransactionID = &id
 	two.Topics[0].Partitions = append(two.Topics[0].Partitions, produceTo("a", 1, inTransaction(2, 0)).Topics[0].Partitions[0])
-	if p := w.produce(9, two); code(p.ErrorCode) != errors.InvalidProducerIDMapping {
+	if p := w.produce(9, two); code(p.ErrorCode) != errcode.InvalidProducerIDMapping {
 		t.Errorf("batches from two producers: %+v", p)
 	}
 }
 
 // Coordinator errors are translated to codes that the client's request version supports.
 func TestCoordinatorErrorTranslation(t *testing.T) {
-	const replicas, loading = errors.NotEnoughReplicas, errors.CoordinatorLoadInProgress
+	const replicas, loading = errcode.NotEnoughReplicas, errcode.CoordinatorLoadInProgress
 	for _, c := range []struct {
-		returned errors.Code
-		produce  map[int16]errors.Code
-		offsets  map[int16]errors.Code
-		requests map[int16]errors.Code // AddPartitionsToTxn from a producer
+		returned errcode.Code
+		produce  map[int16]errcode.Code
+		offsets  map[int16]errcode.Code
+		requests map[int16]errcode.Code // AddPartitionsToTxn from a producer
 	}{
-		{errors.ConcurrentTransactions, map[int16]errors.Code{3: replicas, 11: replicas, 12: errors.ConcurrentTransactions},
-			map[int16]errors.Code{1: errors.CoordinatorNotAvailable, 2: loading, 4: loading, 5: errors.ConcurrentTransactions},
-			map[int16]errors.Code{0: errors.ConcurrentTransactions}},
-		{errors.TransactionAbortable, map[int16]errors.Code{10: errors.InvalidTxnState, 11: errors.TransactionAbortable},
-			map[int16]errors.Code{3: errors.InvalidTxnState, 4: errors.TransactionAbortable}, nil},
-		{errors.ProducerFenced, map[int16]errors.Code{13: errors.InvalidProducerEpoch}, map[int16]errors.Code{5: errors.InvalidProducerEpoch},
-			map[int16]errors.Code{1: errors.InvalidProducerEpoch, 2: errors.ProducerFenced}},
-		{errors.NetworkException, map[int16]errors.Code{12: replicas}, map[int16]errors.Code{5: loading}, nil},
-		{errors.NotCoordinator, map[int16]errors.Code{12: replicas}, map[int16]errors.Code{5: errors.NotCoordinator}, nil},
-		{errors.OperationNotAttempted, map[int16]errors.Code{12: replicas}, nil, nil},
-		{errors.InvalidProducerIDMapping, map[int16]errors.Code{12: errors.InvalidProducerIDMapping}, nil, nil},
+		{errcode.ConcurrentTransactions, map[int16]errcode.Code{3: replicas, 11: replicas, 12: errcode.ConcurrentTransactions},
+			map[int16]errcode.Code{1: errcode.CoordinatorNotAvailable, 2: loading, 4: loading, 5: errcode.ConcurrentTransactions},
+			map[int16]errcode.Code{0: errcode.ConcurrentTransactions}},
+		{errcode.TransactionAbortable, map[int16]errcode.Code{10: errcode.InvalidTxnState, 11: errcode.TransactionAbortable},
+			map[int16]errcode.Code{3: errcode.InvalidTxnState, 4: errcode.TransactionAbortable}, nil},
+		{errcode.ProducerFenced, map[int16]errcode.Code{13: errcode.InvalidProducerEpoch}, map[int16]errcode.Code{5: errcode.InvalidProducerEpoch},
+			map[int16]errcode.Code{1: errcode.InvalidProducerEpoch, 2: errcode.ProducerFenced}},
+		{errcode.NetworkException, map[int16]errcode.Code{12: replicas}, map[int16]errcode.Code{5: loading}, nil},
+		{errcode.NotCoordinator, map[int16]errcode.Code{12: replicas}, map[int16]errcode.Code{5: errcode.NotCoordinator}, nil},
+		{errcode.OperationNotAttempted, map[int16]errcode.Code{12: replicas}, nil, nil},
+		{errcode.InvalidProducerIDMapping, map[int16]errcode.Code{12: errcode.InvalidProducerIDMapping}, nil, nil},
 	} {
 		w := newFixture(t, func(cfg *Config) { cfg.Groups = new(guardedGroups) })
 		w.publish(topic("a"), partition("a", 0, self), topic(kafka.OffsetsTopic), partition(kafka.OffsetsTopic, 0, self))
@@ -154,7 +154,7 @@ func TestCoordinatorErrorTranslation(t *testing.T) {
 		}
 		for version, want := range c.offsets {
 			res := send[*kmsg.TxnOffsetCommitResponse](w, version, offsetsOfBoth())
-			if got := code(res.Topics[0].Partitions[0].ErrorCode); got != want || code(res.Topics[1].Partitions[0].ErrorCode) != errors.UnknownTopicOrPartition {
+			if got := code(res.Topics[0].Partitions[0].ErrorCode); got != want || code(res.Topics[1].Partitions[0].ErrorCode) != errcode.UnknownTopicOrPartition {
 				t.Errorf("%v: TxnOffsetCommit v%d got %+v, want %v", c.returned, version, res, want)
 			}
 		}
@@ -187,13 +187,13 @@ func TestTxnOffsetCommit(t *testing.T) {
 	w := newFixture(t, func(cfg *Config) { cfg.Groups = groups })
 	w.publish(topic("a"), partition("a", 0, self), topic(kafka.OffsetsTopic), partition(kafka.OffsetsTopic, 0, self, other))
 	for version := int16(0); version <= 6; version++ {
-		missing := errors.UnknownTopicOrPartition
+		missing := errcode.UnknownTopicOrPartition
 		if version >= 6 {
-			missing = errors.UnknownTopicID
+			missing = errcode.UnknownTopicID
 		}
 		res := send[*kmsg.TxnOffsetCommitResponse](w, version, offsetsOfBoth())
-		codes := []errors.Code{code(res.Topics[0].Partitions[0].ErrorCode), code(res.Topics[1].Partitions[0].ErrorCode)}
-		if !slices.Equal(codes, []errors.Code{errors.None, missing}) || groups.guard <= 0 {
+		codes := []errcode.Code{code(res.Topics[0].Partitions[0].ErrorCode), code(res.Topics[1].Partitions[0].ErrorCode)}
+		if !slices.Equal(codes, []errcode.Code{errcode.None, missing}) || groups.guard <= 0 {
 			t.Errorf("v%d: got codes %v and guard %d", version, codes, groups.guard)
 		}
 		q := w.transactions.takeRequests()[0].(txn.Add)
@@ -202,7 +202,7 @@ func TestTxnOffsetCommit(t *testing.T) {
 		}
 	}
 	w.publish(&record.PartitionChangeRecord{TopicID: topicID(kafka.OffsetsTopic), Leader: other, LeaderRecoveryState: -1})
-	if res := send[*kmsg.TxnOffsetCommitResponse](w, 5, offsetsOfBoth()); code(res.Topics[0].Partitions[0].ErrorCode) != errors.NotCoordinator {
+	if res := send[*kmsg.TxnOffsetCommitResponse](w, 5, offsetsOfBoth()); code(res.Topics[0].Partitions[0].ErrorCode) != errcode.NotCoordinator {
 		t.Errorf("another broker coordinates the group: %+v", res)
 	}
 }
@@ -214,8 +214,8 @@ func TestAddPartitionsToTxn(t *testing.T) {
 	both := []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "a", Partitions: []int32{0}}, {Topic: "none", Partitions: []int32{0}}}
 	for version := int16(0); version <= 3; version++ {
 		res := send[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both})
-		if code(res.Topics[0].Partitions[0].ErrorCode) != errors.OperationNotAttempted || len(w.transactions.takeRequests()) != 0 ||
-			code(res.Topics[1].Partitions[0].ErrorCode) != errors.UnknownTopicOrPartition {
+		if code(res.Topics[0].Partitions[0].ErrorCode) != errcode.OperationNotAttempted || len(w.transactions.takeRequests()) != 0 ||
+			code(res.Topics[1].Partitions[0].ErrorCode) != errcode.UnknownTopicOrPartition {
 			t.Errorf("v%d: with one unknown topic: %+v", version, res)
 		}
 		res = send[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both[:1]})
@@ -230,11 +230,11 @@ func TestAddPartitionsToTxn(t *testing.T) {
 	}}
 	for version := int16(4); version <= 5; version++ {
 		res := send[*kmsg.AddPartitionsToTxnResponse](w, version, req)
-		var codes []errors.Code
+		var codes []errcode.Code
 		for _, x := range res.Transactions {
 			codes = append(codes, code(x.Topics[0].Partitions[0].ErrorCode))
 		}
-		if !slices.Equal(codes, []errors.Code{errors.None, errors.None, errors.InvalidRequest}) || len(w.transactions.takeRequests()) != 2 {
+		if !slices.Equal(codes, []errcode.Code{errcode.None, errcode.None, errcode.InvalidRequest}) || len(w.transactions.takeRequests()) != 2 {
 			t.Errorf("v%d: %+v", version, res)
 		}
 	}
@@ -257,13 +257,13 @@ func TestInitProducerIDOfTransactions(t *testing.T) {
 		}
 		for _, timeout := range []int32{-1, 0, 60_001} {
 			req.TransactionTimeoutMillis = timeout
-			if res := send[*kmsg.InitProducerIDResponse](w, version, req); code(res.ErrorCode) != errors.InvalidTransactionTimeout || res.ProducerID != -1 {
+			if res := send[*kmsg.InitProducerIDResponse](w, version, req); code(res.ErrorCode) != errcode.InvalidTransactionTimeout || res.ProducerID != -1 {
 				t.Errorf("v%d, timeout %d ms: %+v", version, timeout, res)
 			}
 		}
 	}
-	w.transactions.code = errors.ProducerFenced
-	for version, want := range map[int16]errors.Code{3: errors.InvalidProducerEpoch, 4: errors.ProducerFenced} {
+	w.transactions.code = errcode.ProducerFenced
+	for version, want := range map[int16]errcode.Code{3: errcode.InvalidProducerEpoch, 4: errcode.ProducerFenced} {
 		req := initProducer(&id)
 		req.TransactionTimeoutMillis = 1
 		if res := send[*kmsg.InitProducerIDResponse](w, version, req); code(res.ErrorCode) != want {
@@ -281,7 +281,7 @@ func TestEndTxn(t *testing.T) {
 			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
 	}
-	if res := send[*kmsg.EndTxnResponse](w, 5, &kmsg.EndTxnRequest{}); code(res.ErrorCode) != errors.InvalidRequest || res.ProducerID != -1 {
+	if res := send[*kmsg.EndTxnResponse](w, 5, &kmsg.EndTxnRequest{}); code(res.ErrorCode) != errcode.InvalidRequest || res.ProducerID != -1 {
 		t.Errorf("without a transactional ID: %+v", res)
 	}
 }
@@ -291,7 +291,7 @@ func TestDescribeAndListTransactions(t *testing.T) {
 	allowed.set("DESCRIBE TRANSACTIONAL_ID x", "DESCRIBE TOPIC b")
 	w := newFixture(t, func(cfg *Config) { cfg.Authorizer = allowed })
 	described := send[*kmsg.DescribeTransactionsResponse](w, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x", "y"}}).TransactionStates
-	if len(described[0].Topics) != 1 || described[0].Topics[0].Topic != "b" || code(described[1].ErrorCode) != errors.TransactionalIDAuthorizationFailed {
+	if len(described[0].Topics) != 1 || described[0].Topics[0].Topic != "b" || code(described[1].ErrorCode) != errcode.TransactionalIDAuthorizationFailed {
 		t.Errorf("%+v", described)
 	}
 	w.transactions.takeRequests()
@@ -309,7 +309,7 @@ func TestDescribeAndListTransactions(t *testing.T) {
 		}
 	}
 	pattern = "("
-	if res := send[*kmsg.ListTransactionsResponse](w, 2, req); code(res.ErrorCode) != errors.InvalidRegularExpression {
+	if res := send[*kmsg.ListTransactionsResponse](w, 2, req); code(res.ErrorCode) != errcode.InvalidRegularExpression {
 		t.Errorf("%+v", res)
 	}
 }

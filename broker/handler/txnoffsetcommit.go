@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // txnOffsetCommit handles TxnOffsetCommit (key 28, versions 0 to 6; KafkaApis.handleTxnOffsetCommitRequest).
@@ -44,25 +44,25 @@ func (h *Handlers) txnOffsetCommit(ctx context.Context, c *call, req *kmsg.TxnOf
 }
 
 // deniesOffsets returns the error that fails the whole request, or NONE.
-func (c *call) deniesOffsets(req *kmsg.TxnOffsetCommitRequest) errors.Code {
+func (c *call) deniesOffsets(req *kmsg.TxnOffsetCommitRequest) errcode.Code {
 	switch {
 	case !c.mayTransaction(kmsg.ACLOperationWrite, req.TransactionalID):
-		return errors.TransactionalIDAuthorizationFailed
+		return errcode.TransactionalIDAuthorizationFailed
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		return errors.GroupAuthorizationFailed
+		return errcode.GroupAuthorizationFailed
 	case req.Group == "":
-		return errors.InvalidGroupID
+		return errcode.InvalidGroupID
 	}
-	return errors.None
+	return errcode.None
 }
 
 // filterOffsets returns the partitions of a topic that may be committed, with the topic's name and ID filled in, and the result slot of each. It sets
 // the errors of the other partitions in out.
 func (c *call) filterOffsets(
-	requested *kmsg.TxnOffsetCommitRequestTopic, byID bool, denied errors.Code, out []kmsg.TxnOffsetCommitResponseTopicPartition,
+	requested *kmsg.TxnOffsetCommitRequestTopic, byID bool, denied errcode.Code, out []kmsg.TxnOffsetCommitResponseTopicPartition,
 ) (accepted kmsg.TxnOffsetCommitRequestTopic, at []*int16) {
 	name, code := c.groupTopic(byID, requested.Topic, requested.TopicID)
-	if denied != errors.None {
+	if denied != errcode.None {
 		code = denied
 	}
 	t := c.image.TopicByName(name)
@@ -72,10 +72,10 @@ func (c *call) filterOffsets(
 	for i := range requested.Partitions {
 		out[i].Partition = requested.Partitions[i].Partition
 		switch {
-		case code != errors.None:
+		case code != errcode.None:
 			out[i].ErrorCode = int16(code)
 		case t.Partition(kafka.PartitionID(out[i].Partition)) == nil:
-			out[i].ErrorCode = int16(errors.UnknownTopicOrPartition)
+			out[i].ErrorCode = int16(errcode.UnknownTopicOrPartition)
 		default:
 			accepted.Partitions, at = append(accepted.Partitions, requested.Partitions[i]), append(at, &out[i].ErrorCode)
 		}
@@ -85,9 +85,9 @@ func (c *call) filterOffsets(
 
 // commitInTransaction commits the offsets in q after it has ensured that the group's partition belongs to the transaction. It returns an error code
 // for each partition.
-func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (codes []errors.Code) {
+func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (codes []errcode.Code) {
 	guard, code := h.guardOffsets(ctx, c, q)
-	if code != errors.None {
+	if code != errcode.None {
 		for _, t := range q.Topics {
 			for range t.Partitions {
 				codes = append(codes, code)
@@ -97,7 +97,7 @@ func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.Txn
 	}
 	for _, t := range h.cfg.Groups.TxnOffsetCommit(ctx, c.client(), q, guard).Topics {
 		for _, p := range t.Partitions {
-			codes = append(codes, errors.Code(p.ErrorCode))
+			codes = append(codes, errcode.Code(p.ErrorCode))
 		}
 	}
 	return codes
@@ -105,10 +105,10 @@ func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.Txn
 
 // guardOffsets returns the verification guard that is required to append the offsets to the group's partition. It contacts the transaction
 // coordinator unless the transaction is already open in that partition.
-func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (kafka.Guard, errors.Code) {
+func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (kafka.Guard, errcode.Code) {
 	p, ok := c.offsetsPartition(ctx, q.Group)
 	if !ok {
-		return 0, errors.CoordinatorNotAvailable
+		return 0, errcode.CoordinatorNotAvailable
 	}
 	join := txn.Add{
 		TransactionalID: q.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch},
@@ -120,12 +120,12 @@ func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetC
 	guard, err := h.cfg.Replicas.Guard(p, kafka.ZeroUUID, producer.GuardRequest{
 		Producer: join.Producer.ID, Epoch: join.Producer.Epoch, Version: join.Version,
 	})
-	switch code := errors.CodeOf(err); {
-	case code == errors.NotLeaderOrFollower, code == errors.UnknownTopicOrPartition, code == errors.KafkaStorageError:
-		return 0, errors.NotCoordinator
-	case code == errors.NotEnoughReplicas:
-		return 0, errors.CoordinatorNotAvailable
-	case code != errors.None || guard == kafka.OpenTransaction:
+	switch code := errcode.CodeOf(err); {
+	case code == errcode.NotLeaderOrFollower, code == errcode.UnknownTopicOrPartition, code == errcode.KafkaStorageError:
+		return 0, errcode.NotCoordinator
+	case code == errcode.NotEnoughReplicas:
+		return 0, errcode.CoordinatorNotAvailable
+	case code != errcode.None || guard == kafka.OpenTransaction:
 		return guard, code
 	}
 	return guard, offsetsJoinError(q.Version, h.cfg.Transactions.Join(ctx, join)[0])
@@ -133,22 +133,22 @@ func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetC
 
 // offsetsJoinError translates a coordinator error to a code that the sender of a TxnOffsetCommit understands. Older clients get
 // COORDINATOR_LOAD_IN_PROGRESS for retriable errors, and TRANSACTION_ABORTABLE requires v4 (GroupCoordinatorService).
-func offsetsJoinError(version int16, code errors.Code) errors.Code {
+func offsetsJoinError(version int16, code errcode.Code) errcode.Code {
 	switch {
-	case code == errors.NetworkException, code == errors.ConcurrentTransactions && version < 5:
-		return errors.CoordinatorLoadInProgress
-	case code == errors.TransactionAbortable && version < 4:
-		return errors.InvalidTxnState
-	case code == errors.ProducerFenced:
-		return errors.InvalidProducerEpoch
+	case code == errcode.NetworkException, code == errcode.ConcurrentTransactions && version < 5:
+		return errcode.CoordinatorLoadInProgress
+	case code == errcode.TransactionAbortable && version < 4:
+		return errcode.InvalidTxnState
+	case code == errcode.ProducerFenced:
+		return errcode.InvalidProducerEpoch
 	}
 	return code
 }
 
 // loadingSince2 hides COORDINATOR_LOAD_IN_PROGRESS from clients before v2, which can treat it as fatal (KAFKA-7296).
-func loadingSince2(version int16, code errors.Code) errors.Code {
-	if version < 2 && code == errors.CoordinatorLoadInProgress {
-		return errors.CoordinatorNotAvailable
+func loadingSince2(version int16, code errcode.Code) errcode.Code {
+	if version < 2 && code == errcode.CoordinatorLoadInProgress {
+		return errcode.CoordinatorNotAvailable
 	}
 	return code
 }

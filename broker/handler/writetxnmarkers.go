@@ -17,7 +17,7 @@ import (
 	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // markerCommitTimeout limits the wait for markers to be replicated. request.timeout.ms also limits it. The markers are already appended by then. If a
@@ -39,7 +39,7 @@ var coordinatorClientID = regexp.MustCompile(`^broker-\d+-(transactions|txn-mark
 func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.WriteTxnMarkersRequest)
 	if !c.mayCluster(kmsg.ACLOperationAlter) && !c.mayCluster(kmsg.ACLOperationClusterAction) {
-		return listener.Reply(protocol.Failure(c.Request.Request, errors.ClusterAuthorizationFailed.Err())), nil
+		return listener.Reply(protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())), nil
 	}
 	c.Exempt() // sent by coordinators
 	if c.ClientID != nil && coordinatorClientID.MatchString(*c.ClientID) && c.mayCluster(kmsg.ACLOperationClusterAction) {
@@ -113,14 +113,14 @@ func (w *markers) write(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPart
 // errorCode translates err to a code that transaction coordinators handle correctly. Apache Kafka's coordinator retries a marker only after errors
 // that Produce can return, and never resends it after other errors (TransactionMarkerRequestCompletionHandler).
 func (w *markers) errorCode(err error) int16 {
-	code := errors.CodeOf(err)
+	code := errcode.CodeOf(err)
 	switch {
-	case code == errors.None:
+	case code == errcode.None:
 	case w.ctx.Err() != nil:
-		code = errors.RequestTimedOut
-	case code == errors.CoordinatorLoadInProgress, code == errors.CoordinatorNotAvailable, code == errors.NotCoordinator,
-		code == errors.FencedLeaderEpoch, code == errors.UnknownLeaderEpoch:
-		code = errors.NotLeaderOrFollower
+		code = errcode.RequestTimedOut
+	case code == errcode.CoordinatorLoadInProgress, code == errcode.CoordinatorNotAvailable, code == errcode.NotCoordinator,
+		code == errcode.FencedLeaderEpoch, code == errcode.UnknownLeaderEpoch:
+		code = errcode.NotLeaderOrFollower
 	}
 	return int16(code)
 }

@@ -2,7 +2,7 @@ package kvorumtest
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"regexp"
 	"slices"
 	"sync"
@@ -13,7 +13,7 @@ import (
 
 	"kvorum/listener"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Fault describes which client requests fail and how. Pass it to Cluster.Inject. Requests between the nodes of the cluster are never affected.
@@ -92,7 +92,7 @@ func (f *faults) forget(i *Injected) {
 var nodeClientID = regexp.MustCompile(`^(broker-\d+-|kvorum-controller$)`)
 
 // errDropped makes the listener close the connection.
-var errDropped = stderrors.New("kvorumtest: connection closed by an injected fault")
+var errDropped = errors.New("kvorumtest: connection closed by an injected fault")
 
 // interceptor returns the interceptor that applies faults to a broker's requests. Delays end when ctx is canceled, so that the broker can stop.
 func (f *faults) interceptor(ctx context.Context, broker int) listener.Interceptor {
@@ -177,7 +177,7 @@ func reject(r *listener.Request, with *kerr.Error) (listener.Response, error) {
 			return listener.Reply(rejectFetch(req, with.Code)), nil
 		}
 	}
-	return listener.Reply(protocol.Failure(r.Request, errors.Code(with.Code).Err())), nil
+	return listener.Reply(protocol.Failure(r.Request, errcode.Code(with.Code).Err())), nil
 }
 
 // sessionErrors holds the errors that a Fetch response carries at the top level. Clients read the partitions only if there is no top-level error.

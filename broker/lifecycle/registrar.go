@@ -12,7 +12,7 @@ import (
 
 	"kvorum/broker/lifecycle/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Controllers sends requests to the active controller.
@@ -203,7 +203,7 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 			r.logger.Error("cannot persist the registration; the broker must register again if it is killed", "error", err)
 		}
 	}
-	r.Notify(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errors.Code(resp.ErrorCode)})
+	r.Notify(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errcode.Code(resp.ErrorCode)})
 }
 
 func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
@@ -228,7 +228,7 @@ func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
 	}
 	storeNow(&r.lastResponse)
 	resp := body.(*kmsg.BrokerHeartbeatResponse)
-	r.Notify(core.HeartbeatResult{Fenced: resp.IsFenced, ShouldShutDown: resp.ShouldShutdown, Code: errors.Code(resp.ErrorCode)})
+	r.Notify(core.HeartbeatResult{Fenced: resp.IsFenced, ShouldShutDown: resp.ShouldShutdown, Code: errcode.Code(resp.ErrorCode)})
 }
 
 // sendHeartbeat sends req. A controlled shutdown request is recorded on disk before a controller can receive it, but only if a controller is

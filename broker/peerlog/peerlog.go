@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Log is a broker's copy of the metadata log (metadatalog.Store). It holds committed
@@ -35,10 +35,10 @@ func Serve(log Log, clusterID string, req *kmsg.FetchRequest) (*kmsg.FetchRespon
 	res := req.ResponseKind().(*kmsg.FetchResponse)
 	switch {
 	case (req.ClusterID == nil || *req.ClusterID != clusterID) && !planted.Is(planted.ServeOtherCluster):
-		Reject(res, errors.InconsistentClusterID)
+		Reject(res, errcode.InconsistentClusterID)
 		return res, nil
 	case len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].Partition != 0:
-		Reject(res, errors.InvalidRequest)
+		Reject(res, errcode.InvalidRequest)
 		return res, nil
 	}
 	part, err := read(log, &req.Topics[0].Partitions[0], int(min(max(req.MaxBytes, 1), maxBytes)))
@@ -50,7 +50,7 @@ func Serve(log Log, clusterID string, req *kmsg.FetchRequest) (*kmsg.FetchRespon
 }
 
 // Reject turns res into an empty response with the given error code.
-func Reject(res *kmsg.FetchResponse, code errors.Code) {
+func Reject(res *kmsg.FetchResponse, code errcode.Code) {
 	res.ErrorCode, res.Topics = int16(code), []kmsg.FetchResponseTopic{}
 }
 
@@ -61,7 +61,7 @@ func read(log Log, part *kmsg.FetchRequestTopicPartition, limit int) (kmsg.Fetch
 	response.LogStartOffset, response.HighWatermark = int64(log.LogStart()), int64(log.EndOffset())
 	switch {
 	case from < log.LogStart() || from < 0 || epoch < 0:
-		response.ErrorCode = int16(errors.OffsetOutOfRange) // the missing records exist here only in a snapshot
+		response.ErrorCode = int16(errcode.OffsetOutOfRange) // the missing records exist here only in a snapshot
 		return response, nil
 	case int64(from) >= response.HighWatermark:
 		return response, nil // the requester is not behind
@@ -72,7 +72,7 @@ func read(log Log, part *kmsg.FetchRequestTopicPartition, limit int) (kmsg.Fetch
 	}
 	data, err := log.Read(from, limit)
 	if err != nil {
-		response.ErrorCode = int16(errors.UnknownServerError)
+		response.ErrorCode = int16(errcode.UnknownServerError)
 		return response, fmt.Errorf("read the metadata log at offset %d for another broker: %w", from, err)
 	}
 	response.RecordBatches, response.HighWatermark = data, int64(log.EndOffset())
@@ -87,7 +87,7 @@ func Accept(resp *kmsg.FetchResponse, end kafka.EpochOffset) (batches []byte, af
 		return nil, end
 	}
 	part := &resp.Topics[0].Partitions[0]
-	if errors.Code(part.ErrorCode) != errors.None || part.DivergingEpoch.EndOffset >= 0 {
+	if errcode.Code(part.ErrorCode) != errcode.None || part.DivergingEpoch.EndOffset >= 0 {
 		return nil, end
 	}
 	size := 0

@@ -1,7 +1,7 @@
 package peerlog
 
 import (
-	stderrors "errors"
+	"errors"
 	"strings"
 	"testing"
 
@@ -9,7 +9,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func batchAt(base kafka.Offset, epoch kafka.LeaderEpoch) []byte {
@@ -55,10 +55,10 @@ func TestOnlyCommittedBatchesAreAccepted(t *testing.T) {
 		{"diverging epoch", with(func(_ *kmsg.FetchResponse, p *kmsg.FetchResponseTopicPartition) { p.DivergingEpoch.EndOffset = 8 }),
 			kafka.EpochOffset{Offset: 10, Epoch: 2}},
 		{"top-level error", with(func(r *kmsg.FetchResponse, _ *kmsg.FetchResponseTopicPartition) {
-			r.ErrorCode = int16(errors.InconsistentClusterID)
+			r.ErrorCode = int16(errcode.InconsistentClusterID)
 		}), kafka.EpochOffset{Offset: 10, Epoch: 2}},
 		{"partition error", with(func(_ *kmsg.FetchResponse, p *kmsg.FetchResponseTopicPartition) {
-			p.ErrorCode = int16(errors.OffsetOutOfRange)
+			p.ErrorCode = int16(errcode.OffsetOutOfRange)
 		}), kafka.EpochOffset{Offset: 10, Epoch: 2}},
 		{"no topic", with(func(r *kmsg.FetchResponse, _ *kmsg.FetchResponseTopicPartition) { r.Topics = nil }), kafka.EpochOffset{Offset: 10, Epoch: 2}},
 	} {
@@ -78,7 +78,7 @@ func (broken) EpochEnd(e kafka.LeaderEpoch) kafka.EpochOffset {
 	return kafka.EpochOffset{Offset: 20, Epoch: e}
 }
 func (broken) Read(kafka.Offset, int) ([]byte, error) {
-	return nil, stderrors.New("input/output error")
+	return nil, errors.New("input/output error")
 }
 
 // TestGiveReportsReadError checks that the peer receives an error code and the caller receives the cause.
@@ -94,7 +94,7 @@ func TestGiveReportsReadError(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "offset 10") || !strings.Contains(err.Error(), "input/output error") {
 		t.Errorf("got error %v, want the offset and the I/O error", err)
 	}
-	if code := errors.Code(resp.Topics[0].Partitions[0].ErrorCode); code != errors.UnknownServerError {
+	if code := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); code != errcode.UnknownServerError {
 		t.Errorf("got error code %v, want UNKNOWN_SERVER_ERROR", code)
 	}
 	if data, after := Accept(resp, kafka.EpochOffset{Offset: 10, Epoch: 2}); data != nil || after.Offset != 10 {

@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/sharestate"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -57,7 +57,7 @@ func (c *Client) Ask(ctx context.Context, ops []sharestate.Op) []sharestate.Resu
 	results, left := make([]sharestate.Result, len(ops)), make([]int, len(ops))
 	for i := range left {
 		left[i] = i
-		results[i].Err = errors.CoordinatorNotAvailable.Err()
+		results[i].Err = errcode.CoordinatorNotAvailable.Err()
 	}
 	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		left = c.try(ctx, ops, results, left)
@@ -85,7 +85,7 @@ func (c *Client) try(ctx context.Context, ops []sharestate.Op, results []sharest
 	}
 	wg.Wait()
 	for _, i := range indexes {
-		if retriable(ops[i].Type, errors.CodeOf(results[i].Err)) {
+		if retriable(ops[i].Type, errcode.CodeOf(results[i].Err)) {
 			again = append(again, i)
 		}
 	}
@@ -96,7 +96,7 @@ func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.O
 	e := &call{results: make([]sharestate.Result, len(indexes))}
 	for n, i := range indexes {
 		e.ops = append(e.ops, ops[i])
-		e.results[n].Err = errors.CoordinatorNotAvailable.Err()
+		e.results[n].Err = errcode.CoordinatorNotAvailable.Err()
 	}
 	// An operation that was sent twice to the same coordinator could overwrite a later write, so the request is abandoned only when all have moved.
 	moved := func() bool {
@@ -115,11 +115,11 @@ func (c *Client) send(ctx context.Context, to kafka.BrokerID, ops []sharestate.O
 
 // retriable reports whether another attempt may succeed. Initialization is retried for an unknown partition because the coordinator may learn of a
 // new topic slightly later than the caller.
-func retriable(verb sharestate.OpType, code errors.Code) bool {
+func retriable(verb sharestate.OpType, code errcode.Code) bool {
 	switch code {
-	case errors.NotCoordinator, errors.CoordinatorNotAvailable, errors.CoordinatorLoadInProgress:
+	case errcode.NotCoordinator, errcode.CoordinatorNotAvailable, errcode.CoordinatorLoadInProgress:
 		return true
-	case errors.UnknownTopicOrPartition:
+	case errcode.UnknownTopicOrPartition:
 		return verb == sharestate.Initialize
 	}
 	return false

@@ -14,7 +14,7 @@ import (
 	"kvorum/broker/sharestate"
 	"kvorum/broker/statelog/memlog"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // wire delivers requests to a coordinator, encoding and decoding both the request and the response.
@@ -101,7 +101,7 @@ func TestClient(t *testing.T) {
 		}
 		late := ops(sharestate.Write)[:1]
 		late[0].LeaderEpoch = 0
-		if a := client.Ask(t.Context(), late)[0]; errors.CodeOf(a.Err) != errors.FencedLeaderEpoch {
+		if a := client.Ask(t.Context(), late)[0]; errcode.CodeOf(a.Err) != errcode.FencedLeaderEpoch {
 			t.Errorf("write with a stale leader epoch: got %v, want FENCED_LEADER_EPOCH", a.Err)
 		}
 		if a := client.Ask(t.Context(), ops(sharestate.Summarize))[7]; a.Err != nil || a.Start != 7 || a.LeaderEpoch != 1 {
@@ -114,7 +114,7 @@ func TestClient(t *testing.T) {
 		brokers[1].Resign(1, 99)
 		begun, failed := time.Now(), 0
 		for _, a := range client.Ask(t.Context(), ops(sharestate.Summarize)) {
-			if errors.CodeOf(a.Err) == errors.NotCoordinator {
+			if errcode.CodeOf(a.Err) == errcode.NotCoordinator {
 				failed++
 			}
 		}

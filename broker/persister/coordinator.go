@@ -17,7 +17,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Topic is the name of the topic that stores share group state (Topic.SHARE_GROUP_STATE_TOPIC_NAME).
@@ -130,7 +130,7 @@ func (c *Coordinator) submit(ctx context.Context, p kafka.PartitionID, ops []sha
 	response, code := c.Submit(ctx, p, core.Request{Event: event})
 	found, _ := response.([]sharestate.Result)
 	for i, at := range indexes {
-		if results[at] = (sharestate.Result{Err: code.Err(), Complete: -1}); code == errors.None {
+		if results[at] = (sharestate.Result{Err: code.Err(), Complete: -1}); code == errcode.None {
 			results[at] = found[i]
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/testleak"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestMain(m *testing.M) { testleak.Main(m) }
@@ -90,7 +90,7 @@ func TestRequestSpansStatePartitions(t *testing.T) {
 		c := &pruneRecorder{before: map[kafka.PartitionID]kafka.Offset{}}
 		o := start(clusterWith(t, 30), c, logs...)
 		for i, p := range o.Handle(t.Context(), initialize(31)).(*kmsg.InitializeShareGroupStateResponse).Topics[0].Partitions {
-			if missing := errors.Code(p.ErrorCode) == errors.UnknownTopicOrPartition; p.Partition != int32(i) || missing != (i == 30) {
+			if missing := errcode.Code(p.ErrorCode) == errcode.UnknownTopicOrPartition; p.Partition != int32(i) || missing != (i == 30) {
 				t.Errorf("result %d is %+v", i, p)
 			}
 		}
@@ -105,7 +105,7 @@ func TestRequestSpansStatePartitions(t *testing.T) {
 		for _, p := range o.Handle(t.Context(), initialize(30)).(*kmsg.InitializeShareGroupStateResponse).Topics[0].Partitions {
 			codes[p.ErrorCode]++
 		}
-		if codes[0] == 0 || codes[int16(errors.CoordinatorNotAvailable)] == 0 || len(codes) != 2 || time.Since(begun) != 5*time.Second {
+		if codes[0] == 0 || codes[int16(errcode.CoordinatorNotAvailable)] == 0 || len(codes) != 2 || time.Since(begun) != 5*time.Second {
 			t.Errorf("with one log not committing, got error codes %v after %v", codes, time.Since(begun))
 		}
 		logs[0].Hold(false)
@@ -139,11 +139,11 @@ func TestRequestSpansStatePartitions(t *testing.T) {
 func TestNotCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := New(Config{World: sharestate.Defaults})
-		if p := summarize(t.Context(), o, 1)[0]; errors.Code(p.ErrorCode) != errors.CoordinatorNotAvailable {
+		if p := summarize(t.Context(), o, 1)[0]; errcode.Code(p.ErrorCode) != errcode.CoordinatorNotAvailable {
 			t.Errorf("without the state topic: got %+v, want COORDINATOR_NOT_AVAILABLE", p)
 		}
 		o.SetPartitions(50)
-		if p := summarize(t.Context(), o, 1)[0]; errors.Code(p.ErrorCode) != errors.NotCoordinator || *p.ErrorMessage == "" {
+		if p := summarize(t.Context(), o, 1)[0]; errcode.Code(p.ErrorCode) != errcode.NotCoordinator || *p.ErrorMessage == "" {
 			t.Errorf("without leading a state partition: got %+v, want NOT_COORDINATOR with a message", p)
 		}
 		o.Close()

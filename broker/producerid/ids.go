@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -60,7 +60,7 @@ func (m *IDs) Next(ctx context.Context) (kafka.ProducerID, error) {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return -1, errors.New(errors.CoordinatorLoadInProgress, "the broker has not received a block of producer IDs from the controllers")
+			return -1, errcode.New(errcode.CoordinatorLoadInProgress, "the broker has not received a block of producer IDs from the controllers")
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // acksAll is the acks value of a producer that waits for all in-sync replicas.
@@ -59,7 +59,7 @@ func (p *Partition) append(records []byte, o AppendOptions) (storage.Appended, u
 
 // ErrFull is returned to clients whose records the broker rejects because its disk is almost full. It has the code that Apache Kafka uses for a disk
 // that rejects writes, so producers retry until delivery.timeout.ms expires.
-var ErrFull = errors.New(errors.KafkaStorageError, "the partition leader's disk is full; records are rejected until disk space is freed")
+var ErrFull = errcode.New(errcode.KafkaStorageError, "the partition leader's disk is full; records are rejected until disk space is freed")
 
 // checkDiskSpace rejects records before the disk is completely full. Coordinators get a different error than clients, because they interpret
 // KAFKA_STORAGE_ERROR as loss of the log.
@@ -71,7 +71,7 @@ func (p *Partition) checkDiskSpace(from producer.Origin, bytes int) error {
 		return nil
 	}
 	if !p.Log().HasSpaceFor(storage.Coordinators, bytes) {
-		return errors.New(errors.NotEnoughReplicas, "the disk that holds partition %s is full", p.name)
+		return errcode.New(errcode.NotEnoughReplicas, "the disk that holds partition %s is full", p.name)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (p *Partition) mayAppend(o AppendOptions) (kafka.LeaderEpoch, uint64, error
 		return kafka.NoEpoch, 0, err
 	}
 	if o.Acks == acksAll && l.UnderMinISR() {
-		return kafka.NoEpoch, 0, errors.New(errors.NotEnoughReplicas, "the ISR %v of partition %s is smaller than min.insync.replicas %d",
+		return kafka.NoEpoch, 0, errcode.New(errcode.NotEnoughReplicas, "the ISR %v of partition %s is smaller than min.insync.replicas %d",
 			l.ISR(), p.name, l.EffectiveMinISR())
 	}
 	return l.Epoch(), p.leaderGen, nil
@@ -97,7 +97,7 @@ func (p *Partition) mayAppend(o AppendOptions) (kafka.LeaderEpoch, uint64, error
 func (p *Partition) leaderSince(leaderGen uint64) (*core.Leader, error) {
 	l, err := p.leaderCore(kafka.NoEpoch)
 	if err == nil && p.leaderGen != leaderGen {
-		return nil, errors.New(errors.NotLeaderOrFollower, "broker %d lost and regained leadership of partition %s after the append", p.owner.self, p.name)
+		return nil, errcode.New(errcode.NotLeaderOrFollower, "broker %d lost and regained leadership of partition %s after the append", p.owner.self, p.name)
 	}
 	return l, err
 }
@@ -112,7 +112,7 @@ func (p *Partition) committed(upTo kafka.Offset, leaderGen uint64) (bool, error)
 	case l.HighWatermark() < upTo:
 		return false, nil
 	case l.UnderMinISR():
-		return false, errors.New(errors.NotEnoughReplicasAfterAppend, "the ISR %v of partition %s shrank below min.insync.replicas %d after "+
+		return false, errcode.New(errcode.NotEnoughReplicasAfterAppend, "the ISR %v of partition %s shrank below min.insync.replicas %d after "+
 			"the append", l.ISR(), p.name, l.EffectiveMinISR())
 	default:
 		return true, nil

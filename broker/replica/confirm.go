@@ -1,10 +1,10 @@
 package replica
 
 import (
-	stderrors "errors"
+	"errors"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A broker that starts while no controller is available uses its last metadata image, which may be stale. Partitions may have been reassigned to or
@@ -12,7 +12,7 @@ import (
 // because that log would lack the partition's records, and it neither deletes a log nor sets one aside.
 
 // errUnconfirmed is the reason a partition without a log is offline while the image is unconfirmed.
-var errUnconfirmed = stderrors.New("the partition has no log, and no controller has confirmed that an empty log should be created")
+var errUnconfirmed = errors.New("the partition has no log, and no controller has confirmed that an empty log should be created")
 
 // MarkUnconfirmed marks the images that follow as not confirmed by a live quorum. It must be called before the first Publish.
 func (ps *Partitions) MarkUnconfirmed() { ps.unconfirmed.Store(true) }
@@ -51,6 +51,6 @@ func (p *Partition) mayBeStaleLeader() bool {
 // staleLeaderError returns the error for a reader that is ahead of this replica while the image may be stale. The records were not lost, and an error that
 // implied data loss would make a consumer reset its offset.
 func (p *Partition) staleLeaderError() error {
-	return errors.New(errors.NotLeaderOrFollower, "broker %d is behind the fetch position in partition %s, and no controller has confirmed that it is the leader",
+	return errcode.New(errcode.NotLeaderOrFollower, "broker %d is behind the fetch position in partition %s, and no controller has confirmed that it is the leader",
 		p.owner.self, p.name)
 }

@@ -1,7 +1,7 @@
 package replica
 
 import (
-	stderrors "errors"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestUnconfirmedImageTouchesNoDirectory checks that a broker that starts from an unconfirmed image uses the existing logs, but does not create,
@@ -24,7 +24,7 @@ func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 		}
 	}
 	for _, r := range []string{"moved-here"} {
-		if err := stderrors.Join(d.Replay(topic(r)), d.Replay(partition(r, 0, self))); err != nil {
+		if err := errors.Join(d.Replay(topic(r)), d.Replay(partition(r, 0, self))); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -44,7 +44,7 @@ func TestUnconfirmedImageTouchesNoDirectory(t *testing.T) {
 	w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
 	w.publish(removed("deleted"))
 	w.mustProduce("kept", 1)
-	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "moved-here", 1).Err, errors.KafkaStorageError)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "moved-here", 1).Err, errcode.KafkaStorageError)
 	for _, name := range []string{"deleted-0", "unknown-0"} {
 		if !strings.Contains(names(), name) {
 			t.Errorf("%s was removed based on an unconfirmed image; got %s, had %s", name, names(), before)
@@ -82,18 +82,18 @@ func TestUnconfirmedLeaderCausesNoOffsetReset(t *testing.T) {
 	w.ps.Publish(image.Diff(image.Empty(), known), known)
 	beyond, later := from("orders", 0, 4), from("orders", 0, 3)
 	later.LastEpoch = 7
-	request := func(want errors.Code) {
+	request := func(want errcode.Code) {
 		t.Helper()
-		wantCode(t, w.fetch(consume(0), from("orders", 0, 3))[0].Err, errors.None)
-		wantCode(t, w.fetch(consume(0), from("orders", 0, -1))[0].Err, errors.OffsetOutOfRange)
+		wantCode(t, w.fetch(consume(0), from("orders", 0, 3))[0].Err, errcode.None)
+		wantCode(t, w.fetch(consume(0), from("orders", 0, -1))[0].Err, errcode.OffsetOutOfRange)
 		wantCode(t, w.fetch(consume(0), beyond)[0].Err, want)
 		wantCode(t, w.fetch(consume(0), later)[0].Err, want)
 	}
-	request(errors.NotLeaderOrFollower)
+	request(errcode.NotLeaderOrFollower)
 	_, err := w.ps.known(tp("orders", 0)).EpochEnd(kafka.NoEpoch, 7)
-	wantCode(t, err, errors.NotLeaderOrFollower)
+	wantCode(t, err, errcode.NotLeaderOrFollower)
 	w.ps.Confirm()
-	request(errors.OffsetOutOfRange)
+	request(errcode.OffsetOutOfRange)
 }
 
 // TestConfirmedBeforeTheFirstImage covers a confirmation that arrives before the first Publish.
@@ -123,7 +123,7 @@ func TestAcksAllWhileUnconfirmed(t *testing.T) {
 			if err := w.produce(ProduceOptions{Acks: acks}, "orders", 1).Err; !strict && err != nil {
 				t.Errorf("acks=%d: %v", acks, err)
 			} else if strict {
-				wantCode(t, err, errors.NotEnoughReplicas)
+				wantCode(t, err, errcode.NotEnoughReplicas)
 			}
 		}
 		if err := w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 1).Err; err != nil {
@@ -144,7 +144,7 @@ func TestCheckJournal(t *testing.T) {
 		if err := vfs.Replace(w.fs, "/logs/"+journalName, []byte(content)); err != nil {
 			t.Fatal(err)
 		}
-		if err := CheckJournal(w.fs, "/logs"); (err != nil) != corrupt || corrupt && !stderrors.Is(err, errCorruptJournal) {
+		if err := CheckJournal(w.fs, "/logs"); (err != nil) != corrupt || corrupt && !errors.Is(err, errCorruptJournal) {
 			t.Errorf("%q: %v", content, err)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/replica/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // counters holds traffic and ISR counters, summed over all topics. The handlers maintain the per-topic counters.
@@ -29,7 +29,7 @@ type Counts struct {
 func (c *counters) produced(r *ProduceResult) {
 	c.produceRequests.Add(1)
 	if r.Err != nil {
-		if code := errors.CodeOf(r.Err); code != errors.RequestTimedOut {
+		if code := errcode.CodeOf(r.Err); code != errcode.RequestTimedOut {
 			c.failedProduce.Add(1)
 		}
 		return

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ToHighWatermark is the DeleteRecords offset that deletes all committed records.
@@ -64,7 +64,7 @@ func (ps *Partitions) DeleteRecords(
 		}
 		for i := range out[first:] {
 			if r := &out[first+i]; r.partition != nil && r.Err == nil {
-				r.Err = errors.RequestTimedOut.Err()
+				r.Err = errcode.RequestTimedOut.Err()
 			}
 		}
 	}
@@ -76,7 +76,7 @@ const noHighWatermark = kafka.Offset(1<<63 - 1)
 
 func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kafka.Offset, error) {
 	if kafka.InternalTopic(in.Topic) {
-		return nil, 0, errors.New(errors.InvalidTopicException, "cannot delete records from internal topic %s", in.Topic)
+		return nil, 0, errcode.New(errcode.InvalidTopicException, "cannot delete records from internal topic %s", in.Topic)
 	}
 	p, err := ps.Lookup(in.TopicPartition)
 	if err != nil {
@@ -91,14 +91,14 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 		return nil, 0, err
 	}
 	if c := p.Log().Config(); c.Compact && !c.Delete { // an empty cleanup.policy retains everything but still allows DeleteRecords
-		return nil, 0, errors.New(errors.PolicyViolation, "cannot delete records from partition %s while the topic's cleanup.policy is compact", p.name)
+		return nil, 0, errcode.New(errcode.PolicyViolation, "cannot delete records from partition %s while the topic's cleanup.policy is compact", p.name)
 	}
 	to := in.Offset
 	if to == ToHighWatermark {
 		to = p.Log().HighWatermark()
 	}
 	if to < 0 || to > p.Log().HighWatermark() {
-		return nil, 0, errors.New(errors.OffsetOutOfRange, "cannot delete records from partition %s up to offset %d: the high watermark is %d", p.name,
+		return nil, 0, errcode.New(errcode.OffsetOutOfRange, "cannot delete records from partition %s up to offset %d: the high watermark is %d", p.name,
 			to, p.Log().HighWatermark())
 	}
 	if _, err := p.Log().DeleteRecordsTo(to); err != nil {

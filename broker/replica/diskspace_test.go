@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // disk is a disk whose free space the test controls. MinFree is 64 MiB.
@@ -57,12 +57,12 @@ func TestRecordsAreRejectedBeforeDiskIsFull(t *testing.T) {
 	}
 	for _, c := range []struct {
 		free                 int64
-		client, coordinators errors.Code
+		client, coordinators errcode.Code
 	}{
-		{low, errors.KafkaStorageError, errors.None},
-		{full, errors.KafkaStorageError, errors.None},
-		{0, errors.KafkaStorageError, errors.NotEnoughReplicas},
-		{enough, errors.None, errors.None},
+		{low, errcode.KafkaStorageError, errcode.None},
+		{full, errcode.KafkaStorageError, errcode.None},
+		{0, errcode.KafkaStorageError, errcode.NotEnoughReplicas},
+		{enough, errcode.None, errcode.None},
 	} {
 		d.set(c.free)
 		for _, acks := range []int16{acksAll, 0, 1} {
@@ -82,7 +82,7 @@ func TestRecordsAreRejectedBeforeDiskIsFull(t *testing.T) {
 		t.Fatalf("deleted up to %d, %v", gone.LowWatermark, gone.Err)
 	}
 	w.createLocalTopic("b", 1)
-	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "b", 1).Err, errors.KafkaStorageError)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "b", 1).Err, errcode.KafkaStorageError)
 }
 
 // TestAFollowerOnAFullDisk checks that the follower accepts the high watermark and the log start offset from its leader, but no records. It signals

@@ -4,7 +4,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TopicConfig returns a topic's effective log config in the last published image. It implements storage.DirsOptions.Config. Before the first image no
@@ -31,7 +31,7 @@ func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 			if ps.moves.drop(p) {
 				ps.dirAssignments.assign(p, dir) // the controllers may already have the move's target directory on record
 			}
-			p.end(errors.KafkaStorageError.Err())
+			p.end(errcode.KafkaStorageError.Err())
 			ps.losses.remove(p)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Isolation is a consumer's isolation level.
@@ -243,7 +243,7 @@ func (p *Partition) read(o *FetchOptions, in *FetchPartition, maxBytes int, minO
 		if in.Offset > end && p.mayBeStaleLeader() {
 			return r, p.staleLeaderError()
 		}
-		return r, errors.New(errors.OffsetOutOfRange, "offset %d of partition %s is out of range: the log has offsets %d to %d", in.Offset, p.name,
+		return r, errcode.New(errcode.OffsetOutOfRange, "offset %d of partition %s is out of range: the log has offsets %d to %d", in.Offset, p.name,
 			r.LogStart, end)
 	}
 	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.shouldThrottle(o) {
@@ -329,13 +329,13 @@ func (p *Partition) nearest(o *FetchOptions, offset kafka.Offset) kafka.BrokerID
 func (p *Partition) rejectFollower(l *core.Leader, o *FetchOptions, in *FetchPartition) error {
 	switch {
 	case l.Knows(o.Replica):
-		return errors.New(errors.NotLeaderOrFollower, "broker epoch %d of broker %d is older than its current registration; cannot fetch partition %s", o.BrokerEpoch,
+		return errcode.New(errcode.NotLeaderOrFollower, "broker epoch %d of broker %d is older than its current registration; cannot fetch partition %s", o.BrokerEpoch,
 			o.Replica, p.name)
 	case in.LeaderEpoch != kafka.NoEpoch:
-		return errors.New(errors.UnknownLeaderEpoch, "broker %d is not a replica of partition %s in leader epoch %d according to the leader's metadata",
+		return errcode.New(errcode.UnknownLeaderEpoch, "broker %d is not a replica of partition %s in leader epoch %d according to the leader's metadata",
 			o.Replica, p.name, in.LeaderEpoch)
 	default:
-		return errors.New(errors.NotLeaderOrFollower, "broker %d is not a replica of partition %s", o.Replica, p.name)
+		return errcode.New(errcode.NotLeaderOrFollower, "broker %d is not a replica of partition %s", o.Replica, p.name)
 	}
 }
 
@@ -343,7 +343,7 @@ func (p *Partition) rejectFollower(l *core.Leader, o *FetchOptions, in *FetchPar
 func (p *Partition) diverging(in *FetchPartition) (kafka.EpochOffset, error) {
 	epoch, end := p.Log().EpochEnd(in.LastEpoch)
 	if epoch == kafka.NoEpoch || end == kafka.NoOffset {
-		return noDivergence, errors.New(errors.OffsetOutOfRange, "partition %s has no leader epoch at or below the last fetched epoch %d",
+		return noDivergence, errcode.New(errcode.OffsetOutOfRange, "partition %s has no leader epoch at or below the last fetched epoch %d",
 			p.name, in.LastEpoch)
 	}
 	if epoch < in.LastEpoch || end < in.Offset {

@@ -2,7 +2,7 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -14,7 +14,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // fetcher replicates the partitions that one other broker leads (ReplicaFetcherThread in Apache Kafka). It has one loop, one connection and one fetch
@@ -135,7 +135,7 @@ func (f *fetcher) fetchUntilDone(ctx context.Context) {
 		switch {
 		case err == nil:
 			f.failures = 0
-		case stderrors.Is(err, errInterrupted):
+		case errors.Is(err, errInterrupted):
 			f.disconnect()
 			continue
 		case ctx.Err() != nil:
@@ -283,7 +283,7 @@ func (f *fetcher) disconnect() {
 }
 
 // errNoEndpoint means that the image has no endpoint for the source broker.
-var errNoEndpoint = stderrors.New("broker address not found in the metadata")
+var errNoEndpoint = errors.New("broker address not found in the metadata")
 
 // connect opens the connection if there is none.
 func (f *fetcher) connect(ctx context.Context) error {
@@ -307,7 +307,7 @@ func (ps *Partitions) dial(ctx context.Context, id kafka.BrokerID) (Link, error)
 }
 
 // errInterrupted means that a fetch was canceled because a partition was added.
-var errInterrupted = stderrors.New("fetch interrupted to add partitions")
+var errInterrupted = errors.New("fetch interrupted to add partitions")
 
 // send sends a request. If interruptible is true, post can cancel it.
 func (f *fetcher) send(ctx context.Context, req kmsg.Request, interruptible bool) (kmsg.Response, error) {
@@ -368,9 +368,9 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if !ok {
 		return 0, fmt.Errorf("unexpected %T in response to a Fetch request", resp)
 	}
-	switch code := errors.Code(response.ErrorCode); code {
-	case errors.None:
-	case errors.FetchSessionIDNotFound, errors.InvalidFetchSessionEpoch, errors.FetchSessionTopicIDError:
+	switch code := errcode.Code(response.ErrorCode); code {
+	case errcode.None:
+	case errcode.FetchSessionIDNotFound, errcode.InvalidFetchSessionEpoch, errcode.FetchSessionTopicIDError:
 		f.session.reset(f.states)
 		return 0, nil
 	default:

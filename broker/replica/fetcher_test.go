@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // source is a fake leader. The test responds to each request itself.
@@ -168,12 +168,12 @@ func testAFollowerFetchesInASession(t *testing.T) {
 	if req = s.next(); req.SessionEpoch != 2 || len(req.Topics) != 0 {
 		t.Fatalf("unexpected idle fetch %+v", req)
 	}
-	s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(errors.UnknownLeaderEpoch) })
+	s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(errcode.UnknownLeaderEpoch) })
 	if req, p = s.nextFetch(); req.SessionID != 7 || req.SessionEpoch != 0 || p.FetchOffset != 3 {
 		t.Fatalf("unexpected request after the backoff: %+v", req)
 	}
 	resp := kmsg.NewPtrFetchResponse()
-	resp.Version, resp.ErrorCode = 17, int16(errors.FetchSessionIDNotFound)
+	resp.Version, resp.ErrorCode = 17, int16(errcode.FetchSessionIDNotFound)
 	s.answers <- resp
 	if req, _ = s.nextFetch(); req.SessionEpoch != 0 {
 		t.Fatalf("unexpected request after the session was lost: %+v", req)
@@ -223,7 +223,7 @@ func TestFollowerTruncatesLog(t *testing.T) {
 	}
 	outside := func(start, end int64) {
 		s.respond("a", func(p *kmsg.FetchResponseTopicPartition) {
-			p.ErrorCode, p.HighWatermark, p.LogStartOffset = int16(errors.OffsetOutOfRange), -1, -1
+			p.ErrorCode, p.HighWatermark, p.LogStartOffset = int16(errcode.OffsetOutOfRange), -1, -1
 		})
 		for _, offset := range []int64{end, start} {
 			req := (<-s.requests).(*kmsg.ListOffsetsRequest)
@@ -267,7 +267,7 @@ func TestAFencedFollowerWaitsForTheImage(t *testing.T) {
 	for len(req.Topics) != 2 { // a waiting fetch is canceled to add the other partition
 		req = s.next()
 	}
-	s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(errors.FencedLeaderEpoch) })
+	s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = int16(errcode.FencedLeaderEpoch) })
 	req = s.next()
 	if len(req.Topics) != 0 || len(req.ForgottenTopics) != 1 || req.ForgottenTopics[0].TopicID != topicID("a") {
 		t.Fatalf("unexpected request %+v", req)

@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // minFetchVersion is the first Fetch version that identifies topics by ID. Every release that can share a cluster with this one supports it.
@@ -29,7 +29,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			l := f.states[partitionKey{t.TopicID, kafka.PartitionID(p.Partition)}]
 			switch {
 			case l == nil || !l.inSession: // not requested, or removed from the session since
-			case errors.Code(p.ErrorCode) == errors.OffsetOutOfRange:
+			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
 				outside = append(outside, l)
 			default:
 				f.processPartition(l, p)
@@ -48,9 +48,9 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 // that partition.
 func (f *fetcher) processPartition(l *fetchState, p *kmsg.FetchResponseTopicPartition) {
 	a := toCoreResponse(p)
-	switch code := errors.Code(p.ErrorCode); code {
-	case errors.None:
-	case errors.FencedLeaderEpoch:
+	switch code := errcode.Code(p.ErrorCode); code {
+	case errcode.None:
+	case errcode.FencedLeaderEpoch:
 		a.Fenced = true
 	default:
 		// The leader may not know of its election or of this replica yet, or it may have lost its leadership or dropped this replica. In the latter case, a

@@ -1,14 +1,14 @@
 package replica
 
 import (
-	stderrors "errors"
+	"errors"
 	"slices"
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // fetchPosition is what a fetcher requests for one partition.
@@ -50,7 +50,7 @@ func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchRespo
 			return false, nil
 		}
 		if err := p.owner.truncationGuard.preserveFollower(p, requested.LeaderEpoch, change); err != nil {
-			return true, errors.New(errors.KafkaStorageError, "%v", err)
+			return true, errcode.New(errcode.KafkaStorageError, "%v", err)
 		}
 		p.role.Lock()
 		defer p.role.Unlock()
@@ -181,7 +181,7 @@ func appendablePrefix(records []byte, upTo kafka.LeaderEpoch) []byte {
 	for rest := records; ; {
 		v, after, err := batch.Next(rest)
 		switch {
-		case err != nil && !stderrors.Is(err, batch.ErrShort):
+		case err != nil && !errors.Is(err, batch.ErrShort):
 			return records // corrupt; the append reports the details
 		case err != nil || v.Epoch() > upTo:
 			return records[:len(records)-len(rest)]

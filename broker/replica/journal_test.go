@@ -14,7 +14,7 @@ import (
 
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A leader is killed after the controllers have added a follower to the ISR, but before it learns of that. It resumes from its old image in the same
@@ -25,7 +25,7 @@ func TestRestartedLeaderWaitsForProposedISRMember(t *testing.T) {
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self), topicConfig("orders", "min.insync.replicas", "1"))
 	end := w.mustProduce("orders", 3) + 3
 	w.follow(other, from("orders", 0, end))
-	if requested := w.answer(errors.UnknownServerError); !slices.Equal(requested.NewISR, []int32{1, 2}) {
+	if requested := w.answer(errcode.UnknownServerError); !slices.Equal(requested.NewISR, []int32{1, 2}) {
 		t.Fatalf("unexpected AlterPartition %+v", requested)
 	}
 	w.restart(w.image)
@@ -60,7 +60,7 @@ func TestRestartedLeaderDropsRejectedProposal(t *testing.T) {
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self), topicConfig("orders", "min.insync.replicas", "1"))
 	end := w.mustProduce("orders", 3) + 3
 	w.follow(other, from("orders", 0, end))
-	w.answer(errors.IneligibleReplica)
+	w.answer(errcode.IneligibleReplica)
 	w.publish(broker(other, true))
 	p, err := w.ps.Lookup(tp("orders", 0))
 	if err != nil {

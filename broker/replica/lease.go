@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // lease is the shell around a core.Lease. It is safe for concurrent use.
@@ -81,7 +81,7 @@ func (ps *Partitions) redirectConsumer(out []FetchResult) {
 	for i := range out {
 		if p := out[i].partition; p != nil && p.redirectsConsumers(nowMs, expired) {
 			out[i].Records.Release()
-			out[i] = failedFetch(errors.New(errors.NotLeaderOrFollower, "broker %d has no controller contact and may no longer lead partition %s", ps.self, p.name))
+			out[i] = failedFetch(errcode.New(errcode.NotLeaderOrFollower, "broker %d has no controller contact and may no longer lead partition %s", ps.self, p.name))
 			out[i].Leader = CurrentLeader{ID: kafka.NoLeader, Epoch: kafka.NoEpoch}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const testLease = 1200 * time.Millisecond
@@ -54,14 +54,14 @@ func (w *isolated) wantHeld() {
 func TestDeposedLeaderRejectsHeldRecords(t *testing.T) {
 	withoutLease(t, func(t *testing.T, w *isolated) {
 		w.publish(elect("orders", 0, other))
-		wantCode(t, <-w.response, errors.NotLeaderOrFollower)
+		wantCode(t, <-w.response, errcode.NotLeaderOrFollower)
 	})
 }
 
 func TestLeaderWithoutLeaseAcknowledgesReplicatedRecords(t *testing.T) {
 	withoutLease(t, func(t *testing.T, w *isolated) {
 		count(t, w.follow(other, from("orders", 0, 2)).Records)
-		wantCode(t, <-w.response, errors.None)
+		wantCode(t, <-w.response, errcode.None)
 	})
 }
 
@@ -72,7 +72,7 @@ func TestLeaseResumesOnlyWithSettledAndAppliedMetadata(t *testing.T) {
 		w.contact(1)
 		w.wantHeld()
 		w.publish(topic("payments"))
-		wantCode(t, <-w.response, errors.None)
+		wantCode(t, <-w.response, errcode.None)
 		w.mustProduce("orders", 1)
 	})
 }
@@ -82,7 +82,7 @@ func TestLeaderWithoutLeaseSkipsOnlyStoppedFollowers(t *testing.T) {
 		w.ps.SetStoppedPeers([]kafka.BrokerID{other + 1})
 		w.wantHeld()
 		w.ps.SetStoppedPeers([]kafka.BrokerID{other})
-		wantCode(t, <-w.response, errors.None)
+		wantCode(t, <-w.response, errcode.None)
 	})
 }
 
@@ -95,12 +95,12 @@ func TestAbandonedLeaderRedirectsConsumersForAMinute(t *testing.T) {
 			defer ReleaseAll(results)
 			return results[0].Err
 		}
-		wantCode(t, consume(2), errors.None)
+		wantCode(t, consume(2), errcode.None)
 		time.Sleep(10 * time.Second)
-		wantCode(t, consume(0), errors.None)
-		wantCode(t, consume(2), errors.NotLeaderOrFollower)
+		wantCode(t, consume(0), errcode.None)
+		wantCode(t, consume(2), errcode.NotLeaderOrFollower)
 		time.Sleep(time.Minute)
-		wantCode(t, consume(2), errors.None)
+		wantCode(t, consume(2), errcode.None)
 	})
 }
 
@@ -109,10 +109,10 @@ func TestLeaderWithoutLeaseDoesNotResetAConsumerThatIsAhead(t *testing.T) {
 		consume := func() error {
 			return w.ps.Fetch(t.Context(), FetchOptions{Replica: Consumer, MaxBytes: 1 << 20}, []FetchPartition{from("orders", 0, 15)}, nil)[0].Err
 		}
-		wantCode(t, consume(), errors.NotLeaderOrFollower)
+		wantCode(t, consume(), errcode.NotLeaderOrFollower)
 		w.contact(0)
 		w.wantHeld()
 		w.contact(0)
-		wantCode(t, consume(), errors.OffsetOutOfRange)
+		wantCode(t, consume(), errcode.OffsetOutOfRange)
 	})
 }

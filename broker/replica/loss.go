@@ -2,7 +2,7 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A replica that has lost records may still be the leader, or be in the ISR or ELR. It is held offline until the image
@@ -112,7 +112,7 @@ func (ls *losses) all() map[*Partition]lostReplica {
 
 // errHeld is the response to every request for a held replica. Clients refresh their metadata and retry.
 func (p *Partition) errHeld() error {
-	return errors.New(errors.KafkaStorageError, "the replica of %s on broker %d has lost records and is offline", p.name, p.owner.self)
+	return errcode.New(errcode.KafkaStorageError, "the replica of %s on broker %d has lost records and is offline", p.name, p.owner.self)
 }
 
 // missing records that the broker has no log of a partition although it should have one. A nil loss does nothing.
@@ -238,7 +238,7 @@ func (p *Partition) replaceLog(a assignment, removed error) error {
 		}
 	}
 	ps.logger.Error("cannot replace an incomplete log", "partition", p.name, "error", err)
-	return errors.KafkaStorageError.Err()
+	return errcode.KafkaStorageError.Err()
 }
 
 // releaseHeld brings the held replicas back when the broker's registration changes.
@@ -328,7 +328,7 @@ func (p *Partition) setAsideUnique(retained *storage.StrayLog) {
 	old, err := retained.Open()
 	if err == nil {
 		from := old.DivergenceOffset(p.Log())
-		err = stderrors.Join(p.owner.truncationGuard.preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
+		err = errors.Join(p.owner.truncationGuard.preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
 	}
 	if err != nil {
 		p.owner.logger.Error("cannot set aside the records that only an incomplete log has; they remain in its -stray directory",

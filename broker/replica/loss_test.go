@@ -2,7 +2,7 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,7 +15,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // renewals stands in for the broker's lifecycle. Every loss requires a registration as the incarnation renewedID.
@@ -66,11 +66,11 @@ func TestLeaderMissingFollowerRecordsGoesOffline(t *testing.T) {
 	in := from("a", 0, 2)
 	in.LeaderEpoch, in.LastEpoch = 0, 0
 	r := w.follow(other, in)
-	wantCode(t, r.Err, errors.KafkaStorageError)
+	wantCode(t, r.Err, errcode.KafkaStorageError)
 	if r.Diverging != noDivergence {
 		t.Errorf("the follower is told to truncate at %v", r.Diverging)
 	}
-	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errors.KafkaStorageError)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.KafkaStorageError)
 
 	w.recordLosses() // A broker that is shutting down still records the loss.
 	if len(lifecycle.losses) != 1 || !lifecycle.losses[0].Running {
@@ -117,8 +117,8 @@ func TestAReopenedLogThatLostRecordsIsNotServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.ps.Reopened(l)
-	wantCode(t, w.fetch(consume(0), from("a", 0, 0))[0].Err, errors.KafkaStorageError)
-	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errors.KafkaStorageError)
+	wantCode(t, w.fetch(consume(0), from("a", 0, 0))[0].Err, errcode.KafkaStorageError)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.KafkaStorageError)
 	w.recordLosses()
 	if len(lifecycle.losses) != 1 || !lifecycle.losses[0].Running {
 		t.Errorf("recorded losses: %v", lifecycle.losses)
@@ -142,7 +142,7 @@ func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, done, err := p.finishMove(&move{to: target.ID})
-	if _, moving := w.dirs.FutureIn(p.name); done || moving || !stderrors.Is(err, storage.ErrNoLog) {
+	if _, moving := w.dirs.FutureIn(p.name); done || moving || !errors.Is(err, storage.ErrNoLog) {
 		t.Errorf("done %t, still moving %t, error %v; want the move to fail", done, moving, err)
 	}
 }

@@ -2,7 +2,7 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A replica can move between the log directories of its broker while it serves (KIP-113, KIP-858). One goroutine copies the log to a future log in
@@ -120,15 +120,15 @@ func (ps *Partitions) AlterLogDir(tp kafka.TopicPartition, path string) error {
 		return err
 	}
 	if slices.Contains(ps.dirs.Cordoned(), to) {
-		return errors.New(errors.InvalidReplicaAssignment, "log directory %s is cordoned; choose another one or remove it from cordoned.log.dirs", path)
+		return errcode.New(errcode.InvalidReplicaAssignment, "log directory %s is cordoned; choose another one or remove it from cordoned.log.dirs", path)
 	}
 	p, err := ps.Lookup(tp)
-	switch errors.CodeOf(err) {
-	case errors.None:
+	switch errcode.CodeOf(err) {
+	case errcode.None:
 		return p.moveTo(to)
-	case errors.NotLeaderOrFollower:
-		err = errors.New(errors.ReplicaNotAvailable, "%v", err)
-	case errors.UnknownTopicOrPartition:
+	case errcode.NotLeaderOrFollower:
+		err = errcode.New(errcode.ReplicaNotAvailable, "%v", err)
+	case errcode.UnknownTopicOrPartition:
 	default:
 		return err
 	}
@@ -223,7 +223,7 @@ func (ps *Partitions) advance(p *Partition, m *move) int {
 	}
 	n, done, err := ps.step(p, m)
 	switch {
-	case stderrors.Is(err, storage.ErrNoLog):
+	case errors.Is(err, storage.ErrNoLog):
 		// The future log's directory has failed, or the partition was removed from this broker.
 		if ps.moves.drop(p) {
 			if at, ok := ps.dirs.DirectoryOf(p.name); ok {

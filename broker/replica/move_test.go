@@ -13,7 +13,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 var second = storage.Directory{Path: "/second", ID: kafka.DirectoryID{9}}
@@ -127,12 +127,12 @@ func TestMoveErrors(t *testing.T) {
 	w.createLocalTopic("orders", 1)
 	for _, c := range []struct {
 		topic, path string
-		want        errors.Code
+		want        errcode.Code
 	}{
-		{"orders", "/nowhere", errors.LogDirNotFound},
-		{"elsewhere", second.Path, errors.ReplicaNotAvailable},
-		{"unknown", second.Path, errors.UnknownTopicOrPartition},
-		{"orders", "/logs", errors.None},
+		{"orders", "/nowhere", errcode.LogDirNotFound},
+		{"elsewhere", second.Path, errcode.ReplicaNotAvailable},
+		{"unknown", second.Path, errcode.UnknownTopicOrPartition},
+		{"orders", "/logs", errcode.None},
 	} {
 		wantCode(t, w.ps.AlterLogDir(tp(c.topic, 0), c.path), c.want)
 	}
@@ -147,8 +147,8 @@ func TestPreferredDirectoryForFutureReplica(t *testing.T) {
 	w := newMultiDirWorld(t, second)
 	w.run()
 	for range 2 {
-		wantCode(t, w.ps.AlterLogDir(tp("orders", 0), "/logs"), errors.UnknownTopicOrPartition)
-		wantCode(t, w.ps.AlterLogDir(tp("orders", 0), second.Path), errors.UnknownTopicOrPartition)
+		wantCode(t, w.ps.AlterLogDir(tp("orders", 0), "/logs"), errcode.UnknownTopicOrPartition)
+		wantCode(t, w.ps.AlterLogDir(tp("orders", 0), second.Path), errcode.UnknownTopicOrPartition)
 	}
 	w.createLocalTopic("orders", 1) // the controllers assign the first directory
 	if got := w.nextAssignment(); got != second.ID {

@@ -1,7 +1,7 @@
 package replica
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 
 	"kvorum/broker/replica/core"
@@ -10,7 +10,7 @@ import (
 )
 
 // errMoveFull pauses a move.
-var errMoveFull = stderrors.New("the disk of the target log directory is almost full")
+var errMoveFull = errors.New("the disk of the target log directory is almost full")
 
 // copyShared copies at most one chunk while the partition keeps serving.
 func (p *Partition) copyShared(m *move) (int, error) {
@@ -31,7 +31,7 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 	}
 	if gap, ok := future.Gap(); ok { // The copy must not replace the intact log, so the move ends.
 		lost := fmt.Errorf("the future log of %s has lost records from offset %d: %w", p.name, gap, storage.ErrNoLog)
-		return 0, stderrors.Join(lost, p.owner.dirs.StrayFuture(p.name))
+		return 0, errors.Join(lost, p.owner.dirs.StrayFuture(p.name))
 	}
 	if err := p.align(m, l, future); err != nil {
 		return 0, err
@@ -81,7 +81,7 @@ func (p *Partition) align(m *move, l, future *storage.Log) error {
 		return nil
 	}
 	if future.TopicID() != p.topicID {
-		return stderrors.Join(storage.ErrNoLog, p.owner.dirs.StrayFuture(p.name))
+		return errors.Join(storage.ErrNoLog, p.owner.dirs.StrayFuture(p.name))
 	}
 	if err := p.owner.truncationGuard.truncateFutureLog(l, future); err != nil {
 		return err

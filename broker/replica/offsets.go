@@ -4,7 +4,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Special timestamps in a ListOffsets request (ListOffsetsRequest in Apache Kafka).
@@ -57,7 +57,7 @@ func (p *Partition) ListOffset(q OffsetQuery) (OffsetResult, error) {
 	}
 	unsettled := q.Consumer && !core.EndKnown(epochStart, highWatermark)
 	unavailable := func() error {
-		return errors.New(errors.OffsetNotAvailable, "partition %s has a new leader whose epoch starts at offset %d, but the high watermark is only %d", p.name,
+		return errcode.New(errcode.OffsetNotAvailable, "partition %s has a new leader whose epoch starts at offset %d, but the high watermark is only %d", p.name,
 			epochStart, highWatermark)
 	}
 	switch q.TimestampMs {

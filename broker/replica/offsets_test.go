@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func (w *world) partition(name string) *Partition {
@@ -54,7 +54,7 @@ func TestLatestOffsetUnavailableAfterElection(t *testing.T) {
 	p := w.partition("orders")
 	latest := OffsetQuery{TimestampMs: Latest, Consumer: true, LeaderEpoch: kafka.NoEpoch}
 	_, err := p.ListOffset(latest)
-	wantCode(t, err, errors.OffsetNotAvailable)
+	wantCode(t, err, errcode.OffsetNotAvailable)
 	w.follow(other, from("orders", 0, 3))
 	if got, err := p.ListOffset(latest); err != nil || got.Offset != 3 || got.Epoch != 1 {
 		t.Fatalf("got %+v and %v", got, err)
@@ -98,7 +98,7 @@ func TestEpochEnds(t *testing.T) {
 	}
 	in := from("orders", 0, 5)
 	in.LastEpoch = 1 // a reader whose records 3 and 4 have an epoch that is not in this log
-	if r := w.follow(other, in); errors.CodeOf(r.Err) != errors.NotLeaderOrFollower {
+	if r := w.follow(other, in); errcode.CodeOf(r.Err) != errcode.NotLeaderOrFollower {
 		t.Fatalf("a broker without a replica got %+v", r)
 	}
 	r := w.fetch(consume(0), in)[0]
@@ -119,15 +119,15 @@ func TestDeleteRecords(t *testing.T) {
 	remove := func(name string, offset kafka.Offset, timeout time.Duration) DeleteRecordsResult {
 		return w.ps.DeleteRecords(context.Background(), timeout, []DeleteRecordsPartition{{tp(name, 0), offset}}, nil)[0]
 	}
-	wantCode(t, remove("orders", 4, 0).Err, errors.OffsetOutOfRange)
-	wantCode(t, remove("compacted", 0, 0).Err, errors.PolicyViolation)
-	wantCode(t, remove("both", 0, 0).Err, errors.None)
+	wantCode(t, remove("orders", 4, 0).Err, errcode.OffsetOutOfRange)
+	wantCode(t, remove("compacted", 0, 0).Err, errcode.PolicyViolation)
+	wantCode(t, remove("both", 0, 0).Err, errcode.None)
 	if r := remove("kept", 2, 0); r.Err != nil || r.LowWatermark != 2 {
 		t.Errorf("topic with an empty cleanup.policy: %+v", r)
 	}
-	wantCode(t, remove("__consumer_offsets", 0, 0).Err, errors.InvalidTopicException)
-	wantCode(t, remove("missing", 0, 0).Err, errors.UnknownTopicOrPartition)
-	wantCode(t, remove("orders", 1, time.Millisecond).Err, errors.RequestTimedOut)
+	wantCode(t, remove("__consumer_offsets", 0, 0).Err, errcode.InvalidTopicException)
+	wantCode(t, remove("missing", 0, 0).Err, errcode.UnknownTopicOrPartition)
+	wantCode(t, remove("orders", 1, time.Millisecond).Err, errcode.RequestTimedOut)
 
 	done := make(chan DeleteRecordsResult)
 	go func() { done <- remove("orders", ToHighWatermark, testTimeout) }()
@@ -138,5 +138,5 @@ func TestDeleteRecords(t *testing.T) {
 	if r := <-done; r.Err != nil || r.LowWatermark != 3 {
 		t.Fatalf("got %+v", r)
 	}
-	wantCode(t, w.fetch(consume(0), from("orders", 0, 2))[0].Err, errors.OffsetOutOfRange)
+	wantCode(t, w.fetch(consume(0), from("orders", 0, 2))[0].Err, errcode.OffsetOutOfRange)
 }

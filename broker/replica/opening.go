@@ -2,11 +2,11 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A starting broker may have thousands of logs on disk, and clients need only a few of them first. Publish therefore hosts a partition whose log is
@@ -71,14 +71,14 @@ func (p *Partition) openAndApply(c *pendingState) {
 
 // openFailed takes a partition offline because its log could not be opened.
 func (p *Partition) openFailed(err error) {
-	if stderrors.Is(err, errUnconfirmed) {
+	if errors.Is(err, errUnconfirmed) {
 		p.owner.logger.Warn("not creating a log until a controller confirms the partition", "partition", p.name)
 	} else {
 		p.owner.logger.Error("cannot open log", "partition", p.name, "error", err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.gone = errors.KafkaStorageError.Err()
+	p.gone = errcode.KafkaStorageError.Err()
 }
 
 // AwaitPublished blocks until the first image has been published or ctx is done (storage.DirsOptions.AwaitConfig).

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // stopped returns a world with logs on disk and a restarted broker that has not opened any of them.
@@ -102,8 +102,8 @@ func TestDeletedColdPartitionIsNotOpened(t *testing.T) {
 	if p.Log() != nil {
 		t.Error("a deleted partition has a log")
 	}
-	wantCode(t, p.fault(), errors.UnknownTopicOrPartition)
-	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errors.UnknownTopicOrPartition)
+	wantCode(t, p.fault(), errcode.UnknownTopicOrPartition)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errcode.UnknownTopicOrPartition)
 }
 
 // In TestAnEarlierTopicsLogIsSetAside, a topic is deleted and recreated while the broker is down. The old records must be neither served nor lost.
@@ -162,12 +162,12 @@ func TestPartitionRecoversAfterOpenFailure(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { w.dirs.Run(ctx) })
-	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errors.KafkaStorageError)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errcode.KafkaStorageError)
 	disk.on.Store(false)
 	deadline := time.Now().Add(testTimeout)
 	for r := w.produce(ProduceOptions{Acks: 1}, "orders", 1); r.Err != nil; r = w.produce(ProduceOptions{Acks: 1}, "orders", 1) {
 		// The broker is not the leader between opening the log and taking the role.
-		if code := errors.CodeOf(r.Err); code != errors.KafkaStorageError && code != errors.NotLeaderOrFollower {
+		if code := errcode.CodeOf(r.Err); code != errcode.KafkaStorageError && code != errcode.NotLeaderOrFollower {
 			t.Fatalf("producer got the non-retriable error %v", r.Err)
 		}
 		if time.Now().After(deadline) {

@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Partition is one replica on this broker: its log and the broker's role for it. It is safe for concurrent use.
@@ -97,7 +97,7 @@ func (p *Partition) leaderCore(wanted kafka.LeaderEpoch) (*core.Leader, error) {
 
 // notLeaderError returns the error for a request that only the leader can serve.
 func (p *Partition) notLeaderError() error {
-	return errors.New(errors.NotLeaderOrFollower, "leader not local for partition %s on broker %d", p.name, p.owner.self)
+	return errcode.New(errcode.NotLeaderOrFollower, "leader not local for partition %s on broker %d", p.name, p.owner.self)
 }
 
 // checkEpoch compares a request's leader epoch with the current one. The caller must hold mu.
@@ -106,12 +106,12 @@ func (p *Partition) checkEpoch(wanted kafka.LeaderEpoch) error {
 		return p.gone
 	}
 	switch code := core.CheckEpoch(p.epoch, wanted); code {
-	case errors.None:
+	case errcode.None:
 		return nil
-	case errors.FencedLeaderEpoch:
-		return errors.New(code, "leader epoch %d in the request for %s is older than the current epoch %d", wanted, p.name, p.epoch)
+	case errcode.FencedLeaderEpoch:
+		return errcode.New(code, "leader epoch %d in the request for %s is older than the current epoch %d", wanted, p.name, p.epoch)
 	default:
-		return errors.New(code, "leader epoch %d in the request for %s is newer than the current epoch %d", wanted, p.name, p.epoch)
+		return errcode.New(code, "leader epoch %d in the request for %s is newer than the current epoch %d", wanted, p.name, p.epoch)
 	}
 }
 

@@ -1,7 +1,7 @@
 package replica
 
 import (
-	stderrors "errors"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Config configures Partitions.
@@ -159,7 +159,7 @@ func (ps *Partitions) find(tp kafka.TopicPartition, id kafka.TopicID) (*Partitio
 		return nil, ps.absent(tp)
 	}
 	if !id.IsZero() && id != p.topicID {
-		return nil, errors.New(errors.InconsistentTopicID, "topic ID mismatch for %s: the broker has %s, but the request has %s", tp, p.topicID, id)
+		return nil, errcode.New(errcode.InconsistentTopicID, "topic ID mismatch for %s: the broker has %s, but the request has %s", tp, p.topicID, id)
 	}
 	return p, nil
 }
@@ -167,9 +167,9 @@ func (ps *Partitions) find(tp kafka.TopicPartition, id kafka.TopicID) (*Partitio
 // absent returns the error for a partition that this broker does not host.
 func (ps *Partitions) absent(tp kafka.TopicPartition) error {
 	if topic := ps.image.Load().TopicByName(tp.Topic); topic != nil && topic.Partition(tp.Partition) != nil {
-		return errors.New(errors.NotLeaderOrFollower, "broker %d has no replica of partition %s", ps.self, tp)
+		return errcode.New(errcode.NotLeaderOrFollower, "broker %d has no replica of partition %s", ps.self, tp)
 	}
-	return errors.New(errors.UnknownTopicOrPartition, "partition %s does not exist", tp)
+	return errcode.New(errcode.UnknownTopicOrPartition, "partition %s does not exist", tp)
 }
 
 // fault returns the reason a hosted partition is unusable, or nil if it is usable.
@@ -194,8 +194,8 @@ func (ps *Partitions) Hosted() []*Partition {
 // hint returns the current leader to include in an error response.
 func (ps *Partitions) hint(err error, tp kafka.TopicPartition) CurrentLeader {
 	none := CurrentLeader{ID: kafka.NoLeader, Epoch: kafka.NoEpoch}
-	switch errors.CodeOf(err) {
-	case errors.NotLeaderOrFollower, errors.FencedLeaderEpoch:
+	switch errcode.CodeOf(err) {
+	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch:
 	default:
 		return none
 	}
@@ -213,10 +213,10 @@ func (ps *Partitions) hint(err error, tp kafka.TopicPartition) CurrentLeader {
 // failed converts a log error into the error for the client. Storage has already reported an I/O error to the log's directory, which takes the
 // directory offline. failed logs such an error because the client does not receive its text.
 func (ps *Partitions) failed(p *Partition, err error) error {
-	var wire *errors.Error
-	if stderrors.As(err, &wire) {
+	var wire *errcode.Error
+	if errors.As(err, &wire) {
 		return err // keep err itself, which may have details such as the record errors of a *batch.Rejection
 	}
 	ps.logger.Error("partition failed", "partition", p.name, "error", err)
-	return errors.KafkaStorageError.Err()
+	return errcode.KafkaStorageError.Err()
 }

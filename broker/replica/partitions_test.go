@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestProduceAndFetchSingleReplica(t *testing.T) {
@@ -44,32 +44,32 @@ func TestProduceAndFetchErrorCodes(t *testing.T) {
 		return w.ps.Produce(context.Background(), ProduceOptions{Acks: 1}, []ProducePartition{{TopicPartition: tp(name, 0),
 			Records: someRecords(1)}}, nil)[0].Err
 	}
-	for name, want := range map[string]errors.Code{
-		"orders":             errors.None,
-		"missing":            errors.UnknownTopicOrPartition,
-		"elsewhere":          errors.NotLeaderOrFollower,
-		"followed":           errors.NotLeaderOrFollower,
-		"broken":             errors.KafkaStorageError,
-		"__consumer_offsets": errors.InvalidTopicException,
+	for name, want := range map[string]errcode.Code{
+		"orders":             errcode.None,
+		"missing":            errcode.UnknownTopicOrPartition,
+		"elsewhere":          errcode.NotLeaderOrFollower,
+		"followed":           errcode.NotLeaderOrFollower,
+		"broken":             errcode.KafkaStorageError,
+		"__consumer_offsets": errcode.InvalidTopicException,
 	} {
 		t.Run(name, func(t *testing.T) { wantCode(t, one(name), want) })
 	}
-	wantCode(t, w.produce(ProduceOptions{Acks: 2}, "orders", 1).Err, errors.InvalidRequiredAcks)
+	wantCode(t, w.produce(ProduceOptions{Acks: 2}, "orders", 1).Err, errcode.InvalidRequiredAcks)
 	hint := w.produce(ProduceOptions{Acks: 1}, "followed", 1).Leader
 	if hint != (CurrentLeader{ID: other, Epoch: 0}) {
 		t.Fatalf("unexpected leader hint %+v", hint)
 	}
 	wrong := from("orders", 0, 0)
 	wrong.TopicID = topicID("elsewhere")
-	wantCode(t, w.fetch(consume(0), wrong)[0].Err, errors.InconsistentTopicID)
+	wantCode(t, w.fetch(consume(0), wrong)[0].Err, errcode.InconsistentTopicID)
 }
 
 func TestLeaderEpochsAreFenced(t *testing.T) {
 	w := newWorld(t)
 	w.createLocalTopic("orders", 1)
 	w.publish(elect("orders", 0, self), elect("orders", 0, self))
-	for epoch, want := range map[kafka.LeaderEpoch]errors.Code{
-		kafka.NoEpoch: errors.None, 0: errors.FencedLeaderEpoch, 1: errors.FencedLeaderEpoch, 2: errors.None, 3: errors.UnknownLeaderEpoch,
+	for epoch, want := range map[kafka.LeaderEpoch]errcode.Code{
+		kafka.NoEpoch: errcode.None, 0: errcode.FencedLeaderEpoch, 1: errcode.FencedLeaderEpoch, 2: errcode.None, 3: errcode.UnknownLeaderEpoch,
 	} {
 		in := from("orders", 0, 0)
 		in.LeaderEpoch = epoch
@@ -81,9 +81,9 @@ func TestFetchOffsetOutOfRange(t *testing.T) {
 	w := newWorld(t)
 	w.createLocalTopic("orders", 1)
 	w.mustProduce("orders", 4)
-	wantCode(t, w.fetch(consume(0), from("orders", 0, 4))[0].Err, errors.None)
-	wantCode(t, w.fetch(consume(0), from("orders", 0, 5))[0].Err, errors.OffsetOutOfRange)
-	wantCode(t, w.fetch(consume(0), from("orders", 0, -1))[0].Err, errors.OffsetOutOfRange)
+	wantCode(t, w.fetch(consume(0), from("orders", 0, 4))[0].Err, errcode.None)
+	wantCode(t, w.fetch(consume(0), from("orders", 0, 5))[0].Err, errcode.OffsetOutOfRange)
+	wantCode(t, w.fetch(consume(0), from("orders", 0, -1))[0].Err, errcode.OffsetOutOfRange)
 }
 
 func TestFirstBatchIgnoresMaxBytes(t *testing.T) {
@@ -147,7 +147,7 @@ func TestALongPollEndsWithThePartition(t *testing.T) {
 	go func() { done <- w.fetch(consume(testTimeout), from("orders", 0, 0)) }()
 	w.awaitWaiter("orders", 0)
 	w.publish(&record.RemoveTopicRecord{TopicID: topicID("orders")})
-	wantCode(t, (<-done)[0].Err, errors.UnknownTopicOrPartition)
+	wantCode(t, (<-done)[0].Err, errcode.UnknownTopicOrPartition)
 }
 
 // awaitWaiter blocks until a request is waiting on a partition.
@@ -195,9 +195,9 @@ func TestAcksAllWaitsForTheFollower(t *testing.T) {
 		t.Fatalf("a consumer sees %+v", got)
 	}
 	r := w.produce(ProduceOptions{Acks: -1, Timeout: time.Millisecond}, "orders", 1)
-	wantCode(t, r.Err, errors.RequestTimedOut)
+	wantCode(t, r.Err, errcode.RequestTimedOut)
 	nonReplica := w.follow(third, from("orders", 0, 2))
-	wantCode(t, nonReplica.Err, errors.NotLeaderOrFollower)
+	wantCode(t, nonReplica.Err, errcode.NotLeaderOrFollower)
 }
 
 func TestADeposedLeaderAcknowledgesNothing(t *testing.T) {
@@ -209,7 +209,7 @@ func TestADeposedLeaderAcknowledgesNothing(t *testing.T) {
 	w.publish(elect("orders", 0, other))
 	w.publish(elect("orders", 0, self))
 	r := <-done
-	wantCode(t, r.Err, errors.NotLeaderOrFollower)
+	wantCode(t, r.Err, errcode.NotLeaderOrFollower)
 }
 
 // TestCommittedUpToRequiresLeaderEpoch checks that a former leader does not mistake records that were committed after it became a follower for its
@@ -229,16 +229,16 @@ func TestCommittedUpToRequiresLeaderEpoch(t *testing.T) {
 	}
 	w.publish(elect("orders", 0, other))
 	_, err = p.CommittedUpTo(epoch)
-	wantCode(t, err, errors.FencedLeaderEpoch)
+	wantCode(t, err, errcode.FencedLeaderEpoch)
 	_, err = p.CommittedUpTo(epoch + 1)
-	wantCode(t, err, errors.NotLeaderOrFollower)
+	wantCode(t, err, errcode.NotLeaderOrFollower)
 }
 
 func TestMinISR(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other), topicConfig("orders", "min.insync.replicas", "2"))
 	w.publish(isr("orders", 0, self))
-	wantCode(t, w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 1).Err, errors.NotEnoughReplicas)
+	wantCode(t, w.produce(ProduceOptions{Acks: -1, Timeout: testTimeout}, "orders", 1).Err, errcode.NotEnoughReplicas)
 	w.mustProduce("orders", 1)
 	if got := w.fetch(consume(0), from("orders", 0, 0))[0]; got.HighWatermark != 0 {
 		t.Fatalf("high watermark advanced to %d below min.insync.replicas", got.HighWatermark)

@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ProduceOptions holds the fields of a Produce request that apply to all its partitions.
@@ -84,14 +84,14 @@ func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []Produc
 
 func (ps *Partitions) produce(o ProduceOptions, in *ProducePartition) ProduceResult {
 	if o.Acks < acksAll || o.Acks > 1 {
-		return ProduceResult{Err: errors.InvalidRequiredAcks.Err()}
+		return ProduceResult{Err: errcode.InvalidRequiredAcks.Err()}
 	}
 	if !o.InternalTopics && kafka.InternalTopic(in.Topic) {
-		return ProduceResult{Err: errors.New(errors.InvalidTopicException, "clients cannot write to the internal topic %s", in.Topic)}
+		return ProduceResult{Err: errcode.New(errcode.InvalidTopicException, "clients cannot write to the internal topic %s", in.Topic)}
 	}
 	if o.Acks != acksAll && ps.acksAll && ps.unconfirmed.Load() {
 		return ProduceResult{
-			Err: errors.New(errors.NotEnoughReplicas, "this broker accepts only acks=all for %s until a controller confirms that it is the leader", in.TopicPartition),
+			Err: errcode.New(errcode.NotEnoughReplicas, "this broker accepts only acks=all for %s until a controller confirms that it is the leader", in.TopicPartition),
 		}
 	}
 	p, err := ps.find(in.TopicPartition, in.TopicID)
@@ -204,7 +204,7 @@ func (ps *Partitions) unacknowledged(acks int16, out []ProduceResult) (waiting b
 func expire(out []ProduceResult) {
 	for i := range out {
 		if r := &out[i]; r.partition != nil && r.Err == nil {
-			r.Err = errors.RequestTimedOut.Err()
+			r.Err = errcode.RequestTimedOut.Err()
 		}
 	}
 }

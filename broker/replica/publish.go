@@ -1,14 +1,14 @@
 package replica
 
 import (
-	stderrors "errors"
+	"errors"
 	"sync"
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // assignment is a partition of which this broker has a replica.
@@ -42,7 +42,7 @@ func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 				deleted = append(deleted, g.TopicPartition)
 			}
 		}
-		return stderrors.Join(ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
+		return errors.Join(ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
 	})
 }
 
@@ -194,9 +194,9 @@ func (ps *Partitions) remove(tp kafka.TopicPartition, id kafka.TopicID, deleted 
 	if p == nil || p.topicID != id {
 		return false
 	}
-	why := errors.New(errors.NotLeaderOrFollower, "partition %s is no longer assigned to broker %d", tp, ps.self)
+	why := errcode.New(errcode.NotLeaderOrFollower, "partition %s is no longer assigned to broker %d", tp, ps.self)
 	if deleted {
-		why = errors.New(errors.UnknownTopicOrPartition, "the topic of partition %s was deleted", tp)
+		why = errcode.New(errcode.UnknownTopicOrPartition, "the topic of partition %s was deleted", tp)
 	}
 	p.end(why)
 	ps.losses.remove(p)
@@ -289,10 +289,10 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 		p.missing(expected)
 	}
 	l, err := ps.dirs.Create(p.name, p.topicID, config, where)
-	if errors.CodeOf(err) == errors.InconsistentTopicID && !unconfirmed {
+	if errcode.CodeOf(err) == errcode.InconsistentTopicID && !unconfirmed {
 		p.missing(expected)
 		ps.logger.Warn("log has a different topic ID or none, renaming it to a stray", "partition", p.name, "error", err)
-		if err := stderrors.Join(ps.dirs.Stray(p.name), ps.restoreRetained(p)); err != nil {
+		if err := errors.Join(ps.dirs.Stray(p.name), ps.restoreRetained(p)); err != nil {
 			return err
 		}
 		l, err = ps.dirs.Create(p.name, p.topicID, config, where)

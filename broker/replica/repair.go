@@ -2,14 +2,14 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"maps"
 	"time"
 
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A replica with corrupt records is repaired while this broker is a follower. One goroutine fetches a full copy of the leader's log alongside the
@@ -36,7 +36,7 @@ const (
 )
 
 // errLeaderChanged stops a copy from fetching because the leader has changed or may have changed. The copy continues with the new leader.
-var errLeaderChanged = stderrors.New("the partition leader has changed")
+var errLeaderChanged = errors.New("the partition leader has changed")
 
 // runRepairs repairs corrupt replicas until ctx is done.
 func (ps *Partitions) runRepairs(ctx context.Context) {
@@ -90,9 +90,9 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	case err == nil:
 		delete(r.backoffs, p)
 		r.ps.logger.Info("repaired a corrupt replica", "partition", p.name)
-	case ctx.Err() != nil, stderrors.Is(err, errLeaderChanged):
+	case ctx.Err() != nil, errors.Is(err, errLeaderChanged):
 	default:
-		if stderrors.Is(err, errRepairFull) {
+		if errors.Is(err, errRepairFull) {
 			r.ps.dropCopy(p) // free the disk space for other partitions
 		}
 		rest.backoffMs = min(max(2*rest.backoffMs, firstRepairRetryMs), lastRepairRetryMs)
@@ -195,5 +195,5 @@ func (c *repairCopy) wait(ctx context.Context) error {
 
 // lost reports whether a hosted partition has no usable log.
 func (p *Partition) lost() bool {
-	return p.Log() == nil && errors.CodeOf(p.fault()) == errors.KafkaStorageError
+	return p.Log() == nil && errcode.CodeOf(p.fault()) == errcode.KafkaStorageError
 }

@@ -16,7 +16,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // directPeer lets one world's replicas fetch directly from another world. Like any Link, it is not safe for concurrent use.
@@ -53,7 +53,7 @@ func (r directPeer) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.Fet
 				LeaderEpoch: kafka.LeaderEpoch(p.CurrentLeaderEpoch), LastEpoch: kafka.LeaderEpoch(p.LastFetchedEpoch)}
 			got := r.leader.ps.Fetch(ctx, o, []FetchPartition{in}, nil)[0]
 			q := kmsg.NewFetchResponseTopicPartition()
-			q.Partition, q.ErrorCode, q.HighWatermark, q.LogStartOffset = p.Partition, int16(errors.CodeOf(got.Err)), int64(got.HighWatermark),
+			q.Partition, q.ErrorCode, q.HighWatermark, q.LogStartOffset = p.Partition, int16(errcode.CodeOf(got.Err)), int64(got.HighWatermark),
 				int64(got.LogStart)
 			q.DivergingEpoch.Epoch, q.DivergingEpoch.EndOffset = int32(got.Diverging.Epoch), int64(got.Diverging.Offset)
 			var err error
@@ -77,7 +77,7 @@ func (r directPeer) listOffsets(req *kmsg.ListOffsetsRequest) *kmsg.ListOffsetsR
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: req.Topics[0].Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{
-		{Partition: requested.Partition, ErrorCode: int16(errors.CodeOf(err)), Offset: int64(found.Offset)}}}}
+		{Partition: requested.Partition, ErrorCode: int16(errcode.CodeOf(err)), Offset: int64(found.Offset)}}}}
 	return resp
 }
 
@@ -227,7 +227,7 @@ func TestCorruptFollowerIsRepaired(t *testing.T) {
 		t.Fatal("an intact log is being repaired")
 	}
 	w.corruptBatch(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
-	if _, err := p.ReadLog(15, 100); errors.CodeOf(err) != errors.CorruptMessage {
+	if _, err := p.ReadLog(15, 100); errcode.CodeOf(err) != errcode.CorruptMessage {
 		t.Fatal("corruption was not detected", err)
 	}
 	w.leader.mustProduce("orders", 10)
@@ -272,7 +272,7 @@ func TestARepairWaits(t *testing.T) {
 			w := newPair(t)
 			w.corruptBatch(t, 15, 8, 0xff, 0xff, 0xff, 0xff)
 			old := w.replica(t).Log()
-			if _, err := old.Read(15, 100, 60, true); errors.CodeOf(err) != errors.CorruptMessage {
+			if _, err := old.Read(15, 100, 60, true); errcode.CodeOf(err) != errcode.CorruptMessage {
 				t.Fatal("corruption was not detected", err)
 			}
 			obstacle.begin(t, w)

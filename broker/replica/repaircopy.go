@@ -2,7 +2,7 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // repairCopy fills the repair copy of a corrupt log from the leader of one epoch.
@@ -29,11 +29,11 @@ type repairCopy struct {
 }
 
 // errRepairFull abandons a copy.
-var errRepairFull = stderrors.New("not enough disk space in the log directory for a repair copy")
+var errRepairFull = errors.New("not enough disk space in the log directory for a repair copy")
 
 // errRepairWaits replaces errRepairFull for a copy that was fetched as the replica and has all committed records. Such a copy must not be dropped,
 // because the replica may be in the ISR on the strength of it and has those records nowhere else.
-var errRepairWaits = stderrors.New("not enough disk space in the log directory; the repair copy is kept until space is freed")
+var errRepairWaits = errors.New("not enough disk space in the log directory; the repair copy is kept until space is freed")
 
 // newRepairCopy connects to the leader of a partition. The caller must close the link.
 func (ps *Partitions) newRepairCopy(ctx context.Context, p *Partition, remedy core.RepairMethod) (*repairCopy, error) {
@@ -125,7 +125,7 @@ func (c *repairCopy) request(requested core.FetchRequest) (*kmsg.FetchRequest, e
 	if c.remedy == core.CopyAsReplica {
 		epoch := c.ps.brokerEpoch()
 		if epoch == kafka.NoBrokerEpoch {
-			return nil, errors.New(errors.StaleBrokerEpoch, "the broker is not registered")
+			return nil, errcode.New(errcode.StaleBrokerEpoch, "the broker is not registered")
 		}
 		req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = int32(c.ps.self), int32(c.ps.self), int64(epoch)
 	}
@@ -148,20 +148,20 @@ func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchRe
 	if !ok || response.Version < minFetchVersion || response.ErrorCode == 0 && (len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1) {
 		return core.FetchResponse{}, nil, fmt.Errorf("invalid Fetch response: expected version %d or later and exactly one partition", minFetchVersion)
 	}
-	if err := errors.Code(response.ErrorCode).Err(); err != nil {
+	if err := errcode.Code(response.ErrorCode).Err(); err != nil {
 		return core.FetchResponse{}, nil, fmt.Errorf("fetch rejected: %w", err)
 	}
 	p := &response.Topics[0].Partitions[0]
-	switch code := errors.Code(p.ErrorCode); code {
-	case errors.None:
+	switch code := errcode.Code(p.ErrorCode); code {
+	case errcode.None:
 		return toCoreResponse(p), p.RecordBatches, nil
-	case errors.OffsetOutOfRange:
+	case errcode.OffsetOutOfRange:
 		a, err := c.ps.leaderOffsets(c.p.name, c.follower.Epoch(), func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) })
 		if err == nil && !a.OutOfRange {
 			err = fmt.Errorf("leader %d did not report its log start offset", c.source)
 		}
 		return a, nil, err
-	case errors.FencedLeaderEpoch, errors.UnknownLeaderEpoch, errors.NotLeaderOrFollower:
+	case errcode.FencedLeaderEpoch, errcode.UnknownLeaderEpoch, errcode.NotLeaderOrFollower:
 		return core.FetchResponse{}, nil, errLeaderChanged
 	default:
 		return core.FetchResponse{}, nil, fmt.Errorf("leader %d rejected the fetch: %w", c.source, code.Err())

@@ -9,7 +9,7 @@ import (
 
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Controller sends one request to the active controller and waits for the response. It keeps looking for the active controller until ctx is done.
@@ -121,7 +121,7 @@ func (ps *Partitions) sendISRs(ctx context.Context, batch map[*Partition]*core.P
 		if alter, ok := resp.(*kmsg.AlterPartitionResponse); err == nil && ok && alter.ErrorCode == 0 {
 			responses = answersOf(alter)
 		} else if ok {
-			err = errors.Code(alter.ErrorCode).Err()
+			err = errcode.Code(alter.ErrorCode).Err()
 		}
 		if err != nil {
 			ps.logger.Warn("AlterPartition request failed", "partitions", len(batch), "error", err)
@@ -212,7 +212,7 @@ func answersOf(resp *kmsg.AlterPartitionResponse) map[partitionKey]core.AlterPar
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			out[partitionKey{t.TopidID, kafka.PartitionID(p.Partition)}] = core.AlterPartitionResult{
-				Outcome: core.OutcomeOf(errors.Code(p.ErrorCode)), PartitionEpoch: kafka.PartitionEpoch(p.PartitionEpoch)}
+				Outcome: core.OutcomeOf(errcode.Code(p.ErrorCode)), PartitionEpoch: kafka.PartitionEpoch(p.PartitionEpoch)}
 		}
 	}
 	return out

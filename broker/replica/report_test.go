@@ -12,7 +12,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // run runs the background loops of Partitions until the test ends.
@@ -27,7 +27,7 @@ func (w *world) run() {
 }
 
 // answer responds to the next AlterPartition request with code, and returns the requested change.
-func (w *world) answer(code errors.Code) kmsg.AlterPartitionRequestTopicPartition {
+func (w *world) answer(code errcode.Code) kmsg.AlterPartitionRequestTopicPartition {
 	w.t.Helper()
 	req := (<-w.requests).(*kmsg.AlterPartitionRequest)
 	if req.BrokerID != int32(self) || req.BrokerEpoch != int64(epochOf(self)) || len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 {
@@ -51,7 +51,7 @@ func TestAFollowerJoinsTheISR(t *testing.T) {
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self))
 	w.mustProduce("orders", 3)
 	w.follow(other, from("orders", 0, 3))
-	for _, code := range []errors.Code{errors.NotController, errors.None} {
+	for _, code := range []errcode.Code{errcode.NotController, errcode.None} {
 		requested := w.answer(code)
 		if !slices.Equal(requested.NewISR, []int32{1, 2}) || requested.LeaderEpoch != 0 || requested.PartitionEpoch != 1 {
 			t.Fatalf("unexpected ISR change %+v", requested)
@@ -82,8 +82,8 @@ func TestTheControllersLearnTheDirectory(t *testing.T) {
 	unassigned := partition("new", 0, self)
 	unassigned.Directories = []kafka.DirectoryID{kafka.DirectoryUnassigned}
 	w.publish(topic("known"), partition("known", 0, self), topic("new"), unassigned)
-	for _, code := range []errors.Code{errors.StaleBrokerEpoch, errors.StaleBrokerEpoch, errors.StaleBrokerEpoch, errors.UnknownServerError,
-		errors.None} {
+	for _, code := range []errcode.Code{errcode.StaleBrokerEpoch, errcode.StaleBrokerEpoch, errcode.StaleBrokerEpoch, errcode.UnknownServerError,
+		errcode.None} {
 		req := (<-w.requests).(*kmsg.AssignReplicasToDirsRequest)
 		if len(req.Directories) != 1 || req.Directories[0].ID != directory || len(req.Directories[0].Topics) != 1 ||
 			req.Directories[0].Topics[0].TopicID != topicID("new") {
@@ -91,7 +91,7 @@ func TestTheControllersLearnTheDirectory(t *testing.T) {
 		}
 		resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 		resp.ErrorCode = int16(code)
-		if code == errors.None {
+		if code == errcode.None {
 			d := kmsg.NewAssignReplicasToDirsResponseDirectory()
 			d.ID = directory
 			dt := kmsg.NewAssignReplicasToDirsResponseDirectoryTopic()
@@ -153,9 +153,9 @@ func TestAFailedDirectory(t *testing.T) {
 	go func() { done <- w.fetch(consume(testTimeout), from("orders", 0, 0)) }()
 	w.awaitWaiter("orders", 0)
 	w.ps.DirectoryFailed(directory)
-	wantCode(t, (<-done)[0].Err, errors.KafkaStorageError)
-	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errors.KafkaStorageError)
-	if _, err := w.ps.Lookup(tp("orders", 0)); errors.CodeOf(err) != errors.KafkaStorageError {
+	wantCode(t, (<-done)[0].Err, errcode.KafkaStorageError)
+	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "orders", 1).Err, errcode.KafkaStorageError)
+	if _, err := w.ps.Lookup(tp("orders", 0)); errcode.CodeOf(err) != errcode.KafkaStorageError {
 		t.Fatalf("Lookup returned %v, want KAFKA_STORAGE_ERROR", err)
 	}
 	if c := w.ps.Counts(); c.Offline != 1 || c.Leaders != 0 {
@@ -176,7 +176,7 @@ func TestRestartedLeaderWithholdsLatestOffset(t *testing.T) {
 	}
 	latest := OffsetQuery{TimestampMs: Latest, Consumer: true, LeaderEpoch: kafka.NoEpoch}
 	_, err = p.ListOffset(latest)
-	wantCode(t, err, errors.OffsetNotAvailable)
+	wantCode(t, err, errcode.OffsetNotAvailable)
 	if got := w.fetch(consume(0), from("orders", 0, 2))[0]; got.Err != nil || got.Records.Len() != 0 {
 		t.Fatalf("above the high watermark: %+v", got)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // reportDirsAfterUpgrade reports the directories of all replicas if c raises the metadata.version to one that supports directory assignments.
@@ -37,7 +37,7 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 	resp, err := ps.controller.Do(ctx, req)
 	response, ok := resp.(*kmsg.AssignReplicasToDirsResponse)
 	if err == nil && ok {
-		err = errors.Code(response.ErrorCode).Err()
+		err = errcode.Code(response.ErrorCode).Err()
 	}
 	if err != nil || !ok {
 		// Log each error only once, because a broker that is not registered yet is rejected ten times per second.
@@ -49,11 +49,11 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 		return false
 	}
 	ps.dirAssignments.lastError = ""
-	taken := map[partitionKey]errors.Code{}
+	taken := map[partitionKey]errcode.Code{}
 	for _, d := range response.Directories {
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
-				taken[partitionKey{t.TopicID, kafka.PartitionID(p.Partition)}] = errors.Code(p.ErrorCode)
+				taken[partitionKey{t.TopicID, kafka.PartitionID(p.Partition)}] = errcode.Code(p.ErrorCode)
 			}
 		}
 	}
@@ -63,7 +63,7 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 		code, ok := taken[partitionKey{p.topicID, p.name.Partition}]
 		switch {
 		case !ok || ps.dirAssignments.directories[p] != dir:
-		case code == errors.None, code == errors.UnknownTopicID, code == errors.UnknownTopicOrPartition, code == errors.NotLeaderOrFollower:
+		case code == errcode.None, code == errcode.UnknownTopicID, code == errcode.UnknownTopicOrPartition, code == errcode.NotLeaderOrFollower:
 			delete(ps.dirAssignments.directories, p) // accepted, or no longer relevant
 		}
 	}

@@ -2,7 +2,7 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -173,7 +173,7 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 	}
 	for p, why := range g.blockedTruncations() {
 		remedy := fmt.Sprintf("fix the error on broker %d, which retries automatically: %v", g.ps.self, why.cause)
-		if stderrors.Is(why.cause, storage.ErrNoSpace) {
+		if errors.Is(why.cause, storage.ErrNoSpace) {
 			remedy = fmt.Sprintf("free disk space in %s on broker %d, which retries automatically", p.logDirectory(), g.ps.self)
 		}
 		all = append(all, problem.Problem{

@@ -7,11 +7,11 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // errTiered is the response to every request for a replica of a tiered topic (config.TopicSupport).
-var errTiered = errors.New(errors.KafkaStorageError, "the topic has remote.storage.enable=true, and kvorum does not support tiered storage")
+var errTiered = errcode.New(errcode.KafkaStorageError, "the topic has remote.storage.enable=true, and kvorum does not support tiered storage")
 
 // refuseTiered takes a replica of a tiered topic offline without changing its files. It assigns the replica to the lost directory, so that the
 // controllers remove it from the ISR and elect another leader immediately. The caller must hold openMu.

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func (w *world) assignedDirectory(name string) kafka.DirectoryID {
@@ -18,7 +18,7 @@ func (w *world) assignedDirectory(name string) kafka.DirectoryID {
 func (w *world) wantRefused(name string) {
 	w.t.Helper()
 	p := w.ps.getOpen(tp(name, 0))
-	wantCode(w.t, w.produce(ProduceOptions{Acks: 1}, name, 1).Err, errors.KafkaStorageError)
+	wantCode(w.t, w.produce(ProduceOptions{Acks: 1}, name, 1).Err, errcode.KafkaStorageError)
 	if _, fetches := p.nextFetch(); fetches || w.ps.fetchers.byPartition[p] != nil {
 		w.t.Error("the replica still follows its leader")
 	}

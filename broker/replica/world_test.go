@@ -19,7 +19,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -276,9 +276,9 @@ func count(t testing.TB, s storage.Slice) (n int) {
 	return n
 }
 
-func wantCode(t testing.TB, err error, want errors.Code) {
+func wantCode(t testing.TB, err error, want errcode.Code) {
 	t.Helper()
-	if got := errors.CodeOf(err); got != want {
+	if got := errcode.CodeOf(err); got != want {
 		t.Fatalf("got %v (%v), want %v", got, err, want)
 	}
 }

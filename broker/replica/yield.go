@@ -2,7 +2,7 @@ package replica
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A coordinator needs every record of its partition. If one is corrupt, the broker gives up the replica by assigning it to the lost directory. The
@@ -41,7 +41,7 @@ func (p *Partition) Yield(ctx context.Context, corruptAt kafka.Offset) (next kaf
 		if intact {
 			return 0, ps.resignLeadership(ctx, p, im)
 		}
-		err = stderrors.Join(err, checkErr)
+		err = errors.Join(err, checkErr)
 	}
 	if err != nil {
 		return 0, err
@@ -97,7 +97,7 @@ func (ps *Partitions) readable(ctx context.Context, p *Partition, id kafka.Broke
 		}
 		response, records, err := c.read(ctx, resp)
 		switch {
-		case errors.CodeOf(err) == errors.CorruptMessage:
+		case errcode.CodeOf(err) == errcode.CorruptMessage:
 			return false, nil
 		case err != nil:
 			return false, err
@@ -108,7 +108,7 @@ func (ps *Partitions) readable(ctx context.Context, p *Partition, id kafka.Broke
 		}
 		for first, rest := true, records; len(rest) > 0; first = false {
 			v, after, err := batch.Next(rest)
-			if stderrors.Is(err, batch.ErrShort) && !first {
+			if errors.Is(err, batch.ErrShort) && !first {
 				break // Apache Kafka brokers may return a partial last batch
 			}
 			if err != nil || v.CheckCRC() != nil {

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // home returns the replica's pending directory assignment.
@@ -81,7 +81,7 @@ func TestCorruptLeaderWithoutReplacement(t *testing.T) {
 	if dir := w.home(t); dir != directory {
 		t.Errorf("the partition has no leader, but the replica is assigned to directory %s", dir)
 	}
-	if _, err := p.Yield(t.Context(), 15); errors.CodeOf(err) != errors.NotLeaderOrFollower {
+	if _, err := p.Yield(t.Context(), 15); errcode.CodeOf(err) != errcode.NotLeaderOrFollower {
 		t.Errorf("Yield on a non-leader returned %v, want NOT_LEADER_OR_FOLLOWER", err)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"kvorum/broker/share/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Acknowledged holds a member's acknowledgements for one partition.
@@ -30,7 +30,7 @@ func (o Outcomes) Wait(ctx context.Context, i int) error {
 	case err := <-o[i].done:
 		return err
 	case <-ctx.Done():
-		return errors.RequestTimedOut.Err()
+		return errcode.RequestTimedOut.Err()
 	}
 }
 
@@ -65,7 +65,7 @@ func (s *Shares) Release(group string, member core.MemberID, parts []Part) Outco
 func (s *Shares) update(k Key, change func(*partition) (core.Ticket, error)) (o outcome) {
 	p := s.find(k)
 	if p == nil || p.ctx.Err() != nil { // a stopped loop may not have exited yet
-		return outcome{err: errors.UnknownTopicOrPartition.Err()}
+		return outcome{err: errcode.UnknownTopicOrPartition.Err()}
 	}
 	err := p.do(func() {
 		ticket, err := change(p)
@@ -75,7 +75,7 @@ func (s *Shares) update(k Key, change func(*partition) (core.Ticket, error)) (o 
 		}
 	})
 	if err == errLoading {
-		err = errors.New(errors.InvalidRecordState, "share-partition is still loading after a leader change, so no member has acquired its records")
+		err = errcode.New(errcode.InvalidRecordState, "share-partition is still loading after a leader change, so no member has acquired its records")
 	}
 	if err != nil {
 		o = outcome{err: err}

@@ -2,7 +2,7 @@ package share
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"log/slog"
 	"strconv"
 	"strings"
@@ -16,7 +16,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // DeadLetterTarget configures a group's dead-letter topic (KIP-1191).
@@ -97,9 +97,9 @@ func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, er
 	to := d.Target(group)
 	switch {
 	case to.Topic == "":
-		return nil, errors.New(errors.InvalidConfig, "errors.deadletterqueue.topic.name is no longer set for the group")
+		return nil, errcode.New(errcode.InvalidConfig, "errors.deadletterqueue.topic.name is no longer set for the group")
 	case strings.HasPrefix(to.Topic, "__"), !strings.HasPrefix(to.Topic, to.Prefix):
-		return nil, errors.New(errors.InvalidConfig,
+		return nil, errcode.New(errcode.InvalidConfig,
 			"dead-letter topic name %s must start with %q (errors.deadletterqueue.topic.name.prefix) and must not start with two underscores",
 			to.Topic, to.Prefix)
 	}
@@ -111,11 +111,11 @@ func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, er
 		t = d.Image().TopicByName(to.Topic)
 	}
 	if t == nil {
-		return nil, errors.New(errors.UnknownTopicOrPartition,
+		return nil, errcode.New(errcode.UnknownTopicOrPartition,
 			"dead-letter topic %s not found (errors.deadletterqueue.auto.create.topics.enable is %t)", to.Topic, to.AutoCreate)
 	}
 	if ok, _ := d.Accepts(t.Name); !ok {
-		return nil, errors.New(errors.InvalidConfig, "topic %s does not accept dead letters; set errors.deadletterqueue.group.enable=true on the topic", t.Name)
+		return nil, errcode.New(errcode.InvalidConfig, "topic %s does not accept dead letters; set errors.deadletterqueue.group.enable=true on the topic", t.Name)
 	}
 	return t, nil
 }
@@ -135,7 +135,7 @@ func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.Partition
 			}
 			d.Requests.add(k.Group, 1)
 			if leader == kafka.NoLeader {
-				err = errors.NotLeaderOrFollower.Err()
+				err = errcode.NotLeaderOrFollower.Err()
 			} else if err = d.batches.SendUnlessMoved(ctx, leader, b, moved); err == nil {
 				err = b.code.Err()
 			}
@@ -143,11 +143,11 @@ func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.Partition
 		if err == nil {
 			return nil
 		}
-		if stderrors.Is(err, batcher.ErrMoved) {
+		if errors.Is(err, batcher.ErrMoved) {
 			continue // a redirect does not use up an attempt
 		}
-		code := errors.CodeOf(err)
-		if attempt == dlqAttempts || code != errors.UnknownServerError && !code.Retriable() {
+		code := errcode.CodeOf(err)
+		if attempt == dlqAttempts || code != errcode.UnknownServerError && !code.Retriable() {
 			d.Failures.add(k.Group, 1)
 			return err
 		}
@@ -165,7 +165,7 @@ type dlqBatch struct {
 	topic     *image.Topic
 	partition kafka.PartitionID
 	records   []byte
-	code      errors.Code
+	code      errcode.Code
 }
 
 func produce(ctx context.Context, conn batcher.Link, all []*dlqBatch) error {
@@ -174,7 +174,7 @@ func produce(ctx context.Context, conn batcher.Link, all []*dlqBatch) error {
 	at := map[partitionKey]*dlqBatch{}
 	byName := map[string]kafka.TopicID{}
 	for _, b := range all {
-		b.code = errors.UnknownServerError
+		b.code = errcode.UnknownServerError
 		at[partitionKey{b.topic.ID, b.partition}], byName[b.topic.Name] = b, b.topic.ID
 		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{
 			Topic: b.topic.Name, TopicID: b.topic.ID,
@@ -192,7 +192,7 @@ func produce(ctx context.Context, conn batcher.Link, all []*dlqBatch) error {
 		}
 		for _, p := range t.Partitions {
 			if b := at[partitionKey{id, kafka.PartitionID(p.Partition)}]; b != nil {
-				b.code = errors.Code(p.ErrorCode)
+				b.code = errcode.Code(p.ErrorCode)
 			}
 		}
 	}

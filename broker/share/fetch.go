@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Part identifies a partition that a member fetches, by both topic name and topic ID.
@@ -122,7 +122,7 @@ func (p *partition) readAndAcquire(q *Fetch, records int64, bytesLeft int) Resul
 		}
 		from := p.core.Next()
 		read := p.read(from, bytesLeft)
-		if errors.CodeOf(read.Err) == errors.OffsetOutOfRange {
+		if errcode.CodeOf(read.Err) == errcode.OffsetOutOfRange {
 			if start := p.replica.Log().LogStart(); start > from {
 				p.core.MoveLogStart(start)
 				continue

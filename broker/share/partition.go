@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/share/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // partition is a share-partition during one leader epoch of this broker. It is owned by the loop in run.
@@ -73,7 +73,7 @@ func (p *partition) signal() {
 }
 
 // errLoading indicates that the loop is not accepting calls yet.
-var errLoading = errors.New(errors.CoordinatorLoadInProgress, "share-partition state is still loading")
+var errLoading = errcode.New(errcode.CoordinatorLoadInProgress, "share-partition state is still loading")
 
 func (p *partition) isLoaded() bool {
 	select {
@@ -116,7 +116,7 @@ func (p *partition) run() {
 	if cause := context.Cause(p.ctx); cause != nil {
 		err = cause
 	}
-	if errors.CodeOf(err) == errors.UnknownServerError { // for example, during broker shutdown
+	if errcode.CodeOf(err) == errcode.UnknownServerError { // for example, during broker shutdown
 		err = errNotLeader
 	}
 	p.cancel(err)
@@ -170,7 +170,7 @@ func (p *partition) initialOffset() (kafka.Offset, error) {
 		if err == nil && at == kafka.NoOffset { // no record is that recent
 			at, err = p.offsetOf(replica.Latest)
 		}
-		if errors.CodeOf(err) != errors.OffsetNotAvailable {
+		if errcode.CodeOf(err) != errcode.OffsetNotAvailable {
 			return at, err
 		}
 		if !clock.Sleep(p.ctx, 10*time.Millisecond) { // the high watermark is known shortly after an election
@@ -260,8 +260,8 @@ func (p *partition) finishWrite(err error) {
 // fatal reports whether the share coordinator no longer accepts writes from this leader, because there is a new leader, the group's offsets were
 // reset, or the group was deleted.
 func fatal(err error) bool {
-	switch errors.CodeOf(err) {
-	case errors.NotLeaderOrFollower, errors.GroupIDNotFound, errors.UnknownTopicOrPartition:
+	switch errcode.CodeOf(err) {
+	case errcode.NotLeaderOrFollower, errcode.GroupIDNotFound, errcode.UnknownTopicOrPartition:
 		return true
 	}
 	return false
@@ -274,7 +274,7 @@ const maxDLQWrites = 16
 // permanent reports whether the share coordinator would also reject a retry of the write. This happens, for example, if the group was deleted right
 // after its last member left.
 func permanent(err error) bool {
-	return err != nil && errors.CodeOf(err) != errors.CoordinatorNotAvailable
+	return err != nil && errcode.CodeOf(err) != errcode.CoordinatorNotAvailable
 }
 
 // writeDeadLetters starts writing pending dead letters.

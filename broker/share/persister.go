@@ -6,7 +6,7 @@ import (
 	"kvorum/broker/share/core"
 	"kvorum/broker/sharestate"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Coordinators implements Persister with the cluster's share coordinators.
@@ -51,14 +51,14 @@ func (k Key) part() sharestate.Part {
 // call runs one operation and converts its error to the error that members receive (SharePartition.fetchPersisterError).
 func (c Coordinators) call(ctx context.Context, q sharestate.Op) (sharestate.Result, error) {
 	a := c.Client.Ask(ctx, []sharestate.Op{q})[0]
-	switch code := errors.CodeOf(a.Err); code {
-	case errors.None, errors.GroupIDNotFound, errors.UnknownTopicOrPartition:
+	switch code := errcode.CodeOf(a.Err); code {
+	case errcode.None, errcode.GroupIDNotFound, errcode.UnknownTopicOrPartition:
 		return a, a.Err
-	case errors.NotCoordinator, errors.CoordinatorNotAvailable, errors.CoordinatorLoadInProgress:
-		return a, errors.New(errors.CoordinatorNotAvailable, "share coordinator is not available")
-	case errors.FencedLeaderEpoch, errors.FencedStateEpoch:
-		return a, errors.New(errors.NotLeaderOrFollower, "share coordinator has a later leader epoch or state epoch: %v", a.Err)
+	case errcode.NotCoordinator, errcode.CoordinatorNotAvailable, errcode.CoordinatorLoadInProgress:
+		return a, errcode.New(errcode.CoordinatorNotAvailable, "share coordinator is not available")
+	case errcode.FencedLeaderEpoch, errcode.FencedStateEpoch:
+		return a, errcode.New(errcode.NotLeaderOrFollower, "share coordinator has a later leader epoch or state epoch: %v", a.Err)
 	default:
-		return a, errors.New(errors.UnknownServerError, "share coordinator rejected the request: %v", a.Err)
+		return a, errcode.New(errcode.UnknownServerError, "share coordinator rejected the request: %v", a.Err)
 	}
 }

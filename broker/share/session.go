@@ -6,7 +6,7 @@ import (
 
 	"kvorum/broker/share/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Special share session epochs (ShareRequestMetadata).
@@ -83,23 +83,23 @@ func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn u
 	case epoch == InitialEpoch:
 		s.end(k)
 		if len(s.open) >= s.limit {
-			return nil, errors.ShareSessionLimitReached.Err()
+			return nil, errcode.ShareSessionLimitReached.Err()
 		}
 		sess = &session{epoch: 1, conn: conn, has: map[partitionKey]*cachedPartition{}}
 		s.open[k] = sess
 		s.groups[group]++
 		s.byConn[conn] = append(s.byConn[conn], k)
 	case sess == nil:
-		return nil, errors.ShareSessionNotFound.Err()
+		return nil, errcode.ShareSessionNotFound.Err()
 	case epoch == FinalEpoch:
 		return nil, nil
 	case epoch != sess.epoch:
-		return nil, errors.InvalidShareSessionEpoch.Err()
+		return nil, errcode.InvalidShareSessionEpoch.Err()
 	default:
 		sess.next()
 	}
 	if s.partitions+len(add) > maxPartitions {
-		return nil, errors.New(errors.InvalidRequest, "too many partitions in share sessions: this broker already has %d", s.partitions)
+		return nil, errcode.New(errcode.InvalidRequest, "too many partitions in share sessions: this broker already has %d", s.partitions)
 	}
 	s.partitions += sess.change(add, forget)
 	return slices.Clone(sess.parts), nil
@@ -112,13 +112,13 @@ func (s *Sessions) Acknowledge(group string, member core.MemberID, epoch int32) 
 	sess := s.open[sessionKey{group, member}]
 	switch {
 	case epoch == InitialEpoch:
-		return errors.InvalidShareSessionEpoch.Err()
+		return errcode.InvalidShareSessionEpoch.Err()
 	case sess == nil:
-		return errors.ShareSessionNotFound.Err()
+		return errcode.ShareSessionNotFound.Err()
 	case epoch == FinalEpoch:
 		return nil
 	case epoch != sess.epoch:
-		return errors.InvalidShareSessionEpoch.Err()
+		return errcode.InvalidShareSessionEpoch.Err()
 	}
 	sess.next()
 	return nil

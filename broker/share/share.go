@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Key identifies a share-partition.
@@ -118,9 +118,9 @@ func (s *Shares) getOrStart(k Key, name kafka.TopicPartition) (*partition, error
 	epoch, leads := replica.LeaderEpoch()
 	switch {
 	case replica.TopicID() != k.Topic:
-		return nil, errors.UnknownTopicOrPartition.Err()
+		return nil, errcode.UnknownTopicOrPartition.Err()
 	case !leads:
-		return nil, errors.New(errors.NotLeaderOrFollower, "this broker is not the leader of partition %s", name)
+		return nil, errcode.New(errcode.NotLeaderOrFollower, "this broker is not the leader of partition %s", name)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -147,7 +147,7 @@ func (s *Shares) forget(p *partition) {
 	}
 }
 
-var errNotLeader = errors.New(errors.NotLeaderOrFollower, "this broker is no longer the leader of the share-partition")
+var errNotLeader = errcode.New(errcode.NotLeaderOrFollower, "this broker is no longer the leader of the share-partition")
 
 // Follow stops the loops of partitions that have a new leader epoch or have been deleted.
 func (s *Shares) Follow(c *image.Changes) {

@@ -11,14 +11,14 @@ import (
 	"kvorum/broker/share/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // failingBackend has no partitions and no stored state, and fails every call.
 type failingBackend struct{}
 
 func (*failingBackend) Lookup(kafka.TopicPartition) (*replica.Partition, error) {
-	return nil, errors.NotLeaderOrFollower.Err()
+	return nil, errcode.NotLeaderOrFollower.Err()
 }
 
 func (*failingBackend) Fetch(context.Context, replica.FetchOptions, []replica.FetchPartition, []replica.FetchResult) []replica.FetchResult {
@@ -26,11 +26,11 @@ func (*failingBackend) Fetch(context.Context, replica.FetchOptions, []replica.Fe
 }
 
 func (*failingBackend) Read(context.Context, Key, kafka.LeaderEpoch) (State, error) {
-	return State{}, errors.GroupIDNotFound.Err()
+	return State{}, errcode.GroupIDNotFound.Err()
 }
 
 func (*failingBackend) Write(context.Context, Key, kafka.LeaderEpoch, State) error {
-	return errors.New(errors.UnknownServerError, "state not found")
+	return errcode.New(errcode.UnknownServerError, "state not found")
 }
 
 const lockTime = 30 * time.Second
@@ -53,7 +53,7 @@ func TestErrorsDoNotWaitForBytes(t *testing.T) {
 		start := time.Now()
 		q := Fetch{Group: "g", MinBytes: 1000, MaxBytes: 2000, MaxRecords: 1, MaxWait: time.Minute, Waited: func(time.Duration) {}}
 		out := s.Fetch(context.Background(), q, []Part{{ID: kafka.TopicID{1}}})
-		if took := time.Since(start); took > time.Second || errors.CodeOf(out[0].Err) != errors.NotLeaderOrFollower {
+		if took := time.Since(start); took > time.Second || errcode.CodeOf(out[0].Err) != errcode.NotLeaderOrFollower {
 			t.Errorf("fetch took %v and returned %v, want an immediate NOT_LEADER_OR_FOLLOWER", took, out[0].Err)
 		}
 	})

@@ -4,7 +4,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // OpType is the type of a share state operation.
@@ -77,7 +77,7 @@ func (t *step) execute(q *Op) Result {
 
 // check validates an operation. It performs the checks in the same order as Apache Kafka.
 func (t *step) check(q *Op, d *partitionState) error {
-	invalid := func(message string) error { return errors.New(errors.InvalidRequest, "%s", message) }
+	invalid := func(message string) error { return errcode.New(errcode.InvalidRequest, "%s", message) }
 	fromLeader, hasStateEpoch := q.Type == Read || q.Type == Write, q.Type == Initialize || q.Type == Write
 	switch {
 	case q.Partition < 0:
@@ -91,18 +91,18 @@ func (t *step) check(q *Op, d *partitionState) error {
 	case q.Type == Write && d == nil:
 		return invalid("Write operation on uninitialized share partition not allowed.")
 	case fromLeader && q.LeaderEpoch < d.maxLeaderEpoch && !planted.Is(planted.AnyShareLeader):
-		return errors.FencedLeaderEpoch.Err()
+		return errcode.FencedLeaderEpoch.Err()
 	case hasStateEpoch && d != nil && q.StateEpoch < d.maxStateEpoch && !planted.Is(planted.AnyShareState):
-		return errors.FencedStateEpoch.Err()
+		return errcode.FencedStateEpoch.Err()
 	case q.Type == Delete && d != nil:
 		return nil // also if the topic is deleted and its state is retained
 	}
 	if topic := t.world.Image.Topic(q.Topic); topic == nil || int(q.Partition) >= topic.PartitionCount() {
-		return errors.UnknownTopicOrPartition.Err()
+		return errcode.UnknownTopicOrPartition.Err()
 	}
 	for _, b := range q.Batches {
 		if !b.valid() {
-			return errors.New(errors.InvalidRequest, "invalid state batch: first offset %d, last offset %d", b.First, b.Last)
+			return errcode.New(errcode.InvalidRequest, "invalid state batch: first offset %d, last offset %d", b.First, b.Last)
 		}
 	}
 	return nil

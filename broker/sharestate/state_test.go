@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // perOffset expands a list of batches to the state of each offset below 100.
@@ -116,7 +116,7 @@ func TestLogIsPruned(t *testing.T) {
 	}
 	w.config.Image = Defaults.Image
 	a := w.put(Op{Type: Write, Part: Part{"g", topic, 0}}, Op{Type: Summarize, Part: Part{"g", topic, 0}})
-	if errors.CodeOf(a[0].Err) != errors.InvalidRequest || errors.CodeOf(a[1].Err) != errors.UnknownTopicOrPartition {
+	if errcode.CodeOf(a[0].Err) != errcode.InvalidRequest || errcode.CodeOf(a[1].Err) != errcode.UnknownTopicOrPartition {
 		t.Errorf("operations on a deleted topic: got %+v, want INVALID_REQUEST and UNKNOWN_TOPIC_OR_PARTITION", a)
 	}
 }

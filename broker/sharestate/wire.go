@@ -1,13 +1,13 @@
 package sharestate
 
 import (
-	stderrors "errors"
+	"errors"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ParseRequest converts a persister request to one operation per partition. It accepts InitializeShareGroupState, ReadShareGroupState,
@@ -148,11 +148,11 @@ func stateBatches(list []Batch) []kmsg.ReadShareGroupStateResponseTopicPartition
 
 // encodeError returns the error code and message for a response. Like Apache Kafka, it also sends the default message.
 func encodeError(err error) (code int16, message *string) {
-	var e *errors.Error
-	if stderrors.As(err, &e) {
+	var e *errcode.Error
+	if errors.As(err, &e) {
 		return int16(e.Code), &e.Message
 	}
-	return int16(errors.CodeOf(err)), nil
+	return int16(errcode.CodeOf(err)), nil
 }
 
 // Request builds a request from operations of one type for one group.
@@ -263,12 +263,12 @@ func ParseResponse(r kmsg.Response, f func(topic kafka.TopicID, partition int32,
 
 // decodeError returns the error in a response, or nil if there is none.
 func decodeError(code int16, message *string) error {
-	switch c := errors.Code(code); {
-	case c == errors.None:
+	switch c := errcode.Code(code); {
+	case c == errcode.None:
 		return nil
 	case message == nil:
 		return c.Err()
 	default:
-		return errors.New(c, "%s", *message)
+		return errcode.New(c, "%s", *message)
 	}
 }

@@ -2,7 +2,7 @@ package statelog
 
 import (
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // SetPartitions sets the topic's partition count, which is 0 until the topic exists.
@@ -12,7 +12,7 @@ func (r *Runtime) SetPartitions(n int32) { r.partitions.Store(n) }
 func (r *Runtime) PartitionOf(id string) (kafka.PartitionID, error) {
 	n := r.partitions.Load()
 	if n <= 0 {
-		return -1, errors.New(errors.CoordinatorNotAvailable, "topic %s does not exist yet", r.Topic)
+		return -1, errcode.New(errcode.CoordinatorNotAvailable, "topic %s does not exist yet", r.Topic)
 	}
 	return PartitionOf(id, n), nil
 }

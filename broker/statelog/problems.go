@@ -6,7 +6,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Problems reports the partitions whose last load attempt failed, for `kvorum cluster health`.
@@ -14,7 +14,7 @@ func (r *Runtime) Problems() []problem.Problem {
 	var problems []problem.Problem
 	for _, p := range r.Led() {
 		s, code := r.shard(p)
-		if code != errors.None {
+		if code != errcode.None {
 			continue
 		}
 		if failure := s.loadFailure.Load(); failure != nil {

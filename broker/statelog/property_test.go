@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/broker/statelog/memlog"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // harness drives a core of jobs from a property test, which can take any action at any time.
@@ -21,7 +21,7 @@ type harness struct {
 	began     kafka.Offset // the committed end offset when the core started
 	tasks     []string     // tasks that were issued and are not done
 	sent      int
-	responses map[errors.Code]int // number of responses by error code
+	responses map[errcode.Code]int // number of responses by error code
 }
 
 // committed returns the state built from the committed records below an offset.
@@ -45,13 +45,13 @@ type checkingCaller struct {
 	answered bool
 }
 
-func (a *checkingCaller) Respond(response any, code errors.Code) {
+func (a *checkingCaller) Respond(response any, code errcode.Code) {
 	if a.answered {
 		a.rt.Fatalf("%T %v received two responses", a.event, a.event)
 	}
 	a.answered = true
 	a.responses[code]++
-	if code != errors.None {
+	if code != errcode.None {
 		return
 	}
 	is := a.committed(1 << 60)
@@ -111,7 +111,7 @@ func (c *harness) turn(events ...core.Event) {
 func TestOnlyCommittedStateIsVisible(t *testing.T) {
 	succeeded := 0
 	rapid.Check(t, func(rt *rapid.T) {
-		c := &harness{rt: rt, log: memlog.New(t), env: core.Env{NowMs: 1, WallMs: 1, World: int64(500)}, responses: map[errors.Code]int{}}
+		c := &harness{rt: rt, log: memlog.New(t), env: core.Env{NowMs: 1, WallMs: 1, World: int64(500)}, responses: map[errcode.Code]int{}}
 		c.log.MaxBytes = rapid.SampledFrom([]int{170, 1000}).Draw(rt, "max batch")
 		c.elect()
 		names := rapid.SampledFrom([]string{"a", "b", "c"})
@@ -133,10 +133,10 @@ func TestOnlyCommittedStateIsVisible(t *testing.T) {
 			},
 			"wait": func(rt *rapid.T) { c.env.NowMs += rapid.Int64Range(1, 700).Draw(rt, "ms"); c.turn() },
 			"hold": func(rt *rapid.T) { c.log.Hold(rapid.Bool().Draw(rt, "held")); c.turn() },
-			"fail": func(*rapid.T) { c.log.Fail(errors.NotEnoughReplicas.Err()) },
+			"fail": func(*rapid.T) { c.log.Fail(errcode.NotEnoughReplicas.Err()) },
 			"fail in between": func(rt *rapid.T) {
 				c.turn(lease("a"), lease("b"), lease("c"), lease("d"), lease("e"))
-				c.log.FailAfter(rapid.IntRange(0, 2).Draw(rt, "appends"), errors.NotEnoughReplicas.Err())
+				c.log.FailAfter(rapid.IntRange(0, 2).Draw(rt, "appends"), errcode.NotEnoughReplicas.Err())
 				c.turn(release(""), add("a"))
 				c.log.Fail(nil)
 			},
@@ -148,7 +148,7 @@ func TestOnlyCommittedStateIsVisible(t *testing.T) {
 			},
 		})
 		c.heal()
-		succeeded += c.responses[errors.None]
+		succeeded += c.responses[errcode.None]
 	})
 	if succeeded == 0 {
 		t.Error("no request succeeded")

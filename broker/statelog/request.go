@@ -6,7 +6,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // call is a request whose caller is waiting for the response.
@@ -18,11 +18,11 @@ type call struct {
 
 type answer struct {
 	response any
-	code     errors.Code
+	code     errcode.Code
 }
 
 // Respond implements core.Caller.
-func (c *call) Respond(response any, code errors.Code) { c.done <- answer{response, code} }
+func (c *call) Respond(response any, code errcode.Code) { c.done <- answer{response, code} }
 
 func newCall(r core.Request) *call {
 	c := &call{Request: r, done: make(chan answer, 1)}
@@ -32,9 +32,9 @@ func newCall(r core.Request) *call {
 
 // Submit submits a request to the coordinator of a partition and waits for the response. It sets the request's From field. If there is no response, the
 // error code gives the reason. If ctx is done first, the request may still be executed.
-func (r *Runtime) Submit(ctx context.Context, p kafka.PartitionID, q core.Request) (any, errors.Code) {
+func (r *Runtime) Submit(ctx context.Context, p kafka.PartitionID, q core.Request) (any, errcode.Code) {
 	s, code := r.shard(p)
-	if code != errors.None {
+	if code != errcode.None {
 		return nil, code
 	}
 	c := newCall(q)
@@ -43,14 +43,14 @@ func (r *Runtime) Submit(ctx context.Context, p kafka.PartitionID, q core.Reques
 	case a := <-c.done:
 		return a.response, a.code
 	case <-ctx.Done():
-		return nil, errors.CoordinatorNotAvailable
+		return nil, errcode.CoordinatorNotAvailable
 	}
 }
 
 // Send broadcasts an event to all partitions without waiting. The event is not redelivered to a partition that is loading or whose append fails.
 func (r *Runtime) Send(e core.Event) {
 	for _, p := range r.Led() {
-		if s, code := r.shard(p); code == errors.None {
+		if s, code := r.shard(p); code == errcode.None {
 			s.submit(&newCall(core.Request{Event: e}).Request)
 		}
 	}
@@ -68,14 +68,14 @@ func (r *Runtime) Led() []kafka.PartitionID {
 	return led
 }
 
-func (r *Runtime) shard(p kafka.PartitionID) (*shard, errors.Code) {
+func (r *Runtime) shard(p kafka.PartitionID) (*shard, errcode.Code) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	if r.closed {
-		return nil, errors.CoordinatorNotAvailable
+		return nil, errcode.CoordinatorNotAvailable
 	}
 	if s := r.shards[p]; s != nil {
-		return s, errors.None
+		return s, errcode.None
 	}
-	return nil, errors.NotCoordinator
+	return nil, errcode.NotCoordinator
 }

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestMain(m *testing.M) { testleak.Main(m) }
@@ -44,7 +44,7 @@ func (o *jobBroker) do(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderE
 		o.executed[name]++
 		o.mu.Unlock()
 		for ctx.Err() == nil {
-			if _, code := o.Submit(ctx, p, core.Request{Event: finished(name)}); code == errors.None {
+			if _, code := o.Submit(ctx, p, core.Request{Event: finished(name)}); code == errcode.None {
 				return
 			}
 			time.Sleep(50 * time.Millisecond)
@@ -57,7 +57,7 @@ func (o *jobBroker) close() {
 	o.workers.Wait()
 }
 
-func (o *jobBroker) send(e core.Event) (any, errors.Code) {
+func (o *jobBroker) send(e core.Event) (any, errcode.Code) {
 	return o.Submit(context.Background(), 0, core.Request{Event: e})
 }
 
@@ -76,12 +76,12 @@ func TestJobsSurviveCrashes(t *testing.T) {
 				clients.Go(func() {
 					for n := 0; ctx.Err() == nil; n++ {
 						counter, job := fmt.Sprint(i), fmt.Sprint(round, "-", i, "-", n)
-						if is, code := o.send(add(counter)); code == errors.None {
+						if is, code := o.send(add(counter)); code == errcode.None {
 							mu.Lock()
 							counted[counter] = max(counted[counter], is.(int64))
 							mu.Unlock()
 						}
-						if is, code := o.send(start(job)); code == errors.None && is == done {
+						if is, code := o.send(start(job)); code == errcode.None && is == done {
 							mu.Lock()
 							finishedJobs[job] = true
 							mu.Unlock()
@@ -94,7 +94,7 @@ func TestJobsSurviveCrashes(t *testing.T) {
 				time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond)
 				m.Hold(rand.IntN(2) == 0)
 				if m.Fail(nil); rand.IntN(3) == 0 {
-					m.Fail(errors.NotEnoughReplicas.Err())
+					m.Fail(errcode.NotEnoughReplicas.Err())
 				}
 			}
 			m.Lead() // fence the old leader
@@ -138,7 +138,7 @@ func checkJobsSurvived(t *testing.T, m *memlog.Log, executed map[string]int, cou
 		}
 		return nil
 	}})
-	if code != errors.None {
+	if code != errcode.None {
 		t.Error(code)
 	}
 }
@@ -175,10 +175,10 @@ func TestTimersOutliveFailures(t *testing.T) {
 			is, code := o.Submit(t.Context(), 0, core.Request{Read: func(s core.State) any { return s.(*jobs).String() }})
 			return fmt.Sprint(is, code)
 		}
-		if _, code := o.send(lease("x")); code != errors.None {
+		if _, code := o.send(lease("x")); code != errcode.None {
 			t.Fatal(code)
 		}
-		m.Fail(errors.NotEnoughReplicas.Err())
+		m.Fail(errcode.NotEnoughReplicas.Err())
 		time.Sleep(6 * time.Second)
 		if s := leases(); s != "lease x \"\"\nNONE" {
 			t.Error(s)
@@ -190,7 +190,7 @@ func TestTimersOutliveFailures(t *testing.T) {
 		if s := leases(); s != "lease x \"\"\nNONE" {
 			t.Errorf("lease should restart at the new coordinator, got: %s", s)
 		}
-		m.Fail(errors.NotEnoughReplicas.Err())
+		m.Fail(errcode.NotEnoughReplicas.Err())
 		time.Sleep(2 * time.Second)
 		m.Fail(nil)
 		time.Sleep(time.Second)

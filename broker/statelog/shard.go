@@ -9,7 +9,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -39,7 +39,7 @@ type shard struct {
 	loadFailure atomic.Pointer[core.Note]
 
 	mu        sync.Mutex
-	rejection errors.Code // the error for new requests; None if they are accepted
+	rejection errcode.Code // the error for new requests; None if they are accepted
 	queue     []*core.Request
 	pending   int   // requests in queue or waiting in the core
 	waited    bool  // whether the wait for the high watermark has finished
@@ -54,7 +54,7 @@ type shard struct {
 }
 
 func newShard(p kafka.PartitionID, epoch kafka.LeaderEpoch, log Log, owner *Runtime, unconfirmed bool) *shard {
-	s := &shard{partition: p, epoch: epoch, log: log, owner: owner, wake: make(chan struct{}, 1), rejection: errors.CoordinatorLoadInProgress}
+	s := &shard{partition: p, epoch: epoch, log: log, owner: owner, wake: make(chan struct{}, 1), rejection: errcode.CoordinatorLoadInProgress}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.logger = owner.Logger.With("partition", kafka.TopicPartition{Topic: owner.Topic, Partition: p}.String(), "epoch", int32(epoch))
 	s.core = core.New(core.Options{
@@ -69,15 +69,15 @@ func (s *shard) submit(r *core.Request) {
 	s.mu.Lock()
 	code := s.rejection
 	switch {
-	case code != errors.None:
+	case code != errcode.None:
 	case s.pending >= maxPending:
-		code = errors.CoordinatorLoadInProgress // clients retry after a backoff
+		code = errcode.CoordinatorLoadInProgress // clients retry after a backoff
 	default:
 		s.queue = append(s.queue, r)
 		s.pending++
 	}
 	s.mu.Unlock()
-	if code != errors.None {
+	if code != errcode.None {
 		r.From.Respond(nil, code)
 		return
 	}
@@ -179,7 +179,7 @@ func (s *shard) syncAdmission() {
 	code := s.core.Rejection()
 	s.mu.Lock()
 	var rejected []*core.Request
-	if s.rejection = code; code != errors.None {
+	if s.rejection = code; code != errcode.None {
 		rejected, s.queue = s.queue, nil
 	}
 	s.pending = len(s.queue) + s.core.Waiting()

@@ -5,13 +5,13 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/broker/statelog/memlog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // codeRecorder records the error code of a response.
-type codeRecorder struct{ code errors.Code }
+type codeRecorder struct{ code errcode.Code }
 
-func (a *codeRecorder) Respond(_ any, code errors.Code) { a.code = code }
+func (a *codeRecorder) Respond(_ any, code errcode.Code) { a.code = code }
 
 // A request that resets a timer takes effect even in the turn in which the timer is due. If the request's records cannot be appended, the reset is
 // undone and the timer fires.
@@ -20,11 +20,11 @@ func TestRequestsComeBeforeTimers(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		append error
-		answer errors.Code
+		answer errcode.Code
 		left   string // the state after the first lease would have expired but before the second one does
 	}{
-		{"appended", nil, errors.None, "lease x \"\"\n"},
-		{"not appended", errors.NotEnoughReplicas.Err(), errors.CoordinatorNotAvailable, ""},
+		{"appended", nil, errcode.None, "lease x \"\"\n"},
+		{"not appended", errcode.NotEnoughReplicas.Err(), errcode.CoordinatorNotAvailable, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := memlog.New(t)

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/statelog/memlog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // strictJobs is a State whose loader rejects a record that its Step writes.
@@ -26,7 +26,7 @@ func (s strictJobs) Load(at kafka.Offset, producer kafka.ProducerID, key, value 
 func TestUnreadableRecordFailsOnlyItsOwnRequest(t *testing.T) {
 	d := memlog.NewDriver(t, memlog.New(t), func() core.State { return strictJobs{newJobs()} }, int64(500), batch.None.Default())
 	calls := d.Turn(add("a"), add("unreadable"), add("a"))
-	for i, want := range []errors.Code{errors.None, errors.UnknownServerError, errors.None} {
+	for i, want := range []errcode.Code{errcode.None, errcode.UnknownServerError, errcode.None} {
 		if c := calls[i]; !c.Answered || c.Code != want {
 			t.Errorf("request %d: answered %t with %v, want %v", i, c.Answered, c.Code, want)
 		}

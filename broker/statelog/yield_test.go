@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/broker/statelog/memlog"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // lossy is a jobs state that tolerates missing records and counts the gaps.
@@ -42,7 +42,7 @@ func TestCorruptRecords(t *testing.T) {
 			o := newJobBroker(m, map[string]int{})
 			synctest.Wait()
 			for _, name := range []add{"a", "b", "c"} {
-				if _, code := o.send(name); code != errors.None {
+				if _, code := o.send(name); code != errcode.None {
 					t.Fatal(code)
 				}
 			}
@@ -63,7 +63,7 @@ func TestCorruptRecords(t *testing.T) {
 			}
 			for name, want := range map[add]int64{"a": 2, "b": 1, "c": 2} {
 				n, code := r.Submit(t.Context(), 0, core.Request{Event: name})
-				if !tolerant && code != errors.CoordinatorLoadInProgress || tolerant && (code != errors.None || n != want || lost != 1) {
+				if !tolerant && code != errcode.CoordinatorLoadInProgress || tolerant && (code != errcode.None || n != want || lost != 1) {
 					t.Errorf("%s: got %v, %v; Lose was called %d times", name, n, code, lost)
 				}
 			}

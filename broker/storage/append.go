@@ -1,7 +1,7 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"math"
 
@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // AppendOptions describes the origin and the time of an append.
@@ -161,7 +161,7 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	c := l.config.Load()
 	// A follower accepts any size from the leader, because segment.bytes may have been lowered since the leader's append.
 	if r.size > c.SegmentBytes && o.Origin != producer.Replication {
-		return Appended{}, errors.New(errors.RecordListTooLarge, "record batches of %d bytes exceed segment.bytes (%d)",
+		return Appended{}, errcode.New(errcode.RecordListTooLarge, "record batches of %d bytes exceed segment.bytes (%d)",
 			r.size, c.SegmentBytes)
 	}
 	if r.hasProducerID {
@@ -269,14 +269,14 @@ func (l *Log) rollDue(s *segment, r appendSummary, c *settings, nowMs int64) (bo
 
 // wireError returns the protocol error for batches that are malformed or too large.
 func wireError(err error) error {
-	code := errors.CorruptMessage
+	code := errcode.CorruptMessage
 	switch {
-	case stderrors.Is(err, batch.ErrMagic):
-		code = errors.UnsupportedForMessageFormat
-	case stderrors.Is(err, batch.ErrTooLarge):
-		code = errors.MessageTooLarge
+	case errors.Is(err, batch.ErrMagic):
+		code = errcode.UnsupportedForMessageFormat
+	case errors.Is(err, batch.ErrTooLarge):
+		code = errcode.MessageTooLarge
 	}
-	return errors.New(code, "%v", err)
+	return errcode.New(code, "%v", err)
 }
 
 // Guard returns the verification guard with which a transactional batch must be appended. It returns kafka.OpenTransaction if the producer's

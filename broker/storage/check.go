@@ -3,7 +3,7 @@ package storage
 import (
 	"kvorum/broker/storage/producer"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // settings is a LogConfig together with the validation rules derived from it.
@@ -43,7 +43,7 @@ func (c *settings) check(records []byte, o AppendOptions) (validated, error) {
 		return validated{records: p.Batch, logAppendTimeMs: p.LogAppendTimeMs}, err
 	}
 	if len(records) == 0 {
-		return validated{}, errors.New(errors.InvalidRecord, "no records to append")
+		return validated{}, errcode.New(errcode.InvalidRecord, "no records to append")
 	}
 	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
@@ -51,7 +51,7 @@ func (c *settings) check(records []byte, o AppendOptions) (validated, error) {
 			return validated{}, wireError(err)
 		}
 		if int64(v.Size()) > c.MaxMessageBytes {
-			return validated{}, errors.New(errors.MessageTooLarge, "batch of %d bytes exceeds max.message.bytes (%d)", v.Size(),
+			return validated{}, errcode.New(errcode.MessageTooLarge, "batch of %d bytes exceeds max.message.bytes (%d)", v.Size(),
 				c.MaxMessageBytes)
 		}
 		rest = after

@@ -2,7 +2,7 @@ package storage
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestConcurrent runs appends, reads, flushes, high watermark updates and record deletions concurrently. A reader must receive complete batches in
@@ -74,7 +74,7 @@ func follow(ctx context.Context, l *Log) error {
 	var data []byte
 	for ctx.Err() == nil {
 		s, err := l.Read(at, 5000, l.HighWatermark(), true)
-		if errors.CodeOf(err) == errors.OffsetOutOfRange {
+		if errcode.CodeOf(err) == errcode.OffsetOutOfRange {
 			at = l.LogStart()
 			continue
 		}
@@ -91,7 +91,7 @@ func follow(ctx context.Context, l *Log) error {
 				return err
 			}
 			if v.EndOffset() <= at {
-				return errors.New(errors.UnknownServerError, "read at offset %d returned a batch that ends at %d", at, v.EndOffset())
+				return errcode.New(errcode.UnknownServerError, "read at offset %d returned a batch that ends at %d", at, v.EndOffset())
 			}
 			if err := v.CheckCRC(); err != nil {
 				return err
@@ -158,7 +158,7 @@ func readCommitted(l *Log) error {
 				return a.Producer == 5 && a.First <= v.BaseOffset() && v.BaseOffset() < a.Last
 			}
 			if v.ProducerID() == 5 && !v.Control() && v.Count() > 0 && !slices.ContainsFunc(aborted, named) {
-				return errors.New(errors.UnknownServerError, "aborted batch at offset %d is not covered by %+v", v.BaseOffset(), aborted)
+				return errcode.New(errcode.UnknownServerError, "aborted batch at offset %d is not covered by %+v", v.BaseOffset(), aborted)
 			}
 		}
 	}
@@ -181,7 +181,7 @@ func TestIndexOfReplacedSegment(t *testing.T) {
 		t.Errorf("segment with a loaded index: got %v, %v; want one transaction", list, err)
 	}
 	before[0].aborted.loaded = false
-	if list, err := abortedIn(before, 0, 2); !stderrors.Is(err, errGone) {
+	if list, err := abortedIn(before, 0, 2); !errors.Is(err, errGone) {
 		t.Errorf("segment with an unloaded index: got %v, %v; want errGone", list, err)
 	}
 }

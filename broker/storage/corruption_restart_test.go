@@ -1,13 +1,13 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestCorruptTailAcrossRestarts checks that a log with a corrupt batch near its end opens after a clean shutdown. It must keep its log end offset and
@@ -16,12 +16,12 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 	for name, change := range map[string]struct {
 		within int64
 		bytes  []byte
-		code   errors.Code
+		code   errcode.Code
 	}{
-		"length beyond the file": {8, []byte{0x77, 0x35, 0x94, 0x00}, errors.CorruptMessage},
-		"negative length":        {8, []byte{0xff, 0xff, 0xff, 0xff}, errors.CorruptMessage},
-		"old magic byte":         {16, []byte{1}, errors.UnsupportedForMessageFormat},
-		"unknown magic byte":     {16, []byte{9}, errors.CorruptMessage},
+		"length beyond the file": {8, []byte{0x77, 0x35, 0x94, 0x00}, errcode.CorruptMessage},
+		"negative length":        {8, []byte{0xff, 0xff, 0xff, 0xff}, errcode.CorruptMessage},
+		"old magic byte":         {16, []byte{1}, errcode.UnsupportedForMessageFormat},
+		"unknown magic byte":     {16, []byte{9}, errcode.CorruptMessage},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
@@ -53,7 +53,7 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 					t.Errorf("read before the corruption: got %d bytes, %v; want %d", s.Len(), err, 3*size)
 				}
 				s.Release()
-				if _, err := l.Read(3, 1<<20, end, true); errors.CodeOf(err) != change.code {
+				if _, err := l.Read(3, 1<<20, end, true); errcode.CodeOf(err) != change.code {
 					t.Errorf("read of the corrupt batch: unexpected result %v", err)
 				}
 				data := records(1, 100, testNow)
@@ -63,7 +63,7 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 				}
 				wantReadable(t, l, a, len(data))
 				end++
-				if err := stderrors.Join(l.Flush(), stop()); err != nil {
+				if err := errors.Join(l.Flush(), stop()); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -3,7 +3,7 @@ package storage
 import (
 	"bytes"
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"hash/crc32"
 	"math"
 	"slices"
@@ -19,7 +19,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // overwrite writes bytes to a file at a position.
@@ -32,7 +32,7 @@ func overwrite(t interface {
 	if err == nil {
 		_, err = f.WriteAt(data, at)
 	}
-	if err := stderrors.Join(err, f.Close()); err != nil {
+	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -59,7 +59,7 @@ func TestCorruptLengthAffectsOnePartition(t *testing.T) {
 			if _, err := l.AppendLeader(records(1, 100, testNow), 0, AppendOptions{NowMs: testNow}); err != nil || l.LogEnd() != 7 {
 				t.Errorf("append: got error %v and log end offset %d, want no error and 7", err, l.LogEnd())
 			}
-			if _, err := l.Read(kafka.Offset(corruptIndex), 1<<20, 7, true); errors.CodeOf(err) != errors.CorruptMessage {
+			if _, err := l.Read(kafka.Offset(corruptIndex), 1<<20, 7, true); errcode.CodeOf(err) != errcode.CorruptMessage {
 				t.Errorf("read of the corrupt batch: got %v, want CORRUPT_MESSAGE", err)
 			}
 			if corruptIndex > 0 {
@@ -69,7 +69,7 @@ func TestCorruptLengthAffectsOnePartition(t *testing.T) {
 				}
 				s.Release()
 			}
-			if err := stderrors.Join(l.Err(), d.dirs[0].offline()); err != nil {
+			if err := errors.Join(l.Err(), d.dirs[0].offline()); err != nil {
 				t.Error(err)
 			}
 			if where := l.Corruption(); where == nil || where.Segment != 0 || where.Position != corruptIndex*size || !strings.HasSuffix(where.File,
@@ -88,7 +88,7 @@ func corruptBatch(t *testing.T, fsys vfs.FS, l *Log, at kafka.Offset) {
 		t.Fatal(err)
 	}
 	overwrite(t, fsys, where.File, where.Position+8, 0xff, 0xff, 0xff, 0xff)
-	if _, err := l.Read(at, 1<<20, l.LogEnd(), true); errors.CodeOf(err) != errors.CorruptMessage {
+	if _, err := l.Read(at, 1<<20, l.LogEnd(), true); errcode.CodeOf(err) != errcode.CorruptMessage {
 		t.Fatalf("read of the corrupt batch at offset %d: got %v, want CORRUPT_MESSAGE", at, err)
 	}
 }
@@ -166,7 +166,7 @@ func TestTimestampLookupPastCorruption(t *testing.T) {
 				}
 			}
 			where, err := l.Locate(c.at)
-			if err = stderrors.Join(err, l.Close()); err != nil || !strings.HasSuffix(where.File, "/00000000000000000000.log") {
+			if err = errors.Join(err, l.Close()); err != nil || !strings.HasSuffix(where.File, "/00000000000000000000.log") {
 				t.Fatal(where, err)
 			}
 			overwrite(t, mem, where.File, where.Position+8, 0xff, 0xff, 0xff, 0xff)
@@ -183,7 +183,7 @@ func TestTimestampLookupPastCorruption(t *testing.T) {
 				for at := kafka.Offset(0); at < 6; at++ {
 					found, err := l.OffsetForTimestamp(testNow + int64(at))
 					if want := at >= c.from && at < c.to && at != c.at; want != (err == nil && found.Offset == at) || !want &&
-						errors.CodeOf(err) != errors.CorruptMessage {
+						errcode.CodeOf(err) != errcode.CorruptMessage {
 						t.Errorf("lookup of the timestamp of offset %d: unexpected result %+v, %v", at, found, err)
 					}
 				}
@@ -251,11 +251,11 @@ func TestCorruptTxnIndexIsRebuilt(t *testing.T) {
 func TestHugeBatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		batch []byte
-		code  errors.Code
+		code  errcode.Code
 	}{
-		"uncompressed": {hugeBatch(batch.None, batch.DefaultInflateLimit), errors.None},
-		"compressed":   {hugeBatch(batch.Zstd, batch.DefaultInflateLimit), errors.None},
-		"beyond":       {inflatingTo(600 << 20), errors.MessageTooLarge},
+		"uncompressed": {hugeBatch(batch.None, batch.DefaultInflateLimit), errcode.None},
+		"compressed":   {hugeBatch(batch.Zstd, batch.DefaultInflateLimit), errcode.None},
+		"beyond":       {inflatingTo(600 << 20), errcode.MessageTooLarge},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
@@ -264,7 +264,7 @@ func TestHugeBatch(t *testing.T) {
 				t.Fatal(err)
 			}
 			found, err := l.OffsetForTimestamp(testNow + 1)
-			if errors.CodeOf(err) != c.code || err == nil && found.Offset != 1 {
+			if errcode.CodeOf(err) != c.code || err == nil && found.Offset != 1 {
 				t.Errorf("timestamp lookup: unexpected result %+v, %v", found, err)
 			}
 			if l.Err() != nil || l.Corruption() != nil {
@@ -275,7 +275,7 @@ func TestHugeBatch(t *testing.T) {
 				t.Fatal(err)
 			}
 			report, err := Verify(mem, "/orders-3")
-			if err != nil || (len(report.Findings) == 0) != (c.code == errors.None) {
+			if err != nil || (len(report.Findings) == 0) != (c.code == errcode.None) {
 				t.Errorf("Verify checked %d batches: unexpected findings %v, %v", report.Batches, report.Findings, err)
 			}
 		})
@@ -396,7 +396,7 @@ func (f *flipped) checkReads(t *rapid.T, l *Log) {
 	for at := kafka.Offset(0); at < kafka.Offset(len(f.batches)); at++ {
 		s, aborted, err := l.ReadCommitted(at, 2000, l.LogEnd(), true)
 		if err != nil {
-			if errors.CodeOf(err) == errors.UnknownServerError {
+			if errcode.CodeOf(err) == errcode.UnknownServerError {
 				t.Fatalf("read at offset %d returned an error without a protocol error code: %v", at, err)
 			}
 			continue
@@ -443,7 +443,7 @@ func (f *flipped) use(t *rapid.T, l *Log) {
 	if a, err := l.AppendLeader(records(1, 10, testNow), 3, AppendOptions{NowMs: testNow}); err != nil || a.First != end {
 		t.Fatalf("append: got offset %d, %v; want %d", a.First, err, end)
 	}
-	if err := stderrors.Join(l.Roll(testNow), l.Flush()); err != nil {
+	if err := errors.Join(l.Roll(testNow), l.Flush()); err != nil {
 		t.Fatal(err)
 	}
 	f.checkReads(t, l)
@@ -479,7 +479,7 @@ func TestCorruptionStaysInItsPartition(t *testing.T) {
 		}
 		if l, err := f.d.Get(part("t", 0)); err == nil {
 			f.use(rt, l)
-		} else if errors.CodeOf(err) != errors.KafkaStorageError || how == "closed" && f.records {
+		} else if errcode.CodeOf(err) != errcode.KafkaStorageError || how == "closed" && f.records {
 			rt.Fatal(err)
 		}
 		other, err := f.d.Get(part("t", 1))
@@ -490,7 +490,7 @@ func TestCorruptionStaysInItsPartition(t *testing.T) {
 			other.LogEnd() != kafka.Offset(len(f.batches))+1 {
 			rt.Fatalf("append to the other partition: got log end offset %d, %v", other.LogEnd(), err)
 		}
-		if err := stderrors.Join(f.d.dirs[0].offline(), f.d.Close(1)); err != nil {
+		if err := errors.Join(f.d.dirs[0].offline(), f.d.Close(1)); err != nil {
 			rt.Fatal(err)
 		}
 	})
@@ -502,13 +502,13 @@ func TestCorruptTopicIDKeepsRecords(t *testing.T) {
 	for name, c := range map[string]struct {
 		records int
 		content string
-		want    errors.Code
+		want    errcode.Code
 	}{
-		"flipped byte":              {3, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errors.KafkaStorageError},
-		"flipped byte, no records":  {0, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errors.InconsistentTopicID},
-		"empty after a power loss":  {3, "", errors.InconsistentTopicID},
-		"zeros after a power loss":  {3, "\x00\x00\x00\x00", errors.InconsistentTopicID},
-		"valid ID of another topic": {3, string(checkpoint.AppendTopicID(nil, kafka.TopicID{7})), errors.InconsistentTopicID},
+		"flipped byte":              {3, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errcode.KafkaStorageError},
+		"flipped byte, no records":  {0, "version: 0\ntopic_id= AAAAAAAAAAAAAAAAAAAAAQ", errcode.InconsistentTopicID},
+		"empty after a power loss":  {3, "", errcode.InconsistentTopicID},
+		"zeros after a power loss":  {3, "\x00\x00\x00\x00", errcode.InconsistentTopicID},
+		"valid ID of another topic": {3, string(checkpoint.AppendTopicID(nil, kafka.TopicID{7})), errcode.InconsistentTopicID},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
@@ -524,7 +524,7 @@ func TestCorruptTopicIDKeepsRecords(t *testing.T) {
 			}
 			overwriteFile(t, mem, "/a/t-0/"+checkpoint.PartitionMetadata, c.content)
 			d = mustOpenDirs(t, dirsOptions(t, mem, "/a"))
-			if _, err := d.Create(part("t", 0), id, LogConfig{}, kafka.DirectoryUnassigned); errors.CodeOf(err) != c.want {
+			if _, err := d.Create(part("t", 0), id, LogConfig{}, kafka.DirectoryUnassigned); errcode.CodeOf(err) != c.want {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
 			if err := d.dirs[0].offline(); err != nil {

@@ -2,7 +2,7 @@ package storage
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -19,11 +19,11 @@ import (
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ErrNoLog is returned if no log directory contains the partition.
-var ErrNoLog = stderrors.New("partition not found in any log directory")
+var ErrNoLog = errors.New("partition not found in any log directory")
 
 // DirsOptions configures the log directories of a broker. OpenDirs does not modify it.
 type DirsOptions struct {
@@ -209,18 +209,18 @@ func OpenDirs(o DirsOptions) (*Dirs, error) {
 			err = d.scan(dir)
 		}
 		var twice *duplicateError
-		if stderrors.Is(err, errLocked) || stderrors.As(err, &twice) {
-			return nil, stderrors.Join(err, d.unlock())
+		if errors.Is(err, errLocked) || errors.As(err, &twice) {
+			return nil, errors.Join(err, d.unlock())
 		}
 		if err == nil {
 			online++
 			continue
 		}
 		d.fail(dir, err)
-		failed = stderrors.Join(failed, err)
+		failed = errors.Join(failed, err)
 	}
 	if online == 0 {
-		return nil, fmt.Errorf("no usable log directory: %w", stderrors.Join(failed, d.unlock()))
+		return nil, fmt.Errorf("no usable log directory: %w", errors.Join(failed, d.unlock()))
 	}
 	return d, nil
 }
@@ -254,7 +254,7 @@ func (d *Dirs) scan(dir *directory) error {
 	start, err2 := d.readOffsets(dir, checkpoint.LogStart)
 	high, err3 := d.readOffsets(dir, checkpoint.HighWatermark)
 	cleaned, err4 := d.readOffsets(dir, checkpoint.Cleaner)
-	if err := stderrors.Join(err1, err2, err3, err4); err != nil {
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
 	if err := d.openInventory(dir, recovery, high); err != nil {
@@ -311,7 +311,7 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 // their first segment, and get a high watermark once they have a leader.
 func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, error) {
 	offsets, err := checkpoint.ReadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name))
-	if stderrors.Is(err, checkpoint.ErrCorrupt) {
+	if errors.Is(err, checkpoint.ErrCorrupt) {
 		d.o.Logger.Warn("ignoring corrupt checkpoint file", "error", err)
 		return checkpoint.Offsets{}, nil
 	}
@@ -355,7 +355,7 @@ func (d *Dirs) open(e *logEntry) (*Log, error) {
 		return nil, err
 	}
 	if d.o.Config(e.partition.Topic).Tiered {
-		return nil, errors.New(errors.KafkaStorageError, "cannot open log %s: its topic uses tiered storage", e.partition)
+		return nil, errcode.New(errcode.KafkaStorageError, "cannot open log %s: its topic uses tiered storage", e.partition)
 	}
 	if e.err == nil {
 		l, err := d.openLog(e)
@@ -364,14 +364,14 @@ func (d *Dirs) open(e *logEntry) (*Log, error) {
 		}
 		d.recordOpenFailure(e, err)
 	}
-	return nil, errors.New(errors.KafkaStorageError, "cannot open log %s", e.partition)
+	return nil, errcode.New(errcode.KafkaStorageError, "cannot open log %s", e.partition)
 }
 
 // openLog opens the log of e. e.mu must be held.
 func (d *Dirs) openLog(e *logEntry) (*Log, error) {
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	id, ok, err := checkpoint.ReadTopicID(d.o.FS, path)
-	if err != nil && !(stderrors.Is(err, checkpoint.ErrCorrupt) && d.isBlank(e)) {
+	if err != nil && !(errors.Is(err, checkpoint.ErrCorrupt) && d.isBlank(e)) {
 		// Only a different topic ID proves that the records belong to an earlier topic. If an empty log replaced them, this broker could become leader and
 		// the followers would truncate their copies.
 		return nil, fmt.Errorf("%w: cannot determine which topic the records belong to; write the topic ID to the file, or move %s away to fetch the partition "+
@@ -454,7 +454,7 @@ func (d *Dirs) TopicIDOf(s Stored) (kafka.TopicID, error) {
 		}
 	}
 	id, _, err := checkpoint.ReadTopicID(d.o.FS, s.Path)
-	if stderrors.Is(err, checkpoint.ErrCorrupt) {
+	if errors.Is(err, checkpoint.ErrCorrupt) {
 		d.o.Logger.Warn("partition.metadata is corrupt", "error", err)
 		err = nil
 	}

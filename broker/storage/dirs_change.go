@@ -1,7 +1,7 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -9,7 +9,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Create returns the existing log of a partition if it has the same topic ID, or else a new, empty log. Creating a log does no file I/O. Its
@@ -30,7 +30,7 @@ func (d *Dirs) Create(p kafka.TopicPartition, topic kafka.TopicID, config LogCon
 		return nil, err
 	}
 	if l.TopicID() != topic {
-		return nil, errors.New(errors.InconsistentTopicID, "the directory of %s has topic ID %s, expected %s", p, l.TopicID(),
+		return nil, errcode.New(errcode.InconsistentTopicID, "the directory of %s has topic ID %s, expected %s", p, l.TopicID(),
 			topic)
 	}
 	l.SetConfig(config)
@@ -96,11 +96,11 @@ func (d *Dirs) choose(where kafka.DirectoryID) (*directory, error) {
 		case offline == nil && (best == nil || dir.betterThan(best)):
 			best = dir
 		case offline != nil && where != kafka.DirectoryUnassigned:
-			return nil, errors.New(errors.KafkaStorageError, "the partition may be in offline log directory %s", dir.Path)
+			return nil, errcode.New(errcode.KafkaStorageError, "the partition may be in offline log directory %s", dir.Path)
 		}
 	}
 	if best == nil {
-		return nil, errors.New(errors.KafkaStorageError, "all log directories of this broker are offline")
+		return nil, errcode.New(errcode.KafkaStorageError, "all log directories of this broker are offline")
 	}
 	return best, nil
 }
@@ -119,7 +119,7 @@ func (d *Dirs) Stray(p kafka.TopicPartition) error { return d.SetAside(p) }
 func (d *Dirs) SetAside(ps ...kafka.TopicPartition) error { return d.removeLogs(stray, ps) }
 
 // errRemoved is the reason why a removed log is offline.
-var errRemoved = stderrors.New("partition was removed from the log directory")
+var errRemoved = errors.New("partition was removed from the log directory")
 
 func (d *Dirs) removeLogs(kind dirKind, ps []kafka.TopicPartition) error {
 	var errs []error
@@ -136,7 +136,7 @@ func (d *Dirs) removeLogs(kind dirKind, ps []kafka.TopicPartition) error {
 		}
 		errs = append(errs, err)
 	}
-	return stderrors.Join(append(errs, d.syncRenamed(renamed)...)...)
+	return errors.Join(append(errs, d.syncRenamed(renamed)...)...)
 }
 
 // renames is the set of log directories in which logs were renamed. The value is true if the checkpoints must be rewritten.
@@ -196,7 +196,7 @@ func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) 
 		}
 	}
 	d.dropCleaned(e)
-	if _, err := d.o.FS.Stat(d.o.FS.PathJoin(e.parent.Path, e.name)); stderrors.Is(err, errNotExist) {
+	if _, err := d.o.FS.Stat(d.o.FS.PathJoin(e.parent.Path, e.name)); errors.Is(err, errNotExist) {
 		return true, nil // Another program has removed the directory.
 	}
 	if kind == stray && d.isBlank(e) {
@@ -209,7 +209,7 @@ func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) 
 func (d *Dirs) isBlank(e *logEntry) bool {
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	_, ok, err := checkpoint.ReadTopicID(d.o.FS, path)
-	if ok || err != nil && !stderrors.Is(err, checkpoint.ErrCorrupt) {
+	if ok || err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
 		return false
 	}
 	size, err := d.measure(path)

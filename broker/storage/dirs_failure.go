@@ -6,13 +6,13 @@ import (
 	"fmt"
 
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // offline returns an error if the directory has failed, and nil otherwise.
 func (dir *directory) offline() error {
 	if dir.failure.Load() != nil {
-		return errors.New(errors.KafkaStorageError, "log directory %s is offline", dir.Path)
+		return errcode.New(errcode.KafkaStorageError, "log directory %s is offline", dir.Path)
 	}
 	return nil
 }

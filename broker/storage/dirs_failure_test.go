@@ -18,7 +18,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // faultyFS is a file system that fails writes to the files whose path starts with below and contains part.
@@ -101,7 +101,7 @@ func TestFailedDisk(t *testing.T) {
 			t.Fatal(onA.Dir(), onB.Dir(), onA2.Dir())
 		}
 		disk.set(syscall.EIO)
-		if _, err := onA.AppendLeader(records(1, 10, testNow), 0, AppendOptions{NowMs: testNow}); errors.CodeOf(err) != errors.KafkaStorageError {
+		if _, err := onA.AppendLeader(records(1, 10, testNow), 0, AppendOptions{NowMs: testNow}); errcode.CodeOf(err) != errcode.KafkaStorageError {
 			t.Fatalf("append to a failed disk: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		synctest.Wait()
@@ -111,7 +111,7 @@ func TestFailedDisk(t *testing.T) {
 		if onA2.Err() == nil || onB.Err() != nil {
 			t.Errorf("got error %v for the other log in /a and %v for the log in /b, want only the first offline", onA2.Err(), onB.Err())
 		}
-		if _, err := d.Create(part("t", 9), topicA, LogConfig{}, o.Directories[0].ID); errors.CodeOf(err) != errors.KafkaStorageError {
+		if _, err := d.Create(part("t", 9), topicA, LogConfig{}, o.Directories[0].ID); errcode.CodeOf(err) != errcode.KafkaStorageError {
 			t.Errorf("create in the failed directory: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		appendN(t, onB, 1, 1, 10, 0)
@@ -143,7 +143,7 @@ func TestFullDisk(t *testing.T) {
 		want := appendN(t, l, 3, 2, 100, 1)
 		l.SetHighWatermark(4)
 		disk.set(syscall.ENOSPC)
-		if _, err := l.AppendLeader(records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); errors.CodeOf(err) != errors.KafkaStorageError {
+		if _, err := l.AppendLeader(records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); errcode.CodeOf(err) != errcode.KafkaStorageError {
 			t.Fatalf("append to a full disk: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		time.Sleep(10 * time.Second)
@@ -188,7 +188,7 @@ func TestFailedOpenIsRetried(t *testing.T) {
 		d = mustOpenDirs(t, o)
 		stop := runDirs(d)
 		for range 2 { // The second call returns the cached error.
-			if _, err := d.Get(part("t", 0)); errors.CodeOf(err) != errors.KafkaStorageError {
+			if _, err := d.Get(part("t", 0)); errcode.CodeOf(err) != errcode.KafkaStorageError {
 				t.Fatalf("Get of a log that cannot be opened: got %v, want KAFKA_STORAGE_ERROR", err)
 			}
 		}

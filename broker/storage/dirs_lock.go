@@ -1,7 +1,7 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 	iofs "io/fs"
 
@@ -10,7 +10,7 @@ import (
 )
 
 // errLocked is wrapped by errors about a directory that another process has locked.
-var errLocked = stderrors.New("directory is in use by another broker or cannot be locked")
+var errLocked = errors.New("directory is in use by another broker or cannot be locked")
 
 // lockDir locks a directory for this broker. If the lock file cannot be written, for example on a disk that was remounted read-only, only that
 // directory fails and the others continue to serve.
@@ -21,7 +21,7 @@ func (d *Dirs) lockDir(dir *directory) error {
 	lock, err := d.o.FS.Lock(d.o.FS.PathJoin(dir.Path, nodedir.LockFile))
 	var pathErr *iofs.PathError
 	switch {
-	case stderrors.As(err, &pathErr):
+	case errors.As(err, &pathErr):
 		return fmt.Errorf("log directory %s is not writable: %w", dir.Path, err)
 	case err != nil:
 		return fmt.Errorf("lock log directory %s: %w: %w", dir.Path, errLocked, err)
@@ -38,7 +38,7 @@ func (d *Dirs) checkWritable(dir *directory) error {
 	path := d.o.FS.PathJoin(dir.Path, probeFile)
 	f, err := vfs.Create(d.o.FS, path)
 	if err == nil {
-		err = stderrors.Join(f.Close(), d.o.FS.Remove(path))
+		err = errors.Join(f.Close(), d.o.FS.Remove(path))
 	}
 	if err != nil && !isExhausted(err) {
 		return fmt.Errorf("log directory %s is not writable: %w", dir.Path, err)
@@ -51,7 +51,7 @@ func (d *Dirs) unlock() error {
 	var err error
 	for _, dir := range d.dirs {
 		if dir.lock != nil {
-			err = stderrors.Join(err, dir.lock.Close())
+			err = errors.Join(err, dir.lock.Close())
 			dir.lock = nil
 		}
 	}

@@ -1,12 +1,12 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A replica moves to another log directory of the same broker (KIP-113) through a future log in that directory, named
@@ -24,7 +24,7 @@ func (d *Dirs) DirectoryAt(path string) (kafka.DirectoryID, error) {
 			return dir.ID, dir.offline()
 		}
 	}
-	return kafka.DirectoryUnassigned, errors.New(errors.LogDirNotFound, "log directory %q not found in this broker's log.dirs", path)
+	return kafka.DirectoryUnassigned, errcode.New(errcode.LogDirNotFound, "log directory %q not found in this broker's log.dirs", path)
 }
 
 // FutureIn returns the log directory of a partition's future log, and whether the partition has one.
@@ -51,7 +51,7 @@ func (d *Dirs) Future(p kafka.TopicPartition) (*Log, error) {
 // CanMove returns INVALID_TOPIC_EXCEPTION if the name of the future log's directory would be too long for the file system.
 func CanMove(p kafka.TopicPartition) error {
 	if named, _ := parseDirName(dirName(p, future, kafka.ZeroUUID)); named != p {
-		return errors.New(errors.InvalidTopicException, "partition name %s is too long for a future log directory", p)
+		return errcode.New(errcode.InvalidTopicException, "partition name %s is too long for a future log directory", p)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafk
 	f := &logEntry{partition: p, parent: parent, name: dirName(p, future, id), future: true, start: start, high: kafka.NoOffset, clean: true}
 	l := newEmptyLog(d.logOptions(f, topic, config))
 	// Create a segment file, so that its name records the log start offset.
-	if err := stderrors.Join(l.CreateDir(), l.TruncateFullyAndStartAt(f.start)); err != nil {
+	if err := errors.Join(l.CreateDir(), l.TruncateFullyAndStartAt(f.start)); err != nil {
 		return err
 	}
 	f.log.Store(l)
@@ -108,14 +108,14 @@ func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafk
 func (d *Dirs) target(p kafka.TopicPartition, to kafka.DirectoryID) (parent *directory, err error) {
 	for _, dir := range d.dirs {
 		if err := dir.offline(); err != nil {
-			return nil, errors.New(errors.KafkaStorageError, "cannot create a future log for %s while log directory %s is offline", p, dir.Path)
+			return nil, errcode.New(errcode.KafkaStorageError, "cannot create a future log for %s while log directory %s is offline", p, dir.Path)
 		}
 		if dir.ID == to {
 			parent = dir
 		}
 	}
 	if parent == nil {
-		return nil, errors.New(errors.LogDirNotFound, "log directory %s not found on this broker", to)
+		return nil, errcode.New(errcode.LogDirNotFound, "log directory %s not found on this broker", to)
 	}
 	return parent, nil
 }
@@ -177,7 +177,7 @@ func (d *Dirs) detachFuture(p kafka.TopicPartition) *logEntry {
 func (d *Dirs) FinishMove(p kafka.TopicPartition) (*Log, error) {
 	return d.finish(p, func(e *logEntry) error {
 		if e.log.Load() == nil {
-			return stderrors.New("current log is not open")
+			return errors.New("current log is not open")
 		}
 		return nil
 	})
@@ -239,7 +239,7 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 func (d *Dirs) completeFuture(f *logEntry) error {
 	l := f.log.Load()
 	if l == nil {
-		return stderrors.New("future log is not open")
+		return errors.New("future log is not open")
 	}
 	if err := l.Close(); err != nil {
 		return err
@@ -278,7 +278,7 @@ func (d *Dirs) swap(e, f *logEntry, l *Log) (*logEntry, error) {
 	}
 	moved, err := d.install(f)
 	if err != nil {
-		return nil, stderrors.Join(err, d.renameDir(e.parent, gone, was))
+		return nil, errors.Join(err, d.renameDir(e.parent, gone, was))
 	}
 	e.gone = true
 	d.mu.Lock()

@@ -2,7 +2,7 @@ package storage
 
 import (
 	"bytes"
-	stderrors "errors"
+	"errors"
 	"strings"
 	"testing"
 
@@ -13,7 +13,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 var dirA, dirB = kafka.UUID{0xd0, 1}, kafka.UUID{0xd0, 2}
@@ -134,15 +134,15 @@ func TestMoveDescribeAndCancel(t *testing.T) {
 	if got := d.Describe()[1].Replicas; len(got) != 1 || got[0] != want {
 		t.Fatalf("got replicas %+v, want %+v", got, want)
 	}
-	if _, err := d.DirectoryAt("/c"); errors.CodeOf(err) != errors.LogDirNotFound {
+	if _, err := d.DirectoryAt("/c"); errcode.CodeOf(err) != errcode.LogDirNotFound {
 		t.Fatal(err)
 	}
-	if err := d.BeginMove(part(strings.Repeat("t", 249), 0), dirB); !stderrors.Is(err, ErrNoLog) {
+	if err := d.BeginMove(part(strings.Repeat("t", 249), 0), dirB); !errors.Is(err, ErrNoLog) {
 		t.Fatal(err)
 	}
 	long := part(strings.Repeat("t", 249), 0)
 	mustCreate(t, d, long)
-	if err := d.BeginMove(long, dirB); errors.CodeOf(err) != errors.InvalidTopicException {
+	if err := d.BeginMove(long, dirB); errcode.CodeOf(err) != errcode.InvalidTopicException {
 		t.Fatal(err)
 	}
 	if !d.notCleanable(mustGet(t, d, p)) {
@@ -208,7 +208,7 @@ func TestMoveTargetFails(t *testing.T) {
 	failing := false
 	disk := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if failing && op.Kind == errorfs.OpRename && strings.Contains(op.Path, "-future") {
-			return stderrors.New("input/output error")
+			return errors.New("input/output error")
 		}
 		return nil
 	}))
@@ -227,11 +227,11 @@ func TestMoveTargetFails(t *testing.T) {
 		t.Fatal("records are missing")
 	}
 	appendN(t, l, 1, 1, 40, 3)
-	if err := d.BeginMove(part("moved", 0), dirB); errors.CodeOf(err) != errors.KafkaStorageError {
+	if err := d.BeginMove(part("moved", 0), dirB); errcode.CodeOf(err) != errcode.KafkaStorageError {
 		t.Fatal(err)
 	}
 	d.handleFailure(<-d.failures)
-	if _, err := d.Future(p); !stderrors.Is(err, ErrNoLog) {
+	if _, err := d.Future(p); !errors.Is(err, ErrNoLog) {
 		t.Fatal(err)
 	}
 	if err := d.Close(1); err != nil {
@@ -266,7 +266,7 @@ func TestPreferredDirectories(t *testing.T) {
 	if !d.Prefer(part("more", 0), dirB) {
 		t.Error("preference was not removed after use")
 	}
-	d.diskError(d.dirs[1], stderrors.New("disk failed"))
+	d.diskError(d.dirs[1], errors.New("disk failed"))
 	if at := createIn("more"); at != dirA {
 		t.Errorf("log was created in %s, want the online directory because %s is offline", at, dirB)
 	}

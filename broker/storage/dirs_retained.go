@@ -2,7 +2,7 @@ package storage
 
 import (
 	"encoding/json"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -117,7 +117,7 @@ func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
 		errs = append(errs, err)
 	}
 	errs = append(errs, d.Delete(purged...))
-	return stderrors.Join(append(errs, d.syncRenamed(renamed)...)...)
+	return errors.Join(append(errs, d.syncRenamed(renamed)...)...)
 }
 
 // retainLog closes the log of e, renames its directory and registers it as retained. done is false if the directory was never created.
@@ -202,7 +202,7 @@ func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error
 		return err
 	}
 	_, err = f.Write(text)
-	return stderrors.Join(err, f.Close())
+	return errors.Join(err, f.Close())
 }
 
 // loadRetained registers a deleted directory that was found at startup as a retained log, and reports whether it is one.

@@ -2,7 +2,7 @@ package storage
 
 import (
 	"cmp"
-	stderrors "errors"
+	"errors"
 	"slices"
 
 	"kvorum/internal/diskspace"
@@ -135,5 +135,5 @@ func (d *Dirs) syncFile(path string) error {
 	if err != nil {
 		return err
 	}
-	return stderrors.Join(f.Sync(), f.Close())
+	return errors.Join(f.Sync(), f.Close())
 }

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,7 +30,7 @@ func TestRetainedLogs(t *testing.T) {
 		if err := d.DeleteAndRetain(day.Milliseconds(), kept(0), kept(1), kept(2), kept(3)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := d.Get(part("t", 0)); !stderrors.Is(err, ErrNoLog) {
+		if _, err := d.Get(part("t", 0)); !errors.Is(err, ErrNoLog) {
 			t.Errorf("Get of a deleted log: got %v, want ErrNoLog", err)
 		}
 		time.Sleep(time.Hour)

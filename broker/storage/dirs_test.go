@@ -3,7 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
-	stderrors "errors"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -21,7 +21,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // seeded returns a deterministic source of random IDs.
@@ -147,7 +147,7 @@ func TestCreateGetDelete(t *testing.T) {
 		t.Error("second Create returned a different log")
 	}
 	if _, err := d.Create(part("t", 0), kafka.TopicID{0xbb}, LogConfig{},
-		kafka.DirectoryUnassigned); errors.CodeOf(err) != errors.InconsistentTopicID {
+		kafka.DirectoryUnassigned); errcode.CodeOf(err) != errcode.InconsistentTopicID {
 		t.Errorf("Create with another topic ID: got %v, want INCONSISTENT_TOPIC_ID", err)
 	}
 	assigned, err := d.Create(part("u", 0), topicA, NewLogConfig(config.Layers{}, nil), o.Directories[1].ID)
@@ -158,17 +158,17 @@ func TestCreateGetDelete(t *testing.T) {
 	if err != nil || !strings.HasPrefix(replaced.Dir(), "/a/") {
 		t.Errorf("assigned to a directory whose disk was replaced: %v, %v", replaced, err)
 	}
-	if _, err := d.Get(part("u", 2)); !stderrors.Is(err, ErrNoLog) {
+	if _, err := d.Get(part("u", 2)); !errors.Is(err, ErrNoLog) {
 		t.Errorf("Get of an unknown partition: got %v, want ErrNoLog", err)
 	}
 	old := mustGet(t, d, part("t", 1))
 	appendN(t, old, 1, 1, 10, 0)
 	appendN(t, mustGet(t, d, part("t", 2)), 1, 1, 10, 0)
-	if err := stderrors.Join(d.Delete(part("t", 1)), d.Delete(part("t", 1)), d.Stray(part("t", 2))); err != nil {
+	if err := errors.Join(d.Delete(part("t", 1)), d.Delete(part("t", 1)), d.Stray(part("t", 2))); err != nil {
 		t.Fatal(err)
 	}
 	_, err = old.AppendLeader(records(1, 10, testNow), 0, AppendOptions{NowMs: testNow})
-	if code := errors.CodeOf(err); code != errors.KafkaStorageError && code != errors.NotLeaderOrFollower {
+	if code := errcode.CodeOf(err); code != errcode.KafkaStorageError && code != errcode.NotLeaderOrFollower {
 		t.Errorf("append to a deleted log: %v", err)
 	}
 	// A recreated partition is independent of the old directory.
@@ -263,7 +263,7 @@ func TestLockedAndDuplicate(t *testing.T) {
 	mem := vfs.FS(pebblevfs.NewMem())
 	o := dirsOptions(t, mem, "/a", "/b")
 	d := mustOpenDirs(t, o)
-	if _, err := OpenDirs(o); !stderrors.Is(err, errLocked) {
+	if _, err := OpenDirs(o); !errors.Is(err, errLocked) {
 		t.Errorf("second OpenDirs: got %v, want errLocked", err)
 	}
 	if err := d.Close(1); err != nil {
@@ -321,11 +321,11 @@ func TestTornCheckpoints(t *testing.T) {
 func TestOneDirectoryCannotBeRead(t *testing.T) {
 	mem := vfs.FS(pebblevfs.NewMem())
 	o := dirsOptions(t, mem, "/a")
-	failure := stderrors.New("disk failed")
+	failure := errors.New("disk failed")
 	o.Directories = append(o.Directories, Directory{Path: "/gone", ID: kafka.UUID{7}, Err: failure})
 	var reported []kafka.DirectoryID
 	o.Failed = func(id kafka.DirectoryID, err error) {
-		if !stderrors.Is(err, failure) {
+		if !errors.Is(err, failure) {
 			t.Errorf("Failed was called with unexpected error %v", err)
 		}
 		reported = append(reported, id)
@@ -338,7 +338,7 @@ func TestOneDirectoryCannotBeRead(t *testing.T) {
 			t.Errorf("reported as failed %v, offline %v, online %v", reported, d.Offline(), d.Online())
 		}
 		for _, where := range []kafka.DirectoryID{kafka.DirectoryMigrating, {9}} {
-			if _, err := d.Create(part("t", 0), topicA, NewLogConfig(config.Layers{}, nil), where); errors.CodeOf(err) != errors.KafkaStorageError {
+			if _, err := d.Create(part("t", 0), topicA, NewLogConfig(config.Layers{}, nil), where); errcode.CodeOf(err) != errcode.KafkaStorageError {
 				t.Errorf("Create in directory %s, which may be the failed one: got %v, want KAFKA_STORAGE_ERROR", where, err)
 			}
 		}
@@ -405,7 +405,7 @@ func TestCheckpoints(t *testing.T) {
 		if c.LogStart() != 3 || c.LogEnd() < 8 || c.HighWatermark() != 7 || crashed.PreviousEpoch() != kafka.NoBrokerEpoch {
 			t.Errorf("after a crash: start %d, end %d, high watermark %d", c.LogStart(), c.LogEnd(), c.HighWatermark())
 		}
-		if err := stderrors.Join(crashed.Close(1), d.Close(1)); err != nil {
+		if err := errors.Join(crashed.Close(1), d.Close(1)); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -516,7 +516,7 @@ func TestGroupSync(t *testing.T) {
 func testGroupSync(t *testing.T) {
 	var g groupSync
 	var runs, failing atomic.Int32
-	failure := stderrors.New("no")
+	failure := errors.New("no")
 	var work sync.WaitGroup
 	for range 50 {
 		work.Go(func() {
@@ -539,7 +539,7 @@ func testGroupSync(t *testing.T) {
 		t.Error("no callers shared a call to f")
 	}
 	failing.Store(1)
-	if err := g.do(func() error { return failure }); !stderrors.Is(err, failure) {
+	if err := g.do(func() error { return failure }); !errors.Is(err, failure) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // fault classifies a storage error by its scope. faultOf is the only classifier, and it decides whether a log or a log directory goes offline.
@@ -32,10 +32,10 @@ func faultOf(err error) fault {
 	switch {
 	case isExhausted(err):
 		return exhaustionFault
-	case stderrors.Is(err, batch.ErrTooLarge):
+	case errors.Is(err, batch.ErrTooLarge):
 		return limitFault
-	case isCorrupt(err), stderrors.Is(err, errIndex), stderrors.Is(err, checkpoint.ErrCorrupt), stderrors.Is(err, producer.ErrCorrupt),
-		stderrors.Is(err, errNotExist), stderrors.Is(err, io.EOF), stderrors.Is(err, io.ErrUnexpectedEOF):
+	case isCorrupt(err), errors.Is(err, errIndex), errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producer.ErrCorrupt),
+		errors.Is(err, errNotExist), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return corruptionFault
 	default:
 		return diskFault
@@ -44,7 +44,7 @@ func faultOf(err error) fault {
 
 // isCorrupt reports whether err means that stored bytes are not a valid batch.
 func isCorrupt(err error) bool {
-	return stderrors.Is(err, batch.ErrCorrupt) || stderrors.Is(err, batch.ErrShort) || stderrors.Is(err, batch.ErrMagic)
+	return errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrShort) || errors.Is(err, batch.ErrMagic)
 }
 
 // Corruption describes a corrupt location in the files of a partition.
@@ -87,7 +87,7 @@ func (l *Log) Corruption() *Corruption {
 // recordCorruption records and logs corruption. Only the first corruption of each segment is reported, because every read would repeat it. The log is
 // known to be intact below offset from.
 func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
-	if stderrors.Is(cause, batch.ErrMagic) { // Messages in an old format may well be intact.
+	if errors.Is(cause, batch.ErrMagic) { // Messages in an old format may well be intact.
 		l.logger.Warn("cannot read stored messages in a format older than v2", "partition", l.options.Partition.String(),
 			"offset", int64(from), "error", cause)
 		return
@@ -106,7 +106,7 @@ func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
 func corruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Corruption {
 	d := &Corruption{Partition: p, From: from, Segment: kafka.NoOffset, Err: cause}
 	var where *batchError
-	if stderrors.As(cause, &where) {
+	if errors.As(cause, &where) {
 		d.File, d.Position = where.file, where.position
 		if base, _, ok := parseName(filepath.Base(where.file)); ok {
 			d.Segment = base
@@ -131,7 +131,7 @@ func (l *Log) readFailed(err error, from kafka.Offset) error {
 
 // searchFailed is like readFailed for callers that hold l.appending and record corruption themselves.
 func (l *Log) searchFailed(err error) error {
-	if err == nil || errors.CodeOf(err) != errors.UnknownServerError {
+	if err == nil || errcode.CodeOf(err) != errcode.UnknownServerError {
 		return err
 	}
 	switch faultOf(err) {
@@ -140,7 +140,7 @@ func (l *Log) searchFailed(err error) error {
 	case exhaustionFault:
 		if isOutOfFDs(err) { // Nothing was modified, and the next read may get a file descriptor.
 			l.logger.Error("read failed: out of file descriptors", "partition", l.options.Partition.String(), "error", err)
-			return errors.KafkaStorageError.Err()
+			return errcode.KafkaStorageError.Err()
 		}
 	}
 	return l.fail(err)
@@ -150,7 +150,7 @@ func (l *Log) searchFailed(err error) error {
 // may only have hit the new end of the file. l.appending must be held.
 func (l *Log) confirmCorruption(err error) *segment {
 	var where *batchError
-	if !stderrors.As(err, &where) {
+	if !errors.As(err, &where) {
 		return nil
 	}
 	for _, s := range *l.segments.Load() {

@@ -8,7 +8,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestFilesInUseStayOpen checks that files in use are not evicted, and that files above the limit are closed as soon as they are released.
@@ -68,13 +68,13 @@ func TestNoDescriptor(t *testing.T) {
 		appendN(t, other, 1, 1, 10, 1) // This takes the only slot in the file cache.
 
 		disk.on.Store(true)
-		if _, err := l.Read(0, 1<<20, l.LogEnd(), true); errors.CodeOf(err) != errors.KafkaStorageError {
+		if _, err := l.Read(0, 1<<20, l.LogEnd(), true); errcode.CodeOf(err) != errcode.KafkaStorageError {
 			t.Errorf("read without a file descriptor: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		if err := l.Err(); err != nil {
 			t.Errorf("read without a file descriptor took the log offline: %v", err)
 		}
-		if _, err := l.AppendLeader(records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); errors.CodeOf(err) != errors.KafkaStorageError {
+		if _, err := l.AppendLeader(records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); errcode.CodeOf(err) != errcode.KafkaStorageError {
 			t.Errorf("append without a file descriptor: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		disk.on.Store(false)

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // mountSmall mounts a real file system of limited size.
@@ -55,7 +55,7 @@ func TestFullFileSystem(t *testing.T) {
 		_, err := l.AppendLeader(data, 1, AppendOptions{NowMs: testNow})
 		if err == nil {
 			want = append(want, data...)
-		} else if errors.CodeOf(err) != errors.KafkaStorageError {
+		} else if errcode.CodeOf(err) != errcode.KafkaStorageError {
 			t.Fatalf("append to a full disk: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // apacheDirs returns partition directories that Apache Kafka wrote. They cover all codecs, idempotent and transactional producers, and group and
@@ -292,8 +292,8 @@ func serve(t *testing.T, o Options, want []byte, repaired bool) {
 	}
 	defer l.Close()
 	if !repaired {
-		if _, err := l.Read(0, 1<<20, l.LogEnd(), true); errors.CodeOf(err) != errors.CorruptMessage &&
-			errors.CodeOf(err) != errors.UnsupportedForMessageFormat {
+		if _, err := l.Read(0, 1<<20, l.LogEnd(), true); errcode.CodeOf(err) != errcode.CorruptMessage &&
+			errcode.CodeOf(err) != errcode.UnsupportedForMessageFormat {
 			t.Fatalf("read of a corrupt segment: unexpected result %v", err)
 		}
 		return

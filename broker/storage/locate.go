@@ -2,7 +2,7 @@ package storage
 
 import (
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Location describes where a record is stored on disk.
@@ -33,7 +33,7 @@ func (l *Log) Locate(at kafka.Offset) (Location, error) {
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
 	if at < l.LogStart() || at >= l.LogEnd() {
-		return Location{}, errors.New(errors.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", at, l.options.Partition, l.LogStart(),
+		return Location{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", at, l.options.Partition, l.LogStart(),
 			l.LogEnd())
 	}
 	for _, s := range all[max(floor(all, at), 0):] {
@@ -45,7 +45,7 @@ func (l *Log) Locate(at kafka.Offset) (Location, error) {
 			return where, nil
 		}
 	}
-	return Location{}, errors.New(errors.OffsetOutOfRange, "compaction removed all records of %s from offset %d onward", l.options.Partition, at)
+	return Location{}, errcode.New(errcode.OffsetOutOfRange, "compaction removed all records of %s from offset %d onward", l.options.Partition, at)
 }
 
 func (s *segment) locate(at kafka.Offset) (Location, bool, error) {

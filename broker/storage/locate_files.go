@@ -2,14 +2,14 @@ package storage
 
 import (
 	"bytes"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"slices"
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // LocateIn is like Log.Locate, but works on the files of a partition directory instead of an open log. It only reads, so a broker may be running on
@@ -27,7 +27,7 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 	}
 	slices.Sort(bases)
 	if len(bases) == 0 || at < bases[0] {
-		return Location{}, errors.New(errors.OffsetOutOfRange, "%s: no segment contains offset %d", dir, at)
+		return Location{}, errcode.New(errcode.OffsetOutOfRange, "%s: no segment contains offset %d", dir, at)
 	}
 	first, exact := slices.BinarySearch(bases, at)
 	if !exact {
@@ -39,7 +39,7 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 			return where, err
 		}
 	}
-	return Location{}, errors.New(errors.OffsetOutOfRange, "%s: offset %d is after the last batch", dir, at)
+	return Location{}, errcode.New(errcode.OffsetOutOfRange, "%s: offset %d is after the last batch", dir, at)
 }
 
 // locateFile searches one segment. It uses the index to find a batch before the offset, and scans batch headers from there.
@@ -49,7 +49,7 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 		IndexOffset: kafka.NoOffset,
 	}
 	data, err := readFile(fs, where.Index)
-	if err != nil && !stderrors.Is(err, errNotExist) {
+	if err != nil && !errors.Is(err, errNotExist) {
 		return where, false, err
 	}
 	// Apache Kafka preallocates an index and fills it from the front. The first batch never has an entry, so no valid entry is all zeros.
@@ -64,7 +64,7 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 	if err != nil {
 		return where, false, err
 	}
-	defer func() { err = stderrors.Join(err, f.Close()) }()
+	defer func() { err = errors.Join(err, f.Close()) }()
 	info, err := f.Stat()
 	if err != nil {
 		return where, false, err
@@ -73,7 +73,7 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 	defer w.done()
 	for position := where.IndexPosition; position < info.Size(); {
 		h, err := w.next(position, info.Size())
-		if stderrors.Is(err, batch.ErrShort) {
+		if errors.Is(err, batch.ErrShort) {
 			return where, false, nil // The batch is still being written.
 		}
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestLocateIn checks that LocateIn returns the same location as Log.Locate for every offset, with and without index files.
@@ -53,7 +53,7 @@ func TestLocateIn(t *testing.T) {
 		}
 	}
 	for _, at := range []kafka.Offset{-1, end} {
-		if _, err := LocateIn(vfs.Default, dir, at); errors.CodeOf(err) != errors.OffsetOutOfRange {
+		if _, err := LocateIn(vfs.Default, dir, at); errcode.CodeOf(err) != errcode.OffsetOutOfRange {
 			t.Errorf("offset %d: %v", at, err)
 		}
 	}

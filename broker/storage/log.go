@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // errNotExist is the error that file systems return for a missing file.
@@ -212,10 +212,10 @@ func floor(all []*segment, at kafka.Offset) int {
 // check returns an error if the log is closed or offline.
 func (l *Log) check() error {
 	if l.closed.Load() {
-		return errors.New(errors.NotLeaderOrFollower, "log %s is closed", l.options.Partition)
+		return errcode.New(errcode.NotLeaderOrFollower, "log %s is closed", l.options.Partition)
 	}
 	if err := l.failure.Load(); err != nil {
-		return errors.New(errors.KafkaStorageError, "log %s in %s is offline", l.options.Partition, l.dir)
+		return errcode.New(errcode.KafkaStorageError, "log %s in %s is offline", l.options.Partition, l.dir)
 	}
 	return nil
 }

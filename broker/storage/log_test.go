@@ -2,7 +2,7 @@ package storage
 
 import (
 	"bytes"
-	stderrors "errors"
+	"errors"
 	"io"
 	"net"
 	"testing"
@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // testNow is the broker's clock in tests, in milliseconds.
@@ -76,7 +76,7 @@ func appendN(t testing.TB, l *Log, batches, perBatch, size int, epoch kafka.Lead
 func removeOld(l *Log) error {
 	paths, err := l.deleteOld(testNow)
 	for _, path := range paths {
-		err = stderrors.Join(err, l.fs().Remove(path))
+		err = errors.Join(err, l.fs().Remove(path))
 	}
 	return err
 }
@@ -153,13 +153,13 @@ func TestReadBounds(t *testing.T) {
 		minOne   bool
 		batches  int
 		base     kafka.Offset
-		code     errors.Code
+		code     errcode.Code
 	}{
 		{name: "all", from: 0, maxBytes: 1 << 20, upTo: 100, batches: 10},
 		{name: "inside a batch", from: 25, maxBytes: 1 << 20, upTo: 100, batches: 8, base: 20},
 		{name: "the end", from: 100, maxBytes: 1 << 20, upTo: 100},
-		{name: "after the end", from: 101, maxBytes: 1 << 20, upTo: 100, code: errors.OffsetOutOfRange},
-		{name: "before the start", from: -1, maxBytes: 1 << 20, upTo: 100, code: errors.OffsetOutOfRange},
+		{name: "after the end", from: 101, maxBytes: 1 << 20, upTo: 100, code: errcode.OffsetOutOfRange},
+		{name: "before the start", from: -1, maxBytes: 1 << 20, upTo: 100, code: errcode.OffsetOutOfRange},
 		{name: "up to the start of a batch", from: 0, maxBytes: 1 << 20, upTo: 30, batches: 3},
 		{name: "up to the middle of a batch", from: 0, maxBytes: 1 << 20, upTo: 31, batches: 4},
 		{name: "beyond the high watermark", from: 40, maxBytes: 1 << 20, upTo: 40},
@@ -171,7 +171,7 @@ func TestReadBounds(t *testing.T) {
 		{name: "two of three", from: 10, maxBytes: size * 2, upTo: 40, batches: 2, base: 10},
 	} {
 		s, err := l.Read(tc.from, tc.maxBytes, tc.upTo, tc.minOne)
-		if errors.CodeOf(err) != tc.code {
+		if errcode.CodeOf(err) != tc.code {
 			t.Fatalf("%s: %v", tc.name, err)
 		}
 		if s.Len() != tc.batches*size || (tc.batches > 0 && s.Base != tc.base) {
@@ -192,8 +192,8 @@ func TestRollsBySize(t *testing.T) {
 	if got := readAll(t, l, 1<<20); !bytes.Equal(got, want) {
 		t.Fatalf("read %d bytes, appended %d", len(got), len(want))
 	}
-	if _, err := l.AppendLeader(records(20, 1000, testNow), 0, AppendOptions{NowMs: testNow}); errors.CodeOf(err) !=
-		errors.RecordListTooLarge {
+	if _, err := l.AppendLeader(records(20, 1000, testNow), 0, AppendOptions{NowMs: testNow}); errcode.CodeOf(err) !=
+		errcode.RecordListTooLarge {
 		t.Fatal(err)
 	}
 	// The leader may have larger batches that it accepted before segment.bytes was lowered.

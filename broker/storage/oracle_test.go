@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -174,7 +174,7 @@ func (x *machine) Read(t *rapid.T) {
 	s, err := x.l.Read(from, maxBytes, upTo, minOne)
 	defer s.Release()
 	if from < x.m.start || from > x.m.end {
-		if errors.CodeOf(err) != errors.OffsetOutOfRange {
+		if errcode.CodeOf(err) != errcode.OffsetOutOfRange {
 			t.Fatalf("read at %d of %d to %d: %v", from, x.m.start, x.m.end, err)
 		}
 		return

@@ -1,10 +1,10 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Read returns complete batches from one segment, starting with the batch that contains offset from. All returned batches start below upTo, and their
@@ -41,13 +41,13 @@ func (l *Log) readWith(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOn
 		}
 		s.Release()
 		switch {
-		case stderrors.Is(err, errGone):
+		case errors.Is(err, errGone):
 			continue // The segment was deleted or the log was closed, so retry.
-		case stderrors.Is(err, errTxnIndex):
+		case errors.Is(err, errTxnIndex):
 			if err := l.repairAborted(); err != nil {
 				return Slice{}, nil, l.readFailed(err, from)
 			}
-		case errors.CodeOf(err) != errors.UnknownServerError:
+		case errcode.CodeOf(err) != errcode.UnknownServerError:
 			return Slice{}, nil, err
 		default:
 			return Slice{}, nil, l.readFailed(err, from)
@@ -67,7 +67,7 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		}
 		end := l.LogEnd()
 		if start := l.LogStart(); from < start || from > end || i < 0 {
-			return Slice{}, errors.New(errors.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", from, l.options.Partition, start, end)
+			return Slice{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", from, l.options.Partition, start, end)
 		}
 		if from >= min(end, upTo) {
 			return Slice{}, nil
@@ -94,7 +94,7 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 		return Slice{}, false, err
 	}
 	slice, found, err = s.slice(f, b, sealed)
-	if stderrors.Is(err, errIndexAhead) {
+	if errors.Is(err, errIndexAhead) {
 		// While appends are locked out, the size covers every batch below the log end offset that the reader observed.
 		l.appending.Lock()
 		b.limit, b.whole = s.size.Load(), false
@@ -102,7 +102,7 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 		sealed = true
 		slice, found, err = s.slice(f, b, sealed)
 	}
-	if stderrors.Is(err, errIndex) {
+	if errors.Is(err, errIndex) {
 		if err = l.reindex(s, err); err == nil {
 			slice, found, err = s.slice(f, b, sealed)
 		}

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +12,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // segmented returns a log of four segments whose timestamps are one second apart. Each has two batches of one record, the last segment is active, and
@@ -176,7 +176,7 @@ func TestDirsApplyRetention(t *testing.T) {
 		if l.LogStart() != 1 {
 			t.Error("an expired record was not deleted")
 		}
-		if _, err := l.Read(0, 100, 1, true); errors.CodeOf(err) != errors.OffsetOutOfRange {
+		if _, err := l.Read(0, 100, 1, true); errcode.CodeOf(err) != errcode.OffsetOutOfRange {
 			t.Errorf("read of a deleted offset: got %v, want OFFSET_OUT_OF_RANGE", err)
 		}
 		deleted := func() bool {
@@ -238,7 +238,7 @@ func TestDirsCompact(t *testing.T) {
 		if s := d.CleanerStats(); s.Uncleanable != 0 || s.DirtyRatio != 0 || s.SinceScan > time.Second || s.Took <= 0 {
 			t.Errorf("after all are compacted: %+v", s)
 		}
-		if err := stderrors.Join(d.Delete(part("t", 0))); err != nil {
+		if err := errors.Join(d.Delete(part("t", 0))); err != nil {
 			t.Fatal(err)
 		}
 		stop()

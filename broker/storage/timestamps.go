@@ -1,13 +1,13 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TimestampOffset is the result of a timestamp lookup. Offset is NoOffset if no record matches.
@@ -48,7 +48,7 @@ func (l *Log) lookup(search func([]*segment) (TimestampOffset, error)) (Timestam
 			return noRecord, err
 		}
 		found, err := search(*l.segments.Load())
-		if !stderrors.Is(err, errGone) {
+		if !errors.Is(err, errGone) {
 			return found, l.lookupFailed(err)
 		}
 	}
@@ -76,7 +76,7 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, error) {
 
 // lookupFailed converts the error of a lookup into the error for the client. l.appending must not be held.
 func (l *Log) lookupFailed(err error) error {
-	if err == nil || errors.CodeOf(err) != errors.UnknownServerError {
+	if err == nil || errcode.CodeOf(err) != errcode.UnknownServerError {
 		return err
 	}
 	return l.readFailed(err, l.LogStart())
@@ -88,7 +88,7 @@ func (l *Log) largestTimestamp(s *segment) (timed, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	t, err := l.timeOf(s)
-	return t, stderrors.Join(err, s.unindexed)
+	return t, errors.Join(err, s.unindexed)
 }
 
 // timeOf returns the largest timestamp of a segment. l.appending must be held. Retention depends on this value, so the last entry of a preexisting
@@ -101,7 +101,7 @@ func (l *Log) timeOf(s *segment) (timed, error) {
 	if err == nil {
 		err = s.confirmTime()
 	}
-	if stderrors.Is(err, errIndex) {
+	if errors.Is(err, errIndex) {
 		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
@@ -169,15 +169,15 @@ func (s *segment) confirm(f vfs.File, t timed, limit int64, exact bool) (header,
 // findTimestamp searches one segment. If the indexes turn out to be corrupt, it rebuilds them and searches again.
 func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (TimestampOffset, error) {
 	found, err := l.searchTimestamp(s, target, start, false)
-	if stderrors.Is(err, errIndex) {
+	if errors.Is(err, errIndex) {
 		if err = l.reindex(s, err); err == nil {
 			found, err = l.searchTimestamp(s, target, start, false)
 		}
 	}
-	if stderrors.Is(err, errIndexAhead) {
+	if errors.Is(err, errIndexAhead) {
 		l.appending.Lock()
 		defer l.appending.Unlock()
-		if found, err = l.searchTimestamp(s, target, start, true); stderrors.Is(err, errIndex) {
+		if found, err = l.searchTimestamp(s, target, start, true); errors.Is(err, errIndex) {
 			if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
 				found, err = l.searchTimestamp(s, target, start, true)
 			}

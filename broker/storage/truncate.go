@@ -1,12 +1,12 @@
 package storage
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TruncateTo removes every batch that has records at or after offset to. The log then ends at to, or earlier if to is inside a batch or a gap. If to
@@ -130,7 +130,7 @@ func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, 
 // truncateSegment truncates the active segment before the first batch that ends at or after offset to. It returns the new log end offset. That is the
 // offset after the last remaining batch, which is also what the next Open would find.
 func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
-	if _, err := s.aborted.all(); stderrors.Is(err, errTxnIndex) {
+	if _, err := s.aborted.all(); errors.Is(err, errTxnIndex) {
 		if err := l.rebuildAborted(); err != nil {
 			return 0, err
 		}
@@ -140,7 +140,7 @@ func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error)
 		return 0, err
 	}
 	size, end, err := s.truncationPoint(f, to)
-	if stderrors.Is(err, errIndex) {
+	if errors.Is(err, errIndex) {
 		if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
 			size, end, err = s.truncationPoint(f, to)
 		}
@@ -201,7 +201,7 @@ func (l *Log) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
 		return 0, err
 	}
 	if hw := l.HighWatermark(); to > hw {
-		return 0, errors.New(errors.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
+		return 0, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
 	}
 	l.moveStart(to)
 	return l.LogStart(), nil

@@ -17,7 +17,7 @@ import (
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestMain(m *testing.M) { testleak.Main(m) }
@@ -167,35 +167,35 @@ func (b broker) join(ctx context.Context, req *kmsg.AddPartitionsToTxnRequest) (
 	return res, nil
 }
 
-func (b broker) write(topic string, m *kmsg.WriteTxnMarkersRequestMarker) errors.Code {
+func (b broker) write(topic string, m *kmsg.WriteTxnMarkersRequestMarker) errcode.Code {
 	switch {
 	case b.leaders[topic] != b.id:
-		return errors.NotLeaderOrFollower
+		return errcode.NotLeaderOrFollower
 	case rand.IntN(10) < b.errorRate:
-		return errors.NotEnoughReplicas
+		return errcode.NotEnoughReplicas
 	}
 	e := markerKey{topic, txn.Producer{ID: kafka.ProducerID(m.ProducerID), Epoch: m.ProducerEpoch}}
 	if before, twice := b.ended[e]; twice && before != m.Committed {
 		b.t.Errorf("%+v has both a commit marker and an abort marker", e)
 	}
 	b.ended[e] = m.Committed
-	return errors.None
+	return errcode.None
 }
 
 // beginTxn initializes a producer and starts a transaction on the given topics.
 func beginTxn(t testing.TB, o *Coordinator, id string, topics ...string) txn.Producer {
 	t.Helper()
 	a := o.InitProducerID(t.Context(), txn.Init{TransactionalID: id, TimeoutMs: 60_000, Expected: txn.NoProducer})
-	if a.Code != errors.None {
+	if a.Code != errcode.None {
 		t.Fatal(a.Code)
 	}
-	if code := add(t.Context(), o, id, a.Producer, topics...); code != errors.None {
+	if code := add(t.Context(), o, id, a.Producer, topics...); code != errcode.None {
 		t.Fatal(code)
 	}
 	return a.Producer
 }
 
-func add(ctx context.Context, o *Coordinator, id string, p txn.Producer, topics ...string) errors.Code {
+func add(ctx context.Context, o *Coordinator, id string, p txn.Producer, topics ...string) errcode.Code {
 	q := txn.Add{TransactionalID: id, Producer: p, Version: 2, MayHold: true}
 	for _, topic := range topics {
 		q.Partitions = append(q.Partitions, kafka.TopicPartition{Topic: topic})

@@ -16,7 +16,7 @@ import (
 	"kvorum/broker/txn"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Topic is the name of the topic that stores transaction state (Topic.TRANSACTION_STATE_TOPIC_NAME).
@@ -107,7 +107,7 @@ func (c *Coordinator) Close() {
 func (c *Coordinator) submit(ctx context.Context, id string, event func(fresh kafka.ProducerID) core.Event) txn.Result {
 	p, err := c.PartitionOf(id)
 	if err != nil {
-		return txn.Result{Code: errors.CodeOf(err), Producer: txn.NoProducer}
+		return txn.Result{Code: errcode.CodeOf(err), Producer: txn.NoProducer}
 	}
 	return c.submitToPartition(ctx, p, event)
 }
@@ -116,14 +116,14 @@ func (c *Coordinator) submitToPartition(ctx context.Context, p kafka.PartitionID
 	var err error
 	for fresh := txn.NoProducer.ID; err == nil; fresh, err = c.cfg.NewID(ctx) {
 		a, code := c.Submit(ctx, p, core.Request{Event: event(fresh)})
-		if code != errors.None {
+		if code != errcode.None {
 			return txn.Result{Code: code, Producer: txn.NoProducer}
 		}
 		if response := a.(txn.Result); !response.NeedsID {
 			return response
 		}
 	}
-	return txn.Result{Code: errors.CodeOf(err), Producer: txn.NoProducer}
+	return txn.Result{Code: errcode.CodeOf(err), Producer: txn.NoProducer}
 }
 
 // InitProducerID assigns a producer ID and epoch to a transactional ID. It ignores q.Fresh.
@@ -135,7 +135,7 @@ func (c *Coordinator) InitProducerID(ctx context.Context, q txn.Init) txn.Result
 }
 
 // AddPartitions adds partitions to a transaction, starting the transaction if necessary.
-func (c *Coordinator) AddPartitions(ctx context.Context, q txn.Add) errors.Code {
+func (c *Coordinator) AddPartitions(ctx context.Context, q txn.Add) errcode.Code {
 	return c.submit(ctx, q.TransactionalID, func(kafka.ProducerID) core.Event { return q }).Code
 }
 
@@ -149,7 +149,7 @@ func (c *Coordinator) EndTransaction(ctx context.Context, q txn.End) txn.Result 
 }
 
 // Resolve ends the last known transaction of a transactional ID whose state partition has lost records. It ignores q.Fresh.
-func (c *Coordinator) Resolve(ctx context.Context, p kafka.PartitionID, q txn.Resolve) errors.Code {
+func (c *Coordinator) Resolve(ctx context.Context, p kafka.PartitionID, q txn.Resolve) errcode.Code {
 	return c.submitToPartition(ctx, p, func(fresh kafka.ProducerID) core.Event {
 		q.Fresh = fresh
 		return q
@@ -157,10 +157,10 @@ func (c *Coordinator) Resolve(ctx context.Context, p kafka.PartitionID, q txn.Re
 }
 
 // VerifyPartitions reports, for each partition, whether it is part of the producer's transaction.
-func (c *Coordinator) VerifyPartitions(ctx context.Context, q txn.Add) []errors.Code {
-	codes, code := read(ctx, c, q.TransactionalID, func(s core.State) []errors.Code { return txn.Verify(s, q) })
-	if code != errors.None {
-		codes = slices.Repeat([]errors.Code{code}, len(q.Partitions))
+func (c *Coordinator) VerifyPartitions(ctx context.Context, q txn.Add) []errcode.Code {
+	codes, code := read(ctx, c, q.TransactionalID, func(s core.State) []errcode.Code { return txn.Verify(s, q) })
+	if code != errcode.None {
+		codes = slices.Repeat([]errcode.Code{code}, len(q.Partitions))
 	}
 	return codes
 }
@@ -168,20 +168,20 @@ func (c *Coordinator) VerifyPartitions(ctx context.Context, q txn.Add) []errors.
 // Describe returns the state of a transactional ID.
 func (c *Coordinator) Describe(ctx context.Context, id string) kmsg.DescribeTransactionsResponseTransactionState {
 	d, code := read(ctx, c, id, func(s core.State) kmsg.DescribeTransactionsResponseTransactionState { return txn.Describe(s, id) })
-	if code != errors.None {
+	if code != errcode.None {
 		d.TransactionalID, d.ErrorCode = id, int16(code)
 	}
 	return d
 }
 
 // read runs f on the state of the partition that owns a transactional ID. The state includes every write that the previous coordinator acknowledged.
-func read[T any](ctx context.Context, c *Coordinator, id string, f func(core.State) T) (found T, _ errors.Code) {
+func read[T any](ctx context.Context, c *Coordinator, id string, f func(core.State) T) (found T, _ errcode.Code) {
 	p, err := c.PartitionOf(id)
 	if err != nil {
-		return found, errors.CodeOf(err)
+		return found, errcode.CodeOf(err)
 	}
 	a, code := c.Submit(ctx, p, core.Request{Read: func(s core.State) any { return f(s) }, Settled: true})
-	if code == errors.None {
+	if code == errcode.None {
 		found = a.(T)
 	}
 	return found, code
@@ -189,17 +189,17 @@ func read[T any](ctx context.Context, c *Coordinator, id string, f func(core.Sta
 
 // List returns the transactional IDs of all partitions that this broker leads. If a partition is still loading, the whole call fails, so that a
 // partial list is not mistaken for a complete one. A partition whose leadership was just lost is skipped.
-func (c *Coordinator) List(ctx context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errors.Code) {
+func (c *Coordinator) List(ctx context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errcode.Code) {
 	all, now := []kmsg.ListTransactionsResponseTransactionState{}, time.Now().UnixMilli()
 	for _, p := range c.Led() {
 		found, code := c.Submit(ctx, p, core.Request{Read: func(s core.State) any { return txn.List(s, f, now) }})
 		switch code {
-		case errors.None:
+		case errcode.None:
 			all = append(all, found.([]kmsg.ListTransactionsResponseTransactionState)...)
-		case errors.NotCoordinator:
+		case errcode.NotCoordinator:
 		default:
 			return nil, code
 		}
 	}
-	return all, errors.None
+	return all, errcode.None
 }

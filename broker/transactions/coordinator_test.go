@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/statelog/memlog"
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A transaction completes only when every partition has its marker, however long a partition has no leader. Deleted partitions need no marker.
@@ -23,7 +23,7 @@ func TestMarkersWaitForLeaders(t *testing.T) {
 		p := beginTxn(t, o, "x", "a", "b", "deleted", "offline")
 		c.remove("deleted")
 		next := o.EndTransaction(t.Context(), txn.End{TransactionalID: "x", Producer: p, Commit: true, Version: 2})
-		if next.Code != errors.None || next.Producer != (txn.Producer{ID: p.ID, Epoch: p.Epoch + 1}) {
+		if next.Code != errcode.None || next.Producer != (txn.Producer{ID: p.ID, Epoch: p.Epoch + 1}) {
 			t.Errorf("commit by %v returned %+v", p, next)
 		}
 		time.Sleep(time.Hour)
@@ -31,7 +31,7 @@ func TestMarkersWaitForLeaders(t *testing.T) {
 		if m := o.Metrics(); m.Ending.Load() != 1 || m.Leaderless.Load() != 1 {
 			t.Errorf("got %d completing transactions and %d markers waiting for a leader, want 1 and 1", m.Ending.Load(), m.Leaderless.Load())
 		}
-		if code := add(t.Context(), o, "x", next.Producer, "a"); code != errors.ConcurrentTransactions {
+		if code := add(t.Context(), o, "x", next.Producer, "a"); code != errcode.ConcurrentTransactions {
 			t.Errorf("starting the next transaction early: got %v, want CONCURRENT_TRANSACTIONS", code)
 		}
 		c.lead("offline", 1)
@@ -80,7 +80,7 @@ func TestTransactionsSurviveCrashes(t *testing.T) {
 				c.lead(topics[rand.IntN(3)], kafka.BrokerID(rand.IntN(4)+1))
 				m.Hold(rand.IntN(2) == 0)
 				if m.Fail(nil); rand.IntN(3) == 0 {
-					m.Fail(errors.NotEnoughReplicas.Err())
+					m.Fail(errcode.NotEnoughReplicas.Err())
 				}
 			}
 			m.Lead() // fence the old leader
@@ -102,16 +102,16 @@ func TestTransactionsSurviveCrashes(t *testing.T) {
 // produce runs one transaction. If EndTxn succeeds, it returns the markers that must eventually exist.
 func produce(ctx context.Context, o *Coordinator, id string, topics []string) map[markerKey]bool {
 	p := o.InitProducerID(ctx, txn.Init{TransactionalID: id, TimeoutMs: 2000, Expected: txn.NoProducer})
-	if p.Code != errors.None {
+	if p.Code != errcode.None {
 		return nil
 	}
 	some := topics[:1+rand.IntN(len(topics))]
-	if add(ctx, o, id, p.Producer, some...) != errors.None {
+	if add(ctx, o, id, p.Producer, some...) != errcode.None {
 		return nil
 	}
 	commit := rand.IntN(3) > 0
 	next := o.EndTransaction(ctx, txn.End{TransactionalID: id, Producer: p.Producer, Commit: commit, Version: 2})
-	if next.Code != errors.None {
+	if next.Code != errcode.None {
 		return nil
 	}
 	acked := map[markerKey]bool{}
@@ -130,7 +130,7 @@ func (c *cluster) settle(m *memlog.Log, acked map[markerKey]bool) {
 	time.Sleep(10 * time.Second) // let open transactions time out
 	synctest.Wait()
 	all, code := o.List(c.t.Context(), txn.Filter{LongerThanMs: -1})
-	if code != errors.None {
+	if code != errcode.None {
 		c.t.Error(code)
 	}
 	for _, x := range all {
@@ -152,18 +152,18 @@ func TestCoordinatorErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, map[string]kafka.BrokerID{"a": 1})
 		o := c.coordinator(memlog.New(t))
-		o.cfg.NewID = func(context.Context) (kafka.ProducerID, error) { return -1, errors.CoordinatorLoadInProgress.Err() }
+		o.cfg.NewID = func(context.Context) (kafka.ProducerID, error) { return -1, errcode.CoordinatorLoadInProgress.Err() }
 		q := txn.Init{TransactionalID: "x", TimeoutMs: 1, Expected: txn.NoProducer}
-		if a := o.InitProducerID(t.Context(), q); a.Code != errors.CoordinatorLoadInProgress || a.Producer != txn.NoProducer {
+		if a := o.InitProducerID(t.Context(), q); a.Code != errcode.CoordinatorLoadInProgress || a.Producer != txn.NoProducer {
 			t.Errorf("without producer IDs: got %+v, want COORDINATOR_LOAD_IN_PROGRESS", a)
 		}
 		o.Resign(0, 1)
 		some := txn.Add{TransactionalID: "x", Partitions: make([]kafka.TopicPartition, 2)}
-		if codes := o.VerifyPartitions(t.Context(), some); len(codes) != 2 || codes[1] != errors.NotCoordinator {
+		if codes := o.VerifyPartitions(t.Context(), some); len(codes) != 2 || codes[1] != errcode.NotCoordinator {
 			t.Errorf("after resigning: got %v, want NOT_COORDINATOR", codes)
 		}
 		o.SetPartitions(0)
-		if a := o.InitProducerID(t.Context(), q); a.Code != errors.CoordinatorNotAvailable {
+		if a := o.InitProducerID(t.Context(), q); a.Code != errcode.CoordinatorNotAvailable {
 			t.Errorf("without the state topic: got %+v, want COORDINATOR_NOT_AVAILABLE", a)
 		}
 		o.Close()

@@ -2,7 +2,7 @@ package transactions
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"slices"
 	"time"
 
@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/txn"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A producer's next transaction cannot start while its previous one is completing. The broker retries on the producer's behalf, and for longer than
@@ -27,20 +27,20 @@ const (
 // addRequest is the part of an AddPartitionsToTxn request that concerns one transaction.
 type addRequest struct {
 	txn.Add
-	codes []errors.Code // one per partition, set from the response
+	codes []errcode.Code // one per partition, set from the response
 }
 
 // Join checks with a transaction's coordinator, which may be another broker, that partitions led by this broker belong to the transaction. With
 // transaction version 2, the leader adds the partitions on the producer's behalf. Older producers have added them already, so they are only verified
 // (AddPartitionsToTxnManager). Join returns one code per partition. NETWORK_EXCEPTION means that the coordinator did not respond.
-func (c *Coordinator) Join(ctx context.Context, q txn.Add) []errors.Code {
+func (c *Coordinator) Join(ctx context.Context, q txn.Add) []errcode.Code {
 	start, redirected := time.Now(), false
 	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
 		codes, moved := c.join(ctx, q)
 		if moved {
 			start, redirected = time.Now(), true
 		}
-		retry := moved || q.Version >= 2 && slices.Contains(codes, errors.ConcurrentTransactions) || redirected && slices.ContainsFunc(codes, takingOver)
+		retry := moved || q.Version >= 2 && slices.Contains(codes, errcode.ConcurrentTransactions) || redirected && slices.ContainsFunc(codes, takingOver)
 		if !retry || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
 			return codes
 		}
@@ -48,21 +48,21 @@ func (c *Coordinator) Join(ctx context.Context, q txn.Add) []errors.Code {
 }
 
 // takingOver reports whether code is expected from a new coordinator that has not yet learned of its election or loaded its state.
-func takingOver(code errors.Code) bool {
-	return code == errors.NotCoordinator || code == errors.CoordinatorLoadInProgress
+func takingOver(code errcode.Code) bool {
+	return code == errcode.NotCoordinator || code == errcode.CoordinatorLoadInProgress
 }
 
 // join makes one attempt. moved is true if the attempt was abandoned because the coordinator changed.
-func (c *Coordinator) join(ctx context.Context, q txn.Add) (codes []errors.Code, moved bool) {
-	all := func(code errors.Code) []errors.Code { return slices.Repeat([]errors.Code{code}, len(q.Partitions)) }
+func (c *Coordinator) join(ctx context.Context, q txn.Add) (codes []errcode.Code, moved bool) {
+	all := func(code errcode.Code) []errcode.Code { return slices.Repeat([]errcode.Code{code}, len(q.Partitions)) }
 	p, err := c.PartitionOf(q.TransactionalID)
 	if err != nil {
-		return all(errors.CodeOf(err)), false
+		return all(errcode.CodeOf(err)), false
 	}
 	state := kafka.TopicPartition{Topic: Topic, Partition: p}
 	switch leader, exists := c.cfg.Leader(state); {
 	case !exists || leader == kafka.NoLeader:
-		return all(errors.CoordinatorNotAvailable), false
+		return all(errcode.CoordinatorNotAvailable), false
 	case leader == c.cfg.Self && q.Version < 2:
 		return c.VerifyPartitions(ctx, q), false
 	case leader == c.cfg.Self:
@@ -72,7 +72,7 @@ func (c *Coordinator) join(ctx context.Context, q txn.Add) (codes []errors.Code,
 		x := &addRequest{Add: q}
 		if err := c.adds.SendUnlessMoved(ctx, leader, x, func() bool { return c.moved(leader, state) }); err != nil {
 			c.cfg.Logger.Debug("transaction coordinator did not respond", "transactional_id", q.TransactionalID, "broker", leader, "error", err)
-			return all(errors.NetworkException), stderrors.Is(err, batcher.ErrMoved)
+			return all(errcode.NetworkException), errors.Is(err, batcher.ErrMoved)
 		}
 		return x.codes, false
 	}
@@ -98,23 +98,23 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 		id string
 		kafka.TopicPartition
 	}
-	results := map[resultKey]errors.Code{}
+	results := map[resultKey]errcode.Code{}
 	for _, x := range res.Transactions {
 		for _, t := range x.Topics {
 			for _, p := range t.Partitions {
-				results[resultKey{x.TransactionalID, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}}] = errors.Code(p.ErrorCode)
+				results[resultKey{x.TransactionalID, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}}] = errcode.Code(p.ErrorCode)
 			}
 		}
 	}
 	for _, q := range adds {
-		q.codes = make([]errors.Code, len(q.Partitions))
+		q.codes = make([]errcode.Code, len(q.Partitions))
 		for i, p := range q.Partitions {
 			code, ok := results[resultKey{q.TransactionalID, p}]
 			switch {
 			case res.ErrorCode != 0:
-				code = errors.Code(res.ErrorCode)
+				code = errcode.Code(res.ErrorCode)
 			case !ok:
-				code = errors.CoordinatorNotAvailable
+				code = errcode.CoordinatorNotAvailable
 			}
 			q.codes[i] = code
 		}

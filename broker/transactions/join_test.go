@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/statelog/memlog"
 	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A leader can verify or add partitions through a local or a remote coordinator.
@@ -22,7 +22,7 @@ func TestJoin(t *testing.T) {
 		o, other := c.coordinator(memlog.New(t)), c.broker(2)
 		c.txnCoordinator = o
 		p := beginTxn(t, o, "x", "a")
-		join := func(by *Coordinator, p txn.Producer, version int16, topics ...string) []errors.Code {
+		join := func(by *Coordinator, p txn.Producer, version int16, topics ...string) []errcode.Code {
 			q := txn.Add{TransactionalID: "x", Producer: p, Version: version}
 			for _, topic := range topics {
 				q.Partitions = append(q.Partitions, kafka.TopicPartition{Topic: topic})
@@ -31,37 +31,37 @@ func TestJoin(t *testing.T) {
 		}
 		added := map[*Coordinator]string{o: "b", other: "c"}
 		for _, by := range []*Coordinator{o, other} {
-			if got := join(by, p, 0, "a", "d"); !slices.Equal(got, []errors.Code{errors.None, errors.TransactionAbortable}) {
+			if got := join(by, p, 0, "a", "d"); !slices.Equal(got, []errcode.Code{errcode.None, errcode.TransactionAbortable}) {
 				t.Errorf("broker %d: verify returned %v", by.cfg.Self, got)
 			}
-			if got := join(by, p, 2, "a", added[by]); !slices.Equal(got, []errors.Code{errors.None, errors.None}) {
+			if got := join(by, p, 2, "a", added[by]); !slices.Equal(got, []errcode.Code{errcode.None, errcode.None}) {
 				t.Errorf("broker %d: add returned %v", by.cfg.Self, got)
 			}
-			if got := join(by, p, 0, added[by]); got[0] != errors.None {
+			if got := join(by, p, 0, added[by]); got[0] != errcode.None {
 				t.Errorf("broker %d: verifying the added partition returned %v", by.cfg.Self, got)
 			}
-			if got := join(by, txn.Producer{ID: p.ID, Epoch: p.Epoch + 1}, 2, "a"); got[0] != errors.ProducerFenced {
+			if got := join(by, txn.Producer{ID: p.ID, Epoch: p.Epoch + 1}, 2, "a"); got[0] != errcode.ProducerFenced {
 				t.Errorf("broker %d: add with the wrong epoch returned %v, want PRODUCER_FENCED", by.cfg.Self, got)
 			}
 		}
 		// The next transaction can start only after this one completes, which takes a moment.
 		c.lead("a", kafka.NoLeader)
 		next := o.EndTransaction(t.Context(), txn.End{TransactionalID: "x", Producer: p, Commit: true, Version: 2}).Producer
-		if got := join(other, next, 2, "d"); got[0] != errors.ConcurrentTransactions {
+		if got := join(other, next, 2, "d"); got[0] != errcode.ConcurrentTransactions {
 			t.Errorf("while completion is blocked: got %v, want CONCURRENT_TRANSACTIONS", got)
 		}
 		time.AfterFunc(20*time.Millisecond, func() { c.lead("a", 1) })
 		time.Sleep(maxBackoff)
-		if got := join(other, next, 2, "d"); got[0] != errors.None {
+		if got := join(other, next, 2, "d"); got[0] != errcode.None {
 			t.Errorf("failed to start the next transaction: %v", got)
 		}
 		c.lead(Topic, kafka.NoLeader)
-		if got := join(other, next, 2, "d"); got[0] != errors.CoordinatorNotAvailable {
+		if got := join(other, next, 2, "d"); got[0] != errcode.CoordinatorNotAvailable {
 			t.Errorf("without a coordinator: got %v, want COORDINATOR_NOT_AVAILABLE", got)
 		}
 		c.lead(Topic, 1)
 		c.txnCoordinator = nil
-		if got := join(other, next, 2, "d"); got[0] != errors.NetworkException {
+		if got := join(other, next, 2, "d"); got[0] != errcode.NetworkException {
 			t.Errorf("with an unreachable coordinator: got %v, want NETWORK_EXCEPTION", got)
 		}
 		other.Close()
@@ -133,7 +133,7 @@ func TestJoinIsRedirectedToNewCoordinator(t *testing.T) {
 		q := txn.Add{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Partitions: []kafka.TopicPartition{{Topic: "a"}}}
 		start := time.Now()
 		time.AfterFunc(310*time.Millisecond, func() { c.lead(Topic, 1) })
-		if got := other.Join(t.Context(), q); got[0] != errors.None || time.Since(start) > 400*time.Millisecond {
+		if got := other.Join(t.Context(), q); got[0] != errcode.None || time.Since(start) > 400*time.Millisecond {
 			t.Errorf("got %v after %v", got, time.Since(start))
 		}
 	})

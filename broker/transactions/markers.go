@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/txn"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Retry backoff limits. An election takes tens of milliseconds, but a broker can be down for days.
@@ -32,7 +32,7 @@ type markerWrite struct {
 	marker     kmsg.WriteTxnMarkersRequestMarker
 	partitions []kafka.TopicPartition
 	// codes holds the result for each partition once the broker has responded. err is set if the request failed.
-	codes []errors.Code
+	codes []errcode.Code
 	err   error
 }
 
@@ -59,7 +59,7 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.L
 func (c *Coordinator) submitUntilWritten(ctx context.Context, p kafka.PartitionID, e core.Event) {
 	for start := time.Now(); ; {
 		_, code := c.Submit(ctx, p, core.Request{Event: e})
-		if code == errors.None || code == errors.NotCoordinator || !clock.Sleep(ctx, backoffSince(start)) {
+		if code == errcode.None || code == errcode.NotCoordinator || !clock.Sleep(ctx, backoffSince(start)) {
 			return
 		}
 	}
@@ -142,7 +142,7 @@ func (c *Coordinator) unmarked(m txn.Markers, leader kafka.BrokerID, p *markerWr
 		switch code := p.codes[i]; {
 		case !txn.MarkerDone(code):
 			left = append(left, tp)
-		case code == errors.InvalidProducerEpoch: // the transaction was already ended with a later epoch
+		case code == errcode.InvalidProducerEpoch: // the transaction was already ended with a later epoch
 			c.cfg.Logger.Warn("transaction marker rejected: partition has a later producer epoch", "transactional_id", m.TransactionalID,
 				"partition", tp.String(), "producer_id", int64(m.Producer.ID), "producer_epoch", m.Producer.Epoch, "error", code)
 		}
@@ -175,20 +175,20 @@ func writeMarkers(ctx context.Context, conn batcher.Link, writes []*markerWrite)
 		topic     string
 		partition int32
 	}
-	results := map[resultKey]errors.Code{}
+	results := map[resultKey]errcode.Code{}
 	for _, m := range body.(*kmsg.WriteTxnMarkersResponse).Markers {
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
-				results[resultKey{m.ProducerID, t.Topic, p.Partition}] = errors.Code(p.ErrorCode)
+				results[resultKey{m.ProducerID, t.Topic, p.Partition}] = errcode.Code(p.ErrorCode)
 			}
 		}
 	}
 	for _, p := range writes {
-		p.codes = make([]errors.Code, len(p.partitions))
+		p.codes = make([]errcode.Code, len(p.partitions))
 		for i, tp := range p.partitions {
 			code, ok := results[resultKey{p.marker.ProducerID, tp.Topic, int32(tp.Partition)}]
 			if !ok {
-				code = errors.UnknownServerError
+				code = errcode.UnknownServerError
 			}
 			p.codes[i] = code
 		}

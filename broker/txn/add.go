@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // add adds partitions to a transaction, and the first partition starts the transaction (TransactionCoordinator.handleAddPartitionsToTransaction). It
@@ -17,15 +17,15 @@ func (t *step) add(token core.Token, q Add) {
 	e, known := t.entries.Get(q.TransactionalID)
 	switch {
 	case !known, planted.Is(planted.CheckProducerFirst) && e.current.ID != q.Producer.ID:
-		t.reject(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errcode.InvalidProducerIDMapping)
 	case e.ending() && q.MayHold:
 		t.hold(token, e.id, q)
 	case e.ending():
-		t.reject(token, errors.ConcurrentTransactions)
+		t.reject(token, errcode.ConcurrentTransactions)
 	case e.current.ID != q.Producer.ID:
-		t.reject(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errcode.InvalidProducerIDMapping)
 	case e.current.Epoch != q.Producer.Epoch:
-		t.reject(token, errors.ProducerFenced)
+		t.reject(token, errcode.ProducerFenced)
 	case e.open() && e.hasAll(q.Partitions):
 		t.confirmUnchanged(token, e, q.Version)
 	default:
@@ -43,27 +43,27 @@ func (t *step) add(token core.Token, q Add) {
 
 // Verify reports, for each partition, whether it is part of the producer's ongoing transaction
 // (TransactionCoordinator.handleVerifyPartitionsInTransaction). s must have been created by New.
-func Verify(s core.State, q Add) []errors.Code {
+func Verify(s core.State, q Add) []errcode.Code {
 	e, known := s.(*state).entries.Get(q.TransactionalID)
-	code := errors.None
+	code := errcode.None
 	switch {
 	case !known || e.current.ID != q.Producer.ID:
-		code = errors.InvalidProducerIDMapping
+		code = errcode.InvalidProducerIDMapping
 	case e.current.Epoch != q.Producer.Epoch:
-		code = errors.ProducerFenced
+		code = errcode.ProducerFenced
 	case e.ending():
-		code = errors.ConcurrentTransactions
+		code = errcode.ConcurrentTransactions
 	}
 	if known && s.(*state).inDoubt(e) {
-		code = errors.CoordinatorLoadInProgress
+		code = errcode.CoordinatorLoadInProgress
 	}
-	codes := make([]errors.Code, len(q.Partitions))
+	codes := make([]errcode.Code, len(q.Partitions))
 	if planted.Is(planted.VerifyNothing) {
 		return codes
 	}
 	for i, p := range q.Partitions {
-		if codes[i] = code; code == errors.None && !e.has(p) {
-			codes[i] = errors.TransactionAbortable
+		if codes[i] = code; code == errcode.None && !e.has(p) {
+			codes[i] = errcode.TransactionAbortable
 		}
 	}
 	return codes

@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/statelog/memlog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // drawRequest generates a request from the current or a fenced producer of a transactional ID. Some requests do not fit in a batch.
@@ -86,8 +86,8 @@ func TestHeldRequestFailsWithTheWriteThatWouldReleaseIt(t *testing.T) {
 	p := Producer{7, 0}
 	d.Turn(Init{TransactionalID: "x", TimeoutMs: 5000, Expected: NoProducer, Fresh: p.ID}, adding(p, 0, "a"), ending(p, true, 0))
 	held, marked := d.Turn(adding(p, 0, "b"))[0], Marked{d.Tasks[0].(Markers)}
-	d.Log.Fail(errors.NotEnoughReplicas.Err())
-	if d.Turn(marked); held.Code != errors.CoordinatorNotAvailable {
+	d.Log.Fail(errcode.NotEnoughReplicas.Err())
+	if d.Turn(marked); held.Code != errcode.CoordinatorNotAvailable {
 		t.Fatalf("held request: got answered=%t with %v, want COORDINATOR_NOT_AVAILABLE", held.Answered, held.Code)
 	}
 	d.Heal()

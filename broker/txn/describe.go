@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Describe returns the state of one transactional ID. s must have been created by New.
@@ -17,7 +17,7 @@ func Describe(s core.State, id string) kmsg.DescribeTransactionsResponseTransact
 	d.TransactionalID = id
 	e, known := s.(*state).entries.Get(id)
 	if !known {
-		d.ErrorCode = int16(errors.TransactionalIDNotFound)
+		d.ErrorCode = int16(errcode.TransactionalIDNotFound)
 		return d
 	}
 	d.State, d.TimeoutMillis, d.StartTimestamp = s.(*state).nameOf(e), e.timeoutMs, e.startMs

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // endTxn commits or aborts a transaction at the producer's request (TransactionCoordinator.handleEndTransaction). The response is sent once the
@@ -17,7 +17,7 @@ func (t *step) endTxn(token core.Token, q End) {
 	e, known := t.entries.Get(q.TransactionalID)
 	switch {
 	case !known:
-		t.reject(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errcode.InvalidProducerIDMapping)
 	case q.Version < 2:
 		t.endTxnV0(token, q, e)
 	default:
@@ -30,9 +30,9 @@ func (t *step) endTxn(token core.Token, q End) {
 func (t *step) endTxnV0(token core.Token, q End, e *entry) {
 	switch {
 	case e.current.ID != q.Producer.ID:
-		t.reject(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errcode.InvalidProducerIDMapping)
 	case e.current.Epoch != q.Producer.Epoch:
-		t.reject(token, errors.ProducerFenced)
+		t.reject(token, errcode.ProducerFenced)
 	case e.ending():
 		t.hold(token, e.id, q)
 	case e.open():
@@ -40,7 +40,7 @@ func (t *step) endTxnV0(token core.Token, q End, e *entry) {
 	case e.state == completed(q.Commit):
 		t.confirmUnchanged(token, e, q.Version)
 	default:
-		t.reject(token, errors.InvalidTxnState)
+		t.reject(token, errcode.InvalidTxnState)
 	}
 }
 
@@ -64,19 +64,19 @@ func (t *step) endTxnV2(token core.Token, q End, e *entry) {
 	case e.ending():
 		t.hold(token, e.id, q)
 	case e.current.ID != q.Producer.ID && !isRetry:
-		t.reject(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errcode.InvalidProducerIDMapping)
 	case e.current != q.Producer && !isRetry:
-		t.reject(token, errors.ProducerFenced)
+		t.reject(token, errcode.ProducerFenced)
 	case e.open(), !isRetry && !q.Commit:
 		t.decide(token, q, e)
 	case !isRetry:
-		t.reject(token, errors.InvalidTxnState)
+		t.reject(token, errcode.InvalidTxnState)
 	case e.state == completed(q.Commit):
 		t.respond(token, Result{Producer: e.current})
 	case q.Commit && !planted.Is(planted.ConfuseLateCommit):
-		t.reject(token, errors.ProducerFenced) // the coordinator has already aborted the transaction
+		t.reject(token, errcode.ProducerFenced) // the coordinator has already aborted the transaction
 	default:
-		t.reject(token, errors.InvalidTxnState)
+		t.reject(token, errcode.InvalidTxnState)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // holdMs is how long a request is held while a transaction completes, which takes a few milliseconds if all leaders are healthy. Apache Kafka's
@@ -70,7 +70,7 @@ func (t *step) expireHeld(id string) {
 		if r.untilMs > t.env.NowMs {
 			stay = append(stay, r)
 		} else {
-			t.reject(r.token, errors.ConcurrentTransactions)
+			t.reject(r.token, errcode.ConcurrentTransactions)
 		}
 	}
 	if len(stay) > 0 {

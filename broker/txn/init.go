@@ -5,7 +5,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // initialize assigns a producer ID and epoch to a transactional ID. This fences the previous producer and aborts its ongoing transaction
@@ -18,11 +18,11 @@ func (t *step) initialize(token core.Token, q Init) {
 	case !known:
 		t.writeEmpty(token, q, &entry{id: q.TransactionalID, current: Producer{q.Fresh, 0}, previous: q.Fresh, next: noProducer, last: noEpoch})
 	case e.ending() && planted.Is(planted.RejectWhileEnding):
-		t.reject(token, errors.ConcurrentTransactions)
+		t.reject(token, errcode.ConcurrentTransactions)
 	case e.ending():
 		t.hold(token, e.id, q)
 	case q.Expected != NoProducer && !e.accepts(q.Expected):
-		t.reject(token, errors.ProducerFenced)
+		t.reject(token, errcode.ProducerFenced)
 	case e.open():
 		if !t.abort(e, q.Fresh) {
 			t.needID(token)

@@ -3,7 +3,7 @@ package txn
 import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // NeedsMarker reports whether a partition of an ended transaction needs the marker, given its leader. A deleted partition does not. A partition
@@ -17,12 +17,12 @@ func NeedsMarker(leader kafka.BrokerID, exists bool) bool {
 // A marker that is rejected because the leader has seen a later coordinator epoch does not count as written. Either this coordinator has been
 // replaced, or it will learn that the leader has been. If it continued, it could record the transaction as complete in its own log. That record would
 // take effect if it were elected again, while the other coordinator's marker could be lost with the leader's log.
-func MarkerDone(code errors.Code) bool {
+func MarkerDone(code errcode.Code) bool {
 	switch code {
-	case errors.None, errors.UnsupportedForMessageFormat, errors.UnsupportedVersion, // the partition cannot contain transactional records
-		errors.InvalidProducerEpoch: // the partition has seen a later producer epoch
+	case errcode.None, errcode.UnsupportedForMessageFormat, errcode.UnsupportedVersion, // the partition cannot contain transactional records
+		errcode.InvalidProducerEpoch: // the partition has seen a later producer epoch
 		return true
-	case errors.NotCoordinator, errors.CoordinatorLoadInProgress, errors.CoordinatorNotAvailable: // from a group coordinator
+	case errcode.NotCoordinator, errcode.CoordinatorLoadInProgress, errcode.CoordinatorNotAvailable: // from a group coordinator
 		return planted.Is(planted.ForgetGroups)
 	}
 	return false

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // competitors models producers that share a transactional ID and send arbitrary requests at any time.
@@ -61,7 +61,7 @@ func (r *competitors) deliver() {
 			r.request(q.by, r.withID(q.event))
 			return // the nested call delivered the remaining responses
 		}
-		if a.Code != errors.None {
+		if a.Code != errcode.None {
 			continue
 		}
 		r.done++

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // If records are corrupt on all replicas, the loaded state of a transactional ID may predate its last decision, and continuing from that state could
@@ -21,7 +21,7 @@ func (t *step) rejectIfInDoubt(token core.Token, id string) bool {
 	if !known || !t.inDoubt(e) {
 		return false
 	}
-	t.reject(token, errors.CoordinatorLoadInProgress)
+	t.reject(token, errcode.CoordinatorLoadInProgress)
 	return true
 }
 
@@ -32,7 +32,7 @@ func (t *step) resolve(token core.Token, q Resolve) {
 	e := t.findInDoubt(q.Producer)
 	switch {
 	case e == nil:
-		t.reject(token, errors.InvalidProducerIDMapping)
+		t.reject(token, errcode.InvalidProducerIDMapping)
 		return
 	case q.Fresh == noProducer:
 		t.needID(token)

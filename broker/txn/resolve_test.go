@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // lose fails over to a coordinator that finds records missing after the current end of the log.
@@ -35,18 +35,18 @@ func TestLostRecords(t *testing.T) {
 					t.Fatalf("%s: coordinator acted without an operator: %v", state, w.tasks)
 				}
 				for _, q := range []core.Event{initialized(NoProducer), initialized(p), adding(p, version, "c"), ending(p, true, version)} {
-					if a := w.submit(q); a.Code != errors.CoordinatorLoadInProgress {
+					if a := w.submit(q); a.Code != errcode.CoordinatorLoadInProgress {
 						t.Errorf("%s: %T returned %v, want COORDINATOR_LOAD_IN_PROGRESS", state, q, a.Code)
 					}
 				}
-				if codes := Verify(w.state, adding(p, version, "a")); codes[0] != errors.CoordinatorLoadInProgress {
+				if codes := Verify(w.state, adding(p, version, "a")); codes[0] != errcode.CoordinatorLoadInProgress {
 					t.Errorf("%s: Verify returned %v, want COORDINATOR_LOAD_IN_PROGRESS", state, codes)
 				}
 				listed := List(w.state, Filter{States: []string{unknown}, LongerThanMs: -1}, w.nowMs)
 				if d := Describe(w.state, "x"); len(listed) != 1 || listed[0].TransactionState != unknown || d.State != unknown {
 					t.Errorf("%s: listed as %v and described as %v, want state Unknown", state, listed, d)
 				}
-				if a := w.submit(Resolve{Producer: Producer{p.ID + 100, 0}, Fresh: noProducer}); a.Code != errors.InvalidProducerIDMapping {
+				if a := w.submit(Resolve{Producer: Producer{p.ID + 100, 0}, Fresh: noProducer}); a.Code != errcode.InvalidProducerIDMapping {
 					t.Errorf("%s: resolving an unknown producer returned %v, want INVALID_PRODUCER_ID_MAPPING", state, a.Code)
 				}
 				w.resolveAndContinue(state, p, commit)
@@ -57,7 +57,7 @@ func TestLostRecords(t *testing.T) {
 
 func (w *world) resolveAndContinue(state kmsg.TransactionState, p Producer, commit bool) {
 	w.t.Helper()
-	if a := w.submit(Resolve{Producer: p, Commit: commit, Fresh: noProducer}); a.Code != errors.None {
+	if a := w.submit(Resolve{Producer: p, Commit: commit, Fresh: noProducer}); a.Code != errcode.None {
 		w.t.Fatalf("%s: Resolve failed with %v", state, a.Code)
 	}
 	open := state == kmsg.TransactionStateOngoing
@@ -71,10 +71,10 @@ func (w *world) resolveAndContinue(state kmsg.TransactionState, p Producer, comm
 	}
 	w.work()
 	w.check()
-	if a := w.submit(initialized(p)); a.Code != errors.ProducerFenced {
+	if a := w.submit(initialized(p)); a.Code != errcode.ProducerFenced {
 		w.t.Errorf("%s: old producer got %+v, want PRODUCER_FENCED", state, a)
 	}
-	if a := w.submit(initialized(NoProducer)); a.Code != errors.None || a.Producer.ID == p.ID {
+	if a := w.submit(initialized(NoProducer)); a.Code != errcode.None || a.Producer.ID == p.ID {
 		w.t.Errorf("%s: next producer got %+v, want a different producer ID than %v", state, a, p)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // World holds the cluster metadata and configs that decisions depend on. core.Env.World must be a *World.
@@ -74,7 +74,7 @@ type Markers struct {
 
 // Result is the result of an event.
 type Result struct {
-	Code errors.Code
+	Code errcode.Code
 	// NeedsID means that nothing was done and that the event must be resubmitted with an unused producer ID in Fresh. Fresh is initially -1, because few
 	// events need a new ID.
 	NeedsID bool
@@ -179,7 +179,7 @@ func (t *step) respond(token core.Token, a Result) {
 	t.out.Replies = append(t.out.Replies, core.Reply{Token: token, Response: a})
 }
 
-func (t *step) reject(token core.Token, code errors.Code) {
+func (t *step) reject(token core.Token, code errcode.Code) {
 	t.respond(token, Result{Code: code, Producer: NoProducer})
 }
 

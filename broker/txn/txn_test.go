@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // versions lists the protocol versions to test, used as both the feature level and the client version.
@@ -54,7 +54,7 @@ func TestOneTransaction(t *testing.T) {
 			t.Errorf("got first producer %v, want {8 0}", p)
 		}
 		for _, name := range []string{"b", "a", "b"} {
-			if a := w.submit(adding(p, version, name)); a.Code != errors.None {
+			if a := w.submit(adding(p, version, name)); a.Code != errcode.None {
 				t.Errorf("adding %s failed with %v", name, a.Code)
 			}
 		}
@@ -84,7 +84,7 @@ func TestRepeatedEnds(t *testing.T) {
 	for _, version := range versions {
 		w := newWorld(t, version)
 		p, had := before(w.at(kmsg.TransactionStateCompleteCommit, version), version), len(w.log)
-		if a := w.submit(ending(p, true, version)); a.Code != errors.None || len(w.log)-had != map[int16]int{0: 1, 2: 0}[version] {
+		if a := w.submit(ending(p, true, version)); a.Code != errcode.None || len(w.log)-had != map[int16]int{0: 1, 2: 0}[version] {
 			t.Errorf("version %d: got %+v and %d new records", version, a, len(w.log)-had)
 		}
 		w.check()
@@ -94,15 +94,15 @@ func TestRepeatedEnds(t *testing.T) {
 // This test checks the response to each request in each state, for the current epoch, the previous epoch and a different producer ID.
 func TestResponseByStateAndProducer(t *testing.T) {
 	const (
-		none, fenced, mapping = errors.None, errors.ProducerFenced, errors.InvalidProducerIDMapping
-		state, wait           = errors.InvalidTxnState, errors.ConcurrentTransactions
+		none, fenced, mapping = errcode.None, errcode.ProducerFenced, errcode.InvalidProducerIDMapping
+		state, wait           = errcode.InvalidTxnState, errcode.ConcurrentTransactions
 	)
 	for _, c := range []struct {
 		state                   kmsg.TransactionState
 		version                 int16
-		add, abort, commit      errors.Code // for the current producer
-		abortOld, commitOld     errors.Code // for the previous epoch
-		abortOther, commitOther errors.Code // for a different producer ID
+		add, abort, commit      errcode.Code // for the current producer
+		abortOld, commitOld     errcode.Code // for the previous epoch
+		abortOther, commitOther errcode.Code // for a different producer ID
 	}{
 		{kmsg.TransactionStateEmpty, 0, none, state, state, fenced, fenced, mapping, mapping},
 		{kmsg.TransactionStateOngoing, 0, none, none, none, fenced, fenced, mapping, mapping},
@@ -117,7 +117,7 @@ func TestResponseByStateAndProducer(t *testing.T) {
 		{kmsg.TransactionStateCompleteCommit, 2, none, none, state, state, none, mapping, mapping},
 		{kmsg.TransactionStateCompleteAbort, 2, none, none, state, none, fenced, mapping, mapping},
 	} {
-		expect := func(name string, want errors.Code, event func(Producer) any) {
+		expect := func(name string, want errcode.Code, event func(Producer) any) {
 			w := newWorld(t, c.version)
 			p := w.at(c.state, c.version)
 			token := w.send(event(p))
@@ -159,7 +159,7 @@ func TestMixedProtocols(t *testing.T) {
 	w.submit(ending(p, true, 0))
 	w.work()
 	for _, commit := range []bool{true, false} {
-		if a := w.submit(ending(old, commit, 2)); a.Code != errors.ProducerFenced {
+		if a := w.submit(ending(old, commit, 2)); a.Code != errcode.ProducerFenced {
 			t.Errorf("commit=%t: fenced producer got %+v, want PRODUCER_FENCED", commit, a)
 		}
 	}
@@ -177,7 +177,7 @@ func TestEmptyAbort(t *testing.T) {
 	if before(next, 2) != p || len(w.tasks) != 0 {
 		t.Errorf("%v is followed by %v with tasks %v, want an epoch bump and no tasks", p, next, w.tasks)
 	}
-	if a := w.submit(adding(next, 2, "a")); a.Code != errors.None {
+	if a := w.submit(adding(next, 2, "a")); a.Code != errcode.None {
 		t.Errorf("failed to start the next transaction: %v", a.Code)
 	}
 	w.check()
@@ -195,7 +195,7 @@ func TestHeldRequests(t *testing.T) {
 			t.Errorf("version %d: a request was not held: %v", version, w.responses)
 		}
 		w.work()
-		if a := w.responses[add]; a.Code != errors.None || w.waiting[add] {
+		if a := w.responses[add]; a.Code != errcode.None || w.waiting[add] {
 			t.Errorf("version %d: failed to start the next transaction: %+v", version, a)
 		}
 		if w.waiting[again] {
@@ -221,17 +221,17 @@ func TestFencing(t *testing.T) {
 			t.Errorf("version %d: second producer is %v, want %v", version, got, want)
 		}
 		for _, e := range []any{adding(old, version, "a"), ending(old, true, version), initialized(old)} {
-			if a := w.submit(e); a.Code != errors.ProducerFenced {
+			if a := w.submit(e); a.Code != errcode.ProducerFenced {
 				t.Errorf("version %d: %T from the first producer: got %v, want PRODUCER_FENCED", version, e, a.Code)
 			}
 		}
 		// The fenced producer cannot affect the producer that fenced it.
 		p := w.responses[second].Producer
 		w.submit(adding(p, version, "a"))
-		if a := w.submit(initialized(old)); a.Code != errors.ProducerFenced {
+		if a := w.submit(initialized(old)); a.Code != errcode.ProducerFenced {
 			t.Errorf("version %d: fenced producer reinitialized: %+v", version, a)
 		}
-		if a := w.submit(ending(p, true, version)); a.Code != errors.None {
+		if a := w.submit(ending(p, true, version)); a.Code != errcode.None {
 			t.Errorf("version %d: second producer failed to commit: %v", version, a.Code)
 		}
 		w.check()
@@ -252,14 +252,14 @@ func TestEpochBumpIsIdempotent(t *testing.T) {
 		}
 	}
 	third := w.submit(initialized(second)).Producer
-	if a := w.submit(initialized(first)); a.Code != errors.ProducerFenced {
+	if a := w.submit(initialized(first)); a.Code != errcode.ProducerFenced {
 		t.Errorf("reusing the first epoch: got %+v, want PRODUCER_FENCED", a)
 	}
 	w.submit(initialized(NoProducer))
-	if a := w.submit(initialized(third)); a.Code != errors.ProducerFenced {
+	if a := w.submit(initialized(third)); a.Code != errcode.ProducerFenced {
 		t.Errorf("after another producer initialized: got %+v, want PRODUCER_FENCED", a)
 	}
-	if a := w.submit(initialized(Producer{first.ID + 5, 0})); a.Code != errors.ProducerFenced {
+	if a := w.submit(initialized(Producer{first.ID + 5, 0})); a.Code != errcode.ProducerFenced {
 		t.Errorf("with a different producer ID: got %+v, want PRODUCER_FENCED", a)
 	}
 	w.check()
@@ -349,7 +349,7 @@ func TestTimeouts(t *testing.T) {
 			t.Fatalf("version %d: transaction did not time out", version)
 		}
 		w.work()
-		if a := w.submit(ending(p, true, version)); a.Code != errors.ProducerFenced {
+		if a := w.submit(ending(p, true, version)); a.Code != errcode.ProducerFenced {
 			t.Errorf("version %d: late commit returned %v, want PRODUCER_FENCED", version, a.Code)
 		}
 		w.check()
@@ -435,7 +435,7 @@ func TestExpiry(t *testing.T) {
 	if n := w.state.entries.Len(); n != 1 {
 		t.Errorf("%d transactional IDs remain, want 1", n)
 	}
-	if a := w.submit(ending(open, true, 2)); a.Code != errors.ProducerFenced { // its transaction has timed out by now
+	if a := w.submit(ending(open, true, 2)); a.Code != errcode.ProducerFenced { // its transaction has timed out by now
 		t.Errorf("got %v, want PRODUCER_FENCED", a.Code)
 	}
 	w.check()
@@ -447,22 +447,22 @@ func TestVerify(t *testing.T) {
 		p := w.at(kmsg.TransactionStateOngoing, version)
 		for _, c := range []struct {
 			p    Producer
-			want []errors.Code
+			want []errcode.Code
 		}{
-			{p, []errors.Code{errors.None, errors.TransactionAbortable}},
-			{Producer{p.ID, p.Epoch + 1}, []errors.Code{errors.ProducerFenced, errors.ProducerFenced}},
-			{Producer{p.ID + 1, p.Epoch}, []errors.Code{errors.InvalidProducerIDMapping, errors.InvalidProducerIDMapping}},
+			{p, []errcode.Code{errcode.None, errcode.TransactionAbortable}},
+			{Producer{p.ID, p.Epoch + 1}, []errcode.Code{errcode.ProducerFenced, errcode.ProducerFenced}},
+			{Producer{p.ID + 1, p.Epoch}, []errcode.Code{errcode.InvalidProducerIDMapping, errcode.InvalidProducerIDMapping}},
 		} {
 			if got := Verify(w.state, adding(c.p, version, "a", "c")); !slices.Equal(got, c.want) {
 				t.Errorf("%v: got %v, want %v", c.p, got, c.want)
 			}
 		}
 		next := w.submit(ending(p, false, version)).Producer
-		if got := Verify(w.state, adding(next, version, "a")); got[0] != errors.ConcurrentTransactions {
+		if got := Verify(w.state, adding(next, version, "a")); got[0] != errcode.ConcurrentTransactions {
 			t.Errorf("while completing: got %v, want CONCURRENT_TRANSACTIONS", got)
 		}
 		w.work()
-		if got := Verify(w.state, adding(next, version, "a")); got[0] != errors.TransactionAbortable {
+		if got := Verify(w.state, adding(next, version, "a")); got[0] != errcode.TransactionAbortable {
 			t.Errorf("after completion: got %v, want TRANSACTION_ABORTABLE", got)
 		}
 	}
@@ -479,7 +479,7 @@ func TestDescribeAndList(t *testing.T) {
 	if d.State != "Ongoing" || d.StartTimestamp != 1000 || d.TimeoutMillis != 5000 || d.ProducerID != 8 || len(d.Topics) != 2 || d.Topics[0].Topic != "a" {
 		t.Errorf("%+v", d)
 	}
-	if d := Describe(w.state, "z"); errors.Code(d.ErrorCode) != errors.TransactionalIDNotFound {
+	if d := Describe(w.state, "z"); errcode.Code(d.ErrorCode) != errcode.TransactionalIDNotFound {
 		t.Errorf("%+v", d)
 	}
 	for want, f := range map[string]Filter{

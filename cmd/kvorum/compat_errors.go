@@ -1,49 +1,49 @@
 package main
 
 import (
-	stderrors "errors"
+	"errors"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // javaClasses lists the exceptions whose class name cannot be derived from the error code (org.apache.kafka.common.protocol.Errors). Scripts search a
 // tool's output for these names.
-var javaClasses = map[errors.Code]string{
-	errors.UnknownServerError:                 "UnknownServerException",
-	errors.CorruptMessage:                     "CorruptRecordException",
-	errors.RequestTimedOut:                    "TimeoutException",
-	errors.MessageTooLarge:                    "RecordTooLargeException",
-	errors.StaleControllerEpoch:               "ControllerMovedException",
-	errors.OffsetMetadataTooLarge:             "OffsetMetadataTooLarge",
-	errors.NetworkException:                   "NetworkException",
-	errors.InvalidTopicException:              "InvalidTopicException",
-	errors.RecordListTooLarge:                 "RecordBatchTooLargeException",
-	errors.TopicAuthorizationFailed:           "TopicAuthorizationException",
-	errors.GroupAuthorizationFailed:           "GroupAuthorizationException",
-	errors.ClusterAuthorizationFailed:         "ClusterAuthorizationException",
-	errors.TopicAlreadyExists:                 "TopicExistsException",
-	errors.InvalidConfig:                      "InvalidConfigurationException",
-	errors.OutOfOrderSequenceNumber:           "OutOfOrderSequenceException",
-	errors.DuplicateSequenceNumber:            "DuplicateSequenceException",
-	errors.InvalidProducerIDMapping:           "InvalidPidMappingException",
-	errors.InvalidTransactionTimeout:          "InvalidTxnTimeoutException",
-	errors.TransactionalIDAuthorizationFailed: "TransactionalIdAuthorizationException",
-	errors.KafkaStorageError:                  "KafkaStorageException",
-	errors.SASLAuthenticationFailed:           "SaslAuthenticationException",
-	errors.DelegationTokenAuthDisabled:        "DelegationTokenDisabledException",
-	errors.DelegationTokenRequestNotAllowed:   "UnsupportedByAuthenticationException",
-	errors.DelegationTokenAuthorizationFailed: "DelegationTokenAuthorizationException",
-	errors.NonEmptyGroup:                      "GroupNotEmptyException",
-	errors.PrincipalDeserializationFailure:    "PrincipalDeserializationException",
-	errors.FetchSessionTopicIDError:           "FetchSessionTopicIdException",
-	errors.InvalidRegularExpression:           "InvalidRegularExpression",
+var javaClasses = map[errcode.Code]string{
+	errcode.UnknownServerError:                 "UnknownServerException",
+	errcode.CorruptMessage:                     "CorruptRecordException",
+	errcode.RequestTimedOut:                    "TimeoutException",
+	errcode.MessageTooLarge:                    "RecordTooLargeException",
+	errcode.StaleControllerEpoch:               "ControllerMovedException",
+	errcode.OffsetMetadataTooLarge:             "OffsetMetadataTooLarge",
+	errcode.NetworkException:                   "NetworkException",
+	errcode.InvalidTopicException:              "InvalidTopicException",
+	errcode.RecordListTooLarge:                 "RecordBatchTooLargeException",
+	errcode.TopicAuthorizationFailed:           "TopicAuthorizationException",
+	errcode.GroupAuthorizationFailed:           "GroupAuthorizationException",
+	errcode.ClusterAuthorizationFailed:         "ClusterAuthorizationException",
+	errcode.TopicAlreadyExists:                 "TopicExistsException",
+	errcode.InvalidConfig:                      "InvalidConfigurationException",
+	errcode.OutOfOrderSequenceNumber:           "OutOfOrderSequenceException",
+	errcode.DuplicateSequenceNumber:            "DuplicateSequenceException",
+	errcode.InvalidProducerIDMapping:           "InvalidPidMappingException",
+	errcode.InvalidTransactionTimeout:          "InvalidTxnTimeoutException",
+	errcode.TransactionalIDAuthorizationFailed: "TransactionalIdAuthorizationException",
+	errcode.KafkaStorageError:                  "KafkaStorageException",
+	errcode.SASLAuthenticationFailed:           "SaslAuthenticationException",
+	errcode.DelegationTokenAuthDisabled:        "DelegationTokenDisabledException",
+	errcode.DelegationTokenRequestNotAllowed:   "UnsupportedByAuthenticationException",
+	errcode.DelegationTokenAuthorizationFailed: "DelegationTokenAuthorizationException",
+	errcode.NonEmptyGroup:                      "GroupNotEmptyException",
+	errcode.PrincipalDeserializationFailure:    "PrincipalDeserializationException",
+	errcode.FetchSessionTopicIDError:           "FetchSessionTopicIdException",
+	errcode.InvalidRegularExpression:           "InvalidRegularExpression",
 }
 
 // javaClass returns the exception class that Java clients throw for an error code.
-func javaClass(code errors.Code) string {
+func javaClass(code errcode.Code) string {
 	const in = "org.apache.kafka.common.errors."
 	if class, ok := javaClasses[code]; ok {
 		return in + class
@@ -58,10 +58,10 @@ func javaClass(code errors.Code) string {
 // javaError formats an error as Java does, prefixed with its exception class.
 func javaError(err error, message *string) string {
 	var k *kerr.Error
-	if !stderrors.As(err, &k) {
+	if !errors.As(err, &k) {
 		return serverText(err, nil)
 	}
-	return javaClass(errors.Code(k.Code)) + ": " + serverText(err, message)
+	return javaClass(errcode.Code(k.Code)) + ": " + serverText(err, message)
 }
 
 // serverText returns the broker's error message, or the default message for the error code.
@@ -70,8 +70,8 @@ func serverText(err error, message *string) string {
 	switch {
 	case message != nil && *message != "":
 		return *message
-	case stderrors.As(err, &k):
-		return errors.Code(k.Code).Message()
+	case errors.As(err, &k):
+		return errcode.Code(k.Code).Message()
 	}
 	return withoutResolvedValues(err.Error())
 }
@@ -79,7 +79,7 @@ func serverText(err error, message *string) string {
 // responseJavaError is like javaError, but takes the broker's message from err if it has one.
 func responseJavaError(err error) string {
 	var answered *responseError
-	if stderrors.As(err, &answered) {
+	if errors.As(err, &answered) {
 		return javaError(answered.err, answered.message)
 	}
 	return javaError(err, nil)

@@ -58,9 +58,9 @@ func (t *Tree) checkImports(p *sourcePackage) []Violation {
 	var found []Violation
 	for _, f := range p.files {
 		for _, spec := range f.syntax.Imports {
-			if imported(spec) == t.module+"/protocol/errors" && spec.Name != nil {
+			if imported(spec) == t.module+"/protocol/errcode" && spec.Name != nil {
 				found = append(found, Violation{File: f.path, Line: t.line(spec.Pos()), Rule: "imports",
-					Text: "import protocol/errors under its own name, and import the standard package as stderrors"})
+					Text: "import protocol/errcode under its own name, and import the standard package as stderrors"})
 			}
 			if why := t.checkImport(p.dir, home, imported(spec), f.test); why != "" {
 				found = append(found, Violation{File: f.path, Line: t.line(spec.Pos()), Rule: "imports", Text: why})

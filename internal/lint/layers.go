@@ -31,7 +31,7 @@ var architecture = []layer{
 		shell("internal/textfile"),
 		shell("internal/vfs"),
 		shell("internal/vfs/powerloss"),
-		pure("protocol/errors"),
+		pure("protocol/errcode"),
 		pure("broker/group/rebalancelog"), // rebalance reasons, which brokers record and admin displays
 		shell("protocol/batch"),
 		pure("security/jaas"),

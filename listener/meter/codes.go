@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // maxCode is greater than every Kafka error code. Codes above it or below -1 are counted as UNKNOWN_SERVER_ERROR.
@@ -28,8 +28,8 @@ func newCodes(resp kmsg.Response) *codes {
 }
 
 func (c *codes) add(code int64) {
-	if code < int64(errors.UnknownServerError) || code > maxCode {
-		code = int64(errors.UnknownServerError)
+	if code < int64(errcode.UnknownServerError) || code > maxCode {
+		code = int64(errcode.UnknownServerError)
 	}
 	c.counts[code+1].Add(1)
 }

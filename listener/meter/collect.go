@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/histogram"
 	"kvorum/listener"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func (m *Meter) recordRefused(_ netip.AddrPort, why listener.Reason) { m.refused[why].Add(1) }
@@ -74,7 +74,7 @@ func (a *api) collect(name string, out chan<- prometheus.Metric) {
 	if c := a.codes.Load(); c != nil {
 		for i := range c.counts {
 			if n := c.counts[i].Load(); n > 0 {
-				out <- counter(descErrors, n, name, errors.Code(i-1).String())
+				out <- counter(descErrors, n, name, errcode.Code(i-1).String())
 			}
 		}
 	}

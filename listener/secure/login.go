@@ -5,7 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/sha512"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -18,7 +18,7 @@ import (
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/security/sasl"
 )
 
@@ -34,7 +34,7 @@ type CredentialSource struct {
 
 // errStaleMetadata means that the metadata image is too stale to authenticate a user. The client gets no response. Many clients treat an error
 // response as fatal, whereas after a disconnect they retry, also on other brokers.
-var errStaleMetadata = stderrors.New("this broker's SCRAM credentials and delegation tokens are stale because it cannot reach a controller " +
+var errStaleMetadata = errors.New("this broker's SCRAM credentials and delegation tokens are stale because it cannot reach a controller " +
 	"(kvorum.serve.without.quorum.logins.max.ms)")
 
 // Logins holds the SASL mechanisms of one listener. Create it with OpenLogins. It is safe for concurrent use.
@@ -98,14 +98,14 @@ func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener
 	}
 	req, resp := r.Body.(*kmsg.SASLAuthenticateRequest), &kmsg.SASLAuthenticateResponse{ErrorMessage: new(string)} // never null, as in Apache Kafka
 	if l.exchange == nil {
-		resp.ErrorCode = int16(errors.IllegalSASLState)
-		return listener.Reply(resp), nil, stderrors.New("the client sent SaslAuthenticate before SaslHandshake")
+		resp.ErrorCode = int16(errcode.IllegalSASLState)
+		return listener.Reply(resp), nil, errors.New("the client sent SaslAuthenticate before SaslHandshake")
 	}
 	response, identity, err := l.exchange.Next(req.SASLAuthBytes)
 	if err == nil && identity != nil {
 		err = l.checkSamePrincipal(identity)
 	}
-	if last := (*sasl.PendingFailure)(nil); stderrors.As(err, &last) {
+	if last := (*sasl.PendingFailure)(nil); errors.As(err, &last) {
 		resp.SASLAuthBytes = response
 		return listener.Reply(resp), &listener.Login{Refused: fmt.Errorf("%s authentication: %w", l.mechanism, err)}, nil
 	}
@@ -124,17 +124,17 @@ func (l *authenticator) Step(ctx context.Context, r *listener.Request) (listener
 
 // failureResponse returns the response to a failed authentication. It is empty for errStaleMetadata.
 func (l *authenticator) failureResponse(resp *kmsg.SASLAuthenticateResponse, err error) listener.Response {
-	if stderrors.Is(err, errStaleMetadata) {
+	if errors.Is(err, errStaleMetadata) {
 		return listener.Response{}
 	}
 	text := l.failureMessage(err)
-	resp.ErrorCode, resp.ErrorMessage = int16(errors.SASLAuthenticationFailed), &text
+	resp.ErrorCode, resp.ErrorMessage = int16(errcode.SASLAuthenticationFailed), &text
 	return listener.Reply(resp)
 }
 
 // failureMessage returns the error message for the client. It reveals no more to a password guesser than Apache Kafka does.
 func (l *authenticator) failureMessage(err error) string {
-	if rejection := (*sasl.Refusal)(nil); stderrors.As(err, &rejection) {
+	if rejection := (*sasl.Refusal)(nil); errors.As(err, &rejection) {
 		return rejection.Error()
 	}
 	during := "authentication"
@@ -172,10 +172,10 @@ func (l *authenticator) handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHan
 	resp := &kmsg.SASLHandshakeResponse{SupportedMechanisms: l.settings.Mechanisms}
 	switch {
 	case l.exchange != nil:
-		resp.ErrorCode, resp.SupportedMechanisms = int16(errors.IllegalSASLState), nil
-		return resp, stderrors.New("the client sent a second SaslHandshake")
+		resp.ErrorCode, resp.SupportedMechanisms = int16(errcode.IllegalSASLState), nil
+		return resp, errors.New("the client sent a second SaslHandshake")
 	case !slices.Contains(l.settings.Mechanisms, req.Mechanism):
-		resp.ErrorCode = int16(errors.UnsupportedSASLMechanism)
+		resp.ErrorCode = int16(errcode.UnsupportedSASLMechanism)
 		return resp, fmt.Errorf("the client requested the SASL mechanism %q, which is not in sasl.enabled.mechanisms", req.Mechanism)
 	case l.identity != nil && req.Mechanism != l.mechanism:
 		l.exchange = sasl.Refuse("SASL mechanism '%s' requested by client is not supported for re-authentication of mechanism '%s'",

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ACLUnknown and ACLAny are shared by all ACL enumerations. The other codes are pattern types and permission types.
@@ -36,9 +36,9 @@ const wildcardResource = "*"
 func ACLs(im *image.Image, authorizerConfigured bool, req *kmsg.DescribeACLsRequest) *kmsg.DescribeACLsResponse {
 	res := req.ResponseKind().(*kmsg.DescribeACLsResponse)
 	res.Resources = []kmsg.DescribeACLsResponseResource{}
-	var err *errors.Error
+	var err *errcode.Error
 	if !authorizerConfigured {
-		err = errors.New(errors.SecurityDisabled, "No Authorizer is configured on the broker")
+		err = errcode.New(errcode.SecurityDisabled, "No Authorizer is configured on the broker")
 	}
 	f := ACLFilter{
 		ResourceType: int8(req.ResourceType), ResourceName: req.ResourceName, PatternType: int8(req.ResourcePatternType),
@@ -90,13 +90,13 @@ type ACLFilter struct {
 }
 
 // Check rejects unknown codes.
-func (f ACLFilter) Check() *errors.Error {
+func (f ACLFilter) Check() *errcode.Error {
 	known := func(code, highest int8) bool { return code >= ACLAny && code <= highest }
 	switch {
 	case !known(f.ResourceType, MaxACLResource) || !known(f.PatternType, PatternPrefixed):
-		return errors.New(errors.InvalidRequest, "Unknown patternFilter.")
+		return errcode.New(errcode.InvalidRequest, "Unknown patternFilter.")
 	case !known(f.Operation, MaxACLOperation) || !known(f.PermissionType, PermissionAllow):
-		return errors.New(errors.InvalidRequest, "Unknown entryFilter.")
+		return errcode.New(errcode.InvalidRequest, "Unknown entryFilter.")
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The ACL resource types that have configs (ResourceType).
@@ -60,27 +60,27 @@ func Configs(im *image.Image, node Node, req *kmsg.DescribeConfigsRequest) *kmsg
 	return res
 }
 
-func (n *Node) authorize(r image.Resource) *errors.Error {
+func (n *Node) authorize(r image.Resource) *errcode.Error {
 	switch r.Type {
 	case image.ResourceBroker, image.ResourceBrokerLogger, image.ResourceClientMetrics:
 		if !n.May(resourceCluster, kafka.ClusterResource) {
-			return &errors.Error{Code: errors.ClusterAuthorizationFailed, Message: errors.ClusterAuthorizationFailed.Message()}
+			return &errcode.Error{Code: errcode.ClusterAuthorizationFailed, Message: errcode.ClusterAuthorizationFailed.Message()}
 		}
 	case image.ResourceTopic:
 		if !n.May(resourceTopic, r.Name) {
-			return &errors.Error{Code: errors.TopicAuthorizationFailed, Message: errors.TopicAuthorizationFailed.Message()}
+			return &errcode.Error{Code: errcode.TopicAuthorizationFailed, Message: errcode.TopicAuthorizationFailed.Message()}
 		}
 	case image.ResourceGroup:
 		if !n.May(resourceGroup, r.Name) {
-			return &errors.Error{Code: errors.GroupAuthorizationFailed, Message: errors.GroupAuthorizationFailed.Message()}
+			return &errcode.Error{Code: errcode.GroupAuthorizationFailed, Message: errcode.GroupAuthorizationFailed.Message()}
 		}
 	default:
-		return errors.New(errors.InvalidRequest, "Unexpected resource type %d for resource %s", r.Type, r.Name)
+		return errcode.New(errcode.InvalidRequest, "Unexpected resource type %d for resource %s", r.Type, r.Name)
 	}
 	return nil
 }
 
-func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *errors.Error) {
+func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *errcode.Error) {
 	var values map[string]string
 	if c := im.Config(r); c != nil {
 		values = c.Values()
@@ -91,7 +91,7 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 			return nil, err
 		}
 		if im.TopicByName(r.Name) == nil {
-			return nil, &errors.Error{Code: errors.UnknownTopicOrPartition}
+			return nil, &errcode.Error{Code: errcode.UnknownTopicOrPartition}
 		}
 		if len(values) > 0 {
 			return n.Layers.DescribeTopic(values), nil
@@ -104,12 +104,12 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 		return n.describeNode(r)
 	case image.ResourceClientMetrics:
 		if r.Name == "" {
-			return nil, errors.New(errors.InvalidRequest, "Client metrics subscription name must not be empty")
+			return nil, errcode.New(errcode.InvalidRequest, "Client metrics subscription name must not be empty")
 		}
 		return config.DescribeClientMetrics(values), nil
 	case image.ResourceGroup:
 		if r.Name == "" {
-			return nil, errors.New(errors.InvalidRequest, "Group name must not be empty")
+			return nil, errcode.New(errcode.InvalidRequest, "Group name must not be empty")
 		}
 		return n.Layers.DescribeGroup(values), nil
 	}
@@ -117,7 +117,7 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 	return nil, n.checkNodeID(r.Name, false)
 }
 
-func (n *Node) describeNode(r image.Resource) ([]config.Entry, *errors.Error) {
+func (n *Node) describeNode(r image.Resource) ([]config.Entry, *errcode.Error) {
 	if r.Name == "" {
 		return config.DescribeCluster(n.Layers.Written(config.ScopeCluster)), nil
 	}
@@ -128,19 +128,19 @@ func (n *Node) describeNode(r image.Resource) ([]config.Entry, *errors.Error) {
 }
 
 // checkNodeID checks that name is this node's ID.
-func (n *Node) checkNodeID(name string, orEmpty bool) *errors.Error {
+func (n *Node) checkNodeID(name string, orEmpty bool) *errcode.Error {
 	id, bad := strconv.Atoi(name)
 	own := int(n.ID)
 	switch {
 	case name == "":
-		return errors.New(errors.InvalidRequest, "Broker id must not be empty")
+		return errcode.New(errcode.InvalidRequest, "Broker id must not be empty")
 	case bad != nil:
-		return errors.New(errors.InvalidRequest, "Broker id must be an integer, but it is: %s", name)
+		return errcode.New(errcode.InvalidRequest, "Broker id must be an integer, but it is: %s", name)
 	case id != own && orEmpty:
-		return errors.New(errors.InvalidRequest,
+		return errcode.New(errcode.InvalidRequest,
 			"Unexpected broker id, expected %d or empty string, but received %s", own, name)
 	case id != own:
-		return errors.New(errors.InvalidRequest, "Unexpected broker id, expected %d but received %s", own, name)
+		return errcode.New(errcode.InvalidRequest, "Unexpected broker id, expected %d but received %s", own, name)
 	}
 	return nil
 }

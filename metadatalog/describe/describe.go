@@ -4,15 +4,15 @@
 // authorizes the request beforehand, except for requests that need a check per resource.
 package describe
 
-import "kvorum/protocol/errors"
+import "kvorum/protocol/errcode"
 
 // Outcome returns the error code and message for one item of a response. A nil err means success. Unlike errors.From, it keeps a message that equals
 // the code's default message.
-func Outcome(err *errors.Error) (int16, *string) {
+func Outcome(err *errcode.Error) (int16, *string) {
 	switch {
 	case err == nil:
-		return int16(errors.None), nil
-	case err.Message == "" || err.Code == errors.UnknownServerError:
+		return int16(errcode.None), nil
+	case err.Message == "" || err.Code == errcode.UnknownServerError:
 		return int16(err.Code), nil
 	}
 	text := err.Message

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestWrongEndpoints checks that a request for the wrong endpoint type gets the same error as from Apache Kafka.
@@ -16,16 +16,16 @@ func TestWrongEndpoints(t *testing.T) {
 		own       int8
 		version   int16
 		requested int8
-		code      errors.Code
+		code      errcode.Code
 		text      string
 	}{
 		{EndpointBrokers, 0, 0, 0, ""},
 		{EndpointBrokers, 1, 1, 0, ""},
 		{EndpointControllers, 2, 2, 0, ""},
-		{EndpointBrokers, 2, 2, errors.MismatchedEndpointType, fmt.Sprintf(mismatch, "BROKER", "CONTROLLER")},
-		{EndpointControllers, 1, 1, errors.MismatchedEndpointType, fmt.Sprintf(mismatch, "CONTROLLER", "BROKER")},
-		{EndpointControllers, 0, 0, errors.InvalidRequest, fmt.Sprintf(mismatch, "CONTROLLER", "BROKER")},
-		{EndpointBrokers, 1, 9, errors.UnsupportedEndpointType, "Unsupported endpoint type 9"},
+		{EndpointBrokers, 2, 2, errcode.MismatchedEndpointType, fmt.Sprintf(mismatch, "BROKER", "CONTROLLER")},
+		{EndpointControllers, 1, 1, errcode.MismatchedEndpointType, fmt.Sprintf(mismatch, "CONTROLLER", "BROKER")},
+		{EndpointControllers, 0, 0, errcode.InvalidRequest, fmt.Sprintf(mismatch, "CONTROLLER", "BROKER")},
+		{EndpointBrokers, 1, 9, errcode.UnsupportedEndpointType, "Unsupported endpoint type 9"},
 	} {
 		err := WrongEndpoint(c.own, &kmsg.DescribeClusterRequest{Version: c.version, EndpointType: c.requested})
 		if c.code == 0 && err != nil || c.code != 0 && (err == nil || err.Code != c.code || err.Message != c.text) {

@@ -5,7 +5,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // ClientQuotas handles DescribeClientQuotas (key 48, versions 0 and 1; ClientQuotasImage.describe).
@@ -38,46 +38,46 @@ type partFilter struct {
 	name *string
 }
 
-func readQuotaFilter(req *kmsg.DescribeClientQuotasRequest) (quotaFilter, *errors.Error) {
+func readQuotaFilter(req *kmsg.DescribeClientQuotasRequest) (quotaFilter, *errcode.Error) {
 	f := quotaFilter{parts: make(map[string]partFilter, 3), strict: req.Strict}
 	for _, c := range req.Components {
 		part, err := readPartFilter(c)
 		_, duplicate := f.parts[c.EntityType]
 		switch {
 		case c.EntityType == "":
-			return f, errors.New(errors.InvalidRequest, "Invalid empty entity type.")
+			return f, errcode.New(errcode.InvalidRequest, "Invalid empty entity type.")
 		case duplicate:
-			return f, errors.New(errors.InvalidRequest, "Entity type %s cannot appear more than once in the filter.", c.EntityType)
+			return f, errcode.New(errcode.InvalidRequest, "Entity type %s cannot appear more than once in the filter.", c.EntityType)
 		case c.EntityType != record.QuotaIP && c.EntityType != record.QuotaClientID && c.EntityType != record.QuotaUser:
-			return f, errors.New(errors.UnsupportedVersion, "Unsupported entity type %s", c.EntityType)
+			return f, errcode.New(errcode.UnsupportedVersion, "Unsupported entity type %s", c.EntityType)
 		case err != nil:
 			return f, err
 		}
 		f.parts[c.EntityType] = part
 	}
 	if _, ok := f.parts[record.QuotaIP]; ok && len(f.parts) > 1 {
-		return f, errors.New(errors.InvalidRequest, "Invalid entity filter component combination. "+
+		return f, errcode.New(errcode.InvalidRequest, "Invalid entity filter component combination. "+
 			"IP filter component should not be used with user or clientId filter component.")
 	}
 	return f, nil
 }
 
-func readPartFilter(c kmsg.DescribeClientQuotasRequestComponent) (partFilter, *errors.Error) {
+func readPartFilter(c kmsg.DescribeClientQuotasRequestComponent) (partFilter, *errcode.Error) {
 	switch {
 	case c.MatchType == kmsg.QuotasMatchTypeExact && c.Match == nil:
-		return partFilter{}, errors.New(errors.InvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.")
+		return partFilter{}, errcode.New(errcode.InvalidRequest, "Request specified MATCH_TYPE_EXACT, but set match string to null.")
 	case c.MatchType == kmsg.QuotasMatchTypeExact:
 		return partFilter{name: c.Match}, nil
 	case c.MatchType == kmsg.QuotasMatchTypeDefault && c.Match != nil:
-		return partFilter{}, errors.New(errors.InvalidRequest, "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.")
+		return partFilter{}, errcode.New(errcode.InvalidRequest, "Request specified MATCH_TYPE_DEFAULT, but also specified a match string.")
 	case c.MatchType == kmsg.QuotasMatchTypeDefault:
 		return partFilter{}, nil
 	case c.MatchType == kmsg.QuotasMatchTypeAny && c.Match != nil:
-		return partFilter{}, errors.New(errors.InvalidRequest, "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.")
+		return partFilter{}, errcode.New(errcode.InvalidRequest, "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.")
 	case c.MatchType == kmsg.QuotasMatchTypeAny:
 		return partFilter{any: true}, nil
 	}
-	return partFilter{}, errors.New(errors.InvalidRequest, "Unknown match type %d", int8(c.MatchType))
+	return partFilter{}, errcode.New(errcode.InvalidRequest, "Unknown match type %d", int8(c.MatchType))
 }
 
 func (f quotaFilter) matches(e image.QuotaEntity) bool {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // UserScramCredentials handles DescribeUserScramCredentials (key 50, version 0). It never returns keys or salts (ScramImage.describe).
@@ -46,7 +46,7 @@ func describeScram(im *image.Image, user string, requested int) kmsg.DescribeUse
 	r := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 	r.User = user
 	if requested > 1 {
-		r.ErrorCode, r.ErrorMessage = Outcome(errors.New(errors.DuplicateResource,
+		r.ErrorCode, r.ErrorMessage = Outcome(errcode.New(errcode.DuplicateResource,
 			"Cannot describe SCRAM credentials for the same user twice in a single request: %s", user))
 		return r
 	}
@@ -58,7 +58,7 @@ func describeScram(im *image.Image, user string, requested int) kmsg.DescribeUse
 		}
 	}
 	if len(r.CredentialInfos) == 0 {
-		r.ErrorCode, r.ErrorMessage = Outcome(errors.New(errors.ResourceNotFound,
+		r.ErrorCode, r.ErrorMessage = Outcome(errcode.New(errcode.ResourceNotFound,
 			"Attempt to describe a user credential that does not exist: %s", user))
 	}
 	return r

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TokenReader is the principal that requests a list of delegation tokens.
@@ -36,7 +36,7 @@ func TokenOwner(requester string, req *kmsg.CreateDelegationTokenRequest) string
 func DelegationTokens(im *image.Image, secret []byte, reader TokenReader, req *kmsg.DescribeDelegationTokenRequest) *kmsg.DescribeDelegationTokenResponse {
 	res := req.ResponseKind().(*kmsg.DescribeDelegationTokenResponse)
 	if len(secret) == 0 {
-		res.ErrorCode = int16(errors.DelegationTokenAuthDisabled)
+		res.ErrorCode = int16(errcode.DelegationTokenAuthDisabled)
 		return res
 	}
 	for token := range im.DelegationTokens() {

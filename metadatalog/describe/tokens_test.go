@@ -9,7 +9,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestDelegationTokens(t *testing.T) {
@@ -60,7 +60,7 @@ func TestDelegationTokens(t *testing.T) {
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s, owners %v: got %v, want %s", c.principal, c.owners, got, c.want)
 		}
-		if res := DelegationTokens(im, nil, reader, req); res.ErrorCode != int16(errors.DelegationTokenAuthDisabled) || res.TokenDetails != nil {
+		if res := DelegationTokens(im, nil, reader, req); res.ErrorCode != int16(errcode.DelegationTokenAuthDisabled) || res.TokenDetails != nil {
 			t.Errorf("response without a secret: %+v", res)
 		}
 	}

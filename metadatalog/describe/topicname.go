@@ -2,11 +2,11 @@ package describe
 
 import (
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TopicName validates a topic name and returns the same error as Apache Kafka (Topic.validate).
-func TopicName(name string) *errors.Error {
+func TopicName(name string) *errcode.Error {
 	reason := ""
 	switch {
 	case name == "":
@@ -15,14 +15,14 @@ func TopicName(name string) *errors.Error {
 		reason = "'" + name + "' is not allowed"
 	case len(name) > kafka.MaxTopicName:
 		// Java counts UTF-16 code units, but that makes no difference for valid names.
-		return errors.New(errors.InvalidTopicException,
+		return errcode.New(errcode.InvalidTopicException,
 			"Topic name is invalid: the length of '%s' is longer than the max allowed length %d", name, kafka.MaxTopicName)
 	case !legalTopicChars(name):
 		reason = "'" + name + "' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
 	default:
 		return nil
 	}
-	return errors.New(errors.InvalidTopicException, "Topic name is invalid: %s", reason)
+	return errcode.New(errcode.InvalidTopicException, "Topic name is invalid: %s", reason)
 }
 
 func legalTopicChars(name string) bool {

@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/zkbroker/control"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -41,10 +41,10 @@ func CheckAccess(ctx context.Context, c Config, b *image.Broker) error {
 	if err != nil {
 		return fmt.Errorf("broker %d: %w", b.ID, err)
 	}
-	switch code := errors.Code(response.(*kmsg.StopReplicaResponse).ErrorCode); code {
-	case errors.None, errors.StaleControllerEpoch:
+	switch code := errcode.Code(response.(*kmsg.StopReplicaResponse).ErrorCode); code {
+	case errcode.None, errcode.StaleControllerEpoch:
 		return nil
-	case errors.ClusterAuthorizationFailed:
+	case errcode.ClusterAuthorizationFailed:
 		return fmt.Errorf("broker %d does not authorize this controller's principal: add the principal to the brokers' super.users, or grant it ClusterAction on "+
 			"the cluster", b.ID)
 	default:

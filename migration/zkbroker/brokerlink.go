@@ -2,7 +2,7 @@ package zkbroker
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/zkbroker/control"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -75,7 +75,7 @@ func (t *brokerLink) catchUp(ctx context.Context) bool {
 		}
 		t.disconnect()
 		t.log().Warn("failed to send metadata to a broker in ZooKeeper mode", "offset", im.At().Offset, "error", err)
-		if stderrors.Is(err, ErrDeposed) {
+		if errors.Is(err, ErrDeposed) {
 			t.sender.deposed(err)
 			<-ctx.Done() // keeps the status available
 			return false
@@ -140,7 +140,7 @@ func (t *brokerLink) checkResponse(r kmsg.Request, response kmsg.Response) (reje
 		}
 		if rejected++; rejected <= maxLogged {
 			t.log().Warn("broker in ZooKeeper mode rejected a partition",
-				"request", kmsg.NameForKey(r.Key()), "topic", topic, "partition", id, "error", errors.Code(code).Err())
+				"request", kmsg.NameForKey(r.Key()), "topic", topic, "partition", id, "error", errcode.Code(code).Err())
 		}
 	}
 	switch a := response.(type) {
@@ -159,13 +159,13 @@ func (t *brokerLink) checkResponse(r kmsg.Request, response kmsg.Response) (reje
 			}
 		}
 	}
-	switch errors.Code(code) {
-	case errors.None:
+	switch errcode.Code(code) {
+	case errcode.None:
 		return rejected, nil
-	case errors.StaleControllerEpoch:
-		return rejected, fmt.Errorf("%s: %w: %w", kmsg.NameForKey(r.Key()), ErrDeposed, errors.Code(code).Err())
+	case errcode.StaleControllerEpoch:
+		return rejected, fmt.Errorf("%s: %w: %w", kmsg.NameForKey(r.Key()), ErrDeposed, errcode.Code(code).Err())
 	}
-	return rejected, fmt.Errorf("%s: %w", kmsg.NameForKey(r.Key()), errors.Code(code).Err())
+	return rejected, fmt.Errorf("%s: %w", kmsg.NameForKey(r.Key()), errcode.Code(code).Err())
 }
 
 func (t *brokerLink) disconnect() {

@@ -3,7 +3,7 @@ package zkbroker
 import (
 	"context"
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -19,7 +19,7 @@ import (
 	"kvorum/metadatalog/record"
 	"kvorum/migration/zkbroker/control"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/link"
 )
 
@@ -36,10 +36,10 @@ type scripted struct {
 	wait     sync.WaitGroup
 
 	mu        sync.Mutex
-	responses []errors.Code // error codes for the next requests, then 0; hangUp closes the connection
+	responses []errcode.Code // error codes for the next requests, then 0; hangUp closes the connection
 }
 
-const hangUp errors.Code = 9999
+const hangUp errcode.Code = 9999
 
 func listen(t *testing.T) *scripted {
 	t.Helper()
@@ -61,17 +61,17 @@ func listen(t *testing.T) *scripted {
 	return s
 }
 
-func (s *scripted) script(codes ...errors.Code) {
+func (s *scripted) script(codes ...errcode.Code) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.responses = codes
 }
 
-func (s *scripted) next() errors.Code {
+func (s *scripted) next() errcode.Code {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.responses) == 0 {
-		return errors.None
+		return errcode.None
 	}
 	code := s.responses[0]
 	s.responses = s.responses[1:]
@@ -259,7 +259,7 @@ func TestBrokersReceiveFullThenIncrementalUpdates(t *testing.T) {
 func TestUpdatesAreCoalescedAndRetried(t *testing.T) {
 	b := listen(t)
 	b.hold = make(chan struct{})
-	b.script(hangUp, errors.None, errors.StaleBrokerEpoch)
+	b.script(hangUp, errcode.None, errcode.StaleBrokerEpoch)
 	n := &nodes{t: t, im: image.Empty()}
 	n.register(1, 10, true, b)
 	s := start(t, nil)
@@ -287,7 +287,7 @@ func TestUpdatesAreCoalescedAndRetried(t *testing.T) {
 // TestNewerControllerStopsTheSender checks that no more requests are sent after a broker reports a newer controller.
 func TestNewerControllerStopsTheSender(t *testing.T) {
 	b := listen(t)
-	b.script(errors.StaleControllerEpoch)
+	b.script(errcode.StaleControllerEpoch)
 	n := &nodes{t: t, im: image.Empty()}
 	n.register(1, 10, true, b)
 	n.topic(1)
@@ -296,14 +296,14 @@ func TestNewerControllerStopsTheSender(t *testing.T) {
 	s.Publish(n.im)
 	select {
 	case err := <-deposed:
-		if !stderrors.Is(err, ErrDeposed) {
+		if !errors.Is(err, ErrDeposed) {
 			t.Error(err)
 		}
 	case <-time.After(testTimeout):
 		t.Fatal("timed out waiting for the Deposed callback")
 	}
 	s.Publish(n.lead(1))
-	if st := s.Status(); len(st) != 1 || !stderrors.Is(st[0].Err, ErrDeposed) || st[0].Lag != 3 {
+	if st := s.Status(); len(st) != 1 || !errors.Is(st[0].Err, ErrDeposed) || st[0].Lag != 3 {
 		t.Errorf("%+v", st)
 	}
 	s.Close()
@@ -347,7 +347,7 @@ func TestCheckAccess(t *testing.T) {
 		Header: control.Header{Controller: 3001, Listener: "INSIDE"},
 		Dial: func(ctx context.Context, to kafka.Endpoint) (net.Conn, error) { // protocol/link performs the handshake
 			if to.Host == "closed" {
-				return nil, stderrors.New("authentication failed")
+				return nil, errors.New("authentication failed")
 			}
 			return new(net.Dialer).DialContext(ctx, "tcp", at.String())
 		},
@@ -355,16 +355,16 @@ func TestCheckAccess(t *testing.T) {
 	for _, test := range []struct {
 		name, host, listener string
 		security             kafka.SecurityProtocol
-		response             errors.Code
+		response             errcode.Code
 		want                 string // expected error substring, or "" for success
 		probed               bool
 	}{
 		{"unsecured", "127.0.0.1", "INSIDE", kafka.Plaintext, 0, "", false},
 		{"different listener", "127.0.0.1", "CLIENTS", kafka.Plaintext, 0, "broker 7 has no listener INSIDE", false},
-		{"secured", "127.0.0.1", "INSIDE", kafka.SASLSSL, errors.StaleControllerEpoch, "", true},
+		{"secured", "127.0.0.1", "INSIDE", kafka.SASLSSL, errcode.StaleControllerEpoch, "", true},
 		{"authentication failure", "closed", "INSIDE", kafka.SASLSSL, 0, "authentication failed", false},
-		{"not a super user", "127.0.0.1", "INSIDE", kafka.SSL, errors.ClusterAuthorizationFailed, "super.users", true},
-		{"other error", "127.0.0.1", "INSIDE", kafka.SSL, errors.StaleBrokerEpoch, "broker 7 rejects control requests: ", true},
+		{"not a super user", "127.0.0.1", "INSIDE", kafka.SSL, errcode.ClusterAuthorizationFailed, "super.users", true},
+		{"other error", "127.0.0.1", "INSIDE", kafka.SSL, errcode.StaleBrokerEpoch, "broker 7 rejects control requests: ", true},
 		{"disconnect", "127.0.0.1", "INSIDE", kafka.SSL, hangUp, "EOF", true},
 	} {
 		s.script(test.response)

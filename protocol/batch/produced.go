@@ -2,12 +2,12 @@ package batch
 
 import (
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"hash/crc32"
 	"runtime"
 	"sync"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Rules holds the topic configs that apply to produced batches. Validate does not modify it, so a partition can reuse one value until its
@@ -103,7 +103,7 @@ func (r *Rules) Validate(records []byte, nowMs int64) (Produced, error) {
 	if codec != None {
 		var err error
 		s.buf, err = inflate(codec, s.buf[:0], v[HeaderSize:], min(limit, DefaultInflateLimit))
-		if limit > DefaultInflateLimit && stderrors.Is(err, ErrTooLarge) {
+		if limit > DefaultInflateLimit && errors.Is(err, ErrTooLarge) {
 			return r.validateLarge(&w, limit)
 		}
 		if err != nil {
@@ -189,7 +189,7 @@ func (r *Rules) rewrite(w *recordCheck, inflated []byte) (Produced, error) {
 		b.Add(timestamp, record.Key, record.Value, headers...)
 	}
 	if it.Err() != nil {
-		return Produced{}, reject(errors.InvalidRecord, "%v", it.Err())
+		return Produced{}, reject(errcode.InvalidRecord, "%v", it.Err())
 	}
 	created := View(b.AppendTo(nil, 0, v.Epoch()))
 	if len(created) > r.MaxSize {
@@ -223,25 +223,25 @@ func SingleBatch(records []byte, version int16) (View, error) {
 		return nil, rejection
 	}
 	if v.Codec() == Zstd && version < 7 {
-		return nil, reject(errors.UnsupportedCompressionType, "zstd requires Produce version 7 or later, but the request has version %d", version)
+		return nil, reject(errcode.UnsupportedCompressionType, "zstd requires Produce version 7 or later, but the request has version %d", version)
 	}
 	return v, nil
 }
 
 func single(records []byte) (View, *Rejection) {
 	if len(records) < LogOverhead {
-		return nil, reject(errors.InvalidRecord, "no record batch: each partition in a Produce request must have one")
+		return nil, reject(errcode.InvalidRecord, "no record batch: each partition in a Produce request must have one")
 	}
 	size := int64(int32(binary.BigEndian.Uint32(records[offLength:]))) + LogOverhead
 	switch {
 	case len(records) > offMagic && int8(records[offMagic]) != magicV2:
-		return nil, reject(errors.InvalidRecord, "unsupported record format %d: only record batches of format 2 are accepted", int8(records[offMagic]))
+		return nil, reject(errcode.InvalidRecord, "unsupported record format %d: only record batches of format 2 are accepted", int8(records[offMagic]))
 	case size < HeaderSize:
-		return nil, reject(errors.CorruptMessage, "record batch declares %d bytes, which is less than the minimum batch size", size)
+		return nil, reject(errcode.CorruptMessage, "record batch declares %d bytes, which is less than the minimum batch size", size)
 	case size > int64(len(records)):
-		return nil, reject(errors.InvalidRecord, "record batch declares %d bytes, but only %d are present", size, len(records))
+		return nil, reject(errcode.InvalidRecord, "record batch declares %d bytes, but only %d are present", size, len(records))
 	case size < int64(len(records)):
-		return nil, reject(errors.InvalidRecord, "%d bytes after the record batch: each partition must have exactly one batch", int64(len(records))-size)
+		return nil, reject(errcode.InvalidRecord, "%d bytes after the record batch: each partition must have exactly one batch", int64(len(records))-size)
 	}
 	return View(records), nil
 }
@@ -254,22 +254,22 @@ func (r *Rules) checkHeader(records []byte) (View, *Rejection) {
 	}
 	switch {
 	case v.BaseOffset() != 0:
-		return nil, reject(errors.InvalidRecord, "base offset is %d, expected 0", v.BaseOffset())
+		return nil, reject(errcode.InvalidRecord, "base offset is %d, expected 0", v.BaseOffset())
 	case v.Size() > r.MaxSize:
 		return nil, rejectSize(v.Size(), r.MaxSize)
 	}
 	if sum := crc32.Checksum(v[offAttributes:], castagnoli); sum != v.CRC() {
-		return nil, reject(errors.CorruptMessage, "batch checksum is %08x, but the header declares %08x", sum, v.CRC())
+		return nil, reject(errcode.CorruptMessage, "batch checksum is %08x, but the header declares %08x", sum, v.CRC())
 	}
 	switch count := v.Count(); {
 	case v.lastOffsetDelta() < 0 || count <= 0 || int64(count) != int64(v.lastOffsetDelta())+1:
-		return nil, reject(errors.InvalidRecord, "record count %d does not match last offset delta %d", count, v.lastOffsetDelta())
+		return nil, reject(errcode.InvalidRecord, "record count %d does not match last offset delta %d", count, v.lastOffsetDelta())
 	case v.Control():
-		return nil, reject(errors.InvalidRecord, "clients may not write control records")
+		return nil, reject(errcode.InvalidRecord, "clients may not write control records")
 	case v.ProducerID() >= 0 && v.BaseSequence() < 0:
-		return nil, reject(errors.InvalidRecord, "invalid sequence %d for producer ID %d", v.BaseSequence(), v.ProducerID())
+		return nil, reject(errcode.InvalidRecord, "invalid sequence %d for producer ID %d", v.BaseSequence(), v.ProducerID())
 	case !v.Codec().Valid():
-		return nil, reject(errors.UnsupportedCompressionType, "unknown compression %s", v.Codec())
+		return nil, reject(errcode.UnsupportedCompressionType, "unknown compression %s", v.Codec())
 	}
 	return v, nil
 }

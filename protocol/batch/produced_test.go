@@ -3,7 +3,7 @@ package batch
 import (
 	"bytes"
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const testNow = 1_700_000_000_000
@@ -119,7 +119,7 @@ func TestValidateRecompresses(t *testing.T) {
 	}
 	r := lenient()
 	r.KeepCodec, r.MaxSize = false, 400
-	if _, err := r.Validate(threeRecords(Zstd), testNow); errors.CodeOf(err) != errors.MessageTooLarge {
+	if _, err := r.Validate(threeRecords(Zstd), testNow); errcode.CodeOf(err) != errcode.MessageTooLarge {
 		t.Error("want MESSAGE_TOO_LARGE for a batch that exceeds the limit after it is rebuilt, got", err)
 	}
 }
@@ -172,11 +172,11 @@ func TestValidateLogAppendTimeBatches(t *testing.T) {
 		t.Errorf("recompressed: %v, %+v", err, p) // as in Apache Kafka, records keep the timestamp that consumers saw
 	}
 	r.MaxAfterMs = 4999
-	if _, err := r.Validate(stamped(), testNow); errors.CodeOf(err) != errors.InvalidTimestamp {
+	if _, err := r.Validate(stamped(), testNow); errcode.CodeOf(err) != errcode.InvalidTimestamp {
 		t.Errorf("timestamp too far in the future: got %v, want INVALID_TIMESTAMP", err)
 	}
 	r.LogAppendTime = true
-	if _, err := r.Validate(stamped(), testNow); errors.CodeOf(err) != errors.InvalidTimestamp {
+	if _, err := r.Validate(stamped(), testNow); errcode.CodeOf(err) != errcode.InvalidTimestamp {
 		t.Errorf("LogAppendTime topic: got %v, want INVALID_TIMESTAMP", err)
 	}
 }
@@ -197,59 +197,59 @@ func TestValidateRejectsInvalidBatches(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		records []byte
-		want    errors.Code
+		want    errcode.Code
 	}{
-		{"nothing", nil, errors.InvalidRecord},
-		{"a few bytes", good[:5], errors.InvalidRecord},
-		{"truncated batch", good[:len(good)-1], errors.InvalidRecord},
-		{"two batches", append(bytes.Clone(good), good...), errors.InvalidRecord},
-		{"trailing bytes", append(bytes.Clone(good), 0), errors.InvalidRecord},
-		{"format 0", append(make([]byte, 16), make([]byte, 50)...), errors.InvalidRecord},
-		{"format 1", resealed(good, func(b []byte) { b[offMagic] = 1 }), errors.InvalidRecord},
-		{"format 3", resealed(good, func(b []byte) { b[offMagic] = 3 }), errors.InvalidRecord},
-		{"length too small", func() []byte { b := bytes.Clone(good); put32(offLength, 5)(b); return b }(), errors.CorruptMessage},
-		{"negative length", func() []byte { b := bytes.Clone(good); put32(offLength, -5)(b); return b }(), errors.CorruptMessage},
-		{"checksum", flip(good), errors.CorruptMessage},
-		{"base offset 1", resealed(good, func(b []byte) { b[7] = 1 }), errors.InvalidRecord},
-		{"count 0", resealed(good, put32(offCount, 0)), errors.InvalidRecord},
-		{"count -1", resealed(good, put32(offCount, -1)), errors.InvalidRecord},
-		{"count 2 of 3", resealed(good, put32(offCount, 2)), errors.InvalidRecord},
-		{"count 4 and delta 3 of 3", resealed(good, func(b []byte) { put32(offCount, 4)(b); put32(offLastDelta, 3)(b) }), errors.InvalidRecord},
-		{"count 2 and delta 1 of 3", resealed(good, func(b []byte) { put32(offCount, 2)(b); put32(offLastDelta, 1)(b) }), errors.InvalidRecord},
+		{"nothing", nil, errcode.InvalidRecord},
+		{"a few bytes", good[:5], errcode.InvalidRecord},
+		{"truncated batch", good[:len(good)-1], errcode.InvalidRecord},
+		{"two batches", append(bytes.Clone(good), good...), errcode.InvalidRecord},
+		{"trailing bytes", append(bytes.Clone(good), 0), errcode.InvalidRecord},
+		{"format 0", append(make([]byte, 16), make([]byte, 50)...), errcode.InvalidRecord},
+		{"format 1", resealed(good, func(b []byte) { b[offMagic] = 1 }), errcode.InvalidRecord},
+		{"format 3", resealed(good, func(b []byte) { b[offMagic] = 3 }), errcode.InvalidRecord},
+		{"length too small", func() []byte { b := bytes.Clone(good); put32(offLength, 5)(b); return b }(), errcode.CorruptMessage},
+		{"negative length", func() []byte { b := bytes.Clone(good); put32(offLength, -5)(b); return b }(), errcode.CorruptMessage},
+		{"checksum", flip(good), errcode.CorruptMessage},
+		{"base offset 1", resealed(good, func(b []byte) { b[7] = 1 }), errcode.InvalidRecord},
+		{"count 0", resealed(good, put32(offCount, 0)), errcode.InvalidRecord},
+		{"count -1", resealed(good, put32(offCount, -1)), errcode.InvalidRecord},
+		{"count 2 of 3", resealed(good, put32(offCount, 2)), errcode.InvalidRecord},
+		{"count 4 and delta 3 of 3", resealed(good, func(b []byte) { put32(offCount, 4)(b); put32(offLastDelta, 3)(b) }), errcode.InvalidRecord},
+		{"count 2 and delta 1 of 3", resealed(good, func(b []byte) { put32(offCount, 2)(b); put32(offLastDelta, 1)(b) }), errcode.InvalidRecord},
 		{"count 2 billion", resealed(good, func(b []byte) { put32(offCount, math.MaxInt32)(b); put32(offLastDelta, math.MaxInt32-1)(b) }),
-			errors.InvalidRecord},
+			errcode.InvalidRecord},
 		{"last offset delta overflow", resealed(good, func(b []byte) { put32(offCount, math.MinInt32)(b); put32(offLastDelta, math.MaxInt32)(b) }),
-			errors.InvalidRecord},
-		{"control batch", control.AppendTo(nil, 0, -1), errors.InvalidRecord},
-		{"producer without sequence", producer.AppendTo(nil, 0, -1), errors.InvalidRecord},
-		{"LogAppendTime without a timestamp", stamped.AppendTo(nil, 0, -1), errors.InvalidTimestamp},
-		{"codec 5", resealed(good, func(b []byte) { b[offAttributes+1] = 5 }), errors.UnsupportedCompressionType},
-		{"not gzip", resealed(good, func(b []byte) { b[offAttributes+1] = 1 }), errors.CorruptMessage},
-		{"not zstd", resealed(good, func(b []byte) { b[offAttributes+1] = 4 }), errors.CorruptMessage},
-		{"one valid record", rawRecords(1, one...), errors.None},
-		{"offset delta 1 first", rawRecords(1, 14, 0, 0, 2, 1, 2, 7, 0), errors.None},
-		{"record length 0", rawRecords(1, 0), errors.InvalidRecord},
-		{"record length -1", rawRecords(1, 1), errors.InvalidRecord},
-		{"record length past the end", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0), errors.InvalidRecord},
-		{"null value", rawRecords(1, 12, 0, 0, 0, 1, 1, 0), errors.None},
-		{"short record", rawRecords(1, 10, 0, 0, 0, 1, 1), errors.InvalidRecord},
-		{"key length -2", rawRecords(1, 14, 0, 0, 0, 3, 2, 7, 0), errors.InvalidRecord},
-		{"key length past the end", rawRecords(1, 14, 0, 0, 0, 100, 2, 7, 0), errors.InvalidRecord},
-		{"value length past the end", rawRecords(1, 14, 0, 0, 0, 1, 100, 7, 0), errors.InvalidRecord},
-		{"header count -1", rawRecords(1, 14, 0, 0, 0, 1, 2, 7, 1), errors.InvalidRecord},
-		{"header count past the end", rawRecords(1, 14, 0, 0, 0, 1, 2, 7, 2), errors.InvalidRecord},
-		{"null header key", rawRecords(1, 18, 0, 0, 0, 1, 2, 7, 2, 1, 1), errors.InvalidRecord},
-		{"a header", rawRecords(1, 18, 0, 0, 0, 1, 2, 7, 2, 0, 1), errors.None},
-		{"a byte after the headers", rawRecords(1, 20, 0, 0, 0, 1, 2, 7, 2, 0, 1, 0), errors.InvalidRecord},
-		{"a byte after a header count of 0", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0, 0), errors.InvalidRecord},
-		{"unterminated varint", rawRecords(1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errors.InvalidRecord},
+			errcode.InvalidRecord},
+		{"control batch", control.AppendTo(nil, 0, -1), errcode.InvalidRecord},
+		{"producer without sequence", producer.AppendTo(nil, 0, -1), errcode.InvalidRecord},
+		{"LogAppendTime without a timestamp", stamped.AppendTo(nil, 0, -1), errcode.InvalidTimestamp},
+		{"codec 5", resealed(good, func(b []byte) { b[offAttributes+1] = 5 }), errcode.UnsupportedCompressionType},
+		{"not gzip", resealed(good, func(b []byte) { b[offAttributes+1] = 1 }), errcode.CorruptMessage},
+		{"not zstd", resealed(good, func(b []byte) { b[offAttributes+1] = 4 }), errcode.CorruptMessage},
+		{"one valid record", rawRecords(1, one...), errcode.None},
+		{"offset delta 1 first", rawRecords(1, 14, 0, 0, 2, 1, 2, 7, 0), errcode.None},
+		{"record length 0", rawRecords(1, 0), errcode.InvalidRecord},
+		{"record length -1", rawRecords(1, 1), errcode.InvalidRecord},
+		{"record length past the end", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0), errcode.InvalidRecord},
+		{"null value", rawRecords(1, 12, 0, 0, 0, 1, 1, 0), errcode.None},
+		{"short record", rawRecords(1, 10, 0, 0, 0, 1, 1), errcode.InvalidRecord},
+		{"key length -2", rawRecords(1, 14, 0, 0, 0, 3, 2, 7, 0), errcode.InvalidRecord},
+		{"key length past the end", rawRecords(1, 14, 0, 0, 0, 100, 2, 7, 0), errcode.InvalidRecord},
+		{"value length past the end", rawRecords(1, 14, 0, 0, 0, 1, 100, 7, 0), errcode.InvalidRecord},
+		{"header count -1", rawRecords(1, 14, 0, 0, 0, 1, 2, 7, 1), errcode.InvalidRecord},
+		{"header count past the end", rawRecords(1, 14, 0, 0, 0, 1, 2, 7, 2), errcode.InvalidRecord},
+		{"null header key", rawRecords(1, 18, 0, 0, 0, 1, 2, 7, 2, 1, 1), errcode.InvalidRecord},
+		{"a header", rawRecords(1, 18, 0, 0, 0, 1, 2, 7, 2, 0, 1), errcode.None},
+		{"a byte after the headers", rawRecords(1, 20, 0, 0, 0, 1, 2, 7, 2, 0, 1, 0), errcode.InvalidRecord},
+		{"a byte after a header count of 0", rawRecords(1, 16, 0, 0, 0, 1, 2, 7, 0, 0), errcode.InvalidRecord},
+		{"unterminated varint", rawRecords(1, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff), errcode.InvalidRecord},
 	} {
 		_, err := lenient().Validate(tc.records, testNow)
-		if errors.CodeOf(err) != tc.want {
+		if errcode.CodeOf(err) != tc.want {
 			t.Errorf("%s: got %v, want %s", tc.name, err, tc.want)
 		}
 		var r *Rejection
-		if err != nil && !stderrors.As(err, &r) {
+		if err != nil && !errors.As(err, &r) {
 			t.Errorf("%s: %T", tc.name, err)
 		}
 	}
@@ -263,7 +263,7 @@ func TestValidateSize(t *testing.T) {
 		t.Error(err)
 	}
 	r.MaxSize--
-	if _, err := r.Validate(b, testNow); errors.CodeOf(err) != errors.MessageTooLarge {
+	if _, err := r.Validate(b, testNow); errcode.CodeOf(err) != errcode.MessageTooLarge {
 		t.Error(err)
 	}
 	// A decompression bomb is rejected as too large, so that a legitimate client would split the batch.
@@ -271,7 +271,7 @@ func TestValidateSize(t *testing.T) {
 	bomb.Add(testNow, nil, make([]byte, 3<<20))
 	r = lenient()
 	r.InflateLimit = 2 << 20
-	if _, err := r.Validate(bomb.AppendTo(nil, 0, -1), testNow); errors.CodeOf(err) != errors.MessageTooLarge {
+	if _, err := r.Validate(bomb.AppendTo(nil, 0, -1), testNow); errcode.CodeOf(err) != errcode.MessageTooLarge {
 		t.Error(err)
 	}
 }
@@ -289,7 +289,7 @@ func TestRecordErrors(t *testing.T) {
 	r.Compacted = true
 	_, err := r.Validate(b.AppendTo(nil, 0, -1), testNow)
 	var rejection *Rejection
-	if !stderrors.As(err, &rejection) || rejection.Wire.Code != errors.InvalidRecord || len(rejection.Records) != maxRecordErrors ||
+	if !errors.As(err, &rejection) || rejection.Wire.Code != errcode.InvalidRecord || len(rejection.Records) != maxRecordErrors ||
 		rejection.Records[1].Index != 3 || !strings.Contains(rejection.Wire.Message, "1250 of 2500") {
 		t.Fatalf("%v", err)
 	}
@@ -301,19 +301,19 @@ func TestRecordErrors(t *testing.T) {
 	data := times.AppendTo(nil, 0, -1)
 	r.MaxBeforeMs, r.MaxAfterMs = 1000, 500
 	_, err = r.Validate(bytes.Clone(data), testNow)
-	if errors.CodeOf(err) != errors.InvalidRecord {
+	if errcode.CodeOf(err) != errcode.InvalidRecord {
 		t.Fatal(err) // within a record, a missing key takes precedence
 	}
 	mixed := NewBuilder(Compression{})
 	mixed.Add(testNow, nil, nil)
 	mixed.Add(testNow+501, []byte("key"), nil)
 	mixed.Add(testNow, nil, nil)
-	if _, err := r.Validate(mixed.AppendTo(nil, 0, -1), testNow); errors.CodeOf(err) != errors.InvalidTimestamp {
+	if _, err := r.Validate(mixed.AppendTo(nil, 0, -1), testNow); errcode.CodeOf(err) != errcode.InvalidTimestamp {
 		t.Fatal(err) // across records, an invalid timestamp takes precedence
 	}
 	r.Compacted = false
 	_, err = r.Validate(bytes.Clone(data), testNow)
-	if !stderrors.As(err, &rejection) || rejection.Wire.Code != errors.InvalidTimestamp || len(rejection.Records) != 2 ||
+	if !errors.As(err, &rejection) || rejection.Wire.Code != errcode.InvalidTimestamp || len(rejection.Records) != 2 ||
 		rejection.Records[0].Index != 0 || rejection.Records[1].Index != 4 ||
 		rejection.Wire.Message != "One or more records have been rejected due to invalid timestamp" {
 		t.Fatalf("%+v", rejection)
@@ -340,10 +340,10 @@ func TestSingleBatch(t *testing.T) {
 	if v, err := SingleBatch(threeRecords(Zstd), 7); err != nil || v.Codec() != Zstd {
 		t.Error(err)
 	}
-	if _, err := SingleBatch(threeRecords(Zstd), 6); errors.CodeOf(err) != errors.UnsupportedCompressionType {
+	if _, err := SingleBatch(threeRecords(Zstd), 6); errcode.CodeOf(err) != errcode.UnsupportedCompressionType {
 		t.Error(err)
 	}
-	if _, err := SingleBatch(nil, 7); errors.CodeOf(err) != errors.InvalidRecord {
+	if _, err := SingleBatch(nil, 7); errcode.CodeOf(err) != errcode.InvalidRecord {
 		t.Error(err)
 	}
 }
@@ -405,7 +405,7 @@ func FuzzValidate(f *testing.F) {
 		r.InflateLimit = 1 << 20
 		p, err := r.Validate(data, testNow)
 		if err != nil {
-			if errors.CodeOf(err) == errors.UnknownServerError || !bytes.Equal(data, original) {
+			if errcode.CodeOf(err) == errcode.UnknownServerError || !bytes.Equal(data, original) {
 				t.Fatalf("got error %v, input modified: %v", err, !bytes.Equal(data, original))
 			}
 			return

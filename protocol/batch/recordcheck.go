@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // recordCheck validates the records of a produced batch. It is a specialized version of RecordIter that does not return the records, because it runs
@@ -16,9 +16,9 @@ type recordCheck struct {
 
 	maxTimestamp      int64 // -1 if no record has a timestamp
 	maxTimestampDelta int32
-	misnumbered       bool        // some offset delta differs from its record's index
-	code              errors.Code // error code for the whole batch
-	bad               int         // number of invalid records
+	misnumbered       bool         // some offset delta differs from its record's index
+	code              errcode.Code // error code for the whole batch
+	bad               int          // number of invalid records
 	errors            []RecordError
 }
 
@@ -53,7 +53,7 @@ func (w *recordCheck) check(b []byte) *Rejection {
 		}
 	}
 	if len(b) > 0 {
-		return reject(errors.InvalidRecord, "%d bytes after the %d records that the batch declares", len(b), count)
+		return reject(errcode.InvalidRecord, "%d bytes after the %d records that the batch declares", len(b), count)
 	}
 	return w.rejection()
 }
@@ -63,11 +63,11 @@ func (w *recordCheck) checkRules(i int32, timestamp int64, hasKey bool) {
 	oldest, latest := w.timeLimits()
 	switch {
 	case !hasKey && w.rules.Compacted:
-		w.addError(errors.InvalidRecord, i, "a compacted topic does not accept records without a key")
+		w.addError(errcode.InvalidRecord, i, "a compacted topic does not accept records without a key")
 	case timestamp != noTimestamp && (timestamp < oldest || timestamp > latest):
-		w.addError(errors.InvalidTimestamp, i, fmt.Sprintf("timestamp %d is outside the allowed range of %d to %d", timestamp, oldest, latest))
+		w.addError(errcode.InvalidTimestamp, i, fmt.Sprintf("timestamp %d is outside the allowed range of %d to %d", timestamp, oldest, latest))
 	case w.view.LogAppendTime() && (w.rules.LogAppendTime || timestamp == noTimestamp):
-		w.addError(errors.InvalidTimestamp, i, "a producer may not set the timestamp type to LogAppendTime")
+		w.addError(errcode.InvalidTimestamp, i, "a producer may not set the timestamp type to LogAppendTime")
 	}
 }
 
@@ -223,14 +223,14 @@ func varint(b []byte) (int64, int) {
 }
 
 func (w *recordCheck) malformed(i int32) *Rejection {
-	return reject(errors.InvalidRecord, "record %d of %d is malformed: its declared lengths do not match its size", i, w.view.Count())
+	return reject(errcode.InvalidRecord, "record %d of %d is malformed: its declared lengths do not match its size", i, w.view.Count())
 }
 
 // addError records an invalid record. As in LogValidator.processRecordErrors, any invalid timestamp makes INVALID_TIMESTAMP the error code of the
 // whole batch.
-func (w *recordCheck) addError(code errors.Code, i int32, message string) {
+func (w *recordCheck) addError(code errcode.Code, i int32, message string) {
 	w.bad++
-	if w.code != errors.InvalidTimestamp {
+	if w.code != errcode.InvalidTimestamp {
 		w.code = code
 	}
 	if len(w.errors) < maxRecordErrors {
@@ -244,7 +244,7 @@ func (w *recordCheck) rejection() *Rejection {
 	}
 	first := w.errors[0]
 	r := reject(w.code, "%d of %d records were rejected; the first is record %d: %s", w.bad, w.view.Count(), first.Index, first.Message)
-	if w.code == errors.InvalidTimestamp { // this is Apache Kafka's message; the record errors have the details
+	if w.code == errcode.InvalidTimestamp { // this is Apache Kafka's message; the record errors have the details
 		r = reject(w.code, "One or more records have been rejected due to invalid timestamp")
 	}
 	r.Records = w.errors

@@ -1,15 +1,15 @@
 package batch
 
 import (
-	stderrors "errors"
+	"errors"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Rejection is the error for a rejected batch. It holds a Kafka error and, if individual records are invalid, their errors. ProduceResponse carries
 // these per partition from version 8 (RecordValidationException in Apache Kafka).
 type Rejection struct {
-	Wire    *errors.Error
+	Wire    *errcode.Error
 	Records []RecordError
 }
 
@@ -29,23 +29,23 @@ func (r *Rejection) Error() string { return r.Wire.Error() }
 // Unwrap returns the Kafka error, so that errors.CodeOf and errors.From find it.
 func (r *Rejection) Unwrap() error { return r.Wire }
 
-func reject(code errors.Code, format string, args ...any) *Rejection {
-	return &Rejection{Wire: errors.New(code, format, args...)}
+func reject(code errcode.Code, format string, args ...any) *Rejection {
+	return &Rejection{Wire: errcode.New(code, format, args...)}
 }
 
 func rejectSize(size, limit int) *Rejection {
-	return reject(errors.MessageTooLarge, "record batch of %d bytes exceeds the topic's max.message.bytes of %d", size, limit)
+	return reject(errcode.MessageTooLarge, "record batch of %d bytes exceeds the topic's max.message.bytes of %d", size, limit)
 }
 
 func rejectRecordSize(size int64, limit int) *Rejection {
-	return reject(errors.InvalidRecord, "decompressed record of %d bytes exceeds the topic's max.decompressed.message.bytes of %d", size, limit)
+	return reject(errcode.InvalidRecord, "decompressed record of %d bytes exceeds the topic's max.decompressed.message.bytes of %d", size, limit)
 }
 
 // rejectInflate converts a decompression error. A batch that exceeds the limit gets MESSAGE_TOO_LARGE, which makes clients split it. Any other
 // failure gets CORRUPT_MESSAGE.
 func rejectInflate(err error) *Rejection {
-	if stderrors.Is(err, ErrTooLarge) {
-		return reject(errors.MessageTooLarge, "%v, which applies regardless of max.message.bytes; send smaller batches (batch.size)", err)
+	if errors.Is(err, ErrTooLarge) {
+		return reject(errcode.MessageTooLarge, "%v, which applies regardless of max.message.bytes; send smaller batches (batch.size)", err)
 	}
-	return reject(errors.CorruptMessage, "%v", err)
+	return reject(errcode.CorruptMessage, "%v", err)
 }

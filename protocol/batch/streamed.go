@@ -4,14 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"io"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // largeBatchSlot is a semaphore with one slot. It ensures that only one batch that decompresses to more than DefaultInflateLimit is held in memory at
@@ -55,7 +55,7 @@ func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Rejection {
 			return rejectRecordSize(s.size, w.rules.MaxRecordSize)
 		case s.overLimit():
 			return rejectInflate(tooLarge(limit))
-		case stderrors.Is(err, errMalformed), stderrors.Is(err, io.EOF):
+		case errors.Is(err, errMalformed), errors.Is(err, io.EOF):
 			return w.malformed(i)
 		case err != nil:
 			return rejectInflate(s.classify(err))
@@ -72,8 +72,8 @@ func (w *recordCheck) checkStreamed(in io.Reader, limit int) *Rejection {
 	}
 	switch _, err := s.r.ReadByte(); {
 	case err == nil:
-		return reject(errors.InvalidRecord, "trailing bytes after the %d records that the batch declares", w.view.Count())
-	case !stderrors.Is(err, io.EOF):
+		return reject(errcode.InvalidRecord, "trailing bytes after the %d records that the batch declares", w.view.Count())
+	case !errors.Is(err, io.EOF):
 		return rejectInflate(s.classify(err))
 	}
 	return w.rejection()
@@ -102,14 +102,14 @@ func (s *recordStream) classify(err error) error {
 	switch {
 	case s.overLimit():
 		return tooLarge(s.limit)
-	case stderrors.Is(err, ErrTooLarge), stderrors.Is(err, ErrCorrupt):
+	case errors.Is(err, ErrTooLarge), errors.Is(err, ErrCorrupt):
 		return err
 	}
 	return corrupt(err)
 }
 
 // errMalformed means that the lengths in a record are inconsistent.
-var errMalformed = stderrors.New("malformed record")
+var errMalformed = errors.New("malformed record")
 
 // next validates and skips one record. It is the streaming version of anyRecord.
 func (s *recordStream) next() (o Outline, err error) {

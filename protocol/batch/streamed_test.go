@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // max.message.bytes limits the compressed batch, so highly compressible records may be much larger.
@@ -28,7 +28,7 @@ func TestValidateLargeRecords(t *testing.T) {
 			t.Errorf("%s: %d bytes with %d MiB of records: %+v, %v", c, len(sent), records, p.MaxTimestampMs, err)
 		}
 		r.InflateLimit = 66 << 20
-		if _, err := r.Validate(sent, testNow); errors.CodeOf(err) != errors.MessageTooLarge ||
+		if _, err := r.Validate(sent, testNow); errcode.CodeOf(err) != errcode.MessageTooLarge ||
 			!strings.Contains(err.Error(), "limit of 69206016 bytes, which applies regardless of max.message.bytes") {
 			t.Errorf("%s over the limit: %v", c, err)
 		}
@@ -49,7 +49,7 @@ func TestValidateLargeBlock(t *testing.T) {
 	v := seal(append(bytes.Clone(threeRecords(Snappy)[:HeaderSize]), block...), 0)
 	r := lenient()
 	r.MaxSize = 32 << 20
-	if _, err := r.Validate(v, testNow); errors.CodeOf(err) != errors.MessageTooLarge {
+	if _, err := r.Validate(v, testNow); errcode.CodeOf(err) != errcode.MessageTooLarge {
 		t.Error(err)
 	}
 }
@@ -108,15 +108,15 @@ func TestMaxRecordSizeLimitsEachCompressedRecord(t *testing.T) {
 			b.Add(testNow, nil, make([]byte, size))
 		}
 		sent := b.AppendTo(nil, 0, -1)
-		for limit, want := range map[int]errors.Code{0: errors.None, largest: errors.None, largest - 1: errors.InvalidRecord} {
+		for limit, want := range map[int]errcode.Code{0: errcode.None, largest: errcode.None, largest - 1: errcode.InvalidRecord} {
 			r := lenient()
 			r.MaxRecordSize = limit
 			if c == None {
-				want = errors.None
-			} else if _, err := r.validateLarge(&recordCheck{rules: r, view: sent, nowMs: testNow}, MaxInflated); errors.CodeOf(err) != want {
+				want = errcode.None
+			} else if _, err := r.validateLarge(&recordCheck{rules: r, view: sent, nowMs: testNow}, MaxInflated); errcode.CodeOf(err) != want {
 				t.Errorf("%s as a stream, limit %d: got %v, want %v", c, limit, err, want)
 			}
-			if _, err := r.Validate(sent, testNow); errors.CodeOf(err) != want {
+			if _, err := r.Validate(sent, testNow); errcode.CodeOf(err) != want {
 				t.Errorf("%s, limit %d: got %v, want %v", c, limit, err, want)
 			}
 		}

@@ -4,7 +4,7 @@ package link
 
 import (
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,7 +16,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Dial connects to an endpoint. ctx applies only to establishing the connection. The caller owns the connection.
@@ -48,7 +48,7 @@ type Options struct {
 }
 
 // ErrNoVersion means that the peer and this node have no version of a request in common. The connection remains usable.
-var ErrNoVersion = stderrors.New("the peer and this node have no version of this request in common")
+var ErrNoVersion = errors.New("the peer and this node have no version of this request in common")
 
 // Conn is a connection to another node. It is not safe for concurrent use.
 type Conn struct {
@@ -103,7 +103,7 @@ func (c *Conn) negotiate(ctx context.Context) error {
 	}
 	resp := body.(*kmsg.ApiVersionsResponse)
 	if resp.ErrorCode != 0 {
-		return fmt.Errorf("%s %s rejected ApiVersions: %w", c.options.Peer, c.to, errors.Code(resp.ErrorCode).Err())
+		return fmt.Errorf("%s %s rejected ApiVersions: %w", c.options.Peer, c.to, errcode.Code(resp.ErrorCode).Err())
 	}
 	if !c.options.Negotiate {
 		return nil

@@ -3,13 +3,13 @@ package link
 import (
 	"bytes"
 	"context"
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // setUpSecured authenticates, if the listener requires it, and negotiates API versions before the first request.
@@ -62,7 +62,7 @@ func (c *Conn) authenticate(ctx context.Context) (lifetime time.Duration, err er
 		return 0, err
 	}
 	if resp := body.(*kmsg.SASLHandshakeResponse); resp.ErrorCode != 0 {
-		return 0, fmt.Errorf("%w; the peer supports %v", errors.Code(resp.ErrorCode).Err(), resp.SupportedMechanisms)
+		return 0, fmt.Errorf("%w; the peer supports %v", errcode.Code(resp.ErrorCode).Err(), resp.SupportedMechanisms)
 	}
 	session, token, err := c.securedConn.mechanism.Authenticate(ctx, c.to.Host)
 	for done := false; err == nil && (!done || len(token) > 0); {
@@ -86,7 +86,7 @@ func (c *Conn) authenticate(ctx context.Context) (lifetime time.Duration, err er
 // authError returns the error of a failed SaslAuthenticate response, with the peer's message if it has one.
 func authError(resp *kmsg.SASLAuthenticateResponse) error {
 	if resp.ErrorMessage != nil && *resp.ErrorMessage != "" {
-		return stderrors.New(*resp.ErrorMessage)
+		return errors.New(*resp.ErrorMessage)
 	}
-	return errors.Code(resp.ErrorCode).Err()
+	return errcode.Code(resp.ErrorCode).Err()
 }

@@ -9,7 +9,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // CreateAcls handles a CreateAcls request (key 30, versions 1 to 3). Each ACL succeeds or fails independently. Creating an ACL that already exists
@@ -48,12 +48,12 @@ func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateAC
 }
 
 // authorizeAlterACLs returns an error unless the caller has ALTER permission on the cluster and an authorizer is configured to enforce the ACLs.
-func authorizeAlterACLs(in Input) *errors.Error {
+func authorizeAlterACLs(in Input) *errcode.Error {
 	if err := in.Caller.authorizeCluster(opAlter); err != nil {
 		return err
 	}
 	if !in.Settings.AuthorizerConfigured {
-		return errors.New(errors.SecurityDisabled, "No Authorizer is configured.")
+		return errcode.New(errcode.SecurityDisabled, "No Authorizer is configured.")
 	}
 	return nil
 }
@@ -85,26 +85,26 @@ func aclRecord(id kafka.UUID, a image.ACL) *record.AccessControlEntryRecord {
 }
 
 // checkNewACL validates a new ACL, like AclApis and AclControlManager.validateNewAcl.
-func checkNewACL(a image.ACL) *errors.Error {
+func checkNewACL(a image.ACL) *errcode.Error {
 	switch {
 	case a.ResourceType == resourceCluster && a.ResourceName != kafka.ClusterResource:
-		return errors.New(errors.InvalidRequest, "The only valid name for the CLUSTER resource is %s", kafka.ClusterResource)
+		return errcode.New(errcode.InvalidRequest, "The only valid name for the CLUSTER resource is %s", kafka.ClusterResource)
 	case a.ResourceName == "":
-		return errors.New(errors.InvalidRequest, "Invalid empty resource name")
+		return errcode.New(errcode.InvalidRequest, "Invalid empty resource name")
 	case !concrete(a.ResourceType, describe.MaxACLResource):
-		return errors.New(errors.InvalidRequest, "Invalid resourceType %s", wildcardName(a.ResourceType))
+		return errcode.New(errcode.InvalidRequest, "Invalid resourceType %s", wildcardName(a.ResourceType))
 	case a.PatternType != describe.PatternLiteral && a.PatternType != describe.PatternPrefixed:
 		name := wildcardName(a.PatternType)
 		if a.PatternType == describe.PatternMatch {
 			name = "MATCH"
 		}
-		return errors.New(errors.InvalidRequest, "Invalid patternType %s", name)
+		return errcode.New(errcode.InvalidRequest, "Invalid patternType %s", name)
 	case !concrete(a.Operation, describe.MaxACLOperation):
-		return errors.New(errors.InvalidRequest, "Invalid operation %s", wildcardName(a.Operation))
+		return errcode.New(errcode.InvalidRequest, "Invalid operation %s", wildcardName(a.Operation))
 	case a.PermissionType != describe.PermissionDeny && a.PermissionType != describe.PermissionAllow:
-		return errors.New(errors.InvalidRequest, "Invalid permissionType %s", wildcardName(a.PermissionType))
+		return errcode.New(errcode.InvalidRequest, "Invalid permissionType %s", wildcardName(a.PermissionType))
 	case !strings.Contains(a.Principal, ":"):
-		return errors.New(errors.InvalidRequest, "Could not parse principal from `%s` "+
+		return errcode.New(errcode.InvalidRequest, "Could not parse principal from `%s` "+
 			"(no colon is present separating the principal type from the principal name)", a.Principal)
 	}
 	return nil
@@ -113,17 +113,17 @@ func checkNewACL(a image.ACL) *errors.Error {
 // checkHost rejects an empty host and an invalid CIDR range (KIP-1276). It also rejects a valid range if the metadata.version is too old: brokers at
 // that version treat the range as a literal that matches no host, so a DENY rule would have no effect. Any other host is accepted without being
 // parsed.
-func checkHost(level image.MetadataVersion, host string) *errors.Error {
+func checkHost(level image.MetadataVersion, host string) *errcode.Error {
 	switch {
 	case host == "":
-		return errors.New(errors.InvalidRequest, "Host pattern cannot be null or empty")
+		return errcode.New(errcode.InvalidRequest, "Host pattern cannot be null or empty")
 	case !strings.Contains(host, "/"):
 		return nil
 	case level.Before(image.MV44IV1):
-		return errors.New(errors.UnsupportedVersion, "CIDR-based ACL host patterns require metadata version %s or higher.", image.MV44IV1)
+		return errcode.New(errcode.UnsupportedVersion, "CIDR-based ACL host patterns require metadata version %s or higher.", image.MV44IV1)
 	}
 	if _, ok := kafka.HostRange(host); !ok {
-		return errors.New(errors.InvalidRequest, "Invalid CIDR notation '%s': expected a range such as 10.0.0.0/8 or 2001:db8::/32", host)
+		return errcode.New(errcode.InvalidRequest, "Invalid CIDR notation '%s': expected a range such as 10.0.0.0/8 or 2001:db8::/32", host)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // AlterPartition handles the ISR and leader recovery state changes that a partition leader requests (AlterPartition v2-v3;
@@ -62,7 +62,7 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 	result := kmsg.NewAlterPartitionResponseTopicPartition()
 	result.Partition = requested.Partition
 	if topic == nil {
-		result.ErrorCode = int16(errors.UnknownTopicID)
+		result.ErrorCode = int16(errcode.UnknownTopicID)
 		return result
 	}
 	ref := partitionRef{topic, kafka.PartitionID(requested.Partition)}
@@ -71,7 +71,7 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 		part = p.current(ref, part)
 	}
 	isr := proposedISR(requested, version)
-	if code := p.checkAlter(sender, part, requested, isr); code != errors.None {
+	if code := p.checkAlter(sender, part, requested, isr); code != errcode.None {
 		result.ErrorCode = int16(code)
 		return result
 	}
@@ -83,7 +83,7 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 		if r.Leader != leaderUnchanged && r.Leader != sender {
 			// The new ISR completed a reassignment that moves leadership to another broker. The old leader must learn of that from the metadata log, so the
 			// response is an error even though the change is written.
-			result.ErrorCode = int16(errors.NewLeaderElected)
+			result.ErrorCode = int16(errcode.NewLeaderElected)
 			return result
 		}
 		part = changed(part, r)
@@ -107,34 +107,34 @@ func memberIDs(members []memberEpoch) []kafka.BrokerID {
 // checkAlter applies the rules of validateAlterPartitionData in the same order. If the leader has a higher epoch than this controller knows, the
 // result is NOT_CONTROLLER, so that the leader looks for the active controller.
 func (p *partitionPass) checkAlter(sender kafka.BrokerID, part *image.Partition, requested *kmsg.AlterPartitionRequestTopicPartition,
-	isr []memberEpoch) errors.Code {
+	isr []memberEpoch) errcode.Code {
 	if part == nil {
-		return errors.UnknownTopicOrPartition
+		return errcode.UnknownTopicOrPartition
 	}
 	leaderEpoch, partitionEpoch := kafka.LeaderEpoch(requested.LeaderEpoch), kafka.PartitionEpoch(requested.PartitionEpoch)
 	recovery := image.RecoveryState(requested.LeaderRecoveryState)
 	ids := memberIDs(isr)
 	switch {
 	case leaderEpoch > part.LeaderEpoch || partitionEpoch > part.PartitionEpoch:
-		return errors.NotController
+		return errcode.NotController
 	case leaderEpoch < part.LeaderEpoch:
-		return errors.FencedLeaderEpoch
+		return errcode.FencedLeaderEpoch
 	case sender != part.Leader:
-		return errors.InvalidRequest
+		return errcode.InvalidRequest
 	case partitionEpoch < part.PartitionEpoch && !planted.Is(planted.IgnorePartitionEpoch):
-		return errors.InvalidUpdateVersion
+		return errcode.InvalidUpdateVersion
 	case len(ids) == 0 || len(ids) > len(part.Replicas) || hasDuplicates(ids) || !containsAll(part.Replicas, ids) || !slices.Contains(ids, part.Leader):
-		return errors.InvalidRequest
+		return errcode.InvalidRequest
 	case recovery != image.Recovered && recovery != image.Recovering:
-		return errors.InvalidRequest
+		return errcode.InvalidRequest
 	case recovery == image.Recovering && len(ids) > 1:
-		return errors.InvalidRequest
+		return errcode.InvalidRequest
 	case recovery == image.Recovering && part.Recovery == image.Recovered:
-		return errors.InvalidRequest
+		return errcode.InvalidRequest
 	case slices.ContainsFunc(isr, p.ineligible):
-		return errors.IneligibleReplica
+		return errcode.IneligibleReplica
 	}
-	return errors.None
+	return errcode.None
 }
 
 // ineligible reports whether a broker must not join an ISR, because it is not active or because it has restarted since the leader last saw its broker

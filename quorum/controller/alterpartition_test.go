@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func alterRequest(w *world, sender kafka.BrokerID, topic string, isr ...kafka.BrokerID) (
@@ -36,30 +36,30 @@ func TestAlterPartitionValidation(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(*world, *request, *partition)
-		want   errors.Code
+		want   errcode.Code
 	}{
-		{"valid request", func(*world, *request, *partition) {}, errors.None},
-		{"unknown topic", func(_ *world, r *request, _ *partition) { r.Topics[0].TopicID[3]++ }, errors.UnknownTopicID},
-		{"unknown partition", func(_ *world, _ *request, p *partition) { p.Partition = 7 }, errors.UnknownTopicOrPartition},
-		{"newer leader epoch", func(_ *world, _ *request, p *partition) { p.LeaderEpoch++ }, errors.NotController},
-		{"newer partition epoch", func(_ *world, _ *request, p *partition) { p.PartitionEpoch++ }, errors.NotController},
+		{"valid request", func(*world, *request, *partition) {}, errcode.None},
+		{"unknown topic", func(_ *world, r *request, _ *partition) { r.Topics[0].TopicID[3]++ }, errcode.UnknownTopicID},
+		{"unknown partition", func(_ *world, _ *request, p *partition) { p.Partition = 7 }, errcode.UnknownTopicOrPartition},
+		{"newer leader epoch", func(_ *world, _ *request, p *partition) { p.LeaderEpoch++ }, errcode.NotController},
+		{"newer partition epoch", func(_ *world, _ *request, p *partition) { p.PartitionEpoch++ }, errcode.NotController},
 		{"newer partition epoch takes precedence over older leader epoch",
-			func(_ *world, _ *request, p *partition) { p.LeaderEpoch--; p.PartitionEpoch++ }, errors.NotController},
-		{"older leader epoch", func(_ *world, _ *request, p *partition) { p.LeaderEpoch-- }, errors.FencedLeaderEpoch},
+			func(_ *world, _ *request, p *partition) { p.LeaderEpoch--; p.PartitionEpoch++ }, errcode.NotController},
+		{"older leader epoch", func(_ *world, _ *request, p *partition) { p.LeaderEpoch-- }, errcode.FencedLeaderEpoch},
 		{"not the leader", func(w *world, r *request, _ *partition) {
 			r.BrokerID, r.BrokerEpoch = 2, int64(w.in.Image.Broker(2).Epoch)
-		}, errors.InvalidRequest},
-		{"older partition epoch", func(_ *world, _ *request, p *partition) { p.PartitionEpoch-- }, errors.InvalidUpdateVersion},
-		{"empty ISR", func(_ *world, _ *request, p *partition) { p.NewEpochISR = nil }, errors.InvalidRequest},
-		{"duplicate member", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1] = p.NewEpochISR[0] }, errors.InvalidRequest},
-		{"member is not a replica", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerID = 4 }, errors.InvalidRequest},
-		{"ISR without the leader", func(_ *world, _ *request, p *partition) { p.NewEpochISR = p.NewEpochISR[1:] }, errors.InvalidRequest},
-		{"recovering with more than one member", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState = 1 }, errors.InvalidRequest},
+		}, errcode.InvalidRequest},
+		{"older partition epoch", func(_ *world, _ *request, p *partition) { p.PartitionEpoch-- }, errcode.InvalidUpdateVersion},
+		{"empty ISR", func(_ *world, _ *request, p *partition) { p.NewEpochISR = nil }, errcode.InvalidRequest},
+		{"duplicate member", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1] = p.NewEpochISR[0] }, errcode.InvalidRequest},
+		{"member is not a replica", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerID = 4 }, errcode.InvalidRequest},
+		{"ISR without the leader", func(_ *world, _ *request, p *partition) { p.NewEpochISR = p.NewEpochISR[1:] }, errcode.InvalidRequest},
+		{"recovering with more than one member", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState = 1 }, errcode.InvalidRequest},
 		{"recovering after recovered", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState, p.NewEpochISR = 1, p.NewEpochISR[:1] },
-			errors.InvalidRequest},
-		{"unknown recovery state", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState = 2 }, errors.InvalidRequest},
-		{"a member restarted", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerEpoch = 1 }, errors.IneligibleReplica},
-		{"a member is fenced", func(w *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerID = 3 }, errors.IneligibleReplica},
+			errcode.InvalidRequest},
+		{"unknown recovery state", func(_ *world, _ *request, p *partition) { p.LeaderRecoveryState = 2 }, errcode.InvalidRequest},
+		{"a member restarted", func(_ *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerEpoch = 1 }, errcode.IneligibleReplica},
+		{"a member is fenced", func(w *world, _ *request, p *partition) { p.NewEpochISR[1].BrokerID = 3 }, errcode.IneligibleReplica},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestAlterPartitionValidation(t *testing.T) {
 				t.Fatalf("%+v", resp)
 			}
 			result := resp.Topics[0].Partitions[0]
-			if got := errors.Code(result.ErrorCode); got != test.want || result.Partition != requested.Partition {
+			if got := errcode.Code(result.ErrorCode); got != test.want || result.Partition != requested.Partition {
 				t.Errorf("%+v: got %s, want %s", result, got, test.want)
 			}
 			if len(d.Records) > 0 {
@@ -98,7 +98,7 @@ func TestAlterPartitionRejectsStaleBrokerEpoch(t *testing.T) {
 	w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
 	req, _ := alterRequest(w, 1, "a", 1)
 	req.BrokerEpoch++
-	if d, resp := AlterPartition(w.in, req); errors.Code(resp.ErrorCode) != errors.StaleBrokerEpoch || d.Records != nil {
+	if d, resp := AlterPartition(w.in, req); errcode.Code(resp.ErrorCode) != errcode.StaleBrokerEpoch || d.Records != nil {
 		t.Errorf("%+v", resp)
 	}
 }
@@ -135,7 +135,7 @@ func TestAlterPartitionReturnsNewLeaderElected(t *testing.T) {
 	w.reassign("a", 3, 2)
 	req, _ := alterRequest(w, 1, "a", 1, 2, 3)
 	d, resp := AlterPartition(w.in, req)
-	if got := errors.Code(resp.Topics[0].Partitions[0].ErrorCode); got != errors.NewLeaderElected {
+	if got := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); got != errcode.NewLeaderElected {
 		t.Errorf("got %s, want NEW_LEADER_ELECTED", got)
 	}
 	w.apply(d)

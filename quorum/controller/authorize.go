@@ -2,7 +2,7 @@ package controller
 
 import (
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The operations and resource types that the controller authorizes, with Kafka's codes (org.apache.kafka.common.acl.AclOperation and
@@ -31,9 +31,9 @@ func (c Caller) authorized(operation, resourceType int8, name string) bool {
 // authorizeCluster returns CLUSTER_AUTHORIZATION_FAILED unless the caller is authorized to perform operation on the cluster
 // (AuthHelper.authorizeClusterOperation). The error has no message, because Apache Kafka's exception carries the code's default message, which is
 // omitted from responses.
-func (c Caller) authorizeCluster(operation int8) *errors.Error {
+func (c Caller) authorizeCluster(operation int8) *errcode.Error {
 	if c.authorized(operation, resourceCluster, kafka.ClusterResource) {
 		return nil
 	}
-	return codeOnlyError(errors.ClusterAuthorizationFailed)
+	return codeOnlyError(errcode.ClusterAuthorizationFailed)
 }

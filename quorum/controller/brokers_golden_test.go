@@ -14,7 +14,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // These tests use metadata logs recorded from Apache Kafka controllers as the oracle. At each offset where such a controller handled a request, the
@@ -463,6 +463,6 @@ func dirAssigned(t testing.TB, in Input, wrote []record.Message) Decision {
 func noError(t testing.TB, code int16) {
 	t.Helper()
 	if code != 0 {
-		t.Fatalf("unexpected error: %s", errors.Code(code))
+		t.Fatalf("unexpected error: %s", errcode.Code(code))
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestBrokerStories runs the scripts in testdata/stories. Each script creates a cluster at a metadata.version and applies a sequence of
@@ -157,7 +157,7 @@ func errorLine(code int16) string {
 	if code == 0 {
 		return ""
 	}
-	return errors.Code(code).String() + "\n"
+	return errcode.Code(code).String() + "\n"
 }
 
 func place(t *testing.T, d *datadriven.TestData) (topic string, p int) {

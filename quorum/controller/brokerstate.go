@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/planted"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // This file generates the records for a change of broker state: the broker's own record and the changes to its partitions, in the order in which
@@ -28,13 +28,13 @@ const (
 )
 
 // checkBrokerEpoch returns STALE_BROKER_EPOCH unless the broker is registered with the given epoch (ClusterControlManager.checkBrokerEpoch).
-func checkBrokerEpoch(img *image.Image, id kafka.BrokerID, epoch kafka.BrokerEpoch) (*image.Broker, *errors.Error) {
+func checkBrokerEpoch(img *image.Image, id kafka.BrokerID, epoch kafka.BrokerEpoch) (*image.Broker, *errcode.Error) {
 	b := img.Broker(id)
 	if b == nil {
-		return nil, errors.New(errors.StaleBrokerEpoch, "No broker registration found for broker id %d", id)
+		return nil, errcode.New(errcode.StaleBrokerEpoch, "No broker registration found for broker id %d", id)
 	}
 	if b.Epoch != epoch {
-		return nil, errors.New(errors.StaleBrokerEpoch, "Expected broker epoch %d, but got broker epoch %d", b.Epoch, epoch)
+		return nil, errcode.New(errcode.StaleBrokerEpoch, "Expected broker epoch %d, but got broker epoch %d", b.Epoch, epoch)
 	}
 	return b, nil
 }

@@ -1,7 +1,7 @@
 package controller
 
 import (
-	stderrors "errors"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,7 +12,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Configs that the controller applies special rules to.
@@ -33,7 +33,7 @@ type configChange struct {
 	write map[string]*string
 	// drop lists the configs that are removed because the request omitted them.
 	drop []string
-	err  *errors.Error
+	err  *errcode.Error
 }
 
 func configRecord(r image.Resource, key string, value *string) record.Message {
@@ -44,9 +44,9 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 
 // alterConfigs handles the config changes of one request. Each resource is changed completely or not at all. The results are in the same order as
 // changes.
-func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decision, []*errors.Error) {
+func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decision, []*errcode.Error) {
 	var records []record.Message
-	results := make([]*errors.Error, len(changes))
+	results := make([]*errcode.Error, len(changes))
 	for i, c := range changes {
 		if results[i] = checkConfigChange(in, c); results[i] != nil {
 			continue
@@ -118,7 +118,7 @@ func clearELROf(im *image.Image, topic string) []record.Message {
 }
 
 // checkConfigChange validates a change, like ConfigurationControlManager.validateAlterConfig.
-func checkConfigChange(in Input, c *configChange) *errors.Error {
+func checkConfigChange(in Input, c *configChange) *errcode.Error {
 	if c.err != nil {
 		return c.err
 	}
@@ -145,7 +145,7 @@ func checkConfigChange(in Input, c *configChange) *errors.Error {
 	}
 	if c.resource.Type == image.ResourceBroker && !in.Caller.Forwarded { // a forwarding broker has resolved the placeholders with its own providers
 		if _, err := in.layers().Changed(config.ScopeBroker, proposed, sortedKeys(c.write)); err != nil {
-			return errors.New(errors.InvalidConfig, "%s", err)
+			return errcode.New(errcode.InvalidConfig, "%s", err)
 		}
 	}
 	return checkResourceExists(in, c.resource)
@@ -159,29 +159,29 @@ func configValues(im *image.Image, r image.Resource) map[string]string {
 }
 
 // checkConfigWrite applies the rules for individual configs. A nil value removes the config.
-func checkConfigWrite(in Input, r image.Resource, key string, value *string) *errors.Error {
+func checkConfigWrite(in Input, r image.Resource, key string, value *string) *errcode.Error {
 	broker := r.Type == image.ResourceBroker
 	switch {
 	case value != nil && len(*value) > maxConfigValue:
-		return errors.New(errors.InvalidConfig,
+		return errcode.New(errcode.InvalidConfig,
 			"The configuration value cannot be added because it exceeds the maximum value size of %d bytes.", maxConfigValue)
 	case broker && key == cordonedDirKey:
 		return checkCordoned(in, r, value)
 	case !broker || key != minISRKey || !in.Image.ELREnabled():
 		return nil
 	case r.Name != "":
-		return errors.New(errors.InvalidConfig, "Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
+		return errcode.New(errcode.InvalidConfig, "Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
 	case value == nil:
-		return errors.New(errors.InvalidConfig, "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
+		return errcode.New(errcode.InvalidConfig, "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
 	}
 	return nil
 }
 
 // checkCordoned validates a change to cordoned.log.dirs. Brokers know their own directories and validate the value before they forward the request. A
 // client that sends the request directly to a controller may only remove directories from the list (KIP-1066).
-func checkCordoned(in Input, r image.Resource, value *string) *errors.Error {
+func checkCordoned(in Input, r image.Resource, value *string) *errcode.Error {
 	if in.Image.MetadataVersion().Before(image.MV43IV0) {
-		return errors.New(errors.InvalidConfig,
+		return errcode.New(errcode.InvalidConfig,
 			"The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= %s", image.MV43IV0)
 	}
 	if in.Caller.Forwarded || value == nil || strings.TrimSpace(*value) == "" {
@@ -191,7 +191,7 @@ func checkCordoned(in Input, r image.Resource, value *string) *errors.Error {
 	have := listItems(old)
 	for _, dir := range listItems(*value) {
 		if !slices.Contains(have, dir) {
-			return errors.New(errors.InvalidConfig, "When updating cordoned.log.dirs via controllers,  "+
+			return errcode.New(errcode.InvalidConfig, "When updating cordoned.log.dirs via controllers,  "+
 				"the new value must be a subset of the current configuration value.")
 		}
 	}
@@ -212,11 +212,11 @@ func (in Input) layers() config.Layers {
 }
 
 // checkResourceConfig validates the name of a resource and the complete set of configs that it would have (ControllerConfigurationValidator).
-func checkResourceConfig(in Input, r image.Resource, proposed, current map[string]string) *errors.Error {
+func checkResourceConfig(in Input, r image.Resource, proposed, current map[string]string) *errcode.Error {
 	switch r.Type {
 	case image.ResourceTopic:
 		if r.Name == "" {
-			return errors.New(errors.InvalidRequest, "Default topic resources are not allowed.")
+			return errcode.New(errcode.InvalidRequest, "Default topic resources are not allowed.")
 		}
 		if err := describe.TopicName(r.Name); err != nil {
 			return err
@@ -228,7 +228,7 @@ func checkResourceConfig(in Input, r image.Resource, proposed, current map[strin
 		return wireError(config.ValidateClientMetrics(r.Name, proposed))
 	case image.ResourceGroup:
 		if r.Name == "" {
-			return errors.New(errors.InvalidRequest, "Default group resources are not allowed.")
+			return errcode.New(errcode.InvalidRequest, "Default group resources are not allowed.")
 		}
 		return wireError(in.layers().Validate(func(l config.Layers) error { return config.ValidateGroupChange(current, proposed, l) }))
 	}
@@ -236,53 +236,53 @@ func checkResourceConfig(in Input, r image.Resource, proposed, current map[strin
 }
 
 // wireError converts a validation error from package config to a protocol error.
-func wireError(err error) *errors.Error {
+func wireError(err error) *errcode.Error {
 	if err == nil {
 		return nil
 	}
 	var rejected *config.Error
-	if !stderrors.As(err, &rejected) {
+	if !errors.As(err, &rejected) {
 		panic("controller: package config returned an error that is not a validation error: " + err.Error())
 	}
-	code := errors.InvalidConfig
+	code := errcode.InvalidConfig
 	if rejected.Kind == config.InvalidRequest {
-		code = errors.InvalidRequest
+		code = errcode.InvalidRequest
 	}
-	return &errors.Error{Code: code, Message: rejected.Text}
+	return &errcode.Error{Code: code, Message: rejected.Text}
 }
 
 // checkResourceExists is the equivalent of QuorumController.ConfigResourceExistenceChecker. The resource name has already been validated.
-func checkResourceExists(in Input, r image.Resource) *errors.Error {
+func checkResourceExists(in Input, r image.Resource) *errcode.Error {
 	switch {
 	case r.Type == image.ResourceTopic && in.Image.TopicByName(r.Name) == nil:
-		return errors.New(errors.UnknownTopicOrPartition, "The topic '%s' does not exist.", r.Name)
+		return errcode.New(errcode.UnknownTopicOrPartition, "The topic '%s' does not exist.", r.Name)
 	case r.Type != image.ResourceBroker || r.Name == "":
 		return nil
 	}
 	id, err := strconv.ParseInt(r.Name, 10, 32)
 	if err != nil {
-		return errors.New(errors.InvalidRequest, "Invalid broker name %s", r.Name)
+		return errcode.New(errcode.InvalidRequest, "Invalid broker name %s", r.Name)
 	}
 	if in.Image.Broker(kafka.BrokerID(id)) == nil && !slices.Contains(in.Settings.VoterIDs, kafka.NodeID(id)) {
-		return errors.New(errors.BrokerIDNotRegistered, "No node with id %d found.", id)
+		return errcode.New(errcode.BrokerIDNotRegistered, "No node with id %d found.", id)
 	}
 	return nil
 }
 
 // authorizeAlterConfig authorizes a config change for one resource (ControllerApis.authorizeAlterResource).
-func authorizeAlterConfig(c Caller, r image.Resource) *errors.Error {
+func authorizeAlterConfig(c Caller, r image.Resource) *errcode.Error {
 	switch r.Type {
 	case image.ResourceBroker, image.ResourceClientMetrics:
 		if !c.authorized(opAlterConfigs, resourceCluster, kafka.ClusterResource) {
-			return defaultError(errors.ClusterAuthorizationFailed)
+			return defaultError(errcode.ClusterAuthorizationFailed)
 		}
 	case image.ResourceTopic:
 		if !c.authorized(opAlterConfigs, resourceTopic, r.Name) {
-			return defaultError(errors.TopicAuthorizationFailed)
+			return defaultError(errcode.TopicAuthorizationFailed)
 		}
 	case image.ResourceGroup:
 		if !c.authorized(opAlterConfigs, resourceGroup, r.Name) {
-			return defaultError(errors.GroupAuthorizationFailed)
+			return defaultError(errcode.GroupAuthorizationFailed)
 		}
 	default:
 		return unexpectedType(r.Type)
@@ -292,12 +292,12 @@ func authorizeAlterConfig(c Caller, r image.Resource) *errors.Error {
 
 // unexpectedType returns the error for a resource type that Kafka defines but that has no configs here, namely BROKER_LOGGER, which holds the logger
 // levels of a Java process.
-func unexpectedType(t image.ResourceType) *errors.Error {
+func unexpectedType(t image.ResourceType) *errcode.Error {
 	name := strconv.Itoa(int(t))
 	if t == image.ResourceBrokerLogger {
 		name = "BROKER_LOGGER"
 	}
-	return errors.New(errors.InvalidRequest, "Unexpected resource type %s.", name)
+	return errcode.New(errcode.InvalidRequest, "Unexpected resource type %s.", name)
 }
 
 // knownType reports whether Kafka defines a resource type with this number.

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // admitted holds the changes in a request that passed admission, and the errors for the rejected resources.
@@ -19,7 +19,7 @@ type admitted struct {
 
 type rejectedResource struct {
 	resource image.Resource
-	err      *errors.Error
+	err      *errcode.Error
 }
 
 // admitResources performs the checks that ControllerApis makes before the controller sees a request: unknown resource types, duplicate resources
@@ -31,14 +31,14 @@ func admitResources(in Input, resources []image.Resource, change func(i int) *co
 		count[r]++
 	}
 	for i, r := range resources {
-		var err *errors.Error
+		var err *errcode.Error
 		switch n := count[r]; {
 		case !knownType(r.Type):
-			err = errors.New(errors.UnsupportedVersion, "Unknown resource type %d.", r.Type)
+			err = errcode.New(errcode.UnsupportedVersion, "Unknown resource type %d.", r.Type)
 		case n == 0:
 			continue // a duplicate that already has a result
 		case n > 1:
-			err = errors.New(errors.InvalidRequest, "Duplicate resource.")
+			err = errcode.New(errcode.InvalidRequest, "Duplicate resource.")
 			count[r] = 0
 		default:
 			err = authorizeAlterConfig(in.Caller, r)
@@ -62,7 +62,7 @@ func IncrementalAlterConfigs(in Input, req *kmsg.IncrementalAlterConfigsRequest)
 	a := admitResources(in, resources, func(i int) *configChange {
 		return incrementalChange(in.Image, resources[i], req.Resources[i].Configs)
 	})
-	addResult := func(r image.Resource, err *errors.Error) {
+	addResult := func(r image.Resource, err *errcode.Error) {
 		t := kmsg.NewIncrementalAlterConfigsResponseResource()
 		t.ResourceType, t.ResourceName = kmsg.ConfigResourceType(r.Type), r.Name
 		t.ErrorCode, t.ErrorMessage = report(err)
@@ -81,7 +81,7 @@ func AlterConfigs(in Input, req *kmsg.AlterConfigsRequest) (Decision, *kmsg.Alte
 	a := admitResources(in, resources, func(i int) *configChange {
 		return fullChange(in.Image, resources[i], req.Resources[i].Configs)
 	})
-	addResult := func(r image.Resource, err *errors.Error) {
+	addResult := func(r image.Resource, err *errcode.Error) {
 		t := kmsg.NewAlterConfigsResponseResource()
 		t.ResourceType, t.ResourceName = kmsg.ConfigResourceType(r.Type), r.Name
 		t.ErrorCode, t.ErrorMessage = report(err)
@@ -91,7 +91,7 @@ func AlterConfigs(in Input, req *kmsg.AlterConfigsRequest) (Decision, *kmsg.Alte
 }
 
 // decide generates the records for the admitted changes and reports a result for every resource.
-func (a admitted) decide(in Input, validateOnly bool, addResult func(image.Resource, *errors.Error)) Decision {
+func (a admitted) decide(in Input, validateOnly bool, addResult func(image.Resource, *errcode.Error)) Decision {
 	for _, r := range a.rejected {
 		addResult(r.resource, r.err)
 	}
@@ -151,7 +151,7 @@ func incrementalChange(im *image.Image, r image.Resource, ops []kmsg.Incremental
 }
 
 // applyOp returns the value of a config after an operation, or nil if the config is removed.
-func applyOp(r image.Resource, op kmsg.IncrementalAlterConfigsRequestResourceConfig, current map[string]string) (*string, *errors.Error) {
+func applyOp(r image.Resource, op kmsg.IncrementalAlterConfigsRequestResourceConfig, current map[string]string) (*string, *errcode.Error) {
 	switch op.Op {
 	case kmsg.IncrementalAlterConfigOpSet:
 		return op.Value, nil
@@ -159,17 +159,17 @@ func applyOp(r image.Resource, op kmsg.IncrementalAlterConfigsRequestResourceCon
 		return nil, nil
 	case kmsg.IncrementalAlterConfigOpAppend, kmsg.IncrementalAlterConfigOpSubtract:
 	default: // Apache Kafka fails without an error message here
-		return nil, errors.New(errors.InvalidRequest, "Unknown operation %d on config %s.", int8(op.Op), op.Name)
+		return nil, errcode.New(errcode.InvalidRequest, "Unknown operation %d on config %s.", int8(op.Op), op.Name)
 	}
 	verb := "APPEND"
 	if op.Op == kmsg.IncrementalAlterConfigOpSubtract {
 		verb = "SUBTRACT"
 	}
 	if !config.IsList(configScope(r), op.Name) {
-		return nil, errors.New(errors.InvalidConfig, "Can't %s to key %s because its type is not LIST.", verb, op.Name)
+		return nil, errcode.New(errcode.InvalidConfig, "Can't %s to key %s because its type is not LIST.", verb, op.Name)
 	}
 	if op.Value == nil {
-		return nil, errors.New(errors.InvalidRequest, "Null value not supported for : %s", op.Name)
+		return nil, errcode.New(errcode.InvalidRequest, "Null value not supported for : %s", op.Name)
 	}
 	items := storedItems(r, op.Name, current)
 	for _, item := range strings.Split(*op.Value, ",") {

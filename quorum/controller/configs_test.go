@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // changeOf builds an IncrementalAlterConfigs resource from operations such as "set key=value", "delete key=", "append key=value" and "set key" (a
@@ -83,7 +83,7 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 	long := strings.Repeat("x", 32768)
 	for _, tc := range []struct {
 		change  kmsg.IncrementalAlterConfigsRequestResource
-		code    errors.Code
+		code    errcode.Code
 		text    string
 		records string
 	}{
@@ -98,43 +98,43 @@ func TestIncrementalAlterConfigs(t *testing.T) {
 		{changeOf(topic, "u", "append cleanup.policy=delete"), 0, "", "2/u:cleanup.policy=delete"},
 		{changeOf(topic, "t", "append cleanup.policy=delete"), 0, "", ""},
 		{changeOf(topic, "t", "subtract cleanup.policy=delete"), 0, "", "2/t:cleanup.policy="},
-		{changeOf(topic, "t", "append retention.ms=1"), errors.InvalidConfig, "Can't APPEND to key retention.ms because its type is not LIST.", ""},
-		{changeOf(topic, "t", "subtract no.such=1"), errors.InvalidConfig, "Can't SUBTRACT to key no.such because its type is not LIST.", ""},
-		{changeOf(topic, "t", "append cleanup.policy"), errors.InvalidRequest, "Null value not supported for : cleanup.policy", ""},
-		{changeOf(topic, "t", "what retention.ms=1"), errors.InvalidRequest, "Unknown operation 9 on config retention.ms.", ""},
-		{changeOf(topic, "t", "set no.such=1"), errors.InvalidConfig, "Unknown topic config name: no.such", ""},
-		{changeOf(topic, "t", "set retention.ms=soon", "set segment.ms=1"), errors.InvalidConfig,
+		{changeOf(topic, "t", "append retention.ms=1"), errcode.InvalidConfig, "Can't APPEND to key retention.ms because its type is not LIST.", ""},
+		{changeOf(topic, "t", "subtract no.such=1"), errcode.InvalidConfig, "Can't SUBTRACT to key no.such because its type is not LIST.", ""},
+		{changeOf(topic, "t", "append cleanup.policy"), errcode.InvalidRequest, "Null value not supported for : cleanup.policy", ""},
+		{changeOf(topic, "t", "what retention.ms=1"), errcode.InvalidRequest, "Unknown operation 9 on config retention.ms.", ""},
+		{changeOf(topic, "t", "set no.such=1"), errcode.InvalidConfig, "Unknown topic config name: no.such", ""},
+		{changeOf(topic, "t", "set retention.ms=soon", "set segment.ms=1"), errcode.InvalidConfig,
 			"Invalid value soon for configuration retention.ms: Not a number of type LONG", ""},
-		{changeOf(topic, "t", "set compression.type="+long), errors.InvalidConfig,
+		{changeOf(topic, "t", "set compression.type="+long), errcode.InvalidConfig,
 			"The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes.", ""},
-		{changeOf(topic, "no", "set retention.ms=1"), errors.UnknownTopicOrPartition, "The topic 'no' does not exist.", ""},
-		{changeOf(topic, "no"), errors.UnknownTopicOrPartition, "The topic 'no' does not exist.", ""},
-		{changeOf(topic, "", "set retention.ms=1"), errors.InvalidRequest, "Default topic resources are not allowed.", ""},
-		{changeOf(topic, "a b", "set retention.ms=1"), errors.InvalidTopicException,
+		{changeOf(topic, "no", "set retention.ms=1"), errcode.UnknownTopicOrPartition, "The topic 'no' does not exist.", ""},
+		{changeOf(topic, "no"), errcode.UnknownTopicOrPartition, "The topic 'no' does not exist.", ""},
+		{changeOf(topic, "", "set retention.ms=1"), errcode.InvalidRequest, "Default topic resources are not allowed.", ""},
+		{changeOf(topic, "a b", "set retention.ms=1"), errcode.InvalidTopicException,
 			"Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'", ""},
 
 		{changeOf(broker, "2", "set log.retention.ms=7"), 0, "", "4/2:log.retention.ms=7"},
 		{changeOf(broker, "2", "delete log.retention.ms"), 0, "", "4/2:log.retention.ms=null"},
 		{changeOf(broker, "", "set a.plugins.key=x"), 0, "", "4/:a.plugins.key=x"},
 		{changeOf(broker, "1", "set log.retention.ms=7"), 0, "", "4/1:log.retention.ms=7"},
-		{changeOf(broker, "9", "set log.retention.ms=7"), errors.BrokerIDNotRegistered, "No node with id 9 found.", ""},
-		{changeOf(broker, "x", "set log.retention.ms=7"), errors.InvalidRequest, "Unable to parse broker name as a base 10 number.", ""},
-		{changeOf(broker, "-1", "set log.retention.ms=7"), errors.InvalidRequest, "Invalid negative broker ID.", ""},
+		{changeOf(broker, "9", "set log.retention.ms=7"), errcode.BrokerIDNotRegistered, "No node with id 9 found.", ""},
+		{changeOf(broker, "x", "set log.retention.ms=7"), errcode.InvalidRequest, "Unable to parse broker name as a base 10 number.", ""},
+		{changeOf(broker, "-1", "set log.retention.ms=7"), errcode.InvalidRequest, "Invalid negative broker ID.", ""},
 		{changeOf(broker, "3", "set cordoned.log.dirs=/b"), 0, "", "4/3:cordoned.log.dirs=/b"},
-		{changeOf(broker, "3", "set cordoned.log.dirs=/b,/c"), errors.InvalidConfig,
+		{changeOf(broker, "3", "set cordoned.log.dirs=/b,/c"), errcode.InvalidConfig,
 			"When updating cordoned.log.dirs via controllers,  the new value must be a subset of the current configuration value.", ""},
 		{changeOf(broker, "3", "delete cordoned.log.dirs"), 0, "", "4/3:cordoned.log.dirs=null"},
 
 		{changeOf(metrics, "m", "set interval.ms=1000"), 0, "", "16/m:interval.ms=1000"},
-		{changeOf(metrics, "", "set interval.ms=1000"), errors.InvalidRequest, "Subscription name can't be empty", ""},
-		{changeOf(metrics, "m", "set interval.ms=1"), errors.InvalidRequest,
+		{changeOf(metrics, "", "set interval.ms=1000"), errcode.InvalidRequest, "Subscription name can't be empty", ""},
+		{changeOf(metrics, "m", "set interval.ms=1"), errcode.InvalidRequest,
 			"Invalid value 1 for interval.ms, interval must be between 100 and 3600000 (1 hour)", ""},
 		{changeOf(group, "g", "set consumer.session.timeout.ms=50000"), 0, "", "32/g:consumer.session.timeout.ms=50000"},
-		{changeOf(group, "", "set consumer.session.timeout.ms=50000"), errors.InvalidRequest, "Default group resources are not allowed.", ""},
+		{changeOf(group, "", "set consumer.session.timeout.ms=50000"), errcode.InvalidRequest, "Default group resources are not allowed.", ""},
 		{changeOf(group, "old", "set streams.num.standby.replicas=1"), 0, "", "32/old:streams.num.standby.replicas=1"},
-		{changeOf(group, "g", "set x=1"), errors.InvalidConfig, "Unknown group config name: x", ""},
-		{changeOf(image.ResourceBrokerLogger, "1", "set x=1"), errors.InvalidRequest, "Unexpected resource type BROKER_LOGGER.", ""},
-		{changeOf(77, "1", "set x=1"), errors.UnsupportedVersion, "Unknown resource type 77.", ""},
+		{changeOf(group, "g", "set x=1"), errcode.InvalidConfig, "Unknown group config name: x", ""},
+		{changeOf(image.ResourceBrokerLogger, "1", "set x=1"), errcode.InvalidRequest, "Unexpected resource type BROKER_LOGGER.", ""},
+		{changeOf(77, "1", "set x=1"), errcode.UnsupportedVersion, "Unknown resource type 77.", ""},
 	} {
 		what := fmt.Sprintf("%d %q %.60v", tc.change.ResourceType, tc.change.ResourceName, tc.change.Configs)
 		c := configCluster(t, image.MV43IV0, false)
@@ -162,9 +162,9 @@ func TestConfigsWithELR(t *testing.T) {
 	} {
 		c := configCluster(t, image.MV43IV0, true)
 		d, res := c.alterConfigs(tc.change)
-		code := errors.None
+		code := errcode.None
 		if tc.text != "" {
-			code = errors.InvalidConfig
+			code = errcode.InvalidConfig
 		}
 		wantError(t, configRecords(d.Records), res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, code, tc.text)
 		if got := configRecords(d.Records); got != tc.records {
@@ -177,12 +177,12 @@ func TestCordonedDirectoriesConfig(t *testing.T) {
 	change := changeOf(image.ResourceBroker, "2", "set cordoned.log.dirs=/x")
 	c := configCluster(t, 29, false)
 	_, res := c.alterConfigs(change)
-	wantError(t, "29", res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, errors.InvalidConfig,
+	wantError(t, "29", res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, errcode.InvalidConfig,
 		"The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0")
 	c = configCluster(t, 30, false)
 	c.in.Caller.Forwarded = true // the forwarding broker has validated the value
 	_, res = c.alterConfigs(change)
-	wantError(t, "forwarded", res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, errors.None, "")
+	wantError(t, "forwarded", res.Resources[0].ErrorCode, res.Resources[0].ErrorMessage, errcode.None, "")
 }
 
 // Each resource succeeds or fails independently. A duplicate resource gets one result and is not changed. Nothing is written for a validate-only
@@ -200,7 +200,7 @@ func TestAlterConfigsOfSeveralResources(t *testing.T) {
 	d, res := c.alterConfigs(changes...)
 	var results []string
 	for _, r := range res.Resources {
-		results = append(results, r.ResourceName+" "+errors.Code(r.ErrorCode).String())
+		results = append(results, r.ResourceName+" "+errcode.Code(r.ErrorCode).String())
 	}
 	const want = "u INVALID_REQUEST, secret TOPIC_AUTHORIZATION_FAILED,  CLUSTER_AUTHORIZATION_FAILED, g GROUP_AUTHORIZATION_FAILED, " +
 		"t NONE, no UNKNOWN_TOPIC_OR_PARTITION"
@@ -223,18 +223,18 @@ func TestAlterConfigsReplacesAll(t *testing.T) {
 		name    string
 		configs map[string]*string
 		elr     bool
-		code    errors.Code
+		code    errcode.Code
 		records string
 	}{
 		{image.ResourceTopic, "t", map[string]*string{"retention.ms": ptr("6")}, false, 0, "2/t:retention.ms=6 2/t:cleanup.policy=null"},
 		{image.ResourceTopic, "t", map[string]*string{"retention.ms": ptr("5"), "cleanup.policy": nil}, false, 0, "2/t:cleanup.policy=null"},
 		{image.ResourceTopic, "t", nil, false, 0, "2/t:cleanup.policy=null 2/t:retention.ms=null"},
-		{image.ResourceTopic, "t", map[string]*string{"no.such": ptr("6")}, false, errors.InvalidConfig, ""},
+		{image.ResourceTopic, "t", map[string]*string{"no.such": ptr("6")}, false, errcode.InvalidConfig, ""},
 		{image.ResourceBroker, "2", map[string]*string{"log.retention.ms": ptr("7")}, false, 0, "4/2:log.retention.ms=7"},
 		{image.ResourceBroker, "", nil, false, 0, "4/:min.insync.replicas=null"},
-		{image.ResourceBroker, "", nil, true, errors.InvalidConfig, ""},
+		{image.ResourceBroker, "", nil, true, errcode.InvalidConfig, ""},
 		{image.ResourceBroker, "", map[string]*string{"min.insync.replicas": ptr("2")}, true, 0, "4/:min.insync.replicas=2 clear()"},
-		{image.ResourceBrokerLogger, "2", nil, false, errors.InvalidRequest, ""},
+		{image.ResourceBrokerLogger, "2", nil, false, errcode.InvalidRequest, ""},
 	} {
 		c := configCluster(t, image.MV43IV0, tc.elr)
 		r := kmsg.AlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceType(tc.kind), ResourceName: tc.name}
@@ -244,8 +244,8 @@ func TestAlterConfigsReplacesAll(t *testing.T) {
 		req := kmsg.NewPtrAlterConfigsRequest()
 		req.Version, req.Resources = 2, []kmsg.AlterConfigsRequestResource{r}
 		d, res := AlterConfigs(c.in, req)
-		if got := configRecords(d.Records); got != tc.records || errors.Code(res.Resources[0].ErrorCode) != tc.code {
-			t.Errorf("%d %s: got %s, records %q, want %s, %q", tc.kind, tc.name, errors.Code(res.Resources[0].ErrorCode), got, tc.code, tc.records)
+		if got := configRecords(d.Records); got != tc.records || errcode.Code(res.Resources[0].ErrorCode) != tc.code {
+			t.Errorf("%d %s: got %s, records %q, want %s, %q", tc.kind, tc.name, errcode.Code(res.Resources[0].ErrorCode), got, tc.code, tc.records)
 		}
 		c.fold(d.Records...)
 	}
@@ -257,24 +257,24 @@ func TestDescribeConfigs(t *testing.T) {
 	for _, tc := range []struct {
 		kind image.ResourceType
 		name string
-		code errors.Code
+		code errcode.Code
 		text string
 		some string // one of the configs, as name=value/source
 	}{
 		{image.ResourceTopic, "t", 0, "", "retention.ms=5/1"},
 		{image.ResourceTopic, "u", 0, "", "retention.ms=9/4"},
-		{image.ResourceTopic, "no", errors.UnknownTopicOrPartition, "", ""},
-		{image.ResourceTopic, "a b", errors.InvalidTopicException,
+		{image.ResourceTopic, "no", errcode.UnknownTopicOrPartition, "", ""},
+		{image.ResourceTopic, "a b", errcode.InvalidTopicException,
 			"Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'", ""},
 		{image.ResourceBroker, "", 0, "", "min.insync.replicas=1/3"},
 		{image.ResourceBroker, "1", 0, "", "log.retention.ms=9/4"},
-		{image.ResourceBroker, "2", errors.InvalidRequest, "Unexpected broker id, expected 1 or empty string, but received 2", ""},
-		{image.ResourceBroker, "x", errors.InvalidRequest, "Broker id must be an integer, but it is: x", ""},
+		{image.ResourceBroker, "2", errcode.InvalidRequest, "Unexpected broker id, expected 1 or empty string, but received 2", ""},
+		{image.ResourceBroker, "x", errcode.InvalidRequest, "Broker id must be an integer, but it is: x", ""},
 		{image.ResourceClientMetrics, "m", 0, "", "interval.ms=300000/5"},
-		{image.ResourceClientMetrics, "", errors.InvalidRequest, "Client metrics subscription name must not be empty", ""},
+		{image.ResourceClientMetrics, "", errcode.InvalidRequest, "Client metrics subscription name must not be empty", ""},
 		{image.ResourceGroup, "g", 0, "", "consumer.session.timeout.ms=45000/5"},
-		{image.ResourceBrokerLogger, "2", errors.InvalidRequest, "Unexpected broker id, expected 1 but received 2", ""},
-		{7, "x", errors.InvalidRequest, "Unexpected resource type 7 for resource x", ""},
+		{image.ResourceBrokerLogger, "2", errcode.InvalidRequest, "Unexpected broker id, expected 1 but received 2", ""},
+		{7, "x", errcode.InvalidRequest, "Unexpected resource type 7 for resource x", ""},
 	} {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Version = 4
@@ -296,8 +296,8 @@ func TestDescribeConfigs(t *testing.T) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: 2, ResourceName: "t"}, {ResourceType: 4, ResourceName: ""},
 		{ResourceType: 32, ResourceName: "g"}}
-	for i, want := range []errors.Code{errors.TopicAuthorizationFailed, errors.ClusterAuthorizationFailed, errors.GroupAuthorizationFailed} {
-		if r := DescribeConfigs(c.in, req).Resources[i]; errors.Code(r.ErrorCode) != want || len(r.Configs) > 0 {
+	for i, want := range []errcode.Code{errcode.TopicAuthorizationFailed, errcode.ClusterAuthorizationFailed, errcode.GroupAuthorizationFailed} {
+		if r := DescribeConfigs(c.in, req).Resources[i]; errcode.Code(r.ErrorCode) != want || len(r.Configs) > 0 {
 			t.Errorf("unauthorized caller: unexpected result %+v", r)
 		}
 	}

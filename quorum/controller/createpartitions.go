@@ -6,7 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // CreatePartitions handles a CreatePartitions request (key 37, versions 0 to 3), which adds partitions to existing topics
@@ -23,12 +23,12 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 		if count[topic.Topic] == 0 {
 			continue // a duplicate that already has a result
 		}
-		var err *errors.Error
+		var err *errcode.Error
 		switch {
 		case count[topic.Topic] > 1:
-			err = errors.New(errors.InvalidRequest, "Duplicate topic name.")
+			err = errcode.New(errcode.InvalidRequest, "Duplicate topic name.")
 		case !in.Caller.authorized(opAlter, resourceTopic, topic.Topic):
-			err = codeOnlyError(errors.TopicAuthorizationFailed)
+			err = codeOnlyError(errcode.TopicAuthorizationFailed)
 		default:
 			records, err = addPartitions(in, topic, records)
 		}
@@ -45,22 +45,22 @@ func CreatePartitions(in Input, req *kmsg.CreatePartitionsRequest) (Decision, *k
 }
 
 // addPartitions appends the records for one topic's new partitions to records.
-func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []record.Message) ([]record.Message, *errors.Error) {
+func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []record.Message) ([]record.Message, *errcode.Error) {
 	topic := in.Image.TopicByName(req.Topic)
 	if topic == nil {
-		return records, codeOnlyError(errors.UnknownTopicOrPartition)
+		return records, codeOnlyError(errcode.UnknownTopicOrPartition)
 	}
 	have := topic.PartitionCount()
 	switch {
 	case int(req.Count) == have:
-		return records, errors.New(errors.InvalidPartitions, "Topic already has %d partition(s).", have)
+		return records, errcode.New(errcode.InvalidPartitions, "Topic already has %d partition(s).", have)
 	case int(req.Count) < have:
-		return records, errors.New(errors.InvalidPartitions,
+		return records, errcode.New(errcode.InvalidPartitions,
 			"The topic %s currently has %d partition(s); %d would not be an increase.", req.Topic, have, req.Count)
 	}
 	more := int(req.Count) - have
 	if req.Assignment != nil && len(req.Assignment) != more {
-		return records, errors.New(errors.InvalidReplicaAssignment,
+		return records, errcode.New(errcode.InvalidReplicaAssignment,
 			"Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", more, len(req.Assignment))
 	}
 	assigned, err := assignMore(in, req, topic, more)
@@ -80,7 +80,7 @@ func addPartitions(in Input, req *kmsg.CreatePartitionsRequestTopic, records []r
 }
 
 // assignMore assigns replicas to a topic's new partitions, using the replication factor of the topic's first partition.
-func assignMore(in Input, req *kmsg.CreatePartitionsRequestTopic, topic *image.Topic, more int) ([][]kafka.BrokerID, *errors.Error) {
+func assignMore(in Input, req *kmsg.CreatePartitionsRequestTopic, topic *image.Topic, more int) ([][]kafka.BrokerID, *errcode.Error) {
 	factor := 0
 	for _, p := range topic.Partitions() {
 		factor = len(p.Replicas)

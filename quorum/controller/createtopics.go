@@ -10,7 +10,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // maxNewPartitions and maxNewReplicas limit what one request may create. Apache Kafka limits an operation to 10,000 records. Metadata transactions
@@ -66,19 +66,19 @@ type topicCreation struct {
 }
 
 // admit performs the checks that ControllerApis makes before the controller sees a topic.
-func (c *topicCreation) admit(name string, count map[string]int, clusterWide bool) *errors.Error {
+func (c *topicCreation) admit(name string, count map[string]int, clusterWide bool) *errcode.Error {
 	switch {
 	case count[name] != 1:
-		return errors.New(errors.InvalidRequest, "Duplicate topic name.")
+		return errcode.New(errcode.InvalidRequest, "Duplicate topic name.")
 	case name == kafka.MetadataTopic:
-		return errors.New(errors.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.MetadataTopic)
+		return errcode.New(errcode.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.MetadataTopic)
 	case !clusterWide && !c.in.Caller.authorized(opCreate, resourceTopic, name):
-		return errors.New(errors.TopicAuthorizationFailed, "Authorization failed.")
+		return errcode.New(errcode.TopicAuthorizationFailed, "Authorization failed.")
 	}
 	return nil
 }
 
-func rejectedTopic(name string, err *errors.Error) kmsg.CreateTopicsResponseTopic {
+func rejectedTopic(name string, err *errcode.Error) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic = name
 	t.NumPartitions, t.ReplicationFactor = -1, -1
@@ -96,7 +96,7 @@ func (c *topicCreation) create(req *kmsg.CreateTopicsRequestTopic) {
 }
 
 // decide validates one topic in the same order as Apache Kafka (name, existence, configs, assignment) and appends its records.
-func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.CreateTopicsResponseTopic, err *errors.Error) {
+func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.CreateTopicsResponseTopic, err *errcode.Error) {
 	if err := checkNewTopic(c.in.Image, req.Topic); err != nil {
 		return done, err
 	}
@@ -140,22 +140,22 @@ func (c *topicCreation) addConfigs(name string, values map[string]string) {
 }
 
 // checkNewTopic validates the name of a new topic. As in Apache Kafka, topics in the same request are not checked for collisions with each other.
-func checkNewTopic(im *image.Image, name string) *errors.Error {
+func checkNewTopic(im *image.Image, name string) *errcode.Error {
 	if im.TopicByName(name) != nil {
-		return errors.New(errors.TopicAlreadyExists, "Topic '%s' already exists.", name)
+		return errcode.New(errcode.TopicAlreadyExists, "Topic '%s' already exists.", name)
 	}
 	if err := describe.TopicName(name); err != nil {
 		return err
 	}
 	if other, ok := collidingTopic(im, name); ok {
-		return errors.New(errors.InvalidTopicException,
+		return errcode.New(errcode.InvalidTopicException,
 			"Topic '%s' collides with existing topic: %s", name, other)
 	}
 	return nil
 }
 
 // creationConfigs validates and returns the configs of a new topic. If a name is repeated, the last value wins.
-func creationConfigs(in Input, req *kmsg.CreateTopicsRequestTopic) (map[string]string, *errors.Error) {
+func creationConfigs(in Input, req *kmsg.CreateTopicsRequestTopic) (map[string]string, *errcode.Error) {
 	values := make(map[string]string, len(req.Configs))
 	var nulls []string
 	for _, kv := range req.Configs {
@@ -166,7 +166,7 @@ func creationConfigs(in Input, req *kmsg.CreateTopicsRequestTopic) (map[string]s
 		values[kv.Name] = *kv.Value
 	}
 	if len(nulls) > 0 {
-		return nil, errors.New(errors.InvalidConfig,
+		return nil, errcode.New(errcode.InvalidConfig,
 			"Null value not supported for topic configs: %s", strings.Join(nulls, ","))
 	}
 	if len(values) == 0 {
@@ -183,17 +183,17 @@ func creationConfigs(in Input, req *kmsg.CreateTopicsRequestTopic) (map[string]s
 }
 
 // assign returns the replica assignment for a new topic's partitions.
-func (c *topicCreation) assign(req *kmsg.CreateTopicsRequestTopic) ([][]kafka.BrokerID, *errors.Error) {
+func (c *topicCreation) assign(req *kmsg.CreateTopicsRequestTopic) ([][]kafka.BrokerID, *errcode.Error) {
 	if len(req.ReplicaAssignment) > 0 {
 		return manualAssignment(c.in.Image, req)
 	}
 	partitions, factor := int(req.NumPartitions), int(req.ReplicationFactor)
 	switch {
 	case factor < -1 || factor == 0:
-		return nil, errors.New(errors.InvalidReplicationFactor,
+		return nil, errcode.New(errcode.InvalidReplicationFactor,
 			"Replication factor must be larger than 0, or -1 to use the default value.")
 	case partitions < -1 || partitions == 0:
-		return nil, errors.New(errors.InvalidPartitions,
+		return nil, errcode.New(errcode.InvalidPartitions,
 			"Number of partitions was set to an invalid non-positive value.")
 	}
 	if partitions == -1 {
@@ -208,31 +208,31 @@ func (c *topicCreation) assign(req *kmsg.CreateTopicsRequestTopic) ([][]kafka.Br
 	}
 	placed, err := placeReplicas(c.in.Rand, usable, partitions, factor)
 	if err != nil {
-		return nil, errors.New(err.Code, "Unable to replicate the partition %d time(s): %s", factor, err.Message)
+		return nil, errcode.New(err.Code, "Unable to replicate the partition %d time(s): %s", factor, err.Message)
 	}
 	return placed, nil
 }
 
 // tooManyPartitions returns the error that Apache Kafka returns at its own limit (ReplicationControlManager, KAFKA-17870).
-func tooManyPartitions() *errors.Error {
-	return errors.New(errors.PolicyViolation, "Excessively large number of partitions per request.")
+func tooManyPartitions() *errcode.Error {
+	return errcode.New(errcode.PolicyViolation, "Excessively large number of partitions per request.")
 }
 
 // manualAssignment validates and returns the replica assignment specified in the request.
-func manualAssignment(im *image.Image, req *kmsg.CreateTopicsRequestTopic) ([][]kafka.BrokerID, *errors.Error) {
+func manualAssignment(im *image.Image, req *kmsg.CreateTopicsRequestTopic) ([][]kafka.BrokerID, *errcode.Error) {
 	switch {
 	case req.ReplicationFactor != -1:
-		return nil, errors.New(errors.InvalidRequest,
+		return nil, errcode.New(errcode.InvalidRequest,
 			"A manual partition assignment was specified, but replication factor was not set to -1.")
 	case req.NumPartitions != -1:
-		return nil, errors.New(errors.InvalidRequest,
+		return nil, errcode.New(errcode.InvalidRequest,
 			"A manual partition assignment was specified, but numPartitions was not set to -1.")
 	}
 	byPartition := make(map[int32][]kafka.BrokerID, len(req.ReplicaAssignment))
 	factor := -1
 	for _, a := range req.ReplicaAssignment {
 		if _, ok := byPartition[a.Partition]; ok {
-			return nil, errors.New(errors.InvalidReplicaAssignment,
+			return nil, errcode.New(errcode.InvalidReplicaAssignment,
 				"Found multiple manual partition assignments for partition %d", a.Partition)
 		}
 		replicas, err := checkManualReplicas(im, a.Partition, a.Replicas, factor)
@@ -246,7 +246,7 @@ func manualAssignment(im *image.Image, req *kmsg.CreateTopicsRequestTopic) ([][]
 	for i := range assigned {
 		replicas, ok := byPartition[int32(i)]
 		if !ok {
-			return nil, errors.New(errors.InvalidReplicaAssignment,
+			return nil, errcode.New(errcode.InvalidReplicaAssignment,
 				"partitions should be a consecutive 0-based integer sequence")
 		}
 		assigned[i] = replicas
@@ -256,7 +256,7 @@ func manualAssignment(im *image.Image, req *kmsg.CreateTopicsRequestTopic) ([][]
 
 // checkManualReplicas validates a user-specified replica list (validateManualPartitionAssignment). The list must have factor entries, unless factor
 // is -1. At least one of the brokers must be active.
-func checkManualReplicas(im *image.Image, partition int32, ids []int32, factor int) ([]kafka.BrokerID, *errors.Error) {
+func checkManualReplicas(im *image.Image, partition int32, ids []int32, factor int) ([]kafka.BrokerID, *errcode.Error) {
 	replicas, err := manualReplicas(im, ids, factor, nil)
 	if err != nil {
 		return nil, err
@@ -266,15 +266,15 @@ func checkManualReplicas(im *image.Image, partition int32, ids []int32, factor i
 			return replicas, nil
 		}
 	}
-	return nil, errors.New(errors.InvalidReplicaAssignment,
+	return nil, errcode.New(errcode.InvalidReplicaAssignment,
 		"All brokers specified in the manual partition assignment for partition %d are fenced or in controlled shutdown.", partition)
 }
 
 // manualReplicas validates the brokers in a replica list. Unlike in Apache Kafka, a cordoned broker may stay in the list if it is one of the current
 // replicas. Otherwise one cordoned broker would prevent moving leadership or replicas off any broker that shares a partition with it.
-func manualReplicas(im *image.Image, ids []int32, factor int, current []kafka.BrokerID) ([]kafka.BrokerID, *errors.Error) {
+func manualReplicas(im *image.Image, ids []int32, factor int, current []kafka.BrokerID) ([]kafka.BrokerID, *errcode.Error) {
 	if len(ids) == 0 {
-		return nil, errors.New(errors.InvalidReplicaAssignment,
+		return nil, errcode.New(errcode.InvalidReplicaAssignment,
 			"The manual partition assignment includes an empty replica list.")
 	}
 	replicas := make([]kafka.BrokerID, len(ids))
@@ -284,20 +284,20 @@ func manualReplicas(im *image.Image, ids []int32, factor int, current []kafka.Br
 	sorted := slices.Sorted(slices.Values(replicas)) // report the same error first as Apache Kafka
 	for i, id := range sorted {
 		if im.Broker(id) == nil {
-			return nil, errors.New(errors.InvalidReplicaAssignment,
+			return nil, errcode.New(errcode.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
 		if allCordoned(im.Broker(id)) && !slices.Contains(current, id) {
-			return nil, errors.New(errors.InvalidReplicaAssignment,
+			return nil, errcode.New(errcode.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}
 		if i > 0 && sorted[i-1] == id {
-			return nil, errors.New(errors.InvalidReplicaAssignment,
+			return nil, errcode.New(errcode.InvalidReplicaAssignment,
 				"The manual partition assignment includes the broker %d more than once.", id)
 		}
 	}
 	if factor >= 0 && len(replicas) != factor {
-		return nil, errors.New(errors.InvalidReplicaAssignment,
+		return nil, errcode.New(errcode.InvalidReplicaAssignment,
 			"The manual partition assignment includes a partition with %d replica(s), but this is not consistent "+
 				"with previous partitions, which have %d replica(s).", len(replicas), factor)
 	}
@@ -349,7 +349,7 @@ func (c *topicCreation) createdTopic(name string, id kafka.TopicID, assigned [][
 	t.NumPartitions, t.ReplicationFactor = -1, -1
 	t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
 	if !c.in.Caller.authorized(opDescribeConfigs, resourceTopic, name) {
-		t.ConfigErrorCode = int16(errors.TopicAuthorizationFailed)
+		t.ConfigErrorCode = int16(errcode.TopicAuthorizationFailed)
 		return t
 	}
 	t.NumPartitions = int32(len(assigned))

@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Input is everything that a decision may read in addition to its request.
@@ -42,13 +42,13 @@ type Input struct {
 	Caller Caller
 	// Mutate charges the creation or deletion of partitions to the caller's controller mutation quota (KIP-599). It returns THROTTLING_QUOTA_EXCEEDED if
 	// the quota is exhausted. If Mutate is nil, there is no quota.
-	Mutate func(partitions int) *errors.Error
+	Mutate func(partitions int) *errcode.Error
 	// IsFetching reports whether a node is still fetching the metadata log. If it is nil, all nodes are assumed to be.
 	IsFetching func(kafka.NodeID) bool
 }
 
 // mutate charges partitions to the caller's controller mutation quota.
-func (in *Input) mutate(partitions int) *errors.Error {
+func (in *Input) mutate(partitions int) *errcode.Error {
 	if in.Mutate == nil {
 		return nil
 	}

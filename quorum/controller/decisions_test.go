@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // requests lists every kind of decision with its relative frequency. The run function generates a request for the episode's state and handles it. It
@@ -323,7 +323,7 @@ func (c coverage) add(name string, codes []int16, records int) {
 	row.decisions++
 	failed := 0
 	for _, code := range codes {
-		row.outcomes[errors.Code(code).String()]++
+		row.outcomes[errcode.Code(code).String()]++
 		if code != 0 {
 			failed++
 		}

@@ -6,7 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // DeleteTopics handles a DeleteTopics request (key 20, versions 1 to 6). Topics are identified by name or, from version 6, by ID
@@ -36,7 +36,7 @@ func DeleteTopics(in Input, req *kmsg.DeleteTopicsRequest) (Decision, *kmsg.Dele
 			// The same topic was specified by both ID and name. It is safe to reveal that to a caller that may delete it.
 			chosen[id] = false
 			d.duplicateIDs[id] = true
-			d.addResult(&name, id, errors.New(errors.InvalidRequest,
+			d.addResult(&name, id, errcode.New(errcode.InvalidRequest,
 				"The provided topic name maps to an ID that was already supplied."))
 		default:
 			chosen[id] = true
@@ -71,7 +71,7 @@ func (d *topicDeletion) remove(topic *image.Topic) {
 	d.addResult(&topic.Name, topic.ID, err)
 }
 
-func (d *topicDeletion) addResult(name *string, id kafka.TopicID, err *errors.Error) {
+func (d *topicDeletion) addResult(name *string, id kafka.TopicID, err *errcode.Error) {
 	t := kmsg.NewDeleteTopicsResponseTopic()
 	t.TopicID = id
 	if name != nil {
@@ -84,9 +84,9 @@ func (d *topicDeletion) addResult(name *string, id kafka.TopicID, err *errors.Er
 
 // rejectAll rejects every topic because delete.topic.enable is false. Clients below version 3 do not know TOPIC_DELETION_DISABLED.
 func (d *topicDeletion) rejectAll(req *kmsg.DeleteTopicsRequest) {
-	err := codeOnlyError(errors.TopicDeletionDisabled)
+	err := codeOnlyError(errcode.TopicDeletionDisabled)
 	if req.Version < 3 {
-		err = codeOnlyError(errors.InvalidRequest)
+		err = codeOnlyError(errcode.InvalidRequest)
 	}
 	for _, name := range req.TopicNames {
 		d.addResult(&name, kafka.ZeroUUID, err)
@@ -108,7 +108,7 @@ func (d *topicDeletion) collect(req *kmsg.DeleteTopicsRequest) (names []string, 
 		id := kafka.TopicID(t.TopicID)
 		switch {
 		case t.Topic == nil && id.IsZero():
-			d.addResult(nil, id, errors.New(errors.InvalidRequest, "Neither topic name nor id were specified."))
+			d.addResult(nil, id, errcode.New(errcode.InvalidRequest, "Neither topic name nor id were specified."))
 		case t.Topic == nil:
 			byID[id]++
 			ids = append(ids, id)
@@ -116,15 +116,15 @@ func (d *topicDeletion) collect(req *kmsg.DeleteTopicsRequest) (names []string, 
 			byName[*t.Topic]++
 			names = append(names, *t.Topic)
 		default:
-			d.addResult(t.Topic, id, errors.New(errors.InvalidRequest, "You may not specify both topic name and topic id."))
+			d.addResult(t.Topic, id, errcode.New(errcode.InvalidRequest, "You may not specify both topic name and topic id."))
 		}
 	}
 	names = uniqueKeys(names, byName, func(name string) {
-		d.addResult(&name, kafka.ZeroUUID, errors.New(errors.InvalidRequest, "Duplicate topic name."))
+		d.addResult(&name, kafka.ZeroUUID, errcode.New(errcode.InvalidRequest, "Duplicate topic name."))
 	})
 	ids = uniqueKeys(ids, byID, func(id kafka.TopicID) {
 		d.duplicateIDs[id] = true
-		d.addResult(nil, id, errors.New(errors.InvalidRequest, "Duplicate topic id."))
+		d.addResult(nil, id, errcode.New(errcode.InvalidRequest, "Duplicate topic id."))
 	})
 	return names, ids
 }
@@ -149,13 +149,13 @@ func (d *topicDeletion) admitID(id kafka.TopicID) bool {
 	topic := d.in.Image.Topic(id)
 	switch {
 	case topic == nil:
-		d.addResult(nil, id, defaultError(errors.UnknownTopicID))
+		d.addResult(nil, id, defaultError(errcode.UnknownTopicID))
 	case d.mayDelete(topic.Name):
 		return true
 	case d.mayDescribe(topic.Name):
-		d.addResult(&topic.Name, id, defaultError(errors.TopicAuthorizationFailed))
+		d.addResult(&topic.Name, id, defaultError(errcode.TopicAuthorizationFailed))
 	default:
-		d.addResult(nil, id, defaultError(errors.TopicAuthorizationFailed))
+		d.addResult(nil, id, defaultError(errcode.TopicAuthorizationFailed))
 	}
 	return false
 }
@@ -165,11 +165,11 @@ func (d *topicDeletion) admitName(name string) (kafka.TopicID, bool) {
 	topic := d.in.Image.TopicByName(name)
 	switch {
 	case !d.mayDescribe(name):
-		d.addResult(&name, kafka.ZeroUUID, defaultError(errors.TopicAuthorizationFailed))
+		d.addResult(&name, kafka.ZeroUUID, defaultError(errcode.TopicAuthorizationFailed))
 	case topic == nil:
-		d.addResult(&name, kafka.ZeroUUID, defaultError(errors.UnknownTopicOrPartition))
+		d.addResult(&name, kafka.ZeroUUID, defaultError(errcode.UnknownTopicOrPartition))
 	case !d.mayDelete(name):
-		d.addResult(&name, kafka.ZeroUUID, defaultError(errors.TopicAuthorizationFailed))
+		d.addResult(&name, kafka.ZeroUUID, defaultError(errcode.TopicAuthorizationFailed))
 	default:
 		return topic.ID, true
 	}

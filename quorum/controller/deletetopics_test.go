@@ -10,7 +10,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // deletion runs DeleteTopics on a cluster with topics a, b and c. Each requested topic is a name, or "id:name" for the ID of that topic, where "id:?"
@@ -53,7 +53,7 @@ func deletion(t *testing.T, allowed func(int8, int8, string) bool, requested ...
 		if r.ErrorMessage != nil {
 			text = " " + *r.ErrorMessage
 		}
-		results = append(results, fmt.Sprintf("%s/%s %s%s", name, names[r.TopicID], errors.Code(r.ErrorCode), text))
+		results = append(results, fmt.Sprintf("%s/%s %s%s", name, names[r.TopicID], errcode.Code(r.ErrorCode), text))
 	}
 	slices.Sort(results)
 	for topic := range c.im.TopicsByName("") {
@@ -105,7 +105,7 @@ func TestDeleteTopicsDisabled(t *testing.T) {
 	c := newCluster(t, image.MV43IV0, someBrokers(1)...)
 	c.mustCreate(newTopic("a", 1, 1))
 	c.in.Settings.DeleteTopicEnable = false
-	for version, want := range map[int16]errors.Code{2: errors.InvalidRequest, 3: errors.TopicDeletionDisabled, 6: errors.TopicDeletionDisabled} {
+	for version, want := range map[int16]errcode.Code{2: errcode.InvalidRequest, 3: errcode.TopicDeletionDisabled, 6: errcode.TopicDeletionDisabled} {
 		req := kmsg.NewPtrDeleteTopicsRequest()
 		req.Version = version
 		if version == 6 {
@@ -114,7 +114,7 @@ func TestDeleteTopicsDisabled(t *testing.T) {
 			req.TopicNames = []string{"a"}
 		}
 		d, res := DeleteTopics(c.in, req)
-		if len(d.Records) != 0 || len(res.Topics) != 1 || errors.Code(res.Topics[0].ErrorCode) != want {
+		if len(d.Records) != 0 || len(res.Topics) != 1 || errcode.Code(res.Topics[0].ErrorCode) != want {
 			t.Errorf("version %d: unexpected results %+v", version, res.Topics)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // AssignReplicasToDirs records which log directory holds each of a broker's replicas (AssignReplicasToDirs v0, KIP-858). A replica in a directory
@@ -16,7 +16,7 @@ func AssignReplicasToDirs(in Input, req *kmsg.AssignReplicasToDirsRequest) (Deci
 	resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 	resp.Version = req.Version
 	if in.Image.MetadataVersion() < image.MV37IV2 {
-		resp.ErrorCode = int16(errors.UnsupportedVersion)
+		resp.ErrorCode = int16(errcode.UnsupportedVersion)
 		return Decision{}, resp
 	}
 	b, err := checkBrokerEpoch(in.Image, kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(req.BrokerEpoch))
@@ -58,16 +58,16 @@ func (a *directoryAssignment) directory(img *image.Image, requested *kmsg.Assign
 	return result
 }
 
-func (a *directoryAssignment) assign(topic *image.Topic, id kafka.PartitionID, dir kafka.DirectoryID) errors.Code {
+func (a *directoryAssignment) assign(topic *image.Topic, id kafka.PartitionID, dir kafka.DirectoryID) errcode.Code {
 	if topic == nil {
-		return errors.UnknownTopicID
+		return errcode.UnknownTopicID
 	}
 	part := topic.Partition(id)
 	switch {
 	case part == nil:
-		return errors.UnknownTopicOrPartition
+		return errcode.UnknownTopicOrPartition
 	case !slices.Contains(part.Replicas, a.broker.ID):
-		return errors.NotLeaderOrFollower
+		return errcode.NotLeaderOrFollower
 	}
 	ref := partitionRef{topic, id}
 	online := a.broker.HasDirectory(dir)
@@ -77,15 +77,15 @@ func (a *directoryAssignment) assign(topic *image.Topic, id kafka.PartitionID, d
 	if !online {
 		a.place(ref, part, dir)
 		a.offline = append(a.offline, ref)
-		return errors.None
+		return errcode.None
 	}
 	// Until the partition has a leader, the unassigned directory is the only evidence that this replica started from an empty disk. An unclean election
 	// without log reports depends on that evidence, so the broker has to retry the request.
 	if now := a.pass.current(ref, part); now.Directory(a.broker.ID) == kafka.DirectoryUnassigned && leaderless(now) && a.protects(ref, now) {
-		return errors.LeaderNotAvailable
+		return errcode.LeaderNotAvailable
 	}
 	a.place(ref, part, dir)
-	return errors.None
+	return errcode.None
 }
 
 // protects reports whether other replicas have to be protected from one whose disk was replaced.

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func (w *world) assignRequest(id kafka.BrokerID, to kafka.DirectoryID, topic kafka.TopicID, partitions ...int32) *kmsg.AssignReplicasToDirsRequest {
@@ -22,16 +22,16 @@ func (w *world) assignRequest(id kafka.BrokerID, to kafka.DirectoryID, topic kaf
 	return req
 }
 
-func (w *world) assign(id kafka.BrokerID, to kafka.DirectoryID, topic kafka.TopicID, partitions ...int32) []errors.Code {
+func (w *world) assign(id kafka.BrokerID, to kafka.DirectoryID, topic kafka.TopicID, partitions ...int32) []errcode.Code {
 	w.t.Helper()
 	d, resp := AssignReplicasToDirs(w.in, w.assignRequest(id, to, topic, partitions...))
 	if resp.ErrorCode != 0 || len(resp.Directories) != 1 || len(resp.Directories[0].Topics) != 1 {
 		w.t.Fatalf("%+v", resp)
 	}
 	w.apply(d)
-	var codes []errors.Code
+	var codes []errcode.Code
 	for _, p := range resp.Directories[0].Topics[0].Partitions {
-		codes = append(codes, errors.Code(p.ErrorCode))
+		codes = append(codes, errcode.Code(p.ErrorCode))
 	}
 	return codes
 }
@@ -41,10 +41,10 @@ func TestAssignReplicasToDirs(t *testing.T) {
 	w.start(1, 2)
 	topic := w.topic(1, "a", nil, []kafka.BrokerID{1, 2}, []kafka.BrokerID{2})
 	if codes := w.assign(1, dir(1, 1), topic, 0, 1, 7); !slices.Equal(codes,
-		[]errors.Code{errors.None, errors.NotLeaderOrFollower, errors.UnknownTopicOrPartition}) {
+		[]errcode.Code{errcode.None, errcode.NotLeaderOrFollower, errcode.UnknownTopicOrPartition}) {
 		t.Error(codes)
 	}
-	if codes := w.assign(1, dir(1, 1), worldTopicID(9), 0); !slices.Equal(codes, []errors.Code{errors.UnknownTopicID}) {
+	if codes := w.assign(1, dir(1, 1), worldTopicID(9), 0); !slices.Equal(codes, []errcode.Code{errcode.UnknownTopicID}) {
 		t.Error(codes)
 	}
 	p := w.partition("a", 0)
@@ -68,12 +68,12 @@ func TestAssignReplicasToDirsErrors(t *testing.T) {
 	topic := w.topic(1, "a", nil, []kafka.BrokerID{1})
 	req := w.assignRequest(1, dir(1, 0), topic, 0)
 	req.BrokerEpoch++
-	if d, resp := AssignReplicasToDirs(w.in, req); errors.Code(resp.ErrorCode) != errors.StaleBrokerEpoch || d.Records != nil {
+	if d, resp := AssignReplicasToDirs(w.in, req); errcode.Code(resp.ErrorCode) != errcode.StaleBrokerEpoch || d.Records != nil {
 		t.Errorf("%+v", resp)
 	}
 	old := newWorld(t, 16, nil)
 	old.start(1)
-	if d, resp := AssignReplicasToDirs(old.in, old.assignRequest(1, dir(1, 0), topic, 0)); errors.Code(resp.ErrorCode) != errors.UnsupportedVersion ||
+	if d, resp := AssignReplicasToDirs(old.in, old.assignRequest(1, dir(1, 0), topic, 0)); errcode.Code(resp.ErrorCode) != errcode.UnsupportedVersion ||
 		d.Records != nil {
 		t.Errorf("%+v", resp)
 	}
@@ -91,7 +91,7 @@ func TestDirectoryOfAnotherBroker(t *testing.T) {
 	}
 	req := w.registration(3, 1)
 	req.LogDirs = [][16]byte{dir(2, 0)}
-	if d, resp := RegisterBroker(w.in, req); errors.Code(resp.ErrorCode) != errors.InvalidRegistration || d.Records != nil {
+	if d, resp := RegisterBroker(w.in, req); errcode.Code(resp.ErrorCode) != errcode.InvalidRegistration || d.Records != nil {
 		t.Errorf("registration of broker 3 with a directory of broker 2 was not rejected: %+v", resp)
 	}
 }

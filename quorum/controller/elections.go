@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -31,7 +31,7 @@ const (
 func ElectLeaders(in Input, req *kmsg.ElectLeadersRequest) (Decision, *kmsg.ElectLeadersResponse) {
 	resp := kmsg.NewPtrElectLeadersResponse()
 	resp.Version = req.Version
-	reject := func(err *errors.Error) (Decision, *kmsg.ElectLeadersResponse) {
+	reject := func(err *errcode.Error) (Decision, *kmsg.ElectLeadersResponse) {
 		resp.ErrorCode, resp.Topics = int16(err.Code), nil
 		return Decision{}, resp
 	}
@@ -39,7 +39,7 @@ func ElectLeaders(in Input, req *kmsg.ElectLeadersRequest) (Decision, *kmsg.Elec
 		return reject(err)
 	}
 	if req.ElectionType != electionPreferred && req.ElectionType != electionUnclean {
-		return reject(errors.New(errors.InvalidRequest, "Unknown election type %d", req.ElectionType))
+		return reject(errcode.New(errcode.InvalidRequest, "Unknown election type %d", req.ElectionType))
 	}
 	pass := newPartitionPass(in)
 	if req.Topics == nil {
@@ -57,7 +57,7 @@ func ElectLeaders(in Input, req *kmsg.ElectLeadersRequest) (Decision, *kmsg.Elec
 		resp.Topics = append(resp.Topics, result)
 	}
 	if len(pass.records) > maxUserRecords {
-		return reject(errors.New(errors.PolicyViolation, "Unable to perform excessively large batch operation."))
+		return reject(errcode.New(errcode.PolicyViolation, "Unable to perform excessively large batch operation."))
 	}
 	return pass.decision(), resp
 }
@@ -67,32 +67,32 @@ func (p *partitionPass) electAll(in Input, topic *image.Topic, kind int8) kmsg.E
 	result.Topic = topic.Name
 	for id := range topic.Partitions() {
 		err := p.electLeader(in, topic, topic.Name, id, kind)
-		if err == nil || err.Code != errors.ElectionNotNeeded {
+		if err == nil || err.Code != errcode.ElectionNotNeeded {
 			result.Partitions = append(result.Partitions, electionResult(int32(id), err))
 		}
 	}
 	return result
 }
 
-func electionResult(id int32, err *errors.Error) kmsg.ElectLeadersResponseTopicPartition {
+func electionResult(id int32, err *errcode.Error) kmsg.ElectLeadersResponseTopicPartition {
 	result := kmsg.NewElectLeadersResponseTopicPartition()
 	result.Partition = id
 	result.ErrorCode, result.ErrorMessage = report(err)
 	return result
 }
 
-func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, id kafka.PartitionID, kind int8) *errors.Error {
+func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, id kafka.PartitionID, kind int8) *errcode.Error {
 	if topic == nil {
-		return errors.New(errors.UnknownTopicOrPartition, "No such topic as %s", name)
+		return errcode.New(errcode.UnknownTopicOrPartition, "No such topic as %s", name)
 	}
 	part := topic.Partition(id)
 	if part == nil {
-		return errors.New(errors.UnknownTopicOrPartition, "No such partition as %s-%d", name, id)
+		return errcode.New(errcode.UnknownTopicOrPartition, "No such partition as %s-%d", name, id)
 	}
 	ref := partitionRef{topic, id}
 	part = p.current(ref, part)
 	if kind == electionPreferred && hasPreferredLeader(part) || kind == electionUnclean && part.Leader != kafka.NoLeader {
-		return defaultError(errors.ElectionNotNeeded)
+		return defaultError(errcode.ElectionNotNeeded)
 	}
 	c := p.change(ref, part)
 	if p.mayPrefer(part) {
@@ -104,9 +104,9 @@ func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, i
 	}
 	if p.apply(ref, c) == nil {
 		if kind == electionPreferred {
-			return defaultError(errors.PreferredLeaderNotAvailable)
+			return defaultError(errcode.PreferredLeaderNotAvailable)
 		}
-		return defaultError(errors.EligibleLeadersNotAvailable)
+		return defaultError(errcode.EligibleLeadersNotAvailable)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func (w *world) fence(id kafka.BrokerID) {
@@ -29,15 +29,15 @@ func (w *world) unfence(id kafka.BrokerID) {
 	}
 }
 
-func electOne(in Input, kind int8, topic string, id int32) (Decision, errors.Code) {
+func electOne(in Input, kind int8, topic string, id int32) (Decision, errcode.Code) {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.Version, req.ElectionType = 2, kind
 	req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{id}}}
 	d, resp := ElectLeaders(in, req)
 	if resp.ErrorCode != 0 {
-		return d, errors.Code(resp.ErrorCode)
+		return d, errcode.Code(resp.ErrorCode)
 	}
-	return d, errors.Code(resp.Topics[0].Partitions[0].ErrorCode)
+	return d, errcode.Code(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 func TestElectLeaders(t *testing.T) {
@@ -69,40 +69,40 @@ func TestElectLeaders(t *testing.T) {
 		kind  int8
 		topic string
 		id    int32
-		want  errors.Code
+		want  errcode.Code
 	}{
-		{electionPreferred, "good", 0, errors.ElectionNotNeeded},
-		{electionPreferred, "moved", 0, errors.None},
-		{electionPreferred, "behind", 0, errors.PreferredLeaderNotAvailable},
-		{electionPreferred, "down", 0, errors.PreferredLeaderNotAvailable},
-		{electionUnclean, "moved", 0, errors.ElectionNotNeeded},
-		{electionUnclean, "down", 0, errors.None},
-		{electionUnclean, "dead", 0, errors.EligibleLeadersNotAvailable},
-		{electionUnclean, "none", 0, errors.UnknownTopicOrPartition},
-		{electionUnclean, "down", 4, errors.UnknownTopicOrPartition},
-		{2, "down", 0, errors.InvalidRequest},
+		{electionPreferred, "good", 0, errcode.ElectionNotNeeded},
+		{electionPreferred, "moved", 0, errcode.None},
+		{electionPreferred, "behind", 0, errcode.PreferredLeaderNotAvailable},
+		{electionPreferred, "down", 0, errcode.PreferredLeaderNotAvailable},
+		{electionUnclean, "moved", 0, errcode.ElectionNotNeeded},
+		{electionUnclean, "down", 0, errcode.None},
+		{electionUnclean, "dead", 0, errcode.EligibleLeadersNotAvailable},
+		{electionUnclean, "none", 0, errcode.UnknownTopicOrPartition},
+		{electionUnclean, "down", 4, errcode.UnknownTopicOrPartition},
+		{2, "down", 0, errcode.InvalidRequest},
 	} {
 		d, code := electOne(w.in, test.kind, test.topic, test.id)
-		if code != test.want || (len(d.Records) == 1) != (code == errors.None) {
+		if code != test.want || (len(d.Records) == 1) != (code == errcode.None) {
 			t.Errorf("%d %s-%d: %s", test.kind, test.topic, test.id, code)
 		}
 	}
 	denied := w.in
 	denied.Caller.Allowed = func(int8, int8, string) bool { return false }
-	if _, code := electOne(denied, electionPreferred, "moved", 0); code != errors.ClusterAuthorizationFailed {
+	if _, code := electOne(denied, electionPreferred, "moved", 0); code != errcode.ClusterAuthorizationFailed {
 		t.Error(code)
 	}
 	t.Run("all", func(t *testing.T) {
 		req := kmsg.NewPtrElectLeadersRequest()
 		req.Version, req.ElectionType = 2, electionUnclean
 		d, resp := ElectLeaders(w.in, req)
-		got := map[string]errors.Code{}
+		got := map[string]errcode.Code{}
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
-				got[fmt.Sprint(topic.Topic, "-", p.Partition)] = errors.Code(p.ErrorCode)
+				got[fmt.Sprint(topic.Topic, "-", p.Partition)] = errcode.Code(p.ErrorCode)
 			}
 		}
-		if len(got) != 2 || got["down-0"] != errors.None || got["dead-0"] != errors.EligibleLeadersNotAvailable || len(d.Records) != 1 {
+		if len(got) != 2 || got["down-0"] != errcode.None || got["dead-0"] != errcode.EligibleLeadersNotAvailable || len(d.Records) != 1 {
 			t.Errorf("%v", got)
 		}
 		w.apply(d)
@@ -226,12 +226,12 @@ func TestAllocateProducerIDs(t *testing.T) {
 	}
 	stale := *req
 	stale.BrokerEpoch++
-	if d, resp := AllocateProducerIDs(w.in, &stale); errors.Code(resp.ErrorCode) != errors.StaleBrokerEpoch || d.Records != nil {
+	if d, resp := AllocateProducerIDs(w.in, &stale); errcode.Code(resp.ErrorCode) != errcode.StaleBrokerEpoch || d.Records != nil {
 		t.Errorf("%+v", resp)
 	}
 	last := kafka.ProducerID(math.MaxInt64 - 999)
 	w.apply(Decision{Records: []record.Message{message(&record.ProducerIDsRecord{NextProducerID: last})}})
-	if d, resp := AllocateProducerIDs(w.in, req); errors.Code(resp.ErrorCode) != errors.UnknownServerError || d.Records != nil {
+	if d, resp := AllocateProducerIDs(w.in, req); errcode.Code(resp.ErrorCode) != errcode.UnknownServerError || d.Records != nil {
 		t.Errorf("%+v", resp)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // upgradeType specifies how a feature level may change (FeatureUpdate.UpgradeType).
@@ -41,7 +41,7 @@ func UpdateFeatures(in Input, req *kmsg.UpdateFeaturesRequest) (Decision, *kmsg.
 	if req.Version <= 1 { // later versions have only a top-level result
 		for _, u := range req.FeatureUpdates {
 			r := kmsg.NewUpdateFeaturesResponseResult()
-			none := errors.None.String() // as in Apache Kafka
+			none := errcode.None.String() // as in Apache Kafka
 			r.Feature, r.ErrorMessage = u.Feature, &none
 			res.Results = append(res.Results, r)
 		}
@@ -53,7 +53,7 @@ func UpdateFeatures(in Input, req *kmsg.UpdateFeaturesRequest) (Decision, *kmsg.
 }
 
 // featureUpdates returns the records for all updates in a request.
-func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message, *errors.Error) {
+func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message, *errcode.Error) {
 	proposed := in.Image.Features()
 	for _, u := range req.FeatureUpdates {
 		proposed[u.Feature] = u.MaxVersionLevel
@@ -90,12 +90,12 @@ func updates(all []kmsg.UpdateFeaturesRequestFeatureUpdate, feature string) bool
 	})
 }
 
-func invalidFeatureUpdate(feature string, level int16, reason string) *errors.Error {
-	return errors.New(errors.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", level, feature, reason)
+func invalidFeatureUpdate(feature string, level int16, reason string) *errcode.Error {
+	return errcode.New(errcode.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", level, feature, reason)
 }
 
 // featureUpdate validates one update and returns its record. A nil record with a nil error means that there is nothing to write.
-func featureUpdate(in Input, feature string, level int16, kind upgradeType, proposed map[string]int16) (record.Record, *errors.Error) {
+func featureUpdate(in Input, feature string, level int16, kind upgradeType, proposed map[string]int16) (record.Record, *errcode.Error) {
 	current := in.Image.FeatureLevel(feature)
 	if feature == image.FeatureKRaftVersion {
 		current = in.KRaftVersion // not in the image
@@ -208,30 +208,30 @@ func rangeText(r image.FeatureRange) string {
 
 // checkMetadataVersion applies the rules that are specific to metadata.version. Unsafe downgrades are rejected, because Apache Kafka does not
 // implement them either.
-func checkMetadataVersion(im *image.Image, level image.MetadataVersion, kind upgradeType) *errors.Error {
+func checkMetadataVersion(im *image.Image, level image.MetadataVersion, kind upgradeType) *errcode.Error {
 	current := im.MetadataVersion()
 	if zk := im.ZkMigrationState(); zk == image.ZkMigration || zk == image.ZkPreMigration {
-		return errors.New(errors.InvalidUpdateVersion,
+		return errcode.New(errcode.InvalidUpdateVersion,
 			"Invalid metadata.version %d. Unable to modify metadata.version while a ZK migration is in progress.", level)
 	}
 	if level < image.MinMetadataVersion || level > image.MaxMetadataVersion {
-		return errors.New(errors.InvalidUpdateVersion, "Invalid metadata.version %d. Valid versions are from %d to %d.",
+		return errcode.New(errcode.InvalidUpdateVersion, "Invalid metadata.version %d. Valid versions are from %d to %d.",
 			level, image.MinMetadataVersion, image.MaxMetadataVersion)
 	}
 	switch {
 	case !current.Loses(level):
 		return nil
 	case kind == unsafeDowngrade:
-		return errors.New(errors.InvalidUpdateVersion, "Unsupported metadata.version downgrade from %d to %d. "+
+		return errcode.New(errcode.InvalidUpdateVersion, "Unsupported metadata.version downgrade from %d to %d. "+
 			"Unsafe metadata downgrade is not supported in this version.", current, level)
 	}
-	return errors.New(errors.InvalidUpdateVersion, "Unsupported metadata.version downgrade from %d to %d. "+
+	return errcode.New(errcode.InvalidUpdateVersion, "Unsupported metadata.version downgrade from %d to %d. "+
 		"Refusing to perform the requested downgrade because it might delete metadata information.", current, level)
 }
 
 // kraftUpdate handles an update of kraft.version, which is fixed at the level that the quorum was formatted with. Requesting the current level is not
 // an error; Apache Kafka writes a NoOpRecord in that case.
-func kraftUpdate(level, current int16, kind upgradeType) (record.Record, *errors.Error) {
+func kraftUpdate(level, current int16, kind upgradeType) (record.Record, *errcode.Error) {
 	switch {
 	case level < current:
 		return nil, invalidFeatureUpdate(image.FeatureKRaftVersion, level, "Can't downgrade the version of this feature.")

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // withFeature adds a supported feature to a broker registration.
@@ -90,14 +90,14 @@ func TestUpdateFeatures(t *testing.T) {
 		c := newCluster(t, tc.level, tc.broker)
 		d, res := UpdateFeatures(c.in, featureRequest(tc.feature, tc.to, tc.kind))
 		if tc.text == "" {
-			wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, errors.None, "")
+			wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, errcode.None, "")
 			c.fold(d.Records...)
 			if tc.feature != kraft && c.im.FeatureLevel(tc.feature) != tc.to {
 				t.Errorf("%s: unexpected level %d", tc.name, c.im.FeatureLevel(tc.feature))
 			}
 			continue
 		}
-		wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, errors.InvalidUpdateVersion,
+		wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, errcode.InvalidUpdateVersion,
 			"The update failed for all features since the following feature had an error: "+tc.text)
 		if len(d.Records) > 0 {
 			t.Errorf("%s: got %d records, want none", tc.name, len(d.Records))
@@ -127,9 +127,9 @@ func TestUpdateFeaturesChecksControllerRegistrations(t *testing.T) {
 		c.in.Settings.VoterIDs = []kafka.NodeID{1, 2}
 		c.fold(tc.register...)
 		_, res := UpdateFeatures(c.in, featureRequest(image.FeatureMetadataVersion, 24, upgradeOnly))
-		code := errors.None
+		code := errcode.None
 		if tc.text != "" {
-			code = errors.InvalidUpdateVersion
+			code = errcode.InvalidUpdateVersion
 		}
 		wantError(t, tc.name, res.ErrorCode, res.ErrorMessage, code, tc.text)
 	}
@@ -138,13 +138,13 @@ func TestUpdateFeaturesChecksControllerRegistrations(t *testing.T) {
 // A controller that was removed from the quorum does not block a feature update once it has stopped. If it is still fetching the log, it blocks the
 // update, because it would not understand the new records.
 func TestUpdateFeaturesIgnoresRemovedController(t *testing.T) {
-	for follows, want := range map[bool]errors.Code{true: errors.InvalidUpdateVersion, false: errors.None} {
+	for follows, want := range map[bool]errcode.Code{true: errcode.InvalidUpdateVersion, false: errcode.None} {
 		c := newCluster(t, image.MV44IV2)
 		c.in.Settings.VoterIDs, c.in.IsFetching = []kafka.NodeID{1}, func(kafka.NodeID) bool { return follows }
 		c.fold(controllerRecord(3, record.FeatureRange{Name: image.FeatureMetadataVersion, MinSupportedVersion: 1, MaxSupportedVersion: 33}))
 		_, res := UpdateFeatures(c.in, featureRequest(image.FeatureGroupVersion, 1, upgradeOnly))
-		if errors.Code(res.ErrorCode) != want {
-			t.Errorf("controller 3 fetching=%t: unexpected result %s %v", follows, errors.Code(res.ErrorCode), *res.ErrorMessage)
+		if errcode.Code(res.ErrorCode) != want {
+			t.Errorf("controller 3 fetching=%t: unexpected result %s %v", follows, errcode.Code(res.ErrorCode), *res.ErrorMessage)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func TestUpdateFeaturesIsAtomic(t *testing.T) {
 	c.fold(configRecord(image.Resource{Type: 4, Name: "3"}, "min.insync.replicas", ptr("1")))
 	c.in.Settings.VoterIDs = []kafka.NodeID{1}
 	d, res := UpdateFeatures(c.in, req)
-	wantError(t, "together", res.ErrorCode, res.ErrorMessage, errors.None, "")
+	wantError(t, "together", res.ErrorCode, res.ErrorMessage, errcode.None, "")
 	if got := configRecords(d.Records); got != "4/:min.insync.replicas=2 4/3:min.insync.replicas=null FeatureLevelRecord FeatureLevelRecord" {
 		t.Errorf("unexpected records %s", got)
 	}
@@ -182,7 +182,7 @@ func TestUpdateFeaturesVersions(t *testing.T) {
 	c := newCluster(t, 24)
 	req := kmsg.NewPtrUpdateFeaturesRequest() // version 0
 	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: image.FeatureMetadataVersion, MaxVersionLevel: 23}}
-	if _, res := UpdateFeatures(c.in, req); errors.Code(res.ErrorCode) != errors.InvalidUpdateVersion {
+	if _, res := UpdateFeatures(c.in, req); errcode.Code(res.ErrorCode) != errcode.InvalidUpdateVersion {
 		t.Errorf("downgrade without AllowDowngrade: unexpected response %+v", res)
 	}
 	req.FeatureUpdates[0].AllowDowngrade = true
@@ -195,14 +195,14 @@ func TestUpdateFeaturesVersions(t *testing.T) {
 	}
 	c.in.Caller.Allowed = onlyAllow()
 	_, res = UpdateFeatures(c.in, req)
-	wantError(t, "denied", res.ErrorCode, res.ErrorMessage, errors.ClusterAuthorizationFailed, "")
+	wantError(t, "denied", res.ErrorCode, res.ErrorMessage, errcode.ClusterAuthorizationFailed, "")
 }
 
 func TestNoFeatureChangesDuringAMigration(t *testing.T) {
 	c := newCluster(t, 20)
 	c.fold(message(&record.ZkMigrationStateRecord{ZkMigrationState: 1}))
 	_, res := UpdateFeatures(c.in, featureRequest(image.FeatureMetadataVersion, 21, upgradeOnly))
-	wantError(t, "migration", res.ErrorCode, res.ErrorMessage, errors.InvalidUpdateVersion,
+	wantError(t, "migration", res.ErrorCode, res.ErrorMessage, errcode.InvalidUpdateVersion,
 		"The update failed for all features since the following feature had an error: "+
 			"Invalid metadata.version 21. Unable to modify metadata.version while a ZK migration is in progress.")
 }

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // cluster is a test fixture that holds the image into which decisions are folded, and the rest of their input.
@@ -105,14 +105,14 @@ type grant struct {
 }
 
 // wantError checks the error code and message of a response. An empty text means no message.
-func wantError(t testing.TB, what string, code int16, message *string, want errors.Code, text string) {
+func wantError(t testing.TB, what string, code int16, message *string, want errcode.Code, text string) {
 	t.Helper()
 	got := ""
 	if message != nil {
 		got = *message
 	}
-	if errors.Code(code) != want || got != text {
-		t.Errorf("%s: got %s %q, want %s %q", what, errors.Code(code), got, want, text)
+	if errcode.Code(code) != want || got != text {
+		t.Errorf("%s: got %s %q, want %s %q", what, errcode.Code(code), got, want, text)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // asKvorum adds the feature by which the controller recognizes a kvorum broker.
@@ -74,7 +74,7 @@ func (s *fullOutage) bootUnclean(id kafka.BrokerID, records kafka.Offset) {
 
 // bootOnAnotherDirectory starts a broker without the directory that held its replica, and returns the response to its
 // report of the new one.
-func (s *fullOutage) bootOnAnotherDirectory(id kafka.BrokerID, clean bool) errors.Code {
+func (s *fullOutage) bootOnAnotherDirectory(id kafka.BrokerID, clean bool) errcode.Code {
 	s.records[id] = 0
 	s.boot(id, func(req *kmsg.BrokerRegistrationRequest) {
 		if req.LogDirs = [][16]byte{dir(id, 1)}; !clean {
@@ -83,7 +83,7 @@ func (s *fullOutage) bootOnAnotherDirectory(id kafka.BrokerID, clean bool) error
 	})
 	d, resp := AssignReplicasToDirs(s.in, s.assignRequest(id, dir(id, 1), s.key.Topic, 0))
 	s.follow(d)
-	return errors.Code(resp.Directories[0].Topics[0].Partitions[0].ErrorCode)
+	return errcode.Code(resp.Directories[0].Topics[0].Partitions[0].ErrorCode)
 }
 
 // follow applies a decision and runs the recoveries that it lists, as the controller's event loop does.
@@ -168,7 +168,7 @@ func TestElectionWaitsForMissingReplicaUntilOperatorElects(t *testing.T) {
 		s.wantAwaited(2)
 		s.electUnclean()
 		s.wantLeader(1)
-		if codes := s.assign(3, dir(3, 1), s.key.Topic, 0); codes[0] != errors.None || s.partition("a", 0).Directory(3) != dir(3, 1) {
+		if codes := s.assign(3, dir(3, 1), s.key.Topic, 0); codes[0] != errcode.None || s.partition("a", 0).Directory(3) != dir(3, 1) {
 			t.Errorf("the new directory is not recorded although there is a leader: %v", codes)
 		}
 	}
@@ -207,7 +207,7 @@ func TestMixedPartitionNeverPrefersAReplacedDisk(t *testing.T) {
 	for _, level := range withAndWithoutELR {
 		s := newFullOutage(t, level, nil, 1, 3)
 		s.bootClean(1)
-		if code := s.bootOnAnotherDirectory(3, false); code != errors.LeaderNotAvailable {
+		if code := s.bootOnAnotherDirectory(3, false); code != errcode.LeaderNotAvailable {
 			t.Errorf("assigning the new directory returned %s, want LEADER_NOT_AVAILABLE", code)
 		}
 		s.wantAwaited(2)
@@ -262,7 +262,7 @@ func TestSingleReplicaLeadsAsSoonAsItsNewDirectoryIsKnown(t *testing.T) {
 		s.key.Topic = s.topic(2, "single", nil, []kafka.BrokerID{1})
 		s.assign(1, dir(1, 0), s.key.Topic, 0)
 		s.fence(1)
-		if code := s.bootOnAnotherDirectory(1, false); code != errors.None || s.partition("single", 0).Leader != 1 {
+		if code := s.bootOnAnotherDirectory(1, false); code != errcode.None || s.partition("single", 0).Leader != 1 {
 			t.Errorf("at %s: %s, %s", level, code, partitionText(s.partition("single", 0)))
 		}
 	}

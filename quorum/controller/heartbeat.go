@@ -5,7 +5,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // brokerState is the lifecycle state of a broker (BrokerControlState). The transitions are:
@@ -48,7 +48,7 @@ func Heartbeat(in Input, req *kmsg.BrokerHeartbeatRequest) (Decision, *kmsg.Brok
 		return Decision{}, resp
 	}
 	if max(len(req.OfflineLogDirs), len(req.CordonedLogDirs)) > maxRegistrationItems {
-		resp.ErrorCode = int16(errors.InvalidRequest)
+		resp.ErrorCode = int16(errcode.InvalidRequest)
 		return Decision{}, resp
 	}
 	pass := newPartitionPass(in)

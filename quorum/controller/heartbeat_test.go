@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestHeartbeatStates(t *testing.T) {
@@ -66,15 +66,15 @@ func TestHeartbeatErrors(t *testing.T) {
 	w.start(1)
 	for name, test := range map[string]struct {
 		change func(*kmsg.BrokerHeartbeatRequest)
-		want   errors.Code
+		want   errcode.Code
 	}{
-		"wrong epoch":          {func(r *kmsg.BrokerHeartbeatRequest) { r.BrokerEpoch++ }, errors.StaleBrokerEpoch},
-		"not registered":       {func(r *kmsg.BrokerHeartbeatRequest) { r.BrokerID = 9 }, errors.StaleBrokerEpoch},
-		"too many directories": {func(r *kmsg.BrokerHeartbeatRequest) { r.CordonedLogDirs = make([][16]byte, 1001) }, errors.InvalidRequest},
+		"wrong epoch":          {func(r *kmsg.BrokerHeartbeatRequest) { r.BrokerEpoch++ }, errcode.StaleBrokerEpoch},
+		"not registered":       {func(r *kmsg.BrokerHeartbeatRequest) { r.BrokerID = 9 }, errcode.StaleBrokerEpoch},
+		"too many directories": {func(r *kmsg.BrokerHeartbeatRequest) { r.CordonedLogDirs = make([][16]byte, 1001) }, errcode.InvalidRequest},
 	} {
 		req := w.beat(1)
 		test.change(req)
-		if d, resp := Heartbeat(w.in, req); errors.Code(resp.ErrorCode) != test.want || !resp.IsFenced || d.Records != nil {
+		if d, resp := Heartbeat(w.in, req); errcode.Code(resp.ErrorCode) != test.want || !resp.IsFenced || d.Records != nil {
 			t.Errorf("%s: %+v", name, resp)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The range of metadata versions at which ZooKeeper-mode brokers can be migrated. From 3.7-IV0, controllers report that they are ready for a
@@ -88,24 +88,24 @@ func brokerListPhrase(list []*image.Broker) string {
 // checkMode returns an error unless a broker may register in its mode (ClusterControlManager.registerBroker). Before the metadata is copied, only
 // ZooKeeper mode is allowed. During the migration both modes are allowed, and otherwise only KRaft mode. Rejecting ZooKeeper mode after the migration
 // is specific to kvorum: no controller would send control requests to such a broker.
-func checkMode(in Input, req *kmsg.BrokerRegistrationRequest) *errors.Error {
+func checkMode(in Input, req *kmsg.BrokerRegistrationRequest) *errcode.Error {
 	state := in.Image.ZkMigrationState()
 	if !req.IsMigratingZkBroker {
 		if state == image.ZkPreMigration {
-			return errors.New(errors.BrokerIDNotRegistered,
+			return errcode.New(errcode.BrokerIDNotRegistered,
 				"Controller is in pre-migration mode and cannot register KRaft brokers until the metadata migration is complete.")
 		}
 		return nil
 	}
 	if !in.Settings.ZooKeeperMigration || state != image.ZkPreMigration && state != image.ZkMigration {
-		return errors.New(errors.BrokerIDNotRegistered, "Controller does not support registering ZK brokers.")
+		return errcode.New(errcode.BrokerIDNotRegistered, "Controller does not support registering ZK brokers.")
 	}
 	for i := range req.Listeners {
 		if req.Listeners[i].Name == in.Settings.InterBrokerListener {
 			return nil
 		}
 	}
-	return errors.New(errors.InvalidRegistration, "Broker does not have the current inter.broker.listener %s", in.Settings.InterBrokerListener)
+	return errcode.New(errcode.InvalidRegistration, "Broker does not have the current inter.broker.listener %s", in.Settings.InterBrokerListener)
 }
 
 // ReconcileCopiedPartitions finishes the work that the ZooKeeper controller left undone when it was replaced, because no later event would trigger it:

@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func zkState(state int8) Decision {
@@ -99,24 +99,24 @@ func TestZooKeeperModeRegistration(t *testing.T) {
 		enabled   bool
 		zooKeeper bool
 		change    func(*request)
-		want      errors.Code
+		want      errcode.Code
 	}{
-		{"ZooKeeper mode, not enabled", image.ZkNone, false, true, nil, errors.BrokerIDNotRegistered},
-		{"ZooKeeper mode before the copy", image.ZkPreMigration, true, true, nil, errors.None},
-		{"ZooKeeper mode before the copy, not enabled", image.ZkPreMigration, false, true, nil, errors.BrokerIDNotRegistered},
-		{"ZooKeeper mode in dual write", image.ZkMigration, true, true, nil, errors.None},
-		{"ZooKeeper mode in dual write, not enabled", image.ZkMigration, false, true, nil, errors.BrokerIDNotRegistered},
-		{"ZooKeeper mode after finalization", image.ZkPostMigration, true, true, nil, errors.BrokerIDNotRegistered},
-		{"KRaft mode before the copy", image.ZkPreMigration, true, false, nil, errors.BrokerIDNotRegistered},
-		{"KRaft mode in dual write", image.ZkMigration, true, false, nil, errors.None},
-		{"KRaft mode after finalization", image.ZkPostMigration, false, false, nil, errors.None},
+		{"ZooKeeper mode, not enabled", image.ZkNone, false, true, nil, errcode.BrokerIDNotRegistered},
+		{"ZooKeeper mode before the copy", image.ZkPreMigration, true, true, nil, errcode.None},
+		{"ZooKeeper mode before the copy, not enabled", image.ZkPreMigration, false, true, nil, errcode.BrokerIDNotRegistered},
+		{"ZooKeeper mode in dual write", image.ZkMigration, true, true, nil, errcode.None},
+		{"ZooKeeper mode in dual write, not enabled", image.ZkMigration, false, true, nil, errcode.BrokerIDNotRegistered},
+		{"ZooKeeper mode after finalization", image.ZkPostMigration, true, true, nil, errcode.BrokerIDNotRegistered},
+		{"KRaft mode before the copy", image.ZkPreMigration, true, false, nil, errcode.BrokerIDNotRegistered},
+		{"KRaft mode in dual write", image.ZkMigration, true, false, nil, errcode.None},
+		{"KRaft mode after finalization", image.ZkPostMigration, false, false, nil, errcode.None},
 		{"without the listener for control requests", image.ZkPreMigration, true, true, func(r *request) { r.Listeners[0].Name = "OTHER" },
-			errors.InvalidRegistration},
-		{"KRaft mode without that listener", image.ZkMigration, true, false, func(r *request) { r.Listeners[0].Name = "OTHER" }, errors.None},
+			errcode.InvalidRegistration},
+		{"KRaft mode without that listener", image.ZkMigration, true, false, func(r *request) { r.Listeners[0].Name = "OTHER" }, errcode.None},
 		{"a different inter.broker.protocol.version", image.ZkPreMigration, true, true,
-			func(r *request) { setFeature(r, "metadata.version", 20, 20) }, errors.UnsupportedVersion},
+			func(r *request) { setFeature(r, "metadata.version", 20, 20) }, errcode.UnsupportedVersion},
 		{"the same inter.broker.protocol.version", image.ZkPreMigration, true, true,
-			func(r *request) { setFeature(r, "metadata.version", 21, 21) }, errors.None},
+			func(r *request) { setFeature(r, "metadata.version", 21, 21) }, errcode.None},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -131,10 +131,10 @@ func TestZooKeeperModeRegistration(t *testing.T) {
 				test.change(r)
 			}
 			d, resp := RegisterBroker(w.in, r)
-			if got := errors.Code(resp.ErrorCode); got != test.want {
+			if got := errcode.Code(resp.ErrorCode); got != test.want {
 				t.Fatalf("unexpected error code %v", got)
 			}
-			if test.want != errors.None {
+			if test.want != errcode.None {
 				return
 			}
 			w.apply(d)

@@ -6,7 +6,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // usableBrokers returns the brokers on which new replicas may be placed (BrokerHeartbeatManager.usableBrokers, KIP-1066). Such a broker is
@@ -44,17 +44,17 @@ func allCordoned(b *image.Broker) bool {
 //   - Within one call, the numbers of partitions that any two unfenced brokers lead differ by at most one.
 //
 // Errors are INVALID_REPLICATION_FACTOR, with Apache Kafka's messages.
-func placeReplicas(random *rand.Rand, brokers []*image.Broker, partitions, factor int) ([][]kafka.BrokerID, *errors.Error) {
+func placeReplicas(random *rand.Rand, brokers []*image.Broker, partitions, factor int) ([][]kafka.BrokerID, *errcode.Error) {
 	p := newPlacer(random, brokers)
 	switch {
 	case factor <= 0:
-		return nil, errors.New(errors.InvalidReplicationFactor,
+		return nil, errcode.New(errcode.InvalidReplicationFactor,
 			"Invalid replication factor %d: the replication factor must be positive.", factor)
 	case p.unfenced == 0:
-		return nil, errors.New(errors.InvalidReplicationFactor,
+		return nil, errcode.New(errcode.InvalidReplicationFactor,
 			"All brokers are currently fenced, or have all their log directories cordoned.")
 	case factor > len(brokers):
-		return nil, errors.New(errors.InvalidReplicationFactor,
+		return nil, errcode.New(errcode.InvalidReplicationFactor,
 			"The target replication factor of %d cannot be reached because only %d broker(s) are registered "+
 				"or some brokers have all their log directories cordoned.", factor, len(brokers))
 	}

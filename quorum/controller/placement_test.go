@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // drawBrokers generates 1 to 24 brokers on up to 5 racks, some of them fenced.
@@ -39,7 +39,7 @@ func TestPlacementGuarantees(t *testing.T) {
 		placed, err := placeReplicas(random, brokers, partitions, factor)
 		unfenced := slices.ContainsFunc(brokers, func(b *image.Broker) bool { return !b.Fenced })
 		if !unfenced {
-			if err == nil || err.Code != errors.InvalidReplicationFactor {
+			if err == nil || err.Code != errcode.InvalidReplicationFactor {
 				t.Fatalf("all brokers fenced: got %v, want INVALID_REPLICATION_FACTOR", err)
 			}
 			return
@@ -161,7 +161,7 @@ func TestPlacementErrors(t *testing.T) {
 			"have all their log directories cordoned."},
 	} {
 		_, err := placeReplicas(rand.New(rand.NewPCG(0, 0)), tc.brokers, 1, tc.factor)
-		if err == nil || err.Code != errors.InvalidReplicationFactor || err.Message != tc.want {
+		if err == nil || err.Code != errcode.InvalidReplicationFactor || err.Message != tc.want {
 			t.Errorf("replication factor %d on %d brokers: got %v, want %q", tc.factor, len(tc.brokers), err, tc.want)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // producerIDBlock is the number of producer IDs in one allocation to a broker (ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE).
@@ -25,7 +25,7 @@ func AllocateProducerIDs(in Input, req *kmsg.AllocateProducerIDsRequest) (Decisi
 	}
 	first := in.Image.ProducerIDs().Next
 	if first > math.MaxInt64-producerIDBlock {
-		resp.ErrorCode = int16(errors.UnknownServerError) // all 2^63 IDs are exhausted
+		resp.ErrorCode = int16(errcode.UnknownServerError) // all 2^63 IDs are exhausted
 		return Decision{}, resp
 	}
 	resp.ProducerIDStart, resp.ProducerIDLen = int64(first), producerIDBlock

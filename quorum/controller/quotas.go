@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // quotaKind is the type of a quota's value.
@@ -56,7 +56,7 @@ func AlterClientQuotas(in Input, req *kmsg.AlterClientQuotasRequest) (Decision, 
 		case count[text] == 0:
 			continue // a duplicate that already has a result
 		case count[text] > 1 || duplicateQuotaKey(e.Ops):
-			err = errors.New(errors.InvalidRequest, "Ignoring duplicate entity %s", text)
+			err = errcode.New(errcode.InvalidRequest, "Ignoring duplicate entity %s", text)
 			count[text] = 0
 		default:
 			changes, err = alterQuota(in.Image, entities[i], e.Ops)
@@ -129,7 +129,7 @@ func duplicateQuotaKey(ops []kmsg.AlterClientQuotasRequestEntryOp) bool {
 }
 
 // alterQuota returns the records for the changes to one entity.
-func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuotasRequestEntryOp) ([]record.Message, *errors.Error) {
+func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuotasRequestEntryOp) ([]record.Message, *errcode.Error) {
 	entity, keys, err := checkQuotaEntity(parts)
 	if err != nil {
 		return nil, err
@@ -165,9 +165,9 @@ func alterQuota(im *image.Image, parts []entityPart, ops []kmsg.AlterClientQuota
 }
 
 // checkQuotaEntity validates the components of an entity and returns the quota keys that are valid for it.
-func checkQuotaEntity(parts []entityPart) (e image.QuotaEntity, keys map[string]quotaKind, err *errors.Error) {
+func checkQuotaEntity(parts []entityPart) (e image.QuotaEntity, keys map[string]quotaKind, err *errcode.Error) {
 	if len(parts) == 0 {
-		return e, nil, errors.New(errors.InvalidRequest, "Invalid empty client quota entity")
+		return e, nil, errcode.New(errcode.InvalidRequest, "Invalid empty client quota entity")
 	}
 	for _, p := range parts {
 		name := image.QuotaName{Set: true, Default: p.name == nil}
@@ -182,40 +182,40 @@ func checkQuotaEntity(parts []entityPart) (e image.QuotaEntity, keys map[string]
 		case record.QuotaIP:
 			e.IP = name
 		default:
-			return e, nil, errors.New(errors.InvalidRequest, "Unhandled client quota entity type: %s", p.kind)
+			return e, nil, errcode.New(errcode.InvalidRequest, "Unhandled client quota entity type: %s", p.kind)
 		}
 		if p.name != nil && *p.name == "" {
-			return e, nil, errors.New(errors.InvalidRequest, "Empty %s not supported", p.kind)
+			return e, nil, errcode.New(errcode.InvalidRequest, "Empty %s not supported", p.kind)
 		}
 	}
 	switch {
 	case !e.IP.Set:
 		return e, userQuotas, nil
 	case e.User.Set || e.ClientID.Set: // the missing space is copied from Apache Kafka
-		return e, nil, errors.New(errors.InvalidRequest,
+		return e, nil, errcode.New(errcode.InvalidRequest,
 			"Invalid quota entity combination, IP entity shouldnot be combined with User or ClientId")
 	case !e.IP.Default && !isAddress(e.IP.Name):
-		return e, nil, errors.New(errors.InvalidRequest, "%s is not a valid IP or resolvable host.", e.IP.Name)
+		return e, nil, errcode.New(errcode.InvalidRequest, "%s is not a valid IP or resolvable host.", e.IP.Name)
 	}
 	return e, ipQuotas, nil
 }
 
 // checkQuota validates one quota value (validateQuotaKeyValue).
-func checkQuota(keys map[string]quotaKind, key string, value float64) *errors.Error {
+func checkQuota(keys map[string]quotaKind, key string, value float64) *errcode.Error {
 	kind, ok := keys[key]
 	switch {
 	case !ok:
-		return errors.New(errors.InvalidRequest, "Invalid configuration key %s", key)
+		return errcode.New(errcode.InvalidRequest, "Invalid configuration key %s", key)
 	case math.IsNaN(value): // Apache Kafka accepts NaN, but no rate can be compared with it
-		return errors.New(errors.InvalidRequest, "Quota %s must be greater than 0", key)
+		return errcode.New(errcode.InvalidRequest, "Quota %s must be greater than 0", key)
 	case value <= 0:
-		return errors.New(errors.InvalidRequest, "Quota %s must be greater than 0", key)
+		return errcode.New(errcode.InvalidRequest, "Quota %s must be greater than 0", key)
 	case kind == quotaInt && value > math.MaxInt32:
-		return errors.New(errors.InvalidRequest, "Proposed value for %s is too large for an INT.", key)
+		return errcode.New(errcode.InvalidRequest, "Proposed value for %s is too large for an INT.", key)
 	case kind == quotaLong && value > math.MaxInt64:
-		return errors.New(errors.InvalidRequest, "Proposed value for %s is too large for a LONG.", key)
+		return errcode.New(errcode.InvalidRequest, "Proposed value for %s is too large for a LONG.", key)
 	case kind != quotaReal && math.Mod(value, 1) > 1e-6:
-		return errors.New(errors.InvalidRequest, "%s cannot be a fractional value.", key)
+		return errcode.New(errcode.InvalidRequest, "%s cannot be a fractional value.", key)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // quotaChange returns an entry that sets a quota key, or removes it if value is removeQuota.
@@ -65,9 +65,9 @@ func TestAlterClientQuotas(t *testing.T) {
 		d, _ := c.alterQuotas(quotaChange("producer_byte_rate", 10, "user", "a"))
 		c.fold(d.Records...)
 		d, res := c.alterQuotas(tc.entry)
-		code := errors.None
+		code := errcode.None
 		if tc.text != "" {
-			code = errors.InvalidRequest
+			code = errcode.InvalidRequest
 		}
 		what := fmt.Sprintf("%v %v", tc.entry.Entity, tc.entry.Ops)
 		wantError(t, what, res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, code, tc.text)
@@ -79,7 +79,7 @@ func TestAlterClientQuotas(t *testing.T) {
 	empty := quotaChange("producer_byte_rate", 1, "user", "a")
 	empty.Entity[0].Name = ptr("")
 	_, res := newCluster(t, 30).alterQuotas(empty)
-	wantError(t, "empty", res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, errors.InvalidRequest, "Empty user not supported")
+	wantError(t, "empty", res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, errcode.InvalidRequest, "Empty user not supported")
 }
 
 // An entry with a duplicate entity or key is rejected and changes nothing. The other entries are applied.
@@ -93,11 +93,11 @@ func TestAlterClientQuotasRejectsDuplicates(t *testing.T) {
 	if len(res.Entries) != 3 || len(d.Records) != 1 {
 		t.Fatalf("got %d results and %d records, want 3 and 1", len(res.Entries), len(d.Records))
 	}
-	wantError(t, "a", res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, errors.InvalidRequest,
+	wantError(t, "a", res.Entries[0].ErrorCode, res.Entries[0].ErrorMessage, errcode.InvalidRequest,
 		"Ignoring duplicate entity ClientQuotaEntity(entries={client-id=null, user=a})")
-	wantError(t, "b", res.Entries[1].ErrorCode, res.Entries[1].ErrorMessage, errors.InvalidRequest,
+	wantError(t, "b", res.Entries[1].ErrorCode, res.Entries[1].ErrorMessage, errcode.InvalidRequest,
 		"Ignoring duplicate entity ClientQuotaEntity(entries={user=b})")
-	wantError(t, "c", res.Entries[2].ErrorCode, res.Entries[2].ErrorMessage, errors.None, "")
+	wantError(t, "c", res.Entries[2].ErrorCode, res.Entries[2].ErrorMessage, errcode.None, "")
 	req := kmsg.NewPtrAlterClientQuotasRequest()
 	req.ValidateOnly, req.Entries = true, []kmsg.AlterClientQuotasRequestEntry{quotaChange("producer_byte_rate", 1, "user", "c")}
 	if d, _ := AlterClientQuotas(c.in, req); len(d.Records) != 0 {
@@ -105,7 +105,7 @@ func TestAlterClientQuotasRejectsDuplicates(t *testing.T) {
 	}
 	c.in.Caller.Allowed = onlyAllow()
 	d, res = c.alterQuotas(quotaChange("producer_byte_rate", 1, "user", "c"))
-	if len(d.Records) != 0 || errors.Code(res.Entries[0].ErrorCode) != errors.ClusterAuthorizationFailed {
+	if len(d.Records) != 0 || errcode.Code(res.Entries[0].ErrorCode) != errcode.ClusterAuthorizationFailed {
 		t.Errorf("unauthorized caller: unexpected results %+v", res.Entries)
 	}
 }
@@ -164,12 +164,12 @@ func TestDescribeClientQuotas(t *testing.T) {
 	}
 	c.in.Caller.Allowed = onlyAllow()
 	res := DescribeClientQuotas(c.in, kmsg.NewPtrDescribeClientQuotasRequest())
-	wantError(t, "denied", res.ErrorCode, res.ErrorMessage, errors.ClusterAuthorizationFailed, "")
+	wantError(t, "denied", res.ErrorCode, res.ErrorMessage, errcode.ClusterAuthorizationFailed, "")
 }
 
 func describedText(res *kmsg.DescribeClientQuotasResponse) string {
 	if res.ErrorCode != 0 {
-		return errors.Code(res.ErrorCode).String() + " " + *res.ErrorMessage
+		return errcode.Code(res.ErrorCode).String() + " " + *res.ErrorMessage
 	}
 	var out []string
 	for _, e := range res.Entries {

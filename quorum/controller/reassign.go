@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // AlterPartitionReassignments starts, replaces or, if there is no target, cancels partition reassignments (AlterPartitionReassignments v0-v1;
@@ -41,21 +41,21 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 }
 
 func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kmsg.AlterPartitionAssignmentsRequestTopicPartition,
-	mayResize bool) *errors.Error {
+	mayResize bool) *errcode.Error {
 	if topic == nil {
-		return errors.New(errors.UnknownTopicOrPartition, "Unable to find a topic named %s.", name)
+		return errcode.New(errcode.UnknownTopicOrPartition, "Unable to find a topic named %s.", name)
 	}
 	ref := partitionRef{topic, kafka.PartitionID(requested.Partition)}
 	part := topic.Partition(ref.id)
 	if part == nil {
-		return errors.New(errors.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, requested.Partition)
+		return errcode.New(errcode.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, requested.Partition)
 	}
 	if len(p.records) >= maxUserRecords {
-		return errors.New(errors.PolicyViolation, "Unable to perform excessively large batch operation.")
+		return errcode.New(errcode.PolicyViolation, "Unable to perform excessively large batch operation.")
 	}
 	part = p.current(ref, part)
 	c := p.change(ref, part)
-	var err *errors.Error
+	var err *errcode.Error
 	if requested.Replicas == nil {
 		err = p.cancelReassignment(ref, c)
 	} else {
@@ -68,7 +68,7 @@ func (p *partitionPass) reassign(topic *image.Topic, name string, requested *kms
 }
 
 // beginReassignment sets the target replicas. Replicas that are being removed are kept until the new ones are in sync (changePartitionReassignment).
-func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayResize bool) *errors.Error {
+func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayResize bool) *errcode.Error {
 	uncordoned := func(id int32) bool {
 		b := p.img.Broker(kafka.BrokerID(id))
 		return b != nil && !allCordoned(b)
@@ -82,7 +82,7 @@ func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayRe
 		return err
 	}
 	if present := len(without(c.old.Replicas, c.old.Removing)); !mayResize && present != len(target) {
-		return errors.New(errors.InvalidReplicationFactor, "The replication factor is changed from %d to %d", present, len(target))
+		return errcode.New(errcode.InvalidReplicationFactor, "The replication factor is changed from %d to %d", present, len(target))
 	}
 	dropped, added := without(c.old.Replicas, target), without(target, c.old.Replicas)
 	slices.Sort(dropped)
@@ -101,18 +101,18 @@ func (p *partitionPass) beginReassignment(c *partitionChange, ids []int32, mayRe
 
 // cancelReassignment restores the replicas from before the reassignment (PartitionReassignmentRevert). If the ISR contains only new replicas, the
 // first original replica becomes the ISR. That loses data, so it is permitted only for a topic that allows unclean elections.
-func (p *partitionPass) cancelReassignment(ref partitionRef, c *partitionChange) *errors.Error {
+func (p *partitionPass) cancelReassignment(ref partitionRef, c *partitionChange) *errcode.Error {
 	if !c.old.Reassigning() {
-		return codeOnlyError(errors.NoReassignmentInProgress)
+		return codeOnlyError(errcode.NoReassignmentInProgress)
 	}
 	c.replicas, c.isr = without(c.old.Replicas, c.old.Adding), without(c.old.ISR, c.old.Adding)
 	c.removing, c.adding = nil, nil
 	if len(c.replicas) == 0 {
-		return errors.New(errors.InvalidReplicaAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
+		return errcode.New(errcode.InvalidReplicaAssignment, "Invalid replica assignment: addingReplicas contains all replicas.")
 	}
 	if len(c.isr) == 0 {
 		if !p.topic.unclean || c.recovers() && c.strategy != recoveryAggressive {
-			return errors.New(errors.InvalidReplicaAssignment, "Unable to revert partition assignment for %s:%d because "+
+			return errcode.New(errcode.InvalidReplicaAssignment, "Unable to revert partition assignment for %s:%d because "+
 				"it would require an unclean leader election.", ref.topic.Name, ref.id)
 		}
 		// If logs are compared, the ISR stays empty and a recovery elects the best of the original replicas.

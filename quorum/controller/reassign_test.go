@@ -8,18 +8,18 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // reassign requests a reassignment of partition 0 to target. An empty target cancels the reassignment.
-func (w *world) reassign(topic string, target ...int32) errors.Code {
+func (w *world) reassign(topic string, target ...int32) errcode.Code {
 	w.t.Helper()
 	d, code := w.decideReassignment(1, true, topic, 0, target)
 	w.apply(d)
 	return code
 }
 
-func (w *world) decideReassignment(version int16, mayResize bool, topic string, id int32, target []int32) (Decision, errors.Code) {
+func (w *world) decideReassignment(version int16, mayResize bool, topic string, id int32, target []int32) (Decision, errcode.Code) {
 	w.t.Helper()
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.Version, req.AllowReplicationFactorChange = version, mayResize
@@ -30,7 +30,7 @@ func (w *world) decideReassignment(version int16, mayResize bool, topic string, 
 	if resp.ErrorCode != 0 || resp.ErrorMessage != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
 		w.t.Fatalf("%+v", resp)
 	}
-	return d, errors.Code(resp.Topics[0].Partitions[0].ErrorCode)
+	return d, errcode.Code(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 func TestReassignmentValidation(t *testing.T) {
@@ -41,25 +41,25 @@ func TestReassignmentValidation(t *testing.T) {
 		target    []int32
 		version   int16
 		mayResize bool
-		want      errors.Code
+		want      errcode.Code
 	}{
-		{"unknown topic", "b", 0, []int32{1}, 1, true, errors.UnknownTopicOrPartition},
-		{"unknown partition", "a", 3, []int32{1}, 1, true, errors.UnknownTopicOrPartition},
-		{"unknown broker", "a", 0, []int32{1, 9}, 1, true, errors.InvalidReplicaAssignment},
-		{"duplicate broker", "a", 0, []int32{1, 1}, 1, true, errors.InvalidReplicaAssignment},
-		{"empty replica list", "a", 0, []int32{}, 1, true, errors.InvalidReplicaAssignment},
-		{"nothing to cancel", "a", 0, nil, 1, true, errors.NoReassignmentInProgress},
-		{"replication factor change not allowed", "a", 0, []int32{1}, 1, false, errors.InvalidReplicationFactor},
-		{"replication factor change allowed", "a", 0, []int32{1}, 1, true, errors.None},
-		{"replication factor change before v1", "a", 0, []int32{1}, 0, false, errors.None},
-		{"same replication factor", "a", 0, []int32{3, 1}, 1, false, errors.None},
+		{"unknown topic", "b", 0, []int32{1}, 1, true, errcode.UnknownTopicOrPartition},
+		{"unknown partition", "a", 3, []int32{1}, 1, true, errcode.UnknownTopicOrPartition},
+		{"unknown broker", "a", 0, []int32{1, 9}, 1, true, errcode.InvalidReplicaAssignment},
+		{"duplicate broker", "a", 0, []int32{1, 1}, 1, true, errcode.InvalidReplicaAssignment},
+		{"empty replica list", "a", 0, []int32{}, 1, true, errcode.InvalidReplicaAssignment},
+		{"nothing to cancel", "a", 0, nil, 1, true, errcode.NoReassignmentInProgress},
+		{"replication factor change not allowed", "a", 0, []int32{1}, 1, false, errcode.InvalidReplicationFactor},
+		{"replication factor change allowed", "a", 0, []int32{1}, 1, true, errcode.None},
+		{"replication factor change before v1", "a", 0, []int32{1}, 0, false, errcode.None},
+		{"same replication factor", "a", 0, []int32{3, 1}, 1, false, errcode.None},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			w := newWorld(t, image.MV39IV0, nil)
 			w.start(1, 2, 3)
 			w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
 			d, code := w.decideReassignment(test.version, test.mayResize, test.topic, test.id, test.target)
-			if code != test.want || (len(d.Records) > 0) != (test.want == errors.None) {
+			if code != test.want || (len(d.Records) > 0) != (test.want == errcode.None) {
 				t.Errorf("got %s, want %s; wrote %s", code, test.want, formatRecords(w.in.Image, d.Records))
 			}
 		})
@@ -86,7 +86,7 @@ func TestReassignmentStages(t *testing.T) {
 			w := newWorld(t, image.MV39IV0, nil)
 			w.start(1, 2, 3, 4)
 			w.topic(1, "a", nil, []kafka.BrokerID{1, 2})
-			if code := w.reassign("a", test.target...); code != errors.None {
+			if code := w.reassign("a", test.target...); code != errcode.None {
 				t.Fatal(code)
 			}
 			p := w.partition("a", 0)
@@ -111,7 +111,7 @@ func TestCancelReassignment(t *testing.T) {
 	}
 	t.Run("before the new replicas are in sync", func(t *testing.T) {
 		w := setup(nil)
-		if code := w.reassign("a"); code != errors.None {
+		if code := w.reassign("a"); code != errcode.None {
 			t.Fatal(code)
 		}
 		if p := w.partition("a", 0); p.Reassigning() || !slices.Equal(p.Replicas, []kafka.BrokerID{1, 2}) || p.Leader != 1 {
@@ -136,13 +136,13 @@ func TestCancelReassignment(t *testing.T) {
 	}
 	t.Run("only a new replica is in sync", func(t *testing.T) {
 		w := alone(nil)
-		if code := w.reassign("a"); code != errors.InvalidReplicaAssignment {
+		if code := w.reassign("a"); code != errcode.InvalidReplicaAssignment {
 			t.Error(code)
 		}
 	})
 	t.Run("only a new replica is in sync, unclean elections allowed", func(t *testing.T) {
 		w := alone(map[string]string{"unclean.leader.election.enable": "true"})
-		if code := w.reassign("a"); code != errors.None {
+		if code := w.reassign("a"); code != errcode.None {
 			t.Error(code)
 		}
 		if p := w.partition("a", 0); p.Leader != 2 || !slices.Equal(p.ISR, []kafka.BrokerID{2}) || p.Recovery != image.Recovering {
@@ -178,7 +178,7 @@ func TestListPartitionReassignments(t *testing.T) {
 		t.Errorf("%+v", some)
 	}
 	w.in.Caller.Allowed = func(int8, int8, string) bool { return false }
-	if denied := list(nil); errors.Code(denied.ErrorCode) != errors.ClusterAuthorizationFailed || denied.Topics != nil {
+	if denied := list(nil); errcode.Code(denied.ErrorCode) != errcode.ClusterAuthorizationFailed || denied.Topics != nil {
 		t.Errorf("%+v", denied)
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // newRecoveryWorld returns a cluster with partition a-0 on brokers 1 to 3. Broker 1 was the leader and only ISR member, and is now fenced.
@@ -200,7 +200,7 @@ func TestOperatorElectionChoosesLongestLog(t *testing.T) {
 	}
 	d, code := electOne(w.in, electionUnclean, "a", 0)
 	w.apply(d)
-	if p := w.partition("a", 0); code != errors.None || p.Leader != 3 {
+	if p := w.partition("a", 0); code != errcode.None || p.Leader != 3 {
 		t.Errorf("%s %s", code, partitionText(p))
 	}
 }

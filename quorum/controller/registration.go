@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // maxRegistrationItems limits the listeners, features and directories in one registration, because they are stored in every image and snapshot.
@@ -31,7 +31,7 @@ func RegisterBroker(in Input, req *kmsg.BrokerRegistrationRequest) (Decision, *k
 	return Decision{Records: records}, resp
 }
 
-func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Message, kafka.BrokerEpoch, *errors.Error) {
+func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Message, kafka.BrokerEpoch, *errcode.Error) {
 	id := kafka.BrokerID(req.BrokerID)
 	existing := in.Image.Broker(id)
 	if err := checkRegistration(in, req, existing); err != nil {
@@ -65,23 +65,23 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 }
 
 // checkRegistration applies the same rules as Apache Kafka, in the same order.
-func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *image.Broker) *errors.Error {
+func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *image.Broker) *errcode.Error {
 	if req.ClusterID != in.Settings.ClusterID {
-		return errors.New(errors.InconsistentClusterID, "Expected cluster ID %s, but got cluster ID %s", in.Settings.ClusterID, req.ClusterID)
+		return errcode.New(errcode.InconsistentClusterID, "Expected cluster ID %s, but got cluster ID %s", in.Settings.ClusterID, req.ClusterID)
 	}
 	// On a combined node, the broker runs in the same process as this controller. An existing registration with another incarnation ID therefore belongs
 	// to an earlier process, which cannot still be running.
 	own := existing != nil && in.Settings.Combined && kafka.NodeID(existing.ID) == in.Settings.NodeID
 	if existing != nil && existing.IncarnationID != kafka.UUID(req.IncarnationID) && !own &&
 		sessionValid(in, existing) && !replacesBeforeExpiry(in, existing, directoryIDs(req.LogDirs)) {
-		return errors.New(errors.DuplicateBrokerRegistration, "Another broker is registered with broker id %d. If the broker was recently restarted, this "+
+		return errcode.New(errcode.DuplicateBrokerRegistration, "Another broker is registered with broker id %d. If the broker was recently restarted, this "+
 			"resolves itself when the session of its previous process expires.", req.BrokerID)
 	}
 	if err := checkMode(in, req); err != nil {
 		return err
 	}
 	if max(len(req.Listeners), len(req.Features), len(req.LogDirs)) > maxRegistrationItems {
-		return errors.New(errors.InvalidRegistration, "More than %d listeners, features or directories in request", maxRegistrationItems)
+		return errcode.New(errcode.InvalidRegistration, "More than %d listeners, features or directories in request", maxRegistrationItems)
 	}
 	if err := checkListeners(req.Listeners); err != nil {
 		return err
@@ -97,35 +97,35 @@ func sessionValid(in Input, b *image.Broker) bool {
 }
 
 // checkListeners rejects duplicate listener names, which the record cannot store because it is keyed by name.
-func checkListeners(listeners []kmsg.BrokerRegistrationRequestListener) *errors.Error {
+func checkListeners(listeners []kmsg.BrokerRegistrationRequestListener) *errcode.Error {
 	seen := make(map[string]bool, len(listeners))
 	for i := range listeners {
 		name := listeners[i].Name
 		if seen[name] {
-			return errors.New(errors.InvalidRegistration, "Duplicate listener %s in request", name)
+			return errcode.New(errcode.InvalidRegistration, "Duplicate listener %s in request", name)
 		}
 		seen[name] = true
 	}
 	return nil
 }
 
-func checkDirectories(img *image.Image, req *kmsg.BrokerRegistrationRequest) *errors.Error {
+func checkDirectories(img *image.Image, req *kmsg.BrokerRegistrationRequest) *errcode.Error {
 	if img.MetadataVersion() < image.MV37IV2 {
 		return nil
 	}
 	dirs := directoryIDs(req.LogDirs)
 	if len(dirs) == 0 {
-		return errors.New(errors.InvalidRegistration, "No directories specified in request")
+		return errcode.New(errcode.InvalidRegistration, "No directories specified in request")
 	}
 	if slices.ContainsFunc(dirs, kafka.UUID.Reserved) {
-		return errors.New(errors.InvalidRegistration, "Reserved directory ID in request")
+		return errcode.New(errcode.InvalidRegistration, "Reserved directory ID in request")
 	}
 	mine := make(map[kafka.DirectoryID]bool, len(dirs))
 	for _, dir := range dirs {
 		mine[dir] = true
 	}
 	if len(mine) != len(dirs) {
-		return errors.New(errors.InvalidRegistration, "Duplicate directory ID in request")
+		return errcode.New(errcode.InvalidRegistration, "Duplicate directory ID in request")
 	}
 	for other := range img.Brokers() {
 		if other.ID == kafka.BrokerID(req.BrokerID) {
@@ -133,7 +133,7 @@ func checkDirectories(img *image.Image, req *kmsg.BrokerRegistrationRequest) *er
 		}
 		for _, dir := range other.Directories {
 			if mine[dir] {
-				return errors.New(errors.InvalidRegistration, "Broker %d is already registered with directory %s", other.ID, dir)
+				return errcode.New(errcode.InvalidRegistration, "Broker %d is already registered with directory %s", other.ID, dir)
 			}
 		}
 	}
@@ -142,12 +142,12 @@ func checkDirectories(img *image.Image, req *kmsg.BrokerRegistrationRequest) *er
 
 // checkBrokerFeatures verifies that the broker supports every finalized feature level, including kraft.version. A feature that the broker does not
 // list is supported only at level 0.
-func checkBrokerFeatures(in Input, req *kmsg.BrokerRegistrationRequest) *errors.Error {
+func checkBrokerFeatures(in Input, req *kmsg.BrokerRegistrationRequest) *errcode.Error {
 	listed := make(map[string]bool, len(req.Features))
 	for i := range req.Features {
 		f := &req.Features[i]
 		if listed[f.Name] {
-			return errors.New(errors.InvalidRegistration, "Duplicate feature %s in request", f.Name)
+			return errcode.New(errcode.InvalidRegistration, "Duplicate feature %s in request", f.Name)
 		}
 		listed[f.Name] = true
 		if err := checkFeature(f.Name, f.MinSupportedVersion, f.MaxSupportedVersion, finalizedLevel(in, f.Name)); err != nil {
@@ -155,7 +155,7 @@ func checkBrokerFeatures(in Input, req *kmsg.BrokerRegistrationRequest) *errors.
 		}
 	}
 	if !listed[image.FeatureMetadataVersion] {
-		return errors.New(errors.InvalidRegistration, "Request features do not contain '%s'", image.FeatureMetadataVersion)
+		return errcode.New(errcode.InvalidRegistration, "Request features do not contain '%s'", image.FeatureMetadataVersion)
 	}
 	finalized := in.Image.Features()
 	finalized[image.FeatureKRaftVersion] = in.KRaftVersion
@@ -174,11 +174,11 @@ func finalizedLevel(in Input, name string) int16 {
 	return in.Image.FeatureLevel(name)
 }
 
-func checkFeature(name string, minLevel, maxLevel, finalized int16) *errors.Error {
+func checkFeature(name string, minLevel, maxLevel, finalized int16) *errcode.Error {
 	if finalized >= minLevel && finalized <= maxLevel {
 		return nil
 	}
-	return errors.New(errors.UnsupportedVersion, "Unable to register because the broker does not support finalized version %d of %s. "+
+	return errcode.New(errcode.UnsupportedVersion, "Unable to register because the broker does not support finalized version %d of %s. "+
 		"The broker wants a version between %d and %d, inclusive.", finalized, name, minLevel, maxLevel)
 }
 
@@ -215,7 +215,7 @@ func directoryIDs(ids [][16]byte) []kafka.DirectoryID {
 func UnregisterBroker(in Input, req *kmsg.UnregisterBrokerRequest) (Decision, *kmsg.UnregisterBrokerResponse) {
 	resp := kmsg.NewPtrUnregisterBrokerResponse()
 	resp.Version = req.Version
-	reject := func(err *errors.Error) (Decision, *kmsg.UnregisterBrokerResponse) {
+	reject := func(err *errcode.Error) (Decision, *kmsg.UnregisterBrokerResponse) {
 		resp.ErrorCode, resp.ErrorMessage = report(err)
 		return Decision{}, resp
 	}
@@ -224,7 +224,7 @@ func UnregisterBroker(in Input, req *kmsg.UnregisterBrokerRequest) (Decision, *k
 	}
 	b := in.Image.Broker(kafka.BrokerID(req.BrokerID))
 	if b == nil {
-		return reject(errors.New(errors.BrokerIDNotRegistered, "Broker ID %d is not currently registered", req.BrokerID))
+		return reject(errcode.New(errcode.BrokerIDNotRegistered, "Broker ID %d is not currently registered", req.BrokerID))
 	}
 	pass := newPartitionPass(in)
 	pass.singleVisit = true
@@ -241,11 +241,11 @@ func UnregisterController(in Input, req *kmsg.UnregisterControllerRequest) (Deci
 	switch {
 	case err != nil:
 	case id == in.Settings.NodeID:
-		err = errors.New(errors.InvalidRequest, "Controller cannot unregister itself while it is active.")
+		err = errcode.New(errcode.InvalidRequest, "Controller cannot unregister itself while it is active.")
 	case in.Image.MetadataVersion().Before(image.MV44IV2):
-		err = errors.New(errors.UnsupportedVersion, "The current MetadataVersion is too old to support controller unregistration.")
+		err = errcode.New(errcode.UnsupportedVersion, "The current MetadataVersion is too old to support controller unregistration.")
 	case in.Image.Controller(id) == nil:
-		err = errors.New(errors.ControllerIDNotRegistered, "Controller ID %d is not currently registered.", id)
+		err = errcode.New(errcode.ControllerIDNotRegistered, "Controller ID %d is not currently registered.", id)
 	default:
 		return Decision{Records: []record.Message{message(&record.UnregisterControllerRecord{ControllerID: id})}, Atomic: true}, resp
 	}
@@ -257,15 +257,15 @@ func UnregisterController(in Input, req *kmsg.UnregisterControllerRequest) (Deci
 func RegisterController(in Input, req *kmsg.ControllerRegistrationRequest) (Decision, *kmsg.ControllerRegistrationResponse) {
 	resp := kmsg.NewPtrControllerRegistrationResponse()
 	resp.Version = req.Version
-	reject := func(err *errors.Error) (Decision, *kmsg.ControllerRegistrationResponse) {
+	reject := func(err *errcode.Error) (Decision, *kmsg.ControllerRegistrationResponse) {
 		resp.ErrorCode, resp.ErrorMessage = report(err)
 		return Decision{}, resp
 	}
 	if in.Image.MetadataVersion() < image.MV37IV0 {
-		return reject(errors.New(errors.UnsupportedVersion, "The current MetadataVersion is too old to support controller registrations."))
+		return reject(errcode.New(errcode.UnsupportedVersion, "The current MetadataVersion is too old to support controller registrations."))
 	}
 	if max(len(req.Listeners), len(req.Features)) > maxRegistrationItems {
-		return reject(errors.New(errors.InvalidRegistration, "More than %d listeners or features in request", maxRegistrationItems))
+		return reject(errcode.New(errcode.InvalidRegistration, "More than %d listeners or features in request", maxRegistrationItems))
 	}
 	r := &record.RegisterControllerRecord{
 		ControllerID: kafka.NodeID(req.ControllerID), IncarnationID: req.IncarnationID, ZkMigrationReady: req.ZkMigrationReady,

@@ -5,7 +5,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestCombinedNodeRegistersAgain checks that the broker of a combined node that was killed can register without waiting for its previous session to
@@ -15,11 +15,11 @@ func TestCombinedNodeRegistersAgain(t *testing.T) {
 		name     string
 		combined bool
 		own      kafka.NodeID
-		want     errors.Code
+		want     errcode.Code
 	}{
-		{"own broker", true, 1, errors.None},
-		{"another node's broker", true, 2, errors.DuplicateBrokerRegistration},
-		{"controller-only node", false, 1, errors.DuplicateBrokerRegistration},
+		{"own broker", true, 1, errcode.None},
+		{"another node's broker", true, 2, errcode.DuplicateBrokerRegistration},
+		{"controller-only node", false, 1, errcode.DuplicateBrokerRegistration},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, image.MaxMetadataVersion, DefaultFeatures(image.MaxMetadataVersion))
@@ -28,7 +28,7 @@ func TestCombinedNodeRegistersAgain(t *testing.T) {
 			again := w.registration(5, 2)
 			again.BrokerID, again.LogDirs = 1, [][16]byte{dir(1, 0)}
 			_, resp := RegisterBroker(w.in, again)
-			if code := errors.Code(resp.ErrorCode); code != c.want {
+			if code := errcode.Code(resp.ErrorCode); code != c.want {
 				t.Errorf("second registration: got %v, want %v", code, c.want)
 			}
 		})

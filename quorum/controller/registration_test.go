@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func setFeature(req *kmsg.BrokerRegistrationRequest, name string, minLevel, maxLevel int16) {
@@ -30,84 +30,84 @@ func TestRegistrationValidation(t *testing.T) {
 		name   string
 		level  image.MetadataVersion
 		change func(*world, *request)
-		want   errors.Code
+		want   errcode.Code
 	}{
-		{"wrong cluster ID", 30, func(_ *world, r *request) { r.ClusterID = "other" }, errors.InconsistentClusterID},
-		{"ID in use", 30, func(_ *world, r *request) { r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)} }, errors.DuplicateBrokerRegistration},
+		{"wrong cluster ID", 30, func(_ *world, r *request) { r.ClusterID = "other" }, errcode.InconsistentClusterID},
+		{"ID in use", 30, func(_ *world, r *request) { r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)} }, errcode.DuplicateBrokerRegistration},
 		{"ID in use, session about to expire", 30, func(w *world, r *request) {
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
 			w.in.NowMs += worldTimeout
-		}, errors.DuplicateBrokerRegistration},
+		}, errcode.DuplicateBrokerRegistration},
 		{"ID in use, session expired", 30, func(w *world, r *request) {
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
 			w.in.NowMs += worldTimeout + 1
-		}, errors.None},
+		}, errcode.None},
 		{"ID in use by a fenced broker", 30, func(w *world, r *request) {
 			beat := w.beat(1)
 			beat.WantFence = true
 			w.heartbeat(beat)
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
-		}, errors.DuplicateBrokerRegistration},
+		}, errcode.DuplicateBrokerRegistration},
 		{"ID in use by a starting broker", 30, func(w *world, r *request) {
 			w.register(w.registration(6, 1))
 			r.BrokerID = 6
-		}, errors.DuplicateBrokerRegistration},
+		}, errcode.DuplicateBrokerRegistration},
 		{"ID of a starting broker whose connection closed", 30, func(w *world, r *request) {
 			w.register(w.registration(6, 1))
 			w.in.Sessions.MarkExited(6, w.in.Image.Broker(6).Epoch)
 			r.BrokerID = 6
-		}, errors.None},
+		}, errcode.None},
 		{"ID in use by a starting broker that registered again on a new connection", 30, func(w *world, r *request) {
 			req := w.registration(6, 1)
 			w.register(req)
 			w.in.Sessions.MarkExited(6, w.in.Image.Broker(6).Epoch)
 			w.register(req)
 			r.BrokerID = 6
-		}, errors.DuplicateBrokerRegistration},
+		}, errcode.DuplicateBrokerRegistration},
 		{"ID of a starting broker whose session expired", 30, func(w *world, r *request) {
 			w.register(w.registration(6, 1))
 			w.in.NowMs += worldTimeout + 1
 			r.BrokerID = 6
-		}, errors.None},
+		}, errcode.None},
 		{"ID of a broker that was instructed to shut down", 30, func(w *world, r *request) {
 			beat := w.beat(1)
 			beat.WantShutdown = true
 			w.heartbeat(beat)
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
-		}, errors.None},
+		}, errcode.None},
 		{"ID of a broker that was fenced after a proven crash", 30, func(w *world, r *request) {
 			d, _ := FenceDead(w.in, 1, w.in.Image.Broker(1).Epoch)
 			w.apply(d)
 			w.in.Sessions.PresumeDead(1, w.in.NowMs, worldTimeout)
 			r.BrokerID, r.LogDirs = 1, [][16]byte{dir(1, 0)}
-		}, errors.None},
-		{"ZooKeeper broker", 21, func(_ *world, r *request) { r.IsMigratingZkBroker = true }, errors.BrokerIDNotRegistered},
+		}, errcode.None},
+		{"ZooKeeper broker", 21, func(_ *world, r *request) { r.IsMigratingZkBroker = true }, errcode.BrokerIDNotRegistered},
 		{"before the migration", 21, func(w *world, _ *request) {
 			w.apply(Decision{Records: []record.Message{message(&record.ZkMigrationStateRecord{ZkMigrationState: image.ZkPreMigration})}})
-		}, errors.BrokerIDNotRegistered},
+		}, errcode.BrokerIDNotRegistered},
 
-		{"no directory", 17, func(_ *world, r *request) { r.LogDirs = nil }, errors.InvalidRegistration},
-		{"no directory at an older level", 15, func(_ *world, r *request) { r.LogDirs = nil }, errors.None},
-		{"reserved directory", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{kafka.DirectoryLost} }, errors.InvalidRegistration},
-		{"duplicate directory", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(5, 0), dir(5, 0)} }, errors.InvalidRegistration},
-		{"directory of another broker", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(1, 1)} }, errors.InvalidRegistration},
-		{"duplicate listener", 30, func(_ *world, r *request) { r.Listeners = append(r.Listeners, r.Listeners[0]) }, errors.InvalidRegistration},
-		{"too many directories", 30, func(_ *world, r *request) { r.LogDirs = make([][16]byte, maxRegistrationItems+1) }, errors.InvalidRegistration},
+		{"no directory", 17, func(_ *world, r *request) { r.LogDirs = nil }, errcode.InvalidRegistration},
+		{"no directory at an older level", 15, func(_ *world, r *request) { r.LogDirs = nil }, errcode.None},
+		{"reserved directory", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{kafka.DirectoryLost} }, errcode.InvalidRegistration},
+		{"duplicate directory", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(5, 0), dir(5, 0)} }, errcode.InvalidRegistration},
+		{"directory of another broker", 30, func(_ *world, r *request) { r.LogDirs = [][16]byte{dir(1, 1)} }, errcode.InvalidRegistration},
+		{"duplicate listener", 30, func(_ *world, r *request) { r.Listeners = append(r.Listeners, r.Listeners[0]) }, errcode.InvalidRegistration},
+		{"too many directories", 30, func(_ *world, r *request) { r.LogDirs = make([][16]byte, maxRegistrationItems+1) }, errcode.InvalidRegistration},
 
-		{"3.9 at 3.9", 21, func(_ *world, r *request) { setFeature(r, "metadata.version", 1, 21) }, errors.None},
-		{"3.9 at 4.0", 22, func(_ *world, r *request) { setFeature(r, "metadata.version", 1, 21) }, errors.UnsupportedVersion},
-		{"4.3 below its minimum level", 7, func(_ *world, r *request) { setFeature(r, "metadata.version", 8, 30) }, errors.UnsupportedVersion},
-		{"no metadata.version", 30, func(_ *world, r *request) { dropFeature(r, "metadata.version") }, errors.InvalidRegistration},
-		{"duplicate feature", 30, func(_ *world, r *request) { r.Features = append(r.Features, r.Features[0]) }, errors.InvalidRegistration},
-		{"a finalized feature is not listed", 30, func(_ *world, r *request) { dropFeature(r, "share.version") }, errors.UnsupportedVersion},
-		{"a feature that is not finalized is not listed", 21, func(_ *world, r *request) { dropFeature(r, "share.version") }, errors.None},
-		{"a finalized feature is too high", 30, func(_ *world, r *request) { setFeature(r, "transaction.version", 0, 1) }, errors.UnsupportedVersion},
-		{"broker requires a disabled feature", 21, func(_ *world, r *request) { setFeature(r, "group.version", 1, 1) }, errors.UnsupportedVersion},
+		{"3.9 at 3.9", 21, func(_ *world, r *request) { setFeature(r, "metadata.version", 1, 21) }, errcode.None},
+		{"3.9 at 4.0", 22, func(_ *world, r *request) { setFeature(r, "metadata.version", 1, 21) }, errcode.UnsupportedVersion},
+		{"4.3 below its minimum level", 7, func(_ *world, r *request) { setFeature(r, "metadata.version", 8, 30) }, errcode.UnsupportedVersion},
+		{"no metadata.version", 30, func(_ *world, r *request) { dropFeature(r, "metadata.version") }, errcode.InvalidRegistration},
+		{"duplicate feature", 30, func(_ *world, r *request) { r.Features = append(r.Features, r.Features[0]) }, errcode.InvalidRegistration},
+		{"a finalized feature is not listed", 30, func(_ *world, r *request) { dropFeature(r, "share.version") }, errcode.UnsupportedVersion},
+		{"a feature that is not finalized is not listed", 21, func(_ *world, r *request) { dropFeature(r, "share.version") }, errcode.None},
+		{"a finalized feature is too high", 30, func(_ *world, r *request) { setFeature(r, "transaction.version", 0, 1) }, errcode.UnsupportedVersion},
+		{"broker requires a disabled feature", 21, func(_ *world, r *request) { setFeature(r, "group.version", 1, 1) }, errcode.UnsupportedVersion},
 		{"an unknown feature that may be disabled", 21, func(_ *world, r *request) {
 			r.Features = append(r.Features, kmsg.BrokerRegistrationRequestFeature{Name: "new", MaxSupportedVersion: 3})
-		}, errors.None},
-		{"no kraft.version at 1", 21, func(_ *world, r *request) { dropFeature(r, "kraft.version") }, errors.UnsupportedVersion},
-		{"no kraft.version at 0", 21, func(w *world, r *request) { dropFeature(r, "kraft.version"); w.in.KRaftVersion = 0 }, errors.None},
+		}, errcode.None},
+		{"no kraft.version at 1", 21, func(_ *world, r *request) { dropFeature(r, "kraft.version") }, errcode.UnsupportedVersion},
+		{"no kraft.version at 0", 21, func(w *world, r *request) { dropFeature(r, "kraft.version"); w.in.KRaftVersion = 0 }, errcode.None},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -116,13 +116,13 @@ func TestRegistrationValidation(t *testing.T) {
 			req := w.registration(5, 2)
 			test.change(w, req)
 			d, resp := RegisterBroker(w.in, req)
-			if got := errors.Code(resp.ErrorCode); got != test.want {
+			if got := errcode.Code(resp.ErrorCode); got != test.want {
 				t.Fatalf("got %s, want %s", got, test.want)
 			}
-			if (len(d.Records) > 0) != (test.want == errors.None) {
+			if (len(d.Records) > 0) != (test.want == errcode.None) {
 				t.Errorf("unexpected records: %s", formatRecords(w.in.Image, d.Records))
 			}
-			if test.want == errors.None {
+			if test.want == errcode.None {
 				w.apply(d)
 			}
 		})
@@ -208,7 +208,7 @@ func TestRestartLeavesISRAndELR(t *testing.T) {
 				req.PreviousBrokerEpoch = -1
 			}
 			if resp := w.register(req); resp.ErrorCode != 0 {
-				t.Fatal(errors.Code(resp.ErrorCode))
+				t.Fatal(errcode.Code(resp.ErrorCode))
 			}
 			p := w.partition("a", 0)
 			if !slices.Equal(p.ISR, test.wantISR) || !slices.Equal(p.ELR, test.wantELR) || p.Leader != 1 {
@@ -224,18 +224,18 @@ func TestUnregisterBroker(t *testing.T) {
 	w.topic(1, "a", nil, []kafka.BrokerID{2, 1})
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = 9
-	if _, resp := UnregisterBroker(w.in, req); errors.Code(resp.ErrorCode) != errors.BrokerIDNotRegistered || resp.ErrorMessage == nil {
+	if _, resp := UnregisterBroker(w.in, req); errcode.Code(resp.ErrorCode) != errcode.BrokerIDNotRegistered || resp.ErrorMessage == nil {
 		t.Errorf("%+v", resp)
 	}
 	req.BrokerID = 2
 	denied := w.in
 	denied.Caller.Allowed = func(int8, int8, string) bool { return false }
-	if d, resp := UnregisterBroker(denied, req); errors.Code(resp.ErrorCode) != errors.ClusterAuthorizationFailed || d.Records != nil {
+	if d, resp := UnregisterBroker(denied, req); errcode.Code(resp.ErrorCode) != errcode.ClusterAuthorizationFailed || d.Records != nil {
 		t.Errorf("%+v", resp)
 	}
 	d, resp := UnregisterBroker(w.in, req)
 	if resp.ErrorCode != 0 {
-		t.Fatal(errors.Code(resp.ErrorCode))
+		t.Fatal(errcode.Code(resp.ErrorCode))
 	}
 	w.apply(d)
 	if w.in.Image.Broker(2) != nil || w.partition("a", 0).Leader != 1 {
@@ -250,13 +250,13 @@ func TestUnregisterController(t *testing.T) {
 		level image.MetadataVersion
 		id    kafka.NodeID
 		deny  bool
-		want  errors.Code
+		want  errcode.Code
 	}{
-		{"denied", 33, 3, true, errors.ClusterAuthorizationFailed},
-		{"itself", 30, 1, false, errors.InvalidRequest},
-		{"metadata.version too old", 32, 3, false, errors.UnsupportedVersion},
-		{"not registered", 33, 4, false, errors.ControllerIDNotRegistered},
-		{"a stopped controller", 33, 3, false, errors.None},
+		{"denied", 33, 3, true, errcode.ClusterAuthorizationFailed},
+		{"itself", 30, 1, false, errcode.InvalidRequest},
+		{"metadata.version too old", 32, 3, false, errcode.UnsupportedVersion},
+		{"not registered", 33, 4, false, errcode.ControllerIDNotRegistered},
+		{"a stopped controller", 33, 3, false, errcode.None},
 	} {
 		cluster := newCluster(t, c.level)
 		cluster.fold(controllerRecord(1), controllerRecord(3))
@@ -267,8 +267,8 @@ func TestUnregisterController(t *testing.T) {
 		req.ControllerID = int32(c.id)
 		d, resp := UnregisterController(cluster.in, req)
 		cluster.fold(d.Records...)
-		if errors.Code(resp.ErrorCode) != c.want || (cluster.im.Controller(3) == nil) != (c.want == errors.None) {
-			t.Errorf("%s: unexpected result %s, registration of controller 3: %v", c.name, errors.Code(resp.ErrorCode), cluster.im.Controller(3))
+		if errcode.Code(resp.ErrorCode) != c.want || (cluster.im.Controller(3) == nil) != (c.want == errcode.None) {
+			t.Errorf("%s: unexpected result %s, registration of controller 3: %v", c.name, errcode.Code(resp.ErrorCode), cluster.im.Controller(3))
 		}
 	}
 }
@@ -276,18 +276,18 @@ func TestUnregisterController(t *testing.T) {
 func TestRegisterControllerRequiresMetadataVersion(t *testing.T) {
 	req := kmsg.NewPtrControllerRegistrationRequest()
 	req.ControllerID = 3
-	for level, want := range map[image.MetadataVersion]errors.Code{14: errors.UnsupportedVersion, 15: errors.None, 30: errors.None} {
+	for level, want := range map[image.MetadataVersion]errcode.Code{14: errcode.UnsupportedVersion, 15: errcode.None, 30: errcode.None} {
 		w := newWorld(t, level, nil)
 		d, resp := RegisterController(w.in, req)
-		if errors.Code(resp.ErrorCode) != want {
-			t.Errorf("%s: %s", level, errors.Code(resp.ErrorCode))
+		if errcode.Code(resp.ErrorCode) != want {
+			t.Errorf("%s: %s", level, errcode.Code(resp.ErrorCode))
 		}
-		if w.apply(d); (w.in.Image.Controller(3) != nil) != (want == errors.None) {
+		if w.apply(d); (w.in.Image.Controller(3) != nil) != (want == errcode.None) {
 			t.Errorf("%s: %+v", level, w.in.Image.Controller(3))
 		}
 	}
 	req.Listeners = make([]kmsg.ControllerRegistrationRequestListener, maxRegistrationItems+1)
-	if _, resp := RegisterController(newWorld(t, 30, nil).in, req); errors.Code(resp.ErrorCode) != errors.InvalidRegistration {
+	if _, resp := RegisterController(newWorld(t, 30, nil).in, req); errcode.Code(resp.ErrorCode) != errcode.InvalidRegistration {
 		t.Errorf("%+v", resp)
 	}
 }

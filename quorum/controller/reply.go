@@ -6,22 +6,22 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // codeOnlyError returns a protocol error without a message. When Apache Kafka throws an exception with the code's default message, the response
 // carries no message (ApiError.fromThrowable).
-func codeOnlyError(code errors.Code) *errors.Error { return &errors.Error{Code: code} }
+func codeOnlyError(code errcode.Code) *errcode.Error { return &errcode.Error{Code: code} }
 
 // defaultError returns a protocol error with the code's default message, which is what Apache Kafka returns when it builds an error from the code
 // alone (new ApiError(error)).
-func defaultError(code errors.Code) *errors.Error {
-	return &errors.Error{Code: code, Message: code.Message()}
+func defaultError(code errcode.Code) *errcode.Error {
+	return &errcode.Error{Code: code, Message: code.Message()}
 }
 
 // report converts the outcome of a decision to the error code and message of a response. A nil error means success. Unlike errors.From, it keeps a
 // message that equals the code's default, because Apache Kafka does so in some responses; see codeOnlyError and defaultError.
-func report(err *errors.Error) (int16, *string) { return describe.Outcome(err) }
+func report(err *errcode.Error) (int16, *string) { return describe.Outcome(err) }
 
 // message wraps a record whose only version is 0.
 func message(r record.Record) record.Message { return record.Message{Record: r} }

@@ -8,7 +8,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // RestoreTopic, a kvorum extension, recreates a deleted topic from the data that the brokers have retained. The topic keeps its ID, which brokers use
@@ -17,7 +17,7 @@ import (
 func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.DocumentResponse) {
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	var t protocol.RestoredTopic
-	err := errors.New(errors.InvalidRequest, "the request has no valid topic, or the topic does not match the requested name")
+	err := errcode.New(errcode.InvalidRequest, "the request has no valid topic, or the topic does not match the requested name")
 	if json.Unmarshal(req.Document, &t) == nil && t.Name == req.Subject && !t.TopicID.IsZero() {
 		err = checkRestored(in, &t)
 	}
@@ -45,7 +45,7 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	return Decision{Records: c.records, Atomic: true}, res
 }
 
-func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
+func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {
 	if err := authorizeRestore(in.Caller, t); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
 		return err
 	}
 	if existing := in.Image.Topic(t.TopicID); existing != nil {
-		return errors.New(errors.TopicAlreadyExists, "A topic with this ID already exists, with the name '%s'.", existing.Name)
+		return errcode.New(errcode.TopicAlreadyExists, "A topic with this ID already exists, with the name '%s'.", existing.Name)
 	}
 	if len(t.Partitions) == 0 || len(t.Partitions) > maxNewPartitions {
 		return tooManyPartitions()
@@ -68,16 +68,16 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
 		if len(p.ISR) == 0 || len(p.Directories) != len(p.Replicas) || p.LeaderEpoch+1 <= 0 || p.PartitionEpoch+1 <= 0 {
-			return errors.New(errors.InvalidReplicaAssignment, "Partition %d has no replica that holds its records.", i)
+			return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d has no replica that holds its records.", i)
 		}
 		for j, id := range p.Replicas {
 			if in.Image.Broker(id) == nil || slices.Contains(p.Replicas[:j], id) {
-				return errors.New(errors.InvalidReplicaAssignment, "Partition %d: broker %d is not registered or is listed more than once.", i, id)
+				return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d: broker %d is not registered or is listed more than once.", i, id)
 			}
 		}
 		for j, id := range p.ISR {
 			if !slices.Contains(p.Replicas, id) || slices.Contains(p.ISR[:j], id) {
-				return errors.New(errors.InvalidReplicaAssignment, "Partition %d: ISR member %d is not a replica or is listed more than once.", i, id)
+				return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d: ISR member %d is not a replica or is listed more than once.", i, id)
 			}
 		}
 	}
@@ -85,29 +85,29 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errors.Error {
 }
 
 // authorizeRestore requires the permissions of the CreateTopics and DeleteTopics requests that have the same effect on the metadata.
-func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errors.Error {
+func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errcode.Error {
 	may := func(operation int8) bool {
 		return c.authorized(operation, resourceCluster, kafka.ClusterResource) || c.authorized(operation, resourceTopic, t.Name)
 	}
 	switch {
 	case !may(opCreate):
-		return errors.New(errors.TopicAuthorizationFailed, "Restoring topic '%s' requires CREATE on the topic.", t.Name)
+		return errcode.New(errcode.TopicAuthorizationFailed, "Restoring topic '%s' requires CREATE on the topic.", t.Name)
 	case !t.Replace.IsZero() && !may(opDelete):
-		return errors.New(errors.TopicAuthorizationFailed, "Replacing topic '%s' requires DELETE on the topic.", t.Name)
+		return errcode.New(errcode.TopicAuthorizationFailed, "Replacing topic '%s' requires DELETE on the topic.", t.Name)
 	}
 	return nil
 }
 
 // checkRestoredName verifies that the name is unused or belongs to the topic that is being replaced.
-func checkRestoredName(in Input, t *protocol.RestoredTopic) *errors.Error {
+func checkRestoredName(in Input, t *protocol.RestoredTopic) *errcode.Error {
 	if t.Replace.IsZero() {
 		return checkNewTopic(in.Image, t.Name)
 	}
 	if old := in.Image.TopicByName(t.Name); old == nil || old.ID != t.Replace {
-		return errors.New(errors.UnknownTopicID, "The topic named '%s' is no longer the topic that the request replaces.", t.Name)
+		return errcode.New(errcode.UnknownTopicID, "The topic named '%s' is no longer the topic that the request replaces.", t.Name)
 	}
 	if !in.Settings.DeleteTopicEnable {
-		return codeOnlyError(errors.TopicDeletionDisabled)
+		return codeOnlyError(errcode.TopicDeletionDisabled)
 	}
 	return nil
 }

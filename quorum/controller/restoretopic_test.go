@@ -10,7 +10,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestRestoreTopic checks that a deleted topic is restored unchanged except for higher epochs, and that invalid requests are rejected.
@@ -35,7 +35,7 @@ func TestRestoreTopic(t *testing.T) {
 	wantRejected := func(what, wantMessage string, change func(*protocol.RestoredTopic)) {
 		t.Helper()
 		d, res := RestoreTopic(c.in, request(change))
-		if len(d.Records) > 0 || res.ErrorCode == int16(errors.None) || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, wantMessage) {
+		if len(d.Records) > 0 || res.ErrorCode == int16(errcode.None) || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, wantMessage) {
 			t.Errorf("%s: got %d records and %+v, want a rejection", what, len(d.Records), res)
 		}
 	}

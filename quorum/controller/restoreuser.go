@@ -10,7 +10,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // RestoreUser, a kvorum extension, recreates a user from the SCRAM credentials that a cluster stored. An existing user keeps the current credentials.
@@ -24,7 +24,7 @@ func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.D
 	}
 	var credentials []protocol.RestoredCredential
 	if err := json.Unmarshal(req.Document, &credentials); err != nil || len(credentials) == 0 {
-		res.ErrorCode, res.ErrorMessage = report(errors.New(errors.InvalidRequest, "the request has no credentials"))
+		res.ErrorCode, res.ErrorMessage = report(errcode.New(errcode.InvalidRequest, "the request has no credentials"))
 		return Decision{}, res
 	}
 	d, seen := Decision{Atomic: true}, map[int8]bool{}
@@ -32,7 +32,7 @@ func RestoreUser(in Input, req *protocol.DocumentRequest) (Decision, *protocol.D
 		c := &credentials[i]
 		err := checkRestoredUser(in.Image, req.Subject, c)
 		if err == nil && seen[c.Mechanism] {
-			err = errors.New(errors.DuplicateResource, "duplicate mechanism %d", c.Mechanism)
+			err = errcode.New(errcode.DuplicateResource, "duplicate mechanism %d", c.Mechanism)
 		}
 		if err != nil {
 			res.ErrorCode, res.ErrorMessage = report(err)
@@ -66,16 +66,16 @@ func sameCredential(stored *image.ScramCredential, given []protocol.RestoredCred
 		subtle.ConstantTimeCompare(c.StoredKey, stored.StoredKey)&subtle.ConstantTimeCompare(c.ServerKey, stored.ServerKey) == 1
 }
 
-func checkRestoredUser(im *image.Image, user string, c *protocol.RestoredCredential) *errors.Error {
+func checkRestoredUser(im *image.Image, user string, c *protocol.RestoredCredential) *errcode.Error {
 	if err := checkScram(im, user, c.Mechanism); err != nil {
 		return err
 	}
 	if im.ScramCredential(user, image.ScramSHA256) != nil || im.ScramCredential(user, image.ScramSHA512) != nil {
-		return errors.New(errors.DuplicateResource, "user %s already exists; the password was not changed", user)
+		return errcode.New(errcode.DuplicateResource, "user %s already exists; the password was not changed", user)
 	}
 	size := scramHash(c.Mechanism)().Size()
 	if len(c.StoredKey) != size || len(c.ServerKey) != size || len(c.Salt) == 0 || c.Iterations < minScramIterations || c.Iterations > maxScramIterations {
-		return errors.New(errors.UnacceptableCredential, "the credential of user %s is corrupt", user)
+		return errcode.New(errcode.UnacceptableCredential, "the credential of user %s is corrupt", user)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestRestoreUser checks that a user is restored with the original password, and that the request cannot change the password of an existing user.
@@ -40,7 +40,7 @@ func TestRestoreUser(t *testing.T) {
 	}
 	wantRejected := func(what, wantMessage string, d Decision, res *protocol.DocumentResponse) {
 		t.Helper()
-		if len(d.Records) > 0 || errors.Code(res.ErrorCode) == errors.None || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, wantMessage) {
+		if len(d.Records) > 0 || errcode.Code(res.ErrorCode) == errcode.None || res.ErrorMessage == nil || !strings.Contains(*res.ErrorMessage, wantMessage) {
 			t.Errorf("%s: got %d records and %+v, want a rejection", what, len(d.Records), res)
 		}
 	}
@@ -60,7 +60,7 @@ func TestRestoreUser(t *testing.T) {
 		wantRejected(bad.what, bad.wantMessage, d, res)
 	}
 	d, res := send("alice", nil, 1)
-	if errors.Code(res.ErrorCode) != errors.None {
+	if errcode.Code(res.ErrorCode) != errcode.None {
 		t.Fatalf("%+v", res)
 	}
 	c.fold(d.Records...)

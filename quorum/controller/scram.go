@@ -11,7 +11,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The limits of a SCRAM iteration count (ScramMechanism.minIterations, ScramControlManager.MAX_ITERATIONS).
@@ -46,7 +46,7 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 // scramChange is the change that a request makes to one user.
 type scramChange struct {
 	record record.Record
-	err    *errors.Error
+	err    *errcode.Error
 }
 
 // scramChanges returns the users in request order, deletions first, and the change for each user.
@@ -59,7 +59,7 @@ func scramChanges(in Input, req *kmsg.AlterUserSCRAMCredentialsRequest) (users [
 			users = append(users, user)
 			changes[user] = decide()
 		case old.err == nil: // keep the first error for a user
-			changes[user] = scramChange{err: errors.New(errors.DuplicateResource,
+			changes[user] = scramChange{err: errcode.New(errcode.DuplicateResource,
 				"A user credential cannot be altered twice in the same request")}
 		}
 	}
@@ -72,14 +72,14 @@ func scramChanges(in Input, req *kmsg.AlterUserSCRAMCredentialsRequest) (users [
 	return users, changes
 }
 
-func checkScram(im *image.Image, user string, mechanism int8) *errors.Error {
+func checkScram(im *image.Image, user string, mechanism int8) *errcode.Error {
 	switch {
 	case im.MetadataVersion().Before(image.MV35IV2):
-		return errors.New(errors.UnsupportedVersion, "The current metadata.version does not support SCRAM")
+		return errcode.New(errcode.UnsupportedVersion, "The current metadata.version does not support SCRAM")
 	case user == "":
-		return errors.New(errors.UnacceptableCredential, "Username must not be empty")
+		return errcode.New(errcode.UnacceptableCredential, "Username must not be empty")
 	case scramHash(mechanism) == nil:
-		return errors.New(errors.UnsupportedSASLMechanism, "Unknown SCRAM mechanism")
+		return errcode.New(errcode.UnsupportedSASLMechanism, "Unknown SCRAM mechanism")
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func deleteScram(im *image.Image, d kmsg.AlterUserSCRAMCredentialsRequestDeletio
 		return scramChange{err: err}
 	}
 	if im.ScramCredential(d.Name, image.ScramMechanism(d.Mechanism)) == nil {
-		return scramChange{err: errors.New(errors.ResourceNotFound,
+		return scramChange{err: errcode.New(errcode.ResourceNotFound,
 			"Attempt to delete a user credential that does not exist")}
 	}
 	return scramChange{record: &record.RemoveUserScramCredentialRecord{Name: d.Name, Mechanism: d.Mechanism}}
@@ -100,11 +100,11 @@ func upsertScram(im *image.Image, u kmsg.AlterUserSCRAMCredentialsRequestUpserti
 	switch {
 	case err != nil:
 	case u.Iterations < minScramIterations:
-		err = errors.New(errors.UnacceptableCredential, "Too few iterations")
+		err = errcode.New(errcode.UnacceptableCredential, "Too few iterations")
 	case u.Iterations > maxScramIterations:
-		err = errors.New(errors.UnacceptableCredential, "Too many iterations")
+		err = errcode.New(errcode.UnacceptableCredential, "Too many iterations")
 	case len(u.SaltedPassword) == 0: // anyone could derive the keys of an empty salted password
-		err = errors.New(errors.UnacceptableCredential, "The salted password must not be empty")
+		err = errcode.New(errcode.UnacceptableCredential, "The salted password must not be empty")
 	}
 	if err != nil {
 		return scramChange{err: err}

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func upsert(user string, mechanism int8, iterations int32) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {
@@ -59,7 +59,7 @@ func TestAlterUserScramCredentials(t *testing.T) {
 			if r.ErrorMessage != nil {
 				text = *r.ErrorMessage
 			}
-			got = append(got, fmt.Sprintf("%s %s %s", r.User, errors.Code(r.ErrorCode), text))
+			got = append(got, fmt.Sprintf("%s %s %s", r.User, errcode.Code(r.ErrorCode), text))
 		}
 		if strings.Join(got, "|") != tc.want || len(d.Records) != tc.records {
 			t.Errorf("%+v: got %d records, %q, want %d, %q", tc.upsertions, len(d.Records), got, tc.records, tc.want)
@@ -85,15 +85,15 @@ func TestDescribeUserScramCredentials(t *testing.T) {
 	if len(some) != 3 {
 		t.Fatalf("%+v", some)
 	}
-	wantError(t, "a", some[0].ErrorCode, some[0].ErrorMessage, errors.None, "")
-	wantError(t, "b", some[1].ErrorCode, some[1].ErrorMessage, errors.DuplicateResource,
+	wantError(t, "a", some[0].ErrorCode, some[0].ErrorMessage, errcode.None, "")
+	wantError(t, "b", some[1].ErrorCode, some[1].ErrorMessage, errcode.DuplicateResource,
 		"Cannot describe SCRAM credentials for the same user twice in a single request: b")
-	wantError(t, "c", some[2].ErrorCode, some[2].ErrorMessage, errors.ResourceNotFound, "Attempt to describe a user credential that does not exist: c")
+	wantError(t, "c", some[2].ErrorCode, some[2].ErrorMessage, errcode.ResourceNotFound, "Attempt to describe a user credential that does not exist: c")
 	c.in.Caller.Allowed = onlyAllow()
-	if res := DescribeUserScramCredentials(c.in, describeReq); errors.Code(res.ErrorCode) != errors.ClusterAuthorizationFailed || len(res.Results) > 0 {
+	if res := DescribeUserScramCredentials(c.in, describeReq); errcode.Code(res.ErrorCode) != errcode.ClusterAuthorizationFailed || len(res.Results) > 0 {
 		t.Errorf("unauthorized describe: unexpected response %+v", res)
 	}
-	if d, res := AlterUserScramCredentials(c.in, req); len(d.Records) != 0 || errors.Code(res.Results[1].ErrorCode) != errors.ClusterAuthorizationFailed {
+	if d, res := AlterUserScramCredentials(c.in, req); len(d.Records) != 0 || errcode.Code(res.Results[1].ErrorCode) != errcode.ClusterAuthorizationFailed {
 		t.Errorf("unauthorized alter: unexpected response %+v", res)
 	}
 }
@@ -135,9 +135,9 @@ func TestCreateACLs(t *testing.T) {
 	} {
 		c := newCluster(t, 30)
 		d, res := c.createACLs(tc.acl, tc.acl) // the second ACL is a duplicate and writes nothing
-		code, records := errors.None, 1
+		code, records := errcode.None, 1
 		if tc.text != "" {
-			code, records = errors.InvalidRequest, 0
+			code, records = errcode.InvalidRequest, 0
 		}
 		for _, r := range res.Results {
 			wantError(t, fmt.Sprint(tc.acl), r.ErrorCode, r.ErrorMessage, code, tc.text)
@@ -158,7 +158,7 @@ func TestACLsNeedAnAuthorizer(t *testing.T) {
 	filter := kmsg.NewDeleteACLsRequestFilter()
 	remove := kmsg.NewPtrDeleteACLsRequest()
 	remove.Filters = []kmsg.DeleteACLsRequestFilter{filter}
-	check := func(what string, code errors.Code, create, describe string) {
+	check := func(what string, code errcode.Code, create, describe string) {
 		t.Helper()
 		_, res := c.createACLs(newACL(2, "t", 3, "User:a", 3, 3))
 		wantError(t, what+" create", res.Results[0].ErrorCode, res.Results[0].ErrorMessage, code, create)
@@ -167,9 +167,9 @@ func TestACLsNeedAnAuthorizer(t *testing.T) {
 		shown := DescribeAcls(c.in, kmsg.NewPtrDescribeACLsRequest())
 		wantError(t, what+" describe", shown.ErrorCode, shown.ErrorMessage, code, describe)
 	}
-	check("no authorizer", errors.SecurityDisabled, "No Authorizer is configured.", "No Authorizer is configured on the broker")
+	check("no authorizer", errcode.SecurityDisabled, "No Authorizer is configured.", "No Authorizer is configured on the broker")
 	c.in.Caller.Allowed = onlyAllow()
-	check("denied", errors.ClusterAuthorizationFailed, "", "")
+	check("denied", errcode.ClusterAuthorizationFailed, "", "")
 }
 
 // TestACLFilters checks which ACLs a filter matches. Each match is written as "name/patternType".
@@ -231,7 +231,7 @@ func TestACLFilters(t *testing.T) {
 		req := kmsg.NewPtrDeleteACLsRequest()
 		req.Filters = []kmsg.DeleteACLsRequestFilter{f}
 		d, res := DeleteAcls(c.in, req)
-		if len(d.Records) != 0 || errors.Code(res.Results[0].ErrorCode) != errors.InvalidRequest {
+		if len(d.Records) != 0 || errcode.Code(res.Results[0].ErrorCode) != errcode.InvalidRequest {
 			t.Errorf("%+v: %+v", f, res.Results)
 		}
 	}
@@ -278,12 +278,12 @@ func TestDelegationTokens(t *testing.T) {
 		t.Errorf("renew by the renewer was rejected: %+v", res)
 	}
 	c.in.Caller.Principal = "User:x"
-	if res, _ := renew(1); errors.Code(res.ErrorCode) != errors.DelegationTokenOwnerMismatch {
+	if res, _ := renew(1); errcode.Code(res.ErrorCode) != errcode.DelegationTokenOwnerMismatch {
 		t.Errorf("renew by an unrelated principal: unexpected response %+v", res)
 	}
 	c.in.Caller.Principal = "User:admin"
 	c.in.NowMs += 5001
-	if res, _ := renew(1); errors.Code(res.ErrorCode) != errors.DelegationTokenExpired {
+	if res, _ := renew(1); errcode.Code(res.ErrorCode) != errcode.DelegationTokenExpired {
 		t.Errorf("renew after expiry: unexpected response %+v", res)
 	}
 	if d := ExpireTokens(c.in); len(d.Records) != 1 {
@@ -319,36 +319,36 @@ func TestDelegationTokenErrors(t *testing.T) {
 		name  string
 		level image.MetadataVersion
 		set   func(*Input)
-		code  errors.Code
+		code  errcode.Code
 	}{
-		{"not allowed on this connection", 30, func(in *Input) { in.Caller.MayUseTokens = false }, errors.DelegationTokenRequestNotAllowed},
-		{"tokens disabled", 30, func(in *Input) { in.Settings.DelegationTokenSecret = nil }, errors.DelegationTokenAuthDisabled},
-		{"old metadata.version", 13, func(*Input) {}, errors.UnsupportedVersion},
-		{"unknown token", 30, func(*Input) {}, errors.DelegationTokenNotFound},
+		{"not allowed on this connection", 30, func(in *Input) { in.Caller.MayUseTokens = false }, errcode.DelegationTokenRequestNotAllowed},
+		{"tokens disabled", 30, func(in *Input) { in.Settings.DelegationTokenSecret = nil }, errcode.DelegationTokenAuthDisabled},
+		{"old metadata.version", 13, func(*Input) {}, errcode.UnsupportedVersion},
+		{"unknown token", 30, func(*Input) {}, errcode.DelegationTokenNotFound},
 	} {
 		c := newCluster(t, tc.level)
 		tc.set(&c.in)
 		_, created := CreateDelegationToken(c.in, kmsg.NewPtrCreateDelegationTokenRequest())
-		if tc.code != errors.DelegationTokenNotFound && errors.Code(created.ErrorCode) != tc.code {
-			t.Errorf("%s: create returned %s", tc.name, errors.Code(created.ErrorCode))
+		if tc.code != errcode.DelegationTokenNotFound && errcode.Code(created.ErrorCode) != tc.code {
+			t.Errorf("%s: create returned %s", tc.name, errcode.Code(created.ErrorCode))
 		}
 		_, renewed := RenewDelegationToken(c.in, kmsg.NewPtrRenewDelegationTokenRequest())
 		_, expired := ExpireDelegationToken(c.in, kmsg.NewPtrExpireDelegationTokenRequest())
-		if errors.Code(renewed.ErrorCode) != tc.code || errors.Code(expired.ErrorCode) != tc.code || renewed.ExpiryTimestamp != -1 {
-			t.Errorf("%s: renew returned %s, expire returned %s", tc.name, errors.Code(renewed.ErrorCode), errors.Code(expired.ErrorCode))
+		if errcode.Code(renewed.ErrorCode) != tc.code || errcode.Code(expired.ErrorCode) != tc.code || renewed.ExpiryTimestamp != -1 {
+			t.Errorf("%s: renew returned %s, expire returned %s", tc.name, errcode.Code(renewed.ErrorCode), errcode.Code(expired.ErrorCode))
 		}
 	}
 	c := newCluster(t, 30)
 	req := kmsg.NewPtrCreateDelegationTokenRequest()
 	req.Renewers = []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "Group", PrincipalName: "g"}}
-	if _, res := CreateDelegationToken(c.in, req); errors.Code(res.ErrorCode) != errors.InvalidPrincipalType {
-		t.Errorf("renewer of another type: got %s, want INVALID_PRINCIPAL_TYPE", errors.Code(res.ErrorCode))
+	if _, res := CreateDelegationToken(c.in, req); errcode.Code(res.ErrorCode) != errcode.InvalidPrincipalType {
+		t.Errorf("renewer of another type: got %s, want INVALID_PRINCIPAL_TYPE", errcode.Code(res.ErrorCode))
 	}
 	other := kmsg.NewPtrCreateDelegationTokenRequest()
 	other.OwnerPrincipalType, other.OwnerPrincipalName = ptr("User"), ptr("bob")
 	c.in.Caller.Allowed = onlyAllow()
-	if _, res := CreateDelegationToken(c.in, other); errors.Code(res.ErrorCode) != errors.DelegationTokenAuthorizationFailed {
-		t.Errorf("unauthorized create for another owner: unexpected error code %s", errors.Code(res.ErrorCode))
+	if _, res := CreateDelegationToken(c.in, other); errcode.Code(res.ErrorCode) != errcode.DelegationTokenAuthorizationFailed {
+		t.Errorf("unauthorized create for another owner: unexpected error code %s", errcode.Code(res.ErrorCode))
 	}
 	c.in.Caller.Allowed = onlyAllow(grant{opCreateTokens, resourceUser, "User:bob"})
 	if _, res := CreateDelegationToken(c.in, other); res.ErrorCode != 0 || res.PrincipalName != "bob" || res.TokenRequesterPrincipalName != "admin" {
@@ -356,7 +356,7 @@ func TestDelegationTokenErrors(t *testing.T) {
 	}
 	other.OwnerPrincipalType = ptr("Group")
 	c.in.Caller.Allowed = onlyAllow(grant{opCreateTokens, resourceUser, "Group:bob"})
-	if _, res := CreateDelegationToken(c.in, other); errors.Code(res.ErrorCode) != errors.InvalidPrincipalType {
+	if _, res := CreateDelegationToken(c.in, other); errcode.Code(res.ErrorCode) != errcode.InvalidPrincipalType {
 		t.Errorf("create for an owner that is not a user: unexpected response %+v", res)
 	}
 }

@@ -10,21 +10,21 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // noTokenTime is the timestamp in the response to a rejected request.
 const noTokenTime = -1
 
 // tokensEnabled applies the checks that every delegation token request must pass first (DelegationTokenControlManager).
-func tokensEnabled(in Input) *errors.Error {
+func tokensEnabled(in Input) *errcode.Error {
 	switch {
 	case !in.Caller.MayUseTokens:
-		return codeOnlyError(errors.DelegationTokenRequestNotAllowed)
+		return codeOnlyError(errcode.DelegationTokenRequestNotAllowed)
 	case in.Settings.DelegationTokenSecret == nil:
-		return codeOnlyError(errors.DelegationTokenAuthDisabled)
+		return codeOnlyError(errcode.DelegationTokenAuthDisabled)
 	case in.Image.MetadataVersion().Before(image.MV36IV2):
-		return codeOnlyError(errors.UnsupportedVersion)
+		return codeOnlyError(errcode.UnsupportedVersion)
 	}
 	return nil
 }
@@ -49,23 +49,23 @@ func CreateDelegationToken(in Input, req *kmsg.CreateDelegationTokenRequest) (De
 }
 
 // newToken returns the record of a new token for owner, or the reason why it cannot be created.
-func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*record.DelegationTokenRecord, *errors.Error) {
+func newToken(in Input, owner string, req *kmsg.CreateDelegationTokenRequest) (*record.DelegationTokenRecord, *errcode.Error) {
 	if !in.Caller.MayUseTokens {
-		return nil, codeOnlyError(errors.DelegationTokenRequestNotAllowed)
+		return nil, codeOnlyError(errcode.DelegationTokenRequestNotAllowed)
 	}
 	if owner != in.Caller.Principal && !in.Caller.authorized(opCreateTokens, resourceUser, owner) {
-		return nil, codeOnlyError(errors.DelegationTokenAuthorizationFailed)
+		return nil, codeOnlyError(errcode.DelegationTokenAuthorizationFailed)
 	}
 	if err := tokensEnabled(in); err != nil {
 		return nil, err
 	}
 	if owner != in.Caller.Principal && !strings.HasPrefix(owner, "User:") { // a client that authenticates with the token would act as the user of that name
-		return nil, codeOnlyError(errors.InvalidPrincipalType)
+		return nil, codeOnlyError(errcode.InvalidPrincipalType)
 	}
 	token := &record.DelegationTokenRecord{Owner: owner, Requester: in.Caller.Principal, IssueTimestamp: in.NowMs}
 	for _, r := range req.Renewers {
 		if r.PrincipalType != "User" {
-			return nil, codeOnlyError(errors.InvalidPrincipalType)
+			return nil, codeOnlyError(errcode.InvalidPrincipalType)
 		}
 		token.Renewers = append(token.Renewers, r.PrincipalType+":"+r.PrincipalName)
 	}
@@ -95,9 +95,9 @@ func RenewDelegationToken(in Input, req *kmsg.RenewDelegationTokenRequest) (Deci
 	switch {
 	case err != nil:
 	case tokenExpired(token, in.NowMs):
-		err = codeOnlyError(errors.DelegationTokenExpired)
+		err = codeOnlyError(errcode.DelegationTokenExpired)
 	case !token.RenewedBy(in.Caller.Principal):
-		err = codeOnlyError(errors.DelegationTokenOwnerMismatch)
+		err = codeOnlyError(errcode.DelegationTokenOwnerMismatch)
 	}
 	if err != nil {
 		res.ErrorCode = int16(err.Code)
@@ -120,9 +120,9 @@ func ExpireDelegationToken(in Input, req *kmsg.ExpireDelegationTokenRequest) (De
 	switch {
 	case err != nil:
 	case !token.RenewedBy(in.Caller.Principal):
-		err = codeOnlyError(errors.DelegationTokenOwnerMismatch)
+		err = codeOnlyError(errcode.DelegationTokenOwnerMismatch)
 	case req.ExpiryPeriodMillis >= 0 && tokenExpired(token, in.NowMs):
-		err = codeOnlyError(errors.DelegationTokenExpired)
+		err = codeOnlyError(errcode.DelegationTokenExpired)
 	}
 	if err != nil {
 		res.ErrorCode = int16(err.Code)
@@ -138,7 +138,7 @@ func ExpireDelegationToken(in Input, req *kmsg.ExpireDelegationTokenRequest) (De
 
 // findToken returns the token with the given HMAC, by comparing it with the HMAC of every token. The HMACs are cached because deriving them for each
 // request would block the event loop for 40 ms with 10,000 tokens, and any authenticated client can create tokens and send such requests.
-func findToken(in Input, mac []byte) (*image.DelegationToken, *errors.Error) {
+func findToken(in Input, mac []byte) (*image.DelegationToken, *errcode.Error) {
 	if err := tokensEnabled(in); err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func findToken(in Input, mac []byte) (*image.DelegationToken, *errors.Error) {
 			return token, nil
 		}
 	}
-	return nil, codeOnlyError(errors.DelegationTokenNotFound)
+	return nil, codeOnlyError(errcode.DelegationTokenNotFound)
 }
 
 func tokenExpired(token *image.DelegationToken, nowMs int64) bool {

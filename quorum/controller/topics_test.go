@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // newTopic returns a topic request with automatic replica assignment.
@@ -50,7 +50,7 @@ func (c *cluster) mustCreate(topics ...kmsg.CreateTopicsRequestTopic) []record.M
 	c.t.Helper()
 	d, res := c.createTopics(topics...)
 	for _, t := range res.Topics {
-		wantError(c.t, t.Topic, t.ErrorCode, t.ErrorMessage, errors.None, "")
+		wantError(c.t, t.Topic, t.ErrorCode, t.ErrorMessage, errcode.None, "")
 	}
 	return d.Records
 }
@@ -69,40 +69,40 @@ func TestCreateTopicsErrors(t *testing.T) {
 	null.Configs = []kmsg.CreateTopicsRequestTopicConfig{{Name: "retention.ms"}, {Name: "segment.ms"}}
 	for _, tc := range []struct {
 		topic kmsg.CreateTopicsRequestTopic
-		code  errors.Code
+		code  errcode.Code
 		text  string
 	}{
-		{newTopic("", 1, 1), errors.InvalidTopicException, "Topic name is invalid: the empty string is not allowed"},
-		{newTopic(".", 1, 1), errors.InvalidTopicException, "Topic name is invalid: '.' is not allowed"},
-		{newTopic("..", 1, 1), errors.InvalidTopicException, "Topic name is invalid: '..' is not allowed"},
-		{newTopic(long, 1, 1), errors.InvalidTopicException, "Topic name is invalid: the length of '" + long + "' is longer than the max allowed length 249"},
-		{newTopic("a b", 1, 1), errors.InvalidTopicException,
+		{newTopic("", 1, 1), errcode.InvalidTopicException, "Topic name is invalid: the empty string is not allowed"},
+		{newTopic(".", 1, 1), errcode.InvalidTopicException, "Topic name is invalid: '.' is not allowed"},
+		{newTopic("..", 1, 1), errcode.InvalidTopicException, "Topic name is invalid: '..' is not allowed"},
+		{newTopic(long, 1, 1), errcode.InvalidTopicException, "Topic name is invalid: the length of '" + long + "' is longer than the max allowed length 249"},
+		{newTopic("a b", 1, 1), errcode.InvalidTopicException,
 			"Topic name is invalid: 'a b' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"},
-		{newTopic("a.b_c", 1, 1), errors.TopicAlreadyExists, "Topic 'a.b_c' already exists."},
-		{newTopic("a_b_c", 1, 1), errors.InvalidTopicException, "Topic 'a_b_c' collides with existing topic: a.b_c"},
-		{newTopic("a_b.c", 1, 1), errors.InvalidTopicException, "Topic 'a_b.c' collides with existing topic: a.b_c"},
-		{newTopic("__cluster_metadata", 1, 1), errors.InvalidRequest, "Creation of internal topic __cluster_metadata is prohibited."},
-		{null, errors.InvalidConfig, "Null value not supported for topic configs: retention.ms,segment.ms"},
-		{newTopic("c", 1, 1, "no.such.key", "1"), errors.InvalidConfig, "Unknown topic config name: no.such.key"},
-		{newTopic("c", 1, 1, "retention.ms", "soon"), errors.InvalidConfig, "Invalid value soon for configuration retention.ms: Not a number of type LONG"},
-		{newTopic("c", 1, 0), errors.InvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value."},
-		{newTopic("c", 1, -2), errors.InvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value."},
-		{newTopic("c", 0, 1), errors.InvalidPartitions, "Number of partitions was set to an invalid non-positive value."},
-		{newTopic("c", 1, 9), errors.InvalidReplicationFactor, "Unable to replicate the partition 9 time(s): The target replication " +
+		{newTopic("a.b_c", 1, 1), errcode.TopicAlreadyExists, "Topic 'a.b_c' already exists."},
+		{newTopic("a_b_c", 1, 1), errcode.InvalidTopicException, "Topic 'a_b_c' collides with existing topic: a.b_c"},
+		{newTopic("a_b.c", 1, 1), errcode.InvalidTopicException, "Topic 'a_b.c' collides with existing topic: a.b_c"},
+		{newTopic("__cluster_metadata", 1, 1), errcode.InvalidRequest, "Creation of internal topic __cluster_metadata is prohibited."},
+		{null, errcode.InvalidConfig, "Null value not supported for topic configs: retention.ms,segment.ms"},
+		{newTopic("c", 1, 1, "no.such.key", "1"), errcode.InvalidConfig, "Unknown topic config name: no.such.key"},
+		{newTopic("c", 1, 1, "retention.ms", "soon"), errcode.InvalidConfig, "Invalid value soon for configuration retention.ms: Not a number of type LONG"},
+		{newTopic("c", 1, 0), errcode.InvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value."},
+		{newTopic("c", 1, -2), errcode.InvalidReplicationFactor, "Replication factor must be larger than 0, or -1 to use the default value."},
+		{newTopic("c", 0, 1), errcode.InvalidPartitions, "Number of partitions was set to an invalid non-positive value."},
+		{newTopic("c", 1, 9), errcode.InvalidReplicationFactor, "Unable to replicate the partition 9 time(s): The target replication " +
 			"factor of 9 cannot be reached because only 4 broker(s) are registered or some brokers have all their log directories cordoned."},
-		{newTopic("c", 200_001, 1), errors.PolicyViolation, "Excessively large number of partitions per request."},
-		{newTopic("c", 2_147_483_647, 3), errors.PolicyViolation, "Excessively large number of partitions per request."},
-		{mixed, errors.InvalidRequest, "A manual partition assignment was specified, but replication factor was not set to -1."},
-		{counted, errors.InvalidRequest, "A manual partition assignment was specified, but numPartitions was not set to -1."},
-		{again, errors.InvalidReplicaAssignment, "Found multiple manual partition assignments for partition 0"},
-		{gap, errors.InvalidReplicaAssignment, "partitions should be a consecutive 0-based integer sequence"},
-		{assignedTopic("m", []int32{}), errors.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list."},
-		{assignedTopic("m", []int32{1, 99}), errors.InvalidReplicaAssignment,
+		{newTopic("c", 200_001, 1), errcode.PolicyViolation, "Excessively large number of partitions per request."},
+		{newTopic("c", 2_147_483_647, 3), errcode.PolicyViolation, "Excessively large number of partitions per request."},
+		{mixed, errcode.InvalidRequest, "A manual partition assignment was specified, but replication factor was not set to -1."},
+		{counted, errcode.InvalidRequest, "A manual partition assignment was specified, but numPartitions was not set to -1."},
+		{again, errcode.InvalidReplicaAssignment, "Found multiple manual partition assignments for partition 0"},
+		{gap, errcode.InvalidReplicaAssignment, "partitions should be a consecutive 0-based integer sequence"},
+		{assignedTopic("m", []int32{}), errcode.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list."},
+		{assignedTopic("m", []int32{1, 99}), errcode.InvalidReplicaAssignment,
 			"The manual partition assignment includes broker 99, but no such broker is registered."},
-		{assignedTopic("m", []int32{1, 2, 1}), errors.InvalidReplicaAssignment, "The manual partition assignment includes the broker 1 more than once."},
-		{assignedTopic("m", []int32{1, 2}, []int32{1}), errors.InvalidReplicaAssignment, "The manual partition assignment includes " +
+		{assignedTopic("m", []int32{1, 2, 1}), errcode.InvalidReplicaAssignment, "The manual partition assignment includes the broker 1 more than once."},
+		{assignedTopic("m", []int32{1, 2}, []int32{1}), errcode.InvalidReplicaAssignment, "The manual partition assignment includes " +
 			"a partition with 1 replica(s), but this is not consistent with previous partitions, which have 2 replica(s)."},
-		{assignedTopic("m", []int32{4, 5}), errors.InvalidReplicaAssignment,
+		{assignedTopic("m", []int32{4, 5}), errcode.InvalidReplicaAssignment,
 			"All brokers specified in the manual partition assignment for partition 0 are fenced or in controlled shutdown."},
 	} {
 		c := newCluster(t, image.MV43IV0, aBroker(1), aBroker(2), aBroker(3), aBroker(4, fenced), aBroker(5, shuttingDown))
@@ -127,7 +127,7 @@ func TestCreateTopicsAreIndependent(t *testing.T) {
 	if want := []string{"a", "bad", "b", "twice"}; !slices.Equal(names, want) {
 		t.Fatalf("got results for %v, want %v", names, want)
 	}
-	wantError(t, "twice", res.Topics[3].ErrorCode, res.Topics[3].ErrorMessage, errors.InvalidRequest, "Duplicate topic name.")
+	wantError(t, "twice", res.Topics[3].ErrorCode, res.Topics[3].ErrorMessage, errcode.InvalidRequest, "Duplicate topic name.")
 	if len(recordsOf[*record.TopicRecord](d.Records)) != 2 || len(recordsOf[*record.PartitionRecord](d.Records)) != 3 {
 		t.Errorf("unexpected records: %v", d.Records)
 	}
@@ -226,17 +226,17 @@ func TestCreateTopicsAuthorization(t *testing.T) {
 		grant{opDescribeConfigs, resourceTopic, "shown"})
 	_, res := c.createTopics(newTopic("mine", 1, 1), newTopic("other", 1, 1), newTopic("shown", 1, 1))
 	mine, shown, other := res.Topics[0], res.Topics[1], res.Topics[2]
-	wantError(t, "mine", mine.ErrorCode, mine.ErrorMessage, errors.None, "")
-	if mine.ConfigErrorCode != int16(errors.TopicAuthorizationFailed) || mine.NumPartitions != -1 || mine.ReplicationFactor != -1 || len(mine.Configs) != 0 {
+	wantError(t, "mine", mine.ErrorCode, mine.ErrorMessage, errcode.None, "")
+	if mine.ConfigErrorCode != int16(errcode.TopicAuthorizationFailed) || mine.NumPartitions != -1 || mine.ReplicationFactor != -1 || len(mine.Configs) != 0 {
 		t.Errorf("the result reveals details of a topic whose configs the caller may not describe: %+v", mine)
 	}
 	if shown.ConfigErrorCode != 0 || shown.NumPartitions != 1 || len(shown.Configs) == 0 {
 		t.Errorf("unexpected result for a topic whose configs the caller may describe: %+v", shown)
 	}
-	wantError(t, "other", other.ErrorCode, other.ErrorMessage, errors.TopicAuthorizationFailed, "Authorization failed.")
+	wantError(t, "other", other.ErrorCode, other.ErrorMessage, errcode.TopicAuthorizationFailed, "Authorization failed.")
 	c.in.Caller.Allowed = onlyAllow(grant{opCreate, resourceCluster, "kafka-cluster"})
 	_, res = c.createTopics(newTopic("any", 1, 1))
-	wantError(t, "any", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errors.None, "")
+	wantError(t, "any", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errcode.None, "")
 }
 
 func TestCreateTopicsValidateOnly(t *testing.T) {
@@ -283,7 +283,7 @@ func TestCreatePartitions(t *testing.T) {
 	c.mustCreate(newTopic("t", 2, 2), newTopic("u", 1, 3))
 	d, res := c.createPartitions(morePartitions("t", 4), morePartitions("u", 2, []int32{4, 3, 1}))
 	for _, r := range res.Topics {
-		wantError(t, r.Topic, r.ErrorCode, r.ErrorMessage, errors.None, "")
+		wantError(t, r.Topic, r.ErrorCode, r.ErrorMessage, errcode.None, "")
 	}
 	c.fold(d.Records...)
 	if n := c.im.TopicByName("t").PartitionCount(); n != 4 {
@@ -304,19 +304,19 @@ func TestCreatePartitionsErrors(t *testing.T) {
 	c.mustCreate(newTopic("t", 2, 1))
 	for _, tc := range []struct {
 		topic kmsg.CreatePartitionsRequestTopic
-		code  errors.Code
+		code  errcode.Code
 		text  string
 	}{
-		{morePartitions("none", 4), errors.UnknownTopicOrPartition, ""},
-		{morePartitions("t", 2), errors.InvalidPartitions, "Topic already has 2 partition(s)."},
-		{morePartitions("t", 1), errors.InvalidPartitions, "The topic t currently has 2 partition(s); 1 would not be an increase."},
-		{morePartitions("t", 4, []int32{1}), errors.InvalidReplicaAssignment,
+		{morePartitions("none", 4), errcode.UnknownTopicOrPartition, ""},
+		{morePartitions("t", 2), errcode.InvalidPartitions, "Topic already has 2 partition(s)."},
+		{morePartitions("t", 1), errcode.InvalidPartitions, "The topic t currently has 2 partition(s); 1 would not be an increase."},
+		{morePartitions("t", 4, []int32{1}), errcode.InvalidReplicaAssignment,
 			"Attempted to add 2 additional partition(s), but only 1 assignment(s) were specified."},
-		{morePartitions("t", 3, []int32{1, 2}), errors.InvalidReplicaAssignment, "The manual partition assignment includes " +
+		{morePartitions("t", 3, []int32{1, 2}), errcode.InvalidReplicaAssignment, "The manual partition assignment includes " +
 			"a partition with 2 replica(s), but this is not consistent with previous partitions, which have 1 replica(s)."},
-		{morePartitions("t", 3, []int32{2}), errors.InvalidReplicaAssignment,
+		{morePartitions("t", 3, []int32{2}), errcode.InvalidReplicaAssignment,
 			"All brokers specified in the manual partition assignment for partition 2 are fenced or in controlled shutdown."},
-		{morePartitions("t", 2_000_000_000), errors.PolicyViolation, "Excessively large number of partitions per request."},
+		{morePartitions("t", 2_000_000_000), errcode.PolicyViolation, "Excessively large number of partitions per request."},
 	} {
 		d, res := c.createPartitions(tc.topic)
 		wantError(t, tc.topic.Topic, res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, tc.code, tc.text)
@@ -328,10 +328,10 @@ func TestCreatePartitionsErrors(t *testing.T) {
 	if len(res.Topics) != 1 || len(d.Records) != 0 {
 		t.Errorf("duplicate topic: unexpected results %+v", res.Topics)
 	}
-	wantError(t, "duplicate", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errors.InvalidRequest, "Duplicate topic name.")
+	wantError(t, "duplicate", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errcode.InvalidRequest, "Duplicate topic name.")
 	c.in.Caller.Allowed = onlyAllow()
 	_, res = c.createPartitions(morePartitions("t", 3))
-	wantError(t, "denied", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errors.TopicAuthorizationFailed, "")
+	wantError(t, "denied", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errcode.TopicAuthorizationFailed, "")
 }
 
 // BenchmarkCreateTopics measures the event loop's cost (the decision and its fold) for a topic with one partition and for one with 20,000.

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // goldenUserDecisions are the client requests from the runs that produced the golden logs, whose Java calls are known, with the offsets of the
@@ -248,7 +248,7 @@ func aclsDeleted(filter kmsg.DeleteACLsRequestFilter) goldenDecision {
 func feature(name string, level int16, kind upgradeType) goldenDecision {
 	return func(t testing.TB, in Input, _ []record.Message) Decision {
 		d, res := UpdateFeatures(in, featureRequest(name, level, kind))
-		wantError(t, name, res.ErrorCode, res.ErrorMessage, errors.None, "")
+		wantError(t, name, res.ErrorCode, res.ErrorMessage, errcode.None, "")
 		return d
 	}
 }

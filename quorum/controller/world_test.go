@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // world is a cluster in which the test acts as the event loop. It folds the records of decisions, maintains the sessions, and checks the invariants
@@ -320,7 +320,7 @@ func (w *world) start(ids ...kafka.BrokerID) {
 	w.t.Helper()
 	for _, id := range ids {
 		if resp := w.register(w.registration(id, 1)); resp.ErrorCode != 0 {
-			w.t.Fatalf("register %d: %s", id, errors.Code(resp.ErrorCode))
+			w.t.Fatalf("register %d: %s", id, errcode.Code(resp.ErrorCode))
 		}
 		if resp := w.heartbeat(w.beat(id)); resp.ErrorCode != 0 || resp.IsFenced {
 			w.t.Fatalf("unfence %d: %+v", id, resp)

@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/voters"
 )
 
@@ -90,7 +90,7 @@ func describeQuorumOnStandby(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuor
 		topic.Topic = t.Topic
 		for _, p := range t.Partitions {
 			part := kmsg.NewDescribeQuorumResponseTopicPartition()
-			part.Partition, part.ErrorCode = p.Partition, int16(errors.NotLeaderOrFollower)
+			part.Partition, part.ErrorCode = p.Partition, int16(errcode.NotLeaderOrFollower)
 			topic.Partitions = append(topic.Partitions, part)
 		}
 		resp.Topics = append(resp.Topics, topic)
@@ -102,7 +102,7 @@ func (c *Core) describeQuorumPartition(topic string, partition int32) kmsg.Descr
 	p := kmsg.NewDescribeQuorumResponseTopicPartition()
 	p.Partition = partition
 	if topic != kafka.MetadataTopic || partition != 0 {
-		p.ErrorCode = int16(errors.UnknownTopicOrPartition)
+		p.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 		return p
 	}
 	p.LeaderID, p.LeaderEpoch, p.HighWatermark = int32(c.leader), int32(c.epoch), int64(c.end())

@@ -7,7 +7,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/voters"
 )
@@ -275,7 +275,7 @@ type LogQuery struct {
 type Reply struct {
 	ID       uint64
 	Response kmsg.Response
-	Err      *errors.Error
+	Err      *errcode.Error
 	// End is the log end offset that the reply waited for.
 	End kafka.Offset
 }

@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -223,7 +223,7 @@ func TestInvalidFaultReportsAreRejected(t *testing.T) {
 	c := newFaultCluster(t, "2")
 	for _, document := range []string{"", `{"broker":"x"}`, strings.Repeat(" ", 1<<20) + "{}"} {
 		c.send(protocol.NewDocumentRequest(protocol.KeyReportFaults, "", []byte(document)))
-		if err := c.replies[len(c.replies)-1].Err; err == nil || err.Code != errors.InvalidRequest {
+		if err := c.replies[len(c.replies)-1].Err; err == nil || err.Code != errcode.InvalidRequest {
 			t.Errorf("%.20q: got %v, want INVALID_REQUEST", document, err)
 		}
 	}

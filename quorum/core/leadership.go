@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/planted"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -194,7 +194,7 @@ func (c *Core) resign(why string) {
 	c.hangs, c.failover = hangWatch{}, failover{}
 	c.dropRecoveries()
 	c.resetVoterRequest()
-	c.parked.failAll(c.out, errors.New(errors.NotController, "%s", errors.NotController.Message()))
+	c.parked.failAll(c.out, errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 }
 
 // observeControl is called for every control record in the committed log, in order.

@@ -10,7 +10,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A migration from ZooKeeper (KIP-866) is the only caller that submits records instead of requests. It copies the ZooKeeper metadata in one metadata
@@ -41,13 +41,13 @@ func (c *Core) visible() *image.Image {
 
 // stepMigrationBatch appends migration records unmodified, as one batch.
 func (c *Core) stepMigrationBatch(ev MigrationBatch) {
-	reject := func(err *errors.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
+	reject := func(err *errcode.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
 	switch {
 	case c.role != active || c.epoch != ev.Epoch:
-		reject(errors.New(errors.NotController, "this controller is not the leader of epoch %d", ev.Epoch))
+		reject(errcode.New(errcode.NotController, "this controller is not the leader of epoch %d", ev.Epoch))
 		return
 	case c.bytes > c.limits.pendingBytes || c.parked.len() >= c.cfg.MaxParked:
-		reject(errors.New(errors.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
+		reject(errcode.New(errcode.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
 		return
 	}
 	if err := c.appendMigration(ev.Records); err != nil {
@@ -58,7 +58,7 @@ func (c *Core) stepMigrationBatch(ev MigrationBatch) {
 }
 
 // appendMigration folds and queues one migration batch.
-func (c *Core) appendMigration(records []record.Message) *errors.Error {
+func (c *Core) appendMigration(records []record.Message) *errcode.Error {
 	begins, closes, err := migrationMarkers(records)
 	if err == nil {
 		err = c.mayMigrate(records, begins, closes)
@@ -70,14 +70,14 @@ func (c *Core) appendMigration(records []record.Message) *errors.Error {
 	for i, m := range records {
 		v, err := m.Append(nil)
 		if err != nil {
-			return errors.New(errors.InvalidRequest, "invalid record %d in the batch: %v", i, err)
+			return errcode.New(errcode.InvalidRequest, "invalid record %d in the batch: %v", i, err)
 		}
 		values[i] = v
 	}
 	// A single record may exceed the limit for multi-record batches, for example a topic config at ZooKeeper's limit of 1 MiB.
 	size := batch.DataSize(values)
 	if len(values) > c.limits.batchRecords || size > c.limits.batchBytes && len(values) > 1 || size > c.limits.atomicBytes {
-		return errors.New(errors.PolicyViolation, "a batch of %d records and %d bytes exceeds the limit of %d records or %d bytes",
+		return errcode.New(errcode.PolicyViolation, "a batch of %d records and %d bytes exceeds the limit of %d records or %d bytes",
 			len(values), size, c.limits.batchRecords, c.limits.batchBytes)
 	}
 	base, before := c.pending, c.visible()
@@ -86,7 +86,7 @@ func (c *Core) appendMigration(records []record.Message) *errors.Error {
 	}
 	folded, foldErr := c.fold(base, c.next, records)
 	if foldErr != nil {
-		return errors.New(errors.InvalidRequest, "%v", foldErr)
+		return errcode.New(errcode.InvalidRequest, "%v", foldErr)
 	}
 	c.pending = folded
 	c.enqueue(c.split(values, math.MaxInt)...)
@@ -108,7 +108,7 @@ func (c *Core) appendMigration(records []record.Message) *errors.Error {
 
 // migrationMarkers validates the positions of transaction markers in a batch. A begin marker must be first, an end marker must be last, and an abort
 // marker must be the only record.
-func migrationMarkers(records []record.Message) (begins, closes bool, err *errors.Error) {
+func migrationMarkers(records []record.Message) (begins, closes bool, err *errcode.Error) {
 	for i, m := range records {
 		misplaced := false
 		switch m.Record.(type) {
@@ -120,11 +120,11 @@ func migrationMarkers(records []record.Message) (begins, closes bool, err *error
 			closes, misplaced = true, len(records) > 1
 		}
 		if misplaced {
-			return false, false, errors.New(errors.InvalidRequest, "misplaced %s at index %d in a batch of %d records", m.Record.RecordName(), i, len(records))
+			return false, false, errcode.New(errcode.InvalidRequest, "misplaced %s at index %d in a batch of %d records", m.Record.RecordName(), i, len(records))
 		}
 	}
 	if len(records) == 0 {
-		return false, false, errors.New(errors.InvalidRequest, "the batch is empty")
+		return false, false, errcode.New(errcode.InvalidRequest, "the batch is empty")
 	}
 	return begins, closes, nil
 }
@@ -136,7 +136,7 @@ func migrationMarkers(records []record.Message) (begins, closes bool, err *error
 //   - Outside a transaction, only the transitions to POST_MIGRATION and NONE are allowed.
 //
 // This is the only check, because replay accepts any state value.
-func (c *Core) mayMigrate(records []record.Message, begins, closes bool) *errors.Error {
+func (c *Core) mayMigrate(records []record.Message, begins, closes bool) *errcode.Error {
 	state, open := c.visible().ZkMigrationState(), c.transaction != nil
 	ends, name := image.ZkMigration, "MIGRATION" // the state that the transaction must end with
 	if state == image.ZkMigration {
@@ -146,23 +146,23 @@ func (c *Core) mayMigrate(records []record.Message, begins, closes bool) *errors
 	single := func(to int8) bool { return len(records) == 1 && setsZkState(records[0], to) }
 	switch {
 	case begins && open:
-		return errors.New(errors.InvalidRequest, "a metadata transaction is already open; end or abort it first")
+		return errcode.New(errcode.InvalidRequest, "a metadata transaction is already open; end or abort it first")
 	case begins && !migrates:
-		return errors.New(errors.InvalidRequest, "a ZooKeeper copy or rollback requires state PRE_MIGRATION or MIGRATION, but the state is %d",
+		return errcode.New(errcode.InvalidRequest, "a ZooKeeper copy or rollback requires state PRE_MIGRATION or MIGRATION, but the state is %d",
 			state)
 	case begins || open:
 		_, aborts := records[0].Record.(*record.AbortTransactionRecord)
 		if closes && !aborts && c.pending.ZkMigrationState() != ends &&
 			!slices.ContainsFunc(records, func(m record.Message) bool { return setsZkState(m, ends) }) {
-			return errors.New(errors.InvalidRequest, "the batch that ends the transaction does not set the state to %s", name)
+			return errcode.New(errcode.InvalidRequest, "the batch that ends the transaction does not set the state to %s", name)
 		}
 		return nil
 	case closes:
-		return errors.New(errors.InvalidRequest, "no metadata transaction is open")
+		return errcode.New(errcode.InvalidRequest, "no metadata transaction is open")
 	case single(image.ZkPostMigration) && state == image.ZkMigration, single(image.ZkNone) && migrates:
 		return nil
 	}
-	return errors.New(errors.InvalidRequest,
+	return errcode.New(errcode.InvalidRequest,
 		"no metadata transaction is open, and the batch is not a transition from MIGRATION to POST_MIGRATION or back to NONE (the state is %d)",
 		state)
 }

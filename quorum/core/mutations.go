@@ -8,7 +8,7 @@ import (
 
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -59,14 +59,14 @@ func (m *mutations) of(nowMs int64, im *image.Image, caller controller.Caller, b
 }
 
 // take implements controller.Input.Mutate.
-func (s *quotaCharge) take(partitions int) *errors.Error {
+func (s *quotaCharge) take(partitions int) *errcode.Error {
 	if s.quotas == nil {
 		return nil
 	}
 	wait, allowed := s.quotas.Mutate(s.user, s.client, partitions, s.strict, s.now)
 	s.wait = max(s.wait, wait)
 	if !allowed {
-		return errors.New(errors.ThrottlingQuotaExceeded, "%s", errors.ThrottlingQuotaExceeded.Message())
+		return errcode.New(errcode.ThrottlingQuotaExceeded, "%s", errcode.ThrottlingQuotaExceeded.Message())
 	}
 	return nil
 }

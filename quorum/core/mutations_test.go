@@ -8,7 +8,7 @@ import (
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -28,19 +28,19 @@ func TestMutationQuota(t *testing.T) {
 		principal string
 		body      kmsg.Request
 		version   int16
-		code      errors.Code
+		code      errcode.Code
 		waitMs    int32
 		overdraw  int
 	}{
-		{"strict", "User:alice", kmsg.NewPtrCreateTopicsRequest(), 6, errors.ThrottlingQuotaExceeded, 2000, 13},
-		{"permissive", "User:alice", kmsg.NewPtrCreateTopicsRequest(), 5, errors.None, 3000, 13},
-		{"strict deletion", "User:alice", kmsg.NewPtrDeleteTopicsRequest(), 5, errors.ThrottlingQuotaExceeded, 2000, 13},
-		{"permissive deletion", "User:alice", kmsg.NewPtrDeleteTopicsRequest(), 4, errors.None, 3000, 13},
-		{"strict partitions", "User:alice", kmsg.NewPtrCreatePartitionsRequest(), 3, errors.ThrottlingQuotaExceeded, 2000, 13},
-		{"permissive partitions", "User:alice", kmsg.NewPtrCreatePartitionsRequest(), 2, errors.None, 3000, 13},
-		{"other principal type", "Group:alice", kmsg.NewPtrCreateTopicsRequest(), 6, errors.ThrottlingQuotaExceeded, 2000, 13},
-		{"user without a quota", "User:bob", kmsg.NewPtrCreateTopicsRequest(), 7, errors.None, 0, 1000},
-		{"API without a quota", "User:alice", kmsg.NewPtrAlterConfigsRequest(), 2, errors.None, 0, 1000},
+		{"strict", "User:alice", kmsg.NewPtrCreateTopicsRequest(), 6, errcode.ThrottlingQuotaExceeded, 2000, 13},
+		{"permissive", "User:alice", kmsg.NewPtrCreateTopicsRequest(), 5, errcode.None, 3000, 13},
+		{"strict deletion", "User:alice", kmsg.NewPtrDeleteTopicsRequest(), 5, errcode.ThrottlingQuotaExceeded, 2000, 13},
+		{"permissive deletion", "User:alice", kmsg.NewPtrDeleteTopicsRequest(), 4, errcode.None, 3000, 13},
+		{"strict partitions", "User:alice", kmsg.NewPtrCreatePartitionsRequest(), 3, errcode.ThrottlingQuotaExceeded, 2000, 13},
+		{"permissive partitions", "User:alice", kmsg.NewPtrCreatePartitionsRequest(), 2, errcode.None, 3000, 13},
+		{"other principal type", "Group:alice", kmsg.NewPtrCreateTopicsRequest(), 6, errcode.ThrottlingQuotaExceeded, 2000, 13},
+		{"user without a quota", "User:bob", kmsg.NewPtrCreateTopicsRequest(), 7, errcode.None, 0, 1000},
+		{"API without a quota", "User:alice", kmsg.NewPtrAlterConfigsRequest(), 2, errcode.None, 0, 1000},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMutations(quota.Window{})
@@ -50,7 +50,7 @@ func TestMutationQuota(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := m.of(now, im, controller.Caller{Principal: c.principal}, c.body)
-			code := errors.None
+			code := errcode.None
 			if err := s.take(1); err != nil {
 				code = err.Code
 			}

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // parkedReply is a reply that waits for its records to commit. If the change is visible to clients, the reply then also waits for the brokers to
@@ -16,7 +16,7 @@ type parkedReply struct {
 	need       kafka.Offset // the committed end offset that releases the reply
 	deadlineMs int64        // 0 for no deadline
 	response   kmsg.Response
-	err        *errors.Error
+	err        *errcode.Error
 	brokers    bool  // wait for the brokers after the commit
 	giveUpMs   int64 // when to stop waiting for the brokers; 0 before the commit
 }
@@ -47,7 +47,7 @@ func (p *parkedReplies) cancel(id uint64) {
 
 // failAll releases all parked replies. Replies whose records are committed are sent unchanged. The others fail with err, because their outcome is
 // unknown.
-func (p *parkedReplies) failAll(out *Effects, err *errors.Error) {
+func (p *parkedReplies) failAll(out *Effects, err *errcode.Error) {
 	for _, r := range p.propagating {
 		out.Replies = append(out.Replies, r.reply())
 	}
@@ -116,7 +116,7 @@ func (c *Core) expireParked() {
 	kept := p.uncommitted[:0]
 	for _, r := range p.uncommitted {
 		if r.deadlineMs > 0 && c.now >= r.deadlineMs {
-			c.out.Replies = append(c.out.Replies, Reply{ID: r.id, Err: errors.New(errors.RequestTimedOut,
+			c.out.Replies = append(c.out.Replies, Reply{ID: r.id, Err: errcode.New(errcode.RequestTimedOut,
 				"timed out waiting for the quorum to commit the request; the change may still take effect")})
 			continue
 		}

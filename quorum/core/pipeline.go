@@ -8,7 +8,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -92,7 +92,7 @@ func (c *Core) encode(d controller.Decision) ([]pendingBatch, *image.Image, erro
 			return nil, nil, err
 		}
 		if len(v) > maxBatchBytes && batch.DataSize([][]byte{v}) > batch.MaxMetadataSize { // every controller would reject the batch
-			return nil, nil, errors.New(errors.PolicyViolation, "the request needs a %s of %d bytes, which exceeds the metadata log batch limit of %d bytes",
+			return nil, nil, errcode.New(errcode.PolicyViolation, "the request needs a %s of %d bytes, which exceeds the metadata log batch limit of %d bytes",
 				m.Record.RecordName(), len(v), batch.MaxMetadataSize)
 		}
 		values = append(values, v)
@@ -103,7 +103,7 @@ func (c *Core) encode(d controller.Decision) ([]pendingBatch, *image.Image, erro
 		mv := c.pending.MetadataVersion()
 		transaction = mv >= image.MV36IV1
 		if !transaction && (len(values) > c.limits.batchRecords || batch.DataSize(values) > c.limits.atomicBytes) {
-			return nil, nil, errors.New(errors.PolicyViolation,
+			return nil, nil, errcode.New(errcode.PolicyViolation,
 				"the request needs %d records in one atomic write, but metadata.version %s does not support transactions and the limit is %d", len(values), mv,
 				c.limits.batchRecords)
 		}

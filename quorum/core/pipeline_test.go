@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -20,7 +20,7 @@ func TestRecordLargerThanABatch(t *testing.T) {
 		token.Renewers = append(token.Renewers, name)
 	}
 	d := controller.Decision{Records: []record.Message{{Record: token}}, Atomic: true}
-	if err := l.core.apply(d); errors.CodeOf(err) != errors.PolicyViolation || len(l.core.queue) > 0 {
+	if err := l.core.apply(d); errcode.CodeOf(err) != errcode.PolicyViolation || len(l.core.queue) > 0 {
 		t.Errorf("got %v with %d queued batches, want POLICY_VIOLATION and none", err, len(l.core.queue))
 	}
 	token.Renewers = token.Renewers[:200]

@@ -9,7 +9,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/voters"
 )
 
@@ -77,21 +77,21 @@ func changesVoters(body kmsg.Request) bool {
 
 // stepVoterRequest accepts or rejects a voter set request. The checks run in the same order as in KafkaRaftClient.
 func (c *Core) stepVoterRequest(ev Request) {
-	reject := func(err *errors.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
+	reject := func(err *errcode.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
 	cluster, r, err := c.readVoterRequest(ev)
 	switch {
 	case cluster != nil && *cluster != c.cfg.Settings.ClusterID:
-		reject(errors.New(errors.InconsistentClusterID, "cluster ID mismatch: this cluster is %q, but the request has %q", c.cfg.Settings.ClusterID, *cluster))
+		reject(errcode.New(errcode.InconsistentClusterID, "cluster ID mismatch: this cluster is %q, but the request has %q", c.cfg.Settings.ClusterID, *cluster))
 	case c.role != active && ev.Caller.Forwarded: // makes the broker look for the active controller
-		reject(errors.New(errors.NotController, "%s", errors.NotController.Message()))
+		reject(errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 	case c.role != active:
-		reject(errors.New(errors.NotLeaderOrFollower, "this controller is not the active controller"))
+		reject(errcode.New(errcode.NotLeaderOrFollower, "this controller is not the active controller"))
 	case err != nil:
 		reject(err)
 	case c.kraft < 1:
-		reject(errors.New(errors.UnsupportedVersion, "quorum changes are not supported at kraft.version %d", c.kraft))
+		reject(errcode.New(errcode.UnsupportedVersion, "quorum changes are not supported at kraft.version %d", c.kraft))
 	case c.reconfig.request != nil && r != nil || c.transaction != nil:
-		reject(errors.New(errors.RequestTimedOut, "another change is in progress; retry after it completes"))
+		reject(errcode.New(errcode.RequestTimedOut, "another change is in progress; retry after it completes"))
 	case r == nil:
 		c.updateVoter(ev)
 	default:
@@ -113,7 +113,7 @@ func (c *Core) newVoterRequest(ev Request) *voterRequest {
 
 // readVoterRequest parses the request and returns the cluster ID that it specifies. For UpdateRaftVoter it returns a nil voterRequest, because that
 // request is answered immediately.
-func (c *Core) readVoterRequest(ev Request) (cluster *string, r *voterRequest, err *errors.Error) {
+func (c *Core) readVoterRequest(ev Request) (cluster *string, r *voterRequest, err *errcode.Error) {
 	r = c.newVoterRequest(ev)
 	switch req := ev.Body.(type) {
 	case *kmsg.AddRaftVoterRequest:
@@ -137,7 +137,7 @@ func (c *Core) readVoterRequest(ev Request) (cluster *string, r *voterRequest, e
 	case *kmsg.RemoveRaftVoterRequest:
 		r.target = voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}
 		if r.target.Node < 0 || r.target.Directory.IsZero() {
-			return req.ClusterID, nil, errors.New(errors.InvalidRequest, "the request does not specify a valid controller ID and directory ID")
+			return req.ClusterID, nil, errcode.New(errcode.InvalidRequest, "the request does not specify a valid controller ID and directory ID")
 		}
 		return req.ClusterID, r, nil
 	}
@@ -250,7 +250,7 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 		return
 	}
 	if now, replaced := c.replacedDirectory(r.target, q); r.add && replaced {
-		c.completeVoterRequest(errors.New(errors.InvalidVoterKey, "%v no longer exists: the controller has rejoined as an observer with directory %s", r.target, now))
+		c.completeVoterRequest(errcode.New(errcode.InvalidVoterKey, "%v no longer exists: the controller has rejoined as an observer with directory %s", r.target, now))
 		return
 	}
 	may, except := q.MayRemove, r.target
@@ -258,7 +258,7 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 		may, except = q.MayAdd, voters.Controller{Node: kafka.NoNode}
 	}
 	switch err := may(r.target); {
-	case err != nil && (err.Code != errors.RequestTimedOut || c.now >= r.rejectAtMs):
+	case err != nil && (err.Code != errcode.RequestTimedOut || c.now >= r.rejectAtMs):
 		c.completeVoterRequest(err)
 	case err != nil:
 		r.lastProblem = err.Message
@@ -344,14 +344,14 @@ func (c *Core) stepQuorumChanged(ev QuorumChanged) {
 	c.note(false, "quorum change step (%s) failed for controller %d: %s", step.Action, step.Controller.Node, ev.Problem)
 	switch {
 	case r != nil && step.Action == voters.Begin:
-		c.completeVoterRequest(errors.New(errors.PolicyViolation, "%s", ev.Problem))
+		c.completeVoterRequest(errcode.New(errcode.PolicyViolation, "%s", ev.Problem))
 	case r != nil:
 		r.lastProblem = ev.Problem
 	}
 }
 
 // timedOut returns the error for a request that has reached its deadline.
-func (r *voterRequest) timedOut() *errors.Error {
+func (r *voterRequest) timedOut() *errcode.Error {
 	state := "nothing was changed"
 	if r.written > 0 {
 		state = "the voter set was written, and the Raft membership will be updated when possible"
@@ -359,11 +359,11 @@ func (r *voterRequest) timedOut() *errors.Error {
 	if r.lastProblem != "" {
 		state += fmt.Sprintf(" (%s)", r.lastProblem)
 	}
-	return errors.New(errors.RequestTimedOut, "%s", state)
+	return errcode.New(errcode.RequestTimedOut, "%s", state)
 }
 
 // completeVoterRequest replies to the pending request. A nil err means success.
-func (c *Core) completeVoterRequest(err *errors.Error) {
+func (c *Core) completeVoterRequest(err *errcode.Error) {
 	r := c.reconfig.request
 	c.reconfig.request = nil
 	reply := Reply{ID: r.id, Err: err, End: r.written}
@@ -392,7 +392,7 @@ func (c *Core) resetVoterRequest() {
 // redirectVoterRequest fails the request with NOT_CONTROLLER once another controller is active or the wait has expired.
 func (c *Core) redirectVoterRequest(r *voterRequest) {
 	if c.leader != kafka.NoNode && c.leader != c.cfg.Self || c.now >= r.rejectAtMs {
-		c.completeVoterRequest(errors.New(errors.NotController, "%s", errors.NotController.Message()))
+		c.completeVoterRequest(errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 	}
 }
 

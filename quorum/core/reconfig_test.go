@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/testlog"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/raft/rules"
 	"kvorum/quorum/voters"
@@ -23,7 +23,7 @@ func (l *soloCore) send(id uint64, body kmsg.Request) {
 }
 
 // replyTo returns the error code and message of the reply to a request.
-func (l *soloCore) replyTo(id uint64) (code errors.Code, text string) {
+func (l *soloCore) replyTo(id uint64) (code errcode.Code, text string) {
 	l.t.Helper()
 	i := slices.IndexFunc(l.replies, func(r Reply) bool { return r.ID == id })
 	if i < 0 {
@@ -32,7 +32,7 @@ func (l *soloCore) replyTo(id uint64) (code errors.Code, text string) {
 	if err := l.replies[i].Err; err != nil {
 		return err.Code, err.Message
 	}
-	return errors.None, ""
+	return errcode.None, ""
 }
 
 func (l *soloCore) wantPending(id uint64) {
@@ -128,13 +128,13 @@ func TestVoterIsAddedAndRemoved(t *testing.T) {
 	l.fetchAtEnd(2, 3, 4)
 	l.wantPending(7) // the other voters have not applied the change
 	l.completeStep(voters.Promote, 4)
-	if code, text := l.replyTo(7); code != errors.None {
+	if code, text := l.replyTo(7); code != errcode.None {
 		t.Errorf("add 4: %s %s", code, text)
 	}
 	l.now += retryWindowMs
 	l.fetchAtEnd(2, 3, 4)
 	l.send(8, addVoter(4))
-	if code, _ := l.replyTo(8); code != errors.DuplicateVoter {
+	if code, _ := l.replyTo(8); code != errcode.DuplicateVoter {
 		t.Errorf("add 4 again: %s", code)
 	}
 
@@ -142,7 +142,7 @@ func TestVoterIsAddedAndRemoved(t *testing.T) {
 	l.wantPending(9)
 	l.raft(true, []kafka.NodeID{1, 2, 4})
 	l.completeStep(voters.Remove, 3)
-	if code, text := l.replyTo(9); code != errors.None || !slices.Equal(l.voterIDs(), []kafka.NodeID{1, 2, 4}) {
+	if code, text := l.replyTo(9); code != errcode.None || !slices.Equal(l.voterIDs(), []kafka.NodeID{1, 2, 4}) {
 		t.Errorf("remove 3: %s %s, voter set %v", code, text, l.voterIDs())
 	}
 
@@ -152,15 +152,15 @@ func TestVoterIsAddedAndRemoved(t *testing.T) {
 	l.wantPending(10) // no controller is active yet
 	l.core.leader = 2
 	l.step(Tick{})
-	if code, _ := l.replyTo(10); code != errors.NotController || len(l.written) != 3 {
+	if code, _ := l.replyTo(10); code != errcode.NotController || len(l.written) != 3 {
 		t.Errorf("remove the active controller after its leadership transfer: %s, %d voter sets", code, len(l.written))
 	}
 	l.send(11, removeVoter(2))
-	if code, _ := l.replyTo(11); code != errors.NotLeaderOrFollower {
+	if code, _ := l.replyTo(11); code != errcode.NotLeaderOrFollower {
 		t.Errorf("request to the former leader: %s", code)
 	}
 	l.step(Request{ID: 12, Body: removeVoter(2), DeadlineMs: l.now + 1000, Caller: controller.Caller{Forwarded: true}})
-	if code, _ := l.replyTo(12); code != errors.NotController {
+	if code, _ := l.replyTo(12); code != errcode.NotController {
 		t.Errorf("forwarded request to the former leader: %s", code)
 	}
 
@@ -171,7 +171,7 @@ func TestVoterIsAddedAndRemoved(t *testing.T) {
 	l.send(13, removeVoter(1))
 	l.raft(true, []kafka.NodeID{2, 4})
 	l.completeStep(voters.Remove, 1)
-	if code, text := l.replyTo(13); code != errors.None || !slices.Equal(l.voterIDs(), []kafka.NodeID{2, 4}) {
+	if code, text := l.replyTo(13); code != errcode.None || !slices.Equal(l.voterIDs(), []kafka.NodeID{2, 4}) {
 		t.Errorf("remove the former active controller: %s %s, voter set %v", code, text, l.voterIDs())
 	}
 	l.checkHistory()
@@ -192,7 +192,7 @@ func TestVoterChangeIsRetriedAfterFailover(t *testing.T) {
 	l.wantPending(2)
 	l.raft(true, []kafka.NodeID{1, 2, 3, 4})
 	l.completeStep(voters.Promote, 4)
-	if code, text := l.replyTo(2); code != errors.None {
+	if code, text := l.replyTo(2); code != errcode.None {
 		t.Errorf("add 4 again: %s %s", code, text)
 	}
 
@@ -204,12 +204,12 @@ func TestVoterChangeIsRetriedAfterFailover(t *testing.T) {
 	l.now += voterCheckMs
 	l.fetchAtEnd(2, 4)
 	l.send(4, removeVoter(1))
-	if code, text := l.replyTo(4); code != errors.None {
+	if code, text := l.replyTo(4); code != errcode.None {
 		t.Errorf("remove 1 again: %s %s", code, text)
 	}
 	l.now += retryWindowMs
 	l.send(5, removeVoter(1))
-	if code, _ := l.replyTo(5); code != errors.VoterNotFound {
+	if code, _ := l.replyTo(5); code != errcode.VoterNotFound {
 		t.Errorf("remove 1 after the retry window: %s", code)
 	}
 	l.checkHistory()
@@ -253,16 +253,16 @@ func TestVoterRequestsThatFail(t *testing.T) {
 	many.Listeners = append(many.Listeners, make([]kmsg.AddRaftVoterRequestListener, maxVoterEndpoints)...)
 	for i, test := range []struct {
 		body     kmsg.Request
-		want     errors.Code
+		want     errcode.Code
 		wantText string
 	}{
-		{another, errors.InconsistentClusterID, "another"},
-		{noDirectory, errors.InvalidRequest, "directory"},
-		{hidden, errors.InvalidRequest, "no host and port"},
-		{portless, errors.InvalidRequest, "no host and port"},
-		{twice, errors.InvalidRequest, "twice"},
-		{many, errors.InvalidRequest, "101 listeners"},
-		{removeVoter(9), errors.VoterNotFound, "9"},
+		{another, errcode.InconsistentClusterID, "another"},
+		{noDirectory, errcode.InvalidRequest, "directory"},
+		{hidden, errcode.InvalidRequest, "no host and port"},
+		{portless, errcode.InvalidRequest, "no host and port"},
+		{twice, errcode.InvalidRequest, "twice"},
+		{many, errcode.InvalidRequest, "101 listeners"},
+		{removeVoter(9), errcode.VoterNotFound, "9"},
 	} {
 		id := uint64(100 + i)
 		l.send(id, test.body)
@@ -273,12 +273,12 @@ func TestVoterRequestsThatFail(t *testing.T) {
 
 	l.send(1, addVoter(5))
 	l.send(2, removeVoter(2))
-	if code, text := l.replyTo(2); code != errors.RequestTimedOut || !strings.Contains(text, "another change") {
+	if code, text := l.replyTo(2); code != errcode.RequestTimedOut || !strings.Contains(text, "another change") {
 		t.Errorf("concurrent request: %s %s", code, text)
 	}
 	l.now += 60_000
 	l.step(Tick{})
-	if code, text := l.replyTo(1); code != errors.RequestTimedOut || !strings.Contains(text, "start it first") {
+	if code, text := l.replyTo(1); code != errcode.RequestTimedOut || !strings.Contains(text, "start it first") {
 		t.Errorf("add a controller that never joined: %s %s", code, text)
 	}
 
@@ -287,14 +287,14 @@ func TestVoterRequestsThatFail(t *testing.T) {
 	l.wantPending(3)
 	l.now += rejectDelayMs
 	l.step(Tick{})
-	if code, text := l.replyTo(3); code != errors.RequestTimedOut || !strings.Contains(text, "of 2 voters") {
+	if code, text := l.replyTo(3); code != errcode.RequestTimedOut || !strings.Contains(text, "of 2 voters") {
 		t.Errorf("removal that would lose the majority: %s %s", code, text)
 	}
 
 	l.fetchAtEnd(2, 3, 4)
 	l.send(4, addVoter(4))
 	l.step(QuorumChanged{Problem: "controller 3 is not responding"})
-	if code, text := l.replyTo(4); code != errors.PolicyViolation || !strings.Contains(text, "controller 3") {
+	if code, text := l.replyTo(4); code != errcode.PolicyViolation || !strings.Contains(text, "controller 3") {
 		t.Errorf("quorum with an old release: %s %s", code, text)
 	}
 	if len(l.written) != 1 {
@@ -321,7 +321,7 @@ func TestCanceledVoterRequests(t *testing.T) {
 	l.wantPending(3)
 	l.raft(true, []kafka.NodeID{1, 2, 3, 4})
 	l.completeStep(voters.Promote, 4)
-	if code, text := l.replyTo(3); code != errors.None || len(l.written) != 2 {
+	if code, text := l.replyTo(3); code != errcode.None || len(l.written) != 2 {
 		t.Errorf("add 4 again: %s %s, %d voter sets", code, text, len(l.written))
 	}
 }
@@ -334,12 +334,12 @@ func TestControllerAddsItself(t *testing.T) {
 	own := addVoter(4)
 	own.AckWhenCommitted = false
 	l.send(1, own)
-	if code, text := l.replyTo(1); code != errors.RequestTimedOut || !strings.Contains(text, "caught up") {
+	if code, text := l.replyTo(1); code != errcode.RequestTimedOut || !strings.Contains(text, "caught up") {
 		t.Errorf("lagging controller: %s %s", code, text)
 	}
 	l.fetchAtEnd(4)
 	l.send(2, own)
-	if code, text := l.replyTo(2); code != errors.None || !slices.Equal(l.voterIDs(), []kafka.NodeID{1, 2, 3, 4}) {
+	if code, text := l.replyTo(2); code != errcode.None || !slices.Equal(l.voterIDs(), []kafka.NodeID{1, 2, 3, 4}) {
 		t.Errorf("caught-up controller: %s %s, voter set %v", code, text, l.voterIDs())
 	}
 }
@@ -362,7 +362,7 @@ func TestVoterReplyPrecedesClientTimeout(t *testing.T) {
 		l.wantPending(1)
 		l.now += test.end / 2
 		l.step(Tick{})
-		if code, text := l.replyTo(1); code != errors.RequestTimedOut || !strings.Contains(text, "start it first") {
+		if code, text := l.replyTo(1); code != errcode.RequestTimedOut || !strings.Contains(text, "start it first") {
 			t.Errorf("%+v: %s %s", test, code, text)
 		}
 	}
@@ -372,7 +372,7 @@ func TestVoterReplyPrecedesClientTimeout(t *testing.T) {
 func TestUpdateVoter(t *testing.T) {
 	l := ready(t)
 	l.send(2, addVoter(5))
-	update := func(epoch kafka.LeaderEpoch, id kafka.NodeID, minimum int16) errors.Code {
+	update := func(epoch kafka.LeaderEpoch, id kafka.NodeID, minimum int16) errcode.Code {
 		req := kmsg.NewPtrUpdateRaftVoterRequest()
 		req.CurrentLeaderEpoch, req.VoterID, req.VoterDirectoryID = int32(epoch), int32(id), testDirectory(id, 0)
 		listener := kmsg.NewUpdateRaftVoterRequestListener()
@@ -381,22 +381,22 @@ func TestUpdateVoter(t *testing.T) {
 		req.KRaftVersionFeature.MinSupportedVersion, req.KRaftVersionFeature.MaxSupportedVersion = minimum, 1
 		l.send(1, req)
 		last := l.replies[len(l.replies)-1]
-		return errors.Code(last.Response.(*kmsg.UpdateRaftVoterResponse).ErrorCode)
+		return errcode.Code(last.Response.(*kmsg.UpdateRaftVoterResponse).ErrorCode)
 	}
 	epoch := l.core.epoch
 	for _, test := range []struct {
 		epoch kafka.LeaderEpoch
 		id    kafka.NodeID
 		least int16
-		want  errors.Code
+		want  errcode.Code
 		sets  int
 	}{
-		{epoch - 1, 2, 0, errors.FencedLeaderEpoch, 1},
-		{epoch + 1, 2, 0, errors.UnknownLeaderEpoch, 1},
-		{epoch, 9, 0, errors.VoterNotFound, 1},
-		{epoch, 2, -1, errors.InvalidRequest, 1},
-		{epoch, 2, 0, errors.None, 2},
-		{epoch, 2, 0, errors.None, 2}, // the endpoints are unchanged
+		{epoch - 1, 2, 0, errcode.FencedLeaderEpoch, 1},
+		{epoch + 1, 2, 0, errcode.UnknownLeaderEpoch, 1},
+		{epoch, 9, 0, errcode.VoterNotFound, 1},
+		{epoch, 2, -1, errcode.InvalidRequest, 1},
+		{epoch, 2, 0, errcode.None, 2},
+		{epoch, 2, 0, errcode.None, 2}, // the endpoints are unchanged
 	} {
 		if got := update(test.epoch, test.id, test.least); got != test.want || len(l.written) != test.sets {
 			t.Errorf("update of %d in epoch %d: %s, %d voter sets", test.id, test.epoch, got, len(l.written))
@@ -419,7 +419,7 @@ func TestAddVoterDoesNotWaitForAReplacedDirectory(t *testing.T) {
 	l.step(Membership{Directories: l.core.members, Observers: []Observer{{Controller: replaced}}})
 	l.now += voterCheckMs
 	l.step(Fetched{Replica: 4, Directory: replaced.Directory, Offset: l.core.end()})
-	if code, text := l.replyTo(1); code != errors.InvalidVoterKey || !strings.Contains(text, replaced.Directory.String()) {
+	if code, text := l.replyTo(1); code != errcode.InvalidVoterKey || !strings.Contains(text, replaced.Directory.String()) {
 		t.Errorf("%s %s", code, text)
 	}
 }

@@ -6,7 +6,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -217,7 +217,7 @@ func (c *Core) stepLogsReported(ev LogsReported) {
 // dropRecoveries discards all recoveries when this controller resigns. The next active controller rediscovers the partitions.
 func (c *Core) dropRecoveries() {
 	for _, ev := range slices.Concat(c.recoveries.inRound, c.recoveries.held) {
-		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: errors.New(errors.NotController, "%s", errors.NotController.Message())})
+		c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: errcode.New(errcode.NotController, "%s", errcode.NotController.Message())})
 	}
 	c.recoveries = recoveries{number: c.recoveries.number} // keep the counter so that results of earlier rounds stay stale
 }

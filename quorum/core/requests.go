@@ -10,7 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
 
@@ -98,7 +98,7 @@ func Decides(key int16) bool {
 // stepRequest decides a request and parks its reply until the state that the decision was based on is committed. Replies to read-only requests are
 // parked too, because they may reflect pending state.
 func (c *Core) stepRequest(ev Request) {
-	reject := func(err *errors.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
+	reject := func(err *errcode.Error) { c.out.Replies = append(c.out.Replies, Reply{ID: ev.ID, Err: err}) }
 	if changesVoters(ev.Body) {
 		c.stepVoterRequest(ev)
 		return
@@ -108,7 +108,7 @@ func (c *Core) stepRequest(ev Request) {
 		return
 	}
 	if c.role != active {
-		reject(errors.New(errors.NotController, "%s", errors.NotController.Message()))
+		reject(errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 		return
 	}
 	if protocol.Key(ev.Body.Key()) == protocol.KeyReportFaults {
@@ -116,11 +116,11 @@ func (c *Core) stepRequest(ev Request) {
 		return
 	}
 	if c.bytes > c.limits.pendingBytes || c.parked.len()+c.recoveries.requests() >= c.cfg.MaxParked {
-		reject(errors.New(errors.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
+		reject(errcode.New(errcode.RequestTimedOut, "too many uncommitted metadata changes; retry later"))
 		return
 	}
 	if c.now >= ev.DeadlineMs {
-		reject(errors.New(errors.RequestTimedOut, "the request timed out in the controller's queue"))
+		reject(errcode.New(errcode.RequestTimedOut, "the request timed out in the controller's queue"))
 		return
 	}
 	if q, ok := ev.Body.(*kmsg.DescribeQuorumRequest); ok {
@@ -134,10 +134,10 @@ func (c *Core) stepRequest(ev Request) {
 	if !d.preMigration {
 		switch state := c.pending.ZkMigrationState(); {
 		case state == image.ZkPreMigration:
-			reject(errors.New(errors.NotController, "The controller is in pre-migration mode: changes are rejected until the ZooKeeper metadata has been copied"))
+			reject(errcode.New(errcode.NotController, "The controller is in pre-migration mode: changes are rejected until the ZooKeeper metadata has been copied"))
 			return
 		case state == image.ZkNone && c.cfg.Settings.ZooKeeperMigration:
-			reject(errors.New(errors.NotController, "The migration was rolled back: the ZooKeeper-mode brokers have their own controller again"))
+			reject(errcode.New(errcode.NotController, "The migration was rolled back: the ZooKeeper-mode brokers have their own controller again"))
 			return
 		}
 	}
@@ -154,19 +154,19 @@ func (c *Core) stepRequest(ev Request) {
 	charge.setThrottle(response)
 	if c.transaction != nil && len(decision.Records) > 0 {
 		c.recordDeferredHeartbeat(ev)
-		reject(errors.New(errors.RequestTimedOut, "a ZooKeeper metadata copy or rollback is in progress; retry later"))
+		reject(errcode.New(errcode.RequestTimedOut, "a ZooKeeper metadata copy or rollback is in progress; retry later"))
 		return
 	}
 	if err := c.applyWithAuthor(ev, decision, d.visible); err != nil {
-		code, message := errors.From(err)
+		code, message := errcode.From(err)
 		text := code.Message()
 		if message != nil {
 			text = *message
 		}
-		if code == errors.UnknownServerError {
+		if code == errcode.UnknownServerError {
 			c.out.Notes = append(c.out.Notes, Note{Error: true, Text: kmsg.NameForKey(ev.Body.Key()) + " request failed", Cause: err})
 		}
-		reject(errors.New(code, "%s", text))
+		reject(errcode.New(code, "%s", text))
 		return
 	}
 	if d.after != nil {

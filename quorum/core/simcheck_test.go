@@ -14,7 +14,7 @@ import (
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/raft"
 )
 
@@ -363,11 +363,11 @@ func (s *sim) checkReply(n *simNode, r Reply, resigned bool) {
 	s.checkResponse(n, q, r.Response)
 }
 
-func (s *sim) checkFailure(n *simNode, q *simRequest, err *errors.Error) {
+func (s *sim) checkFailure(n *simNode, q *simRequest, err *errcode.Error) {
 	switch err.Code {
-	case errors.NotController:
+	case errcode.NotController:
 		s.totals.Renounced++
-	case errors.RequestTimedOut:
+	case errcode.RequestTimedOut:
 		if q.need > 0 {
 			s.totals.TimedOut++
 		} else {
@@ -406,7 +406,7 @@ func (s *sim) checkResponse(n *simNode, q *simRequest, response kmsg.Response) {
 	switch resp := response.(type) {
 	case *kmsg.CreateTopicsResponse:
 		for _, t := range resp.Topics {
-			if t.ErrorCode == 0 && !s.topics[t.TopicID] || errors.Code(t.ErrorCode) == errors.TopicAlreadyExists && !s.names[t.Topic] {
+			if t.ErrorCode == 0 && !s.topics[t.TopicID] || errcode.Code(t.ErrorCode) == errcode.TopicAlreadyExists && !s.names[t.Topic] {
 				violated("node %d returned code %d for creating %s, which is not in the log", n.id, t.ErrorCode, t.Topic)
 			}
 		}

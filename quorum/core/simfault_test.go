@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // simFault is a planted bug that wraps a core, to show that the simulation finds bugs of that kind.
@@ -104,7 +104,7 @@ var simFaults = []simFault{
 	}},
 	{name: "losing leadership is reported as success", after: func(n *simNode, _ Event, before role, out *Effects) {
 		for i := range out.Replies {
-			if r := &out.Replies[i]; before == active && r.Err != nil && r.Err.Code == errors.NotController {
+			if r := &out.Replies[i]; before == active && r.Err != nil && r.Err.Code == errcode.NotController {
 				*r = Reply{ID: r.ID, Response: simDescribeQuorum().ResponseKind()}
 			}
 		}

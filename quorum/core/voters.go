@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/voters"
 )
@@ -94,19 +94,19 @@ func (c *Core) updateVoter(ev Request) {
 	}
 	target, versions := voters.Controller{Node: kafka.NodeID(req.VoterID), Directory: req.VoterDirectoryID}, req.KRaftVersionFeature
 	i, epoch := c.voterAt(target.Node), kafka.LeaderEpoch(req.CurrentLeaderEpoch)
-	code := errors.None
+	code := errcode.None
 	switch {
 	case epoch < c.epoch:
-		code = errors.FencedLeaderEpoch
+		code = errcode.FencedLeaderEpoch
 	case epoch > c.epoch:
-		code = errors.UnknownLeaderEpoch
+		code = errcode.UnknownLeaderEpoch
 	case c.checkVoter(target, endpoints) != nil || versions.MinSupportedVersion < 0 || versions.MinSupportedVersion > kraftVersion ||
 		versions.MaxSupportedVersion < kraftVersion:
-		code = errors.InvalidRequest
+		code = errcode.InvalidRequest
 	case c.end() < c.reconfig.written:
-		code = errors.RequestTimedOut
+		code = errcode.RequestTimedOut
 	case i < 0 || c.nextVoters.Voters[i].VoterDirectoryID != target.Directory:
-		code = errors.VoterNotFound
+		code = errcode.VoterNotFound
 	case !slices.EqualFunc(c.nextVoters.Voters[i].Endpoints, endpoints, sameEndpoint):
 		c.changeVoter(i, func(v *record.QuorumVoter) { v.Endpoints = endpoints })
 		c.note(false, "controller %d reported new endpoints; writing a new voter set", target.Node)
@@ -116,24 +116,24 @@ func (c *Core) updateVoter(ev Request) {
 }
 
 // checkVoter rejects a controller that has no valid identity or that brokers could not reach.
-func (c *Core) checkVoter(target voters.Controller, endpoints []record.VoterEndpoint) *errors.Error {
+func (c *Core) checkVoter(target voters.Controller, endpoints []record.VoterEndpoint) *errcode.Error {
 	if target.Node < 0 || target.Directory.IsZero() {
-		return errors.New(errors.InvalidRequest, "the request does not specify a valid controller ID and directory ID")
+		return errcode.New(errcode.InvalidRequest, "the request does not specify a valid controller ID and directory ID")
 	}
 	if len(endpoints) > maxVoterEndpoints {
-		return errors.New(errors.InvalidRequest, "controller %d has %d listeners in the request, which exceeds the limit of %d",
+		return errcode.New(errcode.InvalidRequest, "controller %d has %d listeners in the request, which exceeds the limit of %d",
 			target.Node, len(endpoints), maxVoterEndpoints)
 	}
 	found, seen := false, map[string]bool{}
 	for _, e := range endpoints {
 		if seen[e.Name] { // some nodes would use the first entry, and others the last
-			return errors.New(errors.InvalidRequest, "the request specifies listener %s of controller %d twice", e.Name, target.Node)
+			return errcode.New(errcode.InvalidRequest, "the request specifies listener %s of controller %d twice", e.Name, target.Node)
 		}
 		seen[e.Name] = true
 		found = found || e.Name == c.cfg.Endpoints[0].Name && e.Host != "" && e.Port != 0
 	}
 	if !found {
-		return errors.New(errors.InvalidRequest, "the request for controller %d has no host and port for listener %s",
+		return errcode.New(errcode.InvalidRequest, "the request for controller %d has no host and port for listener %s",
 			target.Node, c.cfg.Endpoints[0].Name)
 	}
 	return nil

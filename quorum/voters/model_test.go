@@ -10,7 +10,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/testseeds"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // The model simulates a quorum that is reconfigured continuously while its controllers stop and start. Its log contains only voter sets. It models
@@ -435,7 +435,7 @@ func TestQuorumsChange(t *testing.T) {
 	}
 	for _, what := range []string{"added", "removed", "replaced", "leadership transferred", "retried", "late", "rejected by Raft",
 		Promote.String(), Remove.String(),
-		"add: " + errors.RequestTimedOut.String(), "remove: " + errors.RequestTimedOut.String(), "remove: " + errors.InvalidRequest.String()} {
+		"add: " + errcode.RequestTimedOut.String(), "remove: " + errcode.RequestTimedOut.String(), "remove: " + errcode.InvalidRequest.String()} {
 		if seen[what] == 0 {
 			t.Errorf("%d seeds never covered %q", n, what)
 		}

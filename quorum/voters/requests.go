@@ -3,34 +3,34 @@ package voters
 import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // MayAdd returns the reason why a controller cannot become a voter, or nil if it can. As in AddRaftVoter, transient conditions are reported as
 // REQUEST_TIMED_OUT.
-func (q *Quorum) MayAdd(c Controller) *errors.Error {
+func (q *Quorum) MayAdd(c Controller) *errcode.Error {
 	if directory, named := q.VoterSet[c.Node]; named {
-		return errors.New(errors.DuplicateVoter, "controller %d is already in the voter set, with directory %s", c.Node, directory)
+		return errcode.New(errcode.DuplicateVoter, "controller %d is already in the voter set, with directory %s", c.Node, directory)
 	}
 	if err := q.unfinished(kafka.NoNode); err != nil {
 		return err
 	}
 	switch {
 	case !q.Observers.has(c):
-		return errors.New(errors.RequestTimedOut, "%v is not an observer of the quorum yet; format it to join this cluster and start it first", c)
+		return errcode.New(errcode.RequestTimedOut, "%v is not an observer of the quorum yet; format it to join this cluster and start it first", c)
 	case !q.CaughtUp(c):
-		return errors.New(errors.RequestTimedOut, "%v has not caught up with the log yet", c)
+		return errcode.New(errcode.RequestTimedOut, "%v has not caught up with the log yet", c)
 	}
 	return q.checkMajority(q.Voting.with(c), "with")
 }
 
 // MayRemove returns the reason why a controller cannot be removed, or nil if it can. See MayAdd for the error codes.
-func (q *Quorum) MayRemove(c Controller) *errors.Error {
+func (q *Quorum) MayRemove(c Controller) *errcode.Error {
 	if !q.VoterSet.has(c) {
-		return errors.New(errors.VoterNotFound, "%v is not in the voter set, which contains %v", c, q.VoterSet.each())
+		return errcode.New(errcode.VoterNotFound, "%v is not in the voter set, which contains %v", c, q.VoterSet.each())
 	}
 	if len(q.VoterSet) == 1 {
-		return errors.New(errors.InvalidRequest, "controller %d is the only voter; add another controller first", c.Node)
+		return errcode.New(errcode.InvalidRequest, "controller %d is the only voter; add another controller first", c.Node)
 	}
 	if err := q.unfinished(c.Node); err != nil {
 		return err
@@ -48,30 +48,30 @@ func (q *Quorum) Repeats(wanted Change) bool {
 }
 
 // unfinished returns an error if an earlier change is still in progress. It ignores a pending addition of the node except.
-func (q *Quorum) unfinished(except kafka.NodeID) *errors.Error {
+func (q *Quorum) unfinished(except kafka.NodeID) *errcode.Error {
 	for _, c := range q.Voting.each() {
 		directory, named := q.VoterSet[c.Node]
 		if !named {
-			return errors.New(errors.RequestTimedOut, "controller %d is still being removed", c.Node)
+			return errcode.New(errcode.RequestTimedOut, "controller %d is still being removed", c.Node)
 		}
 		if directory != c.Directory {
-			return errors.New(errors.RequestTimedOut, "controller %d has been replaced, but the voter set has not been updated yet", c.Node)
+			return errcode.New(errcode.RequestTimedOut, "controller %d has been replaced, but the voter set has not been updated yet", c.Node)
 		}
 	}
 	for _, c := range q.Observers.each() {
 		if c.Node != except && q.VoterSet.has(c) {
-			return errors.New(errors.RequestTimedOut, "controller %d is still being added", c.Node)
+			return errcode.New(errcode.RequestTimedOut, "controller %d is still being added", c.Node)
 		}
 	}
 	return nil
 }
 
 // checkMajority rejects a change after which the caught-up voters would not form a majority.
-func (q *Quorum) checkMajority(voters Directories, how string) *errors.Error {
+func (q *Quorum) checkMajority(voters Directories, how string) *errcode.Error {
 	n, majority := q.caughtUp(voters)
 	if majority || planted.Is(planted.RemoveWithoutMajority) {
 		return nil
 	}
-	return errors.New(errors.RequestTimedOut, "%s this controller, only %d of %d voters would be running and caught up, which is not a majority, so no "+
+	return errcode.New(errcode.RequestTimedOut, "%s this controller, only %d of %d voters would be running and caught up, which is not a majority, so no "+
 		"metadata could be changed; start the other controllers first", how, n, len(voters))
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func directory(generation byte) kafka.DirectoryID { return kafka.DirectoryID{0: 9, 15: generation} }
@@ -36,36 +36,36 @@ func TestRequests(t *testing.T) {
 		q        *Quorum
 		remove   bool
 		target   Controller
-		want     errors.Code
+		want     errcode.Code
 		wantText string
 	}{
-		{"add an observer", stableQuorum(), false, Controller{4, directory(4)}, errors.None, ""},
-		{"add a voter", stableQuorum(), false, Controller{3, directory(3)}, errors.DuplicateVoter, "directory"},
-		{"add a voter with a different directory", stableQuorum(), false, Controller{3, directory(9)}, errors.DuplicateVoter, "3"},
-		{"add an unknown controller", stableQuorum(), false, Controller{5, directory(5)}, errors.RequestTimedOut, "start it first"},
-		{"add an observer with a different directory", stableQuorum(), false, Controller{4, directory(9)}, errors.RequestTimedOut, "start it first"},
-		{"add a lagging observer", stableQuorum(4), false, Controller{4, directory(4)}, errors.RequestTimedOut, "caught up"},
-		{"add while one voter is down", stableQuorum(3), false, Controller{4, directory(4)}, errors.None, ""},
-		{"add while two voters are down", stableQuorum(2, 3), false, Controller{4, directory(4)}, errors.RequestTimedOut, "2 of 4"},
-		{"add during a removal", removing, false, Controller{4, directory(4)}, errors.RequestTimedOut, "3 is still being removed"},
-		{"add right after a replacement", replaced, false, Controller{4, directory(4)}, errors.RequestTimedOut, "3 has been replaced"},
+		{"add an observer", stableQuorum(), false, Controller{4, directory(4)}, errcode.None, ""},
+		{"add a voter", stableQuorum(), false, Controller{3, directory(3)}, errcode.DuplicateVoter, "directory"},
+		{"add a voter with a different directory", stableQuorum(), false, Controller{3, directory(9)}, errcode.DuplicateVoter, "3"},
+		{"add an unknown controller", stableQuorum(), false, Controller{5, directory(5)}, errcode.RequestTimedOut, "start it first"},
+		{"add an observer with a different directory", stableQuorum(), false, Controller{4, directory(9)}, errcode.RequestTimedOut, "start it first"},
+		{"add a lagging observer", stableQuorum(4), false, Controller{4, directory(4)}, errcode.RequestTimedOut, "caught up"},
+		{"add while one voter is down", stableQuorum(3), false, Controller{4, directory(4)}, errcode.None, ""},
+		{"add while two voters are down", stableQuorum(2, 3), false, Controller{4, directory(4)}, errcode.RequestTimedOut, "2 of 4"},
+		{"add during a removal", removing, false, Controller{4, directory(4)}, errcode.RequestTimedOut, "3 is still being removed"},
+		{"add right after a replacement", replaced, false, Controller{4, directory(4)}, errcode.RequestTimedOut, "3 has been replaced"},
 
-		{"remove a voter", stableQuorum(), true, Controller{3, directory(3)}, errors.None, ""},
-		{"remove the active controller", stableQuorum(), true, Controller{1, directory(1)}, errors.None, ""},
-		{"remove an observer", stableQuorum(), true, Controller{4, directory(4)}, errors.VoterNotFound, "4"},
-		{"remove a voter with a different directory", stableQuorum(), true, Controller{3, directory(9)}, errors.VoterNotFound, "controller 3"},
-		{"remove the only voter", alone, true, Controller{1, directory(1)}, errors.InvalidRequest, "only voter"},
-		{"remove a voter that is down", stableQuorum(3), true, Controller{3, directory(3)}, errors.None, ""},
-		{"remove a live voter while another is down", stableQuorum(3), true, Controller{2, directory(2)}, errors.RequestTimedOut, "1 of 2"},
-		{"remove a voter that has already left Raft", lost, true, Controller{3, directory(3)}, errors.None, ""},
-		{"remove a controller that is being added", adding, true, Controller{4, directory(4)}, errors.None, ""},
-		{"remove during an addition", adding, true, Controller{3, directory(3)}, errors.RequestTimedOut, "4 is still being added"},
+		{"remove a voter", stableQuorum(), true, Controller{3, directory(3)}, errcode.None, ""},
+		{"remove the active controller", stableQuorum(), true, Controller{1, directory(1)}, errcode.None, ""},
+		{"remove an observer", stableQuorum(), true, Controller{4, directory(4)}, errcode.VoterNotFound, "4"},
+		{"remove a voter with a different directory", stableQuorum(), true, Controller{3, directory(9)}, errcode.VoterNotFound, "controller 3"},
+		{"remove the only voter", alone, true, Controller{1, directory(1)}, errcode.InvalidRequest, "only voter"},
+		{"remove a voter that is down", stableQuorum(3), true, Controller{3, directory(3)}, errcode.None, ""},
+		{"remove a live voter while another is down", stableQuorum(3), true, Controller{2, directory(2)}, errcode.RequestTimedOut, "1 of 2"},
+		{"remove a voter that has already left Raft", lost, true, Controller{3, directory(3)}, errcode.None, ""},
+		{"remove a controller that is being added", adding, true, Controller{4, directory(4)}, errcode.None, ""},
+		{"remove during an addition", adding, true, Controller{3, directory(3)}, errcode.RequestTimedOut, "4 is still being added"},
 	} {
 		check := test.q.MayAdd
 		if test.remove {
 			check = test.q.MayRemove
 		}
-		err, code, text := check(test.target), errors.None, ""
+		err, code, text := check(test.target), errcode.None, ""
 		if err != nil {
 			code, text = err.Code, err.Message
 		}

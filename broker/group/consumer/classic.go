@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Type is the protocol type that consumers use in the classic protocol (ConsumerProtocol.PROTOCOL_TYPE).
@@ -18,9 +18,9 @@ const Type = "consumer"
 // already validated the session timeout.
 func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	old, next, owned, code := g.validateJoin(t, q)
-	if code != errors.None {
+	if code != errcode.None {
 		a := kmsg.NewPtrJoinGroupResponse()
-		if a.ErrorCode = int16(code); code == errors.MemberIDRequired {
+		if a.ErrorCode = int16(code); code == errcode.MemberIDRequired {
 			a.MemberID = next.ID
 		}
 		return a
@@ -61,38 +61,38 @@ func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResp
 
 // validateJoin validates a JoinGroup. old is the member that sent it or that it replaces, next is the updated member, and owned lists the member's owned
 // partitions.
-func (g *Group) validateJoin(t *kind.Turn, q *kmsg.JoinGroupRequest) (old, next *Member, owned []kmsg.ConsumerGroupHeartbeatRequestTopic, code errors.Code) {
+func (g *Group) validateJoin(t *kind.Turn, q *kmsg.JoinGroupRequest) (old, next *Member, owned []kmsg.ConsumerGroupHeartbeatRequestTopic, code errcode.Code) {
 	id := memberID(t, q.MemberID)
 	old = newMember(id)
 	static := g.staticMember(q.InstanceID)
 	switch {
 	case !rules(t).Upgrade && !rules(t).Downgrade:
-		return nil, nil, nil, errors.InconsistentGroupProtocol
+		return nil, nil, nil, errcode.InconsistentGroupProtocol
 	case g.members.Len() >= rules(t).MaxSize && g.member(id) == nil && static == nil:
-		return nil, nil, nil, errors.GroupMaxSizeReached
+		return nil, nil, nil, errcode.GroupMaxSizeReached
 	case q.ProtocolType != Type || !g.supportsProtocols(q.Protocols):
-		return nil, nil, nil, errors.InconsistentGroupProtocol
+		return nil, nil, nil, errcode.InconsistentGroupProtocol
 	case q.MemberID == "" && q.InstanceID == nil && q.Version >= 4:
-		return nil, old, nil, errors.MemberIDRequired // KIP-394: the member rejoins with this ID
+		return nil, old, nil, errcode.MemberIDRequired // KIP-394: the member rejoins with this ID
 	case static != nil && q.MemberID != "" && static.ID != id:
-		return nil, nil, nil, errors.FencedInstanceID
+		return nil, nil, nil, errcode.FencedInstanceID
 	case static != nil:
 		old = static
 	case q.InstanceID != nil && q.MemberID != "":
-		return nil, nil, nil, errors.UnknownMemberID
+		return nil, nil, nil, errcode.UnknownMemberID
 	case g.member(id) != nil:
 		old = g.member(id)
 	}
 	var reported kmsg.ConsumerMemberMetadata
 	if reported.ReadFrom(q.Protocols[0].Metadata) != nil {
-		return nil, nil, nil, errors.InconsistentGroupProtocol
+		return nil, nil, nil, errcode.InconsistentGroupProtocol
 	}
 	next = memberFromJoin(t, old, q, &reported)
 	next.ID = id
 	if err := g.checkLimits(old, next); err != nil {
-		return nil, nil, nil, errors.CodeOf(err)
+		return nil, nil, nil, errcode.CodeOf(err)
 	}
-	return old, next, ownedBy(t.Topics, &reported), errors.None
+	return old, next, ownedBy(t.Topics, &reported), errcode.None
 }
 
 // supportsProtocols reports whether all classic members support at least one of the protocols in common.
@@ -136,20 +136,20 @@ func ownedBy(topics *kind.Topics, reported *kmsg.ConsumerMemberMetadata) []kmsg.
 }
 
 // classicMember returns the classic member that sent a request, after validating its instance ID and generation.
-func (g *Group) classicMember(id string, instance *string, generation int32) (*Member, errors.Code) {
+func (g *Group) classicMember(id string, instance *string, generation int32) (*Member, errcode.Code) {
 	m := g.member(id)
 	if instance != nil {
 		if m = g.staticMember(instance); m != nil && m.ID != id {
-			return nil, errors.FencedInstanceID
+			return nil, errcode.FencedInstanceID
 		}
 	}
 	switch {
 	case m == nil || m.Classic == nil || len(m.Classic.Protocols) == 0:
-		return nil, errors.UnknownMemberID
+		return nil, errcode.UnknownMemberID
 	case m.Epoch != generation:
-		return nil, errors.IllegalGeneration
+		return nil, errcode.IllegalGeneration
 	}
-	return m, errors.None
+	return m, errcode.None
 }
 
 // sync returns the assignment that a classic member received in its last JoinGroup.
@@ -157,14 +157,14 @@ func (g *Group) sync(t *kind.Turn, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResp
 	a := kmsg.NewPtrSyncGroupResponse()
 	m, code := g.classicMember(q.MemberID, q.InstanceID, q.Generation)
 	switch {
-	case code != errors.None:
+	case code != errcode.None:
 	case q.ProtocolType != nil && *q.ProtocolType != Type, q.Protocol != nil && *q.Protocol != m.Classic.Protocols[0].Name:
-		code = errors.InconsistentGroupProtocol
+		code = errcode.InconsistentGroupProtocol
 	case g.target.Epoch > m.Epoch && m.State != Unrevoked:
 		g.rejoin(t, m)
-		code = errors.RebalanceInProgress
+		code = errcode.RebalanceInProgress
 	}
-	if code != errors.None {
+	if code != errcode.None {
 		a.ErrorCode = int16(code)
 		return a
 	}
@@ -187,11 +187,11 @@ func (g *Group) rejoin(t *kind.Turn, m *Member) {
 func (g *Group) classicHeartbeat(t *kind.Turn, q *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
 	a := kmsg.NewPtrHeartbeatResponse()
 	m, code := g.classicMember(q.MemberID, q.InstanceID, q.Generation)
-	if code == errors.None {
+	if code == errcode.None {
 		g.resetSession(t, m)
 		if m.Epoch < g.target.Epoch || m.State == Unrevoked || m.State == Unreleased && !g.awaitsRelease(m) {
 			g.rejoin(t, m)
-			code = errors.RebalanceInProgress
+			code = errcode.RebalanceInProgress
 		}
 	}
 	a.ErrorCode = int16(code)
@@ -220,15 +220,15 @@ func (g *Group) leaveClassic(t *kind.Turn, q *kmsg.LeaveGroupRequest) *kmsg.Leav
 	}
 	var leave []*Member
 	for _, l := range named {
-		m, code := g.member(l.MemberID), errors.None
+		m, code := g.member(l.MemberID), errcode.None
 		if l.InstanceID != nil {
 			m = g.staticMember(l.InstanceID)
 		}
 		switch {
 		case m == nil:
-			code = errors.UnknownMemberID
+			code = errcode.UnknownMemberID
 		case l.InstanceID != nil && l.MemberID != "" && l.MemberID != m.ID:
-			code = errors.FencedInstanceID
+			code = errcode.FencedInstanceID
 		case !slices.Contains(leave, m):
 			leave = append(leave, m)
 		}

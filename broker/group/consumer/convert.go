@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/group/assignor"
 	"kvorum/broker/group/kind"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Upgraded converts a classic group member into a consumer group member whose epoch is the given generation. assigned is the assignment from the
@@ -17,15 +17,15 @@ func Upgraded(m *Member, generation int32, protocol string, assigned []byte, top
 	i := slices.IndexFunc(m.Classic.Protocols, func(p Protocol) bool { return p.Name == protocol })
 	var reported kmsg.ConsumerMemberMetadata
 	if i < 0 || reported.ReadFrom(m.Classic.Protocols[i].Metadata) != nil {
-		return nil, nil, errors.New(errors.GroupIDNotFound, "the embedded consumer protocol is malformed.")
+		return nil, nil, errcode.New(errcode.GroupIDNotFound, "the embedded consumer protocol is malformed.")
 	}
 	var decoded kmsg.ConsumerMemberAssignment
 	if len(assigned) > 0 { // otherwise the member has joined but has no assignment yet
 		if decoded.ReadFrom(assigned) != nil {
-			return nil, nil, errors.New(errors.GroupIDNotFound, "the embedded consumer protocol is malformed.")
+			return nil, nil, errcode.New(errcode.GroupIDNotFound, "the embedded consumer protocol is malformed.")
 		}
 		if len(decoded.UserData) > 0 {
-			return nil, nil, errors.New(errors.GroupIDNotFound, "an unsupported custom assignor is in use. Please refer to the documentation or switch to a "+
+			return nil, nil, errcode.New(errcode.GroupIDNotFound, "an unsupported custom assignor is in use. Please refer to the documentation or switch to a "+
 				"default assignor before re-attempting the upgrade.")
 		}
 	}

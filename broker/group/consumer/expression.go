@@ -1,7 +1,7 @@
 package consumer
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"regexp"
 	"regexp/syntax"
@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const (
@@ -33,14 +33,14 @@ const (
 // checkLimits checks a member's new metadata against the group's limits.
 func (g *Group) checkLimits(old, next *Member) error {
 	if g.bytes-old.size()+next.size() > maxBytes && next.size() > old.size() {
-		return errors.New(errors.GroupMaxSizeReached, "The subscriptions of the group's members take more than %d bytes.", maxBytes)
+		return errcode.New(errcode.GroupMaxSizeReached, "The subscriptions of the group's members take more than %d bytes.", maxBytes)
 	}
 	e := next.expression()
 	if _, subscribed := g.expressions.Get(e); e == "" || subscribed {
 		return nil
 	}
 	if g.expressions.Len() >= maxExpressions {
-		return errors.New(errors.InvalidRegularExpression, "The members of the group subscribe to %d regular expressions already.", maxExpressions)
+		return errcode.New(errcode.InvalidRegularExpression, "The members of the group subscribe to %d regular expressions already.", maxExpressions)
 	}
 	return CheckExpression(e)
 }
@@ -48,7 +48,7 @@ func (g *Group) checkLimits(old, next *Member) error {
 // CheckExpression rejects a regular expression that is invalid or too expensive.
 func CheckExpression(e string) error {
 	if why := ExpressionProblem(e); why != "" {
-		return errors.New(errors.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %s.", e, why)
+		return errcode.New(errcode.InvalidRegularExpression, "SubscribedTopicRegex `%.200s` is not a valid regular expression: %s.", e, why)
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func ExpressionProblem(e string) string {
 	parsed, err := syntax.Parse(e, syntax.Perl)
 	syntaxErr := new(syntax.Error)
 	switch {
-	case stderrors.As(err, &syntaxErr):
+	case errors.As(err, &syntaxErr):
 		return syntaxErr.Code.String() // Apache Kafka's wording, which does not repeat the expression
 	case err != nil:
 		return err.Error()

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func TestCheckExpression(t *testing.T) {
@@ -20,8 +20,8 @@ func TestCheckExpression(t *testing.T) {
 			}
 			continue
 		}
-		code, text := errors.From(err)
-		if code != errors.InvalidRegularExpression || !strings.HasSuffix(*text, " is not a valid regular expression: "+why+".") {
+		code, text := errcode.From(err)
+		if code != errcode.InvalidRegularExpression || !strings.HasSuffix(*text, " is not a valid regular expression: "+why+".") {
 			t.Errorf("%.40s: %v %.300s", e, code, *text)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // heartbeat keeps a member alive and reconciles it with its target assignment (GroupMetadataManager.consumerGroupHeartbeat). The shell has already
@@ -54,7 +54,7 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *
 // ErrorResponse returns the error response for a rejected heartbeat.
 func ErrorResponse(err error) *kmsg.ConsumerGroupHeartbeatResponse {
 	a := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	a.ErrorCode, a.ErrorMessage = int16(code), message
 	return a
 }
@@ -73,7 +73,7 @@ func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequ
 	static, m := g.staticMember(q.InstanceID), g.member(q.MemberID)
 	switch {
 	case static == nil && m == nil && g.members.Len() >= rules(t).MaxSize: // checked first, as in Apache Kafka
-		return nil, false, errors.New(errors.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules(t).MaxSize)
+		return nil, false, errcode.New(errcode.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules(t).MaxSize)
 	case static != nil, q.InstanceID != nil && q.MemberEpoch != joining:
 		return static, q.MemberEpoch == joining, g.checkStatic(static, q)
 	case m != nil:
@@ -99,9 +99,9 @@ func memberID(t *kind.Turn, requested string) string {
 func (g *Group) checkStatic(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) error {
 	switch {
 	case m == nil:
-		return errors.New(errors.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
+		return errcode.New(errcode.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
 	case q.MemberEpoch == joining && m.Classic == nil && m.Epoch != leavingStatic:
-		return errors.New(errors.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by "+
+		return errcode.New(errcode.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by "+
 			"%s member.", q.MemberID, *q.InstanceID, m.ID)
 	case q.MemberEpoch == joining:
 		return nil
@@ -112,11 +112,11 @@ func (g *Group) checkStatic(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) er
 }
 
 func fenced(id, instance string, by *Member) error {
-	return errors.New(errors.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, by.ID)
+	return errcode.New(errcode.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, by.ID)
 }
 
 func (g *Group) unknown(id string) error {
-	return errors.New(errors.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
+	return errcode.New(errcode.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
 }
 
 // checkEpoch fences a member whose epoch does not match the coordinator's. It accepts the previous epoch if the member owns only assigned partitions,
@@ -125,14 +125,14 @@ func (g *Group) checkEpoch(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) err
 	const abandon = "The member must abandon all its partitions and rejoin."
 	switch {
 	case m.State == unknown && (q.Topics == nil || len(q.Topics) > 0):
-		return errors.New(errors.FencedMemberEpoch, "The consumer group member is in a unknown state. %s", abandon)
+		return errcode.New(errcode.FencedMemberEpoch, "The consumer group member is in a unknown state. %s", abandon)
 	case q.MemberEpoch == joining, q.MemberEpoch == m.Epoch:
 		return nil
 	case q.MemberEpoch > m.Epoch:
-		return errors.New(errors.FencedMemberEpoch, "The consumer group member has a greater member epoch (%d) than the one known by the group "+
+		return errcode.New(errcode.FencedMemberEpoch, "The consumer group member has a greater member epoch (%d) than the one known by the group "+
 			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
 	case q.MemberEpoch != m.Previous || !within(q.Topics, m.Assigned):
-		return errors.New(errors.FencedMemberEpoch, "The consumer group member has a smaller member epoch (%d) than the one known by the group "+
+		return errcode.New(errcode.FencedMemberEpoch, "The consumer group member has a smaller member epoch (%d) than the one known by the group "+
 			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
 	}
 	return nil
@@ -260,7 +260,7 @@ func (g *Group) leave(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *kmsg
 	if q.InstanceID != nil {
 		switch m = g.staticMember(q.InstanceID); {
 		case m == nil:
-			return ErrorResponse(errors.New(errors.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID))
+			return ErrorResponse(errcode.New(errcode.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID))
 		case m.ID != q.MemberID:
 			return ErrorResponse(fenced(q.MemberID, *q.InstanceID, m))
 		}

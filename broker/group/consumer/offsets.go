@@ -4,24 +4,24 @@ import (
 	"slices"
 
 	"kvorum/broker/group/kind"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // MayCommit implements kind.Group (ConsumerGroup.validateOffsetCommit). A member with an older epoch may commit partitions that it has owned since
 // that epoch (KIP-1251).
-func (g *Group) MayCommit(c *kind.Commit) errors.Code {
+func (g *Group) MayCommit(c *kind.Commit) errcode.Code {
 	if c.Epoch < 0 && g.members.Len() == 0 || c.Transactional && c.Epoch == -1 && c.Member == "" && c.Instance == nil {
-		return errors.None // an admin client, or an old producer that does not identify the member
+		return errcode.None // an admin client, or an old producer that does not identify the member
 	}
 	m := g.member(c.Member)
-	stale := errors.StaleMemberEpoch
+	stale := errcode.StaleMemberEpoch
 	switch {
 	case m == nil:
-		return errors.UnknownMemberID
+		return errcode.UnknownMemberID
 	case m.Classic != nil || c.Transactional && c.Version < 6: // TxnOffsetCommit supports STALE_MEMBER_EPOCH from v6
-		stale = errors.IllegalGeneration
+		stale = errcode.IllegalGeneration
 	case !c.Transactional && c.Version < 9:
-		return errors.UnsupportedVersion
+		return errcode.UnsupportedVersion
 	}
 	notOwned := func(p kind.Partition) bool {
 		since, ok := epochOf(m.Assigned, p.Topic, p.Number)
@@ -31,24 +31,24 @@ func (g *Group) MayCommit(c *kind.Commit) errors.Code {
 		return !ok || c.Epoch < since
 	}
 	if c.Epoch == m.Epoch || c.Epoch < m.Epoch && !slices.ContainsFunc(c.Partitions, notOwned) {
-		return errors.None
+		return errcode.None
 	}
 	return stale
 }
 
 // MayFetch implements kind.Group (ConsumerGroup.validateOffsetFetch).
-func (g *Group) MayFetch(member *string, epoch int32) errors.Code {
+func (g *Group) MayFetch(member *string, epoch int32) errcode.Code {
 	if member == nil && epoch <= 0 {
-		return errors.None // an admin client, or a version that does not identify the member
+		return errcode.None // an admin client, or a version that does not identify the member
 	}
 	m := g.member(kind.Text(member))
 	switch {
 	case m == nil:
-		return errors.UnknownMemberID
+		return errcode.UnknownMemberID
 	case m.Epoch == epoch:
-		return errors.None
+		return errcode.None
 	case m.Classic != nil:
-		return errors.IllegalGeneration
+		return errcode.IllegalGeneration
 	}
-	return errors.StaleMemberEpoch
+	return errcode.StaleMemberEpoch
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Validate performs the heartbeat validation that needs no group state (GroupCoordinatorService.throwIfConsumerGroupHeartbeatRequestIsInvalid).
@@ -33,10 +33,10 @@ func Validate(q *kmsg.ConsumerGroupHeartbeatRequest, assignors []string) error {
 	case q.MemberEpoch < leavingStatic:
 		why = "MemberEpoch is invalid."
 	case q.ServerAssignor != nil && !slices.Contains(assignors, *q.ServerAssignor):
-		return errors.New(errors.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *q.ServerAssignor,
+		return errcode.New(errcode.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *q.ServerAssignor,
 			strings.Join(assignors, ", "))
 	default:
 		return nil
 	}
-	return errors.New(errors.InvalidRequest, "%s", why)
+	return errcode.New(errcode.InvalidRequest, "%s", why)
 }

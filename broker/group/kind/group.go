@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Group is a consumer, share or streams group. It belongs to one State, which copies it before any change, so that earlier copies stay unchanged.
@@ -38,9 +38,9 @@ type Group interface {
 	// that time or at the commit, whichever is later. The second result is false if a member subscribes to the topic or might do so.
 	UnsubscribedSince(topic string) (sinceMs int64, unread bool)
 	// MayCommit decides whether offsets may be committed.
-	MayCommit(c *Commit) errors.Code
+	MayCommit(c *Commit) errcode.Code
 	// MayFetch decides whether a member may fetch offsets. An admin client has no member ID and epoch -1.
-	MayFetch(member *string, epoch int32) errors.Code
+	MayFetch(member *string, epoch int32) errcode.Code
 }
 
 // EmptyTargetTime returns the timestamp for the target assignment that a group gets when its last member leaves. The timestamp is backdated by intervalMs,

@@ -4,7 +4,7 @@ import (
 	"kvorum/broker/group/assignor"
 	"kvorum/broker/group/kind"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Group is a share group.
@@ -186,7 +186,7 @@ func (g *Group) Subscribed(string) bool { return false }
 func (g *Group) UnsubscribedSince(string) (sinceMs int64, unread bool) { return 0, true }
 
 // MayCommit implements kind.Group. A share group has no committed offsets (ShareGroup.validateOffsetCommit).
-func (g *Group) MayCommit(*kind.Commit) errors.Code { return errors.GroupIDNotFound }
+func (g *Group) MayCommit(*kind.Commit) errcode.Code { return errcode.GroupIDNotFound }
 
 // MayFetch implements kind.Group. A fetch succeeds and returns no offsets.
-func (g *Group) MayFetch(*string, int32) errors.Code { return errors.None }
+func (g *Group) MayFetch(*string, int32) errcode.Code { return errcode.None }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // values returns records as written by the classes that Apache Kafka 4.4 generates from its schemas.
@@ -242,7 +242,7 @@ func TestOffsetsOfEmptyGroups(t *testing.T) {
 		return w.turn(func(t *kind.Turn) { w.g.HandleRequest(t, q) }).(*Deleting)
 	}
 	a := alter()
-	if p := a.Topics[0].Partitions; p[0].ErrorCode != 0 || errors.Code(p[1].ErrorCode) != errors.UnknownTopicOrPartition || a.Initialize.From[0].Offset != 5 {
+	if p := a.Topics[0].Partitions; p[0].ErrorCode != 0 || errcode.Code(p[1].ErrorCode) != errcode.UnknownTopicOrPartition || a.Initialize.From[0].Offset != 5 {
 		t.Fatalf("%+v", a)
 	}
 	w.deliver(Initialized(partsOf(a.Initialize)))
@@ -257,7 +257,7 @@ func TestOffsetsOfEmptyGroups(t *testing.T) {
 		t.Errorf("deletion of already deleted offsets: %+v", d)
 	}
 	w.beat("m", 0, "orders")
-	if a := alter(); errors.Code(a.ErrorCode) != errors.NonEmptyGroup {
+	if a := alter(); errcode.Code(a.ErrorCode) != errcode.NonEmptyGroup {
 		t.Errorf("alter with a member: got %+v, want NON_EMPTY_GROUP", a)
 	}
 	w.finishTasks()

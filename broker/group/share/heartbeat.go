@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Check performs the heartbeat validation that needs no group state (GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid).
@@ -29,13 +29,13 @@ func Check(q *kmsg.ShareGroupHeartbeatRequest) error {
 	default:
 		return nil
 	}
-	return errors.New(errors.InvalidRequest, "%s", why)
+	return errcode.New(errcode.InvalidRequest, "%s", why)
 }
 
 // ErrorResponse returns the error response for a rejected heartbeat.
 func ErrorResponse(err error) *kmsg.ShareGroupHeartbeatResponse {
 	a := kmsg.NewPtrShareGroupHeartbeatResponse()
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	a.ErrorCode, a.ErrorMessage = int16(code), message
 	return a
 }
@@ -54,7 +54,7 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) *kms
 	}
 	next := updated(t, old, q)
 	if g.bytes-old.size()+next.size() > maxBytes && next.size() > old.size() {
-		return ErrorResponse(errors.New(errors.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes))
+		return ErrorResponse(errcode.New(errcode.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes))
 	}
 	changed := !slices.Equal(old.Topics, next.Topics)
 	if g.member(next.ID) == nil {
@@ -104,18 +104,18 @@ func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest
 	const abandon = "The member must abandon all its partitions and rejoin."
 	switch {
 	case m == nil && q.MemberEpoch != leaving && g.members.Len() >= rules(t).MaxSize:
-		return nil, errors.New(errors.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.", rules(t).MaxSize)
+		return nil, errcode.New(errcode.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.", rules(t).MaxSize)
 	case m == nil && q.MemberEpoch != joining:
-		return nil, errors.New(errors.UnknownMemberID, "Member %s is not a member of group %s.", q.MemberID, g.id)
+		return nil, errcode.New(errcode.UnknownMemberID, "Member %s is not a member of group %s.", q.MemberID, g.id)
 	case m == nil:
 		return newMember(q.MemberID), nil
 	case q.MemberEpoch == joining, q.MemberEpoch == leaving, q.MemberEpoch == m.Epoch, q.MemberEpoch == m.Previous:
 		return m, nil // a member at the previous epoch has missed a response
 	case q.MemberEpoch > m.Epoch:
-		return nil, errors.New(errors.FencedMemberEpoch, "The share group member has a greater member epoch (%d) than the one known by the group "+
+		return nil, errcode.New(errcode.FencedMemberEpoch, "The share group member has a greater member epoch (%d) than the one known by the group "+
 			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
 	}
-	return nil, errors.New(errors.FencedMemberEpoch, "The share group member has a smaller member epoch (%d) than the one known by the group "+
+	return nil, errcode.New(errcode.FencedMemberEpoch, "The share group member has a smaller member epoch (%d) than the one known by the group "+
 		"coordinator (%d), and it does not match the previous member epoch (%d). %s", q.MemberEpoch, m.Epoch, m.Previous, abandon)
 }
 

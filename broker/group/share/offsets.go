@@ -7,7 +7,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Altered holds the AlterShareGroupOffsets response. The shell sends it after the share coordinator has executed Initialize.
@@ -38,7 +38,7 @@ func DeleteErrorResponse(err error) kmsg.Response {
 }
 
 func errorCodeAndMessage(err error) (int16, *string) {
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	if message == nil {
 		return codeAndMessage(code)
 	}
@@ -49,7 +49,7 @@ func errorCodeAndMessage(err error) (int16, *string) {
 func (g *Group) alter(t *kind.Turn, q *kmsg.AlterShareGroupOffsetsRequest) *Altered {
 	a := &Altered{kmsg.NewPtrAlterShareGroupOffsetsResponse(), Initialize{Group: g.id, Epoch: g.epoch}}
 	if g.members.Len() > 0 {
-		a.ErrorCode, a.ErrorMessage = codeAndMessage(errors.NonEmptyGroup)
+		a.ErrorCode, a.ErrorMessage = codeAndMessage(errcode.NonEmptyGroup)
 		return a
 	}
 	var parts Parts
@@ -62,7 +62,7 @@ func (g *Group) alter(t *kind.Turn, q *kmsg.AlterShareGroupOffsetsRequest) *Alte
 		for _, p := range topic.Partitions {
 			rp := kmsg.NewAlterShareGroupOffsetsResponseTopicPartition()
 			if rp.Partition = p.Partition; meta == nil || p.Partition < 0 || int(p.Partition) >= meta.PartitionCount() {
-				rp.ErrorCode, rp.ErrorMessage = codeAndMessage(errors.UnknownTopicOrPartition)
+				rp.ErrorCode, rp.ErrorMessage = codeAndMessage(errcode.UnknownTopicOrPartition)
 			} else {
 				part := Part{meta.ID, meta.Name, []int32{p.Partition}}
 				parts, a.Initialize.From = append(parts, part), append(a.Initialize.From, From{part, p.StartOffset})
@@ -90,7 +90,7 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 	a := &Deleting{DeleteShareGroupOffsetsResponse: kmsg.NewPtrDeleteShareGroupOffsetsResponse()}
 	switch {
 	case g.members.Len() > 0:
-		a.ErrorCode, a.ErrorMessage = codeAndMessage(errors.NonEmptyGroup)
+		a.ErrorCode, a.ErrorMessage = codeAndMessage(errcode.NonEmptyGroup)
 		return a
 	case g.progress == nil:
 		return a
@@ -104,7 +104,7 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		switch r.Topic = topic.Topic; {
 		case meta == nil:
-			r.ErrorCode, r.ErrorMessage = codeAndMessage(errors.UnknownTopicOrPartition)
+			r.ErrorCode, r.ErrorMessage = codeAndMessage(errcode.UnknownTopicOrPartition)
 		case topicsOf(next.initialized)(meta.ID):
 			a.Partitions = append(a.Partitions, Part{meta.ID, meta.Name, next.initialized.of(meta.ID)})
 			this := func(id kafka.TopicID) bool { return id == meta.ID }
@@ -116,7 +116,7 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 			continue
 		default:
 			why := "There is no offset information to delete."
-			r.ErrorCode, r.ErrorMessage = int16(errors.UnknownTopicOrPartition), &why
+			r.ErrorCode, r.ErrorMessage = int16(errcode.UnknownTopicOrPartition), &why
 		}
 		a.Topics = append(a.Topics, r)
 	}
@@ -165,7 +165,7 @@ func everyPartition(id kafka.TopicID, name string, n int) Part {
 	return part
 }
 
-func codeAndMessage(code errors.Code) (int16, *string) {
+func codeAndMessage(code errcode.Code) (int16, *string) {
 	text := code.Message()
 	return int16(code), &text
 }

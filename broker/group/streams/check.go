@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Check performs the heartbeat validation that needs no group state, in the same order as Apache Kafka
@@ -33,7 +33,7 @@ func Check(q *kmsg.StreamsGroupHeartbeatRequest) error {
 	case q.MemberEpoch == leavingStatic && q.InstanceID == nil:
 		return invalidRequest("InstanceId can't be null.")
 	case q.MemberEpoch < leavingStatic:
-		return errors.New(errors.InvalidRequest, "MemberEpoch is %d, but must be greater than or equal to -2.", q.MemberEpoch)
+		return errcode.New(errcode.InvalidRequest, "MemberEpoch is %d, but must be greater than or equal to -2.", q.MemberEpoch)
 	case some && ownedBy(q) == nil:
 		return invalidRequest("If one task-type is non-null, all must be non-null.")
 	case q.MemberEpoch != joining && q.Topology != nil:
@@ -61,4 +61,4 @@ func checkJoining(q *kmsg.StreamsGroupHeartbeatRequest) error {
 	return checkTopology(q.Topology)
 }
 
-func invalidRequest(text string) error { return errors.New(errors.InvalidRequest, "%s", text) }
+func invalidRequest(text string) error { return errcode.New(errcode.InvalidRequest, "%s", text) }

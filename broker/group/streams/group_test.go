@@ -10,7 +10,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/statelog/core"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 func codes(a *Response) (list []int8) {
@@ -103,8 +103,8 @@ func TestStaticMember(t *testing.T) {
 	had := tasksOf(w.send(q).ActiveTasks)
 	again := joinRequest("b", "p")
 	again.InstanceID = &instance
-	if a := w.send(again); errors.Code(a.ErrorCode) != errors.UnreleasedInstanceID {
-		t.Fatalf("duplicate instance ID: got %v, want UNRELEASED_INSTANCE_ID", errors.Code(a.ErrorCode))
+	if a := w.send(again); errcode.Code(a.ErrorCode) != errcode.UnreleasedInstanceID {
+		t.Fatalf("duplicate instance ID: got %v, want UNRELEASED_INSTANCE_ID", errcode.Code(a.ErrorCode))
 	}
 	q = heartbeatRequest("a", leavingStatic, Roles{})
 	q.InstanceID = &instance
@@ -116,8 +116,8 @@ func TestStaticMember(t *testing.T) {
 	}
 	q = heartbeatRequest("a", a.MemberEpoch, Roles{})
 	q.InstanceID = &instance
-	if a := w.send(q); errors.Code(a.ErrorCode) != errors.FencedInstanceID {
-		t.Fatalf("replaced member: got %v, want FENCED_INSTANCE_ID", errors.Code(a.ErrorCode))
+	if a := w.send(q); errcode.Code(a.ErrorCode) != errcode.FencedInstanceID {
+		t.Fatalf("replaced member: got %v, want FENCED_INSTANCE_ID", errcode.Code(a.ErrorCode))
 	}
 }
 
@@ -132,42 +132,42 @@ func TestRejectedHeartbeats(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		q    *request
-		want errors.Code
+		want errcode.Code
 	}{
-		{"no member ID", change(func(q *request) { q.MemberID = "" }), errors.InvalidRequest},
-		{"blank instance ID", change(func(q *request) { q.InstanceID = &blank }), errors.InvalidRequest},
-		{"no rebalance timeout", change(func(q *request) { q.RebalanceTimeoutMillis = -1 }), errors.InvalidRequest},
-		{"no topology", change(func(q *request) { q.Topology = nil }), errors.InvalidRequest},
-		{"tasks when joining", change(func(q *request) { q.ActiveTasks = taskIDs(tasks("0_0")) }), errors.InvalidRequest},
-		{"null tasks when joining", change(func(q *request) { q.WarmupTasks = nil }), errors.InvalidRequest},
-		{"source topic regex", change(func(q *request) { q.Topology.Subtopologies[0].SourceTopicRegex = []string{"."} }), errors.InvalidRequest},
-		{"different topology", change(func(q *request) { q.Topology.Subtopologies[0].SourceTopics = []string{"other"} }), errors.InvalidRequest},
-		{"newer topology", change(func(q *request) { q.Topology.Epoch = 9 }), errors.InvalidRequest},
-		{"unknown member", heartbeatRequest("s", 3, Roles{}), errors.UnknownMemberID},
-		{"unknown instance ID", change(func(q *request) { *q = *heartbeatRequest("a", 3, Roles{}); q.InstanceID = &unknownID }), errors.UnknownMemberID},
-		{"future epoch", heartbeatRequest("a", 99, Roles{}), errors.FencedMemberEpoch},
-		{"old epoch", heartbeatRequest("a", 1, Roles{tasks("0_0")}), errors.FencedMemberEpoch},
-		{"epoch below -2", heartbeatRequest("a", -3, Roles{}), errors.InvalidRequest},
-		{"epoch -2 without an instance ID", heartbeatRequest("a", -2, Roles{}), errors.InvalidRequest},
-		{"only some task lists are null", change(func(q *request) { *q = *heartbeatRequest("a", 2, Roles{}); q.ActiveTasks = nil }), errors.InvalidRequest},
-		{"unknown task", heartbeatRequest("a", 2, Roles{tasks("0_7")}), errors.InvalidRequest},
-		{"unknown subtopology", heartbeatRequest("a", 2, Roles{tasks("7_0")}), errors.InvalidRequest},
-		{"duplicate task offsets", change(func(q *request) { q.TaskOffsets = make([]kmsg.TaskOffset, 2) }), errors.InvalidRequest},
+		{"no member ID", change(func(q *request) { q.MemberID = "" }), errcode.InvalidRequest},
+		{"blank instance ID", change(func(q *request) { q.InstanceID = &blank }), errcode.InvalidRequest},
+		{"no rebalance timeout", change(func(q *request) { q.RebalanceTimeoutMillis = -1 }), errcode.InvalidRequest},
+		{"no topology", change(func(q *request) { q.Topology = nil }), errcode.InvalidRequest},
+		{"tasks when joining", change(func(q *request) { q.ActiveTasks = taskIDs(tasks("0_0")) }), errcode.InvalidRequest},
+		{"null tasks when joining", change(func(q *request) { q.WarmupTasks = nil }), errcode.InvalidRequest},
+		{"source topic regex", change(func(q *request) { q.Topology.Subtopologies[0].SourceTopicRegex = []string{"."} }), errcode.InvalidRequest},
+		{"different topology", change(func(q *request) { q.Topology.Subtopologies[0].SourceTopics = []string{"other"} }), errcode.InvalidRequest},
+		{"newer topology", change(func(q *request) { q.Topology.Epoch = 9 }), errcode.InvalidRequest},
+		{"unknown member", heartbeatRequest("s", 3, Roles{}), errcode.UnknownMemberID},
+		{"unknown instance ID", change(func(q *request) { *q = *heartbeatRequest("a", 3, Roles{}); q.InstanceID = &unknownID }), errcode.UnknownMemberID},
+		{"future epoch", heartbeatRequest("a", 99, Roles{}), errcode.FencedMemberEpoch},
+		{"old epoch", heartbeatRequest("a", 1, Roles{tasks("0_0")}), errcode.FencedMemberEpoch},
+		{"epoch below -2", heartbeatRequest("a", -3, Roles{}), errcode.InvalidRequest},
+		{"epoch -2 without an instance ID", heartbeatRequest("a", -2, Roles{}), errcode.InvalidRequest},
+		{"only some task lists are null", change(func(q *request) { *q = *heartbeatRequest("a", 2, Roles{}); q.ActiveTasks = nil }), errcode.InvalidRequest},
+		{"unknown task", heartbeatRequest("a", 2, Roles{tasks("0_7")}), errcode.InvalidRequest},
+		{"unknown subtopology", heartbeatRequest("a", 2, Roles{tasks("7_0")}), errcode.InvalidRequest},
+		{"duplicate task offsets", change(func(q *request) { q.TaskOffsets = make([]kmsg.TaskOffset, 2) }), errcode.InvalidRequest},
 	} {
 		w := newHarness(t)
 		for _, topic := range []string{"in", "r", "log"} {
 			w.topic(topic, 2)
 		}
 		w.send(joinRequest("a", "p"))
-		if a := w.send(c.q); errors.Code(a.ErrorCode) != c.want {
-			t.Errorf("%s: got %v, want %v: %s", c.what, errors.Code(a.ErrorCode), c.want, kind.Text(a.ErrorMessage))
+		if a := w.send(c.q); errcode.Code(a.ErrorCode) != c.want {
+			t.Errorf("%s: got %v, want %v: %s", c.what, errcode.Code(a.ErrorCode), c.want, kind.Text(a.ErrorMessage))
 		}
 	}
 }
 
 func TestCommitValidation(t *testing.T) {
 	w := newHarness(t)
-	if w.g.MayCommit(&kind.Commit{Epoch: -1}) != errors.None {
+	if w.g.MayCommit(&kind.Commit{Epoch: -1}) != errcode.None {
 		t.Error("admin commit to an empty group was rejected")
 	}
 	for _, topic := range []string{"in", "r", "log"} {
@@ -181,18 +181,18 @@ func TestCommitValidation(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		c    kind.Commit
-		want errors.Code
+		want errcode.Code
 	}{
-		{"unknown member", kind.Commit{Member: "s", Epoch: 1, Version: 9}, errors.UnknownMemberID},
-		{"admin client while the group has members", kind.Commit{Epoch: -1, Version: 9}, errors.UnknownMemberID},
-		{"old request version", kind.Commit{Member: "a", Epoch: b.MemberEpoch, Version: 8}, errors.UnsupportedVersion},
-		{"current epoch", kind.Commit{Member: "a", Epoch: b.MemberEpoch, Version: 9}, errors.None},
-		{"previous epoch, owned task", kind.Commit{Member: "a", Epoch: a.MemberEpoch, Version: 9, Partitions: in("in", 1)}, errors.None},
-		{"previous epoch, topic outside the topology", kind.Commit{Member: "a", Epoch: a.MemberEpoch, Version: 9, Partitions: in("x", 1)}, errors.StaleMemberEpoch},
-		{"future epoch", kind.Commit{Member: "a", Epoch: 99, Version: 9}, errors.StaleMemberEpoch},
-		{"future epoch, TxnOffsetCommit v5", kind.Commit{Member: "a", Epoch: 99, Version: 5, Transactional: true}, errors.IllegalGeneration},
-		{"future epoch, TxnOffsetCommit v6", kind.Commit{Member: "a", Epoch: 99, Version: 6, Transactional: true}, errors.StaleMemberEpoch},
-		{"epoch before the task was assigned", kind.Commit{Member: "a", Epoch: 0, Version: 9, Partitions: in("in", 1)}, errors.StaleMemberEpoch},
+		{"unknown member", kind.Commit{Member: "s", Epoch: 1, Version: 9}, errcode.UnknownMemberID},
+		{"admin client while the group has members", kind.Commit{Epoch: -1, Version: 9}, errcode.UnknownMemberID},
+		{"old request version", kind.Commit{Member: "a", Epoch: b.MemberEpoch, Version: 8}, errcode.UnsupportedVersion},
+		{"current epoch", kind.Commit{Member: "a", Epoch: b.MemberEpoch, Version: 9}, errcode.None},
+		{"previous epoch, owned task", kind.Commit{Member: "a", Epoch: a.MemberEpoch, Version: 9, Partitions: in("in", 1)}, errcode.None},
+		{"previous epoch, topic outside the topology", kind.Commit{Member: "a", Epoch: a.MemberEpoch, Version: 9, Partitions: in("x", 1)}, errcode.StaleMemberEpoch},
+		{"future epoch", kind.Commit{Member: "a", Epoch: 99, Version: 9}, errcode.StaleMemberEpoch},
+		{"future epoch, TxnOffsetCommit v5", kind.Commit{Member: "a", Epoch: 99, Version: 5, Transactional: true}, errcode.IllegalGeneration},
+		{"future epoch, TxnOffsetCommit v6", kind.Commit{Member: "a", Epoch: 99, Version: 6, Transactional: true}, errcode.StaleMemberEpoch},
+		{"epoch before the task was assigned", kind.Commit{Member: "a", Epoch: 0, Version: 9, Partitions: in("in", 1)}, errcode.StaleMemberEpoch},
 	} {
 		if got := w.g.MayCommit(&c.c); got != c.want {
 			t.Errorf("%s: got %v, want %v", c.what, got, c.want)
@@ -223,13 +223,13 @@ func (c *simulation) beat(m *thread) {
 		q = joinRequest(m.id, m.process)
 	}
 	a := c.send(q)
-	switch errors.Code(a.ErrorCode) {
-	case errors.None:
-	case errors.FencedMemberEpoch, errors.UnknownMemberID:
+	switch errcode.Code(a.ErrorCode) {
+	case errcode.None:
+	case errcode.FencedMemberEpoch, errcode.UnknownMemberID:
 		m.epoch, m.has = 0, Roles{}
 		return
 	default:
-		c.rt.Fatalf("%s: %v %s", m.id, errors.Code(a.ErrorCode), kind.Text(a.ErrorMessage))
+		c.rt.Fatalf("%s: %v %s", m.id, errcode.Code(a.ErrorCode), kind.Text(a.ErrorMessage))
 	}
 	m.epoch = a.MemberEpoch
 	if a.ActiveTasks != nil && (c.reliable || rapid.IntRange(0, 9).Draw(c.rt, "lost") > 0) {

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Response is a heartbeat response, together with the work that the broker must do before sending it.
@@ -21,7 +21,7 @@ type Response struct {
 // ErrorResponse returns the error response for a rejected heartbeat.
 func ErrorResponse(err error) *Response {
 	a := newAnswer()
-	code, message := errors.From(err)
+	code, message := errcode.From(err)
 	a.ErrorCode, a.ErrorMessage = int16(code), message
 	return a
 }
@@ -99,7 +99,7 @@ func (b *heartbeatStep) identify() (err error) {
 	}
 	b.next = updated(b.t, b.old, b.q)
 	if b.bytes-b.old.size()+b.next.size() > maxBytes && b.next.size() > b.old.size() {
-		return errors.New(errors.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes)
+		return errcode.New(errcode.GroupMaxSizeReached, "The metadata of the group's members exceeds the limit of %d bytes.", maxBytes)
 	}
 	return nil
 }
@@ -115,14 +115,14 @@ const (
 func (b *heartbeatStep) matchTopology() (err error) {
 	switch b.effective = b.topology; {
 	case b.q.Topology == nil && b.topology == nil:
-		return errors.New(errors.UnknownMemberID, "The group has no topology yet. The member must rejoin.")
+		return errcode.New(errcode.UnknownMemberID, "The group has no topology yet. The member must rejoin.")
 	case b.q.Topology == nil:
 	case b.topology == nil:
 		b.effective, err = readTopology(topologyValue(b.q.Topology)) // copy, so that the group does not reference the request
 		return err
 	case b.topology.Epoch > b.q.Topology.Epoch: // the response reports a stale topology (see addStaleTopologyStatus)
 	case !same(b.topology, b.q.Topology):
-		return errors.New(errors.InvalidRequest, "Topology updates are not supported yet.")
+		return errcode.New(errcode.InvalidRequest, "Topology updates are not supported yet.")
 	}
 	return nil
 }
@@ -149,11 +149,11 @@ func (b *heartbeatStep) checkReportedTasks() (err error) {
 		for _, ids := range slices.Concat(b.q.ActiveTasks, b.q.StandbyTasks, b.q.WarmupTasks) {
 			part := b.plan.part(ids.SubtopologyID)
 			if part == nil {
-				return errors.New(errors.InvalidRequest, "Subtopology %s does not exist in the topology.", ids.SubtopologyID)
+				return errcode.New(errcode.InvalidRequest, "Subtopology %s does not exist in the topology.", ids.SubtopologyID)
 			}
 			for _, n := range ids.Partitions {
 				if n < 0 || n >= part.Tasks {
-					return errors.New(errors.InvalidRequest, "Task %d for subtopology %s is invalid. Number of tasks for this subtopology: %d", n,
+					return errcode.New(errcode.InvalidRequest, "Task %d for subtopology %s is invalid. Number of tasks for this subtopology: %d", n,
 						ids.SubtopologyID, part.Tasks)
 				}
 			}
@@ -176,13 +176,13 @@ func (b *heartbeatStep) checkReportedTasks() (err error) {
 
 func offsetsOf(list []kmsg.TaskOffset) (map[Task]int64, error) {
 	if len(list) > maxOffsets {
-		return nil, errors.New(errors.InvalidRequest, "The member reported offsets for %d tasks, which exceeds the limit of %d.", len(list), maxOffsets)
+		return nil, errcode.New(errcode.InvalidRequest, "The member reported offsets for %d tasks, which exceeds the limit of %d.", len(list), maxOffsets)
 	}
 	of := make(map[Task]int64, len(list))
 	for _, o := range list {
 		t := Task{Subtopology: o.SubtopologyID, Partition: o.Partition}
 		if _, duplicate := of[t]; duplicate {
-			return nil, errors.New(errors.InvalidRequest, "Task offsets contain a duplicate entry for subtopology %s and partition %d.",
+			return nil, errcode.New(errcode.InvalidRequest, "Task offsets contain a duplicate entry for subtopology %s and partition %d.",
 				o.SubtopologyID, o.Partition)
 		}
 		of[t] = o.Offset

@@ -6,7 +6,7 @@ import (
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/sorting"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // heartbeatMember returns the member that sent a heartbeat, or a new member. If replaces is set, the result is the previous instance of a restarted static
@@ -25,7 +25,7 @@ func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatReque
 	case !joins:
 		return nil, false, g.unknownMember(q.MemberID)
 	case g.members.Len() >= rules(t).MaxSize:
-		return nil, false, errors.New(errors.GroupMaxSizeReached, "The streams group has reached its maximum capacity of %d members.",
+		return nil, false, errcode.New(errcode.GroupMaxSizeReached, "The streams group has reached its maximum capacity of %d members.",
 			rules(t).MaxSize)
 	}
 	return newMember(q.MemberID), false, nil
@@ -35,14 +35,14 @@ func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatReque
 func (g *Group) checkStatic(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) error {
 	switch {
 	case m == nil:
-		return errors.New(errors.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
+		return errcode.New(errcode.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
 	case q.MemberEpoch == joining && m.Epoch != leavingStatic:
-		return errors.New(errors.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is "+
+		return errcode.New(errcode.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is "+
 			"owned by %s member.", q.MemberID, *q.InstanceID, m.ID)
 	case q.MemberEpoch == joining:
 		return nil
 	case m.ID != q.MemberID:
-		return errors.New(errors.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", q.MemberID, *q.InstanceID,
+		return errcode.New(errcode.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", q.MemberID, *q.InstanceID,
 			m.ID)
 	case q.MemberEpoch < 0:
 		return nil // the member is leaving
@@ -51,7 +51,7 @@ func (g *Group) checkStatic(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) err
 }
 
 func (g *Group) unknownMember(id string) error {
-	return errors.New(errors.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
+	return errcode.New(errcode.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
 }
 
 // checkEpoch fences a member whose epoch does not match the coordinator's. It accepts the previous epoch if the member owns only assigned tasks,
@@ -61,15 +61,15 @@ func checkEpoch(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) error {
 	owned := ownedBy(q)
 	switch {
 	case m.State == unknown && (owned == nil || !owned.empty()):
-		return errors.New(errors.FencedMemberEpoch, "The streams group member is in a unknown state. The member must abandon all its tasks "+
+		return errcode.New(errcode.FencedMemberEpoch, "The streams group member is in a unknown state. The member must abandon all its tasks "+
 			"and rejoin.")
 	case q.MemberEpoch == joining, q.MemberEpoch == m.Epoch:
 		return nil
 	case q.MemberEpoch > m.Epoch:
-		return errors.New(errors.FencedMemberEpoch, "The streams group member has a greater member epoch (%d) than the one known by the group "+
+		return errcode.New(errcode.FencedMemberEpoch, "The streams group member has a greater member epoch (%d) than the one known by the group "+
 			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
 	case q.MemberEpoch != m.Previous || owned == nil || !owned.in(m.Assigned):
-		return errors.New(errors.FencedMemberEpoch, "The streams group member has a smaller member epoch (%d) than the one known by the group "+
+		return errcode.New(errcode.FencedMemberEpoch, "The streams group member has a smaller member epoch (%d) than the one known by the group "+
 			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
 	}
 	return nil

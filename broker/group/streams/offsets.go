@@ -4,28 +4,28 @@ import (
 	"slices"
 
 	"kvorum/broker/group/kind"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // MayCommit implements kind.Group (StreamsGroup.validateOffsetCommit). A member with an older epoch may commit for tasks that it has owned since that
 // epoch (KIP-1251).
-func (g *Group) MayCommit(c *kind.Commit) errors.Code {
+func (g *Group) MayCommit(c *kind.Commit) errcode.Code {
 	if c.Epoch < 0 && g.members.Len() == 0 || c.Transactional && c.Epoch == -1 && c.Member == "" && c.Instance == nil {
-		return errors.None // an admin client, or an old producer that does not identify the member
+		return errcode.None // an admin client, or an old producer that does not identify the member
 	}
 	m := g.member(c.Member)
 	notOwnedSince := func(p kind.Partition) bool { return g.notOwnedSince(m, c.Epoch, p) }
 	switch {
 	case m == nil:
-		return errors.UnknownMemberID
+		return errcode.UnknownMemberID
 	case !c.Transactional && c.Version < 9:
-		return errors.UnsupportedVersion
+		return errcode.UnsupportedVersion
 	case c.Epoch == m.Epoch, c.Epoch < m.Epoch && !slices.ContainsFunc(c.Partitions, notOwnedSince):
-		return errors.None
+		return errcode.None
 	case c.Transactional && c.Version < 6: // TxnOffsetCommit supports STALE_MEMBER_EPOCH from v6
-		return errors.IllegalGeneration
+		return errcode.IllegalGeneration
 	}
-	return errors.StaleMemberEpoch
+	return errcode.StaleMemberEpoch
 }
 
 // notOwnedSince reports whether the member has not owned the active task for a partition since the given epoch.
@@ -41,16 +41,16 @@ func (g *Group) notOwnedSince(m *Member, epoch int32, p kind.Partition) bool {
 }
 
 // MayFetch implements kind.Group (StreamsGroup.validateOffsetFetch).
-func (g *Group) MayFetch(member *string, epoch int32) errors.Code {
+func (g *Group) MayFetch(member *string, epoch int32) errcode.Code {
 	if member == nil && epoch <= 0 {
-		return errors.None // an admin client, or a version that does not identify the member
+		return errcode.None // an admin client, or a version that does not identify the member
 	}
 	m := g.member(kind.Text(member))
 	switch {
 	case m == nil:
-		return errors.UnknownMemberID
+		return errcode.UnknownMemberID
 	case m.Epoch != epoch:
-		return errors.StaleMemberEpoch
+		return errcode.StaleMemberEpoch
 	}
-	return errors.None
+	return errcode.None
 }

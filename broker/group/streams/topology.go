@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Topology is the application topology that members send when they join.
@@ -69,7 +69,7 @@ func same(a, b *Topology) bool {
 // checkTopology rejects a topology that is invalid regardless of which topics exist.
 func checkTopology(t *Topology) error {
 	if t.Epoch < 0 {
-		return errors.New(errors.StreamsInvalidTopologyEpoch, "The topology epoch is %d, but must not be negative.", t.Epoch)
+		return errcode.New(errcode.StreamsInvalidTopologyEpoch, "The topology epoch is %d, but must not be negative.", t.Epoch)
 	}
 	parts := byID(t)
 	for i, s := range parts {
@@ -96,7 +96,7 @@ func checkTopology(t *Topology) error {
 }
 
 func invalid(format string, args ...any) error {
-	return errors.New(errors.StreamsInvalidTopology, format, args...)
+	return errcode.New(errcode.StreamsInvalidTopology, format, args...)
 }
 
 // within reports whether all indexes are valid for a list of length n.

@@ -2,7 +2,7 @@ package core
 
 import (
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Event is an input to the lifecycle state machine.
@@ -17,14 +17,14 @@ type Resumed struct{ Epoch kafka.BrokerEpoch }
 // Registered is the result of a registration request. If a response arrived, Err is nil and Code is its error code.
 type Registered struct {
 	Epoch kafka.BrokerEpoch
-	Code  errors.Code
+	Code  errcode.Code
 	Err   error
 }
 
 // HeartbeatResult is the result of a heartbeat. If a response arrived, Err is nil and Code is its error code.
 type HeartbeatResult struct {
 	Fenced, ShouldShutDown bool
-	Code                   errors.Code
+	Code                   errcode.Code
 	Err                    error
 }
 

@@ -6,7 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestLifecycleInvariants generates random event sequences and checks the invariants after each step.
@@ -25,7 +25,7 @@ func TestLifecycleInvariants(t *testing.T) {
 			var ev Event
 			switch rapid.SampledFrom([]string{"answer", "answer", "publish", "ready", "stop", "fail", "tick", "tick"}).Draw(t, "event") {
 			case "answer":
-				code := rapid.SampledFrom([]errors.Code{errors.None, errors.None, errors.None, errors.StaleBrokerEpoch}).Draw(t, "code")
+				code := rapid.SampledFrom([]errcode.Code{errcode.None, errcode.None, errcode.None, errcode.StaleBrokerEpoch}).Draw(t, "code")
 				switch pending {
 				case "":
 					continue
@@ -34,7 +34,7 @@ func TestLifecycleInvariants(t *testing.T) {
 				default:
 					a := HeartbeatResult{Fenced: fence || rapid.Bool().Draw(t, "fenced"), Code: code}
 					a.ShouldShutDown = pending == "leave" && rapid.Bool().Draw(t, "leave")
-					ev, granted = a, a.ShouldShutDown && code == errors.None
+					ev, granted = a, a.ShouldShutDown && code == errcode.None
 				}
 				pending = ""
 			case "publish":

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Config holds the lifecycle settings. All times are in milliseconds.
@@ -129,8 +129,8 @@ func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	}
 	if ev.Err != nil {
 		l.backOff(nowMs)
-		l.outdated = l.epoch != kafka.NoBrokerEpoch                      // the existing registration remains valid
-		noResponse := l.cfg.ServeWithoutQuorum && ev.Code == errors.None // no controller has rejected the registration
+		l.outdated = l.epoch != kafka.NoBrokerEpoch                       // the existing registration remains valid
+		noResponse := l.cfg.ServeWithoutQuorum && ev.Code == errcode.None // no controller has rejected the registration
 		if !noResponse && !l.registeredBefore && !l.outdated && nowMs-l.startedMs >= l.cfg.RegistrationMs {
 			out.Failed = fmt.Errorf("broker registration did not succeed within initial.broker.registration.timeout.ms=%d: %w", l.cfg.RegistrationMs,
 				ev.Err)
@@ -177,12 +177,12 @@ func (l *Lifecycle) stepHeartbeatResult(nowMs int64, ev HeartbeatResult, out *Ef
 	if ev.Err == nil {
 		ev.Err = ev.Code.Err()
 	}
-	if (ev.Code == errors.StaleBrokerEpoch || ev.Code == errors.BrokerIDNotRegistered) && l.state != PendingShutdown {
+	if (ev.Code == errcode.StaleBrokerEpoch || ev.Code == errcode.BrokerIDNotRegistered) && l.state != PendingShutdown {
 		l.registerAgain(nowMs)
 		out.Note = fmt.Sprintf("the controllers no longer recognize this broker's registration, registering again: %v", ev.Err)
 		return
 	}
-	if ev.Code != errors.None || ev.Err == nil {
+	if ev.Code != errcode.None || ev.Err == nil {
 		l.responded, l.lastResponseMs = true, nowMs
 	}
 	if ev.Err != nil {

@@ -1,7 +1,7 @@
 package core
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestLifecycle runs the datadriven tests in testdata. Each command is one event with its time, and the output lists the resulting effects.
@@ -50,13 +50,13 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 			return Registered{Err: errNoResponse}
 		}
 		if d.HasArg("code") {
-			return Registered{Code: errors.Code(number("code"))}
+			return Registered{Code: errcode.Code(number("code"))}
 		}
 		return Registered{Epoch: kafka.BrokerEpoch(number("epoch"))}
 	case "answer":
 		ev := HeartbeatResult{Fenced: d.HasArg("fenced"), ShouldShutDown: d.HasArg("leave")}
 		if d.HasArg("code") {
-			ev.Code = errors.Code(number("code"))
+			ev.Code = errcode.Code(number("code"))
 		}
 		if d.HasArg("silent") {
 			ev.Err = errNoResponse
@@ -80,7 +80,7 @@ func event(t *testing.T, d *datadriven.TestData) Event {
 }
 
 // errNoResponse is the error of a request to which no controller responded.
-var errNoResponse = stderrors.New("no active controller is found")
+var errNoResponse = errors.New("no active controller is found")
 
 func formatEffects(l *Lifecycle, out Effects) string {
 	lines := []string{l.state.String()}

@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // TestObserver runs the datadriven tests in testdata, with controllers that behave like kvorum, like Apache Kafka, or incorrectly.
@@ -147,7 +147,7 @@ func fetchResponse(t *testing.T, d *datadriven.TestData, from kafka.Endpoint, nu
 	if !d.HasArg("empty") {
 		resp.Topics = append(resp.Topics, topic)
 	}
-	resp.ErrorCode = int16(number("top", int64(errors.None)))
+	resp.ErrorCode = int16(number("top", int64(errcode.None)))
 	return Fetched{Address: from, Resp: resp}
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // stepFetched handles a Fetch response (KafkaRaftClient.handleFetchResponse in Apache Kafka).
@@ -16,9 +16,9 @@ func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 		c.retryNoResponse(nowMs, out, "fetch the metadata log: %v", ev.Err)
 		return
 	}
-	switch code := errors.Code(ev.Resp.ErrorCode); code {
-	case errors.None:
-	case errors.InconsistentClusterID:
+	switch code := errcode.Code(ev.Resp.ErrorCode); code {
+	case errcode.None:
+	case errcode.InconsistentClusterID:
 		c.retry(nowMs, out, "fetch the metadata log from %s: the controller belongs to a different cluster than this broker's directories, which were formatted "+
 			"for %s; correct the controller addresses, or use empty directories", ev.Address, c.cfg.ClusterID)
 		return
@@ -31,7 +31,7 @@ func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 		return
 	}
 	part := &ev.Resp.Topics[0].Partitions[0]
-	code := errors.Code(part.ErrorCode)
+	code := errcode.Code(part.ErrorCode)
 	if !c.follow(nowMs, ev.Address, c.cfg.Quorum.LeaderOf(ev.Address, ev.Resp, part), code, out) {
 		return
 	}
@@ -50,7 +50,7 @@ func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 
 // follow processes the leader information in a response. It reports whether the rest of the response should be processed, which is the case only if
 // the leader itself responded, without an error and at the Observer's epoch.
-func (c *Observer) follow(nowMs int64, address kafka.Endpoint, reported Leader, code errors.Code, out *Effects) bool {
+func (c *Observer) follow(nowMs int64, address kafka.Endpoint, reported Leader, code errcode.Code, out *Effects) bool {
 	if c.promise.Rejects(reported.Epoch) {
 		c.retry(nowMs, out, "ignoring controller %s: its epoch %d belongs to a quorum that was abandoned in a quorum recovery", address, reported.Epoch)
 		return false
@@ -60,7 +60,7 @@ func (c *Observer) follow(nowMs int64, address kafka.Endpoint, reported Leader, 
 		c.retry(nowMs, out, "controller %s is behind: it is at epoch %d, but the latest known epoch is %d", address, reported.Epoch, c.epoch)
 		return false
 	}
-	if code == errors.None && reported.Epoch == c.epoch && reported.ID >= 0 {
+	if code == errcode.None && reported.Epoch == c.epoch && reported.ID >= 0 {
 		reported.Address = address
 	}
 	changed := reported.ID >= 0 && reported.Address.Known() && reported != c.leader
@@ -71,13 +71,13 @@ func (c *Observer) follow(nowMs int64, address kafka.Endpoint, reported Leader, 
 		out.Learned = &reported
 	}
 	switch {
-	case code == errors.None && later:
+	case code == errcode.None && later:
 		c.dueMs = nowMs // the response is for a later epoch than the request, so fetch again
-	case code == errors.None:
+	case code == errcode.None:
 		return reported.ID >= 0
 	case changed && reported.Address != address:
 		c.dueMs, c.failing = nowMs, 0
-	case changed && code == errors.FencedLeaderEpoch:
+	case changed && code == errcode.FencedLeaderEpoch:
 		c.dueMs, c.failing = nowMs, 0 // this controller is the leader, and its epoch is now known
 	default:
 		c.retry(nowMs, out, "controller %s cannot serve the metadata log: %v", address, code.Err())

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // download is the state of a snapshot download.
@@ -51,7 +51,7 @@ func (c *Observer) stepSnapshot(nowMs int64, ev SnapshotFetched, out *Effects) {
 		c.retryNoResponse(nowMs, out, "fetch metadata snapshot: %v", ev.Err) // the download resumes at its current position
 		return
 	}
-	if code := errors.Code(ev.Resp.ErrorCode); code != errors.None {
+	if code := errcode.Code(ev.Resp.ErrorCode); code != errcode.None {
 		abandon("fetch metadata snapshot from %s: %v", ev.Address, code.Err())
 		return
 	}
@@ -60,7 +60,7 @@ func (c *Observer) stepSnapshot(nowMs int64, ev SnapshotFetched, out *Effects) {
 		return
 	}
 	part := &ev.Resp.Topics[0].Partitions[0]
-	if code := errors.Code(part.ErrorCode); code != errors.None {
+	if code := errcode.Code(part.ErrorCode); code != errcode.None {
 		abandon("fetch metadata snapshot from %s: %v", ev.Address, code.Err())
 		return
 	}

@@ -1,6 +1,6 @@
 package core
 
-import "kvorum/protocol/errors"
+import "kvorum/protocol/errcode"
 
 // Outcome is the result of a proposal, as far as the AlterPartition response shows.
 type Outcome uint8
@@ -18,14 +18,14 @@ const (
 
 // OutcomeOf maps a partition's error code in an AlterPartition response to an outcome (Partition.handleAlterPartitionError in Apache Kafka). An
 // unknown code is retriable.
-func OutcomeOf(code errors.Code) Outcome {
+func OutcomeOf(code errcode.Code) Outcome {
 	switch code {
-	case errors.None:
+	case errcode.None:
 		return Accepted
-	case errors.OperationNotAttempted, errors.IneligibleReplica:
+	case errcode.OperationNotAttempted, errcode.IneligibleReplica:
 		return Rejected
-	case errors.UnknownTopicOrPartition, errors.UnknownTopicID, errors.FencedLeaderEpoch, errors.InvalidUpdateVersion,
-		errors.InvalidRequest, errors.NewLeaderElected:
+	case errcode.UnknownTopicOrPartition, errcode.UnknownTopicID, errcode.FencedLeaderEpoch, errcode.InvalidUpdateVersion,
+		errcode.InvalidRequest, errcode.NewLeaderElected:
 		return Superseded
 	default:
 		return Failed

@@ -3,7 +3,7 @@ package core
 import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // This file defines what a replica reports to its readers. None of it may move a consumer backward. An offset that was returned or read up to is
@@ -12,14 +12,14 @@ import (
 // CheckEpoch compares the leader epoch in a request, or kafka.NoEpoch if it has none, with the replica's current epoch
 // (Partition.checkCurrentLeaderEpoch in Apache Kafka, KIP-320). A leader that has been deposed without knowing it must not serve a reader that knows
 // the new leader, because it may lack records that the reader has seen there.
-func CheckEpoch(current, requested kafka.LeaderEpoch) errors.Code {
+func CheckEpoch(current, requested kafka.LeaderEpoch) errcode.Code {
 	switch {
 	case requested == kafka.NoEpoch || requested == current || planted.Is(planted.IgnoreLeaderEpoch):
-		return errors.None
+		return errcode.None
 	case requested < current:
-		return errors.FencedLeaderEpoch
+		return errcode.FencedLeaderEpoch
 	default:
-		return errors.UnknownLeaderEpoch
+		return errcode.UnknownLeaderEpoch
 	}
 }
 

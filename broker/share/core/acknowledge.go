@@ -3,7 +3,7 @@ package core
 import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // AckType is the type of an acknowledgement. Its values match the wire protocol (AcknowledgeType).
@@ -47,7 +47,7 @@ func (p *Partition) Acknowledge(nowMs int64, rules Rules, member MemberID, acks 
 			continue
 		}
 		if a.First <= before {
-			return 0, errors.New(errors.InvalidRecordState, "offset %d is acknowledged more than once", a.First)
+			return 0, errcode.New(errcode.InvalidRecordState, "offset %d is acknowledged more than once", a.First)
 		}
 		if err := p.check(rules, member, a); err != nil {
 			return 0, err
@@ -98,18 +98,18 @@ func (a Acknowledgement) ackRanges() func(func(Range, AckType) bool) {
 func (p *Partition) check(rules Rules, member MemberID, a Acknowledgement) error {
 	switch {
 	case a.Last < a.First, len(a.Types) != 1 && int64(len(a.Types)) != a.len():
-		return errors.New(errors.InvalidRequest, "invalid number of acknowledgement types (%d) for offsets %d to %d", len(a.Types), a.First, a.Last)
+		return errcode.New(errcode.InvalidRequest, "invalid number of acknowledgement types (%d) for offsets %d to %d", len(a.Types), a.First, a.Last)
 	case len(p.runs) == 0:
-		return errors.New(errors.InvalidRecordState, "offsets %d to %d are not acquired by any member", a.First, a.Last)
+		return errcode.New(errcode.InvalidRecordState, "offsets %d to %d are not acquired by any member", a.First, a.Last)
 	case a.Last >= p.end:
-		return errors.New(errors.InvalidRequest, "offset %d has not been delivered yet", a.Last)
+		return errcode.New(errcode.InvalidRequest, "offset %d has not been delivered yet", a.Last)
 	}
 	for _, v := range a.Types {
 		if v < Gap || v > Renew {
-			return errors.New(errors.InvalidRequest, "invalid acknowledgement type %d", v)
+			return errcode.New(errcode.InvalidRequest, "invalid acknowledgement type %d", v)
 		}
 		if v == Renew && !rules.Renew {
-			return errors.New(errors.InvalidRecordState, "renew acknowledgements are disabled for the group (share.renew.acknowledge.enable)")
+			return errcode.New(errcode.InvalidRecordState, "renew acknowledgements are disabled for the group (share.renew.acknowledge.enable)")
 		}
 	}
 	held := p.overlapping(a.Range)
@@ -117,9 +117,9 @@ func (p *Partition) check(rules Rules, member MemberID, a Acknowledgement) error
 		r := &held[i]
 		switch {
 		case r.state != Acquired, r.member != member && !planted.Is(planted.AnyMemberAcknowledges):
-			return errors.New(errors.InvalidRecordState, "offset %d is not acquired by member %s", r.within(a.Range).First, member)
+			return errcode.New(errcode.InvalidRecordState, "offset %d is not acquired by member %s", r.within(a.Range).First, member)
 		case r.transitioning:
-			return errors.New(errors.InvalidRecordState, "an acknowledgement of offset %d is already in progress", r.within(a.Range).First)
+			return errcode.New(errcode.InvalidRecordState, "an acknowledgement of offset %d is already in progress", r.within(a.Range).First)
 		}
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 var defaultRules = Rules{MaxLocks: 2000, MaxDeliveries: 5, LockMs: 30_000, Renew: true}
@@ -258,23 +258,23 @@ func TestRejectedAcknowledgements(t *testing.T) {
 		name   string
 		member MemberID
 		acks   []Acknowledgement
-		want   errors.Code
+		want   errcode.Code
 	}{
-		{"acquired by another member", "b", []Acknowledgement{{Range{0, 9}, []AckType{Accept}}}, errors.InvalidRecordState},
-		{"not delivered yet", "a", []Acknowledgement{{Range{0, 10}, []AckType{Accept}}}, errors.InvalidRequest},
-		{"far beyond the end offset", "a", []Acknowledgement{{Range{0, math.MaxInt64}, []AckType{Accept}}}, errors.InvalidRequest},
-		{"twice", "a", []Acknowledgement{{Range{0, 5}, []AckType{Accept}}, {Range{5, 9}, []AckType{Accept}}}, errors.InvalidRecordState},
-		{"unknown type", "a", []Acknowledgement{{Range{0, 5}, []AckType{5}}}, errors.InvalidRequest},
-		{"too few types", "a", []Acknowledgement{{Range{0, 9}, []AckType{Accept, Accept}}}, errors.InvalidRequest},
-		{"no types", "a", []Acknowledgement{{Range{0, 9}, nil}}, errors.InvalidRequest},
-		{"second batch is invalid", "a", []Acknowledgement{{Range{0, 1}, []AckType{Accept}}, {Range{2, 30}, []AckType{Accept}}}, errors.InvalidRequest},
+		{"acquired by another member", "b", []Acknowledgement{{Range{0, 9}, []AckType{Accept}}}, errcode.InvalidRecordState},
+		{"not delivered yet", "a", []Acknowledgement{{Range{0, 10}, []AckType{Accept}}}, errcode.InvalidRequest},
+		{"far beyond the end offset", "a", []Acknowledgement{{Range{0, math.MaxInt64}, []AckType{Accept}}}, errcode.InvalidRequest},
+		{"twice", "a", []Acknowledgement{{Range{0, 5}, []AckType{Accept}}, {Range{5, 9}, []AckType{Accept}}}, errcode.InvalidRecordState},
+		{"unknown type", "a", []Acknowledgement{{Range{0, 5}, []AckType{5}}}, errcode.InvalidRequest},
+		{"too few types", "a", []Acknowledgement{{Range{0, 9}, []AckType{Accept, Accept}}}, errcode.InvalidRequest},
+		{"no types", "a", []Acknowledgement{{Range{0, 9}, nil}}, errcode.InvalidRequest},
+		{"second batch is invalid", "a", []Acknowledgement{{Range{0, 1}, []AckType{Accept}}, {Range{2, 30}, []AckType{Accept}}}, errcode.InvalidRequest},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			p := mustLoad(t, Stored{}, defaultRules)
 			fetch(p, defaultRules, tens(1), Fetch{Member: "a", Max: 10, Size: 10})
 			before := fmt.Sprint(p)
-			if _, err := p.Acknowledge(0, defaultRules, test.member, test.acks); errors.CodeOf(err) != test.want {
+			if _, err := p.Acknowledge(0, defaultRules, test.member, test.acks); errcode.CodeOf(err) != test.want {
 				t.Errorf("got %v, want %v", err, test.want)
 			}
 			if after := fmt.Sprint(p); after != before {
@@ -288,7 +288,7 @@ func TestRejectedAcknowledgements(t *testing.T) {
 		p := mustLoad(t, Stored{}, rules)
 		fetch(p, rules, tens(1), Fetch{Member: "a", Max: 10, Size: 10})
 		_, err := p.Acknowledge(0, rules, "a", []Acknowledgement{{Range{0, 9}, []AckType{Renew}}})
-		if errors.CodeOf(err) != errors.InvalidRecordState {
+		if errcode.CodeOf(err) != errcode.InvalidRecordState {
 			t.Errorf("got %v", err)
 		}
 	})

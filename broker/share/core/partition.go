@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // State is the delivery state of a record. Its values are those that share coordinators store.
@@ -127,13 +127,13 @@ type Batch struct {
 func Load(s Stored, rules Rules) (*Partition, error) {
 	p := &Partition{start: s.Start, end: s.Start, ticket: 1, storedDone: s.Start + kafka.Offset(max(0, s.Done))}
 	if s.Start < 0 {
-		return nil, errors.New(errors.UnknownServerError, "invalid stored share-partition state: start offset is %d", s.Start)
+		return nil, errcode.New(errcode.UnknownServerError, "invalid stored share-partition state: start offset is %d", s.Start)
 	}
 	batches := slices.Clone(s.Batches)
 	slices.SortStableFunc(batches, func(a, b Batch) int { return int(min(1, max(-1, a.First-b.First))) })
 	for _, b := range batches {
 		if b.First < 0 || b.Last < b.First || b.State < Available || b.State > Archived || b.Deliveries < 0 {
-			return nil, errors.New(errors.UnknownServerError, "invalid stored share-partition state: batch of offsets %d to %d has state %d and delivery count %d",
+			return nil, errcode.New(errcode.UnknownServerError, "invalid stored share-partition state: batch of offsets %d to %d has state %d and delivery count %d",
 				b.First, b.Last, b.State, b.Deliveries)
 		}
 		if b.First = max(b.First, p.end); b.Last < b.First {

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // These tests cover share group bugs that were reported against Apache Kafka.
@@ -95,7 +95,7 @@ func TestReleaseInFlight(t *testing.T) {
 		t.Errorf("after the write, another member acquired %s", got)
 	}
 	_, err := p.Acknowledge(0, defaultRules, "a", []Acknowledgement{{Range{0, 2}, []AckType{Accept}}})
-	if errors.CodeOf(err) != errors.InvalidRecordState {
+	if errcode.CodeOf(err) != errcode.InvalidRecordState {
 		t.Errorf("acknowledgement by a member that has left: got %v, want INVALID_RECORD_STATE", err)
 	}
 }

@@ -3,7 +3,7 @@ package core
 import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // committing tracks what has been appended but is not yet below the high watermark.
@@ -85,7 +85,7 @@ func (c *Core) respond(w waiting) {
 	if w.request.Read != nil {
 		w.response = w.request.Read(c.view())
 	}
-	w.request.From.Respond(w.response, errors.None)
+	w.request.From.Respond(w.response, errcode.None)
 }
 
 // appended records a snapshot of the state after an append.
@@ -140,7 +140,7 @@ func (c *Core) settle() {
 func (c *Core) expireWaiting() {
 	n := 0
 	for n < len(c.waiting) && c.waiting[n].deadlineMs <= c.env.NowMs {
-		c.waiting[n].request.fail(errors.CoordinatorNotAvailable)
+		c.waiting[n].request.fail(errcode.CoordinatorNotAvailable)
 		n++
 	}
 	if n > 0 {

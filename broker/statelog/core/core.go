@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // phase is the lifecycle state of a core.
@@ -74,7 +74,7 @@ const Never = math.MaxInt64
 // New returns a core that has not loaded its log yet.
 func New(o Options) *Core {
 	c := &Core{Options: o}
-	c.enter(confirming, errors.CoordinatorLoadInProgress)
+	c.enter(confirming, errcode.CoordinatorLoadInProgress)
 	return c
 }
 
@@ -98,7 +98,7 @@ func (c *Core) Turn(env Env, requests []*Request) Wait {
 		}
 	}
 	if c.diverged {
-		c.enter(loading, errors.CoordinatorLoadInProgress)
+		c.enter(loading, errcode.CoordinatorLoadInProgress)
 	}
 	return c.wait()
 }
@@ -142,7 +142,7 @@ func (c *Core) lost(err error) {
 }
 
 // Resign fails all waiting requests and drops the state, because another broker is now the leader.
-func (c *Core) Resign() { c.enter(resigned, errors.NotCoordinator) }
+func (c *Core) Resign() { c.enter(resigned, errcode.NotCoordinator) }
 
 // State returns the committed state, or nil if it is not loaded. The caller must not modify it or keep it past the next turn.
 func (c *Core) State() State {
@@ -159,20 +159,20 @@ func (c *Core) Waiting() int { return len(c.waiting) }
 func (c *Core) Loading() bool { return c.phase == loading }
 
 // Rejection returns the error that a new request would receive, or None.
-func (c *Core) Rejection() errors.Code {
+func (c *Core) Rejection() errcode.Code {
 	switch {
 	case c.phase == resigned:
-		return errors.NotCoordinator
+		return errcode.NotCoordinator
 	case !c.usable() && planted.Is(planted.UnknownWhileLoading):
-		return errors.InvalidProducerIDMapping
+		return errcode.InvalidProducerIDMapping
 	case !c.usable():
-		return errors.CoordinatorLoadInProgress
+		return errcode.CoordinatorLoadInProgress
 	}
-	return errors.None
+	return errcode.None
 }
 
 // enter switches to a phase with an empty state and fails all waiting requests with code.
-func (c *Core) enter(p phase, code errors.Code) {
+func (c *Core) enter(p phase, code errcode.Code) {
 	for _, w := range c.waiting {
 		w.request.fail(code)
 	}
@@ -188,7 +188,7 @@ func (c *Core) enter(p phase, code errors.Code) {
 
 // handle processes one request.
 func (c *Core) handle(r *Request) {
-	if code := c.Rejection(); code != errors.None {
+	if code := c.Rejection(); code != errcode.None {
 		r.fail(code)
 		return
 	}

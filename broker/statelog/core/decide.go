@@ -4,7 +4,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // decision is an event or marker that has been folded into the state, together with its effects. It can be rolled back until it is appended.
@@ -101,7 +101,7 @@ func (c *Core) checkReadable(records []Record) error {
 			c.probe = c.New()
 		}
 		if err := c.probe.Load(c.probe.End(), -1, r.Key, r.Value); err != nil {
-			return errors.New(errors.InvalidRecord, "request would write a record that the coordinator cannot load: %v", err)
+			return errcode.New(errcode.InvalidRecord, "request would write a record that the coordinator cannot load: %v", err)
 		}
 	}
 	return nil
@@ -125,7 +125,7 @@ func (c *Core) decide(d decision) {
 		if !c.usable() {
 			// A parked request has already been failed, or soon will be. A marker request is not parked, so fail it here.
 			if d.marker() != nil {
-				d.request.fail(errors.NotCoordinator)
+				d.request.fail(errcode.NotCoordinator)
 			}
 			return
 		}
@@ -249,7 +249,7 @@ func (c *Core) append() (int, error) {
 			b.Add(now, r.Key, r.Value)
 			if b.Size() > limit {
 				c.builder = nil // releases its oversized buffers
-				return n, errors.New(errors.RecordListTooLarge, "request's records exceed the limit of %d bytes for a batch before compression", limit)
+				return n, errcode.New(errcode.RecordListTooLarge, "request's records exceed the limit of %d bytes for a batch before compression", limit)
 			}
 		}
 	}
@@ -266,7 +266,7 @@ func (c *Core) append() (int, error) {
 func (c *Core) write(at kafka.Offset, o AppendOptions) error {
 	c.buffer = c.builder.AppendTo(c.buffer[:0], at, c.Epoch)
 	if len(c.buffer) > c.Log.MaxBatch() {
-		return errors.New(errors.RecordListTooLarge, "request needs a batch of %d bytes, which exceeds the topic's max.message.bytes of %d",
+		return errcode.New(errcode.RecordListTooLarge, "request needs a batch of %d bytes, which exceeds the topic's max.message.bytes of %d",
 			len(c.buffer), c.Log.MaxBatch())
 	}
 	return c.appendBuffer(at, o)

@@ -1,13 +1,13 @@
 package core
 
 import (
-	stderrors "errors"
+	"errors"
 	"fmt"
 
 	"kvorum/internal/invariant"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // load tracks the progress of a core that is not active yet.
@@ -56,7 +56,7 @@ func (c *Core) advanceLoad() {
 
 func (c *Core) failed(err error) {
 	c.Notify(Note{Kind: LoadFailed, Err: err, Corrupt: isCorruption(err), Offset: c.load.from, Wanted: c.load.undecodable})
-	c.enter(backingOff, errors.CoordinatorLoadInProgress)
+	c.enter(backingOff, errcode.CoordinatorLoadInProgress)
 	c.retryAtMs = c.env.NowMs + ReloadAfterMs
 }
 
@@ -96,7 +96,7 @@ func (c *Core) loadChunk() error {
 
 // isCorruption reports whether an error indicates corrupt data.
 func isCorruption(err error) bool {
-	return errors.CodeOf(err) == errors.CorruptMessage || stderrors.Is(err, batch.ErrCorrupt) || stderrors.Is(err, batch.ErrShort)
+	return errcode.CodeOf(err) == errcode.CorruptMessage || errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrShort)
 }
 
 // Missing reports that the records from offset from up to next are corrupt and that no replica has an intact copy. A State that implements Incomplete

@@ -2,7 +2,7 @@ package core
 
 import (
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Log is a partition that this broker leads, in one leader epoch. The core is its only writer.
@@ -35,9 +35,9 @@ type AppendOptions struct {
 
 // lost reports whether a log error means that this broker has lost leadership, which makes the state obsolete.
 func lost(err error) bool {
-	switch errors.CodeOf(err) {
-	case errors.NotLeaderOrFollower, errors.FencedLeaderEpoch, errors.UnknownLeaderEpoch, errors.KafkaStorageError,
-		errors.UnknownTopicOrPartition, errors.UnknownTopicID:
+	switch errcode.CodeOf(err) {
+	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch, errcode.UnknownLeaderEpoch, errcode.KafkaStorageError,
+		errcode.UnknownTopicOrPartition, errcode.UnknownTopicID:
 		return true
 	}
 	return false
@@ -45,16 +45,16 @@ func lost(err error) bool {
 
 // appendError returns the error code that a client receives when the append for its request fails
 // (CoordinatorOperationExceptionHelper.handleOperationException).
-func appendError(err error) errors.Code {
-	switch code := errors.CodeOf(err); {
+func appendError(err error) errcode.Code {
+	switch code := errcode.CodeOf(err); {
 	case lost(err):
-		return errors.NotCoordinator
-	case code == errors.MessageTooLarge, code == errors.RecordListTooLarge, code == errors.InvalidFetchSize, code == errors.InvalidRecord:
-		return errors.UnknownServerError
-	case code == errors.InvalidProducerEpoch, code == errors.OutOfOrderSequenceNumber, code == errors.InvalidTxnState,
-		code == errors.ProducerFenced, code == errors.InvalidProducerIDMapping, code == errors.TransactionCoordinatorFenced:
+		return errcode.NotCoordinator
+	case code == errcode.MessageTooLarge, code == errcode.RecordListTooLarge, code == errcode.InvalidFetchSize, code == errcode.InvalidRecord:
+		return errcode.UnknownServerError
+	case code == errcode.InvalidProducerEpoch, code == errcode.OutOfOrderSequenceNumber, code == errcode.InvalidTxnState,
+		code == errcode.ProducerFenced, code == errcode.InvalidProducerIDMapping, code == errcode.TransactionCoordinatorFenced:
 		return code // from a transactional write or a marker
 	default:
-		return errors.CoordinatorNotAvailable
+		return errcode.CoordinatorNotAvailable
 	}
 }

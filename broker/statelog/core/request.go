@@ -1,11 +1,11 @@
 package core
 
-import "kvorum/protocol/errors"
+import "kvorum/protocol/errcode"
 
 // Caller receives the response to a request.
 type Caller interface {
 	// Respond is called exactly once, during a turn of the core, with the State's response or an error code. It must not block.
-	Respond(response any, code errors.Code)
+	Respond(response any, code errcode.Code)
 }
 
 // Request is one operation submitted to a core.
@@ -23,4 +23,4 @@ type Request struct {
 	token Token
 }
 
-func (r *Request) fail(code errors.Code) { r.From.Respond(nil, code) }
+func (r *Request) fail(code errcode.Code) { r.From.Respond(nil, code) }

@@ -3,7 +3,7 @@ package core
 import (
 	"kvorum/internal/invariant"
 	"kvorum/internal/planted"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // rollBack undoes the decisions of a batch that could not be appended, and fails every request that waits on it. If the batch was split, the records
@@ -51,7 +51,7 @@ func (c *Core) keepAppended(n int) {
 }
 
 // failParked fails a request that has not received a response yet, and adds it to failed.
-func (c *Core) failParked(failed []Failed, token Token, code errors.Code) []Failed {
+func (c *Core) failParked(failed []Failed, token Token, code errcode.Code) []Failed {
 	r := c.parked[token]
 	if r == nil {
 		return failed

@@ -4,7 +4,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Failer fails a test case. Both testing.TB and rapid.T implement it.
@@ -34,13 +34,13 @@ type Call struct {
 	core.Request
 	Answered bool
 	Response any
-	Code     errors.Code
+	Code     errcode.Code
 
 	t Failer
 }
 
 // Respond implements core.Caller.
-func (c *Call) Respond(response any, code errors.Code) {
+func (c *Call) Respond(response any, code errcode.Code) {
 	if c.Answered {
 		c.t.Fatalf("a request of type %T received two responses", c.Event)
 	}
@@ -133,9 +133,9 @@ func (d *Driver) Reloaded() core.State {
 func (d *Driver) Disturb(n int) {
 	switch n {
 	case 0:
-		d.Log.Fail(errors.NotEnoughReplicas.Err())
+		d.Log.Fail(errcode.NotEnoughReplicas.Err())
 	case 1:
-		d.Log.FailAfter(1, errors.NotEnoughReplicas.Err())
+		d.Log.FailAfter(1, errcode.NotEnoughReplicas.Err())
 	case 2:
 		d.Log.Hold(true)
 	case 3:

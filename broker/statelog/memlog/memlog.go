@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Log is a partition across all leader epochs.
@@ -161,7 +161,7 @@ func (l *Led) MaxBatch() int { return l.MaxBytes }
 
 func (l *Led) check() error {
 	if l.epoch != l.Epoch {
-		return errors.New(errors.NotLeaderOrFollower, "current leader epoch is %d, not %d", l.epoch, l.Epoch)
+		return errcode.New(errcode.NotLeaderOrFollower, "current leader epoch is %d, not %d", l.epoch, l.Epoch)
 	}
 	return nil
 }
@@ -216,7 +216,7 @@ func (l *Led) Read(dst []byte, from kafka.Offset, maxBytes int) ([]byte, error) 
 		}
 		bad := b.BaseOffset() <= l.corrupt && l.corrupt < b.EndOffset()
 		if bad && n == 0 {
-			return dst, errors.New(errors.CorruptMessage, "batch at offset %d is corrupt", b.BaseOffset())
+			return dst, errcode.New(errcode.CorruptMessage, "batch at offset %d is corrupt", b.BaseOffset())
 		}
 		if bad || n > 0 && n+len(b) > maxBytes {
 			break

@@ -4,7 +4,7 @@ import (
 	"kvorum/internal/invariant"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // pending is an append that has been validated but not yet written. Its memory is reused across appends.
@@ -107,13 +107,13 @@ func (s *State) checkData(u *update, v batch.View) error {
 }
 
 func staleEpoch(u *update, epoch int16) error {
-	return errors.New(errors.InvalidProducerEpoch, "producer %d sent epoch %d, but its current epoch is %d", u.ID, epoch, u.Epoch)
+	return errcode.New(errcode.InvalidProducerEpoch, "producer %d sent epoch %d, but its current epoch is %d", u.ID, epoch, u.Epoch)
 }
 
 func (u *update) checkSequence(epoch int16, first int32) error {
 	if epoch != u.Epoch {
 		if first != 0 && u.Epoch != NoEpoch {
-			return errors.New(errors.OutOfOrderSequenceNumber,
+			return errcode.New(errcode.OutOfOrderSequenceNumber,
 				"producer %d started epoch %d with sequence number %d, expected 0 (previous epoch %d)", u.ID, epoch, first, u.Epoch)
 		}
 		return nil
@@ -123,7 +123,7 @@ func (u *update) checkSequence(epoch int16, first int32) error {
 	if u.unknown || int64(first) == int64(last)+1 || first == 0 && last == maxSequence {
 		return nil
 	}
-	return errors.New(errors.OutOfOrderSequenceNumber,
+	return errcode.New(errcode.OutOfOrderSequenceNumber,
 		"producer %d sent out-of-order sequence number %d; its last sequence number is %d", u.ID, first, last)
 }
 
@@ -140,7 +140,7 @@ func (s *State) addData(u *update, v batch.View, lastSequence int32) error {
 	u.TimestampMs = v.MaxTimestamp()
 	switch open := u.TransactionFirst != kafka.NoOffset; {
 	case open && !v.Transactional():
-		return errors.New(errors.InvalidTxnState,
+		return errcode.New(errcode.InvalidTxnState,
 			"producer %d sent a non-transactional batch while its transaction from offset %d is open", u.ID, u.TransactionFirst)
 	case !open && v.Transactional():
 		u.TransactionFirst = v.BaseOffset()

@@ -6,7 +6,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // A producer's first transactional batch opens its transaction in a partition, and only a marker ends it. The leader therefore first verifies with
@@ -57,7 +57,7 @@ func (s *State) Guard(b GuardRequest, nowMs int64) (kafka.Guard, error) {
 			s.expireGuards(nowMs)
 		}
 		if len(s.guarded) >= maxGuarded {
-			return 0, errors.New(errors.NotEnoughReplicas, "too many producers (%d) are waiting for transaction verification", len(s.guarded))
+			return 0, errcode.New(errcode.NotEnoughReplicas, "too many producers (%d) are waiting for transaction verification", len(s.guarded))
 		}
 		if s.guarded == nil {
 			s.guarded = make(map[kafka.ProducerID]*guarded)
@@ -88,7 +88,7 @@ func (s *State) checkGuard(u *update, v batch.View) error {
 	}
 	g := s.guarded[u.ID]
 	if g == nil || g.guard != presented {
-		return errors.New(errors.InvalidTxnState, "producer %d has no open transaction, and its transaction verification is no longer valid", u.ID)
+		return errcode.New(errcode.InvalidTxnState, "producer %d has no open transaction, and its transaction verification is no longer valid", u.ID)
 	}
 	first := v.BaseSequence()
 	switch {
@@ -97,9 +97,9 @@ func (s *State) checkGuard(u *update, v batch.View) error {
 	case !u.unknown: // The usual sequence check applies. The lowest sequence number seen may belong to a delayed old batch.
 		return nil
 	case first > g.first.Sequence:
-		return errors.New(errors.OutOfOrderSequenceNumber, "producer %d sent sequence number %d before %d", u.ID, first, g.first.Sequence)
+		return errcode.New(errcode.OutOfOrderSequenceNumber, "producer %d sent sequence number %d before %d", u.ID, first, g.first.Sequence)
 	case g.first.Version >= 2 && first != 0:
-		return errors.New(errors.OutOfOrderSequenceNumber, "producer %d started epoch %d with sequence number %d, expected 0", u.ID, g.first.Epoch, first)
+		return errcode.New(errcode.OutOfOrderSequenceNumber, "producer %d started epoch %d with sequence number %d, expected 0", u.ID, g.first.Epoch, first)
 	}
 	return nil
 }

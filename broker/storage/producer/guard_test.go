@@ -5,18 +5,18 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // appendGuarded appends a batch with a guard.
-func appendGuarded(s *State, g kafka.Guard, v batch.View) errors.Code {
+func appendGuarded(s *State, g kafka.Guard, v batch.View) errcode.Code {
 	s.Begin(Client)
 	s.SetGuard(g)
 	if _, _, err := s.Add(v, 0); err != nil {
-		return errors.CodeOf(err)
+		return errcode.CodeOf(err)
 	}
 	s.Commit(v.EndOffset())
-	return errors.None
+	return errcode.None
 }
 
 func guard(t *testing.T, s *State, b GuardRequest) kafka.Guard {
@@ -37,27 +37,27 @@ func TestGuards(t *testing.T) {
 		return data{id: 7, epoch: 3, seq: seq, offset: offset, transactional: true}.view()
 	}
 	for _, wrong := range []kafka.Guard{kafka.OpenTransaction, g + 1} {
-		if code := appendGuarded(s, wrong, batchAt(0, 0)); code != errors.InvalidTxnState {
+		if code := appendGuarded(s, wrong, batchAt(0, 0)); code != errcode.InvalidTxnState {
 			t.Errorf("append with guard %d instead of %d: got %v, want INVALID_TXN_STATE", wrong, g, code)
 		}
 	}
 	if again := guard(t, s, first); again != g {
 		t.Errorf("second request: got guard %d, want %d", again, g)
 	}
-	if code := appendGuarded(s, g, batchAt(0, 0)); code != errors.None {
+	if code := appendGuarded(s, g, batchAt(0, 0)); code != errcode.None {
 		t.Fatalf("append with the valid guard: %v", code)
 	}
 	if open := guard(t, s, first); open != kafka.OpenTransaction {
 		t.Errorf("open transaction: got guard %d, want OpenTransaction", open)
 	}
 	for seq, presented := range []kafka.Guard{g, kafka.OpenTransaction} { // The old guard is harmless.
-		if code := appendGuarded(s, presented, batchAt(kafka.Offset(seq)+1, int32(seq)+1)); code != errors.None {
+		if code := appendGuarded(s, presented, batchAt(kafka.Offset(seq)+1, int32(seq)+1)); code != errcode.None {
 			t.Errorf("next batch with guard %d: %v", presented, code)
 		}
 	}
 	must(t, s, Coordinator, end{id: 7, epoch: 3, offset: 3, commit: true}.view())
 	for _, old := range []kafka.Guard{g, kafka.OpenTransaction} {
-		if code := appendGuarded(s, old, batchAt(4, 3)); code != errors.InvalidTxnState {
+		if code := appendGuarded(s, old, batchAt(4, 3)); code != errcode.InvalidTxnState {
 			t.Errorf("late batch with guard %d: got %v, want INVALID_TXN_STATE", old, code)
 		}
 	}
@@ -72,13 +72,13 @@ func TestGuardsEndWithTheTransaction(t *testing.T) {
 	g := guard(t, s, GuardRequest{Producer: 7})
 	must(t, s, Coordinator, end{id: 7, offset: 0}.view())
 	late := data{id: 7, offset: 1, transactional: true}.view()
-	if code := appendGuarded(s, g, late); code != errors.InvalidTxnState {
+	if code := appendGuarded(s, g, late); code != errcode.InvalidTxnState {
 		t.Errorf("late batch: got %v, want INVALID_TXN_STATE", code)
 	}
 	if next := guard(t, s, GuardRequest{Producer: 7}); next == g {
 		t.Error("the next transaction got the same guard")
 	}
-	if code := appendGuarded(s, 0, late); code != errors.None {
+	if code := appendGuarded(s, 0, late); code != errcode.None {
 		t.Errorf("append without verification: %v", code)
 	}
 }
@@ -90,14 +90,14 @@ func TestGuardsOutlivePreviousMarker(t *testing.T) {
 	g := guard(t, s, GuardRequest{Producer: 7, Epoch: 1, Version: 2})
 	must(t, s, Coordinator, end{id: 7, epoch: 1, offset: 1, commit: true}.view())
 	next := data{id: 7, epoch: 1, offset: 2, transactional: true}.view()
-	if code := appendGuarded(s, g, next); code != errors.None {
+	if code := appendGuarded(s, g, next); code != errcode.None {
 		t.Errorf("the next transaction: %v", code)
 	}
 	must(t, s, Coordinator, end{id: 7, epoch: 2, offset: 3, commit: true}.view())
 	g = guard(t, s, GuardRequest{Producer: 7, Epoch: 2, Version: 2})
 	must(t, s, Coordinator, end{id: 7, epoch: 3, offset: 4}.view())
 	for _, late := range []kafka.Guard{g, kafka.OpenTransaction} { // INVALID_TXN_STATE would be fatal for Kafka Streams.
-		if code := appendGuarded(s, late, data{id: 7, epoch: 2, offset: 5, transactional: true}.view()); code != errors.InvalidProducerEpoch {
+		if code := appendGuarded(s, late, data{id: 7, epoch: 2, offset: 5, transactional: true}.view()); code != errcode.InvalidProducerEpoch {
 			t.Errorf("batch after its transaction's marker, with guard %d: got %v, want INVALID_PRODUCER_EPOCH", late, code)
 		}
 	}
@@ -115,7 +115,7 @@ func TestGuardsAreRefreshedByRetries(t *testing.T) {
 		}
 		s.Expire(nowMs + 1)
 	}
-	if code := appendGuarded(s, g, data{id: 7, transactional: true}.view()); code != errors.None {
+	if code := appendGuarded(s, g, data{id: 7, transactional: true}.view()); code != errcode.None {
 		t.Errorf("the first batch: %v", code)
 	}
 }
@@ -128,7 +128,7 @@ func TestGuardsOutliveLateBatches(t *testing.T) {
 	g := guard(t, s, GuardRequest{Producer: 7, Epoch: 1, Version: 2})
 	must(t, s, Client, data{id: 7, seq: 1, offset: 1, transactional: true}.view())
 	must(t, s, Coordinator, end{id: 7, epoch: 1, offset: 2}.view())
-	if code := appendGuarded(s, g, data{id: 7, epoch: 1, offset: 3, transactional: true}.view()); code != errors.None {
+	if code := appendGuarded(s, g, data{id: 7, epoch: 1, offset: 3, transactional: true}.view()); code != errcode.None {
 		t.Errorf("the next transaction: %v", code)
 	}
 }
@@ -141,7 +141,7 @@ func TestGuardsAfterAnOldBatch(t *testing.T) {
 	must(t, s, Coordinator, end{id: 7, offset: 2, commit: true}.view())
 	guard(t, s, GuardRequest{Producer: 7})
 	g := guard(t, s, GuardRequest{Producer: 7, Sequence: 2})
-	if code := appendGuarded(s, g, data{id: 7, seq: 2, offset: 3, transactional: true}.view()); code != errors.None {
+	if code := appendGuarded(s, g, data{id: 7, seq: 2, offset: 3, transactional: true}.view()); code != errcode.None {
 		t.Errorf("the next transaction: %v", code)
 	}
 }
@@ -150,13 +150,13 @@ func TestGuardedSequences(t *testing.T) {
 	for name, c := range map[string]struct {
 		requested []GuardRequest
 		seq       int32
-		code      errors.Code
+		code      errcode.Code
 	}{
-		"first batch":                      {[]GuardRequest{{Sequence: 5}}, 5, errors.None},
-		"later batch overtakes the first":  {[]GuardRequest{{Sequence: 5}, {Sequence: 9}}, 9, errors.OutOfOrderSequenceNumber},
-		"lower sequence number seen later": {[]GuardRequest{{Sequence: 9}, {Sequence: 5}}, 9, errors.OutOfOrderSequenceNumber},
-		"version 2, starts at 0":           {[]GuardRequest{{Sequence: 0, Version: 2}}, 0, errors.None},
-		"version 2, does not start at 0":   {[]GuardRequest{{Sequence: 5, Version: 2}}, 5, errors.OutOfOrderSequenceNumber},
+		"first batch":                      {[]GuardRequest{{Sequence: 5}}, 5, errcode.None},
+		"later batch overtakes the first":  {[]GuardRequest{{Sequence: 5}, {Sequence: 9}}, 9, errcode.OutOfOrderSequenceNumber},
+		"lower sequence number seen later": {[]GuardRequest{{Sequence: 9}, {Sequence: 5}}, 9, errcode.OutOfOrderSequenceNumber},
+		"version 2, starts at 0":           {[]GuardRequest{{Sequence: 0, Version: 2}}, 0, errcode.None},
+		"version 2, does not start at 0":   {[]GuardRequest{{Sequence: 5, Version: 2}}, 5, errcode.OutOfOrderSequenceNumber},
 	} {
 		s := New(0, day)
 		var g kafka.Guard
@@ -170,7 +170,7 @@ func TestGuardedSequences(t *testing.T) {
 	}
 	s := New(0, day)
 	must(t, s, Client, data{id: 7, epoch: 3}.view())
-	if _, err := s.Guard(GuardRequest{Producer: 7, Epoch: 2}, 0); errors.CodeOf(err) != errors.InvalidProducerEpoch {
+	if _, err := s.Guard(GuardRequest{Producer: 7, Epoch: 2}, 0); errcode.CodeOf(err) != errcode.InvalidProducerEpoch {
 		t.Errorf("fenced producer: got %v, want INVALID_PRODUCER_EPOCH", err)
 	}
 }
@@ -181,7 +181,7 @@ func TestGuardsExpire(t *testing.T) {
 	for id := range kafka.ProducerID(maxGuarded) {
 		guard(t, s, GuardRequest{Producer: id})
 	}
-	if _, err := s.Guard(GuardRequest{Producer: maxGuarded}, guardedMs-1); errors.CodeOf(err) != errors.NotEnoughReplicas {
+	if _, err := s.Guard(GuardRequest{Producer: maxGuarded}, guardedMs-1); errcode.CodeOf(err) != errcode.NotEnoughReplicas {
 		t.Errorf("guard above the limit: got %v, want NOT_ENOUGH_REPLICAS", err)
 	}
 	if _, err := s.Guard(GuardRequest{Producer: maxGuarded}, guardedMs); err != nil || len(s.guarded) != 1 {
@@ -201,7 +201,7 @@ func TestGuardsAreInherited(t *testing.T) {
 	if next := guard(t, s, GuardRequest{Producer: 8}); next == g {
 		t.Error("another producer has the same guard")
 	}
-	if code := appendGuarded(s, g, data{id: 7, epoch: 3, transactional: true}.view()); code != errors.None {
+	if code := appendGuarded(s, g, data{id: 7, epoch: 3, transactional: true}.view()); code != errcode.None {
 		t.Errorf("append with the inherited guard: %v", code)
 	}
 }

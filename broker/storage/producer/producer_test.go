@@ -9,7 +9,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 const day = 24 * 60 * 60 * 1000
@@ -97,36 +97,36 @@ func TestSequences(t *testing.T) {
 		before []data
 		next   data
 		origin Origin
-		code   errors.Code
+		code   errcode.Code
 		dup    bool
 	}{
-		"next sequence number":                {known, data{id: 7, epoch: 3, seq: 10}, Client, errors.None, false},
-		"gap":                                 {known, data{id: 7, epoch: 3, seq: 11}, Client, errors.OutOfOrderSequenceNumber, false},
-		"retry of the last batch":             {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Client, errors.None, true},
-		"retry of an earlier batch":           {known, data{id: 7, epoch: 3, seq: 0, count: 5}, Client, errors.None, true},
-		"retry with a different record count": {known, data{id: 7, epoch: 3, seq: 5, count: 4}, Client, errors.OutOfOrderSequenceNumber, false},
-		"retry with an older epoch":           {known, data{id: 7, epoch: 2, seq: 5, count: 5}, Client, errors.InvalidProducerEpoch, false},
-		"new epoch from 0":                    {known, data{id: 7, epoch: 4, seq: 0}, Client, errors.None, false},
-		"new epoch not from 0":                {known, data{id: 7, epoch: 4, seq: 10}, Client, errors.OutOfOrderSequenceNumber, false},
-		"unknown producer from 0":             {nil, data{id: 7, epoch: 0, seq: 0}, Client, errors.None, false},
-		"unknown producer not from 0":         {nil, data{id: 7, epoch: 5, seq: 100}, Client, errors.None, false},
-		"replicated gap":                      {known, data{id: 7, epoch: 3, seq: 99}, Replication, errors.None, false},
-		"replicated old epoch":                {known, data{id: 7, epoch: 1, seq: 0}, Replication, errors.None, false},
-		"replicated duplicate":                {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Replication, errors.None, false},
-		"a coordinator without sequence":      {known, data{id: 7, epoch: 3, seq: NoSequence}, Coordinator, errors.None, false},
-		"a coordinator with an old epoch":     {known, data{id: 7, epoch: 2, seq: NoSequence}, Coordinator, errors.InvalidProducerEpoch, false},
-		"wrap to 0": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 2}}, data{id: 7, seq: 0}, Client, errors.None,
+		"next sequence number":                {known, data{id: 7, epoch: 3, seq: 10}, Client, errcode.None, false},
+		"gap":                                 {known, data{id: 7, epoch: 3, seq: 11}, Client, errcode.OutOfOrderSequenceNumber, false},
+		"retry of the last batch":             {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Client, errcode.None, true},
+		"retry of an earlier batch":           {known, data{id: 7, epoch: 3, seq: 0, count: 5}, Client, errcode.None, true},
+		"retry with a different record count": {known, data{id: 7, epoch: 3, seq: 5, count: 4}, Client, errcode.OutOfOrderSequenceNumber, false},
+		"retry with an older epoch":           {known, data{id: 7, epoch: 2, seq: 5, count: 5}, Client, errcode.InvalidProducerEpoch, false},
+		"new epoch from 0":                    {known, data{id: 7, epoch: 4, seq: 0}, Client, errcode.None, false},
+		"new epoch not from 0":                {known, data{id: 7, epoch: 4, seq: 10}, Client, errcode.OutOfOrderSequenceNumber, false},
+		"unknown producer from 0":             {nil, data{id: 7, epoch: 0, seq: 0}, Client, errcode.None, false},
+		"unknown producer not from 0":         {nil, data{id: 7, epoch: 5, seq: 100}, Client, errcode.None, false},
+		"replicated gap":                      {known, data{id: 7, epoch: 3, seq: 99}, Replication, errcode.None, false},
+		"replicated old epoch":                {known, data{id: 7, epoch: 1, seq: 0}, Replication, errcode.None, false},
+		"replicated duplicate":                {known, data{id: 7, epoch: 3, seq: 5, count: 5}, Replication, errcode.None, false},
+		"a coordinator without sequence":      {known, data{id: 7, epoch: 3, seq: NoSequence}, Coordinator, errcode.None, false},
+		"a coordinator with an old epoch":     {known, data{id: 7, epoch: 2, seq: NoSequence}, Coordinator, errcode.InvalidProducerEpoch, false},
+		"wrap to 0": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 2}}, data{id: 7, seq: 0}, Client, errcode.None,
 			false},
-		"wrap within a batch": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 4}}, data{id: 7, seq: 2}, Client, errors.None,
+		"wrap within a batch": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 4}}, data{id: 7, seq: 2}, Client, errcode.None,
 			false},
 		"wrapped duplicate": {[]data{{id: 7, seq: math.MaxInt32 - 1, count: 4}}, data{id: 7, seq: math.MaxInt32 - 1, count: 4},
-			Client, errors.None, true},
-		"0 again without wrap":                    {known, data{id: 7, epoch: 3, seq: 0}, Client, errors.OutOfOrderSequenceNumber, false},
-		"another producer":                        {known, data{id: 8, epoch: 0, seq: 0}, Client, errors.None, false},
-		"no producer":                             {known, data{id: -1, epoch: -1, seq: -1}, Client, errors.None, false},
-		"sixth latest batch is not retained":      {sixBatches(), data{id: 7, seq: 0}, Client, errors.OutOfOrderSequenceNumber, false},
-		"fifth latest batch is retained":          {sixBatches(), data{id: 7, seq: 1}, Client, errors.None, true},
-		"after a batch without a sequence number": {[]data{{id: 7, seq: NoSequence}}, data{id: 7, seq: 0}, Client, errors.None, false},
+			Client, errcode.None, true},
+		"0 again without wrap":                    {known, data{id: 7, epoch: 3, seq: 0}, Client, errcode.OutOfOrderSequenceNumber, false},
+		"another producer":                        {known, data{id: 8, epoch: 0, seq: 0}, Client, errcode.None, false},
+		"no producer":                             {known, data{id: -1, epoch: -1, seq: -1}, Client, errcode.None, false},
+		"sixth latest batch is not retained":      {sixBatches(), data{id: 7, seq: 0}, Client, errcode.OutOfOrderSequenceNumber, false},
+		"fifth latest batch is retained":          {sixBatches(), data{id: 7, seq: 1}, Client, errcode.None, true},
+		"after a batch without a sequence number": {[]data{{id: 7, seq: NoSequence}}, data{id: 7, seq: 0}, Client, errcode.None, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := New(0, day)
@@ -139,10 +139,10 @@ func TestSequences(t *testing.T) {
 			c.next.offset = at
 			before := s.Snapshot()
 			dup, _, err := feed(s, c.origin, c.next.view(), 0)
-			if errors.CodeOf(err) != c.code || dup != c.dup {
+			if errcode.CodeOf(err) != c.code || dup != c.dup {
 				t.Fatalf("got duplicate %v, %v; want %v, %v", dup, err, c.dup, c.code)
 			}
-			if changed := string(before) != string(s.Snapshot()); changed != (c.code == errors.None && !dup && c.next.id >= 0) {
+			if changed := string(before) != string(s.Snapshot()); changed != (c.code == errcode.None && !dup && c.next.id >= 0) {
 				t.Errorf("state changed: %v", changed)
 			}
 		})
@@ -175,19 +175,19 @@ func TestMarkers(t *testing.T) {
 		marker  end
 		version int16
 		origin  Origin
-		code    errors.Code
+		code    errcode.Code
 	}{
-		"commits":                              {true, end{epoch: 2, coordinator: 5}, 0, Coordinator, errors.None},
-		"old epoch":                            {true, end{epoch: 1, coordinator: 5}, 0, Coordinator, errors.InvalidProducerEpoch},
-		"old epoch replicated":                 {true, end{epoch: 1, coordinator: 5}, 0, Replication, errors.None},
-		"bumped epoch":                         {true, end{epoch: 3, coordinator: 5}, 0, Coordinator, errors.None},
-		"fenced coordinator":                   {true, end{epoch: 2, coordinator: 3}, 0, Coordinator, errors.TransactionCoordinatorFenced},
-		"fenced coordinator replicated":        {true, end{epoch: 2, coordinator: 3}, 0, Replication, errors.None},
-		"version 2, the data's epoch":          {true, end{epoch: 2, coordinator: 5}, 2, Coordinator, errors.InvalidProducerEpoch},
-		"version 2, the next epoch":            {true, end{epoch: 3, coordinator: 5}, 2, Coordinator, errors.None},
-		"version 2, retry":                     {false, end{epoch: 2, coordinator: 5}, 2, Coordinator, errors.None},
-		"version 2, retry with an older epoch": {false, end{epoch: 1, coordinator: 5}, 2, Coordinator, errors.InvalidProducerEpoch},
-		"version 2, stale epoch replicated":    {true, end{epoch: 2, coordinator: 5}, 2, Replication, errors.None},
+		"commits":                              {true, end{epoch: 2, coordinator: 5}, 0, Coordinator, errcode.None},
+		"old epoch":                            {true, end{epoch: 1, coordinator: 5}, 0, Coordinator, errcode.InvalidProducerEpoch},
+		"old epoch replicated":                 {true, end{epoch: 1, coordinator: 5}, 0, Replication, errcode.None},
+		"bumped epoch":                         {true, end{epoch: 3, coordinator: 5}, 0, Coordinator, errcode.None},
+		"fenced coordinator":                   {true, end{epoch: 2, coordinator: 3}, 0, Coordinator, errcode.TransactionCoordinatorFenced},
+		"fenced coordinator replicated":        {true, end{epoch: 2, coordinator: 3}, 0, Replication, errcode.None},
+		"version 2, the data's epoch":          {true, end{epoch: 2, coordinator: 5}, 2, Coordinator, errcode.InvalidProducerEpoch},
+		"version 2, the next epoch":            {true, end{epoch: 3, coordinator: 5}, 2, Coordinator, errcode.None},
+		"version 2, retry":                     {false, end{epoch: 2, coordinator: 5}, 2, Coordinator, errcode.None},
+		"version 2, retry with an older epoch": {false, end{epoch: 1, coordinator: 5}, 2, Coordinator, errcode.InvalidProducerEpoch},
+		"version 2, stale epoch replicated":    {true, end{epoch: 2, coordinator: 5}, 2, Replication, errcode.None},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := New(0, day)
@@ -195,7 +195,7 @@ func TestMarkers(t *testing.T) {
 			must(t, s, Client, data{id: 1, epoch: 2, offset: 1, transactional: c.open}.view())
 			c.marker.id, c.marker.offset = 1, 2
 			_, done, err := feed(s, c.origin, c.marker.view(), c.version)
-			if errors.CodeOf(err) != c.code {
+			if errcode.CodeOf(err) != c.code {
 				t.Fatalf("got %v, want %v", err, c.code)
 			}
 			if ended := c.open && err == nil; ended != (len(done) == 1) {
@@ -230,7 +230,7 @@ func TestTransactionsAndTheLastStableOffset(t *testing.T) {
 	if got := s.OldestTransactionMs(); got != 7 {
 		t.Errorf("oldest transaction wrote at %d, want 7", got)
 	}
-	if _, _, err := feed(s, Client, data{id: 1, offset: 3, seq: 2}.view(), 0); errors.CodeOf(err) != errors.InvalidTxnState {
+	if _, _, err := feed(s, Client, data{id: 1, offset: 3, seq: 2}.view(), 0); errcode.CodeOf(err) != errcode.InvalidTxnState {
 		t.Errorf("non-transactional batch in a transaction: got %v, want INVALID_TXN_STATE", err)
 	}
 	done := must(t, s, Coordinator, end{id: 1, offset: 3}.view())
@@ -273,7 +273,7 @@ func TestBadMarkersAreErrors(t *testing.T) {
 	other := batch.View(batch.AppendControl(nil, 0, 0, 0, []batch.ControlRecord{{Key: []byte{0, 0, 0, 2}, Value: make([]byte, 6)}}))
 	for _, v := range []batch.View{short, other} {
 		binary.BigEndian.PutUint64(v[43:], 1)
-		if _, _, err := feed(New(0, day), Replication, v, 0); errors.CodeOf(err) != errors.CorruptMessage {
+		if _, _, err := feed(New(0, day), Replication, v, 0); errcode.CodeOf(err) != errcode.CorruptMessage {
 			t.Errorf("got %v", err)
 		}
 	}

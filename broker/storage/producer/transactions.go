@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errors"
+	"kvorum/protocol/errcode"
 )
 
 // Completed is a completed transaction. If it was aborted, it becomes an entry of the transaction index (CompletedTxn, AbortedTxn).
@@ -38,12 +38,12 @@ func readMarker(v batch.View) (m marker, ok bool, err error) {
 	}
 	r := it.Record()
 	if len(r.Key) < 4 || len(r.Value) < 6 {
-		return marker{}, false, errors.New(errors.CorruptMessage, "control record at offset %d is too short for a transaction marker",
+		return marker{}, false, errcode.New(errcode.CorruptMessage, "control record at offset %d is too short for a transaction marker",
 			v.BaseOffset())
 	}
 	kind := int16(binary.BigEndian.Uint16(r.Key[2:]))
 	if kind != 0 && kind != 1 {
-		return marker{}, false, errors.New(errors.CorruptMessage, "control record at offset %d has type %d, which is not a transaction marker",
+		return marker{}, false, errcode.New(errcode.CorruptMessage, "control record at offset %d has type %d, which is not a transaction marker",
 			v.BaseOffset(), kind)
 	}
 	m = marker{
@@ -90,7 +90,7 @@ func (u *update) checkMarker(m marker, epoch, transactionVersion int16) error {
 		return staleEpoch(u, epoch)
 	}
 	if u.CoordinatorEpoch > m.coordinatorEpoch && !planted.Is(planted.AnyCoordinatorEpoch) {
-		return errors.New(errors.TransactionCoordinatorFenced,
+		return errcode.New(errcode.TransactionCoordinatorFenced,
 			"marker for producer %d has stale coordinator epoch %d; the current coordinator epoch is %d", u.ID, m.coordinatorEpoch, u.CoordinatorEpoch)
 	}
 	return nil

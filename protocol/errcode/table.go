@@ -1,4 +1,4 @@
-package errors
+package errcode
 
 // The error codes of Apache Kafka 4.4.0 (org.apache.kafka.common.protocol.Errors). The meaning of a code never changes, and new codes are added at
 // the end.

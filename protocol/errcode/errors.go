@@ -1,10 +1,10 @@
-// Package errors defines the error codes of the Kafka protocol. Every error code that kvorum puts in a response comes from this package, which is a
+// Package errcode defines the error codes of the Kafka protocol. Every error code that kvorum puts in a response comes from this package, which is a
 // leaf package. The controller (quorum/controller) and the request handlers return an *Error, and the code that builds the response converts it to a
 // code and a message with From.
 //
 // Operational errors, such as a full disk or a closed connection, remain ordinary wrapped errors. Like Apache Kafka, From reports them to clients as
 // UNKNOWN_SERVER_ERROR without their text.
-package errors
+package errcode
 
 import (
 	"errors"
@@ -54,7 +54,7 @@ type Error struct {
 // New returns an Error with a custom message. It panics if code is NONE, which is not an error.
 func New(code Code, format string, args ...any) *Error {
 	if code == None {
-		panic(fmt.Sprintf("protocol/errors: New(NONE, %q)", format))
+		panic(fmt.Sprintf("protocol/errcode: New(NONE, %q)", format))
 	}
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }

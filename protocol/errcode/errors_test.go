@@ -1,4 +1,4 @@
-package errors
+package errcode
 
 import (
 	"errors"
