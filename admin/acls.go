@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/declared"
-	"kvorum/internal/sorting"
 	"kvorum/protocol"
 )
 
@@ -100,7 +99,7 @@ func (c *Cluster) ACLs(ctx context.Context, filter ACL) ([]ACL, error) {
 		return nil, aclError("list ACLs", err)
 	}
 	found := DescribedACLs(resp)
-	sorting.By(found, compareACLs)
+	slices.SortFunc(found, compareACLs)
 	return found, nil
 }
 
@@ -194,7 +193,7 @@ func (c *Cluster) DeleteACLs(ctx context.Context, filters []ACL) ([]ACL, error) 
 			gone = append(gone, ACL{ACLResource{m.ResourceType, m.ResourceName, m.ResourcePatternType}, m.Principal, m.Host, m.Operation, m.PermissionType})
 		}
 	}
-	sorting.By(gone, compareACLs)
+	slices.SortFunc(gone, compareACLs)
 	return slices.Compact(gone), errors.Join(failed...) // two filters may match the same ACL
 }
 

@@ -3,11 +3,11 @@ package admin
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/protocol/batch"
 )
 
@@ -192,7 +192,7 @@ func (a *analysis) result(partitions []PartitionAnalysis) *TopicAnalysis {
 			t.Compression = append(t.Compression, c)
 		}
 	}
-	sorting.Stably(t.Compression, func(a, b CompressionAnalysis) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	slices.SortStableFunc(t.Compression, func(a, b CompressionAnalysis) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	t.Keys.Distinct, t.Keys.Exact = a.keys.count()
 	t.Keys.Heaviest = []HeavyKey{}
 	for _, k := range a.heavy.top(reportedKeys) {

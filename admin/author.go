@@ -9,8 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-
-	"kvorum/internal/sorting"
 )
 
 // Author identifies the client that requested a change.
@@ -59,7 +57,7 @@ func ReadAuthors(files []string) (*Authors, error) {
 			return nil, fmt.Errorf("read audit log %s: %w", path, err)
 		}
 	}
-	sorting.Stably(a.events, func(x, y auditEvent) int { return cmp.Compare(x.TimeMs, y.TimeMs) })
+	slices.SortStableFunc(a.events, func(x, y auditEvent) int { return cmp.Compare(x.TimeMs, y.TimeMs) })
 	return a, nil
 }
 

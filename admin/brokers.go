@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/internal/sorting"
 	"kvorum/protocol/errcode"
 )
 
@@ -95,7 +94,7 @@ func (c *Cluster) registered(ctx context.Context) ([]BrokerInfo, error) {
 		}
 		brokers = append(brokers, one)
 	}
-	sorting.By(brokers, func(a, b BrokerInfo) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(brokers, func(a, b BrokerInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return brokers, nil
 }
 

@@ -10,8 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/internal/sorting"
 )
 
 // ClusterInfo is a summary of a cluster.
@@ -103,7 +101,7 @@ func (c *Cluster) features(ctx context.Context, info *ClusterInfo) error {
 		}
 		info.Features = append(info.Features, feature)
 	}
-	sorting.By(info.Features, func(a, b Feature) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(info.Features, func(a, b Feature) int { return strings.Compare(a.Name, b.Name) })
 	return nil
 }
 
@@ -136,7 +134,7 @@ func (c *Cluster) BrokerConfigs(ctx context.Context, broker int32) ([]BrokerConf
 			configs = append(configs, brokerConfig(f))
 		}
 	}
-	sorting.By(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
 	return configs, nil
 }
 

@@ -9,8 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"kvorum/internal/sorting"
 )
 
 // Election is a planned leader election, with the partition's current leader and its preferred replica.
@@ -41,7 +39,7 @@ func (c *Cluster) PlanElect(ctx context.Context, topics []string, unclean bool) 
 			plan = append(plan, Election{p.Topic, p.Partition, p.Leader, preferred})
 		}
 	})
-	sorting.By(plan, func(a, b Election) int {
+	slices.SortFunc(plan, func(a, b Election) int {
 		if n := strings.Compare(a.Topic, b.Topic); n != 0 {
 			return n
 		}

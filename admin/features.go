@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 )
 
@@ -178,7 +177,7 @@ func (c *Cluster) nodesFeatures(ctx context.Context) ([]NodeFeatures, error) {
 		})
 	}
 	all.Wait()
-	sorting.Stably(nodes, func(a, b NodeFeatures) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.ID, b.ID)) })
+	slices.SortStableFunc(nodes, func(a, b NodeFeatures) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.ID, b.ID)) })
 	return nodes, nil
 }
 

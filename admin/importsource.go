@@ -9,10 +9,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/nodedir"
@@ -183,7 +183,7 @@ func (s *source) readLog() error {
 // readCheckpoints collects the intact checkpoints of the log. A checkpoint beyond the end of the log was fetched from a leader, and the log restarts
 // at it (as in KafkaRaftLog's constructor).
 func (s *source) readCheckpoints(found []checkpoint) error {
-	sorting.By(found, func(a, b checkpoint) int {
+	slices.SortFunc(found, func(a, b checkpoint) int {
 		return cmp.Or(cmp.Compare(a.id.Epoch, b.id.Epoch), cmp.Compare(a.id.Offset, b.id.Offset))
 	})
 	for _, c := range found {

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -81,7 +80,7 @@ func (i *Import) staticVoters(sources []*source, taken *source) ([]nodedir.Voter
 	if len(voters) == 0 {
 		return nil, advise(NameInitialVoters, "the log has kraft.version 0, which does not record the controller addresses: "+remedy)
 	}
-	sorting.By(voters, func(a, b nodedir.Voter) int { return int(a.ID) - int(b.ID) })
+	slices.SortFunc(voters, func(a, b nodedir.Voter) int { return int(a.ID) - int(b.ID) })
 	known := slices.Sorted(slices.Values(taken.staticIDs))
 	if len(known) > 0 && !slices.Equal(known, voterIDs(voters)) {
 		return nil, advise(NameInitialVoters, "the old quorum had the controllers %v, but %v are configured: %s", known, voterIDs(voters), remedy)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/sorting"
 	"kvorum/protocol/errcode"
 )
 
@@ -83,7 +82,7 @@ func (c *Cluster) logDirsOf(ctx context.Context, b *BrokerInfo) ([]LogDir, error
 	for i := range resp.Dirs {
 		dirs = append(dirs, logDirOf(b.ID, &resp.Dirs[i]))
 	}
-	sorting.By(dirs, func(a, b LogDir) int { return strings.Compare(a.Dir, b.Dir) })
+	slices.SortFunc(dirs, func(a, b LogDir) int { return strings.Compare(a.Dir, b.Dir) })
 	return dirs, nil
 }
 
@@ -106,6 +105,6 @@ func logDirOf(broker int32, d *kmsg.DescribeLogDirsResponseDir) LogDir {
 		dir.Partitions += t.Partitions
 		dir.Topics = append(dir.Topics, t)
 	}
-	sorting.By(dir.Topics, func(a, b LogDirTopic) int { return cmp.Compare(a.Topic, b.Topic) })
+	slices.SortFunc(dir.Topics, func(a, b LogDirTopic) int { return cmp.Compare(a.Topic, b.Topic) })
 	return dir
 }

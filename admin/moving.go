@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/clock"
-	"kvorum/internal/sorting"
 )
 
 // Moving is a reassignment in progress.
@@ -69,7 +68,7 @@ func ListMoves(ctx context.Context, client *kgo.Client) ([]Moving, error) {
 			})
 		}
 	}
-	sorting.By(moving, func(a, b Moving) int {
+	slices.SortFunc(moving, func(a, b Moving) int {
 		if n := strings.Compare(a.Topic, b.Topic); n != 0 {
 			return n
 		}

@@ -11,8 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/internal/sorting"
 )
 
 // PlanForget returns the committed offsets of a group that DeleteOffsets would delete, each with New set to -1. topics maps a topic to its
@@ -48,7 +46,7 @@ func (c *Cluster) PlanForget(ctx context.Context, group string, topics map[strin
 			}
 		}
 	}
-	sorting.By(plan, func(a, b Seek) int {
+	slices.SortFunc(plan, func(a, b Seek) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return slices.CompactFunc(plan, func(a, b Seek) bool { return a.Topic == b.Topic && a.Partition == b.Partition }), failed.err()

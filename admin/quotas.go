@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/sorting"
 	"kvorum/metadatalog/record"
 )
 
@@ -90,7 +89,7 @@ func (c *Cluster) Quotas(ctx context.Context, of QuotaEntity) ([]Quota, error) {
 		}
 		quotas = append(quotas, q)
 	}
-	sorting.By(quotas, func(a, b Quota) int {
+	slices.SortFunc(quotas, func(a, b Quota) int {
 		return cmp.Or(cmp.Compare(a.IP, b.IP), cmp.Compare(a.User, b.User), cmp.Compare(a.ClientID, b.ClientID))
 	})
 	return quotas, nil

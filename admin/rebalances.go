@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/rebalancelog"
-	"kvorum/internal/sorting"
 	"kvorum/protocol"
 )
 
@@ -103,7 +102,7 @@ func (h *Health) checkGroups(ctx context.Context, c *Cluster, brokers []BrokerIn
 		}
 	})
 	all := slices.Concat(reported...)
-	sorting.By(all, func(a, b rebalancelog.RebalanceLoop) int { return strings.Compare(a.Group, b.Group) })
+	slices.SortFunc(all, func(a, b rebalancelog.RebalanceLoop) int { return strings.Compare(a.Group, b.Group) })
 	for _, circle := range all {
 		h.Warnings = append(h.Warnings, rebalanceLoopFinding(&circle))
 	}

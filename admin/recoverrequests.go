@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +16,6 @@ import (
 
 	"kvorum/broker/recovery"
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/snapshot"
@@ -108,7 +108,7 @@ func (a Access) queryBrokers(ctx context.Context, q recovery.Request) (cluster s
 	for _, b := range described.Brokers {
 		states = append(states, RecoveryState{ID: kafka.BrokerID(b.NodeID), Address: kafka.HostPort(b.Host, uint16(b.Port))})
 	}
-	sorting.By(states, func(a, b RecoveryState) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(states, func(a, b RecoveryState) int { return cmp.Compare(a.ID, b.ID) })
 	var group errgroup.Group
 	group.SetLimit(nodeConcurrency)
 	for i := range states {

@@ -12,7 +12,6 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/protocol"
 )
 
@@ -61,7 +60,7 @@ func (a Access) queryRetained(ctx context.Context, q protocol.DeletedTopicsQuery
 		failed = slices.CompactFunc(failed, func(a, b error) bool { return a.Error() == b.Error() }) // all brokers report the same denial
 		return nil, fmt.Errorf("no broker reported its retained topics: %w", errors.Join(failed...))
 	}
-	sorting.By(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
+	slices.SortFunc(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
 	for _, t := range k.topics {
 		t.evaluate()
 	}

@@ -10,8 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"kvorum/internal/sorting"
 )
 
 // Seek is a planned change of one partition's committed offset. Old or New is -1 if there is no offset.
@@ -73,7 +71,7 @@ func (c *Cluster) PlanSeek(ctx context.Context, group string, topics []string, t
 	if len(plan) == 0 {
 		return nil, fmt.Errorf("nothing to commit for group %s: the source has no offsets for the selected topics", group)
 	}
-	sorting.By(plan, func(a, b Seek) int {
+	slices.SortFunc(plan, func(a, b Seek) int {
 		if n := strings.Compare(a.Topic, b.Topic); n != 0 {
 			return n
 		}

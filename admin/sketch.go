@@ -8,8 +8,6 @@ import (
 	"slices"
 
 	"github.com/zeebo/xxh3"
-
-	"kvorum/internal/sorting"
 )
 
 // This file has the sketches that summarize a stream of any length in a few MiB.
@@ -121,7 +119,7 @@ func (h *topKeys) add(key []byte) uint64 {
 // top returns up to n of the most frequent keys. It omits keys whose possible overcount exceeds half of their count.
 func (h *topKeys) top(n int) []*heavyKey {
 	all := slices.DeleteFunc(slices.Clone(h.least), func(k *heavyKey) bool { return k.records < 2*k.over })
-	sorting.By(all, func(a, b *heavyKey) int {
+	slices.SortFunc(all, func(a, b *heavyKey) int {
 		return cmp.Or(cmp.Compare(b.records-b.over, a.records-a.over), slices.Compare(a.key, b.key))
 	})
 	return all[:min(len(all), n)]

@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/internal/sorting"
 )
 
 // ReplicaSize is the size and lag of one replica.
@@ -42,7 +40,7 @@ func (t *Topics) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
 		}
 	})
 	all := append([]ReplicaSize{}, slices.Concat(found...)...)
-	sorting.By(all, func(a, b ReplicaSize) int {
+	slices.SortFunc(all, func(a, b ReplicaSize) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker))
 	})
 	return all
@@ -98,7 +96,7 @@ func (t *Topics) Configs(ctx context.Context, name string) ([]BrokerConfig, erro
 			configs = append(configs, brokerConfig(f))
 		}
 	}
-	sorting.By(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
 	return configs, nil
 }
 

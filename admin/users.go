@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"kvorum/internal/sorting"
 )
 
 // User is a user with SCRAM credentials.
@@ -49,7 +48,7 @@ func (c *Cluster) Users(ctx context.Context, names ...string) ([]User, error) {
 		for _, i := range d.CredInfos {
 			u.Credentials = append(u.Credentials, Credential{i.Mechanism.String(), i.Iterations})
 		}
-		sorting.By(u.Credentials, func(a, b Credential) int { return strings.Compare(a.Mechanism, b.Mechanism) })
+		slices.SortFunc(u.Credentials, func(a, b Credential) int { return strings.Compare(a.Mechanism, b.Mechanism) })
 		users = append(users, u)
 	}
 	return users, nil

@@ -2,12 +2,12 @@ package broker
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/problem"
-	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 	"kvorum/protocol"
 )
@@ -57,7 +57,7 @@ func (b *Broker) Disks() []diskspace.Status {
 		s.Directory = path
 		all = append(all, s)
 	}
-	sorting.By(all, func(a, b diskspace.Status) int { return strings.Compare(a.Directory, b.Directory) })
+	slices.SortFunc(all, func(a, b diskspace.Status) int { return strings.Compare(a.Directory, b.Directory) })
 	return all
 }
 

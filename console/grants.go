@@ -8,7 +8,6 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
-	"kvorum/internal/sorting"
 )
 
 // grant is the effective permissions of a principal on a resource, considering all ACLs.
@@ -29,7 +28,7 @@ func grantsOf(entries []admin.ACL) (all []grant) {
 	key := func(g grant) string {
 		return strings.Join([]string{string(rune(g.Type)), g.Principal, g.Name, string(rune(g.Pattern)), g.Host}, "\x00")
 	}
-	sorting.By(all, func(a, b grant) int { return strings.Compare(key(a), key(b)) })
+	slices.SortFunc(all, func(a, b grant) int { return strings.Compare(key(a), key(b)) })
 	return slices.CompactFunc(all, func(a, b grant) bool { return key(a) == key(b) })
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"kvorum/admin"
 	"kvorum/console/markup"
-	"kvorum/internal/sorting"
 )
 
 // topicDetails is everything about a topic except its records.
@@ -162,7 +161,7 @@ func configsTable(all []admin.BrokerConfig) markup.Part {
 		return len(sources)
 	}
 	all = slices.Clone(all)
-	sorting.Stably(all, func(a, b admin.BrokerConfig) int { return cmp.Compare(place(a), place(b)) })
+	slices.SortStableFunc(all, func(a, b admin.BrokerConfig) int { return cmp.Compare(place(a), place(b)) })
 	var own, others [][]markup.Part
 	for _, c := range all {
 		from := strings.ToLower(c.Source)

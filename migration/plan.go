@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/znode"
 )
@@ -161,7 +160,7 @@ func planBrokers(f *Facts) []PlanBroker {
 		}
 		out = append(out, row)
 	}
-	sorting.By(out, func(a, b PlanBroker) int { return int(a.ID) - int(b.ID) })
+	slices.SortFunc(out, func(a, b PlanBroker) int { return int(a.ID) - int(b.ID) })
 	return out
 }
 

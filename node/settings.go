@@ -14,7 +14,6 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/listener"
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
@@ -139,7 +138,7 @@ func joinPeers(cfg *raft.Config, node *config.Node, others map[kafka.NodeID]stri
 			cfg.Peers = append(cfg.Peers, raft.Peer{NodeID: id, RaftAddress: addresses[id]})
 		}
 	}
-	sorting.By(cfg.Peers, func(a, b raft.Peer) int { return int(a.NodeID) - int(b.NodeID) })
+	slices.SortFunc(cfg.Peers, func(a, b raft.Peer) int { return int(a.NodeID) - int(b.NodeID) })
 	return nil
 }
 

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/internal/vfs"
 )
 
@@ -63,7 +62,7 @@ func OpenDir(fsys vfs.FS, path string) (*Dir, error) {
 			return nil, fmt.Errorf("list snapshots: %w", err)
 		}
 	}
-	sorting.By(d.snapshots, func(a, b Info) int { return compareIDs(a.ID, b.ID) })
+	slices.SortFunc(d.snapshots, func(a, b Info) int { return compareIDs(a.ID, b.ID) })
 	return d, nil
 }
 

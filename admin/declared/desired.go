@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"kvorum/internal/sorting"
 )
 
 // Desired is the cluster state that the files declare. Anything that the files do not mention is left unchanged.
@@ -86,6 +84,6 @@ func (m FileErrors) err() error {
 		return nil
 	}
 	sorted := slices.Clone(m)
-	sorting.Stably(sorted, func(a, b Mistake) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line)) })
+	slices.SortStableFunc(sorted, func(a, b Mistake) int { return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Line, b.Line)) })
 	return slices.Compact(sorted)
 }

@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/internal/sorting"
 )
 
 // Exported is a cluster's state in the format that Read accepts. It contains no secrets.
@@ -126,7 +124,7 @@ func exportACLs(entries []ACL) []ExportedACL {
 		}
 		operations[of] = append(operations[of], operationName(a.Operation))
 	}
-	sorting.By(order, func(a, b aclKey) int {
+	slices.SortFunc(order, func(a, b aclKey) int {
 		return cmp.Or(cmp.Compare(a.principal, b.principal), -cmp.Compare(a.permission, b.permission), cmp.Compare(a.host, b.host),
 			cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern))
 	})
@@ -175,7 +173,7 @@ func (r Resource) exportValue() any {
 
 func exportQuotas(quotas map[QuotaEntity]map[string]float64) []map[string]any {
 	var all []map[string]any
-	for _, of := range sorting.Collect(maps.Keys(quotas), compareEntities) {
+	for _, of := range slices.SortedFunc(maps.Keys(quotas), compareEntities) {
 		if len(quotas[of]) == 0 {
 			continue
 		}

@@ -1,9 +1,8 @@
 package declared
 
 import (
+	"slices"
 	"strings"
-
-	"kvorum/internal/sorting"
 )
 
 // ACLChange is an ACL to create or delete.
@@ -45,7 +44,7 @@ func (c *comparison) acls() {
 			c.plan.ACLs = append(c.plan.ACLs, ACLChange{Delete, a})
 		}
 	}
-	sorting.Stably(c.plan.ACLs, func(a, b ACLChange) int { // Creations come before deletions.
+	slices.SortStableFunc(c.plan.ACLs, func(a, b ACLChange) int { // Creations come before deletions.
 		return map[Action]int{Delete: 1}[a.Action] - map[Action]int{Delete: 1}[b.Action]
 	})
 }

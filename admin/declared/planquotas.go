@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-
-	"kvorum/internal/sorting"
 )
 
 // QuotaChange is a change to the quotas of an entity.
@@ -41,7 +39,7 @@ func (c *comparison) quotas() {
 			removeOthers(wanted[entity], now)
 		}
 	}
-	for _, entity := range sorting.Collect(maps.Keys(wanted), compareEntities) {
+	for _, entity := range slices.SortedFunc(maps.Keys(wanted), compareEntities) {
 		if change := compareQuota(entity, wanted[entity], c.have.Quotas[entity]); len(change.Limits) > 0 {
 			c.plan.Quotas = append(c.plan.Quotas, change)
 		}

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,7 +12,6 @@ import (
 	"kvorum/broker/group/share"
 	"kvorum/broker/group/streams"
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/protocol/errcode"
 )
 
@@ -127,7 +127,7 @@ func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kms
 			return a
 		}
 	}
-	sorting.By(a.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return strings.Compare(x.Group, y.Group) })
+	slices.SortFunc(a.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return strings.Compare(x.Group, y.Group) })
 	return a
 }
 

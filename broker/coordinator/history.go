@@ -3,10 +3,10 @@ package coordinator
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"kvorum/broker/group"
 	"kvorum/broker/group/rebalancelog"
-	"kvorum/internal/sorting"
 	"kvorum/protocol/errcode"
 )
 
@@ -34,6 +34,6 @@ func (g *Groups) RebalanceLoops(ctx context.Context) []rebalancelog.RebalanceLoo
 			all = append(all, found...)
 		}
 	}
-	sorting.By(all, func(a, b rebalancelog.RebalanceLoop) int { return cmp.Compare(a.Group, b.Group) })
+	slices.SortFunc(all, func(a, b rebalancelog.RebalanceLoop) int { return cmp.Compare(a.Group, b.Group) })
 	return all
 }

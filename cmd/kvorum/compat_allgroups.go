@@ -9,8 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/internal/sorting"
 )
 
 // allGroupsTool implements kafka-groups.sh (GroupsCommand).
@@ -97,6 +95,6 @@ func (t *compatTool) listedGroups(ctx context.Context, req *kmsg.ListGroupsReque
 		}
 		groups = append(groups, resp.Groups...)
 	}
-	sorting.By(groups, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })
+	slices.SortFunc(groups, func(a, b kmsg.ListGroupsResponseGroup) int { return strings.Compare(a.Group, b.Group) })
 	return groups, nil
 }

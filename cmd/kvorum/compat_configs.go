@@ -12,8 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/internal/sorting"
 )
 
 // configsTool implements kafka-configs.sh (ConfigCommand). compat_quotas.go handles users, clients and IP addresses.
@@ -234,7 +232,7 @@ func (t *configsTool) print(name string, configs kadm.ResourceConfigs, own kmsg.
 		fprintf(t.out, "%s configs for %s %s are:\n", kind, single, name)
 	}
 	for _, resource := range configs {
-		sorting.By(resource.Configs, func(a, b kadm.Config) int { return strings.Compare(a.Key, b.Key) })
+		slices.SortFunc(resource.Configs, func(a, b kadm.Config) int { return strings.Compare(a.Key, b.Key) })
 		for _, c := range resource.Configs {
 			if !t.all && c.Source != own {
 				continue

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
-	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 )
 
@@ -99,7 +98,7 @@ func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
 	for _, f := range resp.FinalizedFeatures {
 		levels[f.Name] = f.MaxVersionLevel
 	}
-	sorting.By(resp.SupportedFeatures, func(a, b kmsg.ApiVersionsResponseSupportedFeature) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(resp.SupportedFeatures, func(a, b kmsg.ApiVersionsResponseSupportedFeature) int { return strings.Compare(a.Name, b.Name) })
 	for _, f := range resp.SupportedFeatures {
 		fprintf(cmd.OutOrStdout(), "Feature: %-40s  SupportedMinVersion: %-15s  SupportedMaxVersion: %-15s  "+
 			"FinalizedVersionLevel: %-15s  Epoch: %s\n",

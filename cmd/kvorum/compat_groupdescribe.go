@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
-	"kvorum/internal/sorting"
 )
 
 // shownGroup is a group as --describe shows it, for both the classic and the consumer protocol.
@@ -197,7 +196,7 @@ func (g *shownGroup) sortedByConsumer() []kadm.GroupMemberLag {
 			reads[id]++
 		}
 	}
-	sorting.Stably(sorted, func(a, b kadm.GroupMemberLag) int {
+	slices.SortStableFunc(sorted, func(a, b kadm.GroupMemberLag) int {
 		return cmp.Or(reads[reader(b)]-reads[reader(a)], strings.Compare(reader(a), reader(b)))
 	})
 	return sorted

@@ -12,7 +12,6 @@ import (
 
 	"kvorum/admin"
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/internal/textfile"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/controller"
@@ -165,7 +164,7 @@ func (t *reassignTool) runGenerate(ctx context.Context) error {
 		}
 		proposed = append(proposed, own...)
 	}
-	sorting.By(proposed, comparePlaced)
+	slices.SortFunc(proposed, comparePlaced)
 	fprintf(t.out, "Current partition replica assignment\n%s\n\nProposed partition reassignment configuration\n%s\n",
 		assignmentJSON(now, t.replicaDirs(ctx, now)), assignmentJSON(proposed, nil))
 	return nil

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/clock"
-	"kvorum/internal/sorting"
 )
 
 // replicasOf returns the current assignment of the topics. Every topic must exist.
@@ -36,7 +35,7 @@ func (t *reassignTool) replicasOf(ctx context.Context, topics []string) ([]place
 			now = append(now, placedPartition{Topic: name, Partition: p.Partition, Replicas: p.Replicas})
 		}
 	}
-	sorting.By(now, comparePlaced)
+	slices.SortFunc(now, comparePlaced)
 	return now, nil
 }
 
@@ -134,7 +133,7 @@ func (t *reassignTool) replicaDirs(ctx context.Context, partitions []placedParti
 
 // dirStates returns a status line for each log directory move, and reports whether any move is in progress.
 func (t *reassignTool) dirStates(ctx context.Context, wanted map[replicaOn]string) (lines []string, ongoing bool) {
-	replicas := sorting.Collect(maps.Keys(wanted), compareReplicas)
+	replicas := slices.SortedFunc(maps.Keys(wanted), compareReplicas)
 	current, future := t.dirsOf(ctx, replicas)
 	for _, r := range replicas {
 		name, target := partitionName(r.topic, r.partition), wanted[r]
@@ -174,7 +173,7 @@ func (t *reassignTool) dirsToCancel(ctx context.Context, wanted map[replicaOn]st
 func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string) error {
 	left := maps.Clone(wanted)
 	for deadline := time.Now().Add(time.Duration(t.timeout) * time.Millisecond); len(left) > 0; {
-		for _, r := range sorting.Collect(maps.Keys(left), compareReplicas) {
+		for _, r := range slices.SortedFunc(maps.Keys(left), compareReplicas) {
 			err := t.moveDir(ctx, r, left[r])
 			if errors.Is(err, kerr.ReplicaNotAvailable) {
 				continue
@@ -190,7 +189,7 @@ func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string
 		}
 		if len(left) > 0 && time.Now().After(deadline) {
 			var names []string
-			for _, r := range sorting.Collect(maps.Keys(left), compareReplicas) {
+			for _, r := range slices.SortedFunc(maps.Keys(left), compareReplicas) {
 				names = append(names, r.String())
 			}
 			//lint:ignore ST1005 the message matches Apache Kafka's

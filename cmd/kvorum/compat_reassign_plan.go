@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"kvorum/internal/jsonfile"
-	"kvorum/internal/sorting"
 )
 
 // placedPartition is a partition and its replicas, as they appear in a reassignment file.
@@ -133,7 +132,7 @@ func (r *reassignment) check() error {
 }
 
 func (r *reassignment) sorted() []placedPartition {
-	return sorting.Collect(slices.Values(r.partitions), comparePlaced)
+	return slices.SortedFunc(slices.Values(r.partitions), comparePlaced)
 }
 
 func (r *reassignment) names() []string {

@@ -15,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/internal/printable"
-	"kvorum/internal/sorting"
 )
 
 // offsetsReset holds the options of --reset-offsets and --delete-offsets in kafka-consumer-groups.sh (OffsetsUtils).
@@ -237,7 +236,7 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 			found = append(found, p)
 		}
 	}
-	sorting.By(found, func(a, b kadm.PartitionDetail) int {
+	slices.SortFunc(found, func(a, b kadm.PartitionDetail) int {
 		return comparePlaced(placedPartition{Topic: a.Topic, Partition: a.Partition}, placedPartition{Topic: b.Topic, Partition: b.Partition})
 	})
 	return found, nil

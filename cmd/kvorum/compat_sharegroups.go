@@ -15,8 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/internal/sorting"
 )
 
 // shareGroupsTool implements kafka-share-groups.sh (ShareGroupCommand). It computes new offsets the same way as kafka-consumer-groups.sh.
@@ -179,7 +177,7 @@ func (t *shareGroupsTool) memberRows(g *kmsg.ShareGroupDescribeResponseGroup) []
 	if t.verbose {
 		rows[0] = slices.Insert(rows[0], 5, "MEMBER-EPOCH")
 	}
-	sorting.By(g.Members, func(a, b kmsg.ShareGroupDescribeResponseGroupMember) int {
+	slices.SortFunc(g.Members, func(a, b kmsg.ShareGroupDescribeResponseGroupMember) int {
 		return strings.Compare(a.MemberID, b.MemberID)
 	})
 	for _, m := range g.Members {
@@ -210,7 +208,7 @@ func (t *shareGroupsTool) offsetsOf(ctx context.Context, group string) ([]kmsg.D
 		return nil, err
 	}
 	for _, g := range response.Groups {
-		sorting.By(g.Topics, func(a, b kmsg.DescribeShareGroupOffsetsResponseGroupTopic) int {
+		slices.SortFunc(g.Topics, func(a, b kmsg.DescribeShareGroupOffsetsResponseGroupTopic) int {
 			return strings.Compare(a.Topic, b.Topic)
 		})
 		return g.Topics, kerr.ErrorForCode(g.ErrorCode)
@@ -224,7 +222,7 @@ func (t *shareGroupsTool) offsetRows(group string, topics []kmsg.DescribeShareGr
 		rows[0] = slices.Insert(rows[0], 3, "LEADER-EPOCH")
 	}
 	for _, topic := range topics {
-		sorting.By(topic.Partitions, func(a, b kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) int {
+		slices.SortFunc(topic.Partitions, func(a, b kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) int {
 			return cmp.Compare(a.Partition, b.Partition)
 		})
 		for _, p := range topic.Partitions {

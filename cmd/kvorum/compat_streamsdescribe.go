@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
-	"kvorum/internal/sorting"
 )
 
 func (t *streamsGroupsTool) runDescribe(ctx context.Context) error {
@@ -71,7 +70,7 @@ func (t *streamsGroupsTool) memberRows(g *streamsGroup) [][]string {
 	if g.Topology != nil {
 		topology = strconv.Itoa(int(g.Topology.Epoch))
 	}
-	sorting.By(g.Members, func(a, b kmsg.StreamsGroupDescribeResponseGroupMember) int {
+	slices.SortFunc(g.Members, func(a, b kmsg.StreamsGroupDescribeResponseGroupMember) int {
 		return strings.Compare(a.MemberID, b.MemberID)
 	})
 	for _, m := range g.Members {

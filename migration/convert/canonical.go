@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/internal/sorting"
 	"kvorum/migration/znode"
 )
 
@@ -99,7 +98,7 @@ func canonicalConfig(path string, data []byte, secret string, show bool) (string
 
 // sortEntries sorts the ACL entries of a resource into canonical order.
 func sortEntries(entries []znode.ACLEntry) {
-	sorting.By(entries, func(a, b znode.ACLEntry) int {
+	slices.SortFunc(entries, func(a, b znode.ACLEntry) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Host, b.Host),
 			cmp.Compare(a.Permission, b.Permission))
 	})

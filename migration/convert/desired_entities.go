@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/znode"
 )
@@ -142,7 +141,7 @@ func (w *nodeCollector) acls(resources map[resource]bool) {
 	for r := range resources {
 		order = append(order, r)
 	}
-	sorting.By(order, func(a, b resource) int {
+	slices.SortFunc(order, func(a, b resource) int {
 		return cmp.Or(cmp.Compare(a.kind, b.kind), cmp.Compare(a.pattern, b.pattern), cmp.Compare(a.name, b.name))
 	})
 	for _, r := range order {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -94,7 +93,7 @@ func quotaEntityParts(from []kmsg.AlterClientQuotasRequestEntryEntity) []entityP
 		}
 		parts[at].name = f.Name
 	}
-	sorting.By(parts, func(a, b entityPart) int {
+	slices.SortFunc(parts, func(a, b entityPart) int {
 		return cmp.Or(cmp.Compare(entityOrder(a.kind), entityOrder(b.kind)), cmp.Compare(a.kind, b.kind))
 	})
 	return parts

@@ -3,9 +3,9 @@ package controller
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 	"kvorum/metadatalog/image"
 )
 
@@ -246,7 +246,7 @@ func (s *Sessions) Expired(nowMs, timeoutMs int64) []BrokerSession {
 			out = append(out, b.view(id))
 		}
 	}
-	sorting.By(out, func(a, b BrokerSession) int {
+	slices.SortFunc(out, func(a, b BrokerSession) int {
 		return cmp.Or(cmp.Compare(a.LastContactMs, b.LastContactMs), cmp.Compare(a.ID, b.ID))
 	})
 	return out

@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"golang.org/x/crypto/cryptobyte"
-
-	"kvorum/internal/sorting"
 )
 
 // Keytab holds the long-term keys of principals.
@@ -95,7 +93,7 @@ func (t Keytab) Of(name Name) (Keytab, error) {
 	if len(own) == 0 {
 		return nil, fmt.Errorf("no AES key for %s; keytab entries: %s", name, t)
 	}
-	sorting.Stably(own, func(a, b Entry) int { return cmp.Compare(b.Version, a.Version) })
+	slices.SortStableFunc(own, func(a, b Entry) int { return cmp.Compare(b.Version, a.Version) })
 	return own, nil
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"kvorum/broker/group/assignor"
 	"kvorum/broker/group/kind"
-	"kvorum/internal/sorting"
 )
 
 // The states of a consumer group (ConsumerGroupState).
@@ -83,7 +82,7 @@ func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerG
 
 // merged merges the entries that refer to the same topic.
 func merged(topics []assignor.Topic) []assignor.Topic {
-	sorting.Stably(topics, func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) })
+	slices.SortStableFunc(topics, func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) })
 	var out []assignor.Topic
 	for _, t := range topics {
 		if n := len(out); n > 0 && out[n-1].ID == t.ID {

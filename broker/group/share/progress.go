@@ -7,7 +7,6 @@ import (
 
 	"kvorum/broker/group/kind"
 	"kvorum/internal/kafka"
-	"kvorum/internal/sorting"
 )
 
 // Part is a sorted set of partitions of one topic.
@@ -85,7 +84,7 @@ func (l Parts) of(id kafka.TopicID) []int32 {
 // with returns the list with more partitions added. If a topic appears under several names, the last name wins.
 func (l Parts) with(more ...Part) Parts {
 	all := slices.Concat(l, more)
-	sorting.Stably(all, func(a, b Part) int { return a.ID.Compare(b.ID) })
+	slices.SortStableFunc(all, func(a, b Part) int { return a.ID.Compare(b.ID) })
 	list := all[:0]
 	for _, t := range all {
 		if n := len(list); n > 0 && list[n-1].ID == t.ID {

@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/internal/sorting"
 )
 
 // The states of a streams group (StreamsGroupState).
@@ -102,7 +101,7 @@ func (g *Group) describedMember(m *Member) kmsg.StreamsGroupDescribeResponseGrou
 
 func describedOffsets(of map[Task]int64) []kmsg.TaskOffset {
 	list := []kmsg.TaskOffset{}
-	for _, t := range sorting.Collect(maps.Keys(of), compare) {
+	for _, t := range slices.SortedFunc(maps.Keys(of), compare) {
 		list = append(list, kmsg.TaskOffset{SubtopologyID: t.Subtopology, Partition: t.Partition, Offset: of[t]})
 	}
 	return list
@@ -126,7 +125,7 @@ func (g *Group) describedTopology() *kmsg.StreamsGroupDescribeResponseGroupTopol
 	}
 	internalTopics := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
 		topics = slices.Concat([]kmsg.TopicInfo{}, topics)
-		sorting.By(topics, func(a, b kmsg.TopicInfo) int { return cmp.Compare(a.Topic, b.Topic) })
+		slices.SortFunc(topics, func(a, b kmsg.TopicInfo) int { return cmp.Compare(a.Topic, b.Topic) })
 		for i := range topics {
 			topics[i].NumPartitions = cmp.Or(partitions[topics[i].Topic], topics[i].NumPartitions)
 		}

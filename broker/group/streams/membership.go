@@ -1,11 +1,12 @@
 package streams
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
 	"kvorum/broker/group/rebalancelog"
-	"kvorum/internal/sorting"
 	"kvorum/protocol/errcode"
 )
 
@@ -113,7 +114,7 @@ func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *M
 		for _, tag := range q.ClientTags {
 			m.Tags = append(m.Tags, Pair{tag.Key, tag.Value})
 		}
-		sorting.By(m.Tags, comparePairs)
+		slices.SortFunc(m.Tags, comparePairs)
 	}
 	return &m
 }
