@@ -110,7 +110,7 @@ demo-migration:
 
 # Builds archives, Debian packages and images in dist/. To limit the platforms: make package PLATFORMS=linux/amd64,linux/arm64
 package:
-	GOWORK=off go -C packaging run . $(if $(PLATFORMS),-platforms $(PLATFORMS))
+	GOWORK=off go -C deploy/packaging run . $(if $(PLATFORMS),-platforms $(PLATFORMS))
 
 # Builds the packages for all platforms, then installs and tests the Debian package and the image on Debian machines with systemd and Docker.
 # Needs root, mmdebstrap, systemd-nspawn and a Debian mirror. Takes about 20 minutes with an empty build cache.

@@ -8,10 +8,10 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // State is the metadata as of one offset.

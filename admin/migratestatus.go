@@ -16,7 +16,7 @@ import (
 	"kvorum/migration/progress"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // maxResponseBytes limits the size of a response, which is about 200 bytes per broker.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol"
+	"kvorum/protocol/rebalancelog"
 )
 
 // GroupRebalance describes one rebalance of a group.

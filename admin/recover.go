@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
@@ -81,7 +81,7 @@ type RecoveryPlan struct {
 	// committed is image without the records that its controller did not know to be committed; nil if there are none.
 	committed    *image.Image
 	bare         []bareDirectory
-	brokerStates recovery.Brokers
+	brokerStates quorumrecovery.Brokers
 	ends         logEnds
 }
 
@@ -109,15 +109,15 @@ func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if plan.highestEpoch > math.MaxInt32-4*recovery.Jump {
+	if plan.highestEpoch > math.MaxInt32-4*quorumrecovery.Jump {
 		return nil, fmt.Errorf("epoch %d is too close to the maximum epoch", plan.highestEpoch)
 	}
-	plan.begin(id, plan.highestEpoch+recovery.Jump)
+	plan.begin(id, plan.highestEpoch+quorumrecovery.Jump)
 	return plan, nil
 }
 
 func (p *RecoveryPlan) begin(id kafka.UUID, epoch kafka.LeaderEpoch) {
-	p.Recovery, p.NewEpoch, p.NewOffset = id, epoch, recovery.Begin(p.image.At().Offset+1, id)
+	p.Recovery, p.NewEpoch, p.NewOffset = id, epoch, quorumrecovery.Begin(p.image.At().Offset+1, id)
 }
 
 // controllers returns the voters of the new quorum.
@@ -180,7 +180,7 @@ func (p *RecoveryPlan) survivingDirectory(v *nodedir.Voter, im *image.Image) (ka
 func (p *RecoveryPlan) evaluate(r *Recovery) {
 	last := p.image.At().Offset
 	var ahead, missing, denied []kafka.BrokerID
-	p.brokerStates = recovery.Brokers{
+	p.brokerStates = quorumrecovery.Brokers{
 		Gone: map[kafka.BrokerID]bool{}, Ahead: map[kafka.BrokerID]bool{}, Fenced: map[kafka.BrokerID]bool{}, Stopped: map[kafka.BrokerID]bool{},
 		GivenUp: map[kafka.BrokerID]bool{}, ELR: p.image.ELREnabled(),
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -54,7 +54,7 @@ func TestRecovery(t *testing.T) {
 	}
 	im, last := state.Image, plan.Copies[0].EndOffset-1
 	part := im.Partition(onBroker().TopicID, 0)
-	if im.TopicCount() != 2 || im.At().Offset < last+recovery.Jump || im.ProducerIDs().Next != 7000+recovery.Jump*1000 ||
+	if im.TopicCount() != 2 || im.At().Offset < last+quorumrecovery.Jump || im.ProducerIDs().Next != 7000+quorumrecovery.Jump*1000 ||
 		part == nil || part.LeaderEpoch != 3 || len(state.Voters.Voters) != 3 {
 		t.Errorf("the new quorum starts at %+v, partition %+v, voters %+v", im.At(), part, state.Voters)
 	}
@@ -68,7 +68,7 @@ func TestRecoveryRejectedIfBrokerMayBeAhead(t *testing.T) {
 		t.Fatal(err)
 	}
 	last := state.Image.At().Offset
-	const jumped = 3 + recovery.Jump
+	const jumped = 3 + quorumrecovery.Jump
 	for _, c := range []struct {
 		name        string
 		broker      RecoveryBroker
@@ -164,7 +164,7 @@ func TestRecoveryOfASurvivor(t *testing.T) {
 			t.Fatal(err)
 		}
 		state, _, err := readCopy(dir)
-		if err != nil || state.Image.At().Offset < recovery.Jump {
+		if err != nil || state.Image.At().Offset < quorumrecovery.Jump {
 			t.Fatalf("%+v, %v", state, err)
 		}
 		if !isDir(filepath.Join(target, replacedDir, nodedir.StoreDir)) {

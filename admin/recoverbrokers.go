@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -24,9 +24,9 @@ type RecoveryBroker struct {
 	// Fenced reports whether the broker was already fenced before the quorum was lost.
 	Fenced bool `json:"fenced"`
 
-	address string             // the address at which it responded
-	answer  *recovery.Response // nil for an Apache Kafka broker or a combined node
-	denied  bool               // the principal is not authorized for RecoverQuorum on any listener
+	address string                   // the address at which it responded
+	answer  *quorumrecovery.Response // nil for an Apache Kafka broker or a combined node
+	denied  bool                     // the principal is not authorized for RecoverQuorum on any listener
 	// stopped is true if the broker's log directory was specified. lostMetadata is true if that directory has no metadata log, so the broker may have
 	// applied any number of records that no copy has.
 	stopped, lostMetadata bool
@@ -115,7 +115,7 @@ func (a Access) queryBrokerOffset(ctx context.Context, b *image.Broker) Recovery
 	type reportedOffset struct {
 		offset  kafka.Offset
 		address string
-		answer  *recovery.Response
+		answer  *quorumrecovery.Response
 	}
 	at, failed := firstSuccess(ctx, addresses, func(ctx context.Context, address string) (none reportedOffset, err error) {
 		req := kmsg.NewPtrApiVersionsRequest()
@@ -128,7 +128,7 @@ func (a Access) queryBrokerOffset(ctx context.Context, b *image.Broker) Recovery
 			return none, errors.New("the broker has not loaded any metadata since it started")
 		}
 		reported := reportedOffset{offset: kafka.Offset(resp.FinalizedFeaturesEpoch), address: address}
-		switch response, _, err := a.sendRecovery(ctx, address, recovery.Request{Do: recovery.Look}); {
+		switch response, _, err := a.sendRecovery(ctx, address, quorumrecovery.Request{Do: quorumrecovery.Look}); {
 		case err == nil:
 			reported.answer = &response
 		case recoveryDenied(err): // another listener can map the same credentials to an authorized principal

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -39,7 +39,7 @@ func (a Access) queryLogEnds(ctx context.Context, p *RecoveryPlan) logEnds {
 				break
 			}
 			group.Go(func() error {
-				response, _, err := a.sendRecovery(ctx, b.address, recovery.Request{Do: recovery.Ends, Logs: logs})
+				response, _, err := a.sendRecovery(ctx, b.address, quorumrecovery.Request{Do: quorumrecovery.Ends, Logs: logs})
 				if err != nil {
 					return nil // an Apache Kafka or unresponsive broker reports no log ends
 				}
@@ -54,7 +54,7 @@ func (a Access) queryLogEnds(ctx context.Context, p *RecoveryPlan) logEnds {
 	return ends
 }
 
-func (e logEnds) add(broker kafka.BrokerID, reported []recovery.Logs) {
+func (e logEnds) add(broker kafka.BrokerID, reported []quorumrecovery.Logs) {
 	for _, logs := range reported {
 		for i, end := range logs.Ends[:min(len(logs.Ends), len(logs.Partitions))] {
 			if end.Offset == kafka.NoOffset {
@@ -71,8 +71,8 @@ func (e logEnds) add(broker kafka.BrokerID, reported []recovery.Logs) {
 
 // logEndRequests returns, for each broker, the batched requests for its replicas of partitions whose leader is gone or that have a replica on a broker that
 // is ahead of the metadata copy that the recovery uses.
-func (p *RecoveryPlan) logEndRequests() map[kafka.BrokerID][][]recovery.Logs {
-	requests, count := map[kafka.BrokerID][][]recovery.Logs{}, map[kafka.BrokerID]int{}
+func (p *RecoveryPlan) logEndRequests() map[kafka.BrokerID][][]quorumrecovery.Logs {
+	requests, count := map[kafka.BrokerID][][]quorumrecovery.Logs{}, map[kafka.BrokerID]int{}
 	for t := range p.image.Topics() {
 		for id, part := range t.Partitions() {
 			if !p.brokerStates.Gone[part.Leader] && !slices.ContainsFunc(part.Replicas, func(b kafka.BrokerID) bool { return p.brokerStates.Ahead[b] }) {
@@ -88,7 +88,7 @@ func (p *RecoveryPlan) logEndRequests() map[kafka.BrokerID][][]recovery.Logs {
 				count[b]++
 				last := &requests[b][len(requests[b])-1]
 				if n := len(*last); n == 0 || (*last)[n-1].Topic != t.ID {
-					*last = append(*last, recovery.Logs{Topic: t.ID})
+					*last = append(*last, quorumrecovery.Logs{Topic: t.ID})
 				}
 				logs := &(*last)[len(*last)-1]
 				logs.Partitions = append(logs.Partitions, id)
@@ -108,17 +108,17 @@ func (p *RecoveryPlan) settle() {
 		}
 		_, outcome, inDoubt := p.partition(old)
 		switch outcome {
-		case recovery.Moved:
+		case quorumrecovery.Moved:
 			p.Moved++
-		case recovery.Deferred:
+		case quorumrecovery.Deferred:
 			p.Deferred++
 		}
-		if outcome == recovery.Offline || inDoubt {
+		if outcome == quorumrecovery.Offline || inDoubt {
 			name := fmt.Sprintf("%s-%d", p.image.Topic(old.TopicID).Name, old.PartitionID)
 			if inDoubt {
 				p.Doubtful = append(p.Doubtful, name)
 			}
-			if outcome == recovery.Offline {
+			if outcome == quorumrecovery.Offline {
 				p.Offline = append(p.Offline, name)
 			}
 		}
@@ -126,7 +126,7 @@ func (p *RecoveryPlan) settle() {
 }
 
 // partition returns a partition's initial state in the new quorum, its outcome, and whether it may have lost acknowledged records.
-func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.PartitionRecord, recovery.Outcome, bool) {
+func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.PartitionRecord, quorumrecovery.Outcome, bool) {
 	minISR := 1
 	if p.brokerStates.Affects(old.Replicas) {
 		minISR = minISROf(p.image, p.image.Topic(old.TopicID).Name)

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -34,12 +34,12 @@ type RecoveryState struct {
 	// Recovery is the ID of the recovery that the broker has given its promise to, or zero if there is none.
 	Recovery kafka.UUID `json:"recovery"`
 
-	answer recovery.Response
+	answer quorumrecovery.Response
 	denied bool
 }
 
 // sendRecovery sends a RecoverQuorum request to a kvorum broker.
-func (a Access) sendRecovery(ctx context.Context, address string, q recovery.Request) (response recovery.Response, data []byte, err error) {
+func (a Access) sendRecovery(ctx context.Context, address string, q quorumrecovery.Request) (response quorumrecovery.Response, data []byte, err error) {
 	text, err := json.Marshal(q)
 	if err != nil {
 		return response, nil, err
@@ -74,14 +74,14 @@ func errRecoveryDenied(brokers []kafka.BrokerID) error {
 
 // RecoveryStates returns the recovery state of every broker.
 func (a Access) RecoveryStates(ctx context.Context) ([]RecoveryState, error) {
-	_, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Look})
+	_, states, err := a.queryBrokers(ctx, quorumrecovery.Request{Do: quorumrecovery.Look})
 	return states, err
 }
 
 // GiveUpRecovery releases the brokers' promises to a recovery. The brokers then follow the previous controllers again, and never follow the
 // controllers that this recovery created.
 func (a Access) GiveUpRecovery(ctx context.Context, id kafka.UUID) ([]RecoveryState, error) {
-	_, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Release, Recovery: id})
+	_, states, err := a.queryBrokers(ctx, quorumrecovery.Request{Do: quorumrecovery.Release, Recovery: id})
 	var denied []kafka.BrokerID
 	for _, s := range states {
 		if s.denied {
@@ -95,7 +95,7 @@ func (a Access) GiveUpRecovery(ctx context.Context, id kafka.UUID) ([]RecoverySt
 }
 
 // queryBrokers sends q to every broker and returns the cluster ID and the results.
-func (a Access) queryBrokers(ctx context.Context, q recovery.Request) (cluster string, states []RecoveryState, err error) {
+func (a Access) queryBrokers(ctx context.Context, q quorumrecovery.Request) (cluster string, states []RecoveryState, err error) {
 	c, err := Connect(ctx, a)
 	if err != nil {
 		return "", nil, err
@@ -120,7 +120,7 @@ func (a Access) queryBrokers(ctx context.Context, q recovery.Request) (cluster s
 	return described.ClusterID, states, group.Wait()
 }
 
-func (s *RecoveryState) query(ctx context.Context, a Access, q recovery.Request) {
+func (s *RecoveryState) query(ctx context.Context, a Access, q quorumrecovery.Request) {
 	response, _, err := a.sendRecovery(ctx, s.Address, q)
 	if err != nil {
 		s.Error, s.EndOffset, s.denied = err.Error(), kafka.NoOffset, recoveryDenied(err)
@@ -139,7 +139,7 @@ const (
 
 // fetchCopy downloads the metadata of the most up-to-date broker into dir.
 func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string, from *RecoveryState, err error) {
-	cluster, states, err := a.queryBrokers(ctx, recovery.Request{Do: recovery.Look})
+	cluster, states, err := a.queryBrokers(ctx, quorumrecovery.Request{Do: quorumrecovery.Look})
 	if err != nil {
 		return "", "", nil, err
 	}
@@ -158,7 +158,7 @@ func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string
 			"Apache Kafka brokers: %s", cmp.Or(strings.Join(why, "; "), "no brokers found"))
 	}
 	for deadline := time.Now().Add(copyTimeout); !from.answer.Complete(); {
-		if from.query(ctx, a, recovery.Request{Do: recovery.Copy}); from.Error != "" || time.Now().After(deadline) || ctx.Err() != nil {
+		if from.query(ctx, a, quorumrecovery.Request{Do: quorumrecovery.Copy}); from.Error != "" || time.Now().After(deadline) || ctx.Err() != nil {
 			return "", "", nil, fmt.Errorf("broker %d did not write a complete metadata snapshot: %s", from.ID, cmp.Or(from.Error, "it is still receiving new metadata"))
 		}
 	}
@@ -168,7 +168,7 @@ func (a Access) fetchCopy(ctx context.Context, dir string) (cluster, path string
 
 // readSnapshot copies the latest snapshot of a broker to a file.
 func (a Access) readSnapshot(ctx context.Context, from *RecoveryState, path string) error {
-	q := recovery.Request{Do: recovery.Read, Snapshot: from.answer.Snapshot}
+	q := quorumrecovery.Request{Do: quorumrecovery.Read, Snapshot: from.answer.Snapshot}
 	for q.Position < min(from.answer.Size, maxSnapshotBytes) {
 		_, data, err := a.sendRecovery(ctx, from.Address, q)
 		if err == nil && len(data) == 0 {

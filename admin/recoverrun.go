@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/clock"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
@@ -149,7 +149,7 @@ func (r *Recovery) decide(ctx context.Context, a Access) (*RecoveryPlan, error) 
 func (p *RecoveryPlan) silenceLeft() (left time.Duration) {
 	for _, b := range p.Brokers {
 		if b.answer != nil && !b.answer.Promise.Held() {
-			left = max(left, recovery.MinSilence+brokerPollInterval-time.Duration(b.answer.SilentMs)*time.Millisecond)
+			left = max(left, quorumrecovery.MinSilence+brokerPollInterval-time.Duration(b.answer.SilentMs)*time.Millisecond)
 		}
 	}
 	return left
@@ -163,7 +163,7 @@ func (a Access) takePromises(ctx context.Context, brokers []RecoveryBroker, b *r
 		if broker.answer == nil {
 			continue
 		}
-		q := recovery.Request{Do: recovery.Give, Recovery: b.Recovery, Epoch: b.Epoch}
+		q := quorumrecovery.Request{Do: quorumrecovery.Give, Recovery: b.Recovery, Epoch: b.Epoch}
 		if _, _, err := a.sendRecovery(ctx, broker.address, q); err != nil {
 			rejected = append(rejected, fmt.Errorf("broker %d: %w", broker.ID, err))
 		}

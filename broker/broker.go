@@ -21,8 +21,8 @@ import (
 	"kvorum/listener"
 	"kvorum/listener/secure"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/protocol"
+	"kvorum/snapshot/loader"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // Consumer group lag is exported under the metric names of kafka_exporter. Each broker reports the groups that it coordinates, so every group appears

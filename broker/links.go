@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // maxResponseBytes limits the size of a response from a controller or another broker. The largest responses are Fetch and FetchSnapshot responses of

@@ -19,8 +19,8 @@ import (
 	"kvorum/internal/diskspace"
 	"kvorum/internal/problem"
 	"kvorum/listener"
-	"kvorum/metadatalog/loader"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
+	"kvorum/snapshot/loader"
 )
 
 // Config holds the configuration and dependencies of a broker.

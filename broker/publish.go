@@ -12,8 +12,8 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/replay"
+	"kvorum/snapshot/loader"
 )
 
 // publisher applies each image to the broker's components in the same order as Apache Kafka (BrokerMetadataPublisher.onMetadataUpdate): first the

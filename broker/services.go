@@ -18,7 +18,7 @@ import (
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/persister"
 	"kvorum/broker/producerid"
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/statelog"
@@ -162,9 +162,9 @@ func (b *Broker) metadataLog() handler.MetadataLog {
 }
 
 // recover handles a quorum recovery request. It fails on a combined node, whose only copy of the metadata log belongs to its controller.
-func (b *Broker) recover(q recovery.Request) (recovery.Response, []byte, error) {
+func (b *Broker) recover(q quorumrecovery.Request) (quorumrecovery.Response, []byte, error) {
 	if b.fetcher == nil {
-		return recovery.Response{}, nil, errors.New("this node is also a controller: stop it and use its metadata log directory instead")
+		return quorumrecovery.Response{}, nil, errors.New("this node is also a controller: stop it and use its metadata log directory instead")
 	}
 	return b.fetcher.Recover(q, b.sinceControllerResponse())
 }

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // newTransactions creates the transaction coordinator. The replicas and the producer ID allocator must already exist.

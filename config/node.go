@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
-	"kvorum/security/jaas"
 )
 
 // Node is the parsed and validated server.properties of a node. It is immutable after ParseNode returns.

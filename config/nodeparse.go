@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
-	"kvorum/security/jaas"
 )
 
 // maxErrors limits the number of errors reported for a file that is not a configuration at all, such as a log or an image.

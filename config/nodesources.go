@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"kvorum/security/jaas"
+	"kvorum/config/jaas"
 )
 
 // Sources holds what a node's properties can refer to.

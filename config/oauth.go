@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/security/jaas"
+	"kvorum/config/jaas"
 )
 
 // OAuth configures which OAUTHBEARER tokens a listener accepts.

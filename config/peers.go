@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
-	"kvorum/security/jaas"
 )
 
 // peers builds the client properties with which this node connects to the TLS or SASL listeners of other nodes: the first controller listener and the

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/security/jaas"
+	"kvorum/config/jaas"
 )
 
 // origins records which values of a Layers came from config providers. The metadata log stores only the placeholders, and each node resolves them.

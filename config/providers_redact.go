@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode"
 
-	"kvorum/security/jaas"
+	"kvorum/config/jaas"
 )
 
 // A principal that can alter configs can put a placeholder for any secret into any config. Every resolved value is therefore confidential, whatever

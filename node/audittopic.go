@@ -16,7 +16,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // auditTopic writes audit events to a topic in the cluster, using ordinary Produce requests.

@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
 	"kvorum/listener/secure"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/security"
-	"kvorum/security/jaas"
 )
 
 // authorizer authorizes requests for both the broker and the controller of this node. It applies StandardAuthorizer's rules to the ACLs of the latest

@@ -15,8 +15,8 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
 	"kvorum/quorum/raft"
+	"kvorum/security/link"
 )
 
 const (

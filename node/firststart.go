@@ -8,8 +8,8 @@ import (
 
 	"kvorum/config"
 	"kvorum/metadatalog/nodedir"
-	"kvorum/protocol/link"
 	"kvorum/quorum/raft"
+	"kvorum/security/link"
 )
 
 // CheckFiles loads the certificates, key stores, keytabs and JWKS files of a node, and returns an error for each listener that could not start with

@@ -14,8 +14,8 @@ import (
 	"kvorum/migration/driver"
 	"kvorum/migration/run"
 	"kvorum/migration/zk"
-	"kvorum/protocol/link"
 	"kvorum/quorum"
+	"kvorum/security/link"
 )
 
 // openMigration creates the runner for a migration from ZooKeeper, or returns nil if no migration is configured. The runner is idle until the

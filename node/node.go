@@ -21,7 +21,7 @@ import (
 	"kvorum/listener/auditfile"
 	"kvorum/listener/meter"
 	"kvorum/metadatalog/nodedir"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // Options configures how a node runs.

@@ -11,8 +11,8 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
-	"kvorum/protocol/link"
 	"kvorum/quorum/raft"
+	"kvorum/security/link"
 )
 
 // otherQuorumTimeout limits the probe in rejectSecondQuorum. A controller that is down usually refuses the connection immediately.

@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // exchange sends one request to a listener as the anonymous principal.

@@ -31,7 +31,7 @@ const TagQuorumChanges = 20000
 const TagRegisteredControllers = 20001
 
 // TagRebalances is a tagged field that only kvorum brokers recognize; other brokers ignore it. In a DescribeGroups request, it requests the rebalance
-// history, which each group in the response carries as a JSON list under the same tag (package broker/group/rebalancelog). In a ListGroups request, it
+// history, which each group in the response carries as a JSON list under the same tag (package protocol/rebalancelog). In a ListGroups request, it
 // requests the names of the groups that are in a rebalance loop.
 const TagRebalances = 20002
 

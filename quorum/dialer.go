@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"kvorum/listener"
-	"kvorum/protocol/link"
 	"kvorum/quorum/core"
+	"kvorum/security/link"
 )
 
 // dialTimeout limits a connection attempt. A refusal arrives within one round trip. A slower attempt counts as no response, and the broker's session

@@ -4,10 +4,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
+	"kvorum/quorum/raft/rafttest"
 )
 
 const testLevel = image.MV40IV1 + 2 // 4.0-IV3
@@ -15,9 +15,9 @@ const testLevel = image.MV40IV1 + 2 // 4.0-IV3
 // quietConfig returns the config of controller 100 in a quorum of three. The controller writes records only in response to requests.
 func quietConfig() core.Config {
 	return core.Config{
-		Self: 100, DirectoryID: testlog.Directory(100), Incarnation: kafka.UUID{0: 7, 15: 100},
-		Endpoints: []image.Endpoint{testlog.Endpoint(100)},
-		Voters:    testlog.Voters(100, 101, 102),
+		Self: 100, DirectoryID: rafttest.Directory(100), Incarnation: kafka.UUID{0: 7, 15: 100},
+		Endpoints: []image.Endpoint{rafttest.Endpoint(100)},
+		Voters:    rafttest.Voters(100, 101, 102),
 		Bootstrap: controller.BootstrapRecords(testLevel, controller.DefaultFeatures(testLevel), nil),
 		Settings: controller.Settings{
 			ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", NodeID: 100, SessionTimeoutMs: 3_600_000, NumPartitions: 1, DefaultReplicationFactor: 1,

@@ -11,8 +11,8 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
 	"kvorum/quorum/core"
+	"kvorum/security/link"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
+	"kvorum/security/link"
 )
 
 // logQueryTimeout limits the time spent on one endpoint of an unresponsive broker, including connecting. A recovery round waits for the query.

@@ -14,9 +14,9 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
+	"kvorum/security/link"
 )
 
 // serveLogInfo starts a server that handles one request per connection with answer. If answer returns nil, the server closes the connection, like a

@@ -9,8 +9,8 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/link"
 	"kvorum/quorum/core"
+	"kvorum/security/link"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"kvorum/internal/testleak"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/link"
 	"kvorum/quorum/core"
+	"kvorum/security/link"
 )
 
 // testTimeout is a generous limit for operations that can be slow on a busy machine.

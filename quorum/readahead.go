@@ -2,9 +2,9 @@ package quorum
 
 import (
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/replay"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // ReadAhead reads a controller's latest snapshot in the background during Raft startup, which waits for the disk and for other controllers.

@@ -17,10 +17,10 @@ import (
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
 	"kvorum/quorum/core"
 	"kvorum/quorum/raft"
 	"kvorum/quorum/voters"
+	"kvorum/security/link"
 )
 
 const (

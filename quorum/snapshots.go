@@ -13,11 +13,11 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // SnapshotConfig controls when snapshots are generated and how long they are retained.

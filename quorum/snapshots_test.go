@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 	"kvorum/quorum/raft"
+	"kvorum/quorum/raft/rafttest"
 	"kvorum/snapshot"
 )
 
@@ -188,7 +188,7 @@ func testStoreReplaced(t *testing.T, running bool) {
 		t.Fatal(err)
 	}
 	defer store.Close()
-	cluster := testlog.NewCluster(0, map[kafka.NodeID]*metadatalog.Store{101: store})
+	cluster := rafttest.NewCluster(0, map[kafka.NodeID]*metadatalog.Store{101: store})
 	defer cluster.Close()
 	cfg := w.cfg
 	recorder := &recordingQuorum{}

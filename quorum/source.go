@@ -7,9 +7,9 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/replay"
 	"kvorum/quorum/core"
+	"kvorum/snapshot/loader"
 )
 
 // Source delivers the controller's committed images to a broker in the same process, so a combined node has a single metadata store and a single

@@ -13,12 +13,12 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
-	"kvorum/internal/testlog"
 	"kvorum/listener"
 	"kvorum/metadatalog"
 	"kvorum/protocol"
-	"kvorum/protocol/link"
 	"kvorum/quorum/core"
+	"kvorum/quorum/raft/rafttest"
+	"kvorum/security/link"
 )
 
 // testController is a complete controller with a store and snapshots on disk, a loopback listener, and a testlog in place of Raft.
@@ -26,7 +26,7 @@ type testController struct {
 	t       *testing.T
 	cfg     ControllerConfig
 	store   *metadatalog.Store
-	cluster *testlog.Cluster
+	cluster *rafttest.Cluster
 	ctl     *Controller
 	conn    *link.Conn
 	stop    func()
@@ -43,7 +43,7 @@ func newTestController(t *testing.T, change func(*ControllerConfig)) *testContro
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { w.store.Close() })
-	w.cluster = testlog.NewCluster(0, map[kafka.NodeID]*metadatalog.Store{100: w.store})
+	w.cluster = rafttest.NewCluster(0, map[kafka.NodeID]*metadatalog.Store{100: w.store})
 	t.Cleanup(w.cluster.Close)
 	quiet := quietConfig()
 	w.cfg = ControllerConfig{

@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // Leader identifies the active controller, as reported by a controller.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // fixedFinder always reports the same leader and ignores Stale, like controllers that have lost their majority.

@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/metadata/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // probeTimeout is the timeout for querying one controller for the leader (controller.quorum.request.timeout.ms).

@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/metadata/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 func at(id kafka.NodeID) kafka.Endpoint { return kafka.Endpoint{Host: "controller", Port: uint16(id)} }

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"kvorum/broker/group"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // Rebalances returns the most recent rebalances of a group since this broker became its coordinator, oldest first. It returns nil if they cannot be

@@ -20,7 +20,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // probeTimeout limits the connection attempt of a probe, and then its wait for the peer. A late response still counts, so a congested link is reported only

@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 const (

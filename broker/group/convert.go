@@ -6,9 +6,9 @@ import (
 	"kvorum/broker/group/assignor"
 	"kvorum/broker/group/consumer"
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // upgrade converts a non-empty classic group to a consumer group when a member that uses the consumer protocol joins. The existing members keep their

@@ -3,7 +3,7 @@ package group
 import (
 	"slices"
 
-	"kvorum/broker/group/rebalancelog"
+	"kvorum/protocol/rebalancelog"
 )
 
 // maxHistories limits the number of groups per partition that have a rebalance history. A history takes 1 to 2 kB, and a cluster typically has 50

@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/group/streams"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // reasons formats a group's rebalance history as users see it.

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 const (

@@ -3,9 +3,9 @@ package group
 import (
 	"fmt"
 
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // rebalanceOrComplete starts a rebalance. If the join phase is already in progress, it completes the phase once all members have joined.

@@ -3,9 +3,9 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // rolledBack discards the JoinGroup and SyncGroup requests that failed in a rollback. A group whose assignment could not be stored rebalances, as in

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/protocol/rebalancelog"
 )
 
 // State holds the contents of one partition of __consumer_offsets and the in-memory state of its groups. It is owned by one goroutine. Clone returns

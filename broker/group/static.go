@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
+	"kvorum/protocol/rebalancelog"
 )
 
 // staticRejoinCause returns the reason why a stable group must rebalance when a static member rejoins, or nil if the current assignment is still valid. before

@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
+	"kvorum/protocol/rebalancelog"
 )
 
 // Groups is the group coordinator, implemented by coordinator.Groups. Each response has the version of its request.

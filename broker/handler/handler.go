@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/storage/producer"
@@ -66,7 +66,7 @@ type Config struct {
 	// MetadataLog is served to brokers that cannot reach a controller. If it is nil, the log is not served.
 	MetadataLog MetadataLog
 	// Recover handles a quorum recovery request. data is the requested chunk of a snapshot.
-	Recover func(recovery.Request) (a recovery.Response, data []byte, err error)
+	Recover func(quorumrecovery.Request) (a quorumrecovery.Response, data []byte, err error)
 	// Problems returns what this node reports to health checks.
 	Problems func() []problem.Problem
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol"
+	"kvorum/protocol/rebalancelog"
 )
 
 // listGroups handles ListGroups (key 16, versions 0 to 5; KafkaApis.handleListGroupsRequest). It lists the groups that this broker coordinates. v4

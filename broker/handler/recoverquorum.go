@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
@@ -16,13 +16,13 @@ import (
 // recoverQuorum handles the kvorum-specific requests of a quorum recovery. The recovery queries this broker's view of the cluster, reads its copy of
 // the metadata, and obtains a recovery promise that the broker will not return to the old quorum.
 func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
-	var q recovery.Request
+	var q quorumrecovery.Request
 	err := json.Unmarshal(req.Document, &q)
 	if err == nil && q.Do.Changes() != (req.Subject != "") {
 		err = errcode.New(errcode.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
 	}
 	switch {
-	case q.Do == recovery.Copy || q.Do == recovery.Read:
+	case q.Do == quorumrecovery.Copy || q.Do == quorumrecovery.Read:
 		c.AuditAs(protocol.AuditExport, listener.MetadataLogResource)
 		if denied := c.authorizeMetadataCopy(); denied != nil {
 			return protocol.Failure(c.Request.Request, denied)
@@ -32,11 +32,11 @@ func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.Docum
 	default:
 		c.AuditOnlyIfDenied()
 	}
-	var a recovery.Response
+	var a quorumrecovery.Response
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	switch {
 	case err != nil:
-	case q.Do == recovery.Ends: // combined nodes also support this action
+	case q.Do == quorumrecovery.Ends: // combined nodes also support this action
 		a.Logs = h.logEnds(c, q.Logs)
 	default:
 		a, res.Data, err = h.cfg.Recover(q)
@@ -65,8 +65,8 @@ func (c *call) authorizeMetadataCopy() error {
 }
 
 // logEnds returns the end offsets of this broker's logs. Controllers get the same information from GetReplicaLogInfo.
-func (h *Handlers) logEnds(c *call, of []recovery.Logs) []recovery.Logs {
-	result := make([]recovery.Logs, len(of))
+func (h *Handlers) logEnds(c *call, of []quorumrecovery.Logs) []quorumrecovery.Logs {
+	result := make([]quorumrecovery.Logs, len(of))
 	for i, logs := range of {
 		result[i] = logs
 		result[i].Ends = make([]kafka.EpochOffset, len(logs.Partitions))

@@ -3,7 +3,7 @@ package handler
 import (
 	"testing"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -30,8 +30,8 @@ func TestRecoveryCopyRequiresTheMetadataLogPermission(t *testing.T) {
 	} {
 		w := newFixture(t, func(cfg *Config) {
 			cfg.Authorizer, cfg.NoController = c.authorizer, func() bool { return c.outage }
-			cfg.Recover = func(recovery.Request) (recovery.Response, []byte, error) {
-				return recovery.Response{}, []byte("secret"), nil
+			cfg.Recover = func(quorumrecovery.Request) (quorumrecovery.Response, []byte, error) {
+				return quorumrecovery.Response{}, []byte("secret"), nil
 			}
 		})
 		w.bound = w.handlers.Bind(protocol.Broker)

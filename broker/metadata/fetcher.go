@@ -13,16 +13,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/broker/metadata/core"
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/protocol"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // Fetcher is the shell around a core.Observer. It owns this broker's copy of the metadata log and the loader that reads it.
@@ -65,7 +65,7 @@ type Fetcher struct {
 	// dir is the directory that holds the log. promise is this broker's recovery promise. storing is read-locked during any write that a promise could
 	// forbid.
 	dir     string
-	promise atomic.Pointer[recovery.Promise]
+	promise atomic.Pointer[quorumrecovery.Promise]
 	storing sync.RWMutex
 	epoch   atomic.Int32 // highest epoch that the core has seen
 	saving  sync.Mutex   // held while a snapshot is written

@@ -16,10 +16,10 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/nodedir"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // Config configures a Fetcher.

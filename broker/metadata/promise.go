@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/snapshot"
@@ -26,8 +26,8 @@ const (
 
 // readPromise reads the recovery promise that an earlier process made. A corrupt file is an error, because without the promise this process might
 // follow the abandoned quorum again.
-func readPromise(dir string) (*recovery.Promise, error) {
-	path, p := filepath.Join(dir, promiseFile), new(recovery.Promise)
+func readPromise(dir string) (*quorumrecovery.Promise, error) {
+	path, p := filepath.Join(dir, promiseFile), new(quorumrecovery.Promise)
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, nil
@@ -49,12 +49,14 @@ func readPromise(dir string) (*recovery.Promise, error) {
 }
 
 // promised returns the recovery promise. It first clears the promise if the log has reached the promised epoch.
-func (f *Fetcher) promised() recovery.Promise {
+func (f *Fetcher) promised() quorumrecovery.Promise {
 	p := *f.promise.Load()
 	if !p.Held() || p.Reached(f.store.LastEpoch()).Held() {
 		return p
 	}
-	err := f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) { return p.Reached(f.store.LastEpoch()), nil })
+	err := f.alterPromise(func(p quorumrecovery.Promise) (quorumrecovery.Promise, error) {
+		return p.Reached(f.store.LastEpoch()), nil
+	})
 	if err != nil {
 		f.logger.Warn("cannot clear the fulfilled recovery promise", "error", err) // harmless: nothing depends on clearing it
 		return p
@@ -65,7 +67,7 @@ func (f *Fetcher) promised() recovery.Promise {
 
 // alterPromise updates the recovery promise. When it returns nil, the promise is durable and enforced, so nothing that it forbids is stored
 // afterward.
-func (f *Fetcher) alterPromise(alter func(recovery.Promise) (recovery.Promise, error)) error {
+func (f *Fetcher) alterPromise(alter func(quorumrecovery.Promise) (quorumrecovery.Promise, error)) error {
 	f.storing.Lock()
 	defer f.storing.Unlock()
 	was := f.promise.Load()
@@ -88,21 +90,21 @@ func (f *Fetcher) Rejects(epoch kafka.LeaderEpoch) bool { return f.promise.Load(
 
 // Recover handles a quorum recovery request. silent is the time since a controller last responded to this broker. data is the requested snapshot
 // chunk, if any.
-func (f *Fetcher) Recover(q recovery.Request, silent time.Duration) (a recovery.Response, data []byte, err error) {
-	highestEpoch := func(p recovery.Promise) kafka.LeaderEpoch {
+func (f *Fetcher) Recover(q quorumrecovery.Request, silent time.Duration) (a quorumrecovery.Response, data []byte, err error) {
+	highestEpoch := func(p quorumrecovery.Promise) kafka.LeaderEpoch {
 		return max(f.store.LastEpoch(), p.Highest(), kafka.LeaderEpoch(f.epoch.Load()))
 	}
 	switch q.Do {
-	case recovery.Look:
-	case recovery.Give:
-		err = f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) {
+	case quorumrecovery.Look:
+	case quorumrecovery.Give:
+		err = f.alterPromise(func(p quorumrecovery.Promise) (quorumrecovery.Promise, error) {
 			return p.Grant(q.Recovery, q.Epoch, highestEpoch(p), silent)
 		})
-	case recovery.Release:
-		err = f.alterPromise(func(p recovery.Promise) (recovery.Promise, error) { return p.Release(q.Recovery) })
-	case recovery.Copy:
+	case quorumrecovery.Release:
+		err = f.alterPromise(func(p quorumrecovery.Promise) (quorumrecovery.Promise, error) { return p.Release(q.Recovery) })
+	case quorumrecovery.Copy:
 		err = f.snapshotNow()
-	case recovery.Read:
+	case quorumrecovery.Read:
 		var chunk snapshot.Chunk
 		chunk, err = f.snapshots.ReadChunk(q.Snapshot, q.Position, snapshot.MaxChunkBytes)
 		data = chunk.Bytes
@@ -116,7 +118,7 @@ func (f *Fetcher) Recover(q recovery.Request, silent time.Duration) (a recovery.
 		f.logger.Warn("handled quorum recovery request", "action", string(q.Do), "recovery", q.Recovery.String(), "epoch", int32(q.Epoch))
 	}
 	p, at := *f.promise.Load(), f.loader.Image().At()
-	a = recovery.Response{
+	a = quorumrecovery.Response{
 		End: kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}, Heard: highestEpoch(p), SilentMs: silent.Milliseconds(), Promise: p,
 	}
 	if latest, ok := f.snapshots.Latest(); ok {
@@ -139,7 +141,7 @@ func (f *Fetcher) snapshotNow() error {
 // backUpBeforeRecovery saves this broker's metadata if the snapshot that is about to replace it starts a new quorum, which may have less metadata.
 // The backup is only for operators, so a failure is not fatal.
 func (f *Fetcher) backUpBeforeRecovery(by kafka.EpochOffset) {
-	if int64(by.Epoch) < int64(f.store.LastEpoch())+recovery.Jump || f.Empty() {
+	if int64(by.Epoch) < int64(f.store.LastEpoch())+quorumrecovery.Jump || f.Empty() {
 		return
 	}
 	var err error

@@ -13,10 +13,10 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // storeBatches makes batches durable and waits until they have been applied.

@@ -9,7 +9,7 @@ import (
 
 	"kvorum/broker/metadata/core"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // TestFetcherSwitchesToNewLeader checks that the fetcher abandons a controller that hangs or whose machine is down once another has taken over, even

@@ -11,7 +11,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // saslControllerNode is a node whose controller listener requires SASL. Its listener at clients is not the inter-broker

@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/config/external"
+	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textfile"
 	"kvorum/migration/brokerconfig"
 	"kvorum/node"
-	"kvorum/security/jaas"
 )
 
 const brokerConfigLong = "Convert a broker's server.properties for the next step of a migration. The values of --to are:\n\n" +

@@ -12,7 +12,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/external"
-	"kvorum/security/jaas"
+	"kvorum/config/jaas"
 )
 
 // javaOptions returns the JVM options that Apache Kafka's scripts would use. They can name a JAAS file.

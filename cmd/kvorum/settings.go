@@ -11,8 +11,8 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/external"
+	"kvorum/config/jaas"
 	"kvorum/internal/textfile"
-	"kvorum/security/jaas"
 )
 
 // settings holds the node's configuration and its sources. The order of precedence is flags, environment variables, the file, and the defaults.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/internal/textfile"
-	"kvorum/security/jaas"
 )
 
 // ReadJAAS reads a JAAS file, and expands its references to the system properties in javaOptions. It returns nil if path is empty.

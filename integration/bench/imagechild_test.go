@@ -17,12 +17,12 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 	"kvorum/quorum/controller"
 	quorum "kvorum/quorum/core"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // childMain runs the task of a TestImage child process and reports whether this process is such a child.

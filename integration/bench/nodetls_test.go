@@ -21,7 +21,7 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testcert"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 	"kvorum/security/login"
 )
 

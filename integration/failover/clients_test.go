@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"kvorum/config/jaas"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/peer"
-	"kvorum/security/jaas"
 )
 
 // The tuned client configs. KVORUM_JAVA_CONFIGS and KVORUM_LIBRDKAFKA_CONFIGS replace them.

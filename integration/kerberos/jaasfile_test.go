@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testkdc"
 	"kvorum/internal/testoauth"
-	"kvorum/security/jaas"
 	"kvorum/security/login"
 )
 

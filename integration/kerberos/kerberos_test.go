@@ -17,12 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/kdc"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/migration/zk"
-	"kvorum/security/jaas"
 	"kvorum/security/login"
 )
 

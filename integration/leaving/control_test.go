@@ -22,7 +22,7 @@ import (
 	"kvorum/migration/zkbroker"
 	"kvorum/migration/zkbroker/control"
 	"kvorum/migration/znode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // TestControlRequests checks that control requests have the intended effect on real brokers in ZooKeeper mode. No KRaft controller is running. The

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/integration/kit/kdc"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/migration/zk"
-	"kvorum/security/jaas"
 	"kvorum/security/login"
 )
 

@@ -12,12 +12,12 @@ import (
 	"kvorum/admin"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/export"
 	"kvorum/migration/mirror"
 	"kvorum/migration/znode"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // checkpointed writes a snapshot of the image and returns the file's path.

@@ -26,7 +26,7 @@ import (
 	"kvorum/migration/run"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // recordedCluster is the cluster ID in /cluster/id of the recorded trees.

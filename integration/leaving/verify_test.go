@@ -7,11 +7,11 @@ import (
 
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/mirror"
 	"kvorum/migration/znode"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // TestVerify checks that `kvorum migrate verify` finds no differences in what a Mirror has written, and that it detects later external changes.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"kvorum/admin"
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
@@ -314,7 +314,7 @@ func (l *recoveryTest) oldControllersComeBack(to string, copies []string) []stri
 
 // commandIsKilled kills the recovery command at a random time. The caller then runs it again.
 func (l *recoveryTest) commandIsKilled(to string, copies []string) []string {
-	time.Sleep(time.Until(l.killed.Add(recovery.MinSilence))) // The command would otherwise spend its time waiting for this.
+	time.Sleep(time.Until(l.killed.Add(quorumrecovery.MinSilence))) // The command would otherwise spend its time waiting for this.
 	ctx, cancel := context.WithTimeout(l.ctx, time.Duration(l.random.IntN(1000))*time.Millisecond)
 	defer cancel()
 	args := append([]string{"quorum", "recover", "execute", "--to", to}, copies...)

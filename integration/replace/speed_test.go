@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 )
@@ -41,7 +41,7 @@ func TestRecoverySpeed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	time.Sleep(recovery.MinSilence) // Keep this wait out of the time measured for execute.
+	time.Sleep(quorumrecovery.MinSilence) // Keep this wait out of the time measured for execute.
 	step := func(what string, do func()) {
 		start := time.Now()
 		do()

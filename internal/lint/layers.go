@@ -32,9 +32,9 @@ var architecture = []layer{
 		shell("internal/vfs"),
 		shell("internal/vfs/powerloss"),
 		pure("protocol/errcode"),
-		pure("broker/group/rebalancelog"), // rebalance reasons, which brokers record and admin displays
+		pure("protocol/rebalancelog"), // rebalance reasons, which brokers record and admin displays
 		shell("protocol/batch"),
-		pure("security/jaas"),
+		pure("config/jaas"),
 		pure("config"),
 		shell("config/external"),
 		pure("metadatalog/record"),
@@ -47,7 +47,7 @@ var architecture = []layer{
 		pure("metadatalog/image"),
 		pure("metadatalog/describe", "metadatalog/image"), // read-only requests that controllers and brokers answer identically from an image
 		pure("metadatalog/replay", "metadatalog/image"),
-		shell("metadatalog/loader", "metadatalog/image", "metadatalog/replay", "snapshot"),
+		shell("snapshot/loader", "metadatalog/image", "metadatalog/replay", "snapshot"),
 		pure("security", "metadatalog/image"),
 		pure("security/principal"),
 		pure("security/stores"),
@@ -60,7 +60,7 @@ var architecture = []layer{
 	}},
 	{named, "wire: connections to and from other processes", []row{
 		pure("protocol"),
-		shell("protocol/link", "protocol", "security/login"), // a node authenticates to other nodes as a client does
+		shell("security/link", "protocol", "security/login"), // a node authenticates to other nodes as a client does
 		pure("listener/quota", "metadatalog/image"),          // client quotas are read directly from the image
 		shell("listener", "listener/quota", "protocol"),
 		shell("listener/secure", "listener", "metadatalog/image", "protocol", "security", "security/jwt", "security/kerberos", "security/login",
@@ -75,20 +75,20 @@ var architecture = []layer{
 		pure("quorum/controller", "metadatalog/describe", "metadatalog/image", "protocol"), // protocol is for kvorum-specific requests
 		pure("quorum/core", "quorum/controller", "quorum/voters", "listener/quota", "metadatalog/image", "metadatalog/replay", "protocol"),
 		shell("quorum", "quorum/controller", "quorum/core", "quorum/raft", "quorum/voters", "listener", "metadatalog", "metadatalog/describe",
-			"metadatalog/image", "metadatalog/loader", "metadatalog/replay", "protocol", "protocol/link", "security", "snapshot"),
+			"metadatalog/image", "snapshot/loader", "metadatalog/replay", "protocol", "security/link", "security", "snapshot"),
 	}},
 	{named, "brokers: they reach controllers only over the wire", []row{
-		pure("broker/incarnation"),                   // the startup rules, which the simulator also uses
-		pure("broker/peerlog"),                       // rules shared by the requesting and the responding broker
-		pure("broker/recovery", "metadatalog/image"), // the recovery promises of brokers, which admin requests during quorum recovery
-		pure("broker/metadata/core", "broker/peerlog", "broker/recovery"),
-		shell("broker/metadata", "broker/metadata/core", "broker/incarnation", "broker/recovery", "metadatalog", "metadatalog/image",
-			"metadatalog/loader", "metadatalog/nodedir", "protocol", "protocol/link", "snapshot"),
-		shell("broker/controllers", "broker/metadata/core", "protocol", "protocol/link"), // connection to the active controller
+		pure("broker/incarnation"),                         // the startup rules, which the simulator also uses
+		pure("broker/peerlog"),                             // rules shared by the requesting and the responding broker
+		pure("broker/quorumrecovery", "metadatalog/image"), // the recovery promises of brokers, which admin requests during quorum recovery
+		pure("broker/metadata/core", "broker/peerlog", "broker/quorumrecovery"),
+		shell("broker/metadata", "broker/metadata/core", "broker/incarnation", "broker/quorumrecovery", "metadatalog", "metadatalog/image",
+			"snapshot/loader", "metadatalog/nodedir", "protocol", "security/link", "snapshot"),
+		shell("broker/controllers", "broker/metadata/core", "protocol", "security/link"), // connection to the active controller
 		shell("broker/producerid"),
 		shell("broker/batcher"),
 		pure("broker/faults/core", "metadatalog/image", "protocol"),
-		shell("broker/faults", "broker/faults/core", "metadatalog/image", "protocol", "protocol/link"),
+		shell("broker/faults", "broker/faults/core", "metadatalog/image", "protocol", "security/link"),
 		pure("broker/lifecycle/core"),
 		shell("broker/lifecycle", "broker/lifecycle/core", "broker/incarnation", "metadatalog/image", "metadatalog/nodedir"),
 		shell("broker/storage/checkpoint"),
@@ -115,16 +115,16 @@ var architecture = []layer{
 			"broker/sharestate", "broker/statelog", "broker/statelog/core", "metadatalog/image"),
 		shell("broker/persister", "broker/batcher", "broker/sharestate", "broker/statelog", "broker/statelog/core", "metadatalog/image"),
 		shell("broker/transactions", "broker/batcher", "broker/statelog", "broker/statelog/core", "broker/txn"),
-		shell("broker/handler", "broker/coordinator", "broker/group", "broker/group/share", "broker/group/streams", "broker/peerlog", "broker/recovery",
+		shell("broker/handler", "broker/coordinator", "broker/group", "broker/group/share", "broker/group/streams", "broker/peerlog", "broker/quorumrecovery",
 			"broker/replica", "broker/share", "broker/share/core", "broker/sharestate", "broker/statelog", "broker/storage", "broker/storage/producer",
 			"broker/txn", "listener", "metadatalog/describe",
 			"metadatalog/image", "protocol", "security"),
 		shell("broker", "broker/controllers", "broker/coordinator", "broker/batcher", "broker/group", "broker/group/consumer", "broker/group/share",
 			"broker/group/streams", "broker/handler", "broker/incarnation", "broker/lifecycle", "broker/lifecycle/core", "broker/metadata",
 			"broker/metadata/core", "broker/persister", "broker/producerid", "broker/share", "broker/share/core", "broker/sharestate",
-			"broker/recovery", "broker/replica", "broker/statelog", "broker/statelog/core", "broker/storage", "broker/storage/producer", "broker/transactions",
+			"broker/quorumrecovery", "broker/replica", "broker/statelog", "broker/statelog/core", "broker/storage", "broker/storage/producer", "broker/transactions",
 			"broker/txn", "broker/faults", "broker/faults/core", "listener", "listener/quota", "listener/secure",
-			"metadatalog/image", "metadatalog/loader", "metadatalog/nodedir", "metadatalog/replay", "protocol", "protocol/link"),
+			"metadatalog/image", "snapshot/loader", "metadatalog/nodedir", "metadatalog/replay", "protocol", "security/link"),
 	}},
 	{named, "migration: from ZooKeeper and from Apache Kafka controllers", []row{
 		pure("migration/znode"),
@@ -138,15 +138,15 @@ var architecture = []layer{
 		pure("migration/driver", "migration/znode"),
 		pure("migration/progress", "migration/driver"),
 		pure("migration/zkbroker/control", "metadatalog/image"),
-		shell("migration/zkbroker", "migration/zkbroker/control", "metadatalog/image", "protocol/link"),
+		shell("migration/zkbroker", "migration/zkbroker/control", "metadatalog/image", "security/link"),
 		shell("migration/run", "migration/convert", "migration/driver", "migration/mirror", "migration/zk", "migration/zkbroker",
-			"migration/zkbroker/control", "migration/znode", "metadatalog/image", "protocol/link"),
+			"migration/zkbroker/control", "migration/znode", "metadatalog/image", "security/link"),
 	}},
 	{named, "node: wires the lower layers into one process", []row{
 		shell("node/dashboards"),
 		shell("node", "node/dashboards", "broker", "broker/controllers", "quorum", "quorum/controller", "quorum/core", "quorum/raft",
 			"listener", "listener/auditfile", "listener/meter", "listener/quota", "listener/secure", "metadatalog", "metadatalog/image", "metadatalog/nodedir",
-			"migration/driver", "migration/progress", "migration/run", "migration/zk", "protocol", "protocol/link", "security", "security/login",
+			"migration/driver", "migration/progress", "migration/run", "migration/zk", "protocol", "security/link", "security", "security/login",
 			"security/principal", "security/stores"),
 	}},
 	{named, "interfaces: what operators and applications call", []row{
@@ -157,9 +157,9 @@ var architecture = []layer{
 		pure("admin/schemas/avro", "admin/schemas/jsontext", "admin/schemas/jsonvalue"),
 		pure("admin/schemas/protobuf", "admin/schemas/jsontext", "admin/schemas/jsonvalue"),
 		shell("admin/schemas", "admin/schemas/avro", "admin/schemas/jsonschema", "admin/schemas/jsonvalue", "admin/schemas/protobuf", "security/login"),
-		shell("admin", "admin/declared", "admin/schemas", "broker/recovery", "broker/statelog", "broker/storage", "broker/storage/checkpoint", "metadatalog",
-			"metadatalog/image", "metadatalog/loader", "metadatalog/nodedir", "metadatalog/replay", "migration", "migration/convert", "migration/export",
-			"migration/kraft", "migration/mirror", "migration/progress", "migration/zk", "migration/znode", "protocol", "protocol/link",
+		shell("admin", "admin/declared", "admin/schemas", "broker/quorumrecovery", "broker/statelog", "broker/storage", "broker/storage/checkpoint", "metadatalog",
+			"metadatalog/image", "snapshot/loader", "metadatalog/nodedir", "metadatalog/replay", "migration", "migration/convert", "migration/export",
+			"migration/kraft", "migration/mirror", "migration/progress", "migration/zk", "migration/znode", "protocol", "security/link",
 			"quorum/raft", "security", "security/login", "snapshot"),
 		pure("console/markup"),
 		shell("console", "admin", "console/markup", "migration/progress", "security/login", "security/oidc"),
@@ -170,7 +170,7 @@ var architecture = []layer{
 	{named, "whole-system tests", []row{
 		shell("internal/lint"),
 		shell("internal/slowlink"),
-		shell("internal/testlog", "metadatalog", "quorum/raft", "quorum/raft/rules"), // implements the interface of quorum/raft as a test double
+		shell("quorum/raft/rafttest", "metadatalog", "quorum/raft", "quorum/raft/rules"), // implements the interface of quorum/raft as a test double
 		shell("sim", everything),
 		shell("integration/kit/...", everything),
 		shell("integration/...", everything),

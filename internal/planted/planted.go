@@ -262,7 +262,7 @@ var ReconfigBugs = []Bug{PromoteBeforeRecord, PromoteBehind, RemoveWithoutMajori
 // HangBugs lists the bugs in the detection of hung brokers (quorum/core).
 var HangBugs = []Bug{IgnoreProbeResponses, UnreachableIsHung}
 
-// RecoveryBugs lists the bugs in quorum recovery, which has its own simulation (broker/recovery).
+// RecoveryBugs lists the bugs in quorum recovery, which has its own simulation (broker/quorumrecovery).
 var RecoveryBugs = []Bug{ContinueAtTheEnd, ReuseEpochs, KeepLostInISR, TrustTheISR, FollowAbandonedQuorum, PromiseToAll, FollowAbortedRecovery}
 
 // ShareBugs lists the bugs in share partitions, which have their own simulation (broker/share/core).

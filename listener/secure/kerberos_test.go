@@ -11,8 +11,8 @@ import (
 	franz "github.com/twmb/franz-go/pkg/sasl"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/internal/testkdc"
-	"kvorum/security/jaas"
 	"kvorum/security/kerberos"
 	client "kvorum/security/login"
 )

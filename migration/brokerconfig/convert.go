@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
-	"kvorum/security/jaas"
 )
 
 // Target is the migration step for which a file is converted.

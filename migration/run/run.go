@@ -11,7 +11,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/zk"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // Config configures a Runner.

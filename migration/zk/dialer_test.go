@@ -16,9 +16,9 @@ import (
 	client "github.com/go-zookeeper/zk"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/internal/testcert"
 	"kvorum/internal/testkdc"
-	"kvorum/security/jaas"
 	"kvorum/security/kerberos"
 	"kvorum/security/login"
 	"kvorum/security/sasl"

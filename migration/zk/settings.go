@@ -9,8 +9,8 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/external"
+	"kvorum/config/jaas"
 	"kvorum/internal/textfile"
-	"kvorum/security/jaas"
 	"kvorum/security/login"
 )
 

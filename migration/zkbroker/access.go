@@ -12,7 +12,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/migration/zkbroker/control"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // link returns the options for connecting to a broker.

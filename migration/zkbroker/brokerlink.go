@@ -15,7 +15,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/migration/zkbroker/control"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 const (

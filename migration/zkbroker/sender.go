@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/zkbroker/control"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 // DefaultTimeout is the default timeout for one request to a broker (controller.socket.timeout.ms).

@@ -20,7 +20,7 @@ import (
 	"kvorum/migration/zkbroker/control"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/protocol/link"
+	"kvorum/security/link"
 )
 
 func TestMain(m *testing.M) { testleak.Main(m) }
@@ -345,7 +345,7 @@ func TestCheckAccess(t *testing.T) {
 	at := s.listener.Addr().(*net.TCPAddr)
 	c := Config{
 		Header: control.Header{Controller: 3001, Listener: "INSIDE"},
-		Dial: func(ctx context.Context, to kafka.Endpoint) (net.Conn, error) { // protocol/link performs the handshake
+		Dial: func(ctx context.Context, to kafka.Endpoint) (net.Conn, error) { // security/link performs the handshake
 			if to.Host == "closed" {
 				return nil, errors.New("authentication failed")
 			}

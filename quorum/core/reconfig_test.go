@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
+	"kvorum/quorum/raft/rafttest"
 	"kvorum/quorum/raft/rules"
 	"kvorum/quorum/voters"
 )
@@ -87,7 +87,7 @@ func ready(t *testing.T) *soloCore {
 func addVoter(id kafka.NodeID) *kmsg.AddRaftVoterRequest {
 	req := kmsg.NewPtrAddRaftVoterRequest()
 	req.Version, req.VoterID, req.VoterDirectoryID = 1, int32(id), testDirectory(id, 0)
-	l, at := kmsg.NewAddRaftVoterRequestListener(), testlog.Endpoint(id)
+	l, at := kmsg.NewAddRaftVoterRequestListener(), rafttest.Endpoint(id)
 	l.Name, l.Host, l.Port = at.Name, at.Host, at.Port
 	req.Listeners = append(req.Listeners, l)
 	return req
@@ -376,7 +376,7 @@ func TestUpdateVoter(t *testing.T) {
 		req := kmsg.NewPtrUpdateRaftVoterRequest()
 		req.CurrentLeaderEpoch, req.VoterID, req.VoterDirectoryID = int32(epoch), int32(id), testDirectory(id, 0)
 		listener := kmsg.NewUpdateRaftVoterRequestListener()
-		listener.Name, listener.Host, listener.Port = testlog.Endpoint(id).Name, "elsewhere", 9
+		listener.Name, listener.Host, listener.Port = rafttest.Endpoint(id).Name, "elsewhere", 9
 		req.Listeners = append(req.Listeners, listener)
 		req.KRaftVersionFeature.MinSupportedVersion, req.KRaftVersionFeature.MaxSupportedVersion = minimum, 1
 		l.send(1, req)
@@ -402,7 +402,7 @@ func TestUpdateVoter(t *testing.T) {
 			t.Errorf("update of %d in epoch %d: %s, %d voter sets", test.id, test.epoch, got, len(l.written))
 		}
 	}
-	want := []record.VoterEndpoint{{Name: testlog.Endpoint(2).Name, Host: "elsewhere", Port: 9}}
+	want := []record.VoterEndpoint{{Name: rafttest.Endpoint(2).Name, Host: "elsewhere", Port: 9}}
 	if got := l.written[1].Voters[1].Endpoints; !slices.EqualFunc(got, want, sameEndpoint) {
 		t.Errorf("got endpoints %v in the voter set", got)
 	}

@@ -11,17 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/internal/testseeds"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/loader"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol/batch"
 	"kvorum/quorum/controller"
 	"kvorum/quorum/raft"
+	"kvorum/quorum/raft/rafttest"
 	"kvorum/quorum/raft/rules"
 	"kvorum/snapshot"
+	"kvorum/snapshot/loader"
 )
 
 // The simulation runs several cores on a testlog.Group without goroutines. A seed determines the order of events. The invariant checks are in
@@ -41,9 +41,9 @@ type sim struct {
 	rnd          *rand.Rand
 	fault        *simFault // nil to run without a planted bug
 	now          int64
-	group        *testlog.Group
+	group        *rafttest.Group
 	nodes        []*simNode
-	open         []*testlog.Proposal // proposals not yet placed in the log, or due to be placed again
+	open         []*rafttest.Proposal // proposals not yet placed in the log, or due to be placed again
 	brokers      [simBrokers]simBroker
 	files        *snapshot.Dir
 	nextID       uint64
@@ -59,7 +59,7 @@ type sim struct {
 type simNode struct {
 	id   kafka.NodeID
 	core *Core
-	raft *testlog.Node
+	raft *rafttest.Node
 	// inbox corresponds to Controller.events. It holds requests and outcomes in order.
 	inbox             []Event
 	pendingLeadership *Leadership // not yet read from Log.Leadership
@@ -78,9 +78,9 @@ type simNode struct {
 
 func simConfig(id kafka.NodeID, life int) Config {
 	return Config{
-		Self: id, DirectoryID: testlog.Directory(id), Incarnation: kafka.UUID{0: 7, 14: byte(life), 15: byte(id)},
-		Endpoints: []image.Endpoint{testlog.Endpoint(id)},
-		Voters:    testlog.Voters(100, 101, 102),
+		Self: id, DirectoryID: rafttest.Directory(id), Incarnation: kafka.UUID{0: 7, 14: byte(life), 15: byte(id)},
+		Endpoints: []image.Endpoint{rafttest.Endpoint(id)},
+		Voters:    rafttest.Voters(100, 101, 102),
 		Bootstrap: controller.BootstrapRecords(simLevel, controller.DefaultFeatures(simLevel), nil),
 		Settings: controller.Settings{
 			ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", NodeID: id, SessionTimeoutMs: simSessions, NumPartitions: 1, DefaultReplicationFactor: 1,
@@ -98,7 +98,7 @@ func newSim(seed uint64, fault *simFault) *sim {
 	}
 	s := &sim{
 		rnd: rand.New(rand.NewPCG(seed, 0)), fault: fault, now: 1_700_000_000_000, files: files, stableLeader: seed%4 == 3,
-		group: testlog.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102), simOracle: newSimOracle(),
+		group: rafttest.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102), simOracle: newSimOracle(),
 	}
 	for i := range simNodes {
 		n := &simNode{id: kafka.NodeID(100 + i)}
@@ -423,7 +423,7 @@ func (s *sim) step(n *simNode, ev Event) {
 	}
 	if out.Claim != nil {
 		s.tracef("%d:   claims term %d", n.id, out.Claim.Term)
-		s.open = append(s.open, n.raft.Propose(rules.Command{Kind: rules.Claim, Node: n.id, Directory: testlog.Directory(n.id),
+		s.open = append(s.open, n.raft.Propose(rules.Command{Kind: rules.Claim, Node: n.id, Directory: rafttest.Directory(n.id),
 			Term: out.Claim.Term, Batches: out.Claim.Batch, BatchIfEmpty: out.Claim.BatchIfEmpty}))
 	}
 	if a := out.Append; a != nil {

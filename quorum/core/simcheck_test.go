@@ -9,13 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/raft"
+	"kvorum/quorum/raft/rafttest"
 )
 
 // simViolation is the panic value for a violated invariant.
@@ -115,7 +115,7 @@ func newSimOracle() simOracle {
 }
 
 // placed updates the oracle with a proposal that was placed in the log.
-func (s *sim) placed(p *testlog.Proposal, o raft.Outcome) {
+func (s *sim) placed(p *rafttest.Proposal, o raft.Outcome) {
 	if !o.Accepted {
 		s.totals.Refused++
 		return

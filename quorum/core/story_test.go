@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 	"kvorum/quorum/controller"
+	"kvorum/quorum/raft/rafttest"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -389,7 +389,7 @@ func TestStartOfTheLog(t *testing.T) {
 	}
 	cfg, registration := apacheConfig(t, views)
 	core := New(cfg)
-	group := testlog.NewGroup(0, cfg.Self)
+	group := rafttest.NewGroup(0, cfg.Self)
 	term := group.Elect(cfg.Self)
 	node := group.Node(cfg.Self)
 	node.UpdateLeadership()

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol/batch"
 	"kvorum/quorum/controller"
+	"kvorum/quorum/raft/rafttest"
 	"kvorum/quorum/raft/rules"
 	"kvorum/quorum/voters"
 )
@@ -19,7 +19,7 @@ import (
 // soloCore is a single core with its own log. It records every voter set that the core writes.
 type soloCore struct {
 	t       *testing.T
-	machine *testlog.Machine
+	machine *rafttest.Machine
 	log     []byte
 	core    *Core
 	now     int64
@@ -31,7 +31,7 @@ type soloCore struct {
 }
 
 func newSoloCore(t *testing.T) *soloCore {
-	l := &soloCore{t: t, machine: testlog.NewMachine(0), now: 1_700_000_000_000}
+	l := &soloCore{t: t, machine: rafttest.NewMachine(0), now: 1_700_000_000_000}
 	l.follow = replay.New(func(_ kafka.Offset, _ kafka.LeaderEpoch, control record.Control) {
 		if v, ok := control.(*record.KRaftVoters); ok {
 			l.written = append(l.written, v)
@@ -51,7 +51,7 @@ func (l *soloCore) start(self kafka.NodeID, term uint64, options ...func(*Config
 		Bootstrap: controller.BootstrapRecords(image.MaxMetadataVersion, controller.DefaultFeatures(image.MaxMetadataVersion), nil),
 		Settings: controller.Settings{ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", NodeID: self, SessionTimeoutMs: 9000,
 			ControllerFeatures: image.SupportedFeatures(), VoterIDs: []kafka.NodeID{1, 2, 3}},
-		MaxParked: 10, Endpoints: []image.Endpoint{testlog.Endpoint(self)}, Voters: testlog.Voters(1, 2, 3),
+		MaxParked: 10, Endpoints: []image.Endpoint{rafttest.Endpoint(self)}, Voters: rafttest.Voters(1, 2, 3),
 	}
 	for _, apply := range options {
 		apply(&cfg)

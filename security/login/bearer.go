@@ -18,8 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"kvorum/config/jaas"
 	"kvorum/internal/clock"
-	"kvorum/security/jaas"
 )
 
 // tokenSource returns an access token.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"kvorum/config"
-	"kvorum/security/jaas"
+	"kvorum/config/jaas"
 	"kvorum/security/kerberos"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/internal/testkdc"
-	"kvorum/security/jaas"
 	"kvorum/security/kerberos"
 )
 

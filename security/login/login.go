@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kvorum/config"
+	"kvorum/config/jaas"
 	"kvorum/internal/kafka"
-	"kvorum/security/jaas"
 	"kvorum/security/stores"
 )
 

@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strings"
 
-	"kvorum/security/jaas"
+	"kvorum/config/jaas"
 	"kvorum/security/kerberos"
 )
 

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // Type is the protocol type that consumers use in the classic protocol (ConsumerProtocol.PROTOCOL_TYPE).

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
+	"kvorum/protocol/rebalancelog"
 )
 
 // The timers of a consumer group. Each timer belongs to one member.

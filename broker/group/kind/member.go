@@ -1,6 +1,6 @@
 package kind
 
-import "kvorum/broker/group/rebalancelog"
+import "kvorum/protocol/rebalancelog"
 
 // Member holds the member fields that all non-classic group types share.
 type Member struct {

@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/protocol/rebalancelog"
 )
 
 // Client identifies the sender of a request.
@@ -67,7 +67,7 @@ type Turn struct {
 	// Rebalanced is set if a rebalance has started. It is used for metrics.
 	Rebalanced bool
 	// Causes lists the causes of the rebalance. Assigned is the epoch of a newly computed target assignment, or 0. Both feed the rebalance history
-	// (broker/group/rebalancelog).
+	// (protocol/rebalancelog).
 	Causes   []rebalancelog.Cause
 	Assigned int32
 }

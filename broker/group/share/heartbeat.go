@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // Check performs the heartbeat validation that needs no group state (GroupCoordinatorService.throwIfShareGroupHeartbeatRequestIsInvalid).

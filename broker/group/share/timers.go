@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/rebalancelog"
 )
 
 // SessionTimer expires the session of a member that stops sending heartbeats.

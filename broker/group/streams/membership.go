@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/group/kind"
-	"kvorum/broker/group/rebalancelog"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
 )
 
 // heartbeatMember returns the member that sent a heartbeat, or a new member. If replaces is set, the result is the previous instance of a restarted static

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -97,7 +97,7 @@ func (c *Observer) admitSnapshot(nowMs int64, id kafka.EpochOffset, out *Effects
 	if id.Offset > c.end && id.Epoch < c.lastEpoch {
 		forked = fmt.Sprintf("the controllers' snapshot at offset %d has epoch %d, older than the committed epoch %d", id.Offset, id.Epoch, c.lastEpoch)
 	}
-	if forked != "" && int64(id.Epoch) < int64(c.lastEpoch)+recovery.Jump {
+	if forked != "" && int64(id.Epoch) < int64(c.lastEpoch)+quorumrecovery.Jump {
 		c.retryForked(nowMs, out, forked)
 		return false
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 )
 
@@ -59,7 +59,7 @@ type Observer struct {
 	failing int // consecutive failures
 
 	peers    peerRound
-	promise  recovery.Promise
+	promise  quorumrecovery.Promise
 	history  history
 	download *download // snapshot download in progress, or nil
 	busy     bool
@@ -81,7 +81,7 @@ func (c *Observer) stored(end kafka.Offset, lastEpoch kafka.LeaderEpoch) {
 }
 
 // SetPromise sets this broker's recovery promise. It must be called between two steps.
-func (c *Observer) SetPromise(p recovery.Promise) { c.promise = p }
+func (c *Observer) SetPromise(p quorumrecovery.Promise) { c.promise = p }
 
 // Epoch returns the highest epoch seen.
 func (c *Observer) Epoch() kafka.LeaderEpoch { return c.epoch }

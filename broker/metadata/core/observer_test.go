@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -40,7 +40,7 @@ func TestObserver(t *testing.T) {
 			if d.Cmd == "promise" {
 				var epoch int
 				d.ScanArgs(t, "epoch", &epoch)
-				c.SetPromise(recovery.Promise{Recovery: kafka.UUID{1}, Epoch: kafka.LeaderEpoch(epoch)})
+				c.SetPromise(quorumrecovery.Promise{Recovery: kafka.UUID{1}, Epoch: kafka.LeaderEpoch(epoch)})
 				return ""
 			}
 			if d.Cmd == "anchor" { // the last stored batch has one record

@@ -23,7 +23,7 @@ type golden struct {
 
 func goldens(t testing.TB) (all []golden) {
 	t.Helper()
-	files, err := filepath.Glob("../image/testdata/golden/*/*-0000000001.checkpoint")
+	files, err := filepath.Glob("../../metadatalog/image/testdata/golden/*/*-0000000001.checkpoint")
 	must(t, err)
 	for _, file := range files {
 		id, _ := snapshot.ParseName(filepath.Base(file))

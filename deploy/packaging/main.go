@@ -22,7 +22,7 @@ const allPlatforms = "linux/amd64,linux/arm64,darwin/amd64,darwin/arm64"
 func main() {
 	list := flag.String("platforms", allPlatforms, "comma-separated platforms to build for")
 	to := flag.String("to", "dist", "output directory, relative to the root of the clone; existing packages in it are removed")
-	root := flag.String("root", "..", "root directory of the clone")
+	root := flag.String("root", "../..", "root directory of the clone")
 	flag.Parse()
 	if err := run(*root, *to, *list); err != nil {
 		fmt.Fprintln(os.Stderr, "packaging:", err)

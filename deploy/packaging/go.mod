@@ -1,4 +1,4 @@
-module kvorum/packaging
+module kvorum/deploy/packaging
 
 go 1.26.4
 

@@ -1,6 +1,6 @@
 //go:build planted
 
-package recovery
+package quorumrecovery
 
 import (
 	"testing"

@@ -29,7 +29,7 @@ func emptyDir(t testing.TB) *snapshot.Dir {
 
 // TestGoldenImages loads Apache Kafka's snapshots as images, saves the images, and loads them again.
 func TestGoldenImages(t *testing.T) {
-	files, err := filepath.Glob("../../snapshot/testdata/golden/*/*.checkpoint")
+	files, err := filepath.Glob("../testdata/golden/*/*.checkpoint")
 	must(t, err)
 	topics := 0
 	for _, path := range files {

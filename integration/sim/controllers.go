@@ -4,13 +4,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	quorum "kvorum/quorum/core"
 	"kvorum/quorum/raft"
+	"kvorum/quorum/raft/rafttest"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -31,7 +31,7 @@ type controllerNode struct {
 	starts int
 
 	core       *quorum.Core
-	raft       *testlog.Node
+	raft       *rafttest.Node
 	inbox      []quorum.Event
 	leadership *quorum.Leadership
 	read       kafka.Offset
@@ -94,9 +94,9 @@ func (c *controllerNode) config() quorum.Config {
 		recovery = controller.RecoveryDisabled
 	}
 	return quorum.Config{
-		Self: c.id, DirectoryID: testlog.Directory(c.id), Incarnation: kafka.UUID{0: 7, 14: byte(c.starts), 15: byte(c.id)},
-		Endpoints: []image.Endpoint{testlog.Endpoint(c.id)},
-		Voters:    testlog.Voters(c.w.firstVoters()...),
+		Self: c.id, DirectoryID: rafttest.Directory(c.id), Incarnation: kafka.UUID{0: 7, 14: byte(c.starts), 15: byte(c.id)},
+		Endpoints: []image.Endpoint{rafttest.Endpoint(c.id)},
+		Voters:    rafttest.Voters(c.w.firstVoters()...),
 		Bootstrap: controller.BootstrapRecords(level, features, nil),
 		Settings: controller.Settings{
 			ClusterID: clusterID, NodeID: c.id, SessionTimeoutMs: sessionMs, NumPartitions: 1, DefaultReplicationFactor: 3,
@@ -309,7 +309,7 @@ func (c *controllerNode) stepEvent(ev quorum.Event) {
 		c.w.fail("MetadataLogMatching", "controller %d failed to replay the metadata log: %v", c.id, err)
 	}
 	if out.Claim != nil {
-		c.propose(rules.Command{Kind: rules.Claim, Node: c.id, Directory: testlog.Directory(c.id),
+		c.propose(rules.Command{Kind: rules.Claim, Node: c.id, Directory: rafttest.Directory(c.id),
 			Term: out.Claim.Term, Batches: out.Claim.Batch, BatchIfEmpty: out.Claim.BatchIfEmpty})
 	}
 	if a := out.Append; a != nil {

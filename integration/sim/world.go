@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
+	"kvorum/quorum/raft/rafttest"
 )
 
 // node identifies a simulated process. Brokers are numbered from 0 and controllers from 100. Clients use the node outside, which network faults never
@@ -37,8 +37,8 @@ type World struct {
 	next   int // index of the next fault in plan.Faults
 	open   []undo
 
-	group            *testlog.Group
-	proposals        []*testlog.Proposal // proposals not yet in the Raft log, or due to be duplicated
+	group            *rafttest.Group
+	proposals        []*rafttest.Proposal // proposals not yet in the Raft log, or due to be duplicated
 	controllers      []*controllerNode
 	brokers          []*broker
 	producers        []*client
@@ -106,7 +106,7 @@ func New(seed uint64, plan Plan) *World {
 		seed: seed, now: epochMs, plan: plan,
 		rnd: rand.New(rand.NewPCG(seed, 1)), peerRand: rand.New(rand.NewPCG(seed, 4)),
 		read: rand.New(rand.NewPCG(seed, 5)), groups: rand.New(rand.NewPCG(seed, 6)),
-		group:    testlog.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102),
+		group:    rafttest.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102),
 		requests: map[uint64]*controllerRequest{}, oracle: newOracle(), coverage: Coverage{}, lagShrinks: map[partitionVersion]bool{},
 	}
 	if plan.Quorums {

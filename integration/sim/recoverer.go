@@ -5,16 +5,16 @@ import (
 	"slices"
 	"time"
 
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replay"
+	"kvorum/quorum/raft/rafttest"
 )
 
 // recoverer performs a quorum recovery, as package admin does. It obtains a recovery promise from every reachable broker, selects the latest metadata
-// copy, and writes the new controllers' snapshot using the rules of broker/recovery.
+// copy, and writes the new controllers' snapshot using the rules of broker/quorumrecovery.
 type recoverer struct {
 	w     *World
 	rnd   *rand.Rand
@@ -30,7 +30,7 @@ type recoverer struct {
 
 // silence returns the time since a controller last responded to the broker, scaled up because simulated timeouts are shorter than real ones.
 func (b *broker) silence() time.Duration {
-	return time.Duration(b.w.now-b.answeredAt) * time.Millisecond * (recovery.MinSilence / time.Second)
+	return time.Duration(b.w.now-b.answeredAt) * time.Millisecond * (quorumrecovery.MinSilence / time.Second)
 }
 
 // loseQuorum kills all controllers and starts a quorum recovery.
@@ -141,12 +141,12 @@ func (r *recoverer) choose() {
 		epoch = max(epoch, b.seenEpoch, b.promise.Highest())
 	}
 	if r.epoch == 0 {
-		r.epoch = epoch + recovery.Jump
+		r.epoch = epoch + quorumrecovery.Jump
 	}
 	if !r.promises(r.id, r.epoch) {
 		return
 	}
-	if other := r.draw(); r.promises(other, r.epoch+recovery.Jump) {
+	if other := r.draw(); r.promises(other, r.epoch+quorumrecovery.Jump) {
 		w.fail("OneRecoveryAtATime", "all brokers promised both recovery %s and recovery %s", r.id, other)
 	}
 	taken := r.latest()
@@ -221,15 +221,15 @@ func (r *recoverer) latest() *image.Image {
 
 // carry returns the new quorum's initial state, or nil if a partition is in doubt or would have no leader.
 func (r *recoverer) carry(old *image.Image) *image.Image {
-	brokers, doubt := recovery.Brokers{Gone: r.gone, Fenced: map[kafka.BrokerID]bool{}}, false
+	brokers, doubt := quorumrecovery.Brokers{Gone: r.gone, Fenced: map[kafka.BrokerID]bool{}}, false
 	for b := range old.Brokers() {
 		brokers.Fenced[b.ID] = b.Fenced
 	}
 	partition := func(p *record.PartitionRecord) *record.PartitionRecord {
 		topic := old.Topic(p.TopicID).Name
 		next, verdict, inDoubt := brokers.Partition(p, minISROf(old, topic), r.ends(kafka.TopicPartition{Topic: topic, Partition: p.PartitionID}))
-		doubt = doubt || inDoubt || verdict == recovery.Offline
-		if verdict == recovery.Moved {
+		doubt = doubt || inDoubt || verdict == quorumrecovery.Offline
+		if verdict == quorumrecovery.Moved {
 			r.w.event("partition moved by a recovery")
 		}
 		return next
@@ -246,7 +246,7 @@ func (r *recoverer) carry(old *image.Image) *image.Image {
 		r.w.event("recovery had to wait")
 		return nil
 	}
-	return d.Apply(image.Position{Offset: recovery.Begin(r.taken.Offset, r.id) - 1, Epoch: r.epoch, TimestampMs: r.w.now})
+	return d.Apply(image.Position{Offset: quorumrecovery.Begin(r.taken.Offset, r.id) - 1, Epoch: r.epoch, TimestampMs: r.w.now})
 }
 
 // ends returns the log ends of a partition on the reachable brokers.
@@ -263,12 +263,12 @@ func (r *recoverer) ends(name kafka.TopicPartition) map[kafka.BrokerID]kafka.Epo
 // make builds the new quorum, with three voters that are not running yet.
 func (r *recoverer) make() *lostQuorum {
 	w, at := r.w, r.next.At()
-	p := &lostQuorum{group: testlog.NewGroup(at.Epoch + 1), informed: map[kafka.BrokerID]bool{}}
+	p := &lostQuorum{group: rafttest.NewGroup(at.Epoch + 1), informed: map[kafka.BrokerID]bool{}}
 	p.group.BeginAt(kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch})
 	before := w.controllers
 	w.within(p, func() {
 		w.quorum = newQuorum(w, 100, 101, 102)
-		voters := testlog.Voters(100, 101, 102)
+		voters := rafttest.Voters(100, 101, 102)
 		w.quorum.origin = &replay.Snapshot{Image: r.next, KRaftVersion: &record.KRaftVersion{KRaftVersion: 1}, Voters: &voters}
 		for i, c := range w.controllers {
 			c.starts = before[i].starts

@@ -4,10 +4,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 	quorum "kvorum/quorum/core"
+	"kvorum/quorum/raft/rafttest"
 )
 
 // operator adds and removes controllers one at a time, growing the quorum from one to three to five voters and shrinking it again.
@@ -93,7 +93,7 @@ func (x voterChange) request() kmsg.Request {
 	req := kmsg.NewPtrAddRaftVoterRequest()
 	req.Version, req.ClusterID, req.VoterID, req.VoterDirectoryID = 1, &id, int32(x.target.Node), x.target.Directory
 	req.AckWhenCommitted = true
-	l, at := kmsg.NewAddRaftVoterRequestListener(), testlog.Endpoint(x.target.Node)
+	l, at := kmsg.NewAddRaftVoterRequestListener(), rafttest.Endpoint(x.target.Node)
 	l.Name, l.Host, l.Port = at.Name, at.Host, at.Port
 	req.Listeners = append(req.Listeners, l)
 	return req

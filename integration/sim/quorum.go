@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/replay"
 	quorum "kvorum/quorum/core"
+	"kvorum/quorum/raft/rafttest"
 	"kvorum/quorum/raft/rules"
 	"kvorum/quorum/voters"
 )
@@ -103,7 +103,7 @@ func (w *World) firstVoters() []kafka.NodeID {
 }
 
 func (c *controllerNode) replica() replica {
-	return replica{voters.Controller{Node: c.id, Directory: testlog.Directory(c.id)}, c.raftState.formatCount}
+	return replica{voters.Controller{Node: c.id, Directory: rafttest.Directory(c.id)}, c.raftState.formatCount}
 }
 
 // behind returns the number of commands that a controller has stored but not applied.
@@ -222,7 +222,7 @@ func (q *changingQuorum) replicate() {
 
 // write commits a Raft-internal command and returns the new number of commands.
 func (q *changingQuorum) write(level uint32) int {
-	q.w.group.Place(&testlog.Proposal{Node: q.leader().id, Command: rules.Command{Kind: rules.RaiseLevel, Level: level}})
+	q.w.group.Place(&rafttest.Proposal{Node: q.leader().id, Command: rules.Command{Kind: rules.RaiseLevel, Level: level}})
 	q.replicate()
 	return q.w.group.Commands()
 }
@@ -303,7 +303,7 @@ func (c *controllerNode) reportPosition() {
 	to, instance := c.w.controllers[c.state.Leader-firstController], c.starts
 	c.w.send(c.node(), to.node(), func() {
 		if c.starts == instance && c.state != nil {
-			to.inbox = append(to.inbox, quorum.Fetched{Replica: c.id, Directory: testlog.Directory(c.id), Offset: c.state.End})
+			to.inbox = append(to.inbox, quorum.Fetched{Replica: c.id, Directory: rafttest.Directory(c.id), Offset: c.state.End})
 		}
 	})
 }

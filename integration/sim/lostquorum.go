@@ -1,10 +1,10 @@
 package sim
 
 import (
-	"kvorum/broker/recovery"
+	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testlog"
 	"kvorum/metadatalog/replay"
+	"kvorum/quorum/raft/rafttest"
 )
 
 // When all controllers are lost, an operator starts a new quorum from the brokers' metadata (recoverer.go). A majority of the old controllers may
@@ -15,8 +15,8 @@ const lostController = 200
 
 // lostQuorum is a quorum that a quorum recovery has replaced.
 type lostQuorum struct {
-	group       *testlog.Group
-	proposals   []*testlog.Proposal
+	group       *rafttest.Group
+	proposals   []*rafttest.Proposal
 	quorum      *changingQuorum
 	controllers []*controllerNode
 	all         []*controllerNode // the same controllers, not swapped out by within
@@ -95,7 +95,7 @@ func (b *broker) contactOldQuorum() {
 
 // recovered is a broker's durable state about quorum recoveries and the quorum that it follows.
 type recovered struct {
-	promise recovery.Promise
+	promise quorumrecovery.Promise
 	// base is the snapshot at the start of the metadata log, or nil.
 	base *replay.Snapshot
 	// seenEpoch is the latest quorum epoch that the broker has seen, and answeredAt is the time of the last controller response.

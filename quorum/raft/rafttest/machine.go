@@ -1,4 +1,4 @@
-package testlog
+package rafttest
 
 import (
 	"bytes"
