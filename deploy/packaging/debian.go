@@ -37,7 +37,7 @@ func (b *builder) writeDebian(to string, p *program, shared []file) error {
 			return err
 		}
 	}
-	own := filepath.Join(b.root, "packaging", "files")
+	own := filepath.Join(b.root, "deploy", "packaging", "files")
 	variables := map[string]string{"VERSION": p.version, "ARCH": p.arch, "PROGRAM": p.path, "SHARED": work, "FILES": own}
 	config, err := nfpm.ParseWithEnvMapping(bytes.NewReader(debianConfig), func(name string) string { return variables[name] })
 	if err != nil {

@@ -82,7 +82,7 @@ func clone(t *testing.T, to string) string {
 // changeDefaults commits a change to the packaged config file, so that an upgrade must choose between the new file and the operator's.
 func changeDefaults(t *testing.T, tree string) {
 	t.Helper()
-	file := filepath.Join(tree, "packaging", "files", "server.properties")
+	file := filepath.Join(tree, "deploy", "packaging", "files", "server.properties")
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
