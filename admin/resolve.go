@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"kvorum/broker/statelog"
+	"kvorum/broker/coordinator/statelog"
 	"kvorum/internal/kafka"
 )
 

@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/coordinator"
+	"kvorum/broker/coordinator/group"
+	sharecoord "kvorum/broker/coordinator/share"
+	"kvorum/broker/coordinator/txn"
 	"kvorum/broker/handler"
 	"kvorum/broker/metadata"
-	"kvorum/broker/persister"
-	"kvorum/broker/transactions"
 	"kvorum/config"
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
@@ -213,20 +213,20 @@ func (a *autoCreate) topic(name string) kmsg.CreateTopicsRequestTopic {
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, a.node.Cluster.NumPartitions, a.node.Cluster.DefaultReplicationFactor
 	var configs [][2]string
 	switch name {
-	case coordinator.Topic:
+	case group.Topic:
 		o := a.node.Broker.Offsets
 		t.NumPartitions, t.ReplicationFactor = o.Partitions, o.ReplicationFactor
 		configs = [][2]string{
 			{"cleanup.policy", "compact"}, {"compression.type", "producer"}, {"segment.bytes", strconv.Itoa(int(o.SegmentBytes))},
 		}
-	case persister.Topic: // ShareCoordinatorService.shareGroupStateTopicConfigs
+	case sharecoord.Topic: // ShareCoordinatorService.shareGroupStateTopicConfigs
 		o := a.node.Broker.ShareState
 		t.NumPartitions, t.ReplicationFactor = o.Partitions, o.ReplicationFactor
 		configs = [][2]string{
 			{"cleanup.policy", "delete"}, {"compression.type", "producer"}, {"segment.bytes", strconv.Itoa(int(o.SegmentBytes))},
 			{"min.insync.replicas", strconv.Itoa(o.MinISR)}, {"retention.ms", "-1"},
 		}
-	case transactions.Topic: // TransactionLog and TransactionStateManager.transactionTopicConfigs
+	case txn.Topic: // TransactionLog and TransactionStateManager.transactionTopicConfigs
 		o := a.node.Broker.Transactions
 		t.NumPartitions, t.ReplicationFactor = o.Partitions, o.ReplicationFactor
 		configs = [][2]string{

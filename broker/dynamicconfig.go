@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"kvorum/broker/group"
+	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/problem"
@@ -19,7 +19,7 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	running := layers.Running()
 	b.dirs.Tune(tuning(running))
 	b.replicas.SetFetchers(running.Fetchers)
-	b.groups.Configure(func(c *group.Config) {
+	b.groups.Configure(func(c *groupcore.Config) {
 		c.Consumer.AssignmentMs, c.Streams.AssignmentMs = int32(running.AssignmentInterval.Milliseconds()), int32(running.StreamsInterval.Milliseconds())
 		c.Share.AssignmentMs = int32(running.ShareInterval.Milliseconds())
 	})

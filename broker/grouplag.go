@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
+	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -121,7 +121,7 @@ func (b *Broker) committed(ctx context.Context, limit int) []groupOffsets {
 		all := kmsg.NewOffsetFetchRequestGroup()
 		all.Group = id
 		req := &kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{all}}
-		for _, t := range b.groups.OffsetFetch(ctx, group.Client{}, req).Groups[0].Topics {
+		for _, t := range b.groups.OffsetFetch(ctx, groupcore.Client{}, req).Groups[0].Topics {
 			for _, p := range t.Partitions {
 				if p.ErrorCode == 0 && p.Offset >= 0 {
 					g.offsets[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}] = kafka.Offset(p.Offset)

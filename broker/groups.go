@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"kvorum/broker/group"
-	"kvorum/broker/group/consumer"
-	"kvorum/broker/group/share"
-	"kvorum/broker/group/streams"
+	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/coordinator/group/core/consumer"
+	"kvorum/broker/coordinator/group/core/share"
+	"kvorum/broker/coordinator/group/core/streams"
+	"kvorum/broker/coordinator/statelog"
+	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/broker/replica"
-	"kvorum/broker/statelog"
-	"kvorum/broker/statelog/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
@@ -37,7 +37,7 @@ func (l stateLog) HighWatermark() (kafka.Offset, error) {
 }
 
 // Append implements statelog.Log.
-func (l stateLog) Append(records []byte, o core.AppendOptions) (kafka.Offset, error) {
+func (l stateLog) Append(records []byte, o logcore.AppendOptions) (kafka.Offset, error) {
 	done, err := l.partition.Append(records, replica.AppendOptions{
 		AppendOptions: storage.AppendOptions{
 			Origin: producer.Coordinator, NowMs: o.NowMs, TransactionVersion: o.TransactionVersion, Guard: o.Guard,
@@ -67,8 +67,8 @@ func (l stateLog) Yield(ctx context.Context, corrupt kafka.Offset) (kafka.Offset
 	return l.partition.Yield(ctx, corrupt)
 }
 
-func groupConfig(r config.GroupRules, restoreWindow time.Duration) group.Config {
-	return group.Config{
+func groupConfig(r config.GroupRules, restoreWindow time.Duration) groupcore.Config {
+	return groupcore.Config{
 		InitialRebalanceDelayMs: int32(r.InitialRebalanceDelay.Milliseconds()),
 		MinSessionTimeoutMs:     int32(r.MinSessionTimeout.Milliseconds()), MaxSessionTimeoutMs: int32(r.MaxSessionTimeout.Milliseconds()),
 		MaxSize: r.MaxSize, OffsetMetadataMax: r.OffsetMetadataMax, OffsetsRetentionMs: r.OffsetsRetention.Milliseconds(),
@@ -88,9 +88,9 @@ func groupConfig(r config.GroupRules, restoreWindow time.Duration) group.Config 
 }
 
 // heartbeatPace converts the heartbeat configs. It lets the coordinator choose the values that are not configured.
-func heartbeatPace(h config.Heartbeat) group.HeartbeatInterval {
-	own := group.Defaults.Consumer.Heartbeat // the same for all group types
-	return group.HeartbeatInterval{MaxMs: int32(h.Interval.Milliseconds()), MinMs: max(own.MinMs, int32(h.Min.Milliseconds()))}
+func heartbeatPace(h config.Heartbeat) groupcore.HeartbeatInterval {
+	own := groupcore.Defaults.Consumer.Heartbeat // the same for all group types
+	return groupcore.HeartbeatInterval{MaxMs: int32(h.Interval.Milliseconds()), MinMs: max(own.MinMs, int32(h.Min.Milliseconds()))}
 }
 
 func streamsRules(r config.StreamsRules) streams.Rules {

@@ -8,13 +8,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"kvorum/broker/controllers"
-	"kvorum/broker/coordinator"
-	"kvorum/broker/group"
+	"kvorum/broker/coordinator/group"
+	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/coordinator/txn"
 	"kvorum/broker/handler"
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
-	"kvorum/broker/transactions"
 	"kvorum/internal/kafka"
 	"kvorum/internal/printable"
 	"kvorum/listener/secure"
@@ -158,54 +158,54 @@ var logMetrics = []metric[*storage.Log]{
 }
 
 // kafka.server:type=group-coordinator-metrics.
-var coordinatorMetrics = []metric[*coordinator.Metrics]{
+var coordinatorMetrics = []metric[*group.Metrics]{
 	counter("kafka_group_coordinator_offset_commit_total", "Committed offsets.",
-		func(m *coordinator.Metrics) int64 { return m.Commits.Load() }),
+		func(m *group.Metrics) int64 { return m.Commits.Load() }),
 	counter("kafka_group_coordinator_offset_expiration_total", "Expired offsets.",
-		func(m *coordinator.Metrics) int64 { return m.Expirations.Load() }),
+		func(m *group.Metrics) int64 { return m.Expirations.Load() }),
 	counter("kafka_group_coordinator_offset_deletion_total", "Deleted offsets.",
-		func(m *coordinator.Metrics) int64 { return m.Deletions.Load() }),
+		func(m *group.Metrics) int64 { return m.Deletions.Load() }),
 	counter("kafka_group_coordinator_group_completed_rebalance_total", "Completed rebalances of classic groups.",
-		func(m *coordinator.Metrics) int64 { return m.Rebalances.Load() }),
+		func(m *group.Metrics) int64 { return m.Rebalances.Load() }),
 	counter("kafka_group_coordinator_consumer_group_rebalance_total", "Rebalances of groups that use the consumer protocol.",
-		func(m *coordinator.Metrics) int64 { return m.ConsumerRebalances.Load() }),
+		func(m *group.Metrics) int64 { return m.ConsumerRebalances.Load() }),
 	counter("kafka_group_coordinator_streams_group_rebalance_total", "Rebalances of groups that use the streams protocol.",
-		func(m *coordinator.Metrics) int64 { return m.StreamsRebalances.Load() }),
+		func(m *group.Metrics) int64 { return m.StreamsRebalances.Load() }),
 	counter("kafka_group_coordinator_share_group_rebalance_total", "Rebalances of share groups.",
-		func(m *coordinator.Metrics) int64 { return m.ShareRebalances.Load() }),
+		func(m *group.Metrics) int64 { return m.ShareRebalances.Load() }),
 	counter("kafka_group_coordinator_partition_load_total", "Completed loads of __consumer_offsets partitions.",
-		func(m *coordinator.Metrics) int64 { return m.Loads.Load() }),
+		func(m *group.Metrics) int64 { return m.Loads.Load() }),
 	counter("kafka_group_coordinator_partition_load_failed_total", "Failed loads of __consumer_offsets partitions.",
-		func(m *coordinator.Metrics) int64 { return m.LoadFailures.Load() }),
+		func(m *group.Metrics) int64 { return m.LoadFailures.Load() }),
 	counter("kvorum_group_coordinator_commit_timeouts_total", "Requests that timed out waiting for the high watermark of __consumer_offsets.",
-		func(m *coordinator.Metrics) int64 { return m.CommitTimeouts.Load() }),
+		func(m *group.Metrics) int64 { return m.CommitTimeouts.Load() }),
 	counter("kvorum_group_coordinator_failed_appends_total", "Batches of group state that could not be written.",
-		func(m *coordinator.Metrics) int64 { return m.FailedAppends.Load() }),
+		func(m *group.Metrics) int64 { return m.FailedAppends.Load() }),
 }
 
 // kafka.coordinator.transaction:type=TransactionMarkerChannelManager, and metrics specific to kvorum.
-var transactionMetrics = []metric[*transactions.Metrics]{
+var transactionMetrics = []metric[*txn.Metrics]{
 	gauge("kafka_transaction_marker_channel_manager_unknown_destination_queue_size",
-		"Transaction markers that are waiting because their partitions have no leader.", func(m *transactions.Metrics) int64 { return m.Leaderless.Load() }),
+		"Transaction markers that are waiting because their partitions have no leader.", func(m *txn.Metrics) int64 { return m.Leaderless.Load() }),
 	gauge("kvorum_transaction_coordinator_ending_transactions",
 		"Transactions that are committed or aborted but whose markers have not reached all partitions yet.",
-		func(m *transactions.Metrics) int64 { return m.Ending.Load() }),
+		func(m *txn.Metrics) int64 { return m.Ending.Load() }),
 	counter("kvorum_transaction_coordinator_partition_load_failed_total", "Failed loads of __transaction_state partitions, counted once per attempt.",
-		func(m *transactions.Metrics) int64 { return m.LoadFailures.Load() }),
+		func(m *txn.Metrics) int64 { return m.LoadFailures.Load() }),
 }
 
 // kafka.coordinator.group:type=GroupMetadataManager, and group-count of
 // kafka.server:type=group-coordinator-metrics.
 var (
-	groupMetrics = []metric[*group.Counts]{
+	groupMetrics = []metric[*groupcore.Counts]{
 		gauge("kafka_group_metadata_manager_num_offsets", "Committed offsets managed by this coordinator.",
-			func(c *group.Counts) int { return c.Offsets }),
+			func(c *groupcore.Counts) int { return c.Offsets }),
 		gauge("kafka_group_coordinator_offset_count", "Committed offsets managed by this coordinator, under the metric name used since Apache Kafka 4.4.",
-			func(c *group.Counts) int { return c.Offsets }),
+			func(c *groupcore.Counts) int { return c.Offsets }),
 		gauge("kafka_group_metadata_manager_num_groups", "Classic groups managed by this coordinator.",
-			(*group.Counts).ClassicGroups),
-		groupsIn(group.PreparingRebalance, "preparing_rebalance"), groupsIn(group.CompletingRebalance, "completing_rebalance"),
-		groupsIn(group.Stable, "stable"), groupsIn(group.Dead, "dead"), groupsIn(group.Empty, "empty"),
+			(*groupcore.Counts).ClassicGroups),
+		groupsIn(groupcore.PreparingRebalance, "preparing_rebalance"), groupsIn(groupcore.CompletingRebalance, "completing_rebalance"),
+		groupsIn(groupcore.Stable, "stable"), groupsIn(groupcore.Dead, "dead"), groupsIn(groupcore.Empty, "empty"),
 	}
 	protocolMetrics = []metric[int]{
 		gauge("kafka_group_coordinator_group_count", "Groups managed by this coordinator, by protocol.",
@@ -223,9 +223,9 @@ func groupsByState(protocol string) []metric[int] {
 		"Groups that use the "+protocol+" protocol and are managed by this coordinator, by state.", func(n int) int { return n }, "state")}
 }
 
-func groupsIn(phase group.Phase, name string) metric[*group.Counts] {
+func groupsIn(phase groupcore.Phase, name string) metric[*groupcore.Counts] {
 	return gauge("kafka_group_metadata_manager_num_groups_"+name, "Classic groups in state "+phase.String()+".",
-		func(c *group.Counts) int { return c.Classic[phase] })
+		func(c *groupcore.Counts) int { return c.Classic[phase] })
 }
 
 // lifecycleStats holds the broker's lifecycle state and its progress in the metadata log.
@@ -375,7 +375,7 @@ func (c collector) groups(out chan<- prometheus.Metric) {
 		collect(out, protocolMetrics, n, kind)
 	}
 	for phase, n := range counts.Classic {
-		collect(out, stateMetrics["classic"], n, group.Phase(phase).String())
+		collect(out, stateMetrics["classic"], n, groupcore.Phase(phase).String())
 	}
 	for kind, states := range counts.States {
 		for state, n := range states {

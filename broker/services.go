@@ -13,17 +13,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/coordinator"
+	"kvorum/broker/coordinator/group"
+	sharecoord "kvorum/broker/coordinator/share"
+	"kvorum/broker/coordinator/statelog"
+	"kvorum/broker/coordinator/txn"
 	"kvorum/broker/handler"
 	"kvorum/broker/lifecycle/core"
-	"kvorum/broker/persister"
 	"kvorum/broker/producerid"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
-	"kvorum/broker/statelog"
 	"kvorum/broker/storage"
-	"kvorum/broker/transactions"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
@@ -42,15 +42,15 @@ type services struct {
 	ownDisks    []*diskspace.Disk          // the disks whose monitors this broker runs
 	dirs        *storage.Dirs
 	replicas    *replica.Partitions
-	groups      *coordinator.Groups
+	groups      *group.Groups
 	producerIDs *producerid.IDs
 	// transactions is the transaction coordinator. stateLogs holds the runtimes of the transaction, group and share coordinators, by state topic.
-	transactions *transactions.Coordinator
+	transactions *txn.Coordinator
 	stateLogs    map[string]*statelog.Runtime
 	// shareStates is this broker's share coordinator, which stores the progress of share groups. persister is the client through which partition
 	// leaders, the group coordinator and admin requests reach the share coordinator on any broker.
-	shareStates *persister.Coordinator
-	persister   *persister.Client
+	shareStates *sharecoord.Coordinator
+	persister   *sharecoord.Client
 	endOffsets  *endOffsets
 	// shares delivers records to share groups from the partitions that this broker leads.
 	shares        *share.Shares
@@ -88,7 +88,7 @@ func (b *Broker) openServices() {
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 	})
 	b.openShareStates()
-	b.groups = coordinator.New(coordinator.Config{
+	b.groups = group.New(group.Config{
 		Group: groupConfig(own.Group, own.RestoreWindow), CommitTimeout: own.Group.CommitTimeout,
 		Compression: batch.Codec(own.Offsets.Codec).Default(), Persister: b.persister, Random: rand.Reader, Clock: clock.System,
 		Logger: b.logger.With("component", "groups"),
@@ -98,7 +98,7 @@ func (b *Broker) openServices() {
 	})
 	b.transactions = b.newTransactions()
 	b.stateLogs = map[string]*statelog.Runtime{
-		coordinator.Topic: b.groups.Runtime, transactions.Topic: b.transactions.Runtime, persister.Topic: b.shareStates.Runtime,
+		group.Topic: b.groups.Runtime, txn.Topic: b.transactions.Runtime, sharecoord.Topic: b.shareStates.Runtime,
 	}
 	b.autoCreate = newAutoCreate(b.forwarding, node, b.visible, b.logger)
 	b.openShares()

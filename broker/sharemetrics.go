@@ -6,9 +6,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/share"
 	"kvorum/broker/share/core"
-	"kvorum/broker/statelog"
 )
 
 // kafka.server:type=ShareGroupMetrics.

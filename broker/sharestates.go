@@ -3,10 +3,10 @@ package broker
 import (
 	"context"
 
-	"kvorum/broker/persister"
+	sharecoord "kvorum/broker/coordinator/share"
+	sharestate "kvorum/broker/coordinator/share/core"
+	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/replica"
-	"kvorum/broker/sharestate"
-	"kvorum/broker/statelog"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -16,7 +16,7 @@ import (
 // openShareStates creates the share coordinator and the client for the share coordinators of all brokers.
 func (b *Broker) openShareStates() {
 	own := b.cfg.Node.Broker.ShareState
-	b.shareStates = persister.New(persister.Config{
+	b.shareStates = sharecoord.New(sharecoord.Config{
 		World: sharestate.World{
 			Image: image.Empty(), Updates: own.Updates, ColdMs: own.Cold.Milliseconds(), PruneMs: own.Prune.Milliseconds(),
 			RestoreWindowMs: b.cfg.Node.Broker.RestoreWindow.Milliseconds(),
@@ -24,23 +24,23 @@ func (b *Broker) openShareStates() {
 		Prune: b.pruneShareState, CommitTimeout: own.WriteTimeout, Compression: batch.Codec(own.Codec).Default(), Clock: clock.System,
 		Logger: b.logger.With("component", "share-coordinator"),
 	})
-	b.persister = persister.NewClient(b.toBrokers(), b.shareCoordinator)
+	b.persister = sharecoord.NewClient(b.toBrokers(), b.shareCoordinator)
 	b.endOffsets = newEndOffsets(b.toBrokers(), b.replicas.Leader, b.cfg.Node.Broker.MarkerTimeout)
 }
 
 // pruneShareState deletes obsolete records from __share_group_state.
 func (b *Broker) pruneShareState(ctx context.Context, p kafka.PartitionID, before kafka.Offset) error {
-	tp := kafka.TopicPartition{Topic: persister.Topic, Partition: p}
+	tp := kafka.TopicPartition{Topic: sharecoord.Topic, Partition: p}
 	return b.replicas.DeleteRecords(ctx, b.cfg.Node.Broker.MarkerTimeout, []replica.DeleteRecordsPartition{{TopicPartition: tp, Offset: before}}, nil)[0].Err
 }
 
 // shareCoordinator returns the broker that stores a part of a share group's state. id is the ID of a sharestate.Part. The state topic is created on
 // first use.
 func (b *Broker) shareCoordinator(ctx context.Context, id string) (kafka.BrokerID, bool) {
-	topic := b.visible.Load().TopicByName(persister.Topic)
+	topic := b.visible.Load().TopicByName(sharecoord.Topic)
 	if topic == nil {
-		b.autoCreate.Create(ctx, nil, []string{persister.Topic})
-		if topic = b.visible.Load().TopicByName(persister.Topic); topic == nil {
+		b.autoCreate.Create(ctx, nil, []string{sharecoord.Topic})
+		if topic = b.visible.Load().TopicByName(sharecoord.Topic); topic == nil {
 			return kafka.NoLeader, false
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/batcher"
-	"kvorum/broker/transactions"
-	"kvorum/broker/txn"
+	"kvorum/broker/coordinator/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -18,17 +18,17 @@ import (
 )
 
 // newTransactions creates the transaction coordinator. The replicas and the producer ID allocator must already exist.
-func (b *Broker) newTransactions() *transactions.Coordinator {
+func (b *Broker) newTransactions() *txn.Coordinator {
 	own := b.cfg.Node.Broker
-	return transactions.New(transactions.Config{
+	return txn.New(txn.Config{
 		Self: kafka.BrokerID(b.cfg.Node.ID), World: transactionWorld(own.Transactions, image.Empty()),
 		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, NoController: b.controllersUnreachable, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
 		Fenced: b.peerFenced, Clock: clock.System, Logger: b.logger.With("component", "transactions"),
 	})
 }
 
-func transactionWorld(r config.TransactionRules, im *image.Image) txn.World {
-	return txn.World{
+func transactionWorld(r config.TransactionRules, im *image.Image) txncore.World {
+	return txncore.World{
 		Version: im.FeatureLevel(image.FeatureTransactionVersion), ExpirationMs: r.Expiration.Milliseconds(), ExpiryCheckMs: r.ExpiryCheck.Milliseconds(),
 	}
 }

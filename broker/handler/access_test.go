@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
+	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -316,31 +316,31 @@ func isDenial(code errcode.Code) bool {
 // idleGroups is a coordinator with the empty groups g and h, which have offsets for topics a and b.
 type idleGroups struct{ Groups }
 
-func (idleGroups) JoinGroup(_ context.Context, _ group.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
+func (idleGroups) JoinGroup(_ context.Context, _ groupcore.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	return q.ResponseKind().(*kmsg.JoinGroupResponse)
 }
 
-func (idleGroups) SyncGroup(_ context.Context, _ group.Client, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
+func (idleGroups) SyncGroup(_ context.Context, _ groupcore.Client, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
 	return q.ResponseKind().(*kmsg.SyncGroupResponse)
 }
 
-func (idleGroups) Heartbeat(_ context.Context, _ group.Client, q *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
+func (idleGroups) Heartbeat(_ context.Context, _ groupcore.Client, q *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
 	return q.ResponseKind().(*kmsg.HeartbeatResponse)
 }
 
-func (idleGroups) LeaveGroup(_ context.Context, _ group.Client, q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
+func (idleGroups) LeaveGroup(_ context.Context, _ groupcore.Client, q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	return q.ResponseKind().(*kmsg.LeaveGroupResponse)
 }
 
-func (idleGroups) OffsetCommit(_ context.Context, _ group.Client, q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
+func (idleGroups) OffsetCommit(_ context.Context, _ groupcore.Client, q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
 	return q.ResponseKind().(*kmsg.OffsetCommitResponse)
 }
 
-func (idleGroups) OffsetDelete(_ context.Context, _ group.Client, q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
+func (idleGroups) OffsetDelete(_ context.Context, _ groupcore.Client, q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
 	return q.ResponseKind().(*kmsg.OffsetDeleteResponse)
 }
 
-func (idleGroups) OffsetFetch(_ context.Context, _ group.Client, q *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
+func (idleGroups) OffsetFetch(_ context.Context, _ groupcore.Client, q *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 	found := kmsg.OffsetFetchResponseGroup{Group: q.Groups[0].Group}
 	if q.Groups[0].Topics == nil {
 		found.Topics = []kmsg.OffsetFetchResponseGroupTopic{{Topic: "a"}, {Topic: "b"}}
@@ -355,7 +355,7 @@ func (idleGroups) ListGroups(_ context.Context, q *kmsg.ListGroupsRequest) *kmsg
 }
 
 func (idleGroups) ConsumerGroupHeartbeat(
-	_ context.Context, _ group.Client, q *kmsg.ConsumerGroupHeartbeatRequest,
+	_ context.Context, _ groupcore.Client, q *kmsg.ConsumerGroupHeartbeatRequest,
 ) *kmsg.ConsumerGroupHeartbeatResponse {
 	return q.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
 }
@@ -368,6 +368,6 @@ func (idleGroups) DescribeGroups(_ context.Context, q *kmsg.DescribeGroupsReques
 	return q.ResponseKind().(*kmsg.DescribeGroupsResponse)
 }
 
-func (idleGroups) DeleteGroups(_ context.Context, _ group.Client, q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
+func (idleGroups) DeleteGroups(_ context.Context, _ groupcore.Client, q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
 	return q.ResponseKind().(*kmsg.DeleteGroupsResponse)
 }

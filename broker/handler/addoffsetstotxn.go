@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -35,8 +35,8 @@ func (h *Handlers) addOffsets(ctx context.Context, c *call, req *kmsg.AddOffsets
 	if !ok {
 		return errcode.CoordinatorNotAvailable
 	}
-	return h.cfg.Transactions.AddPartitions(ctx, txn.Add{
-		TransactionalID: req.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch},
+	return h.cfg.Transactions.AddPartitions(ctx, txncore.Add{
+		TransactionalID: req.TransactionalID, Producer: txncore.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch},
 		Partitions: []kafka.TopicPartition{p}, MayHold: true,
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -79,8 +79,8 @@ func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddP
 // the partitions that it sends, so for such requests addPartitions does not modify c and can run concurrently.
 func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction) []errcode.Code {
 	client := version < 4
-	q := txn.Add{
-		TransactionalID: t.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(t.ProducerID), Epoch: t.ProducerEpoch}, MayHold: true, Brief: !client,
+	q := txncore.Add{
+		TransactionalID: t.TransactionalID, Producer: txncore.Producer{ID: kafka.ProducerID(t.ProducerID), Epoch: t.ProducerEpoch}, MayHold: true, Brief: !client,
 	}
 	if !client {
 		q.Version = 2

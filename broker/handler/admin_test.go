@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/txn"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -350,7 +350,7 @@ func TestMarkerOfAnUnknownTransaction(t *testing.T) {
 		w.transactions.code = returned
 		got := send[*kmsg.WriteTxnMarkersResponse](w, 1, req).Markers[0].Topics[0].Partitions[0]
 		requested := w.transactions.takeRequests()
-		if want := (txn.Resolve{Producer: txn.Producer{ID: 9, Epoch: 4}, Commit: true}); len(requested) != 1 || requested[0] != want {
+		if want := (txncore.Resolve{Producer: txncore.Producer{ID: 9, Epoch: 4}, Commit: true}); len(requested) != 1 || requested[0] != want {
 			t.Errorf("unexpected coordinator requests %+v", requested)
 		}
 		if code(got.ErrorCode) != want {

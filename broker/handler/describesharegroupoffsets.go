@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/sharestate"
+	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )

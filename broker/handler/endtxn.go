@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -25,8 +25,8 @@ func (h *Handlers) endTxn(ctx context.Context, c *call, req *kmsg.EndTxnRequest)
 		res.ErrorCode = int16(errcode.InvalidRequest)
 		return res
 	}
-	q := txn.End{
-		TransactionalID: req.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch}, Commit: req.Commit,
+	q := txncore.End{
+		TransactionalID: req.TransactionalID, Producer: txncore.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch}, Commit: req.Commit,
 	}
 	if req.Version >= 5 {
 		q.Version = 2

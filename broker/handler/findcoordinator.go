@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/sharestate"
-	"kvorum/broker/statelog"
+	sharestate "kvorum/broker/coordinator/share/core"
+	"kvorum/broker/coordinator/statelog"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"

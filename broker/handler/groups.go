@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
+	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/rebalancelog"
@@ -13,30 +13,30 @@ import (
 
 // Groups is the group coordinator, implemented by coordinator.Groups. Each response has the version of its request.
 type Groups interface {
-	JoinGroup(context.Context, group.Client, *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse
-	SyncGroup(context.Context, group.Client, *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse
-	Heartbeat(context.Context, group.Client, *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse
-	LeaveGroup(context.Context, group.Client, *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse
-	OffsetCommit(context.Context, group.Client, *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse
+	JoinGroup(context.Context, groupcore.Client, *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse
+	SyncGroup(context.Context, groupcore.Client, *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse
+	Heartbeat(context.Context, groupcore.Client, *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse
+	LeaveGroup(context.Context, groupcore.Client, *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse
+	OffsetCommit(context.Context, groupcore.Client, *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse
 	// TxnOffsetCommit requires the verification guard of the group's partition, which Replicas.Guard returns.
-	TxnOffsetCommit(context.Context, group.Client, *kmsg.TxnOffsetCommitRequest, kafka.Guard) *kmsg.TxnOffsetCommitResponse
-	OffsetFetch(context.Context, group.Client, *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse
-	OffsetDelete(context.Context, group.Client, *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse
+	TxnOffsetCommit(context.Context, groupcore.Client, *kmsg.TxnOffsetCommitRequest, kafka.Guard) *kmsg.TxnOffsetCommitResponse
+	OffsetFetch(context.Context, groupcore.Client, *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse
+	OffsetDelete(context.Context, groupcore.Client, *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse
 	ListGroups(context.Context, *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse
 	DescribeGroups(context.Context, *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse
 	// Rebalances returns the recent rebalances of a group. RebalanceLoops returns the groups that rebalance repeatedly.
 	Rebalances(ctx context.Context, id string) []rebalancelog.Rebalance
 	RebalanceLoops(context.Context) []rebalancelog.RebalanceLoop
-	DeleteGroups(context.Context, group.Client, *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse
-	ConsumerGroupHeartbeat(context.Context, group.Client, *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse
+	DeleteGroups(context.Context, groupcore.Client, *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse
+	ConsumerGroupHeartbeat(context.Context, groupcore.Client, *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse
 	ConsumerGroupDescribe(context.Context, *kmsg.ConsumerGroupDescribeRequest) *kmsg.ConsumerGroupDescribeResponse
 	// EndTransaction writes the marker that ends a producer's transaction to a partition of __consumer_offsets. It returns protocol errors.
 	EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16) error
 }
 
 // client returns the sender's client ID and host, in the form that groups store for their members.
-func (c *call) client() group.Client {
-	out := group.Client{Host: "/" + kafka.HostText(c.Client.Addr())}
+func (c *call) client() groupcore.Client {
+	out := groupcore.Client{Host: "/" + kafka.HostText(c.Client.Addr())}
 	if c.ClientID != nil {
 		out.ID = *c.ClientID
 	}

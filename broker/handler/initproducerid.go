@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -41,13 +41,13 @@ func (h *Handlers) initProducerID(ctx context.Context, c *call, req *kmsg.InitPr
 	return res
 }
 
-func (h *Handlers) initTransactional(ctx context.Context, c *call, req *kmsg.InitProducerIDRequest) txn.Result {
+func (h *Handlers) initTransactional(ctx context.Context, c *call, req *kmsg.InitProducerIDRequest) txncore.Result {
 	if limit := h.cfg.Broker.Transactions.MaxTimeout.Milliseconds(); req.TransactionTimeoutMillis <= 0 || int64(req.TransactionTimeoutMillis) > limit {
-		return txn.Result{Code: errcode.InvalidTransactionTimeout, Producer: txn.NoProducer}
+		return txncore.Result{Code: errcode.InvalidTransactionTimeout, Producer: txncore.NoProducer}
 	}
-	q := txn.Init{TransactionalID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis, Expected: txn.NoProducer}
+	q := txncore.Init{TransactionalID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis, Expected: txncore.NoProducer}
 	if req.Version >= 3 {
-		q.Expected = txn.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch}
+		q.Expected = txncore.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch}
 	}
 	defer c.beginWait()()
 	return h.cfg.Transactions.InitProducerID(ctx, q)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/protocol/errcode"
 )
 
@@ -15,7 +15,7 @@ import (
 // this broker coordinates and the client may describe. v1 adds a duration filter, and v2 adds a pattern for the transactional ID.
 func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.ListTransactionsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListTransactionsResponse)
-	f := txn.Filter{States: req.StateFilters, Producers: req.ProducerIDFilters, LongerThanMs: -1}
+	f := txncore.Filter{States: req.StateFilters, Producers: req.ProducerIDFilters, LongerThanMs: -1}
 	if req.Version >= 1 {
 		f.LongerThanMs = req.DurationFilterMillis
 	}
@@ -27,7 +27,7 @@ func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.List
 		}
 	}
 	for _, name := range req.StateFilters {
-		if !txn.IsStateName(name) {
+		if !txncore.IsStateName(name) {
 			res.UnknownStateFilters = append(res.UnknownStateFilters, name)
 		}
 	}

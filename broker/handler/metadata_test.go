@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/coordinator"
+	"kvorum/broker/coordinator/group"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -252,7 +252,7 @@ func TestFindCoordinator(t *testing.T) {
 			t.Errorf("v%d: %+v", version, res)
 		}
 	}
-	if !slices.Equal(w.created, []string{coordinator.Topic, coordinator.Topic}) {
+	if !slices.Equal(w.created, []string{group.Topic, group.Topic}) {
 		t.Errorf("created %q", w.created)
 	}
 	w.autoCreates = true

@@ -3,8 +3,8 @@ package handler
 import (
 	"context"
 
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -33,8 +33,8 @@ func (p *produceOp) join(ctx context.Context) {
 		return
 	}
 	first := p.joining[0].first
-	add := txn.Add{
-		TransactionalID: *p.req.TransactionID, Producer: txn.Producer{ID: first.Producer, Epoch: first.Epoch}, Version: first.Version,
+	add := txncore.Add{
+		TransactionalID: *p.req.TransactionID, Producer: txncore.Producer{ID: first.Producer, Epoch: first.Epoch}, Version: first.Version,
 	}
 	var pending []int
 	for _, j := range p.joining {

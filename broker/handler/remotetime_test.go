@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
+	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/listener"
 )
 
@@ -23,12 +23,12 @@ func (g slowGroup) wait() {
 	g.took <- time.Since(start)
 }
 
-func (g slowGroup) JoinGroup(_ context.Context, _ group.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
+func (g slowGroup) JoinGroup(_ context.Context, _ groupcore.Client, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	g.wait()
 	return q.ResponseKind().(*kmsg.JoinGroupResponse)
 }
 
-func (g slowGroup) OffsetDelete(_ context.Context, _ group.Client, q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
+func (g slowGroup) OffsetDelete(_ context.Context, _ groupcore.Client, q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResponse {
 	g.wait()
 	return q.ResponseKind().(*kmsg.OffsetDeleteResponse)
 }

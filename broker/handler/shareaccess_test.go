@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
-	members "kvorum/broker/group/share"
+	groupcore "kvorum/broker/coordinator/group/core"
+	members "kvorum/broker/coordinator/group/core/share"
+	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/share/core"
-	"kvorum/broker/sharestate"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -24,7 +24,7 @@ import (
 // idleShares is a fake coordinator whose share groups are all empty.
 type idleShares struct{}
 
-func (idleShares) ShareGroupHeartbeat(_ context.Context, _ group.Client, q *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse {
+func (idleShares) ShareGroupHeartbeat(_ context.Context, _ groupcore.Client, q *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse {
 	return q.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
 }
 
@@ -33,13 +33,13 @@ func (idleShares) ShareGroupDescribe(_ context.Context, q *kmsg.ShareGroupDescri
 }
 
 func (idleShares) AlterShareGroupOffsets(
-	_ context.Context, _ group.Client, q *kmsg.AlterShareGroupOffsetsRequest,
+	_ context.Context, _ groupcore.Client, q *kmsg.AlterShareGroupOffsetsRequest,
 ) *kmsg.AlterShareGroupOffsetsResponse {
 	return q.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
 }
 
 func (idleShares) DeleteShareGroupOffsets(
-	_ context.Context, _ group.Client, q *kmsg.DeleteShareGroupOffsetsRequest,
+	_ context.Context, _ groupcore.Client, q *kmsg.DeleteShareGroupOffsetsRequest,
 ) *kmsg.DeleteShareGroupOffsetsResponse {
 	return q.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
 }

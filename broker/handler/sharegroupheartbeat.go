@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/share"
+	"kvorum/broker/coordinator/group/core/share"
 	"kvorum/protocol/errcode"
 )
 

@@ -5,19 +5,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
-	"kvorum/broker/group/share"
-	"kvorum/broker/sharestate"
+	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/coordinator/group/core/share"
+	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )
 
 // ShareGroups is the group coordinator for share groups. Each response has the version of its request.
 type ShareGroups interface {
-	ShareGroupHeartbeat(context.Context, group.Client, *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse
+	ShareGroupHeartbeat(context.Context, groupcore.Client, *kmsg.ShareGroupHeartbeatRequest) *kmsg.ShareGroupHeartbeatResponse
 	ShareGroupDescribe(context.Context, *kmsg.ShareGroupDescribeRequest) *kmsg.ShareGroupDescribeResponse
-	AlterShareGroupOffsets(context.Context, group.Client, *kmsg.AlterShareGroupOffsetsRequest) *kmsg.AlterShareGroupOffsetsResponse
-	DeleteShareGroupOffsets(context.Context, group.Client, *kmsg.DeleteShareGroupOffsetsRequest) *kmsg.DeleteShareGroupOffsetsResponse
+	AlterShareGroupOffsets(context.Context, groupcore.Client, *kmsg.AlterShareGroupOffsetsRequest) *kmsg.AlterShareGroupOffsetsResponse
+	DeleteShareGroupOffsets(context.Context, groupcore.Client, *kmsg.DeleteShareGroupOffsetsRequest) *kmsg.DeleteShareGroupOffsetsResponse
 	// SharePartitions returns the partitions that a share group has started to consume.
 	SharePartitions(ctx context.Context, id string) (share.Parts, errcode.Code)
 }

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
-	"kvorum/broker/group/streams"
+	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/coordinator/group/core/streams"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
@@ -17,7 +17,7 @@ import (
 
 // StreamsGroups is the group coordinator for Streams groups. Each response has the version of its request.
 type StreamsGroups interface {
-	StreamsGroupHeartbeat(context.Context, group.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Response
+	StreamsGroupHeartbeat(context.Context, groupcore.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Response
 	StreamsGroupDescribe(context.Context, *kmsg.StreamsGroupDescribeRequest) *kmsg.StreamsGroupDescribeResponse
 }
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
-	"kvorum/broker/group/streams"
+	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/coordinator/group/core/streams"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -18,7 +18,7 @@ import (
 // streamsGroups is a coordinator whose groups lack the topics "log" and "r".
 type streamsGroups struct{}
 
-func (streamsGroups) StreamsGroupHeartbeat(context.Context, group.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Response {
+func (streamsGroups) StreamsGroupHeartbeat(context.Context, groupcore.Client, *kmsg.StreamsGroupHeartbeatRequest) *streams.Response {
 	a := &streams.Response{StreamsGroupHeartbeatResponse: kmsg.NewPtrStreamsGroupHeartbeatResponse()}
 	a.HeartbeatIntervalMillis = 3_600_000
 	a.AddMissingTopicsDetail("Internal topics are missing: log, r")

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/streams"
+	"kvorum/broker/coordinator/group/core/streams"
 )
 
 // streamsTopicTracker tracks the creation of the internal topics of Kafka Streams applications. The heartbeat of every group member triggers the

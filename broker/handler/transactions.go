@@ -5,24 +5,24 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
 
 // Transactions is the transaction coordinator (transactions.Coordinator).
 type Transactions interface {
-	InitProducerID(context.Context, txn.Init) txn.Result
-	AddPartitions(context.Context, txn.Add) errcode.Code
-	VerifyPartitions(context.Context, txn.Add) []errcode.Code
-	EndTransaction(context.Context, txn.End) txn.Result
+	InitProducerID(context.Context, txncore.Init) txncore.Result
+	AddPartitions(context.Context, txncore.Add) errcode.Code
+	VerifyPartitions(context.Context, txncore.Add) []errcode.Code
+	EndTransaction(context.Context, txncore.End) txncore.Result
 	Describe(ctx context.Context, transactionalID string) kmsg.DescribeTransactionsResponseTransactionState
-	List(context.Context, txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errcode.Code)
+	List(context.Context, txncore.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errcode.Code)
 	// Join verifies with a transaction's coordinator that partitions led by this broker belong to the transaction. With transaction version 2, it adds
 	// them instead.
-	Join(context.Context, txn.Add) []errcode.Code
+	Join(context.Context, txncore.Add) []errcode.Code
 	// Resolve applies an operator's decision to a transaction whose records were lost from a partition of __transaction_state.
-	Resolve(context.Context, kafka.PartitionID, txn.Resolve) errcode.Code
+	Resolve(context.Context, kafka.PartitionID, txncore.Resolve) errcode.Code
 	// SupportedByAll reports whether all of the given brokers support transactions.
 	SupportedByAll(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group"
-	"kvorum/broker/txn"
+	groupcore "kvorum/broker/coordinator/group/core"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
@@ -31,24 +31,30 @@ func (t *transactions) receive(q any) errcode.Code {
 	return t.code
 }
 
-func (t *transactions) respond(q any) txn.Result {
+func (t *transactions) respond(q any) txncore.Result {
 	if code := t.receive(q); code != errcode.None {
-		return txn.Result{Code: code, Producer: txn.NoProducer}
+		return txncore.Result{Code: code, Producer: txncore.NoProducer}
 	}
-	return txn.Result{Producer: txn.Producer{ID: 7, Epoch: 3}}
+	return txncore.Result{Producer: txncore.Producer{ID: 7, Epoch: 3}}
 }
 
-func (t *transactions) InitProducerID(_ context.Context, q txn.Init) txn.Result { return t.respond(q) }
-func (t *transactions) EndTransaction(_ context.Context, q txn.End) txn.Result  { return t.respond(q) }
-func (t *transactions) AddPartitions(_ context.Context, q txn.Add) errcode.Code { return t.receive(q) }
-func (t *transactions) Join(ctx context.Context, q txn.Add) []errcode.Code {
+func (t *transactions) InitProducerID(_ context.Context, q txncore.Init) txncore.Result {
+	return t.respond(q)
+}
+func (t *transactions) EndTransaction(_ context.Context, q txncore.End) txncore.Result {
+	return t.respond(q)
+}
+func (t *transactions) AddPartitions(_ context.Context, q txncore.Add) errcode.Code {
+	return t.receive(q)
+}
+func (t *transactions) Join(ctx context.Context, q txncore.Add) []errcode.Code {
 	return t.VerifyPartitions(ctx, q)
 }
-func (t *transactions) VerifyPartitions(_ context.Context, q txn.Add) []errcode.Code {
+func (t *transactions) VerifyPartitions(_ context.Context, q txncore.Add) []errcode.Code {
 	return slices.Repeat([]errcode.Code{t.receive(q)}, len(q.Partitions))
 }
 
-func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txn.Resolve) errcode.Code {
+func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txncore.Resolve) errcode.Code {
 	return t.receive(q)
 }
 
@@ -62,7 +68,7 @@ func (t *transactions) Describe(_ context.Context, id string) kmsg.DescribeTrans
 	}
 }
 
-func (t *transactions) List(_ context.Context, f txn.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errcode.Code) {
+func (t *transactions) List(_ context.Context, f txncore.Filter) ([]kmsg.ListTransactionsResponseTransactionState, errcode.Code) {
 	return []kmsg.ListTransactionsResponseTransactionState{{TransactionalID: "x"}, {TransactionalID: "y"}}, t.receive(f)
 }
 
@@ -101,7 +107,7 @@ func TestProduceInTransactions(t *testing.T) {
 		if !slices.Equal(codes, []errcode.Code{errcode.None, errcode.None, errcode.NotLeaderOrFollower}) {
 			t.Errorf("v%d: %v", version, codes)
 		}
-		want := txn.Add{TransactionalID: "x", Producer: txn.Producer{ID: producer}, Version: protocol,
+		want := txncore.Add{TransactionalID: "x", Producer: txncore.Producer{ID: producer}, Version: protocol,
 			Partitions: []kafka.TopicPartition{{Topic: "a"}, {Topic: "a", Partition: 1}}}
 		if requested := w.transactions.takeRequests(); fmt.Sprint(requested) != fmt.Sprint([]any{want}) {
 			t.Errorf("v%d: got coordinator requests %+v, want %+v", version, requested, want)
@@ -173,7 +179,7 @@ type guardedGroups struct {
 	guard kafka.Guard
 }
 
-func (g *guardedGroups) TxnOffsetCommit(_ context.Context, _ group.Client, q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) *kmsg.TxnOffsetCommitResponse {
+func (g *guardedGroups) TxnOffsetCommit(_ context.Context, _ groupcore.Client, q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) *kmsg.TxnOffsetCommitResponse {
 	g.guard = guard
 	return &kmsg.TxnOffsetCommitResponse{Topics: []kmsg.TxnOffsetCommitResponseTopic{
 		{Topic: q.Topics[0].Topic, Partitions: make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(q.Topics[0].Partitions))},
@@ -196,7 +202,7 @@ func TestTxnOffsetCommit(t *testing.T) {
 		if !slices.Equal(codes, []errcode.Code{errcode.None, missing}) || groups.guard <= 0 {
 			t.Errorf("v%d: got codes %v and guard %d", version, codes, groups.guard)
 		}
-		q := w.transactions.takeRequests()[0].(txn.Add)
+		q := w.transactions.takeRequests()[0].(txncore.Add)
 		if q.TransactionalID != "x" || q.Partitions[0].Topic != kafka.OffsetsTopic || q.Version != 2*(version/5) {
 			t.Errorf("v%d: unexpected coordinator request %+v", version, q)
 		}
@@ -219,7 +225,7 @@ func TestAddPartitionsToTxn(t *testing.T) {
 			t.Errorf("v%d: with one unknown topic: %+v", version, res)
 		}
 		res = send[*kmsg.AddPartitionsToTxnResponse](w, version, &kmsg.AddPartitionsToTxnRequest{TransactionalID: "x", ProducerID: 7, Topics: both[:1]})
-		q, ok := w.transactions.takeRequests()[0].(txn.Add)
+		q, ok := w.transactions.takeRequests()[0].(txncore.Add)
 		if res.Topics[0].Partitions[0].ErrorCode != 0 || !ok || !q.MayHold || q.Version != 0 || q.Producer.ID != 7 {
 			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
@@ -246,13 +252,13 @@ func TestInitProducerIDOfTransactions(t *testing.T) {
 	for version := int16(0); version <= 5; version++ {
 		req := initProducer(&id)
 		req.TransactionTimeoutMillis = 60_000
-		want := txn.NoProducer
+		want := txncore.NoProducer
 		if version >= 3 {
 			req.ProducerID, req.ProducerEpoch = 5, 1
-			want = txn.Producer{ID: 5, Epoch: 1}
+			want = txncore.Producer{ID: 5, Epoch: 1}
 		}
 		res := send[*kmsg.InitProducerIDResponse](w, version, req)
-		if q := w.transactions.takeRequests()[0].(txn.Init); res.ProducerID != 7 || res.ProducerEpoch != 3 || q.TimeoutMs != 60_000 || q.Expected != want {
+		if q := w.transactions.takeRequests()[0].(txncore.Init); res.ProducerID != 7 || res.ProducerEpoch != 3 || q.TimeoutMs != 60_000 || q.Expected != want {
 			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
 		for _, timeout := range []int32{-1, 0, 60_001} {
@@ -276,7 +282,7 @@ func TestEndTxn(t *testing.T) {
 	w := newFixture(t)
 	for version := int16(0); version <= 5; version++ {
 		res := send[*kmsg.EndTxnResponse](w, version, &kmsg.EndTxnRequest{TransactionalID: "x", ProducerID: 7, ProducerEpoch: 2, Commit: true})
-		want := txn.End{TransactionalID: "x", Producer: txn.Producer{ID: 7, Epoch: 2}, Commit: true, Version: 2 * (version / 5)}
+		want := txncore.End{TransactionalID: "x", Producer: txncore.Producer{ID: 7, Epoch: 2}, Commit: true, Version: 2 * (version / 5)}
 		if q := w.transactions.takeRequests()[0]; res.ErrorCode != 0 || q != want || version == 5 && (res.ProducerID != 7 || res.ProducerEpoch != 3) {
 			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, q)
 		}
@@ -299,7 +305,7 @@ func TestDescribeAndListTransactions(t *testing.T) {
 	req := &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing", "gone"}, DurationFilterMillis: 5, TransactionalIDPattern: &pattern}
 	for version, longer := range []int64{-1, 5, 5} {
 		res := send[*kmsg.ListTransactionsResponse](w, int16(version), req)
-		f := w.transactions.takeRequests()[0].(txn.Filter)
+		f := w.transactions.takeRequests()[0].(txncore.Filter)
 		if len(res.TransactionStates) != 1 || !slices.Equal(res.UnknownStateFilters, []string{"gone"}) || f.LongerThanMs != longer ||
 			(f.IDs != nil) != (version == 2) {
 			t.Errorf("v%d: got %+v, coordinator request %+v", version, res, f)

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -110,8 +110,8 @@ func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetC
 	if !ok {
 		return 0, errcode.CoordinatorNotAvailable
 	}
-	join := txn.Add{
-		TransactionalID: q.TransactionalID, Producer: txn.Producer{ID: kafka.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch},
+	join := txncore.Add{
+		TransactionalID: q.TransactionalID, Producer: txncore.Producer{ID: kafka.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch},
 		Partitions: []kafka.TopicPartition{p},
 	}
 	if q.Version >= 5 {

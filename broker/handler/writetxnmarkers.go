@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/broker/coordinator"
+	"kvorum/broker/coordinator/group"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
@@ -89,7 +89,7 @@ func (w *markers) write(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPart
 	end := batch.EndTxn{
 		ProducerID: kafka.ProducerID(m.ProducerID), ProducerEpoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
 	}
-	if tp.Topic == coordinator.Topic {
+	if tp.Topic == group.Topic {
 		w.offsets.Go(func() error {
 			*code = w.errorCode(w.cfg.Groups.EndTransaction(w.ctx, tp.Partition, end, int16(m.TransactionVersion)))
 			return nil
@@ -97,8 +97,8 @@ func (w *markers) write(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPart
 		return
 	}
 	if tp.Topic == kafka.TransactionsTopic {
-		producer := txn.Producer{ID: end.ProducerID, Epoch: end.ProducerEpoch}
-		*code = w.errorCode(w.cfg.Transactions.Resolve(w.ctx, tp.Partition, txn.Resolve{Producer: producer, Commit: end.Commit}).Err())
+		producer := txncore.Producer{ID: end.ProducerID, Epoch: end.ProducerEpoch}
+		*code = w.errorCode(w.cfg.Transactions.Resolve(w.ctx, tp.Partition, txncore.Resolve{Producer: producer, Commit: end.Commit}).Err())
 		return
 	}
 	wait, err := w.append(tp, end, int16(m.TransactionVersion))

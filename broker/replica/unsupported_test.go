@@ -194,10 +194,10 @@ func TestEveryFeatureLevelHasAVerdict(t *testing.T) {
 		image.FeatureMetadataVersion:    int16(image.MV44IV2), // metadatalog/image
 		image.FeatureKRaftVersion:       1,                    // broker/metadata follows voter changes
 		image.FeatureELRVersion:         1,                    // the strict high watermark rule in core, and broker/incarnation
-		image.FeatureGroupVersion:       1,                    // broker/group/consumer
-		image.FeatureTransactionVersion: 2,                    // broker/txn
+		image.FeatureGroupVersion:       1,                    // broker/coordinator/group/core/consumer
+		image.FeatureTransactionVersion: 2,                    // broker/coordinator/txn/core
 		image.FeatureShareVersion:       2,                    // broker/share, including dead-letter queues
-		image.FeatureStreamsVersion:     1,                    // broker/group/streams
+		image.FeatureStreamsVersion:     1,                    // broker/coordinator/group/core/streams
 	}
 	for _, f := range image.SupportedFeatures() {
 		if level, ok := implemented[f.Name]; !ok || f.MaxSupportedVersion > level {

@@ -3,8 +3,8 @@ package share
 import (
 	"context"
 
+	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/broker/share/core"
-	"kvorum/broker/sharestate"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )

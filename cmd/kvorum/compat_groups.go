@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/consumer"
+	"kvorum/broker/coordinator/group/core/consumer"
 )
 
 // groupsTool implements kafka-consumer-groups.sh (ConsumerGroupCommand).

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/kvorumtest"
-	"kvorum/broker/statelog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"kvorum/broker/group/assignor"
+	"kvorum/broker/coordinator/group/core/assignor"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
 )

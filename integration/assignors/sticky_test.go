@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvorum/broker/group/streams"
+	"kvorum/broker/coordinator/group/core/streams"
 	"kvorum/integration/kit/peer"
 )
 

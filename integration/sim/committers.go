@@ -3,8 +3,8 @@ package sim
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/coordinator"
-	"kvorum/broker/group"
+	"kvorum/broker/coordinator/group"
+	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -183,7 +183,7 @@ func (w *World) callGroupCoordinator(client *waiting, id string, to *broker, q k
 		case g == nil:
 			w.send(to.node(), outside, func() { client.done(call) })
 		default:
-			r := &groupRequest{Request: coordinator.Request(group.Client{ID: id, Host: "/127.0.0.1"}, randomID(w.groups), q), body: q, over: over}
+			r := &groupRequest{Request: group.Request(groupcore.Client{ID: id, Host: "/127.0.0.1"}, randomID(w.groups), q), body: q, over: over}
 			r.From, r.onResponse = r, func(from *groupCoordinator, a kmsg.Response) {
 				arrived := answered(from, a)
 				w.send(to.node(), outside, func() {

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/coordinator"
-	"kvorum/broker/group"
+	"kvorum/broker/coordinator/group"
+	groupcore "kvorum/broker/coordinator/group/core"
+	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/broker/replica/core"
-	statelog "kvorum/broker/statelog/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
@@ -23,7 +23,7 @@ import (
 // follower but before its coordinator has learned of it.
 
 // offsetsPartition is the only partition of __consumer_offsets.
-var offsetsPartition = kafka.TopicPartition{Topic: coordinator.Topic}
+var offsetsPartition = kafka.TopicPartition{Topic: group.Topic}
 
 const (
 	commitTimeoutMs  = 600 // offsets.commit.timeout.ms, shorter than the client timeout
@@ -33,9 +33,9 @@ const (
 // groupCoordinator is the in-memory group coordinator of a broker that is, or believes that it is, the leader.
 type groupCoordinator struct {
 	b      *broker
-	core   *statelog.Core
+	core   *logcore.Core
 	epoch  kafka.LeaderEpoch
-	config group.Config
+	config groupcore.Config
 	// answeringMs is the time at which the core received the request whose response is being sent. Session timeouts run from that time, however long the
 	// response waits for its records to be committed.
 	answeringMs int64
@@ -44,7 +44,7 @@ type groupCoordinator struct {
 	queue   []*groupRequest
 	open    []*groupRequest // requests passed to the core
 	// direct holds transactional requests, which do not come from a group client.
-	direct []*statelog.Request
+	direct []*logcore.Request
 	// known holds the offset that each client knew to be committed when this coordinator was elected. The coordinator must have these offsets. It is nil
 	// if that is not required, because the coordinator was elected from an image that was confirmed but already stale.
 	known []int64
@@ -52,7 +52,7 @@ type groupCoordinator struct {
 
 // groupRequest is a client's request to a group coordinator.
 type groupRequest struct {
-	statelog.Request
+	logcore.Request
 	body       kmsg.Request
 	over       func() bool // reports whether the client has closed the connection
 	onResponse func(from *groupCoordinator, r kmsg.Response)
@@ -66,7 +66,7 @@ func (r *groupRequest) Respond(response any, code errcode.Code) {
 		r.response = streamsResponse(response, code)
 		return
 	}
-	r.response = coordinator.Response(r.body, response, code)
+	r.response = group.Response(r.body, response, code)
 }
 
 // coordinate schedules the group coordinator's reaction to an image that the broker's replicas have already applied. The delay varies, but the
@@ -160,13 +160,13 @@ func (b *broker) elect(p *partition, epoch kafka.LeaderEpoch) {
 			g.known = append(g.known, c.known)
 		}
 	}
-	g.config = group.Defaults
+	g.config = groupcore.Defaults
 	g.config.InitialRebalanceDelayMs, g.config.MinSessionTimeoutMs, g.config.RetentionCheckMs = 50, memberSessionMs, retentionCheckMs
 	g.config.Consumer.SessionTimeoutMs, g.config.Consumer.AssignmentMs = memberSessionMs, 100
 	g.config.Streams.SessionTimeoutMs, g.config.Streams.AssignmentMs, g.config.Streams.InitialDelayMs = memberSessionMs, 100, 0
-	g.core = statelog.New(statelog.Options{
-		New: group.NewCore, NoopRecord: group.NoopRecord(), Log: log, Epoch: epoch, Unconfirmed: b.unconfirmed,
-		CommitTimeoutMs: commitTimeoutMs, Notify: func(statelog.Note) {},
+	g.core = logcore.New(logcore.Options{
+		New: groupcore.NewCore, NoopRecord: groupcore.NoopRecord(), Log: log, Epoch: epoch, Unconfirmed: b.unconfirmed,
+		CommitTimeoutMs: commitTimeoutMs, Notify: func(logcore.Note) {},
 		Do: func(any) {}, // group tasks only log rebalance reasons
 	})
 	b.groupCoordinator = g
@@ -190,7 +190,7 @@ func (g *groupCoordinator) turn() {
 	}
 	g.queue, g.direct = nil, nil
 	g.learn()
-	g.core.Turn(statelog.Env{NowMs: g.b.w.now, WallMs: g.b.wallClock(), World: &g.config}, requests)
+	g.core.Turn(logcore.Env{NowMs: g.b.w.now, WallMs: g.b.wallClock(), World: &g.config}, requests)
 	g.sendResponses()
 	if g.b.w.groups.IntN(50) == 0 {
 		g.checkReplay()
@@ -202,7 +202,7 @@ func (g *groupCoordinator) turn() {
 func (g *groupCoordinator) commitAsFormerMember(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) {
 	stale := *q
 	stale.MemberID, stale.Generation = "former-member", 1
-	g.direct = append(g.direct, &statelog.Request{Event: group.ClientRequest{Body: &stale, Guard: guard}, From: caller(func(any, errcode.Code) {})})
+	g.direct = append(g.direct, &logcore.Request{Event: groupcore.ClientRequest{Body: &stale, Guard: guard}, From: caller(func(any, errcode.Code) {})})
 }
 
 // sendResponses sends the responses that the core has produced.
@@ -226,8 +226,8 @@ func (g *groupCoordinator) deposed() bool {
 }
 
 // state returns the coordinator's committed state, or nil while it is loading.
-func (g *groupCoordinator) state() *group.State {
-	if s, ok := g.core.State().(*group.Core); ok {
+func (g *groupCoordinator) state() *groupcore.State {
+	if s, ok := g.core.State().(*groupcore.Core); ok {
 		return s.State
 	}
 	return nil
@@ -247,7 +247,7 @@ func (g *groupCoordinator) checkReplay() {
 	}
 	live := g.state()
 	w.event("live offsets compared with replayed ones")
-	replayed := group.NewState()
+	replayed := groupcore.NewState()
 	for at := p.log.LogStart(); at < live.End(); at = replayed.End() {
 		if err := replayAll(replayed, p.read(at, live.End(), 1<<20)); err != nil {
 			w.fail("LiveMatchesReplay", "failed to replay the group coordinator's log on broker %d: %v", g.b.id, err)
@@ -258,13 +258,13 @@ func (g *groupCoordinator) checkReplay() {
 	}
 }
 
-func replayAll(s statelog.Fold, data []byte) error {
+func replayAll(s logcore.Fold, data []byte) error {
 	var scratch []byte
 	for v, err := range batch.All(data) {
 		if err != nil {
 			return err
 		}
-		if scratch, err = statelog.LoadBatch(s, v, scratch); err != nil {
+		if scratch, err = logcore.LoadBatch(s, v, scratch); err != nil {
 			return err
 		}
 	}
@@ -273,7 +273,7 @@ func replayAll(s statelog.Fold, data []byte) error {
 
 // stateText formats the observable part of a state. For a rebalancing group, it includes only the offsets, because membership is written only when
 // the rebalance completes.
-func stateText(s, live *group.State) string {
+func stateText(s, live *groupcore.State) string {
 	text := ""
 	for _, g := range s.List(nil, nil) {
 		text += g.Group + "\n"
@@ -324,7 +324,7 @@ func (l stateLog) HighWatermark() (kafka.Offset, error) {
 }
 
 // Append implements statelog.Log.
-func (l stateLog) Append(records []byte, o statelog.AppendOptions) (kafka.Offset, error) {
+func (l stateLog) Append(records []byte, o logcore.AppendOptions) (kafka.Offset, error) {
 	p, w := l.p, l.p.b.w
 	if err := l.led(); err != nil {
 		return 0, err

@@ -3,7 +3,7 @@ package sim
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/group/streams"
+	"kvorum/broker/coordinator/group/core/streams"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -17,7 +17,7 @@ type ledger struct {
 	decided map[int64]outcome
 	// decisions holds the decisions in the coordinator's committed log, keyed by the producer ID and epoch of the markers. Before protocol version 2, it
 	// holds the last decision of each epoch.
-	decisions map[txn.Producer]outcome
+	decisions map[txncore.Producer]outcome
 	writers   map[writerKey]*writer
 }
 
@@ -96,7 +96,7 @@ type writer struct {
 }
 
 func newLedger() ledger {
-	return ledger{decided: map[int64]outcome{}, decisions: map[txn.Producer]outcome{}, writers: map[writerKey]*writer{}}
+	return ledger{decided: map[int64]outcome{}, decisions: map[txncore.Producer]outcome{}, writers: map[writerKey]*writer{}}
 }
 
 // settle records the outcome of a transaction and checks that it never changes.
@@ -114,7 +114,7 @@ func (l *ledger) decide(v batch.View) {
 		if r := it.Record(); r.Value == nil || state.ReadFrom(r.Value) != nil {
 			continue
 		}
-		by := txn.Producer{ID: kafka.ProducerID(state.ProducerID), Epoch: state.ProducerEpoch}
+		by := txncore.Producer{ID: kafka.ProducerID(state.ProducerID), Epoch: state.ProducerEpoch}
 		switch state.State {
 		case kmsg.TransactionStatePrepareCommit:
 			l.decisions[by] = committed
@@ -142,7 +142,7 @@ func (l *ledger) add(w *World, name kafka.TopicPartition, e entry) {
 		u.wrote(w, name, e)
 		return
 	}
-	if is := l.decisions[txn.Producer{ID: e.producer, Epoch: e.stamp.epoch}]; is != e.stamp.end {
+	if is := l.decisions[txncore.Producer{ID: e.producer, Epoch: e.stamp.epoch}]; is != e.stamp.end {
 		w.fail("MarkersFollowDecisions", "%s has %v, but its transaction is %v", name, e, is)
 	}
 	if u.open != 0 {

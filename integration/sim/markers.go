@@ -3,10 +3,10 @@ package sim
 import (
 	"slices"
 
-	statelog "kvorum/broker/statelog/core"
+	logcore "kvorum/broker/coordinator/statelog/core"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -14,7 +14,7 @@ import (
 
 // markerTask tracks a transaction's markers until every partition has one and the coordinator has recorded the completion.
 type markerTask struct {
-	txn.Markers
+	txncore.Markers
 	left       []*pendingMarker // partitions that still need a marker
 	completing bool
 }
@@ -28,15 +28,15 @@ type pendingMarker struct {
 // do accepts a task from the core.
 func (d *txnCoordinator) do(task any) {
 	switch task := task.(type) {
-	case txn.Markers:
+	case txncore.Markers:
 		e := &markerTask{Markers: task}
 		for _, name := range task.Partitions {
 			e.left = append(e.left, &pendingMarker{name: name})
 		}
 		d.markerTasks = append(d.markerTasks, e)
-	case txn.Abort:
+	case txncore.Abort:
 		task.Fresh = d.b.w.transactions.newID()
-		d.queue = append(d.queue, &statelog.Request{Event: task, From: caller(func(any, errcode.Code) {})})
+		d.queue = append(d.queue, &logcore.Request{Event: task, From: caller(func(any, errcode.Code) {})})
 	}
 }
 
@@ -60,7 +60,7 @@ func (d *txnCoordinator) deliver() {
 		leader, exists = state.Leader, true
 	}
 	switch {
-	case !txn.NeedsMarker(leader, exists):
+	case !txncore.NeedsMarker(leader, exists):
 		e.drop(p)
 	case leader == kafka.NoLeader:
 		d.b.w.event("marker without a leader")
@@ -84,8 +84,8 @@ func (d *txnCoordinator) finish(e *markerTask) {
 		return
 	}
 	e.completing = true
-	done := txn.Marked{Markers: e.Markers}
-	d.queue = append(d.queue, &statelog.Request{Event: done, From: caller(func(_ any, code errcode.Code) {
+	done := txncore.Marked{Markers: e.Markers}
+	d.queue = append(d.queue, &logcore.Request{Event: done, From: caller(func(_ any, code errcode.Code) {
 		if e.completing = false; code != errcode.None {
 			return
 		}
@@ -119,7 +119,7 @@ func (d *txnCoordinator) sendMarker(e *markerTask, p *pendingMarker, to *broker)
 				d.checkMarkerAccepted(to, p.name, m, err)
 			}
 			w.send(to.node(), d.b.node(), func() {
-				if d.b.txnCoordinator == d && p.done(call) && txn.MarkerDone(errcode.CodeOf(err)) {
+				if d.b.txnCoordinator == d && p.done(call) && txncore.MarkerDone(errcode.CodeOf(err)) {
 					e.drop(p)
 				}
 			})
@@ -178,8 +178,8 @@ func (b *broker) mark(name kafka.TopicPartition, m marker, respond func(error)) 
 	case b.groupCoordinator == nil:
 		respond(errcode.New(errcode.NotCoordinator, "not the group coordinator"))
 	default:
-		b.groupCoordinator.direct = append(b.groupCoordinator.direct, &statelog.Request{
-			Marker: &statelog.Marker{EndTxn: m.EndTxn, TransactionVersion: m.version},
+		b.groupCoordinator.direct = append(b.groupCoordinator.direct, &logcore.Request{
+			Marker: &logcore.Marker{EndTxn: m.EndTxn, TransactionVersion: m.version},
 			From:   caller(func(_ any, code errcode.Code) { respond(code.Err()) }),
 		})
 	}

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	"kvorum/broker/sharestate"
-	statelog "kvorum/broker/statelog/core"
+	sharestate "kvorum/broker/coordinator/share/core"
+	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -25,10 +25,10 @@ type sharing struct {
 // shareCoordinator is the in-memory share coordinator of a broker that is, or believes that it is, the leader of sharesPartition.
 type shareCoordinator struct {
 	b     *broker
-	core  *statelog.Core
+	core  *logcore.Core
 	epoch kafka.LeaderEpoch
 	world sharestate.World
-	queue []*statelog.Request
+	queue []*logcore.Request
 }
 
 // coordinateShares schedules the share coordinator's reaction to an image, as coordinate does for groups.
@@ -75,9 +75,9 @@ func (b *broker) electShareCoordinator(p *partition, epoch kafka.LeaderEpoch) {
 	b.w.tracef("broker %d becomes share coordinator in epoch %d, unconfirmed=%t", b.id, epoch, b.unconfirmed)
 	b.w.event("share coordinator elected")
 	k := &shareCoordinator{b: b, epoch: epoch, world: sharestate.World{Updates: 3, ColdMs: 3000, PruneMs: 2000}}
-	k.core = statelog.New(statelog.Options{
+	k.core = logcore.New(logcore.Options{
 		New: sharestate.New, NoopRecord: sharestate.NoopRecord(), Log: stateLog{p, epoch}, Epoch: epoch, Unconfirmed: b.unconfirmed,
-		CommitTimeoutMs: commitTimeoutMs, Notify: func(statelog.Note) {}, Do: func(task any) { k.checkPrune(task.(sharestate.Prune)) },
+		CommitTimeoutMs: commitTimeoutMs, Notify: func(logcore.Note) {}, Do: func(task any) { k.checkPrune(task.(sharestate.Prune)) },
 	})
 	b.shareCoordinator = k
 }
@@ -86,7 +86,7 @@ func (b *broker) electShareCoordinator(p *partition, epoch kafka.LeaderEpoch) {
 func (k *shareCoordinator) turn() {
 	queue := k.queue
 	k.queue, k.world.Image = nil, k.b.replay.Image()
-	k.core.Turn(statelog.Env{NowMs: k.b.w.now, WallMs: k.b.wallClock(), World: &k.world}, queue)
+	k.core.Turn(logcore.Env{NowMs: k.b.w.now, WallMs: k.b.wallClock(), World: &k.world}, queue)
 }
 
 // deposed reports whether the controllers have started a later leader epoch.
@@ -102,7 +102,7 @@ func (b *broker) submitShareOp(q sharestate.Op, respond func(sharestate.Result))
 		return
 	}
 	instance := b.starts
-	b.shareCoordinator.queue = append(b.shareCoordinator.queue, &statelog.Request{Event: sharestate.Ops{q}, From: caller(func(a any, code errcode.Code) {
+	b.shareCoordinator.queue = append(b.shareCoordinator.queue, &logcore.Request{Event: sharestate.Ops{q}, From: caller(func(a any, code errcode.Code) {
 		switch found, _ := a.([]sharestate.Result); {
 		case b.starts != instance:
 		case code != errcode.None:

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/broker/share/core"
-	"kvorum/broker/sharestate"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )

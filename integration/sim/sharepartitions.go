@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/broker/share"
 	"kvorum/broker/share/core"
-	"kvorum/broker/sharestate"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )

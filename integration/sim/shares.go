@@ -6,9 +6,9 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	sharestate "kvorum/broker/coordinator/share/core"
+	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/broker/share/core"
-	"kvorum/broker/sharestate"
-	statelog "kvorum/broker/statelog/core"
 	"kvorum/internal/kafka"
 )
 
@@ -79,7 +79,7 @@ func (b *broker) share() {
 	}
 }
 
-// initialized reports whether the share coordinator has the start offsets, which the group coordinator would send (broker/group/share). If not, it
+// initialized reports whether the share coordinator has the start offsets, which the group coordinator would send (broker/coordinator/group/core/share). If not, it
 // retries the request. Occasionally it simulates an admin who resets the offsets, for which the group must be empty.
 func (s *shares) initialized(w *World) bool {
 	var left *shareModel
@@ -142,9 +142,9 @@ func (s *shares) part(w *World, name kafka.TopicPartition) sharestate.Part {
 }
 
 // known formats the stored state of a share-partition.
-func (k *shareCoordinator) known(s statelog.State, name kafka.TopicPartition) string {
+func (k *shareCoordinator) known(s logcore.State, name kafka.TopicPartition) string {
 	q := sharestate.Op{Type: sharestate.Read, Part: k.b.w.shares.part(k.b.w, name), LeaderEpoch: math.MaxInt32}
-	return fmt.Sprintf("%+v", s.Clone().Step(statelog.Env{World: &k.world, MaxBatch: 1 << 20}, 1, sharestate.Ops{q}).Replies[0].Response)
+	return fmt.Sprintf("%+v", s.Clone().Step(logcore.Env{World: &k.world, MaxBatch: 1 << 20}, 1, sharestate.Ops{q}).Replies[0].Response)
 }
 
 // describe formats the state of the share group for failure reports.

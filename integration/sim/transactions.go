@@ -7,11 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/txn"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 )
 
-// In a plan with transactions, __transaction_state exists with one partition, and its leader runs the production coordinator (broker/txn on
+// In a plan with transactions, __transaction_state exists with one partition, and its leader runs the production coordinator (broker/coordinator/txn/core on
 // statelog's core, see txncoordinators.go). The simulator acts as the coordinator's shell, which writes the markers (markers.go). It also acts as the
 // shell of the partition leaders, which verify a transaction before it starts in a partition (verification.go). Producers of both protocol versions
 // (txnproducers.go) are fenced by competitors and stall past their timeouts.
@@ -30,7 +30,7 @@ const (
 // transactions holds the transactional producers, the read_committed consumers and the transaction oracle.
 type transactions struct {
 	rnd     *rand.Rand
-	rules   txn.World
+	rules   txncore.World
 	clients []*txnProducer
 	// latest holds the most recent client of each transactional ID, which fences the earlier ones.
 	latest  [transactionalIDs]*txnProducer
@@ -46,7 +46,7 @@ type transactions struct {
 func newTransactions(seed uint64) *transactions {
 	t := &transactions{
 		rnd: rand.New(rand.NewPCG(seed, 8)), ledger: newLedger(), ids: 3000,
-		rules: txn.World{Version: 2, ExpirationMs: 1 << 40, ExpiryCheckMs: 1 << 40},
+		rules: txncore.World{Version: 2, ExpirationMs: 1 << 40, ExpiryCheckMs: 1 << 40},
 	}
 	if seed%4 == 3 {
 		t.rules.Version = 0
@@ -62,7 +62,7 @@ func newTransactions(seed uint64) *transactions {
 
 // enter starts a new client with a transactional ID.
 func (t *transactions) enter(id int, version int16) {
-	p := &txnProducer{id: id, version: version, is: txn.NoProducer}
+	p := &txnProducer{id: id, version: version, is: txncore.NoProducer}
 	t.latest[id], t.clients = p, append(t.clients, p)
 }
 

@@ -1,8 +1,8 @@
 package sim
 
 import (
-	statelog "kvorum/broker/statelog/core"
-	"kvorum/broker/txn"
+	logcore "kvorum/broker/coordinator/statelog/core"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
@@ -12,9 +12,9 @@ import (
 // txnCoordinator is the in-memory transaction coordinator of a broker that is, or believes that it is, the leader of transactionsPartition.
 type txnCoordinator struct {
 	b           *broker
-	core        *statelog.Core
+	core        *logcore.Core
 	epoch       kafka.LeaderEpoch
-	queue       []*statelog.Request
+	queue       []*logcore.Request
 	markerTasks []*markerTask
 }
 
@@ -83,15 +83,15 @@ func (b *broker) electTxnCoordinator(p *partition, epoch kafka.LeaderEpoch) {
 		b.seedLog(log)
 	}
 	d := &txnCoordinator{b: b, epoch: epoch}
-	d.core = statelog.New(statelog.Options{
-		New: txn.New, NoopRecord: txn.NoopRecord(), Log: log, Epoch: epoch, Unconfirmed: b.unconfirmed,
+	d.core = logcore.New(logcore.Options{
+		New: txncore.New, NoopRecord: txncore.NoopRecord(), Log: log, Epoch: epoch, Unconfirmed: b.unconfirmed,
 		CommitTimeoutMs: commitTimeoutMs, Notify: d.traceNote, Do: d.do,
 	})
 	b.txnCoordinator = d
 }
 
 // traceNote adds the core's errors to the trace.
-func (d *txnCoordinator) traceNote(n statelog.Note) {
+func (d *txnCoordinator) traceNote(n logcore.Note) {
 	if n.Err != nil {
 		d.b.w.tracef("broker %d, transaction coordinator in epoch %d: %v", d.b.id, d.epoch, n.Err)
 	}
@@ -103,14 +103,14 @@ func (b *broker) seedLog(log stateLog) {
 	records.SetProducer(-1, -1, 0, false)
 	key, value := b.w.transactions.seedRecord(b.wallClock())
 	records.Add(b.wallClock(), key, value)
-	_, _ = log.Append(records.AppendTo(nil, 0, log.epoch), statelog.AppendOptions{NowMs: b.wallClock()})
+	_, _ = log.Append(records.AppendTo(nil, 0, log.epoch), logcore.AppendOptions{NowMs: b.wallClock()})
 }
 
 // turn runs one turn of the core.
 func (d *txnCoordinator) turn() {
 	queue := d.queue
 	d.queue = nil
-	d.core.Turn(statelog.Env{NowMs: d.b.w.now, WallMs: d.b.wallClock(), World: &d.b.w.transactions.rules}, queue)
+	d.core.Turn(logcore.Env{NowMs: d.b.w.now, WallMs: d.b.wallClock(), World: &d.b.w.transactions.rules}, queue)
 }
 
 // deposed reports whether the controllers have started a later leader epoch.
@@ -122,20 +122,20 @@ func (d *txnCoordinator) deposed() bool {
 // txnRequest is a request from a client or a partition leader to the transaction coordinator. It is either an event or a read of the state.
 type txnRequest struct {
 	from  node
-	event func(fresh kafka.ProducerID) statelog.Event
-	read  func(statelog.State) any
+	event func(fresh kafka.ProducerID) logcore.Event
+	read  func(logcore.State) any
 	// about is the partition to add or verify, if any.
 	about *kafka.TopicPartition
 	// over reports whether the sender has closed the connection.
 	over       func() bool
-	onResponse func(txn.Result)
+	onResponse func(txncore.Result)
 }
 
 // callTxnCoordinator sends a request to a broker.
 func (w *World) callTxnCoordinator(to *broker, q *txnRequest) {
 	w.send(q.from, to.node(), func() {
 		instance := to.starts
-		respond := func(a txn.Result) {
+		respond := func(a txncore.Result) {
 			if to.starts == instance {
 				w.send(to.node(), q.from, func() { q.onResponse(a) })
 			}
@@ -144,11 +144,11 @@ func (w *World) callTxnCoordinator(to *broker, q *txnRequest) {
 		case q.over():
 		case q.about != nil && partitionIn(to.replay.Image(), *q.about) == nil:
 			// A coordinator that does not know the partition yet would treat it as deleted when the transaction ends.
-			respond(txn.Result{Code: errcode.UnknownTopicOrPartition, Producer: txn.NoProducer})
+			respond(txncore.Result{Code: errcode.UnknownTopicOrPartition, Producer: txncore.NoProducer})
 		case to.txnCoordinator == nil:
-			respond(txn.Result{Code: errcode.NotCoordinator, Producer: txn.NoProducer})
+			respond(txncore.Result{Code: errcode.NotCoordinator, Producer: txncore.NoProducer})
 		default:
-			to.txnCoordinator.submit(q, txn.NoProducer.ID, respond)
+			to.txnCoordinator.submit(q, txncore.NoProducer.ID, respond)
 		}
 	})
 }
@@ -158,10 +158,10 @@ func (w *World) callTxnCoordinator(to *broker, q *txnRequest) {
 const minHoldMs = 50
 
 // submit queues a request for the core, and resubmits it with a new producer ID if it needs one.
-func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond func(txn.Result)) {
+func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond func(txncore.Result)) {
 	begins, since := false, d.b.w.now
-	r := &statelog.Request{From: caller(func(response any, code errcode.Code) {
-		a, _ := response.(txn.Result)
+	r := &logcore.Request{From: caller(func(response any, code errcode.Code) {
+		a, _ := response.(txncore.Result)
 		if code == errcode.None {
 			code = a.Code
 		}
@@ -173,7 +173,7 @@ func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond f
 		}
 		switch {
 		case code != errcode.None:
-			respond(txn.Result{Code: code, Producer: txn.NoProducer})
+			respond(txncore.Result{Code: code, Producer: txncore.NoProducer})
 		case !a.NeedsID:
 			respond(a)
 		case !q.over():
@@ -184,7 +184,7 @@ func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond f
 		r.Read, r.Settled = q.read, true
 	} else {
 		r.Event = q.event(fresh)
-		_, begins = r.Event.(txn.Init)
+		_, begins = r.Event.(txncore.Init)
 	}
 	d.queue = append(d.queue, r)
 }

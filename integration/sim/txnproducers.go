@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	statelog "kvorum/broker/statelog/core"
+	logcore "kvorum/broker/coordinator/statelog/core"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -26,7 +26,7 @@ import (
 type txnProducer struct {
 	id           int
 	version      int16
-	is           txn.Producer
+	is           txncore.Producer
 	state        phase
 	number       int64   // the current transaction's number, set before its first batch
 	left         int     // batches still to be created
@@ -78,7 +78,7 @@ func (p *txnProducer) act(w *World) {
 
 // request sends a request to the coordinator. If late is set, the request may still be delivered after its timeout, so it must be harmless then.
 func (p *txnProducer) request(
-	w *World, late bool, about *kafka.TopicPartition, event func(fresh kafka.ProducerID) statelog.Event, answered func(txn.Result),
+	w *World, late bool, about *kafka.TopicPartition, event func(fresh kafka.ProducerID) logcore.Event, answered func(txncore.Result),
 ) {
 	leader, _ := w.leaderBy(w.brokers[w.transactions.rnd.IntN(brokerCount)], transactionsPartition)
 	if leader == kafka.NoLeader {
@@ -87,7 +87,7 @@ func (p *txnProducer) request(
 	call := p.waiting.begin(w.now)
 	w.callTxnCoordinator(w.brokers[leader], &txnRequest{
 		from: outside, event: event, about: about, over: func() bool { return !late && (p.waiting.call != call || !p.waiting.busy(w.now)) },
-		onResponse: func(a txn.Result) {
+		onResponse: func(a txncore.Result) {
 			if p.waiting.done(call) {
 				answered(a)
 			}
@@ -98,9 +98,9 @@ func (p *txnProducer) request(
 // begin sends InitProducerId, with the current producer ID and epoch if the producer has them.
 func (p *txnProducer) begin(w *World) {
 	is := p.is
-	p.request(w, false, nil, func(fresh kafka.ProducerID) statelog.Event {
-		return txn.Init{TransactionalID: p.name(), TimeoutMs: transactionMs, Expected: is, Fresh: fresh}
-	}, func(a txn.Result) {
+	p.request(w, false, nil, func(fresh kafka.ProducerID) logcore.Event {
+		return txncore.Init{TransactionalID: p.name(), TimeoutMs: transactionMs, Expected: is, Fresh: fresh}
+	}, func(a txncore.Result) {
 		if a.Code != errcode.None {
 			p.onError(w, "InitProducerId", a.Code)
 			return
@@ -112,11 +112,11 @@ func (p *txnProducer) begin(w *World) {
 }
 
 // become adopts a producer ID and epoch. Sequence numbers restart in a new epoch.
-func (p *txnProducer) become(w *World, is txn.Producer) {
+func (p *txnProducer) become(w *World, is txncore.Producer) {
 	if is.Epoch < 0 || is.Epoch == 1<<15-1 {
 		w.fail("NoSpuriousFencing", "%s changed from %v to %v, which cannot be fenced", p.name(), p.is, is)
 	}
-	if p.is.ID != is.ID && p.is != txn.NoProducer {
+	if p.is.ID != is.ID && p.is != txncore.NoProducer {
 		w.event("producer epochs exhausted")
 	}
 	if p.is != is {
@@ -255,8 +255,8 @@ func (p *txnProducer) send(w *World, l *txnPartition) {
 
 // add adds a partition to the transaction.
 func (p *txnProducer) add(w *World, l *txnPartition) {
-	q := txn.Add{TransactionalID: p.name(), Producer: p.is, Partitions: []kafka.TopicPartition{l.name}, MayHold: true}
-	p.request(w, false, &l.name, func(kafka.ProducerID) statelog.Event { return q }, func(a txn.Result) {
+	q := txncore.Add{TransactionalID: p.name(), Producer: p.is, Partitions: []kafka.TopicPartition{l.name}, MayHold: true}
+	p.request(w, false, &l.name, func(kafka.ProducerID) logcore.Event { return q }, func(a txncore.Result) {
 		if a.Code != errcode.None {
 			p.onError(w, "AddPartitionsToTxn", a.Code)
 			return
@@ -268,9 +268,9 @@ func (p *txnProducer) add(w *World, l *txnPartition) {
 // end sends EndTxn, which is retried until it succeeds.
 func (p *txnProducer) end(w *World) {
 	is, commit := p.is, p.decision == committed
-	p.request(w, p.version >= 2, nil, func(fresh kafka.ProducerID) statelog.Event {
-		return txn.End{TransactionalID: p.name(), Producer: is, Commit: commit, Version: p.version, Fresh: fresh}
-	}, func(a txn.Result) {
+	p.request(w, p.version >= 2, nil, func(fresh kafka.ProducerID) logcore.Event {
+		return txncore.End{TransactionalID: p.name(), Producer: is, Commit: commit, Version: p.version, Fresh: fresh}
+	}, func(a txncore.Result) {
 		if a.Code != errcode.None {
 			p.onError(w, "EndTxn", a.Code)
 			return
@@ -298,14 +298,14 @@ func (p *txnProducer) onError(w *World, what string, code errcode.Code) {
 	}
 	late := p.began > 0 && w.now-p.began >= transactionMs || w.coverage["clock jumped"] > 0
 	// A new coordinator does not know the previous epoch, which a producer that missed its epoch bump would need in order to continue.
-	missedBump := p.state == uninitialized && p.is != txn.NoProducer
+	missedBump := p.state == uninitialized && p.is != txncore.NoProducer
 	if p.latest(w) && !late && !missedBump || p.state == ending && code == errcode.InvalidTxnState {
 		w.fail("NoSpuriousFencing", "%s got %v for %s as %v, %d ms after its transaction %d started; %s",
 			p.name(), code, what, p.is, w.now-p.began, p.number, w.describe())
 	}
 	w.event("producer fenced")
 	if p.latest(w) {
-		*p = txnProducer{id: p.id, version: p.version, is: txn.NoProducer, waiting: waiting{call: p.waiting.call}}
+		*p = txnProducer{id: p.id, version: p.version, is: txncore.NoProducer, waiting: waiting{call: p.waiting.call}}
 		return
 	}
 	clients := w.transactions.clients

@@ -3,12 +3,12 @@ package sim
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/coordinator"
-	"kvorum/broker/group"
-	statelog "kvorum/broker/statelog/core"
+	"kvorum/broker/coordinator/group"
+	groupcore "kvorum/broker/coordinator/group/core"
+	logcore "kvorum/broker/coordinator/statelog/core"
+	txncore "kvorum/broker/coordinator/txn/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/txn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -36,12 +36,12 @@ func (p *partition) join(id string, first producer.GuardRequest, write func(kafk
 		reject(errcode.New(errcode.NotEnoughReplicas, "no transaction coordinator"))
 		return
 	}
-	add := txn.Add{
-		TransactionalID: id, Producer: txn.Producer{ID: first.Producer, Epoch: first.Epoch}, Version: first.Version,
+	add := txncore.Add{
+		TransactionalID: id, Producer: txncore.Producer{ID: first.Producer, Epoch: first.Epoch}, Version: first.Version,
 		Partitions: []kafka.TopicPartition{p.name},
 	}
 	instance := p.b.starts
-	q := &txnRequest{from: p.b.node(), about: &p.name, over: func() bool { return false }, onResponse: func(a txn.Result) {
+	q := &txnRequest{from: p.b.node(), about: &p.name, over: func() bool { return false }, onResponse: func(a txncore.Result) {
 		switch {
 		case p.b.starts != instance:
 		case a.Code != errcode.None:
@@ -52,9 +52,9 @@ func (p *partition) join(id string, first producer.GuardRequest, write func(kafk
 	}}
 	if first.Version < 2 {
 		w.event("partition of a transaction verified")
-		q.read = func(s statelog.State) any { return txn.Result{Code: txn.Verify(s, add)[0]} }
+		q.read = func(s logcore.State) any { return txncore.Result{Code: txncore.Verify(s, add)[0]} }
 	} else {
-		q.event = func(kafka.ProducerID) statelog.Event { return add }
+		q.event = func(kafka.ProducerID) logcore.Event { return add }
 	}
 	w.callTxnCoordinator(w.brokers[leader], q)
 }
@@ -81,10 +81,10 @@ func (p *partition) commitIn(id string, first producer.GuardRequest, offset int6
 		at := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		at.Partition, at.Offset, at.LeaderEpoch = rising, offset, epochOf(offset)
 		q.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: topics[0], Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{at}}}
-		g.direct = append(g.direct, &statelog.Request{
-			Event: group.ClientRequest{Client: group.Client{ID: id, Host: "/127.0.0.1"}, Body: q, Guard: guard},
+		g.direct = append(g.direct, &logcore.Request{
+			Event: groupcore.ClientRequest{Client: groupcore.Client{ID: id, Host: "/127.0.0.1"}, Body: q, Guard: guard},
 			From: caller(func(response any, code errcode.Code) {
-				a := coordinator.Response(q, response, code).(*kmsg.TxnOffsetCommitResponse)
+				a := group.Response(q, response, code).(*kmsg.TxnOffsetCommitResponse)
 				respond(0, errcode.Code(a.Topics[0].Partitions[0].ErrorCode).Err())
 			}),
 		})

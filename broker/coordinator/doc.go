@@ -1,8 +1,0 @@
-// Package coordinator implements the group coordinator. It runs the state machines of broker/group for the partitions of __consumer_offsets that this
-// broker leads.
-//
-//	handler → Groups → statelog.Runtime (one loop per partition) → group.Core
-//
-// Package broker/statelog queues events, appends records and waits for them to commit. This package converts requests into events and results into
-// responses.
-package coordinator

@@ -1,0 +1,109 @@
+package consumer
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/coordinator/group/core/assignor"
+	"kvorum/broker/coordinator/group/core/kind"
+)
+
+// The states of a consumer group (ConsumerGroupState).
+const (
+	Empty       = "Empty"
+	Assigning   = "Assigning"   // no target assignment for the group epoch yet
+	Reconciling = "Reconciling" // members are converging on the target assignment
+	Settled     = "Stable"
+)
+
+// Phases lists all states.
+var Phases = []string{Empty, Assigning, Reconciling, Settled}
+
+// Phase implements kind.Group.
+func (g *Group) Phase() string {
+	phase := Settled
+	switch {
+	case g.members.Len() == 0:
+		return Empty
+	case g.epoch > g.target.Epoch:
+		return Assigning
+	}
+	g.members.Scan(func(_ string, m *Member) bool {
+		if !m.reconciled(g.target.Epoch) {
+			phase = Reconciling
+		}
+		return phase == Settled
+	})
+	return phase
+}
+
+// Members implements kind.Group.
+func (g *Group) Members() int { return g.members.Len() }
+
+// Subscribed implements kind.Group.
+func (g *Group) Subscribed(topic string) bool {
+	_, subscribed := g.topics.Get(topic)
+	return subscribed
+}
+
+// UnsubscribedSince implements kind.Group. An unresolved regular expression may match any topic.
+func (g *Group) UnsubscribedSince(topic string) (sinceMs int64, unread bool) {
+	if g.members.Len() == 0 {
+		return g.target.ComputedMs, true
+	}
+	return 0, !g.Subscribed(topic) && g.expressions.Len() <= g.resolved.Len()
+}
+
+// Describe returns the group's ConsumerGroupDescribe response. assignors is the value of group.consumer.assignors.
+func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerGroupDescribeResponseGroup {
+	a := kmsg.NewConsumerGroupDescribeResponseGroup()
+	a.Group, a.State, a.Epoch, a.AssignmentEpoch, a.AssignorName = g.id, g.Phase(), g.epoch, g.target.Epoch, g.preferred(assignors)
+	a.Members = make([]kmsg.ConsumerGroupDescribeResponseGroupMember, 0, g.members.Len())
+	g.members.Scan(func(id string, m *Member) bool {
+		r := kmsg.NewConsumerGroupDescribeResponseGroupMember()
+		r.MemberID, r.InstanceID, r.RackID, r.MemberEpoch, r.ClientID, r.ClientHost = id, m.Instance, m.Rack, m.Epoch, m.ClientID, m.ClientHost
+		r.SubscribedTopics, r.SubscribedTopicRegex = slices.Concat([]string{}, m.Topics), m.Expression
+		target, _ := g.target.Of.Get(id)
+		r.TargetAssignment = described(topics, ordered(target))
+		owned := m.partitions()
+		for _, h := range m.Revoking { // the member owns these until it acknowledges the revocation
+			owned = append(owned, assignor.Topic{ID: h.ID, Partitions: h.Partitions})
+		}
+		r.Assignment = described(topics, merged(owned))
+		if r.MemberType = 1; m.Classic != nil {
+			r.MemberType = 0
+		}
+		a.Members = append(a.Members, r)
+		return true
+	})
+	return a
+}
+
+// merged merges the entries that refer to the same topic.
+func merged(topics []assignor.Topic) []assignor.Topic {
+	slices.SortStableFunc(topics, func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) })
+	var out []assignor.Topic
+	for _, t := range topics {
+		if n := len(out); n > 0 && out[n-1].ID == t.ID {
+			out[n-1].Partitions = slices.Sorted(slices.Values(slices.Concat(out[n-1].Partitions, t.Partitions)))
+		} else {
+			out = append(out, t)
+		}
+	}
+	return out
+}
+
+// described adds topic names to an assignment and omits deleted topics.
+func described(topics *kind.Topics, partitions []assignor.Topic) kmsg.Assignment {
+	a := kmsg.NewAssignment()
+	a.TopicPartitions = []kmsg.AssignmentTopicPartition{}
+	for _, t := range partitions {
+		if topic := topics.Topic(t.ID); topic != nil {
+			p := kmsg.NewAssignmentTopicPartition()
+			p.TopicID, p.Topic, p.Partitions = t.ID, topic.Name, t.Partitions
+			a.TopicPartitions = append(a.TopicPartitions, p)
+		}
+	}
+	return a
+}

@@ -1,0 +1,90 @@
+package core
+
+import (
+	"slices"
+
+	"kvorum/protocol/rebalancelog"
+)
+
+// maxHistories limits the number of groups per partition that have a rebalance history. A history takes 1 to 2 kB, and a cluster typically has 50
+// partitions. The groups that rebalanced most recently keep their histories.
+const maxHistories = 1000
+
+// Rebalanced is a task that asks the shell to log a rebalance.
+type Rebalanced struct {
+	Group string
+	rebalancelog.Rebalance
+}
+
+// addCause records a cause of the group's current or next rebalance.
+func (t *step) addCause(id string, c rebalancelog.Cause) {
+	p, known := t.histories.Get(id)
+	if !known && t.histories.Len() >= maxHistories {
+		t.evictHistory()
+	}
+	t.histories.Set(id, p.With(c))
+}
+
+// recordRebalance completes a history entry with the causes recorded so far. It is called when the members have new assignments or are about to fetch
+// them.
+func (t *step) recordRebalance(id string, epoch int32, members int) {
+	if p, _ := t.histories.Get(id); !p.Pending() {
+		t.addCause(id, rebalancelog.Cause{Why: rebalancelog.Coordinator, Detail: "resumed a pending rebalance"})
+	}
+	p, _ := t.histories.Get(id)
+	p, done := p.Done(t.env.WallMs, epoch, members)
+	t.histories.Set(id, p)
+	t.out.Tasks = append(t.out.Tasks, Rebalanced{id, done})
+}
+
+// evictHistory evicts the history of the group that rebalanced least recently.
+func (t *step) evictHistory() {
+	oldest, lastMs := "", int64(0)
+	t.histories.Scan(func(id string, p *rebalancelog.History) bool {
+		if ms := p.LastMs(); oldest == "" || ms < lastMs {
+			oldest, lastMs = id, ms
+		}
+		return true
+	})
+	t.histories.Delete(oldest)
+}
+
+// pruneHistories removes the histories of deleted groups.
+func (t *step) pruneHistories() {
+	for _, id := range t.histories.Keys() {
+		if _, ok := t.groups.Get(id); !ok {
+			t.histories.Delete(id)
+		}
+	}
+}
+
+// Rebalances returns the most recent rebalances of a group, oldest first.
+func (s *State) Rebalances(id string) []rebalancelog.Rebalance {
+	p, _ := s.histories.Get(id)
+	if p == nil {
+		return nil
+	}
+	return slices.Clone(p.Rebalances)
+}
+
+// RebalanceLoops returns the groups that are in a rebalance loop, sorted by group ID.
+func (s *State) RebalanceLoops(nowMs int64) []rebalancelog.RebalanceLoop {
+	var found []rebalancelog.RebalanceLoop
+	s.histories.Scan(func(id string, p *rebalancelog.History) bool {
+		if c, ok := p.DetectLoop(nowMs); ok {
+			c.Group = id
+			found = append(found, c)
+		}
+		return true
+	})
+	return found
+}
+
+// cause returns a rebalance cause that refers to the member.
+func (m *member) cause(why rebalancelog.Why, detail string) rebalancelog.Cause {
+	c := rebalancelog.Cause{Why: why, Member: m.id, ClientID: m.clientID, Host: m.clientHost, Detail: detail}
+	if m.instance != nil {
+		c.Instance = *m.instance
+	}
+	return c
+}

@@ -1,0 +1,82 @@
+package share
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"kvorum/broker/coordinator/group/core/kind"
+)
+
+// The record types of a share group.
+const (
+	typeMember       kind.Type = 10
+	typeGroup        kind.Type = 11
+	typeTarget       kind.Type = 12
+	typeMemberTarget kind.Type = 13
+	typeCurrent      kind.Type = 14
+	typeProgress     kind.Type = 15
+)
+
+// Types lists all record types of a share group.
+var Types = []kind.Type{typeMember, typeGroup, typeTarget, typeMemberTarget, typeCurrent, typeProgress}
+
+// groupValue encodes the group metadata record, which has the group epoch and the metadata hash of the subscribed topics.
+func groupValue(epoch int32, hash int64) []byte {
+	return append(kbin.AppendInt64(kbin.AppendInt32(kind.NewValue(), epoch), hash), 0)
+}
+
+func readGroup(b []byte) (epoch int32, hash int64, err error) {
+	r, err := kind.Value(b)
+	if err != nil {
+		return 0, 0, err
+	}
+	epoch, hash = r.Int32(), r.Int64()
+	kind.SkipTags(&r)
+	return epoch, hash, r.Complete()
+}
+
+// metadata encodes the value of the member's metadata record.
+func (m *Member) metadata() []byte {
+	b := kbin.AppendCompactNullableString(kind.NewValue(), m.Rack)
+	b = kbin.AppendCompactString(kbin.AppendCompactString(b, m.ClientID), m.ClientHost)
+	b = kbin.AppendCompactArrayLen(b, len(m.Topics))
+	for _, topic := range m.Topics {
+		b = kbin.AppendCompactString(b, topic)
+	}
+	return append(b, 0)
+}
+
+// readMetadata decodes a member metadata value into m.
+func (m *Member) readMetadata(b []byte) error {
+	r, err := kind.Value(b)
+	if err != nil {
+		return err
+	}
+	m.Rack, m.ClientID, m.ClientHost, m.Topics = r.CompactNullableString(), r.CompactString(), r.CompactString(), nil
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		m.Topics = append(m.Topics, r.CompactString())
+	}
+	slices.Sort(m.Topics)
+	m.Topics = slices.Compact(m.Topics)
+	kind.SkipTags(&r)
+	return r.Complete()
+}
+
+// current encodes the value of the member's current assignment record.
+func (m *Member) current() []byte {
+	b := kbin.AppendInt32(kbin.AppendInt32(kind.NewValue(), m.Epoch), m.Previous)
+	return append(kind.AppendTopics(kbin.AppendInt8(b, m.State), m.Assigned), 0)
+}
+
+// readCurrent decodes a current assignment value into m.
+func (m *Member) readCurrent(b []byte) error {
+	r, err := kind.Value(b)
+	if err != nil {
+		return err
+	}
+	m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), r.Int8()
+	m.Assigned = ordered(kind.ReadTopics(&r))
+	kind.SkipTags(&r)
+	return r.Complete()
+}

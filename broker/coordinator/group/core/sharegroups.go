@@ -1,0 +1,110 @@
+package core
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/coordinator/group/core/kind"
+	"kvorum/broker/coordinator/group/core/share"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+var shareGroups = &groupType{
+	name: "Share", types: share.Types, make: share.New, rules: func(c *Config) any { return &c.Share },
+	rebalances: func(d *Counters) *int { return &d.ShareRebalances },
+}
+
+// shareGroup returns the share group with the given ID, or nil.
+func (s *State) shareGroup(id string) *share.Group {
+	if o := s.modern(id); o != nil && o.groupType == shareGroups {
+		return o.Group.(*share.Group)
+	}
+	return nil
+}
+
+// routeShare routes a request to its share group. It creates the group if a new member joins or an admin client sets the start offsets
+// (GroupMetadataManager.getOrMaybeCreateShareGroup).
+func (t *step) routeShare(r Request) {
+	id, creates, noun, rejected := "", true, "Group", func(err error) kmsg.Response { return share.ErrorResponse(err) }
+	switch q := r.Body.(type) {
+	case *kmsg.ShareGroupHeartbeatRequest:
+		if id, creates = q.GroupID, q.MemberEpoch == 0; q.MemberEpoch > 0 {
+			noun = "Share group"
+		}
+	case *kmsg.AlterShareGroupOffsetsRequest:
+		id, rejected = q.GroupID, share.AlterErrorResponse
+	case *kmsg.DeleteShareGroupOffsetsRequest:
+		id, creates, rejected = q.GroupID, false, share.DeleteErrorResponse
+	}
+	_, exists := t.groups.Get(id)
+	switch {
+	case t.shareGroup(id) != nil:
+	case exists:
+		t.respond(r.Token, rejected(errcode.New(errcode.GroupIDNotFound, "Group %s is not a share group.", id)))
+		return
+	case !creates:
+		t.respond(r.Token, rejected(errcode.New(errcode.GroupIDNotFound, "%s %s not found.", noun, id)))
+		return
+	default:
+		t.createModern(id, shareGroups)
+	}
+	o := t.editModern(id)
+	t.turn(o, r, func(turn *kind.Turn) { o.HandleRequest(turn, r.Body) })
+}
+
+// notifyTopicsDeleted notifies share groups of deleted topics.
+func (t *step) notifyTopicsDeleted(topics map[string]kafka.TopicID) {
+	gone := map[kafka.TopicID]bool{}
+	for _, id := range topics {
+		gone[id] = true
+	}
+	t.notifyShareGroups(share.TopicsDeleted(gone), func(g *share.Group) bool { return g.HasAnyTopic(gone) })
+}
+
+// notifyShareGroups delivers an event to the share groups that it affects.
+func (t *step) notifyShareGroups(event any, affected func(*share.Group) bool) {
+	var ids []string
+	t.modernGroups.Scan(func(id string, o *modernGroup) bool {
+		if o.groupType == shareGroups && affected(o.Group.(*share.Group)) {
+			ids = append(ids, id)
+		}
+		return true
+	})
+	for _, id := range ids {
+		o := t.editModern(id)
+		t.turn(o, Request{}, func(turn *kind.Turn) { o.HandleEvent(turn, event) })
+	}
+}
+
+// DescribeShare describes one share group.
+func (s *State) DescribeShare(c *Config, id string) kmsg.ShareGroupDescribeResponseGroup {
+	if g := s.shareGroup(id); g != nil {
+		return g.Describe(c.Topics)
+	}
+	a := kmsg.NewShareGroupDescribeResponseGroup()
+	message := fmt.Sprintf("Group %s is not a share group.", id)
+	if _, ok := s.groups.Get(id); !ok {
+		message = fmt.Sprintf("Group %s not found.", id)
+	}
+	a.GroupID, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
+	return a
+}
+
+// IsShareGroup reports whether a share group with the given ID exists.
+func (s *State) IsShareGroup(id string) bool { return s.shareGroup(id) != nil }
+
+// IsInitializing reports whether a share group has partitions that the share coordinators are still initializing.
+func (s *State) IsInitializing(id string) bool {
+	g := s.shareGroup(id)
+	return g != nil && g.IsInitializing()
+}
+
+// SharePartitions returns the partitions that a share group has started to consume, or nil if the group does not exist.
+func (s *State) SharePartitions(id string) share.Parts {
+	if g := s.shareGroup(id); g != nil {
+		return g.InitializedPartitions()
+	}
+	return nil
+}

@@ -1,0 +1,108 @@
+package streams
+
+import (
+	"github.com/twmb/franz-go/pkg/kbin"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/coordinator/group/core/kind"
+)
+
+func topologyValue(t *Topology) []byte {
+	b := kbin.AppendInt32(kind.NewValue(), t.Epoch)
+	b = kbin.AppendCompactArrayLen(b, len(t.Subtopologies))
+	for i := range t.Subtopologies {
+		b = appendSubtopology(b, &t.Subtopologies[i])
+	}
+	return append(b, 0)
+}
+
+func appendSubtopology(b []byte, s *subtopology) []byte {
+	b = appendStrings(kbin.AppendCompactString(b, s.SubtopologyID), s.SourceTopics)
+	b = appendTopics(appendStrings(b, s.SourceTopicRegex), s.StateChangelogTopics)
+	b = appendTopics(appendStrings(b, s.RepartitionSinkTopics), s.RepartitionSourceTopics)
+	b = kbin.AppendCompactArrayLen(b, len(s.CopartitionGroups))
+	for _, c := range s.CopartitionGroups {
+		for _, indexes := range [][]int16{c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics} {
+			b = kbin.AppendCompactArrayLen(b, len(indexes))
+			for _, i := range indexes {
+				b = kbin.AppendInt16(b, i)
+			}
+		}
+		b = append(b, 0)
+	}
+	return append(b, 0)
+}
+
+func appendTopics(b []byte, topics []kmsg.TopicInfo) []byte {
+	b = kbin.AppendCompactArrayLen(b, len(topics))
+	for _, t := range topics {
+		b = kbin.AppendInt32(kbin.AppendCompactString(b, t.Topic), t.NumPartitions)
+		b = kbin.AppendCompactArrayLen(kbin.AppendInt16(b, t.ReplicationFactor), len(t.Configs))
+		for _, c := range t.Configs {
+			b = append(kbin.AppendCompactString(kbin.AppendCompactString(b, c.Key), c.Value), 0)
+		}
+		b = append(b, 0)
+	}
+	return b
+}
+
+func readTopology(b []byte) (*Topology, error) {
+	r, err := kind.Value(b)
+	if err != nil {
+		return nil, err
+	}
+	t := &Topology{Epoch: r.Int32()}
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		s := subtopology{SubtopologyID: r.CompactString(), SourceTopics: readStrings(&r), SourceTopicRegex: readStrings(&r)}
+		s.StateChangelogTopics = readTopics(&r)
+		s.RepartitionSinkTopics = readStrings(&r)
+		s.RepartitionSourceTopics = readTopics(&r)
+		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+			c := kmsg.NewStreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup()
+			c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics = readIndexes(&r), readIndexes(&r), readIndexes(&r)
+			kind.SkipTags(&r)
+			s.CopartitionGroups = append(s.CopartitionGroups, c)
+		}
+		kind.SkipTags(&r)
+		t.Subtopologies = append(t.Subtopologies, s)
+	}
+	kind.SkipTags(&r)
+	if err := r.Complete(); err != nil {
+		return nil, err
+	}
+	return t, checkTopology(t)
+}
+
+func readTopics(r *kbin.Reader) (topics []kmsg.TopicInfo) {
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		t := kmsg.TopicInfo{Topic: r.CompactString(), NumPartitions: r.Int32(), ReplicationFactor: r.Int16()}
+		for _, p := range readPairs(r) {
+			t.Configs = append(t.Configs, kmsg.TopicInfoConfig{Key: p.Key, Value: p.Value})
+		}
+		kind.SkipTags(r)
+		topics = append(topics, t)
+	}
+	return topics
+}
+
+func appendStrings(b []byte, list []string) []byte {
+	b = kbin.AppendCompactArrayLen(b, len(list))
+	for _, s := range list {
+		b = kbin.AppendCompactString(b, s)
+	}
+	return b
+}
+
+func readStrings(r *kbin.Reader) (list []string) {
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		list = append(list, r.CompactString())
+	}
+	return list
+}
+
+func readIndexes(r *kbin.Reader) (list []int16) {
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		list = append(list, r.Int16())
+	}
+	return list
+}

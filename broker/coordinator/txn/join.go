@@ -1,0 +1,123 @@
+package txn
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/batcher"
+	"kvorum/broker/coordinator/txn/core"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// A producer's next transaction cannot start while its previous one is completing. The broker retries on the producer's behalf, and for longer than
+// Apache Kafka's 100 ms (add.partitions.to.txn.retry.backoff.max.ms). Completion can take that long on busy brokers, and clients that receive a
+// retriable error back off for seconds.
+const (
+	joinInitialBackoff = time.Millisecond // completion takes a few milliseconds if replicas are on other brokers
+	joinMaxBackoff     = 20 * time.Millisecond
+	joinRetryTimeout   = time.Second
+)
+
+// addRequest is the part of an AddPartitionsToTxn request that concerns one transaction.
+type addRequest struct {
+	core.Add
+	codes []errcode.Code // one per partition, set from the response
+}
+
+// Join checks with a transaction's coordinator, which may be another broker, that partitions led by this broker belong to the transaction. With
+// transaction version 2, the leader adds the partitions on the producer's behalf. Older producers have added them already, so they are only verified
+// (AddPartitionsToTxnManager). Join returns one code per partition. NETWORK_EXCEPTION means that the coordinator did not respond.
+func (c *Coordinator) Join(ctx context.Context, q core.Add) []errcode.Code {
+	start, redirected := time.Now(), false
+	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
+		codes, moved := c.join(ctx, q)
+		if moved {
+			start, redirected = time.Now(), true
+		}
+		retry := moved || q.Version >= 2 && slices.Contains(codes, errcode.ConcurrentTransactions) || redirected && slices.ContainsFunc(codes, takingOver)
+		if !retry || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
+			return codes
+		}
+	}
+}
+
+// takingOver reports whether code is expected from a new coordinator that has not yet learned of its election or loaded its state.
+func takingOver(code errcode.Code) bool {
+	return code == errcode.NotCoordinator || code == errcode.CoordinatorLoadInProgress
+}
+
+// join makes one attempt. moved is true if the attempt was abandoned because the coordinator changed.
+func (c *Coordinator) join(ctx context.Context, q core.Add) (codes []errcode.Code, moved bool) {
+	all := func(code errcode.Code) []errcode.Code { return slices.Repeat([]errcode.Code{code}, len(q.Partitions)) }
+	p, err := c.PartitionOf(q.TransactionalID)
+	if err != nil {
+		return all(errcode.CodeOf(err)), false
+	}
+	state := kafka.TopicPartition{Topic: Topic, Partition: p}
+	switch leader, exists := c.cfg.Leader(state); {
+	case !exists || leader == kafka.NoLeader:
+		return all(errcode.CoordinatorNotAvailable), false
+	case leader == c.cfg.Self && q.Version < 2:
+		return c.VerifyPartitions(ctx, q), false
+	case leader == c.cfg.Self:
+		q.MayHold = true
+		return all(c.AddPartitions(ctx, q)), false
+	default:
+		x := &addRequest{Add: q}
+		if err := c.adds.SendUnlessMoved(ctx, leader, x, func() bool { return c.moved(leader, state) }); err != nil {
+			c.cfg.Logger.Debug("transaction coordinator did not respond", "transactional_id", q.TransactionalID, "broker", leader, "error", err)
+			return all(errcode.NetworkException), errors.Is(err, batcher.ErrMoved)
+		}
+		return x.codes, false
+	}
+}
+
+// sendAddPartitions sends one AddPartitionsToTxn request. The response is keyed by transactional ID, so each item must have a different ID.
+func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addRequest) error {
+	req := kmsg.NewPtrAddPartitionsToTxnRequest()
+	for _, q := range adds {
+		t := kmsg.NewAddPartitionsToTxnRequestTransaction()
+		t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = q.TransactionalID, int64(q.Producer.ID), q.Producer.Epoch, q.Version < 2
+		for topic, partitions := range kafka.ByTopic(q.Partitions) {
+			t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: topic, Partitions: partitions})
+		}
+		req.Transactions = append(req.Transactions, t)
+	}
+	body, err := conn.Do(ctx, req)
+	if err != nil {
+		return err
+	}
+	res := body.(*kmsg.AddPartitionsToTxnResponse)
+	type resultKey struct {
+		id string
+		kafka.TopicPartition
+	}
+	results := map[resultKey]errcode.Code{}
+	for _, x := range res.Transactions {
+		for _, t := range x.Topics {
+			for _, p := range t.Partitions {
+				results[resultKey{x.TransactionalID, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}}] = errcode.Code(p.ErrorCode)
+			}
+		}
+	}
+	for _, q := range adds {
+		q.codes = make([]errcode.Code, len(q.Partitions))
+		for i, p := range q.Partitions {
+			code, ok := results[resultKey{q.TransactionalID, p}]
+			switch {
+			case res.ErrorCode != 0:
+				code = errcode.Code(res.ErrorCode)
+			case !ok:
+				code = errcode.CoordinatorNotAvailable
+			}
+			q.codes[i] = code
+		}
+	}
+	return nil
+}

@@ -1,0 +1,140 @@
+package txn
+
+import (
+	"context"
+	"io"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"kvorum/broker/batcher"
+	"kvorum/broker/coordinator/statelog/memlog"
+	"kvorum/broker/coordinator/txn/core"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// A leader can verify or add partitions through a local or a remote coordinator.
+func TestJoin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, map[string]kafka.BrokerID{"a": 1, "b": 1, "c": 1, "d": 1, Topic: 1})
+		o, other := c.coordinator(memlog.New(t)), c.broker(2)
+		c.txnCoordinator = o
+		p := beginTxn(t, o, "x", "a")
+		join := func(by *Coordinator, p core.Producer, version int16, topics ...string) []errcode.Code {
+			q := core.Add{TransactionalID: "x", Producer: p, Version: version}
+			for _, topic := range topics {
+				q.Partitions = append(q.Partitions, kafka.TopicPartition{Topic: topic})
+			}
+			return by.Join(t.Context(), q)
+		}
+		added := map[*Coordinator]string{o: "b", other: "c"}
+		for _, by := range []*Coordinator{o, other} {
+			if got := join(by, p, 0, "a", "d"); !slices.Equal(got, []errcode.Code{errcode.None, errcode.TransactionAbortable}) {
+				t.Errorf("broker %d: verify returned %v", by.cfg.Self, got)
+			}
+			if got := join(by, p, 2, "a", added[by]); !slices.Equal(got, []errcode.Code{errcode.None, errcode.None}) {
+				t.Errorf("broker %d: add returned %v", by.cfg.Self, got)
+			}
+			if got := join(by, p, 0, added[by]); got[0] != errcode.None {
+				t.Errorf("broker %d: verifying the added partition returned %v", by.cfg.Self, got)
+			}
+			if got := join(by, core.Producer{ID: p.ID, Epoch: p.Epoch + 1}, 2, "a"); got[0] != errcode.ProducerFenced {
+				t.Errorf("broker %d: add with the wrong epoch returned %v, want PRODUCER_FENCED", by.cfg.Self, got)
+			}
+		}
+		// The next transaction can start only after this one completes, which takes a moment.
+		c.lead("a", kafka.NoLeader)
+		next := o.EndTransaction(t.Context(), core.End{TransactionalID: "x", Producer: p, Commit: true, Version: 2}).Producer
+		if got := join(other, next, 2, "d"); got[0] != errcode.ConcurrentTransactions {
+			t.Errorf("while completion is blocked: got %v, want CONCURRENT_TRANSACTIONS", got)
+		}
+		time.AfterFunc(20*time.Millisecond, func() { c.lead("a", 1) })
+		time.Sleep(maxBackoff)
+		if got := join(other, next, 2, "d"); got[0] != errcode.None {
+			t.Errorf("failed to start the next transaction: %v", got)
+		}
+		c.lead(Topic, kafka.NoLeader)
+		if got := join(other, next, 2, "d"); got[0] != errcode.CoordinatorNotAvailable {
+			t.Errorf("without a coordinator: got %v, want COORDINATOR_NOT_AVAILABLE", got)
+		}
+		c.lead(Topic, 1)
+		c.txnCoordinator = nil
+		if got := join(other, next, 2, "d"); got[0] != errcode.NetworkException {
+			t.Errorf("with an unreachable coordinator: got %v, want NETWORK_EXCEPTION", got)
+		}
+		other.Close()
+		o.Close()
+	})
+}
+
+// A broker that supports transactions is probed once per broker epoch. Probes of a broker that does not support them are rate limited.
+func TestSupportProbe(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, nil)
+		o := c.broker(1)
+		defer o.Close()
+		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
+		if o.SupportedByAll(t.Context(), brokers) {
+			t.Error("got true although broker 2 does not support transactions")
+		}
+		c.supported = true
+		if o.SupportedByAll(t.Context(), brokers) {
+			t.Error("broker 2 was probed again without a backoff")
+		}
+		time.Sleep(batcher.ProbeTimeout)
+		if !o.SupportedByAll(t.Context(), brokers) {
+			t.Error("got false although all brokers support transactions")
+		}
+		c.supported = false
+		if !o.SupportedByAll(t.Context(), brokers) {
+			t.Error("broker 2 was probed again in the same broker epoch")
+		}
+		if brokers[2] = 12; o.SupportedByAll(t.Context(), brokers) {
+			t.Error("broker 2 was not probed after a restart")
+		}
+	})
+}
+
+// Without controllers, a failed broker is never fenced, so the probe ignores it and transactions can start.
+func TestSupportProbeWithoutControllers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		alone, dials := false, 0
+		o := New(Config{Self: 1, NoController: func() bool { return alone }, Dial: func(context.Context, kafka.BrokerID) (batcher.Link, error) {
+			dials++
+			return nil, io.EOF
+		}})
+		defer o.Close()
+		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
+		if o.SupportedByAll(t.Context(), brokers) {
+			t.Error("got true before the controller fenced unreachable broker 2")
+		}
+		alone = true
+		time.Sleep(batcher.ProbeTimeout)
+		for range 3 {
+			if !o.SupportedByAll(t.Context(), brokers) {
+				t.Error("still waiting for broker 2 without controllers")
+			}
+		}
+		if dials != 2 {
+			t.Errorf("broker 2 was probed %d times, want 2", dials)
+		}
+	})
+}
+
+func TestJoinIsRedirectedToNewCoordinator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, map[string]kafka.BrokerID{"a": 2, Topic: vanished})
+		o, other := c.coordinator(memlog.New(t)), c.broker(2)
+		defer o.Close()
+		defer other.Close()
+		c.txnCoordinator = o
+		q := core.Add{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Partitions: []kafka.TopicPartition{{Topic: "a"}}}
+		start := time.Now()
+		time.AfterFunc(310*time.Millisecond, func() { c.lead(Topic, 1) })
+		if got := other.Join(t.Context(), q); got[0] != errcode.None || time.Since(start) > 400*time.Millisecond {
+			t.Errorf("got %v after %v", got, time.Since(start))
+		}
+	})
+}

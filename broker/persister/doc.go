@@ -1,8 +1,0 @@
-// Package persister is the share coordinator. It runs the broker/sharestate state machine for each partition of __share_group_state that this broker
-// leads, and handles the share state requests of partition leaders and group coordinators. It also contains the client for those requests (Persister
-// in Apache Kafka).
-//
-//	handler → Coordinator → statelog.Runtime (one loop per partition) → state machine
-//	                                                                    │ sharestate.Prune
-//	                                     redundant records are deleted ◀┘
-package persister
