@@ -5,4 +5,6 @@
 // Names, types, defaults, ranges and validation messages follow Apache Kafka 4.3 (LogConfig, AbstractKafkaConfig, DynamicBrokerConfig, GroupConfig,
 // ClientMetricsConfigs). The testdata directory holds the recorded output of those classes. The package is a leaf and does no I/O: it turns text into
 // values and errors.
+//
+//kvorum:pure
 package config

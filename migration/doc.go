@@ -3,4 +3,6 @@
 //
 // The subpackages implement the migration itself. Package znode defines the znode formats, package convert turns znodes into metadata records, and
 // package zk is the ZooKeeper client.
+//
+//kvorum:pure
 package migration

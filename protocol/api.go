@@ -2,6 +2,8 @@
 // that a listener advertises. Package listener passes in a frame, which is validated against the shape of the request so that a malicious frame
 // cannot allocate more than Checked.Cost. The frame is then decoded into a Request and dispatched through Handlers. The package does no I/O of its
 // own and keeps no state.
+//
+//kvorum:pure
 package protocol
 
 import (

@@ -3,4 +3,6 @@
 //
 // Brokers and controllers call it for every request. A forwarded request is authorized by the controller, for the client that originally sent it.
 // Authorization is a pure function of the ACLs, the rules and the request.
+//
+//kvorum:pure
 package security

@@ -5,4 +5,6 @@
 // checks the last image of the metadata log. The simulator starts its brokers by the same rules. The package does no I/O.
 //
 // docs/internals/design/0008-serving-without-quorum.md explains why each rule is needed.
+//
+//kvorum:pure
 package incarnation

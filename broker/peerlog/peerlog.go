@@ -1,6 +1,8 @@
 // Package peerlog defines how brokers that cannot reach a controller replicate the metadata log from each other: what a broker serves, and what the
 // fetching broker accepts (docs/internals/design/0008-serving-without-quorum.md). broker/metadata sends the requests and broker/handler responds. The
 // simulator uses both sides.
+//
+//kvorum:pure
 package peerlog
 
 import (

@@ -1,6 +1,8 @@
 // Package quorumrecovery defines how brokers take part in a quorum recovery, which starts a new quorum to replace one that has lost its majority
 // (docs/internals/design/0011-lost-majority.md). It specifies what a recovery promise guarantees and which recovery may obtain it. broker/metadata
 // stores and enforces the promise, and package admin requests it.
+//
+//kvorum:pure
 package quorumrecovery
 
 import (

@@ -3,6 +3,8 @@
 //	org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="s";
 //
 // Kafka nodes and clients configure user names and passwords in this format.
+//
+//kvorum:pure
 package jaas
 
 import (

@@ -2,6 +2,8 @@
 // become markup.
 //
 // html/template does the same, but it looks up methods by name. That makes the linker retain every exported method of every type in the binary.
+//
+//kvorum:pure
 package markup
 
 import (

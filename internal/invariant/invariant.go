@@ -1,6 +1,8 @@
 // Package invariant asserts conditions that must hold regardless of what a peer, a disk or an operator does. A violation is a bug, and continuing
 // would propagate it into the log, so the checks are always enabled and panic with the relevant state. Bad input and disk failures are errors, never
 // invariant violations. The package imports no other kvorum package.
+//
+//kvorum:pure
 package invariant
 
 import "fmt"

@@ -1,4 +1,6 @@
 // Package jsonfile decodes JSON files that users write. Its errors give the line and use JSON terms instead of Go type names.
+//
+//kvorum:pure
 package jsonfile
 
 import (

@@ -1,5 +1,7 @@
 // Package kafka defines the value types that all other packages share: offsets, epochs, node IDs and Kafka's 128-bit IDs. It imports no other kvorum
 // package, so any package may import it.
+//
+//kvorum:pure
 package kafka
 
 import "strconv"

@@ -1,6 +1,8 @@
 // Package planted lists the planted bugs that the simulator must find. Each one disables a single rule at the place where the rule is implemented.
 // The bugs exist only with the planted build tag, and even then only the one selected by a test is enabled. Without the tag, Is always returns false
 // and the compiler removes the guarded code. The package imports no other kvorum package.
+//
+//kvorum:pure
 package planted
 
 // Bug identifies a planted bug.

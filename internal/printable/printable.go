@@ -1,5 +1,7 @@
 // Package printable makes untrusted text safe to display. Clients choose names such as group IDs, client IDs and user names, and the protocol allows
 // any bytes in them. Those names reach terminals and metric labels.
+//
+//kvorum:pure
 package printable
 
 import (

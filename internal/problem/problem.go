@@ -1,6 +1,8 @@
 // Package problem defines what a node reports about itself to `kvorum cluster health`. The component that detects a
 // condition returns a Problem, the node collects them for the DescribeProblems request, and package admin turns each
 // one into a finding. The package is a leaf, so that every layer can report.
+//
+//kvorum:pure
 package problem
 
 // Kind identifies a condition. The values are sent between releases and must not change.

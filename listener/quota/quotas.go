@@ -3,6 +3,8 @@
 // records the usage and mutes connections for the returned time.
 //
 // Rates are computed as in Apache Kafka (ClientQuotaManager, Rate, TokenBucket, ConnectionQuotas). The package never reads a clock.
+//
+//kvorum:pure
 package quota
 
 import (

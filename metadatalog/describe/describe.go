@@ -2,6 +2,8 @@
 //
 // It sits between package image and the request handlers. The package is pure: it takes an image and a request and returns a response. The caller
 // authorizes the request beforehand, except for requests that need a check per resource.
+//
+//kvorum:pure
 package describe
 
 import "kvorum/protocol/errcode"

@@ -4,6 +4,8 @@
 // Controllers make decisions based on an image, and brokers act on one. Both build it with the same fold, so images at equal offsets are equal. The
 // maps are copy-on-write B-trees: a delta's cost is proportional to what it changes, and any number of readers may hold any image without locking.
 // The package is pure: it uses no clock, locks or I/O.
+//
+//kvorum:pure
 package image
 
 import (

@@ -2,6 +2,8 @@
 //
 // All metadata flows through these types: the controller produces records, Raft replicates them, the metadata image is folded from them, and
 // snapshots store them. The package is pure and sits in the lowest layer. The types and their codec are generated from records.def.
+//
+//kvorum:pure
 package record
 
 import (

@@ -2,6 +2,8 @@
 //
 // It sits between the log and every component that follows the cluster's metadata, on controllers and brokers alike. Its inputs are batches and
 // snapshot images, and its outputs are (changes, image) pairs. File I/O and the goroutine are in package loader.
+//
+//kvorum:pure
 package replay
 
 import (

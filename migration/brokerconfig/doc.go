@@ -4,4 +4,6 @@
 // the package to write files, and `kvorum migrate plan` uses it to list the changes for each step.
 //
 // The rules come from KIP-866, from KafkaConfig.validateValues in Kafka 3.9, and from package config, which a kvorum broker uses to parse the result.
+//
+//kvorum:pure
 package brokerconfig

@@ -10,4 +10,6 @@
 //
 // The states follow KRaftMigrationDriver in Apache Kafka 3.9, with two omissions. There is no UNINITIALIZED, because a driver is created when
 // it is first needed. There is no KRAFT_CONTROLLER_TO_BROKER_COMM, because requests are handed to zkbroker.Sender, which never blocks the driver.
+//
+//kvorum:pure
 package driver

@@ -1,6 +1,8 @@
 // Package export reads and writes ZooKeeper export files. An export has a header line, one line per znode, and a footer line
 // (docs/internals/formats/zookeeper-export.md). Package admin writes an export before it finalizes a migration, and reads the export to restore
 // ZooKeeper afterward.
+//
+//kvorum:pure
 package export
 
 import (

@@ -1,5 +1,7 @@
 // Package progress defines the status of a running migration from ZooKeeper, as shown to operators and scripts. The active controller fills it in
 // from its driver (package node) and returns it as JSON in the DescribeMigration response, and the CLI displays it. The package does no I/O.
+//
+//kvorum:pure
 package progress
 
 import (

@@ -6,4 +6,6 @@
 // of each znode that it cannot parse. The package uses no clock, locks or I/O.
 //
 // The formats come from kafka.zk.ZkData, ZkAclStore and DelegationTokenManagerZk in Kafka 3.9.
+//
+//kvorum:pure
 package znode

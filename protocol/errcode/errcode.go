@@ -4,6 +4,8 @@
 //
 // Operational errors, such as a full disk or a closed connection, remain ordinary wrapped errors. Like Apache Kafka, From reports them to clients as
 // UNKNOWN_SERVER_ERROR without their text.
+//
+//kvorum:pure
 package errcode
 
 import (

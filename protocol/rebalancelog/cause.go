@@ -1,5 +1,7 @@
 // Package rebalancelog keeps a group's rebalance history: when its assignment changed, and why. The group coordinator holds the history in memory only, so a
 // new coordinator starts with an empty history.
+//
+//kvorum:pure
 package rebalancelog
 
 import (

@@ -4,6 +4,8 @@
 // The quorum's event loop calls a decision on the pending image, folds the records into that image, appends them to the metadata log, and sends the
 // response once they are committed. This package does not read a clock, use global randomness, take locks or perform I/O. Everything arrives in
 // Input, so that a decision can be replayed from a dump, tested with millions of cases, and run unchanged in a simulation.
+//
+//kvorum:pure
 package controller
 
 import (

@@ -4,4 +4,6 @@
 //
 // The Controller in package quorum feeds events to the core and executes its effects. The core calls package quorum/controller to decide each request
 // on the metadata image.
+//
+//kvorum:pure
 package core

@@ -8,4 +8,6 @@
 // controller derives the remaining work from the difference between the two.
 //
 // Package quorum/core evaluates these rules, and package quorum/raft executes the steps.
+//
+//kvorum:pure
 package voters

@@ -1,5 +1,7 @@
 // Package jwt validates the JSON Web Tokens of an OAuth provider against its signing keys and returns their subject. It follows the rules of Apache
 // Kafka's BrokerJwtValidator.
+//
+//kvorum:pure
 package jwt
 
 import (

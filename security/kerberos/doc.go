@@ -8,4 +8,6 @@
 //
 // The tests use gokrb5 as the peer. It is not used as the server, because it does not support mutual authentication, which the Java and MIT clients
 // require, and because it trusts the realm that the client states.
+//
+//kvorum:pure
 package kerberos

@@ -1,5 +1,7 @@
 // Package principal derives the principal name that ACLs, quotas and logs use for a connection. The source is the certificate subject, formatted as
 // in Java, or the Kerberos principal. The configured mapping rules are then applied to it.
+//
+//kvorum:pure
 package principal
 
 import (

@@ -1,5 +1,7 @@
 // Package sasl implements the server side of the SASL mechanisms that Apache Kafka supports: PLAIN, SCRAM with passwords or delegation tokens,
 // OAUTHBEARER and GSSAPI (Kerberos). The caller supplies randomness and credentials.
+//
+//kvorum:pure
 package sasl
 
 import (

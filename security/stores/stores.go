@@ -1,4 +1,6 @@
 // Package stores parses the keystore and truststore formats that Kafka supports: PEM, PKCS#12 and JKS. It works on byte slices and does no I/O.
+//
+//kvorum:pure
 package stores
 
 import (

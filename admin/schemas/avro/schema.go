@@ -1,5 +1,7 @@
 // Package avro parses Avro schemas and converts between JSON and the Avro 1.12 binary encoding. It treats schemas and data as untrusted: time and
 // memory use are bounded by the size of the input. An existing library would add 0.5 MB (linkedin/goavro) to 2.7 MB (hamba/avro) to the binary.
+//
+//kvorum:pure
 package avro
 
 import (

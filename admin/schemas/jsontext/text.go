@@ -1,5 +1,7 @@
 // Package jsontext builds JSON text of bounded size for the record decoders. A tiny record can expand to arbitrarily long text: an Avro array of a
 // million nulls takes four bytes.
+//
+//kvorum:pure
 package jsontext
 
 import (

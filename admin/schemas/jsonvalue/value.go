@@ -1,4 +1,6 @@
 // Package jsonvalue parses the JSON that users supply for records, and builds errors that locate the part of a value that does not match a schema.
+//
+//kvorum:pure
 package jsonvalue
 
 import (

@@ -1,6 +1,8 @@
 // Package protobuf parses .proto files and converts between JSON and Protobuf records. It understands the parts of the language that define fields
 // and their encoding, and skips other options, services and extensions. It treats files and records as untrusted: time and memory use are bounded by
 // the size of the input.
+//
+//kvorum:pure
 package protobuf
 
 import (

@@ -1,5 +1,7 @@
 // Package core decides which of a broker's leaders and followers are unreachable. Package faults feeds it the replication traffic, sends its probes, and
 // reports the result to the controllers. See docs/internals/design/0017-fast-failover.md.
+//
+//kvorum:pure
 package core
 
 import (

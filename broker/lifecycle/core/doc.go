@@ -3,4 +3,6 @@
 //
 // Its shell, broker/lifecycle, feeds it events (responses, published metadata images, directory failures, shutdown requests and timer ticks) and
 // carries out the effects.
+//
+//kvorum:pure
 package core

@@ -3,4 +3,6 @@
 //
 // Its shell, broker/replica, feeds it events (appends, follower fetches, new images, AlterPartition responses and timer ticks) and carries out the
 // effects. The package uses no log, clock, lock or goroutine, so the simulator runs it unchanged.
+//
+//kvorum:pure
 package core

@@ -14,4 +14,6 @@
 //
 // Only one write is in flight at a time, and the next write includes all changes made in the meantime. Acquisitions are not persisted, so acquired
 // records are redelivered after a leader change.
+//
+//kvorum:pure
 package core

@@ -16,6 +16,8 @@
 // transaction. Beyond that limit, the producers that have been idle longest are evicted as if they had expired. A producer with an open transaction
 // is never removed. The transaction coordinator admits one such producer per transactional ID, and ends its transaction after
 // transaction.max.timeout.ms.
+//
+//kvorum:pure
 package producer
 
 import (

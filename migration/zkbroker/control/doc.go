@@ -3,4 +3,6 @@
 //
 // The package follows MigrationPropagator and ControllerBrokerRequestBatch in Apache Kafka 3.9, but omits their redundant requests.
 // docs/internals/design/0006 lists the differences. Brokers in KRaft mode read the metadata log and receive no control requests.
+//
+//kvorum:pure
 package control

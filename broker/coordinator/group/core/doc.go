@@ -17,4 +17,6 @@
 //
 // Clone copies a State in constant time. The runtime uses it to keep the committed state for reads, and to keep the state before an append in case
 // the append fails.
+//
+//kvorum:pure
 package core

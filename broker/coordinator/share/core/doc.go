@@ -16,4 +16,6 @@
 //
 // One State corresponds to one partition of __share_group_state and is run by broker/coordinator/statelog. Its behavior and record formats match
 // ShareCoordinatorShard in Apache Kafka 4.4.
+//
+//kvorum:pure
 package core

@@ -6,4 +6,6 @@
 //
 // The package is deterministic. It has no goroutines, locks or clock, and the log is its only external dependency. Both broker/coordinator/statelog and the
 // simulator drive it by calling Turn.
+//
+//kvorum:pure
 package core

@@ -18,4 +18,6 @@
 //   - A fenced producer cannot end the transaction of the producer that fenced it.
 //   - A producer that tries to commit a transaction that has already been aborted is fenced, because INVALID_TXN_STATE is fatal for clients
 //     (KAFKA-20785).
+//
+//kvorum:pure
 package core

@@ -3,6 +3,8 @@
 //
 // Some results depend on the iteration order of Java's hash tables. SortLikeJava sorts a group into that order. Without it, the assignment is equally
 // balanced but different.
+//
+//kvorum:pure
 package assignor
 
 import "kvorum/internal/kafka"

@@ -9,4 +9,6 @@
 // and SyncGroup fetches the assignment. Package broker/coordinator/group/core converts between the two group types with WriteUpgraded and Downgrade.
 //
 // The behavior matches ConsumerGroup, CurrentAssignmentBuilder and the consumer group part of GroupMetadataManager in Apache Kafka 4.3.
+//
+//kvorum:pure
 package consumer

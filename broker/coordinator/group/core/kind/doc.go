@@ -9,4 +9,6 @@
 // Only Fold changes a group's persistent state. A decision writes a record with Turn.Write, which folds the record immediately, so live updates and
 // log replay share the same code. All other state, such as pending requests and tasks, is lost when the coordinator fails over. A decision validates
 // before it writes, so a rejected request writes no records.
+//
+//kvorum:pure
 package kind

@@ -11,4 +11,6 @@
 //
 // The behavior matches ShareGroup and the share group part of GroupMetadataManager in Apache Kafka 4.4, with one difference. A new coordinator
 // resumes unfinished operations immediately, instead of waiting for a heartbeat 30 seconds later.
+//
+//kvorum:pure
 package share

@@ -15,4 +15,6 @@
 // The behavior matches StreamsGroup, CurrentAssignmentBuilder, InternalTopicManager and the streams group part of GroupMetadataManager in Apache
 // Kafka 4.4. As in that release, no assignor assigns warm-up tasks yet. Members that already have warm-up tasks keep them, and those tasks may be
 // promoted to active.
+//
+//kvorum:pure
 package streams
