@@ -21,7 +21,7 @@ import (
 	"kvorum/security/link"
 )
 
-// testController is a complete controller with a store and snapshots on disk, a loopback listener, and a testlog in place of Raft.
+// testController is a complete controller with a store and snapshots on disk, a loopback listener, and package rafttest in place of Raft.
 type testController struct {
 	t       *testing.T
 	cfg     ControllerConfig

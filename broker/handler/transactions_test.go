@@ -179,7 +179,9 @@ type guardedGroups struct {
 	guard kafka.Guard
 }
 
-func (g *guardedGroups) TxnOffsetCommit(_ context.Context, _ groupcore.Client, q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) *kmsg.TxnOffsetCommitResponse {
+func (g *guardedGroups) TxnOffsetCommit(_ context.Context, _ groupcore.Client, q *kmsg.TxnOffsetCommitRequest,
+	guard kafka.Guard,
+) *kmsg.TxnOffsetCommitResponse {
 	g.guard = guard
 	return &kmsg.TxnOffsetCommitResponse{Topics: []kmsg.TxnOffsetCommitResponseTopic{
 		{Topic: q.Topics[0].Topic, Partitions: make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(q.Topics[0].Partitions))},

@@ -51,6 +51,7 @@ func (p *Partition) mayBeStaleLeader() bool {
 // staleLeaderError returns the error for a reader that is ahead of this replica while the image may be stale. The records were not lost, and an error that
 // implied data loss would make a consumer reset its offset.
 func (p *Partition) staleLeaderError() error {
-	return errcode.New(errcode.NotLeaderOrFollower, "broker %d is behind the fetch position in partition %s, and no controller has confirmed that it is the leader",
+	return errcode.New(errcode.NotLeaderOrFollower,
+		"broker %d is behind the fetch position in partition %s, and no controller has confirmed that it is the leader",
 		p.owner.self, p.name)
 }

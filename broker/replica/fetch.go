@@ -329,7 +329,8 @@ func (p *Partition) nearest(o *FetchOptions, offset kafka.Offset) kafka.BrokerID
 func (p *Partition) rejectFollower(l *core.Leader, o *FetchOptions, in *FetchPartition) error {
 	switch {
 	case l.Knows(o.Replica):
-		return errcode.New(errcode.NotLeaderOrFollower, "broker epoch %d of broker %d is older than its current registration; cannot fetch partition %s", o.BrokerEpoch,
+		return errcode.New(errcode.NotLeaderOrFollower,
+			"broker epoch %d of broker %d is older than its current registration; cannot fetch partition %s", o.BrokerEpoch,
 			o.Replica, p.name)
 	case in.LeaderEpoch != kafka.NoEpoch:
 		return errcode.New(errcode.UnknownLeaderEpoch, "broker %d is not a replica of partition %s in leader epoch %d according to the leader's metadata",

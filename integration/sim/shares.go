@@ -79,8 +79,8 @@ func (b *broker) share() {
 	}
 }
 
-// initialized reports whether the share coordinator has the start offsets, which the group coordinator would send (broker/coordinator/group/core/share). If not, it
-// retries the request. Occasionally it simulates an admin who resets the offsets, for which the group must be empty.
+// initialized reports whether the share coordinator has the start offsets, which the group coordinator would send (broker/coordinator/group/core/share). If
+// not, it retries the request. Occasionally it simulates an admin who resets the offsets, for which the group must be empty.
 func (s *shares) initialized(w *World) bool {
 	var left *shareModel
 	for _, name := range sharedNames() {

@@ -8,7 +8,7 @@ package describe
 
 import "kvorum/protocol/errcode"
 
-// Outcome returns the error code and message for one item of a response. A nil err means success. Unlike errors.From, it keeps a message that equals
+// Outcome returns the error code and message for one item of a response. A nil err means success. Unlike errcode.From, it keeps a message that equals
 // the code's default message.
 func Outcome(err *errcode.Error) (int16, *string) {
 	switch {

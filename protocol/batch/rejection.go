@@ -26,7 +26,7 @@ const maxRecordErrors = 1000
 // Error returns the text of the Kafka error.
 func (r *Rejection) Error() string { return r.Wire.Error() }
 
-// Unwrap returns the Kafka error, so that errors.CodeOf and errors.From find it.
+// Unwrap returns the Kafka error, so that errcode.CodeOf and errcode.From find it.
 func (r *Rejection) Unwrap() error { return r.Wire }
 
 func reject(code errcode.Code, format string, args ...any) *Rejection {

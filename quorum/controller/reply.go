@@ -19,7 +19,7 @@ func defaultError(code errcode.Code) *errcode.Error {
 	return &errcode.Error{Code: code, Message: code.Message()}
 }
 
-// report converts the outcome of a decision to the error code and message of a response. A nil error means success. Unlike errors.From, it keeps a
+// report converts the outcome of a decision to the error code and message of a response. A nil error means success. Unlike errcode.From, it keeps a
 // message that equals the code's default, because Apache Kafka does so in some responses; see codeOnlyError and defaultError.
 func report(err *errcode.Error) (int16, *string) { return describe.Outcome(err) }
 

@@ -250,7 +250,8 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 		return
 	}
 	if now, replaced := c.replacedDirectory(r.target, q); r.add && replaced {
-		c.completeVoterRequest(errcode.New(errcode.InvalidVoterKey, "%v no longer exists: the controller has rejoined as an observer with directory %s", r.target, now))
+		c.completeVoterRequest(errcode.New(errcode.InvalidVoterKey,
+			"%v no longer exists: the controller has rejoined as an observer with directory %s", r.target, now))
 		return
 	}
 	may, except := q.MayRemove, r.target

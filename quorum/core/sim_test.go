@@ -24,7 +24,7 @@ import (
 	"kvorum/snapshot/loader"
 )
 
-// The simulation runs several cores on a testlog.Group without goroutines. A seed determines the order of events. The invariant checks are in
+// The simulation runs several cores on a rafttest.Group without goroutines. A seed determines the order of events. The invariant checks are in
 // simcheck_test.go.
 
 const (

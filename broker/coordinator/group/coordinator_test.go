@@ -568,7 +568,8 @@ func TestHighWatermarkOfOtherEpochIsIgnored(t *testing.T) {
 }
 
 func coreOf(l *memlog.Led) *logcore.Core {
-	return logcore.New(logcore.Options{New: core.NewCore, NoopRecord: core.NoopRecord(), Log: l, Epoch: l.Epoch, CommitTimeoutMs: 5000, Notify: func(logcore.Note) {}})
+	return logcore.New(logcore.Options{New: core.NewCore, NoopRecord: core.NoopRecord(), Log: l, Epoch: l.Epoch,
+		CommitTimeoutMs: 5000, Notify: func(logcore.Note) {}})
 }
 
 // pendingCommit is a commit submitted to a core, with its response.

@@ -1,5 +1,5 @@
-// Package group implements the group coordinator. It runs the state machines of broker/coordinator/group/core for the partitions of __consumer_offsets that this
-// broker leads.
+// Package group implements the group coordinator. It runs the state machines of broker/coordinator/group/core for the partitions of __consumer_offsets that
+// this broker leads.
 //
 //	handler → Groups → statelog.Runtime (one loop per partition) → group.Core
 //

@@ -6,8 +6,8 @@
 //	───────▶ Empty ───────────▶ Ongoing ─────────────▶ PrepareCommit ─────────▶ CompleteCommit
 //	                                                   PrepareAbort             CompleteAbort
 //
-// One State holds the transactional IDs of one partition of __transaction_state. broker/coordinator/statelog runs it, and broker/coordinator/txn is the shell around
-// both. The PrepareCommit or PrepareAbort record is the decision. Once that record is committed, the outcome cannot change, and each coordinator
+// One State holds the transactional IDs of one partition of __transaction_state. broker/coordinator/statelog runs it, and broker/coordinator/txn is the
+// shell around both. The PrepareCommit or PrepareAbort record is the decision. Once that record is committed, the outcome cannot change, and each coordinator
 // reissues its Markers task until every partition of the transaction has the marker.
 //
 // The behavior matches TransactionCoordinator and TransactionMetadata in Apache Kafka 4.3. Clients that use the protocol from before KIP-890 (version

@@ -14,8 +14,8 @@ import (
 const Type = "consumer"
 
 // join handles a classic member's JoinGroup, which acts as a heartbeat that carries the subscription and the owned partitions. It responds
-// immediately, and the member fetches its assignment with SyncGroup (GroupMetadataManager.classicGroupJoinToConsumerGroup). Package broker/coordinator/group/core has
-// already validated the session timeout.
+// immediately, and the member fetches its assignment with SyncGroup (GroupMetadataManager.classicGroupJoinToConsumerGroup). Package
+// broker/coordinator/group/core has already validated the session timeout.
 func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
 	old, next, owned, code := g.validateJoin(t, q)
 	if code != errcode.None {

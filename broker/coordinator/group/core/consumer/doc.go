@@ -1,4 +1,5 @@
-// Package consumer implements consumer groups (KIP-848) as a pure core. Package broker/coordinator/group/core holds one Group of this package for each consumer group.
+// Package consumer implements consumer groups (KIP-848) as a pure core. Package broker/coordinator/group/core holds one Group of this package for each
+// consumer group.
 //
 // Three epochs describe a group's progress. The group epoch is bumped whenever the members, their subscriptions or the subscribed topics change. A
 // server-side assignor then computes the target assignment, whose assignment epoch is that group epoch. Each member reconciles with the target

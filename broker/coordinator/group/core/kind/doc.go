@@ -1,6 +1,6 @@
 // Package kind defines the interface between the state of a __consumer_offsets partition and its consumer, share and streams groups, and contains the
-// code that those group types share. Package broker/coordinator/group/core holds the partition state and all committed offsets, and implements the classic protocol.
-// Each other group type is a separate package that implements Group and has an entry in broker/coordinator/group/core/grouptypes.go:
+// code that those group types share. Package broker/coordinator/group/core holds the partition state and all committed offsets, and implements the classic
+// protocol. Each other group type is a separate package that implements Group and has an entry in broker/coordinator/group/core/grouptypes.go:
 //
 //	broker/coordinator/group/core → broker/coordinator/group/core/consumer → broker/coordinator/group/core/kind
 //

@@ -4,9 +4,9 @@
 // assigned to many members. assignor.Simple computes the target assignment. No revocation is needed, so a member receives its target in its next
 // heartbeat.
 //
-// The group's progress in a partition is not a committed offset. It is stored by the share coordinator (broker/coordinator/share/core), which must initialize the
-// partition before any member consumes it. The group therefore persists which partitions are initializing, which are initialized, and which topics
-// are being deleted (see progress). The shell executes these operations (Initialize, Deleting) and reports the results (Initialized, Failed,
+// The group's progress in a partition is not a committed offset. It is stored by the share coordinator (broker/coordinator/share/core), which must
+// initialize the partition before any member consumes it. The group therefore persists which partitions are initializing, which are initialized, and which
+// topics are being deleted (see progress). The shell executes these operations (Initialize, Deleting) and reports the results (Initialized, Failed,
 // StateDeleted).
 //
 // The behavior matches ShareGroup and the share group part of GroupMetadataManager in Apache Kafka 4.4, with one difference. A new coordinator

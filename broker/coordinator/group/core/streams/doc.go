@@ -1,4 +1,5 @@
-// Package streams implements streams groups (KIP-1071) as a pure core. Package broker/coordinator/group/core holds one Group of this package for each streams group.
+// Package streams implements streams groups (KIP-1071) as a pure core. Package broker/coordinator/group/core holds one Group of this package for each
+// streams group.
 //
 // Members send their application's topology. It consists of subtopologies, each with its source, repartition and changelog topics. A Layout
 // configures the topology against the cluster's topics. It determines the number of tasks, which is one per input partition of each subtopology, and
