@@ -91,7 +91,7 @@ require (
 )
 
 // Dragonboat and Pebble import these modules for features that kvorum does not use. The originals
-// add 1.6 MB to the binary and account for more than a third of the CPU time of a clean build.
+// add a C library and a gossip server to every build. Importers get the originals, and CI tests both.
 // The package comment of each replacement describes its behavior.
 replace (
 	github.com/DataDog/zstd => ./internal/zstd

@@ -1,7 +1,7 @@
-// Package errors replaces github.com/cockroachdb/errors (see go.mod), which Dragonboat and both versions of Pebble import. The original records stack
-// traces and can send errors to other processes and to an error reporting service, for which it links a protocol buffers library: 1.5 MB of the
-// binary in total. kvorum sends no errors anywhere, so this package provides standard Go errors, with the same messages, under the names that those
-// modules use.
+// Package errors is a replacement for github.com/cockroachdb/errors that provides standard Go errors under the names that Dragonboat and Pebble use.
+//
+// Deprecated: This module drops stack traces. It remains only because released documentation recommended a replace directive that refers to it.
+// Remove that directive from your go.mod.
 package errors
 
 import (

@@ -1,6 +1,7 @@
-// Package minlz replaces github.com/minio/minlz (see go.mod). Pebble imports it for tables compressed with MinLZ. Every kvorum release compresses its
-// tables with Snappy, and the original adds 100 kB to the binary. This package provides what Pebble needs to compile, and returns an error if MinLZ
-// is selected anyway.
+// Package minlz is a replacement for github.com/minio/minlz that provides what Pebble needs to compile, and returns an error if MinLZ is selected.
+//
+// Deprecated: This module remains only because released documentation recommended a replace directive that refers to it. Remove that directive
+// from your go.mod.
 package minlz
 
 import "errors"
