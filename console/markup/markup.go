@@ -1,7 +1,7 @@
 // Package markup generates HTML for the console. It always escapes text and attribute values, so user-supplied names, records and configs can never
 // become markup.
 //
-// html/template does the same, but it looks up methods by name. That makes the linker retain every exported method of every type in the binary.
+// Pages are Go expressions instead of templates, so that the compiler checks every field that a page uses.
 //
 //kvorum:pure
 package markup

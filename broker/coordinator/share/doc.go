@@ -3,6 +3,6 @@
 // in Apache Kafka).
 //
 //	handler → Coordinator → statelog.Runtime (one loop per partition) → state machine
-//	                                                                    │ sharestate.Prune
+//	                                                                    │ core.Prune
 //	                                     redundant records are deleted ◀┘
 package share

@@ -11,8 +11,7 @@
 // # Adding a coordinator
 //
 //  1. Implement core.State in a pure package. It consists of a fold over the records and of Step, which handles your own event types as well as
-//     core.Loaded, core.Fired and core.RolledBack. broker/coordinator/group/core is one example, and jobs_test.go in this package is the smallest. Add the
-//     package to the list of pure packages in internal/lint.
+//     core.Loaded, core.Fired and core.RolledBack. broker/coordinator/group/core is one example, and jobs_test.go in this package is the smallest.
 //  2. Model external work that follows a committed record, such as writing transaction markers, as a task (core.Effects). Options.Do receives the
 //     task, runs it on goroutines that stop when ctx is done, and reports the result to the State as an event. The Step that handles this event
 //     responds to any waiting request. If a decision needs external input, such as a producer ID, the shell obtains it first and puts it in the

@@ -2,8 +2,8 @@
 // broker leads.
 //
 //	handler → Coordinator → statelog.Runtime (one loop per partition) → state machine
-//	                ↑                                                     │ txn.Markers, once committed
-//	                └── txn.Marked ◀── all markers written ◀── WriteTxnMarkers to the partition leaders
+//	                ↑                                                     │ core.Markers, once committed
+//	                └─ core.Marked ◀── all markers written ◀── WriteTxnMarkers to the partition leaders
 //
 // Marker writes are retried until every partition has its marker. Markers for a partition without a leader wait in the coordinator. After a failover,
 // the new coordinator writes all markers again. This is safe because leaders use the epochs to recognize transactions that have already ended.

@@ -7,7 +7,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Core adapts a State to the core.State interface that broker/coordinator/statelog runs. It also schedules the expiration of offsets and groups, and keeps
+// Core adapts a State to the logcore.State interface that broker/coordinator/statelog runs. It also schedules the expiration of offsets and groups, and keeps
 // cumulative counters. Its Env.World is a *Config.
 type Core struct {
 	*State
@@ -30,10 +30,10 @@ type ClientRequest struct {
 // maxExpiredPerStep limits the tombstones that one expiration step writes, so that client requests can run between steps.
 const maxExpiredPerStep = 500
 
-// Clone implements core.State.
+// Clone implements logcore.State.
 func (c *Core) Clone() logcore.State { return &Core{c.State.Clone(), c.Done} }
 
-// Step implements core.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored and the events of package core.
+// Step implements logcore.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored and the events of package core.
 func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) logcore.Effects {
 	env := Env{NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, Config: coreEnv.World.(*Config), MaxBatch: coreEnv.MaxBatch}
 	switch e := e.(type) {

@@ -126,8 +126,8 @@ type step struct {
 	out *Effects
 }
 
-// Step processes an event and folds the result into the State. The event is a Request, Expire, GroupEvent, TopicsDeleted, TopicsRestored, core.Fired,
-// core.RolledBack or core.Loaded. core.Loaded restarts all sessions.
+// Step processes an event and folds the result into the State. The event is a Request, Expire, GroupEvent, TopicsDeleted, TopicsRestored, logcore.Fired,
+// logcore.RolledBack or logcore.Loaded. logcore.Loaded restarts all sessions.
 func (s *State) Step(env Env, e logcore.Event) Effects {
 	if r, ok := e.(Request); ok {
 		return s.stepRequest(env, r)

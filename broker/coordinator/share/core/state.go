@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// state is the state of one partition of __share_group_state. It implements core.State.
+// state is the state of one partition of __share_group_state. It implements logcore.State.
 type state struct {
 	end   kafka.Offset
 	parts kind.Tree[*partitionState] // by Part.key
@@ -39,10 +39,10 @@ type partitionState struct {
 // New returns the state of an empty partition.
 func New() logcore.State { return &state{parts: kind.NewTree[*partitionState]()} }
 
-// Clone implements core.State.
+// Clone implements logcore.State.
 func (s *state) Clone() logcore.State { return &state{s.end, s.parts.Copied(), s.prunedTo, s.lossy} }
 
-// End implements core.State.
+// End implements logcore.State.
 func (s *state) End() kafka.Offset { return s.end }
 
 // Advance implements core.Fold.

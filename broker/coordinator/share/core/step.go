@@ -9,7 +9,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// World holds the cluster metadata and configs that decisions depend on. core.Env.World must be a *World.
+// World holds the cluster metadata and configs that decisions depend on. logcore.Env.World must be a *World.
 type World struct {
 	Image *image.Image
 	// Updates is share.coordinator.snapshot.update.records.per.snapshot, ColdMs
@@ -43,7 +43,7 @@ type step struct {
 	bytes int // total size of the records
 }
 
-// Step implements core.State. It handles Ops, TopicsDeleted and the events of package core.
+// Step implements logcore.State. It handles Ops, TopicsDeleted and the events of package core.
 func (s *state) Step(env logcore.Env, token logcore.Token, e logcore.Event) logcore.Effects {
 	t := &step{state: s, env: env, world: env.World.(*World)}
 	switch e := e.(type) {

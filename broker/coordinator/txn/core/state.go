@@ -11,8 +11,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// state is the state of one partition of __transaction_state. Other packages see only the core.State interface, so that btree is instantiated only in
-// this package.
+// state is the state of one partition of __transaction_state. Other packages see only the logcore.State interface.
 type state struct {
 	end     kafka.Offset
 	entries btree.Map[string, *entry] // by transactional ID
@@ -25,12 +24,12 @@ type state struct {
 // New returns the state of an empty partition.
 func New() logcore.State { return new(state) }
 
-// Clone implements core.State.
+// Clone implements logcore.State.
 func (s *state) Clone() logcore.State {
 	return &state{s.end, *s.entries.Copy(), *s.held.Copy(), s.lost}
 }
 
-// End implements core.State.
+// End implements logcore.State.
 func (s *state) End() kafka.Offset { return s.end }
 
 // Advance implements core.Fold.

@@ -9,7 +9,7 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// World holds the cluster metadata and configs that decisions depend on. core.Env.World must be a *World.
+// World holds the cluster metadata and configs that decisions depend on. logcore.Env.World must be a *World.
 type World struct {
 	// Version is the finalized level of transaction.version.
 	Version int16
@@ -97,7 +97,7 @@ type step struct {
 	out   logcore.Effects
 }
 
-// Step implements core.State.
+// Step implements logcore.State.
 func (s *state) Step(env logcore.Env, token logcore.Token, e logcore.Event) logcore.Effects {
 	t := &step{state: s, env: env, world: env.World.(*World)}
 	t.handle(token, e)
