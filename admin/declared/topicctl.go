@@ -22,7 +22,7 @@ func (r *reader) topicctl(document mapping) {
 	}
 	switch at := r.at(n); {
 	case has("bootstrapAddrs", "zkAddrs"):
-		r.note(n, "this topicctl cluster config is skipped: --brokers or a profile selects the cluster")
+		r.note(n, "this topicctl cluster config is skipped: the connection settings select the cluster")
 	case has("acls"):
 		if isEmpty(spec.get("acls")) {
 			r.gap(n, ScopeUsers, "acls is empty: restore its content, or remove the document")

@@ -1,6 +1,7 @@
 package lint_test
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
@@ -37,6 +38,26 @@ func TestRules(t *testing.T) {
 	})
 }
 
+func TestPackageSizeExcludesUnitTestsAndForwarders(t *testing.T) {
+	for _, c := range []struct {
+		dir, file, header string
+		tooLarge          bool
+	}{
+		{"admin", "extra.go", "", true},
+		{"admin", "extra_test.go", "", false},
+		{"admin", "extra.go", "//kvorum:forwarders\n\n", false},
+		{"integration/admin", "extra_test.go", "", true},
+	} {
+		files := fstest.MapFS{"go.mod": {Data: []byte("module kvorum\n")}, c.dir + "/" + c.file: {Data: []byte(c.header + "package admin\n")}}
+		for i := range 16 { // These files have exactly 8,000 lines.
+			files[fmt.Sprintf("%s/part%d.go", c.dir, i)] = &fstest.MapFile{Data: []byte("// Package admin is large.\npackage admin" + strings.Repeat("\n", 499))}
+		}
+		if got := fmt.Sprint(check(t, files)); strings.Contains(got, "more than the limit of 8000") != c.tooLarge {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
 func check(t *testing.T, root fs.FS) []lint.Violation {
 	t.Helper()
 	tree, err := lint.Load(root)
@@ -46,31 +67,20 @@ func check(t *testing.T, root fs.FS) []lint.Violation {
 	return tree.Check()
 }
 
-// example builds a module from the text of a test case. Unless the case provides its own package table, every package gets a row in it.
+// example builds a module from the text of a test case.
 func example(d *datadriven.TestData) fs.FS {
 	files := fstest.MapFS{"go.mod": {Data: []byte("module kvorum\n")}}
-	rows := map[string]bool{}
 	name := ""
 	for line := range strings.Lines(d.Input) {
 		if header, ok := strings.CutPrefix(line, "-- "); ok {
 			name = strings.TrimSuffix(strings.TrimSpace(header), " --")
 			files[name] = &fstest.MapFile{}
-			if i := strings.LastIndexByte(name, '/'); strings.HasSuffix(name, ".go") {
-				rows[name[:i]] = true
-			}
 			continue
 		}
 		if strings.TrimSpace(line) == "(600 more lines)" {
 			line = strings.Repeat("//\n", 600)
 		}
 		files[name].Data = append(files[name].Data, line...)
-	}
-	if files["docs/internals/architecture.md"] == nil {
-		text := ""
-		for dir := range rows {
-			text += "| `" + dir + "` | |\n"
-		}
-		files["docs/internals/architecture.md"] = &fstest.MapFile{Data: []byte(text)}
 	}
 	return files
 }

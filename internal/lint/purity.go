@@ -8,6 +8,15 @@ import (
 	"strings"
 )
 
+// pureDirective ends the package comment of a package whose results depend only on its inputs. Time, randomness and the outside world are passed in as
+// arguments, so a decision can be replayed and simulated.
+const pureDirective = "//kvorum:pure"
+
+// pure reports whether the purity rules apply to the package. They always apply to a package named core.
+func (p *sourcePackage) pure() bool {
+	return path.Base(p.dir) == "core" || slices.ContainsFunc(p.files, func(f *sourceFile) bool { return f.has(pureDirective) })
+}
+
 // impure lists the packages that a pure package may not import, including their subpackages. net/netip is an exception, because it contains only
 // value types and their formatting.
 var impure = []string{"os", "net", "sync", "syscall", "log", "crypto/rand", "io/ioutil", "runtime", "unsafe"}
@@ -33,8 +42,7 @@ var purityExceptions = map[string][]string{
 
 // checkPurity applies the purity rules to a pure package. Its tests and code generators are exempt.
 func (t *Tree) checkPurity(p *sourcePackage) []Violation {
-	home := t.plan.find(p.dir)
-	if home < 0 || !t.plan[home].pure {
+	if !p.pure() {
 		return nil
 	}
 	var found []Violation
@@ -88,11 +96,11 @@ func (t *Tree) impurities(f *sourceFile) []Violation {
 // mayBePure reports whether a pure package may import p, because p is pure or is listed in purityExceptions.
 func (t *Tree) mayBePure(p string) bool {
 	if own, ours := strings.CutPrefix(p, t.module+"/"); ours {
-		at := t.plan.find(own)
+		target := t.byDir[own]
 		_, excepted := purityExceptions[own]
-		return at < 0 || t.plan[at].pure || excepted
+		return target == nil || target.pure() || excepted
 	}
-	return p == "net/netip" || !slices.ContainsFunc(impure, func(bad string) bool { return under(p, bad) })
+	return p == "net/netip" || !under(p, impure...)
 }
 
 // localName returns the name that a file uses for an imported package.

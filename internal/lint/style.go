@@ -5,17 +5,9 @@ import (
 	"go/ast"
 	"go/token"
 	"path"
-	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 )
-
-// maxLines is the maximum length of a file. A longer file almost certainly covers more than one concern.
-const maxLines = 600
-
-// maxColumns is the maximum length of a line, in characters.
-const maxColumns = 160
 
 // selfEvident lists the methods of error types, which need no comment.
 var selfEvident = map[string]bool{"Error": true, "Unwrap": true}
@@ -24,35 +16,6 @@ var selfEvident = map[string]bool{"Error": true, "Unwrap": true}
 var vagueWords = map[string]bool{
 	"manager": true, "managers": true, "helper": true, "helpers": true,
 	"util": true, "utils": true, "utility": true, "utilities": true, "common": true,
-}
-
-// longLines returns the numbers of the lines with more than maxColumns characters.
-func longLines(text string) []int {
-	var long []int
-	for i, line := range strings.Split(text, "\n") {
-		if utf8.RuneCountInString(line) > maxColumns {
-			long = append(long, i+1)
-		}
-	}
-	return long
-}
-
-// checkLength reports long files and long lines, except in generated code.
-func (t *Tree) checkLength(p *sourcePackage) []Violation {
-	var found []Violation
-	for _, f := range p.files {
-		if !f.generated && f.lines > maxLines {
-			found = append(found, Violation{File: f.path, Rule: "length",
-				Text: fmt.Sprintf("file has %d lines, more than the limit of %d; split it by concern", f.lines, maxLines)})
-		}
-		if f.generated {
-			continue
-		}
-		for _, line := range f.long {
-			found = append(found, Violation{File: f.path, Line: line, Rule: "length", Text: fmt.Sprintf("line exceeds %d characters", maxColumns)})
-		}
-	}
-	return found
 }
 
 // checkDocs requires a package comment, and a comment on every exported name outside generated code. Names in a group share the group's comment, and
@@ -206,25 +169,4 @@ func words(name string) []string {
 		previous = r
 	}
 	return append(out, strings.ToLower(name[start:]))
-}
-
-var mapRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|")
-
-// checkMap compares the tree with the package table in mapFile, in both directions.
-func (t *Tree) checkMap() []Violation {
-	rows := map[string]bool{}
-	for _, m := range mapRow.FindAllStringSubmatch(t.mapText, -1) {
-		rows[m[1]] = true
-	}
-	var found []Violation
-	for _, p := range t.packages {
-		if !rows[p.dir] {
-			found = append(found, Violation{File: p.dir, Rule: "map", Text: "the package table in " + mapFile + " has no row for this directory"})
-		}
-		delete(rows, p.dir)
-	}
-	for dir := range rows {
-		found = append(found, Violation{File: mapFile, Rule: "map", Text: "the package table lists " + dir + ", which has no Go files"})
-	}
-	return found
 }

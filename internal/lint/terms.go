@@ -14,7 +14,7 @@ var commandLineSyntax = regexp.MustCompile("(^|[^-\\w])--[a-z]|`kvorum |kvorum (
 // checkOwnTerms keeps flags and commands out of package admin, which the console and applications also use. Package admin states what is needed
 // (admin.Step), and the CLI explains how to do it.
 func (t *Tree) checkOwnTerms(p *sourcePackage) []Violation {
-	if p.dir != "admin" {
+	if !under(p.dir, "admin") {
 		return nil
 	}
 	var found []Violation

@@ -17,9 +17,6 @@ import (
 	"strings"
 )
 
-// mapFile is the document that lists every package directory.
-const mapFile = "docs/internals/architecture.md"
-
 // Violation is one violation of one rule.
 type Violation struct {
 	File string // slash-separated, relative to the module root
@@ -41,8 +38,7 @@ type Tree struct {
 	module   string
 	set      *token.FileSet
 	packages []*sourcePackage
-	plan     plan
-	mapText  string
+	byDir    map[string]*sourcePackage
 }
 
 // sourcePackage is one directory with Go files.
@@ -61,6 +57,18 @@ type sourceFile struct {
 	syntax    *ast.File
 }
 
+// has reports whether the file has a comment line that consists of the directive.
+func (f *sourceFile) has(directive string) bool {
+	for _, group := range f.syntax.Comments {
+		for _, comment := range group.List {
+			if comment.Text == directive {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 var moduleLine = regexp.MustCompile(`(?m)^module (\S+)$`)
 
 // Load parses every Go file under root, except what the go command ignores:
@@ -74,12 +82,7 @@ func Load(root fs.FS) (*Tree, error) {
 	if name == nil {
 		return nil, errors.New("go.mod has no module line")
 	}
-	text, err := fs.ReadFile(root, mapFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read the package table: %w", err)
-	}
-	t := &Tree{module: string(name[1]), set: token.NewFileSet(), plan: planOf(architecture), mapText: string(text)}
-	byDir := map[string]*sourcePackage{}
+	t := &Tree{module: string(name[1]), set: token.NewFileSet(), byDir: map[string]*sourcePackage{}}
 	err = fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || name == "." {
 			return err
@@ -96,14 +99,14 @@ func Load(root fs.FS) (*Tree, error) {
 		if path.Ext(name) != ".go" {
 			return nil
 		}
-		return t.add(root, name, byDir)
+		return t.add(root, name)
 	})
 	sort.Slice(t.packages, func(i, j int) bool { return t.packages[i].dir < t.packages[j].dir })
 	return t, err
 }
 
 // add parses one file into its package.
-func (t *Tree) add(root fs.FS, name string, byDir map[string]*sourcePackage) error {
+func (t *Tree) add(root fs.FS, name string) error {
 	text, err := fs.ReadFile(root, name)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
@@ -113,10 +116,10 @@ func (t *Tree) add(root fs.FS, name string, byDir map[string]*sourcePackage) err
 		return fmt.Errorf("parse %s: %w", name, err)
 	}
 	dir := path.Dir(name)
-	p := byDir[dir]
+	p := t.byDir[dir]
 	if p == nil {
 		p = &sourcePackage{dir: dir}
-		byDir[dir] = p
+		t.byDir[dir] = p
 		t.packages = append(t.packages, p)
 	}
 	p.files = append(p.files, &sourceFile{
@@ -139,10 +142,10 @@ func (t *Tree) Check() []Violation {
 		found = append(found, t.checkDocs(p)...)
 		found = append(found, t.checkNames(p)...)
 		found = append(found, t.checkLength(p)...)
+		found = append(found, checkPackageSize(p)...)
 		found = append(found, t.checkOwnTerms(p)...)
 		found = append(found, t.checkLogKeys(p)...)
 	}
-	found = append(found, t.checkMap()...)
 	sort.SliceStable(found, func(i, j int) bool {
 		if found[i].File != found[j].File {
 			return found[i].File < found[j].File
