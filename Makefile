@@ -32,7 +32,7 @@ bench-latency:
 bench-failover:
 	$(BENCH) -run '^TestReplicationFailover$$'
 
-FAILOVER = KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 12h -v ./integration/failover
+FAILOVER = KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 12h -v ./integration/faults/failover
 
 # Prints the outage for each way in which a machine can fail. Needs root and several hours; docs/internals/testing.md explains how to select rows.
 bench-failover-machines:
@@ -82,15 +82,15 @@ bench-provision:
 
 # Page load times of the console in Chromium, with 10,000 topics and 1,000 groups. Takes about a minute.
 bench-console:
-	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 20x ./integration/browser
+	KVORUM_PEERS=required go test -run '^$$' -bench LargeCluster -benchtime 20x ./integration/operations/console
 
 # Regenerates the screenshots of docs/operate/console.md after six minutes of load. Needs the Debian packages chromium and fonts-liberation.
 pictures:
-	KVORUM_PICTURES=$(CURDIR)/docs/pictures KVORUM_PEERS=required go test -count 1 -timeout 20m -v -run '^TestPictures$$' ./integration/browser
+	KVORUM_PICTURES=$(CURDIR)/docs/pictures KVORUM_PEERS=required go test -count 1 -timeout 20m -v -run '^TestPictures$$' ./integration/operations/console
 
 # Logs the timings of a ZooKeeper migration with Apache Kafka's controllers and with kvorum's. Takes about 15 minutes.
 bench-migration:
-	KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v -run 'TestBenchMigration$$' ./integration/leaving
+	KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v -run 'TestBenchMigration$$' ./integration/migration/zookeeper
 
 microbench:
 	bash -euo pipefail -c 'source .ci/lib.sh; packages | xargs go test -run "^$$" -bench . -benchmem'
@@ -106,7 +106,7 @@ soak:
 
 # Demonstrates a migration from ZooKeeper with real ZooKeeper and Apache Kafka 3.9.2 processes. Needs Java 17, Maven and three to four minutes.
 demo-migration:
-	KVORUM_DEMO=1 KVORUM_PEERS=required go test -count 1 -timeout 30m -v -run 'TestDemo$$' ./integration/leaving
+	KVORUM_DEMO=1 KVORUM_PEERS=required go test -count 1 -timeout 30m -v -run 'TestDemo$$' ./integration/migration/zookeeper
 
 # Builds archives, Debian packages and images in dist/. To limit the platforms: make package PLATFORMS=linux/amd64,linux/arm64
 package:
@@ -115,4 +115,4 @@ package:
 # Builds the packages for all platforms, then installs and tests the Debian package and the image on Debian machines with systemd and Docker.
 # Needs root, mmdebstrap, systemd-nspawn and a Debian mirror. Takes about 20 minutes with an empty build cache.
 test-package:
-	KVORUM_PACKAGES=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v ./integration/install
+	KVORUM_PACKAGES=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v ./integration/operations/install

@@ -44,7 +44,7 @@ install() {
 }
 
 # tools installs what the other stages need in addition to Go: a C compiler for the race detector, Java and Maven for Apache Kafka, the runtimes of clients in
-# other languages, Prometheus, Chromium, nginx, a KDC, and the GSSAPI module for kcat. integration/clients downloads the client libraries itself.
+# other languages, Prometheus, Chromium, nginx, a KDC, and the GSSAPI module for kcat. integration/compat/clients downloads the client libraries itself.
 tools() {
   command -v go > /dev/null || { echo "go not found: install the version specified in go.mod" >&2; return 1; }
   install git git && install cc gcc && install javac default-jdk-headless && install mvn maven

@@ -193,7 +193,7 @@ func TestValidationMatchesApacheKafka(t *testing.T) {
 }
 
 // TestDescribeMatchesApacheKafka compares the descriptions with the recorded DescribeConfigs responses of an Apache Kafka broker with the same
-// configs. TestAPIsAndConfigsMatchLiveApacheKafka in integration/answers checks that no other configs are described.
+// configs. TestAPIsAndConfigsMatchLiveApacheKafka in integration/compat/responses checks that no other configs are described.
 func TestDescribeMatchesApacheKafka(t *testing.T) {
 	cluster := map[string]string{"log.retention.ms": "7777", "compression.type": "zstd", "my.secret.password": "x",
 		"min.insync.replicas": "1", "log.roll.ms": "86400000"}

@@ -7,7 +7,7 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// integration/tools compares the syntax with the Apache Kafka tools. This test covers the warnings, and the syntax that only kvorum accepts.
+// integration/compat/tools compares the syntax with the Apache Kafka tools. This test covers the warnings, and the syntax that only kvorum accepts.
 func TestNoOptionIsDroppedSilently(t *testing.T) {
 	for _, c := range []struct{ line, translated, message string }{
 		{"compat kafka-configs --add-config a=1 --add-config b=2", "", "multiple arguments for option add-config"},

@@ -9,9 +9,10 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/internal/testrepo"
 )
 
-// TestCompat runs command lines of the Apache Kafka tools through `kvorum compat`. It compares the output with what integration/tools recorded
+// TestCompat runs command lines of the Apache Kafka tools through `kvorum compat`. It compares the output with what integration/compat/tools recorded
 // from the Apache Kafka 4.3.1 tools against an Apache Kafka node, ignoring whitespace, IDs and line order.
 func TestCompat(t *testing.T) {
 	broker := kvorumtest.Start(t)
@@ -115,7 +116,7 @@ func readRecorded(t *testing.T) map[string]recordedCommand {
 
 func readRecordedIn(t *testing.T, file string) map[string]recordedCommand {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "integration", "tools", "testdata", file))
+	text, err := os.ReadFile(testrepo.Path("integration/compat/tools/testdata", file))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"kvorum/quorum/raft"
 )
 
-// This build of the binary is for the power loss and clock jump tests (integration/robustness). Environment variables control it:
+// This build of the binary is for the power loss and clock jump tests (integration/faults/randomized). Environment variables control it:
 //   - KVORUM_POWERLOSS is the directory of the journal that the simulated disk keeps.
 //   - KVORUM_FREEZE makes that disk stall fsyncs occasionally, for up to the given duration.
 //   - KVORUM_CLOCK is a file that holds an offset for the wall clock.

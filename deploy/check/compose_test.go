@@ -18,12 +18,12 @@ func load(t *testing.T, path string, variables types.Mapping) (*types.Project, e
 	return loader.LoadWithContext(t.Context(), details, func(o *loader.Options) { o.SetProjectName("kvorum", true) })
 }
 
-// TestCompose checks that the Compose files conform to the specification, including the files that integration/compose runs.
+// TestCompose checks that the Compose files conform to the specification, including the files that integration/operations/containers runs.
 func TestCompose(t *testing.T) {
 	const own = "../compose/compose.yaml"
-	fixtures, err := filepath.Glob("../../integration/compose/testdata/*.yml")
+	fixtures, err := filepath.Glob("../../integration/operations/containers/testdata/*.yml")
 	if err != nil || len(fixtures) == 0 {
-		t.Fatalf("no Compose files found in integration/compose/testdata: %v", err)
+		t.Fatalf("no Compose files found in integration/operations/containers/testdata: %v", err)
 	}
 	for _, path := range append(fixtures, own) {
 		if p, err := load(t, path, types.Mapping{"CLUSTER_ID": "hG3xW7bqRkKq2m0yN5vUsA"}); err != nil || len(p.Services) == 0 {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/integration/kit/manual"
+	"kvorum/internal/testrepo"
 )
 
 const benchmarksPage = "docs/reference/benchmarks.md"
@@ -16,7 +16,7 @@ const benchmarksPage = "docs/reference/benchmarks.md"
 // readFiles returns the content of the repository's files that match a pattern.
 func readFiles(t *testing.T, pattern string) (text string) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(manual.Root(t), pattern))
+	paths, err := filepath.Glob(testrepo.Path(pattern))
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no file matches %s: %v", pattern, err)
 	}
@@ -81,7 +81,7 @@ func TestREADMERepeatsThePublishedMedians(t *testing.T) {
 	}
 }
 
-// checkMachineFailover checks the README's row from integration/failover, whose table has three cells of "median / worst" for each implementation.
+// checkMachineFailover checks the README's row from integration/faults/failover, whose table has three cells of "median / worst" for each implementation.
 func checkMachineFailover(t *testing.T, page string, got []string) {
 	t.Helper()
 	var want []string

@@ -20,7 +20,7 @@ const streamsLines = 4_000_000
 // in advance. The result is only logged.
 func TestKafkaStreams(t *testing.T) {
 	if !full {
-		t.Skip("skipped: requires KVORUM_BENCH=1; integration/clients covers Kafka Streams")
+		t.Skip("skipped: requires KVORUM_BENCH=1; integration/compat/clients covers Kafka Streams")
 	}
 	var both []*testCluster
 	for _, s := range comparedSides() {

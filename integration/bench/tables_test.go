@@ -6,12 +6,13 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"kvorum/internal/testrepo"
 )
 
 // table is a generated table of docs/reference/benchmarks.md.
@@ -151,7 +152,7 @@ func TestMain(m *testing.M) {
 		text := of.describeRun(started, commit) + "\n" + rows
 		fmt.Print(text)
 		if path := os.Getenv("KVORUM_BENCH_TABLE"); path != "" && code == 0 {
-			if err := of.write(filepath.Join("..", "..", path), text); err != nil {
+			if err := of.write(testrepo.Path(path), text); err != nil {
 				fmt.Fprintln(os.Stderr, err)
 				code = 1
 			}

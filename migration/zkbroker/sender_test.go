@@ -28,7 +28,7 @@ func TestMain(m *testing.M) { testleak.Main(m) }
 // testTimeout is how long a test waits for an expected event.
 const testTimeout = time.Minute
 
-// scripted is a fake broker that can delay, reject or disconnect. Tests with real brokers are in integration/leaving.
+// scripted is a fake broker that can delay, reject or disconnect. Tests with real brokers are in integration/migration/zookeeper.
 type scripted struct {
 	listener net.Listener
 	seen     chan kmsg.Request // receives every request before the response is sent

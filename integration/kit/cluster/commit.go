@@ -3,24 +3,21 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+
+	"kvorum/internal/testrepo"
 )
 
 // BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The next call overwrites the binary. BuildCommit
-// fails if the commit does not exist (as in a checkout without history) or predates the server command.
+// fails if the commit does not exist, as in a checkout without history.
 func BuildCommit(revision string) (binary, commit string, err error) {
 	if commit, err = git("rev-parse", "--short=12", "--verify", revision+"^{commit}"); err != nil {
 		return "", "", fmt.Errorf("commit %s not found: %w", revision, err)
 	}
-	root, err := git("rev-parse", "--show-toplevel")
-	if err != nil {
-		return "", "", err
-	}
-	if binary, err = buildCommit(root, commit, filepath.Join(root, ".cache", "integration", "kvorum-previous")); err != nil {
+	if binary, err = buildCommit(commit, testrepo.Path(".cache", "integration", "kvorum-previous")); err != nil {
 		return "", "", fmt.Errorf("build a kvorum server from commit %s: %w", commit, err)
 	}
 	return binary, commit, nil
@@ -35,15 +32,11 @@ func BuildRelease(commit string) (binary string, err error) {
 	if _, err := git("rev-parse", "--verify", commit+"^{commit}"); err != nil {
 		return "", fmt.Errorf("build the release %s: %w: %w", commit, ErrNoCommit, err)
 	}
-	root, err := git("rev-parse", "--show-toplevel")
-	if err != nil {
-		return "", err
-	}
-	binary = filepath.Join(root, ".cache", "integration", "kvorum-"+commit)
+	binary = testrepo.Path(".cache", "integration", "kvorum-"+commit)
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}
-	built, err := buildCommit(root, commit, binary+".new")
+	built, err := buildCommit(commit, binary+".new")
 	if err != nil {
 		return "", fmt.Errorf("build the release %s: %w", commit, err)
 	}
@@ -52,21 +45,18 @@ func BuildRelease(commit string) (binary string, err error) {
 
 // buildCommit extracts the commit's tree, builds it and removes the tree. It always uses the same directory, so that later builds hit the build
 // cache.
-func buildCommit(root, commit, binary string) (string, error) {
-	tree := filepath.Join(root, ".cache", "integration", "previous")
+func buildCommit(commit, binary string) (string, error) {
+	tree := testrepo.Path(".cache", "integration", "previous")
 	defer os.RemoveAll(tree)
 	if err := errors.Join(os.RemoveAll(tree), os.MkdirAll(tree, 0o755)); err != nil {
 		return "", err
 	}
 	archive := filepath.Join(tree, "tree.tar")
-	if _, err := git("-C", root, "archive", "--output", archive, commit); err != nil {
+	if _, err := git("-C", testrepo.Path(), "archive", "--output", archive, commit); err != nil {
 		return "", err
 	}
 	if _, err := output(exec.Command("tar", "-x", "-f", archive, "-C", tree)); err != nil {
 		return "", err
-	}
-	if _, err := os.Stat(filepath.Join(tree, "cmd", "kvorum", "server.go")); errors.Is(err, fs.ErrNotExist) {
-		return "", errors.New("the commit has no kvorum server command")
 	}
 	build := exec.Command("go", "build", "-o", binary, "./cmd/kvorum")
 	build.Dir, build.Env = tree, append(os.Environ(), "GOWORK=off") // the enclosing go.work belongs to another tree

@@ -3,9 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -17,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
+	"kvorum/internal/testrepo"
 )
 
 // Node is a kvorum node. It also acts as a broker if it has a client listener. Set its fields before calling Format and Start.
@@ -50,17 +48,13 @@ type program struct {
 var built, planted program
 
 // Binary builds ./cmd/kvorum into the module's .cache directory, once per test binary, and returns its path. If KVORUM_BINARY is set, Binary returns
-// that path instead. If cmd/kvorum does not exist, the test is skipped.
+// that path instead.
 func Binary(t testing.TB) string {
 	t.Helper()
 	if path := os.Getenv("KVORUM_BINARY"); path != "" {
 		return path
 	}
-	root := manual.Root(t)
-	if _, err := os.Stat(filepath.Join(root, "cmd", "kvorum", "main.go")); errors.Is(err, fs.ErrNotExist) {
-		t.Skip("skipped: cmd/kvorum does not exist yet")
-	}
-	return built.build(t, root, "kvorum")
+	return built.build(t, "kvorum")
 }
 
 // PlantedBinary is like Binary, but builds with the planted tag. That binary can enable a planted bug and simulate a disk that loses unsynced writes.
@@ -70,12 +64,12 @@ func PlantedBinary(t testing.TB) string {
 	if path := os.Getenv("KVORUM_BINARY_PLANTED"); path != "" {
 		return path
 	}
-	return planted.build(t, manual.Root(t), "kvorum-planted", "-tags", "planted")
+	return planted.build(t, "kvorum-planted", "-tags", "planted")
 }
 
-func (p *program) build(t testing.TB, root, name string, flags ...string) string {
+func (p *program) build(t testing.TB, name string, flags ...string) string {
 	t.Helper()
-	p.once.Do(func() { p.path, p.err = build(root, name, flags...) })
+	p.once.Do(func() { p.path, p.err = build(name, flags...) })
 	if p.err != nil {
 		t.Fatal(p.err)
 	}
@@ -84,8 +78,8 @@ func (p *program) build(t testing.TB, root, name string, flags ...string) string
 
 // build runs go build under a file lock, because the test suites of two packages may build concurrently. The binary is replaced atomically, and only
 // if it changed, because another suite may start nodes from it at any time.
-func build(root, name string, flags ...string) (string, error) {
-	path := filepath.Join(root, ".cache", "integration", name)
+func build(name string, flags ...string) (string, error) {
+	path := testrepo.Path(".cache", "integration", name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return "", err
 	}
@@ -99,7 +93,7 @@ func build(root, name string, flags ...string) (string, error) {
 	}
 	fresh := path + ".fresh" // kept so that go can skip relinking
 	cmd := exec.Command("go", slices.Concat([]string{"build"}, flags, []string{"-o", fresh, "./cmd/kvorum"})...)
-	cmd.Dir = root
+	cmd.Dir = testrepo.Path()
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build ./cmd/kvorum: %w\n%s", err, out)
 	}

@@ -4,10 +4,11 @@ package manual
 
 import (
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"kvorum/internal/testrepo"
 )
 
 // Command is one shell command of a page.
@@ -25,27 +26,10 @@ type Block struct {
 // Page is the command blocks of a page, in order.
 type Page []Block
 
-// Root returns the directory of go.mod, above the directory of the test.
-func Root(t testing.TB) string {
-	t.Helper()
-	dir, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for d := dir; ; d = filepath.Dir(d) {
-		if _, err := os.Stat(filepath.Join(d, "go.mod")); err == nil {
-			return d
-		}
-		if d == filepath.Dir(d) {
-			t.Fatalf("no go.mod above %s", dir)
-		}
-	}
-}
-
 // Read parses a page. The path is relative to the repository.
 func Read(t testing.TB, path string) Page {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(Root(t), path))
+	text, err := os.ReadFile(testrepo.Path(path))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,5 +1,5 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
-  <!-- Lists the jars with Apache Kafka's integration tests, which Maven downloads for integration/suites. This POM builds nothing. -->
+  <!-- Lists the jars with Apache Kafka's integration tests, which Maven downloads for integration/compat/upstream. This POM builds nothing. -->
   <modelVersion>4.0.0</modelVersion>
   <groupId>kvorum</groupId>
   <artifactId>clustertests</artifactId>

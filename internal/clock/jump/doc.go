@@ -5,7 +5,7 @@
 // wall-clock result. Every time.Now in the process is therefore shifted, including calls in libraries. File timestamps come from the kernel and are
 // not shifted.
 //
-// Only a server built with the planted tag can use this package; the tests in integration/robustness start such a server. The package imports no
+// Only a server built with the planted tag can use this package; the tests in integration/faults/randomized start such a server. The package imports no
 // other kvorum package.
 package jump
 

@@ -6,6 +6,6 @@
 // and how to undo each creation, rename or removal. An fsync of a file discards the entries for its data, and an fsync of a directory discards the
 // entries for its names. The journal is written with write(2) and never fsynced, because it has to outlive only the process, not the machine.
 //
-// Only a server built with the planted tag can use this package; the tests in integration/robustness start such a server. The package depends only on
+// Only a server built with the planted tag can use this package; the tests in integration/faults/randomized start such a server. The package depends only on
 // internal/vfs.
 package powerloss

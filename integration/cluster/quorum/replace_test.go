@@ -1,0 +1,396 @@
+package quorum
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/integration/kit/broker"
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/loopback"
+	"kvorum/integration/kit/peer"
+)
+
+// waitTimeout limits each wait for an operation that normally takes a second or two.
+const waitTimeout = 2 * time.Minute
+
+// testCluster is a quorum of controllers, optionally with a broker.
+type testCluster struct {
+	t      *testing.T
+	ctx    context.Context
+	q      *cluster.Quorum
+	broker *broker.Broker
+}
+
+// startCluster starts three controllers and a broker, which stops when the test ends.
+func startCluster(ctx context.Context, t *testing.T) *testCluster {
+	t.Helper()
+	s := &testCluster{t: t, ctx: ctx, q: cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, ReleaseVersion: "4.3-IV0"})}
+	s.startBroker(s.q.Addresses)
+	return s
+}
+
+// startBroker starts a broker with the given addresses for controllers 1, 2, 3 and so on.
+func (s *testCluster) startBroker(controllers []string) {
+	s.t.Helper()
+	s.q.Active(s.ctx, s.t)
+	var err error
+	s.broker, err = broker.Start(s.ctx, broker.Config{ID: 11, ClusterID: s.q.ClusterID, Controllers: controllers,
+		Address: loopback.Address(s.t)})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(s.broker.Close)
+	select {
+	case <-s.broker.Unfenced():
+	case <-s.ctx.Done():
+		s.t.Fatal(s.broker.Err())
+	}
+}
+
+// TestLostDisk loses the disk of the active controller out of three, replaces it, and then kills each of the other controllers in turn. The quorum
+// must stay available.
+func TestLostDisk(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	s := startCluster(ctx, t)
+	for i := range 20 {
+		s.create(fmt.Sprintf("before-%d", i))
+	}
+	s.healthy()
+
+	lost := s.node(s.q.Active(ctx, t))
+	before := s.status(lost.ID)
+	s.refuseRunning(lost)
+	lost.Kill()
+	s.create("while-away")
+	s.loseDisk(lost)
+	s.refuseReformatted(lost, before)
+	s.loseDisk(lost)
+
+	now := s.replace(lost, before)
+	lost.Start(t)
+	lost.WaitReady(ctx, t)
+	start := time.Now()
+	s.wait("the new directory is a healthy voter", func() bool {
+		st, err := s.describeQuorum()
+		return err == nil && st.directory(lost.ID) == now
+	})
+	t.Logf("caught up and in the voter set %v after it was ready", time.Since(start).Round(time.Millisecond))
+
+	// Any two of the three controllers form a majority, and each controller restarts although its own list of controllers still has the lost directory.
+	for i := range s.q.Controllers {
+		n := s.node(i)
+		if n == lost {
+			continue
+		}
+		n.Kill()
+		s.create(fmt.Sprintf("without-%d", n.ID))
+		s.exists("before-0", "before-19", "while-away", fmt.Sprintf("without-%d", n.ID))
+		n.Start(t)
+		n.WaitReady(ctx, t)
+		s.healthy()
+	}
+	s.replaceReformatted(s.node(int(lost.ID)%3), before)
+	if st, err := s.describeQuorum(); err != nil || st.directory(lost.ID) != now {
+		t.Errorf("final quorum status: got %+v, %v; want directory %s for controller %d", st, err, now, lost.ID)
+	}
+	for _, c := range s.q.Controllers {
+		c.Stop(t)
+	}
+}
+
+// TestControllerWithOldDirectoryExits restores a controller's directory from a copy that lacks metadata that the controller has acknowledged. The
+// controller must exit and name a remedy, and the remedy must work.
+func TestControllerWithOldDirectoryExits(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	s := startCluster(ctx, t)
+	n := s.node(0)
+	n.Stop(t)
+	old := filepath.Join(t.TempDir(), "copy")
+	if err := os.CopyFS(old, os.DirFS(n.DataDir())); err != nil {
+		t.Fatal(err)
+	}
+	n.Start(t)
+	n.WaitReady(ctx, t)
+	for i := range 20 {
+		s.create(fmt.Sprintf("since-%d", i))
+	}
+	s.healthy()
+	n.Stop(t)
+	s.expectExitOnOldCopy(n, old)
+
+	if err := os.RemoveAll(n.DataDir()); err != nil {
+		t.Fatal(err)
+	}
+	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
+		t.Fatalf("replace-controller: exit status %d\n%s", code, out)
+	}
+	n.Start(t)
+	n.WaitReady(ctx, t)
+	s.healthy()
+	s.exists("since-0", "since-19")
+	for _, c := range s.q.Controllers {
+		c.Stop(t)
+	}
+}
+
+// expectExitOnOldCopy starts a controller on an old copy of its directory, and checks that it exits with an explanation. The active controller knows
+// only what this controller has acknowledged to it, not to an earlier leader. If an election has just happened, as on a busy machine, the copy is
+// caught up instead, so the function retries.
+func (s *testCluster) expectExitOnOldCopy(n *cluster.Node, old string) {
+	s.t.Helper()
+	for range 5 {
+		if err := errors.Join(os.RemoveAll(n.DataDir()), os.CopyFS(n.DataDir(), os.DirFS(old))); err != nil {
+			s.t.Fatal(err)
+		}
+		n.Start(s.t)
+		select {
+		case <-n.Process().Done():
+			for _, words := range []string{"restored from an old copy", "Move the directory __cluster_metadata-0", "storage replace-controller"} {
+				if output := n.Process().Tail(); !strings.Contains(output, words) {
+					s.t.Errorf("the controller exited without printing %q:\n%s", words, output)
+				}
+			}
+			return
+		case <-time.After(30 * time.Second):
+			s.t.Log("the copy was caught up")
+			n.Kill()
+		}
+	}
+	s.t.Fatal("the controller keeps running although its directory is an old copy")
+}
+
+// replaceReformatted loses another disk and reformats it with the original list of initial controllers. That list has this controller's old directory
+// ID, and the directory of a controller that has since been replaced. replace-controller must handle this state.
+func (s *testCluster) replaceReformatted(n *cluster.Node, first quorumStatus) {
+	s.t.Helper()
+	n.Kill()
+	s.loseDisk(n)
+	s.refuseReformatted(n, first)
+	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
+		s.t.Fatalf("replace-controller on a formatted disk: exit status %d\n%s", code, out)
+	}
+	n.Start(s.t)
+	n.WaitReady(s.ctx, s.t)
+	s.healthy()
+	s.exists("before-0", "while-away")
+}
+
+func (s *testCluster) node(i int) *cluster.Node { return s.q.Controllers[i].(*cluster.Node) }
+
+// run runs a kvorum command and returns its output and exit status.
+func (s *testCluster) run(args ...string) (string, int) {
+	s.t.Helper()
+	return s.launch(args...)()
+}
+
+// launch starts a kvorum command. The returned function waits for the command and returns its output and exit status.
+func (s *testCluster) launch(args ...string) func() (string, int) {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(s.ctx, waitTimeout)
+	cmd := exec.CommandContext(ctx, s.node(0).Binary, args...)
+	var out, stderr strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &stderr
+	if err := cmd.Start(); err != nil {
+		cancel()
+		s.t.Fatal(err)
+	}
+	return func() (string, int) {
+		s.t.Helper()
+		defer cancel()
+		err := cmd.Wait()
+		if ctx.Err() != nil {
+			s.t.Fatalf("kvorum %v timed out: %s%s", args, &out, &stderr)
+		}
+		if _, isExit := err.(*exec.ExitError); err != nil && !isExit {
+			s.t.Fatal(err)
+		}
+		return out.String() + stderr.String(), cmd.ProcessState.ExitCode()
+	}
+}
+
+// expectFailure runs a command that must fail and print each of the words.
+func (s *testCluster) expectFailure(words []string, args ...string) {
+	s.t.Helper()
+	out, code := s.run(args...)
+	for _, w := range words {
+		if code == 0 || !strings.Contains(out, w) {
+			s.t.Errorf("kvorum %s: exit status %d, want a failure with %q:\n%s", strings.Join(args, " "), code, w, out)
+		}
+	}
+}
+
+// quorumStatus is the output of `kvorum quorum status -o json`.
+type quorumStatus struct {
+	ClusterID string `json:"cluster_id"`
+	Voters    []struct {
+		ID          int32  `json:"id"`
+		DirectoryID string `json:"directory_id"`
+		Address     string `json:"address"`
+	} `json:"voters"`
+}
+
+func (q quorumStatus) directory(id int32) string {
+	for _, v := range q.Voters {
+		if v.ID == id {
+			return v.DirectoryID
+		}
+	}
+	return ""
+}
+
+// describeQuorum returns the quorum's status, or an error if the quorum is not healthy.
+func (s *testCluster) describeQuorum() (q quorumStatus, err error) {
+	s.t.Helper()
+	out, code := s.run("quorum", "status", "--bootstrap-controller", strings.Join(s.q.Addresses, ","), "-o", "json")
+	if code != 0 {
+		return q, fmt.Errorf("exit status %d: %s", code, out)
+	}
+	return q, json.Unmarshal([]byte(out), &q)
+}
+
+// status waits until the quorum is healthy and includes controller id, and returns its status.
+func (s *testCluster) status(id int32) (q quorumStatus) {
+	s.t.Helper()
+	s.wait("the quorum is healthy", func() (ok bool) {
+		var err error
+		q, err = s.describeQuorum()
+		return err == nil && q.directory(id) != ""
+	})
+	return q
+}
+
+func (s *testCluster) healthy() { s.t.Helper(); s.status(1) }
+
+func (s *testCluster) wait(what string, done func() bool) {
+	s.t.Helper()
+	for deadline := time.Now().Add(waitTimeout); !done(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			q, err := s.describeQuorum()
+			s.t.Fatalf("timed out after %v waiting until %s; quorum status: %+v, %v", waitTimeout, what, q, err)
+		}
+	}
+}
+
+// tryCreate sends CreateTopics to the active controller and returns the topic's error.
+func (s *testCluster) tryCreate(name string) error {
+	s.t.Helper()
+	for s.ctx.Err() == nil {
+		var code int16
+		err := peer.Request(s.ctx, s.q.Addresses[s.q.Active(s.ctx, s.t)], func(ctx context.Context, b *kgo.Broker) error {
+			req := kmsg.NewPtrCreateTopicsRequest()
+			topic := kmsg.NewCreateTopicsRequestTopic()
+			topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 2, 1
+			req.Topics = append(req.Topics, topic)
+			resp, err := req.RequestWith(ctx, b)
+			if err == nil {
+				code = resp.Topics[0].ErrorCode
+			}
+			return err
+		})
+		topicErr := kerr.ErrorForCode(code)
+		if err == nil && topicErr != kerr.NotController && topicErr != kerr.RequestTimedOut {
+			return topicErr
+		}
+		time.Sleep(50 * time.Millisecond) // The active controller is changing.
+	}
+	return s.ctx.Err()
+}
+
+// create creates a topic. TOPIC_ALREADY_EXISTS is accepted, because the response to an earlier attempt may have been lost.
+func (s *testCluster) create(name string) {
+	s.t.Helper()
+	if err := s.tryCreate(name); err != nil && err != kerr.TopicAlreadyExists {
+		s.t.Fatalf("create topic %s: %v", name, err)
+	}
+}
+
+func (s *testCluster) exists(names ...string) {
+	s.t.Helper()
+	for _, name := range names {
+		if err := s.tryCreate(name); err != kerr.TopicAlreadyExists {
+			s.t.Errorf("topic %s is lost: creating it again returned %v, want TOPIC_ALREADY_EXISTS", name, err)
+		}
+	}
+}
+
+// loseDisk deletes a node's log directory and checks that the node then fails to start.
+func (s *testCluster) loseDisk(n *cluster.Node) {
+	s.t.Helper()
+	if err := os.RemoveAll(n.DataDir()); err != nil {
+		s.t.Fatal(err)
+	}
+	s.expectFailure([]string{"storage format"}, "server", "--config", n.PropertiesFile())
+}
+
+// refuseRunning checks that a running controller cannot be replaced, either in its own directory or in a new one.
+func (s *testCluster) refuseRunning(n *cluster.Node) {
+	s.t.Helper()
+	s.expectFailure([]string{"is already a member of the quorum"}, "storage", "replace-controller", "-c", n.PropertiesFile())
+	text, err := os.ReadFile(n.PropertiesFile())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	dir := s.t.TempDir()
+	other, data := filepath.Join(dir, "server.properties"), filepath.Join(dir, "data")
+	if err := os.WriteFile(other, []byte(strings.ReplaceAll(string(text), n.DataDir(), data)), 0o644); err != nil {
+		s.t.Fatal(err)
+	}
+	s.expectFailure([]string{"is still running at", "stop it"}, "storage", "replace-controller", "-c", other)
+	if _, err := os.Stat(data); !os.IsNotExist(err) {
+		s.t.Errorf("the rejected replacement left %s: %v", data, err)
+	}
+}
+
+// refuseReformatted formats the lost disk with the original initial controllers. The server must fail to start on it, and name the replace-controller
+// command.
+func (s *testCluster) refuseReformatted(n *cluster.Node, q quorumStatus) {
+	s.t.Helper()
+	var voters []string
+	for _, v := range q.Voters {
+		voters = append(voters, fmt.Sprintf("%d@%s:%s", v.ID, v.Address, v.DirectoryID))
+	}
+	n.Format(s.ctx, s.t, s.q.ClusterID, "--initial-controllers", strings.Join(voters, ","), "--release-version", "4.3-IV0")
+	s.expectFailure([]string{"kvorum storage replace-controller"}, "server", "--config", n.PropertiesFile())
+}
+
+// replace runs `kvorum storage replace-controller` and returns the new directory ID.
+func (s *testCluster) replace(n *cluster.Node, before quorumStatus) string {
+	s.t.Helper()
+	var plan struct {
+		Old      string `json:"old_directory_id"`
+		New      string `json:"new_directory_id"`
+		Format   bool   `json:"format"`
+		Replaced bool   `json:"replaced"`
+	}
+	command := []string{"storage", "replace-controller", "-c", n.PropertiesFile(), "-o", "json"}
+	out, code := s.run(append(command, "--dry-run")...)
+	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || plan.Old != before.directory(n.ID) || !plan.Format ||
+		plan.Replaced {
+		s.t.Fatalf("dry run: exit status %d, %v\n%s", code, err, out)
+	}
+	if _, err := os.Stat(n.DataDir()); !os.IsNotExist(err) {
+		s.t.Errorf("the dry run left %s: %v", n.DataDir(), err)
+	}
+	start := time.Now()
+	out, code = s.run(command...)
+	if err := json.Unmarshal([]byte(out), &plan); code != 0 || err != nil || plan.New == plan.Old || !plan.Replaced {
+		s.t.Fatalf("replace-controller: exit status %d, %v\n%s", code, err, out)
+	}
+	s.t.Logf("replaced after %v", time.Since(start).Round(time.Millisecond))
+	s.expectFailure([]string{"already"}, command...)
+	return plan.New
+}

@@ -1,0 +1,55 @@
+package mixedcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/admin"
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/peer"
+	"kvorum/internal/problem"
+)
+
+// TestTieredTopicIsNotOpened assigns a tiered topic of an Apache Kafka controller to a kvorum broker. A replica that led
+// it would report its local start offset as the log start offset, and Apache Kafka would delete the remote segments.
+func TestTieredTopicIsNotOpened(t *testing.T) {
+	kit := peer.Require(t, peer.V43)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	w := &fixture{T: t, ctx: ctx, driver: kit.StartDriver(t)}
+	// A controller validates these configs, but does not load the classes.
+	q := cluster.StartApache(ctx, t, kit, w.driver, cluster.Options{Size: 1, Properties: map[string]string{
+		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "unused",
+	}})
+	broker := q.StartKvorumBrokers(ctx, t, 1, nil)[0]
+	w.admin = kadm.NewClient(w.client([]string{broker.Client}))
+	_, err := w.admin.CreateTopic(ctx, 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "tiered")
+	w.must(err)
+
+	w.until("the partition to have no leader", func() error {
+		topics, err := w.admin.ListTopics(ctx, "tiered")
+		if p, ok := topics["tiered"].Partitions[0]; err == nil && (!ok || p.Leader >= 0) {
+			err = fmt.Errorf("the topic is %+v", topics["tiered"])
+		}
+		return err
+	})
+	if _, err := os.Stat(filepath.Join(broker.DataDir(), "tiered-0")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the broker has created a directory for the partition (%v)", err)
+	}
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{broker.Client}, Timeout: timeout})
+	w.must(err)
+	defer c.Close()
+	health, err := c.Health(ctx)
+	w.must(err)
+	if !slices.ContainsFunc(health.Findings, func(f admin.Finding) bool { return f.Kind == string(problem.UnsupportedPartition) }) {
+		t.Errorf("health does not explain why the partition is offline: %+v", health.Findings)
+	}
+}

@@ -1,0 +1,164 @@
+package randomized
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/peer"
+)
+
+const (
+	pipelinedPartitions = 2 // partitions per producer
+	pipelinedKills      = 4
+)
+
+// TestPipelinedProducers kills partition leaders while idempotent producers have several requests in flight, and checks that each partition has every
+// record once and in order.
+func TestPipelinedProducers(t *testing.T) {
+	python := peer.Python(t)
+	session := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
+	killLeadersOfPipelinedProducers(t, python, startCombined(t.Context(), t, session))
+}
+
+// TestReferencePipelinedProducers is TestPipelinedProducers on the reference cluster.
+func TestReferencePipelinedProducers(t *testing.T) {
+	python := peer.Python(t)
+	killLeadersOfPipelinedProducers(t, python, startCombinedReference(t.Context(), t))
+}
+
+func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
+	ctx, cancel := context.WithTimeout(peer.WithClientOptions(t.Context(), c.security...), 2*recoveryTimeout)
+	defer cancel()
+	load := &nodeLoad{bootstrap: c.bootstrap, auth: c.security}
+	client, err := load.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(10_000))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	min := "2"
+	topics := []string{"by-librdkafka", "by-franz-go"}
+	for _, topic := range topics {
+		create(ctx, t, admin, pipelinedPartitions, 3, map[string]*string{"min.insync.replicas": &min}, topic)
+	}
+	written := make([]func() int, len(topics))
+	written[0] = produceWithLibrdkafka(ctx, t, python, c.clientConfig, topics[0])
+	written[1] = produceWithFranz(ctx, t, client, topics[1])
+	for round := range pipelinedKills {
+		time.Sleep(2 * time.Second)
+		found, err := admin.ListTopics(ctx, topics[round%len(topics)])
+		if err != nil {
+			t.Fatal(err)
+		}
+		leader := c.nodes[found[topics[round%len(topics)]].Partitions[0].Leader-1]
+		leader.Kill()
+		time.Sleep(time.Second)
+		leader.Start(t)
+		leader.WaitReady(ctx, t)
+	}
+	for i, topic := range topics {
+		wantNumbers(ctx, t, load, topic, written[i]())
+	}
+}
+
+// produceWithLibrdkafka produces until stop is called. stop returns the number of records per partition.
+func produceWithLibrdkafka(ctx context.Context, t *testing.T, python string, c clientConfig, topic string) (stop func() int) {
+	t.Helper()
+	arguments := []string{filepath.Join("programs", "pipelined.py"), strings.Join(c.bootstrap, ","), topic, fmt.Sprint(pipelinedPartitions)}
+	cmd := exec.CommandContext(ctx, python, append(arguments, c.librdkafka...)...)
+	var out strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, os.Stderr
+	in, err := cmd.StdinPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() int {
+		_ = in.Close()
+		if err := cmd.Wait(); err != nil {
+			t.Fatalf("librdkafka: %v", err)
+		}
+		n, err := strconv.Atoi(strings.TrimSpace(out.String()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+}
+
+// produceWithFranz is like produceWithLibrdkafka, but uses franz-go.
+func produceWithFranz(ctx context.Context, t *testing.T, client *kgo.Client, topic string) (stop func() int) {
+	done, count := make(chan struct{}), make(chan int)
+	go func() {
+		n := 0
+		for ; ; n++ {
+			select {
+			case <-done:
+				count <- n
+				return
+			case <-time.After(time.Millisecond):
+			}
+			for p := range int32(pipelinedPartitions) {
+				client.Produce(ctx, &kgo.Record{Topic: topic, Partition: p, Value: fmt.Append(nil, n)}, func(_ *kgo.Record, err error) {
+					if err != nil {
+						t.Errorf("franz-go: %v", err)
+					}
+				})
+			}
+		}
+	}()
+	return func() int {
+		close(done)
+		n := <-count
+		if err := client.Flush(ctx); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+}
+
+// wantNumbers checks that each partition of a topic holds exactly the numbers from 0 to count-1.
+func wantNumbers(ctx context.Context, t *testing.T, load *nodeLoad, topic string, count int) {
+	t.Helper()
+	client, err := load.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s: %d records per partition", topic, count)
+	var next [pipelinedPartitions]int
+	for left := pipelinedPartitions * count; left > 0 && !t.Failed(); {
+		fetches := client.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			t.Fatalf("%s: %d records are missing: %v", topic, left, err)
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
+			if want := strconv.Itoa(next[r.Partition]); string(r.Value) != want && !t.Failed() {
+				t.Errorf("%s-%d has %s at offset %d, want %s", topic, r.Partition, r.Value, r.Offset, want)
+			}
+			next[r.Partition]++
+			left--
+		})
+	}
+	ends.Each(func(e kadm.ListedOffset) {
+		if e.Offset != int64(count) {
+			t.Errorf("%s-%d ends at offset %d, want %d", topic, e.Partition, e.Offset, count)
+		}
+	})
+}

@@ -1,0 +1,93 @@
+package zookeeper
+
+import (
+	"context"
+	"maps"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/peer"
+	"kvorum/migration/brokerconfig"
+)
+
+// firstController is the node ID of the first controller. Broker IDs start at 1.
+const firstController = 3001
+
+// Controllers formats and starts a quorum of n kvorum controllers to migrate this cluster to.
+func (c *Cluster) Controllers(ctx context.Context, t testing.TB, n int, properties map[string]string) *cluster.Quorum {
+	t.Helper()
+	meta, err := kadm.NewClient(c.Client(t)).BrokerMetadata(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := cluster.Options{
+		Size: n, FirstID: firstController, ClusterID: meta.Cluster, Scram: c.Scram,
+		Properties: map[string]string{
+			"zookeeper.metadata.migration.enable": "true",
+			"zookeeper.connect":                   c.Connect,
+			"zookeeper.session.timeout.ms":        "6000",
+			"password.encoder.secret":             Secret,
+			"inter.broker.listener.name":          "PLAINTEXT",
+		},
+	}
+	maps.Copy(o.Properties, properties)
+	return cluster.StartKvorum(ctx, t, o)
+}
+
+// Migrate restarts broker i (with ID i+1) in ZooKeeper mode with the configs for a migration to q. It waits until the broker is ready and all
+// replicas are in sync.
+func (c *Cluster) Migrate(ctx context.Context, t testing.TB, q *cluster.Quorum, i int) {
+	t.Helper()
+	c.beginMigrating(ctx, t, q, i)
+	c.Brokers[i].WaitReady(ctx, t)
+	c.awaitInSync(ctx, t)
+}
+
+// awaitInSync waits until all replicas are in sync. A rolling restart does this before each broker, so that the broker's partitions can fail over.
+func (c *Cluster) awaitInSync(ctx context.Context, t testing.TB) {
+	t.Helper()
+	client := c.Client(t)
+	defer client.Close()
+	inSync(ctx, t, kadm.NewClient(client))
+}
+
+// beginMigrating is like Migrate, but does not wait for the broker.
+func (c *Cluster) beginMigrating(ctx context.Context, t testing.TB, q *cluster.Quorum, i int) {
+	t.Helper()
+	b := c.Brokers[i]
+	b.Stop(t)
+	b.Configure(t) // resets the config to ZooKeeper mode, regardless of the previous mode
+	nextStep(ctx, t, b, brokerconfig.Migration, "--controllers", q.Voters())
+	b.Start(t)
+}
+
+// nextStep converts a broker's properties for the next migration step with `kvorum migrate broker-config`, as an operator would.
+func nextStep(ctx context.Context, t testing.TB, b *peer.Node, to brokerconfig.Target, args ...string) {
+	t.Helper()
+	file := b.PropertiesFile()
+	args = append([]string{"migrate", "broker-config", file, "--to", string(to), "--out", file + ".next", "--overwrite"}, args...)
+	if out, err := exec.CommandContext(ctx, cluster.Binary(t), args...).CombinedOutput(); err != nil {
+		t.Fatalf("kvorum %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	if err := os.Rename(file+".next", file); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TakeOver stops broker i and starts a kvorum broker on its log directories, with the same ID and listener. It waits until the new broker is ready.
+func (c *Cluster) TakeOver(ctx context.Context, t testing.TB, i int) *cluster.Node {
+	t.Helper()
+	b := c.Brokers[i]
+	b.Stop(t)
+	nextStep(ctx, t, b, brokerconfig.Kvorum)
+	n := &cluster.Node{ID: b.ID, Binary: cluster.Binary(t), Dir: b.Dir, Client: b.Listener}
+	n.Start(t)
+	n.WaitReady(ctx, t)
+	c.KvorumBrokers = append(c.KvorumBrokers, n)
+	return n
+}

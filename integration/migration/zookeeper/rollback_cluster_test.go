@@ -1,0 +1,442 @@
+package zookeeper
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/admin"
+	"kvorum/integration/kit/cluster"
+	"kvorum/migration/driver"
+	"kvorum/migration/progress"
+	"kvorum/migration/zk"
+	"kvorum/migration/znode"
+)
+
+// commands runs kvorum commands against the controllers of one migration.
+type commands struct {
+	ctx context.Context
+	t   *testing.T
+	q   *cluster.Quorum
+}
+
+// migrate runs `kvorum migrate` and returns its output.
+func (c commands) migrate(args ...string) (string, error) {
+	args = slices.Concat([]string{"migrate"}, args, []string{"--bootstrap-controller", strings.Join(c.q.Addresses, ",")})
+	out, err := exec.CommandContext(c.ctx, c.q.Controllers[0].(*cluster.Node).Binary, args...).CombinedOutput()
+	return string(out), err
+}
+
+// must runs a command that must succeed.
+func (c commands) must(args ...string) string {
+	c.t.Helper()
+	out, err := c.migrate(args...)
+	if err != nil {
+		c.t.Fatalf("kvorum migrate %s: %v: %s", strings.Join(args, " "), err, out)
+	}
+	return out
+}
+
+// mustFail runs a command that must fail with a message that contains why. It retries on other errors, which can be transient: no controller is
+// active, or a broker has not registered yet.
+func (c commands) mustFail(why string, args ...string) {
+	c.t.Helper()
+	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
+		out, err := c.migrate(args...)
+		if err != nil && strings.Contains(out, why) {
+			return
+		}
+		if err == nil || time.Now().After(deadline) {
+			c.t.Fatalf("kvorum migrate %s: want an error that contains %q, got %v: %s", strings.Join(args, " "), why, err, out)
+		}
+	}
+}
+
+// status waits until done accepts the migration progress that the active controller reports.
+func (c commands) status(what string, done func(*progress.Progress) bool) *progress.Progress {
+	c.t.Helper()
+	var p *progress.Progress
+	var err error
+	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
+		if p, _, err = admin.MigrationProgress(c.ctx, strings.Join(c.q.Addresses, ","), 5*time.Second); err == nil && done(p) {
+			return p
+		}
+		if time.Now().After(deadline) {
+			c.t.Fatalf("timed out waiting for %s: %+v, %v", what, p, err)
+		}
+	}
+}
+
+// inState returns a condition for commands.status that is true if the active controller is in state s.
+func inState(s driver.State) func(*progress.Progress) bool {
+	return func(p *progress.Progress) bool { return p.Active && p.State == s.String() }
+}
+
+// topicCreator creates topics continuously and tracks the longest interval without a success, which measures how long the cluster had no controller.
+type topicCreator struct {
+	stop context.CancelFunc
+	done chan struct{}
+
+	mu      sync.Mutex
+	created []string
+	longest time.Duration
+	since   time.Time
+}
+
+func startTopicCreator(t *testing.T, c *Cluster, prefix string) *topicCreator {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	m := &topicCreator{stop: cancel, done: make(chan struct{}), since: time.Now()}
+	adm := kadm.NewClient(c.Client(t, kgo.MetadataMinAge(50*time.Millisecond), kgo.RetryTimeout(time.Second)))
+	go func() {
+		defer close(m.done)
+		for i := 0; ctx.Err() == nil; i++ {
+			name := fmt.Sprint(prefix, i)
+			if _, err := adm.CreateTopic(ctx, 1, 3, nil, name); err == nil {
+				m.note(name)
+			}
+			time.Sleep(20 * time.Millisecond) // rate limit
+		}
+	}()
+	t.Cleanup(func() { cancel(); <-m.done })
+	return m
+}
+
+func (m *topicCreator) note(name string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	m.created = append(m.created, name)
+	m.longest, m.since = max(m.longest, now.Sub(m.since)), now
+}
+
+// count waits until more than n topics have been created, and returns the number.
+func (m *topicCreator) count(t *testing.T, n int) int {
+	t.Helper()
+	for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
+		m.mu.Lock()
+		created := len(m.created)
+		m.mu.Unlock()
+		if created > n {
+			return created
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("topic creation stalled after %d topics", created)
+		}
+	}
+}
+
+// end stops the creator and returns the longest interval between two successful creations.
+func (m *topicCreator) end() time.Duration {
+	m.stop()
+	<-m.done
+	return m.longest
+}
+
+// awaitTopics waits until all the given topics are listed. The queried broker may learn of a topic shortly after its creation was acknowledged.
+func awaitTopics(ctx context.Context, t *testing.T, adm *kadm.Client, created []string) {
+	t.Helper()
+	waitUntil(t, fmt.Sprintf("the %d created topics", len(created)), func() bool {
+		topics, err := adm.ListTopics(ctx)
+		return err == nil && !slices.ContainsFunc(created, func(name string) bool { return !topics.Has(name) })
+	})
+}
+
+// rollbackRun is one rollback of a real cluster.
+type rollbackRun struct {
+	commands
+	c       *Cluster
+	z       *zk.Client
+	created []string // topics created before, during and after the rollback
+}
+
+// rollbackPhases lists the migration phases to roll back from. Each function brings the cluster to its phase.
+var rollbackPhases = []struct {
+	name string
+	to   func(b *rollbackRun)
+}{
+	{"in dual write", func(b *rollbackRun) {
+		b.raiseEpoch()
+		b.dualWrite()
+		if p := b.status("dual write", inState(driver.DualWrite)); p.ControllerEpoch < 5 { // the epoch started at 1
+			b.t.Errorf("the controller epoch after four kills is %d, want at least 5", p.ControllerEpoch)
+		}
+	}},
+	{"before a broker was restarted", func(b *rollbackRun) { b.status("the controllers to wait for brokers", inState(driver.WaitForBrokers)) }},
+	{"while waiting for a broker", func(b *rollbackRun) {
+		b.c.Migrate(b.ctx, b.t, b.q, 0)
+		b.c.Migrate(b.ctx, b.t, b.q, 1)
+		b.status("two brokers to register", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 2 && len(p.AwaitedBrokers) == 1 })
+	}},
+	{"with a broker in KRaft mode", func(b *rollbackRun) {
+		b.dualWrite()
+		b.c.inKRaftMode(b.ctx, b.t, 2)
+		b.mustFail("brokers [3] are in KRaft mode", "rollback", "--execute")
+		b.c.Migrate(b.ctx, b.t, b.q, 2)
+		b.status("no broker to be in KRaft mode", func(p *progress.Progress) bool { return len(p.ZooKeeperMode) == 3 && inState(driver.DualWrite)(p) })
+	}},
+	{"after the migration stopped", func(b *rollbackRun) {
+		b.dualWrite()
+		if _, err := b.z.Claim(b.ctx, zk.Claim{ID: 3009, Epoch: 1000}); err != nil {
+			b.t.Fatal(err)
+		}
+		if _, err := kadm.NewClient(b.c.Client(b.t)).CreateTopic(b.ctx, 1, 3, nil, "unwritten"); err != nil {
+			b.t.Fatal(err)
+		}
+		b.status("the migration to stop", inState(driver.Stopped))
+		b.mustFail("another controller has claimed ZooKeeper", "status")
+	}},
+}
+
+// dualWrite restarts all brokers with the migration configs, and starts the migration with `kvorum migrate start`.
+func (b *rollbackRun) dualWrite() {
+	b.t.Helper()
+	secret := filepath.Join(b.t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
+		b.t.Fatal(err)
+	}
+	start := []string{"start", "--execute", "--password-encoder-secret-file", secret}
+	for i := range b.c.Brokers {
+		if i == 2 {
+			b.mustFail("brokers [3] have not registered", start...)
+		}
+		b.c.Migrate(b.ctx, b.t, b.q, i)
+	}
+	b.status("all brokers to register", inState(driver.WaitForStart))
+	active := b.q.Controllers[b.q.Active(b.ctx, b.t)]
+	active.Kill()
+	b.status("all brokers to be registered with the new active controller", inState(driver.WaitForStart))
+	if s, err := b.z.ReadClusterState(b.ctx); err != nil || znode.Decode(s).Controller.Value.KRaftEpoch >= 0 {
+		b.t.Errorf("ZooKeeper was claimed before the start command: %v", err)
+	}
+	active.Start(b.t)
+	active.WaitReady(b.ctx, b.t)
+	b.t.Logf("start: %s", b.must(start...))
+	b.status("dual write", inState(driver.DualWrite))
+}
+
+// TestRollbackToZooKeeper rolls back a migration of three Kafka 3.9.2 brokers under load, with `kvorum migrate rollback`. The ZooKeeper-mode controller then
+// creates one topic and deletes another, and the test verifies a second migration with reformatted controllers.
+//
+// By default, the test rolls back from dual write only. With KVORUM_ROLLBACKS=all, it rolls back from every phase, finalizes the second migration,
+// and then restores ZooKeeper.
+func TestRollbackToZooKeeper(t *testing.T) {
+	for _, phase := range rollbackPhases {
+		t.Run(strings.ReplaceAll(phase.name, " ", "-"), func(t *testing.T) {
+			ctx := t.Context()
+			c := StartWith(ctx, t, 3, map[string]string{"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "5",
+				"min.insync.replicas": "2"})
+			c.Fill(ctx, t, 6)
+			adm := kadm.NewClient(c.Client(t))
+			for _, topic := range []string{"load", "doomed"} {
+				createTopic(ctx, t, adm, topic)
+			}
+			z, err := zk.Open(ctx, zk.Config{Connect: c.Connect})
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(z.Close)
+			w := startWriter(t, c, "load")
+			q := c.Controllers(ctx, t, 3, map[string]string{"kvorum.migration.start": "command"})
+			b := &rollbackRun{commands: commands{ctx, t, q}, c: c, z: z}
+			phase.to(b)
+			t.Logf("%s: longest producer gap so far %v", phase.name, w.gap())
+			b.rollBack()
+			t.Logf("rolled back: longest producer gap %v", w.gap())
+			b.remigrate(adm)
+			t.Logf("migrated again: longest producer gap %v", w.gap())
+			if allPhases() {
+				b.finish()
+				t.Logf("finalized: longest producer gap %v", w.gap())
+			}
+			w.check(ctx, t, c, "load")
+		})
+		if !allPhases() {
+			return
+		}
+	}
+}
+
+// allPhases reports whether to roll back from every phase and to finalize the second migration.
+func allPhases() bool { return os.Getenv("KVORUM_ROLLBACKS") == "all" }
+
+// dualWriteDespite brings the cluster to dual write, and kills the active controller as it enters each of the given states.
+func (b *rollbackRun) dualWriteDespite(states ...driver.State) {
+	b.t.Helper()
+	b.c.Migrate(b.ctx, b.t, b.q, 0)
+	b.c.Migrate(b.ctx, b.t, b.q, 1)
+	b.c.beginMigrating(b.ctx, b.t, b.q, 2)
+	k := newKiller(b.t, b.q)
+	for _, s := range states {
+		k.kill(s, 0)
+	}
+	b.c.Brokers[2].WaitReady(b.ctx, b.t)
+	b.status("dual write", inState(driver.DualWrite))
+}
+
+// rollBack rolls back the migration while topics are being created.
+func (b *rollbackRun) rollBack() {
+	b.t.Helper()
+	if out := b.must("rollback"); !strings.Contains(out, "No changes made") {
+		b.t.Errorf("unexpected output from a rollback dry run: %s", out)
+	}
+	m := startTopicCreator(b.t, b.c, "made-")
+	m.count(b.t, 3)
+	b.t.Logf("rollback: %s", b.must("rollback", "--execute"))
+	checkRolledBack(b.ctx, b.t, b.z)
+	m.count(b.t, m.count(b.t, 0)+3)
+	b.t.Logf("longest time without a controller %v, %d topics created around the rollback", m.end(), len(m.created))
+	for _, n := range b.q.Controllers {
+		n.Stop(b.t)
+	}
+	if b.created = m.created; !allPhases() {
+		return
+	}
+	for i := range b.c.Brokers {
+		b.c.inZooKeeperMode(b.ctx, b.t, i)
+	}
+}
+
+// remigrate has the ZooKeeper-mode controller create and delete a topic, and then migrates again while active controllers are killed.
+func (b *rollbackRun) remigrate(adm *kadm.Client) {
+	b.t.Helper()
+	createTopic(b.ctx, b.t, adm, "between")
+	deleteTopic(b.ctx, b.t, adm, "doomed")
+	gone := func() bool {
+		_, ok, err := b.z.Get(b.ctx, znode.TopicPath("doomed"))
+		return err == nil && !ok
+	}
+	waitUntil(b.t, "the topic to be deleted", gone)
+	b.checkElections(adm)
+	b.q = b.c.Controllers(b.ctx, b.t, 3, nil)
+	b.dualWriteDespite(driver.Copying, driver.Syncing, driver.DualWrite)
+	waitUntil(b.t, "the topics after the second migration", func() bool {
+		topics, err := adm.ListTopics(b.ctx)
+		return err == nil && topics.Has("between") && !topics.Has("doomed")
+	})
+	awaitTopics(b.ctx, b.t, adm, b.created)
+	b.verify()
+}
+
+// verify runs `kvorum migrate verify` to compare ZooKeeper with the log of the running controllers.
+func (b *rollbackRun) verify() {
+	b.t.Helper()
+	runVerify(b.ctx, b.t, b.c, "--bootstrap-controller", strings.Join(b.q.Addresses, ","))
+}
+
+// checkElections stops broker 1 and checks that the ZooKeeper-mode controller elects new leaders. That controller refuses to elect if its epoch is
+// below the controller epoch in the partition states.
+func (b *rollbackRun) checkElections(adm *kadm.Client) {
+	b.t.Helper()
+	inSync(b.ctx, b.t, adm)
+	b.c.Brokers[0].Stop(b.t)
+	waitUntil(b.t, "leaders other than broker 1", func() bool {
+		topics, err := adm.ListTopics(b.ctx)
+		led := err == nil
+		topics.EachPartition(func(p kadm.PartitionDetail) { led = led && p.Leader > 1 })
+		return led
+	})
+}
+
+// raiseEpoch kills the active controller repeatedly, so that the quorum's epoch exceeds every epoch that the ZooKeeper-mode controller has had.
+func (b *rollbackRun) raiseEpoch() {
+	b.t.Helper()
+	for range 4 {
+		active := b.q.Controllers[b.q.Active(b.ctx, b.t)]
+		active.Kill()
+		b.q.Active(b.ctx, b.t)
+		active.Start(b.t)
+		active.WaitReady(b.ctx, b.t)
+	}
+}
+
+// finish restarts the brokers in KRaft mode, finalizes the second migration, and then calls restore.
+func (b *rollbackRun) finish() {
+	b.t.Helper()
+	for i := range b.c.Brokers {
+		b.c.inKRaftMode(b.ctx, b.t, i)
+	}
+	b.status("KRaft mode", func(p *progress.Progress) bool { return len(p.KRaftMode) == 3 && inState(driver.DualWrite)(p) })
+	backup := filepath.Join(b.t.TempDir(), "kept.jsonl")
+	out := b.must("finalize", "--execute", "--export", backup)
+	b.t.Logf("finalize: %s", out)
+	if info, err := os.Stat(backup); err != nil || info.Size() < 10_000 || !strings.Contains(out, backup) {
+		b.t.Errorf("unexpected ZooKeeper backup: %v, %v", info, err)
+	}
+	b.mustFail("finalized", "rollback", "--execute")
+	b.restore()
+}
+
+// restore returns to ZooKeeper after finalization. It creates a topic that is not written to ZooKeeper, replaces one broker with kvorum, stops the
+// cluster, and restores ZooKeeper from the metadata log. Apache Kafka's brokers then start in ZooKeeper mode, one of them on log directories that
+// kvorum has written.
+func (b *rollbackRun) restore() {
+	b.t.Helper()
+	adm := kadm.NewClient(b.c.Client(b.t))
+	createTopic(b.ctx, b.t, adm, "after-the-end")
+	inSync(b.ctx, b.t, adm)
+	b.c.TakeOver(b.ctx, b.t, 2).Stop(b.t)
+	b.c.KvorumBrokers[0].Start(b.t)
+	b.c.KvorumBrokers[0].WaitReady(b.ctx, b.t)
+	inSync(b.ctx, b.t, adm)
+	for _, n := range b.c.Brokers[:2] {
+		n.Stop(b.t)
+	}
+	b.c.KvorumBrokers[0].Stop(b.t)
+	active := b.q.Active(b.ctx, b.t)
+	for i, n := range b.q.Controllers {
+		if i != active {
+			n.Kill()
+		}
+	}
+	b.q.Controllers[active].Stop(b.t) // a clean shutdown leaves all committed records on disk
+	secret := filepath.Join(b.t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
+		b.t.Fatal(err)
+	}
+	var r admin.ZooKeeperRestore
+	kvorum(b.ctx, b.t, 0, &r, "migrate", "restore", "--zookeeper", b.c.Connect, "--password-encoder-secret-file", secret,
+		"--metadata", b.q.Controllers[active].(*cluster.Node).DataDir(), "--execute", "-o", "json")
+	b.t.Logf("restored to offset %d: %d znodes differed, %d writes, not preserved: %q", r.Offset, len(r.Changed), r.Written, r.Lost)
+	checkRolledBack(b.ctx, b.t, b.z)
+	for _, n := range b.c.Brokers {
+		n.Configure(b.t) // resets the config to ZooKeeper mode
+		n.Start(b.t)
+	}
+	for _, n := range b.c.Brokers {
+		n.WaitReady(b.ctx, b.t)
+	}
+	inSync(b.ctx, b.t, adm)
+	awaitTopics(b.ctx, b.t, adm, []string{"after-the-end", "between"})
+	createTopic(b.ctx, b.t, adm, "by-the-brokers-again")
+	inZooKeeper(b.ctx, b.t, b.z, "by-the-brokers-again")
+}
+
+// inZooKeeperMode restarts a broker without the migration configs.
+func (c *Cluster) inZooKeeperMode(ctx context.Context, t testing.TB, i int) {
+	t.Helper()
+	b := c.Brokers[i]
+	b.Stop(t)
+	b.Configure(t)
+	b.Start(t)
+	b.WaitReady(ctx, t)
+}
+
+func waitUntil(t testing.TB, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(timeout); !done(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}

@@ -1,0 +1,51 @@
+package console
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/peer"
+)
+
+// TestConsoleWithApacheKafka opens every page against an Apache Kafka node. Each page must show data or explain that the cluster lacks the feature.
+func TestConsoleWithApacheKafka(t *testing.T) {
+	b := launch(t)
+	kit := peer.Require(t, peer.V44)
+	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), nil)
+	node.StartReady(t.Context(), t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(node.Bootstrap), kgo.AllowAutoTopicCreation())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), order(1, "orders")).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset("orders", 0, 0, -1)
+	if err := kadm.NewClient(client).CommitAllOffsets(t.Context(), "billing", offsets); err != nil {
+		t.Fatal(err)
+	}
+	s := &shop{TB: t, ctx: t.Context(), brokers: []*cluster.Node{{Binary: cluster.Binary(t), Client: node.Bootstrap}}}
+	address := s.console("--read-only=false")
+	host, _, _ := strings.Cut(address, "?")
+	p := b.tab(t)
+	p.visit(address)
+	for path, want := range map[string]string{
+		"": "healthy", "topics": "orders", "topics/orders": "leader", "topics/orders/records?from=start": "oat milk", "deleted": "No restorable topics",
+		"groups": "billing", "groups/billing": "orders", "quorum": "leader", "quorum/changes?node=/topics": "/topics/orders",
+		"quorum/diff?node=/topics": "/topics/orders", "security": "Quotas", "migration": "No migration",
+	} {
+		p.visit(host + path)
+		p.shows(want)
+		p.auditPage("apache/" + path)
+		if text := p.text("document.querySelector('main [role=alert]')?.textContent ?? ''"); text != "" {
+			t.Errorf("/%s: %s", path, text)
+		}
+	}
+	p.checkNoErrors(host)
+}

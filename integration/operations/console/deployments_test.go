@@ -1,0 +1,122 @@
+package console
+
+import (
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/loopback"
+)
+
+// TestDeployments uses the console on the README's cluster. The user anna can only produce to and consume from one topic, and the user auditor can read the
+// metadata log.
+func TestDeployments(t *testing.T) {
+	b, ctx := launch(t), t.Context()
+	d := cluster.FormatReference(ctx, t, cluster.Binary(t), nil)
+	plain, proxied := loopback.Address(t), loopback.Address(t)
+	public := startNginx(t, proxied)
+	const enable = "kvorum.console.enable=true\nkvorum.console.changes.enable=true\nkvorum.metrics.listener="
+	addLine(t, d.Nodes[0].PropertiesFile(), enable+plain)
+	addLine(t, d.Nodes[1].PropertiesFile(), enable+proxied+"\nkvorum.console.public.url="+public)
+	d.Start(ctx)
+	for _, line := range []string{
+		"tls issue --client admin", "topic create returns", "user create anna --password " + annasPassword, "user create auditor --password " + annasPassword,
+		"acl create --allow User:anna --produce --consume topic:returns group:anna",
+		"acl create --allow User:auditor --operation cluster-action,describe cluster",
+	} {
+		d.Must(ctx, "kvorum "+line)
+	}
+	t.Run("node on plain HTTP", func(t *testing.T) {
+		p, host := b.tab(t), "http://"+byName(plain)+"/"
+		p.produceAsAnna(host)
+		if p.text("String(isSecureContext)") != "false" {
+			t.Errorf("the browser treats %s as loopback", host)
+		}
+	})
+	t.Run("node behind nginx", func(t *testing.T) {
+		p := b.tab(t)
+		p.acceptTestCertificates()
+		p.produceAsAnna(public)
+		p.checkProxiedCookies()
+		p.visit(public + "topics/returns")
+		if update := p.text(firstUpdate); !strings.Contains(update, "/kafka/topics/returns/records") {
+			t.Errorf("the live update has no link with the path prefix: %s", update)
+		}
+		p.follow("header button")
+		p.awaitURL(public)
+		p.shows("Log in")
+	})
+	t.Run("metadata history", func(t *testing.T) { checkHistoryAccess(t, d, "http://"+plain+"/") })
+}
+
+// firstUpdate requests the update stream of the current page and returns its first event. It times out if the proxy buffers the stream.
+const firstUpdate = `(async () => {
+	const response = await fetch(location.href, {headers: {Accept: "text/event-stream", "Last-Event-ID": "-"}});
+	let text = "";
+	for await (const chunk of response.body.pipeThrough(new TextDecoderStream())) if (/data: .*\n/.test(text += chunk)) break;
+	return text;
+})()`
+
+// produceAsAnna logs in and produces a record. It navigates only by links and forms, so that a URL without the path prefix fails the test.
+func (p *tab) produceAsAnna(host string) {
+	p.Helper()
+	p.visit(host)
+	p.expectError("403 (Forbidden)")
+	p.fill("[name=user]", anna)
+	p.fill("[name=password]", annasPassword)
+	p.follow("main button")
+	p.shows("3 of 3")
+	p.auditPage("/ with minimal ACLs")
+	p.follow("a[href$='/topics']")
+	p.follow("a[href$='/returns']")
+	p.shows("leader")
+	p.follow("a[href$='/records']")
+	p.focus("main summary")
+	p.press(enterKey)
+	p.fill("[name=value]", "sent from "+host)
+	p.follow("form[action$=produce] button")
+	p.confirm("sent from " + host)
+	p.shows("sent from " + host)
+	p.checkNoErrors(host)
+}
+
+// checkHistoryAccess checks that the console uses a super user's certificate for the controllers only on behalf of authorized users.
+func checkHistoryAccess(t *testing.T, d *cluster.Deployment, onNode string) {
+	keys, file := filepath.Join(d.Dir, "client-admin"), filepath.Join(t.TempDir(), "controllers.properties")
+	properties := "security.protocol=SSL\nssl.truststore.location=" + keys + "/ca.pem\nssl.keystore.location=" + keys + "/client.pem\n"
+	if err := os.WriteFile(file, []byte(properties), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	s := &shop{TB: t, ctx: t.Context(), brokers: d.Brokers, file: file}
+	controllers := "--bootstrap-controller=" + d.Nodes[0].Address + "," + d.Nodes[1].Address + "," + d.Nodes[2].Address
+	direct := s.console("--login", "--controller-config", file, controllers)
+	for _, host := range []string{onNode, s.console("--login", "--controller-config", file), direct} {
+		for _, path := range []string{"api/v1/quorum/changes", "api/v1/quorum/diff"} {
+			expectResponse(t, host+path, "auditor", annasPassword, http.StatusOK, "returns")
+			expectResponse(t, host+path, anna, annasPassword, http.StatusForbidden, "CLUSTER_ACTION")
+		}
+	}
+	expectResponse(t, direct+"api/v1/quorum/changes", "auditor", "wrong", http.StatusForbidden, "error")
+	expectResponse(t, direct+"api/v1/migration", anna, annasPassword, http.StatusOK, `"progress":null`)
+}
+
+func expectResponse(t *testing.T, address, user, password string, status int, text string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.SetBasicAuth(user, password)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != status || !strings.Contains(string(body), text) {
+		t.Errorf("%s as %s: got %d %.300s, want %d with %q: %v", address, user, resp.StatusCode, body, status, text, err)
+	}
+}
