@@ -1,107 +1,91 @@
+//kvorum:forwarders
+
 package admin
 
-import "fmt"
+import (
+	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/failure"
+)
 
 // Step is an action that an operator can take after an error or a finding. A Step names only the action. The caller decides how to present it, for
 // example as a command or as a button.
-type Step string
+type Step = advice.Step
 
 // Steps that supply missing input or correct the input of a call.
 const (
-	NameBrokers          Step = "name brokers"
-	NameControllers      Step = "name controllers"
-	CorrectControllers   Step = "correct the addresses of the controllers"
-	ConfigureControllers Step = "give the addresses of the controllers, which the brokers do not report"
-	NameInitialVoters    Step = "name all controllers of the quorum"
-	NameTopics           Step = "name topics"
-	NameZooKeeperExport  Step = "name the export of ZooKeeper"
-	CorrectSources       Step = "correct where ZooKeeper or the metadata log is"
-	AskControllers       Step = "ask the running controllers"
-	UseNodeSettings      Step = "connect to the controllers with a node's settings"
-	MakeClusterID        Step = "make a cluster id"
-	KeepFormatted        Step = "leave directories that are formatted as they are"
-	FormatEmpty          Step = "format without importing"
-	TakePending          Step = "take changes that may not be committed"
-	SendLarger           Step = "send larger records"
-	WaitLonger           Step = "wait longer for acknowledgements"
-	NameCluster          Step = "name the cluster's id"
-	NameLost             Step = "name brokers that are lost"
+	NameBrokers          Step = advice.NameBrokers
+	NameControllers      Step = advice.NameControllers
+	CorrectControllers   Step = advice.CorrectControllers
+	ConfigureControllers Step = advice.ConfigureControllers
+	NameInitialVoters    Step = advice.NameInitialVoters
+	NameTopics           Step = advice.NameTopics
+	NameZooKeeperExport  Step = advice.NameZooKeeperExport
+	CorrectSources       Step = advice.CorrectSources
+	AskControllers       Step = advice.AskControllers
+	UseNodeSettings      Step = advice.UseNodeSettings
+	MakeClusterID        Step = advice.MakeClusterID
+	KeepFormatted        Step = advice.KeepFormatted
+	FormatEmpty          Step = advice.FormatEmpty
+	TakePending          Step = advice.TakePending
+	SendLarger           Step = advice.SendLarger
+	WaitLonger           Step = advice.WaitLonger
+	NameCluster          Step = advice.NameCluster
+	NameLost             Step = advice.NameLost
 )
 
 // Steps that show more information.
 const (
-	ListBrokers      Step = "list brokers"
-	ListGroups       Step = "list groups"
-	ListTopics       Step = "list topics"
-	ListUsers        Step = "list users"
-	ListTokens       Step = "list delegation tokens"
-	ListTransactions Step = "list transactions"
-	FindHanging      Step = "find hanging transactions"
-	ListPartitions   Step = "list topics and their partitions"
-	ListMetadata     Step = "list the metadata tree"
-	ShowReplicas     Step = "show the replicas of partitions"
-	ShowHealth       Step = "show the health of the cluster"
-	ShowQuorum       Step = "show the quorum"
-	ShowControllers  Step = "show the state of each controller"
-	ShowMoves        Step = "show partitions that are being moved"
-	ShowRebalances   Step = "show why a group has rebalanced"
-	VerifyStorage    Step = "verify the storage of a broker"
+	ListBrokers      Step = advice.ListBrokers
+	ListGroups       Step = advice.ListGroups
+	ListTopics       Step = advice.ListTopics
+	ListUsers        Step = advice.ListUsers
+	ListTokens       Step = advice.ListTokens
+	ListTransactions Step = advice.ListTransactions
+	FindHanging      Step = advice.FindHanging
+	ListPartitions   Step = advice.ListPartitions
+	ListMetadata     Step = advice.ListMetadata
+	ShowReplicas     Step = advice.ShowReplicas
+	ShowHealth       Step = advice.ShowHealth
+	ShowQuorum       Step = advice.ShowQuorum
+	ShowControllers  Step = advice.ShowControllers
+	ShowMoves        Step = advice.ShowMoves
+	ShowRebalances   Step = advice.ShowRebalances
+	VerifyStorage    Step = advice.VerifyStorage
 )
 
 // Steps that make a change.
 const (
-	CreateTopic       Step = "create a topic"
-	ReadAfterDamage   Step = "read on after damaged records"
-	TrimTopics        Step = "delete records"
-	MovePartitions    Step = "move partitions"
-	Replicate         Step = "give a topic more replicas"
-	Rebalance         Step = "spread partitions over all brokers"
-	RaiseMinISR       Step = "set min.insync.replicas=2 for a topic, or for the cluster"
-	EndMoves          Step = "wait for moves, or cancel them"
-	EmptyBroker       Step = "give a broker's replicas to others"
-	ElectUnclean      Step = "elect leaders that lack records"
-	LeadElsewhere     Step = "have other brokers lead"
-	Unregister        Step = "unregister a broker"
-	EndThrottle       Step = "end a throttle"
-	RollMigrationBack Step = "roll the migration back"
-	RenewCertificate  Step = "renew a node's certificate"
-	AddController     Step = "let a new controller join the cluster, and add it"
-	ListDeleted       Step = "list deleted topics"
-	AcceptLoss        Step = "give a topic back though records may be missing"
-	EndTransactions   Step = "say what becomes of open transactions"
-	TakeName          Step = "name a topic otherwise, or replace the one that has the name"
-	MakeUser          Step = "make a user"
-	GiveUpRecovery    Step = "give up a recovery of the quorum"
-
-	ResolveTransactions Step = "say what becomes of unknown transactions"
+	CreateTopic         Step = advice.CreateTopic
+	ReadAfterDamage     Step = advice.ReadAfterDamage
+	TrimTopics          Step = advice.TrimTopics
+	MovePartitions      Step = advice.MovePartitions
+	Replicate           Step = advice.Replicate
+	Rebalance           Step = advice.Rebalance
+	RaiseMinISR         Step = advice.RaiseMinISR
+	EndMoves            Step = advice.EndMoves
+	EmptyBroker         Step = advice.EmptyBroker
+	ElectUnclean        Step = advice.ElectUnclean
+	LeadElsewhere       Step = advice.LeadElsewhere
+	Unregister          Step = advice.Unregister
+	EndThrottle         Step = advice.EndThrottle
+	RollMigrationBack   Step = advice.RollMigrationBack
+	RenewCertificate    Step = advice.RenewCertificate
+	AddController       Step = advice.AddController
+	ListDeleted         Step = advice.ListDeleted
+	AcceptLoss          Step = advice.AcceptLoss
+	EndTransactions     Step = advice.EndTransactions
+	TakeName            Step = advice.TakeName
+	MakeUser            Step = advice.MakeUser
+	GiveUpRecovery      Step = advice.GiveUpRecovery
+	ResolveTransactions Step = advice.ResolveTransactions
 )
 
-// Advice is a Step and the objects that it applies to. Fields that the step does not use are zero.
-type Advice struct {
-	Step      Step
-	Topic     string // for ElectUnclean and Replicate, a comma-separated list of topics
-	Partition int32
-	Offset    int64
-	Broker    int32
-	Replicas  int
-}
+// Advice is a Step and the objects that it applies to. Fields that the step does not use are zero. See [advice.Advice].
+type Advice = advice.Advice
 
-// Advising is an error that suggests a next step. Use errors.As to find it in an error chain.
-type Advising interface {
-	error
-	Advice() Advice
-}
+// Advising is an error that suggests a next step. Use errors.As to find it in an error chain. See [advice.Advising].
+type Advising = advice.Advising
 
-// advised is an error with attached advice.
-type advised struct {
-	error
-	advice Advice
-}
-
-func (a *advised) Unwrap() error  { return a.error }
-func (a *advised) Advice() Advice { return a.advice }
-
-// advise returns a formatted error that suggests step.
-func advise(step Step, format string, args ...any) error {
-	return &advised{fmt.Errorf(format, args...), Advice{Step: step}}
-}
+// Failures is the error of a bulk operation that failed for some resources. It maps the name of each failed resource to its error. The operation
+// succeeded for all other resources. See [failure.Failures].
+type Failures = failure.Failures

@@ -1,133 +1,98 @@
+//kvorum:forwarders
+
 package admin
 
 import (
 	"context"
-	"slices"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/admin/schemas"
-	"kvorum/internal/kafka"
-	"kvorum/security/login"
+	"kvorum/admin/internal/cluster"
 )
 
-// Access holds the settings for connecting to a cluster.
-type Access struct {
-	// Brokers are the bootstrap addresses, as HOST:PORT or LISTENER://HOST:PORT. The listener name is ignored.
-	Brokers []string
-	// Timeout limits each request, including retries.
-	Timeout time.Duration
-	// Security holds the TLS and SASL settings; nil means plaintext without authentication.
-	Security *login.Settings
-	// Schemas is the schema registry for Consume.Decode; it may be nil.
-	Schemas *schemas.Registry
-	// dialer is shared by all clients of one Cluster. If it is nil, each client creates its own.
-	dialer *dialer
-	// ThroughBrokers sends quorum requests to Brokers, which forward them to the active controller.
-	ThroughBrokers bool
-	// ControllerSecurity and Controllers apply only with ThroughBrokers, to requests that the brokers cannot forward. The
-	// client then connects to the controllers with ControllerSecurity, at the addresses that the brokers report or, if
-	// they report none, at Controllers.
-	ControllerSecurity *login.Settings
-	Controllers        []string
-}
+// Behind identifies a broker that may not have applied a change yet, and the reason. See [cluster.Behind].
+type Behind = cluster.Behind
 
-// clientID is the client.id that brokers use for this client in quotas and request logs.
-const clientID = "kvorum-cli"
-
-// Cluster is a client for the brokers of a cluster. Create it with Connect and release it with Close.
+// AwaitApplied waits until the brokers have applied all committed metadata changes, and returns the brokers that did not in time. Those brokers may,
+// for example, still authenticate a deleted user. Brokers that are not running are not returned.
 //
-// Topic changes (Topics) use kafka-go. Everything else uses franz-go, because kafka-go lacks some requests (DeleteRecords, DescribeLogDirs, the state
-// filter of ListGroups) and an idempotent producer, does not follow leader and coordinator changes (offsets and groups), and omits the IDs of offline
-// brokers (metadata).
-type Cluster struct {
-	access Access // Brokers holds only the broker that responded first
-	client *kgo.Client
-	admin  *kadm.Client
-	// forwardedTracker tracks the in-flight requests that need the active controller.
-	forwardedTracker forwardedTracker
-	rates            throttleState
+// Only kvorum brokers report their progress, and the caller needs permission to read broker configs to recognize them. If no broker is recognized,
+// AwaitApplied returns nil without waiting.
+func (c *Cluster) AwaitApplied(ctx context.Context) ([]Behind, error) {
+	return cluster.AwaitApplied(ctx, c.conn)
 }
 
-// Connect returns a client for a cluster. It fails if none of a.Brokers responds.
-func Connect(ctx context.Context, a Access) (*Cluster, error) {
-	c := &Cluster{access: a}
-	c.access.dialer = newDialer(a.Security)
-	client, address, err := c.access.Open(ctx, kgo.WithHooks(&c.forwardedTracker))
-	if err != nil {
-		return nil, err
-	}
-	c.access.Brokers, c.client, c.admin = []string{address}, client, kadm.NewClient(client)
-	c.admin.SetTimeoutMillis(int32(min(a.Timeout.Milliseconds(), 1<<31-1)))
-	return c, nil
+// BrokerState combines two observations: whether the broker responds to a request, and whether the controller has fenced it. Neither is sufficient
+// alone. The controller does not yet know about a broker that has just failed, and without an active controller the other brokers keep listing it.
+type BrokerState = cluster.BrokerState
+
+// Broker states.
+const (
+	BrokerUp     BrokerState = cluster.BrokerUp
+	BrokerSilent BrokerState = cluster.BrokerSilent // unresponsive but not fenced, so it still leads partitions
+	BrokerFenced BrokerState = cluster.BrokerFenced // responds, but is starting or waiting for a controller
+	BrokerDown   BrokerState = cluster.BrokerDown   // fenced and unresponsive
+)
+
+// BrokerInfo describes a registered broker. See [cluster.BrokerInfo].
+type BrokerInfo = cluster.BrokerInfo
+
+// Brokers returns all registered brokers, sorted by ID, and probes each one for its state. Apache Kafka before 4.0 does not list fenced brokers.
+func (c *Cluster) Brokers(ctx context.Context) ([]BrokerInfo, error) {
+	return cluster.Brokers(ctx, c.conn)
 }
 
-// Open returns a franz-go client and the address of its seed broker, which is the first of a.Brokers to respond. Brokers that hang or are down do not
-// delay it.
-func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string, error) {
-	if len(a.Brokers) == 0 {
-		return nil, "", advise(NameBrokers, "no brokers specified")
-	}
-	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
-	defer cancel()
-	type opened struct {
-		client  *kgo.Client
-		address string
-	}
-	got, failed := firstSuccess(ctx, a.Brokers, func(ctx context.Context, address string) (opened, error) {
-		address = kafka.BootstrapAddress(address)
-		one := a
-		one.Brokers = []string{address}
-		client, err := kgo.NewClient(one.options(more...)...)
-		if err != nil {
-			return opened{}, err
-		}
-		req := kmsg.NewPtrMetadataRequest()
-		req.Topics = []kmsg.MetadataRequestTopic{} // empty requests no topics
-		if _, err := client.SeedBrokers()[0].Request(ctx, req); err != nil {
-			client.Close()
-			return opened{}, explainClosed(ctx, address, err, one.connectOptions()...)
-		}
-		return opened{client, address}, nil
-	}, func(o opened) { o.client.Close() })
-	if failed != nil {
-		return nil, "", unreachableError(a.Brokers, failed)
-	}
-	return got.client, got.address, nil
+// Answers reports whether the broker with the given ID is registered and responds.
+func (c *Cluster) Answers(ctx context.Context, id int32) (bool, error) {
+	return cluster.Responds(ctx, c.conn, id)
 }
 
-// addresses returns a.Brokers as HOST:PORT.
-func (a Access) addresses() []string {
-	all := make([]string, len(a.Brokers))
-	for i, address := range a.Brokers {
-		all[i] = kafka.BootstrapAddress(address)
-	}
-	return all
+// ClusterInfo is a summary of a cluster. See [cluster.Info].
+type ClusterInfo = cluster.Info
+
+// Feature is a finalized feature level and the range of levels that the broker supports. See [cluster.Feature].
+type Feature = cluster.Feature
+
+// Info returns a summary of the cluster and its brokers.
+func (c *Cluster) Info(ctx context.Context) (*ClusterInfo, error) {
+	return cluster.Describe(ctx, c.conn)
 }
 
-// options returns the options that all franz-go clients share.
-func (a Access) options(more ...kgo.Opt) []kgo.Opt {
-	return slices.Concat([]kgo.Opt{
-		kgo.SeedBrokers(a.addresses()...), kgo.ClientID(clientID), kgo.RetryTimeout(a.Timeout),
-		// A repeated request must see a newly created topic immediately.
-		kgo.MetadataMinAge(100 * time.Millisecond),
-	}, a.connectOptions(), more)
+// BrokerConfig is a config of one broker, or a cluster-wide default. See [cluster.BrokerConfig].
+type BrokerConfig = cluster.BrokerConfig
+
+// BrokerConfigs returns the configs of a broker, or the cluster-wide defaults if broker is negative.
+func (c *Cluster) BrokerConfigs(ctx context.Context, broker int32) ([]BrokerConfig, error) {
+	return cluster.BrokerConfigs(ctx, c.conn, broker)
 }
 
-// connectOptions returns the options for connecting: the shared dialer and the SASL mechanism from Security.
-func (a Access) connectOptions() []kgo.Opt {
-	if a.dialer == nil {
-		a.dialer = newDialer(a.Security)
-	}
-	options := []kgo.Opt{kgo.Dialer(a.dialer.dial)}
-	if mechanism := a.Security.SASL(); mechanism != nil {
-		options = append(options, kgo.SASL(mechanism))
-	}
-	return options
+// AlterBrokerConfigs sets and removes configs of a broker, or cluster-wide defaults if broker is negative. If dryRun is set, it only validates the
+// change.
+func (c *Cluster) AlterBrokerConfigs(ctx context.Context, broker int32, set map[string]string, remove []string, dryRun bool) error {
+	return cluster.AlterBrokerConfigs(ctx, c.conn, broker, set, remove, dryRun)
 }
 
-// Close closes the connections to the cluster.
-func (c *Cluster) Close() { c.client.Close() }
+// ConfigChange holds the value of a config before and after a change. Old or New is nil if the config is unset and has no default, as with
+// cluster-wide broker configs. Both are "(hidden)" for a sensitive config. See [cluster.ConfigChange].
+type ConfigChange = cluster.ConfigChange
+
+// BrokerConfigChanges returns the changes that AlterBrokerConfigs would make.
+func (c *Cluster) BrokerConfigChanges(ctx context.Context, broker int32, set map[string]string, remove []string) ([]ConfigChange, error) {
+	return cluster.BrokerConfigChanges(ctx, c.conn, broker, set, remove)
+}
+
+// LogDir describes one log directory of a broker. If Error is set and Dir is empty, the broker did not report its directories. See [cluster.LogDir].
+type LogDir = cluster.LogDir
+
+// LogDirTopic is a topic's disk usage in one directory. See [cluster.LogDirTopic].
+type LogDirTopic = cluster.LogDirTopic
+
+// LogDirs describes the log directories of the wanted brokers, or of all registered brokers if wanted is empty. A broker that does not respond
+// appears in the result with its error.
+func (c *Cluster) LogDirs(ctx context.Context, wanted []int32) ([]LogDir, error) {
+	return cluster.LogDirs(ctx, c.conn, wanted)
+}
+
+// Unregister removes the registration of a permanently removed broker. If dryRun is set, it only checks the preconditions. It fails if the broker
+// responds, because the broker would register again, and if the broker still has replicas.
+func (c *Cluster) Unregister(ctx context.Context, id int32, dryRun bool) error {
+	return cluster.Unregister(ctx, c.conn, id, dryRun)
+}

@@ -1,208 +1,57 @@
+//kvorum:forwarders
+
 package admin
 
 import (
 	"context"
-	"errors"
-	"maps"
-	"slices"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin/declared"
-	"kvorum/internal/clock"
+	"kvorum/admin/internal/reconcile"
 )
 
 // Declare plans the changes that bring the cluster to the declared state. It changes nothing. If prune is set, the plan also deletes resources that
 // the declaration owns but does not list.
 func (c *Cluster) Declare(ctx context.Context, want *declared.Desired, prune bool) (*declared.Plan, error) {
-	have, err := c.DeclaredState(ctx, want.Needs())
-	if err != nil {
-		return nil, err
-	}
-	if have.TopicDefaults, err = c.retentionDefaults(ctx, have.Topics); err != nil {
-		return nil, err
-	}
-	have.Asker = c.access.Security.Names(ctx)
-	plan, err := declared.Compare(want, have, prune)
-	if err == nil {
-		c.forecastDeletions(ctx, plan)
-	}
-	return plan, err
-}
-
-// forecastDeletions adds to each topic deletion in a plan whether the topic can be restored afterwards.
-func (c *Cluster) forecastDeletions(ctx context.Context, plan *declared.Plan) {
-	var names []string
-	for _, change := range plan.Topics {
-		if change.Action == declared.Delete {
-			names = append(names, change.Name)
-		}
-	}
-	topics := c.Topics()
-	defer topics.Close()
-	forecasts := topics.ForecastRestore(ctx, names)
-	for _, change := range plan.Topics {
-		if forecast, deleted := forecasts[change.Name]; deleted {
-			change.DataLoss[0] += "; it " + forecast.String()
-		}
-	}
+	return reconcile.Plan(ctx, c.conn, want, prune)
 }
 
 // DeclaredState returns the current state of the resources that can be declared. It requests only the parts in needs, because a principal that may
 // change topics often may not describe users.
 func (c *Cluster) DeclaredState(ctx context.Context, needs declared.Needs) (*declared.State, error) {
-	state := &declared.State{}
-	topics := func(ctx context.Context, s *declared.State) error { return c.declaredTopics(ctx, s, needs.Topic) }
-	for _, part := range []struct {
-		needed bool
-		read   func(context.Context, *declared.State) error
-	}{{needs.Topics, topics}, {needs.Users, c.declaredUsers}, {needs.ACLs, c.declaredACLs}, {needs.Quotas, c.declaredQuotas}} {
-		if part.needed {
-			if err := part.read(ctx, state); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return state, nil
-}
-
-// declaredTopics reads the topics that needed selects, or all topics if needed is nil.
-func (c *Cluster) declaredTopics(ctx context.Context, state *declared.State, needed func(string) bool) error {
-	topics := c.Topics()
-	defer topics.Close()
-	state.Topics = map[string]declared.TopicState{}
-	listed, err := topics.List(ctx, true)
-	if err != nil {
-		return err
-	}
-	var names []string
-	for _, t := range listed {
-		if needed == nil || needed(t.Name) {
-			names = append(names, t.Name)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	described, err := topics.Describe(ctx, names)
-	if err != nil && !errors.As(err, new(Failures)) { // Failures means that some topics were just deleted
-		return err
-	}
-	moving, err := c.movingTo(ctx)
-	if err != nil {
-		return err
-	}
-	for _, t := range described {
-		one := declared.TopicState{Internal: t.Internal, Configs: t.Configs}
-		for _, p := range t.Partitions {
-			replicas, moves := moving[topicPartition{t.Name, p.ID}]
-			if !moves {
-				replicas = p.Replicas
-			}
-			one.Replicas = append(one.Replicas, replicas)
-		}
-		state.Topics[t.Name] = one
-	}
-	return nil
-}
-
-// movingTo returns the target replicas of the partitions that are being reassigned. Until a reassignment completes, a partition also has its old
-// replicas, and thus more than were declared. If the cluster rejects the request, the result is empty.
-func (c *Cluster) movingTo(ctx context.Context) (map[topicPartition][]int32, error) {
-	moving, err := c.Moves(ctx)
-	if err != nil && !errors.As(err, new(*kerr.Error)) {
-		return nil, err
-	}
-	to := map[topicPartition][]int32{}
-	for _, m := range moving {
-		to[topicPartition{m.Topic, m.Partition}] = m.Move().To
-	}
-	return to, nil
-}
-
-func (c *Cluster) declaredUsers(ctx context.Context, state *declared.State) error {
-	users, err := c.Users(ctx)
-	state.Users = map[string][]declared.Credential{}
-	for _, u := range users {
-		for _, cred := range u.Credentials {
-			state.Users[u.Name] = append(state.Users[u.Name], declared.Credential{Mechanism: cred.Mechanism, Iterations: int(cred.Iterations)})
-		}
-	}
-	return err
-}
-
-func (c *Cluster) declaredACLs(ctx context.Context, state *declared.State) error {
-	entries, err := c.ACLs(ctx, ACL{})
-	if errors.Is(err, kerr.SecurityDisabled) {
-		state.NoAuthorizer = true
-		return nil
-	}
-	for _, a := range entries {
-		state.ACLs = append(state.ACLs, declared.ACL{
-			Resource: declared.Resource(a.ACLResource), Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.Permission})
-	}
-	return err
+	return reconcile.State(ctx, c.conn, needs)
 }
 
 // DeclaredACL converts an ACL from a plan.
-func DeclaredACL(a declared.ACL) ACL {
-	return ACL{ACLResource(a.Resource), a.Principal, a.Host, a.Operation, a.Permission}
-}
-
-func (c *Cluster) declaredQuotas(ctx context.Context, state *declared.State) error {
-	quotas, err := c.Quotas(ctx, QuotaEntity{})
-	state.Quotas = map[declared.QuotaEntity]map[string]float64{}
-	for _, q := range quotas {
-		state.Quotas[declared.QuotaEntity(q.QuotaEntity)] = q.Limits
-	}
-	return err
-}
+func DeclaredACL(a declared.ACL) ACL { return reconcile.DeclaredACL(a) }
 
 // DeclaredMoves returns the reassignments that give topics the replication factor or the replica assignment in a plan. It omits partitions that the
 // plan has not created yet.
 func (c *Cluster) DeclaredMoves(ctx context.Context, p *declared.Plan) ([]Move, error) {
-	wanted, byReplicas := map[string]map[int32][]int32{}, map[int][]string{}
-	m, err := c.metadata(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, t := range p.Topics {
-		for i, replicas := range t.Placement {
-			if _, exists := m.Topics[t.Name].Partitions[int32(i)]; exists {
-				add(wanted, t.Name, int32(i), replicas)
-			}
-		}
-		if t.Action == declared.Change && t.Replicas != nil {
-			byReplicas[t.Replicas.To] = append(byReplicas[t.Replicas.To], t.Name)
-		}
-	}
-	for _, replicas := range slices.Sorted(maps.Keys(byReplicas)) {
-		plan, err := c.PlanBalance(ctx, Balance{Topics: byReplicas[replicas], Replicas: replicas})
-		if err != nil {
-			return nil, err
-		}
-		maps.Copy(wanted, plan.Wanted)
-	}
-	if len(wanted) == 0 {
-		return nil, nil
-	}
-	return c.PlanMoves(ctx, wanted)
+	return reconcile.Moves(ctx, c.conn, p)
 }
 
-// awaitPartitions waits until the new partitions that a plan still has to reassign appear in the broker's metadata.
-func (c *Cluster) awaitPartitions(ctx context.Context, p *declared.Plan) error {
-	const enough = 10 * time.Second
-	missing := func() (bool, error) {
-		m, err := c.metadata(ctx)
-		return slices.ContainsFunc(p.Topics, func(t declared.TopicChange) bool {
-			moves := t.Action != declared.Delete && (len(t.Placement) > 0 || t.Action == declared.Change && t.Replicas != nil)
-			return moves && t.Partitions != nil && len(m.Topics[t.Name].Partitions) < t.Partitions.To
-		}), err
-	}
-	for deadline := time.Now().Add(enough); ; {
-		if wait, err := missing(); err != nil || !wait || time.Now().After(deadline) || !clock.Sleep(ctx, 100*time.Millisecond) {
-			return err
-		}
-	}
+// Declaring applies a plan from Cluster.Declare. Call Check, then Apply.
+type Declaring struct {
+	Cluster *Cluster
+	Plan    *declared.Plan
+	// Password returns the password for a user that the plan creates or changes.
+	Password func(declared.UserChange) (string, error)
+	// Done is called with the outcome of each change.
+	Done func(action declared.Action, name string, err error)
+
+	applier reconcile.Applier // holds the passwords between Check and Apply
 }
+
+func (d *Declaring) internal() *reconcile.Applier {
+	a := &d.applier
+	a.Cluster, a.Plan, a.Password, a.Done = d.Cluster.conn, d.Plan, d.Password, d.Done
+	return a
+}
+
+// Check validates the changes that the cluster can validate without applying them, and reads the passwords. The error is Failures, keyed by the name
+// of the topic, quota or user.
+func (d *Declaring) Check(ctx context.Context) error { return d.internal().Check(ctx) }
+
+// Apply makes all changes of a checked plan except reassignments. It creates ACLs before topics, so that a new topic is never unprotected, and it
+// deletes last. A failed change does not stop the others; planning again from the same files finds the remaining changes.
+func (d *Declaring) Apply(ctx context.Context) error { return d.internal().Apply(ctx) }

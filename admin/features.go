@@ -1,280 +1,90 @@
+//kvorum:forwarders
+
 package admin
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"slices"
-	"strings"
-	"sync"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/kafka"
-	"kvorum/metadatalog/image"
+	"kvorum/admin/internal/features"
 )
 
-// FeatureReport holds a cluster's feature levels and the available upgrades (KIP-584).
-type FeatureReport struct {
-	Features []FeatureState `json:"features"`
-	Nodes    []NodeFeatures `json:"nodes"`
-}
+// FeatureReport holds a cluster's feature levels and the available upgrades (KIP-584). See [features.Report].
+type FeatureReport = features.Report
 
-// FeatureState describes one feature of a cluster.
-type FeatureState struct {
-	Name  string       `json:"name"`
-	Level FeatureLevel `json:"level"`
-	// Highest is the highest level that the feature can be upgraded to now. It equals Level if no upgrade is possible.
-	Highest FeatureLevel `json:"highest"`
-	// InTheWay explains what blocks a higher level: the nodes that do not support it, or the controller's error.
-	InTheWay string `json:"in_the_way,omitempty"`
-	// UnservedBy lists the brokers that accept the feature being enabled but do not serve its client API.
-	UnservedBy []int32 `json:"unserved_by,omitempty"`
-	// Next describes the higher levels.
-	Next []LevelNews `json:"next,omitempty"`
-}
+// FeatureState describes one feature of a cluster. See [features.State].
+type FeatureState = features.State
 
-// FeatureLevel is a level's number and its name, if it has one.
-type FeatureLevel struct {
-	Number int16  `json:"number"`
-	Name   string `json:"name,omitempty"`
-}
-
-// String returns the level's name, or its number if it has no name.
-func (l FeatureLevel) String() string {
-	if l.Name == "" {
-		return fmt.Sprint(l.Number)
-	}
-	return l.Name
-}
+// FeatureLevel is a level's number and its name, if it has one. See [features.Level].
+type FeatureLevel = features.Level
 
 // LevelOf returns the FeatureLevel for a level number of a feature.
-func LevelOf(feature string, number int16) FeatureLevel {
-	l := FeatureLevel{Number: number}
-	if feature == image.FeatureMetadataVersion && number > 0 {
-		l.Name = image.MetadataVersion(number).String()
-	}
-	return l
-}
+func LevelOf(feature string, number int16) FeatureLevel { return features.LevelOf(feature, number) }
 
-// LevelNews describes what a level enables.
-type LevelNews struct {
-	Level  FeatureLevel `json:"level"`
-	Brings string       `json:"brings"`
-	// ForGood is set if the upgrade to this level is irreversible.
-	ForGood bool `json:"for_good"`
-}
+// LevelNews describes what a level enables. See [features.LevelNews].
+type LevelNews = features.LevelNews
 
-// NodeFeatures holds the feature levels that one node supports.
-type NodeFeatures struct {
-	ID        int32                   `json:"id"`
-	Role      string                  `json:"role"` // "broker" or "controller"; a combined node counts as a broker
-	Supported map[string]FeatureRange `json:"supported,omitempty"`
-	Error     string                  `json:"error,omitempty"` // why the node could not be queried
+// NodeFeatures holds the feature levels that one node supports. See [features.NodeFeatures].
+type NodeFeatures = features.NodeFeatures
 
-	unserved []string // features whose client API the node does not serve
-}
-
-// FeatureRange is an inclusive range of levels.
-type FeatureRange struct {
-	Min int16 `json:"min"`
-	Max int16 `json:"max"`
-}
-
-// featureAPIs maps a feature to the API through which clients use it.
-var featureAPIs = map[string]kmsg.Key{
-	image.FeatureTransactionVersion: kmsg.EndTxn, image.FeatureGroupVersion: kmsg.ConsumerGroupHeartbeat,
-	image.FeatureShareVersion: kmsg.ShareGroupHeartbeat, image.FeatureStreamsVersion: kmsg.StreamsGroupHeartbeat,
-}
-
-// controllerTimeout is the timeout for querying controllers directly. It is short because controllers are often unreachable from an operator's
-// machine, and the active controller validates upgrades for all of them anyway.
-const controllerTimeout = 2 * time.Second
+// FeatureRange is an inclusive range of levels. See [features.Range].
+type FeatureRange = features.Range
 
 // Features returns the state of all features and the levels that each node supports.
 func (c *Cluster) Features(ctx context.Context) (*FeatureReport, error) {
-	levels, err := c.finalized(ctx)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := c.nodesFeatures(ctx)
-	if err != nil {
-		return nil, err
-	}
-	report := &FeatureReport{Nodes: nodes}
-	names := maps.Clone(levels)
-	for _, n := range nodes {
-		for name := range n.Supported {
-			names[name] += 0
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		f := stateOf(name, levels[name], nodes)
-		c.validateUpgrade(ctx, &f)
-		report.Features = append(report.Features, f)
-	}
-	return report, nil
-}
-
-// finalized returns the cluster's finalized feature levels, as reported by the bootstrap broker.
-func (c *Cluster) finalized(ctx context.Context) (map[string]int16, error) {
-	resp, err := c.access.Versions(ctx, c.access.Brokers[0])
-	if err != nil {
-		return nil, err
-	}
-	levels := map[string]int16{}
-	for _, f := range resp.FinalizedFeatures {
-		levels[f.Name] = f.MaxVersionLevel
-	}
-	return levels, nil
+	return features.Describe(ctx, c.conn)
 }
 
 // Versions sends ApiVersions to one broker or controller. The response lists the node's APIs, its supported features and the cluster's finalized
 // levels.
 func (a Access) Versions(ctx context.Context, address string) (*kmsg.ApiVersionsResponse, error) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = clientID, "1"
-	resp, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, min(a.Timeout, responseTimeout), req, a.connectOptions()...)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("describe the features of %s: %w", address, err)
-	}
-	return resp, nil
+	return features.Versions(ctx, a.internal(), address)
 }
 
-// nodesFeatures queries every broker and every dedicated controller.
-func (c *Cluster) nodesFeatures(ctx context.Context) ([]NodeFeatures, error) {
-	brokers, err := c.registered(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var nodes []NodeFeatures
-	var addresses []string
-	for i := range brokers {
-		nodes, addresses = append(nodes, NodeFeatures{ID: brokers[i].ID, Role: "broker"}), append(addresses, brokers[i].address())
-	}
-	soon, cancel := context.WithTimeout(ctx, controllerTimeout)
-	defer cancel()
-	for id, address := range c.controllerAddresses(soon) {
-		if !slices.ContainsFunc(brokers, func(b BrokerInfo) bool { return b.ID == id }) {
-			nodes, addresses = append(nodes, NodeFeatures{ID: id, Role: "controller"}), append(addresses, address)
-		}
-	}
-	var all sync.WaitGroup
-	for i := range nodes {
-		all.Go(func() {
-			within := ctx
-			if nodes[i].Role == "controller" {
-				within = soon
-			}
-			nodes[i].query(within, c.access, addresses[i])
-		})
-	}
-	all.Wait()
-	slices.SortStableFunc(nodes, func(a, b NodeFeatures) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.ID, b.ID)) })
-	return nodes, nil
+// Direction is the kind of a feature level change.
+type Direction = features.Direction
+
+// Directions, with the values of the upgrade types in UpdateFeatures: upgrade, safe downgrade and unsafe downgrade.
+const (
+	Raise         Direction = features.Raise
+	Lower         Direction = features.Lower
+	LowerWithLoss Direction = features.LowerWithLoss
+)
+
+// FeatureChange is a change of a feature's level. See [features.Change].
+type FeatureChange = features.Change
+
+// PlanFeatures returns the changes that set features to the wanted levels. If wanted is empty, it plans an upgrade of every feature that all brokers
+// serve, up to the default level of a new Apache Kafka cluster.
+func (c *Cluster) PlanFeatures(ctx context.Context, wanted map[string]int16) ([]FeatureChange, error) {
+	return features.Plan(ctx, c.conn, wanted)
 }
 
-// controllerAddresses returns the controller addresses from DescribeQuorum. Apache Kafka before 3.9 reports none.
-func (c *Cluster) controllerAddresses(ctx context.Context) map[int32]string {
-	found := map[int32]string{}
-	quorum, _, err := quorumFrom(ctx, c.access.Brokers[0], false, controllerTimeout, c.access.connectOptions()...)
-	if err != nil {
-		return found // a later request to the active controller reports the failure
-	}
-	for _, n := range quorum.Nodes {
-		if len(n.Listeners) > 0 {
-			found[n.NodeID] = kafka.HostPort(n.Listeners[0].Host, n.Listeners[0].Port)
-		}
-	}
-	return found
+// ChangeFeatures applies all of the changes atomically. If dryRun is set, the active controller only validates them.
+func (c *Cluster) ChangeFeatures(ctx context.Context, changes []FeatureChange, d Direction, dryRun bool) error {
+	return features.Apply(ctx, c.conn, changes, d, dryRun)
 }
 
-// Unserved reports whether the broker accepts the feature being enabled but does not serve its client API.
-func (n *NodeFeatures) Unserved(feature string) bool { return slices.Contains(n.unserved, feature) }
+// FeaturesRefused returns the error in an UpdateFeatures response, or nil if the update succeeded.
+func FeaturesRefused(resp *kmsg.UpdateFeaturesResponse) error { return features.Rejected(resp) }
 
-func (n *NodeFeatures) query(ctx context.Context, a Access, address string) {
-	resp, err := a.Versions(ctx, address)
-	if err != nil {
-		n.Error = reason(errors.Unwrap(err))
-		return
-	}
-	n.Supported = map[string]FeatureRange{}
-	for _, f := range resp.SupportedFeatures {
-		n.Supported[f.Name] = FeatureRange{f.MinVersion, f.MaxVersion}
-	}
-	for _, name := range slices.Sorted(maps.Keys(featureAPIs)) {
-		served := slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(featureAPIs[name]) })
-		if n.Role == "broker" && n.Supported[name].Max > 0 && !served {
-			n.unserved = append(n.unserved, name)
-		}
-	}
+// UpdateFeatures sends req to address, which is a broker or the active controller. It fails for Apache Kafka before 3.3, because version 0 of the
+// request has no validate-only mode and would apply a dry run.
+func (a Access) UpdateFeatures(ctx context.Context, address string, req *kmsg.UpdateFeaturesRequest, more ...kgo.Opt) (
+	*kmsg.UpdateFeaturesResponse, error,
+) {
+	return features.Update(ctx, a.internal(), address, req, more...)
 }
 
-// stateOf returns the state of a feature according to the nodes that responded.
-func stateOf(name string, level int16, nodes []NodeFeatures) FeatureState {
-	f := FeatureState{Name: name, Level: LevelOf(name, level), Next: levelsAbove(name, level)}
-	latest, minimum := level, int16(-1)
-	if len(f.Next) > 0 {
-		latest = f.Next[len(f.Next)-1].Level.Number
-	}
-	for _, n := range nodes {
-		latest = max(latest, n.Supported[name].Max)
-	}
-	behind := map[int16][]string{}
-	for _, n := range nodes {
-		if n.Supported == nil {
-			continue
-		}
-		maximum := n.Supported[name].Max
-		if minimum < 0 || maximum < minimum {
-			minimum = maximum
-		}
-		if maximum < latest {
-			behind[maximum] = append(behind[maximum], fmt.Sprintf("%s %d", n.Role, n.ID))
-		}
-		if n.Unserved(name) {
-			f.UnservedBy = append(f.UnservedBy, n.ID)
-		}
-	}
-	f.Highest = LevelOf(name, max(level, minimum))
-	var all []string
-	for _, maximum := range slices.Sorted(maps.Keys(behind)) {
-		all = append(all, fmt.Sprintf("%s: highest supported level is %s", strings.Join(behind[maximum], ", "), LevelOf(name, maximum)))
-	}
-	f.InTheWay = strings.Join(all, "; ")
-	return f
-}
+// Special node IDs for NodeAddress.
+const (
+	AnyNode          = features.AnyNode
+	ActiveController = features.ActiveController
+)
 
-// validateUpgrade lowers f.Highest to the highest level that the active controller accepts in a dry run. The controller also knows the nodes that did not
-// respond.
-func (c *Cluster) validateUpgrade(ctx context.Context, f *FeatureState) {
-	for to := f.Highest.Number; to > f.Level.Number; to-- {
-		err := c.ChangeFeatures(ctx, []FeatureChange{{Name: f.Name, To: LevelOf(f.Name, to)}}, Raise, true)
-		if err == nil || !errors.Is(err, kerr.InvalidUpdateVersion) { // if the caller may not validate, trust the nodes
-			f.Highest = LevelOf(f.Name, to)
-			return
-		}
-		f.Highest, f.InTheWay = f.Level, controllerReason(err)
-	}
-}
-
-// controllerReason extracts the controller's explanation from an UpdateFeatures error.
-func controllerReason(err error) string {
-	message := err.Error()
-	for _, before := range []string{"the following feature had an error: ", "for feature "} {
-		if _, after, found := strings.Cut(message, before); found {
-			message = after
-		}
-	}
-	if _, after, found := strings.Cut(message, ". "); found && !strings.HasPrefix(message, "Unsupported") {
-		message = after
-	}
-	return message
+// NodeAddress returns the address of a broker or, if controllers is set, of a controller.
+func (a Access) NodeAddress(ctx context.Context, controllers bool, id int32) (string, error) {
+	return features.NodeAddress(ctx, a.internal(), controllers, id)
 }

@@ -1,285 +1,103 @@
+//kvorum:forwarders
+
 package admin
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"slices"
-	"strconv"
-	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
+	"kvorum/admin/internal/groups"
 )
 
-// Group describes a group, its members and its offsets.
-type Group struct {
-	Name        string `json:"group"`
-	Coordinator int32  `json:"coordinator"`
-	State       string `json:"state"`
-	Type        string `json:"protocol_type"`
-	Assignor    string `json:"assignor,omitempty"`
-	// Epoch increases with every change that affects the assignment. Members are converging on the assignment of AssignmentEpoch. Classic groups have
-	// neither epoch.
-	Epoch           int32         `json:"epoch,omitempty"`
-	AssignmentEpoch int32         `json:"assignment_epoch,omitempty"`
-	Members         []GroupMember `json:"members"`
-	Offsets         []GroupOffset `json:"offsets"`
-	// TotalLag is the sum of the lag of all partitions whose lag is known.
-	TotalLag int64 `json:"total_lag"`
-	// Rebalances lists the recent rebalances, oldest first. Only kvorum brokers report them, and only since they became the group's coordinator.
-	Rebalances []GroupRebalance `json:"rebalances,omitempty"`
-}
+// Group describes a group, its members and its offsets. See [groups.Group].
+type Group = groups.Group
 
-// GroupMember is one member of a group.
-type GroupMember struct {
-	ID         string `json:"member_id"`
-	InstanceID string `json:"instance_id,omitempty"`
-	ClientID   string `json:"client_id"`
-	Host       string `json:"host"`
-	// Partitions is the number of assigned partitions or Kafka Streams tasks. Assigned lists them as topic-partition or subtopology_partition.
-	Partitions int      `json:"partitions"`
-	Assigned   []string `json:"assigned,omitempty"`
-	// Epoch is the assignment epoch that the member has reached, or 0 if it has none.
-	Epoch int32 `json:"epoch,omitempty"`
-	// Lag is the total lag of the member's partitions.
-	Lag int64 `json:"lag"`
-}
+// GroupMember is one member of a group. See [groups.Member].
+type GroupMember = groups.Member
 
-// has adds partitions of a topic to the member's assignment.
-func (m *GroupMember) has(topic, between string, partitions []int32) {
-	m.Partitions += len(partitions)
-	for _, p := range partitions {
-		m.Assigned = append(m.Assigned, topic+between+strconv.Itoa(int(p)))
-	}
-}
+// GroupOffset is a group's position in one partition. See [groups.Offset].
+type GroupOffset = groups.Offset
 
-// share sets the lag of each member from the lag of its partitions.
-func (g *Group) share() {
-	lags := map[string]int64{}
-	for _, o := range g.Offsets {
-		lags[o.Member] += max(o.Lag, 0)
-	}
-	for i := range g.Members {
-		g.Members[i].Lag = lags[g.Members[i].ID]
-	}
-}
-
-// GroupOffset is a group's position in one partition.
-type GroupOffset struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed"` // -1 if there is none
-	Start     int64  `json:"start"`
-	End       int64  `json:"end"`
-	Lag       int64  `json:"lag"` // -1 if unknown
-	Member    string `json:"member_id,omitempty"`
-	ClientID  string `json:"client_id,omitempty"`
-	Host      string `json:"host,omitempty"`
-	Error     string `json:"error,omitempty"`
-}
-
-// ListedGroup is an entry in the result of ListGroups.
-type ListedGroup struct {
-	Name        string `json:"group"`
-	Coordinator int32  `json:"coordinator"`
-	Type        string `json:"protocol_type"`
-	State       string `json:"state"`
-}
+// ListedGroup is an entry in the result of ListGroups. See [groups.Listed].
+type ListedGroup = groups.Listed
 
 // ListGroups returns all groups, or only the groups in the given states. Unlike kafka-go's ListGroups, it queries every broker and requests the
 // state.
 func (c *Cluster) ListGroups(ctx context.Context, states ...string) ([]ListedGroup, error) {
-	ctx, cancel := c.within(ctx)
-	defer cancel()
-	groups, err := c.listGroups(ctx, states...)
-	if err != nil {
-		return nil, fmt.Errorf("list groups: %w", err)
-	}
-	out := []ListedGroup{}
-	for _, g := range groups.Sorted() {
-		out = append(out, ListedGroup{g.Group, g.Coordinator, g.ProtocolType, g.State})
-	}
-	return out, nil
+	return groups.List(ctx, c.conn, states...)
 }
-
-// stateDead is the state of a group that does not exist.
-const stateDead = "Dead"
 
 // DescribeGroups describes groups with their members and lag. If some groups do not exist or cannot be described, it returns the others together with
 // Failures.
 func (c *Cluster) DescribeGroups(ctx context.Context, names ...string) ([]Group, error) {
-	ctx, cancel := c.within(ctx)
-	defer cancel()
-	lags, err := c.lags(ctx, names)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) && len(names) > 0 {
-		return c.describeAuthorized(ctx, names)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("describe groups %s: %w", strings.Join(names, ", "), err)
-	}
-	groups, failed := []Group{}, Failures{}
-	for _, l := range lags.Sorted() {
-		err := l.Error()
-		if err == nil && l.State == stateDead {
-			err = kerr.GroupIDNotFound
-		}
-		if errors.Is(err, kerr.GroupIDNotFound) {
-			var g Group
-			if g, err = c.describeNewer(ctx, l.Group); err == nil {
-				groups = append(groups, g)
-				continue
-			}
-		}
-		if err != nil {
-			failed[l.Group] = groupError("describe", l.Group, err)
-			continue
-		}
-		groups = append(groups, groupOf(l))
-	}
-	c.addRebalances(ctx, groups)
-	return groups, failed.err()
-}
-
-func (c *Cluster) lags(ctx context.Context, names []string) (lags kadm.DescribedGroupLags, err error) {
-	// Per-group errors can trigger a retry, but do not fail the whole call.
-	_, _ = withRetry(ctx, func() (kadm.DescribedGroupLags, error) {
-		lags, err = c.admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
-		all := err
-		for _, l := range lags {
-			all = errors.Join(all, l.Error())
-		}
-		return lags, all
-	})
-	return lags, err
-}
-
-// groupError converts a group's error to a readable message.
-func groupError(verb, group string, err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, kerr.GroupIDNotFound):
-		return advise(ListGroups, "%s group %s: group not found", verb, group)
-	case errors.Is(err, kerr.NonEmptyGroup):
-		return fmt.Errorf("%s group %s: the group has active members: stop them first", verb, group)
-	}
-	return fmt.Errorf("%s group %s: %w", verb, group, err)
-}
-
-func groupOf(l kadm.DescribedGroupLag) Group {
-	g := classicGroup(&kadm.DescribedGroup{
-		Group: l.Group, Coordinator: l.Coordinator, State: l.State, ProtocolType: l.ProtocolType, Protocol: l.Protocol, Members: l.Members,
-	})
-	for _, p := range l.Lag.Sorted() {
-		o := GroupOffset{Topic: p.Topic, Partition: p.Partition, Committed: p.Commit.At, Start: p.Start.Offset, End: p.End.Offset, Lag: p.Lag}
-		if p.Member != nil {
-			o.Member, o.ClientID, o.Host = p.Member.MemberID, p.Member.ClientID, p.Member.ClientHost
-		}
-		if p.Start.Err != nil {
-			o.Start = -1
-		}
-		if p.End.Err != nil {
-			o.End = -1
-		}
-		if rejected := new(kerr.Error); errors.As(p.Err, &rejected) {
-			o.Error = rejected.Error()
-		} else if p.Err != nil { // kadm found no such partition with a leader
-			o.Error = errNoLeader.Error()
-		}
-		if o.Lag > 0 {
-			g.TotalLag += o.Lag
-		}
-		g.Offsets = append(g.Offsets, o)
-	}
-	g.share()
-	return g
-}
-
-// classicGroup converts a DescribeGroups result to a Group without offsets.
-func classicGroup(d *kadm.DescribedGroup) Group {
-	g := Group{Name: d.Group, Coordinator: d.Coordinator.NodeID, State: d.State, Type: d.ProtocolType, Assignor: d.Protocol,
-		Members: []GroupMember{}, Offsets: []GroupOffset{}}
-	for _, m := range d.Members {
-		member := memberOf(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
-		if a, ok := m.Assigned.AsConsumer(); ok {
-			for _, t := range a.Topics {
-				member.has(t.Topic, "-", t.Partitions)
-			}
-		}
-		g.Members = append(g.Members, member)
-	}
-	return g
+	return groups.Describe(ctx, c.conn, names...)
 }
 
 // DeleteGroups deletes groups and their offsets. A group must have no members. If only some deletions fail, the error is Failures.
 func (c *Cluster) DeleteGroups(ctx context.Context, names ...string) error {
-	ctx, cancel := c.within(ctx)
-	defer cancel()
-	responses, err := deleteEach(ctx, names, c.admin.DeleteGroups)
-	if err != nil {
-		return fmt.Errorf("delete groups %s: %w", strings.Join(names, ", "), err)
-	}
-	failed := Failures{}
-	for _, r := range responses.Sorted() {
-		if r.Err != nil {
-			failed[r.Group] = groupError("delete", r.Group, r.Err)
-		}
-	}
-	return failed.err()
+	return groups.Delete(ctx, c.conn, names...)
 }
 
-// deleteEach deletes groups and retries only the groups that have no result yet. The other groups may already be deleted, and a retry would report
-// them as not found.
-func deleteEach(
-	ctx context.Context, names []string, send func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
-) (kadm.DeleteGroupResponses, error) {
-	all, left := kadm.DeleteGroupResponses{}, slices.Clone(names)
-	return withRetry(ctx, func() (kadm.DeleteGroupResponses, error) {
-		responses, err := send(ctx, left...)
-		maps.Copy(all, responses)
-		left = slices.DeleteFunc(left, func(name string) bool { _, answered := all[name]; return answered })
-		return all, err
-	})
+// Answered returns a kadm result with a nil error if the request failed only for some brokers or for partitions without a leader. Those partitions
+// are missing from the result. Other errors are returned unchanged.
+func Answered[T any](found T, err error) (T, error) { return groups.Answered(found, err) }
+
+// PlanForget returns the committed offsets of a group that DeleteOffsets would delete, each with New set to -1. topics maps a topic to its
+// partitions; nil means all partitions. A topic name may be a pattern, which is matched against the topics that the group has offsets for.
+func (c *Cluster) PlanForget(ctx context.Context, group string, topics map[string][]int32) ([]Seek, error) {
+	return groups.PlanDeleteOffsets(ctx, c.conn, group, topics)
 }
 
-// describeAuthorized describes groups whose members consume topics that the principal cannot describe. It reports only partitions with committed offsets,
-// from which the coordinator omits those topics.
-func (c *Cluster) describeAuthorized(ctx context.Context, names []string) ([]Group, error) {
-	groups, failed := []Group{}, Failures{}
-	for _, name := range slices.Sorted(slices.Values(names)) {
-		described, err := c.describeClassic(ctx, name)
-		g := classicGroup(&described)
-		if errors.Is(err, kerr.GroupIDNotFound) || described.State == stateDead {
-			g, err = c.describeNewer(ctx, name)
-		} else if err == nil {
-			err = c.addOffsets(ctx, &g, nil)
-			g.attributeOffsets()
-			g.share()
-		}
-		if err != nil {
-			failed[name] = groupError("describe", name, err)
-			continue
-		}
-		groups = append(groups, g)
-	}
-	c.addRebalances(ctx, groups)
-	return groups, failed.err()
+// DeleteOffsets deletes the offsets in a plan from PlanForget. If only some deletions fail, the error is Failures, keyed by TOPIC-PARTITION. A share
+// group's offsets can be deleted only for whole topics.
+func (c *Cluster) DeleteOffsets(ctx context.Context, group string, plan []Seek) error {
+	return groups.DeleteOffsets(ctx, c.conn, group, plan)
 }
 
-// attributeOffsets sets the member of each offset from the members' assignments.
-func (g *Group) attributeOffsets() {
-	owners := map[string]*GroupMember{}
-	for i := range g.Members {
-		for _, partition := range g.Members[i].Assigned {
-			owners[partition] = &g.Members[i]
-		}
-	}
-	for i := range g.Offsets {
-		o := &g.Offsets[i]
-		if m := owners[fmt.Sprintf("%s-%d", o.Topic, o.Partition)]; m != nil {
-			o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
-		}
-	}
+// GroupRebalance describes one rebalance of a group. See [groups.Rebalance].
+type GroupRebalance = groups.Rebalance
+
+// GroupCause is one cause of a rebalance. Kind is member_joined, member_left, session_timeout, rebalance_timeout, member_changed, member_asked,
+// topics_changed, assignor_changed, config_changed, protocol_changed, coordinator_changed or write_failed. See [groups.Cause].
+type GroupCause = groups.Cause
+
+// Seek is a planned change of one partition's committed offset. Old or New is -1 if there is no offset. See [groups.Seek].
+type Seek = groups.Seek
+
+// SeekTo is the target of an offset reset: a position, the offsets of another group, or explicit offsets. Set one field. See [groups.SeekTo].
+type SeekTo = groups.SeekTo
+
+// PlanSeek returns the offsets that Seek would commit. A nil topics means the topics for which the group has committed offsets. It can also plan the
+// first offsets of a new group. It fails if the group has members, because they would continue from their positions and overwrite the new offsets.
+func (c *Cluster) PlanSeek(ctx context.Context, group string, topics []string, to SeekTo) ([]Seek, error) {
+	return groups.PlanReset(ctx, c.conn, group, topics, to)
+}
+
+// Seek commits the offsets in a plan. It fails if the group has committed other offsets since PlanSeek.
+func (c *Cluster) Seek(ctx context.Context, group string, plan []Seek) error {
+	return groups.ResetOffsets(ctx, c.conn, group, plan)
+}
+
+// Totals is a snapshot of cluster activity, derived from offsets. See [groups.Totals].
+type Totals = groups.Totals
+
+// Totals queries all partition leaders and group coordinators. It omits the partitions and groups that are unavailable.
+func (c *Cluster) Totals(ctx context.Context) (*Totals, error) { return groups.SumOffsets(ctx, c.conn) }
+
+// GroupEvent is a change in a group. See [groups.Event].
+type GroupEvent = groups.Event
+
+// Values of GroupEvent.Kind.
+const (
+	GroupIs         = groups.GroupIs         // the group's state, epochs, member count and lag
+	GroupJoined     = groups.GroupJoined     // a member joined
+	GroupLeft       = groups.GroupLeft       // a member left; Revoked holds its partitions
+	GroupMoved      = groups.GroupMoved      // a member's epoch or assignment changed
+	GroupRebalanced = groups.GroupRebalanced // the cause of a rebalance; only kvorum brokers report it
+	GroupUnknown    = groups.GroupUnknown    // the group does not exist or could not be described
+)
+
+// WatchGroup calls each for every change of a group, until each returns an error or ctx ends, which is not an error. It keeps polling if the group
+// does not exist yet or the brokers do not respond.
+func (c *Cluster) WatchGroup(ctx context.Context, name string, each func(GroupEvent) error) error {
+	return groups.Watch(ctx, c.conn, name, each)
 }

@@ -1,280 +1,221 @@
+//kvorum:forwarders
+
 package admin
 
 import (
-	"errors"
-	"fmt"
-	"iter"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
+	"context"
 	"strings"
+	"time"
 
+	"kvorum/admin/internal/restore"
+	"kvorum/admin/metadata"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
-	"kvorum/metadatalog"
-	"kvorum/metadatalog/nodedir"
-	"kvorum/protocol/batch"
-	"kvorum/quorum/raft"
-	"kvorum/snapshot"
 )
 
 // Metadata is a read-only view of metadata on disk: the directory of a kvorum or Apache Kafka controller, one .log segment, or one .checkpoint file.
-// It is not safe for concurrent use.
-type Metadata struct {
-	// Path is the opened file or directory.
-	Path string
-
-	store       *metadatalog.Store // nil unless this is a kvorum controller's directory
-	stopped     *raft.Stopped      // owner of store
-	segments    []logSegment       // Apache Kafka's log segments, oldest first
-	checkpoints []checkpoint       // oldest first; if alone is set, only the opened file
-	alone       bool               // Path is a checkpoint file
-}
-
-// errNoMetadataLog is wrapped by the error for a directory without a store, segments or checkpoints.
-var errNoMetadataLog = errors.New("contains no metadata log")
-
-// logSegment is one .log file.
-type logSegment struct {
-	base kafka.Offset // kafka.NoOffset if the file name is not a segment name
-	path string
-}
-
-// checkpoint is one .checkpoint file.
-type checkpoint struct {
-	id   kafka.EpochOffset
-	path string
-}
+// It is not safe for concurrent use. See [metadata.Log].
+type Metadata = metadata.Log
 
 // OpenMetadata opens the metadata at path. A directory may be a log directory or the __cluster_metadata-0 directory within one. If a controller is
 // running on the directory, the error wraps metadatalog.ErrLocked.
 //
 // If a kvorum controller was killed, the result contains everything that the controller knew to be committed. Call Complete to check whether that
 // includes every acknowledged change.
-func OpenMetadata(path string) (*Metadata, error) { return openPath(path, false) }
+func OpenMetadata(path string) (*Metadata, error) { return metadata.Open(path) }
 
-// openPath implements OpenMetadata. If pending is set, it includes Raft log entries that may be uncommitted.
-func openPath(path string, pending bool) (*Metadata, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, fmt.Errorf("open metadata: %w", err)
-	}
-	m := &Metadata{Path: path}
-	switch {
-	case info.IsDir():
-		err = m.openDir(path, pending)
-	case strings.HasSuffix(path, ".checkpoint"):
-		id, _ := snapshot.ParseName(filepath.Base(path))
-		m.alone, m.checkpoints = true, []checkpoint{{id: id, path: path}}
-	case strings.HasSuffix(path, ".log"):
-		m.segments = []logSegment{{base: segmentBase(path), path: path}}
-	default:
-		err = fmt.Errorf("%s is neither a directory nor a .log or .checkpoint file", path)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return m, nil
+// Author identifies the client that requested a change. See [metadata.Author].
+type Author = metadata.Author
+
+// Authors holds the changes recorded in the nodes' audit logs (docs/operate/audit.md). See [metadata.Authors].
+type Authors = metadata.Authors
+
+// ReadAuthors reads audit log files. Pass the files of all nodes. Partial lines left by a power loss are skipped.
+func ReadAuthors(files []string) (*Authors, error) { return metadata.ReadAuthors(files) }
+
+// Backup describes a backup of a cluster's metadata, which is stored as a snapshot in Kafka's format. See [metadata.Backup].
+type Backup = metadata.Backup
+
+// Backup writes the committed metadata to dir, which must be empty or not exist, and makes dir accessible only to its owner. a.Brokers must be
+// controller addresses unless a.ThroughBrokers is set. backup.json is written last: if it exists, the backup is complete and durable.
+func (a Access) Backup(ctx context.Context, dir string, withoutSecrets bool) (*Backup, error) {
+	return metadata.CreateBackup(ctx, a.internal(), dir, withoutSecrets)
 }
 
-// openDir opens the store, or else the segments, of a directory, and lists its
-// checkpoints. If a log directory has no metadata log, it lists the checkpoints
-// that the controller saved in the log directory itself.
-func (m *Metadata) openDir(dir string, pending bool) error {
-	hasLog, err := hasMetadataLog(dir)
-	if err != nil {
-		return fmt.Errorf("open metadata: %w", err)
-	}
-	if hasLog {
-		dir = filepath.Join(dir, nodedir.MetadataDir)
-	}
-	m.Path = dir
-	if m.segments, m.checkpoints, err = listMetadataDir(dir); err != nil {
-		return fmt.Errorf("open metadata: %w", err)
-	}
-	store := filepath.Join(dir, nodedir.StoreDir)
-	if !isDir(store) {
-		if len(m.segments) == 0 && len(m.checkpoints) == 0 {
-			return fmt.Errorf("%s %w: specify a controller's metadata.log.dir or log.dirs, a .log file or a .checkpoint file", dir, errNoMetadataLog)
-		}
-		return nil
-	}
-	m.segments = nil
-	m.stopped, err = raft.OpenStopped(dir, pending)
-	if errors.Is(err, metadatalog.ErrLocked) {
-		return fmt.Errorf("%w: a controller is running on this directory: stop it, or read one of its .checkpoint files, which can be read at any time", err)
-	}
-	if err != nil {
-		return err
-	}
-	m.store = m.stopped.Store
-	return nil
+// ReadBackup reads the backup in dir and verifies its checksum.
+func ReadBackup(dir string) (*Backup, *State, error) { return metadata.ReadBackup(dir) }
+
+// Export writes the metadata of a stopped kvorum controller as a log directory that an Apache Kafka controller can start from. It reverses an Import.
+// See [metadata.Export].
+type Export = metadata.Export
+
+// ExportResult describes what Export wrote. See [metadata.ExportResult].
+type ExportResult = metadata.ExportResult
+
+// Difference is a value in the metadata tree that differs between two states. Before or After is nil if the value is absent from that state.
+// See [metadata.Difference].
+type Difference = metadata.Difference
+
+// Diff calls each for every value at or below path that differs between two states. It reports added and changed values first and then removed
+// values, each in tree order.
+func Diff(before, after *State, path string, each func(Difference) error) error {
+	return metadata.Diff(before, after, path, each)
 }
 
-// Complete returns an error if acknowledged changes may be missing from the end of the log. This happens if a controller was killed and its disk
-// alone does not show whether those changes were committed.
-func (m *Metadata) Complete() error {
-	if m.stopped == nil || m.stopped.Doubt == nil {
-		return nil
-	}
-	return advise(ShowQuorum, "%s may be missing acknowledged changes: %w: start the controllers, wait until one is active, and stop them with SIGTERM", m.Path,
-		m.stopped.Doubt)
+// Import formats one controller with the metadata of a stopped Apache Kafka quorum. Run it on every controller with the same sources, or with copies
+// of them. All controllers then have the same log, which Raft verifies before the quorum starts. The sources are not modified. See [metadata.Import].
+type Import = metadata.Import
+
+// ImportPlan describes what an import reads and what it writes. See [metadata.ImportPlan].
+type ImportPlan = metadata.ImportPlan
+
+// ImportSource describes one source. See [metadata.ImportSource].
+type ImportSource = metadata.ImportSource
+
+// Change is a metadata log record together with the resource that it changes. See [metadata.Change].
+type Change = metadata.Change
+
+// DumpFormat is the output format of Metadata.Dump.
+type DumpFormat = metadata.DumpFormat
+
+// DumpText writes one human-readable line per batch and per record. DumpJSON writes one JSON object per record, each on its own line.
+const (
+	DumpText DumpFormat = metadata.DumpText
+	DumpJSON            = metadata.DumpJSON
+)
+
+// JSONText returns text on one line if it is a JSON object, and encoded as a JSON string otherwise. Control characters are escaped.
+func JSONText(text string) string { return metadata.JSONText(text) }
+
+// FetchMetadata copies the committed metadata log from running kvorum or Apache Kafka controllers into an empty directory, which OpenMetadata can
+// then read. The copy holds the latest snapshot and all later records, including at least those committed before the call. FetchMetadata fetches as
+// an observer without an ID, which does not affect the quorum.
+//
+// bootstrap is a comma-separated list of controllers, as HOST:PORT. timeout limits each request and the search for the active controller.
+func FetchMetadata(ctx context.Context, bootstrap string, timeout time.Duration, dir string) error {
+	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.FetchMetadata(ctx, dir)
 }
 
-// Close releases the resources that OpenMetadata acquired.
-func (m *Metadata) Close() error {
-	if m.stopped == nil {
-		return nil
-	}
-	return m.stopped.Close()
+// FetchMetadata is like the FetchMetadata function, but supports TLS and SASL. a.Brokers are controller addresses, or broker addresses if
+// a.ThroughBrokers is set. The principal needs CLUSTER_ACTION on the cluster.
+func (a Access) FetchMetadata(ctx context.Context, dir string) error {
+	return metadata.Fetch(ctx, a.internal(), dir)
 }
 
-// hasMetadataLog reports whether the __cluster_metadata-0 in a log directory holds a store, segments or checkpoints.
-func hasMetadataLog(logDir string) (bool, error) {
-	dir := filepath.Join(logDir, nodedir.MetadataDir)
-	if !isDir(dir) {
-		return false, nil
-	}
-	segments, checkpoints, err := listMetadataDir(dir)
-	return len(segments)+len(checkpoints) > 0 || isDir(filepath.Join(dir, nodedir.StoreDir)), err
+// State is the metadata as of one offset. See [metadata.State].
+type State = metadata.State
+
+// EndOfLog is an offset that stands for the end of the metadata.
+const EndOfLog = metadata.EndOfLog
+
+// FetchHistory is like FetchMetadata, but copies everything that the controllers still have: their oldest snapshot and all later records.
+func (a Access) FetchHistory(ctx context.Context, dir string) error {
+	return metadata.FetchHistory(ctx, a.internal(), dir)
 }
 
-// listMetadataDir lists the segments and snapshots in a __cluster_metadata-0 directory. It omits the bootstrap checkpoint 0-0, which holds the
-// initial voters and no state.
-func listMetadataDir(dir string) (segments []logSegment, checkpoints []checkpoint, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, e := range entries {
-		path := filepath.Join(dir, e.Name())
-		if base := segmentBase(path); base != kafka.NoOffset {
-			segments = append(segments, logSegment{base: base, path: path})
-		}
-		if id, ok := snapshot.ParseName(e.Name()); ok && id != snapshot.Bootstrap {
-			checkpoints = append(checkpoints, checkpoint{id: id, path: path})
-		}
-	}
-	// The names are zero-padded, so ReadDir returns them in offset order.
-	return segments, checkpoints, nil
+// History fetches the full metadata log of the running controllers and passes it to do. The copy is deleted when do returns.
+func (a Access) History(ctx context.Context, do func(*Metadata) error) error {
+	return metadata.History(ctx, a.internal(), do)
 }
 
-// segmentBase returns the base offset in a segment's file name, or kafka.NoOffset if the name is not a segment name.
-func segmentBase(path string) kafka.Offset {
-	name := filepath.Base(path)
-	n, err := strconv.ParseInt(strings.TrimSuffix(name, ".log"), 10, 64)
-	if err != nil || n < 0 || fmt.Sprintf("%020d.log", n) != name {
-		return kafka.NoOffset
-	}
-	return kafka.Offset(n)
+// Node is an entry in the metadata tree: a directory, or a leaf with a value. Children are generated on demand, so a tree of a million partitions
+// needs no additional memory. See [metadata.Node].
+type Node = metadata.Node
+
+// Recovery creates a new quorum from copies of the metadata after a majority of the controllers has been permanently lost. Every broker has such a
+// copy. See docs/internals/design/0011-lost-majority.md.
+type Recovery struct {
+	// FromBrokers fetches the copy of the running broker with the latest metadata.
+	FromBrokers bool
+	// Copies are .checkpoint files under their own names, backups, log directories of stopped nodes, and
+	// log directories of Apache Kafka brokers, which may be running. They may also be log directories of stopped
+	// nodes that have lost their metadata log but not their partitions.
+	Copies []string
+	// Take selects a copy even if other copies are more recent; "" selects the latest copy.
+	Take string
+	// ClusterID is the cluster ID to use if no copy records one.
+	ClusterID string
+	// Controllers lists the new quorum as ID@HOST:PORT:DIRECTORY-ID,... If it is empty, the old quorum's IDs and addresses are used. Controllers whose
+	// directories are among Copies then keep their directory IDs, and the others get new ones.
+	Controllers string
+	// Lost lists unresponsive brokers that the recovery does not wait for.
+	Lost []kafka.BrokerID
+	// To is the output directory. It receives one subdirectory per controller. Format each controller by importing all of them.
+	To string
 }
 
-func isDir(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.IsDir()
+// RecoveryPlan describes the input and the outcome of a recovery. See [metadata.RecoveryPlan].
+type RecoveryPlan = metadata.RecoveryPlan
+
+// Plan reads the copies, and asks the brokers in the latest copy for their metadata offsets. Nothing is written.
+func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
+	return r.internal().Plan(ctx, a.internal())
 }
 
-// Batches iterates over the batches that contain offsets in [from, to), oldest first. A batch is valid only until the next iteration. The iterator
-// holds one batch in memory, or 1 MiB for a kvorum store. In a checkpoint, offsets are relative to the file. Errors include the file and the offset.
-func (m *Metadata) Batches(from, to kafka.Offset) iter.Seq2[batch.View, error] {
-	return func(yield func(batch.View, error) bool) {
-		for v, err := range m.everything(from, to) {
-			switch {
-			case err != nil:
-				yield(nil, err)
-				return
-			case v.EndOffset() <= from:
-				continue
-			case v.BaseOffset() >= to || !yield(v, nil) || v.EndOffset() >= to:
-				return // batches after the range are not read, so corruption in them is ignored
-			}
-		}
-	}
+// RecoveryBroker describes a registered broker's position in the metadata log. See [metadata.RecoveryBroker].
+type RecoveryBroker = metadata.RecoveryBroker
+
+// RecoveryCopy is one copy of the metadata. See [metadata.RecoveryCopy].
+type RecoveryCopy = metadata.RecoveryCopy
+
+// RecoveryState describes a broker's copy of the metadata and the quorum recovery that it takes part in. See [metadata.RecoveryState].
+type RecoveryState = metadata.RecoveryState
+
+// RecoveryStates returns the recovery state of every broker.
+func (a Access) RecoveryStates(ctx context.Context) ([]RecoveryState, error) {
+	return metadata.RecoveryStates(ctx, a.internal())
 }
 
-// everything iterates over all batches of a single file. For a store or several segments, it skips ahead to the batches that may contain offset from.
-func (m *Metadata) everything(from, to kafka.Offset) iter.Seq2[batch.View, error] {
-	switch {
-	case m.store != nil:
-		return m.storeBatches(from, to)
-	case m.alone:
-		return fileBatches(m.checkpoints[0].path, 0)
-	}
-	return m.segmentBatches(from)
+// GiveUpRecovery releases the brokers' promises to a recovery. The brokers then follow the previous controllers again, and never follow the
+// controllers that this recovery created.
+func (a Access) GiveUpRecovery(ctx context.Context, id kafka.UUID) ([]RecoveryState, error) {
+	return metadata.GiveUpRecovery(ctx, a.internal(), id)
 }
 
-func (m *Metadata) storeBatches(from, to kafka.Offset) iter.Seq2[batch.View, error] {
-	const chunk = 1 << 20
-	return func(yield func(batch.View, error) bool) {
-		end := min(to, m.store.EndOffset())
-		for at := max(from, m.store.LogStart()); at < end; {
-			data, err := m.store.Read(at, chunk)
-			if err != nil {
-				yield(nil, fmt.Errorf("%s: %w", m.Path, err))
-				return
-			}
-			for v, err := range batch.All(data) {
-				if err == nil {
-					err = v.CheckCRC()
-				}
-				if err != nil {
-					yield(nil, fmt.Errorf("%s: offset %d: %w", m.Path, at, err))
-					return
-				}
-				if !yield(v, nil) {
-					return
-				}
-				at = v.EndOffset()
-			}
-		}
-	}
+// BegunRecovery returns the ID of the recovery whose output directory is dir.
+func BegunRecovery(dir string) (kafka.UUID, error) { return metadata.BegunRecovery(dir) }
+
+// Run plans the recovery, obtains each broker's promise to follow only the new quorum, and writes a directory for each controller. After a failure,
+// run it again with the same output directory. Brokers that have promised stop fetching metadata, so the same copy is selected.
+func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
+	return r.internal().Run(ctx, a.internal())
 }
 
-// segmentBatches reads the segments in order, starting with the last one whose base offset is at most from. It checks that there are no gaps between
-// segments.
-func (m *Metadata) segmentBatches(from kafka.Offset) iter.Seq2[batch.View, error] {
-	return func(yield func(batch.View, error) bool) {
-		first, _ := slices.BinarySearchFunc(m.segments, from+1, func(s logSegment, at kafka.Offset) int { return int(max(-1, min(1, s.base-at))) })
-		next := kafka.NoOffset
-		for _, s := range m.segments[max(0, first-1):] {
-			if next != kafka.NoOffset && s.base != next {
-				yield(nil, fmt.Errorf("%s starts at offset %d, but the previous segment ends at %d: a segment is missing or corrupt", s.path, s.base, next))
-				return
-			}
-			next = s.base
-			for v, err := range fileBatches(s.path, s.base) {
-				if !yield(v, err) || err != nil {
-					return
-				}
-				next = v.EndOffset()
-			}
-		}
-	}
+// RestoredKind is a kind of resource that can be restored from a backup. Kinds are restored in the order below, so that ACLs protect a topic before
+// it exists.
+type RestoredKind = restore.Kind
+
+// Kinds of resources in a backup.
+const (
+	RestoreUsers   RestoredKind = restore.Users
+	RestoreACLs    RestoredKind = restore.ACLs
+	RestoreQuotas  RestoredKind = restore.Quotas
+	RestoreConfigs RestoredKind = restore.Configs // cluster-wide broker, group and client metrics configs
+	RestoreTopics  RestoredKind = restore.Topics
+)
+
+// RestoredKinds lists all kinds in restore order.
+var RestoredKinds = restore.Kinds
+
+// RestoredState is the outcome for one item of a backup.
+type RestoredState = restore.State
+
+// Outcomes of a restore. An item that differs from the backup is left unchanged in the cluster.
+const (
+	RestoredSame      RestoredState = restore.RestoredSame
+	RestoredDifferent RestoredState = restore.RestoredDifferent
+	RestoredUnknown   RestoredState = restore.RestoredUnknown // it exists, but the cluster does not disclose its value
+	RestoredMissing   RestoredState = restore.RestoredMissing // dry run only
+	RestoredNow       RestoredState = restore.RestoredNow
+	RestoredNot       RestoredState = restore.RestoredNot
+)
+
+// Restored is the result for one item of a backup. See [restore.Result].
+type Restored = restore.Result
+
+// Restore creates the resources of a backup that are missing from a running cluster. If dryRun is set, it only reports them. It never deletes or
+// changes existing resources. Topics are created empty, with new IDs and new replica assignments. Restore is safe to retry after a failure.
+func (c *Cluster) Restore(ctx context.Context, from *State, kinds []RestoredKind, dryRun bool) ([]Restored, error) {
+	return restore.FromBackup(ctx, c.conn, from, kinds, dryRun)
 }
 
-// fileBatches reads a segment or a checkpoint. Its offsets must be contiguous and must start at base, unless base is kafka.NoOffset.
-func fileBatches(path string, base kafka.Offset) iter.Seq2[batch.View, error] {
-	return func(yield func(batch.View, error) bool) {
-		f, err := vfs.Default.Open(path)
-		if err != nil {
-			yield(nil, err)
-			return
-		}
-		defer f.Close()
-		next := base
-		for v, err := range metadatalog.Batches(f) {
-			if err == nil && next != kafka.NoOffset && v.BaseOffset() != next {
-				err = fmt.Errorf("%w: the batch after offset %d starts at %d", batch.ErrCorrupt, next-1, v.BaseOffset())
-			}
-			if err != nil {
-				yield(nil, fmt.Errorf("%s: %w", path, err))
-				return
-			}
-			next = v.EndOffset()
-			if !yield(v, nil) {
-				return
-			}
-		}
-	}
-}
+func (r *Recovery) internal() *metadata.Recovery { return (*metadata.Recovery)(r) }

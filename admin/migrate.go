@@ -1,27 +1,19 @@
+//kvorum:forwarders
+
 package admin
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
-	"fmt"
-	"net"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/config"
-	"kvorum/internal/kafka"
-	"kvorum/metadatalog/image"
+	"kvorum/admin/migrate"
 	"kvorum/migration"
-	"kvorum/migration/convert"
+	"kvorum/migration/export"
+	"kvorum/migration/kraft"
 	"kvorum/migration/mirror"
+	"kvorum/migration/progress"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 	"kvorum/protocol"
@@ -58,214 +50,121 @@ type Migration struct {
 
 // Plan reports what a migration will do and what blocks it. It reads ZooKeeper and queries the brokers, and it changes nothing. A failed request to a
 // broker or controller becomes a finding in the plan. Plan returns an error only if ZooKeeper cannot be read or ctx ends.
-func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
-	f := &migration.Facts{Connect: m.ZooKeeper, Secret: m.PasswordSecret != ""}
-	tree, err := m.readZooKeeper(ctx, f)
-	if err != nil {
-		return nil, err
-	}
-	m.queryBrokers(ctx, f)
-	m.convert(f)
-	if m.Controllers != "" || m.ControllerAccess != nil {
-		f.Controllers = m.queryControllers(ctx)
-		if v := f.Snapshot.Migration; v != nil && v.Value.Copied() && f.Controllers.Err == nil {
-			f.Controllers.OnlyInLog, f.Controllers.Err = m.onlyInLog(ctx, tree)
-		}
-		if f.Controllers.Err != nil && m.ControllersSkipped != nil {
-			m.ControllersSkipped(f.Controllers.Err)
-			f.Controllers = nil
-		}
-	}
-	return migration.NewPlan(f), ctx.Err()
+func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) { return m.internal().Plan(ctx) }
+
+// KRaft holds the settings for reaching a cluster with a KRaft quorum of Apache Kafka or kvorum controllers.
+type KRaft struct {
+	// Controllers is a comma-separated list of running controllers, as HOST:PORT.
+	Controllers string
+	// Bootstrap is a comma-separated list of brokers, as HOST:PORT. If it is empty, the brokers in the metadata are used, at a listener whose protocol
+	// matches Security.
+	Bootstrap string
+	// Security holds the TLS and SASL settings; nil means plaintext without authentication. ControllerSecurity, if set, overrides it for the
+	// controllers.
+	Security, ControllerSecurity *login.Settings
+	// Timeout limits each request.
+	Timeout time.Duration
+	// ThroughBrokers, if not nil, reaches the quorum and its metadata log in place of Controllers.
+	ThroughBrokers *Access
 }
 
-// controllers returns the access to the target controllers.
-func (m *Migration) controllers() Access {
-	if m.ControllerAccess != nil {
-		return *m.ControllerAccess
-	}
-	return Access{Brokers: strings.Split(m.Controllers, ","), Timeout: m.Timeout, Security: cmp.Or(m.ControllerSecurity, m.Security)}
+// Plan reports what a migration to kvorum controllers will do and what blocks it. It reads the metadata from the running controllers and queries the
+// brokers, and it changes nothing. A failed broker request becomes a finding in the plan.
+func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) { return k.internal().Plan(ctx) }
+
+// Verify compares the final state in a stopped controller's directory, or in a .checkpoint file, with the metadata of the running controllers. It
+// changes nothing.
+func (k *KRaft) Verify(ctx context.Context, path string) (*kraft.Comparison, error) {
+	return k.internal().Verify(ctx, path)
 }
 
-func (m *Migration) openZooKeeper(ctx context.Context) (*zk.Client, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, m.Timeout, fmt.Errorf("timed out after %v", m.Timeout))
-	defer cancel()
-	security := m.Entrance
-	if m.TLS != nil {
-		security.TLS = func(host string) *tls.Config {
-			c := m.TLS.Clone()
-			c.ServerName = cmp.Or(c.ServerName, host)
-			return c
-		}
-	}
-	security.Digest = cmp.Or(m.Digest, security.Digest)
-	return zk.Open(ctx, zk.Config{Connect: m.ZooKeeper, Security: security})
+// Export writes all of Kafka's znodes to file, which must not exist. The file contains secrets and is readable only by its owner. It is fsynced when
+// Export returns, and it does not exist after an error. Export does not modify ZooKeeper.
+func (m *Migration) Export(ctx context.Context, file string) (_ *export.Export, err error) {
+	return m.internal().Export(ctx, file)
 }
 
-func (m *Migration) readZooKeeper(ctx context.Context, f *migration.Facts) (*znode.Tree, error) {
-	z, err := m.openZooKeeper(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer z.Close()
-	start := time.Now()
-	tree, err := z.Read(ctx, m.Progress)
-	if err != nil {
-		return nil, err
-	}
-	f.ReadTime, f.Nodes, f.Snapshot = time.Since(start), tree.Len(), znode.Decode(tree)
-	for _, path := range tree.Paths() {
-		if n, _ := tree.Get(path); len(n.Data) > zk.DefaultMaxNodeBytes {
-			f.Large = append(f.Large, fmt.Sprintf("%s (%d bytes)", path, len(n.Data)))
-		}
-	}
-	return tree, nil
+// ReadZooKeeperExport reads a file written by Migration.Export into memory. If the file is truncated or modified, the error includes the line number.
+func ReadZooKeeperExport(file string) (*export.Export, *znode.Tree, error) {
+	return migrate.ReadZooKeeperExport(file)
 }
 
-// onlyInLog returns the metadata on the running controllers that ZooKeeper cannot store or has rejected.
-func (m *Migration) onlyInLog(ctx context.Context, tree *znode.Tree) ([]string, error) {
-	state, err := currentState(ctx, m.controllers())
-	if err != nil {
-		return nil, err
-	}
-	return mirror.Unmirrored(tree, state.Image, m.PasswordSecret), nil
+// LocateZooKeeper returns the zookeeper.connect of the brokers in Bootstrap or, if they are in KRaft mode, of the controllers.
+func (m *Migration) LocateZooKeeper(ctx context.Context) (string, error) {
+	return m.internal().LocateZooKeeper(ctx)
 }
 
-// convert generates the records that the migration would write, and keeps only their count and the conversion problems.
-func (m *Migration) convert(f *migration.Facts) {
-	mv, ok := migration.MetadataVersion(f.Brokers)
-	if !ok {
-		mv = image.MV39IV0 // a separate finding reports the protocol version
-	}
-	records, problems := convert.Records(f.Snapshot, convert.Options{MetadataVersion: mv, Secret: m.PasswordSecret, NewID: randomID})
-	f.Records, f.Conversion = len(records), problems
+// CheckCluster returns an error unless the brokers in Bootstrap have the cluster ID that is stored in ZooKeeper.
+func (m *Migration) CheckCluster(ctx context.Context) error { return m.internal().CheckCluster(ctx) }
+
+// ZooKeeperRestore describes the changes that bring ZooKeeper up to date with the metadata log after a finalized migration.
+// See [migrate.ZooKeeperRestore].
+type ZooKeeperRestore = migrate.ZooKeeperRestore
+
+// Restore updates ZooKeeper to the end of the metadata log of a finalized migration, so that brokers can start in ZooKeeper mode again. It starts
+// from ZooKeeper's current contents, or from the export that was saved when the migration was finalized, and applies the later changes.
+//
+// path is the log directory of the last active controller, which must be stopped. export may be "" if ZooKeeper still holds the cluster. Unless
+// execute is set, Restore only reports what it would change.
+//
+// Stop all controllers and brokers first, because changes that they make during the restore are lost. Restore fails if a broker is running in
+// ZooKeeper mode or is the ZooKeeper controller. It is safe to retry after an error. When it returns, its writes are durable on a majority of the
+// ZooKeeper servers.
+func (m *Migration) Restore(ctx context.Context, path, export string, execute bool) (*ZooKeeperRestore, error) {
+	return m.internal().Restore(ctx, path, export, execute)
 }
 
-func randomID() kafka.UUID {
-	id, err := kafka.RandomUUID(rand.Reader)
-	if err != nil {
-		panic(err) // crypto/rand does not fail
-	}
-	return id
+// MigrationProgress returns the status of a ZooKeeper migration from the controllers at bootstrap, a comma-separated list of HOST:PORT. The status
+// comes from the active controller or, if no reachable controller is active, from the first reachable one. address identifies that controller.
+func MigrationProgress(ctx context.Context, bootstrap string, timeout time.Duration) (p *progress.Progress, address string, err error) {
+	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.MigrationProgress(ctx)
 }
 
-// queryBrokers collects the configs, record formats and client information of every broker registered in ZooKeeper.
-func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
-	var ids []kafka.BrokerID
-	for _, b := range f.Snapshot.Brokers {
-		ids = append(ids, b.ID)
-	}
-	a := m.brokers()
-	if m.Bootstrap == "" {
-		a.Brokers = listenerAddresses(f.Snapshot, securityProtocolOf(m.Security))
-	}
-	f.ClusterFacts = queryCluster(ctx, a, ids)
+// MigrationProgress is like the MigrationProgress function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is
+// set.
+func (a Access) MigrationProgress(ctx context.Context) (p *progress.Progress, address string, err error) {
+	return migrate.Progress(ctx, a.internal())
 }
 
-// queryCluster queries the brokers for facts that are not in the metadata. A failed request is recorded in place of its result. access.Timeout limits
-// each request, and three times that limits all of them together.
-func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID) migration.ClusterFacts {
-	fail := func(err error) (a migration.ClusterFacts) {
-		for _, id := range ids {
-			a.Brokers = append(a.Brokers, migration.BrokerFacts{ID: id, Err: err})
-		}
-		return a
-	}
-	if len(access.Brokers) == 0 {
-		return fail(fmt.Errorf("no broker has a listener with security protocol %s: specify the client settings for another listener",
-			securityProtocolOf(access.Security)))
-	}
-	client, err := kgo.NewClient(access.options(kgo.RequestTimeoutOverhead(access.Timeout))...)
-	if err != nil {
-		return fail(err)
-	}
-	defer client.Close()
-	limited, cancel := context.WithTimeout(ctx, 3*access.Timeout)
-	defer cancel()
-	adm := kadm.NewClient(client)
-	versions, versionsErr := adm.ApiVersions(limited)
-	var a migration.ClusterFacts
-	for _, id := range ids {
-		facts := queryBroker(limited, adm, id)
-		if v, ok := versions[int32(id)]; ok && versionsErr == nil {
-			facts.Version = v.VersionGuess()
-		}
-		a.Brokers = append(a.Brokers, facts)
-	}
-	a.Formats = queryFormats(limited, client)
-	a.Clients = queryClients(limited, client, ids)
-	return a
+// AlterMigration requests a migration action from the active controller among those at bootstrap, and waits for it to complete. If another controller
+// becomes active, AlterMigration retries with that controller until the timeout. Completed steps are not repeated.
+func AlterMigration(ctx context.Context, bootstrap string, action protocol.MigrationAction, timeout time.Duration) error {
+	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.AlterMigration(ctx, action)
 }
 
-// securityProtocolOf returns the security protocol that client settings use.
-func securityProtocolOf(s *login.Settings) kafka.SecurityProtocol {
-	switch encrypted, sasl := s.TLS("") != nil, s.SASL() != nil; {
-	case encrypted && sasl:
-		return kafka.SASLSSL
-	case encrypted:
-		return kafka.SSL
-	case sasl:
-		return kafka.SASLPlaintext
-	}
-	return kafka.Plaintext
+// AlterMigration is like the AlterMigration function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAction) error {
+	return migrate.Alter(ctx, a.internal(), action)
 }
 
-// listenerAddresses returns the address of each broker's first listener with the given protocol.
-func listenerAddresses(s *znode.Snapshot, protocol kafka.SecurityProtocol) []string {
-	var out []string
-	for _, b := range s.Brokers {
-		if i := slices.IndexFunc(b.Endpoints, func(e znode.Endpoint) bool { return e.Protocol == protocol.String() }); i >= 0 {
-			out = append(out, net.JoinHostPort(b.Endpoints[i].Host, strconv.Itoa(int(b.Endpoints[i].Port))))
-		}
-	}
-	return out
+// Verify compares ZooKeeper's contents with the metadata log at the offset recorded in /migration. It changes nothing. path is as for OpenMetadata;
+// "" uses the log of the running controllers in m.
+//
+// ZooKeeper has no snapshot reads. If the metadata changes during the read, or differs from the running controllers' metadata, Verify retries a few
+// times and returns the result of the last attempt.
+func (m *Migration) Verify(ctx context.Context, path string) (*mirror.Comparison, error) {
+	return m.internal().Verify(ctx, path)
 }
 
-func queryBroker(ctx context.Context, adm *kadm.Client, id kafka.BrokerID) migration.BrokerFacts {
-	f := migration.BrokerFacts{ID: id, Configs: map[string]string{}, Static: map[string]string{}, Dynamic: map[string]string{}, Hidden: map[string]bool{}}
-	all, err := adm.DescribeBrokerConfigs(ctx, int32(id))
-	if err != nil {
-		f.Err = err
-		return f
+func (m *Migration) internal() *migrate.Migration {
+	return &migrate.Migration{
+		ZooKeeper: m.ZooKeeper, Entrance: m.Entrance, TLS: m.TLS, Digest: m.Digest, PasswordSecret: m.PasswordSecret,
+		Bootstrap: m.Bootstrap, Controllers: m.Controllers, Security: m.Security, ControllerSecurity: m.ControllerSecurity,
+		Timeout: m.Timeout, Progress: m.Progress, ControllersSkipped: m.ControllersSkipped,
+		ControllerAccess: optionalAccess(m.ControllerAccess),
 	}
-	for _, r := range all {
-		if r.Err != nil {
-			f.Err = r.Err
-			return f
-		}
-		for _, c := range r.Configs {
-			f.Configs[c.Key] = c.MaybeValue()
-			static := c.Source == kmsg.ConfigSourceStaticBrokerConfig
-			for _, s := range c.Synonyms {
-				static = static || s.Source == kmsg.ConfigSourceStaticBrokerConfig
-			}
-			if static {
-				f.Static[c.Key] = c.MaybeValue()
-				key, known := config.Lookup(config.ScopeNode, c.Key)
-				f.Hidden[c.Key] = c.Value == nil && known && !key.Sensitive()
-			}
-			if c.Source == kmsg.ConfigSourceDynamicBrokerConfig || c.Source == kmsg.ConfigSourceDynamicDefaultBrokerConfig {
-				f.Dynamic[c.Key] = c.MaybeValue()
-				for _, s := range slices.Backward(c.Synonyms) { // only the synonyms have the overridden static value
-					if s.Source == kmsg.ConfigSourceStaticBrokerConfig && strings.HasSuffix(c.Key, s.Key) {
-						f.Static[c.Key] = text(s.Value)
-					}
-				}
-			}
-		}
-	}
-	return f
 }
 
-func (m *Migration) queryControllers(ctx context.Context) *migration.ControllerFacts {
-	a, err := m.controllers().route(ctx, protocol.KeyDescribeMigration)
-	if err != nil {
-		return &migration.ControllerFacts{Err: err}
+func (k *KRaft) internal() *migrate.KRaft {
+	return &migrate.KRaft{
+		Controllers: k.Controllers, Bootstrap: k.Bootstrap, Security: k.Security, ControllerSecurity: k.ControllerSecurity, Timeout: k.Timeout,
+		ThroughBrokers: optionalAccess(k.ThroughBrokers),
 	}
-	quorum, cluster, err := a.DescribeQuorum(ctx, !a.ThroughBrokers)
-	if err != nil {
-		return &migration.ControllerFacts{Err: err}
+}
+
+func optionalAccess(a *Access) *migrate.Access {
+	if a == nil {
+		return nil
 	}
-	found := &quorum.Topics[0].Partitions[0]
-	return &migration.ControllerFacts{ClusterID: cluster.ClusterID, Active: kafka.NodeID(found.LeaderID), Voters: len(found.CurrentVoters)}
+	return new(a.internal())
 }

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/internal/conn"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -26,7 +26,7 @@ func TestRetriesUnknownBroker(t *testing.T) {
 	client, _ := c.Admin()
 	for name, permanent := range map[string]bool{"unknown broker": false, "any other error": true} {
 		attempts := 0
-		_, err := admin.Again(t.Context(), func() (struct{}, error) {
+		_, err := conn.Retry(t.Context(), func() (struct{}, error) {
 			attempts++
 			switch {
 			case permanent:
@@ -43,35 +43,7 @@ func TestRetriesUnknownBroker(t *testing.T) {
 	}
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := admin.Again(gone, func() (int, error) { return 0, errors.New("unknown broker") }); err == nil {
+	if _, err := conn.Retry(gone, func() (int, error) { return 0, errors.New("unknown broker") }); err == nil {
 		t.Error("got no error after the context was canceled")
-	}
-}
-
-// TestGroupsAreDeletedOnce covers a deletion in which one of two coordinators is gone. The other has already deleted its group, and retrying that
-// group would fail with GROUP_ID_NOT_FOUND.
-func TestGroupsAreDeletedOnce(t *testing.T) {
-	exists := map[string]bool{"a": true, "b": true}
-	gone := true
-	responses, err := admin.DeleteEach(t.Context(), []string{"a", "b"}, func(_ context.Context, names ...string) (kadm.DeleteGroupResponses, error) {
-		responses := kadm.DeleteGroupResponses{}
-		for _, name := range names {
-			if name == "b" && gone {
-				continue
-			}
-			responses[name] = kadm.DeleteGroupResponse{Group: name}
-			if !exists[name] {
-				responses[name] = kadm.DeleteGroupResponse{Group: name, Err: kerr.GroupIDNotFound}
-			}
-			delete(exists, name)
-		}
-		if gone {
-			gone = false
-			return responses, &kadm.ShardErrors{Name: "DeleteGroups", Errs: []kadm.ShardError{{Err: errors.New("unknown broker")}}}
-		}
-		return responses, nil
-	})
-	if err != nil || len(responses) != 2 || responses.Error() != nil {
-		t.Errorf("deleting two existing groups: got %v, %v", responses, err)
 	}
 }

@@ -83,3 +83,14 @@ func TestHealthOfGroups(t *testing.T) {
 	}
 	t.Errorf("with the topic: %+v: %v", h, err)
 }
+
+func connected(ctx context.Context, t *testing.T) *admin.Cluster {
+	t.Helper()
+	broker := kvorumtest.Start(t)
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{broker}, Timeout: 20 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}

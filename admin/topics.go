@@ -1,277 +1,164 @@
+//kvorum:forwarders
+
 package admin
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"net"
-	"slices"
+	"time"
 
-	"github.com/segmentio/kafka-go"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
+	"kvorum/admin/internal/topics"
+	"kvorum/admin/internal/undelete"
 )
 
 // Topics administers the topics of a cluster through its brokers.
 type Topics struct {
-	cluster   *Cluster
-	client    *kafka.Client
-	transport *kafka.Transport
+	client *topics.Client
 }
 
 // Topics returns a client for the cluster's topics. The caller must Close it.
-func (c *Cluster) Topics() *Topics {
-	t := &Topics{cluster: c, transport: &kafka.Transport{ClientID: clientID, Dial: c.dialAny}}
-	if mechanism := c.access.Security.SASL(); mechanism != nil {
-		t.transport.SASL = saslAdapter{mechanism}
-	}
-	t.client = &kafka.Client{Addr: kafka.TCP(c.access.Brokers...), Timeout: c.access.Timeout, Transport: t.transport}
-	return t
-}
+func (c *Cluster) Topics() *Topics { return &Topics{client: topics.NewClient(c.conn)} }
 
 // Close closes the client's connections.
-func (t *Topics) Close() { t.transport.CloseIdleConnections() }
+func (t *Topics) Close() { t.client.Close() }
 
-// dialAny connects to a broker, or to the bootstrap broker if that broker does not respond. kafka-go sends requests only to the broker that Metadata
-// names as the controller, which is arbitrary and may be hung. Any broker can forward those requests.
-func (c *Cluster) dialAny(ctx context.Context, network, address string) (net.Conn, error) {
-	known := c.access.Brokers[0]
-	if address != known {
-		_, err := sendRequest[*kmsg.ApiVersionsResponse](ctx, address, responseTimeout, kmsg.NewPtrApiVersionsRequest(), c.access.connectOptions()...)
-		if err != nil {
-			address = known
-		}
-	}
-	conn, err := (&net.Dialer{Timeout: responseTimeout}).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return c.access.dialer.secure(ctx, address, conn)
-}
+// Topic describes a topic. See [topics.Topic].
+type Topic = topics.Topic
 
-// within returns the context for a kafka-go request. All of these requests need the active controller.
-func (t *Topics) within(ctx context.Context) (context.Context, context.CancelFunc) {
-	t.cluster.forwardedTracker.begin()
-	ctx, cancel := t.cluster.within(ctx)
-	return ctx, func() { cancel(); t.cluster.forwardedTracker.end() }
-}
+// Partition is one partition of a Topic. Leader is -1 if it has none. See [topics.Partition].
+type Partition = topics.Partition
 
-// Topic describes a topic.
-type Topic struct {
-	Name       string            `json:"name"`
-	Internal   bool              `json:"internal"`
-	Partitions []Partition       `json:"partitions"`
-	Configs    map[string]string `json:"configs,omitempty"` // only configs that are set on the topic
-}
-
-// Partition is one partition of a Topic. Leader is -1 if it has none.
-type Partition struct {
-	ID       int32   `json:"partition"`
-	Leader   int32   `json:"leader"`
-	Replicas []int32 `json:"replicas"`
-	ISR      []int32 `json:"isr"`
-	Offline  []int32 `json:"offline_replicas,omitempty"`
-	// Start is the log start offset, and End is the offset after the last record. They are nil unless Topics.Offsets has set them.
-	Start *int64 `json:"start,omitempty"`
-	End   *int64 `json:"end,omitempty"`
-}
-
-// NewTopic specifies a topic to create. Set Partitions or ReplicationFactor to -1 for the cluster's default.
-type NewTopic struct {
-	Name              string
-	Partitions        int
-	ReplicationFactor int
-	Configs           map[string]string
-}
+// NewTopic specifies a topic to create. Set Partitions or ReplicationFactor to -1 for the cluster's default. See [topics.NewTopic].
+type NewTopic = topics.NewTopic
 
 // Create creates topics. If dryRun is set, it only validates them. If only some topics are rejected, the error is Failures.
 func (t *Topics) Create(ctx context.Context, topics []NewTopic, dryRun bool) error {
-	if dryRun || slices.ContainsFunc(topics, func(n NewTopic) bool { return slices.Contains(slices.Collect(maps.Values(n.Configs)), "") }) {
-		return t.createEach(ctx, topics, dryRun)
-	}
-	req := &kafka.CreateTopicsRequest{}
-	for _, n := range topics {
-		c := kafka.TopicConfig{Topic: n.Name, NumPartitions: n.Partitions, ReplicationFactor: n.ReplicationFactor}
-		for _, key := range slices.Sorted(maps.Keys(n.Configs)) {
-			c.ConfigEntries = append(c.ConfigEntries, kafka.ConfigEntry{ConfigName: key, ConfigValue: n.Configs[key]})
-		}
-		req.Topics = append(req.Topics, c)
-	}
-	within, cancel := t.within(ctx)
-	defer cancel()
-	resp, err := t.client.CreateTopics(within, req)
-	if err != nil {
-		return fmt.Errorf("create topics: %w", err)
-	}
-	return topicFailures("create", resp.Errors)
-}
-
-// createEach creates topics with franz-go. kafka-go waits for a topic to appear even in a dry run, and it sends an empty config value as null.
-func (t *Topics) createEach(ctx context.Context, topics []NewTopic, dryRun bool) error {
-	create := t.cluster.admin.CreateTopics
-	if dryRun {
-		create = t.cluster.admin.ValidateCreateTopics
-	}
-	errs := map[string]error{}
-	for _, n := range topics {
-		configs := map[string]*string{}
-		for key, value := range n.Configs {
-			configs[key] = &value
-		}
-		within, cancel := t.cluster.within(ctx)
-		responses, err := create(within, int32(n.Partitions), int16(n.ReplicationFactor), configs, n.Name)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("create topic %s: %w", n.Name, err)
-		}
-		errs[n.Name] = refused(responses[n.Name].Err, responses[n.Name].ErrMessage)
-	}
-	return topicFailures("create", errs)
+	return t.client.Create(ctx, topics, dryRun)
 }
 
 // Delete deletes topics. RestoreTopic can undo a deletion while the brokers retain the topic. If only some deletions fail, the error is Failures.
 func (t *Topics) Delete(ctx context.Context, names []string) error {
-	within, cancel := t.within(ctx)
-	defer cancel()
-	resp, err := t.client.DeleteTopics(within, &kafka.DeleteTopicsRequest{Topics: names})
-	if err != nil {
-		return fmt.Errorf("delete topics: %w", err)
-	}
-	return topicFailures("delete", resp.Errors)
+	return t.client.Delete(ctx, names)
 }
 
 // AddPartitions increases a topic's partition count to total. If dryRun is set, it only validates the change.
 func (t *Topics) AddPartitions(ctx context.Context, name string, total int32, dryRun bool) error {
-	within, cancel := t.within(ctx)
-	defer cancel()
-	resp, err := t.client.CreatePartitions(within, &kafka.CreatePartitionsRequest{
-		Topics:       []kafka.TopicPartitionsConfig{{Name: name, Count: total}},
-		ValidateOnly: dryRun,
-	})
-	if err != nil {
-		return fmt.Errorf("add partitions to topic %s: %w", name, err)
-	}
-	return topicFailures("add partitions to", resp.Errors)
+	return t.client.AddPartitions(ctx, name, total, dryRun)
 }
 
 // AlterConfigs sets and removes configs of a topic. If dryRun is set, it only validates the change.
 func (t *Topics) AlterConfigs(ctx context.Context, name string, set map[string]string, remove []string, dryRun bool) error {
-	var changes []kadm.AlterConfig
-	for _, key := range slices.Sorted(maps.Keys(set)) {
-		value := set[key]
-		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value})
-	}
-	for _, key := range remove {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
-	}
-	alter := t.cluster.admin.AlterTopicConfigs // kafka-go sends an empty value as null
-	if dryRun {
-		alter = t.cluster.admin.ValidateAlterTopicConfigs
-	}
-	within, cancel := t.cluster.within(ctx)
-	defer cancel()
-	responses, err := alter(within, changes, name)
-	if err != nil {
-		return fmt.Errorf("alter configs of topic %s: %w", name, err)
-	}
-	for _, r := range responses {
-		if r.Err != nil {
-			return fmt.Errorf("alter configs of topic %s: %w", name, refusedTopic(name, refused(r.Err, r.ErrMessage)))
-		}
-	}
-	return nil
+	return t.client.AlterConfigs(ctx, name, set, remove, dryRun)
 }
 
 // List returns all topics, sorted by name. It includes internal topics only if internal is set.
 func (t *Topics) List(ctx context.Context, internal bool) ([]Topic, error) {
-	topics, err := t.metadata(ctx, nil)
-	if err != nil || internal {
-		return topics, err
-	}
-	return slices.DeleteFunc(topics, func(t Topic) bool { return t.Internal }), nil
+	return t.client.List(ctx, internal)
 }
 
 // Describe returns the named topics with the configs that are set on them. If some topics do not exist, it returns the others together with Failures.
 func (t *Topics) Describe(ctx context.Context, names []string) ([]Topic, error) {
-	topics, failed := t.metadata(ctx, names)
-	if len(topics) == 0 {
-		return nil, failed
-	}
-	found := make([]string, len(topics))
-	for i := range topics {
-		found[i] = topics[i].Name
-	}
-	within, cancel := t.cluster.within(ctx)
-	defer cancel()
-	all, err := t.cluster.admin.DescribeTopicConfigs(within, found...)
-	if err != nil {
-		return nil, fmt.Errorf("describe topic configs: %w", err)
-	}
-	for i := range topics {
-		topic := &topics[i]
-		configs, err := all.On(topic.Name, nil)
-		if err == nil {
-			err = configs.Err
-		}
-		if err != nil {
-			return nil, fmt.Errorf("describe the configs of topic %s: %w", topic.Name, err)
-		}
-		for _, e := range configs.Configs {
-			if e.Source == kmsg.ConfigSourceDynamicTopicConfig {
-				if topic.Configs == nil {
-					topic.Configs = map[string]string{}
-				}
-				topic.Configs[e.Key] = e.MaybeValue()
-			}
-		}
-	}
-	return topics, failed
+	return t.client.Describe(ctx, names)
 }
 
-// metadata describes the named topics, or all topics if names is nil. If only some topics fail, the error is Failures.
-func (t *Topics) metadata(ctx context.Context, names []string) ([]Topic, error) {
-	m, err := t.cluster.metadata(ctx, names...)
-	if err != nil {
-		return nil, err
-	}
-	topics := []Topic{} // JSON shows an empty list, not null
-	failed := Failures{}
-	for _, d := range m.Topics.Sorted() {
-		if errors.Is(d.Err, kerr.UnknownTopicOrPartition) || errors.Is(d.Err, kerr.InvalidTopicException) {
-			failed[d.Topic] = noTopic(d.Topic)
-			continue
-		}
-		if d.Err != nil {
-			failed[d.Topic] = fmt.Errorf("topic %s: %w", d.Topic, d.Err)
-			continue
-		}
-		topic := Topic{Name: d.Topic, Internal: d.IsInternal}
-		for _, p := range d.Partitions.Sorted() {
-			topic.Partitions = append(topic.Partitions, partitionOf(p))
-		}
-		topics = append(topics, topic)
-	}
-	return topics, failed.err()
+// ConfigChanges returns the changes that AlterConfigs would make to a topic.
+func (t *Topics) ConfigChanges(ctx context.Context, topic string, set map[string]string, remove []string) ([]ConfigChange, error) {
+	return t.client.ConfigChanges(ctx, topic, set, remove)
 }
 
-func noTopic(name string) error {
-	return advise(ListTopics, "topic %s does not exist", name)
+// ReplicaSize is the size and lag of one replica. See [topics.ReplicaSize].
+type ReplicaSize = topics.ReplicaSize
+
+// Sizes returns the size of each replica of the topics, sorted by topic, partition and broker. It omits the replicas of brokers that do not respond
+// in time, and future replicas that are being copied to another log directory.
+func (t *Topics) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
+	return t.client.Sizes(ctx, topics)
 }
 
-func partitionOf(p kadm.PartitionDetail) Partition {
-	list := func(ids []int32) []int32 { return append([]int32{}, ids...) }
-	return Partition{ID: p.Partition, Leader: p.Leader, Replicas: list(p.Replicas), ISR: list(p.ISR), Offline: list(p.OfflineReplicas)}
+// Configs returns all effective configs of a topic, including inherited ones, sorted by name. Configs that are set on the topic have the Source
+// DYNAMIC_TOPIC_CONFIG.
+func (t *Topics) Configs(ctx context.Context, name string) ([]BrokerConfig, error) {
+	return t.client.Configs(ctx, name)
 }
 
-// topicFailures converts per-topic errors to Failures. It returns nil if no topic failed.
-func topicFailures(verb string, byTopic map[string]error) error {
-	failed := Failures{}
-	for name, err := range byTopic {
-		if err != nil {
-			failed[name] = fmt.Errorf("%s topic %s: %w", verb, name, refusedTopic(name, err))
-		}
-	}
-	return failed.err()
+// Metadata returns a topic's partitions without its configs. Unlike Describe, it does not require the DESCRIBE_CONFIGS permission.
+func (t *Topics) Metadata(ctx context.Context, name string) (Topic, error) {
+	return t.client.Metadata(ctx, name)
+}
+
+// TopicNames is a list of topic names and patterns. See [topics.Names].
+type TopicNames = topics.Names
+
+// ParseTopicNames parses topic names and glob patterns with * and ?. If regex is set, every word is a regular expression that must match a whole
+// name.
+func ParseTopicNames(words []string, regex bool) (TopicNames, error) {
+	return topics.ParseNames(words, regex)
+}
+
+// Find returns the cluster's topics that match names, as TopicNames.Select does. Patterns do not match internal topics.
+func (t *Topics) Find(ctx context.Context, names TopicNames) ([]Topic, error) {
+	return t.client.Find(ctx, names)
+}
+
+// Offsets sets Start and End for the partitions of topics. They stay nil for a partition that has no leader or whose leader does not respond in time.
+func (t *Topics) Offsets(ctx context.Context, topics []Topic) { t.client.Offsets(ctx, topics) }
+
+// Restorable indicates whether a topic can be restored after it is deleted.
+type Restorable = undelete.Restorable
+
+// The values are ordered from the worst to the best outcome.
+const (
+	NotRestorable   Restorable = undelete.NotRestorable
+	MaybeRestorable            = undelete.MaybeRestorable
+	FullyRestorable            = undelete.FullyRestorable
+)
+
+// RestoreForecast predicts whether RestoreTopic can restore a topic that is deleted now. See [undelete.RestoreForecast].
+type RestoreForecast = undelete.RestoreForecast
+
+// ForecastRestore predicts, for each of the topics that exists, whether it could be restored if it were deleted now. That requires
+// an in-sync replica of every partition on a broker that retains deleted topics and has the disk space for it. If a broker does not
+// respond, or the principal may not describe it, the forecast is MaybeRestorable rather than an error.
+func (t *Topics) ForecastRestore(ctx context.Context, names []string) map[string]RestoreForecast {
+	return undelete.ForecastRestore(ctx, t.client, names)
+}
+
+// DeletedTopic is a deleted topic whose logs the brokers still retain. See [undelete.DeletedTopic].
+type DeletedTopic = undelete.DeletedTopic
+
+// DeletedTopics returns the deleted topics that can be restored, sorted by name.
+func (a Access) DeletedTopics(ctx context.Context) ([]*DeletedTopic, error) {
+	return undelete.DeletedTopics(ctx, a.internal())
+}
+
+// PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers.
+func (a Access) PurgeTopic(ctx context.Context, nameOrID string) (*DeletedTopic, error) {
+	return undelete.PurgeTopic(ctx, a.internal(), nameOrID)
+}
+
+// DeleteForGood is like Delete, but also purges the topics from the running brokers, so that they cannot be restored.
+func (t *Topics) DeleteForGood(ctx context.Context, names []string) error {
+	return undelete.DeleteForGood(ctx, t.client, names)
+}
+
+// KeptFor returns how long brokers retain deleted topics, or 0 if they retain none or do not report it.
+//
+// Deprecated: KeptFor reads one broker's config, and ignores disk space and the location of the replicas. Use ForecastRestore.
+func (t *Topics) KeptFor(ctx context.Context) time.Duration { return undelete.KeptFor(ctx, t.client) }
+
+// Restoration holds the options for RestoreTopic. See [undelete.Restoration].
+type Restoration = undelete.Restoration
+
+// TransactionEnd is the outcome to apply to open transactions.
+type TransactionEnd = undelete.TransactionEnd
+
+// Outcomes for open transactions.
+const (
+	CommitOpen TransactionEnd = undelete.CommitOpen
+	AbortOpen  TransactionEnd = undelete.AbortOpen
+)
+
+// RestoreTopic restores a deleted topic, given its name or ID. It may return the topic together with an error: the retained topic was then found, but
+// restoring it or ending its open transactions failed.
+func (a Access) RestoreTopic(ctx context.Context, nameOrID string, how Restoration) (*DeletedTopic, error) {
+	return undelete.RestoreTopic(ctx, a.internal(), nameOrID, how)
 }

@@ -1,128 +1,68 @@
+//kvorum:forwarders
+
 package admin
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/clock"
+	"kvorum/admin/internal/transactions"
 )
 
-// ListedTransaction is an entry in the result of Cluster.ListTransactions.
-type ListedTransaction struct {
-	ID          string `json:"transactional_id"`
-	Coordinator int32  `json:"coordinator"`
-	State       string `json:"state"`
-	ProducerID  int64  `json:"producer_id"`
-}
+// ListedTransaction is an entry in the result of Cluster.ListTransactions. See [transactions.ListedTransaction].
+type ListedTransaction = transactions.ListedTransaction
 
-// Transaction describes a transactional ID and its current transaction.
-type Transaction struct {
-	ListedTransaction
-	ProducerEpoch int16 `json:"producer_epoch"`
-	TimeoutMs     int32 `json:"timeout_ms"`
-	// StartedMs is the start time of the current transaction in Unix milliseconds, or -1 if there is none.
-	StartedMs int64 `json:"started_ms"`
-	// Partitions lists the partitions of the transaction that have not received its marker yet.
-	Partitions []string `json:"partitions"`
-}
-
-// stateOngoing is the state of a transactional ID with an open transaction.
-const stateOngoing = "Ongoing"
+// Transaction describes a transactional ID and its current transaction. See [transactions.Transaction].
+type Transaction = transactions.Transaction
 
 // ListTransactions returns all transactional IDs, or only the IDs in the given states.
 func (c *Cluster) ListTransactions(ctx context.Context, states ...string) ([]ListedTransaction, error) {
-	ctx, cancel := c.within(ctx)
-	defer cancel()
-	listed, err := c.admin.ListTransactions(ctx, nil, states)
-	if err != nil {
-		return nil, fmt.Errorf("list transactions: %w", err)
-	}
-	out := []ListedTransaction{}
-	for _, t := range listed.Sorted() {
-		out = append(out, ListedTransaction{t.TxnID, t.Coordinator, t.State, t.ProducerID})
-	}
-	return out, nil
+	return transactions.List(ctx, c.conn, states...)
 }
 
 // DescribeTransactions describes transactional IDs. If some do not exist, it returns the others together with Failures.
 func (c *Cluster) DescribeTransactions(ctx context.Context, ids ...string) ([]Transaction, error) {
-	ctx, cancel := c.within(ctx)
-	defer cancel()
-	described, err := c.admin.DescribeTransactions(ctx, ids...)
-	if err != nil {
-		return nil, fmt.Errorf("describe transactional IDs %s: %w", strings.Join(ids, ", "), err)
-	}
-	found, failed := []Transaction{}, Failures{}
-	for _, t := range described.Sorted() {
-		switch {
-		case errors.Is(t.Err, kerr.TransactionalIDNotFound):
-			failed[t.TxnID] = advise(ListTransactions, "describe transactional ID %s: transactional ID not found", t.TxnID)
-		case t.Err != nil:
-			failed[t.TxnID] = fmt.Errorf("describe transactional ID %s: %w", t.TxnID, t.Err)
-		default:
-			found = append(found, transactionOf(t))
-		}
-	}
-	return found, failed.err()
-}
-
-func transactionOf(t kadm.DescribedTransaction) Transaction {
-	out := Transaction{
-		ListedTransaction: ListedTransaction{t.TxnID, t.Coordinator, t.State, t.ProducerID},
-		ProducerEpoch:     t.ProducerEpoch, TimeoutMs: t.TimeoutMillis, StartedMs: t.StartTimestamp, Partitions: []string{},
-	}
-	for _, topic := range t.Topics.Sorted() {
-		for _, p := range topic.Partitions {
-			out.Partitions = append(out.Partitions, nameOfPartition(topic.Topic, p))
-		}
-	}
-	return out
+	return transactions.Describe(ctx, c.conn, ids...)
 }
 
 // AbortTransactions aborts the open transaction of each transactional ID and fences its producer. If some IDs have no open transaction or cannot be
 // fenced, the error is Failures.
 func (c *Cluster) AbortTransactions(ctx context.Context, dryRun bool, ids ...string) error {
-	described, err := c.DescribeTransactions(ctx, ids...)
-	failed := Failures{}
-	if err != nil && !errors.As(err, &failed) {
-		return err
-	}
-	for _, t := range described {
-		if t.State != stateOngoing {
-			failed[t.ID] = fmt.Errorf("abort the transaction of %s: no transaction is open (state %s)", t.ID, t.State)
-			continue
-		}
-		if dryRun {
-			continue
-		}
-		if err := c.fence(ctx, t.ID); err != nil {
-			failed[t.ID] = fmt.Errorf("abort the transaction of %s: %w", t.ID, err)
-		}
-	}
-	return failed.err()
+	return transactions.Abort(ctx, c.conn, dryRun, ids...)
 }
 
-// fence sends InitProducerId as a new producer would, which aborts the previous producer's open transaction. It returns once that transaction has
-// ended.
-func (c *Cluster) fence(ctx context.Context, id string) error {
-	ctx, cancel := c.within(ctx)
-	defer cancel()
-	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &id, 1 // no transaction is started with this timeout
-	for {
-		res, err := req.RequestWith(ctx, c.client)
-		if err == nil {
-			err = kerr.ErrorForCode(res.ErrorCode)
-		}
-		if !errors.Is(err, kerr.ConcurrentTransactions) || !clock.Sleep(ctx, 50*time.Millisecond) {
-			return err
-		}
-	}
+// HangingTransaction is a transaction that is open in a partition but unknown to its coordinator, so it never ends on its own. Consumers with
+// read_committed isolation cannot advance past its first record. See [transactions.Hanging].
+type HangingTransaction = transactions.Hanging
+
+// HangingTransactions finds the hanging transactions in the given topics, or in all topics if none is given. It queries the partitions both before
+// and after the coordinators, so a transaction that ends in between is not reported.
+//
+// Coordinators omit transactional IDs that the caller may not describe, so those transactions appear to hang. If some partitions cannot be queried,
+// HangingTransactions returns the results for the others together with an error.
+func (c *Cluster) HangingTransactions(ctx context.Context, topics ...string) ([]HangingTransaction, error) {
+	return transactions.FindHanging(ctx, c.conn, topics...)
+}
+
+// HangingAt returns the hanging transaction that starts at an offset of a partition.
+func (c *Cluster) HangingAt(ctx context.Context, topic string, partition int32, start int64) (HangingTransaction, error) {
+	return transactions.HangingAt(ctx, c.conn, topic, partition, start)
+}
+
+// AbortHanging aborts a hanging transaction by writing an abort marker to its partition.
+func (c *Cluster) AbortHanging(ctx context.Context, t HangingTransaction) error {
+	return transactions.AbortHanging(ctx, c.conn, t)
+}
+
+// ResolveTransactions commits or aborts the last transaction of each given transactional ID whose state is Unknown, or of all such IDs if none is
+// given. An outcome that was decided before the records were lost does not change. The producers must be restarted. ResolveTransactions returns the
+// IDs. If some cannot be resolved, the error is Failures.
+func (c *Cluster) ResolveTransactions(ctx context.Context, dryRun, commit bool, ids ...string) ([]string, error) {
+	return transactions.Resolve(ctx, c.conn, dryRun, commit, ids...)
+}
+
+// Mark writes a transaction marker directly to partitions, bypassing the coordinator. It returns the error of the first partition that fails.
+func Mark(ctx context.Context, by *kadm.Client, m kadm.TxnMarkers) error {
+	return transactions.Mark(ctx, by, m)
 }

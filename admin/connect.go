@@ -1,0 +1,109 @@
+//kvorum:forwarders
+
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/reassign"
+	"kvorum/admin/schemas"
+	"kvorum/protocol"
+	"kvorum/security/login"
+)
+
+// Access holds the settings for connecting to a cluster.
+type Access struct {
+	// Brokers are the bootstrap addresses, as HOST:PORT or LISTENER://HOST:PORT. The listener name is ignored.
+	Brokers []string
+	// Timeout limits each request, including retries.
+	Timeout time.Duration
+	// Security holds the TLS and SASL settings; nil means plaintext without authentication.
+	Security *login.Settings
+	// Schemas is the schema registry for Consume.Decode; it may be nil.
+	Schemas *schemas.Registry
+	// ThroughBrokers sends quorum requests to Brokers, which forward them to the active controller.
+	ThroughBrokers bool
+	// ControllerSecurity and Controllers apply only with ThroughBrokers, to requests that the brokers cannot forward. The
+	// client then connects to the controllers with ControllerSecurity, at the addresses that the brokers report or, if
+	// they report none, at Controllers.
+	ControllerSecurity *login.Settings
+	Controllers        []string
+
+	_ struct{} // Literals must name their fields, so that a release can add fields.
+}
+
+// internal converts a for the implementation. Access cannot be an alias, because its methods span several packages.
+func (a Access) internal() conn.Access {
+	return conn.Access{
+		Brokers: a.Brokers, Timeout: a.Timeout, Security: a.Security, Schemas: a.Schemas,
+		ThroughBrokers: a.ThroughBrokers, ControllerSecurity: a.ControllerSecurity, Controllers: a.Controllers,
+	}
+}
+
+// publicAccess is the inverse of Access.internal.
+func publicAccess(a conn.Access) Access {
+	return Access{
+		Brokers: a.Brokers, Timeout: a.Timeout, Security: a.Security, Schemas: a.Schemas,
+		ThroughBrokers: a.ThroughBrokers, ControllerSecurity: a.ControllerSecurity, Controllers: a.Controllers,
+	}
+}
+
+// Cluster is a client for the brokers of a cluster. Create it with Connect and release it with Close.
+type Cluster struct {
+	conn  *conn.Cluster
+	moves *reassign.Client
+}
+
+// Connect returns a client for a cluster. It fails if none of a.Brokers responds.
+func Connect(ctx context.Context, a Access) (*Cluster, error) {
+	c, err := conn.Connect(ctx, a.internal())
+	if err != nil {
+		return nil, err
+	}
+	return &Cluster{conn: c, moves: &reassign.Client{Cluster: c}}, nil
+}
+
+// Open returns a franz-go client and the address of its seed broker, which is the first of a.Brokers to respond. Brokers that hang or are down do not
+// delay it.
+func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string, error) {
+	return a.internal().Open(ctx, more...)
+}
+
+// Close closes the connections to the cluster.
+func (c *Cluster) Close() { c.conn.Close() }
+
+// Fallback returns direct access to the controllers at addresses if requests with key cannot be routed through the
+// brokers of a, and a itself otherwise. The operator did not name these controllers, so they may belong to another
+// cluster: they are used only if they have the brokers' cluster ID or, when no broker reports it, if all brokers are on
+// this machine and the request changes nothing. clusterID is set if they are used, and declined explains why they must
+// not be. The Access is always usable.
+func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []string) (_ Access, clusterID string, declined error) {
+	chosen, clusterID, declined := a.internal().Fallback(ctx, key, addresses)
+	return publicAccess(chosen), clusterID, declined
+}
+
+// RejectsClient reports whether the controllers at a.Brokers accept connections but do not serve a client with
+// a.Security, as a listener that requires TLS or SASL does with a plaintext client.
+func (a Access) RejectsClient(ctx context.Context) bool { return a.internal().RejectsClient(ctx) }
+
+// Explain adds the likely cause to an error from another method. If err is a timeout and no controller is active, Explain returns a NoController:
+// alone if a request needed the controller, and otherwise together with err, as a possible cause. In all other cases it returns err.
+func (c *Cluster) Explain(ctx context.Context, err error) error { return c.conn.Explain(ctx, err) }
+
+// DescribeQuorum is like the DescribeQuorum function, but supports TLS and SASL. a.Brokers are controller addresses if controllers is set.
+func (a Access) DescribeQuorum(ctx context.Context, controllers bool) (
+	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
+) {
+	return a.internal().DescribeQuorum(ctx, controllers)
+}
+
+// ErrOnZooKeeper is returned for quorum requests to brokers in ZooKeeper mode.
+var ErrOnZooKeeper = conn.ErrOnZooKeeper
+
+// NoController is the error returned if a node responds but no controller is active. See [conn.NoController].
+type NoController = conn.NoController

@@ -1,0 +1,127 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/failure"
+)
+
+// BrokerConfig is a config of one broker, or a cluster-wide default.
+type BrokerConfig struct {
+	Key   string `json:"key"`
+	Value string `json:"value"`
+	// Source is where the value was set: DYNAMIC_BROKER_CONFIG for this broker, DYNAMIC_DEFAULT_BROKER_CONFIG for all brokers, STATIC_BROKER_CONFIG for
+	// server.properties, or DEFAULT_CONFIG.
+	Source string `json:"source"`
+	// Default is the default value, if it is known and differs from Value.
+	Default   string `json:"default,omitempty"`
+	Sensitive bool   `json:"sensitive,omitempty"`
+}
+
+// BrokerConfigs returns the configs of a broker, or the cluster-wide defaults if broker is negative.
+func BrokerConfigs(ctx context.Context, c *conn.Cluster, broker int32) ([]BrokerConfig, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	all, err := c.Admin.DescribeBrokerConfigs(ctx, oneBroker(broker)...)
+	if err != nil {
+		return nil, fmt.Errorf("describe the configs of %s: %w", nameOf(broker), orNoBroker(ctx, c, broker, err))
+	}
+	configs := []BrokerConfig{}
+	for _, resource := range all {
+		if resource.Err != nil {
+			return nil, fmt.Errorf("describe the configs of %s: %w", nameOf(broker), failure.WithMessage(resource.Err, resource.ErrMessage))
+		}
+		for _, f := range resource.Configs {
+			configs = append(configs, ConfigFrom(f))
+		}
+	}
+	slices.SortFunc(configs, func(a, b BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
+	return configs, nil
+}
+
+// ConfigFrom converts a config from a DescribeConfigs response.
+func ConfigFrom(f kadm.Config) BrokerConfig {
+	b := BrokerConfig{Key: f.Key, Value: f.MaybeValue(), Source: f.Source.String(), Sensitive: f.Sensitive}
+	for _, s := range f.Synonyms {
+		if s.Key == f.Key && s.Source == kmsg.ConfigSourceDefaultConfig && s.Value != nil && *s.Value != b.Value {
+			b.Default = *s.Value
+		}
+	}
+	return b
+}
+
+// AlterBrokerConfigs sets and removes configs of a broker, or cluster-wide defaults if broker is negative. If dryRun is set, it only validates the
+// change.
+func AlterBrokerConfigs(ctx context.Context, c *conn.Cluster, broker int32, set map[string]string, remove []string, dryRun bool) error {
+	var changes []kadm.AlterConfig
+	for _, key := range slices.Sorted(maps.Keys(set)) {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: kadm.StringPtr(set[key])})
+	}
+	for _, key := range remove {
+		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
+	}
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	alter := c.Admin.AlterBrokerConfigs
+	if dryRun {
+		alter = c.Admin.ValidateAlterBrokerConfigs
+	}
+	responses, err := alter(ctx, changes, oneBroker(broker)...)
+	if err != nil {
+		return fmt.Errorf("alter the configs of %s: %w", nameOf(broker), orNoBroker(ctx, c, broker, err))
+	}
+	var all []error
+	for _, a := range responses {
+		if a.Err != nil {
+			all = append(all, fmt.Errorf("alter the configs of %s: %w", nameOf(broker), failure.WithMessage(a.Err, a.ErrMessage)))
+		}
+	}
+	return errors.Join(all...)
+}
+
+func oneBroker(id int32) []int32 {
+	if id < 0 {
+		return nil
+	}
+	return []int32{id}
+}
+
+// ConfigsOf returns the named configs of a broker. Configs that the broker does not report are omitted.
+func ConfigsOf(ctx context.Context, c *conn.Cluster, b *BrokerInfo, names ...string) map[string]string {
+	resp, err := conn.Send[*kmsg.DescribeConfigsResponse](ctx, b.Address(), c.Access.Timeout, BrokerConfigsRequest(b.ID, names...), c.Access.ConnectOptions()...)
+	if err != nil {
+		return nil
+	}
+	return ConfigValues(resp)
+}
+
+// BrokerConfigsRequest returns a request for the named configs of a broker, or for all of them if no name is given.
+func BrokerConfigsRequest(broker int32, names ...string) *kmsg.DescribeConfigsRequest {
+	req, r := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewDescribeConfigsRequestResource()
+	r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(broker)), names
+	req.Resources = append(req.Resources, r)
+	return req
+}
+
+// ConfigValues returns the non-null config values in a response.
+func ConfigValues(resp *kmsg.DescribeConfigsResponse) map[string]string {
+	values := map[string]string{}
+	for _, r := range resp.Resources {
+		for _, f := range r.Configs {
+			if f.Value != nil {
+				values[f.Name] = *f.Value
+			}
+		}
+	}
+	return values
+}

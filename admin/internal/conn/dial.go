@@ -1,0 +1,159 @@
+package conn
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/security/login"
+)
+
+// dialer connects to brokers and quickly gives up on a broker that accepts the connection but does not respond. Clients send requests to any known
+// broker, including a hung broker that is not fenced yet. Without this dialer, each such request would use up its whole timeout.
+type dialer struct {
+	mu sync.Mutex
+	// silent maps each unresponsive address to the time until which it is not dialed.
+	silent map[string]time.Time
+	// security is nil for plaintext without authentication.
+	security *login.Settings
+}
+
+// unresponsiveBackoff is how long an unresponsive address is skipped. Other brokers serve requests during that time, and a long-running client
+// eventually retries the address.
+const unresponsiveBackoff = 3 * ResponseTimeout
+
+func newDialer(security *login.Settings) *dialer {
+	return &dialer{silent: map[string]time.Time{}, security: security}
+}
+
+// errUnresponsive is the error for a dial that was skipped.
+var errUnresponsive = errors.New("the node accepted an earlier connection but did not respond")
+
+func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	d.mu.Lock()
+	avoid := time.Now().Before(d.silent[address])
+	d.mu.Unlock()
+	if avoid {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: errUnresponsive} // a dial error makes clients try the next broker
+	}
+	conn, err := (&net.Dialer{Timeout: ResponseTimeout}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return d.secure(ctx, address, &deadlineConn{Conn: conn, owner: d, address: address, until: time.Now().Add(ResponseTimeout)})
+}
+
+// secure performs the TLS handshake if TLS is configured.
+func (d *dialer) secure(ctx context.Context, address string, conn net.Conn) (net.Conn, error) {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	config := d.security.TLS(host)
+	if config == nil {
+		return conn, nil
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(ResponseTimeout)) // fails only on a closed socket, which also fails the handshake
+	over := tls.Client(conn, config)
+	if err := over.HandshakeContext(ctx); err != nil {
+		return nil, errors.Join(handshakeError(err), conn.Close())
+	}
+	return over, conn.SetReadDeadline(time.Time{})
+}
+
+// handshakeError adds the most common cause to an obscure TLS error.
+func handshakeError(err error) error {
+	if errors.As(err, new(tls.RecordHeaderError)) || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		return fmt.Errorf("the listener does not appear to use TLS (check security.protocol): %w", err)
+	}
+	return err
+}
+
+// deadlineConn is a connection with a short deadline for the first response. That response is to ApiVersions, which needs neither the disk nor a
+// controller.
+type deadlineConn struct {
+	net.Conn
+	owner    *dialer
+	address  string
+	until    time.Time
+	received atomic.Bool
+
+	mu      sync.Mutex
+	allowed time.Duration // duration of the last read deadline, renewed whenever data arrives
+}
+
+// SetReadDeadline treats the client's deadline for a response as an idle timeout, because a large response takes long on a slow network.
+func (g *deadlineConn) SetReadDeadline(t time.Time) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.allowed = 0; !t.IsZero() {
+		g.allowed = time.Until(t)
+	}
+	if !g.received.Load() && (t.IsZero() || t.After(g.until)) {
+		t = g.until
+	}
+	return g.Conn.SetReadDeadline(t)
+}
+
+func (g *deadlineConn) Read(p []byte) (int, error) {
+	n, err := g.Conn.Read(p)
+	if n > 0 {
+		g.received.Store(true)
+		g.renew()
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) && !g.received.Load() && !time.Now().Before(g.until) {
+		g.owner.mu.Lock()
+		g.owner.silent[g.address] = time.Now().Add(unresponsiveBackoff)
+		g.owner.mu.Unlock()
+	}
+	return n, err
+}
+
+// renew restarts the idle timeout. It keeps a deadline that was set in the past, because the client uses one to cancel a read.
+func (g *deadlineConn) renew() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.allowed > 0 {
+		_ = g.Conn.SetReadDeadline(time.Now().Add(g.allowed)) // fails only on a closed socket, which also fails the read
+	}
+}
+
+// WithDialer returns a copy of a whose clients share one dialer, so that all of them avoid an address that one has found unresponsive.
+func (a Access) WithDialer() Access {
+	if a.dialer == nil {
+		a.dialer = newDialer(a.Security)
+	}
+	return a
+}
+
+// Dial connects to a node and performs the TLS handshake if TLS is configured.
+func (a Access) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return a.WithDialer().dialer.dial(ctx, network, address)
+}
+
+// DialAny connects to a broker, or to the bootstrap broker if that broker does not respond. kafka-go sends requests only to the broker that Metadata
+// names as the controller, which is arbitrary and may be hung. Any broker can forward those requests.
+func (c *Cluster) DialAny(ctx context.Context, network, address string) (net.Conn, error) {
+	known := c.Access.Brokers[0]
+	if address != known {
+		_, err := Send[*kmsg.ApiVersionsResponse](ctx, address, ResponseTimeout, kmsg.NewPtrApiVersionsRequest(), c.Access.ConnectOptions()...)
+		if err != nil {
+			address = known
+		}
+	}
+	conn, err := (&net.Dialer{Timeout: ResponseTimeout}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	return c.Access.dialer.secure(ctx, address, conn)
+}

@@ -1,0 +1,190 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/failure"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+// DescribeQuorum returns the first successful DescribeQuorum response, which has exactly one partition, and the DescribeCluster response.
+// a.Brokers are controller addresses if controllers is set.
+func (a Access) DescribeQuorum(ctx context.Context, controllers bool) (
+	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
+) {
+	got, err := a.describeQuorum(ctx, controllers)
+	return got.Quorum, got.cluster, err
+}
+
+func (a Access) describeQuorum(ctx context.Context, controllers bool) (DescribedQuorum, error) {
+	got, failed := a.firstQuorum(ctx, a.Brokers, controllers)
+	if failed == nil {
+		return got, nil
+	}
+	if !controllers && errors.As(errors.Join(failed...), new(*NoController)) {
+		if got, ok := a.QuorumElsewhere(ctx); ok {
+			return got, nil
+		}
+	}
+	return got, a.noQuorum(ctx, controllers, failed)
+}
+
+// noQuorum explains why none of a.Brokers has described the quorum.
+func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) error {
+	addresses := a.Brokers
+	all := Reasons(addresses, failed)
+	var none *NoController
+	switch {
+	case errors.Is(errors.Join(failed...), ErrOnZooKeeper):
+		return ErrOnZooKeeper
+	case !controllers && errors.As(errors.Join(failed...), &none):
+		return none
+	case !controllers && slices.ContainsFunc(failed, func(err error) bool { return errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed }):
+		return failure.FromBroker(kerr.ClusterAuthorizationFailed, "describing the quorum requires the DESCRIBE permission on the cluster", errors.Join(failed...))
+	case !controllers:
+		return UnreachableError(addresses, failed)
+	case errors.As(errors.Join(failed...), &none):
+		return fmt.Errorf("no controller is active: %s. A majority of the controllers must be running and have free disk space: "+
+			"start the controllers that are down. Brokers that were already serving clients continue to do so",
+			Reasons(addresses, a.withCauses(ctx, failed)))
+	case slices.ContainsFunc(failed, isAuthenticationError):
+		return fmt.Errorf("authentication with the controllers failed at %s: check the username, password and SASL mechanism", all)
+	}
+	return advice.Errorf(advice.ShowHealth,
+		"no controller is reachable at %s: %w and that a majority of the controllers is running; brokers keep serving clients without them",
+		all, advice.Errorf(advice.CorrectControllers, "check the addresses"))
+}
+
+// ErrOnZooKeeper is returned for quorum requests to brokers in ZooKeeper mode.
+var ErrOnZooKeeper = advice.Errorf(advice.ConfigureControllers, "the brokers run in ZooKeeper mode and do not know the controllers")
+
+// withoutQuorum reports whether a broker responds but does not serve DescribeQuorum.
+func withoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = ClientID, "1" // without these, the response lists no APIs
+	served, err := Send[*kmsg.ApiVersionsResponse](ctx, address, ResponseTimeout, req, more...)
+	return err == nil && len(served.ApiKeys) > 0 &&
+		!slices.ContainsFunc(served.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(kmsg.DescribeQuorum) })
+}
+
+// NoController is the error returned if a node responds but no controller is active.
+type NoController struct {
+	// Said is the node's explanation. It may be empty.
+	Said string
+	// Isolated and Connected are set if only the broker at Isolated reaches no controller, and the one at Connected does.
+	Isolated, Connected string
+}
+
+func (e *NoController) Error() string {
+	if e.Connected != "" {
+		return fmt.Sprintf("the broker at %s cannot reach the active controller, but the broker at %s can: connect to that broker instead", e.Isolated, e.Connected)
+	}
+	text := "no controller is active"
+	if e.Said != "" {
+		text += " (" + e.Said + ")"
+	}
+	return text + ", and this operation requires one; brokers keep serving clients"
+}
+
+// Advice suggests checking the controllers directly, or using another broker.
+func (e *NoController) Advice() advice.Advice {
+	if e.Connected != "" {
+		return advice.Advice{Step: advice.NameBrokers}
+	}
+	return advice.Advice{Step: advice.ShowControllers}
+}
+
+// QuorumFrom describes the quorum through the broker at address. If controllers is set, address is a controller, and QuorumFrom looks up the active
+// controller there and queries it.
+func QuorumFrom(ctx context.Context, address string, controllers bool, timeout time.Duration, more ...kgo.Opt) (
+	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
+) {
+	cluster := kmsg.NewPtrDescribeClusterRequest()
+	if controllers {
+		cluster.EndpointType = 2
+	}
+	found, err := Send[*kmsg.DescribeClusterResponse](ctx, address, timeout, cluster, more...)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := errcode.Code(found.ErrorCode).Err(); err != nil {
+		return nil, nil, fmt.Errorf("describe the cluster: %w", err)
+	}
+	if controllers {
+		active, ok := AddressesOf(found)[kafka.NodeID(found.ControllerID)]
+		if !ok {
+			return nil, nil, &NoController{}
+		}
+		address = active
+	}
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	topic := kmsg.NewDescribeQuorumRequestTopic()
+	topic.Topic = kafka.MetadataTopic
+	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
+	req.Topics = append(req.Topics, topic)
+	protocol.QueryOwnRequests(&req.UnknownTags)
+	resp, err := Send[*kmsg.DescribeQuorumResponse](ctx, address, timeout, req, more...)
+	if err == nil {
+		err = CheckQuorum(resp)
+	}
+	if err != nil && ctx.Err() == nil {
+		err = notActive(resp, err, controllers, address)
+		if !controllers && withoutQuorum(ctx, address, more...) {
+			err = ErrOnZooKeeper
+		}
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("describe the quorum at %s: %w", address, err)
+	}
+	return resp, found, nil
+}
+
+// notActive converts err to a NoController if that is its cause. The node at address has just responded, or a node that responded has reported it as
+// the active controller.
+func notActive(resp *kmsg.DescribeQuorumResponse, err error, controllers bool, address string) error {
+	code := errcode.CodeOf(err)
+	switch {
+	case code == errcode.NotController, code == errcode.NotLeaderOrFollower: // it was active but has lost its majority
+		return &NoController{}
+	case controllers && code == errcode.UnknownServerError:
+		return &NoController{Said: fmt.Sprintf("it reports the controller at %s as active, but the request to that controller failed: %s", address, Reason(err))}
+	case !controllers && code == errcode.RequestTimedOut && resp.ErrorMessage != nil:
+		_, cause, _ := strings.Cut(*resp.ErrorMessage, "no controller is active: ")
+		return &NoController{Said: cause}
+	case !controllers && (timedOut(err) || code == errcode.RequestTimedOut):
+		return &NoController{}
+	}
+	return err
+}
+
+// AddressesOf returns the HOST:PORT of each node in a response.
+func AddressesOf(found *kmsg.DescribeClusterResponse) map[kafka.NodeID]string {
+	out := map[kafka.NodeID]string{}
+	for _, b := range found.Brokers {
+		out[kafka.NodeID(b.NodeID)] = kafka.HostPort(b.Host, uint16(b.Port))
+	}
+	return out
+}
+
+// CheckQuorum returns an error unless resp describes exactly one partition without an error.
+func CheckQuorum(resp *kmsg.DescribeQuorumResponse) error {
+	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return errors.New("the response does not describe the metadata log")
+	}
+	return errcode.Code(resp.Topics[0].Partitions[0].ErrorCode).Err()
+}

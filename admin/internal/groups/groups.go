@@ -1,0 +1,294 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/failure"
+)
+
+// Group describes a group, its members and its offsets.
+type Group struct {
+	Name        string `json:"group"`
+	Coordinator int32  `json:"coordinator"`
+	State       string `json:"state"`
+	Type        string `json:"protocol_type"`
+	Assignor    string `json:"assignor,omitempty"`
+	// Epoch increases with every change that affects the assignment. Members are converging on the assignment of AssignmentEpoch. Classic groups have
+	// neither epoch.
+	Epoch           int32    `json:"epoch,omitempty"`
+	AssignmentEpoch int32    `json:"assignment_epoch,omitempty"`
+	Members         []Member `json:"members"`
+	Offsets         []Offset `json:"offsets"`
+	// TotalLag is the sum of the lag of all partitions whose lag is known.
+	TotalLag int64 `json:"total_lag"`
+	// Rebalances lists the recent rebalances, oldest first. Only kvorum brokers report them, and only since they became the group's coordinator.
+	Rebalances []Rebalance `json:"rebalances,omitempty"`
+}
+
+// Member is one member of a group.
+type Member struct {
+	ID         string `json:"member_id"`
+	InstanceID string `json:"instance_id,omitempty"`
+	ClientID   string `json:"client_id"`
+	Host       string `json:"host"`
+	// Partitions is the number of assigned partitions or Kafka Streams tasks. Assigned lists them as topic-partition or subtopology_partition.
+	Partitions int      `json:"partitions"`
+	Assigned   []string `json:"assigned,omitempty"`
+	// Epoch is the assignment epoch that the member has reached, or 0 if it has none.
+	Epoch int32 `json:"epoch,omitempty"`
+	// Lag is the total lag of the member's partitions.
+	Lag int64 `json:"lag"`
+}
+
+// has adds partitions of a topic to the member's assignment.
+func (m *Member) has(topic, between string, partitions []int32) {
+	m.Partitions += len(partitions)
+	for _, p := range partitions {
+		m.Assigned = append(m.Assigned, topic+between+strconv.Itoa(int(p)))
+	}
+}
+
+// share sets the lag of each member from the lag of its partitions.
+func (g *Group) share() {
+	lags := map[string]int64{}
+	for _, o := range g.Offsets {
+		lags[o.Member] += max(o.Lag, 0)
+	}
+	for i := range g.Members {
+		g.Members[i].Lag = lags[g.Members[i].ID]
+	}
+}
+
+// Offset is a group's position in one partition.
+type Offset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Committed int64  `json:"committed"` // -1 if there is none
+	Start     int64  `json:"start"`
+	End       int64  `json:"end"`
+	Lag       int64  `json:"lag"` // -1 if unknown
+	Member    string `json:"member_id,omitempty"`
+	ClientID  string `json:"client_id,omitempty"`
+	Host      string `json:"host,omitempty"`
+	Error     string `json:"error,omitempty"`
+}
+
+// Listed is an entry in the result of ListGroups.
+type Listed struct {
+	Name        string `json:"group"`
+	Coordinator int32  `json:"coordinator"`
+	Type        string `json:"protocol_type"`
+	State       string `json:"state"`
+}
+
+// List returns all groups, or only the groups in the given states. Unlike kafka-go's ListGroups, it queries every broker and requests the
+// state.
+func List(ctx context.Context, c *conn.Cluster, states ...string) ([]Listed, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	groups, err := ListByState(ctx, c, states...)
+	if err != nil {
+		return nil, fmt.Errorf("list groups: %w", err)
+	}
+	out := []Listed{}
+	for _, g := range groups.Sorted() {
+		out = append(out, Listed{g.Group, g.Coordinator, g.ProtocolType, g.State})
+	}
+	return out, nil
+}
+
+// stateDead is the state of a group that does not exist.
+const stateDead = "Dead"
+
+// Describe describes groups with their members and lag. If some groups do not exist or cannot be described, it returns the others together with
+// Failures.
+func Describe(ctx context.Context, c *conn.Cluster, names ...string) ([]Group, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	lags, err := lags(ctx, c, names)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) && len(names) > 0 {
+		return describeAuthorized(ctx, c, names)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("describe groups %s: %w", strings.Join(names, ", "), err)
+	}
+	groups, failed := []Group{}, failure.Failures{}
+	for _, l := range lags.Sorted() {
+		err := l.Error()
+		if err == nil && l.State == stateDead {
+			err = kerr.GroupIDNotFound
+		}
+		if errors.Is(err, kerr.GroupIDNotFound) {
+			var g Group
+			if g, err = describeNewer(ctx, c, l.Group); err == nil {
+				groups = append(groups, g)
+				continue
+			}
+		}
+		if err != nil {
+			failed[l.Group] = groupError("describe", l.Group, err)
+			continue
+		}
+		groups = append(groups, groupOf(l))
+	}
+	addRebalances(ctx, c, groups)
+	return groups, failed.Err()
+}
+
+func lags(ctx context.Context, c *conn.Cluster, names []string) (lags kadm.DescribedGroupLags, err error) {
+	// Per-group errors can trigger a retry, but do not fail the whole call.
+	_, _ = conn.Retry(ctx, func() (kadm.DescribedGroupLags, error) {
+		lags, err = c.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
+		all := err
+		for _, l := range lags {
+			all = errors.Join(all, l.Error())
+		}
+		return lags, all
+	})
+	return lags, err
+}
+
+// groupError converts a group's error to a readable message.
+func groupError(verb, group string, err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, kerr.GroupIDNotFound):
+		return advice.Errorf(advice.ListGroups, "%s group %s: group not found", verb, group)
+	case errors.Is(err, kerr.NonEmptyGroup):
+		return fmt.Errorf("%s group %s: the group has active members: stop them first", verb, group)
+	}
+	return fmt.Errorf("%s group %s: %w", verb, group, err)
+}
+
+func groupOf(l kadm.DescribedGroupLag) Group {
+	g := classicGroup(&kadm.DescribedGroup{
+		Group: l.Group, Coordinator: l.Coordinator, State: l.State, ProtocolType: l.ProtocolType, Protocol: l.Protocol, Members: l.Members,
+	})
+	for _, p := range l.Lag.Sorted() {
+		o := Offset{Topic: p.Topic, Partition: p.Partition, Committed: p.Commit.At, Start: p.Start.Offset, End: p.End.Offset, Lag: p.Lag}
+		if p.Member != nil {
+			o.Member, o.ClientID, o.Host = p.Member.MemberID, p.Member.ClientID, p.Member.ClientHost
+		}
+		if p.Start.Err != nil {
+			o.Start = -1
+		}
+		if p.End.Err != nil {
+			o.End = -1
+		}
+		if rejected := new(kerr.Error); errors.As(p.Err, &rejected) {
+			o.Error = rejected.Error()
+		} else if p.Err != nil { // kadm found no such partition with a leader
+			o.Error = errNoLeader.Error()
+		}
+		if o.Lag > 0 {
+			g.TotalLag += o.Lag
+		}
+		g.Offsets = append(g.Offsets, o)
+	}
+	g.share()
+	return g
+}
+
+// classicGroup converts a DescribeGroups result to a Group without offsets.
+func classicGroup(d *kadm.DescribedGroup) Group {
+	g := Group{Name: d.Group, Coordinator: d.Coordinator.NodeID, State: d.State, Type: d.ProtocolType, Assignor: d.Protocol,
+		Members: []Member{}, Offsets: []Offset{}}
+	for _, m := range d.Members {
+		member := memberOf(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
+		if a, ok := m.Assigned.AsConsumer(); ok {
+			for _, t := range a.Topics {
+				member.has(t.Topic, "-", t.Partitions)
+			}
+		}
+		g.Members = append(g.Members, member)
+	}
+	return g
+}
+
+// Delete deletes groups and their offsets. A group must have no members. If only some deletions fail, the error is Failures.
+func Delete(ctx context.Context, c *conn.Cluster, names ...string) error {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	responses, err := deleteEach(ctx, names, c.Admin.DeleteGroups)
+	if err != nil {
+		return fmt.Errorf("delete groups %s: %w", strings.Join(names, ", "), err)
+	}
+	failed := failure.Failures{}
+	for _, r := range responses.Sorted() {
+		if r.Err != nil {
+			failed[r.Group] = groupError("delete", r.Group, r.Err)
+		}
+	}
+	return failed.Err()
+}
+
+// deleteEach deletes groups and retries only the groups that have no result yet. The other groups may already be deleted, and a retry would report
+// them as not found.
+func deleteEach(
+	ctx context.Context, names []string, send func(context.Context, ...string) (kadm.DeleteGroupResponses, error),
+) (kadm.DeleteGroupResponses, error) {
+	all, left := kadm.DeleteGroupResponses{}, slices.Clone(names)
+	return conn.Retry(ctx, func() (kadm.DeleteGroupResponses, error) {
+		responses, err := send(ctx, left...)
+		maps.Copy(all, responses)
+		left = slices.DeleteFunc(left, func(name string) bool { _, answered := all[name]; return answered })
+		return all, err
+	})
+}
+
+// describeAuthorized describes groups whose members consume topics that the principal cannot describe. It reports only partitions with committed offsets,
+// from which the coordinator omits those topics.
+func describeAuthorized(ctx context.Context, c *conn.Cluster, names []string) ([]Group, error) {
+	groups, failed := []Group{}, failure.Failures{}
+	for _, name := range slices.Sorted(slices.Values(names)) {
+		described, err := describeClassic(ctx, c, name)
+		g := classicGroup(&described)
+		if errors.Is(err, kerr.GroupIDNotFound) || described.State == stateDead {
+			g, err = describeNewer(ctx, c, name)
+		} else if err == nil {
+			err = addOffsets(ctx, c, &g, nil)
+			g.attributeOffsets()
+			g.share()
+		}
+		if err != nil {
+			failed[name] = groupError("describe", name, err)
+			continue
+		}
+		groups = append(groups, g)
+	}
+	addRebalances(ctx, c, groups)
+	return groups, failed.Err()
+}
+
+// attributeOffsets sets the member of each offset from the members' assignments.
+func (g *Group) attributeOffsets() {
+	owners := map[string]*Member{}
+	for i := range g.Members {
+		for _, partition := range g.Members[i].Assigned {
+			owners[partition] = &g.Members[i]
+		}
+	}
+	for i := range g.Offsets {
+		o := &g.Offsets[i]
+		if m := owners[fmt.Sprintf("%s-%d", o.Topic, o.Partition)]; m != nil {
+			o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
+		}
+	}
+}
+
+// ListByState lists the groups of all brokers.
+func ListByState(ctx context.Context, c *conn.Cluster, states ...string) (kadm.ListedGroups, error) {
+	return conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx, states...) })
+}

@@ -1,0 +1,68 @@
+package health
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/protocol"
+	"kvorum/protocol/rebalancelog"
+)
+
+// checkGroups warns about groups that rebalance repeatedly and names the responsible member. Only kvorum brokers report this.
+func (h *Report) checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	reported := make([][]rebalancelog.RebalanceLoop, len(brokers))
+	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+		if b.State != cluster.BrokerUp {
+			return // checkBrokerStates reports it
+		}
+		req := kmsg.NewPtrListGroupsRequest()
+		req.StatesFilter = []string{"none"} // only the tag is needed, not the groups
+		req.UnknownTags.Set(protocol.TagRebalances, nil)
+		resp, err := c.Client.Broker(int(b.ID)).Request(ctx, req)
+		if err != nil {
+			return
+		}
+		if text, ok := protocol.Tagged(&resp.(*kmsg.ListGroupsResponse).UnknownTags, protocol.TagRebalances); ok {
+			_ = json.Unmarshal(text, &reported[i]) // an unreadable report is from a newer broker
+		}
+	})
+	all := slices.Concat(reported...)
+	slices.SortFunc(all, func(a, b rebalancelog.RebalanceLoop) int { return strings.Compare(a.Group, b.Group) })
+	for _, circle := range all {
+		h.Warnings = append(h.Warnings, rebalanceLoopFinding(&circle))
+	}
+}
+
+func rebalanceLoopFinding(c *rebalancelog.RebalanceLoop) Finding {
+	f := Finding{
+		Of: OfGroups, Problem: fmt.Sprintf("group %s is rebalancing repeatedly", c.Group), Partitions: []string{},
+		Meaning: fmt.Sprintf("%d rebalances since %s, %d of them caused by %s, which %s; consumption slows or stops during a rebalance",
+			c.Rebalances, time.UnixMilli(c.SinceMs).Format(time.TimeOnly), c.Blamed, c.Cause.MemberName(), c.Cause.Description()),
+		Advice: []advice.Advice{{Step: advice.ShowRebalances}},
+	}
+	switch {
+	case c.Cause.Why == rebalancelog.RebalanceTimeout, c.Cause.Why == rebalancelog.Left && (c.Returns || strings.Contains(c.Cause.Detail, "poll timeout")):
+		f.Remedy = "the consumer takes longer than max.poll.interval.ms to process the records of one poll: raise max.poll.interval.ms or lower max.poll.records"
+	case c.Cause.Why == rebalancelog.TimedOut:
+		f.Remedy = "the consumer's process or network stalls for longer than the session timeout, or the consumer crashes and restarts: check its log. For long " +
+			"pauses, raise session.timeout.ms (a group config with the newer protocols)"
+	case c.Cause.Why == rebalancelog.Changed:
+		f.Remedy = "the consumer keeps changing its subscription: keep its topics fixed, or give each application its own group"
+	case c.Cause.Why == rebalancelog.LeaderRequested:
+		f.Remedy = "the consumer is the group leader and keeps requesting a new assignment: check its log for the reason"
+	default:
+		f.Remedy = "the consumer keeps joining and leaving: reuse one consumer instead of creating a new one for each poll; if it crashes, check its log"
+	}
+	return f
+}

@@ -1,0 +1,179 @@
+package health
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/security"
+	"kvorum/config"
+	"kvorum/internal/kafka"
+)
+
+// expiryWarningPeriod is how long before its expiry a certificate is reported. Nodes use the same period for their log warnings.
+const expiryWarningPeriod = 30 * 24 * time.Hour
+
+// checkSecurity reports expired certificates. It also warns about certificates that expire soon and about unauthenticated listeners that bypass the
+// authorizer.
+func (h *Report) checkSecurity(ctx context.Context, c *conn.Cluster, brokers, controllers []cluster.BrokerInfo) {
+	h.Warnings = append(h.Warnings, checkOpenPorts(ctx, c, brokers)...)
+	if c.Access.Security.TLS("") == nil {
+		return // without TLS, the client sees no certificates
+	}
+	nodes := slices.Concat(brokers, controllers)
+	shown := make([]time.Time, len(nodes))
+	cluster.EachBroker(nodes, func(i int, b *cluster.BrokerInfo) { shown[i] = certificateExpiry(ctx, c, b.Address()) })
+	for i, ends := range shown {
+		if !ends.IsZero() {
+			h.addCertificate(certificate{Node: kafka.NodeID(nodes[i].ID), Ends: ends}, time.Now())
+		}
+	}
+}
+
+// certificateExpiry returns the earliest expiry time in the certificate chain that a node presents, or the zero time if it presents none.
+func certificateExpiry(ctx context.Context, c *conn.Cluster, address string) (ends time.Time) {
+	conn, err := c.Access.Dial(ctx, "tcp", address)
+	var invalid x509.CertificateInvalidError
+	if errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.NotAfter.Before(time.Now()) {
+		return invalid.Cert.NotAfter
+	}
+	if err != nil {
+		return ends // other checks report unreachable nodes
+	}
+	defer func() { _ = conn.Close() }()
+	if over, ok := conn.(*tls.Conn); ok {
+		for _, one := range over.ConnectionState().PeerCertificates {
+			if ends.IsZero() || one.NotAfter.Before(ends) {
+				ends = one.NotAfter
+			}
+		}
+	}
+	return ends
+}
+
+// certificate identifies a node's certificate and its expiry time.
+type certificate struct {
+	Node kafka.NodeID
+	Port string // the listener that presents it; empty if this client observed it directly
+	Ends time.Time
+}
+
+// addCertificate adds a finding for an expired certificate, or a warning for one that expires soon. A certificate that two listeners share is
+// reported once.
+func (h *Report) addCertificate(c certificate, now time.Time) {
+	known := func(f Finding) bool {
+		return f.certificate.Node == c.Node && f.certificate.Ends.Equal(c.Ends) && c.Port != raftPort
+	}
+	if c.Ends.After(now.Add(expiryWarningPeriod)) || slices.ContainsFunc(h.Findings, known) || slices.ContainsFunc(h.Warnings, known) {
+		return
+	}
+	of := fmt.Sprintf("node %d", c.Node)
+	if c.Port != "" {
+		of = c.Port + " on " + of
+	}
+	f := Finding{
+		Of: OfBroker, Partitions: []string{}, certificate: c,
+		Problem: fmt.Sprintf("the certificate of %s expires on %s", of, c.Ends.Format(time.DateOnly)),
+		Meaning: "after that date, clients and other nodes cannot connect with TLS",
+		Remedy:  "renew the certificate and replace its file; listeners reload the file automatically",
+		Advice:  []advice.Advice{{Step: advice.RenewCertificate, Broker: int32(c.Node)}},
+	}
+	if c.Port == raftPort {
+		f.Of, f.Meaning = OfControllers, "after that date, the controller cannot connect to the other controllers"
+		f.Remedy = "renew the certificate and replace its file; the controller reloads the file automatically"
+	}
+	if c.Ends.After(now) {
+		h.Warnings = append(h.Warnings, f)
+		return
+	}
+	f.Problem = strings.Replace(f.Problem, " expires on ", " expired on ", 1)
+	f.Meaning = strings.Replace(f.Meaning, "after that date, ", "", 1)
+	h.Findings, h.Healthy = append(h.Findings, f), false
+}
+
+// The metrics that hold certificate expiry times, and the display name of the Raft port, which has no listener name.
+const (
+	listenerExpiryMetric = "kvorum_listener_certificate_expiration_timestamp_seconds"
+	raftExpiryMetric     = "kvorum_raft_certificate_expiration_timestamp_seconds"
+	raftPort             = "the Raft port"
+)
+
+// readCertificate records a certificate's expiry time if metric is one of the expiry metrics.
+func (n *NodeState) readCertificate(metric, text string) {
+	name, labels, _ := strings.Cut(metric, "{")
+	if name != listenerExpiryMetric && name != raftExpiryMetric {
+		return
+	}
+	seconds, err := strconv.ParseFloat(text, 64)
+	if err != nil {
+		return
+	}
+	port := raftPort
+	if name == listenerExpiryMetric {
+		_, after, _ := strings.Cut(labels, `listener="`)
+		listener, _, _ := strings.Cut(after, `"`)
+		port = "listener " + listener
+	}
+	n.certificates = append(n.certificates, certificate{Node: n.ID, Port: port, Ends: time.Unix(int64(seconds), 0)})
+}
+
+// AddNodes adds findings for the certificate expiry times in the nodes' metrics. These include ports that clients cannot reach.
+func (h *Report) AddNodes(nodes []NodeState) {
+	for _, n := range nodes {
+		for _, c := range n.certificates {
+			h.addCertificate(c, time.Now())
+		}
+	}
+}
+
+// checkOpenPorts warns about brokers that have an authorizer but grant access to unauthenticated clients on a PLAINTEXT listener. It skips brokers
+// that do not report the relevant configs.
+func checkOpenPorts(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) []Finding {
+	open := make([]string, len(brokers))
+	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+		if b.State == cluster.BrokerUp {
+			open[i] = openPorts(cluster.ConfigsOf(ctx, c, b, "authorizer.class.name", "allow.everyone.if.no.acl.found", "super.users",
+				"listeners", "listener.security.protocol.map"))
+		}
+	})
+	var warnings []Finding
+	for i, ports := range open {
+		if ports == "" {
+			continue
+		}
+		warnings = append(warnings, Finding{
+			Of: OfBroker, Partitions: []string{},
+			Problem: fmt.Sprintf("broker %d has an authorizer and an unauthenticated listener: %s", brokers[i].ID, ports),
+			Meaning: "any client that can reach the listener can act as a cluster node, and therefore as any user",
+			Remedy: "move clients and nodes to secured listeners, then remove this listener; see " +
+				"docs/operate/security.md#enabling-tls-and-authentication-on-a-running-cluster",
+		})
+	}
+	return warnings
+}
+
+// openPorts returns the PLAINTEXT listeners of a broker whose authorizer allows anonymous access, through super.users or
+// allow.everyone.if.no.acl.found. It returns "" if there are none.
+func openPorts(values map[string]string) string {
+	anonymous := slices.Contains(security.Principals(values["super.users"]), "User:ANONYMOUS")
+	if values["authorizer.class.name"] == "" || values["allow.everyone.if.no.acl.found"] != "true" && !anonymous {
+		return ""
+	}
+	var open []string
+	for entry := range strings.SplitSeq(values["listeners"], ",") {
+		name, _, _ := strings.Cut(strings.TrimSpace(entry), "://")
+		if protocol := config.MappedProtocol(values["listener.security.protocol.map"], name); name != "" && (protocol == "" || protocol == kafka.Plaintext.String()) {
+			open = append(open, name)
+		}
+	}
+	return strings.Join(open, ", ")
+}

@@ -1,0 +1,129 @@
+package offsets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/clock"
+)
+
+// Bounds holds the start and end offsets of partitions.
+type Bounds struct{ Start, End kadm.ListedOffsets }
+
+// ListBounds returns the start and end offsets of every partition of the topics. If committed is set, the end is the last stable offset.
+func ListBounds(ctx context.Context, c *conn.Cluster, committed bool, topics ...string) (Bounds, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	start, err := listOffsetsWithRetry(ctx, c.Admin.ListStartOffsets, topics...)
+	if err != nil {
+		return Bounds{}, fmt.Errorf("list the start offsets of %s: %w", strings.Join(topics, ", "), err)
+	}
+	ends := c.Admin.ListEndOffsets
+	if committed {
+		ends = c.Admin.ListCommittedOffsets
+	}
+	end, err := listOffsetsWithRetry(ctx, ends, topics...)
+	if err != nil {
+		return Bounds{}, fmt.Errorf("list the end offsets of %s: %w", strings.Join(topics, ", "), err)
+	}
+	return Bounds{start, end}, nil
+}
+
+// listOffsetsWithRetry calls list and retries on OFFSET_NOT_AVAILABLE, as the Java client does. A newly elected leader does not know its high
+// watermark for a few milliseconds, until its followers have fetched.
+func listOffsetsWithRetry(
+	ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error), topics ...string,
+) (found kadm.ListedOffsets, err error) {
+	for {
+		if found, err = list(ctx, topics...); err == nil {
+			err = found.Error()
+		}
+		if !errors.Is(err, kerr.OffsetNotAvailable) || !clock.Sleep(ctx, 50*time.Millisecond) {
+			return found, err
+		}
+	}
+}
+
+// Partitions returns the sorted partitions of a topic.
+func (b Bounds) Partitions(topic string) []int32 { return slices.Sorted(maps.Keys(b.Start[topic])) }
+
+// Lacks returns an error if one of the partitions exists in none of the topics.
+func (b Bounds) Lacks(partitions []int32) error {
+	for _, p := range partitions {
+		topics := slices.Sorted(maps.Keys(b.Start))
+		if slices.ContainsFunc(topics, func(t string) bool { _, ok := b.Start.Lookup(t, p); return ok }) {
+			continue
+		}
+		if len(topics) == 1 {
+			return NoPartition(topics[0], p, len(b.Start[topics[0]]))
+		}
+		return fmt.Errorf("none of the topics %s has partition %d", strings.Join(topics, ", "), p)
+	}
+	return nil
+}
+
+// NoPartition returns the error for a partition that is beyond a topic's partition count.
+func NoPartition(topic string, partition int32, has int) error {
+	return fmt.Errorf("topic %s has no partition %d: its partitions are 0 to %d", topic, partition, has-1)
+}
+
+// Resolve converts a position to an offset for every partition, clamped to the bounds.
+func Resolve(ctx context.Context, c *conn.Cluster, b Bounds, at Position) (map[string]map[int32]int64, error) {
+	var timed kadm.ListedOffsets
+	if at.from == fromTime {
+		ctx, cancel := c.Within(ctx)
+		defer cancel()
+		var err error
+		// A timestamp after the last record resolves to the end offset.
+		timed, err = listOffsetsWithRetry(ctx, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+			return c.Admin.ListOffsetsAfterMilli(ctx, at.n, topics...)
+		}, slices.Sorted(maps.Keys(b.Start))...)
+		if err != nil {
+			return nil, fmt.Errorf("list the offsets at timestamp %d: %w", at.n, err)
+		}
+	}
+	found := map[string]map[int32]int64{}
+	b.Start.Each(func(s kadm.ListedOffset) {
+		first, end := s.Offset, b.End[s.Topic][s.Partition].Offset
+		var offset int64
+		switch at.from {
+		case fromStart:
+			offset = first + at.n
+		case fromEnd:
+			offset = end - at.n
+		case fromZero:
+			offset = at.n
+		case fromTime:
+			offset = timed[s.Topic][s.Partition].Offset
+		}
+		topicpart.Put(found, s.Topic, s.Partition, max(first, min(offset, end)))
+	})
+	return found, nil
+}
+
+// Clamp limits offsets to the bounds of their partitions.
+func (b Bounds) Clamp(offsets map[string]map[int32]int64) map[string]map[int32]int64 {
+	within := map[string]map[int32]int64{}
+	for topic, partitions := range offsets {
+		for p, offset := range partitions {
+			topicpart.Put(within, topic, p, max(b.Start[topic][p].Offset, min(offset, b.End[topic][p].Offset)))
+		}
+	}
+	return within
+}
+
+// The special ListOffsets timestamps for the earliest and the latest offset (KIP-79).
+const (
+	EarliestTimestamp = -2
+	LatestTimestamp   = -1
+)

@@ -1,0 +1,125 @@
+package offsets
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Position is a position in a partition: absolute, relative to either end, or by timestamp.
+type Position struct {
+	from offsetFrom
+	n    int64 // an offset, a number of offsets, or Unix milliseconds
+}
+
+type offsetFrom int
+
+const (
+	fromStart offsetFrom = iota // n offsets after the start
+	fromEnd                     // n offsets before the end
+	fromZero                    // offset n
+	fromTime                    // the first record with timestamp n or later
+)
+
+// StartOfPartition and EndOfPartition are the two ends of a partition.
+var (
+	StartOfPartition = Position{from: fromStart}
+	EndOfPartition   = Position{from: fromEnd}
+)
+
+// ParsePosition parses start, end, N, +N (after the start), -N (before the end) or @TIMESTAMP. A timestamp is Unix milliseconds, a date, an RFC 3339
+// time, or -DURATION before now.
+func ParsePosition(text string, now time.Time) (Position, error) {
+	switch {
+	case text == "start" || text == "earliest":
+		return StartOfPartition, nil
+	case text == "end" || text == "latest":
+		return EndOfPartition, nil
+	case strings.HasPrefix(text, "@"):
+		ms, err := ParseTimestamp(text[1:], now)
+		return Position{fromTime, ms}, err
+	}
+	kind, digits := fromZero, text
+	if rest, ok := strings.CutPrefix(text, "+"); ok {
+		kind, digits = fromStart, rest
+	} else if rest, ok := strings.CutPrefix(text, "-"); ok {
+		kind, digits = fromEnd, rest
+	}
+	n, err := strconv.ParseUint(digits, 10, 63)
+	if err != nil {
+		return Position{}, fmt.Errorf("invalid offset %q: use start, end, N, +N, -N or @TIMESTAMP", text)
+	}
+	return Position{kind, int64(n)}, nil
+}
+
+// timeLayouts are the accepted timestamp formats. A time without a zone is UTC.
+var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05.999", "2006-01-02T15:04", "2006-01-02"}
+
+// ParseTimestamp parses the time in a position, which may be relative to now.
+func ParseTimestamp(text string, now time.Time) (int64, error) {
+	if rest, ok := strings.CutPrefix(text, "-"); ok {
+		if d, err := time.ParseDuration(rest); err == nil {
+			return now.Add(-d).UnixMilli(), nil
+		}
+	}
+	if ms, err := strconv.ParseUint(text, 10, 63); err == nil {
+		return int64(ms), nil
+	}
+	for _, layout := range timeLayouts {
+		if t, err := time.Parse(layout, text); err == nil {
+			return t.UnixMilli(), nil
+		}
+	}
+	return 0, fmt.Errorf("invalid time %q: use Unix milliseconds, 2006-01-02, 2006-01-02T15:04:05Z or -1h", text)
+}
+
+// Span is a range of offsets. The end is exclusive.
+type Span struct {
+	From Position
+	// To is nil for an unbounded range.
+	To *Position
+}
+
+// ParseSpan parses one position, as ParsePosition does, or a range A:B of two positions. The form :B starts at the beginning of the partition. Colons
+// within a timestamp need no escaping.
+func ParseSpan(text string, now time.Time) (Span, error) {
+	from, err := ParsePosition(text, now)
+	if err == nil {
+		return Span{From: from}, nil
+	}
+	for i := range text {
+		if text[i] != ':' {
+			continue
+		}
+		first, last := text[:i], text[i+1:]
+		if first == "" {
+			first = "start"
+		}
+		a, errA := ParsePosition(first, now)
+		b, errB := ParsePosition(last, now)
+		if errA == nil && errB == nil {
+			return Span{a, &b}, nil
+		}
+	}
+	return Span{}, fmt.Errorf("%w, or a range A:B", err)
+}
+
+// BeforeEnd returns the position n offsets before the end of a partition.
+func BeforeEnd(n int64) Position { return Position{from: fromEnd, n: n} }
+
+// ClientOffset converts a position for a franz-go consumer, which resolves the position itself.
+func ClientOffset(at Position) kgo.Offset {
+	switch at.from {
+	case fromEnd:
+		return kgo.NewOffset().AtEnd().Relative(-at.n)
+	case fromZero:
+		return kgo.NewOffset().At(at.n)
+	case fromTime:
+		return kgo.NewOffset().AfterMilli(at.n)
+	default:
+		return kgo.NewOffset().AtStart().Relative(at.n)
+	}
+}

@@ -1,0 +1,2 @@
+// Package records produces, consumes, filters, analyzes and deletes records for admin. Package schemas encodes and decodes their keys and values.
+package records

@@ -1,0 +1,117 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/failure"
+)
+
+// ReplicaSize is the size and lag of one replica.
+type ReplicaSize struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Broker    int32  `json:"broker"`
+	Dir       string `json:"dir"`
+	Bytes     int64  `json:"bytes"`
+	// Lag is the number of offsets by which the replica trails the high watermark.
+	Lag int64 `json:"lag"`
+}
+
+// Sizes returns the size of each replica of the topics, sorted by topic, partition and broker. It omits the replicas of brokers that do not respond
+// in time, and future replicas that are being copied to another log directory.
+func (t *Client) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
+	brokers, err := cluster.Registered(ctx, t.Cluster)
+	if err != nil || len(topics) == 0 {
+		return []ReplicaSize{}
+	}
+	found := make([][]ReplicaSize, len(brokers))
+	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+		req := SizesRequest(topics, b.ID)
+		if len(req.Topics) == 0 || b.State == cluster.BrokerFenced {
+			return
+		}
+		resp, err := conn.Send[*kmsg.DescribeLogDirsResponse](ctx, b.Address(), conn.ResponseTimeout, req, t.Cluster.Access.ConnectOptions()...)
+		if err == nil {
+			found[i] = sizesOf(resp, b.ID)
+		}
+	})
+	all := append([]ReplicaSize{}, slices.Concat(found...)...)
+	slices.SortFunc(all, func(a, b ReplicaSize) int {
+		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker))
+	})
+	return all
+}
+
+// SizesRequest builds a DescribeLogDirs request for a broker's replicas of the topics.
+func SizesRequest(topics []Topic, broker int32) *kmsg.DescribeLogDirsRequest {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.Topics = []kmsg.DescribeLogDirsRequestTopic{}
+	for i := range topics {
+		of := kmsg.NewDescribeLogDirsRequestTopic()
+		of.Topic = topics[i].Name
+		for j := range topics[i].Partitions {
+			if p := &topics[i].Partitions[j]; slices.Contains(p.Replicas, broker) {
+				of.Partitions = append(of.Partitions, p.ID)
+			}
+		}
+		if len(of.Partitions) > 0 {
+			req.Topics = append(req.Topics, of)
+		}
+	}
+	return req
+}
+
+func sizesOf(resp *kmsg.DescribeLogDirsResponse, broker int32) (all []ReplicaSize) {
+	for _, dir := range resp.Dirs {
+		for _, topic := range dir.Topics {
+			for _, p := range topic.Partitions {
+				if !p.IsFuture {
+					all = append(all, ReplicaSize{topic.Topic, p.Partition, broker, dir.Dir, p.Size, p.OffsetLag})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// Configs returns all effective configs of a topic, including inherited ones, sorted by name. Configs that are set on the topic have the Source
+// DYNAMIC_TOPIC_CONFIG.
+func (t *Client) Configs(ctx context.Context, name string) ([]cluster.BrokerConfig, error) {
+	within, cancel := t.Cluster.Within(ctx)
+	defer cancel()
+	all, err := t.Cluster.Admin.DescribeTopicConfigs(within, name)
+	if err != nil {
+		return nil, fmt.Errorf("describe the configs of topic %s: %w", name, err)
+	}
+	configs := []cluster.BrokerConfig{}
+	for _, resource := range all {
+		if resource.Err != nil {
+			return nil, fmt.Errorf("describe the configs of topic %s: %w", name, failure.WithMessage(resource.Err, resource.ErrMessage))
+		}
+		for _, f := range resource.Configs {
+			configs = append(configs, cluster.ConfigFrom(f))
+		}
+	}
+	slices.SortFunc(configs, func(a, b cluster.BrokerConfig) int { return strings.Compare(a.Key, b.Key) })
+	return configs, nil
+}
+
+// Metadata returns a topic's partitions without its configs. Unlike Describe, it does not require the DESCRIBE_CONFIGS permission.
+func (t *Client) Metadata(ctx context.Context, name string) (Topic, error) {
+	found, err := t.Lookup(ctx, []string{name})
+	if err != nil {
+		return Topic{}, err
+	}
+	if len(found) == 0 {
+		return Topic{}, conn.NoTopic(name)
+	}
+	return found[0], nil
+}

@@ -1,0 +1,133 @@
+package transactions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/failure"
+	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/clock"
+)
+
+// ListedTransaction is an entry in the result of List.
+type ListedTransaction struct {
+	ID          string `json:"transactional_id"`
+	Coordinator int32  `json:"coordinator"`
+	State       string `json:"state"`
+	ProducerID  int64  `json:"producer_id"`
+}
+
+// Transaction describes a transactional ID and its current transaction.
+type Transaction struct {
+	ListedTransaction
+	ProducerEpoch int16 `json:"producer_epoch"`
+	TimeoutMs     int32 `json:"timeout_ms"`
+	// StartedMs is the start time of the current transaction in Unix milliseconds, or -1 if there is none.
+	StartedMs int64 `json:"started_ms"`
+	// Partitions lists the partitions of the transaction that have not received its marker yet.
+	Partitions []string `json:"partitions"`
+}
+
+// StateOngoing is the state of a transactional ID with an open transaction.
+const StateOngoing = "Ongoing"
+
+// List returns all transactional IDs, or only the IDs in the given states.
+func List(ctx context.Context, c *conn.Cluster, states ...string) ([]ListedTransaction, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	listed, err := c.Admin.ListTransactions(ctx, nil, states)
+	if err != nil {
+		return nil, fmt.Errorf("list transactions: %w", err)
+	}
+	out := []ListedTransaction{}
+	for _, t := range listed.Sorted() {
+		out = append(out, ListedTransaction{t.TxnID, t.Coordinator, t.State, t.ProducerID})
+	}
+	return out, nil
+}
+
+// Describe describes transactional IDs. If some do not exist, it returns the others together with Failures.
+func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transaction, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	described, err := c.Admin.DescribeTransactions(ctx, ids...)
+	if err != nil {
+		return nil, fmt.Errorf("describe transactional IDs %s: %w", strings.Join(ids, ", "), err)
+	}
+	found, failed := []Transaction{}, failure.Failures{}
+	for _, t := range described.Sorted() {
+		switch {
+		case errors.Is(t.Err, kerr.TransactionalIDNotFound):
+			failed[t.TxnID] = advice.Errorf(advice.ListTransactions, "describe transactional ID %s: transactional ID not found", t.TxnID)
+		case t.Err != nil:
+			failed[t.TxnID] = fmt.Errorf("describe transactional ID %s: %w", t.TxnID, t.Err)
+		default:
+			found = append(found, FromDescription(t))
+		}
+	}
+	return found, failed.Err()
+}
+
+// FromDescription converts a transaction from a DescribeTransactions response.
+func FromDescription(t kadm.DescribedTransaction) Transaction {
+	out := Transaction{
+		ListedTransaction: ListedTransaction{t.TxnID, t.Coordinator, t.State, t.ProducerID},
+		ProducerEpoch:     t.ProducerEpoch, TimeoutMs: t.TimeoutMillis, StartedMs: t.StartTimestamp, Partitions: []string{},
+	}
+	for _, topic := range t.Topics.Sorted() {
+		for _, p := range topic.Partitions {
+			out.Partitions = append(out.Partitions, topicpart.Name(topic.Topic, p))
+		}
+	}
+	return out
+}
+
+// Abort aborts the open transaction of each transactional ID and fences its producer. If some IDs have no open transaction or cannot be
+// fenced, the error is Failures.
+func Abort(ctx context.Context, c *conn.Cluster, dryRun bool, ids ...string) error {
+	described, err := Describe(ctx, c, ids...)
+	failed := failure.Failures{}
+	if err != nil && !errors.As(err, &failed) {
+		return err
+	}
+	for _, t := range described {
+		if t.State != StateOngoing {
+			failed[t.ID] = fmt.Errorf("abort the transaction of %s: no transaction is open (state %s)", t.ID, t.State)
+			continue
+		}
+		if dryRun {
+			continue
+		}
+		if err := fence(ctx, c, t.ID); err != nil {
+			failed[t.ID] = fmt.Errorf("abort the transaction of %s: %w", t.ID, err)
+		}
+	}
+	return failed.Err()
+}
+
+// fence sends InitProducerId as a new producer would, which aborts the previous producer's open transaction. It returns once that transaction has
+// ended.
+func fence(ctx context.Context, c *conn.Cluster, id string) error {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID, req.TransactionTimeoutMillis = &id, 1 // no transaction is started with this timeout
+	for {
+		res, err := req.RequestWith(ctx, c.Client)
+		if err == nil {
+			err = kerr.ErrorForCode(res.ErrorCode)
+		}
+		if !errors.Is(err, kerr.ConcurrentTransactions) || !clock.Sleep(ctx, 50*time.Millisecond) {
+			return err
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package undelete
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/protocol"
+)
+
+// queryRetained queries every broker for its retained topics. Brokers that do not respond and Apache Kafka brokers count as retaining nothing.
+func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQuery, subject string) (*retainedTopics, error) {
+	c, err := conn.Connect(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	described, err := c.Describe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	document, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	retained, failed := make([][]storage.RetainedLog, len(described.Brokers)), make([]error, len(described.Brokers))
+	var group errgroup.Group
+	group.SetLimit(conn.NodeConcurrency)
+	for i, b := range described.Brokers {
+		group.Go(func() error {
+			resp, err := a.QueryNode(ctx, "broker", kafka.HostPort(b.Host, uint16(b.Port)), protocol.NewDocumentRequest(protocol.KeyDeletedTopics, subject, document))
+			if err == nil {
+				body := resp.(*protocol.DocumentResponse)
+				if err = conn.DocumentError(body); err == nil {
+					err = json.Unmarshal(body.Document, &retained[i])
+				}
+			}
+			failed[i] = err
+			return nil
+		})
+	}
+	_ = group.Wait() // the errors are in failed
+	k := &retainedTopics{access: a}
+	for i, b := range described.Brokers {
+		k.registered = append(k.registered, kafka.BrokerID(b.NodeID))
+		if failed[i] == nil {
+			k.addresses = append(k.addresses, kafka.HostPort(b.Host, uint16(b.Port)))
+			k.responded = append(k.responded, kafka.BrokerID(b.NodeID))
+			k.add(kafka.BrokerID(b.NodeID), retained[i])
+		}
+	}
+	if len(k.addresses) == 0 {
+		failed = slices.CompactFunc(failed, func(a, b error) bool { return a.Error() == b.Error() }) // all brokers report the same denial
+		return nil, fmt.Errorf("no broker reported its retained topics: %w", errors.Join(failed...))
+	}
+	slices.SortFunc(k.topics, func(a, b *DeletedTopic) int { return cmp.Or(cmp.Compare(a.Name, b.Name), a.ID.Compare(b.ID)) })
+	for _, t := range k.topics {
+		t.evaluate()
+	}
+	return k, nil
+}
+
+// maxRetainedPartitions is the largest partition count that is accepted from a broker's report.
+const maxRetainedPartitions = 200_000
+
+func (k *retainedTopics) add(broker kafka.BrokerID, logs []storage.RetainedLog) {
+	byID := map[kafka.TopicID]*DeletedTopic{}
+	for _, t := range k.topics {
+		byID[t.ID] = t
+	}
+	for _, l := range logs {
+		t := byID[l.TopicID]
+		if t == nil {
+			if l.Partitions <= 0 || l.Partitions > maxRetainedPartitions {
+				continue
+			}
+			t = &DeletedTopic{Name: l.Topic, ID: l.TopicID, Partitions: l.Partitions, LeftMs: l.LeftMs, logs: make([][]retainedLog, l.Partitions)}
+			byID[t.ID], k.topics = t, append(k.topics, t)
+		}
+		if l.Partition >= 0 && int(l.Partition) < len(t.logs) {
+			t.logs[l.Partition] = append(t.logs[l.Partition], retainedLog{broker, l})
+			t.LeftMs, t.Bytes = min(t.LeftMs, l.LeftMs), t.Bytes+l.Size
+		}
+	}
+}
+
+func (t *DeletedTopic) evaluate() {
+	for i, logs := range t.logs {
+		if !slices.ContainsFunc(logs, func(l retainedLog) bool { return slices.Contains(l.ISR, l.broker) }) {
+			t.Incomplete = append(t.Incomplete, i)
+		}
+		if slices.ContainsFunc(logs, func(l retainedLog) bool { return l.Transactions > 0 && slices.Contains(l.ISR, l.broker) }) {
+			t.Transactions = append(t.Transactions, i)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package undelete
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// TestRestoredISR checks that a replica rejoins the ISR only if it was in sync and its log is retained and fsynced.
+func TestRestoredISR(t *testing.T) {
+	id := kafka.TopicID{1}
+	log := func(change func(*storage.RetainedLog)) storage.RetainedLog {
+		k := storage.RetainedLog{
+			Topic: "a", TopicID: id, Partitions: 1, Replicas: []kafka.BrokerID{1, 2, 3}, ISR: []kafka.BrokerID{1, 2},
+			LeaderEpoch: 4, PartitionEpoch: 7, LogEnd: 10, Synced: true,
+		}
+		change(&k)
+		return k
+	}
+	whole := log(func(*storage.RetainedLog) {})
+	for _, c := range []struct {
+		name       string
+		kept       map[kafka.BrokerID]storage.RetainedLog
+		registered []kafka.BrokerID
+		accept     bool
+		replicas   []kafka.BrokerID
+		isr        []kafka.BrokerID
+		wantErr    string
+	}{
+		{"all", map[kafka.BrokerID]storage.RetainedLog{1: whole, 2: whole, 3: whole}, []kafka.BrokerID{1, 2, 3}, false,
+			[]kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{1, 2}, ""},
+		{"log not fsynced yet", map[kafka.BrokerID]storage.RetainedLog{1: log(func(k *storage.RetainedLog) { k.Synced = false }), 2: whole},
+			[]kafka.BrokerID{1, 2, 3}, false, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{2}, ""},
+		{"broker unregistered", map[kafka.BrokerID]storage.RetainedLog{1: whole}, []kafka.BrokerID{1, 3}, false,
+			[]kafka.BrokerID{1, 3}, []kafka.BrokerID{1}, ""},
+		{"only an out-of-sync replica", map[kafka.BrokerID]storage.RetainedLog{3: whole}, []kafka.BrokerID{1, 2, 3}, false, nil, nil, "records may be missing"},
+		{"only an out-of-sync replica, loss accepted", map[kafka.BrokerID]storage.RetainedLog{3: whole}, []kafka.BrokerID{1, 2, 3}, true,
+			[]kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{3}, ""},
+		{"longest log was never opened", map[kafka.BrokerID]storage.RetainedLog{
+			2: log(func(k *storage.RetainedLog) { k.ISR = []kafka.BrokerID{1} }),
+			3: log(func(k *storage.RetainedLog) {
+				k.ISR, k.LogEnd, k.RecoveryPoint = []kafka.BrokerID{1}, kafka.NoOffset, 50
+			}),
+		}, []kafka.BrokerID{1, 2, 3}, true, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{3}, ""},
+		{"stale partition epoch", map[kafka.BrokerID]storage.RetainedLog{
+			1: log(func(k *storage.RetainedLog) { k.PartitionEpoch, k.ISR = 6, []kafka.BrokerID{1, 2, 3} }), 2: whole, 3: whole,
+		}, []kafka.BrokerID{1, 2, 3}, false, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{1, 2}, ""},
+	} {
+		k := &retainedTopics{registered: c.registered}
+		for _, broker := range []kafka.BrokerID{1, 2, 3} {
+			if kept, ok := c.kept[broker]; ok {
+				k.add(broker, []storage.RetainedLog{kept})
+			}
+		}
+		found, err := k.find("a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := k.restored(found, c.accept, false)
+		if c.wantErr != "" {
+			if err == nil || !strings.Contains(err.Error(), c.wantErr) {
+				t.Errorf("%s: %v", c.name, err)
+			}
+			continue
+		}
+		if err != nil || got.TopicID != id || !slices.Equal(got.Partitions[0].Replicas, c.replicas) || !slices.Equal(got.Partitions[0].ISR, c.isr) {
+			t.Errorf("%s: %+v, %v", c.name, got, err)
+		}
+	}
+}
+
+// TestRetainedAfterPurge checks which brokers still retain a log because they did not confirm the purge.
+func TestRetainedAfterPurge(t *testing.T) {
+	k := &retainedTopics{}
+	for _, broker := range []kafka.BrokerID{1, 2} {
+		k.add(broker,
+			[]storage.RetainedLog{{Topic: "a", TopicID: kafka.TopicID{1}, Partitions: 2}, {Topic: "a", TopicID: kafka.TopicID{1}, Partition: 1, Partitions: 2}})
+	}
+	if got := k.topics[0].retainedBy([]kafka.BrokerID{2, 3}); !slices.Equal(got, []kafka.BrokerID{1}) {
+		t.Errorf("got brokers %v, want [1]", got)
+	}
+}

@@ -1,0 +1,116 @@
+package metadata
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"kvorum/admin/internal/localdir"
+	"kvorum/broker/storage"
+	dirfiles "kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
+)
+
+// bareDirectory is a formatted log directory without a metadata log. Its partitions may be intact.
+type bareDirectory struct {
+	path string
+	meta *nodedir.MetaProperties
+	// partitions lists the partitions that have a directory in it.
+	partitions []kafka.TopicPartition
+}
+
+// noteBare reports whether path is a bare directory, and adds it to the plan if so.
+func (p *RecoveryPlan) noteBare(path string) (bool, error) {
+	if !isDir(path) {
+		return false, nil
+	}
+	meta, err := nodedir.ReadMeta(path)
+	if errors.Is(err, nodedir.ErrNotFormatted) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if hasLog, err := hasMetadataLog(path); hasLog || err != nil {
+		return false, err
+	}
+	if err := errors.Join(localdir.CheckStopped(path), p.noteCluster(path, meta.ClusterID)); err != nil {
+		return false, err
+	}
+	d := bareDirectory{path: path, meta: meta}
+	if d.partitions, err = partitionsIn(path); err != nil {
+		return false, err
+	}
+	p.bare, p.WithoutMetadata = append(p.bare, d), append(p.WithoutMetadata, path)
+	return true, nil
+}
+
+// partitionsIn lists the partitions that have a directory in a log directory.
+func partitionsIn(logDir string) (partitions []kafka.TopicPartition, err error) {
+	entries, err := os.ReadDir(logDir)
+	if err != nil {
+		return nil, fmt.Errorf("list the partitions in %s: %w", logDir, err)
+	}
+	for _, e := range entries {
+		if tp, ok := storage.PartitionOf(e.Name()); ok && e.IsDir() {
+			partitions = append(partitions, tp)
+		}
+	}
+	return partitions, nil
+}
+
+// showsNoReplicas reports whether a broker should have replicas, but none of its specified directories holds a partition. Either the partitions are
+// lost, or the operator has copied only the metadata; the files do not show which.
+func (p *RecoveryPlan) showsNoReplicas(id kafka.BrokerID) bool {
+	node := kafka.NodeID(id)
+	return !slices.ContainsFunc(p.Copies, func(c RecoveryCopy) bool { return c.node == node && c.hasPartitions }) &&
+		!slices.ContainsFunc(p.bare, func(d bareDirectory) bool { return d.meta.NodeID == node && len(d.partitions) > 0 }) &&
+		p.hasReplicas(id)
+}
+
+// survivesBare reports whether a broker's bare directories are its original disks, and not empty replacements. A registered directory ID is no proof
+// if the broker should have replicas: a disk can be formatted with the old ID.
+func (p *RecoveryPlan) survivesBare(id kafka.BrokerID) bool {
+	registered := false
+	for _, d := range p.bare {
+		if d.meta.NodeID != kafka.NodeID(id) {
+			continue
+		}
+		if len(d.partitions) > 0 {
+			return true
+		}
+		registered = registered || slices.Contains(p.image.Broker(id).Directories, d.meta.DirectoryID)
+	}
+	return registered && !p.hasReplicas(id)
+}
+
+// hasReplicas reports whether the copy assigns any partition to a broker.
+func (p *RecoveryPlan) hasReplicas(id kafka.BrokerID) bool {
+	for t := range p.image.Topics() {
+		for _, part := range t.Partitions() {
+			if slices.Contains(part.Replicas, id) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// findStrays lists the partitions in bare directories that were created or reassigned after the copy was made.
+func (p *RecoveryPlan) findStrays() {
+	for _, d := range p.bare {
+		for _, tp := range d.partitions {
+			// The broker also treats a directory with an unreadable topic ID as a stray.
+			id, _, _ := dirfiles.ReadTopicID(vfs.Default, filepath.Join(d.path, tp.String()))
+			if part := p.image.Partition(id, tp.Partition); part == nil || !slices.Contains(part.Replicas, kafka.BrokerID(d.meta.NodeID)) {
+				p.Stray = append(p.Stray, tp.String())
+			}
+		}
+	}
+	slices.Sort(p.Stray)
+	p.Stray = slices.Compact(p.Stray)
+}

@@ -1,0 +1,155 @@
+package metadata
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/broker/quorumrecovery"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
+)
+
+// logEnds holds the log end offset and epoch of each replica, as reported by its broker.
+type logEnds map[logKey]map[kafka.BrokerID]kafka.EpochOffset
+
+type logKey struct {
+	topic     kafka.TopicID
+	partition kafka.PartitionID
+}
+
+// maxLogsPerRequest limits the partitions per request. A response has about 40 bytes per partition.
+const maxLogsPerRequest = 10_000
+
+// queryLogEnds fetches the log ends of the partitions in logEndRequests. A log whose leader is gone receives no writes, so its end is stable.
+func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan) logEnds {
+	requests := p.logEndRequests()
+	ends, lock := logEnds{}, sync.Mutex{}
+	var group errgroup.Group
+	group.SetLimit(conn.NodeConcurrency)
+	for _, b := range p.Brokers {
+		for _, logs := range requests[b.ID] {
+			if b.address == "" {
+				break
+			}
+			group.Go(func() error {
+				response, _, err := sendRecovery(ctx, a, b.address, quorumrecovery.Request{Do: quorumrecovery.Ends, Logs: logs})
+				if err != nil {
+					return nil // an Apache Kafka or unresponsive broker reports no log ends
+				}
+				lock.Lock()
+				defer lock.Unlock()
+				ends.add(b.ID, response.Logs)
+				return nil
+			})
+		}
+	}
+	_ = group.Wait() // the goroutines return no errors
+	return ends
+}
+
+func (e logEnds) add(broker kafka.BrokerID, reported []quorumrecovery.Logs) {
+	for _, logs := range reported {
+		for i, end := range logs.Ends[:min(len(logs.Ends), len(logs.Partitions))] {
+			if end.Offset == kafka.NoOffset {
+				continue
+			}
+			key := logKey{logs.Topic, logs.Partitions[i]}
+			if e[key] == nil {
+				e[key] = map[kafka.BrokerID]kafka.EpochOffset{}
+			}
+			e[key][broker] = end
+		}
+	}
+}
+
+// logEndRequests returns, for each broker, the batched requests for its replicas of partitions whose leader is gone or that have a replica on a broker that
+// is ahead of the metadata copy that the recovery uses.
+func (p *RecoveryPlan) logEndRequests() map[kafka.BrokerID][][]quorumrecovery.Logs {
+	requests, count := map[kafka.BrokerID][][]quorumrecovery.Logs{}, map[kafka.BrokerID]int{}
+	for t := range p.image.Topics() {
+		for id, part := range t.Partitions() {
+			if !p.brokerStates.Gone[part.Leader] && !slices.ContainsFunc(part.Replicas, func(b kafka.BrokerID) bool { return p.brokerStates.Ahead[b] }) {
+				continue
+			}
+			for _, b := range part.Replicas {
+				if p.brokerStates.Gone[b] {
+					continue
+				}
+				if count[b]%maxLogsPerRequest == 0 {
+					requests[b] = append(requests[b], nil)
+				}
+				count[b]++
+				last := &requests[b][len(requests[b])-1]
+				if n := len(*last); n == 0 || (*last)[n-1].Topic != t.ID {
+					*last = append(*last, quorumrecovery.Logs{Topic: t.ID})
+				}
+				logs := &(*last)[len(*last)-1]
+				logs.Partitions = append(logs.Partitions, id)
+			}
+		}
+	}
+	return requests
+}
+
+// settle computes the outcome for each partition and updates the plan's totals.
+func (p *RecoveryPlan) settle() {
+	p.Moved, p.Deferred, p.Doubtful, p.Offline = 0, 0, []string{}, []string{}
+	for m := range p.image.Records(0) {
+		old, is := m.Record.(*record.PartitionRecord)
+		if !is {
+			continue
+		}
+		_, outcome, inDoubt := p.partition(old)
+		switch outcome {
+		case quorumrecovery.Moved:
+			p.Moved++
+		case quorumrecovery.Deferred:
+			p.Deferred++
+		}
+		if outcome == quorumrecovery.Offline || inDoubt {
+			name := fmt.Sprintf("%s-%d", p.image.Topic(old.TopicID).Name, old.PartitionID)
+			if inDoubt {
+				p.Doubtful = append(p.Doubtful, name)
+			}
+			if outcome == quorumrecovery.Offline {
+				p.Offline = append(p.Offline, name)
+			}
+		}
+	}
+}
+
+// partition returns a partition's initial state in the new quorum, its outcome, and whether it may have lost acknowledged records.
+func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.PartitionRecord, quorumrecovery.Outcome, bool) {
+	minISR := 1
+	if p.brokerStates.Affects(old.Replicas) {
+		minISR = minISROf(p.image, p.image.Topic(old.TopicID).Name)
+	}
+	if p.committed != nil {
+		if committed := p.committed.Partition(old.TopicID, old.PartitionID); committed != nil {
+			old = p.brokerStates.KeepSurvivors(old, committed.ISR)
+		}
+	}
+	return p.brokerStates.Partition(old, minISR, p.ends[logKey{old.TopicID, old.PartitionID}])
+}
+
+// minISROf returns a topic's min.insync.replicas according to the metadata. A value that is set only in server.properties counts as 1, which puts
+// more partitions in doubt.
+func minISROf(im *image.Image, topic string) int {
+	const key = "min.insync.replicas"
+	value, set := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: topic}, key)
+	if !set {
+		value, set = im.ConfigValue(image.Resource{Type: image.ResourceBroker}, key)
+	}
+	if n, err := strconv.Atoi(strings.TrimSpace(value)); set && err == nil {
+		return n
+	}
+	return 1
+}

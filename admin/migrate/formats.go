@@ -1,0 +1,146 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/migration"
+)
+
+const (
+	// partitionsPerFormatFetch limits the number of partitions in one Fetch.
+	partitionsPerFormatFetch = 500
+	// formatBytes is the fetch size per partition. If the first batch is larger, a broker returns nothing, except for the first partition of the
+	// request.
+	formatBytes = 16 << 10
+	// magicAt is the position of the magic byte, both in a batch and in a pre-0.11 message.
+	magicAt = 16
+)
+
+// firstBatch identifies a partition and its log start offset.
+type firstBatch struct {
+	topic     string
+	id        [16]byte
+	partition int32
+	leader    int32
+	offset    int64
+}
+
+// queryFormats checks the record format of the first batch of every non-empty partition. Formats are only ever upgraded, so the first batch has the
+// oldest one.
+func queryFormats(ctx context.Context, client *kgo.Client) (f migration.FormatFacts) {
+	adm := kadm.NewClient(client)
+	left, err := firstBatches(ctx, adm)
+	if err != nil {
+		return migration.FormatFacts{Unknown: max(1, len(left)), Err: err}
+	}
+	for len(left) > 0 {
+		leader := left[0].leader
+		var requested, others []firstBatch
+		for _, p := range left {
+			if p.leader == leader && len(requested) < partitionsPerFormatFetch {
+				requested = append(requested, p)
+			} else {
+				others = append(others, p)
+			}
+		}
+		magics, err := fetchMagics(ctx, client, requested)
+		if err == nil && len(magics) == 0 {
+			err = fmt.Errorf("broker %d returned no records for %s-%d", leader, requested[0].topic, requested[0].partition)
+		}
+		if err != nil {
+			f.Unknown, f.Err = len(left), err
+			break
+		}
+		for _, p := range requested {
+			switch magic, ok := magics[fmt.Sprint(p.topic, "-", p.partition)]; {
+			case !ok:
+				others = append(others, p) // too large for this response; retried until it is first in a request
+			case magic < 2:
+				f.Old = append(f.Old, fmt.Sprint(p.topic, "-", p.partition))
+			}
+		}
+		left = others
+	}
+	slices.Sort(f.Old)
+	return f
+}
+
+// firstBatches returns the non-empty partitions.
+func firstBatches(ctx context.Context, adm *kadm.Client) ([]firstBatch, error) {
+	topics, err := adm.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, err
+	}
+	starts, err := adm.ListStartOffsets(ctx, topics.Names()...)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := adm.ListEndOffsets(ctx, topics.Names()...)
+	if err != nil {
+		return nil, err
+	}
+	var out []firstBatch
+	for _, p := range topics.TopicsList().Topics() {
+		for _, d := range topics[p].Partitions.Sorted() {
+			start, _ := starts.Lookup(p, d.Partition)
+			end, ok := ends.Lookup(p, d.Partition)
+			if err := errors.Join(start.Err, end.Err); err != nil {
+				return out, fmt.Errorf("%s-%d: %w", p, d.Partition, err)
+			}
+			if ok && start.Offset < end.Offset {
+				out = append(out, firstBatch{topic: p, id: topics[p].ID, partition: d.Partition, leader: d.Leader, offset: start.Offset})
+			}
+		}
+	}
+	return out, nil
+}
+
+// fetchMagics fetches the first batches of partitions from one leader and returns the magic byte of each batch that it receives.
+func fetchMagics(ctx context.Context, client *kgo.Client, requested []firstBatch) (map[string]byte, error) {
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 0, formatBytes*partitionsPerFormatFetch, -1
+	names := map[[16]byte]string{}
+	for _, p := range requested {
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic {
+			topic := kmsg.NewFetchRequestTopic()
+			topic.Topic, topic.TopicID = p.topic, p.id
+			req.Topics = append(req.Topics, topic)
+			names[p.id] = p.topic
+		}
+		partition := kmsg.NewFetchRequestTopicPartition()
+		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = p.partition, p.offset, formatBytes
+		last := &req.Topics[len(req.Topics)-1]
+		last.Partitions = append(last.Partitions, partition)
+	}
+	resp, err := req.RequestWith(ctx, client.Broker(int(requested[0].leader)))
+	if err != nil {
+		return nil, err
+	}
+	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
+		return nil, err
+	}
+	out := map[string]byte{}
+	for _, t := range resp.Topics {
+		name := t.Topic
+		if name == "" {
+			name = names[t.TopicID]
+		}
+		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return nil, fmt.Errorf("%s-%d: %w", name, p.Partition, err)
+			}
+			if len(p.RecordBatches) > magicAt {
+				out[fmt.Sprint(name, "-", p.Partition)] = p.RecordBatches[magicAt]
+			}
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,153 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/failure"
+	"kvorum/admin/internal/quorum"
+	"kvorum/admin/metadata"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/migration/kraft"
+	"kvorum/security/login"
+)
+
+// KRaft holds the settings for reaching a cluster with a KRaft quorum of Apache Kafka or kvorum controllers.
+type KRaft struct {
+	// Controllers is a comma-separated list of running controllers, as HOST:PORT.
+	Controllers string
+	// Bootstrap is a comma-separated list of brokers, as HOST:PORT. If it is empty, the brokers in the metadata are used, at a listener whose protocol
+	// matches Security.
+	Bootstrap string
+	// Security holds the TLS and SASL settings; nil means plaintext without authentication. ControllerSecurity, if set, overrides it for the
+	// controllers.
+	Security, ControllerSecurity *login.Settings
+	// Timeout limits each request.
+	Timeout time.Duration
+	// ThroughBrokers, if not nil, reaches the quorum and its metadata log in place of Controllers.
+	ThroughBrokers *Access
+}
+
+// quorum returns the access to the quorum's state and its metadata log.
+func (k *KRaft) quorum() Access {
+	if k.ThroughBrokers != nil {
+		return *k.ThroughBrokers
+	}
+	return k.controllers()
+}
+
+// controllers returns direct access to the running controllers.
+func (k *KRaft) controllers() Access {
+	return Access{Brokers: strings.Split(k.Controllers, ","), Timeout: k.Timeout, Security: cmp.Or(k.ControllerSecurity, k.Security)}
+}
+
+// Plan reports what a migration to kvorum controllers will do and what blocks it. It reads the metadata from the running controllers and queries the
+// brokers, and it changes nothing. A failed broker request becomes a finding in the plan.
+func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
+	quorum, err := quorum.Describe(ctx, k.quorum())
+	if err != nil {
+		return nil, err
+	}
+	start := time.Now()
+	state, err := metadata.CurrentState(ctx, k.quorum())
+	if err != nil {
+		return nil, err
+	}
+	f := &kraft.Facts{ClusterID: quorum.ClusterID, Image: state.Image, KRaftVersion: state.KRaftVersion, ReadTime: time.Since(start)}
+	f.Controllers = k.voterConfigs(ctx, quorum.Voters)
+	var ids []kafka.BrokerID
+	for b := range state.Image.Brokers() {
+		ids = append(ids, b.ID)
+	}
+	f.ClusterFacts = queryCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids)
+	return kraft.NewPlan(f), ctx.Err()
+}
+
+// Verify compares the final state in a stopped controller's directory, or in a .checkpoint file, with the metadata of the running controllers. It
+// changes nothing.
+func (k *KRaft) Verify(ctx context.Context, path string) (*kraft.Comparison, error) {
+	log, err := metadata.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close() // opened read-only
+	if err := log.Complete(); err != nil {
+		return nil, err
+	}
+	before, err := log.StateAt(metadata.EndOfLog)
+	if err != nil {
+		return nil, err
+	}
+	now, err := metadata.CurrentState(ctx, k.quorum())
+	if err != nil {
+		return nil, err
+	}
+	c := kraft.Compare(before.Image, now.Image, metadata.IsSecretConfig)
+	return &c, nil
+}
+
+// voterConfigs fetches the static configs of each controller.
+func (k *KRaft) voterConfigs(ctx context.Context, voters []quorum.Replica) []kraft.Controller {
+	out := make([]kraft.Controller, len(voters))
+	var wg sync.WaitGroup
+	for i, v := range voters {
+		out[i] = kraft.Controller{ID: v.ID, DirectoryID: v.DirectoryID, Address: v.Address}
+		wg.Go(func() { out[i].Static, out[i].Err = k.staticConfigsOf(ctx, &v) })
+	}
+	wg.Wait()
+	return out
+}
+
+// staticConfigsOf returns the configs that a controller reports from its server.properties. Sensitive values are empty.
+func (k *KRaft) staticConfigsOf(ctx context.Context, v *quorum.Replica) (map[string]string, error) {
+	if v.Address == "" {
+		return nil, errors.New("the controller's address is unknown")
+	}
+	req, way := cluster.BrokerConfigsRequest(int32(v.ID)), k.controllers()
+	req.IncludeSynonyms = true
+	resp, err := conn.Send[*kmsg.DescribeConfigsResponse](ctx, v.Address, k.Timeout, req, way.ConnectOptions()...)
+	if err != nil {
+		return nil, errors.New(conn.Reason(err))
+	}
+	static := map[string]string{}
+	for _, r := range resp.Resources {
+		if err := failure.WithMessage(kerr.ErrorForCode(r.ErrorCode), conn.OrEmpty(r.ErrorMessage)); err != nil {
+			return nil, err
+		}
+		for _, c := range r.Configs {
+			for _, s := range c.ConfigSynonyms {
+				if s.Name == c.Name && s.Source == kmsg.ConfigSourceStaticBrokerConfig {
+					static[c.Name] = conn.OrEmpty(s.Value)
+				}
+			}
+		}
+	}
+	return static, nil
+}
+
+// brokers returns the bootstrap addresses.
+func (k *KRaft) brokers(im *image.Image) []string {
+	if k.Bootstrap != "" {
+		return strings.Split(k.Bootstrap, ",")
+	}
+	var out []string
+	for b := range im.Brokers() {
+		for _, e := range b.Endpoints {
+			if at := e.At(); at.Security == conn.SecurityProtocolOf(k.Security) {
+				out = append(out, at.String())
+				break
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,88 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"kvorum/admin/internal/localdir"
+	"kvorum/broker/storage"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/batch"
+)
+
+// Verification is the result of Verify.
+type Verification struct {
+	Partitions int64 `json:"partitions"`
+	Segments   int64 `json:"segments"`
+	Batches    int64 `json:"batches"`
+	Records    int64 `json:"records"`
+	Bytes      int64 `json:"bytes"`
+	// Running reports whether a broker has the directory open. If so, the indexes and the last batch of each active segment are not checked, because
+	// they are being written.
+	Running  bool          `json:"running"`
+	Findings []FileFinding `json:"findings"`
+}
+
+// FileFinding is a problem in a file.
+type FileFinding struct {
+	File     string `json:"file"`
+	Position int64  `json:"position"`
+	Offset   int64  `json:"offset"` // -1 if unknown
+	Problem  string `json:"problem"`
+}
+
+// maxFileFindings limits the number of findings for a badly corrupted directory.
+const maxFileFindings = 10_000
+
+// Verify checks every file of the partitions in a log directory, or of one partition directory. It writes nothing. done is called after each
+// partition with the result so far and the total number of partitions.
+func Verify(ctx context.Context, dir string, done func(v *Verification, of int)) (*Verification, error) {
+	partitions, err := partitionDirs(dir)
+	if err != nil {
+		return nil, err
+	}
+	if len(partitions) == 0 {
+		return nil, fmt.Errorf("%s contains no partitions: specify a log directory or one of its TOPIC-PARTITION directories", dir)
+	}
+	logDir := filepath.Dir(partitions[0].path)
+	v := &Verification{Findings: []FileFinding{}, Running: localdir.CheckStopped(logDir) != nil}
+	for _, p := range partitions {
+		if ctx.Err() != nil {
+			return nil, ctx.Err()
+		}
+		report, err := storage.Verify(vfs.Default, p.path)
+		if err != nil {
+			return nil, err
+		}
+		v.Partitions++
+		v.Segments += report.Segments
+		v.Batches += report.Batches
+		v.Records += report.Records
+		v.Bytes += report.Bytes
+		for _, f := range report.Findings {
+			if len(v.Findings) < maxFileFindings && !(v.Running && beingWritten(p.path, f)) {
+				v.Findings = append(v.Findings, FileFinding{f.File, f.Position, int64(f.Offset), f.Err.Error()})
+			}
+		}
+		done(v, len(partitions))
+	}
+	return v, nil
+}
+
+// beingWritten reports whether a finding concerns data that a running broker may still be writing: an index of the last segment, or the end of its
+// last batch.
+func beingWritten(dir string, f storage.Finding) bool {
+	segments, err := filepath.Glob(filepath.Join(dir, "*.log")) // sorted by name
+	if err != nil || len(segments) == 0 {
+		return false
+	}
+	last := segments[len(segments)-1]
+	if f.File == last {
+		return errors.Is(f.Err, batch.ErrShort)
+	}
+	base, _ := strings.CutSuffix(last, ".log")
+	return strings.HasPrefix(f.File, base+".")
+}
