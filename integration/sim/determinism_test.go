@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvorum/integration/sim/internal/fault"
 	"kvorum/internal/testseeds"
 )
 
@@ -11,7 +12,7 @@ import (
 func TestSameSeedSameRun(t *testing.T) {
 	first, n := testseeds.Range(t, 8)
 	for seed := first; seed < first+n; seed++ {
-		plan := NewPlan(seed)
+		plan := fault.NewPlan(seed)
 		a, b := Run(seed, plan), Run(seed, plan)
 		for i := range min(len(a.Trace), len(b.Trace)) {
 			if a.Trace[i] != b.Trace[i] {

@@ -6,103 +6,104 @@ import (
 	"slices"
 	"testing"
 
+	"kvorum/integration/sim/internal/fault"
 	"kvorum/internal/planted"
 	"kvorum/internal/testseeds"
 )
 
 // focus lists the faults that expose each bug. Other faults would only slow down the search.
-var focus = map[planted.Bug][]FaultKind{
-	planted.CommitUnderMinISR:           {KillBroker, PauseBroker, Isolate, StopBroker, KillEverything},
-	planted.ForgetProposedISR:           {PauseBroker, SlowDown, Isolate, KillBroker},
-	planted.ApplyISRFromResponse:        {ChangeMinISR, Isolate, PauseBroker, SlowDown, KillBroker},
-	planted.ForgetJournal:               {KillEverything, KillBroker, SlowDown, Isolate, PauseBroker},
-	planted.TruncateToHighWatermark:     {KillBroker, PauseBroker, StopBroker, ElectPreferred, KillEverything},
-	planted.TruncateByLeaderOnly:        {KillBroker, PauseBroker, Isolate, ElectPreferred, SlowDown},
-	planted.IgnoreBrokerEpochs:          {LoseProposed, LoseProposed, KillBroker},
-	planted.AdmitFenced:                 {StopBroker, PauseBroker, Isolate, SlowDown},
-	planted.IgnorePartitionEpoch:        {SlowDown, Isolate, PauseBroker, StopBroker},
-	planted.IgnoreUncleanShutdown:       {LosePower, KillBroker, PauseBroker},
-	planted.NeverClearELR:               {ChangeMinISR, KillEverything, KillBroker, PauseBroker, Isolate},
-	planted.ResumeAfterPowerLoss:        {LosePower, KillBroker, PauseBroker},
-	planted.ResumeLeaving:               {StopBroker, KillBroker, KillEverything},
-	planted.ServeUnregistered:           {LosePower, KillBroker, KillEverything, Isolate},
-	planted.AnyTermClaims:               {ElectController, KillController, PauseController},
-	planted.StaleControllerCommits:      {ElectController, KillController, PauseController},
-	planted.RespondBeforeCommit:         {PauseBroker, Isolate, KillBroker, SlowDown},
-	planted.AnyHighWatermark:            {StaleCoordinator, StaleCoordinator, ElectPreferred},
-	planted.ReadUncommitted:             {PauseBroker, Isolate, KillBroker, SlowDown},
-	planted.ShowInherited:               {PauseBroker, Isolate, KillBroker, SlowDown},
-	planted.UnprovenCoordinator:         {RestartIsolated, RestartIsolated, ElectController},
-	planted.KeepRolledBack:              {PauseBroker, Isolate, KillBroker, SlowDown},
-	planted.ForgetTombstones:            {KillBroker, StopBroker, ElectPreferred},
-	planted.ForgetGenerations:           {KillBroker, StopBroker, ElectPreferred},
-	planted.AnyGenerationCommits:        {SlowDown, PauseBroker, Isolate, KillBroker},
-	planted.ProofFromSilence:            {LosePower, FakeDeath, CutOneWay, KillBroker},
-	planted.AllowMassFencing:            {FakeDeath, FakeDeath, KillBroker, ElectController},
-	planted.TrustIndex:                  {LoseUnfetched, LoseUnfetched, KillBroker},
-	planted.OneRefusal:                  {KillBroker, FakeDeath, LosePower},
-	planted.ForgetDeferredElections:     {LoseAllPower, KillEverything, ElectController, KillController, PauseController},
-	planted.AcceptUncommittedMetadata:   {KillControllers, KillBroker, SlowDown},
-	planted.AcceptCorruptMetadata:       {KillControllers, KillBroker, SlowDown},
-	planted.ServeOtherCluster:           {KillControllers, KillBroker, SlowDown},
-	planted.ServeDivergedPeer:           {KillControllers, KillBroker, SlowDown},
-	planted.MarkerWithoutEpoch:          {KillBroker, PauseBroker, SlowDown},
-	planted.DelayedEndTxn:               {KillBroker, PauseBroker, SlowDown},
-	planted.AnyCoordinatorEpoch:         {ElectPreferred, LosePower, SlowDown, SlowDown},
-	planted.ShowOpenTransactions:        {KillBroker, PauseBroker, SlowDown},
-	planted.ForgetNextOfProducer:        {KillBroker, PauseBroker, Isolate, ElectPreferred},
-	planted.ForgetAborted:               {KillBroker, LosePower, StopBroker},
-	planted.LoseAborted:                 {LosePower, LosePower, KillBroker, StopBroker},
-	planted.PrematureUncleanElection:    {LoseAllPower, FakeDeath, KillEverything, KillBroker},
-	planted.ReplaceWithOtherDirectories: {SecondProcess, SecondProcess, KillBroker},
-	planted.ReplaceBeforeDisconnect:     {SecondProcess, SecondProcess, KillBroker},
-	planted.ObsoleteEpoch:               {KillBroker, StopBroker, ElectPreferred},
-	planted.ForgetFailure:               {FailDisk, FailDisk, KillBroker, PauseBroker},
-	planted.RegistrationFirst:           {KillBroker, PauseBroker, KillController, ElectController},
-	planted.CreateUnconfirmed:           {HideLog, KillBroker, SlowDown},
-	planted.ActBeforeSync:               {KillEverything, KillBroker, Isolate, SlowDown},
-	planted.ForgetLeaderless:            {KillEverything, KillBroker, SlowDown, PauseBroker},
-	planted.ForgetGroups:                {KillBroker, PauseBroker, ElectPreferred},
-	planted.ForgetDecisions:             {KillBroker, PauseBroker, ElectPreferred},
-	planted.RejectRepeatedMarkers:       {KillBroker, PauseBroker, SlowDown},
-	planted.MarkBeforeCommit:            {PauseBroker, Isolate, KillBroker, SlowDown},
-	planted.BumpEpochTwice:              {KillBroker, PauseBroker},
-	planted.CheckProducerFirst:          {KillBroker, PauseBroker},
-	planted.ConfuseLateCommit:           {KillBroker, PauseBroker, SlowDown},
-	planted.AbortWithoutFencing:         {KillBroker, PauseBroker, SlowDown},
-	planted.VerifyNothing:               {KillBroker, PauseBroker, SlowDown},
-	planted.KeepGuards:                  {KillBroker, PauseBroker, SlowDown},
-	planted.RejectWhileEnding:           {KillBroker, PauseBroker, SlowDown},
-	planted.UnknownWhileLoading:         {KillBroker, PauseBroker, ElectPreferred},
-	planted.PromoteBeforeRecord:         {KillDuringQuorumChange, KillController},
-	planted.PromoteBehind:               {KillDuringQuorumChange, KillController, PauseController, Isolate},
-	planted.RemoveWithoutMajority:       {KillDuringQuorumChange, KillController, PauseController, Isolate},
-	planted.LeadAfterRemoval:            {KillDuringQuorumChange, KillController},
-	planted.LatePromotion:               {KillDuringQuorumChange, KillController, PauseController, Isolate},
-	planted.ForgetChange:                {KillDuringQuorumChange, KillController, Isolate},
-	planted.AssignUnrevoked:             {KillBroker, PauseBroker, ElectPreferred, SlowDown},
-	planted.AssignUnrevokedTasks:        {KillBroker, PauseBroker, ElectPreferred, SlowDown},
-	planted.AnyShareLeader:              {KillBroker, PauseBroker, ElectPreferred, SlowDown},
-	planted.AnyShareState:               {KillBroker, PauseBroker, ElectPreferred, SlowDown},
-	planted.LateShareStarts:             {KillBroker, PauseBroker, ElectPreferred, SlowDown},
-	planted.SnapshotOnlyUpdate:          {KillBroker, PauseBroker, ElectPreferred, SlowDown},
-	planted.PruneToLatest:               {KillBroker, PauseBroker, ElectPreferred, SlowDown},
-	planted.ElectLastLeader:             {FullStop, BackUpDisk},
-	planted.TrustLostLog:                {FullStop},
-	planted.DeleteTruncated:             {FullStop, Isolate},
-	planted.SnapshotLastBatch:           {FullStop, StopBroker},
-	planted.LeakRejectedProducer:        {KillBroker, PauseBroker, SlowDown},
-	planted.KeepLocks:                   {KillBroker, PauseBroker, ElectPreferred, SlowDown},
+var focus = map[planted.Bug][]fault.Kind{
+	planted.CommitUnderMinISR:           {fault.KillBroker, fault.PauseBroker, fault.Isolate, fault.StopBroker, fault.KillEverything},
+	planted.ForgetProposedISR:           {fault.PauseBroker, fault.SlowDown, fault.Isolate, fault.KillBroker},
+	planted.ApplyISRFromResponse:        {fault.ChangeMinISR, fault.Isolate, fault.PauseBroker, fault.SlowDown, fault.KillBroker},
+	planted.ForgetJournal:               {fault.KillEverything, fault.KillBroker, fault.SlowDown, fault.Isolate, fault.PauseBroker},
+	planted.TruncateToHighWatermark:     {fault.KillBroker, fault.PauseBroker, fault.StopBroker, fault.ElectPreferred, fault.KillEverything},
+	planted.TruncateByLeaderOnly:        {fault.KillBroker, fault.PauseBroker, fault.Isolate, fault.ElectPreferred, fault.SlowDown},
+	planted.IgnoreBrokerEpochs:          {fault.LoseProposed, fault.LoseProposed, fault.KillBroker},
+	planted.AdmitFenced:                 {fault.StopBroker, fault.PauseBroker, fault.Isolate, fault.SlowDown},
+	planted.IgnorePartitionEpoch:        {fault.SlowDown, fault.Isolate, fault.PauseBroker, fault.StopBroker},
+	planted.IgnoreUncleanShutdown:       {fault.LosePower, fault.KillBroker, fault.PauseBroker},
+	planted.NeverClearELR:               {fault.ChangeMinISR, fault.KillEverything, fault.KillBroker, fault.PauseBroker, fault.Isolate},
+	planted.ResumeAfterPowerLoss:        {fault.LosePower, fault.KillBroker, fault.PauseBroker},
+	planted.ResumeLeaving:               {fault.StopBroker, fault.KillBroker, fault.KillEverything},
+	planted.ServeUnregistered:           {fault.LosePower, fault.KillBroker, fault.KillEverything, fault.Isolate},
+	planted.AnyTermClaims:               {fault.ElectController, fault.KillController, fault.PauseController},
+	planted.StaleControllerCommits:      {fault.ElectController, fault.KillController, fault.PauseController},
+	planted.RespondBeforeCommit:         {fault.PauseBroker, fault.Isolate, fault.KillBroker, fault.SlowDown},
+	planted.AnyHighWatermark:            {fault.StaleCoordinator, fault.StaleCoordinator, fault.ElectPreferred},
+	planted.ReadUncommitted:             {fault.PauseBroker, fault.Isolate, fault.KillBroker, fault.SlowDown},
+	planted.ShowInherited:               {fault.PauseBroker, fault.Isolate, fault.KillBroker, fault.SlowDown},
+	planted.UnprovenCoordinator:         {fault.RestartIsolated, fault.RestartIsolated, fault.ElectController},
+	planted.KeepRolledBack:              {fault.PauseBroker, fault.Isolate, fault.KillBroker, fault.SlowDown},
+	planted.ForgetTombstones:            {fault.KillBroker, fault.StopBroker, fault.ElectPreferred},
+	planted.ForgetGenerations:           {fault.KillBroker, fault.StopBroker, fault.ElectPreferred},
+	planted.AnyGenerationCommits:        {fault.SlowDown, fault.PauseBroker, fault.Isolate, fault.KillBroker},
+	planted.ProofFromSilence:            {fault.LosePower, fault.FakeDeath, fault.CutOneWay, fault.KillBroker},
+	planted.AllowMassFencing:            {fault.FakeDeath, fault.FakeDeath, fault.KillBroker, fault.ElectController},
+	planted.TrustIndex:                  {fault.LoseUnfetched, fault.LoseUnfetched, fault.KillBroker},
+	planted.OneRefusal:                  {fault.KillBroker, fault.FakeDeath, fault.LosePower},
+	planted.ForgetDeferredElections:     {fault.LoseAllPower, fault.KillEverything, fault.ElectController, fault.KillController, fault.PauseController},
+	planted.AcceptUncommittedMetadata:   {fault.KillControllers, fault.KillBroker, fault.SlowDown},
+	planted.AcceptCorruptMetadata:       {fault.KillControllers, fault.KillBroker, fault.SlowDown},
+	planted.ServeOtherCluster:           {fault.KillControllers, fault.KillBroker, fault.SlowDown},
+	planted.ServeDivergedPeer:           {fault.KillControllers, fault.KillBroker, fault.SlowDown},
+	planted.MarkerWithoutEpoch:          {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.DelayedEndTxn:               {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.AnyCoordinatorEpoch:         {fault.ElectPreferred, fault.LosePower, fault.SlowDown, fault.SlowDown},
+	planted.ShowOpenTransactions:        {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.ForgetNextOfProducer:        {fault.KillBroker, fault.PauseBroker, fault.Isolate, fault.ElectPreferred},
+	planted.ForgetAborted:               {fault.KillBroker, fault.LosePower, fault.StopBroker},
+	planted.LoseAborted:                 {fault.LosePower, fault.LosePower, fault.KillBroker, fault.StopBroker},
+	planted.PrematureUncleanElection:    {fault.LoseAllPower, fault.FakeDeath, fault.KillEverything, fault.KillBroker},
+	planted.ReplaceWithOtherDirectories: {fault.SecondProcess, fault.SecondProcess, fault.KillBroker},
+	planted.ReplaceBeforeDisconnect:     {fault.SecondProcess, fault.SecondProcess, fault.KillBroker},
+	planted.ObsoleteEpoch:               {fault.KillBroker, fault.StopBroker, fault.ElectPreferred},
+	planted.ForgetFailure:               {fault.FailDisk, fault.FailDisk, fault.KillBroker, fault.PauseBroker},
+	planted.RegistrationFirst:           {fault.KillBroker, fault.PauseBroker, fault.KillController, fault.ElectController},
+	planted.CreateUnconfirmed:           {fault.HideLog, fault.KillBroker, fault.SlowDown},
+	planted.ActBeforeSync:               {fault.KillEverything, fault.KillBroker, fault.Isolate, fault.SlowDown},
+	planted.ForgetLeaderless:            {fault.KillEverything, fault.KillBroker, fault.SlowDown, fault.PauseBroker},
+	planted.ForgetGroups:                {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred},
+	planted.ForgetDecisions:             {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred},
+	planted.RejectRepeatedMarkers:       {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.MarkBeforeCommit:            {fault.PauseBroker, fault.Isolate, fault.KillBroker, fault.SlowDown},
+	planted.BumpEpochTwice:              {fault.KillBroker, fault.PauseBroker},
+	planted.CheckProducerFirst:          {fault.KillBroker, fault.PauseBroker},
+	planted.ConfuseLateCommit:           {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.AbortWithoutFencing:         {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.VerifyNothing:               {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.KeepGuards:                  {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.RejectWhileEnding:           {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.UnknownWhileLoading:         {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred},
+	planted.PromoteBeforeRecord:         {fault.KillDuringQuorumChange, fault.KillController},
+	planted.PromoteBehind:               {fault.KillDuringQuorumChange, fault.KillController, fault.PauseController, fault.Isolate},
+	planted.RemoveWithoutMajority:       {fault.KillDuringQuorumChange, fault.KillController, fault.PauseController, fault.Isolate},
+	planted.LeadAfterRemoval:            {fault.KillDuringQuorumChange, fault.KillController},
+	planted.LatePromotion:               {fault.KillDuringQuorumChange, fault.KillController, fault.PauseController, fault.Isolate},
+	planted.ForgetChange:                {fault.KillDuringQuorumChange, fault.KillController, fault.Isolate},
+	planted.AssignUnrevoked:             {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
+	planted.AssignUnrevokedTasks:        {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
+	planted.AnyShareLeader:              {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
+	planted.AnyShareState:               {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
+	planted.LateShareStarts:             {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
+	planted.SnapshotOnlyUpdate:          {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
+	planted.PruneToLatest:               {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
+	planted.ElectLastLeader:             {fault.FullStop, fault.BackUpDisk},
+	planted.TrustLostLog:                {fault.FullStop},
+	planted.DeleteTruncated:             {fault.FullStop, fault.Isolate},
+	planted.SnapshotLastBatch:           {fault.FullStop, fault.StopBroker},
+	planted.LeakRejectedProducer:        {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.KeepLocks:                   {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
 }
 
 // failoverFocus lists the long faults that expose each bug in fast failover.
-var failoverFocus = map[planted.Bug][]FaultKind{
-	planted.AccuseWithoutProbing:    {PauseBroker},
-	planted.FenceOnAccusation:       {AccuseFalsely},
-	planted.FenceWithoutWitness:     {CutOneWay},
-	planted.IgnoreISRFloor:          {AccuseFalsely, StallDisk, CutBrokerLink},
-	planted.AcknowledgeWithoutLease: {Isolate},
-	planted.RenewLeaseWhileBehind:   {StallDisk},
+var failoverFocus = map[planted.Bug][]fault.Kind{
+	planted.AccuseWithoutProbing:    {fault.PauseBroker},
+	planted.FenceOnAccusation:       {fault.AccuseFalsely},
+	planted.FenceWithoutWitness:     {fault.CutOneWay},
+	planted.IgnoreISRFloor:          {fault.AccuseFalsely, fault.StallDisk, fault.CutBrokerLink},
+	planted.AcknowledgeWithoutLease: {fault.Isolate},
+	planted.RenewLeaseWhileBehind:   {fault.StallDisk},
 }
 
 // proofs lists the bugs that appear only if fencing on proof of death is enabled.
@@ -145,22 +146,22 @@ func TestPlantedBugs(t *testing.T) {
 		}
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
-			plan := NewPlan
+			plan := fault.NewPlan
 			if some := failoverFocus[bug]; some != nil {
-				plan = func(seed uint64) Plan {
-					p := NewPlanOf(seed, ElectPreferred)
-					p.addFastFailover(seed, some...)
+				plan = func(seed uint64) fault.Plan {
+					p := fault.NewPlanOf(seed, fault.ElectPreferred)
+					p.AddFastFailover(seed, some...)
 					return p
 				}
 			}
 			if some := focus[bug]; some != nil {
-				plan = func(seed uint64) Plan {
-					p := NewPlanOf(seed, some...)
-					if slices.Contains(some, FullStop) {
-						return fullStopPlan(seed, p)
+				plan = func(seed uint64) fault.Plan {
+					p := fault.NewPlanOf(seed, some...)
+					if slices.Contains(some, fault.FullStop) {
+						return fault.WithFullStops(seed, p)
 					}
 					p.Deaths = slices.Contains(proofs, bug) || bug == planted.UnprovenCoordinator
-					p.Flush = slices.Contains(some, LoseAllPower)
+					p.Flush = slices.Contains(some, fault.LoseAllPower)
 					p.Unbalanced, p.KafkaElections = p.Flush, bug == planted.PrematureUncleanElection
 					p.Groups = slices.Contains(groupBugs, bug)
 					p.Subscribers = bug == planted.AssignUnrevoked || bug == planted.AssignUnrevokedTasks

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"runtime/debug"
 	"strings"
+
+	"kvorum/integration/sim/internal/fault"
+	"kvorum/integration/sim/internal/sched"
 )
 
 // Result is the outcome of a run.
@@ -20,26 +23,26 @@ type Result struct {
 }
 
 // Run runs a plan with a seed.
-func Run(seed uint64, plan Plan) (r Result) {
-	w := New(seed, plan)
+func Run(seed uint64, plan fault.Plan) (r Result) {
+	s := newSimulation(seed, plan)
 	defer func() {
-		r = Result{Seed: seed, Steps: w.step, Faults: w.next, Acknowledged: w.coverage["acknowledged"], Coverage: w.coverage, Trace: w.trace}
+		r = Result{Seed: seed, Steps: s.Step, Faults: s.nextFault, Acknowledged: s.Count("acknowledged"), Coverage: s.Counts(), Trace: s.Trace()}
 		switch p := recover().(type) {
 		case nil:
-		case violation:
-			r.Violated, r.Problem = p.Invariant, p.text
+		case sched.Violation:
+			r.Violated, r.Problem = p.Invariant, p.Problem
 		default:
 			r.Violated, r.Problem = "Panic", fmt.Sprintf("%v\n%s", p, debug.Stack())
 		}
 	}()
-	w.run()
+	s.run()
 	return r
 }
 
 // Shrink removes faults and trailing steps from a plan for as long as the run still violates the same invariant. For a plan with n faults, it takes
 // about n + n log n runs.
-func Shrink(seed uint64, plan Plan, broken string) Plan {
-	breaks := func(p Plan) bool { return Run(seed, p).Violated == broken }
+func Shrink(seed uint64, plan fault.Plan, broken string) fault.Plan {
+	breaks := func(p fault.Plan) bool { return Run(seed, p).Violated == broken }
 	for i, f := range plan.Faults {
 		cut := plan
 		cut.Steps, cut.Limit, cut.Faults = f.At, f.At, plan.Faults[:i]
@@ -51,7 +54,7 @@ func Shrink(seed uint64, plan Plan, broken string) Plan {
 	for size := max(1, len(plan.Faults)/2); ; size /= 2 {
 		for at := 0; at < len(plan.Faults); {
 			less := plan
-			less.Faults = append(append([]Fault(nil), plan.Faults[:at]...), plan.Faults[min(at+size, len(plan.Faults)):]...)
+			less.Faults = append(append([]fault.Fault(nil), plan.Faults[:at]...), plan.Faults[min(at+size, len(plan.Faults)):]...)
 			if breaks(less) {
 				plan = less
 			} else {
@@ -65,7 +68,7 @@ func Shrink(seed uint64, plan Plan, broken string) Plan {
 }
 
 // Report formats a failure for a developer. It includes the seed, the plan and the end of the trace.
-func (r Result) Report(plan Plan, lines int) string {
+func (r Result) Report(plan fault.Plan, lines int) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "seed %d violates %s after %d steps: %s\n", r.Seed, r.Violated, r.Steps, r.Problem)
 	for _, f := range plan.Faults {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"kvorum/integration/sim/internal/fault"
 	"kvorum/internal/testseeds"
 )
 
@@ -20,7 +21,7 @@ const (
 func TestSeeds(t *testing.T) {
 	first, n := testseeds.Range(t, 25)
 	total, steps, faults, acknowledged := Coverage{}, 0, 0, 0
-	failed := runSeeds(first, n, NewPlan, func(r Result) bool {
+	failed := runSeeds(first, n, fault.NewPlan, func(r Result) bool {
 		total.Add(r.Coverage)
 		steps, faults, acknowledged = steps+r.Steps, faults+r.Faults, acknowledged+r.Acknowledged
 		if r.Violated == "" && (r.Steps < minSteps || r.Faults < minFaults || r.Acknowledged < minAcknowledged) {
@@ -29,7 +30,7 @@ func TestSeeds(t *testing.T) {
 		return r.Violated != ""
 	})
 	if failed != nil {
-		plan := Shrink(failed.Seed, NewPlan(failed.Seed), failed.Violated)
+		plan := Shrink(failed.Seed, fault.NewPlan(failed.Seed), failed.Violated)
 		t.Fatal(Run(failed.Seed, plan).Report(plan, 200))
 	}
 	t.Logf("%d seeds: %d steps, %d faults, %d acknowledgements, no violation\n%s", n, steps, faults, acknowledged, total)
@@ -39,7 +40,7 @@ func TestSeeds(t *testing.T) {
 }
 
 // runSeeds runs seeds in parallel, one per CPU, until found returns true for a result, and returns that result. Calls to found are serialized.
-func runSeeds(first, n uint64, plan func(seed uint64) Plan, found func(Result) bool) *Result {
+func runSeeds(first, n uint64, plan func(seed uint64) fault.Plan, found func(Result) bool) *Result {
 	var next atomic.Uint64
 	var mu sync.Mutex
 	var hit *Result

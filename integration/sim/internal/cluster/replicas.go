@@ -1,0 +1,488 @@
+package cluster
+
+import (
+	"path"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/producer"
+	"kvorum/config"
+	"kvorum/integration/sim/internal/network"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol/batch"
+	"kvorum/protocol/errcode"
+)
+
+// Replica is a broker's copy of a partition. It consists of the production log, the production leader or follower core, and the shell between them.
+type Replica struct {
+	w       *World
+	Broker  *Broker
+	Name    kafka.TopicPartition
+	TopicID kafka.TopicID
+	Log     *storage.Log
+
+	Leader      *core.Leader // nil unless the replica is the leader
+	follower    *core.Follower
+	leaderships int // the number of times that it has become the leader
+	Epoch       kafka.LeaderEpoch
+	leaderID    kafka.BrokerID
+
+	proposal *core.Proposal // the ISR change to send
+	fetching network.Call
+	altering network.Call
+	parked   []parked
+	// deposedAt is when the oracle noticed that the controllers had ended the leader epoch, or 0.
+	deposedAt int64
+}
+
+// parked is a produce request that is waiting for the high watermark.
+type parked struct {
+	upTo        kafka.Offset
+	leaderships int
+	answer      func(error)
+}
+
+const segmentBytes = 16 << 10 // small, so that a run crosses many segment boundaries
+
+// lagMaxMs returns replica.lag.time.max.ms. It must leave time for fast failover to act first.
+func (w *World) lagMaxMs() int64 {
+	if w.Plan.FastFailover {
+		return 6000
+	}
+	return 1500
+}
+
+// open opens a log from the broker's disk.
+func (b *Broker) open(name kafka.TopicPartition, id kafka.TopicID) *Replica {
+	dir := "/" + name.String()
+	if err := b.fs.MkdirAll(dir, 0o755); err != nil {
+		panic(err)
+	}
+	syncPath(b.fs, "/")
+	c := b.checkpoints[name]
+	p := &Replica{w: b.w, Broker: b, Name: name, TopicID: id, Epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
+	o := storage.Options{Partition: name, TopicID: id, Dir: dir, Files: b.files, Config: b.w.logConfig(), RecoveryPoint: c.recovery,
+		ProducerExpirationMs: 1 << 40, NowMs: b.WallClock(), LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error {
+			c := b.checkpoints[name]
+			c.recovery = to
+			b.checkpoints[name] = c
+			return nil
+		}}
+	b.watchLoss(&o)
+	log, err := storage.Open(o)
+	if err != nil {
+		b.w.Failf("Recovery", "broker %d failed to open %s: %v", b.ID, path.Base(dir), err)
+	}
+	if d := log.Corruption(); d != nil { // no simulated fault corrupts fsynced data
+		b.w.Failf("Recovery", "broker %d found corrupt records in %s: %v", b.ID, path.Base(dir), d.Err)
+	}
+	log.SetHighWatermark(c.highWatermark)
+	p.Log = log
+	return p
+}
+
+func syncPath(fs vfs.FS, name string) {
+	f, err := fs.OpenDir(name)
+	if err == nil {
+		err = f.Sync()
+	}
+	if err != nil {
+		panic(err)
+	}
+	_ = f.Close()
+}
+
+// logConfig returns the log config of all topics.
+func (w *World) logConfig() storage.LogConfig {
+	c := storage.NewLogConfig(config.Layers{}, nil)
+	c.SegmentBytes, c.IndexIntervalBytes = segmentBytes, 512
+	c.RetentionMs, c.RetentionBytes = -1, -1
+	if w.Plan.Flush {
+		c.FlushMessages = 1
+	}
+	return c
+}
+
+// applyImage updates the replica's role and state from the image.
+func (p *Replica) applyImage(im *image.Image, state *image.Partition) {
+	if state.LeaderEpoch < p.Epoch {
+		return
+	}
+	leads := state.Leader == p.Broker.ID
+	s := p.coreState(im, state)
+	if j := p.Broker.journal[p.Name]; j != nil && j.DecidedBy(state.LeaderEpoch, state.PartitionEpoch) {
+		delete(p.Broker.journal, p.Name)
+	}
+	changed := state.LeaderEpoch != p.Epoch || leads != (p.Leader != nil)
+	p.Epoch, p.leaderID = state.LeaderEpoch, state.Leader
+	switch {
+	case leads && changed:
+		p.lead(s)
+	case leads:
+		p.applyEffects(p.Leader.Step(core.ImageChanged{State: s, NowMs: p.w.Now}))
+	case p.follower == nil:
+		if p.follower = core.NewFollower(state.LeaderEpoch); p.Leader != nil {
+			p.follower.Resigned(p.Leader)
+		}
+		p.resign()
+	default:
+		p.follower.Elected(state.LeaderEpoch)
+	}
+	if p.follower != nil {
+		p.follower.Observe(state.LeaderEpoch, state.Leader, slices.Contains(state.ISR, p.Broker.ID))
+	}
+}
+
+func (p *Replica) coreState(im *image.Image, state *image.Partition) core.State {
+	minISR := 1
+	if v, ok := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: p.Name.Topic}, "min.insync.replicas"); ok {
+		minISR = int(v[0] - '0')
+	}
+	s := core.State{LeaderEpoch: state.LeaderEpoch, PartitionEpoch: state.PartitionEpoch, ISR: state.ISR, MinISR: minISR}
+	for _, id := range state.Replicas {
+		r := core.Replica{ID: id, Epoch: kafka.NoBrokerEpoch}
+		if b := im.Broker(id); b != nil {
+			r.Epoch, r.Active, r.FastFailover = b.Epoch, b.Active(), b.SupportsFastFailover()
+		}
+		s.Replicas = append(s.Replicas, r)
+	}
+	return s
+}
+
+// lead starts a leader epoch.
+func (p *Replica) lead(s core.State) {
+	p.Log.AssignEpochStart(s.LeaderEpoch, p.Log.LogEnd())
+	p.deposedAt = 0
+	p.w.oracle.elected(p, s.LeaderEpoch)
+	if p.Leader != nil {
+		p.applyEffects(p.Leader.Step(core.ImageChanged{State: s, NowMs: p.w.Now}))
+		return
+	}
+	p.follower = nil
+	p.leaderships++
+	p.w.Tracef("broker %d leads %s in epoch %d from offset %d, high watermark %d",
+		p.Broker.ID, p.Name, s.LeaderEpoch, p.Log.LogEnd(), p.Log.HighWatermark())
+	p.w.Event("leader elected")
+	var e core.Effects
+	p.Leader, e = core.NewLeader(core.LeaderOptions{Self: p.Broker.ID, LagMaxMs: p.w.lagMaxMs(), SlowFollowerMs: slowFollowerMs, State: s, End: p.Log.LogEnd(),
+		HighWatermark: p.Log.HighWatermark(), Proposed: p.Broker.journal[p.Name], NowMs: p.w.Now})
+	p.applyEffects(e)
+}
+
+// resign ends leadership and fails the waiting produce requests.
+func (p *Replica) resign() {
+	p.Leader, p.proposal = nil, nil
+	p.release()
+}
+
+func (p *Replica) applyEffects(e core.Effects) {
+	if e.HighWatermarkMoved {
+		p.Log.SetHighWatermark(p.Leader.HighWatermark())
+		p.w.oracle.committed(p)
+	}
+	if e.Propose != nil {
+		if p.proposal = e.Propose; e.Propose.Expands() {
+			p.Broker.journal[p.Name] = e.Propose
+		}
+	}
+	p.release()
+}
+
+// release completes the parked requests that no longer need to wait.
+func (p *Replica) release() {
+	kept := p.parked[:0]
+	for _, q := range p.parked {
+		switch err, done := p.reached(q); {
+		case done:
+			q.answer(err)
+		default:
+			kept = append(kept, q)
+		}
+	}
+	p.parked = kept
+}
+
+// reached corresponds to Partition.checkEnoughReplicasReachOffset in Apache Kafka.
+func (p *Replica) reached(q parked) (error, bool) {
+	switch {
+	case p.Leader == nil || p.leaderships != q.leaderships:
+		return errcode.New(errcode.NotLeaderOrFollower, "no longer the leader"), true
+	case p.Leader.HighWatermark() < q.upTo:
+		return nil, false
+	case p.Leader.UnderMinISR():
+		return errcode.New(errcode.NotEnoughReplicasAfterAppend, "not enough in-sync replicas"), true
+	default:
+		return nil, true
+	}
+}
+
+func (p *Replica) tick() {
+	if p.Leader == nil {
+		return
+	}
+	e := p.Leader.Step(core.Tick{NowMs: p.w.Now})
+	if e.Propose != nil {
+		p.w.lagShrinks[partitionVersion{p.Name, e.Propose.PartitionEpoch}] = true
+	}
+	if p.applyEffects(e); p.Broker.fastFailover() {
+		p.evaluateSample()
+		p.checkLease()
+	}
+}
+
+// Produce appends a client's batch with acks=all.
+func (p *Replica) Produce(records []byte, respond func(kafka.Offset, error)) {
+	switch {
+	case p.Broker.stalledDisk > 0: // the request times out
+	case p.Broker.lowDisk > 0:
+		respond(0, errcode.KafkaStorageError.Err())
+	default:
+		p.Write(records, storage.AppendOptions{Origin: producer.Client, NowMs: p.Broker.WallClock()}, respond)
+	}
+}
+
+// Write appends a batch from a client or a coordinator and responds once it is committed.
+func (p *Replica) Write(records []byte, o storage.AppendOptions, respond func(kafka.Offset, error)) {
+	if p.Leader == nil {
+		respond(0, errcode.New(errcode.NotLeaderOrFollower, "not the leader"))
+		return
+	}
+	if p.Leader.UnderMinISR() {
+		p.w.Event("produce rejected under min ISR")
+		respond(0, errcode.New(errcode.NotEnoughReplicas, "not enough in-sync replicas"))
+		return
+	}
+	if p.Deposed() {
+		p.w.Event("zombie leader appended")
+	}
+	done, err := p.Log.AppendLeader(records, p.Leader.Epoch(), o)
+	if err != nil {
+		respond(0, err)
+		return
+	}
+	if done.Duplicate {
+		p.w.Event("duplicate batch detected")
+	} else {
+		p.Appended(done.Last + 1)
+		p.Leader.StartSample(p.w.Now)
+	}
+	p.parked = append(p.parked, parked{upTo: done.Last + 1, leaderships: p.leaderships, answer: func(err error) { respond(done.First, err) }})
+	p.release()
+}
+
+// Appended reports a new log end offset to the leader core.
+func (p *Replica) Appended(end kafka.Offset) {
+	p.applyEffects(p.Leader.Step(core.Appended{End: end, NowMs: p.w.Now}))
+}
+
+// Deposed reports whether the controllers have started a later leader epoch than the replica's.
+func (p *Replica) Deposed() bool { return p.EpochEnded(p.Epoch) }
+
+// EpochEnded reports whether the controllers have started a later leader epoch than the given one.
+func (p *Replica) EpochEnded(epoch kafka.LeaderEpoch) bool {
+	latest := PartitionIn(p.w.Latest(), p.Name)
+	return latest != nil && latest.LeaderEpoch > epoch
+}
+
+// proposeAgain sends the leader's pending ISR change, retrying until it is decided.
+func (p *Replica) proposeAgain() {
+	change := p.proposal
+	if p.Leader == nil || change == nil || p.altering.Busy(p.w.Now) {
+		return
+	}
+	if p.Leader.Proposed() != change {
+		p.proposal = nil
+		return
+	}
+	req := kmsg.NewPtrAlterPartitionRequest()
+	req.Version = 3
+	req.BrokerID, req.BrokerEpoch = int32(p.Broker.ID), int64(p.Broker.epoch)
+	t := kmsg.NewAlterPartitionRequestTopic()
+	t.TopicID = p.TopicID
+	part := kmsg.NewAlterPartitionRequestTopicPartition()
+	part.Partition, part.LeaderEpoch, part.PartitionEpoch = int32(p.Name.Partition), int32(change.LeaderEpoch), int32(change.PartitionEpoch)
+	for _, m := range change.ISR {
+		e := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
+		e.BrokerID, e.BrokerEpoch = int32(m.ID), int64(m.Epoch)
+		if m.ID == p.Broker.ID {
+			e.BrokerEpoch = int64(p.Broker.epoch)
+		}
+		part.NewEpochISR = append(part.NewEpochISR, e)
+	}
+	t.Partitions = append(t.Partitions, part)
+	req.Topics = append(req.Topics, t)
+	call := p.altering.Begin(p.w.Now)
+	p.w.Event("ISR change proposed")
+	p.w.callController(p.Broker.Node(), p.Broker.pickController(), req, func(r kmsg.Response) {
+		if p.altering.Done(call) {
+			p.altered(change, r)
+		}
+	})
+	p.w.proposed(p, change)
+}
+
+func (p *Replica) altered(change *core.Proposal, r kmsg.Response) {
+	a := core.AlterPartitionResult{Proposal: change, Outcome: core.Failed, NowMs: p.w.Now}
+	if resp, ok := r.(*kmsg.AlterPartitionResponse); ok && resp.ErrorCode == 0 && len(resp.Topics) == 1 {
+		part := resp.Topics[0].Partitions[0]
+		a.Outcome, a.PartitionEpoch = core.OutcomeOf(errcode.Code(part.ErrorCode)), kafka.PartitionEpoch(part.PartitionEpoch)
+	}
+	if a.Withdrawn() && p.Broker.journal[p.Name] == change {
+		delete(p.Broker.journal, p.Name)
+	}
+	if p.Leader != nil {
+		p.applyEffects(p.Leader.Step(a))
+	}
+}
+
+// position returns the log's end offset, high watermark and last epoch.
+func (p *Replica) position() core.Position {
+	return core.Position{End: p.Log.LogEnd(), HighWatermark: p.Log.HighWatermark(), LastEpoch: p.Log.LatestEpoch()}
+}
+
+// fetch sends a follower fetch to the leader.
+func (p *Replica) fetch() {
+	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.Busy(p.w.Now) {
+		return
+	}
+	if p.Broker.slowFetches > 0 && !p.w.Chance(100) {
+		return
+	}
+	fetchReq, ok := p.follower.NextFetch(p.position())
+	if !ok {
+		return
+	}
+	call, leader := p.fetching.Begin(p.w.Now), p.w.Brokers[p.leaderID]
+	me, epoch, instance := p.Broker.ID, p.Broker.epoch, p.Broker.Starts
+	p.w.Net.Send(p.Broker.Node(), leader.Node(), func() {
+		a, records, ok := leader.serve(p.Name, me, epoch, fetchReq)
+		p.w.Net.Send(leader.Node(), p.Broker.Node(), func() {
+			p.Broker.monitor.recordResponse(leader.ID, p.w.Now)
+			if p.Broker.Starts == instance && p.fetching.Done(call) && ok && p.Broker.stalledDisk == 0 {
+				p.applyFetch(fetchReq, a, records)
+			}
+		})
+	})
+}
+
+// serve handles a follower's fetch. It returns false for an error that the follower must retry.
+func (b *Broker) serve(
+	name kafka.TopicPartition, from kafka.BrokerID, epoch kafka.BrokerEpoch, fetchReq core.FetchRequest,
+) (a core.FetchResponse, records []byte, ok bool) {
+	a.Diverging = kafka.EpochOffset{Epoch: kafka.NoEpoch}
+	reachable := b.monitor.detector.RecordFetch(from, b.w.Now)
+	p := b.Replica(name)
+	if p == nil || p.Leader == nil || fetchReq.LeaderEpoch > p.Epoch || !p.Leader.Admits(from, epoch) {
+		return a, nil, false
+	}
+	if fetchReq.LeaderEpoch < p.Epoch {
+		a.Fenced = true
+		return a, nil, true
+	}
+	p.checkNoLossProven(from, fetchReq)
+	a.HighWatermark, a.LogStart, a.LogEnd = p.Log.HighWatermark(), p.Log.LogStart(), p.Log.LogEnd()
+	if fetchReq.LastEpoch != kafka.NoEpoch {
+		switch e, end := p.Log.EpochEnd(fetchReq.LastEpoch); {
+		case e == kafka.NoEpoch || end == kafka.NoOffset:
+			a.OutOfRange = true
+			return a, nil, true
+		case e < fetchReq.LastEpoch || end < fetchReq.Offset:
+			a.Diverging = kafka.EpochOffset{Epoch: e, Offset: end}
+			b.w.Event("divergence reported")
+			return a, nil, true
+		}
+	}
+	if fetchReq.Offset < a.LogStart || fetchReq.Offset > a.LogEnd {
+		a.OutOfRange = true
+		return a, nil, true
+	}
+	if fetchReq.Offset < a.LogEnd {
+		records = p.Read(fetchReq.Offset, a.LogEnd, b.w.fetchSize())
+		a.Records = len(records) > 0
+	}
+	p.applyEffects(p.Leader.Step(core.FollowerFetched{
+		ID: from, BrokerEpoch: epoch, Offset: fetchReq.Offset, LogStart: a.LogStart, Faulty: !reachable || b.w.Brokers[from].stalledDisk > 0, NowMs: b.w.Now,
+	}))
+	return a, records, true
+}
+
+// Read returns complete batches starting at an offset.
+func (p *Replica) Read(from, upTo kafka.Offset, maxBytes int) []byte {
+	s, err := p.Log.Read(from, maxBytes, upTo, true)
+	if err != nil {
+		p.w.Failf("ConsistentRead", "broker %d failed to read %s at offset %d: %v", p.Broker.ID, p.Name, from, err)
+	}
+	if s.Len() == 0 {
+		return nil
+	}
+	defer s.Release()
+	data, err := s.AppendTo(nil)
+	if err != nil {
+		panic(err)
+	}
+	return data
+}
+
+// applyFetch applies a fetch response to the log, as the follower core decides.
+func (p *Replica) applyFetch(fetchReq core.FetchRequest, a core.FetchResponse, records []byte) {
+	if p.follower == nil {
+		return
+	}
+	d, ok := p.follower.HandleResponse(fetchReq, a, p.position(), func(e kafka.LeaderEpoch) kafka.EpochOffset {
+		epoch, end := p.Log.EpochEnd(e)
+		return kafka.EpochOffset{Epoch: epoch, Offset: end}
+	})
+	if !ok {
+		return
+	}
+	var err error
+	switch {
+	case d.Truncate:
+		p.w.Tracef("broker %d truncates %s from offset %d to %d", p.Broker.ID, p.Name, p.Log.LogEnd(), d.To)
+		p.w.Event("follower truncated")
+		p.setAside(d)
+		err = p.Log.TruncateTo(d.To)
+	case d.Restart:
+		err = p.Log.TruncateFullyAndStartAt(d.To)
+	case d.Append:
+		err = p.append(records, d.UpToEpoch)
+	}
+	if err != nil {
+		p.w.Failf("LogMatching", "broker %d failed to apply a fetch from leader %d for %s at offset %d: %v", p.Broker.ID, p.leaderID, p.Name, fetchReq.Offset, err)
+	}
+	p.Log.SetHighWatermark(max(p.Log.HighWatermark(), d.HighWatermark))
+}
+
+// append appends the batches whose leader epoch is at most upTo.
+func (p *Replica) append(records []byte, upTo kafka.LeaderEpoch) error {
+	n := 0
+	for v, err := range batch.All(records) {
+		if err != nil {
+			return err
+		}
+		if v.Epoch() > upTo {
+			break
+		}
+		n += v.Size()
+	}
+	if n == 0 {
+		return nil
+	}
+	_, err := p.Log.AppendFollower(records[:n], p.Broker.WallClock())
+	return err
+}
+
+// fetchSize returns the size of a follower fetch. It is larger in runs with transactions, so that a follower that is catching up appends entire
+// transactions.
+func (w *World) fetchSize() int {
+	n := 1 + w.Rand.IntN(4<<10)
+	if w.Plan.Transactions {
+		n *= 16
+	}
+	return n
+}
