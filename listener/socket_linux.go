@@ -1,5 +1,3 @@
-//go:build !race
-
 package listener
 
 import (
@@ -54,6 +52,9 @@ func (t *transfer) once(call, fd uintptr) bool {
 			return false
 		case 0:
 			t.n = int(n)
+			if call == syscall.SYS_READ {
+				raceAfterRead(fd, t.bytes[:n])
+			}
 		}
 		t.errno = errno
 		return true
@@ -85,6 +86,7 @@ func (s *socket) writeNow(p []byte) int {
 	if len(p) == 0 || len(p) > maxRawTransfer {
 		return 0
 	}
+	raceBeforeWrite(p)
 	s.out = transfer{bytes: p}
 	_ = s.raw.Control(s.write) // if the socket is closed, the next write reports it
 	s.out.bytes = nil

@@ -2,9 +2,9 @@ package listener
 
 import (
 	"bytes"
-	"crypto/rand"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"slices"
 	"testing"
@@ -38,7 +38,7 @@ func TestSocketCompletesPartialWrites(t *testing.T) {
 	sock, far := socketPair(t)
 	_ = sock.SetWriteDeadline(time.Unix(1, 0))
 	sent := make([]byte, 16<<20) // more than the socket buffers of both ends
-	_, _ = rand.Read(sent)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
 	written := make(chan error, 1)
 	go func() {
 		to := deadlineWriter{sock, time.Minute}
