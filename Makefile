@@ -1,6 +1,6 @@
 # Shortcuts for developers. Every change must pass .ci/run.
 
-.PHONY: check test lint microbench fuzz ci soak package test-package pictures demo-migration
+.PHONY: check test-short test test-peers lint microbench fuzz ci soak package test-package pictures demo-migration
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-controllers bench-scale
 .PHONY: bench-readers bench-provision bench-migration bench-console bench-commits bench-failover-machines bench-failover-clients
 
@@ -8,8 +8,15 @@
 check:
 	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go build ./...; changed | xargs -r go vet; { changed; echo ./internal/lint; } | xargs go test'
 
+# The test tiers. Each includes the one before it (docs/internals/testing.md).
+test-short:
+	go test -short ./...
+
 test:
 	go test ./...
+
+test-peers:
+	.ci/run test
 
 lint:
 	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; go test ./internal/lint'

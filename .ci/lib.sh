@@ -3,9 +3,6 @@
 # The linter version is pinned, so that every machine reports the same findings.
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 
-# Tests that run on one goroutine and are slow with the race detector.
-sequential='CrashImages|CrashKeepsPrefix|CrashWhileASegmentIsShortened|HugeBatch|ValidateLargeRecords'
-
 # times holds the durations of the stages that passed, for the final summary.
 times=()
 
@@ -65,19 +62,17 @@ formatted() {
   [[ -z $changed ]] || { printf 'gofmt would change:\n%s\n' "$changed" >&2; return 1; }
 }
 
-# packages lists every package except the integration suites, which start processes and have their own stage.
-packages() { go list ./... | grep -v '/integration\(/\|$\)'; }
+# packages lists every package outside integration/.
+packages() { go list ./... | grep -v '^kvorum/integration/'; }
 
-# with PATTERN lists the packages outside integration/ that have a test file matching the pattern.
-with() { git grep -lE "$1" -- '*_test.go' | grep -v '^integration/\|/testdata/' | xargs -n 1 dirname | sort -u | sed 's|^|./|'; }
+# declared KIND lists the packages or tests of one kind, as the Go source declares them. internal/testtier/list describes the kinds.
+declared() { go run ./internal/testtier/list "$1"; }
 
-# concurrent lists the packages that can run goroutines. internal/lint forbids goroutines in pure packages, so a pure package is listed only if its tests use
-# concurrency.
-concurrent() {
-  local pure
-  pure=$(sed -nE 's/.*pure\("([^"]+)".*/kvorum\/\1/p' internal/lint/layers.go)
-  packages | grep -vxF "$pure"
-  with '^\s+go |"sync"|errgroup' | sed 's|^\.|kvorum|' | grep -xF "$pure"
+# test_declared KIND FLAG... runs only the tests of one kind.
+test_declared() {
+  local tests
+  tests=$(declared "$1") &&
+  cut -d ' ' -f 1 <<< "$tests" | uniq | xargs go test "${@:2}" -run "^($(cut -d ' ' -f 2 <<< "$tests" | sort -u | paste -sd '|'))\$"
 }
 
 # changed lists the packages with Go files that differ from main, including uncommitted changes. It omits integration/, which .ci/run covers.

@@ -2,19 +2,18 @@ package listener
 
 import (
 	"net"
-	"os"
 	"slices"
 	"testing"
 	"time"
+
+	"kvorum/internal/testtier"
 )
 
 // TestFlood opens 10,000 connections that each announce a 2 GiB frame. It fails if memory grows by more than 128 MiB, and logs another client's p99
 // latency before and during the flood. With both sides in one process on a busy 2-core machine, the p99 rose from 0.08-0.15 ms to 0.17-0.79 ms in
 // four runs (2.2 to 5.4 times). The test takes seconds and needs many file descriptors, so it runs only with KVORUM_SOAK=1.
 func TestFlood(t *testing.T) {
-	if os.Getenv("KVORUM_SOAK") == "" {
-		t.Skip("set KVORUM_SOAK=1 to run this test")
-	}
+	testtier.Soak(t)
 	l := start(t, func(c *Config) { c.MaxConnections = 20_000 }, bindEcho)
 	honest := dial(t, l)
 	_ = honest.SetDeadline(time.Now().Add(time.Minute))

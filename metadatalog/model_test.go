@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/protocol/batch"
 )
 
@@ -264,6 +265,7 @@ func TestAgainstOracle(t *testing.T) {
 // TestCrashKeepsPrefix simulates a power loss after a series of writes. The recovered state must be the state after one of the writes, no earlier
 // than the last synced write.
 func TestCrashKeepsPrefix(t *testing.T) {
+	testtier.Sequential(t)
 	rapid.Check(t, func(t *rapid.T) {
 		mem := vfs.NewCrashableMem()
 		s, err := Open("/store", Options{FS: mem})

@@ -10,13 +10,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/testtier"
 	"kvorum/protocol/errcode"
 )
 
 // TestCostBoundsDecoding checks that the computed cost is an upper bound on what kmsg allocates. It uses random frames, frames with unknown tags, and
 // frames in which one array has many minimal elements.
 func TestCostBoundsDecoding(t *testing.T) {
-	if raceEnabled {
+	if testtier.Race {
 		t.Skip("allocations are measured without the race detector")
 	}
 	r := rand.New(rand.NewPCG(3, 4))

@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testseeds"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/core"
 )
@@ -17,7 +18,7 @@ import (
 // TestMetadataAtEveryOffset applies random changes and records each published image. It then checks that the controller's files reproduce each image
 // at its offset, as far back as they are retained. Most offsets lie between two checkpoints.
 func TestMetadataAtEveryOffset(t *testing.T) {
-	seed := rand.Uint64()
+	seed, _ := testseeds.Range(t, 1)
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 	w := newTestController(t, func(cfg *ControllerConfig) {

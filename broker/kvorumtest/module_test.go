@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // TestInAnotherModule checks that the example in docs/get-started/go-tests.md compiles in another module, with the go.mod lines that the page shows.
@@ -32,9 +34,7 @@ func TestInAnotherModule(t *testing.T) {
 	// Without the optional replacements, Go downloads the four original modules and recompiles Pebble and dragonboat against them. Like other tests that
 	// download software, this one therefore runs only if KVORUM_PEERS enables it.
 	t.Run("required", func(t *testing.T) {
-		if mode := os.Getenv("KVORUM_PEERS"); mode != "on" && mode != "required" {
-			t.Skip("skipped: set KVORUM_PEERS=on or KVORUM_PEERS=required to run tests that download modules")
-		}
+		testtier.Peers(t)
 		runInModule(t, example, required, tidy+"go build ./...")
 	})
 	// With the replacements, the module has the same dependencies as this one, so nothing is downloaded.

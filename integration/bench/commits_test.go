@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // minRatio is the lowest ratio to the baseline's rate that does not count as a regression.
@@ -84,7 +85,7 @@ func baselineBinary(t *testing.T) string {
 	}
 	if named == "" {
 		if full {
-			t.Skip("skipped: KVORUM_BENCH_COMMIT is not set")
+			testtier.Manual(t, "KVORUM_BENCH_COMMIT")
 		}
 		return cluster.Binary(t)
 	}

@@ -16,6 +16,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
+	"kvorum/internal/testtier"
 )
 
 // nodeProperties are the broker configs of both implementations. The short deletion delay frees the disk space of a round soon after it ends. The
@@ -39,8 +40,8 @@ func propertiesOf(t *testing.T, binary string) map[string]string {
 func benchNode(t *testing.T, run func(t *testing.T, s side, node *cluster.Single)) {
 	for _, s := range []side{kvorum, apache} {
 		t.Run(string(s), func(t *testing.T) {
-			if s == apache && !full {
-				t.Skip("skipped: Apache Kafka runs only with KVORUM_BENCH=1")
+			if s == apache {
+				testtier.Manual(t, "KVORUM_BENCH")
 			}
 			run(t, s, formatNode(t, s))
 		})

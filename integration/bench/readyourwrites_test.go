@@ -12,6 +12,7 @@ import (
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/protocol/batch"
 )
 
@@ -21,8 +22,8 @@ func TestReadYourWrites(t *testing.T) {
 	const row = "UNKNOWN_TOPIC_OR_PARTITION immediately after CreateTopics with replication factor %d, Metadata + Produce"
 	run := func(s side, row, wait string, allRounds bool) {
 		t.Run(string(s)+"/wait="+wait, func(t *testing.T) {
-			if s != kvorum && !full {
-				t.Skip("skipped: Apache Kafka's controllers run only with KVORUM_BENCH=1")
+			if s != kvorum {
+				testtier.Manual(t, "KVORUM_BENCH")
 			}
 			o := cluster.Options{Size: 3}
 			if s == kvorum {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testseeds"
 )
 
 // TestNodeRebalanceDowntime measures how long partitions go unconsumed when a member of a KIP-848 consumer group joins, leaves or crashes, and how long a share
@@ -116,7 +116,7 @@ func (r *readers) measure(t *testing.T) {
 			end = change{"died", r.die}
 		}
 		for _, c := range []change{{"joined", r.join}, end} {
-			time.Sleep(2*time.Second + rand.N(5*time.Second)) // a random delay keeps the change out of phase with the heartbeats
+			time.Sleep(2*time.Second + testseeds.Duration(5*time.Second)) // a random delay keeps the change out of phase with the heartbeats
 			started := time.Now()
 			c.do(t)
 			r.settle(t)
@@ -279,7 +279,7 @@ func shareNewPartitions(t *testing.T, node *cluster.Single) {
 	}
 	var took []time.Duration
 	for n := range int32(sizes.readerChanges) {
-		time.Sleep(2*time.Second + rand.N(5*time.Second))
+		time.Sleep(2*time.Second + testseeds.Duration(5*time.Second))
 		started := time.Now()
 		if _, err := kadm.NewClient(c).CreatePartitions(ctx, 1, "jobs"); err != nil {
 			t.Fatal(err)

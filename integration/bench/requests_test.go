@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"kvorum/integration/kit/broker"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testseeds"
 	"kvorum/protocol/batch"
 )
 
@@ -138,7 +138,7 @@ func (c *smallClient) produce(ctx context.Context, address string, interval time
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: c.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: c.partition}}}}
 	part := &req.Topics[0].Partitions[0]
 	records, value := batch.NewBuilder(batch.Compression{}), randomBytes(smallValue)
-	next := time.Now().Add(rand.N(interval))
+	next := time.Now().Add(testseeds.Duration(interval))
 	for sequence := int32(0); ; sequence++ {
 		if sleep(ctx, time.Until(next)); ctx.Err() != nil {
 			return nil

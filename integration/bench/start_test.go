@@ -16,6 +16,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/metadatalog"
 	"kvorum/quorum/raft"
 )
@@ -85,10 +86,10 @@ func elect(t *testing.T) time.Duration {
 // with replication factor 3.
 func TestFirstRecord(t *testing.T) {
 	bench(t, func(t *testing.T, s side, format func(cluster.Options) *cluster.Quorum) {
-		if s != kvorum && !full {
+		if s != kvorum {
 			// Six Apache Kafka processes that start concurrently on two cores occasionally exceed their one-minute registration timeout. That failure would be
 			// unrelated to kvorum.
-			t.Skip("skipped: Apache Kafka's controllers run only with KVORUM_BENCH=1")
+			testtier.Manual(t, "KVORUM_BENCH")
 		}
 		kit := requireApache(t)
 		q := format(cluster.Options{Size: 3})
@@ -135,9 +136,7 @@ func firstRecord(ctx context.Context, bootstrap []string) error {
 // TestTimings compares Raft timing configs. A short election timeout detects a failed controller sooner, but is more likely to depose a controller
 // that is only busy. The last timing is the default, in which 0 heartbeat ticks means a third of the election ticks.
 func TestTimings(t *testing.T) {
-	if !full {
-		t.Skip("skipped: comparing Raft timings requires KVORUM_BENCH=1")
-	}
+	testtier.Manual(t, "KVORUM_BENCH")
 	for _, timing := range [][3]int{{5, 20, 2}, {10, 20, 2}, {10, 30, 0}} {
 		label := fmt.Sprintf("%d/%d/%d", timing[0], timing[1], timing[2])
 		t.Run(label, func(t *testing.T) {

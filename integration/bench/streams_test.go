@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // streamsLines is the number of input records, which is more than one round consumes.
@@ -19,9 +20,7 @@ const streamsLines = 4_000_000
 // TestKafkaStreams logs the throughput of a Kafka Streams word count with exactly-once semantics and a commit interval of 100 ms. The input is produced
 // in advance. The result is only logged.
 func TestKafkaStreams(t *testing.T) {
-	if !full {
-		t.Skip("skipped: requires KVORUM_BENCH=1; integration/compat/clients covers Kafka Streams")
-	}
+	testtier.Manual(t, "KVORUM_BENCH")
 	var both []*testCluster
 	for _, s := range comparedSides() {
 		c, _ := startCluster(t, s, "lines", transactionPartitions)

@@ -1,8 +1,11 @@
 package diskspace
 
 import (
+	"math/rand"
 	"testing"
 	"testing/quick"
+
+	"kvorum/internal/testseeds"
 )
 
 const mib = 1 << 20
@@ -60,7 +63,8 @@ func TestStateOfAnIdleDiskSettles(t *testing.T) {
 		}
 		return changes <= 2
 	}
-	if err := quick.Check(steady, &quick.Config{MaxCount: 100_000}); err != nil {
+	seed, _ := testseeds.Range(t, 1)
+	if err := quick.Check(steady, &quick.Config{MaxCount: 100_000, Rand: rand.New(rand.NewSource(int64(seed)))}); err != nil {
 		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-// Package testseeds selects the seeds that a simulation runs.
+// Package testseeds selects the seeds of simulations and other randomized tests. The seeds are fixed unless the environment sets others.
 package testseeds
 
 import (

@@ -9,9 +9,7 @@ import (
 // TestFrames checks that compressible and incompressible data round-trip using the buffers provided.
 func TestFrames(t *testing.T) {
 	random := make([]byte, 1<<20+1)
-	for i := range random {
-		random[i] = byte(rand.Uint32())
-	}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
 	for _, n := range []int{1, 100, 4096, 128 << 10, 128<<10 + 1, len(random)} {
 		for _, src := range [][]byte{random[:n], bytes.Repeat([]byte("kvorum "), n)[:n]} {
 			place := make([]byte, CompressBound(n))

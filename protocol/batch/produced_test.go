@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"kvorum/internal/testtier"
 	"kvorum/protocol/errcode"
 )
 
@@ -503,7 +504,7 @@ func BenchmarkValidate(b *testing.B) {
 
 // Validating a typical batch does not allocate, whether or not it is compressed.
 func TestValidateDoesNotAllocate(t *testing.T) {
-	if raceEnabled {
+	if testtier.Race {
 		t.Skip("sync.Pool drops items under the race detector")
 	}
 	for _, c := range codecs {

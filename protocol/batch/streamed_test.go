@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/internal/testtier"
 	"kvorum/protocol/errcode"
 )
 
 // max.message.bytes limits the compressed batch, so highly compressible records may be much larger.
 func TestValidateLargeRecords(t *testing.T) {
+	testtier.Sequential(t)
 	const records, size = 70, 1 << 20 // the total exceeds DefaultInflateLimit
 	value := bytes.Repeat([]byte("a document that repeats itself. "), size/32)
 	for _, c := range codecs[1:] {

@@ -3,7 +3,6 @@ package group
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/statelog/memlog"
+	"kvorum/internal/testseeds"
 	"kvorum/protocol/errcode"
 )
 
@@ -59,7 +59,7 @@ func committer(ctx context.Context, g *Groups, l *ledger, name string, partition
 		if g.commit(name, "t", partition, next) == errcode.None {
 			l.committed(key, next)
 		}
-		time.Sleep(time.Duration(rand.IntN(20)) * time.Millisecond)
+		time.Sleep(time.Duration(testseeds.Shared.IntN(20)) * time.Millisecond)
 	}
 }
 
@@ -74,18 +74,18 @@ func runMember(ctx context.Context, t *testing.T, g *Groups, l *ledger, name str
 			member = ""
 			continue
 		default:
-			time.Sleep(time.Duration(1+rand.IntN(50)) * time.Millisecond)
+			time.Sleep(time.Duration(1+testseeds.Shared.IntN(50)) * time.Millisecond)
 			continue
 		}
 		member = j.MemberID
 		if s := g.sync(ctx, name, j); s.ErrorCode == 0 {
 			l.synced(t, name, j.Generation)
 		} else {
-			time.Sleep(time.Duration(1+rand.IntN(50)) * time.Millisecond) // the client's retry backoff
+			time.Sleep(time.Duration(1+testseeds.Shared.IntN(50)) * time.Millisecond) // the client's retry backoff
 		}
 		for ctx.Err() == nil && g.heartbeat(name, j) == errcode.None {
-			time.Sleep(time.Duration(rand.IntN(1000)) * time.Millisecond)
-			if rand.IntN(30) == 0 {
+			time.Sleep(time.Duration(testseeds.Shared.IntN(1000)) * time.Millisecond)
+			if testseeds.Shared.IntN(30) == 0 {
 				break // rejoin to trigger a rebalance
 			}
 		}
@@ -108,13 +108,13 @@ func TestAcknowledgedOffsetsSurviveCrashes(t *testing.T) {
 				w.Go(func() { runMember(ctx, t, g, l, "members") })
 			}
 			w.Go(func() { faults(ctx, m) })
-			time.Sleep(time.Duration(rand.IntN(15_000)) * time.Millisecond)
+			time.Sleep(time.Duration(testseeds.Shared.IntN(15_000)) * time.Millisecond)
 			m.Lead() // fences the old coordinator's appends
 			cancel()
 			g.Close()
 			w.Wait()
 			m.Fail(nil)
-			m.Lose(rand.IntN(4))
+			m.Lose(testseeds.Shared.IntN(4))
 			checkOffsets(t, m, l, round)
 		}
 	})
@@ -123,8 +123,8 @@ func TestAcknowledgedOffsetsSurviveCrashes(t *testing.T) {
 // faults randomly fails appends and holds back the high watermark.
 func faults(ctx context.Context, m *memlog.Log) {
 	for ctx.Err() == nil {
-		time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond)
-		switch rand.IntN(3) {
+		time.Sleep(time.Duration(testseeds.Shared.IntN(1500)) * time.Millisecond)
+		switch testseeds.Shared.IntN(3) {
 		case 0:
 			m.Fail(errcode.NotEnoughReplicas.Err())
 		case 1:

@@ -22,6 +22,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
 )
 
@@ -152,9 +153,7 @@ func startStored(t *testing.T, dir string) (*Groups, int64) {
 
 // A coordinator with a real log is repeatedly killed with SIGKILL. Every offset that it acknowledged must survive.
 func TestAcknowledgedOffsetsSurviveAKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts and kills processes")
-	}
+	testtier.Default(t)
 	dir := t.TempDir()
 	acknowledged, generation := map[int32]int64{}, int32(0)
 	for range 4 {

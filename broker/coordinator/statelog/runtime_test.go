@@ -3,7 +3,6 @@ package statelog
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -13,6 +12,7 @@ import (
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
+	"kvorum/internal/testseeds"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -86,14 +86,14 @@ func TestJobsSurviveCrashes(t *testing.T) {
 							finishedJobs[job] = true
 							mu.Unlock()
 						}
-						time.Sleep(time.Duration(rand.IntN(50)) * time.Millisecond)
+						time.Sleep(time.Duration(testseeds.Shared.IntN(50)) * time.Millisecond)
 					}
 				})
 			}
-			for range rand.IntN(8) {
-				time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond)
-				m.Hold(rand.IntN(2) == 0)
-				if m.Fail(nil); rand.IntN(3) == 0 {
+			for range testseeds.Shared.IntN(8) {
+				time.Sleep(time.Duration(testseeds.Shared.IntN(1500)) * time.Millisecond)
+				m.Hold(testseeds.Shared.IntN(2) == 0)
+				if m.Fail(nil); testseeds.Shared.IntN(3) == 0 {
 					m.Fail(errcode.NotEnoughReplicas.Err())
 				}
 			}
@@ -102,7 +102,7 @@ func TestJobsSurviveCrashes(t *testing.T) {
 			o.close()
 			clients.Wait()
 			m.Fail(nil)
-			m.Lose(rand.IntN(4))
+			m.Lose(testseeds.Shared.IntN(4))
 			checkJobsSurvived(t, m, executed, counted, finishedJobs)
 		}
 		if len(finishedJobs) == 0 || len(counted) != 4 {

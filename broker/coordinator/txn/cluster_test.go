@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -17,6 +16,7 @@ import (
 	"kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testleak"
+	"kvorum/internal/testseeds"
 	"kvorum/protocol/errcode"
 )
 
@@ -126,7 +126,7 @@ func (b broker) Do(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if rand.IntN(20) < b.errorRate {
+	if testseeds.Shared.IntN(20) < b.errorRate {
 		return nil, io.ErrUnexpectedEOF
 	}
 	req := r.(*kmsg.WriteTxnMarkersRequest)
@@ -171,7 +171,7 @@ func (b broker) write(topic string, m *kmsg.WriteTxnMarkersRequestMarker) errcod
 	switch {
 	case b.leaders[topic] != b.id:
 		return errcode.NotLeaderOrFollower
-	case rand.IntN(10) < b.errorRate:
+	case testseeds.Shared.IntN(10) < b.errorRate:
 		return errcode.NotEnoughReplicas
 	}
 	e := markerKey{topic, core.Producer{ID: kafka.ProducerID(m.ProducerID), Epoch: m.ProducerEpoch}}

@@ -3,7 +3,6 @@ package txn
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testseeds"
 	"kvorum/protocol/errcode"
 )
 
@@ -70,16 +70,16 @@ func TestTransactionsSurviveCrashes(t *testing.T) {
 							acked[e] = commit
 							mu.Unlock()
 						}
-						time.Sleep(time.Duration(rand.IntN(50)) * time.Millisecond)
+						time.Sleep(time.Duration(testseeds.Shared.IntN(50)) * time.Millisecond)
 					}
 				})
 			}
-			for range rand.IntN(8) {
-				time.Sleep(time.Duration(rand.IntN(1500)) * time.Millisecond)
-				c.disturb(rand.IntN(6))
-				c.lead(topics[rand.IntN(3)], kafka.BrokerID(rand.IntN(4)+1))
-				m.Hold(rand.IntN(2) == 0)
-				if m.Fail(nil); rand.IntN(3) == 0 {
+			for range testseeds.Shared.IntN(8) {
+				time.Sleep(time.Duration(testseeds.Shared.IntN(1500)) * time.Millisecond)
+				c.disturb(testseeds.Shared.IntN(6))
+				c.lead(topics[testseeds.Shared.IntN(3)], kafka.BrokerID(testseeds.Shared.IntN(4)+1))
+				m.Hold(testseeds.Shared.IntN(2) == 0)
+				if m.Fail(nil); testseeds.Shared.IntN(3) == 0 {
 					m.Fail(errcode.NotEnoughReplicas.Err())
 				}
 			}
@@ -88,7 +88,7 @@ func TestTransactionsSurviveCrashes(t *testing.T) {
 			o.Close()
 			producers.Wait()
 			m.Fail(nil)
-			m.Lose(rand.IntN(4))
+			m.Lose(testseeds.Shared.IntN(4))
 			if round%5 == 4 {
 				c.settle(m, acked)
 			}
@@ -105,11 +105,11 @@ func produce(ctx context.Context, o *Coordinator, id string, topics []string) ma
 	if p.Code != errcode.None {
 		return nil
 	}
-	some := topics[:1+rand.IntN(len(topics))]
+	some := topics[:1+testseeds.Shared.IntN(len(topics))]
 	if add(ctx, o, id, p.Producer, some...) != errcode.None {
 		return nil
 	}
-	commit := rand.IntN(3) > 0
+	commit := testseeds.Shared.IntN(3) > 0
 	next := o.EndTransaction(ctx, core.End{TransactionalID: id, Producer: p.Producer, Commit: commit, Version: 2})
 	if next.Code != errcode.None {
 		return nil

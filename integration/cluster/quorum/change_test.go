@@ -3,7 +3,6 @@ package quorum
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testseeds"
 )
 
 // TestAddAndRemoveControllers grows a quorum of combined nodes from one voter to three and shrinks it again under load, killing a node during each
@@ -64,7 +64,7 @@ func TestAddAndRemoveControllers(t *testing.T) {
 			}
 		}
 		for voters := s.voters(); len(voters) > 1; voters = s.voters() {
-			id := voters[rand.IntN(len(voters))]
+			id := voters[testseeds.Shared.IntN(len(voters))]
 			if turn%3 == 0 { // Remove the active controller, so that another one must take over.
 				id = s.node(s.q.Active(ctx, t)).ID
 			}
@@ -131,7 +131,7 @@ func (s *testCluster) changeWhileOneDies(kit *peer.Kit, verb string, id int32, t
 	case 1:
 		victim = s.node(s.q.Active(s.ctx, s.t))
 	case 2:
-		victim = s.node(rand.IntN(len(s.q.Controllers)))
+		victim = s.node(testseeds.Shared.IntN(len(s.q.Controllers)))
 	}
 	var wait func() (string, int)
 	if kit == nil {
@@ -139,7 +139,7 @@ func (s *testCluster) changeWhileOneDies(kit *peer.Kit, verb string, id int32, t
 	} else {
 		wait = s.launchTool(kit, verb, s.node(int(id)-1))
 	}
-	start, pause := time.Now(), rand.N(1500*time.Millisecond)
+	start, pause := time.Now(), testseeds.Duration(1500*time.Millisecond)
 	time.Sleep(pause) // Kill at a random time.
 	victim.Kill()
 	victim.Start(s.t)

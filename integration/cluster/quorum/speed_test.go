@@ -16,13 +16,12 @@ import (
 	"kvorum/broker/quorumrecovery"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // TestRecoverySpeed recovers the quorum of a cluster with KVORUM_PARTITIONS partitions on two brokers, and logs the duration of each step.
 func TestRecoverySpeed(t *testing.T) {
-	if os.Getenv("KVORUM_PARTITIONS") == "" {
-		t.Skip("skipped: set KVORUM_PARTITIONS to the number of partitions to recover")
-	}
+	testtier.Manual(t, "KVORUM_PARTITIONS")
 	wanted := envInt(t, "KVORUM_PARTITIONS")
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Minute)
 	defer cancel()

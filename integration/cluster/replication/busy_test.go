@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/internal/testtier"
 )
 
 // busyProcesses is the number of CPU-bound processes, and thus the machine's load average after a few minutes.
@@ -17,9 +20,10 @@ const busyProcesses = 20
 // TestBusyMachineFencesNoBroker starves the brokers of CPU time, so that they are slow but alive. No broker may be fenced as hanging, as dead or for an
 // expired session.
 func TestBusyMachineFencesNoBroker(t *testing.T) {
-	length, err := time.ParseDuration(os.Getenv("KVORUM_BUSY"))
+	testtier.Soak(t, "KVORUM_BUSY")
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("KVORUM_BUSY"), "1h"))
 	if err != nil {
-		t.Skip("skipped: set KVORUM_BUSY to how long the test may saturate the CPU, for example 1h")
+		t.Fatalf("invalid KVORUM_BUSY: %v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), length+30*time.Minute)
 	defer cancel()

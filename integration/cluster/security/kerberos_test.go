@@ -22,6 +22,7 @@ import (
 	"kvorum/integration/kit/kdc"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 	"kvorum/migration/zk"
 	"kvorum/security/login"
 )
@@ -102,7 +103,7 @@ func (r *realm) file(principal, keytab string) string {
 // TestKerberos produces with several client libraries, using Kerberos, to a kvorum and an Apache Kafka broker, and consumes all the records. It also
 // checks that a principal without ACLs is denied, and that clients with tickets keep working after the KDC has stopped.
 func TestKerberos(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	r := start(ctx, t)
@@ -228,7 +229,7 @@ func (r *realm) commands(ctx context.Context) {
 
 // TestZooKeeperWithKerberos checks authentication against a real ZooKeeper that requires a Kerberos ticket.
 func TestZooKeeperWithKerberos(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	k := kdc.Start(t)

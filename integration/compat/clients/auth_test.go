@@ -15,6 +15,7 @@ import (
 	"kvorum/config"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testoauth"
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -72,7 +73,7 @@ func authClients(t *testing.T) []authClient {
 // TestEveryAuthMethod checks that each client authenticates with every method that it supports, over TLS 1.2 and 1.3. The client must produce,
 // consume in a group, continue after its session expires, and get Kafka's authorization error for a forbidden topic.
 func TestEveryAuthMethod(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	provider := testoauth.New(t, time.Hour)

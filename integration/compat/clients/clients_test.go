@@ -14,6 +14,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // count is the number of records that each client produces with each codec.
@@ -66,7 +67,7 @@ var clients = []struct {
 
 // TestClients has each client produce to and consume from its own topic. franz-go and the Java client also consume every topic.
 func TestClients(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx := context.Background()
 	node := single(ctx, t)
 	for _, c := range clients {

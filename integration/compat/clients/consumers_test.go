@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // TestConsumerProtocol runs consumers with the consumer group protocol (KIP-848). librdkafka consumes the records that it produced. The Java client
 // consumes the same records in a group of its own, and then joins librdkafka's group, which has committed all but the latest records.
 func TestConsumerProtocol(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	j := job{single(ctx, t).Bootstrap, "orders", "billing", []string{"none", "lz4"}}

@@ -12,13 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // TestCommitResumedTransaction commits a transaction twice from a client other than the client that began it, as Flink does after a restart. The
 // second client knows only the producer ID and epoch of the transaction. Both transaction protocol versions support this.
 func TestCommitResumedTransaction(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)

@@ -9,12 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // TestStreams counts records by key with Kafka Streams and exactly-once semantics while the node is killed and restarted. Each count of each key must
 // appear exactly once, in order.
 func TestStreams(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	for _, protocol := range []string{"classic", "streams"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel() // the subtests mostly wait

@@ -16,6 +16,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // producers lists the transactional clients. Each aborts one transaction and commits another that contains the job's values. If the job has a group,
@@ -71,7 +72,7 @@ func TestTransactions(t *testing.T) {
 // TestTransactionEdgeCases runs librdkafka through edge cases: producers that are fenced, die or have their records deleted, and transactions that
 // contain only offsets or only aborted records.
 func TestTransactionEdgeCases(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
@@ -191,7 +192,7 @@ func readCommitted(ctx context.Context, j job, n int) (values []string, err erro
 // TestReadProcessWrite copies a topic in transactions, aborts every third transaction, and restarts the node partway through. The target topic must
 // have each record exactly once, and the group must have consumed all records.
 func TestReadProcessWrite(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)
@@ -212,7 +213,7 @@ func TestReadProcessWrite(t *testing.T) {
 
 // TestJavaReadProcessWrite is like TestReadProcessWrite, but uses the Java clients of both transaction protocol versions, each on its own topics.
 func TestJavaReadProcessWrite(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	node := single(ctx, t)

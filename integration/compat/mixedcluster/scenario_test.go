@@ -19,6 +19,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/printed"
+	"kvorum/internal/testtier"
 )
 
 // update makes the test write the output for Apache Kafka's controllers to testdata.
@@ -46,8 +47,8 @@ func TestClientOutputMatchesApacheKafka(t *testing.T) {
 	for _, impl := range []string{"apache", "kvorum"} {
 		for _, mix := range mixes {
 			t.Run(impl+"/"+mix.name, func(t *testing.T) {
-				if impl == "apache" && !*update && os.Getenv("KVORUM_APACHE") != "all" {
-					t.Skip("skipped: the output for this cluster is recorded; set KVORUM_APACHE=all to check the recording")
+				if impl == "apache" && !*update {
+					testtier.Manual(t, "KVORUM_APACHE=all") // Other runs rely on the recording.
 				}
 				start := time.Now()
 				s := &scenario{T: t, ctx: context.Background()}

@@ -15,6 +15,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // update makes the tests write Apache Kafka's responses to testdata.
@@ -49,8 +50,8 @@ func TestResponsesMatchApacheKafka(t *testing.T) {
 func (s scenario) compare(t *testing.T) {
 	ctx := context.Background()
 	t.Run("apache", func(t *testing.T) {
-		if !*update && os.Getenv("KVORUM_APACHE") != "all" {
-			t.Skip("skipped: Apache Kafka's responses are recorded; set KVORUM_APACHE=all to check the recording")
+		if !*update {
+			testtier.Manual(t, "KVORUM_APACHE=all") // Other runs rely on the recording.
 		}
 		kit := peer.Require(t, cmp.Or(s.version, peer.V43))
 		transcript := s.record(ctx, t, func(p map[string]string) *cluster.Single {

@@ -15,6 +15,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/printed"
 	"kvorum/internal/testcert"
+	"kvorum/internal/testtier"
 )
 
 // securedNode is a kvorum or Apache Kafka node with an authorizer and a SASL_SSL listener. The super user admin has the password "secret".
@@ -102,8 +103,8 @@ func TestToolOutputOnSecuredNode(t *testing.T) {
 		c.Stop(t)
 	}
 	t.Run("apache", func(t *testing.T) {
-		if !*update && os.Getenv("KVORUM_APACHE") != "all" {
-			t.Skip("skipped: the tool output for Apache Kafka is recorded; set KVORUM_APACHE=all to check the recording")
+		if !*update {
+			testtier.Manual(t, "KVORUM_APACHE=all") // Other runs rely on the recording.
 		}
 		runSteps(t, cluster.FormatSingleApache(ctx, t, kit, driver, nil))
 	})

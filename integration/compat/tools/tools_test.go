@@ -12,6 +12,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/printed"
+	"kvorum/internal/testtier"
 )
 
 // update makes the tests write the tool output for Apache Kafka to testdata.
@@ -32,8 +33,8 @@ func TestToolOutputMatchesApacheKafka(t *testing.T) {
 	properties := map[string]string{"num.partitions": "1", "offsets.topic.num.partitions": "3", "auto.create.topics.enable": "false",
 		"transaction.state.log.num.partitions": "4"}
 	t.Run("apache", func(t *testing.T) {
-		if !*update && os.Getenv("KVORUM_APACHE") != "all" {
-			t.Skip("skipped: the tool output for Apache Kafka is recorded; set KVORUM_APACHE=all to check the recording")
+		if !*update {
+			testtier.Manual(t, "KVORUM_APACHE=all") // Other runs rely on the recording.
 		}
 		server := peer.Require(t, peer.V44) // the tools are from 4.3.1, but the node is the release that kvorum implements
 		transcript := runSteps(ctx, t, kit, driver, cluster.FormatSingleApache(ctx, t, server, server.StartDriver(t), properties))

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // minPassed is the number of cases that must pass in a complete run. It detects a change that makes the runner overlook tests.
@@ -19,9 +21,7 @@ const minPassed = 480
 
 // TestApacheKafka runs all of Apache Kafka's published @ClusterTest methods, as subtests named CLASS/METHOD.
 func TestApacheKafka(t *testing.T) {
-	if os.Getenv("KVORUM_SOAK") == "" {
-		t.Skip("set KVORUM_SOAK=1 to run it")
-	}
+	testtier.Soak(t)
 	s := newApacheSuite(t, setting(t, "KVORUM_PARALLEL", 4))
 	s.attempts = setting(t, "KVORUM_ATTEMPTS", 1)
 	s.run(t, slices.Sorted(maps.Keys(s.selectors)))

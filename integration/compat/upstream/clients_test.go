@@ -21,6 +21,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // update makes the test run the suites against Apache Kafka and record which tests pass.
@@ -86,9 +87,7 @@ var replicated = suite{
 
 // TestReplicated runs franz-go's suite against three brokers with replication factor 3.
 func TestReplicated(t *testing.T) {
-	if os.Getenv("KVORUM_SUITES") != "replicated" {
-		t.Skip("set KVORUM_SUITES=replicated to run it")
-	}
+	testtier.Manual(t, "KVORUM_SUITES=replicated")
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	s := &replicated
@@ -105,7 +104,7 @@ func TestSuites(t *testing.T) {
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
-			peer.SkipUnlessEnabled(t)
+			testtier.Peers(t)
 			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			if *update {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
+	"kvorum/internal/testseeds"
 )
 
 const (
@@ -65,9 +65,9 @@ func (l *load) spawn(n int, work func(ctx context.Context, i int)) (stop func())
 
 func (l *load) pause() {
 	if time.Now().UnixMilli() < l.busyUntil.Load() {
-		time.Sleep(rand.N(busyPause))
+		time.Sleep(testseeds.Duration(busyPause))
 	} else {
-		time.Sleep(rand.N(idlePause))
+		time.Sleep(testseeds.Duration(idlePause))
 	}
 }
 

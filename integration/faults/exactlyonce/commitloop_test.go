@@ -2,22 +2,20 @@ package exactlyonce
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // TestCommitLoop runs short transactions from Java 4.4 producers. That client occasionally sends EndTxn before the transaction's only record, and the
 // coordinator must then reject the commit (docs/operate/transactions.md). No commit may fail for another reason, and each successful commit must
 // leave one record.
 func TestCommitLoop(t *testing.T) {
-	if os.Getenv("KVORUM_SOAK") == "" {
-		t.Skip("skipped: set KVORUM_SOAK=1 to run 200,000 transactions")
-	}
+	testtier.Soak(t)
 	const producers = 8
 	kit, w := peer.Require(t, peer.V44), start(t)
 	total := envInt(t, "KVORUM_TRANSACTIONS", 100_000)

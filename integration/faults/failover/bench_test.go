@@ -5,12 +5,13 @@ package failover
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testseeds"
+	"kvorum/internal/testtier"
 )
 
 // failoverLimit is how long a round waits for the load to resume. It exceeds 1.5 times replica.lag.time.max.ms, the longest that an ISR takes to shrink.
@@ -18,7 +19,7 @@ func failoverLimit(t *testing.T) time.Duration { return envDuration(t, "KVORUM_L
 
 // TestBenchFailover prints a table of the outage that each fault causes, for each implementation and topology.
 func TestBenchFailover(t *testing.T) {
-	skipUnlessSet(t, "KVORUM_BENCH")
+	testtier.Manual(t, "KVORUM_BENCH")
 	rounds, testbeds := cluster.EnvInt(t, "KVORUM_ROUNDS", 20), newPool(t, 1)
 	for _, implementation := range envList(t, "KVORUM_BROKER", kvorum, apache) {
 		for _, topology := range selectedTopologies(t) {
@@ -64,7 +65,7 @@ func benchApache(testbeds *pool, topology string, rounds int, results *table) {
 }
 
 func (b *testbed) benchRound(f fault, round int, results *table) outcome {
-	time.Sleep(rand.N(500 * time.Millisecond)) // Vary the phase of the nodes' timers.
+	time.Sleep(testseeds.Duration(500 * time.Millisecond)) // Vary the phase of the nodes' timers.
 	o := b.measure(f, round, b.load.probes, failoverLimit(b.t))
 	results.add(f, round, o)
 	return o

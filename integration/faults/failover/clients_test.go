@@ -18,6 +18,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testrepo"
+	"kvorum/internal/testtier"
 )
 
 // The tuned client configs. KVORUM_JAVA_CONFIGS and KVORUM_LIBRDKAFKA_CONFIGS replace them.
@@ -30,7 +31,7 @@ const (
 // TestBenchClients measures the outage that the Java client and librdkafka see on the reference cluster, with default and with tuned configs. Each
 // client has a producer, and a group consumer that reads the records of the testbed's load. The column Produce is the outage of that load.
 func TestBenchClients(t *testing.T) {
-	skipUnlessSet(t, "KVORUM_BENCH")
+	testtier.Manual(t, "KVORUM_BENCH")
 	kit, python, testbeds := peer.Require(t, peer.V44), peer.Python(t), newPool(t, 1)
 	java, librdkafka := cmp.Or(os.Getenv("KVORUM_JAVA_CONFIGS"), tunedJava), cmp.Or(os.Getenv("KVORUM_LIBRDKAFKA_CONFIGS"), tunedLibrdkafka)
 	applications := []application{

@@ -11,12 +11,13 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/network"
+	"kvorum/internal/testtier"
 )
 
 // TestRandomMachineFaults injects random faults, and checks that the cluster recovers by itself and loses nothing. Each round has its own cluster and
 // seed, so KVORUM_SEED=N KVORUM_ROUNDS=1 repeats the faults of the subtest seed-N.
 func TestRandomMachineFaults(t *testing.T) {
-	skipUnlessSet(t, "KVORUM_SOAK")
+	testtier.Soak(t)
 	first, rounds, topologies := cluster.EnvInt(t, "KVORUM_SEED", 1), cluster.EnvInt(t, "KVORUM_ROUNDS", 200), selectedTopologies(t)
 	testbeds := newPool(t, 3)
 	var records atomic.Int64

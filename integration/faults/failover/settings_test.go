@@ -53,13 +53,6 @@ func selectedFaults(t *testing.T, topology string, defaults ...string) []fault {
 	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !slices.Contains(names, f.name) || f.only != "" && f.only != topology })
 }
 
-func skipUnlessSet(t *testing.T, name string) {
-	t.Helper()
-	if os.Getenv(name) == "" {
-		t.Skipf("skipped: requires %s=1", name)
-	}
-}
-
 // pool runs up to KVORUM_PARALLEL subtests concurrently. The subtests mostly wait, so the limit is independent of the number of CPUs.
 type pool struct {
 	t       *testing.T

@@ -11,6 +11,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/network"
 	"kvorum/integration/kit/process"
+	"kvorum/internal/testtier"
 )
 
 // TestStableWhenAllDisksPause freezes all disks together for 2 s, as a shared storage system can.
@@ -23,7 +24,7 @@ func TestStableWhenAllDisksPause(t *testing.T) {
 
 // TestStableUnderCPULoad runs the cluster alongside CPU-bound processes.
 func TestStableUnderCPULoad(t *testing.T) {
-	skipUnlessSet(t, "KVORUM_SOAK")
+	testtier.Soak(t)
 	checkStable(t, func(b *testbed) {
 		for range cluster.EnvInt(t, "KVORUM_BUSY_PROCESSES", 20) {
 			defer process.Start(t, process.Spec{Name: "busy loop", Path: "sh", Args: []string{"-c", "while :; do :; done"}, Log: os.DevNull}).Kill()
@@ -37,7 +38,7 @@ func TestStableUnderCPULoad(t *testing.T) {
 
 // TestStableUnderPacketLoss drops 1% of the packets between nodes and delays the others by up to 20 ms, in each direction.
 func TestStableUnderPacketLoss(t *testing.T) {
-	skipUnlessSet(t, "KVORUM_SOAK")
+	testtier.Soak(t)
 	checkStable(t, func(b *testbed) {
 		b.impair(network.Impairment{Loss: 0.01, Jitter: 20 * time.Millisecond}, links(b.machines, b.machines))
 		time.Sleep(envDuration(t, "KVORUM_LOSSY", 10*time.Minute))

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -21,6 +20,7 @@ import (
 	"kvorum/integration/kit/network"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testseeds"
 )
 
 // The topologies and implementations, as KVORUM_TOPOLOGY and KVORUM_BROKER name them.
@@ -173,7 +173,7 @@ func (b *testbed) active() (active *machine) {
 	b.await("a controller is active", func(ctx context.Context, client *kgo.Client) error {
 		req := kmsg.NewPtrDescribeQuorumRequest()
 		req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: kafka.MetadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-		resp, err := req.RequestWith(ctx, client.SeedBrokers()[rand.IntN(replicas)])
+		resp, err := req.RequestWith(ctx, client.SeedBrokers()[testseeds.Shared.IntN(replicas)])
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // lastSlowRelease is the last release without fast failover.
@@ -15,7 +16,7 @@ const lastSlowRelease = "9e5e26f"
 
 // TestUpgradeToFastFailover upgrades the reference cluster under load. The last old broker vanishes before its upgrade, and must keep its session timeout.
 func TestUpgradeToFastFailover(t *testing.T) {
-	skipUnlessSet(t, "KVORUM_SOAK")
+	testtier.Soak(t)
 	b := startTestbed(t, lastSlowRelease, reference)
 	upgrade := func(n *cluster.Node) {
 		n.Stop(t)

@@ -18,6 +18,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/testrepo"
+	"kvorum/internal/testtier"
 )
 
 // Node is a kvorum node. It also acts as a broker if it has a client listener. Set its fields before calling Format and Start.
@@ -48,9 +49,10 @@ type program struct {
 var built, planted program
 
 // Binary builds ./cmd/kvorum into the module's .cache directory, once per test binary, and returns its path. If KVORUM_BINARY is set, Binary returns
-// that path instead.
+// that path instead. The short tier skips the test.
 func Binary(t testing.TB) string {
 	t.Helper()
+	testtier.Default(t)
 	if path := os.Getenv("KVORUM_BINARY"); path != "" {
 		return path
 	}
@@ -61,6 +63,7 @@ func Binary(t testing.TB) string {
 // KVORUM_BINARY_PLANTED selects a prebuilt binary.
 func PlantedBinary(t testing.TB) string {
 	t.Helper()
+	testtier.Default(t)
 	if path := os.Getenv("KVORUM_BINARY_PLANTED"); path != "" {
 		return path
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 )
 
 // insideEnv is the environment variable that marks the process running in its own mount namespace.
@@ -22,6 +23,7 @@ const insideEnv = "KVORUM_TEST_INSIDE_NAMESPACE"
 // InMountNamespace reruns the calling test in a new mount namespace. It returns true in the rerun and false in the original process.
 func InMountNamespace(t *testing.T) bool {
 	t.Helper()
+	testtier.Default(t)
 	if os.Getenv(insideEnv) != "" {
 		return true
 	}

@@ -13,6 +13,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"kvorum/internal/testtier"
 )
 
 const (
@@ -40,6 +42,7 @@ type Image struct {
 // an image.
 func MountImage(t testing.TB, dir string) *Image {
 	t.Helper()
+	testtier.Default(t)
 	if _, err := exec.LookPath("fsfreeze"); err != nil {
 		t.Skipf("skipped: cannot freeze a disk image: %v", err)
 	}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // Outside is the host number of the test process.
@@ -32,6 +34,7 @@ var created atomic.Int64
 // or no `ip` command), the test is skipped. This applies even with KVORUM_PEERS=required, which covers only peers.
 func New(t testing.TB, hosts int) *Network {
 	t.Helper()
+	testtier.Default(t)
 	n := &Network{t: t, name: fmt.Sprintf("kv%x-%x", os.Getpid(), created.Add(1)), size: hosts}
 	if err := ip("netns", "add", n.hub()); err != nil {
 		t.Skipf("skipped: cannot create network namespaces: %v", err)

@@ -3,13 +3,14 @@ package network
 import (
 	"bytes"
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"kvorum/internal/testseeds"
 )
 
 const (
@@ -138,11 +139,11 @@ func (r *Relay) enqueue(data []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	l := r.links[[2]netip.Addr{netip.AddrFrom4([4]byte(data[sourceOffset:])), netip.AddrFrom4([4]byte(data[destinationOffset:]))}]
-	if l == nil || rand.Float64() < l.Loss {
+	if l == nil || testseeds.Shared.Float64() < l.Loss {
 		return
 	}
 	select {
-	case l.queue <- packet{data, time.Now().Add(l.Delay + rand.N(l.Jitter+1))}:
+	case l.queue <- packet{data, time.Now().Add(l.Delay + testseeds.Duration(l.Jitter+1))}:
 	default:
 	}
 }

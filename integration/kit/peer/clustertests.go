@@ -3,12 +3,14 @@ package peer
 import (
 	"path/filepath"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // ClusterTestJars returns the directory with the jars of a release's own integration tests and their dependencies, downloading them if necessary.
 func ClusterTestJars(t testing.TB, v Version) string {
 	t.Helper()
-	SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	name := "the test suite of Apache Kafka " + string(v)
 	home, unlock, err := lockHome()
 	Available(t, name, err)

@@ -20,6 +20,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // Version is a release of Apache Kafka.
@@ -52,23 +54,10 @@ var sources embed.FS
 // Maven.
 func Require(t testing.TB, v Version) *Kit {
 	t.Helper()
-	SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	k, err := open(t, v)
 	Available(t, "Apache Kafka "+string(v), err)
 	return k
-}
-
-// SkipUnlessEnabled skips a test that runs programs other than this commit's kvorum, unless KVORUM_PEERS enables them. This keeps `go test ./...` to
-// minutes and avoids downloads. With "on", a test is skipped if its peer is unavailable. With "required", it fails.
-func SkipUnlessEnabled(t testing.TB) {
-	t.Helper()
-	switch mode := os.Getenv("KVORUM_PEERS"); mode {
-	case "on", "required":
-	case "", "off":
-		t.Skip("skipped: set KVORUM_PEERS=on or KVORUM_PEERS=required to run tests that start external programs")
-	default:
-		t.Fatalf("invalid KVORUM_PEERS=%s: must be on, required or off", mode)
-	}
 }
 
 // Available skips the test if err reports that a peer is unavailable. If peers are required, it fails the test instead.

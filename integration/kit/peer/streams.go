@@ -3,13 +3,15 @@ package peer
 import (
 	"path/filepath"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // StartStreams runs a Kafka Streams application from a Java source file until the test ends or the application is stopped. The application must exit
 // when its standard input is closed. RocksDB is not on the classpath, so it must use in-memory stores.
 func StartStreams(t testing.TB, v Version, program string, args ...string) *Running {
 	t.Helper()
-	SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	jars, err := streamsJars(v)
 	Available(t, "Kafka Streams "+string(v), err)
 	return Follow(t, func(string) {}, "java", append([]string{"-Xmx256m", "-cp", filepath.Join(jars, "*"), program}, args...)...)

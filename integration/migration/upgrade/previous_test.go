@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // build is the result of building a commit: the binary and the commit, or an error.
@@ -33,7 +33,7 @@ var built = sync.OnceValue(func() (b build) {
 // kvorum binary. If the binary cannot be built, the test is skipped.
 func previous(t *testing.T) (binary, commit string) {
 	t.Helper()
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	b := built()
 	if b.err != nil {
 		t.Skipf("skipped: nothing to upgrade from: %v", b.err)

@@ -17,6 +17,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // releases lists the commits whose data every later version must be able to open.
@@ -25,7 +26,7 @@ var releases = []string{"9c5ee7c", "9e5e26f"}
 // TestDirectoriesOfReleasesOpenIntact writes data to a six-process cluster of each release and upgrades it in three ways. Records, committed offsets,
 // transactions and configs must be unchanged, the same idempotent producer must continue, and the cluster must become healthy without an operator.
 func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	for _, release := range releases {
 		t.Run(release, func(t *testing.T) {
 			binary, err := cluster.BuildRelease(release)

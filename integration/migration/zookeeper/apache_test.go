@@ -18,6 +18,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 	"kvorum/migration/kraft"
 )
 
@@ -42,9 +43,7 @@ func TestFromApacheKRaft(t *testing.T) {
 
 // TestFromOtherApacheKRaft is like TestFromApacheKRaft for an unsecured cluster and for a cluster that uses only mutual TLS. It runs in .ci/soak.
 func TestFromOtherApacheKRaft(t *testing.T) {
-	if os.Getenv("KVORUM_SECURED_ROUNDS") == "" {
-		t.Skip("skipped: TestFromApacheKRaft covers the same steps; set KVORUM_SECURED_ROUNDS=1 to run it")
-	}
+	testtier.Soak(t, "KVORUM_SECURED_ROUNDS")
 	for name, security := range map[string]func(*testing.T) *kraftSecurity{
 		"open": func(*testing.T) *kraftSecurity { return &kraftSecurity{} }, "certificates": mutualTLSKRaft,
 	} {

@@ -19,6 +19,7 @@ import (
 	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 )
@@ -27,9 +28,7 @@ import (
 // controllers. It prints the results for both, which docs/reference/benchmarks.md records. All measurements are taken externally and in the same way
 // for both, through clients of the brokers and through ZooKeeper. Run it with `make bench-migration`; it takes about 15 minutes.
 func TestBenchMigration(t *testing.T) {
-	if os.Getenv("KVORUM_BENCH") == "" {
-		t.Skip("skipped: run it with make bench-migration")
-	}
+	testtier.Manual(t, "KVORUM_BENCH")
 	kit := peer.Require(t, peer.V39)
 	cluster.Binary(t) // builds kvorum now instead of during a timed step
 	var apache, ours figures

@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 	"kvorum/migration"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
@@ -60,9 +61,7 @@ const demoTopic = "orders"
 // kills the active controller twice, and ends with no JVM running. Run it with `make demo-migration`. In CI, TestMigrate and TestRollbackToZooKeeper cover the
 // same steps.
 func TestDemo(t *testing.T) {
-	if os.Getenv("KVORUM_DEMO") == "" {
-		t.Skip("skipped: run it with make demo-migration")
-	}
+	testtier.Manual(t, "KVORUM_DEMO")
 	d := &demo{commands: commands{ctx: t.Context(), t: t}, idleStatus: "not started", modes: slices.Repeat([]string{modeZooKeeper}, 3)}
 	d.screen = newScreen(os.Stdout, d.live)
 	for _, part := range []func(){d.zooKeeper, d.plan, d.firstMigration, d.kill, d.rollBack, d.secondMigration, d.kraft, d.kill, d.directToKvorum,

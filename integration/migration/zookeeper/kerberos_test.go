@@ -17,6 +17,7 @@ import (
 	"kvorum/integration/kit/kdc"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 	"kvorum/migration/zk"
 	"kvorum/security/login"
 )
@@ -82,9 +83,7 @@ func startKerberosCluster(t *testing.T) (context.Context, *kerberosCluster) {
 // TestMigrateByKerberos migrates a cluster from a ZooKeeper server that requires Kerberos authentication. The test takes about a minute and runs in
 // .ci/soak.
 func TestMigrateByKerberos(t *testing.T) {
-	if os.Getenv("KVORUM_SECURED_ROUNDS") == "" {
-		t.Skip("skipped: takes about a minute; set KVORUM_SECURED_ROUNDS=1 to run it")
-	}
+	testtier.Soak(t, "KVORUM_SECURED_ROUNDS")
 	ctx, c := startKerberosCluster(t)
 	adm := kadm.NewClient(c.Client(t))
 	create := func(name string) {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"
 	"kvorum/migration/zk"
@@ -86,9 +87,7 @@ func lastState(log []byte) string {
 // It kills in every state, and at random moments of dual write while topics are being created. It runs only with KVORUM_CRASHES=all; TestRollbackToZooKeeper
 // performs three kills in every run.
 func TestKilledAnywhere(t *testing.T) {
-	if os.Getenv("KVORUM_CRASHES") != "all" {
-		t.Skip("skipped: takes several minutes; set KVORUM_CRASHES=all to run it")
-	}
+	testtier.Manual(t, "KVORUM_CRASHES=all")
 	ctx := t.Context()
 	c := StartWith(ctx, t, 3, map[string]string{"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "5",
 		"min.insync.replicas": "2"})

@@ -14,15 +14,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/internal/testtier"
 	"kvorum/migration/driver"
 )
 
 // TestMigrateMany migrates three real brokers with KVORUM_MIGRATION_PARTITIONS partitions of replication factor 1, and logs how long each phase
 // takes. The published results use 20,000 partitions. The test is skipped if the variable is not set.
 func TestMigrateMany(t *testing.T) {
+	testtier.Manual(t, "KVORUM_MIGRATION_PARTITIONS")
 	count, err := strconv.Atoi(os.Getenv("KVORUM_MIGRATION_PARTITIONS"))
 	if err != nil {
-		t.Skip("skipped: set KVORUM_MIGRATION_PARTITIONS to a partition count, such as 20000, to run it")
+		t.Fatalf("KVORUM_MIGRATION_PARTITIONS must be a partition count, such as 20000: %v", err)
 	}
 	const each = 500
 	if count < each || count%each != 0 {

@@ -22,6 +22,7 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testcert"
+	"kvorum/internal/testtier"
 	"kvorum/migration/znode"
 	"kvorum/security"
 )
@@ -131,9 +132,7 @@ func (c *securedCluster) controllers(ctx context.Context, t *testing.T) *cluster
 // TestMigrateSecuredCluster migrates a secured cluster from ZooKeeper under load. No record may be lost, and every authorization decision must match the ACLs
 // throughout. The test takes several minutes and runs in .ci/soak.
 func TestMigrateSecuredCluster(t *testing.T) {
-	if os.Getenv("KVORUM_SECURED_ROUNDS") == "" {
-		t.Skip("skipped: takes several minutes; set KVORUM_SECURED_ROUNDS=1 to run it")
-	}
+	testtier.Soak(t, "KVORUM_SECURED_ROUNDS")
 	ctx, c := startSecured(t.Context(), t)
 	adm := kadm.NewClient(c.Client(t, kgo.MetadataMinAge(50*time.Millisecond)))
 	for _, topic := range []string{"load", "orders"} {

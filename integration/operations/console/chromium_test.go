@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // waitTimeout limits the wait for one browser response or one page load.
@@ -54,7 +55,7 @@ type message struct {
 // launch starts a Chromium that can reach only 127.0.0.1 and crossSiteHost. The browser exits when the test ends.
 func launch(t testing.TB) *chromium {
 	t.Helper()
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	path, err := exec.LookPath("chromium")
 	peer.Available(t, "chromium", err)
 	args := []string{

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/internal/testtier"
 )
 
 // pictures lists the screenshots in the manual.
@@ -33,10 +35,8 @@ const maxPictureBytes = 100_000
 // TestPictures regenerates the manual's screenshots in the directory KVORUM_PICTURES. It takes several minutes to collect samples for the charts. Run
 // it with `make pictures`.
 func TestPictures(t *testing.T) {
+	testtier.Manual(t, "KVORUM_PICTURES")
 	dir := os.Getenv("KVORUM_PICTURES")
-	if dir == "" {
-		t.Skip("skipped: set KVORUM_PICTURES to the output directory")
-	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/peer"
+	"kvorum/internal/testtier"
 )
 
 // TestREADME starts the README's single-node cluster. It fails if the README gains a command that no test runs.
@@ -71,7 +72,7 @@ func TestClientsOnSecuredCluster(t *testing.T) {
 // clientSteps returns the steps of the client page for each cluster. The test is skipped unless peers are enabled.
 func clientSteps(t *testing.T) (local, secured []step) {
 	t.Helper()
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	_, err := exec.LookPath("javac") // Running a source file requires a JDK.
 	peer.Available(t, "the Java client", err)
 	steps := readSteps(t, "docs/get-started/clients.md")

@@ -13,6 +13,7 @@ import (
 
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testrepo"
+	"kvorum/internal/testtier"
 )
 
 // lastRelease is the commit whose Debian package is installed first and then upgraded. Update it at each release. The test needs a clone
@@ -31,11 +32,9 @@ type fixture struct {
 // TestPackages builds the packages of the last release and of this commit in clones, then installs, uses, upgrades and removes them.
 // Uncommitted changes to the product or its packaging are not tested.
 //
-// It downloads a Debian system and builds for every platform, so it runs only if KVORUM_PACKAGES is set.
+// It downloads a Debian system and builds for every platform, so it runs only in the soak tier and in `make test-package`.
 func TestPackages(t *testing.T) {
-	if os.Getenv("KVORUM_PACKAGES") == "" {
-		t.Skip("skipped: set KVORUM_PACKAGES=1 to build and install the packages (make test-package)")
-	}
+	testtier.Soak(t, "KVORUM_PACKAGES")
 	f := newFixture(t)
 	t.Run("Archive", f.testArchive)
 	t.Run("InstallAndRemove", f.testInstallAndRemove)

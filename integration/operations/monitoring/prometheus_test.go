@@ -22,6 +22,7 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
+	"kvorum/internal/testtier"
 )
 
 // prometheus is a real Prometheus server configured with the files in deploy/monitoring.
@@ -235,7 +236,7 @@ var legendLabel = regexp.MustCompile(`{{(\w+)}}`)
 // requirePrometheus skips the test if Prometheus is not installed, or fails it if peers are required.
 func requirePrometheus(t *testing.T) {
 	t.Helper()
-	peer.SkipUnlessEnabled(t)
+	testtier.Peers(t)
 	for _, program := range []string{"prometheus", "promtool"} {
 		_, err := exec.LookPath(program)
 		peer.Available(t, program, err)
