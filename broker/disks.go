@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
@@ -82,7 +82,7 @@ func (b *Broker) diskProblems() []problem.Problem {
 // would wait for disk space before it opens the broker.
 func RemoveDeleted(dirs []string, logger *slog.Logger) {
 	for _, dir := range dirs {
-		if err := storage.RemoveDeleted(vfs.Default, dir); err != nil {
+		if err := logdirs.RemoveDeleted(vfs.Default, dir); err != nil {
 			logger.Warn("cannot remove deleted data yet", "path", dir, "error", err)
 		}
 	}

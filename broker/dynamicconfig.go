@@ -7,6 +7,7 @@ import (
 
 	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
@@ -74,8 +75,8 @@ func (b *Broker) redact(text string) string {
 	return text
 }
 
-func tuning(r config.Running) storage.Tuning {
-	return storage.Tuning{
+func tuning(r config.Running) logdirs.Tuning {
+	return logdirs.Tuning{
 		RecoveryThreads: r.RecoveryThreads, ProducerExpirationMs: r.ProducerExpiration.Milliseconds(), Cleaner: storage.CleanerOptions(r.Cleaner),
 	}
 }

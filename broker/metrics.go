@@ -15,6 +15,7 @@ import (
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/internal/printable"
 	"kvorum/listener/secure"
@@ -133,17 +134,17 @@ var directoryMetrics = []metric[dirStats]{
 }
 
 // kafka.log:type=LogCleaner and LogCleanerManager.
-var cleanerMetrics = []metric[storage.CleanerStats]{
+var cleanerMetrics = []metric[logdirs.CleanerStats]{
 	gauge("kafka_log_cleaner_manager_uncleanable_partitions_count", "Partitions that could not be compacted. The broker's log has the reason.",
-		func(s storage.CleanerStats) int { return s.Uncleanable }),
+		func(s logdirs.CleanerStats) int { return s.Uncleanable }),
 	gauge("kafka_log_cleaner_manager_uncleanable_bytes", "Bytes awaiting compaction in uncleanable partitions.",
-		func(s storage.CleanerStats) int64 { return s.UncleanableBytes }),
+		func(s logdirs.CleanerStats) int64 { return s.UncleanableBytes }),
 	gauge("kafka_log_cleaner_manager_max_dirty_percent", "Highest percentage of uncompacted bytes in any log.",
-		func(s storage.CleanerStats) float64 { return 100 * s.DirtyRatio }),
+		func(s logdirs.CleanerStats) float64 { return 100 * s.DirtyRatio }),
 	gauge("kafka_log_cleaner_manager_time_since_last_run_ms", "Milliseconds since the log cleaner last checked for logs to compact.",
-		func(s storage.CleanerStats) int64 { return s.SinceScan.Milliseconds() }),
+		func(s logdirs.CleanerStats) int64 { return s.SinceScan.Milliseconds() }),
 	gauge("kafka_log_cleaner_max_clean_time_secs", "Duration of the latest log compaction in seconds.",
-		func(s storage.CleanerStats) float64 { return s.Took.Seconds() }),
+		func(s logdirs.CleanerStats) float64 { return s.Took.Seconds() }),
 }
 
 // kafka.log:type=Log.

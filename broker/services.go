@@ -24,6 +24,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
@@ -40,7 +41,7 @@ import (
 type services struct {
 	disks       map[string]*diskspace.Disk // by log directory path; immutable
 	ownDisks    []*diskspace.Disk          // the disks whose monitors this broker runs
-	dirs        *storage.Dirs
+	dirs        *logdirs.Dirs
 	replicas    *replica.Partitions
 	groups      *group.Groups
 	producerIDs *producerid.IDs
@@ -172,17 +173,17 @@ func (b *Broker) recover(q quorumrecovery.Request) (quorumrecovery.Response, []b
 // openDirs opens the log directories with the static configs, which apply until the first image arrives.
 func (b *Broker) openDirs(owner *logOwner) error {
 	node, own := b.cfg.Node, b.cfg.Node.Broker
-	directories, err := storage.Identify(node.LogDirs, node.ID, b.cfg.ClusterID, rand.Reader)
+	directories, err := logdirs.Identify(node.LogDirs, node.ID, b.cfg.ClusterID, rand.Reader)
 	if err != nil {
 		return err
 	}
-	times := storage.DefaultDirsTimes
+	times := logdirs.DefaultTimes
 	times.HighWatermark, times.RecoveryPoint, times.LogStart = own.Logs.HighWatermark, own.Logs.RecoveryPoint, own.Logs.LogStart
 	times.Retention, times.FirstRetention = own.Logs.Retention, own.Logs.FirstRetention
 	times.ProducerExpiry = own.Logs.ProducerCheck
 	b.layers.Store(b.layersOf(image.Empty()))
 	first := tuning(b.layers.Load().Running())
-	b.dirs, err = storage.OpenDirs(storage.DirsOptions{
+	b.dirs, err = logdirs.Open(logdirs.Options{
 		FS: vfs.Default, Directories: directories, Disks: b.disks, OpenFiles: maxOpenFiles(),
 		Config:          func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
 		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"kvorum/admin/internal/localdir"
-	"kvorum/broker/storage"
 	dirfiles "kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
@@ -56,7 +56,7 @@ func partitionsIn(logDir string) (partitions []kafka.TopicPartition, err error) 
 		return nil, fmt.Errorf("list the partitions in %s: %w", logDir, err)
 	}
 	for _, e := range entries {
-		if tp, ok := storage.PartitionOf(e.Name()); ok && e.IsDir() {
+		if tp, ok := logdirs.PartitionOf(e.Name()); ok && e.IsDir() {
 			partitions = append(partitions, tp)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"kvorum/admin/internal/advice"
 	"kvorum/broker/storage"
 	dirfiles "kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -157,7 +158,7 @@ type partitionDir struct {
 
 // partitionDirs lists the partition directories in a log directory, sorted by name. If dir is itself a partition directory, it is the only result.
 func partitionDirs(dir string) ([]partitionDir, error) {
-	if p, ok := storage.PartitionOf(filepath.Base(filepath.Clean(dir))); ok {
+	if p, ok := logdirs.PartitionOf(filepath.Base(filepath.Clean(dir))); ok {
 		if segments, _ := filepath.Glob(filepath.Join(dir, "*.log")); len(segments) > 0 {
 			return []partitionDir{{dir, p}}, nil
 		}
@@ -168,7 +169,7 @@ func partitionDirs(dir string) ([]partitionDir, error) {
 	}
 	var found []partitionDir
 	for _, e := range entries {
-		if p, ok := storage.PartitionOf(e.Name()); ok && e.IsDir() {
+		if p, ok := logdirs.PartitionOf(e.Name()); ok && e.IsDir() {
 			found = append(found, partitionDir{filepath.Join(dir, e.Name()), p})
 		}
 	}

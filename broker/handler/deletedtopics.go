@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/protocol"
@@ -37,7 +37,7 @@ func (h *Handlers) deletedTopics(_ context.Context, c *call, req *protocol.Docum
 	}
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	if err == nil {
-		res.Document, err = json.Marshal(slices.DeleteFunc(h.cfg.LogDirs.RetainedLogs(), func(l storage.RetainedLog) bool {
+		res.Document, err = json.Marshal(slices.DeleteFunc(h.cfg.LogDirs.RetainedLogs(), func(l logdirs.RetainedLog) bool {
 			return !c.mayTopic(kmsg.ACLOperationDescribeConfigs, l.Topic)
 		}))
 	}

@@ -5,18 +5,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )
 
-// LogDirs provides access to this broker's log directories. It is implemented by storage.Dirs.
+// LogDirs provides access to this broker's log directories. It is implemented by logdirs.Dirs.
 type LogDirs interface {
-	Describe() []storage.DirectoryState
+	Describe() []logdirs.DirectoryState
 	// RetainedLogs returns the logs of deleted topics that can be restored. Hold protects a topic's retained logs from removal for a few minutes, and Purge
 	// removes them.
-	RetainedLogs() []storage.RetainedLog
+	RetainedLogs() []logdirs.RetainedLog
 	Hold(kafka.TopicID)
 	Purge(kafka.TopicID)
 }

@@ -20,6 +20,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/share"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -42,7 +43,7 @@ const (
 // coordinators and producer ID allocator are fakes.
 type fixture struct {
 	t        testing.TB
-	dirs     *storage.Dirs
+	dirs     *logdirs.Dirs
 	replicas *replica.Partitions
 	handlers *Handlers
 	bound    *protocol.Handlers[listener.Handler]
@@ -70,10 +71,10 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 		t.Fatal(err)
 	}
 	var err error
-	w.dirs, err = storage.OpenDirs(storage.DirsOptions{
-		FS: fs, Directories: []storage.Directory{{Path: "/logs", ID: kafka.UUID{7}}}, OpenFiles: 64,
+	w.dirs, err = logdirs.Open(logdirs.Options{
+		FS: fs, Directories: []logdirs.Directory{{Path: "/logs", ID: kafka.UUID{7}}}, OpenFiles: 64,
 		Config:          func(topic string) storage.LogConfig { return w.replicas.TopicConfig(topic) },
-		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: storage.DefaultDirsTimes,
+		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: logdirs.DefaultTimes,
 		Clock: clock.System, Random: rand.Reader,
 	})
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -24,10 +25,10 @@ func newDiskWorld(t testing.TB) *world {
 	c := Config{Self: self, FS: w.fs, Clock: clock.System, Log: slog.New(slog.DiscardHandler), LagMax: 30 * time.Second, Controller: w,
 		BrokerEpoch: func() kafka.BrokerEpoch { return epochOf(self) }}
 	var err error
-	c.Dirs, err = storage.OpenDirs(storage.DirsOptions{
-		FS: w.fs, Directories: []storage.Directory{{Path: t.TempDir(), ID: directory}}, OpenFiles: 1000,
+	c.Dirs, err = logdirs.Open(logdirs.Options{
+		FS: w.fs, Directories: []logdirs.Directory{{Path: t.TempDir(), ID: directory}}, OpenFiles: 1000,
 		Config:          func(topic string) storage.LogConfig { return w.ps.TopicConfig(topic) },
-		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: storage.DefaultDirsTimes,
+		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: logdirs.DefaultTimes,
 		Clock: clock.System, Random: rand.Reader,
 	})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// TopicConfig returns a topic's effective log config in the last published image. It implements storage.DirsOptions.Config. Before the first image no
+// TopicConfig returns a topic's effective log config in the last published image. It implements logdirs.Options.Config. Before the first image no
 // topic config is known, so deletion and compaction are disabled, because the defaults could remove records that the topic retains.
 func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 	im := ps.image.Load()
@@ -24,7 +24,7 @@ func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 }
 
 // DirectoryFailed permanently takes the partitions of a log directory offline. New and waiting requests fail with KAFKA_STORAGE_ERROR. It implements
-// storage.DirsOptions.Failed. The controllers move the leaderships away when the broker's heartbeat reports the directory.
+// logdirs.Options.Failed. The controllers move the leaderships away when the broker's heartbeat reports the directory.
 func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	for _, p := range ps.Hosted() {
 		if where, ok := ps.dirs.DirectoryOf(p.name); ok && where == dir {
@@ -37,7 +37,7 @@ func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	}
 }
 
-// Reopened replaces the log of a partition that was offline because its disk was full. It implements storage.DirsOptions.Reopened. A leader continues
+// Reopened replaces the log of a partition that was offline because its disk was full. It implements logdirs.Options.Reopened. A leader continues
 // from the log end offset on disk in a new leader generation, so requests that wait for records that were never written fail. A partition whose log
 // could not be opened before takes the role that the image assigns.
 func (ps *Partitions) Reopened(l *storage.Log) {

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -126,7 +127,7 @@ func TestAReopenedLogThatLostRecordsIsNotServed(t *testing.T) {
 }
 
 func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
-	target := storage.Directory{Path: "/more", ID: kafka.DirectoryID{9}}
+	target := logdirs.Directory{Path: "/more", ID: kafka.DirectoryID{9}}
 	w := newMultiDirWorld(t, target)
 	w.createLocalTopic("a", 1)
 	w.mustProduce("a", 3)
@@ -142,7 +143,7 @@ func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, done, err := p.finishMove(&move{to: target.ID})
-	if _, moving := w.dirs.FutureIn(p.name); done || moving || !errors.Is(err, storage.ErrNoLog) {
+	if _, moving := w.dirs.FutureIn(p.name); done || moving || !errors.Is(err, logdirs.ErrNoLog) {
 		t.Errorf("done %t, still moving %t, error %v; want the move to fail", done, moving, err)
 	}
 }

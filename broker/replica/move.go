@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -16,7 +16,7 @@ import (
 
 // A replica can move between the log directories of its broker while it serves (KIP-113, KIP-858). One goroutine copies the log to a future log in
 // the target directory, one chunk at a time and round-robin with other moves. When the future log has caught up, the broker reports the new directory
-// to the controllers. When the image shows that directory, the future log replaces the current one (storage.Dirs.FinishMove). The order matters
+// to the controllers. When the image shows that directory, the future log replaces the current one (logdirs.Dirs.FinishMove). The order matters
 // because a broker that restarts in between, kvorum or Apache Kafka, relies on the image.
 //
 // Each chunk is copied with role held shared, so the log cannot be truncated during the copy. The final chunk and the renames hold role exclusively.
@@ -108,11 +108,11 @@ func (ms *moves) list() map[*Partition]*move {
 // AlterLogDir moves a replica to the log directory at path while the replica keeps serving (ReplicaManager.alterReplicaLogDirs in Apache Kafka). It
 // returns once the move has started. It cancels any move to a different directory, and a move to the replica's current directory does nothing else.
 //
-// The errors are INVALID_TOPIC_EXCEPTION if the name is too long (storage.CanMove), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, INVALID_REPLICA_ASSIGNMENT
+// The errors are INVALID_TOPIC_EXCEPTION if the name is too long (logdirs.CanMove), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR, INVALID_REPLICA_ASSIGNMENT
 // if the directory is cordoned, REPLICA_NOT_AVAILABLE if this broker has no replica of the partition, and UNKNOWN_TOPIC_OR_PARTITION. After the last
 // two, the directory is remembered in case the replica is created later.
 func (ps *Partitions) AlterLogDir(tp kafka.TopicPartition, path string) error {
-	if err := storage.CanMove(tp); err != nil {
+	if err := logdirs.CanMove(tp); err != nil {
 		return err
 	}
 	to, err := ps.dirs.DirectoryAt(path)
@@ -223,7 +223,7 @@ func (ps *Partitions) advance(p *Partition, m *move) int {
 	}
 	n, done, err := ps.step(p, m)
 	switch {
-	case errors.Is(err, storage.ErrNoLog):
+	case errors.Is(err, logdirs.ErrNoLog):
 		// The future log's directory has failed, or the partition was removed from this broker.
 		if ps.moves.drop(p) {
 			if at, ok := ps.dirs.DirectoryOf(p.name); ok {

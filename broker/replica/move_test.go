@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica/core"
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -16,7 +16,7 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-var second = storage.Directory{Path: "/second", ID: kafka.DirectoryID{9}}
+var second = logdirs.Directory{Path: "/second", ID: kafka.DirectoryID{9}}
 
 // eventually waits for a condition.
 func eventually(t testing.TB, what string, ok func() bool) {

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 )
 
@@ -30,7 +31,7 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 		return 0, err
 	}
 	if gap, ok := future.Gap(); ok { // The copy must not replace the intact log, so the move ends.
-		lost := fmt.Errorf("the future log of %s has lost records from offset %d: %w", p.name, gap, storage.ErrNoLog)
+		lost := fmt.Errorf("the future log of %s has lost records from offset %d: %w", p.name, gap, logdirs.ErrNoLog)
 		return 0, errors.Join(lost, p.owner.dirs.StrayFuture(p.name))
 	}
 	if err := p.align(m, l, future); err != nil {
@@ -81,7 +82,7 @@ func (p *Partition) align(m *move, l, future *storage.Log) error {
 		return nil
 	}
 	if future.TopicID() != p.topicID {
-		return errors.Join(storage.ErrNoLog, p.owner.dirs.StrayFuture(p.name))
+		return errors.Join(logdirs.ErrNoLog, p.owner.dirs.StrayFuture(p.name))
 	}
 	if err := p.owner.truncationGuard.truncateFutureLog(l, future); err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -21,7 +21,7 @@ import (
 type Config struct {
 	Self kafka.BrokerID
 	// Dirs are the log directories, on the file system FS. They outlive Partitions.
-	Dirs *storage.Dirs
+	Dirs *logdirs.Dirs
 	FS   vfs.FS
 	// Static holds server.properties, which provides the defaults for topic configs.
 	Static map[string]string
@@ -66,7 +66,7 @@ type FaultMonitor interface {
 // Partitions holds all replicas of this broker. Publish and Close must not be called concurrently. All other methods are safe for concurrent use.
 type Partitions struct {
 	self       kafka.BrokerID
-	dirs       *storage.Dirs
+	dirs       *logdirs.Dirs
 	resolver   *config.Resolver
 	static     map[string]string
 	clock      clock.Clock

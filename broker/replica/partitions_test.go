@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -33,7 +33,7 @@ func TestProduceAndFetchSingleReplica(t *testing.T) {
 }
 
 func TestProduceAndFetchErrorCodes(t *testing.T) {
-	w := newMultiDirWorld(t, storage.Directory{Path: "/gone", ID: kafka.UUID{9}, Err: io.ErrUnexpectedEOF})
+	w := newMultiDirWorld(t, logdirs.Directory{Path: "/gone", ID: kafka.UUID{9}, Err: io.ErrUnexpectedEOF})
 	w.createLocalTopic("orders", 1)
 	w.publish(topic("elsewhere"), partition("elsewhere", 0, other),
 		topic("followed"), partition("followed", 0, other, self))

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"kvorum/broker/replica/core"
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -34,7 +34,7 @@ func (a assignment) name() kafka.TopicPartition {
 func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 	ps.publish(c, im, func(gone []removedLog) error {
 		var deleted []kafka.TopicPartition
-		var kept []storage.RetainedLog
+		var kept []logdirs.RetainedLog
 		for _, g := range gone {
 			if g.kept != nil {
 				kept = append(kept, *g.kept)
@@ -62,7 +62,7 @@ func (ps *Partitions) PublishSnapshot(c *image.Changes, im *image.Image) {
 // removedLog is a log that a new image no longer assigns to this broker. kept is set if its topic was deleted and the log must be retained for a while.
 type removedLog struct {
 	kafka.TopicPartition
-	kept *storage.RetainedLog
+	kept *logdirs.RetainedLog
 }
 
 // publish applies an image. It calls removeLogs with the logs that the image no longer assigns to this broker.
@@ -118,8 +118,8 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 }
 
 // retainedInfo returns the metadata needed to restore a partition of a deleted topic.
-func retainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *storage.RetainedLog {
-	k := &storage.RetainedLog{
+func retainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *logdirs.RetainedLog {
+	k := &logdirs.RetainedLog{
 		Topic: t.Name, TopicID: t.ID, Partition: id, Partitions: t.PartitionCount(),
 		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // A replica with corrupt records is repaired while this broker is a follower. One goroutine fetches a full copy of the leader's log alongside the
-// local log (storage.Dirs.BeginRepair), one replica at a time and within the rate limit for log directory moves. It swaps the two logs when core
+// local log (logdirs.Dirs.BeginRepair), one replica at a time and within the rate limit for log directory moves. It swaps the two logs when core
 // decides that the copy is complete. Until then only the corrupt log is visible, and it keeps its readable records. Its files are deleted after the
 // swap, like the files of a moved replica, because every record in them is in the copy or was set aside.
 

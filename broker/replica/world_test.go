@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -40,12 +41,12 @@ const testTimeout = time.Minute
 type world struct {
 	t     testing.TB
 	fs    vfs.FS
-	dirs  *storage.Dirs
+	dirs  *logdirs.Dirs
 	ps    *Partitions
 	image *image.Image
 	id    kafka.BrokerID // self unless the test overrides it
 	// more lists log directories in addition to /logs, and disks holds their disk space monitors.
-	more  []storage.Directory
+	more  []logdirs.Directory
 	disks map[string]*diskspace.Disk
 	// lost enables loss detection at the next start.
 	lost func(kafka.TopicPartition, storage.Loss)
@@ -57,16 +58,16 @@ type world struct {
 func newWorld(t testing.TB) *world { return newMultiDirWorld(t) }
 
 // newMultiDirWorld returns a world with additional log directories.
-func newMultiDirWorld(t testing.TB, more ...storage.Directory) *world {
+func newMultiDirWorld(t testing.TB, more ...logdirs.Directory) *world {
 	return newDiskMonitoredWorld(t, nil, more...)
 }
 
 // newDiskMonitoredWorld returns a world that monitors the disk space of some log directories.
-func newDiskMonitoredWorld(t testing.TB, disks map[string]*diskspace.Disk, more ...storage.Directory) *world {
+func newDiskMonitoredWorld(t testing.TB, disks map[string]*diskspace.Disk, more ...logdirs.Directory) *world {
 	return newWorldOf(t, self, disks, more...)
 }
 
-func newWorldOf(t testing.TB, id kafka.BrokerID, disks map[string]*diskspace.Disk, more ...storage.Directory) *world {
+func newWorldOf(t testing.TB, id kafka.BrokerID, disks map[string]*diskspace.Disk, more ...logdirs.Directory) *world {
 	w := &world{
 		t: t, id: id, more: more, disks: disks, fs: vfs.NewMem(), image: image.Empty(), requests: make(chan kmsg.Request),
 		answers: make(chan kmsg.Response),
@@ -88,7 +89,7 @@ var directory = kafka.DirectoryID{7}
 // start starts the broker with the logs on disk, before any image is published.
 func (w *world) start(static map[string]string) {
 	w.t.Helper()
-	directories := append([]storage.Directory{{Path: "/logs", ID: directoryOf(w.id)}}, w.more...)
+	directories := append([]logdirs.Directory{{Path: "/logs", ID: directoryOf(w.id)}}, w.more...)
 	for _, d := range directories {
 		if err := w.fs.MkdirAll(d.Path, 0o755); err != nil {
 			w.t.Fatal(err)
@@ -98,10 +99,10 @@ func (w *world) start(static map[string]string) {
 		BrokerEpoch: func() kafka.BrokerEpoch { return epochOf(w.id) }}
 	var err error
 	c.FS = w.fs
-	c.Dirs, err = storage.OpenDirs(storage.DirsOptions{
+	c.Dirs, err = logdirs.Open(logdirs.Options{
 		FS: w.fs, Directories: directories, Disks: w.disks, OpenFiles: openFiles,
 		Config:          func(topic string) storage.LogConfig { return w.ps.TopicConfig(topic) },
-		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: storage.DefaultDirsTimes,
+		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: logdirs.DefaultTimes,
 		Clock: clock.System, Random: rand.Reader, Reopened: func(l *storage.Log) { w.ps.Reopened(l) }, Lost: w.lost,
 	})
 	if err != nil {

@@ -4,8 +4,13 @@ import (
 	"errors"
 	"slices"
 
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 )
+
+// AbortedTransaction describes a transaction whose records read_committed consumers must skip.
+type AbortedTransaction = index.AbortedTransaction
 
 // AbortedTransactions returns the aborted transactions that have records in the offset range [from, upTo).
 func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction, error) {
@@ -14,10 +19,10 @@ func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction
 			return nil, err
 		}
 		found, err := abortedIn(*l.segments.Load(), from, upTo)
-		if errors.Is(err, errGone) {
+		if errors.Is(err, filecache.ErrGone) {
 			continue // A segment was replaced or deleted, so retry.
 		}
-		if errors.Is(err, errTxnIndex) {
+		if errors.Is(err, index.ErrCorruptTxn) {
 			if err = l.repairAborted(); err == nil {
 				continue
 			}
@@ -29,12 +34,12 @@ func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction
 	}
 }
 
-// abortedIn searches the transaction indexes of the given segments. It returns errGone if a segment was removed from the log before its index was
+// abortedIn searches the transaction indexes of the given segments. It returns filecache.ErrGone if a segment was removed from the log before its index was
 // loaded.
 func abortedIn(all []*segment, from, upTo kafka.Offset) ([]AbortedTransaction, error) {
 	var found []AbortedTransaction
 	for _, s := range all[max(floor(all, from), 0):] {
-		list, err := s.aborted.all()
+		list, err := s.aborted.All()
 		if err != nil {
 			return nil, err
 		}

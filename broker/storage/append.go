@@ -239,7 +239,7 @@ func (l *Log) maybeRoll(r appendSummary, c *settings, nowMs int64) (*segment, er
 	}
 	size := s.size.Load()
 	full := size > 0 && (!intact || size+r.size > min(c.SegmentBytes, math.MaxInt32) ||
-		s.offsets.full(c.IndexBytes) || s.times.full(c.IndexBytes))
+		s.offsets.Full(c.IndexBytes) || s.times.Full(c.IndexBytes))
 	if !full && int64(r.last-s.base) <= math.MaxInt32 {
 		old, err := l.rollDue(s, r, c, nowMs)
 		if err != nil || !old {

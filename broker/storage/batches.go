@@ -1,8 +1,8 @@
 package storage
 
 import (
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/batch"
 )
 
 // Batch describes one batch of a Slice, without its records.
@@ -20,23 +20,23 @@ func (s Slice) Batches(upTo kafka.Offset) ([]Batch, error) {
 	if s.length == 0 {
 		return nil, nil
 	}
-	w := walk(s.f, s.file.name())
-	defer w.done()
+	w := batchscan.Headers(s.f, s.file.Name())
+	defer w.Release()
 	var all []Batch
 	for position, limit := s.position, s.position+s.length; position < limit; {
-		h, err := w.next(position, limit)
+		h, err := w.Next(position, limit)
 		if err != nil {
 			return all, err
 		}
-		v := batch.View(w.buf[h.position-w.at:][:batch.HeaderSize])
+		v := w.RawHeader(h)
 		all = append(all, Batch{
-			Base: h.base, Last: h.last, Producer: v.ProducerID(), Transactional: v.Transactional(), Control: v.Control(),
-			position: h.position, size: h.size,
+			Base: h.Base, Last: h.Last, Producer: v.ProducerID(), Transactional: v.Transactional(), Control: v.Control(),
+			position: h.Position, size: h.Size,
 		})
-		if h.last >= upTo {
+		if h.Last >= upTo {
 			break
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return all, nil
 }

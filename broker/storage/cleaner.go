@@ -9,53 +9,56 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/compaction"
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
-// errCleaningStopped aborts a compaction that was canceled or whose segments were removed concurrently. The segments that it was working on are
-// unchanged.
-var errCleaningStopped = errors.New("compaction aborted")
+// ErrRewriteAborted is returned by a compaction or a shortening that was canceled or whose segments were removed concurrently. The segments that it was
+// working on are unchanged.
+var ErrRewriteAborted = errors.New("compaction aborted")
 
-// dirtyRange is the part of a log that a compaction would process (LogToClean).
-type dirtyRange struct {
-	first kafka.Offset // first dirty offset
-	end   kafka.Offset // base offset of the first uncleanable segment
-	// cleanBytes is the size before first, and dirtyBytes is the size between first and end.
-	cleanBytes, dirtyBytes int64
+// DirtyRange is the part of a log that a compaction would process (LogToClean).
+type DirtyRange struct {
+	First kafka.Offset // first dirty offset
+	End   kafka.Offset // base offset of the first uncleanable segment
+	// CleanBytes is the size before First, and DirtyBytes is the size between First and End.
+	CleanBytes, DirtyBytes int64
 	// overdue is true if a dirty record is older than max.compaction.lag.ms.
 	overdue bool
 }
 
-// ratio returns the dirty ratio of the log.
-func (r dirtyRange) ratio() float64 {
-	if r.cleanBytes+r.dirtyBytes == 0 {
+// Ratio returns the dirty ratio of the log.
+func (r DirtyRange) Ratio() float64 {
+	if r.CleanBytes+r.DirtyBytes == 0 {
 		return 0
 	}
-	return float64(r.dirtyBytes) / float64(r.cleanBytes+r.dirtyBytes)
+	return float64(r.DirtyBytes) / float64(r.CleanBytes+r.DirtyBytes)
 }
 
-// due reports whether the log should be compacted now.
-func (r dirtyRange) due(c LogConfig) bool {
-	return r.dirtyBytes > 0 && (r.overdue || r.ratio() > c.MinCleanableDirtyRatio)
+// Due reports whether the log should be compacted now.
+func (r DirtyRange) Due(c LogConfig) bool {
+	return r.DirtyBytes > 0 && (r.overdue || r.Ratio() > c.MinCleanableDirtyRatio)
 }
 
-// dirty returns the range to compact (LogCleanerManager.cleanableOffsets). checkpoint is the offset that the previous round reached, or NoOffset. The
+// DirtyRange returns the range to compact (LogCleanerManager.cleanableOffsets). checkpoint is the offset that the previous round reached, or NoOffset. The
 // range excludes the active segment, unstable records, and everything from the first segment that has a record younger than min.compaction.lag.ms.
-func (l *Log) dirty(checkpoint kafka.Offset, nowMs int64) (dirtyRange, error) {
+func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	all, c := *l.segments.Load(), l.Config()
-	r := dirtyRange{first: checkpoint}
-	if start := l.LogStart(); r.first < start || r.first > l.LogEnd() {
-		r.first = start
+	r := DirtyRange{First: checkpoint}
+	if start := l.LogStart(); r.First < start || r.First > l.LogEnd() {
+		r.First = start
 	}
 	closed := all[:len(all)-1]
 	limit := min(l.LastStable(), all[len(all)-1].base)
 	oldest := int64(math.MaxInt64)
-	for _, s := range closed[max(floor(closed, r.first), 0):] {
+	for _, s := range closed[max(floor(closed, r.First), 0):] {
 		if c.MinCompactionLagMs > 0 {
 			t, err := l.lastWritten(s)
 			if err != nil {
@@ -77,41 +80,52 @@ func (l *Log) dirty(checkpoint kafka.Offset, nowMs int64) (dirtyRange, error) {
 		}
 	}
 	r.overdue = oldest < nowMs-max(c.MaxCompactionLagMs, 0)
-	limit = max(limit, r.first)
-	r.end = all[len(all)-1].base
+	limit = max(limit, r.First)
+	r.End = all[len(all)-1].base
 	for i, s := range closed {
 		if next := all[i+1].base; next > limit {
-			r.end = s.base
+			r.End = s.base
 			break
 		}
-		if s.base < r.first {
-			r.cleanBytes += s.size.Load()
+		if s.base < r.First {
+			r.CleanBytes += s.size.Load()
 		} else {
-			r.dirtyBytes += s.size.Load()
+			r.DirtyBytes += s.size.Load()
 		}
 	}
-	if r.end < r.first { // The range lies within one segment, so there is nothing to do.
-		r.dirtyBytes, r.overdue = 0, false
+	if r.End < r.First { // The range lies within one segment, so there is nothing to do.
+		r.DirtyBytes, r.overdue = 0, false
 	}
 	return r, nil
 }
 
+// Throttle is called with the number of bytes that a compaction reads or writes, and may delay it. An error aborts the compaction.
+type Throttle func(ctx context.Context, bytes int) error
+
 // cleaning is one round of compaction of one log.
 type cleaning struct {
-	l     *Log
-	nowMs int64
-	r     dirtyRange
-	o     CleanerOptions
-	buf   []byte // read buffer
-	out   []byte // write buffer
-	// throttle is called with the number of bytes that were read or written.
-	throttle    func(context.Context, int) error
+	l           *Log
+	nowMs       int64
+	r           DirtyRange
+	o           CleanerOptions
+	buf         []byte // read buffer
+	out         []byte // write buffer
+	throttle    Throttle
 	truncations int64 // Log.truncations at the start of the round
 }
 
-// clean compacts the log (Cleaner.doClean). For each key it keeps the last record, at its original offset. It returns the offset up to which the log
-// is now compacted, and the files of the replaced segments, which the caller deletes later. The round ends early if the keys do not fit in the offset
-// map.
+// Compact compacts the log up to the end of a dirty range (Cleaner.doClean). For each key it keeps the last record, at its original offset. It returns
+// the offset up to which the log is now compacted, which is earlier than r.End if the keys do not fit in the offset map. It also returns the files of
+// the replaced segments, even on error, and the caller deletes them later. The caller must not run two calls of Compact or Shorten concurrently.
+func (l *Log) Compact(ctx context.Context, r DirtyRange, o CleanerOptions, throttle Throttle, nowMs int64) (kafka.Offset, []string, error) {
+	c := &cleaning{l: l, nowMs: nowMs, r: r, o: o, throttle: throttle}
+	end, replaced, err := c.clean(ctx)
+	if errors.Is(err, filecache.ErrGone) {
+		err = ErrRewriteAborted
+	}
+	return end, replaced, err
+}
+
 func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 	// Flush first so that the recovery point is past the segments to be replaced. A truncation into them then lowers the recovery point, which notifies
 	// the owner.
@@ -119,19 +133,19 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 	if err := c.l.Flush(); err != nil {
 		return 0, nil, err
 	}
-	offsets := newOffsetMap(c.o.share(), c.o.load())
-	offsets.latest = c.r.first - 1
+	offsets := compaction.NewOffsetMap(c.o.share(), c.o.load())
+	offsets.Latest = c.r.First - 1
 	if err := c.readKeys(ctx, offsets); err != nil {
 		return 0, nil, err
 	}
-	end := offsets.latest + 1
-	if end == c.r.first {
+	end := offsets.Latest + 1
+	if end == c.r.First {
 		return 0, nil, fmt.Errorf("compact log %s at offset %d: the keys of one batch do not fit in %d bytes; increase log.cleaner.dedupe.buffer.size",
 			c.l.options.Partition, end, c.o.share())
 	}
 	var replaced []string
-	f := &filter{offsets: offsets, nowMs: c.nowMs, deleteRetentionMs: c.l.Config().DeleteRetentionMs, end: c.r.end, active: c.producers()}
-	f.transactions = newCleanedTransactions(nil)
+	f := &compaction.Filter{Offsets: offsets, NowMs: c.nowMs, DeleteRetentionMs: c.l.Config().DeleteRetentionMs, End: c.r.End, Active: c.producers()}
+	f.Transactions = compaction.NewTransactions()
 	for _, group := range c.groups(end) {
 		paths, err := c.cleanGroup(ctx, f, group)
 		replaced = append(replaced, paths...)
@@ -151,77 +165,63 @@ func (c *cleaning) producers() map[kafka.ProducerID]producer.Entry {
 }
 
 // readKeys builds the offset map from the dirty part of the log, or from as much of it as fits.
-func (c *cleaning) readKeys(ctx context.Context, offsets *offsetMap) error {
-	aborted, err := c.l.AbortedTransactions(c.r.first, c.r.end)
+func (c *cleaning) readKeys(ctx context.Context, offsets *compaction.OffsetMap) error {
+	aborted, err := c.l.AbortedTransactions(c.r.First, c.r.End)
 	if err != nil {
 		return err
 	}
-	transactions := newCleanedTransactions(nil)
-	transactions.expect(aborted)
-	keys := &filter{} // used only for its buffers
+	transactions := compaction.NewTransactions()
+	transactions.Expect(aborted)
+	var keys compaction.KeyReader
 	all := *c.l.segments.Load()
-	for i := max(floor(all, c.r.first), 0); i < len(all)-1 && all[i].base < c.r.end; i++ {
+	for i := max(floor(all, c.r.First), 0); i < len(all)-1 && all[i].base < c.r.End; i++ {
 		full := false
 		err := c.read(ctx, all[i], 0, func(v batch.View) (bool, error) {
-			discardable, err := transactions.read(v)
-			if err != nil || v.EndOffset() <= c.r.first {
+			discardable, err := transactions.Read(v)
+			if err != nil || v.EndOffset() <= c.r.First {
 				return err == nil, err
 			}
 			if !discardable && !v.Control() {
-				if full, err = keys.addKeys(v, offsets, c.r.first); full || err != nil {
+				if full, err = keys.AddKeys(v, offsets, c.r.First); full || err != nil {
 					return false, err
 				}
 			}
-			offsets.latest = max(offsets.latest, v.LastOffset())
+			offsets.Latest = max(offsets.Latest, v.LastOffset())
 			return true, nil
 		})
 		if full || err != nil {
 			return err
 		}
-		offsets.latest = max(offsets.latest, all[i+1].base-1)
+		offsets.Latest = max(offsets.Latest, all[i+1].base-1)
 	}
 	return nil
 }
 
-// addKeys adds the keys of a batch to the offset map. full is true if they do not fit.
-func (f *filter) addKeys(v batch.View, offsets *offsetMap, first kafka.Offset) (full bool, err error) {
-	it, err := f.walk(v)
-	if err != nil {
-		return false, err
-	}
-	for it.Next() {
-		if key := it.Record().Key; key != nil && it.Offset() >= first && !offsets.put(key, it.Offset()) {
-			return true, nil
-		}
-	}
-	return false, it.Err()
-}
-
 // read calls each for every batch of a segment, starting at position, until each returns false.
 func (c *cleaning) read(ctx context.Context, s *segment, position int64, each func(batch.View) (bool, error)) error {
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	if c.buf == nil {
 		c.buf = make([]byte, c.o.buffer())
 	}
 	size := s.size.Load()
 	for position < size {
 		if ctx.Err() != nil {
-			return errCleaningStopped
+			return ErrRewriteAborted
 		}
 		n, err := f.ReadAt(c.buf[:min(int64(len(c.buf)), size-position)], position)
 		if err != nil && !errors.Is(err, io.EOF) {
-			return fmt.Errorf("read %s at position %d: %w", s.log.name(), position, err)
+			return fmt.Errorf("read %s at position %d: %w", s.log.Name(), position, err)
 		}
 		if err := c.throttle(ctx, n); err != nil {
-			return errCleaningStopped
+			return ErrRewriteAborted
 		}
 		used, more, err := eachBatch(c.buf[:n], each)
 		if err != nil {
-			return fmt.Errorf("compact %s at position %d: %w", s.log.name(), position+int64(used), err)
+			return fmt.Errorf("compact %s at position %d: %w", s.log.Name(), position+int64(used), err)
 		}
 		if !more {
 			return nil
@@ -238,18 +238,14 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 
 // growBuffer grows the read buffer to fit the batch at position, of which n bytes have been read.
 func (c *cleaning) growBuffer(s *segment, position int64, n int, size int64) error {
-	w := walk(nil, s.log.name())
-	defer w.done()
-	copy(w.buf, c.buf[:min(n, len(w.buf))])
-	w.at, w.n = position, min(n, len(w.buf))
-	h, err := w.next(position, size)
+	h, err := batchscan.ParseHeader(c.buf[:n], s.log.Name(), position, size)
 	if err != nil {
 		return err
 	}
-	if int64(len(c.buf)) >= h.size {
-		return fmt.Errorf("%w: cannot read the batch at position %d of %s", batch.ErrCorrupt, position, s.log.name())
+	if int64(len(c.buf)) >= h.Size {
+		return fmt.Errorf("%w: cannot read the batch at position %d of %s", batch.ErrCorrupt, position, s.log.Name())
 	}
-	c.buf = make([]byte, h.size)
+	c.buf = make([]byte, h.Size)
 	return nil
 }
 
@@ -279,10 +275,10 @@ func (c *cleaning) groups(end kafka.Offset) [][]*segment {
 	var group []*segment
 	var bytes, offsets, times int64
 	for i, s := range all[:len(all)-1] {
-		if s.base >= min(end, c.r.end) {
+		if s.base >= min(end, c.r.End) {
 			break
 		}
-		size, o, t := s.size.Load(), s.offsets.bytes(), s.times.bytes()
+		size, o, t := s.size.Load(), s.offsets.Bytes(), s.times.Bytes()
 		fits := len(group) > 0 && bytes+size <= config.SegmentBytes && offsets+o <= config.IndexBytes &&
 			times+t <= config.IndexBytes && all[i+1].base-1-group[0].base <= math.MaxInt32
 		if !fits {
@@ -299,21 +295,14 @@ func (c *cleaning) groups(end kafka.Offset) [][]*segment {
 	return groups
 }
 
-// bytes returns the size of the index entries, as far as it is known without reading the file.
-func (x *entries) bytes() int64 {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return int64(x.count()) * int64(x.width)
-}
-
 // cleanGroup writes the surviving records of a group of segments to one new segment, which then replaces the group.
-func (c *cleaning) cleanGroup(ctx context.Context, f *filter, group []*segment) ([]string, error) {
+func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group []*segment) ([]string, error) {
 	l := c.l
 	cleaned, err := createSegment(l.files, l.dir, group[0].base, cleanedSuffix, c.nowMs)
 	if err != nil {
 		return nil, err
 	}
-	f.transactions.ended = func(a AbortedTransaction) error { return cleaned.aborted.add(a) }
+	f.Transactions.Ended = func(a AbortedTransaction) error { return cleaned.aborted.Add(a) }
 	for i, s := range group {
 		if err = c.cleanSegment(ctx, f, s, c.upper(group, i), cleaned); err != nil {
 			break
@@ -338,20 +327,20 @@ func (c *cleaning) upper(group []*segment, i int) kafka.Offset {
 	if at := slices.Index(all, group[i]); at >= 0 && at+1 < len(all) {
 		return all[at+1].base
 	}
-	return c.r.end // The segment was removed, which swap will detect.
+	return c.r.End // The segment was removed, which swap will detect.
 }
 
 // cleanSegment appends the surviving records of segment s to segment to.
-func (c *cleaning) cleanSegment(ctx context.Context, f *filter, s *segment, upper kafka.Offset, to *segment) error {
+func (c *cleaning) cleanSegment(ctx context.Context, f *compaction.Filter, s *segment, upper kafka.Offset, to *segment) error {
 	aborted, err := c.l.AbortedTransactions(s.base, upper)
 	if err != nil {
 		return err
 	}
-	f.transactions.expect(aborted)
+	f.Transactions.Expect(aborted)
 	c.out = c.out[:0]
 	err = c.read(ctx, s, 0, func(v batch.View) (bool, error) {
 		var err error
-		if c.out, err = f.add(c.out, v); err != nil {
+		if c.out, err = f.Append(c.out, v); err != nil {
 			return false, fmt.Errorf("batch at offset %d: %w", v.BaseOffset(), err)
 		}
 		if len(c.out) >= c.o.buffer() {
@@ -371,7 +360,7 @@ func (c *cleaning) write(ctx context.Context, to *segment) error {
 		return nil
 	}
 	if err := c.throttle(ctx, len(c.out)); err != nil {
-		return errCleaningStopped
+		return ErrRewriteAborted
 	}
 	if err := to.append(c.out, c.l.Config().IndexIntervalBytes); err != nil {
 		return err
@@ -386,7 +375,7 @@ func (c *cleaning) finish(s *segment) error {
 	if err := s.seal(); err != nil {
 		return err
 	}
-	if err := errors.Join(s.log.sync(), s.offsets.file.sync(), s.times.file.sync(), s.aborted.flush()); err != nil {
+	if err := errors.Join(s.log.Sync(), s.offsets.File().Sync(), s.times.File().Sync(), s.aborted.Sync()); err != nil {
 		return err
 	}
 	s.synced.Store(s.size.Load())
@@ -424,7 +413,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment) ([]string, error) {
 		if err := errors.Join(cleaned.remove(), vfs.SyncDir(l.fs(), l.dir)); err != nil {
 			return nil, l.fail(err)
 		}
-		return nil, errCleaningStopped
+		return nil, ErrRewriteAborted
 	}
 	next := slices.Concat(all[:at], []*segment{cleaned}, all[at+len(group):])
 	l.segments.Store(&next)
@@ -449,8 +438,8 @@ func markDeleted(segments []*segment) ([]string, error) {
 		if err := s.rename(deletedSuffix); err != nil {
 			return paths, err
 		}
-		for _, h := range []*file{s.log, s.offsets.file, s.times.file, s.aborted.file} {
-			if path := h.name(); strings.HasSuffix(path, deletedSuffix) {
+		for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+			if path := h.Name(); strings.HasSuffix(path, deletedSuffix) {
 				paths = append(paths, path)
 			}
 		}
@@ -464,11 +453,11 @@ func markDeleted(segments []*segment) ([]string, error) {
 // renameFrom replaces the suffix from with the suffix to on all files of the segment. A segment without aborted transactions has no transaction index
 // file, so only the recorded path of that index changes.
 func (s *segment) renameFrom(from, to string) error {
-	for _, h := range []*file{s.log, s.offsets.file, s.times.file, s.aborted.file} {
-		path := strings.TrimSuffix(h.name(), from) + to
-		err := h.rename(path)
-		if errors.Is(err, errNotExist) && h == s.aborted.file {
-			h.renamed(path)
+	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+		path := strings.TrimSuffix(h.Name(), from) + to
+		err := h.Rename(path)
+		if errors.Is(err, errNotExist) && h == s.aborted.File() {
+			h.SetName(path)
 			continue
 		}
 		if err != nil {

@@ -14,34 +14,13 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
+	"kvorum/broker/storage/internal/compaction"
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
-
-func TestOffsetMap(t *testing.T) {
-	m := newOffsetMap(5000*slotBytes, 0.8)
-	want := map[string]kafka.Offset{}
-	for i := 0; ; i++ {
-		key := fmt.Sprint("key-", i%3000, "-", i/6000)
-		if !m.put([]byte(key), kafka.Offset(i)) {
-			break
-		}
-		want[key] = kafka.Offset(i)
-	}
-	if len(want) != 4000 || len(m.slots) != 5000 || m.count != len(want) {
-		t.Errorf("got %d keys (count %d) in %d slots, want 4000 keys in 5000 slots", len(want), m.count, len(m.slots))
-	}
-	for key, at := range want {
-		if got := m.get([]byte(key)); got != at {
-			t.Fatalf("offset of %s: got %d, want %d", key, got, at)
-		}
-	}
-	if got := m.get([]byte("never")); got != kafka.NoOffset {
-		t.Errorf("offset of an unknown key: got %d, want NoOffset", got)
-	}
-}
 
 // record is the test's model of a record.
 type record struct {
@@ -110,11 +89,11 @@ func (c *compacted) end(t testing.TB, id kafka.ProducerID, commit bool) {
 // clean compacts both the log and the oracle.
 func (c *compacted) clean(t testing.TB, memory int64) {
 	t.Helper()
-	r, err := c.l.dirty(c.cleaned, c.nowMs)
+	r, err := c.l.DirtyRange(c.cleaned, c.nowMs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.dirtyBytes == 0 {
+	if r.DirtyBytes == 0 {
 		return
 	}
 	round := &cleaning{
@@ -124,12 +103,12 @@ func (c *compacted) clean(t testing.TB, memory int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if end <= r.first || end > r.end {
+	if end <= r.First || end > r.End {
 		t.Fatalf("cleaning range %+v ended at offset %d, outside the range", r, end)
 	}
 	last := map[string]kafka.Offset{}
 	for _, x := range c.records {
-		if x.at >= r.first && x.at < end && (x.aborted == nil || !*x.aborted) {
+		if x.at >= r.First && x.at < end && (x.aborted == nil || !*x.aborted) {
 			last[x.key] = x.at
 		}
 	}
@@ -139,7 +118,7 @@ func (c *compacted) clean(t testing.TB, memory int64) {
 	}
 	var kept []record
 	for _, x := range c.records {
-		if x.at >= end && x.at >= r.end { // segments that were not cleaned
+		if x.at >= end && x.at >= r.End { // segments that were not cleaned
 			kept = append(kept, x)
 			continue
 		}
@@ -163,7 +142,7 @@ func (c *compacted) clean(t testing.TB, memory int64) {
 // stored returns the records and the batches of a log.
 func stored(t testing.TB, l *Log) (records []record, batches []batch.View) {
 	t.Helper()
-	for v, err := range batch.All(readAll(t, l, 1<<20)) {
+	for v, err := range batch.All(storagetest.ReadAll(t, l, 1<<20)) {
 		if err == nil {
 			err = v.CheckCRC()
 		}
@@ -235,7 +214,7 @@ func TestCompactionAgainstTheOracle(t *testing.T) {
 					rt.Fatal(err)
 				}
 			case 2:
-				c.clean(t, int64(rapid.SampledFrom([]int{20 * slotBytes, 1 << 20}).Draw(rt, "memory")))
+				c.clean(t, int64(rapid.SampledFrom([]int{20 * compaction.SlotBytes, 1 << 20}).Draw(rt, "memory")))
 			case 3:
 				c.end(t, kafka.ProducerID(rapid.IntRange(2, 3).Draw(rt, "who")), rapid.Bool().Draw(rt, "commit"))
 			case 4:
@@ -379,19 +358,19 @@ func TestDirtyRange(t *testing.T) {
 		change  func(*LogConfig)
 		hw      kafka.Offset
 		cleaned kafka.Offset
-		want    dirtyRange
+		want    DirtyRange
 		due     bool
 	}{
-		"all":                          {nil, 4, -1, dirtyRange{0, 4, 0, 4 * size, false}, true},
-		"half dirty, at the threshold": {nil, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, false}, false},
-		"half dirty, above the threshold": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, false},
+		"all":                          {nil, 4, -1, DirtyRange{0, 4, 0, 4 * size, false}, true},
+		"half dirty, at the threshold": {nil, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, false}, false},
+		"half dirty, above the threshold": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, false},
 			true},
-		"nothing is committed":                 {nil, 0, -1, dirtyRange{0, 0, 0, 0, false}, false},
-		"partly committed":                     {nil, 3, -1, dirtyRange{0, 3, 0, 3 * size, false}, true},
-		"within min.compaction.lag.ms":         {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, dirtyRange{0, 2, 0, 2 * size, false}, true},
-		"past max.compaction.lag.ms":           {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2, dirtyRange{2, 4, 2 * size, 2 * size, true}, true},
-		"past max.compaction.lag.ms but clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, dirtyRange{4, 4, 4 * size, 0, false}, false},
-		"checkpoint beyond the log end":        {nil, 4, 99, dirtyRange{0, 4, 0, 4 * size, false}, true},
+		"nothing is committed":                 {nil, 0, -1, DirtyRange{0, 0, 0, 0, false}, false},
+		"partly committed":                     {nil, 3, -1, DirtyRange{0, 3, 0, 3 * size, false}, true},
+		"within min.compaction.lag.ms":         {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, DirtyRange{0, 2, 0, 2 * size, false}, true},
+		"past max.compaction.lag.ms":           {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, true}, true},
+		"past max.compaction.lag.ms but clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, DirtyRange{4, 4, 4 * size, 0, false}, false},
+		"checkpoint beyond the log end":        {nil, 4, 99, DirtyRange{0, 4, 0, 4 * size, false}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			changed := config
@@ -400,9 +379,9 @@ func TestDirtyRange(t *testing.T) {
 			}
 			c.l.SetConfig(changed)
 			c.l.SetHighWatermark(x.hw)
-			r, err := c.l.dirty(x.cleaned, c.nowMs)
-			if err != nil || r != x.want || r.due(changed) != x.due {
-				t.Errorf("got %+v due %v, %v; want %+v", r, r.due(changed), err, x.want)
+			r, err := c.l.DirtyRange(x.cleaned, c.nowMs)
+			if err != nil || r != x.want || r.Due(changed) != x.due {
+				t.Errorf("got %+v due %v, %v; want %+v", r, r.Due(changed), err, x.want)
 			}
 		})
 	}
@@ -490,7 +469,7 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
-		names := listAll(t, image, "/log")
+		names := storagetest.ListAll(t, image, "/log")
 		if slices.ContainsFunc(names, func(n string) bool {
 			return strings.HasSuffix(n, cleanedSuffix) || strings.HasSuffix(n, swapSuffix) || strings.HasSuffix(n, deletedSuffix)
 		}) {

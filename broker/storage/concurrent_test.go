@@ -11,6 +11,9 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/errgroup"
 
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -45,7 +48,7 @@ func TestConcurrent(t *testing.T) {
 		return nil
 	})
 	for i := range 2000 {
-		a, err := l.AppendLeader(records(1+rand.IntN(5), 100, testNow), 0, AppendOptions{NowMs: testNow})
+		a, err := l.AppendLeader(storagetest.Records(1+rand.IntN(5), 100, testNow), 0, AppendOptions{NowMs: testNow})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -165,7 +168,7 @@ func readCommitted(l *Log) error {
 	return nil
 }
 
-// TestIndexOfReplacedSegment checks that a segment that was removed from its log returns either its original aborted transactions or errGone, but
+// TestIndexOfReplacedSegment checks that a segment that was removed from its log returns either its original aborted transactions or filecache.ErrGone, but
 // never an empty list.
 func TestIndexOfReplacedSegment(t *testing.T) {
 	c := newCompacted(t, pebblevfs.NewMem())
@@ -180,8 +183,8 @@ func TestIndexOfReplacedSegment(t *testing.T) {
 	if list, err := abortedIn(before, 0, 2); err != nil || len(list) != 1 {
 		t.Errorf("segment with a loaded index: got %v, %v; want one transaction", list, err)
 	}
-	before[0].aborted.loaded = false
-	if list, err := abortedIn(before, 0, 2); !errors.Is(err, errGone) {
-		t.Errorf("segment with an unloaded index: got %v, %v; want errGone", list, err)
+	before[0].aborted = index.NewTxn(before[0].aborted.File(), before[0].base)
+	if list, err := abortedIn(before, 0, 2); !errors.Is(err, filecache.ErrGone) {
+		t.Errorf("segment with an unloaded index: got %v, %v; want ErrGone", list, err)
 	}
 }

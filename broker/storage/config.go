@@ -38,7 +38,7 @@ type LogConfig struct {
 	TimestampBeforeMs int64
 	TimestampAfterMs  int64
 
-	// Tiered is true if the topic uses tiered storage. Dirs does not open such a log.
+	// Tiered is true if the topic uses tiered storage. Package logdirs does not open such a log.
 	Tiered bool
 }
 
@@ -100,5 +100,5 @@ func NewLogConfig(layers config.Layers, topic map[string]string) LogConfig {
 	return c
 }
 
-// flushesByTime reports whether flush.ms is set.
-func (c LogConfig) flushesByTime() bool { return c.FlushMs < math.MaxInt64 }
+// FlushesByTime reports whether flush.ms is set.
+func (c LogConfig) FlushesByTime() bool { return c.FlushMs < math.MaxInt64 }

@@ -9,6 +9,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -90,7 +91,7 @@ func (x *crashSim) check(name string, image *pebblevfs.MemFS, point kafka.Offset
 	}
 	var data []byte
 	if l.LogEnd() > l.LogStart() {
-		data = readAll(t, l, 8000)
+		data = storagetest.ReadAll(t, l, 8000)
 	}
 	end := x.prefix(name, data, l)
 	if end < x.flushed || (processOnly && x.before == nil && end < x.end()) {
@@ -108,7 +109,7 @@ func (x *crashSim) check(name string, image *pebblevfs.MemFS, point kafka.Offset
 	if l, err = Open(o); err != nil {
 		t.Fatalf("%s: reopen: %v", name, err)
 	}
-	if got := readAll(t, l, 8000); !bytes.Equal(got, append(data, again...)) {
+	if got := storagetest.ReadAll(t, l, 8000); !bytes.Equal(got, append(data, again...)) {
 		t.Fatalf("%s: got %d bytes after the next shutdown, want %d", name, len(got), len(data)+len(again))
 	}
 	if err := l.Close(); err != nil {

@@ -1,9 +1,8 @@
-// Package storage stores partitions on disk in Apache Kafka's format. Apache Kafka's tools can read kvorum's files, and either broker can start on a
+// Package storage stores the log of one partition in Apache Kafka's format. Apache Kafka's tools can read kvorum's files, and either broker can start on a
 // log directory that the other wrote.
 //
 // Requests flow from the handler through the replica to a Log. A Log is one partition. It consists of a sequence of segments, the leader epoch cache
 // and the producer state. Each segment is a file of record batches with a sparse offset index, a time index and an index of aborted transactions.
-// Dirs manages all logs of a broker.
 //
 //	00000000000000000000.log        consecutive record batches
 //	00000000000000000000.index      i32 offset - base, i32 position (8 bytes per entry)
@@ -20,4 +19,18 @@
 // the page cache, so they survive a process crash but not a power loss. Flush fsyncs them and advances the recovery point. The first Flush also makes
 // the name of the partition directory and its topic ID durable. Indexes are derived from the segment and may lag behind it on disk. After an unclean
 // shutdown, recovery reads, validates and reindexes everything past the recovery point.
+//
+// # Ownership
+//
+// A Log starts no goroutine and knows nothing about other logs. Its owner, which in a broker is package logdirs, supplies the checkpointed offsets
+// and receives events through the callbacks in Options. Only the owner uses these parts of the API:
+//
+//	Life cycle   Open, NewEmpty, CreateDir, InheritProducers, Fail, Close, CloseWithoutSync, Abandon, AsStray
+//	Checkpoints  FirstSegmentBase, EverTruncated, DirCreated
+//	Retention    DeleteOldSegments, ExpireProducers, FindExcess, PrepareShorten, Shorten
+//	Compaction   DirtyRange, Compact, InactiveSegments
+//	Failures     FaultOf, IsExhausted, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile
+//
+// The packages under internal implement the open file cache (filecache), the three indexes (index), the reading of batches from a segment file
+// (batchscan) and the selection of the records that survive compaction (compaction).
 package storage

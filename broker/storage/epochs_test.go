@@ -5,6 +5,7 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -60,7 +61,7 @@ func TestEpochsOfACompactedTail(t *testing.T) {
 // appendAs appends one record as a follower, with the given offset and epoch.
 func appendAs(t *testing.T, l *Log, at kafka.Offset, epoch kafka.LeaderEpoch) {
 	t.Helper()
-	data := records(1, 100, testNow)
+	data := storagetest.Records(1, 100, testNow)
 	v, _, err := batch.Next(data)
 	if err != nil {
 		t.Fatal(err)

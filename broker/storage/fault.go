@@ -2,43 +2,47 @@ package storage
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
+	"syscall"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
 
-// fault classifies a storage error by its scope. faultOf is the only classifier, and it decides whether a log or a log directory goes offline.
+// Fault classifies a storage error by its scope. FaultOf is the only classifier, and it decides whether a log or a log directory goes offline.
 // docs/operate/repair.md shows the classes as a table.
-type fault int8
+type Fault int8
 
 const (
-	// diskFault means that a read or a write failed in the operating system. The log directory goes offline.
-	diskFault fault = iota
-	// exhaustionFault means that disk space or file descriptors ran out. The condition is temporary.
-	exhaustionFault
-	// corruptionFault means that a file of a partition is corrupt or missing. It affects only the corrupt part of that partition.
-	corruptionFault
-	// limitFault means that the data is intact but exceeds a size limit. The client receives an error.
-	limitFault
+	// DiskFault means that a read or a write failed in the operating system. The log directory goes offline.
+	DiskFault Fault = iota
+	// ExhaustionFault means that disk space or file descriptors ran out. The condition is temporary.
+	ExhaustionFault
+	// CorruptionFault means that a file of a partition is corrupt or missing. It affects only the corrupt part of that partition.
+	CorruptionFault
+	// LimitFault means that the data is intact but exceeds a size limit. The client receives an error.
+	LimitFault
 )
 
-func faultOf(err error) fault {
+// FaultOf classifies an error from Open, Log.Err or Options.Failed.
+func FaultOf(err error) Fault {
 	switch {
-	case isExhausted(err):
-		return exhaustionFault
+	case IsExhausted(err):
+		return ExhaustionFault
 	case errors.Is(err, batch.ErrTooLarge):
-		return limitFault
-	case isCorrupt(err), errors.Is(err, errIndex), errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producer.ErrCorrupt),
+		return LimitFault
+	case isCorrupt(err), errors.Is(err, index.ErrCorrupt), errors.Is(err, checkpoint.ErrCorrupt), errors.Is(err, producer.ErrCorrupt),
 		errors.Is(err, errNotExist), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return corruptionFault
+		return CorruptionFault
 	default:
-		return diskFault
+		return DiskFault
 	}
 }
 
@@ -60,20 +64,6 @@ type Corruption struct {
 	Err  error
 }
 
-// batchError describes an invalid batch in a file.
-type batchError struct {
-	kind     error // batch.ErrCorrupt, ErrShort or ErrMagic
-	file     string
-	position int64
-	what     string
-}
-
-func (e *batchError) Error() string {
-	return fmt.Sprintf("%v: the batch at position %d of %s has %s", e.kind, e.position, e.file, e.what)
-}
-
-func (e *batchError) Unwrap() error { return e.kind }
-
 // Corruption returns the corruption in the first segment that has been found corrupt since the log was opened, or nil if there is none.
 func (l *Log) Corruption() *Corruption {
 	for _, s := range *l.segments.Load() {
@@ -92,7 +82,7 @@ func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
 			"offset", int64(from), "error", cause)
 		return
 	}
-	d := corruptionOf(l.options.Partition, cause, from)
+	d := CorruptionOf(l.options.Partition, cause, from)
 	if s.corruption.CompareAndSwap(nil, d) {
 		l.logger.Error("found corrupt records; run `kvorum storage verify` for details", "partition", d.Partition.String(),
 			"segment", int64(d.Segment), "position", d.Position, "offset", int64(from), "error", cause)
@@ -102,13 +92,13 @@ func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
 	}
 }
 
-// corruptionOf returns the corrupt location that an error refers to.
-func corruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Corruption {
+// CorruptionOf returns the corrupt location that an error refers to.
+func CorruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Corruption {
 	d := &Corruption{Partition: p, From: from, Segment: kafka.NoOffset, Err: cause}
-	var where *batchError
+	var where *batchscan.Error
 	if errors.As(cause, &where) {
-		d.File, d.Position = where.file, where.position
-		if base, _, ok := parseName(filepath.Base(where.file)); ok {
+		d.File, d.Position = where.File, where.Position
+		if base, _, ok := parseName(filepath.Base(where.File)); ok {
 			d.Segment = base
 		}
 	}
@@ -118,7 +108,7 @@ func corruptionOf(p kafka.TopicPartition, cause error, from kafka.Offset) *Corru
 // readFailed converts the error of a read at offset from into the error for the client. Only a disk failure takes the log offline, because one
 // corrupt batch does not affect the others. l.appending must not be held.
 func (l *Log) readFailed(err error, from kafka.Offset) error {
-	if faultOf(err) != corruptionFault {
+	if FaultOf(err) != CorruptionFault {
 		return l.searchFailed(err)
 	}
 	l.appending.Lock()
@@ -134,10 +124,10 @@ func (l *Log) searchFailed(err error) error {
 	if err == nil || errcode.CodeOf(err) != errcode.UnknownServerError {
 		return err
 	}
-	switch faultOf(err) {
-	case corruptionFault, limitFault:
+	switch FaultOf(err) {
+	case CorruptionFault, LimitFault:
 		return wireError(err)
-	case exhaustionFault:
+	case ExhaustionFault:
 		if isOutOfFDs(err) { // Nothing was modified, and the next read may get a file descriptor.
 			l.logger.Error("read failed: out of file descriptors", "partition", l.options.Partition.String(), "error", err)
 			return errcode.KafkaStorageError.Err()
@@ -149,26 +139,34 @@ func (l *Log) searchFailed(err error) error {
 // confirmCorruption rereads the batch that err refers to, and returns its segment if the batch is still corrupt. A read that raced with a truncation
 // may only have hit the new end of the file. l.appending must be held.
 func (l *Log) confirmCorruption(err error) *segment {
-	var where *batchError
+	var where *batchscan.Error
 	if !errors.As(err, &where) {
 		return nil
 	}
 	for _, s := range *l.segments.Load() {
 		size := s.size.Load()
-		if s.log.name() != where.file || where.position >= size {
+		if s.log.Name() != where.File || where.Position >= size {
 			continue
 		}
-		f, err := s.log.acquire()
+		f, err := s.log.Acquire()
 		if err != nil {
 			return nil
 		}
-		defer s.log.release()
-		w := walk(f, where.file)
-		defer w.done()
-		if _, err = w.next(where.position, size); isCorrupt(err) {
+		defer s.log.Release()
+		w := batchscan.Headers(f, where.File)
+		defer w.Release()
+		if _, err = w.Next(where.Position, size); isCorrupt(err) {
 			return s
 		}
 		return nil
 	}
 	return nil
+}
+
+// IsExhausted reports whether err means that the disk is full, or that the process or the system is out of file descriptors. Both conditions are
+// temporary, and neither is a disk failure.
+func IsExhausted(err error) bool { return vfs.NoSpace(err) || isOutOfFDs(err) }
+
+func isOutOfFDs(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }

@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -63,7 +64,7 @@ func (l *Log) pending() (pendingWork, error) {
 	point := l.RecoveryPoint()
 	all := *l.segments.Load()
 	for _, s := range all[max(floor(all, point), 0):] {
-		if err := errors.Join(s.offsets.flush(), s.times.flush()); err != nil {
+		if err := errors.Join(s.offsets.Flush(), s.times.Flush()); err != nil {
 			return w, err
 		}
 		w.segments, w.sizes = append(w.segments, s), append(w.sizes, s.size.Load())
@@ -92,7 +93,7 @@ func (l *Log) syncPending(w pendingWork) error {
 		}
 	}
 	for i, s := range w.segments {
-		if err := l.syncSegment(s, w.sizes[i], i < len(w.segments)-1); err != nil && !errors.Is(err, errGone) {
+		if err := l.syncSegment(s, w.sizes[i], i < len(w.segments)-1); err != nil && !errors.Is(err, filecache.ErrGone) {
 			return err
 		}
 	}
@@ -114,18 +115,18 @@ func (l *Log) syncPending(w pendingWork) error {
 
 func (l *Log) syncSegment(s *segment, size int64, sealed bool) error {
 	if s.synced.Load() < size && !planted.Is(planted.FlushNothing) {
-		if err := s.log.sync(); err != nil {
+		if err := s.log.Sync(); err != nil {
 			return err
 		}
 		s.synced.Store(size)
 	}
-	if err := s.aborted.flush(); err != nil {
+	if err := s.aborted.Sync(); err != nil {
 		return err
 	}
 	if !sealed {
 		return nil
 	}
-	return errors.Join(s.offsets.file.sync(), s.times.file.sync())
+	return errors.Join(s.offsets.File().Sync(), s.times.File().Sync())
 }
 
 // syncSnapshot makes a snapshot durable, and its history file if it has one.
@@ -171,8 +172,10 @@ func (l *Log) changedEpochs(end kafka.Offset) *checkpoint.Epochs {
 	return e
 }
 
+var epochSeed = maphash.MakeSeed()
+
 // sumOf returns a hash of the encoded leader epoch checkpoint.
-func sumOf(e *checkpoint.Epochs) uint64 { return maphash.Bytes(checkpointSeed, e.Append(nil)) }
+func sumOf(e *checkpoint.Epochs) uint64 { return maphash.Bytes(epochSeed, e.Append(nil)) }
 
 // Close makes the log durable, writes a producer snapshot so that the next Open has nothing to replay, and closes the files. For an offline log it
 // only closes the files. Outstanding Slices remain valid until they are released.
@@ -216,15 +219,14 @@ func (l *Log) complete() (none bool, err error) {
 	return false, err
 }
 
-// closeWithoutSync closes a removed log without waiting for fsyncs. intact is true if the files, once the caller has fsynced them, are in the same
+// CloseWithoutSync closes a removed log without waiting for fsyncs. intact is true if the files, once the caller has fsynced them, are in the same
 // state as after a clean shutdown.
-func (l *Log) closeWithoutSync() (intact bool, err error) {
+func (l *Log) CloseWithoutSync() (intact bool, err error) {
 	if l.flushing.TryLock() { // Otherwise, leave the files to recovery.
 		intact = l.writeRest() == nil
 		l.flushing.Unlock()
 	}
-	l.Fail(errRemoved) // Prevent Close from writing.
-	return intact, l.Close()
+	return intact, l.Abandon()
 }
 
 // writeRest is like complete, but also writes the leader epochs. l.flushing must be held.
@@ -246,4 +248,13 @@ func (l *Log) hasProducers() bool {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	return l.producers.Len() > 0
+}
+
+// errRemoved is the reason why a removed log is offline.
+var errRemoved = errors.New("partition was removed from the log directory")
+
+// Abandon takes a removed log offline and closes it without writing anything. Its files remain, and need recovery if they are opened again.
+func (l *Log) Abandon() error {
+	l.Fail(errRemoved) // Prevent Close from writing.
+	return l.Close()
 }

@@ -47,13 +47,13 @@ func seedLog(t testing.TB) map[string][]byte {
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	names, err := o.Files.fs.List(o.Dir)
+	names, err := o.Files.FS().List(o.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	files := map[string][]byte{}
 	for _, name := range names {
-		if files[name], err = readFile(o.Files.fs, o.Files.fs.PathJoin(o.Dir, name)); err != nil {
+		if files[name], err = readFile(o.Files.FS(), o.Files.FS().PathJoin(o.Dir, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -91,7 +91,7 @@ func FuzzRecover(f *testing.F) {
 			t.Fatal(err)
 		}
 		for _, clean := range []bool{true, false} {
-			o.Clean, o.Files = clean, NewFiles(o.Files.fs, 4)
+			o.Clean, o.Files = clean, NewFiles(o.Files.FS(), 4)
 			again := mustOpen(t, o)
 			if again.LogEnd() != end || !bytes.Equal(segmentBytes(t, again), kept) {
 				t.Fatalf("clean %v: got log end offset %d, want %d", clean, again.LogEnd(), end)
@@ -158,25 +158,6 @@ func FuzzOffsetIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.inde
 
 func FuzzTimeIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.timeindex") }
 
-// FuzzTransactionIndex checks that a transaction index is either parsed completely or rejected.
-func FuzzTransactionIndex(f *testing.F) {
-	f.Add(appendAborted(nil, AbortedTransaction{Producer: 3, First: 1, Last: 9, LastStable: 10}))
-	f.Add(make([]byte, txnEntry))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		list, err := parseAborted(data, 0)
-		if err != nil {
-			return
-		}
-		var again []byte
-		for _, a := range list {
-			again = appendAborted(again, a)
-		}
-		if !bytes.Equal(again, data) {
-			t.Fatalf("%x was parsed as %v, which does not round-trip", data, list)
-		}
-	})
-}
-
 // FuzzVerify checks that Verify never returns an error because of the content of the files.
 func FuzzVerify(f *testing.F) {
 	files := seedLog(f)
@@ -185,7 +166,7 @@ func FuzzVerify(f *testing.F) {
 		o := fuzzDir(t, map[string][]byte{
 			"00000000000000000000.log": log, "00000000000000000000.index": index, "00000000000000000000.timeindex": times,
 		})
-		if _, err := Verify(o.Files.fs, o.Dir); err != nil {
+		if _, err := Verify(o.Files.FS(), o.Dir); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -64,7 +65,7 @@ func TestOpensApache(t *testing.T) {
 				o := testOptions(t, vfs.Default, at)
 				o.Clean = clean
 				l := mustOpen(t, o)
-				if got := readAll(t, l, 700); !bytes.Equal(got, want) {
+				if got := storagetest.ReadAll(t, l, 700); !bytes.Equal(got, want) {
 					t.Fatalf("clean %v: read %d bytes of %d", clean, len(got), len(want))
 				}
 				var first, last kafka.Offset
@@ -322,7 +323,7 @@ func serve(t *testing.T, o Options, want []byte, repaired bool) {
 	if p := l.Producers(); len(p) != 1 || p[0].LastSequence() != 20 {
 		t.Fatalf("producers %+v", p)
 	}
-	if _, err := l.AppendLeader(records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); err != nil {
+	if _, err := l.AppendLeader(storagetest.Records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -32,7 +33,7 @@ func (l *Log) restoreBatches(at kafka.Offset) error {
 		history, err = l.scanBatches(at)
 	}
 	// Corruption below a snapshot is reported by the reads that encounter it. It must not keep the log offline.
-	if err != nil && !isCorrupt(err) && !errors.Is(err, errIndex) {
+	if err != nil && !isCorrupt(err) && !errors.Is(err, index.ErrCorrupt) {
 		return err
 	}
 	l.producing.Lock()
@@ -65,15 +66,15 @@ func (l *Log) scanBatches(end kafka.Offset) ([]producer.Entry, error) {
 // scanStart returns the segment and the position that lie historyScanEntries index entries before an offset.
 func scanStart(all []*segment, end kafka.Offset) (first int, position int64, err error) {
 	first = len(all) - 1
-	entry, err := all[first].offsets.lookup(end - 1)
+	entry, err := all[first].offsets.Lookup(end - 1)
 	for n := 0; n < historyScanEntries && err == nil; n++ {
 		switch {
-		case entry.position > 0:
-			entry, err = all[first].offsets.before(entry.position - 1)
+		case entry.Position > 0:
+			entry, err = all[first].offsets.Before(entry.Position - 1)
 		case first > 0:
 			first--
-			entry, err = all[first].offsets.lookup(end - 1)
+			entry, err = all[first].offsets.Lookup(end - 1)
 		}
 	}
-	return first, entry.position, err
+	return first, entry.Position, err
 }

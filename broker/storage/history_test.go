@@ -6,6 +6,7 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -91,25 +92,13 @@ func TestRetriesAreRecognizedAfterASnapshotIsLoaded(t *testing.T) {
 	}
 }
 
-// The records are years older than the clock of this broker, so the producer must not expire when the log is opened.
-func TestRetriesAreRecognizedAfterAMove(t *testing.T) {
-	o := dirsOptions(t, pebblevfs.NewMem(), "/a", "/b")
-	d, p := mustOpenDirs(t, o), part("orders", 0)
-	appendPipeline(t, mustCreate(t, d, p))
-	mustSucceed(t, d.BeginMove(p, o.Directories[1].ID))
-	fill(t, d, p)
-	l, err := d.FinishMove(p)
-	mustSucceed(t, err)
-	checkRetriesAreRecognized(t, l)
-}
-
 func TestHistoryFilesAreRemovedWithTheirSnapshots(t *testing.T) {
 	o := testOptions(t, pebblevfs.NewMem(), "/orders-3")
 	l := mustOpen(t, o)
 	appendPipeline(t, l)
 	mustSucceed(t, l.Roll(testNow), l.TruncateTo(4))
 	check := func(when string) {
-		if names := listAll(t, l.fs(), o.Dir); countSuffix(names, historySuffix) > 0 {
+		if names := storagetest.ListAll(t, l.fs(), o.Dir); storagetest.CountSuffix(names, historySuffix) > 0 {
 			t.Fatalf("%s: %s", when, strings.Join(names, " "))
 		}
 	}

@@ -1,6 +1,9 @@
 package storage
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/internal/kafka"
+)
 
 // Inspect reads the entire batch that contains an offset, and records any corruption. Ordinary reads check only headers and leave checksum validation
 // to the user of the records. Inspect returns nil if there is no such batch.
@@ -26,19 +29,19 @@ func (l *Log) Inspect(at kafka.Offset) error {
 
 // inspect implements Inspect for one segment. found is false if the segment ends before the offset.
 func (s *segment) inspect(at kafka.Offset) (found bool, err error) {
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return false, err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	size := s.size.Load()
 	h, found, err := s.seek(f, at, size, true)
 	if err != nil || !found {
 		return false, err
 	}
-	w := walkFull(f, s.log.name())
-	if h, err = w.next(h.position, size); err == nil {
-		err = w.checkCRC(h)
+	w := batchscan.Batches(f, s.log.Name())
+	if h, err = w.Next(h.Position, size); err == nil {
+		err = w.CheckCRC(h)
 	}
 	return true, err
 }

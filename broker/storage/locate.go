@@ -49,12 +49,12 @@ func (l *Log) Locate(at kafka.Offset) (Location, error) {
 }
 
 func (s *segment) locate(at kafka.Offset) (Location, bool, error) {
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return Location{}, false, err
 	}
-	defer s.log.release()
-	from, err := s.offsets.lookup(at)
+	defer s.log.Release()
+	from, err := s.offsets.Lookup(at)
 	if err != nil {
 		return Location{}, false, err
 	}
@@ -63,8 +63,8 @@ func (s *segment) locate(at kafka.Offset) (Location, bool, error) {
 		return Location{}, false, err
 	}
 	return Location{
-		File: s.log.name(), Segment: s.base, Position: h.position, Size: h.size,
-		Batch: h.base, Last: h.last, Epoch: h.epoch,
-		Index: s.offsets.file.name(), IndexOffset: from.last, IndexPosition: from.position,
+		File: s.log.Name(), Segment: s.base, Position: h.Position, Size: h.Size,
+		Batch: h.Base, Last: h.Last, Epoch: h.Epoch,
+		Index: s.offsets.File().Name(), IndexOffset: from.Last, IndexPosition: from.Position,
 	}, true, nil
 }

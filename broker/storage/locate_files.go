@@ -1,11 +1,12 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -52,14 +53,8 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 	if err != nil && !errors.Is(err, errNotExist) {
 		return where, false, err
 	}
-	// Apache Kafka preallocates an index and fills it from the front. The first batch never has an entry, so no valid entry is all zeros.
-	entries := (len(bytes.TrimRight(data, "\x00")) + offsetEntry - 1) / offsetEntry
-	if entries = min(entries, len(data)/offsetEntry); entries > 0 {
-		entry := data[search(data, offsetEntry, entries, columnOffset, int64(at-base))*offsetEntry:]
-		if last := base + kafka.Offset(columnOffset.of(entry)); last <= at {
-			where.IndexOffset, where.IndexPosition = last, columnPosition.of(entry)
-		}
-	}
+	from := index.LookupIn(data, base, at)
+	where.IndexOffset, where.IndexPosition = from.Last, from.Position
 	f, err := fs.Open(where.File)
 	if err != nil {
 		return where, false, err
@@ -69,21 +64,21 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 	if err != nil {
 		return where, false, err
 	}
-	w := walk(f, where.File)
-	defer w.done()
+	w := batchscan.Headers(f, where.File)
+	defer w.Release()
 	for position := where.IndexPosition; position < info.Size(); {
-		h, err := w.next(position, info.Size())
+		h, err := w.Next(position, info.Size())
 		if errors.Is(err, batch.ErrShort) {
 			return where, false, nil // The batch is still being written.
 		}
 		if err != nil {
 			return where, false, fmt.Errorf("%w; run `kvorum storage verify %s` for details", err, dir)
 		}
-		if h.last >= at {
-			where.Position, where.Size, where.Batch, where.Last, where.Epoch = h.position, h.size, h.base, h.last, h.epoch
+		if h.Last >= at {
+			where.Position, where.Size, where.Batch, where.Last, where.Epoch = h.Position, h.Size, h.Base, h.Last, h.Epoch
 			return where, true, nil
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return where, false, nil
 }

@@ -18,8 +18,8 @@ func TestLocateIn(t *testing.T) {
 	l := mustOpen(t, o)
 	appendN(t, l, 30, 5, 900, 2)
 	end := l.LogEnd()
-	if segments, err := l.Segments(); err != nil || len(segments) < 3 {
-		t.Fatalf("%d segments: %v", len(segments), err)
+	if n := l.SegmentCount(); n < 3 {
+		t.Fatalf("got %d segments, want at least 3", n)
 	}
 	want := map[kafka.Offset]Location{}
 	for at := kafka.Offset(0); at < end; at++ {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -19,6 +20,12 @@ import (
 
 // errNotExist is the error that file systems return for a missing file.
 var errNotExist = fs.ErrNotExist
+
+// Files is the cache of open files that all logs of a broker share.
+type Files = filecache.Cache
+
+// NewFiles returns a cache of at most limit open files. limit must be at least 1.
+func NewFiles(fs vfs.FS, limit int) *Files { return filecache.New(fs, limit) }
 
 // Options specifies the location and the known state of a log. Open does not modify it.
 type Options struct {
@@ -162,7 +169,7 @@ func (l *Log) Config() LogConfig { return l.config.Load().LogConfig }
 // SetConfig replaces the config, effective from the next append.
 func (l *Log) SetConfig(c LogConfig) {
 	l.config.Store(newSettings(c))
-	if c.flushesByTime() && l.options.FlushedByTime != nil {
+	if c.FlushesByTime() && l.options.FlushedByTime != nil {
 		l.options.FlushedByTime()
 	}
 }
@@ -235,8 +242,8 @@ func (l *Log) Err() error {
 func (l *Log) fail(cause error) error {
 	if l.failure.CompareAndSwap(nil, &cause) {
 		level := slog.LevelError
-		if isExhausted(cause) && l.options.Failed != nil {
-			level = slog.LevelDebug // Dirs logs one message for all affected logs.
+		if IsExhausted(cause) && l.options.Failed != nil {
+			level = slog.LevelDebug // The owner logs one message for all affected logs.
 		}
 		l.logger.Log(context.Background(), level, "log went offline", "partition", l.options.Partition.String(), "dir", l.dir, "error", cause)
 		if l.options.Failed != nil {
@@ -249,4 +256,4 @@ func (l *Log) fail(cause error) error {
 // at returns the path of a file in the partition directory.
 func (l *Log) at(name string) string { return l.fs().PathJoin(l.dir, name) }
 
-func (l *Log) fs() vfs.FS { return l.files.fs }
+func (l *Log) fs() vfs.FS { return l.files.FS() }

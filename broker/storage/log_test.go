@@ -9,6 +9,7 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -43,22 +44,12 @@ func mustOpen(t testing.TB, o Options) *Log {
 	return l
 }
 
-// records builds a batch of n records of size bytes each.
-func records(n, size int, timestampMs int64) []byte {
-	b := batch.NewBuilder(batch.Compression{})
-	value := bytes.Repeat([]byte{'v'}, size)
-	for i := range n {
-		b.Add(timestampMs+int64(i), nil, value)
-	}
-	return b.AppendTo(nil, 0, 0)
-}
-
 // appendN appends batches and returns the bytes that the log should store for them.
 func appendN(t testing.TB, l *Log, batches, perBatch, size int, epoch kafka.LeaderEpoch) []byte {
 	t.Helper()
 	var all []byte
 	for i := range batches {
-		data := records(perBatch, size, testNow+int64(i))
+		data := storagetest.Records(perBatch, size, testNow+int64(i))
 		want := l.LogEnd()
 		a, err := l.AppendLeader(data, epoch, AppendOptions{NowMs: testNow})
 		if err != nil {
@@ -72,41 +63,13 @@ func appendN(t testing.TB, l *Log, batches, perBatch, size int, epoch kafka.Lead
 	return all
 }
 
-// removeOld removes the segments below the log start offset and deletes their files, as the background tasks of Dirs do.
+// removeOld removes the segments below the log start offset and deletes their files, as the background tasks of package logdirs do.
 func removeOld(l *Log) error {
-	paths, err := l.deleteOld(testNow)
+	paths, err := l.DeleteOldSegments(testNow)
 	for _, path := range paths {
 		err = errors.Join(err, l.fs().Remove(path))
 	}
 	return err
-}
-
-// readAll reads the entire log in chunks of maxBytes.
-func readAll(t testing.TB, l *Log, maxBytes int) []byte {
-	t.Helper()
-	var all []byte
-	for at := l.LogStart(); at < l.LogEnd(); {
-		s, err := l.Read(at, maxBytes, l.LogEnd(), true)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if s.Len() == 0 {
-			t.Fatalf("empty read at offset %d, below the log end offset %d", at, l.LogEnd())
-		}
-		before := len(all)
-		all, err = s.AppendTo(all)
-		s.Release()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for v, err := range batch.All(all[before:]) {
-			if err != nil {
-				t.Fatal(err)
-			}
-			at = v.EndOffset()
-		}
-	}
-	return all
 }
 
 func TestAppendReadReopen(t *testing.T) {
@@ -114,7 +77,7 @@ func TestAppendReadReopen(t *testing.T) {
 	l := mustOpen(t, o)
 	want := appendN(t, l, 20, 5, 1000, 0)
 	for _, maxBytes := range []int{1, 6000, 20_000, 1 << 20} {
-		if got := readAll(t, l, maxBytes); !bytes.Equal(got, want) {
+		if got := storagetest.ReadAll(t, l, maxBytes); !bytes.Equal(got, want) {
 			t.Fatalf("maxBytes %d: read %d bytes, want %d", maxBytes, len(got), len(want))
 		}
 	}
@@ -128,7 +91,7 @@ func TestAppendReadReopen(t *testing.T) {
 		o.Clean = clean
 		l = mustOpen(t, o)
 		want = append(want, appendN(t, l, 3, 2, 3000, 7)...)
-		if got := readAll(t, l, 30_000); !bytes.Equal(got, want) {
+		if got := storagetest.ReadAll(t, l, 30_000); !bytes.Equal(got, want) {
 			t.Fatalf("clean %v: read %d bytes, appended %d", clean, len(got), len(want))
 		}
 		if end := l.LogEnd(); l.LatestEpoch() != 7 || end < 106 {
@@ -189,15 +152,15 @@ func TestRollsBySize(t *testing.T) {
 	if n := len(*l.segments.Load()); n < 4 {
 		t.Fatalf("%d segments", n)
 	}
-	if got := readAll(t, l, 1<<20); !bytes.Equal(got, want) {
+	if got := storagetest.ReadAll(t, l, 1<<20); !bytes.Equal(got, want) {
 		t.Fatalf("read %d bytes, appended %d", len(got), len(want))
 	}
-	if _, err := l.AppendLeader(records(20, 1000, testNow), 0, AppendOptions{NowMs: testNow}); errcode.CodeOf(err) !=
+	if _, err := l.AppendLeader(storagetest.Records(20, 1000, testNow), 0, AppendOptions{NowMs: testNow}); errcode.CodeOf(err) !=
 		errcode.RecordListTooLarge {
 		t.Fatal(err)
 	}
 	// The leader may have larger batches that it accepted before segment.bytes was lowered.
-	large := records(20, 1000, testNow)
+	large := storagetest.Records(20, 1000, testNow)
 	batch.Restamp(batch.View(large), l.LogEnd(), 0)
 	if _, err := l.AppendFollower(large, testNow); err != nil {
 		t.Fatal(err)
@@ -208,7 +171,7 @@ func TestRollsBySize(t *testing.T) {
 	}
 	l = mustOpen(t, o)
 	defer l.Close()
-	if got := readAll(t, l, 1<<20); !bytes.Equal(got, want) {
+	if got := storagetest.ReadAll(t, l, 1<<20); !bytes.Equal(got, want) {
 		t.Fatalf("read %d bytes after opening, appended %d", len(got), len(want))
 	}
 }
@@ -285,7 +248,7 @@ func TestFlushMessages(t *testing.T) {
 			o.SyncParent = func() error { return vfs.SyncDir(mem, "/") }
 			l := mustOpen(t, o)
 			for i := range 3 {
-				if err := add(l, records(2, 100, testNow)); err != nil {
+				if err := add(l, storagetest.Records(2, 100, testNow)); err != nil {
 					t.Fatal(err)
 				}
 				after := testOptions(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/log")

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -27,47 +29,47 @@ func (s *segment) slice(f vfs.File, b bounds, exact bool) (slice Slice, found bo
 	if !found || s.corruption.Load() != nil { // Treat everything after corruption as lost, even if the cache could still find it.
 		first, found, err = s.seek(f, b.from, b.limit, exact)
 	}
-	if err != nil || !found || first.base >= b.upTo {
+	if err != nil || !found || first.Base >= b.upTo {
 		return Slice{}, found, err
 	}
 	stop := b.limit
 	if !b.whole {
-		if stop, err = s.positionOf(f, b.upTo, first.position, b.limit); err != nil {
+		if stop, err = s.positionOf(f, b.upTo, first.Position, b.limit); err != nil {
 			return Slice{}, true, err
 		}
 	}
 	switch {
-	case stop-first.position <= b.maxBytes:
-	case first.size <= b.maxBytes:
+	case stop-first.Position <= b.maxBytes:
+	case first.Size <= b.maxBytes:
 		if stop, err = s.fit(f, first, b.maxBytes, stop); err != nil {
 			return Slice{}, true, err
 		}
 	case b.minOne:
-		stop = first.end()
+		stop = first.End()
 	default:
 		return Slice{}, true, nil
 	}
-	return Slice{file: s.log, f: f, position: first.position, length: stop - first.position, Base: first.base}, true, nil
+	return Slice{file: s.log, f: f, position: first.Position, length: stop - first.Position, Base: first.Base}, true, nil
 }
 
 // lastBatch caches the header of the most recently appended batch. Consumers and followers that are caught up read exactly that batch, and can locate
 // it without reading the index or the file. It is safe for concurrent use.
 type lastBatch struct {
 	mu sync.Mutex
-	h  header // has no epoch; size is 0 if nothing is cached
+	h  batchscan.Header // has no epoch; size is 0 if nothing is cached
 }
 
-func (n *lastBatch) set(h header) {
+func (n *lastBatch) set(h batchscan.Header) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.h = h
 }
 
 // find returns the cached batch if it contains the offset and starts below position limit.
-func (n *lastBatch) find(at kafka.Offset, limit int64) (h header, found bool) {
+func (n *lastBatch) find(at kafka.Offset, limit int64) (h batchscan.Header, found bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.h, n.h.size > 0 && n.h.base <= at && at <= n.h.last && n.h.position < limit
+	return n.h, n.h.Size > 0 && n.h.Base <= at && at <= n.h.Last && n.h.Position < limit
 }
 
 // errIndexAhead marks an index entry that points past the segment size that a reader observed. The entry either belongs to a concurrently appended
@@ -77,40 +79,40 @@ var errIndexAhead = errors.New("the index is ahead of the segment")
 // seek returns the first batch below position limit that ends at or after an offset. found is false if there is none. exact is true if no batch up to
 // that offset can lie beyond limit, for example because appends are locked out. If exact is false, an index entry that points beyond limit causes
 // errIndexAhead, and the caller retries with l.appending held.
-func (s *segment) seek(f vfs.File, at kafka.Offset, limit int64, exact bool) (h header, found bool, err error) {
-	from, err := s.offsets.lookup(at)
+func (s *segment) seek(f vfs.File, at kafka.Offset, limit int64, exact bool) (h batchscan.Header, found bool, err error) {
+	from, err := s.offsets.Lookup(at)
 	if err != nil {
-		return header{}, false, err
+		return batchscan.Header{}, false, err
 	}
 	switch {
-	case from.position == 0 || from.position < limit:
+	case from.Position == 0 || from.Position < limit:
 	case exact:
-		return header{}, false, s.badIndexEntry(from)
+		return batchscan.Header{}, false, s.badIndexEntry(from)
 	default:
-		return header{}, false, errIndexAhead
+		return batchscan.Header{}, false, errIndexAhead
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
-	for position := from.position; position < limit; position = h.end() {
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
+	for position := from.Position; position < limit; position = h.End() {
 		if h, err = s.follow(w, from, position, limit); err != nil {
-			return header{}, false, err
+			return batchscan.Header{}, false, err
 		}
-		if h.last >= at {
+		if h.Last >= at {
 			return h, true, nil
 		}
 	}
-	return header{}, false, nil
+	return batchscan.Header{}, false, nil
 }
 
 // positionOf returns the position of the first batch that starts at or after an offset, capped at limit. start is the position of an earlier batch.
 func (s *segment) positionOf(f vfs.File, at kafka.Offset, start, limit int64) (int64, error) {
-	from, err := s.offsets.lookup(at - 1)
+	from, err := s.offsets.Lookup(at - 1)
 	if err != nil {
 		return 0, err
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
-	for position := max(from.position, start); position < limit; {
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
+	for position := max(from.Position, start); position < limit; {
 		h, err := s.follow(w, from, position, limit)
 		if isCorrupt(err) && position > start {
 			return position, nil // The batches before the corruption are intact.
@@ -118,73 +120,73 @@ func (s *segment) positionOf(f vfs.File, at kafka.Offset, start, limit int64) (i
 		if err != nil {
 			return 0, err
 		}
-		if h.base >= at {
+		if h.Base >= at {
 			return position, nil
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return limit, nil
 }
 
 // fit returns the last batch boundary that is at most maxBytes after the start of batch first. That batch must fit in maxBytes.
-func (s *segment) fit(f vfs.File, first header, maxBytes, limit int64) (int64, error) {
-	bound := first.position + maxBytes
-	from, err := s.offsets.before(bound)
+func (s *segment) fit(f vfs.File, first batchscan.Header, maxBytes, limit int64) (int64, error) {
+	bound := first.Position + maxBytes
+	from, err := s.offsets.Before(bound)
 	if err != nil {
 		return 0, err
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
-	position := max(from.position, first.position)
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
+	position := max(from.Position, first.Position)
 	for position < limit {
 		h, err := s.follow(w, from, position, limit)
-		if isCorrupt(err) && position > first.position {
+		if isCorrupt(err) && position > first.Position {
 			break
 		}
 		if err != nil {
 			return 0, err
 		}
-		if h.end() > bound {
+		if h.End() > bound {
 			break
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return position, nil
 }
 
 // endBefore returns the offset after the last batch that precedes position. position must be a batch boundary.
 func (s *segment) endBefore(f vfs.File, position int64) (kafka.Offset, error) {
-	from, err := s.offsets.before(position - 1)
+	from, err := s.offsets.Before(position - 1)
 	if err != nil {
 		return 0, err
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
 	end := s.base
-	for at := from.position; at < position; {
+	for at := from.Position; at < position; {
 		h, err := s.follow(w, from, at, position)
 		if err != nil {
 			return 0, err
 		}
-		at, end = h.end(), h.last+1
+		at, end = h.End(), h.Last+1
 	}
 	return end, nil
 }
 
 // follow reads the batch header at position. If the index entry from points to that position, follow verifies that the batch matches the entry.
-func (s *segment) follow(w *walker, from indexed, position, limit int64) (header, error) {
-	h, err := w.next(position, limit)
-	if position != from.position || position == 0 || planted.Is(planted.TrustIndex) {
+func (s *segment) follow(w *batchscan.Scanner, from index.OffsetEntry, position, limit int64) (batchscan.Header, error) {
+	h, err := w.Next(position, limit)
+	if position != from.Position || position == 0 || planted.Is(planted.TrustIndex) {
 		return h, err
 	}
-	if err != nil || h.last != from.last {
-		return header{}, s.badIndexEntry(from)
+	if err != nil || h.Last != from.Last {
+		return batchscan.Header{}, s.badIndexEntry(from)
 	}
 	return h, nil
 }
 
 // badIndexEntry returns the error for an index entry that does not match a batch.
-func (s *segment) badIndexEntry(from indexed) error {
-	return fmt.Errorf("%w: %s expects a batch with last offset %d at position %d, but the segment has none", errIndex, s.offsets.file.name(), from.last,
-		from.position)
+func (s *segment) badIndexEntry(from index.OffsetEntry) error {
+	return fmt.Errorf("%w: %s expects a batch with last offset %d at position %d, but the segment has none", index.ErrCorrupt, s.offsets.File().Name(), from.Last,
+		from.Position)
 }

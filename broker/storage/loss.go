@@ -5,10 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"slices"
 
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -28,6 +28,20 @@ type Loss struct {
 
 // Loss returns what was found missing when the log was opened, or nil.
 func (l *Log) Loss() *Loss { return l.loss }
+
+// SuspectLoss records the owner's evidence that another program changed the files, and reports it to Options.Lost, which must be set. The owner may
+// call it only after Open and before it shares the log.
+func (l *Log) SuspectLoss(reason string) {
+	l.loss = &Loss{Reason: reason, Suspected: true}
+	l.options.Lost(*l.loss)
+}
+
+// HasSegmentFile reports whether the log has a segment on disk. The owner may call it only before it shares the log.
+func (l *Log) HasSegmentFile() bool { return !l.fresh() }
+
+// RestoredNs returns the inode change time that the last segment had at Open if something other than a write, such as a restore from a backup,
+// changed that file last. Otherwise it returns 0.
+func (l *Log) RestoredNs() int64 { return l.restoredNs }
 
 // verify compares a log that was just loaded with its checkpoints and its segment list. It reports a loss before it
 // rewrites the list, so that a crash cannot remove the evidence before the owner has recorded the loss.
@@ -153,24 +167,23 @@ const maxPartialBatch = 16 << 20
 // length field causes the same error, but then the batch is complete or another batch follows it, and recovery must not
 // discard those bytes.
 func (l *Log) endsInsideBatch(s *segment, err error) bool {
-	var where *batchError
+	var where *batchscan.Error
 	if l.options.Lost == nil || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
 		return false
 	}
-	n := s.size.Load() - where.position
+	n := s.size.Load() - where.Position
 	if n < batch.HeaderSize || n > maxPartialBatch {
 		return n < batch.HeaderSize
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return false
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	rest := make([]byte, n)
-	if read, _ := f.ReadAt(rest, where.position); read < len(rest) {
+	if read, _ := f.ReadAt(rest, where.Position); read < len(rest) {
 		return false
 	}
 	nextBase := binary.BigEndian.AppendUint64(nil, uint64(batch.View(rest).LastOffset()+1))
-	complete := crc32.Checksum(rest[crcFrom:], castagnoli) == binary.BigEndian.Uint32(rest[crcAt:])
-	return !complete && !bytes.Contains(rest[batch.HeaderSize:], nextBase)
+	return !batchscan.ChecksumMatches(rest) && !bytes.Contains(rest[batch.HeaderSize:], nextBase)
 }

@@ -49,8 +49,8 @@ func newLog(o Options) *Log {
 	return l
 }
 
-// newEmptyLog returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see createDir).
-func newEmptyLog(o Options) *Log {
+// NewEmpty returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see createDir).
+func NewEmpty(o Options) *Log {
 	l := newLog(o)
 	l.epochs, l.uncreated = new(checkpoint.Epochs), true
 	end := l.initEmptyAt(o.LogStart)
@@ -134,7 +134,7 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 		if !l.options.Clean && s.base >= l.options.RecoveryPoint {
 			continue // Recovery rebuilds them.
 		}
-		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.name())
+		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return err
 		}
@@ -176,7 +176,7 @@ func (l *Log) openSegments(names []string) ([]*segment, error) {
 			continue
 		}
 		s := newSegment(l.files, l.dir, base, "", l.options.NowMs)
-		info, err := l.fs().Stat(s.log.name())
+		info, err := l.fs().Stat(s.log.Name())
 		if err != nil {
 			return nil, err
 		}

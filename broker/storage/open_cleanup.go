@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -119,15 +120,15 @@ func (l *Log) endOf(name string, base kafka.Offset) (kafka.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	w := walk(f, l.at(name))
-	defer w.done()
+	w := batchscan.Headers(f, l.at(name))
+	defer w.Release()
 	end := base
 	for position := int64(0); position < info.Size(); {
-		h, err := w.next(position, info.Size())
+		h, err := w.Next(position, info.Size())
 		if err != nil {
 			return 0, err
 		}
-		position, end = h.end(), h.last+1
+		position, end = h.End(), h.Last+1
 	}
 	return end, nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
 	"kvorum/broker/storage/producer"
@@ -12,8 +13,6 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
-
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 )
 
 // oracle is the simplest possible model of a Log, implemented as a slice of batches.
@@ -91,7 +90,7 @@ type machine struct {
 func (x *machine) open(clean bool) {
 	x.o.Clean, x.o.NowMs = clean, x.nowMs
 	x.o.LogStart, x.o.RecoveryPoint = x.m.start, x.m.flushed
-	x.o.Files = NewFiles(x.o.Files.fs, 3)
+	x.o.Files = NewFiles(x.o.Files.FS(), 3)
 	l, err := Open(x.o)
 	if err != nil {
 		x.t.Fatal(err)

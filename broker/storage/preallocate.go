@@ -40,5 +40,5 @@ func (s *segment) releaseReserved() error {
 	if s.reserved = 0; reserved <= size || reserved == noReserve {
 		return nil
 	}
-	return vfs.KeepTime(s.log.name(), func() error { return s.log.truncate(size) })
+	return vfs.KeepTime(s.log.Name(), func() error { return s.log.Truncate(size) })
 }

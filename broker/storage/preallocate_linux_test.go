@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/vfs"
 )
@@ -93,7 +94,7 @@ func TestPreallocatedSpaceIsReleased(t *testing.T) {
 	if got := idle("closed"); got > 2*block {
 		t.Errorf("closed log has %d unused preallocated bytes", got)
 	}
-	if got := readAll(t, l, 8<<20); !bytes.Equal(got, kept) {
+	if got := storagetest.ReadAll(t, l, 8<<20); !bytes.Equal(got, kept) {
 		t.Errorf("got %d bytes after reopening, want %d", len(got), len(kept))
 	}
 }
@@ -141,7 +142,7 @@ func TestReleasingSpaceKeepsModTime(t *testing.T) {
 		appendN(t, l, 1, 1, 100, 1)
 		s := l.active()
 		s.reserved = s.size.Load() + minReserve // as on ext4
-		path := s.log.name()
+		path := s.log.Name()
 		if err := errors.Join(os.Chtimes(path, written, written), do()); err != nil {
 			t.Fatal(err)
 		}

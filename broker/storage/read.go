@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -41,9 +43,9 @@ func (l *Log) readWith(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOn
 		}
 		s.Release()
 		switch {
-		case errors.Is(err, errGone):
+		case errors.Is(err, filecache.ErrGone):
 			continue // The segment was deleted or the log was closed, so retry.
-		case errors.Is(err, errTxnIndex):
+		case errors.Is(err, index.ErrCorruptTxn):
 			if err := l.repairAborted(); err != nil {
 				return Slice{}, nil, l.readFailed(err, from)
 			}
@@ -89,7 +91,7 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 // readSegment reads from one segment, and rebuilds its indexes if they are corrupt. sealed is true if the segment is not active, so that its index
 // cannot be ahead of its size. found is false if the segment ends before the offset, which happens if compaction removed its last records.
 func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found bool, err error) {
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return Slice{}, false, err
 	}
@@ -102,20 +104,20 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 		sealed = true
 		slice, found, err = s.slice(f, b, sealed)
 	}
-	if errors.Is(err, errIndex) {
+	if errors.Is(err, index.ErrCorrupt) {
 		if err = l.reindex(s, err); err == nil {
 			slice, found, err = s.slice(f, b, sealed)
 		}
 	}
 	if err != nil || slice.length == 0 {
-		s.log.release()
+		s.log.Release()
 	}
 	return s.beforeCorruption(slice), found, err
 }
 
 // beforeCorruption shortens a Slice so that it ends before a batch that is known to be corrupt.
 func (s *segment) beforeCorruption(slice Slice) Slice {
-	if d := s.corruption.Load(); d != nil && slice.length > 0 && d.File == s.log.name() && slice.position < d.Position {
+	if d := s.corruption.Load(); d != nil && slice.length > 0 && d.File == s.log.Name() && slice.position < d.Position {
 		slice.length = min(slice.length, d.Position-slice.position)
 	}
 	return slice

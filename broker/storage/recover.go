@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
@@ -32,7 +34,7 @@ func (l *Log) recover(all []*segment) (kafka.Offset, error) {
 	for i := first; i < len(all); i++ {
 		s := all[i]
 		if l.lost(end, s.base, i > first) {
-			l.logger.Warn("truncating log at a gap left by lost writes", "partition", l.options.Partition.String(), "file", s.log.name(), "offset", end)
+			l.logger.Warn("truncating log at a gap left by lost writes", "partition", l.options.Partition.String(), "file", s.log.Name(), "offset", end)
 			later := all[i:]
 			all = all[:i:i]
 			if err := l.drop(later); err != nil {
@@ -85,7 +87,7 @@ func (l *Log) syncAborted(s *segment) error {
 	if s.base >= l.options.RecoveryPoint || planted.Is(planted.LoseAborted) {
 		return nil
 	}
-	return s.aborted.flush()
+	return s.aborted.Sync()
 }
 
 // recoverSegment scans a segment up to the first torn or corrupt batch, folds it into the producer state, and rebuilds its indexes. It returns the
@@ -96,72 +98,60 @@ func (l *Log) syncAborted(s *segment) error {
 // and verify reports the loss.
 func (l *Log) recoverSegment(s *segment, end kafka.Offset, last bool) (kafka.Offset, int64, error) {
 	if end = max(end, s.base); end > s.base {
-		return 0, 0, fmt.Errorf("segment %s overlaps the previous segment, which ends at offset %d", s.log.name(), end)
+		return 0, 0, fmt.Errorf("segment %s overlaps the previous segment, which ends at offset %d", s.log.Name(), end)
 	}
-	if err := errors.Join(s.reset(), s.aborted.reset()); err != nil {
+	if err := errors.Join(s.reset(), s.aborted.Reset()); err != nil {
 		return 0, 0, err
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return 0, 0, err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	size := s.size.Load()
-	w := walkFull(f, s.log.name())
+	w := batchscan.Batches(f, s.log.Name())
 	for position := int64(0); position < size; {
 		h, err := l.recoverBatch(s, w, position, size, end)
-		if isCorrupt(err) && !errors.Is(err, errLegacy) && (end >= l.options.RecoveryPoint || last && l.endsInsideBatch(s, err)) {
+		if isCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) && (end >= l.options.RecoveryPoint || last && l.endsInsideBatch(s, err)) {
 			l.logger.Warn("truncating log at a torn or corrupt batch", "partition", l.options.Partition.String(),
-				"file", s.log.name(), "position", position, "offset", end, "bytes", size-position, "error", err)
+				"file", s.log.Name(), "position", position, "offset", end, "bytes", size-position, "error", err)
 			return end, position, nil
 		}
 		if err != nil {
 			return 0, 0, err
 		}
-		position, end = h.end(), h.last+1
+		position, end = h.End(), h.Last+1
 	}
 	return end, size, nil
 }
 
-// errLegacy marks messages in a format older than v2, which the broker neither reads nor discards.
-var errLegacy = errors.New("partition contains messages in a format older than v2; rewrite them with an Apache Kafka 3.x broker first")
-
-// legacyError classifies a batch whose magic byte indicates an old format. It returns errLegacy if the batch is a valid message in that format, and a
-// corruption error otherwise.
-func (w *walker) legacyError(h header, size int64, err error) error {
-	if w.legacy(h, size) {
-		return fmt.Errorf("%w: %w", errLegacy, err)
-	}
-	return w.badBatch(h.position, batch.ErrCorrupt, "a pre-v2 magic byte but no valid pre-v2 checksum")
-}
-
 // recoverBatch validates one batch and adds it to the indexes, the leader epochs and the producer state. end is the lowest valid base offset.
-func (l *Log) recoverBatch(s *segment, w *walker, position, size int64, end kafka.Offset) (header, error) {
-	h, err := w.next(position, size)
+func (l *Log) recoverBatch(s *segment, w *batchscan.Scanner, position, size int64, end kafka.Offset) (batchscan.Header, error) {
+	h, err := w.Next(position, size)
 	switch {
 	case errors.Is(err, batch.ErrMagic):
-		return h, w.legacyError(h, size, err)
+		return h, w.LegacyError(h, size, err)
 	case err != nil:
 		return h, err
-	case h.base < end:
-		return h, w.badBatch(position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.base, end)
-	case end >= l.options.RecoveryPoint && l.wasTruncated(h.base, h.epoch):
-		return h, w.badBatch(position, batch.ErrCorrupt, "offset %d, which was truncated before the crash", h.base)
-	case int64(h.last-s.base) > math.MaxInt32:
-		return h, w.badBatch(position, batch.ErrCorrupt, "last offset %d, which is too far from the segment's base offset", h.last)
+	case h.Base < end:
+		return h, w.BadBatch(position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, end)
+	case end >= l.options.RecoveryPoint && l.wasTruncated(h.Base, h.Epoch):
+		return h, w.BadBatch(position, batch.ErrCorrupt, "offset %d, which was truncated before the crash", h.Base)
+	case int64(h.Last-s.base) > math.MaxInt32:
+		return h, w.BadBatch(position, batch.ErrCorrupt, "last offset %d, which is too far from the segment's base offset", h.Last)
 	}
-	if h.last >= l.options.RecoveryPoint && !planted.Is(planted.TrustTail) {
-		if err := w.checkCRC(h); err != nil {
+	if h.Last >= l.options.RecoveryPoint && !planted.Is(planted.TrustTail) {
+		if err := w.CheckCRC(h); err != nil {
 			return h, err
 		}
-		if _, err := w.next(position, size); err != nil { // Load the header into the walker's buffer again.
+		if _, err := w.Next(position, size); err != nil { // Load the header into the scanner's buffer again.
 			return h, err
 		}
 	}
 	if err := l.fold(s, w, h); err != nil {
 		return h, err
 	}
-	l.deriveEpoch(h.epoch, end, h.base)
+	l.deriveEpoch(h.Epoch, end, h.Base)
 	return h, s.indexBatch(h, l.config.Load().IndexIntervalBytes)
 }
 
@@ -174,8 +164,8 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 	}
 	s := all[len(all)-1]
 	end, err := l.findEnd(s)
-	if errors.Is(err, errIndex) {
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+	if errors.Is(err, index.ErrCorrupt) {
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return 0, err
 		}
@@ -186,7 +176,7 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 		l.options.Clean = false
 		return l.recover(all)
 	}
-	if isCorrupt(err) && !errors.Is(err, errLegacy) {
+	if isCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) {
 		end, err = l.endFromCheckpoint(s, end, err)
 	}
 	if err != nil {
@@ -224,7 +214,7 @@ func (l *Log) rollPastCorruption() error {
 	if s.corruption.Load() == nil || l.LogEnd() <= s.base {
 		return nil
 	}
-	if _, err := l.roll(l.LogEnd(), l.options.NowMs); err != nil && !isExhausted(err) {
+	if _, err := l.roll(l.LogEnd(), l.options.NowMs); err != nil && !IsExhausted(err) {
 		return err
 	}
 	return nil
@@ -237,25 +227,25 @@ func (l *Log) findEnd(s *segment) (kafka.Offset, error) {
 	if size == 0 {
 		return s.base, nil
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return 0, err
 	}
-	defer s.log.release()
-	from, err := s.offsets.lookup(math.MaxInt64)
+	defer s.log.Release()
+	from, err := s.offsets.Lookup(math.MaxInt64)
 	if err != nil {
 		return 0, err
 	}
-	if from.position >= size {
+	if from.Position >= size {
 		return 0, s.badIndexEntry(from)
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
 	end := s.base
-	for position := from.position; position < size; {
+	for position := from.Position; position < size; {
 		h, err := s.follow(w, from, position, size)
 		if errors.Is(err, batch.ErrMagic) {
-			err = w.legacyError(h, size, err)
+			err = w.LegacyError(h, size, err)
 		}
 		if err != nil {
 			return end, err
@@ -263,7 +253,7 @@ func (l *Log) findEnd(s *segment) (kafka.Offset, error) {
 		if err := s.indexBatch(h, math.MaxInt64); err != nil {
 			return 0, err
 		}
-		position, end = h.end(), h.last+1
+		position, end = h.End(), h.Last+1
 	}
 	return end, nil
 }

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -14,7 +17,7 @@ import (
 func (l *Log) reindex(s *segment, cause error) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", cause)
+	l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", cause)
 	return l.rebuildIndexes(s, s.size.Load())
 }
 
@@ -24,28 +27,28 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 	if err := s.reset(); err != nil {
 		return err
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.log.release()
-	w := walk(f, s.log.name())
-	defer w.done()
+	defer s.log.Release()
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
 	interval := l.config.Load().IndexIntervalBytes
 	for position := int64(0); position < size; {
-		h, err := w.next(position, size)
+		h, err := w.Next(position, size)
 		if isCorrupt(err) {
 			l.recordCorruption(s, err, s.base)
 			s.unread, s.unindexed = err, err
 			break
 		}
 		if err != nil {
-			return fmt.Errorf("rebuild the indexes of %s: %w", s.log.name(), err)
+			return fmt.Errorf("rebuild the indexes of %s: %w", s.log.Name(), err)
 		}
 		if err := s.indexBatch(h, interval); err != nil {
 			return err
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return s.seal()
 }
@@ -53,8 +56,8 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 // seal finalizes the indexes of a segment, and rebuilds them if they are corrupt.
 func (l *Log) seal(s *segment) error {
 	err := s.seal()
-	if errors.Is(err, errIndex) {
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+	if errors.Is(err, index.ErrCorrupt) {
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
 	return err
@@ -63,8 +66,8 @@ func (l *Log) seal(s *segment) error {
 // repairActive makes the indexes of the active segment usable before an append writes anything. intact is false if that is impossible, and the append
 // must then go to a new segment that the corruption does not affect. hasProducerID is true if the append may complete transactions.
 func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err error) {
-	if err := s.loadMaxTimestamp(); errors.Is(err, errIndex) {
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+	if err := s.loadMaxTimestamp(); errors.Is(err, index.ErrCorrupt) {
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return false, err
 		}
@@ -77,11 +80,11 @@ func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err err
 	if !hasProducerID {
 		return true, nil
 	}
-	_, err = s.aborted.all()
-	if errors.Is(err, errTxnIndex) {
+	_, err = s.aborted.All()
+	if errors.Is(err, index.ErrCorruptTxn) {
 		err = l.rebuildAborted()
 	}
-	if err != nil && faultOf(err) == corruptionFault {
+	if err != nil && FaultOf(err) == CorruptionFault {
 		l.recordCorruption(s, err, s.base)
 		return false, nil
 	}
@@ -90,18 +93,18 @@ func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err err
 
 // reset clears the indexes that are derived from the segment's batch headers.
 func (s *segment) reset() error {
-	s.largest, s.timeLoaded, s.timeVerified, s.sinceIndex, s.first = noTime, true, true, 0, noFirst
+	s.largest, s.timeLoaded, s.timeVerified, s.sinceIndex, s.first = index.NoTime, true, true, 0, noFirst
 	s.unread, s.unindexed = nil, nil
 	if planted.Is(planted.TrustIndex) {
-		return s.times.clear()
+		return s.times.Clear()
 	}
-	return errors.Join(s.offsets.clear(), s.times.clear())
+	return errors.Join(s.offsets.Clear(), s.times.Clear())
 }
 
 // truncate truncates the segment file to size bytes.
 func (s *segment) truncate(size int64) error {
-	s.lastBatch.set(header{})
-	if err := s.log.truncate(size); err != nil {
+	s.lastBatch.set(batchscan.Header{})
+	if err := s.log.Truncate(size); err != nil {
 		return err
 	}
 	s.reserved = 0
@@ -115,20 +118,13 @@ func (s *segment) truncate(size int64) error {
 
 // truncateIndexes removes the index entries for the data from position onward. end is the offset at that position.
 func (s *segment) truncateIndexes(position int64, end kafka.Offset) error {
-	i, _, err := s.offsets.floor(columnPosition, position-1)
-	if err != nil {
+	if err := s.offsets.Truncate(position); err != nil {
 		return err
 	}
-	if err := s.offsets.truncate(i + 1); err != nil {
+	if err := s.times.Truncate(end); err != nil {
 		return err
 	}
-	if i, _, err = s.times.floor(columnTimeOffset, int64(end-1-s.base)); err != nil {
-		return err
-	}
-	if err := s.times.truncate(i + 1); err != nil {
-		return err
-	}
-	if err := s.aborted.truncate(end); err != nil {
+	if err := s.aborted.Truncate(end); err != nil {
 		return err
 	}
 	s.timeLoaded, s.timeVerified, s.sinceIndex, s.unread, s.unindexed = false, false, 0, nil, nil
@@ -143,26 +139,26 @@ func (s *segment) refreshTime(size int64) error {
 	if err := s.loadMaxTimestamp(); err != nil {
 		return err
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.log.release()
-	from, err := s.offsets.before(size)
+	defer s.log.Release()
+	from, err := s.offsets.Before(size)
 	if err != nil {
 		return err
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
-	for position := from.position; position < size; {
-		h, err := w.next(position, size)
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
+	for position := from.Position; position < size; {
+		h, err := w.Next(position, size)
 		if err != nil {
 			return err
 		}
-		if h.maxTimestamp > s.largest.timestamp {
-			s.largest = timed{timestamp: h.maxTimestamp, offset: h.last}
+		if h.MaxTimestamp > s.largest.Timestamp {
+			s.largest = index.TimeEntry{Timestamp: h.MaxTimestamp, Offset: h.Last}
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return nil
 }
@@ -187,8 +183,8 @@ func (l *Log) drop(all []*segment) error {
 // remove deletes the segment's files, starting with the log file. After a crash, the next Open removes the orphaned indexes.
 func (s *segment) remove() error {
 	err := s.invalidate()
-	for _, h := range []*file{s.log, s.offsets.file, s.times.file, s.aborted.file} {
-		if e := h.cache.fs.Remove(h.name()); e != nil && !errors.Is(e, errNotExist) {
+	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+		if e := h.FS().Remove(h.Name()); e != nil && !errors.Is(e, errNotExist) {
 			err = errors.Join(err, e)
 		}
 	}

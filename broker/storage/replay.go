@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sort"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -77,7 +79,7 @@ func (l *Log) replay(from, to kafka.Offset) error {
 	all := *l.segments.Load()
 	for i := max(floor(all, from), 0); from < to && i < len(all) && all[i].base < to; i++ {
 		if err := l.replaySegment(all[i], from, to); err != nil {
-			return fmt.Errorf("rebuild producer state from %s: %w", all[i].log.name(), err)
+			return fmt.Errorf("rebuild producer state from %s: %w", all[i].log.Name(), err)
 		}
 	}
 	l.producing.Lock()
@@ -87,14 +89,14 @@ func (l *Log) replay(from, to kafka.Offset) error {
 }
 
 func (l *Log) replaySegment(s *segment, from, to kafka.Offset) error {
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	limit := s.size.Load()
 	h, found, err := s.seek(f, from, limit, true)
-	if errors.Is(err, errIndex) {
+	if errors.Is(err, index.ErrCorrupt) {
 		if err := l.rebuildIndexes(s, limit); err != nil {
 			return err
 		}
@@ -103,13 +105,13 @@ func (l *Log) replaySegment(s *segment, from, to kafka.Offset) error {
 	if err != nil || !found {
 		return err
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
-	for position := h.position; position < limit; position = h.end() {
-		if h, err = w.next(position, limit); err != nil || h.base >= to {
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
+	for position := h.Position; position < limit; position = h.End() {
+		if h, err = w.Next(position, limit); err != nil || h.Base >= to {
 			return err
 		}
-		if h.base < from {
+		if h.Base < from {
 			continue
 		}
 		if err := l.fold(s, w, h); err != nil {
@@ -120,36 +122,36 @@ func (l *Log) replaySegment(s *segment, from, to kafka.Offset) error {
 }
 
 // fold applies one batch to the producer state. If the batch aborts a transaction, fold adds that transaction to the segment's transaction index.
-func (l *Log) fold(s *segment, w *walker, h header) error {
+func (l *Log) fold(s *segment, w *batchscan.Scanner, h batchscan.Header) error {
 	l.producing.Lock()
 	defer l.producing.Unlock()
-	ended, err := w.fold(h, l.producers)
+	ended, err := foldBatch(w, h, l.producers)
 	if err != nil || planted.Is(planted.ForgetAborted) {
 		return err
 	}
 	return s.abort(ended)
 }
 
-// fold applies the batch that next has just read to the producer state, and returns the transactions that the batch completes.
-func (w *walker) fold(h header, states *producer.State) ([]producer.Completed, error) {
-	v, err := w.view(h)
+// foldBatch applies the batch that w has just read to the producer state, and returns the transactions that the batch completes.
+func foldBatch(w *batchscan.Scanner, h batchscan.Header, states *producer.State) ([]producer.Completed, error) {
+	v, err := w.View(h)
 	if err != nil || v.ProducerID() < 0 {
 		return nil, err
 	}
-	if h.base < states.End() { // Either this batch or the previous one is corrupt.
-		return nil, w.badBatch(h.position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.base, states.End())
+	if h.Base < states.End() { // Either this batch or the previous one is corrupt.
+		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, states.End())
 	}
 	states.Begin(producer.Replication)
 	if _, _, err := states.Add(v, 0); err != nil {
-		return nil, w.badBatch(h.position, batch.ErrCorrupt, "inconsistent producer state: %v", err)
+		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "inconsistent producer state: %v", err)
 	}
-	return states.Commit(h.last + 1), nil
+	return states.Commit(h.Last + 1), nil
 }
 
 // abort adds the aborted transactions among the completed ones to the transaction index.
 func (s *segment) abort(ended []producer.Completed) error {
 	for _, a := range abortedOf(ended) {
-		if err := s.aborted.add(a); err != nil {
+		if err := s.aborted.Add(a); err != nil {
 			return err
 		}
 	}

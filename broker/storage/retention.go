@@ -1,21 +1,18 @@
 package storage
 
 import (
-	"context"
 	"fmt"
 	"slices"
-
-	"kvorum/internal/kafka"
 )
 
-// deleteOld removes the segments that retention no longer covers (UnifiedLog.deleteOldSegments). It always removes segments below the log start
+// DeleteOldSegments removes the segments that retention no longer covers (UnifiedLog.deleteOldSegments). It always removes segments below the log start
 // offset, and applies the time and size limits if cleanup.policy includes delete. It never removes records at or above the high watermark. The log
-// start offset advances first, so that no reader is directed to a segment that is being removed. deleteOld renames the files to .deleted and returns
+// start offset advances first, so that no reader is directed to a segment that is being removed. DeleteOldSegments renames the files to .deleted and returns
 // their paths. The caller deletes them later.
 //
 // A crash may bring segments back, and the next retention check removes them again. The oldest segments are removed first, so that the log never has
 // a gap.
-func (l *Log) deleteOld(nowMs int64) ([]string, error) {
+func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if l.check() != nil {
@@ -84,10 +81,10 @@ func (l *Log) countCommitted(all []*segment) int {
 // (LogSegment.largestTimestamp). If some records are unreadable, it returns the later of the two.
 func (l *Log) lastWritten(s *segment) (int64, error) {
 	t, err := l.timeOf(s)
-	if err != nil || t.timestamp >= 0 && s.unread == nil {
-		return t.timestamp, err
+	if err != nil || t.Timestamp >= 0 && s.unread == nil {
+		return t.Timestamp, err
 	}
-	return max(t.timestamp, s.modified), nil
+	return max(t.Timestamp, s.modified), nil
 }
 
 // deleteFirst removes the first n segments from the log. At least one segment must remain. l.appending must be held.
@@ -104,67 +101,4 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 		return paths, err
 	}
 	return paths, l.dropOldSnapshots(kept[0].base)
-}
-
-// applyRetention applies retention to each log in turn.
-func (d *Dirs) applyRetention(ctx context.Context) {
-	for _, e := range d.list(nil) {
-		if ctx.Err() != nil {
-			return
-		}
-		l, err := d.open(e)
-		if err != nil {
-			continue // The error was logged when it first occurred.
-		}
-		d.deleteOld(e, l)
-		if e.parent.low() {
-			d.shorten(ctx, e, l)
-		}
-	}
-}
-
-// deleteOld applies retention to a log.
-func (d *Dirs) deleteOld(e *logEntry, l *Log) {
-	paths, err := l.deleteOld(d.wallMs())
-	if err != nil || len(paths) == 0 {
-		return // logFailed handles an error.
-	}
-	d.o.Logger.Info("deleted segments due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
-		"files", len(paths))
-	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
-}
-
-// expireProducers expires idle producers in all open logs. Any other log expires them once it has been opened.
-func (d *Dirs) expireProducers() {
-	for _, e := range d.listAll(nil) {
-		if l := e.log.Load(); l != nil {
-			l.ExpireProducers(d.wallMs())
-		}
-	}
-}
-
-// scheduleFileDeletes schedules the deletion of files.
-func (d *Dirs) scheduleFileDeletes(parent *directory, paths []string, delayMs int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, path := range paths {
-		d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent, path, d.nowMs() + delayMs})
-	}
-}
-
-// SegmentCount returns the number of segments in the log.
-func (l *Log) SegmentCount() int { return len(*l.segments.Load()) }
-
-// DeleteRecords durably advances the log start offset of a partition (see Log.DeleteRecordsTo). It writes the log start offset checkpoint before it
-// returns, so that deleted records cannot reappear.
-func (d *Dirs) DeleteRecords(p kafka.TopicPartition, to kafka.Offset) (kafka.Offset, error) {
-	l, err := d.Get(p)
-	if err != nil {
-		return 0, err
-	}
-	start, err := l.DeleteRecordsTo(to)
-	if err != nil {
-		return start, err
-	}
-	return start, d.saveStart(p)
 }

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
-	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 )
 
@@ -60,7 +60,7 @@ func TestRetentionAgainstOracle(t *testing.T) {
 			for range rapid.IntRange(1, 3).Draw(rt, "batches") {
 				now += rapid.Int64Range(0, 500).Draw(rt, "passes")
 				ms := rapid.SampledFrom([]int64{-1, now - 700, now, now + 300}).Draw(rt, "timestamp")
-				if _, err := l.AppendLeader(records(1, rapid.IntRange(0, 300).Draw(rt, "size"), ms), 0, AppendOptions{NowMs: now}); err != nil {
+				if _, err := l.AppendLeader(storagetest.Records(1, rapid.IntRange(0, 300).Draw(rt, "size"), ms), 0, AppendOptions{NowMs: now}); err != nil {
 					rt.Fatal(err)
 				}
 				s.written = max(s.written, ms)
@@ -89,7 +89,7 @@ func TestRetentionAgainstOracle(t *testing.T) {
 		l.SetConfig(c)
 
 		want = retained(want, c, hw, start, now)
-		if _, err := l.deleteOld(now); err != nil {
+		if _, err := l.DeleteOldSegments(now); err != nil {
 			rt.Fatal(err)
 		}
 		bases := func(n int, base func(int) kafka.Offset) (all []kafka.Offset) {

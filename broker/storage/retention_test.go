@@ -1,18 +1,14 @@
 package storage
 
 import (
-	"errors"
-	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/protocol/errcode"
 )
 
 // segmented returns a log of four segments whose timestamps are one second apart. Each has two batches of one record, the last segment is active, and
@@ -25,7 +21,7 @@ func segmented(t testing.TB, fsys vfs.FS) *Log {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if _, err := l.AppendLeader(records(1, 100, testNow+int64(i)*1000), 0, AppendOptions{NowMs: testNow}); err != nil {
+			if _, err := l.AppendLeader(storagetest.Records(1, 100, testNow+int64(i)*1000), 0, AppendOptions{NowMs: testNow}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -75,7 +71,7 @@ func TestRetention(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			paths, err := l.deleteOld(c.now)
+			paths, err := l.DeleteOldSegments(c.now)
 			if err != nil || l.LogStart() != c.start || l.SegmentCount() != c.segments || l.LogEnd() != 8 {
 				t.Fatalf("start %d, %d segments, end %d, %v; want start %d, %d segments", l.LogStart(), l.SegmentCount(), l.LogEnd(), err, c.start,
 					c.segments)
@@ -85,7 +81,7 @@ func TestRetention(t *testing.T) {
 				t.Errorf("open reader got %d of %d bytes, %v", len(data), reading.Len(), err)
 			}
 			reading.Release()
-			if again, err := l.deleteOld(c.now); err != nil || len(again) > 0 {
+			if again, err := l.DeleteOldSegments(c.now); err != nil || len(again) > 0 {
 				t.Errorf("second check deleted %v, %v; want nothing", again, err)
 			}
 			config.Compact = false // A compacted log would require keys.
@@ -115,7 +111,7 @@ func TestRetentionBySizeExcludesDeletedSegments(t *testing.T) {
 				if err := l.Roll(testNow); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := l.AppendLeader(records(1, size, testNow+int64(min(i, 1))*1000), 0, AppendOptions{NowMs: testNow}); err != nil {
+				if _, err := l.AppendLeader(storagetest.Records(1, size, testNow+int64(min(i, 1))*1000), 0, AppendOptions{NowMs: testNow}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -124,7 +120,7 @@ func TestRetentionBySizeExcludesDeletedSegments(t *testing.T) {
 			c.RetentionBytes = l.Size() - 5000
 			change(t, l, &c)
 			l.SetConfig(c)
-			if _, err := l.deleteOld(testNow + 2000); err != nil || l.LogStart() != 1 || l.SegmentCount() != 3 {
+			if _, err := l.DeleteOldSegments(testNow + 2000); err != nil || l.LogStart() != 1 || l.SegmentCount() != 3 {
 				t.Errorf("the log starts at %d with %d segments, %v; want 1 and 3", l.LogStart(), l.SegmentCount(), err)
 			}
 		})
@@ -146,111 +142,4 @@ func checkDeleted(t *testing.T, fsys vfs.FS, paths []string, atLeast int) {
 	if logs < atLeast {
 		t.Errorf("got %d segments marked as deleted, want %d: %v", logs, atLeast, paths)
 	}
-}
-
-// TestDirsApplyRetention checks that the background task deletes expired segments, that their files are removed after file.delete.delay.ms, and that
-// reads of deleted offsets fail.
-func TestDirsApplyRetention(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.FS(pebblevfs.NewMem())
-		o := dirsOptions(t, mem, "/a")
-		o.Config = func(string) LogConfig { c := defaultConfig(); c.RetentionMs = 60_000; return c }
-		d := mustOpenDirs(t, o)
-		l, err := d.Create(part("t", 0), topicA, o.Config("t"), kafka.DirectoryUnassigned)
-		if err != nil {
-			t.Fatal(err)
-		}
-		now := time.Now().UnixMilli()
-		if _, err := l.AppendLeader(records(1, 10, now), 0, AppendOptions{NowMs: now}); err != nil {
-			t.Fatal(err)
-		}
-		l.SetHighWatermark(1)
-		stop := runDirs(d)
-		time.Sleep(o.Times.FirstRetention + time.Second)
-		synctest.Wait()
-		if l.LogStart() != 0 {
-			t.Error("a 30-second-old record was deleted")
-		}
-		time.Sleep(o.Times.Retention)
-		synctest.Wait()
-		if l.LogStart() != 1 {
-			t.Error("an expired record was not deleted")
-		}
-		if _, err := l.Read(0, 100, 1, true); errcode.CodeOf(err) != errcode.OffsetOutOfRange {
-			t.Errorf("read of a deleted offset: got %v, want OFFSET_OUT_OF_RANGE", err)
-		}
-		deleted := func() bool {
-			return slices.ContainsFunc(listAll(t, mem, "/a/t-0"), func(n string) bool { return strings.HasSuffix(n, deletedSuffix) })
-		}
-		if !deleted() {
-			t.Error("files were removed before file.delete.delay.ms")
-		}
-		time.Sleep(time.Duration(l.Config().FileDeleteDelayMs)*time.Millisecond + 2*time.Second)
-		synctest.Wait()
-		if deleted() {
-			t.Error("files were not removed after file.delete.delay.ms")
-		}
-		stop()
-		if err := d.Close(1); err != nil {
-			t.Fatal(err)
-		}
-	})
-}
-
-// TestDirsCompact checks that the cleaner compacts the logs that are due and checkpoints its progress, and that the checkpoint survives a restart.
-func TestDirsCompact(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.FS(pebblevfs.NewMem())
-		o := dirsOptions(t, mem, "/a")
-		o.Config = func(string) LogConfig { c := defaultConfig(); c.Compact, c.Delete = true, false; return c }
-		o.Cleaner = CleanerOptions{Threads: 2, KeyMemory: 1 << 20, Backoff: time.Second, BytesPerSecond: 1 << 20}
-		d := mustOpenDirs(t, o)
-		if s := d.CleanerStats(); s != (CleanerStats{}) {
-			t.Errorf("before the first scan: %+v", s)
-		}
-		stop := runDirs(d)
-		logs := map[int]*Log{}
-		for i := range 3 {
-			l, err := d.Create(part("t", i), topicA, o.Config("t"), kafka.DirectoryUnassigned)
-			if err != nil {
-				t.Fatal(err)
-			}
-			logs[i] = l
-			c := &compacted{l: l, nowMs: time.Now().UnixMilli()}
-			for range 10 {
-				c.append(t, plainBuilder(), -1, []record{{key: "k", value: "v", ms: c.nowMs}})
-			}
-			if err := l.Roll(c.nowMs); err != nil {
-				t.Fatal(err)
-			}
-		}
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
-		for i, l := range logs {
-			if got, _ := stored(t, l); len(got) != 1 || got[0].at != 9 {
-				t.Errorf("log %d has %s", i, describe(got))
-			}
-			e := d.partitions[part("t", i)]
-			if at := d.cleaned(e); at != 10 {
-				t.Errorf("log %d: got cleaner checkpoint %d, want 10", i, at)
-			}
-		}
-		if s := d.CleanerStats(); s.Uncleanable != 0 || s.DirtyRatio != 0 || s.SinceScan > time.Second || s.Took <= 0 {
-			t.Errorf("after all are compacted: %+v", s)
-		}
-		if err := errors.Join(d.Delete(part("t", 0))); err != nil {
-			t.Fatal(err)
-		}
-		stop()
-		if err := d.Close(1); err != nil {
-			t.Fatal(err)
-		}
-		d = mustOpenDirs(t, o)
-		if got := d.cleaner.offsets[d.dirs[0]]; len(got) != 2 || got[part("t", 1)] != 10 {
-			t.Errorf("after a restart: %v", got)
-		}
-		if err := d.Close(1); err != nil {
-			t.Fatal(err)
-		}
-	})
 }

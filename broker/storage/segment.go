@@ -6,6 +6,9 @@ import (
 	"math"
 	"sync/atomic"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -15,10 +18,10 @@ import (
 // concurrently with one append.
 type segment struct {
 	base    kafka.Offset
-	log     *file
-	offsets *offsetIndex
-	times   *timeIndex
-	aborted *txnIndex
+	log     *filecache.File
+	offsets *index.Offset
+	times   *index.Time
+	aborted *index.Txn
 
 	// size is the number of bytes of the file that contain complete batches. An append stores it after Log.end. A reader that loads size first and
 	// Log.end second therefore sees a log end offset that covers those bytes.
@@ -34,16 +37,16 @@ type segment struct {
 
 	// prepare is not nil if the segment has no file yet. It must be called before the first write.
 	prepare      func() error
-	sinceIndex   int64 // bytes since the last index entry
-	largest      timed // largest timestamp so far
-	timeLoaded   bool  // largest has been loaded from the time index
-	timeVerified bool  // largest has been verified against the batches
-	createdMs    int64 // when this process created or opened the segment
-	first        int64 // timestamp of the first batch, or noFirst
-	unread       error // corruption because of which largest may be too small
-	unindexed    error // like unread, and the indexes also lack the batches after the corruption
-	modified     int64 // time of the last append in milliseconds
-	reserved     int64 // known end of the preallocated space; see reserve
+	sinceIndex   int64           // bytes since the last index entry
+	largest      index.TimeEntry // largest timestamp so far
+	timeLoaded   bool            // largest has been loaded from the time index
+	timeVerified bool            // largest has been verified against the batches
+	createdMs    int64           // when this process created or opened the segment
+	first        int64           // timestamp of the first batch, or noFirst
+	unread       error           // corruption because of which largest may be too small
+	unindexed    error           // like unread, and the indexes also lack the batches after the corruption
+	modified     int64           // time of the last append in milliseconds
+	reserved     int64           // known end of the preallocated space; see reserve
 
 	// corruption is the first corruption found in the segment. Nothing is appended after it, because readers could not locate the new batches.
 	corruption atomic.Pointer[Corruption]
@@ -55,13 +58,15 @@ const noFirst = math.MinInt64
 // newSegment returns a handle for the segment with the given base offset, without any file I/O. extra is an additional suffix for files that are not
 // part of the log yet.
 func newSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) *segment {
-	at := func(suffix string) *file { return files.file(files.fs.PathJoin(dir, fileName(base, suffix+extra))) }
+	at := func(suffix string) *filecache.File {
+		return files.File(files.FS().PathJoin(dir, fileName(base, suffix+extra)))
+	}
 	return &segment{
 		base: base, log: at(logSuffix),
-		offsets: newOffsetIndex(at(indexSuffix), base),
-		times:   newTimeIndex(at(timeIndexSuffix), base),
-		aborted: newTxnIndex(at(txnIndexSuffix)),
-		largest: noTime, createdMs: nowMs, modified: nowMs, first: noFirst,
+		offsets: index.NewOffset(at(indexSuffix), base),
+		times:   index.NewTime(at(timeIndexSuffix), base),
+		aborted: index.NewTxn(at(txnIndexSuffix), base),
+		largest: index.NoTime, createdMs: nowMs, modified: nowMs, first: noFirst,
 	}
 }
 
@@ -70,14 +75,17 @@ func newSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs
 func freshSegment(files *Files, dir string, base kafka.Offset, nowMs int64, prepare func() error) *segment {
 	s := newSegment(files, dir, base, "", nowMs)
 	s.empty()
-	s.offsets.uncreated, s.times.uncreated = true, true
+	s.offsets.MarkUncreated()
+	s.times.MarkUncreated()
 	s.prepare = prepare
 	return s
 }
 
 // empty marks the segment as having no batches and no index entries.
 func (s *segment) empty() {
-	s.offsets.loaded, s.times.loaded, s.aborted.loaded = true, true, true
+	s.offsets.MarkEmpty()
+	s.times.MarkEmpty()
+	s.aborted.MarkEmpty()
 	s.timeLoaded, s.timeVerified = true, true
 }
 
@@ -85,12 +93,12 @@ func (s *segment) empty() {
 // was deleted.
 func createSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) (*segment, error) {
 	s := newSegment(files, dir, base, extra, nowMs)
-	for _, h := range []*file{s.log, s.offsets.file, s.times.file} {
-		if err := createEmpty(files.fs, h.name()); err != nil {
+	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File()} {
+		if err := createEmpty(files.FS(), h.Name()); err != nil {
 			return nil, err
 		}
 	}
-	if err := files.fs.Remove(s.aborted.file.name()); err != nil && !errors.Is(err, errNotExist) {
+	if err := files.FS().Remove(s.aborted.File().Name()); err != nil && !errors.Is(err, errNotExist) {
 		return nil, fmt.Errorf("remove orphaned transaction index: %w", err)
 	}
 	s.empty()
@@ -117,15 +125,15 @@ func (s *segment) append(records []byte, interval int64) error {
 		}
 		s.prepare = nil
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	position := s.size.Load()
 	s.reserve(f, position, len(records))
 	if n, err := f.WriteAt(records, position); err != nil {
-		return fmt.Errorf("write %d bytes at position %d of %s (%d written): %w", len(records), position, s.log.name(), n, err)
+		return fmt.Errorf("write %d bytes at position %d of %s (%d written): %w", len(records), position, s.log.Name(), n, err)
 	}
 	return s.index(records, position, interval)
 }
@@ -137,11 +145,11 @@ func (s *segment) index(records []byte, position, interval int64) error {
 		if err != nil {
 			panic(fmt.Sprintf("storage: indexing unvalidated batches: %v", err))
 		}
-		h := header{position: position, size: int64(v.Size()), base: v.BaseOffset(), last: v.LastOffset(), maxTimestamp: v.MaxTimestamp()}
+		h := batchscan.Header{Position: position, Size: int64(v.Size()), Base: v.BaseOffset(), Last: v.LastOffset(), MaxTimestamp: v.MaxTimestamp()}
 		if err := s.indexBatch(h, interval); err != nil {
 			return err
 		}
-		position += h.size
+		position += h.Size
 		if records = rest; len(records) == 0 {
 			s.lastBatch.set(h)
 		}
@@ -151,26 +159,26 @@ func (s *segment) index(records []byte, position, interval int64) error {
 
 // indexBatch updates the segment's timestamps for one batch, and adds index entries if more than interval bytes have been written since the last
 // entry.
-func (s *segment) indexBatch(h header, interval int64) error {
+func (s *segment) indexBatch(h batchscan.Header, interval int64) error {
 	if err := s.loadMaxTimestamp(); err != nil {
 		return err
 	}
-	if h.maxTimestamp > s.largest.timestamp {
-		s.largest = timed{timestamp: h.maxTimestamp, offset: h.last}
+	if h.MaxTimestamp > s.largest.Timestamp {
+		s.largest = index.TimeEntry{Timestamp: h.MaxTimestamp, Offset: h.Last}
 	}
-	if h.position == 0 {
-		s.first = h.maxTimestamp
+	if h.Position == 0 {
+		s.first = h.MaxTimestamp
 	}
 	if s.sinceIndex > interval {
-		if err := s.offsets.add(h.last, h.position); err != nil {
+		if err := s.offsets.Add(h.Last, h.Position); err != nil {
 			return err
 		}
-		if err := s.times.add(s.largest); err != nil {
+		if err := s.times.Add(s.largest); err != nil {
 			return err
 		}
 		s.sinceIndex = 0
 	}
-	s.sinceIndex += h.size
+	s.sinceIndex += h.Size
 	return nil
 }
 
@@ -179,7 +187,7 @@ func (s *segment) loadMaxTimestamp() error {
 	if s.timeLoaded {
 		return nil
 	}
-	t, err := s.times.max()
+	t, err := s.times.Max()
 	if err != nil {
 		return err
 	}
@@ -192,18 +200,18 @@ func (s *segment) firstTimestamp() (int64, error) {
 	if s.first != noFirst {
 		return s.first, nil
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return 0, err
 	}
-	defer s.log.release()
-	w := walk(f, s.log.name())
-	defer w.done()
-	h, err := w.next(0, s.size.Load())
+	defer s.log.Release()
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
+	h, err := w.Next(0, s.size.Load())
 	if err != nil {
 		return 0, err
 	}
-	s.first = h.maxTimestamp
+	s.first = h.MaxTimestamp
 	return s.first, nil
 }
 
@@ -226,18 +234,18 @@ func (s *segment) seal() error {
 	if err := s.loadMaxTimestamp(); err != nil {
 		return err
 	}
-	if err := s.times.add(s.largest); err != nil {
+	if err := s.times.Add(s.largest); err != nil {
 		return err
 	}
-	return errors.Join(s.releaseReserved(), s.offsets.flush(), s.times.flush())
+	return errors.Join(s.releaseReserved(), s.offsets.Flush(), s.times.Flush())
 }
 
-// closeIfIdle closes the segment's idle files until their next use.
+// CloseIfIdle closes the segment's idle files until their next use.
 func (s *segment) closeIfIdle() error {
-	return errors.Join(s.log.closeIfIdle(), s.offsets.file.closeIfIdle(), s.times.file.closeIfIdle(), s.aborted.file.closeIfIdle())
+	return errors.Join(s.log.CloseIfIdle(), s.offsets.File().CloseIfIdle(), s.times.File().CloseIfIdle(), s.aborted.File().CloseIfIdle())
 }
 
 // invalidate permanently closes the segment's files once they have no readers.
 func (s *segment) invalidate() error {
-	return errors.Join(s.log.invalidate(), s.offsets.file.invalidate(), s.times.file.invalidate(), s.aborted.file.invalidate())
+	return errors.Join(s.log.Invalidate(), s.offsets.File().Invalidate(), s.times.File().Invalidate(), s.aborted.File().Invalidate())
 }

@@ -20,6 +20,8 @@ import (
 // update the list, and a stale list would report the segments that their retention deleted as lost.
 const segmentListFile = "00000000000000000000.segments" + deletedSuffix
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 // segmentList is the content of segmentListFile. Every listed segment exists on disk, even after a power loss: a segment
 // is added after its name is durable, and is durably removed from the list before its files are.
 type segmentList struct {

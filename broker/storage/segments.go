@@ -2,43 +2,13 @@ package storage
 
 import (
 	"errors"
+	"slices"
+	"strings"
 
-	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 )
-
-// SegmentInfo describes one segment.
-type SegmentInfo struct {
-	// Base is the base offset. End is the base offset of the next segment, or the log end offset for the active segment.
-	Base, End kafka.Offset
-	Bytes     int64
-	// MaxTimestampMs is the largest record timestamp, or the file's modification time if the records have no timestamps.
-	MaxTimestampMs int64
-	File           string
-}
-
-// Segments lists the segments in offset order. The last one is the active segment.
-func (l *Log) Segments() ([]SegmentInfo, error) {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if err := l.check(); err != nil {
-		return nil, err
-	}
-	all := *l.segments.Load()
-	list := make([]SegmentInfo, 0, len(all))
-	for i, s := range all {
-		t, err := l.lastWritten(s)
-		if err != nil {
-			return nil, l.searchFailed(err)
-		}
-		info := SegmentInfo{Base: s.base, End: l.LogEnd(), Bytes: s.size.Load(), MaxTimestampMs: t, File: s.log.name()}
-		if i < len(all)-1 {
-			info.End = all[i+1].base
-		}
-		list = append(list, info)
-	}
-	return list, nil
-}
 
 // dropOldSnapshots removes the snapshots before the log's first segment.
 func (l *Log) dropOldSnapshots(first kafka.Offset) error {
@@ -53,31 +23,60 @@ func (l *Log) dropOldSnapshots(first kafka.Offset) error {
 
 // rename adds a suffix to the names of the segment's files.
 func (s *segment) rename(suffix string) error {
-	for _, h := range []*file{s.log, s.offsets.file, s.times.file, s.aborted.file} {
-		if err := h.rename(h.name() + suffix); err != nil && !errors.Is(err, errNotExist) {
+	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+		if err := h.Rename(h.Name() + suffix); err != nil && !errors.Is(err, errNotExist) {
 			return err
 		}
 	}
 	return nil
 }
 
-// Producers returns the state of the partition's producers, for DescribeProducers.
-func (l *Log) Producers() []producer.Entry {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	return l.producers.Entries()
+// FirstSegmentBase returns the base offset of the first segment. It acquires no lock.
+func (l *Log) FirstSegmentBase() kafka.Offset { return (*l.segments.Load())[0].base }
+
+// SizeIn returns the total size of the segment files in a partition directory, without opening the log.
+func SizeIn(fs vfs.FS, path string) (int64, error) {
+	names, err := fs.List(path)
+	if err != nil {
+		return 0, err
+	}
+	var size int64
+	for _, name := range names {
+		if !strings.HasSuffix(name, logSuffix) {
+			continue
+		}
+		info, err := fs.Stat(fs.PathJoin(path, name))
+		if err != nil {
+			return size, err
+		}
+		size += info.Size()
+	}
+	return size, nil
 }
 
-// ExpireProducers removes the producers that have been idle for producer.id.expiration.ms, and returns their number.
-func (l *Log) ExpireProducers(nowMs int64) int {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	return l.producers.Expire(nowMs)
+// sizedSegment identifies a segment and its size, to detect that it was replaced or truncated.
+type sizedSegment struct {
+	segment *segment
+	size    int64
 }
 
-// SetProducerExpiration changes producer.id.expiration.ms.
-func (l *Log) SetProducerExpiration(ms int64) {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.SetExpiration(ms)
+// SegmentSet identifies the inactive segments of a log at one point in time.
+type SegmentSet struct{ files []sizedSegment }
+
+// Extends reports whether s starts with all segments of an earlier set, so that none of them has been deleted, replaced or truncated.
+func (s SegmentSet) Extends(earlier SegmentSet) bool {
+	return len(s.files) >= len(earlier.files) && slices.Equal(s.files[:len(earlier.files)], earlier.files)
 }
+
+// InactiveSegments returns all segments except the active one. It acquires no lock.
+func (l *Log) InactiveSegments() SegmentSet {
+	all := *l.segments.Load()
+	files := make([]sizedSegment, 0, len(all))
+	for _, s := range all[:len(all)-1] {
+		files = append(files, sizedSegment{s, s.size.Load()})
+	}
+	return SegmentSet{files}
+}
+
+// SegmentCount returns the number of segments in the log.
+func (l *Log) SegmentCount() int { return len(*l.segments.Load()) }

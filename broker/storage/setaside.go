@@ -108,7 +108,7 @@ func (s *SetAsideStore) Add(t Tail, committed bool, nowMs int64) (SetAside, erro
 	err := ErrNoSpace
 	if t.disk == nil || fitsCopy(a.Bytes, t.disk.Refresh()) {
 		tmp := s.fs.PathJoin(t.logDir, fmt.Sprint(setAsidePrefix, s.written.Add(1), tmpSuffix))
-		if err = writeSetAside(s.fs, tmp, &a, t); isFull(err) {
+		if err = writeSetAside(s.fs, tmp, &a, t); vfs.NoSpace(err) {
 			err = ErrNoSpace
 		}
 	}
@@ -199,9 +199,4 @@ func (s *SetAsideStore) Expired(nowMs int64, lowOnSpace func(logDir string) bool
 		newer[a.TopicPartition()]++
 	}
 	return expired
-}
-
-// LowOnSpace reports whether the log directory at a path rejects produce requests for lack of disk space.
-func (d *Dirs) LowOnSpace(path string) bool {
-	return slices.ContainsFunc(d.dirs, func(dir *directory) bool { return dir.Path == path && dir.low() })
 }

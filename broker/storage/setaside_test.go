@@ -11,6 +11,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -49,7 +50,7 @@ func TestSetAsideHoldsExactlyWhatTruncationRemoves(t *testing.T) {
 		mustSucceed(t, l.TruncateTo(to))
 		copied, err := s.Read(a, 0, 1<<20)
 		mustSucceed(t, err)
-		if !bytes.Equal(append(readAll(t, l, 1<<20), copied...), all) || a.StartOffset != l.LogEnd() || a.EndOffset != 20 {
+		if !bytes.Equal(append(storagetest.ReadAll(t, l, 1<<20), copied...), all) || a.StartOffset != l.LogEnd() || a.EndOffset != 20 {
 			t.Fatalf("truncation to %d: the log ends at %d, and the copy is %+v", to, l.LogEnd(), a)
 		}
 	}
@@ -68,7 +69,7 @@ func TestSetAsideIsCompleteOrAbsentAfterAPowerLoss(t *testing.T) {
 				t.Fatalf("crash %d left an incomplete copy: %v", crashes, err)
 			}
 		}
-		if countSuffix(listAll(t, image, "/logs"), tmpSuffix) > 0 {
+		if storagetest.CountSuffix(storagetest.ListAll(t, image, "/logs"), tmpSuffix) > 0 {
 			t.Fatalf("crash %d: a temporary file remains after Load", crashes)
 		}
 		return len(s.List())
@@ -101,7 +102,7 @@ func TestSetAsideLeavesNoFileOnAFullDisk(t *testing.T) {
 	if _, err := s.Add(tail, true, testNow); !errors.Is(err, ErrNoSpace) {
 		t.Fatalf("got %v, want ErrNoSpace", err)
 	}
-	if names := listAll(t, mem, "/logs"); len(names) != 1 || len(s.List()) != 0 {
+	if names := storagetest.ListAll(t, mem, "/logs"); len(names) != 1 || len(s.List()) != 0 {
 		t.Fatalf("the log directory has %v", names)
 	}
 }

@@ -4,7 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -17,22 +18,36 @@ import (
 // minFreed is the minimum number of bytes by which a segment is shortened. Less is not worth the fsyncs.
 const minFreed = 64 << 10
 
-// excess describes the prefix of a log's first segment that can be deleted.
-type excess struct {
+// Excess describes the prefix of a log's first segment that can be deleted.
+type Excess struct {
 	segment     *segment
 	start       kafka.Offset // log start offset after the deletion
-	bytes       int64        // length of the prefix
+	Bytes       int64        // length of the prefix
 	aged        int64        // position from which only retention.ms justifies the deletion
-	rest        int64        // number of bytes that must be copied
+	Rest        int64        // number of bytes that must be copied
 	truncations int64        // Log.truncations when the excess was computed
 }
 
 // worthwhile reports whether shortening frees at least minFreed bytes, and at least as many as it writes.
-func (x excess) worthwhile() bool { return x.bytes >= max(minFreed, x.rest) }
+func (x Excess) worthwhile() bool { return x.Bytes >= max(minFreed, x.Rest) }
 
-// findExcess applies the rules of countOld to the batches of the first segment. The size rule may keep up to index.interval.bytes plus one batch more
+// FindExcess returns the prefix of the first segment that retention no longer covers. ok is false if the prefix is too small to be worth deleting, or
+// cannot be determined now. To delete the prefix, call PrepareShorten and then Shorten, or DeleteOldSegments if x.Rest is 0.
+func (l *Log) FindExcess(nowMs int64) (x Excess, ok bool) {
+	x, err := l.measureExcess(nowMs)
+	if errors.Is(err, index.ErrCorrupt) {
+		err = l.reindex(x.segment, err) // The next check uses the rebuilt index.
+		x = Excess{}
+	}
+	if err == nil && x.worthwhile() {
+		x, err = l.keepUntimed(x)
+	}
+	return x, err == nil && x.worthwhile()
+}
+
+// measureExcess applies the rules of countOld to the batches of the first segment. The size rule may keep up to index.interval.bytes plus one batch more
 // than retention.bytes.
-func (l *Log) findExcess(nowMs int64) (excess, error) {
+func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 	c, start, firstUnexpired := l.Config(), l.LogStart(), noRecord
 	if c.Delete && c.RetentionMs >= 0 {
 		// If corruption hides the age of the records, only the other rules apply.
@@ -45,124 +60,62 @@ func (l *Log) findExcess(nowMs int64) (excess, error) {
 	all := *l.segments.Load()
 	s := all[0]
 	if l.check() != nil || s.size.Load() < minFreed {
-		return excess{}, nil
+		return Excess{}, nil
 	}
 	if beyond := sizeOf(all) - c.RetentionBytes; c.Delete && c.RetentionBytes >= 0 && beyond > 0 {
-		e, err := s.offsets.before(beyond)
+		e, err := s.offsets.Before(beyond)
 		if err != nil {
-			return excess{segment: s}, err
+			return Excess{segment: s}, err
 		}
-		start = max(start, e.last)
+		start = max(start, e.Last)
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
-		return excess{}, err
+		return Excess{}, err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	hw := l.HighWatermark()
 	aged, _, err := s.truncationPoint(f, min(start, hw))
 	if err != nil {
-		return excess{segment: s}, err
+		return Excess{segment: s}, err
 	}
 	position, end, err := s.truncationPoint(f, min(max(start, firstUnexpired.Offset), hw))
-	x := excess{segment: s, start: max(l.LogStart(), end), bytes: position, aged: aged, rest: s.size.Load() - position, truncations: l.truncations.Load()}
+	x := Excess{segment: s, start: max(l.LogStart(), end), Bytes: position, aged: aged, Rest: s.size.Load() - position, truncations: l.truncations.Load()}
 	if d := s.corruption.Load(); d != nil && d.Position >= position {
-		return excess{}, err // The remainder is corrupt and cannot be copied.
+		return Excess{}, err // The remainder is corrupt and cannot be copied.
 	}
 	return x, err
 }
 
 // keepUntimed shrinks x to exclude records that only retention.ms would delete but that have no timestamp, because their age is unknown (see
 // lastWritten). The age of everything after a corrupt batch is also unknown.
-func (l *Log) keepUntimed(x excess) (excess, error) {
-	f, err := x.segment.log.acquire()
+func (l *Log) keepUntimed(x Excess) (Excess, error) {
+	f, err := x.segment.log.Acquire()
 	if err != nil {
-		return excess{}, err
+		return Excess{}, err
 	}
-	defer x.segment.log.release()
-	w := walk(f, x.segment.log.name())
-	defer w.done()
-	for position := x.aged; position < x.bytes; {
-		h, err := w.next(position, x.bytes)
+	defer x.segment.log.Release()
+	w := batchscan.Headers(f, x.segment.log.Name())
+	defer w.Release()
+	for position := x.aged; position < x.Bytes; {
+		h, err := w.Next(position, x.Bytes)
 		if isCorrupt(err) {
-			return excess{}, nil
+			return Excess{}, nil
 		}
 		if err != nil {
-			return excess{}, err
+			return Excess{}, err
 		}
-		if h.maxTimestamp < 0 {
-			x.start, x.rest, x.bytes = max(l.LogStart(), h.base), x.rest+x.bytes-position, position
+		if h.MaxTimestamp < 0 {
+			x.start, x.Rest, x.Bytes = max(l.LogStart(), h.Base), x.Rest+x.Bytes-position, position
 			break
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return x, nil
 }
 
-// shorten deletes the excess of the first segment of a log whose disk is low on space. If that is not possible now, the next retention check tries
-// again.
-func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *Log) {
-	x, err := l.findExcess(d.wallMs())
-	if errors.Is(err, errIndex) {
-		err = l.reindex(x.segment, err) // The next check uses the rebuilt index.
-		x = excess{}
-	}
-	if err == nil && x.worthwhile() {
-		x, err = l.keepUntimed(x)
-	}
-	if err != nil || !x.worthwhile() || !e.parent.disk.Borrow(x.rest) {
-		return
-	}
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	d.mu.Lock()
-	claimed := d.claim(l, stop)
-	d.mu.Unlock()
-	if !claimed {
-		return
-	}
-	defer d.doneCleaning(l)
-	switch err := d.replaceFirst(ctx, e, l, x); {
-	case isFull(err):
-		d.reportExhaustion(e.parent, "retention is paused", err)
-	case err != nil && !errors.Is(err, errCleaningStopped) && l.Err() == nil:
-		d.o.Logger.Warn("cannot shorten segment to free disk space", "partition", e.partition.String(), "error", err)
-	}
-}
-
-// replaceFirst replaces the first segment of a log with the part of it that must be kept.
-func (d *Dirs) replaceFirst(ctx context.Context, e *logEntry, l *Log, x excess) error {
-	c := &cleaning{l: l, nowMs: d.wallMs(), truncations: x.truncations, throttle: func(ctx context.Context, _ int) error { return ctx.Err() }}
-	if err := l.prepareShorten(x, c.nowMs); err != nil {
-		return err
-	}
-	if x.rest == 0 {
-		d.deleteOld(e, l)
-		return nil
-	}
-	// Persist the log start offset and the recovery point first. After a crash, the log then keeps its new start offset and recovery starts after this
-	// segment, from a snapshot that still contains the producers of the deleted records.
-	if err := l.Flush(); err != nil {
-		return err
-	}
-	for _, name := range []string{checkpoint.LogStart, checkpoint.RecoveryPoint} {
-		if err := d.writeCheckpoint(e.parent, name, false); err != nil {
-			return err
-		}
-	}
-	paths, err := c.shorten(ctx, x)
-	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
-	if err != nil {
-		return err
-	}
-	d.runPendingDeletes() // The next log may need the space.
-	d.o.Logger.Info("shortened segment due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
-		"bytes", x.bytes)
-	return nil
-}
-
-// prepareShorten rolls the log if the segment to shorten is active, and advances the log start offset.
-func (l *Log) prepareShorten(x excess, nowMs int64) error {
+// PrepareShorten rolls the log if the segment to shorten is active, and advances the log start offset.
+func (l *Log) PrepareShorten(x Excess, nowMs int64) error {
 	if l.active() == x.segment {
 		if err := l.Roll(nowMs); err != nil {
 			return err
@@ -171,18 +124,24 @@ func (l *Log) prepareShorten(x excess, nowMs int64) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if l.truncations.Load() != x.truncations {
-		return errCleaningStopped
+		return ErrRewriteAborted
 	}
 	l.moveStart(x.start)
 	return nil
 }
 
-// shorten copies the remainder of a segment to a new segment and swaps it in. It returns the replaced files.
-func (c *cleaning) shorten(ctx context.Context, x excess) ([]string, error) {
+// Shorten copies the remainder of a segment to a new segment and swaps it in. It returns the replaced files, which the caller deletes later. Between
+// PrepareShorten and Shorten, the caller must flush the log and durably checkpoint its log start offset and its recovery point.
+func (l *Log) Shorten(ctx context.Context, x Excess, nowMs int64) ([]string, error) {
+	c := &cleaning{l: l, nowMs: nowMs, truncations: x.truncations, throttle: func(ctx context.Context, _ int) error { return ctx.Err() }}
+	return c.shorten(ctx, x)
+}
+
+func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	l, s := c.l, x.segment
 	all := *l.segments.Load()
 	if len(all) < 2 || all[0] != s {
-		return nil, errCleaningStopped
+		return nil, ErrRewriteAborted
 	}
 	aborted, err := l.AbortedTransactions(x.start, all[1].base)
 	if err != nil {
@@ -197,11 +156,11 @@ func (c *cleaning) shorten(ctx context.Context, x excess) ([]string, error) {
 	}
 	for _, a := range aborted {
 		if a.Last < all[1].base && err == nil {
-			err = short.aborted.add(a)
+			err = short.aborted.Add(a)
 		}
 	}
 	if err == nil {
-		err = c.copyFrom(ctx, s, x.bytes, short)
+		err = c.copyFrom(ctx, s, x.Bytes, short)
 	}
 	if err == nil {
 		err = c.finish(short)
@@ -230,23 +189,23 @@ func (c *cleaning) copyFrom(ctx context.Context, s *segment, position int64, to 
 }
 
 // checkRest scans the part to be copied for corruption and records any that it finds. A corrupt segment is not shortened.
-func (l *Log) checkRest(x excess) error {
-	f, err := x.segment.log.acquire()
+func (l *Log) checkRest(x Excess) error {
+	f, err := x.segment.log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer x.segment.log.release()
-	w := walk(f, x.segment.log.name())
-	defer w.done()
-	for position, size := x.bytes, x.segment.size.Load(); position < size; {
-		h, err := w.next(position, size)
+	defer x.segment.log.Release()
+	w := batchscan.Headers(f, x.segment.log.Name())
+	defer w.Release()
+	for position, size := x.Bytes, x.segment.size.Load(); position < size; {
+		h, err := w.Next(position, size)
 		if isCorrupt(err) {
 			l.recordCorruption(x.segment, err, x.start)
 		}
 		if err != nil {
 			return err
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"syscall"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -13,7 +15,7 @@ import (
 // Slice refers to consecutive, complete batches in a segment file. It does not buffer them. It keeps the file open until Release, even if the segment
 // is deleted in the meantime. The zero Slice is empty.
 type Slice struct {
-	file     *file
+	file     *filecache.File
 	f        vfs.File
 	position int64
 	length   int64
@@ -27,15 +29,15 @@ func (s Slice) Len() int { return int(s.length) }
 
 // Next returns the offset after the last batch. It reads every batch header. The Slice must not be empty.
 func (s Slice) Next() (kafka.Offset, error) {
-	w := walk(s.f, s.file.name())
-	defer w.done()
+	w := batchscan.Headers(s.f, s.file.Name())
+	defer w.Release()
 	next, limit := s.Base, s.position+s.length
 	for position := s.position; position < limit; {
-		h, err := w.next(position, limit)
+		h, err := w.Next(position, limit)
 		if err != nil {
 			return next, err
 		}
-		next, position = h.last+1, h.end()
+		next, position = h.Last+1, h.End()
 	}
 	return next, nil
 }
@@ -51,7 +53,7 @@ func (s Slice) AppendTo(dst []byte) ([]byte, error) {
 	}
 	dst = dst[:n+int(s.length)]
 	if got, err := s.f.ReadAt(dst[n:], s.position); err != nil && got < int(s.length) {
-		return dst[:n], fmt.Errorf("read %d bytes at position %d of %s: %w", s.length, s.position, s.file.name(), err)
+		return dst[:n], fmt.Errorf("read %d bytes at position %d of %s: %w", s.length, s.position, s.file.Name(), err)
 	}
 	return dst, nil
 }
@@ -76,7 +78,7 @@ func (s Slice) WriteTo(w io.Writer) (int64, error) {
 	defer copyBuffers.Put(buf)
 	n, err := io.CopyBuffer(onlyWriter{w}, onlyReader{io.NewSectionReader(s.f, s.position, s.length)}, *buf)
 	if err == nil && n < s.length {
-		err = fmt.Errorf("%s ends %d bytes early: %w", s.file.name(), s.length-n, io.ErrUnexpectedEOF)
+		err = fmt.Errorf("%s ends %d bytes early: %w", s.file.Name(), s.length-n, io.ErrUnexpectedEOF)
 	}
 	return n, err
 }
@@ -90,6 +92,6 @@ type (
 // Release releases the file. It must be called only once, and the Slice must not be used afterwards.
 func (s Slice) Release() {
 	if s.file != nil {
-		s.file.release()
+		s.file.Release()
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"io"
 	"slices"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 )
@@ -26,7 +29,7 @@ type Tail struct {
 // byteRange is the part of a segment file from a position to its size. The bytes are copied
 // without being parsed, so that a corrupt batch does not cost the batches after it.
 type byteRange struct {
-	file           *file
+	file           *filecache.File
 	position, size int64
 }
 
@@ -40,14 +43,14 @@ func (t Tail) Bytes() (n int64) {
 
 func (t Tail) copyTo(w io.Writer) error {
 	for _, r := range t.ranges {
-		f, err := r.file.acquire()
+		f, err := r.file.Acquire()
 		if err != nil {
 			return err
 		}
 		_, err = io.CopyN(w, io.NewSectionReader(f, r.position, r.size-r.position), r.size-r.position)
-		r.file.release()
-		if err := errors.Join(err, r.file.closeIfIdle()); err != nil {
-			return fmt.Errorf("copy %s: %w", r.file.name(), err)
+		r.file.Release()
+		if err := errors.Join(err, r.file.CloseIfIdle()); err != nil {
+			return fmt.Errorf("copy %s: %w", r.file.Name(), err)
 		}
 	}
 	return nil
@@ -77,12 +80,12 @@ func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	}
 	h, found, err := all[0].find(t.Start)
 	switch {
-	case isCorrupt(err) || errors.Is(err, errIndex):
+	case isCorrupt(err) || errors.Is(err, index.ErrCorrupt):
 		t.Start = all[0].base // The offset cannot be located, so the whole segment is included.
 	case err != nil:
 		return t, err
 	case found:
-		t.Start, t.ranges[0].position = h.base, h.position
+		t.Start, t.ranges[0].position = h.Base, h.Position
 	default:
 		t.ranges = t.ranges[1:]
 	}
@@ -90,31 +93,28 @@ func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 }
 
 // find returns the first batch of the segment that ends at or after an offset. Appends must be locked out.
-func (s *segment) find(at kafka.Offset) (h header, found bool, err error) {
-	f, err := s.log.acquire()
+func (s *segment) find(at kafka.Offset) (h batchscan.Header, found bool, err error) {
+	f, err := s.log.Acquire()
 	if err != nil {
-		return header{}, false, err
+		return batchscan.Header{}, false, err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	return s.seek(f, at, s.size.Load(), true)
 }
 
 // UnreadableTail compares a log that cannot be opened with the copy that is about to replace it. It returns
 // everything after the last readable batch that the copy also has. Start is the first offset at which the two
 // logs are known to differ, or the end of the copy if only corrupt bytes follow.
-func (d *Dirs) UnreadableTail(replacement *Log) (Tail, error) {
-	p := replacement.Partition()
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
-	if e == nil {
-		return Tail{}, fmt.Errorf("%s: %w", p, ErrNoLog)
+//
+// The unreadable log is the partition directory dirName in logDir. disk may be nil.
+func UnreadableTail(logDir, dirName string, disk *diskspace.Disk, highWatermark kafka.Offset, replacement *Log) (Tail, error) {
+	t := Tail{
+		Partition: replacement.Partition(), TopicID: replacement.TopicID(), Start: replacement.LogEnd(),
+		HighWatermark: highWatermark, logDir: logDir, disk: disk,
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	t := Tail{Partition: p, TopicID: replacement.TopicID(), Start: replacement.LogEnd(), HighWatermark: e.high, logDir: e.parent.Path, disk: e.parent.disk}
-	dir := d.o.FS.PathJoin(e.parent.Path, e.name)
-	names, err := d.o.FS.List(dir)
+	fs := replacement.fs()
+	dir := fs.PathJoin(logDir, dirName)
+	names, err := fs.List(dir)
 	if err != nil && !errors.Is(err, errNotExist) {
 		return t, err
 	}
@@ -123,7 +123,7 @@ func (d *Dirs) UnreadableTail(replacement *Log) (Tail, error) {
 		if _, suffix, ok := parseName(name); !ok || suffix != logSuffix {
 			continue
 		}
-		shared, err := t.prependUnshared(d.files.file(d.o.FS.PathJoin(dir, name)), replacement)
+		shared, err := t.prependUnshared(replacement.files.File(fs.PathJoin(dir, name)), replacement)
 		if err != nil {
 			return t, err
 		}
@@ -137,8 +137,8 @@ func (d *Dirs) UnreadableTail(replacement *Log) (Tail, error) {
 
 // prependUnshared adds the bytes of a segment file that follow the last batch shared with another log, and reports
 // whether there is such a batch. Two logs with the same leader epoch at an offset are identical up to it (KIP-101).
-func (t *Tail) prependUnshared(segment *file, other *Log) (shared bool, err error) {
-	f, err := segment.cache.fs.Open(segment.name())
+func (t *Tail) prependUnshared(segment *filecache.File, other *Log) (shared bool, err error) {
+	f, err := segment.FS().Open(segment.Name())
 	if err != nil {
 		return false, err
 	}
@@ -147,12 +147,12 @@ func (t *Tail) prependUnshared(segment *file, other *Log) (shared bool, err erro
 	if err != nil {
 		return false, err
 	}
-	w := walk(f, segment.name())
-	defer w.done()
+	w := batchscan.Headers(f, segment.Name())
+	defer w.Release()
 	r := byteRange{file: segment, size: info.Size()}
-	var first, last header
-	for position := int64(0); position < r.size; position = last.end() {
-		h, err := w.next(position, r.size)
+	var first, last batchscan.Header
+	for position := int64(0); position < r.size; position = last.End() {
+		h, err := w.Next(position, r.size)
 		if isCorrupt(err) {
 			break
 		}
@@ -160,14 +160,14 @@ func (t *Tail) prependUnshared(segment *file, other *Log) (shared bool, err erro
 			return false, err
 		}
 		last = h
-		if h.last < other.LogStart() || h.last < other.LogEnd() && other.EpochAt(h.last) == h.epoch {
-			shared, r.position, first = true, h.end(), header{}
-		} else if first.size == 0 {
+		if h.Last < other.LogStart() || h.Last < other.LogEnd() && other.EpochAt(h.Last) == h.Epoch {
+			shared, r.position, first = true, h.End(), batchscan.Header{}
+		} else if first.Size == 0 {
 			first = h
 		}
 	}
-	if first.size > 0 {
-		t.Start, t.End = min(t.Start, first.base), max(t.End, last.last+1)
+	if first.Size > 0 {
+		t.Start, t.End = min(t.Start, first.Base), max(t.End, last.Last+1)
 	}
 	if r.position < r.size {
 		t.ranges = slices.Insert(t.ranges, 0, r)

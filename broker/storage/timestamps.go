@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -26,7 +29,7 @@ func (l *Log) OffsetForTimestamp(targetMs int64) (TimestampOffset, error) {
 		start := l.LogStart()
 		for _, s := range all {
 			t, err := l.largestTimestamp(s)
-			if t.timestamp < targetMs {
+			if t.Timestamp < targetMs {
 				if err != nil {
 					return noRecord, err
 				}
@@ -48,7 +51,7 @@ func (l *Log) lookup(search func([]*segment) (TimestampOffset, error)) (Timestam
 			return noRecord, err
 		}
 		found, err := search(*l.segments.Load())
-		if !errors.Is(err, errGone) {
+		if !errors.Is(err, filecache.ErrGone) {
 			return found, l.lookupFailed(err)
 		}
 	}
@@ -57,20 +60,20 @@ func (l *Log) lookup(search func([]*segment) (TimestampOffset, error)) (Timestam
 // OffsetOfMaxTimestamp returns the first record that has the log's largest timestamp (ListOffsets with -3).
 func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, error) {
 	return l.lookup(func(all []*segment) (TimestampOffset, error) {
-		best, in := noTime, (*segment)(nil)
+		best, in := index.NoTime, (*segment)(nil)
 		for _, s := range all {
 			t, err := l.largestTimestamp(s)
 			if err != nil {
 				return noRecord, err
 			}
-			if t.timestamp > best.timestamp {
+			if t.Timestamp > best.Timestamp {
 				best, in = t, s
 			}
 		}
 		if in == nil {
 			return noRecord, nil
 		}
-		return l.findTimestamp(in, best.timestamp, l.LogStart())
+		return l.findTimestamp(in, best.Timestamp, l.LogStart())
 	})
 }
 
@@ -84,7 +87,7 @@ func (l *Log) lookupFailed(err error) error {
 
 // largestTimestamp returns the largest timestamp of a segment. If batches are corrupt, it relies on the time index, as Apache Kafka does. If that
 // index was built after the corruption occurred, it returns an error along with the timestamp, because a larger timestamp may follow the corruption.
-func (l *Log) largestTimestamp(s *segment) (timed, error) {
+func (l *Log) largestTimestamp(s *segment) (index.TimeEntry, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	t, err := l.timeOf(s)
@@ -93,7 +96,7 @@ func (l *Log) largestTimestamp(s *segment) (timed, error) {
 
 // timeOf returns the largest timestamp of a segment. l.appending must be held. Retention depends on this value, so the last entry of a preexisting
 // time index is verified against its batch. If batches are corrupt, the result covers only the other batches, and segment.unread is set.
-func (l *Log) timeOf(s *segment) (timed, error) {
+func (l *Log) timeOf(s *segment) (index.TimeEntry, error) {
 	if s.timeVerified {
 		return s.largest, nil
 	}
@@ -101,8 +104,8 @@ func (l *Log) timeOf(s *segment) (timed, error) {
 	if err == nil {
 		err = s.confirmTime()
 	}
-	if errors.Is(err, errIndex) {
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.name(), "error", err)
+	if errors.Is(err, index.ErrCorrupt) {
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
 	if isCorrupt(err) {
@@ -119,49 +122,44 @@ func (s *segment) confirmTime() error {
 	if size == 0 {
 		return nil
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	from := int64(0)
-	if t != noTime {
+	if t != index.NoTime {
 		h, err := s.confirm(f, t, size, true)
 		if err != nil {
 			return err
 		}
-		from = h.end()
+		from = h.End()
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
 	for position := from; position < size; {
-		h, err := w.next(position, size)
-		if isCorrupt(err) && (t == noTime || !s.indexedAfter(position)) {
+		h, err := w.Next(position, size)
+		if isCorrupt(err) && (t == index.NoTime || !s.offsets.HasEntryAfter(position)) {
 			s.unindexed = err
 		}
 		if err != nil {
 			return err
 		}
-		if h.maxTimestamp > t.timestamp {
-			return fmt.Errorf("%w: %s ends with timestamp %d, but offset %d has timestamp %d", errIndex, s.times.file.name(), t.timestamp, h.last,
-				h.maxTimestamp)
+		if h.MaxTimestamp > t.Timestamp {
+			return fmt.Errorf("%w: %s ends with timestamp %d, but offset %d has timestamp %d", index.ErrCorrupt, s.times.File().Name(), t.Timestamp, h.Last,
+				h.MaxTimestamp)
 		}
-		position = h.end()
+		position = h.End()
 	}
 	return nil
 }
 
-// indexedAfter reports whether the offset index has an entry beyond position, which shows that indexing did not stop there.
-func (s *segment) indexedAfter(position int64) bool {
-	e, ok, err := s.offsets.last()
-	return err == nil && ok && columnPosition.of(e[:]) > position
-}
-
-// confirm returns the batch that a time index entry refers to, or errIndex if they do not match.
-func (s *segment) confirm(f vfs.File, t timed, limit int64, exact bool) (header, error) {
-	h, found, err := s.seek(f, t.offset, limit, exact)
-	if err == nil && (!found || h.maxTimestamp != t.timestamp || t.offset < s.base) {
-		err = fmt.Errorf("%w: %s has an entry for offset %d with timestamp %d that matches no batch", errIndex, s.times.file.name(), t.offset, t.timestamp)
+// confirm returns the batch that a time index entry refers to, or index.ErrCorrupt if they do not match.
+func (s *segment) confirm(f vfs.File, t index.TimeEntry, limit int64, exact bool) (batchscan.Header, error) {
+	h, found, err := s.seek(f, t.Offset, limit, exact)
+	if err == nil && (!found || h.MaxTimestamp != t.Timestamp || t.Offset < s.base) {
+		err = fmt.Errorf("%w: %s has an entry for offset %d with timestamp %d that matches no batch",
+			index.ErrCorrupt, s.times.File().Name(), t.Offset, t.Timestamp)
 	}
 	return h, err
 }
@@ -169,7 +167,7 @@ func (s *segment) confirm(f vfs.File, t timed, limit int64, exact bool) (header,
 // findTimestamp searches one segment. If the indexes turn out to be corrupt, it rebuilds them and searches again.
 func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (TimestampOffset, error) {
 	found, err := l.searchTimestamp(s, target, start, false)
-	if errors.Is(err, errIndex) {
+	if errors.Is(err, index.ErrCorrupt) {
 		if err = l.reindex(s, err); err == nil {
 			found, err = l.searchTimestamp(s, target, start, false)
 		}
@@ -177,7 +175,7 @@ func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (Times
 	if errors.Is(err, errIndexAhead) {
 		l.appending.Lock()
 		defer l.appending.Unlock()
-		if found, err = l.searchTimestamp(s, target, start, true); errors.Is(err, errIndex) {
+		if found, err = l.searchTimestamp(s, target, start, true); errors.Is(err, index.ErrCorrupt) {
 			if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
 				found, err = l.searchTimestamp(s, target, start, true)
 			}
@@ -188,32 +186,32 @@ func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (Times
 
 // searchTimestamp returns the first record of a segment that is at or after offset start and has a timestamp of at least target.
 func (l *Log) searchTimestamp(s *segment, target int64, start kafka.Offset, exact bool) (TimestampOffset, error) {
-	entry, err := s.times.lookup(target - 1) // All records up to the entry's offset are older than target.
+	entry, err := s.times.Lookup(target - 1) // All records up to the entry's offset are older than target.
 	if err != nil {
 		return noRecord, err
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return noRecord, err
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	limit := s.size.Load()
-	if entry.timestamp >= 0 {
+	if entry.Timestamp >= 0 {
 		if _, err := s.confirm(f, entry, limit, exact); err != nil {
 			return noRecord, err
 		}
 	}
-	h, found, err := s.seek(f, max(entry.offset, start), limit, exact)
+	h, found, err := s.seek(f, max(entry.Offset, start), limit, exact)
 	if err != nil || !found {
 		return noRecord, err
 	}
-	w := walk(f, s.log.name())
-	defer w.done()
-	for position := h.position; position < limit; position = h.end() {
-		if h, err = w.next(position, limit); err != nil {
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
+	for position := h.Position; position < limit; position = h.End() {
+		if h, err = w.Next(position, limit); err != nil {
 			return noRecord, err
 		}
-		if h.maxTimestamp < target || h.last < start {
+		if h.MaxTimestamp < target || h.Last < start {
 			continue
 		}
 		found, err := searchBatch(f, h, target, start)
@@ -225,10 +223,10 @@ func (l *Log) searchTimestamp(s *segment, target int64, start kafka.Offset, exac
 }
 
 // searchBatch returns the first record of a batch that is at or after offset start and has a timestamp of at least target.
-func searchBatch(f vfs.File, h header, target int64, start kafka.Offset) (TimestampOffset, error) {
-	data := make([]byte, h.size)
-	if _, err := f.ReadAt(data, h.position); err != nil {
-		return noRecord, fmt.Errorf("read the batch at offset %d: %w", h.base, err)
+func searchBatch(f vfs.File, h batchscan.Header, target int64, start kafka.Offset) (TimestampOffset, error) {
+	data := make([]byte, h.Size)
+	if _, err := f.ReadAt(data, h.Position); err != nil {
+		return noRecord, fmt.Errorf("read the batch at offset %d: %w", h.Base, err)
 	}
 	v, _, err := batch.Next(data)
 	if err != nil {

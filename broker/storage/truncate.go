@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
@@ -121,7 +122,7 @@ func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, 
 		return 0, 0, err
 	}
 	if found {
-		position = h.position
+		position = h.Position
 	}
 	end, err = s.endBefore(f, position)
 	return position, end, err
@@ -130,22 +131,22 @@ func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, 
 // truncateSegment truncates the active segment before the first batch that ends at or after offset to. It returns the new log end offset. That is the
 // offset after the last remaining batch, which is also what the next Open would find.
 func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
-	if _, err := s.aborted.all(); errors.Is(err, errTxnIndex) {
+	if _, err := s.aborted.All(); errors.Is(err, index.ErrCorruptTxn) {
 		if err := l.rebuildAborted(); err != nil {
 			return 0, err
 		}
 	}
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return 0, err
 	}
 	size, end, err := s.truncationPoint(f, to)
-	if errors.Is(err, errIndex) {
+	if errors.Is(err, index.ErrCorrupt) {
 		if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
 			size, end, err = s.truncationPoint(f, to)
 		}
 	}
-	s.log.release()
+	s.log.Release()
 	if err != nil {
 		return 0, err
 	}
@@ -221,3 +222,6 @@ func (l *Log) moveStart(to kafka.Offset) {
 	l.producers.LogStart(to)
 	l.publishUnstable()
 }
+
+// EverTruncated reports whether the log has been truncated since it was opened.
+func (l *Log) EverTruncated() bool { return l.truncations.Load() > 0 }

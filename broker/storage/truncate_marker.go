@@ -32,10 +32,10 @@ type truncationMarker struct {
 func (l *Log) markerFor(s *segment, to kafka.Offset) *truncationMarker {
 	h, found, err := s.find(to)
 	// Recovery does not truncate below the recovery point. An error is left to the truncation itself to handle.
-	if err != nil || !found || h.position-s.synced.Load() <= maxSyncedOnTruncation || l.RecoveryPoint() >= h.base {
+	if err != nil || !found || h.Position-s.synced.Load() <= maxSyncedOnTruncation || l.RecoveryPoint() >= h.Base {
 		return nil
 	}
-	return &truncationMarker{h.base, h.epoch}
+	return &truncationMarker{h.Base, h.Epoch}
 }
 
 // persistTruncation makes the truncation of the active segment durable, and the removal of producer snapshots with it.
@@ -43,11 +43,11 @@ func (l *Log) persistTruncation(m *truncationMarker) error {
 	if m != nil {
 		l.truncation.Store(m)
 		err := vfs.Replace(l.fs(), l.at(truncationFile), fmt.Appendf(nil, truncationFormat, m.base, m.epoch))
-		if !isExhausted(err) {
+		if !IsExhausted(err) {
 			return err
 		}
 	}
-	if err := l.active().log.sync(); err != nil {
+	if err := l.active().log.Sync(); err != nil {
 		return err
 	}
 	return vfs.SyncDir(l.fs(), l.dir)

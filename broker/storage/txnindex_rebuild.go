@@ -5,14 +5,11 @@ import (
 	"fmt"
 	"math"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
-
-// errTxnIndex marks a corrupt transaction index. The index is rebuilt from the log, as Apache Kafka does when it loads a log
-// (LogLoader.recoverSegment).
-var errTxnIndex = errors.New("cannot read the aborted transactions")
 
 // repairAborted rebuilds all corrupt transaction indexes.
 func (l *Log) repairAborted() error {
@@ -27,17 +24,17 @@ func (l *Log) rebuildAborted() error {
 	all := *l.segments.Load()
 	var lost error
 	for i, s := range all {
-		_, err := s.aborted.all()
-		if !errors.Is(err, errTxnIndex) {
+		_, err := s.aborted.All()
+		if !errors.Is(err, index.ErrCorruptTxn) {
 			continue
 		}
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.aborted.file.name(), "error", err)
+		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.aborted.File().Name(), "error", err)
 		list, err := l.findAborted(all, i)
 		switch {
 		case err == nil:
-			err = s.aborted.replace(list)
-		case faultOf(err) == corruptionFault:
-			s.aborted.markLost(err)
+			err = s.aborted.Replace(list)
+		case FaultOf(err) == CorruptionFault:
+			s.aborted.MarkLost(err)
 		}
 		lost = errors.Join(lost, err)
 	}
@@ -52,7 +49,7 @@ func (l *Log) findAborted(all []*segment, i int) ([]AbortedTransaction, error) {
 	for j := max(floor(all, from), 0); j <= i; j++ {
 		ended, err := all[j].replay(states, 0, from, math.MaxInt64)
 		if err != nil {
-			return nil, fmt.Errorf("find the aborted transactions of %s: %w", all[i].log.name(), err)
+			return nil, fmt.Errorf("find the aborted transactions of %s: %w", all[i].log.Name(), err)
 		}
 		if j == i {
 			found = ended
@@ -85,27 +82,27 @@ func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Off
 // replay reads a segment from a position, folds the batches that start in the offset range [from, to)
 // into the producer states, and returns the aborted transactions that these batches end.
 func (s *segment) replay(states *producer.State, position int64, from, to kafka.Offset) ([]AbortedTransaction, error) {
-	f, err := s.log.acquire()
+	f, err := s.log.Acquire()
 	if err != nil {
 		return nil, err
 	}
-	defer s.log.release()
-	w := walk(f, s.log.name())
-	defer w.done()
+	defer s.log.Release()
+	w := batchscan.Headers(f, s.log.Name())
+	defer w.Release()
 	var found []AbortedTransaction
 	for size := s.size.Load(); position < size; {
-		h, err := w.next(position, size)
+		h, err := w.Next(position, size)
 		if err != nil {
 			return nil, err
 		}
-		if h.base >= to {
+		if h.Base >= to {
 			break
 		}
-		position = h.end()
-		if h.base < from {
+		position = h.End()
+		if h.Base < from {
 			continue
 		}
-		ended, err := w.fold(h, states)
+		ended, err := foldBatch(w, h, states)
 		if err != nil {
 			return nil, err
 		}
@@ -122,26 +119,4 @@ func abortedOf(ended []producer.Completed) (all []AbortedTransaction) {
 		}
 	}
 	return all
-}
-
-// replace durably and atomically replaces the entries of a corrupt index. A partial index would expose aborted records.
-func (x *txnIndex) replace(list []AbortedTransaction) error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	var data []byte
-	for _, a := range list {
-		data = appendAborted(data, a)
-	}
-	if err := vfs.Replace(x.file.cache.fs, x.file.name(), data); err != nil {
-		return fmt.Errorf("rebuild %s: %w", x.file.name(), err)
-	}
-	x.loaded, x.lost, x.list, x.dirty = true, nil, list, false
-	return x.file.closeIfIdle() // The next acquire opens the new file.
-}
-
-// markLost records that the entries cannot be recovered.
-func (x *txnIndex) markLost(why error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.lost = why
 }

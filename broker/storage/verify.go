@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -107,16 +109,16 @@ func (v *verifier) segment(base kafka.Offset) error {
 }
 
 // batches checks the batches of a segment and their records. It stops at the first invalid header, because later batches cannot be located.
-func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]header, error) {
+func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchscan.Header, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
 	}
-	w := walkFull(f, v.fs.PathJoin(v.dir, name))
-	var headers []header
+	w := batchscan.Batches(f, v.fs.PathJoin(v.dir, name))
+	var headers []batchscan.Header
 	next := max(base, v.end)
 	for position := int64(0); position < info.Size(); {
-		h, err := w.next(position, info.Size())
+		h, err := w.Next(position, info.Size())
 		if err != nil {
 			if !isCorrupt(err) {
 				return nil, err
@@ -124,31 +126,31 @@ func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]header
 			v.found(name, position, kafka.NoOffset, err)
 			return headers, nil
 		}
-		if h.base < next {
-			v.found(name, position, h.base, fmt.Errorf("%w: base offset is below the expected offset %d", batch.ErrCorrupt, next))
+		if h.Base < next {
+			v.found(name, position, h.Base, fmt.Errorf("%w: base offset is below the expected offset %d", batch.ErrCorrupt, next))
 		}
 		if err := v.records(f, w, h); err != nil {
 			if !isCorrupt(err) && !errors.Is(err, batch.ErrTooLarge) {
 				return nil, err
 			}
-			v.found(name, position, h.base, err)
+			v.found(name, position, h.Base, err)
 		}
 		headers = append(headers, h)
-		position, next = h.end(), h.last+1
-		v.report.Bytes += h.size
+		position, next = h.End(), h.Last+1
+		v.report.Bytes += h.Size
 	}
 	v.end = next
 	return headers, nil
 }
 
 // records checks a batch's checksum and reads its records.
-func (v *verifier) records(f vfs.File, w *walker, h header) error {
+func (v *verifier) records(f vfs.File, w *batchscan.Scanner, h batchscan.Header) error {
 	v.report.Batches++
-	if err := w.checkCRC(h); err != nil {
+	if err := w.CheckCRC(h); err != nil {
 		return err
 	}
-	data := make([]byte, h.size) // The checksum matched, so the length can be trusted.
-	if _, err := f.ReadAt(data, h.position); err != nil {
+	data := make([]byte, h.Size) // The checksum matched, so the length can be trusted.
+	if _, err := f.ReadAt(data, h.Position); err != nil {
 		return err
 	}
 	b, _, err := batch.Next(data)
@@ -170,32 +172,32 @@ func (v *verifier) records(f vfs.File, w *walker, h header) error {
 }
 
 // indexes checks every entry of a segment's indexes against its batches.
-func (v *verifier) indexes(base kafka.Offset, headers []header) error {
-	at := make(map[int64]header, len(headers))
+func (v *verifier) indexes(base kafka.Offset, headers []batchscan.Header) error {
+	at := make(map[int64]batchscan.Header, len(headers))
 	for _, h := range headers {
-		at[h.position] = h
+		at[h.Position] = h
 	}
-	err := v.entries(fileName(base, indexSuffix), offsetEntry, func(e []byte) error {
-		last, position := base+kafka.Offset(columnOffset.of(e)), columnPosition.of(e)
-		if h, ok := at[position]; !ok || h.last != last {
-			return fmt.Errorf("%w: no batch at position %d ends with offset %d", errIndex, position, last)
+	err := v.entries(fileName(base, indexSuffix), index.OffsetEntrySize, func(e []byte) error {
+		entry := index.DecodeOffsetEntry(e, base)
+		if h, ok := at[entry.Position]; !ok || h.Last != entry.Last {
+			return fmt.Errorf("%w: no batch at position %d ends with offset %d", index.ErrCorrupt, entry.Position, entry.Last)
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
-	previous := timed{timestamp: -1, offset: base - 1}
-	err = v.entries(fileName(base, timeIndexSuffix), timeEntry, func(e []byte) error {
-		t := timed{timestamp: columnTimestamp.of(e), offset: base + kafka.Offset(columnTimeOffset.of(e))}
-		if t.timestamp <= previous.timestamp || t.offset < previous.offset {
-			return fmt.Errorf("%w: timestamp %d at offset %d is out of order after timestamp %d at offset %d", errIndex, t.timestamp, t.offset, previous.timestamp,
-				previous.offset)
+	previous := index.TimeEntry{Timestamp: -1, Offset: base - 1}
+	err = v.entries(fileName(base, timeIndexSuffix), index.TimeEntrySize, func(e []byte) error {
+		t := index.DecodeTimeEntry(e, base)
+		if t.Timestamp <= previous.Timestamp || t.Offset < previous.Offset {
+			return fmt.Errorf("%w: timestamp %d at offset %d is out of order after timestamp %d at offset %d",
+				index.ErrCorrupt, t.Timestamp, t.Offset, previous.Timestamp, previous.Offset)
 		}
 		previous = t
-		i := sort.Search(len(headers), func(i int) bool { return headers[i].last >= t.offset })
-		if i == len(headers) || headers[i].maxTimestamp != t.timestamp {
-			return fmt.Errorf("%w: the batch at offset %d does not have max timestamp %d", errIndex, t.offset, t.timestamp)
+		i := sort.Search(len(headers), func(i int) bool { return headers[i].Last >= t.Offset })
+		if i == len(headers) || headers[i].MaxTimestamp != t.Timestamp {
+			return fmt.Errorf("%w: the batch at offset %d does not have max timestamp %d", index.ErrCorrupt, t.Offset, t.Timestamp)
 		}
 		return nil
 	})
@@ -203,7 +205,7 @@ func (v *verifier) indexes(base kafka.Offset, headers []header) error {
 		return err
 	}
 	name := fileName(base, txnIndexSuffix)
-	err = v.checkFile(name, func(data []byte) error { _, err := parseAborted(data, base); return err })
+	err = v.checkFile(name, func(data []byte) error { _, err := index.ParseAborted(data, base); return err })
 	if errors.Is(err, errNotExist) {
 		return nil
 	}
@@ -215,7 +217,7 @@ func (v *verifier) indexes(base kafka.Offset, headers []header) error {
 func (v *verifier) entries(name string, width int, check func([]byte) error) error {
 	data, err := readFile(v.fs, v.fs.PathJoin(v.dir, name))
 	if errors.Is(err, errNotExist) {
-		v.found(name, 0, kafka.NoOffset, fmt.Errorf("%w: file is missing", errIndex))
+		v.found(name, 0, kafka.NoOffset, fmt.Errorf("%w: file is missing", index.ErrCorrupt))
 		return nil
 	}
 	if err != nil {
@@ -226,7 +228,7 @@ func (v *verifier) entries(name string, width int, check func([]byte) error) err
 		end += width - rest
 	}
 	if end > len(data) {
-		v.found(name, int64(len(data)), kafka.NoOffset, fmt.Errorf("%w: last entry is truncated", errIndex))
+		v.found(name, int64(len(data)), kafka.NoOffset, fmt.Errorf("%w: last entry is truncated", index.ErrCorrupt))
 		end -= width
 	}
 	for i := 0; i < end; i += width {

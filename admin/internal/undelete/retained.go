@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/admin/internal/conn"
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )
@@ -31,7 +31,7 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 	if err != nil {
 		return nil, err
 	}
-	retained, failed := make([][]storage.RetainedLog, len(described.Brokers)), make([]error, len(described.Brokers))
+	retained, failed := make([][]logdirs.RetainedLog, len(described.Brokers)), make([]error, len(described.Brokers))
 	var group errgroup.Group
 	group.SetLimit(conn.NodeConcurrency)
 	for i, b := range described.Brokers {
@@ -71,7 +71,7 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 // maxRetainedPartitions is the largest partition count that is accepted from a broker's report.
 const maxRetainedPartitions = 200_000
 
-func (k *retainedTopics) add(broker kafka.BrokerID, logs []storage.RetainedLog) {
+func (k *retainedTopics) add(broker kafka.BrokerID, logs []logdirs.RetainedLog) {
 	byID := map[kafka.TopicID]*DeletedTopic{}
 	for _, t := range k.topics {
 		byID[t.ID] = t

@@ -16,7 +16,7 @@ import (
 	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/topics"
 	"kvorum/admin/internal/transactions"
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -41,7 +41,7 @@ type DeletedTopic struct {
 
 type retainedLog struct {
 	broker kafka.BrokerID
-	storage.RetainedLog
+	logdirs.RetainedLog
 }
 
 // end returns the log end offset, as far as the broker knew it. For a log that the broker had not opened since startup, that is the recovery point or

@@ -1,4 +1,4 @@
-// Package checkpoint reads and writes the small text files in log directories and partition directories for package storage. These are the offset
+// Package checkpoint reads and writes the small text files in log directories and partition directories for storage and logdirs. These are the offset
 // checkpoints, leader-epoch-checkpoint, partition.metadata and .kafka_cleanshutdown. The formats are compatible with Apache Kafka 3.9 and 4.3 in both
 // directions.
 //

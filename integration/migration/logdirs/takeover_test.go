@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
@@ -180,7 +181,7 @@ func compression(codec string) kgo.CompressionCodec {
 }
 
 // recreate deletes and recreates the log of a topic's only partition. The new directory contains only partition.metadata.
-func recreate(t *testing.T, dirs *storage.Dirs, topic string) {
+func recreate(t *testing.T, dirs *logdirs.Dirs, topic string) {
 	t.Helper()
 	p := kafka.TopicPartition{Topic: topic}
 	l, err := dirs.Get(p)
@@ -277,13 +278,13 @@ func names() []string {
 }
 
 // open opens the node's log directory as a kvorum broker does.
-func open(t *testing.T, node *peer.Node) *storage.Dirs {
+func open(t *testing.T, node *peer.Node) *logdirs.Dirs {
 	t.Helper()
-	directories, err := storage.Identify([]string{node.DataDir()}, 1, node.ClusterID, rand.Reader)
+	directories, err := logdirs.Identify([]string{node.DataDir()}, 1, node.ClusterID, rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dirs, err := storage.OpenDirs(storage.DirsOptions{
+	dirs, err := logdirs.Open(logdirs.Options{
 		FS: vfs.Default, Directories: directories, OpenFiles: 100, RecoveryThreads: 2, ProducerExpirationMs: 86_400_000,
 		Config: func(topic string) storage.LogConfig {
 			overrides := map[string]string{"segment.bytes": "1048576"}
@@ -292,7 +293,7 @@ func open(t *testing.T, node *peer.Node) *storage.Dirs {
 			}
 			return storage.NewLogConfig(config.Layers{}, overrides)
 		},
-		Times: storage.DefaultDirsTimes, Clock: clock.System, Random: rand.Reader,
+		Times: logdirs.DefaultTimes, Clock: clock.System, Random: rand.Reader,
 		Cleaner: storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: 10 * time.Millisecond},
 	})
 	if err != nil {
@@ -302,7 +303,7 @@ func open(t *testing.T, node *peer.Node) *storage.Dirs {
 }
 
 // read reads every log of the test topics, including records above the high watermark.
-func read(t *testing.T, dirs *storage.Dirs) content {
+func read(t *testing.T, dirs *logdirs.Dirs) content {
 	t.Helper()
 	all := content{}
 	for _, s := range dirs.All() {
@@ -369,7 +370,7 @@ func appendRows(t *testing.T, rows []row, v batch.View) []row {
 }
 
 // extend appends to every log as the partition leader.
-func extend(t *testing.T, dirs *storage.Dirs) {
+func extend(t *testing.T, dirs *logdirs.Dirs) {
 	t.Helper()
 	for _, s := range dirs.All() {
 		if !slices.Contains(names(), s.Partition.Topic) {
@@ -394,7 +395,7 @@ func extend(t *testing.T, dirs *storage.Dirs) {
 }
 
 // compact runs the log cleaner until the compacted logs have shrunk.
-func compact(t *testing.T, dirs *storage.Dirs) {
+func compact(t *testing.T, dirs *logdirs.Dirs) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

@@ -1,0 +1,208 @@
+package index
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// AbortedTransaction describes an aborted transaction. read_committed consumers must skip the records of Producer from offset First up to the marker.
+type AbortedTransaction struct {
+	Producer kafka.ProducerID
+	First    kafka.Offset // offset of the first record
+	Last     kafka.Offset // offset of the abort marker
+	// LastStable is the last stable offset at the time the marker was written. No transaction that was aborted later started below it.
+	LastStable kafka.Offset
+}
+
+// Txn lists the aborted transactions whose markers are in a segment, in marker order (TransactionIndex). The file exists only if the segment has
+// had an aborted transaction. Entries are written immediately and fsynced together with the segment, because nothing else reveals which records
+// read_committed consumers must skip.
+type Txn struct {
+	file *filecache.File
+	base kafka.Offset
+
+	mu     sync.RWMutex
+	loaded bool
+	lost   error // corruption that prevents rebuilding the entries
+	list   []AbortedTransaction
+	dirty  bool // some changes are not fsynced
+}
+
+const (
+	txnEntrySize = 34
+	txnVersion   = 0
+)
+
+// NewTxn returns the index of the segment with the given base offset. The file is read on first use.
+func NewTxn(f *filecache.File, base kafka.Offset) *Txn { return &Txn{file: f, base: base} }
+
+// File returns the file of the index.
+func (x *Txn) File() *filecache.File { return x.file }
+
+// MarkEmpty records that a new index has no entries, so that its file is not read. The index must not be shared yet.
+func (x *Txn) MarkEmpty() { x.loaded = true }
+
+func appendAborted(dst []byte, a AbortedTransaction) []byte {
+	dst = binary.BigEndian.AppendUint16(dst, txnVersion)
+	for _, v := range [...]int64{int64(a.Producer), int64(a.First), int64(a.Last), int64(a.LastStable)} {
+		dst = binary.BigEndian.AppendUint64(dst, uint64(v))
+	}
+	return dst
+}
+
+// ParseAborted parses the content of a .txnindex file. The marker offsets must be increasing and must not be below the segment's base offset.
+func ParseAborted(data []byte, base kafka.Offset) ([]AbortedTransaction, error) {
+	if len(data)%txnEntrySize != 0 {
+		return nil, fmt.Errorf("%w: transaction index size of %d bytes is not a multiple of %d", ErrCorrupt, len(data), txnEntrySize)
+	}
+	list := make([]AbortedTransaction, 0, len(data)/txnEntrySize)
+	for ; len(data) > 0; data = data[txnEntrySize:] {
+		if v := binary.BigEndian.Uint16(data); v > txnVersion {
+			return nil, fmt.Errorf("%w: aborted transaction has unsupported version %d", ErrCorrupt, v)
+		}
+		number := func(i int) int64 { return int64(binary.BigEndian.Uint64(data[2+8*i:])) }
+		a := AbortedTransaction{kafka.ProducerID(number(0)), kafka.Offset(number(1)), kafka.Offset(number(2)), kafka.Offset(number(3))}
+		if a.Last < base || a.First > a.Last || a.First < 0 || (len(list) > 0 && a.Last <= list[len(list)-1].Last) {
+			return nil, fmt.Errorf("%w: aborted transaction has invalid offset range %d to %d", ErrCorrupt, a.First, a.Last)
+		}
+		list = append(list, a)
+	}
+	return list, nil
+}
+
+// load reads the file on first use. x.mu must be held.
+func (x *Txn) load() error {
+	if x.loaded {
+		return nil
+	}
+	if x.lost != nil {
+		return x.lost
+	}
+	data, err := x.file.Contents()
+	if errors.Is(err, os.ErrNotExist) {
+		x.loaded = true
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", x.file.Name(), err)
+	}
+	if x.list, err = ParseAborted(data, x.base); err != nil {
+		x.list = nil
+		return fmt.Errorf("read %s: %w: %w", x.file.Name(), ErrCorruptTxn, err)
+	}
+	x.loaded = true
+	return nil
+}
+
+// All returns the entries. The caller must not modify the slice.
+func (x *Txn) All() ([]AbortedTransaction, error) {
+	x.mu.RLock()
+	if x.loaded {
+		defer x.mu.RUnlock()
+		return x.list, nil
+	}
+	x.mu.RUnlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	err := x.load()
+	return x.list, err
+}
+
+// Add appends an entry. It ignores entries that already exist, because recovery replays markers that were indexed before the crash.
+func (x *Txn) Add(a AbortedTransaction) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if err := x.load(); err != nil {
+		return err
+	}
+	if n := len(x.list); n > 0 && x.list[n-1].Last >= a.Last {
+		return nil
+	}
+	f, err := x.file.Acquire()
+	if err != nil {
+		return err
+	}
+	defer x.file.Release()
+	if _, err := f.WriteAt(appendAborted(nil, a), int64(len(x.list))*txnEntrySize); err != nil {
+		return fmt.Errorf("write an aborted transaction to %s: %w", x.file.Name(), err)
+	}
+	x.list = append(x.list, a)
+	x.dirty = true
+	return nil
+}
+
+// Truncate drops the entries whose markers are at or after an offset.
+func (x *Txn) Truncate(at kafka.Offset) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if err := x.load(); err != nil {
+		return err
+	}
+	keep := len(x.list)
+	for keep > 0 && x.list[keep-1].Last >= at {
+		keep--
+	}
+	if keep == len(x.list) {
+		return nil
+	}
+	x.list = x.list[:keep:keep]
+	x.dirty = true
+	return x.file.Truncate(int64(keep) * txnEntrySize)
+}
+
+// Sync fsyncs the index if it has changed.
+func (x *Txn) Sync() error {
+	x.mu.Lock()
+	dirty := x.dirty
+	x.dirty = false
+	x.mu.Unlock()
+	if !dirty {
+		return nil
+	}
+	return x.file.Sync()
+}
+
+// Reset removes all entries before recovery rebuilds them.
+func (x *Txn) Reset() error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.loaded, x.lost, x.list, x.dirty = true, nil, nil, false
+	if _, err := x.file.FS().Stat(x.file.Name()); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	x.dirty = true
+	return x.file.Truncate(0)
+}
+
+// ErrCorruptTxn marks a corrupt transaction index. The index is rebuilt from the log, as Apache Kafka does when it loads a log
+// (LogLoader.recoverSegment).
+var ErrCorruptTxn = errors.New("cannot read the aborted transactions")
+
+// Replace durably and atomically replaces the entries of a corrupt index. A partial index would expose aborted records.
+func (x *Txn) Replace(list []AbortedTransaction) error {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var data []byte
+	for _, a := range list {
+		data = appendAborted(data, a)
+	}
+	if err := vfs.Replace(x.file.FS(), x.file.Name(), data); err != nil {
+		return fmt.Errorf("rebuild %s: %w", x.file.Name(), err)
+	}
+	x.loaded, x.lost, x.list, x.dirty = true, nil, list, false
+	return x.file.CloseIfIdle() // The next Acquire opens the new file.
+}
+
+// MarkLost records that the entries cannot be recovered.
+func (x *Txn) MarkLost(why error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.lost = why
+}

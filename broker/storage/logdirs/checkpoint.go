@@ -1,0 +1,141 @@
+package logdirs
+
+import (
+	"fmt"
+	"hash/maphash"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+var checkpointSeed = maphash.MakeSeed()
+
+// checkpointAll writes the named checkpoint file in every online directory.
+func (d *Dirs) checkpointAll(name string) {
+	for _, dir := range d.dirs {
+		if dir.offline() != nil {
+			continue
+		}
+		if err := d.writeCheckpoint(dir, name, false); err != nil {
+			d.diskError(dir, err)
+		}
+	}
+}
+
+// writeCheckpoint durably writes one checkpoint file of a directory. It skips the write if the content is unchanged, unless always is true.
+func (d *Dirs) writeCheckpoint(dir *directory, name string, always bool) error {
+	dir.writing.Lock()
+	defer dir.writing.Unlock()
+	sum := d.hashOffsets(dir, name)
+	if was, ok := dir.offsetsHash[name]; ok && was == sum && !always {
+		return nil
+	}
+	err := d.writeOffsets(dir, name, d.offsets(dir, name), always)
+	if err == nil {
+		dir.offsetsHash[name] = sum
+	}
+	return err
+}
+
+// hashOffsets returns an order-independent hash of the inputs of offsets, without sorting or building a map. Thousands of partitions are checked
+// every few seconds, and usually nothing has changed.
+func (d *Dirs) hashOffsets(dir *directory, name string) (sum uint64) {
+	type placed struct {
+		kafka.TopicPartition
+		future bool
+		at     kafka.Offset
+	}
+	for _, e := range d.allEntries() {
+		if e.parent == dir {
+			sum += maphash.Comparable(checkpointSeed, placed{e.partition, e.future, e.offset(name)})
+		}
+	}
+	return sum
+}
+
+// writeOffsets writes a checkpoint file. dir.writing must be held.
+func (d *Dirs) writeOffsets(dir *directory, name string, offsets checkpoint.Offsets, always bool) error {
+	content := offsets.Append(nil)
+	sum := maphash.Bytes(checkpointSeed, content)
+	if was, ok := dir.written[name]; ok && was == sum && !always {
+		return nil
+	}
+	delete(dir.written, name)
+	delete(dir.offsetsHash, name)
+	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(dir.Path, name), content); err != nil {
+		return err
+	}
+	dir.written[name] = sum
+	return nil
+}
+
+// offsets returns the current content for a checkpoint file of a directory.
+func (d *Dirs) offsets(dir *directory, name string) checkpoint.Offsets {
+	offsets := checkpoint.Offsets{}
+	for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir && !d.isRepairCopy(e) }) {
+		if at := e.offset(name); at != kafka.NoOffset {
+			offsets[e.partition] = at
+		}
+	}
+	return offsets
+}
+
+// offset returns the partition's value for the named checkpoint, or NoOffset if it needs no entry. The value comes from the log if the log is open,
+// and otherwise from the previous checkpoint.
+func (e *logEntry) offset(name string) kafka.Offset {
+	l := e.log.Load()
+	switch name {
+	case checkpoint.RecoveryPoint:
+		if l != nil {
+			return l.RecoveryPoint()
+		}
+		return e.recovery
+	case checkpoint.HighWatermark:
+		if l != nil {
+			return l.HighWatermark()
+		}
+		return e.high
+	}
+	// If the log starts at the base offset of its first segment, the file name already records the log start offset.
+	if l == nil {
+		if e.start > 0 {
+			return e.start
+		}
+		return kafka.NoOffset
+	}
+	if start := l.LogStart(); start > l.FirstSegmentBase() {
+		return start
+	}
+	return kafka.NoOffset
+}
+
+// lowerRecoveryPoint durably checkpoints a lower recovery point for one log. It must be called before the log's bytes are removed.
+func (d *Dirs) lowerRecoveryPoint(e *logEntry, to kafka.Offset) error {
+	if d.isRepairCopy(e) {
+		return nil // The checkpoint entry belongs to the corrupt log.
+	}
+	dir := e.parent
+	d.lowerCleaned(e, to)
+	dir.writing.Lock()
+	defer dir.writing.Unlock()
+	offsets := d.offsets(dir, checkpoint.RecoveryPoint)
+	offsets[e.partition] = min(to, max(offsets[e.partition], 0))
+	return d.writeOffsets(dir, checkpoint.RecoveryPoint, offsets, true)
+}
+
+// saveStart writes the log start offset checkpoint of the directory that contains a partition.
+func (d *Dirs) saveStart(p kafka.TopicPartition) error {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return fmt.Errorf("%s: %w", p, ErrNoLog)
+	}
+	if err := d.writeCheckpoint(e.parent, checkpoint.LogStart, false); err != nil {
+		err = fmt.Errorf("checkpoint the log start offset of %s: %w", p, err)
+		d.diskError(e.parent, err)
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,274 @@
+package logdirs
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// cleanState is the state of the log cleaner.
+type cleanState struct {
+	// offsets records how far each log of a directory has been compacted. It is the content of cleaner-offset-checkpoint.
+	offsets map[*directory]checkpoint.Offsets
+	// failed contains the uncleanable logs. busy contains the logs that are being compacted, each with a function that aborts the compaction.
+	failed map[*storage.Log]*uncleanable
+	busy   map[*storage.Log]context.CancelFunc
+	// Values for CleanerStats.
+	scannedAt time.Time
+	dirty     float64
+	took      time.Duration
+}
+
+// CleanerStats contains the statistics of the log cleaner.
+type CleanerStats struct {
+	// Uncleanable is the number of logs whose compaction failed, for example because of a corrupt segment. UncleanableBytes is the sum of their dirty
+	// bytes.
+	Uncleanable      int
+	UncleanableBytes int64
+	// DirtyRatio is the highest dirty ratio of any log in the last scan, whether or not the log was due. SinceScan is the time since that scan, or 0
+	// before the first scan.
+	DirtyRatio float64
+	SinceScan  time.Duration
+	// Took is the duration of the last completed round.
+	Took time.Duration
+}
+
+// CleanerStats returns the statistics of the log cleaner. It is safe for concurrent use.
+func (d *Dirs) CleanerStats() CleanerStats {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s := CleanerStats{DirtyRatio: d.cleaner.dirty, Took: d.cleaner.took}
+	s.Uncleanable, s.UncleanableBytes = d.countUncleanable()
+	if !d.cleaner.scannedAt.IsZero() {
+		s.SinceScan = d.o.Clock.Now().Sub(d.cleaner.scannedAt)
+	}
+	return s
+}
+
+// runCleaners keeps the number of running cleaners equal to log.cleaner.threads until ctx is done.
+func (d *Dirs) runCleaners(ctx context.Context) {
+	var (
+		work    sync.WaitGroup
+		running []context.CancelFunc
+	)
+	defer work.Wait()
+	for {
+		for len(running) < d.tuning.Load().Cleaner.Threads {
+			one, stop := context.WithCancel(ctx)
+			running = append(running, stop)
+			work.Go(func() { d.runCleaner(ctx, one) })
+		}
+		for maximum := max(d.tuning.Load().Cleaner.Threads, 0); len(running) > maximum; running = running[:len(running)-1] {
+			running[len(running)-1]()
+		}
+		select {
+		case <-ctx.Done():
+			for _, stop := range running {
+				stop()
+			}
+			return
+		case <-d.tuned:
+		}
+	}
+}
+
+// runCleaner compacts logs, dirtiest first. Canceling ctx aborts the current compaction. Canceling one stops this cleaner after the current
+// compaction.
+func (d *Dirs) runCleaner(ctx, one context.Context) {
+	timer := d.o.Clock.NewTimer(d.tuning.Load().Cleaner.Backoff)
+	defer timer.Stop()
+	for {
+		select {
+		case <-one.Done():
+			return
+		case <-timer.C():
+		}
+		for one.Err() == nil && d.cleanDirtiest(ctx) {
+		}
+		timer.Reset(d.tuning.Load().Cleaner.Backoff)
+	}
+}
+
+// cleanDirtiest compacts the dirtiest log and reports whether the caller should look for another one. It returns false if no log is due.
+func (d *Dirs) cleanDirtiest(all context.Context) bool {
+	ctx, stop := context.WithCancel(all)
+	defer stop()
+	e, l, r := d.dirtiest(stop)
+	if e == nil {
+		return false
+	}
+	defer d.doneCleaning(l)
+	from := d.o.Clock.Now()
+	before := l.Size()
+	end, replaced, err := l.Compact(ctx, r, d.tuning.Load().Cleaner, d.throttle, d.wallMs())
+	d.scheduleFileDeletes(e.parent, replaced, l.Config().FileDeleteDelayMs)
+	switch {
+	case errors.Is(err, storage.ErrRewriteAborted) || l.Err() != nil:
+		return all.Err() == nil && l.Err() == nil
+	case vfs.NoSpace(err):
+		d.reportExhaustion(e.parent, "compaction is paused", err)
+		return false
+	case storage.IsExhausted(err):
+		d.o.Logger.Warn("out of file descriptors; compaction is paused", "partition", e.partition.String(), "error", err)
+		return false
+	case err != nil:
+		d.markUncleanable(l, r.DirtyBytes, err)
+		return true
+	}
+	took := d.o.Clock.Now().Sub(from)
+	d.o.Logger.Info("compacted log", "partition", e.partition.String(), "from", int64(r.First), "to", int64(end),
+		"bytes_before", before, "bytes_after", l.Size(), "took", took)
+	d.mu.Lock()
+	d.cleaner.took = took
+	delete(d.cleaner.failed, l)
+	d.mu.Unlock()
+	d.setCleaned(e, end)
+	return true
+}
+
+// dirtiest returns the log with the highest dirty ratio among the logs that are due, and marks it as busy. stop aborts its compaction.
+func (d *Dirs) dirtiest(stop context.CancelFunc) (*logEntry, *storage.Log, storage.DirtyRange) {
+	var (
+		best  *logEntry
+		log   *storage.Log
+		worst storage.DirtyRange
+		dirty float64
+	)
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.Config().Compact && l.Err() == nil }) {
+		l := e.log.Load()
+		if d.notCleanable(l) {
+			continue
+		}
+		r, err := l.DirtyRange(d.cleaned(e), d.wallMs())
+		if d.inBackoff(l, r.DirtyBytes) {
+			continue
+		}
+		if storage.IsExhausted(err) {
+			d.reportExhaustion(e.parent, "compaction is paused", err)
+			continue
+		}
+		if err != nil {
+			d.markUncleanable(l, r.DirtyBytes, err)
+			continue
+		}
+		dirty = max(dirty, r.Ratio())
+		if r.Due(l.Config()) && e.parent.canClean(min(r.CleanBytes+r.DirtyBytes,
+			l.Config().SegmentBytes)) && (best == nil || r.Ratio() > worst.Ratio()) {
+			best, log, worst = e, l, r
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.cleaner.scannedAt, d.cleaner.dirty = d.o.Clock.Now(), dirty
+	d.countUncleanable()
+	if best == nil || !d.claim(log, stop) {
+		return nil, nil, worst // The next scan picks another log.
+	}
+	return best, log, worst
+}
+
+// claim marks a log as busy until doneCleaning is called, and registers stop to abort the work. It returns false if the log is already busy or has a
+// future log. d.mu must be held.
+func (d *Dirs) claim(l *storage.Log, stop context.CancelFunc) bool {
+	if d.cleaner.busy[l] != nil || d.futures[l.Partition()] != nil {
+		return false
+	}
+	d.cleaner.busy[l] = stop
+	return true
+}
+
+func (d *Dirs) notCleanable(l *storage.Log) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.cleaner.busy[l] != nil || d.futures[l.Partition()] != nil
+}
+
+func (d *Dirs) doneCleaning(l *storage.Log) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.cleaner.busy, l)
+}
+
+// cleaned returns the cleaner checkpoint of a log, or NoOffset.
+func (d *Dirs) cleaned(e *logEntry) kafka.Offset {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if at, ok := d.cleaner.offsets[e.parent][e.partition]; ok {
+		return at
+	}
+	return kafka.NoOffset
+}
+
+// setCleaned durably records how far a log has been compacted. If the broker crashes before that, the cleaner compacts the log again with the same
+// result.
+func (d *Dirs) setCleaned(e *logEntry, at kafka.Offset) {
+	e.parent.writing.Lock()
+	defer e.parent.writing.Unlock()
+	d.mu.Lock()
+	offsets := d.cleaner.offsets[e.parent]
+	offsets[e.partition] = at
+	for p := range offsets { // Drop partitions that have been deleted since.
+		if h := d.partitions[p]; h == nil || h.parent != e.parent {
+			delete(offsets, p)
+		}
+	}
+	content := offsets.Append(nil)
+	d.mu.Unlock()
+	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.parent.Path, checkpoint.Cleaner), content); err != nil {
+		d.diskError(e.parent, err)
+	}
+}
+
+// lowerCleaned lowers the cleaner checkpoint after a truncation, so that records appended from offset to are compacted.
+func (d *Dirs) lowerCleaned(e *logEntry, to kafka.Offset) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if at, ok := d.cleaner.offsets[e.parent][e.partition]; ok && at > to {
+		d.cleaner.offsets[e.parent][e.partition] = to
+	}
+}
+
+// dropCleaned removes the cleaner checkpoint of a removed log, so that a new log with the same name does not inherit it.
+func (d *Dirs) dropCleaned(e *logEntry) {
+	e.parent.writing.Lock()
+	defer e.parent.writing.Unlock()
+	d.mu.Lock()
+	offsets := d.cleaner.offsets[e.parent]
+	_, had := offsets[e.partition]
+	delete(offsets, e.partition)
+	content := offsets.Append(nil)
+	d.mu.Unlock()
+	if !had {
+		return
+	}
+	if err := vfs.Replace(d.o.FS, d.o.FS.PathJoin(e.parent.Path, checkpoint.Cleaner), content); err != nil {
+		d.diskError(e.parent, err)
+	}
+}
+
+// throttle delays a compaction to enforce log.cleaner.io.max.bytes.per.second.
+func (d *Dirs) throttle(ctx context.Context, n int) error {
+	tuned := d.tuning.Load().Cleaner
+	rate := tuned.BytesPerSecond / float64(max(tuned.Threads, 1))
+	if rate <= 0 {
+		return ctx.Err()
+	}
+	wait := time.Duration(min(float64(n)/rate*float64(time.Second), float64(time.Minute)))
+	if wait < time.Millisecond {
+		return ctx.Err()
+	}
+	timer := d.o.Clock.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-timer.C():
+		return nil
+	}
+}

@@ -1,0 +1,36 @@
+package logdirs
+
+import (
+	"errors"
+
+	"kvorum/broker/storage"
+	"kvorum/protocol/batch"
+)
+
+// CorruptLogs lists the partitions whose logs are known to be corrupt, including logs that corruption prevents from opening. It does not open any log.
+func (d *Dirs) CorruptLogs() []storage.Corruption {
+	var all []storage.Corruption
+	for _, e := range d.list(func(e *logEntry) bool { return e.parent.offline() == nil }) {
+		if found := e.corruption(); found != nil {
+			all = append(all, *found)
+		}
+	}
+	return all
+}
+
+func (e *logEntry) corruption() *storage.Corruption {
+	if l := e.log.Load(); l != nil {
+		if d, err := l.Corruption(), l.Err(); d != nil || err == nil || storage.FaultOf(err) != storage.CorruptionFault {
+			return d
+		}
+		return storage.CorruptionOf(e.partition, l.Err(), l.LogStart()) // The corruption took the log offline.
+	}
+	if !e.mu.TryLock() {
+		return nil // The log is being opened.
+	}
+	defer e.mu.Unlock()
+	if e.err == nil || storage.FaultOf(e.err) != storage.CorruptionFault || errors.Is(e.err, batch.ErrMagic) {
+		return nil
+	}
+	return storage.CorruptionOf(e.partition, e.err, e.start)
+}

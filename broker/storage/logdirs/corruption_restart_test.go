@@ -1,0 +1,74 @@
+package logdirs
+
+import (
+	"errors"
+	"testing"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// TestCorruptTailAcrossRestarts checks that a log with a corrupt batch near its end opens after a clean shutdown. It must keep its log end offset and
+// its readable records, and accept new records that also survive a crash.
+func TestCorruptTailAcrossRestarts(t *testing.T) {
+	for name, change := range map[string]struct {
+		within int64
+		bytes  []byte
+		code   errcode.Code
+	}{
+		"length beyond the file": {8, []byte{0x77, 0x35, 0x94, 0x00}, errcode.CorruptMessage},
+		"negative length":        {8, []byte{0xff, 0xff, 0xff, 0xff}, errcode.CorruptMessage},
+		"old magic byte":         {16, []byte{1}, errcode.UnsupportedForMessageFormat},
+		"unknown magic byte":     {16, []byte{9}, errcode.CorruptMessage},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := pebblevfs.NewMem()
+			d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+			l := mustCreate(t, d, part("t", 0))
+			size := int64(len(appendN(t, l, 1, 1, 100, 0)))
+			appendN(t, l, 5, 1, 100, 0)
+			if err := d.Close(1); err != nil {
+				t.Fatal(err)
+			}
+			storagetest.Overwrite(t, mem, "/a/t-0/00000000000000000000.log", 3*size+change.within, change.bytes...)
+			end := kafka.Offset(6)
+			for _, stop := range []func() error{
+				func() error { return d.unlock() }, // Simulate a kill before any checkpoint is written.
+				func() error { return d.Close(1) },
+				func() error { return d.unlock() },
+				func() error { return d.Close(1) },
+			} {
+				d = mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+				l, err := d.Get(part("t", 0))
+				if err != nil || l.LogEnd() != end {
+					t.Fatalf("log end offset: got %d, %v; want %d", l.LogEnd(), err, end)
+				}
+				if where := l.Corruption(); end == 6 && (where == nil || where.From != 3) {
+					t.Errorf("got corruption %+v, want it at offset 3", where)
+				}
+				s, err := l.Read(0, 1<<20, end, true)
+				if err != nil || s.Len() < int(3*size) {
+					t.Errorf("read before the corruption: got %d bytes, %v; want %d", s.Len(), err, 3*size)
+				}
+				s.Release()
+				if _, err := l.Read(3, 1<<20, end, true); errcode.CodeOf(err) != change.code {
+					t.Errorf("read of the corrupt batch: unexpected result %v", err)
+				}
+				data := storagetest.Records(1, 100, testNow)
+				a, err := l.AppendLeader(data, 0, storage.AppendOptions{NowMs: testNow})
+				if err != nil || a.First != end {
+					t.Fatalf("append: got offset %d, %v; want %d", a.First, err, end)
+				}
+				wantReadable(t, l, a, len(data))
+				end++
+				if err := errors.Join(l.Flush(), stop()); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}

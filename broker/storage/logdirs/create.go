@@ -1,0 +1,164 @@
+package logdirs
+
+import (
+	"context"
+	"time"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+)
+
+// Create returns the existing log of a partition if it has the same topic ID, or else a new, empty log. Creating a log does no file I/O. Its
+// directory is created shortly afterwards by Run, or by the first append, and becomes durable together with the first durable record (see
+// storage.Log.CreateDir).
+//
+// where is the directory that the controllers assigned. For DirectoryUnassigned, Create picks the directory with the fewest logs. It does the same
+// for DirectoryMigrating and for a directory that this broker no longer has, but only if all directories are online, because an offline directory may
+// contain the partition (LogManager.getOrCreateLog). A directory set with Prefer takes precedence.
+//
+// Create returns KAFKA_STORAGE_ERROR if the directory is offline, and INCONSISTENT_TOPIC_ID if the existing log has a different topic ID.
+func (d *Dirs) Create(p kafka.TopicPartition, topic kafka.TopicID, config storage.LogConfig, where kafka.DirectoryID) (*storage.Log, error) {
+	e, err := d.reserve(p, topic, config, where)
+	if err != nil {
+		return nil, err
+	}
+	l, err := d.open(e)
+	if err != nil {
+		return nil, err
+	}
+	if l.TopicID() != topic {
+		return nil, errcode.New(errcode.InconsistentTopicID, "the directory of %s has topic ID %s, expected %s", p, l.TopicID(),
+			topic)
+	}
+	l.SetConfig(config)
+	return l, nil
+}
+
+// reserve returns the entry of a partition. If there is none, it adds an entry with a new log.
+func (d *Dirs) reserve(p kafka.TopicPartition, topic kafka.TopicID, config storage.LogConfig, where kafka.DirectoryID) (*logEntry, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e := d.partitions[p]; e != nil {
+		return e, e.parent.offline()
+	}
+	parent, err := d.choose(where)
+	if err != nil {
+		return nil, err
+	}
+	if preferred := d.preferred[p]; preferred != nil && preferred.offline() == nil && !preferred.cordoned.Load() {
+		parent = preferred
+	}
+	delete(d.preferred, p)
+	e := &logEntry{partition: p, parent: parent, name: dirName(p, current, kafka.UUID{}), high: kafka.NoOffset, clean: true}
+	e.log.Store(storage.NewEmpty(d.logOptions(e, topic, config)))
+	e.flushedMs.Store(d.nowMs())
+	d.partitions[p] = e
+	parent.logs++
+	d.uncreated = append(d.uncreated, e)
+	signal(d.wakeCreator)
+	return e, nil
+}
+
+// maxPreferred limits the number of preferred directories, because any principal that may alter the cluster can specify arbitrary partitions.
+const maxPreferred = 10_000
+
+// Prefer sets the directory in which the log of a partition is created if this broker is later assigned a replica
+// (LogManager.maybeUpdatePreferredLogDir). The preference is kept in memory only and does not survive a restart. Prefer returns false if maxPreferred
+// has been reached.
+func (d *Dirs) Prefer(p kafka.TopicPartition, where kafka.DirectoryID) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, again := d.preferred[p]; !again && len(d.preferred) >= maxPreferred {
+		return false
+	}
+	for _, dir := range d.dirs {
+		if dir.ID == where {
+			d.preferred[p] = dir
+		}
+	}
+	return true
+}
+
+// choose picks the directory for a new partition. d.mu must be held. If the assigned directory is unknown, it was lost and its disk was replaced. The
+// log is then recreated in another directory, unless a directory is offline and may therefore contain it.
+func (d *Dirs) choose(where kafka.DirectoryID) (*directory, error) {
+	for _, dir := range d.dirs {
+		if dir.ID == where {
+			return dir, dir.offline()
+		}
+	}
+	var best *directory
+	for _, dir := range d.dirs {
+		switch offline := dir.offline(); {
+		case offline == nil && (best == nil || dir.betterThan(best)):
+			best = dir
+		case offline != nil && where != kafka.DirectoryUnassigned:
+			return nil, errcode.New(errcode.KafkaStorageError, "the partition may be in offline log directory %s", dir.Path)
+		}
+	}
+	if best == nil {
+		return nil, errcode.New(errcode.KafkaStorageError, "all log directories of this broker are offline")
+	}
+	return best, nil
+}
+
+// createDelay is how long the creation of a new log's directory is deferred, unless an append comes first. A client that creates a topic with
+// thousands of partitions has received its response by then.
+const createDelay = 100 * time.Millisecond
+
+// runDirCreator creates the directories of new logs until ctx is done.
+func (d *Dirs) runDirCreator(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.wakeCreator:
+		}
+		timer := d.o.Clock.NewTimer(createDelay)
+		select {
+		case <-ctx.Done():
+			timer.Stop()
+			return
+		case <-timer.C():
+		}
+		d.createPendingDirs(ctx)
+	}
+}
+
+// createPendingDirs creates the directories of the logs that have none yet. It skips disks that are low on inodes, because the last inodes are
+// reserved for metadata and for operations that free space.
+func (d *Dirs) createPendingDirs(ctx context.Context) {
+	var later []*logEntry
+	for e := d.nextUncreated(); e != nil && ctx.Err() == nil; e = d.nextUncreated() {
+		if !e.parent.hasInodes() {
+			later = append(later, e)
+			continue
+		}
+		_ = e.log.Load().CreateDir() // logFailed handles a failure.
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.uncreated = append(later, d.uncreated...)
+}
+
+// retryPendingDirs retries the creation of directories that were deferred for lack of inodes.
+func (d *Dirs) retryPendingDirs() {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if len(d.uncreated) > 0 {
+		signal(d.wakeCreator)
+	}
+}
+
+func (d *Dirs) nextUncreated() *logEntry {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(d.uncreated) == 0 {
+		d.uncreated = nil
+		return nil
+	}
+	e := d.uncreated[0]
+	d.uncreated = d.uncreated[1:]
+	return e
+}

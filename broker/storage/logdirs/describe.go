@@ -1,0 +1,118 @@
+package logdirs
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// DirectoryState describes a log directory for DescribeLogDirs.
+type DirectoryState struct {
+	Directory
+	// TotalBytes and UsableBytes describe the disk. They are -1 if unknown.
+	TotalBytes, UsableBytes int64
+	Replicas                []ReplicaState
+	Cordoned                bool
+}
+
+// ReplicaState describes a replica in a log directory.
+type ReplicaState struct {
+	Partition kafka.TopicPartition
+	SizeBytes int64
+	// OffsetLag is the high watermark minus the log end offset for a current log. For a future log, it is the lag behind the current log.
+	OffsetLag int64
+	Future    bool
+}
+
+// Describe returns the state and the replicas of every log directory. The size of a log that is not open is taken from its files. An offline
+// directory has Err set and lists no replicas.
+func (d *Dirs) Describe() []DirectoryState {
+	states := make([]DirectoryState, 0, len(d.dirs))
+	for _, dir := range d.dirs {
+		state := DirectoryState{Directory: dir.Directory, TotalBytes: -1, UsableBytes: -1}
+		if failed := dir.failure.Load(); failed != nil {
+			state.Err = *failed
+			states = append(states, state)
+			continue
+		}
+		state.Cordoned = dir.cordoned.Load()
+		if dir.stalled() { // a new measurement could block
+			last := dir.disk.Status()
+			state.TotalBytes, state.UsableBytes = last.Total, last.Free
+		} else if usage, err := d.o.FS.GetDiskUsage(dir.Path); err == nil {
+			state.TotalBytes, state.UsableBytes = int64(usage.TotalBytes), int64(usage.AvailBytes)
+			if !dir.hasInodes() {
+				state.UsableBytes = 0 // The protocol has no field for inodes.
+			}
+		}
+		for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir }) {
+			state.Replicas = append(state.Replicas, d.describe(e))
+		}
+		states = append(states, state)
+	}
+	return states
+}
+
+func (d *Dirs) describe(e *logEntry) ReplicaState {
+	state := ReplicaState{Partition: e.partition, Future: e.future}
+	if l := e.log.Load(); l != nil {
+		state.SizeBytes = l.Size()
+		if e.future {
+			state.OffsetLag = d.futureLag(e.partition, l)
+			return state
+		}
+		state.OffsetLag = max(int64(l.HighWatermark()-l.LogEnd()), 0)
+		return state
+	}
+	if e.parent.stalled() {
+		return state // e.mu is held during I/O, so the size is unavailable
+	}
+	e.mu.Lock()
+	name := e.name
+	e.mu.Unlock()
+	size, err := storage.SizeIn(d.o.FS, d.o.FS.PathJoin(e.parent.Path, name))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.o.Logger.Warn("cannot determine log size", "partition", e.partition.String(), "error", err)
+	}
+	state.SizeBytes = size
+	return state
+}
+
+// futureLag returns how far a future log is behind the current log, or -1 if the current log is not open (ReplicaManager.getLogEndOffsetLag). The
+// future log may briefly be ahead during a truncation.
+func (d *Dirs) futureLag(p kafka.TopicPartition, future *storage.Log) int64 {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil || e.log.Load() == nil {
+		return -1
+	}
+	return int64(e.log.Load().LogEnd() - future.LogEnd())
+}
+
+// SizeOf returns the number of open logs and their total size, for metrics.
+func (d *Dirs) SizeOf() (open int, bytes int64) {
+	for _, e := range d.list(nil) {
+		if l := e.log.Load(); l != nil {
+			open, bytes = open+1, bytes+l.Size()
+		}
+	}
+	return open, bytes
+}
+
+// OverFileLimit reports whether the number of open log files exceeds OpenFiles because all of them are in use.
+func (d *Dirs) OverFileLimit() bool { return d.files.OverLimit() }
+
+// Offline returns the IDs of the failed directories, in the order of log.dirs. It omits directories whose ID could not be read.
+func (d *Dirs) Offline() []kafka.DirectoryID {
+	var ids []kafka.DirectoryID
+	for _, dir := range d.dirs {
+		if dir.failure.Load() != nil && !dir.ID.IsZero() && !slices.Contains(ids, dir.ID) {
+			ids = append(ids, dir.ID)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,551 @@
+package logdirs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/clock"
+	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/errcode"
+)
+
+// ErrNoLog is returned if no log directory contains the partition.
+var ErrNoLog = errors.New("partition not found in any log directory")
+
+// Options configures the log directories of a broker. Open does not modify it.
+type Options struct {
+	FS          vfs.FS
+	Directories []Directory // at least one
+	// Disks contains the disk space monitor of each log directory, by path. A directory without a monitor is assumed to have space until a write fails.
+	// The caller runs the monitors.
+	Disks map[string]*diskspace.Disk
+	// OpenFiles limits the file descriptors of all logs combined.
+	OpenFiles int
+	// Config returns the effective config of a topic when one of its logs is opened. Log.SetConfig applies later changes. Config must not call Dirs.
+	Config func(topic string) storage.LogConfig
+	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because opening the log of
+	// a tiered topic would change it. It may be nil.
+	AwaitConfig func(ctx context.Context)
+	// RecoveryThreads is num.recovery.threads.per.data.dir, the number of logs per directory that are recovered concurrently.
+	//
+	// Tune can change RecoveryThreads, ProducerExpirationMs and Cleaner at run time.
+	RecoveryThreads      int
+	ProducerExpirationMs int64
+	Times                Times
+	Cleaner              storage.CleanerOptions
+	// RetainedFreePercent is the percentage of a disk that must be free for the logs of deleted topics to be retained on it.
+	RetainedFreePercent int
+
+	Clock  clock.Clock
+	Random io.Reader // source of the IDs in the names of deleted and stray directories
+	Logger *slog.Logger
+
+	// Failed is called by Run once for each directory that goes offline because its disk failed. By then, all logs in the directory return
+	// KAFKA_STORAGE_ERROR. It may be nil.
+	Failed func(kafka.DirectoryID, error)
+	// Reopened is called by Run with the new Log when a log that went offline on a full disk has been reopened, or when a log that previously failed to
+	// open has been opened. It may be nil.
+	Reopened func(*storage.Log)
+	// Lost is called when a log that is being opened has lost records. It must record the loss durably before it returns,
+	// and must not call Dirs. If Lost is nil, losses are not detected.
+	Lost func(kafka.TopicPartition, storage.Loss)
+	// Vanished is called by Run when the directory of an open log no longer exists. It must be set if Lost is.
+	Vanished func(kafka.TopicPartition)
+}
+
+// Times contains the intervals of the background tasks of Dirs.
+type Times struct {
+	HighWatermark time.Duration // replica.high.watermark.checkpoint.interval.ms
+	RecoveryPoint time.Duration // log.flush.offset.checkpoint.interval.ms
+	LogStart      time.Duration // log.flush.start.offset.checkpoint.interval.ms
+	Retention     time.Duration // log.retention.check.interval.ms
+	// FirstRetention is the delay between startup and the first retention check.
+	FirstRetention time.Duration
+	// ProducerExpiry is producer.id.expiration.check.interval.ms.
+	ProducerExpiry time.Duration
+	// Probe is the interval of the checks for flush.ms, pending deletions and full disks.
+	Probe time.Duration
+}
+
+// DefaultTimes contains Apache Kafka's defaults.
+var DefaultTimes = Times{
+	HighWatermark: 5 * time.Second, RecoveryPoint: time.Minute, LogStart: time.Minute,
+	Retention: 5 * time.Minute, FirstRetention: 30 * time.Second, ProducerExpiry: 10 * time.Minute, Probe: time.Second,
+}
+
+// Dirs manages the log directories of a broker (LogManager). It maps partitions to directories and runs the background tasks of all logs. It is safe
+// for concurrent use.
+//
+// Open reads only the directory listings and the checkpoints, so startup time does not grow with the amount of data. A log is opened on first
+// use, or by Run, which recovers the logs after an unclean shutdown.
+//
+// A directory goes offline on an I/O error and stays offline until the broker restarts. Its logs return KAFKA_STORAGE_ERROR. Running out of disk
+// space or file descriptors does not count as a disk failure. Only the logs that failed to write go offline, and Run reopens them from their files as
+// soon as the resource is available. As a disk fills up, some writers are rejected earlier than others (see storage.Writer).
+//
+// Lock order: Dirs.mu is held only to access the maps, never during a call to a log or during file I/O. logEntry.mu is held while a log is opened or
+// removed, and is acquired before the log's own locks.
+type Dirs struct {
+	o      Options
+	steady clock.Steady
+	files  *storage.Files
+	dirs   []*directory
+
+	mu         sync.RWMutex
+	partitions map[kafka.TopicPartition]*logEntry
+	// futures contains the future logs of the moves between log directories that are in progress.
+	futures map[kafka.TopicPartition]*logEntry
+	// preferred contains the preferred log directories of partitions that are not on this broker yet.
+	preferred map[kafka.TopicPartition]*directory
+	// pendingDeletes contains the paths that are scheduled for deletion. retained contains the logs of deleted topics that can still be restored.
+	pendingDeletes []pendingDelete
+	retained       map[retainedID]*retainedEntry
+	// purgedTopics lists the topics whose logs must not be retained, oldest first.
+	purgedTopics []kafka.TopicID
+	// nextEvictionMs is when disk space is next checked for retained logs. Only maintainRetained uses it.
+	nextEvictionMs int64
+	// unflushed is the set of logs that need a flush after a roll or a truncation. exhausted is the set of logs that are waiting for disk space or a
+	// file descriptor.
+	unflushed, exhausted map[*storage.Log]bool
+	uncreated            []*logEntry  // new logs that may not have a directory yet
+	lastRetentionMs      atomic.Int64 // time of the last retention check
+	cleaner              cleanState
+
+	tuning atomic.Pointer[Tuning]
+	tuned  chan struct{} // signaled when tuning changes, which may change the number of cleaners
+
+	lowSpace chan struct{} // signaled to run retention early because a disk is low on space
+
+	sawCorruption atomic.Bool // a log may need, or has needed, a repair
+	openFailed    atomic.Bool // a log may have failed to open
+	flushes       atomic.Bool // at least one log has had flush.ms set
+
+	failures    chan *directory // receives each directory at most once
+	wake        chan struct{}   // signaled when unflushed is not empty
+	wakeCreator chan struct{}   // signaled when uncreated is not empty
+}
+
+// directory is one entry of log.dirs.
+type directory struct {
+	Directory
+	disk               *diskspace.Disk // nil if the disk is not monitored
+	lock               io.Closer
+	clean              bool              // the last shutdown was clean
+	epoch              kafka.BrokerEpoch // broker epoch in the clean shutdown marker
+	failure            atomic.Pointer[error]
+	cordoned           atomic.Bool  // listed in cordoned.log.dirs
+	exhaustionLoggedMs atomic.Int64 // when resource exhaustion was last logged
+	logs               int          // number of current logs; guarded by Dirs.mu
+
+	// writing serializes writes to the checkpoint files.
+	writing     sync.Mutex
+	written     map[string]uint64 // hash of each file's content
+	offsetsHash map[string]uint64 // hash of the offsets from which each file was generated
+
+	// syncing lets concurrent callers share one fsync of the directory.
+	syncing groupSync
+
+	inventory *inventory // nil unless losses are detected
+	listedAt  time.Time  // the directory's modification time when findVanished last listed it
+}
+
+// logEntry is the state of one partition in a log directory, whether or not its log is open.
+type logEntry struct {
+	partition kafka.TopicPartition
+	parent    *directory
+	future    bool                        // in Dirs.futures instead of Dirs.partitions
+	log       atomic.Pointer[storage.Log] // nil until first use
+
+	mu                 sync.Mutex
+	name               string // name of the partition directory within parent
+	err                error  // why the log failed to open; retryMs and backoffMs schedule the retry
+	retryMs, backoffMs int64
+	gone               bool // deleted, stray or moved
+
+	// The checkpointed offsets, which apply until the log is opened. high is NoOffset if it has no checkpoint.
+	recovery, start, high kafka.Offset
+	clean                 bool
+	restored              bool         // restored after its topic was deleted
+	killed                bool         // found after an unclean shutdown, and not opened since
+	flushedMs             atomic.Int64 // start of the current flush.ms interval
+}
+
+// Open locks the log directories and discovers the partitions in them. An unreadable directory starts offline, provided that at least one
+// directory is usable. If two directories contain the same partition, Open returns an error that names both. The caller must close the result.
+func Open(o Options) (*Dirs, error) {
+	d := &Dirs{
+		o: o, steady: clock.SteadyFrom(o.Clock.Now()), files: storage.NewFiles(o.FS, o.OpenFiles),
+		partitions: map[kafka.TopicPartition]*logEntry{}, futures: map[kafka.TopicPartition]*logEntry{},
+		preferred: map[kafka.TopicPartition]*directory{}, retained: map[retainedID]*retainedEntry{},
+		unflushed: map[*storage.Log]bool{}, exhausted: map[*storage.Log]bool{},
+		cleaner:  cleanState{offsets: map[*directory]checkpoint.Offsets{}, busy: map[*storage.Log]context.CancelFunc{}, failed: map[*storage.Log]*uncleanable{}},
+		failures: make(chan *directory, len(o.Directories)), wake: make(chan struct{}, 1), wakeCreator: make(chan struct{}, 1),
+		tuned: make(chan struct{}, 1), lowSpace: make(chan struct{}, 1),
+	}
+	d.tuning.Store(&Tuning{o.RecoveryThreads, o.ProducerExpirationMs, o.Cleaner})
+	if d.o.Logger == nil {
+		d.o.Logger = slog.New(slog.DiscardHandler)
+	}
+	var failed error
+	online := 0
+	for _, where := range o.Directories {
+		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, offsetsHash: map[string]uint64{}}
+		d.dirs = append(d.dirs, dir)
+		err := where.Err
+		if err == nil {
+			err = d.scan(dir)
+		}
+		var twice *duplicateError
+		if errors.Is(err, errLocked) || errors.As(err, &twice) {
+			return nil, errors.Join(err, d.unlock())
+		}
+		if err == nil {
+			online++
+			continue
+		}
+		d.fail(dir, err)
+		failed = errors.Join(failed, err)
+	}
+	if online == 0 {
+		return nil, fmt.Errorf("no usable log directory: %w", errors.Join(failed, d.unlock()))
+	}
+	return d, nil
+}
+
+// duplicateError reports that two log directories contain the same partition.
+type duplicateError struct{ name, first, second string }
+
+func (e *duplicateError) Error() string {
+	return fmt.Sprintf("partition %s exists in both %s and %s; remove the older copy (from a failed disk that came back) and restart the broker",
+		e.name, e.first, e.second)
+}
+
+// scan reads the listing and the checkpoints of one log directory.
+func (d *Dirs) scan(dir *directory) error {
+	if err := d.lockDir(dir); err != nil {
+		return err
+	}
+	// The clean shutdown marker must be removed before anything in the directory changes (KAFKA-10471).
+	var err error
+	if dir.epoch, dir.clean, err = checkpoint.ReadCleanShutdown(d.o.FS, dir.Path); err != nil {
+		return err
+	}
+	if err := checkpoint.RemoveCleanShutdown(d.o.FS, dir.Path); err != nil {
+		return err
+	}
+	names, err := d.o.FS.List(dir.Path)
+	if err != nil {
+		return fmt.Errorf("list log directory %s: %w", dir.Path, err)
+	}
+	recovery, err1 := d.readOffsets(dir, checkpoint.RecoveryPoint)
+	start, err2 := d.readOffsets(dir, checkpoint.LogStart)
+	high, err3 := d.readOffsets(dir, checkpoint.HighWatermark)
+	cleaned, err4 := d.readOffsets(dir, checkpoint.Cleaner)
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return err
+	}
+	if err := d.openInventory(dir, recovery, high); err != nil {
+		return err
+	}
+	d.cleaner.offsets[dir] = cleaned
+	for _, name := range names {
+		p, kind := parseDirName(name)
+		e := &logEntry{partition: p, parent: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
+		if hw, ok := high[p]; ok {
+			e.high = hw
+		}
+		if err := d.place(e, kind); err != nil {
+			return err
+		}
+	}
+	d.checkCopies(dir)
+	d.dropStaleCheckpoints(dir, recovery, high)
+	return nil
+}
+
+// foundDelayMs is the deletion delay for a directory that an earlier process marked for deletion. The topic's config no longer exists, so this is the
+// default of file.delete.delay.ms.
+const foundDelayMs = 60_000
+
+// place registers a directory that scan found, according to its kind.
+func (d *Dirs) place(e *logEntry, kind dirKind) error {
+	switch kind {
+	case current:
+		if other := d.partitions[e.partition]; other != nil {
+			return &duplicateError{e.name, other.parent.Path, e.parent.Path}
+		}
+		d.partitions[e.partition] = e
+		e.parent.logs++
+	case future:
+		if other := d.futures[e.partition]; other != nil {
+			d.o.Logger.Warn("ignoring duplicate future log; remove it manually",
+				"path", d.o.FS.PathJoin(e.parent.Path, e.name), "used", d.o.FS.PathJoin(other.parent.Path, other.name))
+			return nil
+		}
+		e.future = true
+		d.futures[e.partition] = e
+	case deleting:
+		if !d.loadRetained(e) {
+			d.scheduleDelete(e.parent, e.name, foundDelayMs)
+		}
+	case stray:
+		d.o.Logger.Warn("found stray log; remove it manually if it is not needed", "path", d.o.FS.PathJoin(e.parent.Path, e.name))
+	}
+	return nil
+}
+
+// readOffsets reads a checkpoint file of a directory. A corrupt file is treated as missing. The logs are then recovered from the beginning, start at
+// their first segment, and get a high watermark once they have a leader.
+func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, error) {
+	offsets, err := checkpoint.ReadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name))
+	if errors.Is(err, checkpoint.ErrCorrupt) {
+		d.o.Logger.Warn("ignoring corrupt checkpoint file", "error", err)
+		return checkpoint.Offsets{}, nil
+	}
+	return offsets, err
+}
+
+// Get returns the log of a partition. On first use it opens the log, which includes recovery after an unclean shutdown. It returns ErrNoLog if the
+// partition does not exist, and KAFKA_STORAGE_ERROR if the log directory is offline or the log cannot be opened.
+func (d *Dirs) Get(p kafka.TopicPartition) (*storage.Log, error) {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return nil, fmt.Errorf("%s: %w", p, ErrNoLog)
+	}
+	if l := e.log.Load(); l != nil {
+		return l, nil
+	}
+	return d.open(e)
+}
+
+// Unopened reports whether the partition exists but its log is not open yet, so that Get and Create would have to load it.
+func (d *Dirs) Unopened(p kafka.TopicPartition) bool {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	e := d.partitions[p]
+	return e != nil && e.log.Load() == nil
+}
+
+// open returns the log of e, opening it if it is not open yet.
+func (d *Dirs) open(e *logEntry) (*storage.Log, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if l := e.log.Load(); l != nil {
+		return l, nil
+	}
+	if e.gone {
+		return nil, fmt.Errorf("%s: %w", e.partition, ErrNoLog)
+	}
+	if err := e.parent.offline(); err != nil {
+		return nil, err
+	}
+	if d.o.Config(e.partition.Topic).Tiered {
+		return nil, errcode.New(errcode.KafkaStorageError, "cannot open log %s: its topic uses tiered storage", e.partition)
+	}
+	if e.err == nil {
+		l, err := d.openLog(e)
+		if err == nil {
+			return l, nil
+		}
+		d.recordOpenFailure(e, err)
+	}
+	return nil, errcode.New(errcode.KafkaStorageError, "cannot open log %s", e.partition)
+}
+
+// openLog opens the log of e. e.mu must be held.
+func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
+	path := d.o.FS.PathJoin(e.parent.Path, e.name)
+	id, ok, err := checkpoint.ReadTopicID(d.o.FS, path)
+	if err != nil && !(errors.Is(err, checkpoint.ErrCorrupt) && d.isBlank(e)) {
+		// Only a different topic ID proves that the records belong to an earlier topic. If an empty log replaced them, this broker could become leader and
+		// the followers would truncate their copies.
+		return nil, fmt.Errorf("%w: cannot determine which topic the records belong to; write the topic ID to the file, or move %s away to fetch the partition "+
+			"from another replica", err, path)
+	}
+	if !ok {
+		d.o.Logger.Warn("log has no topic ID and becomes a stray unless it is assigned one", "path", path, "error", err)
+	}
+	l, err := storage.Open(d.logOptions(e, id, d.o.Config(e.partition.Topic)))
+	if err != nil {
+		return nil, err
+	}
+	d.verifyOpened(e, l)
+	if e.high != kafka.NoOffset {
+		l.SetHighWatermark(e.high)
+	}
+	e.flushedMs.Store(d.nowMs())
+	e.log.Store(l)
+	if l.Loss() != nil && l.LogEnd() < e.recovery { // A concurrent periodic checkpoint may have restored the old recovery point.
+		d.probe(e.parent)
+	}
+	l.SetProducerExpiration(d.tuning.Load().ProducerExpirationMs) // Tune may have run concurrently.
+	return l, nil
+}
+
+// logOptions returns the options for the log of e.
+func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogConfig) storage.Options {
+	return d.watchLoss(e, storage.Options{
+		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
+		LogStart: e.start, RecoveryPoint: e.recovery, Clean: e.clean,
+		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
+		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, OnCorruption: d.markCorruptionSeen,
+		Failed:             func(l *storage.Log, cause error) { d.logFailed(e, l, cause) },
+		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
+		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
+		Disk:               e.parent.disk,
+	})
+}
+
+// wallMs returns the wall-clock time, which determines the age of records and is stored in files.
+func (d *Dirs) wallMs() int64 { return d.o.Clock.Now().UnixMilli() }
+
+// nowMs returns the monotonic time used for delays. It does not jump with the wall clock.
+func (d *Dirs) nowMs() int64 { return d.steady.Ms(d.o.Clock.Now()) }
+
+// Stored describes a partition in a log directory.
+type Stored struct {
+	Partition kafka.TopicPartition
+	Directory kafka.DirectoryID
+	Path      string
+	Future    bool // the future log of an unfinished move between log directories
+}
+
+// All lists the partitions in the online directories, in no particular order. It does not open any log.
+func (d *Dirs) All() []Stored {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	all := make([]Stored, 0, len(d.partitions)+len(d.futures))
+	for _, list := range []map[kafka.TopicPartition]*logEntry{d.partitions, d.futures} {
+		for _, e := range list {
+			if e.parent.failure.Load() == nil {
+				all = append(all, Stored{
+					Partition: e.partition, Directory: e.parent.ID, Path: d.o.FS.PathJoin(e.parent.Path, e.name),
+					Future: d.futures[e.partition] == e})
+			}
+		}
+	}
+	return all
+}
+
+// TopicIDOf returns the topic ID of a stored partition without opening its log. It returns the zero ID if the directory has none, which makes the
+// directory a stray.
+func (d *Dirs) TopicIDOf(s Stored) (kafka.TopicID, error) {
+	d.mu.RLock()
+	e := d.partitions[s.Partition]
+	d.mu.RUnlock()
+	if e != nil && !s.Future {
+		if l := e.log.Load(); l != nil {
+			return l.TopicID(), nil
+		}
+	}
+	id, _, err := checkpoint.ReadTopicID(d.o.FS, s.Path)
+	if errors.Is(err, checkpoint.ErrCorrupt) {
+		d.o.Logger.Warn("partition.metadata is corrupt", "error", err)
+		err = nil
+	}
+	return id, err
+}
+
+// DirectoryOf returns the ID of the log directory that contains a partition.
+func (d *Dirs) DirectoryOf(p kafka.TopicPartition) (kafka.DirectoryID, bool) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	if e := d.partitions[p]; e != nil {
+		return e.parent.ID, true
+	}
+	return kafka.DirectoryUnassigned, false
+}
+
+// Online returns the IDs of the online directories, in the order of log.dirs.
+func (d *Dirs) Online() []kafka.DirectoryID {
+	var ids []kafka.DirectoryID
+	for _, dir := range d.dirs {
+		if dir.failure.Load() == nil {
+			ids = append(ids, dir.ID)
+		}
+	}
+	return ids
+}
+
+// PreviousEpoch returns the broker epoch of the previous registration if all directories were shut down cleanly in that epoch, and NoBrokerEpoch
+// otherwise. The broker reports it to the controllers as proof that it has lost no data (KIP-966).
+func (d *Dirs) PreviousEpoch() kafka.BrokerEpoch {
+	epoch := d.dirs[0].epoch
+	for _, dir := range d.dirs {
+		if !dir.clean || dir.epoch != epoch {
+			return kafka.NoBrokerEpoch
+		}
+	}
+	return epoch
+}
+
+// StartupState describes the state of a log directory at startup.
+type StartupState struct {
+	Directory
+	// Clean is true if the directory was shut down cleanly. Epoch is the broker epoch of that shutdown.
+	Clean bool
+	Epoch kafka.BrokerEpoch
+}
+
+// StartupStates returns the state of each log directory at startup, in the order of log.dirs. Err is set for directories that have failed since.
+func (d *Dirs) StartupStates() []StartupState {
+	var marks []StartupState
+	for _, dir := range d.dirs {
+		m := StartupState{dir.Directory, dir.clean, dir.epoch}
+		if err := dir.failure.Load(); err != nil {
+			m.Err = *err
+		}
+		marks = append(marks, m)
+	}
+	return marks
+}
+
+// list returns the current entries that match of, sorted by topic and partition so that background tasks run in a deterministic order.
+func (d *Dirs) list(of func(*logEntry) bool) []*logEntry {
+	d.mu.RLock()
+	all := slices.Collect(maps.Values(d.partitions))
+	d.mu.RUnlock()
+	return inOrder(all, of)
+}
+
+// storagetest.ListAll is like list, but includes future logs.
+func (d *Dirs) listAll(of func(*logEntry) bool) []*logEntry {
+	return inOrder(d.allEntries(), of)
+}
+
+// allEntries returns all current and future entries, in no particular order.
+func (d *Dirs) allEntries() []*logEntry {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	all := make([]*logEntry, 0, len(d.partitions)+len(d.futures))
+	return slices.AppendSeq(slices.AppendSeq(all, maps.Values(d.partitions)), maps.Values(d.futures))
+}
+
+func inOrder(all []*logEntry, of func(*logEntry) bool) []*logEntry {
+	if of != nil {
+		all = slices.DeleteFunc(all, func(e *logEntry) bool { return !of(e) })
+	}
+	slices.SortFunc(all, func(a, b *logEntry) int {
+		if c := strings.Compare(a.partition.Topic, b.partition.Topic); c != 0 {
+			return c
+		}
+		return int(a.partition.Partition) - int(b.partition.Partition)
+	})
+	return all
+}

@@ -1,0 +1,179 @@
+package logdirs
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// inventoryFile lists the partitions of a log directory that have a segment file (docs/internals/formats/log-inventory.md).
+const inventoryFile = "kvorum-partitions"
+
+// inventorySlack is how many obsolete lines the file may have, beyond one per entry, before it is rewritten.
+const inventorySlack = 1000
+
+// inventoryEntry identifies the directory of one partition.
+type inventoryEntry struct {
+	// topic is zero if the entry was derived from a checkpoint, which has no topic IDs.
+	topic kafka.TopicID
+	// changedNs is the inode change time of partition.metadata, or 0 if it is unknown. The broker never rewrites that file.
+	changedNs int64
+}
+
+// inventory is the content of inventoryFile. Changes are appended without an fsync: the page cache survives a kill, a
+// clean shutdown syncs the file, and after a power loss the broker registers as unclean regardless of the inventory.
+// It is safe for concurrent use.
+type inventory struct {
+	fs   vfs.FS
+	path string
+	// previousStartNs is when the previous process opened the directory, or 0 if that is unknown.
+	previousStartNs int64
+
+	mu      sync.Mutex
+	startNs int64
+	entries map[kafka.TopicPartition]inventoryEntry
+	lines   int
+	size    int64
+	// stale is true if the file that was read does not match entries, for example because it is torn.
+	stale bool
+	// failed is true if the last write failed. The file must then be rewritten.
+	failed bool
+}
+
+// readInventory reads the inventory of a log directory. existed is false if there is no file.
+func readInventory(fsys vfs.FS, dir string) (inv *inventory, existed bool, err error) {
+	inv = &inventory{fs: fsys, path: fsys.PathJoin(dir, inventoryFile), entries: map[kafka.TopicPartition]inventoryEntry{}}
+	text, err := vfs.ReadStart(fsys, inv.path, math.MaxInt64)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, false, fmt.Errorf("read %s: %w", inv.path, err)
+	}
+	inv.size = int64(len(text))
+	for line := range strings.Lines(string(text)) {
+		inv.lines++
+		inv.stale = !strings.HasSuffix(line, "\n") || !inv.apply(strings.Fields(line)) || inv.stale
+	}
+	return inv, err == nil, nil
+}
+
+// apply replays one line and reports whether it is valid.
+func (inv *inventory) apply(fields []string) bool {
+	if len(fields) < 2 {
+		return false
+	}
+	p, named := PartitionOf(fields[1])
+	switch {
+	case fields[0] == "start":
+		ns, err := strconv.ParseInt(fields[1], 10, 64)
+		inv.previousStartNs = ns
+		return err == nil
+	case fields[0] == "remove" && named:
+		delete(inv.entries, p)
+		return true
+	case fields[0] == "add" && named && len(fields) == 4:
+		topic, badID := kafka.ParseUUID(fields[2])
+		ns, badTime := strconv.ParseInt(fields[3], 10, 64)
+		if badID == nil && badTime == nil {
+			inv.entries[p] = inventoryEntry{topic, ns}
+			return true
+		}
+	}
+	return false
+}
+
+// start records when this process opened the directory.
+func (inv *inventory) start(nowNs int64) error {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	inv.startNs = nowNs
+	return inv.write(fmt.Appendf(nil, "start %d\n", nowNs))
+}
+
+func (inv *inventory) get(p kafka.TopicPartition) (inventoryEntry, bool) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	e, ok := inv.entries[p]
+	return e, ok
+}
+
+func (inv *inventory) all() map[kafka.TopicPartition]inventoryEntry {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	return maps.Clone(inv.entries)
+}
+
+func (inv *inventory) add(p kafka.TopicPartition, e inventoryEntry) error {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if old, ok := inv.entries[p]; ok && old == e {
+		return nil
+	}
+	inv.entries[p] = e
+	return inv.write(e.appendLine(nil, p))
+}
+
+func (e inventoryEntry) appendLine(dst []byte, p kafka.TopicPartition) []byte {
+	return fmt.Appendf(dst, "add %s %s %d\n", p, e.topic, e.changedNs)
+}
+
+func (inv *inventory) remove(p kafka.TopicPartition) error {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if _, ok := inv.entries[p]; !ok {
+		return nil
+	}
+	delete(inv.entries, p)
+	if inv.failed { // Deleting a topic on a full disk must not format the inventory once per partition; retry writes it.
+		return nil
+	}
+	return inv.write(fmt.Appendf(nil, "remove %s\n", p))
+}
+
+// write appends a line for a change that has already been applied to entries. inv.mu must be held.
+func (inv *inventory) write(line []byte) error {
+	if inv.stale || inv.failed || inv.lines > 2*len(inv.entries)+inventorySlack {
+		return inv.rewrite()
+	}
+	f, err := vfs.OpenReadWrite(inv.fs, inv.path)
+	if err == nil {
+		_, err = f.WriteAt(line, inv.size)
+		err = errors.Join(err, f.Close())
+	}
+	inv.size, inv.lines, inv.failed = inv.size+int64(len(line)), inv.lines+1, err != nil
+	return err
+}
+
+// rewrite durably replaces the file with the current entries. inv.mu must be held.
+func (inv *inventory) rewrite() error {
+	text := fmt.Appendf(nil, "start %d\n", inv.startNs)
+	for p, e := range inv.entries {
+		text = e.appendLine(text, p)
+	}
+	err := vfs.Replace(inv.fs, inv.path, text)
+	inv.size, inv.lines, inv.stale, inv.failed = int64(len(text)), len(inv.entries)+1, false, err != nil
+	return err
+}
+
+// retry rewrites the file if the last write failed.
+func (inv *inventory) retry() error {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if !inv.failed {
+		return nil
+	}
+	return inv.rewrite()
+}
+
+// sync makes the inventory durable.
+func (inv *inventory) sync() error {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	return inv.rewrite()
+}

@@ -1,0 +1,249 @@
+package logdirs
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
+)
+
+// This file compares the partition directories with each log directory's inventory. storage.Open checks the files of one log.
+
+// openInventory reads the inventory of a directory. A directory that Apache Kafka or an earlier release wrote has none,
+// and then the checkpoints tell which partitions had records.
+func (d *Dirs) openInventory(dir *directory, checkpoints ...checkpoint.Offsets) error {
+	if d.o.Lost == nil {
+		return nil
+	}
+	inv, existed, err := readInventory(d.o.FS, dir.Path)
+	if err != nil {
+		return err
+	}
+	for _, offsets := range checkpoints {
+		for p, offset := range offsets {
+			if !existed && offset > 0 {
+				inv.entries[p], inv.stale = inventoryEntry{}, true
+			}
+		}
+	}
+	dir.inventory = inv
+	d.inventoryWritten(dir, inv.start(d.o.Clock.Now().UnixNano()))
+	return nil
+}
+
+// dropStaleCheckpoints removes partitions without a directory from the checkpoints while the directory is scanned. The
+// inventory retains the evidence of the loss, and a new log of such a partition must not inherit the old recovery point.
+func (d *Dirs) dropStaleCheckpoints(dir *directory, checkpoints ...checkpoint.Offsets) {
+	for _, offsets := range checkpoints {
+		for p, offset := range offsets {
+			if e := d.partitions[p]; dir.inventory != nil && offset > 0 && (e == nil || e.parent != dir) {
+				d.refreshCheckpoints(dir)
+				return
+			}
+		}
+	}
+}
+
+// refreshCheckpoints durably writes the checkpoints of a directory that have changed.
+func (d *Dirs) refreshCheckpoints(dir *directory) {
+	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
+		if err := d.writeCheckpoint(dir, name, false); err != nil {
+			d.diskError(dir, err)
+		}
+	}
+}
+
+// inventoryWritten logs a failed write. The directory stays online, because retryInventories rewrites the whole file.
+func (d *Dirs) inventoryWritten(dir *directory, err error) {
+	if err != nil {
+		d.o.Logger.Warn("cannot write the partition inventory", "path", dir.Path, "error", err)
+	}
+}
+
+// retryInventories rewrites the inventories whose last write failed.
+func (d *Dirs) retryInventories() {
+	for _, dir := range d.dirs {
+		if dir.inventory != nil && dir.offline() == nil {
+			_ = dir.inventory.retry() // The first failure was logged.
+		}
+	}
+}
+
+// OfAnotherTopic reports whether both the inventory and partition.metadata assign a current log to a different topic. It
+// reads the file only if the inventory does, so it is cheap enough to call for every log at startup.
+func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
+	for _, dir := range d.dirs {
+		if dir.ID != s.Directory || dir.inventory == nil || s.Future {
+			continue
+		}
+		if e, ok := dir.inventory.get(s.Partition); ok && !e.topic.IsZero() && e.topic != topic {
+			id, err := d.TopicIDOf(s)
+			return err == nil && id == e.topic
+		}
+	}
+	return false
+}
+
+// listed returns the inventory entry of a partition, unless the entry belongs to another topic with the same name.
+func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (inventoryEntry, bool) {
+	if dir.inventory == nil {
+		return inventoryEntry{}, false
+	}
+	e, ok := dir.inventory.get(p)
+	return e, ok && (e.topic == topic || e.topic.IsZero())
+}
+
+// watchLoss adds loss detection to the options of a log.
+func (d *Dirs) watchLoss(e *logEntry, o storage.Options) storage.Options {
+	switch {
+	case d.o.Lost == nil:
+	case e.future: // The controllers do not rely on a future log, but it needs a segment list for when it becomes current.
+		o.Lost = func(storage.Loss) {}
+	default:
+		_, o.HadSegments = e.parent.listed(e.partition, o.TopicID)
+		o.HighWatermark = e.high
+		o.Lost = func(loss storage.Loss) { d.o.Lost(e.partition, loss) }
+		o.FirstSegment = func(l *storage.Log) { d.addToInventory(e.parent, l) }
+	}
+	return o
+}
+
+// addToInventory adds a log that has a segment file to the inventory.
+func (d *Dirs) addToInventory(dir *directory, l *storage.Log) {
+	d.inventoryWritten(dir, dir.inventory.add(l.Partition(), inventoryEntry{l.TopicID(), d.metadataChangedNs(l)}))
+}
+
+// metadataChangedNs returns the inode change time of a log's partition.metadata, or 0 if it is unknown.
+func (d *Dirs) metadataChangedNs(l *storage.Log) int64 {
+	info, err := d.o.FS.Stat(d.o.FS.PathJoin(l.Dir(), checkpoint.PartitionMetadata))
+	if err != nil {
+		return 0
+	}
+	return vfs.ChangedNs(info)
+}
+
+// verifyOpened completes the checks of a log that was just opened, and updates the inventory. e.mu must be held.
+func (d *Dirs) verifyOpened(e *logEntry, l *storage.Log) {
+	if d.o.Lost == nil || e.future || l.TopicID().IsZero() {
+		return
+	}
+	if e.killed && l.Loss() == nil && d.replaced(e.parent, l) {
+		l.SuspectLoss("another program replaced or modified the files after the broker was killed")
+	}
+	e.killed = false
+	if !l.HasSegmentFile() {
+		d.Forget(e.partition)
+	} else {
+		d.addToInventory(e.parent, l)
+	}
+}
+
+// replaced reports whether the files of a log are not the ones that the previous process wrote. After a kill the
+// checkpoints are several seconds old, so they cannot tell a recent backup from the original.
+func (d *Dirs) replaced(dir *directory, l *storage.Log) bool {
+	entry, ok := dir.listed(l.Partition(), l.TopicID())
+	if !ok || entry.changedNs == 0 || planted.Is(planted.TrustLostLog) {
+		return false
+	}
+	return entry.changedNs != d.metadataChangedNs(l) || l.RestoredNs() > dir.inventory.previousStartNs
+}
+
+// Expected returns the loss to report if the broker has no log for a partition, or nil if the broker has never stored records for it. assigned is the
+// replica's log directory according to the controllers.
+func (d *Dirs) Expected(p kafka.TopicPartition, topic kafka.TopicID, assigned kafka.DirectoryID) *storage.Loss {
+	online := d.Online()
+	if d.o.Lost == nil || planted.Is(planted.TrustLostLog) {
+		return nil
+	}
+	for _, dir := range d.dirs {
+		if _, ok := dir.listed(p, topic); ok {
+			return &storage.Loss{Reason: fmt.Sprintf("the partition directory in %s is missing or has no topic ID", dir.Path)}
+		}
+	}
+	if assigned == kafka.DirectoryLost || !assigned.Reserved() && !slices.Contains(online, assigned) && len(online) == len(d.dirs) {
+		return &storage.Loss{Reason: "the log directory that held the replica has failed, was replaced, or is no longer in log.dirs"}
+	}
+	return nil
+}
+
+// Forget removes a partition from the inventories, so that its absence is no longer a loss.
+func (d *Dirs) Forget(p kafka.TopicPartition) {
+	for _, dir := range d.dirs {
+		if dir.inventory != nil && dir.offline() == nil {
+			d.inventoryWritten(dir, dir.inventory.remove(p))
+		}
+	}
+}
+
+// ForgetUnless calls Forget for every partition in the inventories that is not assigned to this broker.
+func (d *Dirs) ForgetUnless(assigned func(kafka.TopicPartition) bool) {
+	for _, dir := range d.dirs {
+		if dir.inventory == nil {
+			continue
+		}
+		for p := range dir.inventory.all() {
+			if !assigned(p) {
+				d.Forget(p)
+			}
+		}
+	}
+}
+
+// findVanished reports open logs whose directory was removed while the broker was running. Appends to an open file would
+// otherwise continue to succeed. It lists a log directory only if the directory's modification time has changed.
+func (d *Dirs) findVanished() {
+	for _, dir := range d.dirs {
+		if dir.inventory == nil || dir.offline() != nil {
+			continue
+		}
+		info, err := d.o.FS.Stat(dir.Path)
+		if err != nil || info.ModTime().Equal(dir.listedAt) {
+			continue // If the directory is inaccessible, the next checkpoint takes it offline.
+		}
+		names, err := d.o.FS.List(dir.Path)
+		if err != nil {
+			continue
+		}
+		dir.listedAt = info.ModTime()
+		absent := dir.inventory.all()
+		for _, name := range names {
+			if p, ok := PartitionOf(name); ok {
+				delete(absent, p)
+			}
+		}
+		for p := range absent {
+			if d.vanished(p) {
+				d.o.Vanished(p)
+			}
+		}
+	}
+}
+
+// vanished reports whether a partition has an open log whose directory no longer exists.
+func (d *Dirs) vanished(p kafka.TopicPartition) bool {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return false
+	}
+	e.mu.Lock() // The broker renames a partition directory only while it holds this lock.
+	defer e.mu.Unlock()
+	l := e.log.Load()
+	if e.gone || l == nil || !l.DirCreated() {
+		return false
+	}
+	_, err := d.o.FS.Stat(l.Dir())
+	return errors.Is(err, os.ErrNotExist)
+}
+
+// DropVanished closes and removes the logs of the given partitions if their directories no longer exist.
+func (d *Dirs) DropVanished(ps ...kafka.TopicPartition) error {
+	return d.Delete(slices.DeleteFunc(slices.Clone(ps), func(p kafka.TopicPartition) bool { return !d.vanished(p) })...)
+}

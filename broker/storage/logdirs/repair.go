@@ -1,0 +1,133 @@
+package logdirs
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// A corrupt log is repaired by fetching a copy into a future log in the same log directory. A move never targets the same directory, which
+// distinguishes a repair from a move, even after a restart.
+//
+// The copy is not in the directory's checkpoints. They have one entry per partition, and that entry belongs to the corrupt log until the two logs are
+// swapped. With a lower recovery point, recovery would mistake the corruption for a torn write and truncate the log there. With a higher one,
+// recovery would trust records that were never synced.
+
+// isRepairCopy reports whether e is a future log that repairs the current log in the same directory.
+func (d *Dirs) isRepairCopy(e *logEntry) bool {
+	if !e.future {
+		return false
+	}
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	sibling := d.partitions[e.partition]
+	return sibling != nil && sibling.parent == e.parent
+}
+
+// checkCopies resets the offsets of the repair copies that were found in a directory at startup. After an unclean shutdown they are recovered from
+// the first batch, because no checkpoint records how much of them was synced.
+func (d *Dirs) checkCopies(dir *directory) {
+	for _, f := range d.futures {
+		if f.parent == dir && d.isRepairCopy(f) {
+			f.recovery, f.start, f.high = 0, 0, kafka.NoOffset
+			d.markCorruptionSeen()
+		}
+	}
+}
+
+// markCorruptionSeen records that a log may need a repair.
+func (d *Dirs) markCorruptionSeen() { d.sawCorruption.Store(true) }
+
+// SawCorruption reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
+func (d *Dirs) SawCorruption() bool { return d.sawCorruption.Load() }
+
+// CorruptionIn returns the known corruption of one partition, or nil if there is none.
+func (d *Dirs) CorruptionIn(p kafka.TopicPartition) *storage.Corruption {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil || e.parent.offline() != nil {
+		return nil
+	}
+	return e.corruption()
+}
+
+// Repairing reports whether a partition has a repair copy.
+func (d *Dirs) Repairing(p kafka.TopicPartition) bool {
+	d.mu.RLock()
+	f := d.futures[p]
+	d.mu.RUnlock()
+	return f != nil && d.isRepairCopy(f)
+}
+
+// BeginRepair creates an empty repair copy in the same directory as the log of a partition. That log is unaffected and need not be open. The
+// partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with FinishMove, or with
+// FinishRepair if the log cannot be opened. CancelMove removes the copy. BeginRepair returns the same errors as BeginMove, and an error if there is
+// not enough disk space.
+func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID) error {
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return fmt.Errorf("repair %s: %w", p, ErrNoLog)
+	}
+	if err := CanMove(p); err != nil {
+		return err
+	}
+	parent, err := d.target(p, e.parent.ID)
+	if err == nil {
+		err = d.checkRepairSpace(e)
+	}
+	if err != nil {
+		return err
+	}
+	return d.beginFuture(p, parent, topic, d.o.Config(p.Topic), 0)
+}
+
+// checkRepairSpace returns an error if a copy as large as the log of e would leave so little disk space that produce requests are rejected.
+func (d *Dirs) checkRepairSpace(e *logEntry) error {
+	size := d.describe(e).SizeBytes
+	free, keep := int64(math.MaxInt64), int64(minFree)
+	if e.parent.disk != nil {
+		s := e.parent.disk.Status()
+		free, keep = s.Free, s.NeedFree
+	} else if usage, err := d.o.FS.GetDiskUsage(e.parent.Path); err == nil {
+		free = int64(usage.AvailBytes)
+	}
+	if free-size < keep {
+		return fmt.Errorf("not enough disk space to repair %s: the copy needs %d bytes in log directory %s, which has %d bytes free and must keep %d free",
+			e.partition, size, e.parent.Path, free,
+			keep)
+	}
+	return nil
+}
+
+// errReadable is returned if a log that previously failed to open has since been opened.
+var errReadable = errors.New("the log has been opened since the repair started")
+
+// FinishRepair is like FinishMove for a log that cannot be opened. It fails if the log has since been opened.
+func (d *Dirs) FinishRepair(p kafka.TopicPartition) (*storage.Log, error) {
+	return d.finish(p, func(e *logEntry) error {
+		if e.log.Load() != nil || e.err == nil {
+			return errReadable
+		}
+		return nil
+	})
+}
+
+// UnreadableTail returns the records of a log that cannot be opened that its repair copy lacks (see storage.UnreadableTail).
+func (d *Dirs) UnreadableTail(replacement *storage.Log) (storage.Tail, error) {
+	p := replacement.Partition()
+	d.mu.RLock()
+	e := d.partitions[p]
+	d.mu.RUnlock()
+	if e == nil {
+		return storage.Tail{}, fmt.Errorf("%s: %w", p, ErrNoLog)
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return storage.UnreadableTail(e.parent.Path, e.name, e.parent.disk, e.high, replacement)
+}

@@ -1,0 +1,207 @@
+package logdirs
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// corruptPartition creates a partition with flushed records and corrupts a batch in the middle. If closed is true, it corrupts the topic ID instead,
+// so that the log cannot be opened after a restart.
+func corruptPartition(t *testing.T, d *Dirs, fsys vfs.FS, closed bool) (kafka.TopicPartition, []byte) {
+	t.Helper()
+	p := part("ailing", 0)
+	l := mustCreate(t, d, p)
+	data := appendN(t, l, 6, 3, 40, 2)
+	l.SetHighWatermark(18)
+	if err := l.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	d.checkpointAll("recovery-point-offset-checkpoint")
+	if closed {
+		storagetest.Overwrite(t, fsys, "/a/ailing-0/partition.metadata", 0, 0xff)
+	} else {
+		corruptBatch(t, fsys, l, 7)
+	}
+	return p, data
+}
+
+func beginRepairCopy(t *testing.T, d *Dirs, p kafka.TopicPartition, data []byte) {
+	t.Helper()
+	if err := d.BeginRepair(p, topicA); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := mustFuture(t, d, p).AppendFollower(data, testNow); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// crashes opens each crash image like a broker and counts the resulting states. The partition must be either the corrupt log, at its full length, or
+// the repaired log.
+func crashes(t *testing.T, disk *crashing, o Options, p kafka.TopicPartition, data []byte, where kafka.DirectoryID) map[string]int {
+	t.Helper()
+	seen := map[string]int{}
+	for i, image := range disk.images {
+		crashed := o
+		crashed.FS = image
+		again, err := Open(crashed)
+		if err != nil {
+			t.Fatalf("%s: %v", disk.at[i], err)
+		}
+		adopted, err := again.Adopt(p, topicA, where)
+		if err != nil {
+			t.Fatalf("%s: %v", disk.at[i], err)
+		}
+		l, err := again.Get(p)
+		state := "damaged"
+		switch {
+		case errors.Is(err, ErrNoLog):
+			t.Fatalf("%s: partition is missing", disk.at[i])
+		case err != nil:
+			if again.CorruptionIn(p) == nil {
+				t.Fatalf("%s: %v, but no corruption is reported", disk.at[i], err)
+			}
+		case l.LogEnd() != 18 || l.TopicID() != topicA:
+			t.Fatalf("%s: got log end offset %d, want 18", disk.at[i], l.LogEnd())
+		case bytes.Equal(readIntact(t, l), data):
+			if state = "whole"; adopted {
+				state = "adopted"
+			}
+		}
+		seen[state]++
+		if again.Repairing(p) {
+			if _, err := again.Future(p); err != nil {
+				t.Fatalf("%s: open the repair copy: %v", disk.at[i], err)
+			}
+		}
+		if err := again.Close(1); err != nil {
+			t.Fatalf("%s: %v", disk.at[i], err)
+		}
+	}
+	return seen
+}
+
+// readIntact returns the batches from the log start offset up to the first corruption.
+func readIntact(t *testing.T, l *storage.Log) (all []byte) {
+	t.Helper()
+	for at := l.LogStart(); at < l.LogEnd(); at += 3 {
+		s, err := l.Read(at, 1, l.LogEnd(), true)
+		if err != nil {
+			return all
+		}
+		if all, err = s.AppendTo(all); err != nil {
+			t.Fatal(err)
+		}
+		s.Release()
+	}
+	return all
+}
+
+// TestRepairSurvivesACrash simulates a power loss at every rename and removal while a corrupt log is swapped with its copy. The result must be the
+// corrupt log with all its data, the repaired log, or the complete copy alone. It must never be a shorter log.
+func TestRepairSurvivesACrash(t *testing.T) {
+	for name, c := range map[string]struct {
+		closed bool
+		where  kafka.DirectoryID
+	}{
+		"corrupt batch":                           {false, dirA},
+		"unopenable log":                          {true, dirA},
+		"corrupt batch, no directory assignment":  {false, kafka.DirectoryMigrating},
+		"unopenable log, no directory assignment": {true, kafka.DirectoryMigrating},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := pebblevfs.NewCrashableMem()
+			disk := &crashing{FS: mem, mem: mem}
+			o := dirsOptions(t, disk, "/a")
+			d := mustOpenDirs(t, o)
+			p, data := corruptPartition(t, d, disk, c.closed)
+			if c.closed {
+				if err := d.Close(1); err != nil {
+					t.Fatal(err)
+				}
+				d = mustOpenDirs(t, o)
+				if _, err := d.Get(p); err == nil || d.CorruptionIn(p) == nil {
+					t.Fatal("log with a corrupt topic ID was opened", err)
+				}
+			}
+			disk.images, disk.at = nil, nil
+			beginRepairCopy(t, d, p, data)
+			d.checkpointAll("recovery-point-offset-checkpoint")
+			finish := d.FinishMove
+			if c.closed {
+				finish = d.FinishRepair
+			}
+			l, err := finish(p)
+			if err != nil {
+				t.Fatal(err)
+			}
+			disk.takeImages("the end")
+			if at, _ := d.DirectoryOf(p); at != dirA || !strings.HasSuffix(l.Dir(), "/a/ailing-0") || l.LogEnd() != 18 || d.Repairing(p) ||
+				d.CorruptionIn(p) != nil {
+				t.Fatal(at, l.Dir(), l.LogEnd(), d.CorruptionIn(p))
+			}
+			if got := readIntact(t, l); !bytes.Equal(got, data) {
+				t.Fatal("repaired log does not match the original records")
+			}
+			if seen := crashes(t, disk, o, p, data, c.where); seen["damaged"] == 0 || seen["adopted"] == 0 || seen["whole"] == 0 {
+				t.Fatal("not every state was seen", seen)
+			}
+			if err := d.Close(1); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+}
+
+// TestRepairCopyIsNotCheckpointed checks that the checkpoints belong to the corrupt log regardless of what happens to the copy, and that the copy
+// keeps its records across a restart.
+func TestRepairCopyIsNotCheckpointed(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := dirsOptions(t, mem, "/a")
+	d := mustOpenDirs(t, o)
+	if d.SawCorruption() {
+		t.Error("corruption is reported for an empty directory")
+	}
+	p, data := corruptPartition(t, d, mem, false)
+	beginRepairCopy(t, d, p, data[:len(data)/2])
+	if err := mustFuture(t, d, p).TruncateTo(3); err != nil {
+		t.Fatal(err)
+	}
+	d.checkpointAll("recovery-point-offset-checkpoint")
+	if got, err := d.readOffsets(d.dirs[0], "recovery-point-offset-checkpoint"); err != nil || got[p] != 18 {
+		t.Errorf("recovery point: got %d, %v; want 18", got[p], err)
+	}
+	if _, err := d.FinishRepair(p); !errors.Is(err, errReadable) {
+		t.Errorf("FinishRepair of an open log: got %v, want errReadable", err)
+	}
+	for _, clean := range []bool{true, false} {
+		if clean {
+			if err := d.Close(1); err != nil {
+				t.Fatal(err)
+			}
+		} else if err := d.unlock(); err != nil {
+			t.Fatal(err)
+		}
+		d = mustOpenDirs(t, o)
+		if !d.Repairing(p) || !d.SawCorruption() || mustFuture(t, d, p).LogEnd() != 3 {
+			t.Fatalf("clean %v: repair copy has log end offset %d, want 3", clean, mustFuture(t, d, p).LogEnd())
+		}
+		if l, err := d.Get(p); err != nil || l.LogEnd() != 18 { // The log must not be truncated at the corruption.
+			t.Fatalf("clean %v: the corrupt log does not end at 18: %v", clean, err)
+		}
+	}
+	if err := d.CancelMove(p); err != nil || d.Repairing(p) {
+		t.Fatal(err)
+	}
+	if err := d.Close(1); err != nil {
+		t.Fatal(err)
+	}
+}

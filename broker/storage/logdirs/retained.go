@@ -1,0 +1,326 @@
+package logdirs
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// The broker can retain the log of a deleted topic for a while so that the topic can be restored. The directory gets the usual -delete name, plus a
+// metadata file that describes the log. Restore uses that file to restore the log. A directory without the file is deleted as usual, and Apache Kafka
+// deletes the directory in either case.
+
+const (
+	// retainedFile is the metadata file in the directory of a retained log (docs/internals/formats/partition-directory.md).
+	retainedFile = "kvorum-deleted"
+	// maxRetainedFile limits how much of retainedFile is read. Topic configs make up most of the file.
+	maxRetainedFile = 1 << 20
+	// retainedPersistMs is how often the remaining retention time is persisted. After a restart, the countdown resumes from the persisted value.
+	retainedPersistMs = 3_600_000
+	// retainedSyncBudgetMs limits the time per second spent on fsyncing retained logs, unless a restore is waiting for them. A topic with thousands of
+	// partitions needs as many fsyncs, which compete with the fsyncs that clients wait for.
+	retainedSyncBudgetMs = 300
+	// holdMs is how long a log that is about to be restored is protected from deletion. It is longer than a restore request takes.
+	holdMs = 120_000
+	// maxRetained limits the number of retained logs, and with it the number of their files and the size of a listing. A cluster that deletes one topic
+	// per minute accumulates fewer in a day.
+	maxRetained = 20_000
+	// maxPurged is the number of purged topics that the broker remembers. A broker learns of a topic's deletion within seconds.
+	maxPurged = 1000
+)
+
+// retainedMetadata is the content of retainedFile. Name is the name of the directory, or "" in files from earlier releases. A crash may leave the
+// file behind in a restored log, and Name prevents that file from applying to a later deletion.
+type retainedMetadata struct {
+	RetainedLog
+	Name string `json:"name,omitempty"`
+}
+
+// RetainedLog describes the retained log of a partition whose topic was deleted, including the partition's cluster metadata.
+type RetainedLog struct {
+	Topic      string            `json:"topic"`
+	TopicID    kafka.TopicID     `json:"topic_id"`
+	Partition  kafka.PartitionID `json:"partition"`
+	Partitions int               `json:"partitions"` // partition count of the topic
+	// Configs contains the topic's config overrides.
+	Configs map[string]string `json:"configs,omitempty"`
+
+	Replicas       []kafka.BrokerID     `json:"replicas"`
+	ISR            []kafka.BrokerID     `json:"isr"`
+	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
+	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
+
+	// The offsets of the log at deletion. LogEnd is NoOffset if the log had not been opened since startup.
+	LogStart      kafka.Offset `json:"log_start"`
+	LogEnd        kafka.Offset `json:"log_end"`
+	HighWatermark kafka.Offset `json:"high_watermark"`
+	RecoveryPoint kafka.Offset `json:"recovery_point"`
+	Size          int64        `json:"size"` // size of the records in bytes
+	// Transactions is the number of open transactions at deletion.
+	Transactions int `json:"transactions,omitempty"`
+
+	Directory kafka.DirectoryID `json:"directory"`
+	// LeftMs is the remaining retention time. It counts down only while the broker runs, so neither a clock jump nor an outage expires the log.
+	LeftMs int64 `json:"left_ms"`
+	// Synced is true once the entire log has been fsynced after the deletion. Until then, a power loss may lose the end of the log.
+	Synced bool `json:"synced"`
+	// Whole is true if the files, once synced, are in the same state as after a clean shutdown, so that the log needs no recovery.
+	Whole bool `json:"whole"`
+}
+
+// retainedID identifies a retained log.
+type retainedID struct {
+	topic     kafka.TopicID
+	partition kafka.PartitionID
+}
+
+// retainedEntry is the state of a retained log on this broker. Dirs.mu guards its mutable fields.
+type retainedEntry struct {
+	RetainedLog
+	parent      *directory
+	name        string // name of the log's directory
+	untilMs     int64  // on the nowMs clock, like the next two fields
+	heldUntilMs int64
+	persistedMs int64
+	detaching   bool // being restored or deleted, and about to leave Dirs.retained
+	partition   kafka.TopicPartition
+}
+
+// DeleteAndRetain removes the logs of deleted topics like Delete, but retains them for keepMs, unless Purge was already called for the topic.
+func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
+	d.mu.RLock()
+	purgedTopics := slices.Clone(d.purgedTopics)
+	d.mu.RUnlock()
+	var errs []error
+	var purged []kafka.TopicPartition
+	renamed := renames{}
+	for _, k := range logs {
+		p := kafka.TopicPartition{Topic: k.Topic, Partition: k.Partition}
+		if slices.Contains(purgedTopics, k.TopicID) {
+			purged = append(purged, p)
+			continue
+		}
+		errs = append(errs, d.dropFuture(p, deleting))
+		e := d.detach(p)
+		if e == nil {
+			continue
+		}
+		k.LeftMs = keepMs
+		done, err := d.retainLog(e, k)
+		if done {
+			renamed.add(e)
+		}
+		errs = append(errs, err)
+	}
+	errs = append(errs, d.Delete(purged...))
+	return errors.Join(append(errs, d.syncRenamed(renamed)...)...)
+}
+
+// retainLog closes the log of e, renames its directory and registers it as retained. done is false if the directory was never created.
+func (d *Dirs) retainLog(e *logEntry, k RetainedLog) (done bool, err error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.gone = true
+	k.Directory, k.LogStart, k.LogEnd, k.HighWatermark, k.RecoveryPoint = e.parent.ID, e.start, kafka.NoOffset, e.high, e.recovery
+	k.Whole = e.clean // applies if the log has not been opened since startup
+	if l := e.log.Load(); l == nil {
+		k.Size, _ = storage.SizeIn(d.o.FS, d.o.FS.PathJoin(e.parent.Path, e.name)) // The size is only informational.
+	} else if !d.closeRetained(l, &k) {
+		return false, nil
+	}
+	d.dropCleaned(e)
+	retained := &retainedEntry{RetainedLog: k, parent: e.parent, name: e.name, partition: e.partition, persistedMs: d.nowMs(), untilMs: d.nowMs() + k.LeftMs}
+	id, err := kafka.RandomUUID(d.o.Random)
+	name := dirName(e.partition, deleting, id)
+	if err == nil {
+		err = d.writeRetainedFile(retained, name, false)
+	}
+	if err != nil {
+		d.o.Logger.Warn("cannot retain the log of a deleted topic", "partition", e.partition.String(), "error", err)
+		return true, d.rename(e, deleting)
+	}
+	if err := d.o.FS.Rename(d.o.FS.PathJoin(e.parent.Path, e.name), d.o.FS.PathJoin(e.parent.Path, name)); err != nil {
+		err = fmt.Errorf("rename the directory of %s: %w", e.partition, err)
+		d.diskError(e.parent, err)
+		return true, err
+	}
+	retained.name, e.name = name, name
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.addRetained(retained)
+	return true, nil
+}
+
+// addRetained registers a retained log. d.mu must be held unless d is not shared yet. A partition has two retained logs if the disk of the first was
+// unavailable while the topic was restored and deleted again. The newer log wins and the older one is deleted.
+func (d *Dirs) addRetained(k *retainedEntry) {
+	id := retainedID{k.TopicID, k.Partition}
+	if other := d.retained[id]; other != nil {
+		if other.PartitionEpoch > k.PartitionEpoch {
+			k, other = other, k
+		}
+		d.scheduleDelete(other.parent, other.name, foundDelayMs)
+	}
+	d.retained[id] = k
+}
+
+// closeRetained closes an open log and records its state in k. It reports whether the log has a directory.
+func (d *Dirs) closeRetained(l *storage.Log, k *RetainedLog) bool {
+	_ = l.CreateDir() // An empty log may have no directory yet. logFailed handles a failure.
+	for _, p := range l.Producers() {
+		if p.TransactionFirst != kafka.NoOffset {
+			k.Transactions++
+		}
+	}
+	k.LogStart, k.LogEnd, k.HighWatermark, k.Size = l.LogStart(), l.LogEnd(), l.HighWatermark(), l.Size()
+	intact, err := l.CloseWithoutSync()
+	if err != nil {
+		d.o.Logger.Warn("cannot close removed log", "partition", l.Partition().String(), "error", err)
+	}
+	k.Whole, k.RecoveryPoint = intact, l.RecoveryPoint()
+	d.clearPending(l)
+	return l.DirCreated()
+}
+
+// writeRetainedFile writes the metadata file of a retained log. name is the name that the directory has or is about to get. The file is guaranteed to
+// survive a power loss only if sync is true.
+func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error {
+	text, err := json.Marshal(retainedMetadata{k.RetainedLog, name})
+	if err != nil {
+		return err
+	}
+	path := d.o.FS.PathJoin(k.parent.Path, k.name, retainedFile)
+	if sync {
+		return vfs.Replace(d.o.FS, path, text)
+	}
+	f, err := vfs.Create(d.o.FS, path)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	return errors.Join(err, f.Close())
+}
+
+// loadRetained registers a deleted directory that was found at startup as a retained log, and reports whether it is one.
+func (d *Dirs) loadRetained(e *logEntry) bool {
+	path := d.o.FS.PathJoin(e.parent.Path, e.name, retainedFile)
+	text, err := vfs.ReadStart(d.o.FS, path, maxRetainedFile)
+	var note retainedMetadata
+	if err != nil || json.Unmarshal(text, &note) != nil || note.Name != "" && note.Name != e.name || note.TopicID.IsZero() || note.LeftMs <= 0 {
+		return false
+	}
+	now := d.nowMs()
+	d.addRetained(&retainedEntry{RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, partition: e.partition, persistedMs: now, untilMs: now +
+		note.LeftMs})
+	return true
+}
+
+// RetainedLogs lists the logs of deleted topics that can be restored.
+func (d *Dirs) RetainedLogs() []RetainedLog {
+	now := d.nowMs()
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	all := make([]RetainedLog, 0, len(d.retained))
+	for _, k := range d.retained {
+		if k.parent.failure.Load() == nil && k.untilMs > now {
+			one := k.RetainedLog
+			one.LeftMs = k.untilMs - now
+			all = append(all, one)
+		}
+	}
+	return all
+}
+
+// RetainedBytes returns the total size of the records in retained logs.
+func (d *Dirs) RetainedBytes() (sum int64) {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	for _, k := range d.retained {
+		sum += k.Size
+	}
+	return sum
+}
+
+// Hold protects the retained logs of a topic for at least two minutes, regardless of disk space, because a restore is imminent.
+func (d *Dirs) Hold(topic kafka.TopicID) {
+	until := d.nowMs() + holdMs
+	d.eachRetained(topic, func(k *retainedEntry) { k.heldUntilMs, k.untilMs = until, max(k.untilMs, until) })
+}
+
+// Purge schedules the retained logs of a deleted topic for deletion. Logs that Hold protects remain until the hold expires. If this broker has not
+// learned of the topic's deletion yet, it will not retain the logs.
+func (d *Dirs) Purge(topic kafka.TopicID) {
+	d.eachRetained(topic, func(k *retainedEntry) { k.untilMs = k.heldUntilMs })
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.purgedTopics = append(d.purgedTopics, topic); len(d.purgedTopics) > maxPurged {
+		d.purgedTopics = slices.Clone(d.purgedTopics[1:])
+	}
+}
+
+func (d *Dirs) eachRetained(topic kafka.TopicID, do func(*retainedEntry)) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for id, k := range d.retained {
+		if id.topic == topic && !k.detaching {
+			do(k)
+		}
+	}
+}
+
+// Restore restores the retained log of a partition whose deleted topic exists again, possibly under another name. It reports whether there was such a
+// log. The log is opened on first use. After an error, the caller may retry and must not create another log for the partition in the meantime.
+func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error) {
+	id := retainedID{topic, p.Partition}
+	d.mu.Lock()
+	k := d.retained[id]
+	if k == nil || k.detaching || d.partitions[p] != nil || k.parent.failure.Load() != nil {
+		d.mu.Unlock()
+		return false, nil
+	}
+	k.detaching = true
+	d.mu.Unlock()
+	name := dirName(p, current, kafka.UUID{})
+	err := d.restoreDir(k, name)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err != nil {
+		k.detaching = false
+		return false, err
+	}
+	delete(d.retained, id)
+	d.purgedTopics = slices.DeleteFunc(d.purgedTopics, func(t kafka.TopicID) bool { return t == topic })
+	d.partitions[p] = &logEntry{
+		partition: p, parent: k.parent, name: name, recovery: k.RecoveryPoint, start: k.LogStart, high: k.HighWatermark,
+		clean: k.Whole && k.Synced, restored: true,
+	}
+	k.parent.logs++
+	d.o.Logger.Info("restored the log of a deleted topic", "partition", p.String(), "path", k.parent.Path)
+	return true, nil
+}
+
+// restoreDir renames the directory of a retained log to a current partition name. It removes retainedFile only after the new name is durable, because
+// a power loss could otherwise bring back the old name without the file.
+func (d *Dirs) restoreDir(k *retainedEntry, name string) error {
+	fs := d.o.FS
+	if err := fs.Rename(fs.PathJoin(k.parent.Path, k.name), fs.PathJoin(k.parent.Path, name)); err != nil {
+		err = fmt.Errorf("rename %s to %s in log directory %s: %w", k.name, name, k.parent.Path, err)
+		d.diskError(k.parent, err)
+		return err
+	}
+	err := k.parent.sync(fs)
+	if err != nil {
+		d.diskError(k.parent, fmt.Errorf("fsync log directory %s after a rename: %w", k.parent.Path, err))
+	} else {
+		err = fs.Remove(fs.PathJoin(k.parent.Path, name, retainedFile))
+	}
+	if err != nil {
+		d.o.Logger.Warn("restored a log but could not remove its kvorum-deleted file", "path", fs.PathJoin(k.parent.Path, name), "error", err)
+	}
+	return nil
+}

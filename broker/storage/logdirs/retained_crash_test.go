@@ -1,0 +1,133 @@
+package logdirs
+
+import (
+	"bytes"
+	"testing"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+)
+
+// TestRetainedLogsSurviveACrash simulates a kill and a power loss at every rename and removal while a log is deleted and restored. After a kill, the
+// log must exist or be restorable. After a power loss, the same holds once the log has been synced.
+func TestRetainedLogsSurviveACrash(t *testing.T) {
+	mem := pebblevfs.NewCrashableMem()
+	disk := &crashing{FS: mem, mem: mem}
+	o := dirsOptions(t, disk, "/a")
+	d := mustOpenDirs(t, o)
+	p := part("t", 0)
+	written := appendN(t, mustCreate(t, d, p), 5, 2, 50, 0)
+	if err := mustGet(t, d, p).Flush(); err != nil {
+		t.Fatal(err)
+	}
+	disk.images, disk.at = nil, nil
+	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
+		t.Fatal(err)
+	}
+	d.maintainRetained()
+	disk.takeImages("synced")
+	safe := len(disk.images) - 3
+	if was, err := d.Restore(p, topicA); !was || err != nil {
+		t.Fatal(was, err)
+	}
+	disk.takeImages("restored")
+	if safe < 6 || len(disk.images) < safe+9 {
+		t.Fatal("too few images", safe, len(disk.images))
+	}
+	for i, image := range disk.images {
+		crashed, at := o, disk.at[i]
+		crashed.FS = image
+		again := mustOpenDirs(t, crashed)
+		_, exists := again.DirectoryOf(p)
+		if killed := i%3 == 2; (killed || i >= safe) && !exists && len(again.RetainedLogs()) == 0 {
+			t.Errorf("%s: the log is lost", at)
+		}
+		if !exists {
+			if exists, _ = again.Restore(p, topicA); !exists {
+				continue
+			}
+		}
+		if got := storagetest.ReadAll(t, mustGet(t, again, p), 1<<20); !bytes.Equal(got, written) {
+			t.Errorf("%s: got %d bytes, want %d", at, len(got), len(written))
+		}
+		if err := again.Close(1); err != nil {
+			t.Errorf("%s: %v", at, err)
+		}
+	}
+}
+
+// TestUnopenedRestoredLogs checks that a restored log that was never opened does not make the next shutdown unclean, whether or not it had been
+// synced.
+func TestUnopenedRestoredLogs(t *testing.T) {
+	for _, synced := range []bool{true, false} {
+		mem := pebblevfs.NewMem()
+		o := dirsOptions(t, mem, "/a")
+		d := mustOpenDirs(t, o)
+		written := appendN(t, mustCreate(t, d, part("t", 0)), 5, 2, 50, 0)
+		if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if synced {
+			d.maintainRetained()
+		}
+		if was, err := d.Restore(part("t", 0), topicA); !was || err != nil {
+			t.Fatal(was, err)
+		}
+		if err := d.Close(7); err != nil {
+			t.Fatal(err)
+		}
+		d = mustOpenDirs(t, o)
+		if got := d.PreviousEpoch(); got != 7 {
+			t.Errorf("synced %t: shutdown was not clean: got epoch %d, want 7", synced, got)
+		}
+		if got := storagetest.ReadAll(t, mustGet(t, d, part("t", 0)), 1<<20); !bytes.Equal(got, written) {
+			t.Errorf("synced %t: got %d bytes, want %d", synced, len(got), len(written))
+		}
+		if err := d.Close(8); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestRetainedShortfall covers a disk below the required free percentage, and a disk that rejects produce requests.
+func TestRetainedShortfall(t *testing.T) {
+	for _, c := range []struct {
+		s       diskspace.Status
+		percent int
+		want    int64
+	}{
+		{diskspace.Status{Free: 300, Total: 1000}, 20, -100},
+		{diskspace.Status{Free: 150, Total: 1000}, 20, 50},
+		{diskspace.Status{Free: 150, Total: 1000}, 0, -150},
+		{diskspace.Status{Free: 10, Total: 1000, State: diskspace.Low, NeedFree: 60}, 0, 50},
+	} {
+		if got := retainedShortfall(c.s, c.percent); got != c.want {
+			t.Errorf("%+v: got a shortfall of %d bytes for %d%%, want %d", c.s, got, c.percent, c.want)
+		}
+	}
+}
+
+// TestPurgedBeforeTheDeletion checks that a topic that is purged before this broker learns of its deletion is not retained.
+func TestPurgedBeforeTheDeletion(t *testing.T) {
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
+	for i := range 2 {
+		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
+	}
+	d.Purge(topicA)
+	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 2},
+		RetainedLog{Topic: "t", TopicID: topicA, Partition: 1, Partitions: 2}); err != nil {
+		t.Fatal(err)
+	}
+	if kept := d.RetainedLogs(); len(kept) != 0 {
+		t.Errorf("got retained logs %+v, want none", kept)
+	}
+	if _, exists := d.DirectoryOf(kafka.TopicPartition{Topic: "t"}); exists {
+		t.Error("partition still exists")
+	}
+	if err := d.Close(1); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,262 @@
+package logdirs
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// Run performs the background tasks of the log directories until ctx is done. It recovers logs after an unclean shutdown, writes checkpoints, flushes
+// logs, applies retention, removes deleted directories, and handles failed and full disks. Call Run once, and call Close after it returns.
+func (d *Dirs) Run(ctx context.Context) {
+	var work sync.WaitGroup
+	for _, dir := range d.dirs {
+		work.Go(func() { d.awaitConfig(ctx); d.recoverAll(ctx, dir) })
+	}
+	work.Go(func() { d.flushWanted(ctx) })
+	work.Go(func() { d.runDirCreator(ctx) })
+	work.Go(func() { d.awaitConfig(ctx); d.runRetention(ctx) })
+	work.Go(func() { d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, d.expireProducers) })
+	work.Go(func() {
+		d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
+			d.flushOld(ctx)
+			d.expediteRetention()
+			d.runPendingDeletes()
+			d.reopenExhausted()
+			d.retryPendingDirs()
+			d.retryFailedOpens(ctx)
+			d.findVanished()
+			d.retryInventories()
+		})
+	})
+	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.maintainRetained) }) // separate, because it waits for fsyncs
+	work.Go(func() { d.runCleaners(ctx) })
+	d.runCheckpoints(ctx)
+	work.Wait()
+}
+
+func (d *Dirs) awaitConfig(ctx context.Context) {
+	if d.o.AwaitConfig != nil {
+		d.o.AwaitConfig(ctx)
+	}
+}
+
+// runCheckpoints periodically writes the checkpoints, and handles directory failures.
+func (d *Dirs) runCheckpoints(ctx context.Context) {
+	tick := func(every time.Duration) clock.Timer { return d.o.Clock.NewTimer(every) }
+	high, recovery, start := tick(d.o.Times.HighWatermark), tick(d.o.Times.RecoveryPoint), tick(d.o.Times.LogStart)
+	defer high.Stop()
+	defer recovery.Stop()
+	defer start.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case dir := <-d.failures:
+			d.handleFailure(dir)
+		case <-high.C():
+			d.checkpointAll(checkpoint.HighWatermark)
+			high.Reset(d.o.Times.HighWatermark)
+		case <-recovery.C():
+			d.checkpointAll(checkpoint.RecoveryPoint)
+			recovery.Reset(d.o.Times.RecoveryPoint)
+		case <-start.C():
+			d.checkpointAll(checkpoint.LogStart)
+			start.Reset(d.o.Times.LogStart)
+		}
+	}
+}
+
+// every calls f after the delay first, and then again interval after each call returns.
+func (d *Dirs) every(ctx context.Context, first, interval time.Duration, f func()) {
+	timer := d.o.Clock.NewTimer(first)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+		}
+		f()
+		timer.Reset(interval)
+	}
+}
+
+// recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean.
+func (d *Dirs) recoverAll(ctx context.Context, dir *directory) {
+	if dir.clean {
+		return
+	}
+	todo := d.listAll(func(e *logEntry) bool { return e.parent == dir && e.log.Load() == nil })
+	if len(todo) == 0 {
+		return
+	}
+	from := d.o.Clock.Now()
+	d.o.Logger.Info("recovering logs after unclean shutdown", "path", dir.Path, "logs", len(todo))
+	parallel(todo, d.tuning.Load().RecoveryThreads, func(e *logEntry) error {
+		if ctx.Err() == nil {
+			_, _ = d.open(e) // open logs any error.
+		}
+		return nil
+	})
+	d.o.Logger.Info("log recovery complete", "path", dir.Path, "logs", len(todo), "took", d.o.Clock.Now().Sub(from))
+}
+
+// parallel calls f for every entry, with at most concurrency calls in flight.
+func parallel(all []*logEntry, concurrency int, f func(*logEntry) error) error {
+	var (
+		work sync.WaitGroup
+		mu   sync.Mutex
+		errs []error
+	)
+	next := make(chan *logEntry)
+	for range max(concurrency, 1) {
+		work.Go(func() {
+			for e := range next {
+				if err := f(e); err != nil {
+					mu.Lock()
+					errs = append(errs, err)
+					mu.Unlock()
+				}
+			}
+		})
+	}
+	for _, e := range all {
+		next <- e
+	}
+	close(next)
+	work.Wait()
+	return errors.Join(errs...)
+}
+
+// noteUnflushed queues a log for a background flush. The log's locks are held.
+func (d *Dirs) noteUnflushed(l *storage.Log) {
+	d.mu.Lock()
+	d.unflushed[l] = true
+	d.mu.Unlock()
+	signal(d.wake)
+}
+
+// signal wakes the current or next receiver on c without blocking.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default: // A signal is already pending.
+	}
+}
+
+// flushWanted flushes logs that have rolled a segment, so that a crash leaves little to
+// recover (UnifiedLog.roll). It also flushes truncated logs. The truncation is already
+// durable, and the flush syncs the remaining records and removes the truncation marker.
+func (d *Dirs) flushWanted(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.wake:
+		}
+		for l := d.nextUnflushed(); l != nil && ctx.Err() == nil; l = d.nextUnflushed() {
+			_ = l.Flush() // logFailed handles a failure.
+		}
+	}
+}
+
+func (d *Dirs) nextUnflushed() *storage.Log {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for l := range d.unflushed {
+		delete(d.unflushed, l)
+		return l
+	}
+	return nil
+}
+
+// flushOld flushes the logs whose flush.ms has elapsed. Without that config, a log is flushed when it rolls and when it is closed, and durability
+// relies on replication.
+func (d *Dirs) flushOld(ctx context.Context) {
+	if !d.flushes.Load() {
+		return
+	}
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.Config().FlushesByTime() }) {
+		l, now := e.log.Load(), d.nowMs()
+		if l.LogEnd() == l.RecoveryPoint() {
+			e.flushedMs.Store(now)
+			continue
+		}
+		if now-e.flushedMs.Load() < l.Config().FlushMs || ctx.Err() != nil || l.Err() != nil {
+			continue
+		}
+		if l.Flush() == nil {
+			e.flushedMs.Store(now)
+		}
+	}
+}
+
+// Close flushes and closes all logs and writes the checkpoints. In each directory whose logs are all clean, it writes the clean shutdown marker with
+// the broker's last epoch. Run must have returned.
+func (d *Dirs) Close(epoch kafka.BrokerEpoch) error {
+	d.createPendingDirs(context.Background())
+	var errs []error
+	for _, dir := range d.dirs {
+		errs = append(errs, d.closeDirectory(dir, epoch))
+	}
+	return errors.Join(append(errs, d.unlock())...)
+}
+
+// closeConcurrency is the number of logs per directory that are closed concurrently. Closing mostly waits for fsyncs, and a journaling file system
+// commits concurrent fsyncs together. The number is limited because each waiting fsync occupies an OS thread.
+const closeConcurrency = 64
+
+// dirtyLogs returns the number of logs that have unflushed records.
+func dirtyLogs(all []*logEntry) (n int) {
+	for _, e := range all {
+		if l := e.log.Load(); l != nil && l.LogEnd() != l.RecoveryPoint() {
+			n++
+		}
+	}
+	return n
+}
+
+// closeDirectory closes the logs of one directory and makes them durable. If many logs have unflushed records, it first writes all of them back in
+// one call, which leaves little work for the fsyncs. The recovery points still depend only on the result of each fsync.
+func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
+	all := d.listAll(func(e *logEntry) bool { return e.parent == dir })
+	if dirtyLogs(all) >= closeConcurrency {
+		_ = vfs.WriteBack(d.o.FS, dir.Path) // The fsync of each log reports any write error.
+	}
+	err := parallel(all, closeConcurrency, func(e *logEntry) error {
+		l := e.log.Load()
+		if l == nil && e.restored && !e.clean {
+			l, _ = d.open(e) // The log was restored but never opened, so it still needs recovery.
+		}
+		if l != nil {
+			return l.Close()
+		}
+		return nil
+	})
+	if dir.offline() != nil {
+		return nil // Nothing can be written, and the owner already knows of the failure.
+	}
+	clean := err == nil
+	for _, e := range all {
+		l := e.log.Load()
+		clean = clean && (l == nil && e.clean || l != nil && l.Err() == nil)
+	}
+	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
+		err = errors.Join(err, d.writeCheckpoint(dir, name, false))
+	}
+	if dir.inventory != nil {
+		d.inventoryWritten(dir, dir.inventory.sync())
+	}
+	if err != nil || !clean {
+		return err
+	}
+	return checkpoint.WriteCleanShutdown(d.o.FS, dir.Path, epoch)
+}

@@ -1,0 +1,109 @@
+package logdirs
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
+)
+
+// low reports whether the directory's disk is low on space or full.
+func (dir *directory) low() bool {
+	return dir.disk != nil && dir.disk.Status().State != diskspace.Enough
+}
+
+// stalled reports whether an operation on the directory's disk has exceeded the stall timeout.
+func (dir *directory) stalled() bool { return dir.disk != nil && dir.disk.Status().Unresponsive }
+
+// DiskFaults returns the online directories that are stalled, low on space or full, in the order of log.dirs. It acquires no lock.
+func (d *Dirs) DiskFaults() (stalled, low, full []kafka.DirectoryID) {
+	for _, dir := range d.dirs {
+		if dir.disk == nil || dir.failure.Load() != nil {
+			continue
+		}
+		s := dir.disk.Status()
+		if s.Unresponsive {
+			stalled = append(stalled, dir.ID)
+		}
+		switch s.State {
+		case diskspace.Low:
+			low = append(low, dir.ID)
+		case diskspace.Full:
+			full = append(full, dir.ID)
+		}
+	}
+	return stalled, low, full
+}
+
+// hasInodes reports whether the directory's disk has enough free inodes for new logs. It refreshes the disk status, because a thousand partitions can
+// be created between two periodic checks.
+func (dir *directory) hasInodes() bool {
+	if dir.disk == nil {
+		return true
+	}
+	s := dir.disk.Refresh()
+	return !s.LowOnInodes()
+}
+
+// RemoveDeleted removes the deleted partition directories from a log directory that no broker has open. A node that starts on a full disk calls it
+// before waiting for space, because nothing else would free any.
+func RemoveDeleted(fs vfs.FS, path string) error {
+	lock, err := fs.Lock(fs.PathJoin(path, nodedir.LockFile))
+	if err != nil {
+		return fmt.Errorf("lock log directory %s: %w", path, err)
+	}
+	names, err := fs.List(path)
+	for _, name := range names {
+		if _, kind := parseDirName(name); kind == deleting {
+			err = errors.Join(err, fs.RemoveAll(fs.PathJoin(path, name)))
+		}
+	}
+	return errors.Join(err, lock.Close())
+}
+
+// minFree is the free space, in bytes, that an unmonitored disk needs before its logs are reopened after it was full. With less, they would fail
+// again on the next append. A small disk needs 1/freeShare of its capacity instead.
+const (
+	minFree   = 64 << 20
+	freeShare = 8
+)
+
+// canReopen reports whether a log that ran out of disk space can be reopened. DirCreated is true if the log has a directory. Such a log is reopened
+// for reads on a monitored disk that is still low on space, because writers are rejected there until space is available.
+func (d *Dirs) canReopen(dir *directory, dirExists bool) bool {
+	if !dirExists && !dir.hasInodes() {
+		return false
+	}
+	if dir.disk != nil && dir.disk.Status().State != diskspace.Enough {
+		return true
+	}
+	usage, err := d.o.FS.GetDiskUsage(dir.Path)
+	return err == nil && usage.AvailBytes >= min(minFree, usage.TotalBytes/freeShare)
+}
+
+// betterThan reports whether dir is a better location for a new log than another directory. It prefers a directory that is not cordoned, then one
+// that has enough space, and then the one with fewer logs. Dirs.mu must be held.
+func (dir *directory) betterThan(than *directory) bool {
+	if cordoned := dir.cordoned.Load(); cordoned != than.cordoned.Load() {
+		return !cordoned
+	}
+	if low := dir.low(); low != than.low() {
+		return !low
+	}
+	return dir.logs < than.logs
+}
+
+// canClean reports whether a compaction may write the given number of bytes. A compaction frees at least as much as it writes, but only afterwards.
+// On a disk that is low on space, it may use at most half of the free space.
+func (dir *directory) canClean(bytes int64) bool {
+	return !dir.low() || bytes <= dir.disk.Status().Free/2
+}
+
+// LowOnSpace reports whether the log directory at a path rejects produce requests for lack of disk space.
+func (d *Dirs) LowOnSpace(path string) bool {
+	return slices.ContainsFunc(d.dirs, func(dir *directory) bool { return dir.Path == path && dir.low() })
+}

@@ -1,0 +1,72 @@
+package logdirs
+
+import (
+	"time"
+
+	"kvorum/broker/storage"
+)
+
+const (
+	// minUncleanableBackoff is the initial delay before a failed compaction is retried. The delay doubles up to maxUncleanableBackoff, because each
+	// attempt reads the log up to the point of failure.
+	minUncleanableBackoff = time.Minute
+	maxUncleanableBackoff = time.Hour
+)
+
+// uncleanable is the state of a log whose compaction failed for a reason other than a lack of disk space or file descriptors
+// (LogCleanerManager.markPartitionUncleanable). Apache Kafka does not retry such a log until the next restart.
+type uncleanable struct {
+	files storage.SegmentSet // the inactive segments at the time of the failure
+	cause string             // the last error that was logged
+	again time.Time          // time of the next retry, unless the segments change earlier
+	pause time.Duration
+	bytes int64 // dirty bytes
+}
+
+// markUncleanable records that the compaction of a log failed. It logs the error unless it is the same as the previous one.
+func (d *Dirs) markUncleanable(l *storage.Log, bytes int64, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	u := d.cleaner.failed[l]
+	if u == nil {
+		u = &uncleanable{pause: minUncleanableBackoff / 2}
+		d.cleaner.failed[l] = u
+	}
+	u.pause = min(2*u.pause, maxUncleanableBackoff)
+	u.files, u.bytes, u.again = l.InactiveSegments(), bytes, d.o.Clock.Now().Add(u.pause)
+	if cause := err.Error(); cause != u.cause {
+		u.cause = cause
+		d.o.Logger.Error("cannot compact log, will retry periodically and when its segments change",
+			"partition", l.Partition().String(), "error", err)
+	}
+}
+
+// inBackoff reports whether the compaction of a log has failed and must not be retried yet. bytes is the log's current number of dirty bytes.
+func (d *Dirs) inBackoff(l *storage.Log, bytes int64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	u := d.cleaner.failed[l]
+	if u == nil {
+		return false
+	}
+	u.bytes = bytes
+	if !l.InactiveSegments().Extends(u.files) {
+		delete(d.cleaner.failed, l)
+		return false
+	}
+	return d.o.Clock.Now().Before(u.again)
+}
+
+// countUncleanable returns the number of uncleanable logs and their dirty bytes. It drops logs that were removed or no longer use compaction. d.mu
+// must be held.
+func (d *Dirs) countUncleanable() (logs int, bytes int64) {
+	for l, u := range d.cleaner.failed {
+		if h := d.partitions[l.Partition()]; h == nil || h.log.Load() != l || !l.Config().Compact {
+			delete(d.cleaner.failed, l)
+			continue
+		}
+		logs++
+		bytes += u.bytes
+	}
+	return logs, bytes
+}

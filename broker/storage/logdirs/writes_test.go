@@ -1,0 +1,104 @@
+package logdirs
+
+import (
+	"errors"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// countOps returns a file system that counts the operations of one kind on paths that contain name.
+func countOps(fsys vfs.FS, kind errorfs.OpKind, name string) (vfs.FS, *atomic.Int32) {
+	n := new(atomic.Int32)
+	return errorfs.Wrap(fsys, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == kind && strings.Contains(op.Path, name) {
+			n.Add(1)
+		}
+		return nil
+	})), n
+}
+
+func TestTheTopicIDIsSyncedOnceBeforeTheFirstRecord(t *testing.T) {
+	for _, start := range []kafka.Offset{0, 100} {
+		fsys, syncs := countOps(pebblevfs.NewMem(), errorfs.OpFileSync, checkpoint.PartitionMetadata)
+		d := mustOpenDirs(t, dirsOptions(t, fsys, "/a"))
+		l := mustCreate(t, d, part("t", 0))
+		if start > 0 {
+			if err := l.TruncateFullyAndStartAt(start); err != nil {
+				t.Fatal(err)
+			}
+		}
+		appendN(t, l, 1, 1, 10, 0)
+		beforeFlush := syncs.Load()
+		if err := d.Close(1); err != nil || beforeFlush != 1 || syncs.Load() != 1 {
+			t.Errorf("start offset %d: %d fsyncs before the flush and %d after it, want 1 and 1 (%v)", start, beforeFlush, syncs.Load(), err)
+		}
+	}
+}
+
+func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
+	fsys, writes := countOps(pebblevfs.NewMem(), errorfs.OpRename, checkpoint.RecoveryPoint)
+	d := mustOpenDirs(t, dirsOptions(t, fsys, "/a"))
+	var purged []RetainedLog
+	for i := range 5 {
+		l := mustCreate(t, d, part("purged", i))
+		appendN(t, l, 1, 1, 10, 0)
+		if err := errors.Join(l.Flush(), mustCreate(t, d, part("empty", i)).CreateDir()); err != nil {
+			t.Fatal(err)
+		}
+		purged = append(purged, RetainedLog{Topic: "purged", TopicID: topicA, Partition: kafka.PartitionID(i)})
+	}
+	d.refreshCheckpoints(d.dirs[0])
+	writes.Store(0)
+	for i := range 5 {
+		if err := d.Stray(part("empty", i)); err != nil || writes.Load() != 0 {
+			t.Fatalf("%d checkpoint writes for a log without records, want 0 (%v)", writes.Load(), err)
+		}
+	}
+	d.Purge(topicA)
+	if err := d.DeleteAndRetain(1000, purged...); err != nil || writes.Load() != 1 {
+		t.Errorf("%d checkpoint writes for a purged topic, want 1 (%v)", writes.Load(), err)
+	}
+	if err := d.Close(1); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRemovalsDoNotRetryAFailedInventoryWrite(t *testing.T) {
+	var full bool
+	var failedWrites int
+	mem := pebblevfs.NewMem()
+	o := dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if full && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, inventoryFile) {
+			failedWrites++
+			return syscall.ENOSPC
+		}
+		return nil
+	})), "/a")
+	o.Lost = func(kafka.TopicPartition, storage.Loss) {}
+	d := mustOpenDirs(t, o)
+	for i := range 5 {
+		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 10, 0)
+	}
+	full = true
+	if err := d.Delete(part("t", 0), part("t", 1), part("t", 2), part("t", 3)); err != nil || failedWrites != 1 {
+		t.Errorf("%d failed writes, want 1 (%v)", failedWrites, err)
+	}
+	full = false
+	d.retryInventories()
+	if inv, _, err := readInventory(mem, "/a"); err != nil || len(inv.entries) != 1 {
+		t.Errorf("the inventory after the retry: %+v, %v", inv, err)
+	}
+	if err := d.Close(1); err != nil {
+		t.Fatal(err)
+	}
+}

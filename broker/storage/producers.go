@@ -1,0 +1,35 @@
+package storage
+
+import "kvorum/broker/storage/producer"
+
+// InheritProducers takes over the verification guards of the log that l replaces. Verification requests may be in flight for batches that will be appended
+// with those guards.
+func (l *Log) InheritProducers(old *Log) {
+	old.producing.Lock()
+	defer old.producing.Unlock()
+	l.producing.Lock()
+	defer l.producing.Unlock()
+	l.producers.Inherit(old.producers)
+	l.producers.RestoreBatches(old.producers.Entries()) // The copy lacks batches that were compacted or deleted.
+}
+
+// Producers returns the state of the partition's producers, for DescribeProducers.
+func (l *Log) Producers() []producer.Entry {
+	l.producing.Lock()
+	defer l.producing.Unlock()
+	return l.producers.Entries()
+}
+
+// ExpireProducers removes the producers that have been idle for producer.id.expiration.ms, and returns their number.
+func (l *Log) ExpireProducers(nowMs int64) int {
+	l.producing.Lock()
+	defer l.producing.Unlock()
+	return l.producers.Expire(nowMs)
+}
+
+// SetProducerExpiration changes producer.id.expiration.ms.
+func (l *Log) SetProducerExpiration(ms int64) {
+	l.producing.Lock()
+	defer l.producing.Unlock()
+	l.producers.SetExpiration(ms)
+}

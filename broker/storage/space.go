@@ -1,0 +1,47 @@
+package storage
+
+import "kvorum/internal/diskspace"
+
+// As a disk fills up, writers are rejected in stages, least essential first:
+//
+//	enough  All writes are accepted.
+//	low     Produce requests and moves into the directory are rejected. Pending
+//	        deletions run immediately, and retention is checked more often.
+//	full    Follower appends are also rejected. The followers fall behind, leave
+//	        the ISR, and catch up once there is space. The reserve is released
+//	        for checkpoints, deletions and coordinator records.
+//	below coordinatorMinFree
+//	        Coordinator records are also rejected, so that no log fails in the
+//	        middle of a batch.
+
+// Writer identifies the source of a write to a log.
+type Writer uint8
+
+// The writers, in the order in which they are rejected as a disk fills up.
+const (
+	Clients Writer = iota
+	Moves
+	Followers
+	Coordinators
+)
+
+// coordinatorMinFree is the free space, in bytes, that a coordinator's append requires. It covers a few batches, plus the index entries and
+// checkpoints that are written before the next disk check.
+const coordinatorMinFree = 1 << 20
+
+// hasSpace reports whether w may write to a disk with status s.
+func hasSpace(w Writer, s diskspace.Status) bool {
+	switch w {
+	case Clients, Moves:
+		return s.State == diskspace.Enough
+	case Followers:
+		return s.State != diskspace.Full
+	default:
+		return s.State != diskspace.Full || s.Free >= coordinatorMinFree
+	}
+}
+
+// HasSpaceFor reports whether the log's disk has enough space for w to write the given number of bytes. It makes a system call only near the limit.
+func (l *Log) HasSpaceFor(w Writer, bytes int) bool {
+	return l.options.Disk == nil || hasSpace(w, l.options.Disk.RecordWrite(int64(bytes)))
+}
