@@ -58,59 +58,6 @@ type Partition struct {
 	End   *int64 `json:"end,omitempty"`
 }
 
-// NewTopic specifies a topic to create. Set Partitions or ReplicationFactor to -1 for the cluster's default.
-type NewTopic struct {
-	Name              string
-	Partitions        int
-	ReplicationFactor int
-	Configs           map[string]string
-}
-
-// Create creates topics. If dryRun is set, it only validates them. If only some topics are rejected, the error is Failures.
-func (t *Client) Create(ctx context.Context, topics []NewTopic, dryRun bool) error {
-	if dryRun || slices.ContainsFunc(topics, func(n NewTopic) bool { return slices.Contains(slices.Collect(maps.Values(n.Configs)), "") }) {
-		return t.createEach(ctx, topics, dryRun)
-	}
-	req := &kafka.CreateTopicsRequest{}
-	for _, n := range topics {
-		c := kafka.TopicConfig{Topic: n.Name, NumPartitions: n.Partitions, ReplicationFactor: n.ReplicationFactor}
-		for _, key := range slices.Sorted(maps.Keys(n.Configs)) {
-			c.ConfigEntries = append(c.ConfigEntries, kafka.ConfigEntry{ConfigName: key, ConfigValue: n.Configs[key]})
-		}
-		req.Topics = append(req.Topics, c)
-	}
-	within, cancel := t.Cluster.WithinForwarded(ctx)
-	defer cancel()
-	resp, err := t.client.CreateTopics(within, req)
-	if err != nil {
-		return fmt.Errorf("create topics: %w", err)
-	}
-	return topicFailures("create", resp.Errors)
-}
-
-// createEach creates topics with franz-go. kafka-go waits for a topic to appear even in a dry run, and it sends an empty config value as null.
-func (t *Client) createEach(ctx context.Context, topics []NewTopic, dryRun bool) error {
-	create := t.Cluster.Admin.CreateTopics
-	if dryRun {
-		create = t.Cluster.Admin.ValidateCreateTopics
-	}
-	errs := map[string]error{}
-	for _, n := range topics {
-		configs := map[string]*string{}
-		for key, value := range n.Configs {
-			configs[key] = &value
-		}
-		within, cancel := t.Cluster.Within(ctx)
-		responses, err := create(within, int32(n.Partitions), int16(n.ReplicationFactor), configs, n.Name)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("create topic %s: %w", n.Name, err)
-		}
-		errs[n.Name] = failure.WithMessage(responses[n.Name].Err, responses[n.Name].ErrMessage)
-	}
-	return topicFailures("create", errs)
-}
-
 // Delete deletes topics. RestoreTopic can undo a deletion while the brokers retain the topic. If only some deletions fail, the error is Failures.
 func (t *Client) Delete(ctx context.Context, names []string) error {
 	within, cancel := t.Cluster.WithinForwarded(ctx)

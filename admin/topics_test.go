@@ -1,0 +1,67 @@
+package admin_test
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin"
+	"kvorum/broker/kvorumtest"
+)
+
+func TestCreateTopics(t *testing.T) {
+	ctx, cluster := t.Context(), kvorumtest.StartCluster(t, 1)
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 20 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	topics := c.Topics()
+	defer topics.Close()
+
+	t.Run("a dry run sends the same request", func(t *testing.T) {
+		requests := make(chan kmsg.CreateTopicsRequest, 10)
+		defer cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.CreateTopics}, Delay: 1, Match: func(r kmsg.Request) bool {
+			requests <- *r.(*kmsg.CreateTopicsRequest)
+			return false
+		}}).Remove()
+		wanted := []admin.NewTopic{
+			{Name: "valid", Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"leader.replication.throttled.replicas": ""}},
+			{Name: "invalid", Partitions: 1, ReplicationFactor: 2},
+		}
+		for count, dryRun := range []bool{true, false} {
+			var failed admin.Failures
+			if err := topics.Create(ctx, wanted, dryRun); !errors.As(err, &failed) || len(failed) != 1 || !errors.Is(err, kerr.InvalidReplicationFactor) {
+				t.Fatalf("dry run %v: got %v", dryRun, err)
+			}
+			if listed, err := topics.List(ctx, false); err != nil || len(listed) != count {
+				t.Errorf("dry run %v: got topics %v, %v", dryRun, listed, err)
+			}
+		}
+		dry, executed := <-requests, <-requests
+		if dry.ValidateOnly = false; !reflect.DeepEqual(dry, executed) {
+			t.Errorf("the dry run sent %+v, and the real run %+v", dry, executed)
+		}
+	})
+	for _, code := range []*kerr.Error{kerr.ThrottlingQuotaExceeded, kerr.NotController} {
+		t.Run("retries after "+code.Message, func(t *testing.T) {
+			fault := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.CreateTopics}, Times: 1, Error: code})
+			if err := topics.Create(ctx, []admin.NewTopic{{Name: code.Message, Partitions: 1, ReplicationFactor: 1}}, false); err != nil || fault.Count() != 1 {
+				t.Errorf("got %v after %d faults", err, fault.Count())
+			}
+			if _, err := topics.Metadata(ctx, code.Message); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	t.Run("waits until the topic is visible", func(t *testing.T) {
+		fault := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Metadata}, Times: 3, Error: kerr.UnknownTopicOrPartition})
+		if err := topics.Create(ctx, []admin.NewTopic{{Name: "late", Partitions: 1, ReplicationFactor: 1}}, false); err != nil || fault.Count() != 3 {
+			t.Errorf("got %v after %d responses without the topic", err, fault.Count())
+		}
+	})
+}
