@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/testrepo"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
@@ -18,9 +19,9 @@ import (
 )
 
 // The logs and checkpoints that Apache Kafka wrote are stored in the packages that parse them.
-const (
-	goldenLogs        = "../../protocol/batch/testdata/golden"
-	goldenCheckpoints = "../../metadatalog/image/testdata/golden"
+var (
+	goldenLogs        = testrepo.Path("protocol/batch/testdata/golden")
+	goldenCheckpoints = testrepo.Path("metadatalog/image/testdata/golden")
 )
 
 // apacheDir arranges the golden files of one run in the directory layout of an Apache Kafka controller.
@@ -213,7 +214,11 @@ func TestStoreOfAController(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := store.ImportDir(nil, source); err != nil {
+	batches, err := os.ReadFile(filepath.Join(source, "00000000000000000000.log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := store.Append(metadatalog.Append{Batches: batches, Sync: true}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Open(dir); !errors.Is(err, metadatalog.ErrLocked) || !strings.Contains(err.Error(), "stop it") {

@@ -58,7 +58,7 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 // timeLayouts are the accepted timestamp formats. A time without a zone is UTC.
 var timeLayouts = []string{time.RFC3339Nano, "2006-01-02T15:04:05.999", "2006-01-02T15:04", "2006-01-02"}
 
-// ParseTimestamp parses the time in a position, which may be relative to now.
+// ParseTimestamp converts a date, a time, a number or a negative duration from now to Unix milliseconds.
 func ParseTimestamp(text string, now time.Time) (int64, error) {
 	if rest, ok := strings.CutPrefix(text, "-"); ok {
 		if d, err := time.ParseDuration(rest); err == nil {

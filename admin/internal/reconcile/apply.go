@@ -32,14 +32,14 @@ const checkConcurrency = 8
 // Check validates the changes that the cluster can validate without applying them, and reads the passwords. The error is Failures, keyed by the name
 // of the topic, quota or user.
 func (d *Applier) Check(ctx context.Context) error {
-	topics := topics.NewClient(d.Cluster)
-	defer topics.Close()
+	client := topics.NewClient(d.Cluster)
+	defer client.Close()
 	failed, errs := failure.Failures{}, make([]error, len(d.Plan.Topics))
 	group := errgroup.Group{}
 	group.SetLimit(checkConcurrency)
 	for i, change := range d.Plan.Topics {
 		group.Go(func() error {
-			errs[i] = applyTopicChange(ctx, topics, change, true)
+			errs[i] = applyTopicChange(ctx, client, change, true)
 			return nil
 		})
 	}
@@ -71,22 +71,22 @@ func (d *Applier) Check(ctx context.Context) error {
 // Apply makes all changes of a checked plan except reassignments. It creates ACLs before topics, so that a new topic is never unprotected, and it
 // deletes last. A failed change does not stop the others; planning again from the same files finds the remaining changes.
 func (d *Applier) Apply(ctx context.Context) error {
-	topics := topics.NewClient(d.Cluster)
-	defer topics.Close()
+	client := topics.NewClient(d.Cluster)
+	defer client.Close()
 	d.users(ctx, false)
 	d.acls(ctx, false)
 	for _, q := range d.Plan.Quotas {
 		d.Done(q.Action, "quota of "+security.QuotaEntity(q.QuotaEntity).String(), d.quota(ctx, q, false))
 	}
-	d.create(ctx, topics)
+	d.create(ctx, client)
 	for _, change := range d.Plan.Topics {
 		if change.Action == declared.Change {
-			d.Done(change.Action, "topic "+change.Name, applyTopicChange(ctx, topics, change, false))
+			d.Done(change.Action, "topic "+change.Name, applyTopicChange(ctx, client, change, false))
 		}
 	}
 	for _, change := range d.Plan.Topics {
 		if change.Action == declared.Delete {
-			d.Done(change.Action, "topic "+change.Name, topics.Delete(ctx, []string{change.Name}))
+			d.Done(change.Action, "topic "+change.Name, client.Delete(ctx, []string{change.Name}))
 		}
 	}
 	d.users(ctx, true)

@@ -46,9 +46,9 @@ func forecastDeletions(ctx context.Context, c *conn.Cluster, plan *declared.Plan
 			names = append(names, change.Name)
 		}
 	}
-	topics := topics.NewClient(c)
-	defer topics.Close()
-	forecasts := undelete.ForecastRestore(ctx, topics, names)
+	client := topics.NewClient(c)
+	defer client.Close()
+	forecasts := undelete.ForecastRestore(ctx, client, names)
 	for _, change := range plan.Topics {
 		if forecast, deleted := forecasts[change.Name]; deleted {
 			change.DataLoss[0] += "; it " + forecast.String()
@@ -78,10 +78,10 @@ func State(ctx context.Context, c *conn.Cluster, needs declared.Needs) (*declare
 
 // declaredTopics reads the topics that needed selects, or all topics if needed is nil.
 func declaredTopics(ctx context.Context, c *conn.Cluster, state *declared.State, needed func(string) bool) error {
-	topics := topics.NewClient(c)
-	defer topics.Close()
+	client := topics.NewClient(c)
+	defer client.Close()
 	state.Topics = map[string]declared.TopicState{}
-	listed, err := topics.List(ctx, true)
+	listed, err := client.List(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func declaredTopics(ctx context.Context, c *conn.Cluster, state *declared.State,
 	if len(names) == 0 {
 		return nil
 	}
-	described, err := topics.Describe(ctx, names)
+	described, err := client.Describe(ctx, names)
 	if err != nil && !errors.As(err, new(failure.Failures)) { // Failures means that some topics were just deleted
 		return err
 	}

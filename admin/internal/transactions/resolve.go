@@ -57,7 +57,7 @@ func Resolve(ctx context.Context, c *conn.Cluster, dryRun, commit bool, ids ...s
 	return ids, failed.Err()
 }
 
-// WriteMarker sends a WriteTxnMarkers request and returns the error in its response.
+// WriteMarker is Mark with the client and the timeout of c.
 func WriteMarker(ctx context.Context, c *conn.Cluster, m kadm.TxnMarkers) error {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
