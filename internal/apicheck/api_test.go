@@ -1,6 +1,7 @@
 package apicheck
 
 import (
+	"flag"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -8,26 +9,59 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
 )
 
-// release is the commit whose API must keep working.
-const release = "9e5e26f"
+// releases are the commits whose API must keep working.
+var releases = flag.String("releases", "9c5ee7c,9e5e26f", "comma-separated commits to compare with")
+
+// superseded lists the incompatible changes that a later release has already shipped, and that cannot be undone without breaking that release.
+var superseded = map[string][]string{
+	"9c5ee7c": { // 9e5e26f added slice or map fields to both types, and supports later metadata versions.
+		"kvorum/admin: GroupMember: old is comparable, new is not",
+		"kvorum/migration/kraft: Controller: old is comparable, new is not",
+		"kvorum/metadatalog/image: MaxMetadataVersion: value changed from 30 to 33",
+	},
+}
 
 const repository = "../.."
 
-var public = []string{"kvorum/admin", "kvorum/broker/kvorumtest"}
+// public includes protocol/errors, which no signature mentions, because callers need it to inspect the errors that admin returns.
+var public = []string{"kvorum/admin", "kvorum/broker/kvorumtest", "kvorum/protocol/errors"}
 
 func TestAPIIsCompatibleWithTheRelease(t *testing.T) {
-	released := load(t, checkOut(t, release))
-	exposed := exposedNames(released, public)
-	if len(exposed) <= len(public) {
-		t.Fatalf("found exposed names in only %d packages; the public packages also expose types of other packages", len(exposed))
+	for release := range strings.SplitSeq(*releases, ",") {
+		t.Run(release, func(t *testing.T) {
+			released := load(t, checkOut(t, release))
+			exposed := exposedNames(released, public)
+			if len(exposed) <= len(public) {
+				t.Fatalf("found exposed names in only %d packages; the public packages also expose types of other packages", len(exposed))
+			}
+			for _, change := range incompatibleChanges(exposed, released, load(t, repository)) {
+				if !slices.Contains(superseded[release], change) {
+					t.Errorf("incompatible with %s: %s", release, change)
+				}
+			}
+			checkProgram(t, released)
+		})
 	}
-	for _, change := range incompatibleChanges(exposed, released, load(t, repository)) {
-		t.Errorf("incompatible with %s: %s", release, change)
+}
+
+// checkProgram type-checks admin/released_test.go against a release. The tests of admin run that program against this commit, and this check keeps
+// the program from being adapted to a newer API.
+func checkProgram(t *testing.T, released tree) {
+	t.Helper()
+	fset := token.NewFileSet()
+	file, err := parser.ParseFile(fset, filepath.Join(repository, "admin", "released_test.go"), nil, 0)
+	if err == nil {
+		_, err = (&types.Config{Importer: released}).Check("program", fset, []*ast.File{file}, nil)
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }
 

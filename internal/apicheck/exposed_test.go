@@ -91,8 +91,9 @@ func (n names) addType(t types.Type) {
 }
 
 // incompatibleChanges runs apidiff on the exposed names of each package. apidiff alone would miss most of them, because it compares a type of
-// another package only by name.
+// another package only by name. It modifies current.
 func incompatibleChanges(exposed names, released, current tree) []string {
+	undoMoves(exposed, released, current)
 	var changes []string
 	for _, path := range slices.Sorted(maps.Keys(exposed)) {
 		if current[path] == nil {
@@ -110,3 +111,39 @@ func incompatibleChanges(exposed names, released, current tree) []string {
 
 // subject matches the package-level name with which an apidiff message starts, as in "T.Field: removed" and "(*T).Method: removed".
 var subject = regexp.MustCompile(`\w+`)
+
+// undoMoves gives each type that has moved to another package, and left an alias behind, its released package and name in current. apidiff would
+// otherwise report every use of the type as a change, and would not compare its fields and methods.
+func undoMoves(exposed names, released, current tree) {
+	for _, path := range slices.Sorted(maps.Keys(exposed)) {
+		if current[path] == nil {
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(exposed[path])) {
+			before, _ := released[path].Scope().Lookup(name).(*types.TypeName)
+			alias, _ := current[path].Scope().Lookup(name).(*types.TypeName)
+			if before == nil || before.IsAlias() || alias == nil || !alias.IsAlias() {
+				continue
+			}
+			moved, ok := types.Unalias(alias.Type()).(*types.Named)
+			if !ok {
+				continue
+			}
+			// An alias for another exposed type is not a move. It merges two types, which breaks a type switch that lists both.
+			if target := moved.Obj(); target.Pkg() != nil && !exposed[target.Pkg().Path()][target.Name()] {
+				from := target.Pkg().Scope()
+				rename(target, current[path], name)
+				// An unexported type, such as the element of an exported slice type, moves along without an alias.
+				for name := range exposed[path] {
+					if hidden, ok := from.Lookup(name).(*types.TypeName); ok && !hidden.Exported() {
+						rename(hidden, current[path], name)
+					}
+				}
+			}
+		}
+	}
+}
+
+func rename(t *types.TypeName, pkg *types.Package, name string) {
+	*t = *types.NewTypeName(t.Pos(), pkg, name, t.Type())
+}

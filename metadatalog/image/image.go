@@ -190,5 +190,8 @@ func (im *Image) ZkMigrationState() int8 { return im.zkState }
 // equal.
 func (im *Image) SameBrokers(other *Image) bool { return im.brokers == other.brokers }
 
+// SameACLs is like SameBrokers for ACLs. It is part of the released Go API.
+func (im *Image) SameACLs(other *Image) bool { return im.acls == other.acls }
+
 // SameClientQuotas is like SameBrokers for client quotas.
 func (im *Image) SameClientQuotas(other *Image) bool { return im.quotas == other.quotas }
