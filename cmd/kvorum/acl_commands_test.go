@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/config"
 )
 
@@ -26,30 +27,30 @@ func TestACLCommands(t *testing.T) {
 		code        int
 		want        string
 	}{
-		{"ops", "topic create orders", exitOK, "created"},
-		{"ops", "acl list", exitOK, "no matching ACLs found"},
-		{"ops", "acl check User:orders --produce topic:orders", exitOK, "the resource has no ACLs"},
-		{"ops", "acl check User:ops --operation alter cluster", exitOK, "the principal is in super.users"},
-		{"orders", "topic produce orders", exitOK, ""},
-		{"ops", "acl create --allow User:other --produce topic:orders --dry-run", exitOK, closes},
-		{"ops", "acl create --allow User:other --produce topic:orders", exitOK, "ALLOW User:other WRITE on topic:orders: created"},
-		{"orders", "topic produce orders", exitError, "uthorization"},
-		{"ops", "acl create --allow User:orders --allow User:other --produce topic:orders", exitOK, "ALLOW User:other WRITE on topic:orders: already exists"},
-		{"orders", "topic produce orders", exitOK, ""},
-		{"ops", "acl check User:orders --produce topic:orders -o json", exitOK, `"by": "acl"`},
-		{"ops", "acl check User:orders --produce --consume topic:orders", exitUnhealthy, "ALLOW User:orders WRITE on topic:orders"},
-		{"ops", "acl create --deny User:* --operation write topic:ord* --host 127.0.0.1", exitOK, "DENY User:* WRITE on topic:ord* from 127.0.0.1: created"},
-		{"orders", "topic produce orders", exitError, "uthorization"},
-		{"ops", "acl list topic:orders", exitOK, "topic:ord*"},
-		{"ops", "acl list topic:payments", exitOK, "no matching ACLs found"},
-		{"ops", "acl delete topic:ord*", exitOK, "deleted"},
-		{"ops", "acl delete topic:orders --dry-run", exitOK, opens},
-		{"ops", "acl delete topic:orders", exitOK, "ALLOW User:orders WRITE on topic:orders: deleted"},
-		{"ops", "acl delete topic:orders", exitError, "no matching ACLs found"},
-		{"orders", "topic produce orders", exitOK, ""},
-		{"orders", "acl list", exitOK, "no matching ACLs found"}, // the cluster resource has no ACL either
-		{"ops", "acl create --allow User:ops --operation describe cluster", exitOK, "created"},
-		{"orders", "acl list", exitError, "uthorization"},
+		{"ops", "topic create orders", exit.OK, "created"},
+		{"ops", "acl list", exit.OK, "no matching ACLs found"},
+		{"ops", "acl check User:orders --produce topic:orders", exit.OK, "the resource has no ACLs"},
+		{"ops", "acl check User:ops --operation alter cluster", exit.OK, "the principal is in super.users"},
+		{"orders", "topic produce orders", exit.OK, ""},
+		{"ops", "acl create --allow User:other --produce topic:orders --dry-run", exit.OK, closes},
+		{"ops", "acl create --allow User:other --produce topic:orders", exit.OK, "ALLOW User:other WRITE on topic:orders: created"},
+		{"orders", "topic produce orders", exit.Failure, "uthorization"},
+		{"ops", "acl create --allow User:orders --allow User:other --produce topic:orders", exit.OK, "ALLOW User:other WRITE on topic:orders: already exists"},
+		{"orders", "topic produce orders", exit.OK, ""},
+		{"ops", "acl check User:orders --produce topic:orders -o json", exit.OK, `"by": "acl"`},
+		{"ops", "acl check User:orders --produce --consume topic:orders", exit.Unhealthy, "ALLOW User:orders WRITE on topic:orders"},
+		{"ops", "acl create --deny User:* --operation write topic:ord* --host 127.0.0.1", exit.OK, "DENY User:* WRITE on topic:ord* from 127.0.0.1: created"},
+		{"orders", "topic produce orders", exit.Failure, "uthorization"},
+		{"ops", "acl list topic:orders", exit.OK, "topic:ord*"},
+		{"ops", "acl list topic:payments", exit.OK, "no matching ACLs found"},
+		{"ops", "acl delete topic:ord*", exit.OK, "deleted"},
+		{"ops", "acl delete topic:orders --dry-run", exit.OK, opens},
+		{"ops", "acl delete topic:orders", exit.OK, "ALLOW User:orders WRITE on topic:orders: deleted"},
+		{"ops", "acl delete topic:orders", exit.Failure, "no matching ACLs found"},
+		{"orders", "topic produce orders", exit.OK, ""},
+		{"orders", "acl list", exit.OK, "no matching ACLs found"}, // the cluster resource has no ACL either
+		{"ops", "acl create --allow User:ops --operation describe cluster", exit.OK, "created"},
+		{"orders", "acl list", exit.Failure, "uthorization"},
 	} {
 		args := append(strings.Fields(c.words), "-b", broker, "-X", "user="+c.user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=plain")
 		r := kvorumReads(t, "a record\n", args...)
@@ -65,7 +66,7 @@ func TestCompletionOfACLsAndQuotas(t *testing.T) {
 		kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer), kvorumtest.Property("super.users", "User:ANONYMOUS"))
 	t.Setenv("PASSWORD", "secret")
 	for _, words := range []string{"topic create orders", "user create alice --password=env:PASSWORD", "acl create --allow User:bob --produce topic:orders"} {
-		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code == exitError {
+		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code == exit.Failure {
 			t.Fatalf("%s: %+v", words, r)
 		}
 	}
@@ -87,7 +88,7 @@ func TestCompletionOfACLsAndQuotas(t *testing.T) {
 		for deadline := time.Now().Add(time.Minute); r.stdout != c.want && time.Now().Before(deadline); {
 			r = kvorum(t, append([]string{"__complete"}, words...)...)
 		}
-		if r.code != exitOK || r.stdout != c.want {
+		if r.code != exit.OK || r.stdout != c.want {
 			t.Errorf("%s: got %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)
 		}
 	}

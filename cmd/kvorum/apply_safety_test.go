@@ -7,17 +7,19 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestPruneStopsAtSkippedFiles checks that a topic is not pruned while the directory holds its declaration in a file that is not read.
 func TestPruneStopsAtSkippedFiles(t *testing.T) {
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "shop-a"}))
 	elsewhere := t.TempDir()
-	write(t, filepath.Join(elsewhere, "topics.yaml"), "topics: [shop-a]\n")
+	clitest.WriteFile(t, filepath.Join(elsewhere, "topics.yaml"), "topics: [shop-a]\n")
 	dir := t.TempDir()
-	write(t, filepath.Join(dir, "owns.yaml"), "owns: {topics: 'shop-*'}\n")
-	write(t, filepath.Join(dir, "README.md"), "topics:\n  example:\n")
-	write(t, filepath.Join(dir, "password"), "secret\n")
+	clitest.WriteFile(t, filepath.Join(dir, "owns.yaml"), "owns: {topics: 'shop-*'}\n")
+	clitest.WriteFile(t, filepath.Join(dir, "README.md"), "topics:\n  example:\n")
+	clitest.WriteFile(t, filepath.Join(dir, "password"), "secret\n")
 	apply := func(more ...string) cmdResult {
 		return kvorum(t, append([]string{"apply", "--prune", "-b", broker, "-f", dir}, more...)...)
 	}
@@ -28,11 +30,11 @@ func TestPruneStopsAtSkippedFiles(t *testing.T) {
 		if err := os.Symlink(filepath.Join(elsewhere, target), path); err != nil {
 			t.Fatal(err)
 		}
-		if r := apply(); r.code != exitError || !strings.Contains(r.stderr, path+": cannot prune") {
+		if r := apply(); r.code != exit.Failure || !strings.Contains(r.stderr, path+": cannot prune") {
 			t.Errorf("%s: %+v", name, r)
 		}
 		if name == "linked" {
-			if r := apply("-f", path+"/"); r.code != exitOK || r.stdout != "nothing to change\n" {
+			if r := apply("-f", path+"/"); r.code != exit.OK || r.stdout != "nothing to change\n" {
 				t.Errorf("with the link on the command line: %+v", r)
 			}
 		}
@@ -40,7 +42,7 @@ func TestPruneStopsAtSkippedFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if r := apply(); r.code != exitOK || !strings.Contains(r.stdout, "topic shop-a: deleted") {
+	if r := apply(); r.code != exit.OK || !strings.Contains(r.stdout, "topic shop-a: deleted") {
 		t.Errorf("without skipped declarations: %+v", r)
 	}
 }
@@ -55,10 +57,10 @@ func TestPlanComparesRetentionWithClusterDefault(t *testing.T) {
 		"inherits: {configs: {retention.ms: 7200000}}": "",
 		"overrides: {configs: {retention.ms: }}":       "retention.ms changes from 7200000 to 3600000: older records are deleted",
 	} {
-		write(t, file, "topics: {"+topic+"}\n")
+		clitest.WriteFile(t, file, "topics: {"+topic+"}\n")
 		for format, flag := range map[string]string{"table": "warning: this plan deletes data in 1 topic", "json": `"data_loss"`} {
 			r := kvorum(t, "apply", "--dry-run", "-f", file, "-b", broker, "-o", format)
-			if r.code != exitOK || !strings.Contains(r.stdout, want) || strings.Contains(r.stdout, flag) != (want != "") {
+			if r.code != exit.OK || !strings.Contains(r.stdout, want) || strings.Contains(r.stdout, flag) != (want != "") {
 				t.Errorf("%s as %s: %+v, want %q", topic, format, r, want)
 			}
 		}

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestApplyTwice checks that apply creates what the files declare, and that a second apply changes nothing.
@@ -25,31 +27,31 @@ func TestApplyTwice(t *testing.T) {
 			t.Fatalf("%s: %+v\nwant %d and\n%s", command, r, code, want)
 		}
 	}
-	write(t, filepath.Join(dir, "orders.yaml"), "topics:\n  orders: {partitions: 2, replicas: 1, configs: {retention.ms: 5000}}\n")
-	write(t, filepath.Join(dir, "more.yml"), "topics: [payments]\n")
+	clitest.WriteFile(t, filepath.Join(dir, "orders.yaml"), "topics:\n  orders: {partitions: 2, replicas: 1, configs: {retention.ms: 5000}}\n")
+	clitest.WriteFile(t, filepath.Join(dir, "more.yml"), "topics: [payments]\n")
 	plan := "+ topic payments\n+ topic orders: 2 partitions, 1 replica\n    retention.ms: 5000\n\n2 to create, 0 to change, 0 to delete\n"
-	run("diff", exitError, plan)
-	run("apply", exitOK, plan+"\ntopic payments: created\ntopic orders: created\n")
-	run("diff", exitOK, "nothing to change\n")
-	run("apply", exitOK, "nothing to change\n")
+	run("diff", exit.Failure, plan)
+	run("apply", exit.OK, plan+"\ntopic payments: created\ntopic orders: created\n")
+	run("diff", exit.OK, "nothing to change\n")
+	run("apply", exit.OK, "nothing to change\n")
 
-	write(t, filepath.Join(dir, "orders.yaml"), "topics:\n  orders: {partitions: 3, replicas: 2, configs: {retention.ms: ~, segment.ms: 7000}}\n")
-	write(t, filepath.Join(dir, "more.yml"), "topics: {payments: {delete: true}}\n")
-	run("diff", exitError, "- topic payments\n    ! deletes data: the topic is deleted with all its records; "+
+	clitest.WriteFile(t, filepath.Join(dir, "orders.yaml"), "topics:\n  orders: {partitions: 3, replicas: 2, configs: {retention.ms: ~, segment.ms: 7000}}\n")
+	clitest.WriteFile(t, filepath.Join(dir, "more.yml"), "topics: {payments: {delete: true}}\n")
+	run("diff", exit.Failure, "- topic payments\n    ! deletes data: the topic is deleted with all its records; "+
 		"it can be restored for 24h0m0s after deletion, unless the brokers run low on disk space\n"+
 		"~ topic orders\n    partitions: 2 -> 3\n    replicas: 1 -> 2\n    retention.ms: 5000 -> (default)\n"+
 		"    segment.ms: (default) -> 7000\n\n0 to create, 1 to change, 1 to delete\nwarning: this plan deletes data in 1 topic\n2 partitions will be reassigned\n")
-	if r := kvorum(t, append([]string{"apply", "--throttle", "1GB"}, at...)...); r.code != exitOK {
+	if r := kvorum(t, append([]string{"apply", "--throttle", "1GB"}, at...)...); r.code != exit.OK {
 		t.Fatalf("apply: %+v", r)
 	}
-	run("diff", exitOK, "nothing to change\n")
+	run("diff", exit.OK, "nothing to change\n")
 }
 
 // TestDiffExitsWith2OnError checks that diff exits with status 2 if it cannot compare, like diff(1).
 func TestDiffExitsWith2OnError(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "t.yaml")
-	write(t, file, "topic: {a: {partitons: 1}}\n")
+	clitest.WriteFile(t, file, "topic: {a: {partitons: 1}}\n")
 	for _, c := range []struct {
 		args []string
 		want string
@@ -62,7 +64,7 @@ func TestDiffExitsWith2OnError(t *testing.T) {
 			"/dev/null is empty, so --prune would delete the resources that it should declare: restore or remove the file"},
 	} {
 		r := kvorum(t, c.args...)
-		if r.code != exitUnhealthy || c.want != "" && r.stderr != "kvorum: "+c.want+"\n" || r.stdout != "" {
+		if r.code != exit.Unhealthy || c.want != "" && r.stderr != "kvorum: "+c.want+"\n" || r.stdout != "" {
 			t.Errorf("%v: %+v", c.args, r)
 		}
 	}
@@ -76,14 +78,14 @@ func TestApplyDescribesOnlyOwnedTopics(t *testing.T) {
 		return slices.ContainsFunc(r.(*kmsg.DescribeConfigsRequest).Resources, func(r kmsg.DescribeConfigsRequestResource) bool { return r.ResourceName == "theirs" })
 	}})
 	file := filepath.Join(t.TempDir(), "ours.yaml")
-	write(t, file, "owns: {topics: 'ours-*'}\ntopics: [ours-b]\n")
-	if r := kvorum(t, "apply", "-f", file, "--prune", "-b", cluster.Bootstrap); r.code != exitOK || !strings.Contains(r.stdout, "topic ours-a: deleted\n") {
+	clitest.WriteFile(t, file, "owns: {topics: 'ours-*'}\ntopics: [ours-b]\n")
+	if r := kvorum(t, "apply", "-f", file, "--prune", "-b", cluster.Bootstrap); r.code != exit.OK || !strings.Contains(r.stdout, "topic ours-a: deleted\n") {
 		t.Errorf("apply: %+v", r)
 	}
-	if r := kvorum(t, "export", "ours-*", "-b", cluster.Bootstrap); r.code != exitOK || !strings.Contains(r.stdout, "ours-b:") {
+	if r := kvorum(t, "export", "ours-*", "-b", cluster.Bootstrap); r.code != exit.OK || !strings.Contains(r.stdout, "ours-b:") {
 		t.Errorf("export: %+v", r)
 	}
-	if r := kvorum(t, "export", "-b", cluster.Bootstrap); r.code != exitError || r.stdout != "" {
+	if r := kvorum(t, "export", "-b", cluster.Bootstrap); r.code != exit.Failure || r.stdout != "" {
 		t.Errorf("an incomplete export must fail without output: %+v", r)
 	}
 }
@@ -93,8 +95,8 @@ func TestDiffDuringReassignment(t *testing.T) {
 	cluster := kvorumtest.StartCluster(t, 2)
 	cluster.Stop(2) // so that the reassignment to broker 2 cannot complete
 	file := filepath.Join(t.TempDir(), "orders.yaml")
-	write(t, file, "topics: {orders: {partitions: 1, replicas: 1}}\n")
-	if r := kvorum(t, "apply", "-f", file, "-b", cluster.Bootstrap); r.code != exitOK {
+	clitest.WriteFile(t, file, "topics: {orders: {partitions: 1, replicas: 1}}\n")
+	if r := kvorum(t, "apply", "-f", file, "-b", cluster.Bootstrap); r.code != exit.OK {
 		t.Fatalf("apply: %+v", r)
 	}
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap))
@@ -107,7 +109,7 @@ func TestDiffDuringReassignment(t *testing.T) {
 	if resp, err := kadm.NewClient(client).AlterPartitionAssignments(t.Context(), move); err != nil || resp.Error() != nil {
 		t.Fatal(err, resp.Error())
 	}
-	if r := kvorum(t, "diff", "-f", file, "-b", cluster.Bootstrap); r.code != exitOK || r.stdout != "nothing to change\n" {
+	if r := kvorum(t, "diff", "-f", file, "-b", cluster.Bootstrap); r.code != exit.OK || r.stdout != "nothing to change\n" {
 		t.Errorf("diff: %+v", r)
 	}
 }
@@ -127,21 +129,21 @@ func TestPruneKeepsTheCurrentUser(t *testing.T) {
 		return kvorum(t, append(words, "-b", broker, "-X", "user="+user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism="+mechanism)...)
 	}
 	for _, user := range []string{"ci", "old"} {
-		if r := as("ops", "plain", "user", "create", user, "--password", "env:PASSWORD"); r.code != exitOK {
+		if r := as("ops", "plain", "user", "create", user, "--password", "env:PASSWORD"); r.code != exit.OK {
 			t.Fatalf("%+v", r)
 		}
 	}
 	file := filepath.Join(t.TempDir(), "users.yaml")
-	write(t, file, "owns: {users: '*'}\n")
+	clitest.WriteFile(t, file, "owns: {users: '*'}\n")
 	const plan = "- user old\n\n0 to create, 0 to change, 1 to delete\nuser ci is owned by the files but not declared: not deleted, because this command " +
 		"authenticates as that user\n"
-	if r := as("ci", "scram-sha-512", "diff", "-f", file, "--prune"); r.code != exitError || r.stdout != plan {
+	if r := as("ci", "scram-sha-512", "diff", "-f", file, "--prune"); r.code != exit.Failure || r.stdout != plan {
 		t.Errorf("diff: %+v", r)
 	}
-	if r := as("ci", "scram-sha-512", "apply", "-f", file, "--prune"); r.code != exitOK || r.stdout != plan+"\nuser old: deleted\n" {
+	if r := as("ci", "scram-sha-512", "apply", "-f", file, "--prune"); r.code != exit.OK || r.stdout != plan+"\nuser old: deleted\n" {
 		t.Errorf("apply: %+v", r)
 	}
-	if r := as("ci", "scram-sha-512", "user", "list"); r.code != exitOK || strings.Contains(r.stdout, "old") {
+	if r := as("ci", "scram-sha-512", "user", "list"); r.code != exit.OK || strings.Contains(r.stdout, "old") {
 		t.Errorf("the next command: %+v", r)
 	}
 }

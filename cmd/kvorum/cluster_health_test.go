@@ -10,8 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/spf13/cobra"
+
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // awaitHealth repeats `cluster health` until its report satisfies a condition, and returns that report.
@@ -20,7 +24,7 @@ func awaitHealth(t *testing.T, broker string, condition func(*admin.Health) bool
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		r, h := kvorum(t, "cluster", "health", "-b", broker, "-o", "json"), new(admin.Health)
 		if json.Unmarshal([]byte(r.stdout), h) == nil && condition(h) {
-			if h.Healthy != (r.code == exitOK) {
+			if h.Healthy != (r.code == exit.OK) {
 				t.Errorf("healthy is %t and the exit status is %d", h.Healthy, r.code)
 			}
 			return h
@@ -86,7 +90,7 @@ func TestIsolatedBrokerIsNotALostQuorum(t *testing.T) {
 	c.Inject(kvorumtest.Fault{Broker: 1, Requests: []kmsg.Key{kmsg.DescribeQuorum}, Error: kerr.RequestTimedOut})
 	r := kvorum(t, "cluster", "health", "-b", c.Bootstrap)
 	want(t, r.stdout, "broker 1 cannot reach the active controller")
-	if r.code != exitUnhealthy || strings.Contains(r.stdout, "no controller is active") {
+	if r.code != exit.Unhealthy || strings.Contains(r.stdout, "no controller is active") {
 		t.Errorf("%+v", r)
 	}
 	want(t, done(t, "quorum", "status", "-b", c.Bootstrap), "active controller 1")
@@ -97,8 +101,13 @@ func TestIsolatedBrokerIsNotALostQuorum(t *testing.T) {
 }
 
 func TestRecommendedCommandsGetTheConnectionOptions(t *testing.T) {
-	f := brokerFlags{brokers: "a:1,b:2", commandConfig: "my file", options: []string{"user=ops", "pass=secret"}}
-	got := f.withConnection(rootCommand(), "`kvorum partitions balance`, `kvorum tls renew node-1`, `kvorum quorum status -c server.properties`")
+	var f connect.BrokerFlags
+	cmd := &cobra.Command{}
+	f.Add(cmd)
+	if err := cmd.ParseFlags([]string{"-b", "a:1,b:2", "--command-config", "my file", "-X", "user=ops", "-X", "pass=secret"}); err != nil {
+		t.Fatal(err)
+	}
+	got := f.AddToAdvice(rootCommand(), "`kvorum partitions balance`, `kvorum tls renew node-1`, `kvorum quorum status -c server.properties`")
 	const want = "`kvorum partitions balance -b a:1,b:2 --command-config 'my file' -X user=ops`, `kvorum tls renew node-1`, " +
 		"`kvorum quorum status -c server.properties`"
 	if got != want {

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestClusterInfoOfNodes checks that `cluster info` shows each node's own status along with the cluster overview, and that it reports an address that
@@ -25,11 +26,11 @@ func TestClusterInfoOfNodes(t *testing.T) {
 	defer other.Close()
 	otherAddress := strings.TrimPrefix(other.URL, "http://")
 
-	if r := kvorum(t, "profile", "create", "p", "--brokers", broker, "--metrics", free+","+gone+","+otherAddress); r.code != exitOK {
+	if r := kvorum(t, "profile", "create", "p", "--brokers", broker, "--metrics", free+","+gone+","+otherAddress); r.code != exit.OK {
 		t.Fatal(r)
 	}
 	r := kvorum(t, "cluster", "info")
-	if r.code != exitOK {
+	if r.code != exit.OK {
 		t.Fatal(r)
 	}
 	for _, want := range []string{"controller,broker", "ready, active", "unreachable", gone, "404 Not Found"} {
@@ -41,7 +42,7 @@ func TestClusterInfoOfNodes(t *testing.T) {
 		ClusterID string            `json:"cluster_id"`
 		Nodes     []admin.NodeState `json:"nodes"`
 	}
-	if r = kvorum(t, "cluster", "info", "-o", "json", "--metrics", free+","+gone); r.code != exitOK {
+	if r = kvorum(t, "cluster", "info", "-o", "json", "--metrics", free+","+gone); r.code != exit.OK {
 		t.Fatal(r)
 	}
 	if err := json.Unmarshal([]byte(r.stdout), &info); err != nil || info.ClusterID == "" || len(info.Nodes) != 2 {

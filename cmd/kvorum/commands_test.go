@@ -15,17 +15,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
 )
-
-// TestMain lets the test binary act as kvorum, for tests that need a separate process.
-func TestMain(m *testing.M) {
-	if os.Getenv("KVORUM_TEST_MAIN") != "" {
-		main()
-	}
-	fallbackControllers = []string{"no-port"} // Tests must not connect to a controller that they did not start.
-	os.Exit(m.Run())
-}
 
 // TestFlagUsages checks that no flag's usage quotes a command in backquotes. pflag shows the first backquoted text as the name of the flag's value,
 // which would garble the help.
@@ -60,7 +53,7 @@ func TestHelp(t *testing.T) {
 		}
 		path := strings.Fields(c.CommandPath())[1:]
 		r := kvorum(t, append(path, "--help")...)
-		if r.code != exitOK || !strings.Contains(r.stdout, "Examples:\n  "+c.CommandPath()) {
+		if r.code != exit.OK || !strings.Contains(r.stdout, "Examples:\n  "+c.CommandPath()) {
 			t.Errorf("%s --help: exit status %d, or no example: %s", c.CommandPath(), r.code, r.stdout)
 		}
 		if c.Short == "" || strings.HasSuffix(c.Short, ".") {
@@ -73,7 +66,7 @@ func TestHelp(t *testing.T) {
 func TestCompletion(t *testing.T) {
 	for shell, want := range map[string]string{"bash": "__start_kvorum", "zsh": "#compdef kvorum", "fish": "complete -c kvorum",
 		"powershell": "Register-ArgumentCompleter"} {
-		if r := kvorum(t, "completion", shell); r.code != exitOK || !strings.Contains(r.stdout, want) {
+		if r := kvorum(t, "completion", shell); r.code != exit.OK || !strings.Contains(r.stdout, want) {
 			t.Errorf("completion %s: exit status %d, %d bytes, %q", shell, r.code, len(r.stdout), r.stderr)
 		}
 	}
@@ -88,7 +81,7 @@ func TestRandomUUID(t *testing.T) {
 		r := kvorum(t, "storage", "random-uuid")
 		text := strings.TrimSuffix(r.stdout, "\n")
 		id, err := kafka.ParseUUID(text)
-		if r.code != exitOK || err != nil || id.Reserved() || len(text) != 22 || strings.HasPrefix(text, "-") || seen[text] {
+		if r.code != exit.OK || err != nil || id.Reserved() || len(text) != 22 || strings.HasPrefix(text, "-") || seen[text] {
 			t.Errorf("random-uuid printed %+v: %v", r, err)
 		}
 		seen[text] = true
@@ -97,9 +90,9 @@ func TestRandomUUID(t *testing.T) {
 
 // TestFormat formats a directory, first with --dry-run, which must write nothing, and then without it.
 func TestFormat(t *testing.T) {
-	file, dir := properties(t)
-	args := []string{"storage", "format", "-t", someCluster, "-c", file, "--standalone", "--release-version", "3.9"}
-	if r := kvorum(t, append(args, "--dry-run")...); r.code != exitOK || !strings.Contains(r.stdout, "would be formatted") {
+	file, dir := clitest.ControllerConfig(t)
+	args := []string{"storage", "format", "-t", clitest.ClusterID, "-c", file, "--standalone", "--release-version", "3.9"}
+	if r := kvorum(t, append(args, "--dry-run")...); r.code != exit.OK || !strings.Contains(r.stdout, "would be formatted") {
 		t.Errorf("dry run: %+v", r)
 	}
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
@@ -111,19 +104,25 @@ func TestFormat(t *testing.T) {
 		Formatted   bool   `json:"formatted"`
 	}
 	r := kvorum(t, append(args, "-o", "json")...)
-	if err := json.Unmarshal([]byte(r.stdout), &results); err != nil || r.code != exitOK || len(results) != 1 || !results[0].Formatted ||
+	if err := json.Unmarshal([]byte(r.stdout), &results); err != nil || r.code != exit.OK || len(results) != 1 || !results[0].Formatted ||
 		results[0].Directory != filepath.ToSlash(dir) {
 		t.Fatalf("format: %+v: %v", r, err)
 	}
-	var infos []dirInfo
+	var infos []struct {
+		ClusterID   string `json:"cluster_id"`
+		NodeID      int32  `json:"node_id"`
+		DirectoryID string `json:"directory_id"`
+		Controller  bool
+		Problem     string
+	}
 	r = kvorum(t, "storage", "info", "-c", file, "-o", "json")
-	if err := json.Unmarshal([]byte(r.stdout), &infos); err != nil || r.code != exitOK || len(infos) != 1 {
+	if err := json.Unmarshal([]byte(r.stdout), &infos); err != nil || r.code != exit.OK || len(infos) != 1 {
 		t.Fatalf("info: %+v: %v", r, err)
 	}
-	if i := infos[0]; i.ClusterID != someCluster || i.NodeID != 1 || !i.Controller || i.DirectoryID != results[0].DirectoryID || i.Problem != "" {
+	if i := infos[0]; i.ClusterID != clitest.ClusterID || i.NodeID != 1 || !i.Controller || i.DirectoryID != results[0].DirectoryID || i.Problem != "" {
 		t.Errorf("info printed %+v, but format printed %+v", i, results[0])
 	}
-	if r := kvorum(t, append(args, "--ignore-formatted")...); r.code != exitOK || !strings.Contains(r.stdout, "already formatted") {
+	if r := kvorum(t, append(args, "--ignore-formatted")...); r.code != exit.OK || !strings.Contains(r.stdout, "already formatted") {
 		t.Errorf("again with --ignore-formatted: %+v", r)
 	}
 }
@@ -146,7 +145,7 @@ func TestDevOnAPortInUse(t *testing.T) {
 	_, port, _ := net.SplitHostPort(busy.Addr().String())
 	for _, args := range [][]string{{"--port", port, "--controller-port", "0"}, {"--port", "0", "--controller-port", port}} {
 		r := kvorum(t, append([]string{"dev", "--dir", t.TempDir()}, args...)...)
-		if r.code != exitError || !strings.Contains(r.stderr, port) || !strings.Contains(r.stderr, "choose other ports with --port and --controller-port") {
+		if r.code != exit.Failure || !strings.Contains(r.stderr, port) || !strings.Contains(r.stderr, "choose other ports with --port and --controller-port") {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}
@@ -167,7 +166,7 @@ func TestDev(t *testing.T) {
 	defer dev.Process.Kill() // the process has already exited unless the test failed
 	var r cmdResult
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if r = kvorum(t, "quorum", "status", "--bootstrap-controller", address, "-o", "json"); r.code == exitOK {
+		if r = kvorum(t, "quorum", "status", "--bootstrap-controller", address, "-o", "json"); r.code == exit.OK {
 			break
 		}
 	}
@@ -180,38 +179,38 @@ func TestDev(t *testing.T) {
 			Address      string `json:"address"`
 		} `json:"voters"`
 	}
-	if err := json.Unmarshal([]byte(r.stdout), &status); err != nil || r.code != exitOK {
+	if err := json.Unmarshal([]byte(r.stdout), &status); err != nil || r.code != exit.OK {
 		t.Fatalf("quorum status: %+v: %v", r, err)
 	}
 	if status.Leader != 1 || len(status.Voters) != 1 || status.Voters[0].Address != address || status.Voters[0].LogEndOffset < 1 {
 		t.Errorf("quorum status printed %+v", status)
 	}
-	if r := kvorum(t, "quorum", "status", "--bootstrap-controller", address); r.code != exitOK || !strings.Contains(r.stdout, "leader") {
+	if r := kvorum(t, "quorum", "status", "--bootstrap-controller", address); r.code != exit.OK || !strings.Contains(r.stdout, "leader") {
 		t.Errorf("quorum status: %+v", r)
 	}
 	for _, words := range []string{"metadata at now /quorum", "metadata diff 0 now /", "metadata blame /features",
 		"quorum backup " + filepath.Join(t.TempDir(), "backup")} {
-		if r := kvorum(t, append(strings.Fields(words), "--bootstrap-controller", address)...); r.code != exitOK || len(r.stdout) < 50 {
+		if r := kvorum(t, append(strings.Fields(words), "--bootstrap-controller", address)...); r.code != exit.OK || len(r.stdout) < 50 {
 			t.Errorf("kvorum %s: %+v", words, r)
 		}
 	}
 	for _, words := range [][]string{{"topic", "list", "-b"}, {"compat", "kafka-topics", "--list", "--bootstrap-server"}} {
-		if r := kvorum(t, append(words, address)...); r.code != exitError ||
+		if r := kvorum(t, append(words, address)...); r.code != exit.Failure ||
 			!strings.HasSuffix(r.stderr, address+" (this is a controller listener: use the port of a broker listener)\n") {
 			t.Errorf("%v against a controller: %+v", words, r)
 		}
 	}
-	if r := kvorum(t, "quorum", "status", "--bootstrap-controller", client); r.code != exitUnhealthy || !strings.Contains(r.stderr, "this is a broker listener") {
+	if r := kvorum(t, "quorum", "status", "--bootstrap-controller", client); r.code != exit.Unhealthy || !strings.Contains(r.stderr, "this is a broker listener") {
 		t.Errorf("quorum status against a broker: %+v", r)
 	}
 	data := filepath.Join(dir, "node-1")
-	if r := kvorum(t, "metadata", "dump", data); r.code != exitError || !strings.Contains(r.stderr, "a controller is running on this directory") {
+	if r := kvorum(t, "metadata", "dump", data); r.code != exit.Failure || !strings.Contains(r.stderr, "a controller is running on this directory") {
 		t.Errorf("dump of a running controller: %+v", r)
 	}
-	if r := kvorumReads(t, "one\ntwo\n", "topic", "produce", "verified", "--allow-auto-topic-creation", "-b", client); r.code != exitOK {
+	if r := kvorumReads(t, "one\ntwo\n", "topic", "produce", "verified", "--allow-auto-topic-creation", "-b", client); r.code != exit.OK {
 		t.Errorf("produce: %+v", r)
 	}
-	if r := kvorum(t, "storage", "verify", data); r.code != exitOK || !strings.Contains(r.stdout, "2 records") ||
+	if r := kvorum(t, "storage", "verify", data); r.code != exit.OK || !strings.Contains(r.stdout, "2 records") ||
 		!strings.Contains(r.stdout, "a broker is running on this directory") {
 		t.Errorf("verify while the broker runs: %+v", r)
 	}
@@ -233,7 +232,7 @@ func TestDev(t *testing.T) {
 // verifyStopped verifies the log directory of a stopped broker, first intact and then with a flipped bit.
 func verifyStopped(t *testing.T, data string) {
 	t.Helper()
-	if r := kvorum(t, "storage", "verify", data); r.code != exitOK || !strings.Contains(r.stdout, "2 records") ||
+	if r := kvorum(t, "storage", "verify", data); r.code != exit.OK || !strings.Contains(r.stdout, "2 records") ||
 		strings.Contains(r.stdout, "a broker is running on this directory") {
 		t.Errorf("verify after the stop: %+v", r)
 	}
@@ -248,11 +247,11 @@ func verifyStopped(t *testing.T, data string) {
 		}
 		if len(text) > 0 {
 			text[len(text)-1] ^= 1
-			write(t, path, string(text))
+			clitest.WriteFile(t, path, string(text))
 		}
 	}
 	r := kvorum(t, "storage", "verify", data, "-o", "json")
-	if r.code != exitUnhealthy || !strings.Contains(r.stdout, "checksum") {
+	if r.code != exit.Unhealthy || !strings.Contains(r.stdout, "checksum") {
 		t.Errorf("verify of a flipped bit: %+v", r)
 	}
 	if r := kvorum(t, "storage", "verify", filepath.Dir(segments[0])); !strings.Contains(r.stdout, "segments") {
@@ -271,11 +270,11 @@ func stoppedMetadata(t *testing.T, dir string) {
 				t.Errorf("%v: line %d is not valid JSON: %s", args, i+1, line)
 			}
 		}
-		if r.code != exitOK || len(lines) < 3 {
+		if r.code != exit.OK || len(lines) < 3 {
 			t.Errorf("%v: %+v", args, r)
 		}
 	}
-	if r := kvorum(t, "metadata", "cat", dir, "/nothing"); r.code != exitError || !strings.Contains(r.stderr, "nothing") {
+	if r := kvorum(t, "metadata", "cat", dir, "/nothing"); r.code != exit.Failure || !strings.Contains(r.stderr, "nothing") {
 		t.Errorf("a path that does not exist: %+v", r)
 	}
 }

@@ -5,6 +5,11 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/compat"
+	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/profiles"
 )
 
 // integration/compat/tools compares the syntax with the Apache Kafka tools. This test covers the warnings, and the syntax that only kvorum accepts.
@@ -29,11 +34,11 @@ func TestNoOptionIsDroppedSilently(t *testing.T) {
 		var stderr strings.Builder
 		root := rootCommand()
 		root.SetErr(&stderr)
-		args, err := translateToolArgs(root, strings.Fields(c.line))
+		args, err := compat.TranslateArgs(root, strings.Fields(c.line))
 		if err != nil {
 			stderr.WriteString(err.Error())
 		}
-		warnOfRepeatedFlags(root, args)
+		cli.WarnOfRepeatedFlags(root, args)
 		if got := stderr.String(); !strings.Contains(got, c.message) || c.message == "" && got != "" ||
 			c.translated != "" && strings.Join(args[2:], " ") != c.translated {
 			t.Errorf("%s: got %q with the message %q", c.line, args, got)
@@ -43,7 +48,7 @@ func TestNoOptionIsDroppedSilently(t *testing.T) {
 
 func TestBootstrapAddressMayHaveAListenerName(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv(profileVariable, "")
+	t.Setenv(profiles.Variable, "")
 	address := "MY_APPS://" + kvorumtest.Start(t)
 	done(t, "profile", "create", "named", "-b", address)
 	for _, line := range []string{
@@ -52,8 +57,8 @@ func TestBootstrapAddressMayHaveAListenerName(t *testing.T) {
 	} {
 		done(t, strings.Fields(strings.ReplaceAll(line, "ADDRESS", address))...)
 	}
-	file, _ := properties(t, "controller.quorum.bootstrap.servers=CONTROLLER://[::1]:9093")
-	if cfg, err := readNode(file); err != nil || cfg.BootstrapServers[0].String() != "[::1]:9093" {
+	file, _ := clitest.ControllerConfig(t, "controller.quorum.bootstrap.servers=CONTROLLER://[::1]:9093")
+	if cfg, err := configfile.ReadNode(file); err != nil || cfg.BootstrapServers[0].String() != "[::1]:9093" {
 		t.Errorf("controller.quorum.bootstrap.servers: %v", err)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestCompatAllGroupsWithoutGroups checks that --all-groups works without any groups, because monitoring scripts also run against new clusters.
@@ -25,7 +27,7 @@ func TestCompatAllGroupsWithoutGroups(t *testing.T) {
 		"--delete":   "Deletion of requested consumer groups () was successful.\n",
 	} {
 		r := kvorum(t, "compat", "kafka-consumer-groups", "--bootstrap-server", broker, what, "--all-groups")
-		if r.code != exitOK || r.stdout != want {
+		if r.code != exit.OK || r.stdout != want {
 			t.Errorf("%s: %+v; want %q", what, r, want)
 		}
 	}
@@ -73,7 +75,7 @@ func TestCompatConsumerGroup(t *testing.T) {
 			args = append(args, "--group", "billing")
 		}
 		r := kvorum(t, args...)
-		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exitOK || !regexp.MustCompile(c.want).MatchString(output) {
+		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exit.OK || !regexp.MustCompile(c.want).MatchString(output) {
 			t.Errorf("%s: %d %s\n%s\nwant %s", c.words, r.code, output, r.stderr, c.want)
 		}
 	}
@@ -88,11 +90,11 @@ func TestCompatValidateRegex(t *testing.T) {
 		"(a{900}){50}":         "The regular expression `(a{900}){50}` is invalid: ",
 	} {
 		r := kvorum(t, "compat", "kafka-consumer-groups", "--validate-regex", e)
-		if r.code != exitOK || !strings.HasPrefix(r.stdout, want) {
+		if r.code != exit.OK || !strings.HasPrefix(r.stdout, want) {
 			t.Errorf("%s: %+v; want %q", e, r, want)
 		}
 	}
-	if r := kvorum(t, "compat", "kafka-consumer-groups", "--list"); r.code == exitOK || !strings.Contains(r.stderr, "bootstrap-server") {
+	if r := kvorum(t, "compat", "kafka-consumer-groups", "--list"); r.code == exit.OK || !strings.Contains(r.stderr, "bootstrap-server") {
 		t.Errorf("--list without a broker: %+v", r)
 	}
 }
@@ -182,21 +184,11 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 	epoch = -1
 	beat()
 	plan := filepath.Join(t.TempDir(), "plan")
-	write(t, plan, "orders,0,1\n")
+	clitest.WriteFile(t, plan, "orders,0,1\n")
 	check(of+"--reset-offsets --from-file "+plan+" --execute",
 		`GROUP TOPIC PARTITION NEW-OFFSET enricher orders 0 1`)
 	check(of+"--reset-offsets --all-input-topics --to-earliest --execute", `GROUP TOPIC PARTITION NEW-OFFSET enricher orders 0 0`)
 	check(of+"--delete --delete-all-internal-topics",
 		`Deletion of requested streams groups \('enricher'\) was successful. Deletion of associated internal topics .*`)
 	check("kafka-streams-groups --group old --delete", `Error: Deletion of some streams groups failed: .* does not exist or is not a streams group.`)
-}
-
-// TestCompatGroupWithoutALeader checks that a partition without a leader is still listed, with an unknown log end offset (KAFKA-19435).
-func TestCompatGroupWithoutALeader(t *testing.T) {
-	g := &shownGroup{DescribedGroupLag: kadm.DescribedGroupLag{Group: "g", Lag: kadm.GroupLag{"orders": {0: {
-		Topic: "orders", Commit: kadm.Offset{At: 7}, End: kadm.ListedOffset{Err: kerr.LeaderNotAvailable}, Lag: -1,
-	}}}}}
-	if rows := new(groupsTool).offsetRows(g); len(rows) != 2 || strings.Join(rows[1], " ") != "g orders 0 7 - - - - -" {
-		t.Errorf("%q", rows)
-	}
 }

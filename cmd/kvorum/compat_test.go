@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testrepo"
 )
 
@@ -21,7 +23,7 @@ func TestCompat(t *testing.T) {
 	produce := func(topic, partition, lines string) {
 		t.Helper()
 		r := kvorumReads(t, lines, "topic", "produce", topic, "-p", partition, "-o", "", "-f", `%d %v\n`, "-b", broker)
-		if r.code != exitOK {
+		if r.code != exit.OK {
 			t.Fatalf("produce: %+v", r)
 		}
 	}
@@ -34,7 +36,7 @@ func TestCompat(t *testing.T) {
 	check("topics 1", "topics 2", "topics 3", "topics 4", "topics 5", "topics 6", "topics 7", "topics 8", "topics 9", "topics 10",
 		"topics 11", "topics 12", "topics 13", "topics 15", "topics 16", "topics 17", "topics 18", "topics 19", "topics 20", "topics 21",
 		"topics 23", "topics 24")
-	if r := kvorum(t, "topic", "create", "b", "-p", "2", "-c", "retention.ms=-1", "-b", broker); r.code != exitOK {
+	if r := kvorum(t, "topic", "create", "b", "-p", "2", "-c", "retention.ms=-1", "-b", broker); r.code != exit.OK {
 		// the recording created this topic with the replica assignment 1,1
 		t.Fatalf("create: %+v", r)
 	}
@@ -49,34 +51,34 @@ func TestCompat(t *testing.T) {
 	produce("a", "2", strings.Repeat("1750000000000 x\n", 28))
 	produce("with.dot", "0", strings.Repeat("1700000000000 x\n", 3000))
 	check("offsets 1", "offsets 2", "offsets 3", "offsets 4", "offsets 5", "offsets 7", "offsets 8", "offsets 9", "offsets 10", "offsets 11")
-	write(t, file, `{"version":1,"partitions":[{"topic":"a","partition":0,"offset":3},{"topic":"a","partition":1,"offset":-1}]}`)
+	clitest.WriteFile(t, file, `{"version":1,"partitions":[{"topic":"a","partition":0,"offset":3},{"topic":"a","partition":1,"offset":-1}]}`)
 	check("offsets 12", "offsets 13")
-	write(t, file, `{"version":1,"partitions":[{"topic":"a","partition":2,"offset":100000}]}`)
+	clitest.WriteFile(t, file, `{"version":1,"partitions":[{"topic":"a","partition":2,"offset":100000}]}`)
 	check("offsets 14")
-	write(t, file, `{"version":1,"partitions":[{"topic":"compacted","partition":0,"offset":0}]}`)
+	clitest.WriteFile(t, file, `{"version":1,"partitions":[{"topic":"compacted","partition":0,"offset":0}]}`)
 	check("offsets 15")
 	for _, group := range []string{"verifiable", "console"} {
 		offsets := filepath.Join(t.TempDir(), "offsets.csv")
-		write(t, offsets, "a,0,14\na,1,8\na,2,28\n")
-		if r := kvorum(t, "topic", "consume", "a", "-g", group, "-n", "1", "-b", broker); r.code != exitOK {
+		clitest.WriteFile(t, offsets, "a,0,14\na,1,8\na,2,28\n")
+		if r := kvorum(t, "topic", "consume", "a", "-g", group, "-n", "1", "-b", broker); r.code != exit.OK {
 			t.Fatalf("consume: %+v", r)
 		}
-		if r := kvorum(t, "group", "seek", group, "--to-file", offsets, "-b", broker); r.code != exitOK {
+		if r := kvorum(t, "group", "seek", group, "--to-file", offsets, "-b", broker); r.code != exit.OK {
 			t.Fatalf("seek: %+v", r)
 		}
 	}
 	check("groups 5", "groups 8", "groups 16", "groups 17", "groups 18", "groups 19", "groups 22")
 	check("reset 1", "reset 2", "reset 3", "reset 4", "reset 5", "reset 6", "reset 7", "reset 8", "reset 9")
-	write(t, file, "\ufeffa,0,4\r\na,1,5\r\n") // as a spreadsheet on Windows saves it
+	clitest.WriteFile(t, file, "\ufeffa,0,4\r\na,1,5\r\n") // as a spreadsheet on Windows saves it
 	check("reset 10", "reset 11", "reset 12", "reset 13", "reset 14", "reset 15", "reset 16")
 	check("configs 1", "configs 2", "configs 3", "configs 4", "configs 5", "configs 6", "configs 7", "configs 8", "configs 9",
 		"configs 11", "configs 12", "configs 13", "configs 14", "configs 15", "configs 16", "configs 17", "configs 18", "configs 20",
 		"configs 21", "configs 22", "configs 23", "configs 24", "configs 25", "configs 26", "configs 27", "configs 28", "configs 29", "configs 30")
-	write(t, file, "# saved by hand\nretention.ms = 7200000\nsegment.ms=3600000\n")
+	clitest.WriteFile(t, file, "# saved by hand\nretention.ms = 7200000\nsegment.ms=3600000\n")
 	check("configs 35", "configs 36", "configs 37", "configs 38", "configs 39")
 	check("node 8", "node 9")
 	r := kvorum(t, "compat", "kafka-topics", "--bootstrap-server", broker, "--list", "--zookeeper", "z:2181")
-	if r.code != exitError || !strings.Contains(r.stderr, "`kvorum topic`") {
+	if r.code != exit.Failure || !strings.Contains(r.stderr, "`kvorum topic`") {
 		t.Errorf("an unknown option: %+v", r)
 	}
 }

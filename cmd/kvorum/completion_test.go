@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestCompletionKnowsTheCluster checks the shell completion of topics, groups, profiles, partitions, brokers and config names.
@@ -16,7 +17,7 @@ func TestCompletionKnowsTheCluster(t *testing.T) {
 	broker := kvorumtest.Start(t)
 	for _, words := range []string{"topic create orders -p 2 -b", "topic create payments -b", "group seek billing --to start --topics orders -b",
 		"profile create prod --brokers"} {
-		if r := kvorum(t, append(strings.Fields(words), broker)...); r.code != exitOK {
+		if r := kvorum(t, append(strings.Fields(words), broker)...); r.code != exit.OK {
 			t.Fatalf("%s: %+v", words, r)
 		}
 	}
@@ -52,7 +53,7 @@ func TestCompletionKnowsTheCluster(t *testing.T) {
 		for deadline := time.Now().Add(time.Minute); r.stdout != c.want && time.Now().Before(deadline); {
 			r = kvorum(t, append([]string{"__complete"}, completed(c.words)...)...)
 		}
-		if r.code != exitOK || r.stdout != c.want {
+		if r.code != exit.OK || r.stdout != c.want {
 			t.Errorf("%s: got %q, want %q; %s", c.words, r.stdout, c.want, r.stderr)
 		}
 	}
@@ -77,7 +78,7 @@ func TestCompletionIsSilentWithoutCluster(t *testing.T) {
 	for _, address := range []string{silent.Addr().String(), gone} {
 		start := time.Now()
 		r := kvorum(t, "__complete", "topic", "describe", "-b", address, "")
-		if took := time.Since(start); r.code != exitOK || r.stdout != ":4\n" || took > 15*time.Second {
+		if took := time.Since(start); r.code != exit.OK || r.stdout != ":4\n" || took > 15*time.Second {
 			t.Errorf("%s: %+v after %v", address, r, took)
 		}
 	}

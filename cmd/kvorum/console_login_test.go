@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestConsoleRejectsInvalidLoginFlags checks that invalid login flags are rejected before the console starts.
@@ -17,7 +19,7 @@ func TestConsoleRejectsInvalidLoginFlags(t *testing.T) {
 		"--oauth-issuer=https://a.b --oauth-client=k --oauth-secret=env:KVORUM_NO_SUCH_VARIABLE": "environment variable is not set",
 	} {
 		r := kvorum(t, append([]string{"console", "-b", "127.0.0.1:1"}, strings.Fields(words)...)...)
-		if r.code == exitOK || !strings.Contains(r.stderr, wrong) {
+		if r.code == exit.OK || !strings.Contains(r.stderr, wrong) {
 			t.Errorf("console %s: got %+v, want %q", words, r, wrong)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testcert"
 )
 
@@ -25,13 +27,13 @@ func TestConsoleOverHTTPS(t *testing.T) {
 	issue := func(name string) string {
 		return string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: name}, time.Hour)))
 	}
-	write(t, both, issue("first"))
+	clitest.WriteFile(t, both, issue("first"))
 	for _, c := range []struct{ words, wrong string }{
 		{"--tls-key " + both, "requires a certificate file in --tls-cert"},
 		{"--tls-cert " + filepath.Join(dir, "none.pem"), "none.pem"},
 		{"--tls-cert " + both + " --tls-key " + filepath.Join(dir, "none.pem"), "none.pem"},
 	} {
-		if r := kvorum(t, append([]string{"console", "-b", broker}, strings.Fields(c.words)...)...); r.code == exitOK || !strings.Contains(r.stderr, c.wrong) {
+		if r := kvorum(t, append([]string{"console", "-b", broker}, strings.Fields(c.words)...)...); r.code == exit.OK || !strings.Contains(r.stderr, c.wrong) {
 			t.Errorf("%s: got %+v, want %q", c.words, r, c.wrong)
 		}
 	}
@@ -46,7 +48,7 @@ func TestConsoleOverHTTPS(t *testing.T) {
 	}()
 	defer func() {
 		stop()
-		if code := <-ended; code != exitOK {
+		if code := <-ended; code != exit.OK {
 			t.Errorf("the console exited with status %d: %s", code, &stderr)
 		}
 	}()
@@ -57,7 +59,7 @@ func TestConsoleOverHTTPS(t *testing.T) {
 	host, token, _ := strings.Cut(strings.TrimSpace(address), "?token=")
 	for _, name := range []string{"first", "renewed"} {
 		if name == "renewed" {
-			write(t, both, issue(name))
+			clitest.WriteFile(t, both, issue(name))
 		}
 		client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authority.Pool()}, DisableKeepAlives: true}}
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, host+"api/v1/topics", nil)

@@ -8,6 +8,10 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -21,7 +25,7 @@ type saslControllerNode struct{ broker, clients, controller, credentials string 
 func startSASLControllerNode(t *testing.T) saslControllerNode {
 	t.Helper()
 	n := saslControllerNode{clients: freeAddress(t), controller: freeAddress(t), credentials: filepath.Join(t.TempDir(), "client.properties")}
-	write(t, n.credentials, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required username=node password=secret;\n")
+	clitest.WriteFile(t, n.credentials, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required username=node password=secret;\n")
 	n.broker = freeAddress(t)
 	kvorumtest.Start(t,
 		kvorumtest.Property("listeners", "PLAINTEXT://"+n.broker+",CLIENTS://"+n.clients+",CONTROLLER://"+n.controller),
@@ -35,11 +39,11 @@ func startSASLControllerNode(t *testing.T) saslControllerNode {
 
 func TestRoutesToTheControllers(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv(profileVariable, "")
+	t.Setenv(profiles.Variable, "")
 	secured, local, down := startSASLControllerNode(t), freeAddress(t), freeAddress(t)
 	localBroker := kvorumtest.Start(t, kvorumtest.Property("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://"+local))
-	defer func(was []string) { fallbackControllers = was }(fallbackControllers)
-	fallbackControllers = []string{local}
+	defer func(was []string) { connect.FallbackControllers = was }(connect.FallbackControllers)
+	connect.FallbackControllers = []string{local}
 
 	const usesLocal, noMigration = "using the controller at", "is not part of a migration"
 	for _, c := range []struct {
@@ -47,26 +51,26 @@ func TestRoutesToTheControllers(t *testing.T) {
 		code                   int
 		stderr                 string // empty: nothing is printed there
 	}{
-		{"running brokers need no fallback", "-b " + localBroker, "metadata at now /", exitOK, ""},
-		{"local brokers are down", "-b " + down, "metadata at now /", exitOK, usesLocal},
-		{"backup while local brokers are down", "-b " + down, "quorum backup " + t.TempDir(), exitOK, usesLocal},
-		{"migration while local brokers are down", "-b " + down, "migrate status", exitUnhealthy, noMigration},
-		{"a change needs a matching cluster ID", "-b " + down, "migrate finalize --execute", exitUnhealthy, "the brokers are unavailable"},
-		{"quorum status never falls back", "-b " + down, "quorum status", exitUnhealthy, "no broker is reachable"},
-		{"-b never falls back", "-b " + down, "metadata at now / -b " + down, exitError, "no broker is reachable"},
-		{"other brokers are down", "-b no-such-host:no-port", "metadata at now /", exitError, "--bootstrap-controller"},
-		{"the local controller belongs to another cluster", "-b " + secured.clients, "metadata at now /", exitError, "it belongs to cluster"},
-		{"missing controller credentials", "-b " + down, "metadata at now / -b " + secured.clients, exitError, "--controller-config"},
+		{"running brokers need no fallback", "-b " + localBroker, "metadata at now /", exit.OK, ""},
+		{"local brokers are down", "-b " + down, "metadata at now /", exit.OK, usesLocal},
+		{"backup while local brokers are down", "-b " + down, "quorum backup " + t.TempDir(), exit.OK, usesLocal},
+		{"migration while local brokers are down", "-b " + down, "migrate status", exit.Unhealthy, noMigration},
+		{"a change needs a matching cluster ID", "-b " + down, "migrate finalize --execute", exit.Unhealthy, "the brokers are unavailable"},
+		{"quorum status never falls back", "-b " + down, "quorum status", exit.Unhealthy, "no broker is reachable"},
+		{"-b never falls back", "-b " + down, "metadata at now / -b " + down, exit.Failure, "no broker is reachable"},
+		{"other brokers are down", "-b no-such-host:no-port", "metadata at now /", exit.Failure, "--bootstrap-controller"},
+		{"the local controller belongs to another cluster", "-b " + secured.clients, "metadata at now /", exit.Failure, "it belongs to cluster"},
+		{"missing controller credentials", "-b " + down, "metadata at now / -b " + secured.clients, exit.Failure, "--controller-config"},
 		{"controllers secured like the brokers", "-b " + down + " --command-config " + secured.credentials + " --controllers " + secured.controller,
-			"metadata at now /", exitOK, ""},
+			"metadata at now /", exit.OK, ""},
 		{"plaintext controllers and secured brokers", "-b " + down + " --command-config " + secured.credentials + " --controllers " + local,
-			"metadata at now /", exitOK, ""},
-		{"plan queries the brokers of -b", "-b " + down, "migrate plan -b " + secured.broker, exitError, "--zookeeper HOST:PORT"},
-		{"preflight queries the profile's brokers", "-b " + secured.broker, "migrate preflight --profile test", exitError, noMigration},
-		{"verify ignores an unrelated profile", "-b " + down, "migrate verify --zookeeper " + down, exitError, "not using the current profile"},
-		{"-X timeout does not select the profile", "-b " + down, "migrate verify -X timeout=1s --zookeeper " + down, exitError, "not using the current profile"},
+			"metadata at now /", exit.OK, ""},
+		{"plan queries the brokers of -b", "-b " + down, "migrate plan -b " + secured.broker, exit.Failure, "--zookeeper HOST:PORT"},
+		{"preflight queries the profile's brokers", "-b " + secured.broker, "migrate preflight --profile test", exit.Failure, noMigration},
+		{"verify ignores an unrelated profile", "-b " + down, "migrate verify --zookeeper " + down, exit.Failure, "not using the current profile"},
+		{"-X timeout does not select the profile", "-b " + down, "migrate verify -X timeout=1s --zookeeper " + down, exit.Failure, "not using the current profile"},
 		{"--bootstrap-controller does not disable the lookup", "-b " + down, "migrate plan -b " + secured.broker + " --bootstrap-controller " + local,
-			exitError, "cannot find ZooKeeper"},
+			exit.Failure, "cannot find ZooKeeper"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			done(t, strings.Fields("profile create test "+c.profile)...)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testcert"
 )
 
@@ -17,9 +19,9 @@ import (
 func TestQuorumStatusWithSecuredControllers(t *testing.T) {
 	authority, dir, at := testcert.New(t, "authority"), t.TempDir(), freeAddress(t)
 	trusted, keys, config := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "node.pem"), filepath.Join(dir, "client.properties")
-	write(t, trusted, string(authority.PEM()))
-	write(t, keys, string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "node"}, time.Hour))))
-	write(t, config, fmt.Sprintf("security.protocol=SASL_SSL\nssl.truststore.location=%s\nsasl.mechanism=PLAIN\n"+
+	clitest.WriteFile(t, trusted, string(authority.PEM()))
+	clitest.WriteFile(t, keys, string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "node"}, time.Hour))))
+	clitest.WriteFile(t, config, fmt.Sprintf("security.protocol=SASL_SSL\nssl.truststore.location=%s\nsasl.mechanism=PLAIN\n"+
 		"sasl.jaas.config=M required username=node password=secret;\n", trusted))
 	broker := kvorumtest.Start(t,
 		kvorumtest.Property("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://"+at),
@@ -36,13 +38,13 @@ func TestQuorumStatusWithSecuredControllers(t *testing.T) {
 		code  int
 		want  string
 	}{
-		{"quorum status --bootstrap-controller " + at, exitUnhealthy, "no controller is reachable"},
-		{"quorum status --bootstrap-controller " + at + " --command-config " + config, exitOK, "leader"},
-		{"quorum status --bootstrap-controller " + at + " -X sasl.mechanism=plain -X user=node -X pass=env:PASSWORD -X tls.ca=" + trusted, exitOK, "leader"},
-		{"compat kafka-metadata-quorum --bootstrap-controller " + at + " --command-config " + config + " describe --status", exitOK, "LeaderId:"},
-		{"profile create closed -b " + broker + " --controllers " + at + " --controller-config " + config, exitOK, "is now the current profile"},
-		{"quorum status", exitOK, "leader"},
-		{"quorum status --bootstrap-controller " + at, exitUnhealthy, "no controller is reachable"}, // a profile's credentials apply only to its own controllers
+		{"quorum status --bootstrap-controller " + at, exit.Unhealthy, "no controller is reachable"},
+		{"quorum status --bootstrap-controller " + at + " --command-config " + config, exit.OK, "leader"},
+		{"quorum status --bootstrap-controller " + at + " -X sasl.mechanism=plain -X user=node -X pass=env:PASSWORD -X tls.ca=" + trusted, exit.OK, "leader"},
+		{"compat kafka-metadata-quorum --bootstrap-controller " + at + " --command-config " + config + " describe --status", exit.OK, "LeaderId:"},
+		{"profile create closed -b " + broker + " --controllers " + at + " --controller-config " + config, exit.OK, "is now the current profile"},
+		{"quorum status", exit.OK, "leader"},
+		{"quorum status --bootstrap-controller " + at, exit.Unhealthy, "no controller is reachable"}, // a profile's credentials apply only to its own controllers
 	} {
 		if r := kvorum(t, strings.Fields(c.words)...); r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) || strings.Contains(r.stderr, "=secret") {
 			t.Errorf("%s: got %+v, want exit status %d and %q", c.words, r, c.code, c.want)

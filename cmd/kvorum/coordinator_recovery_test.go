@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
@@ -35,7 +36,7 @@ func TestHealthReportsACoordinatorPartitionThatCannotLoad(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 	}
-	await("group seek readers --to start --topics orders", exitOK, "")
+	await("group seek readers --to start --topics orders", exit.OK, "")
 
 	// Only this client ID may produce to an internal topic. The record is group metadata with an unknown version.
 	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.ClientID("__admin_client"), kgo.DisableIdempotentWrite())
@@ -51,7 +52,7 @@ func TestHealthReportsACoordinatorPartitionThatCannotLoad(t *testing.T) {
 	if err := cluster.Start(ctx, 1); err != nil {
 		t.Fatal(err)
 	}
-	health := await("cluster health -o json", exitUnhealthy, string(problem.CoordinatorLoadFailed)).stdout
+	health := await("cluster health -o json", exit.Unhealthy, string(problem.CoordinatorLoadFailed)).stdout
 	if !strings.Contains(health, kafka.OffsetsTopic+"-0") || !strings.Contains(health, fmt.Sprintf("before offset %d ", bad.Offset+1)) {
 		t.Errorf("health does not name the partition and the offset:\n%s", health)
 	}
@@ -62,9 +63,9 @@ func TestHealthReportsACoordinatorPartitionThatCannotLoad(t *testing.T) {
 	}
 	for line := range strings.Lines(string(page)) {
 		if command, ok := strings.CutPrefix(line, "    kvorum "); ok {
-			await(command, exitOK, "")
+			await(command, exit.OK, "")
 		}
 	}
-	await("group seek readers --to start --topics orders", exitOK, "")
-	await("cluster health", exitOK, "")
+	await("group seek readers --to start --topics orders", exit.OK, "")
+	await("cluster health", exit.OK, "")
 }

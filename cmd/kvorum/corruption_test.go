@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -72,7 +73,7 @@ func TestConsumeCorruptRecords(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "node")
 	broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(dir)))
 	for topic, next := range map[string]int{"length": 30, "checksum": 20} { // a corrupt length hides the rest of the segment
-		if r := kvorum(t, "topic", "create", topic, "-p", "1", "-b", broker); r.code != exitOK {
+		if r := kvorum(t, "topic", "create", topic, "-p", "1", "-b", broker); r.code != exit.OK {
 			t.Fatalf("create: %+v", r)
 		}
 		writeBatches(t, broker, topic, 3)
@@ -88,7 +89,7 @@ func TestConsumeCorruptRecords(t *testing.T) {
 				from, before = 12, 0
 			}
 			r := kvorum(t, strings.Fields(fmt.Sprintf(words, topic, broker))...)
-			if lines := strings.Count(r.stdout, "\n"); r.code != exitError || lines != before {
+			if lines := strings.Count(r.stdout, "\n"); r.code != exit.Failure || lines != before {
 				t.Errorf("%s: got %d records, want %d: %+v", words, lines, before, r)
 			}
 			want := fmt.Sprintf("the records of %s-0 from offset %d to %d are corrupt: skip them with `kvorum topic consume %s -p 0 -o %d`",
@@ -98,7 +99,7 @@ func TestConsumeCorruptRecords(t *testing.T) {
 			}
 		}
 	}
-	if r := kvorum(t, "topic", "consume", "checksum", "-p", "0", "-o", "20:end", "-f", "%o ", "-b", broker); r.code != exitOK ||
+	if r := kvorum(t, "topic", "consume", "checksum", "-p", "0", "-o", "20:end", "-f", "%o ", "-b", broker); r.code != exit.OK ||
 		r.stdout != "20 21 22 23 24 25 26 27 28 29 " {
 		t.Errorf("after the corrupt batch: %+v", r)
 	}

@@ -6,16 +6,17 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestPartialFailureIsReportedPerItem checks that a command with several arguments reports the result for each, and exits with status 1 if any failed.
 func TestPartialFailureIsReportedPerItem(t *testing.T) {
 	broker := kvorumtest.Start(t, retainsDeleted)
-	if r := kvorum(t, "topic", "create", "old", "other", "-b", broker); r.code != exitOK || r.stdout != "old: created\nother: created\n" {
+	if r := kvorum(t, "topic", "create", "old", "other", "-b", broker); r.code != exit.OK || r.stdout != "old: created\nother: created\n" {
 		t.Fatalf("create: %+v", r)
 	}
 	for _, group := range []string{"g1", "g2"} {
-		if r := kvorum(t, "group", "seek", group, "--to", "start", "--topics", "old", "-b", broker); r.code != exitOK {
+		if r := kvorum(t, "group", "seek", group, "--to", "start", "--topics", "old", "-b", broker); r.code != exit.OK {
 			t.Fatalf("offsets for a group that has never run: %+v", r)
 		}
 	}
@@ -41,7 +42,7 @@ func TestPartialFailureIsReportedPerItem(t *testing.T) {
 				c.stderr[i] = "kvorum: " + c.stderr[i]
 			}
 		}
-		if r.code != exitError || !hasLinePrefixes(r.stdout, c.stdout) || !hasLinePrefixes(r.stderr, c.stderr) {
+		if r.code != exit.Failure || !hasLinePrefixes(r.stdout, c.stdout) || !hasLinePrefixes(r.stderr, c.stderr) {
 			t.Errorf("kvorum %s: %+v\nwant %q and %q", c.words, r, c.stdout, c.stderr)
 		}
 	}
@@ -56,7 +57,7 @@ func hasLinePrefixes(text string, want []string) bool {
 // once.
 func TestErrorsFromTheBroker(t *testing.T) {
 	broker := kvorumtest.Start(t)
-	if r := kvorum(t, "topic", "create", "a", "-p", "3", "-b", broker); r.code != exitOK {
+	if r := kvorum(t, "topic", "create", "a", "-p", "3", "-b", broker); r.code != exit.OK {
 		t.Fatalf("create: %+v", r)
 	}
 	for _, c := range []struct{ words, want string }{
@@ -90,12 +91,12 @@ func TestErrorsFromTheBroker(t *testing.T) {
 		{"cluster config describe --broker 7", "describe the configs of broker 7: broker 7 not found: list the brokers with `kvorum cluster brokers`"},
 	} {
 		r := kvorumReads(t, "x\n", append(strings.Fields(c.words), "-b", broker)...)
-		if r.code != exitError || r.stderr != "kvorum: "+c.want+"\n" || r.stdout != "" {
+		if r.code != exit.Failure || r.stderr != "kvorum: "+c.want+"\n" || r.stdout != "" {
 			t.Errorf("kvorum %s: %+v\nwant %q", c.words, r, c.want)
 		}
 	}
 	for _, words := range []string{"cluster config set nosuch=1 --any-key", "cluster config delete nosuch"} {
-		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code != exitOK || r.stdout != "all brokers: altered\n" {
+		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code != exit.OK || r.stdout != "all brokers: altered\n" {
 			t.Errorf("kvorum %s: %+v", words, r)
 		}
 	}
@@ -105,10 +106,10 @@ func TestErrorsFromTheBroker(t *testing.T) {
 func TestProduceTimeoutReportsBrokerError(t *testing.T) {
 	brokers := kvorumtest.StartCluster(t, 2)
 	at := []string{"-b", brokers.Bootstrap}
-	if r := kvorum(t, append([]string{"topic", "create", "a", "-r", "2", "-c", "min.insync.replicas=2"}, at...)...); r.code != exitOK {
+	if r := kvorum(t, append([]string{"topic", "create", "a", "-r", "2", "-c", "min.insync.replicas=2"}, at...)...); r.code != exit.OK {
 		t.Fatalf("create: %+v", r)
 	}
-	if r := kvorumReads(t, "v\n", append([]string{"topic", "produce", "a"}, at...)...); r.code != exitOK {
+	if r := kvorumReads(t, "v\n", append([]string{"topic", "produce", "a"}, at...)...); r.code != exit.OK {
 		t.Fatalf("with two replicas: %+v", r)
 	}
 	brokers.Stop(2)
@@ -121,7 +122,7 @@ func TestProduceTimeoutReportsBrokerError(t *testing.T) {
 			break
 		}
 	}
-	if r.code != exitError || !strings.HasPrefix(r.stderr, want) {
+	if r.code != exit.Failure || !strings.HasPrefix(r.stderr, want) {
 		t.Errorf("with one replica: got %+v\nwant %q", r, want)
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"kvorum/admin/declared"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
 )
 
@@ -24,7 +26,7 @@ func TestExportIsReadBack(t *testing.T) {
 		have := stateOf(t, name, value)
 		document := declared.Export(have)
 		var text strings.Builder
-		if err := writeYAML(&text, document); err != nil {
+		if err := output.WriteYAML(&text, document); err != nil {
 			t.Fatal(err)
 		}
 		asJSON, err := json.Marshal(document)
@@ -85,19 +87,19 @@ func TestExportApplyDiff(t *testing.T) {
 	t.Setenv("BILLING_PASSWORD", "one")
 	t.Setenv("OTHER_PASSWORD", "two")
 	for _, args := range []string{"apply -f " + file, "quota set --ip 10.0.0.7 connection_creation_rate=5", "user create other --password env:OTHER_PASSWORD"} {
-		if r := kvorum(t, append(strings.Fields(args), "-b", from)...); r.code != exitOK {
+		if r := kvorum(t, append(strings.Fields(args), "-b", from)...); r.code != exit.OK {
 			t.Fatalf("%s: %+v", args, r)
 		}
 	}
 	exported := kvorum(t, "export", "-b", from)
-	if exported.code != exitOK || strings.Contains(exported.stdout, "one\n") {
+	if exported.code != exit.OK || strings.Contains(exported.stdout, "one\n") {
 		t.Fatalf("export: %+v", exported)
 	}
-	if r := kvorumReads(t, exported.stdout, "apply", "-f", "-", "-b", to); r.code != exitOK {
+	if r := kvorumReads(t, exported.stdout, "apply", "-f", "-", "-b", to); r.code != exit.OK {
 		t.Fatalf("apply: %+v", r)
 	}
 	for _, broker := range []string{from, to} {
-		if r := kvorumReads(t, exported.stdout, "diff", "-f", "-", "-b", broker); r.code != exitOK || r.stdout != "nothing to change\n" {
+		if r := kvorumReads(t, exported.stdout, "diff", "-f", "-", "-b", broker); r.code != exit.OK || r.stdout != "nothing to change\n" {
 			t.Errorf("diff: %+v", r)
 		}
 	}

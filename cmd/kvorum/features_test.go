@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestFeatures shows, lowers and raises feature levels with both `kvorum cluster features` and kafka-features.
@@ -15,20 +16,20 @@ func TestFeatures(t *testing.T) {
 		code  int
 		says  []string
 	}{
-		{"cluster features", exitOK, []string{"metadata.version 4.4-IV2 - -", "share.version 2 - -"}},
-		{"cluster features upgrade --execute", exitOK, []string{"The features are already at the requested levels."}},
-		{"cluster features downgrade share.version=1 --dry-run", exitOK, []string{"share.version 2 1 would change"}},
-		{"cluster features downgrade metadata.version=4.3 --dry-run", exitError, []string{"Refusing to perform the requested downgrade"}},
-		{"cluster features downgrade transaction.version=1 --dry-run", exitOK, []string{"transaction.version 2 1 would change"}},
-		{"cluster features downgrade transaction.version=1 --execute", exitOK, []string{"transaction.version 2 1 changed"}},
-		{"cluster features upgrade --dry-run", exitOK, []string{"transaction.version 1 2 would change yes"}},
-		{"compat kafka-features describe", exitOK, []string{
+		{"cluster features", exit.OK, []string{"metadata.version 4.4-IV2 - -", "share.version 2 - -"}},
+		{"cluster features upgrade --execute", exit.OK, []string{"The features are already at the requested levels."}},
+		{"cluster features downgrade share.version=1 --dry-run", exit.OK, []string{"share.version 2 1 would change"}},
+		{"cluster features downgrade metadata.version=4.3 --dry-run", exit.Failure, []string{"Refusing to perform the requested downgrade"}},
+		{"cluster features downgrade transaction.version=1 --dry-run", exit.OK, []string{"transaction.version 2 1 would change"}},
+		{"cluster features downgrade transaction.version=1 --execute", exit.OK, []string{"transaction.version 2 1 changed"}},
+		{"cluster features upgrade --dry-run", exit.OK, []string{"transaction.version 1 2 would change yes"}},
+		{"compat kafka-features describe", exit.OK, []string{
 			"Feature: transaction.version SupportedMinVersion: 0 SupportedMaxVersion: 2 FinalizedVersionLevel: 1 Epoch:",
 			"Feature: metadata.version SupportedMinVersion: 3.3-IV3 SupportedMaxVersion: 4.4-IV2 FinalizedVersionLevel: 4.4-IV2 Epoch:"}},
-		{"compat kafka-features upgrade --feature transaction.version=2 --dry-run", exitOK, []string{"transaction.version can be upgraded to 2."}},
-		{"compat kafka-features upgrade --feature transaction.version=2", exitOK, []string{"transaction.version was upgraded to 2."}},
-		{"compat kafka-features disable --feature streams.version", exitOK, []string{"streams.version was disabled."}},
-		{"compat kafka-features downgrade --feature metadata.version=30", exitError, []string{"Could not downgrade metadata.version to 30. The update failed " +
+		{"compat kafka-features upgrade --feature transaction.version=2 --dry-run", exit.OK, []string{"transaction.version can be upgraded to 2."}},
+		{"compat kafka-features upgrade --feature transaction.version=2", exit.OK, []string{"transaction.version was upgraded to 2."}},
+		{"compat kafka-features disable --feature streams.version", exit.OK, []string{"streams.version was disabled."}},
+		{"compat kafka-features downgrade --feature metadata.version=30", exit.Failure, []string{"Could not downgrade metadata.version to 30. The update failed " +
 			"for all features since the following feature had an error: Unsupported metadata.version downgrade from 33 to 30.", "1 out of 1 operation(s) failed."}},
 	} {
 		args := append(strings.Fields(c.words), "--bootstrap-server", broker)
@@ -52,7 +53,7 @@ func TestFeatureTables(t *testing.T) {
 		"feature-dependencies --feature share.version=2 --feature eligible.leader.replicas.version=1": "share.version=2 has no dependencies.\n" +
 			"eligible.leader.replicas.version=1 requires:\n    metadata.version=23 (4.0-IV1)\n",
 	} {
-		if r := kvorum(t, append([]string{"compat", "kafka-features"}, strings.Fields(words)...)...); r.code != exitOK || r.stdout != want {
+		if r := kvorum(t, append([]string{"compat", "kafka-features"}, strings.Fields(words)...)...); r.code != exit.OK || r.stdout != want {
 			t.Errorf("%s: exit status %d\n%s%s", words, r.code, r.stdout, r.stderr)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestRebalanceReasonsAreShown puts a group of each protocol into a rebalance loop by repeatedly creating a new consumer. `group describe` must
@@ -58,7 +59,7 @@ func TestRebalanceReasonsAreShown(t *testing.T) {
 			` action: the consumer keeps joining and leaving: .* warning: group newer is rebalancing repeatedly: 8 rebalances`,
 	} {
 		r := kvorum(t, append(strings.Fields(line), "--brokers", broker)...)
-		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exitOK || !regexp.MustCompile(want).MatchString(output) {
+		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exit.OK || !regexp.MustCompile(want).MatchString(output) {
 			t.Errorf("%s: %d\n%s\n%s\nwant %s", line, r.code, r.stdout, r.stderr, want)
 		}
 	}

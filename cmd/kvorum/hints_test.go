@@ -6,11 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 func TestKafkaTermsSuggestGroupCommands(t *testing.T) {
 	for typed, want := range map[string]string{"lag": "describe", "reset-offsets": "seek"} {
-		if r := kvorum(t, "group", typed); r.code == exitOK || !strings.Contains(r.stderr, want) {
+		if r := kvorum(t, "group", typed); r.code == exit.OK || !strings.Contains(r.stderr, want) {
 			t.Errorf("group %s: got %+v, want a suggestion of %s", typed, r, want)
 		}
 	}
@@ -43,17 +45,17 @@ func TestConnectionErrorMentionsUnusedProfileCredentials(t *testing.T) {
 
 	const hint = "-b does not use the profile's credentials"
 	list := []string{"topic", "list", "-b", server.Addr().String(), "--timeout", "500ms"}
-	if r := kvorum(t, list...); r.code != exitError || strings.Contains(r.stderr, hint) {
+	if r := kvorum(t, list...); r.code != exit.Failure || strings.Contains(r.stderr, hint) {
 		t.Errorf("without a profile: got %+v, want an error without the hint", r)
 	}
 	properties := filepath.Join(t.TempDir(), "client.properties")
 	if err := os.WriteFile(properties, []byte("security.protocol=SSL\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := kvorum(t, "profile", "create", "prod", "-b", server.Addr().String(), "--command-config", properties); r.code != exitOK {
+	if r := kvorum(t, "profile", "create", "prod", "-b", server.Addr().String(), "--command-config", properties); r.code != exit.OK {
 		t.Fatalf("profile create: %+v", r)
 	}
-	if r := kvorum(t, list...); r.code != exitError || !strings.Contains(r.stderr, hint) {
+	if r := kvorum(t, list...); r.code != exit.Failure || !strings.Contains(r.stderr, hint) {
 		t.Errorf("with a profile: got %+v, want an error with the hint", r)
 	}
 }

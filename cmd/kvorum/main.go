@@ -1,7 +1,13 @@
 // Command kvorum is a Kafka-compatible cluster in one binary, without ZooKeeper. It runs brokers and controllers, formats their directories, and
 // administers clusters.
 //
-// Each file holds one group of commands. Package node implements the server, and package admin implements most administrative operations.
+// This package assembles the command tree and maps errors to exit statuses. Its tests run whole commands, and share one package so that the server
+// is linked only once. The commands are in these directories:
+//   - internal/server runs a node through package node.
+//   - internal/cmd has one package per command group. Each parses flags, calls package admin and prints the result.
+//   - internal/compat has the replacements for the Apache Kafka tools.
+//
+// The other packages under internal are shared by the commands. Start with cli, connect and output.
 package main
 
 import (
@@ -17,19 +23,38 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/advice"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/cmd/acl"
+	"kvorum/cmd/kvorum/internal/cmd/apply"
+	"kvorum/cmd/kvorum/internal/cmd/cluster"
+	"kvorum/cmd/kvorum/internal/cmd/console"
+	"kvorum/cmd/kvorum/internal/cmd/group"
+	"kvorum/cmd/kvorum/internal/cmd/metadata"
+	"kvorum/cmd/kvorum/internal/cmd/migrate"
+	"kvorum/cmd/kvorum/internal/cmd/partitions"
+	"kvorum/cmd/kvorum/internal/cmd/profile"
+	"kvorum/cmd/kvorum/internal/cmd/quorum"
+	"kvorum/cmd/kvorum/internal/cmd/quota"
+	"kvorum/cmd/kvorum/internal/cmd/storage"
+	"kvorum/cmd/kvorum/internal/cmd/tls"
+	"kvorum/cmd/kvorum/internal/cmd/token"
+	"kvorum/cmd/kvorum/internal/cmd/topic"
+	"kvorum/cmd/kvorum/internal/cmd/transaction"
+	"kvorum/cmd/kvorum/internal/cmd/user"
+	"kvorum/cmd/kvorum/internal/cmd/version"
+	"kvorum/cmd/kvorum/internal/compat"
+	"kvorum/cmd/kvorum/internal/completion"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/cmd/kvorum/internal/redact"
+	"kvorum/cmd/kvorum/internal/server"
 	"kvorum/config/external"
-)
-
-// Exit statuses, which scripts may rely on.
-const (
-	exitOK        = 0
-	exitError     = 1
-	exitUnhealthy = 2
 )
 
 func main() {
 	// A dependency redirects package log to its own format. This restores one format for all libraries that use a default logger.
-	slog.SetDefault(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), withoutResolvedValues))
+	slog.SetDefault(external.RedactingLogger(slog.New(slog.NewTextHandler(os.Stderr, nil)), redact.Text))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
 	stop()
@@ -40,43 +65,43 @@ func main() {
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	root := rootFor(args)
 	if len(args) > 0 && strings.HasPrefix(args[0], cobra.ShellCompRequestCmd) {
-		addCompletion(root) // only on demand, to keep other commands' startup fast
+		completion.Register(root) // only on demand, to keep other commands' startup fast
 	}
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	cmd, err := execute(ctx, root, args)
-	err = explainFlagSets(err)
-	var unhealthy unhealthyError
+	err = cli.ExplainFlagSets(err)
+	var unhealthy exit.UnhealthyError
 	var failed admin.Failures
 	switch {
-	case err == nil, errors.Is(err, errAnswered):
-		return exitOK
-	case errors.As(err, new(exitCode)):
-		return exitError
-	case cmd.Name() == diffName && cmd.Parent() == root: // diff reserves exitError for differences
-		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
-		return exitUnhealthy
+	case err == nil:
+		return exit.OK
+	case errors.As(err, new(exit.SilentError)):
+		return exit.Failure
+	case cmd.Name() == apply.DiffName && cmd.Parent() == root: // diff reserves exit.Failure for differences
+		output.Fprintln(stderr, "kvorum:", output.Preformatted(advice.Message(err)))
+		return exit.Unhealthy
 	case errors.As(err, &failed):
-		for line := range strings.SplitSeq(withAdvice(err), "\n") {
-			fprintln(stderr, "kvorum:", line)
+		for line := range strings.SplitSeq(advice.Message(err), "\n") {
+			output.Fprintln(stderr, "kvorum:", line)
 		}
-		return exitError
+		return exit.Failure
 	case errors.As(err, &unhealthy):
-		fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
-		return exitUnhealthy
+		output.Fprintln(stderr, "kvorum:", output.Preformatted(advice.Message(err)))
+		return exit.Unhealthy
 	}
-	fprintln(stderr, "kvorum:", preformatted(withAdvice(err)))
-	return exitError
+	output.Fprintln(stderr, "kvorum:", output.Preformatted(advice.Message(err)))
+	return exit.Failure
 }
 
 // execute runs the command that args select, and returns that command.
 func execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
-	args, err := translateToolArgs(root, args)
+	args, err := compat.TranslateArgs(root, args)
 	if err != nil {
 		return root, err
 	}
-	warnOfRepeatedFlags(root, args)
+	cli.WarnOfRepeatedFlags(root, args)
 	root.SetArgs(args)
 	return root.ExecuteContextC(ctx)
 }
@@ -86,9 +111,9 @@ func rootFor(args []string) *cobra.Command {
 	if len(args) > 0 {
 		switch args[0] {
 		case "server":
-			return rootOf(serverCommand())
+			return rootOf(server.Command())
 		case "dev":
-			return rootOf(devCommand())
+			return rootOf(server.DevCommand())
 		}
 	}
 	return rootCommand()
@@ -96,11 +121,11 @@ func rootFor(args []string) *cobra.Command {
 
 func rootCommand() *cobra.Command {
 	commands := []*cobra.Command{
-		devCommand(), serverCommand(), storageCommand(), quorumCommand(), topicCommand(), metadataCommand(), migrateCommand(),
-		groupCommand(), transactionCommand(), clusterCommand(), partitionsCommand(), profileCommand(), compatCommand(), versionCommand(),
-		tlsCommand(), aclCommand(), userCommand(), quotaCommand(), tokenCommand(), consoleCommand(),
+		server.DevCommand(), server.Command(), storage.Command(), quorum.Command(), topic.Command(), metadata.Command(), migrate.Command(),
+		group.Command(), transaction.Command(), cluster.Command(), partitions.Command(), profile.Command(), compat.Command(), version.Command(),
+		tls.Command(), acl.Command(), user.Command(), quota.Command(), token.Command(), console.Command(),
 	}
-	return rootOf(append(commands, declaredCommands()...)...)
+	return rootOf(append(commands, apply.Commands()...)...)
 }
 
 func rootOf(commands ...*cobra.Command) *cobra.Command {
@@ -108,43 +133,14 @@ func rootOf(commands ...*cobra.Command) *cobra.Command {
 		Use:           "kvorum",
 		Short:         "Run and manage a Kafka-compatible cluster, in one binary and without ZooKeeper",
 		Args:          cobra.NoArgs,
-		RunE:          needSubcommand,
+		RunE:          cli.NeedSubcommand,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
 	root.AddCommand(commands...)
-	addVersionFlag(root, thisBuild().line())
-	root.SetFlagErrorFunc(explainFlag)
-	addUsageHints(root)
-	hidePlaceholderDefaults(root)
+	cli.AddVersionFlag(root, version.Current().Line())
+	root.SetFlagErrorFunc(cli.ExplainFlag)
+	cli.AddUsageHints(root)
+	cli.HidePlaceholderDefaults(root)
 	return root
-}
-
-// unhealthyError makes the process exit with exitUnhealthy.
-type unhealthyError string
-
-func (e unhealthyError) Error() string { return string(e) }
-
-// usageError is an error in the command's arguments or flags.
-type usageError string
-
-func (e usageError) Error() string { return string(e) }
-
-// needSubcommand prints the help of a command group that was run without a subcommand.
-func needSubcommand(cmd *cobra.Command, _ []string) error {
-	if err := cmd.Help(); err != nil {
-		return err
-	}
-	return usageError("missing subcommand")
-}
-
-func addDryRun(cmd *cobra.Command, dryRun *bool) {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, "show what would be done without changing anything")
-}
-
-// must panics on an error that only a bug in this package can cause.
-func must(err error) {
-	if err != nil {
-		panic(err)
-	}
 }

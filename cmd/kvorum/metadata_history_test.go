@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 )
@@ -23,7 +24,7 @@ func TestMetadataHistory(t *testing.T) {
 	do := func(words ...string) string {
 		t.Helper()
 		r := kvorum(t, words...)
-		if r.code != exitOK {
+		if r.code != exit.OK {
 			t.Fatalf("kvorum %v: %+v", words, r)
 		}
 		return r.stdout

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -16,8 +15,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/spf13/cobra"
+
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/cmd/partitions"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/profiles"
 )
 
 // startReassignCluster starts three brokers, with 8 MB in orders-0 whose only replica is on broker 1. It creates a profile so that commands connect to them by
@@ -25,7 +30,7 @@ import (
 func startReassignCluster(t *testing.T) (bootstrap string) {
 	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv(profileVariable, "")
+	t.Setenv(profiles.Variable, "")
 	brokers := kvorumtest.StartCluster(t, 3)
 	done(t, "profile", "create", "test", "--brokers", brokers.Bootstrap)
 	done(t, "topic", "create", "orders", "--partitions", "1", "--replicas", "1")
@@ -47,16 +52,6 @@ func startReassignCluster(t *testing.T) (bootstrap string) {
 		t.Fatal(err)
 	}
 	return brokers.Bootstrap
-}
-
-// done runs a command that must succeed, and returns its standard output.
-func done(t *testing.T, args ...string) string {
-	t.Helper()
-	r := kvorum(t, args...)
-	if r.code != exitOK {
-		t.Fatalf("kvorum %s: %+v", strings.Join(args, " "), r)
-	}
-	return r.stdout
 }
 
 // want checks that a command's output contains each of the substrings.
@@ -95,7 +90,7 @@ func awaitOutput(t *testing.T, line string, words ...string) {
 	for deadline := time.Now().Add(time.Minute); ; {
 		r := kvorum(t, strings.Fields(line)...)
 		missing := slices.DeleteFunc(slices.Clone(words), func(w string) bool { return strings.Contains(r.stdout, w) })
-		if r.code == exitOK && len(missing) == 0 {
+		if r.code == exit.OK && len(missing) == 0 {
 			return
 		}
 		if time.Now().After(deadline) {
@@ -149,7 +144,7 @@ func TestMove(t *testing.T) {
 		t.Errorf("8 MB took only %v with a throttle of 2 MB/s", took)
 	}
 	awaitIdle(t)
-	if r := kvorum(t, "partitions", "move", "orders-0=3", "--write-plan", plan); r.code != exitError || !strings.Contains(r.stderr, "already exists") {
+	if r := kvorum(t, "partitions", "move", "orders-0=3", "--write-plan", plan); r.code != exit.Failure || !strings.Contains(r.stderr, "already exists") {
 		t.Errorf("overwriting a plan: %+v", r)
 	}
 	if out := done(t, "partitions", "move", "orders-0=2", "--write-plan", plan); out != "nothing to reassign\n" {
@@ -179,7 +174,7 @@ func TestMove(t *testing.T) {
 	awaitMetadata(t)
 	want(t, done(t, "partitions", "balance", "--topics", "orders", "--without", "3", "--replicas", "2"), "3       1 -> 0")
 	want(t, done(t, "partitions", "move", "orders-0=1", "--dry-run"), "1 partition with a lower replication factor than now: orders-0\n")
-	if r := kvorum(t, "partitions", "move", "orders-0=2,2", "--dry-run"); r.code != exitError || !strings.Contains(r.stderr, "broker 2 is listed twice") {
+	if r := kvorum(t, "partitions", "move", "orders-0=2,2", "--dry-run"); r.code != exit.Failure || !strings.Contains(r.stderr, "broker 2 is listed twice") {
 		t.Errorf("a duplicate broker: %+v", r)
 	}
 }
@@ -217,7 +212,7 @@ func TestMoveInterrupted(t *testing.T) {
 	awaitOutput(t, "partitions status", "orders-0   1     2", "7.6 MiB", "replicas of orders are throttled")
 	interrupt()
 	r := <-mover.ended
-	if r.code != exitError {
+	if r.code != exit.Failure {
 		t.Errorf("interrupted: %+v", r)
 	}
 	want(t, r.stderr, "interrupted, 1 partition not started", "the reassignments continue and remain throttled",
@@ -230,7 +225,7 @@ func TestMoveInterrupted(t *testing.T) {
 	want(t, done(t, "partitions", "cancel", "--dry-run"), "1 partition: would cancel the reassignment")
 	want(t, done(t, "partitions", "cancel"), "1 partition: reassignment canceled")
 	r = <-other.ended
-	if r.code != exitError || !strings.Contains(r.stderr, "the reassignment of orders-0 was canceled or replaced, and its replicas are 1 instead of 2") {
+	if r.code != exit.Failure || !strings.Contains(r.stderr, "the reassignment of orders-0 was canceled or replaced, and its replicas are 1 instead of 2") {
 		t.Errorf("canceled: %+v", r)
 	}
 	awaitIdle(t)
@@ -261,7 +256,7 @@ func TestWaitLeavesNoThrottle(t *testing.T) {
 		}
 	}
 	file := filepath.Join(t.TempDir(), "plan.json")
-	write(t, file, `{"partitions":[{"topic":"orders","partition":0,"replicas":[2]}]}`)
+	clitest.WriteFile(t, file, `{"partitions":[{"topic":"orders","partition":0,"replicas":[2]}]}`)
 	tool("kafka-reassign-partitions --execute --throttle 1000 --reassignment-json-file " + file)
 	done(t, "partitions", "throttle", "1GB")
 	done(t, "partitions", "wait")
@@ -275,59 +270,9 @@ func TestWaitLeavesNoThrottle(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	w := reassignWaiter{cluster: c, moves: []admin.Move{{Topic: "orders", From: []int32{2}, To: []int32{1}}}}
-	if err := w.finish(t.Context()); err == nil || !strings.Contains(err.Error(), "orders-0 was deleted during the reassignment") {
+	w := partitions.Waiter{Cluster: c, Moves: []admin.Move{{Topic: "orders", From: []int32{2}, To: []int32{1}}}}
+	if err := w.Wait(t.Context(), &cobra.Command{}, false); err == nil || !strings.Contains(err.Error(), "orders-0 was deleted during the reassignment") {
 		t.Errorf("topic deleted during the wait: %v", err)
 	}
 	none("after the topic was deleted")
-}
-
-// TestBalanceHint checks that the command adds its flags to the errors of package admin, which cannot name them because it has other callers.
-func TestBalanceHint(t *testing.T) {
-	for want, err := range map[string]error{
-		"reassign its replicas to other brokers (--without 3,4)":      &admin.MissingBrokersError{Brokers: []int32{3, 4}},
-		"lower the replication factor (--topics orders --replicas 2)": &admin.TooFewBrokersError{Topic: "orders", Partition: 1, Replicas: 3, Brokers: 2},
-	} {
-		if got := balanceHint(err); !strings.HasSuffix(got.Error(), want) || !errors.Is(got, err) {
-			t.Errorf("got %v, want %s", got, want)
-		}
-	}
-}
-
-func TestByteRate(t *testing.T) {
-	for text, want := range map[string]byteRate{
-		"1": 1, "50000000": 50e6, "10MB": 10e6, "10MiB": 10 << 20, "1.5 MB/s": 1.5e6, "2gb": 2e9, "3kB": 3000,
-		"0": 0, "-5": 0, "10M": 0, "MB": 0, "": 0, "1e30": 0, "fast": 0, "NaN": 0, "Inf": 0,
-	} {
-		var r byteRate
-		if err := r.Set(text); r != want || (err == nil) != (want > 0) {
-			t.Errorf("%q: got %d, want %d: %v", text, r, want, err)
-		}
-	}
-}
-
-// TestReassignProgressLine checks the progress line for reassignments of known and unknown size.
-func TestReassignProgressLine(t *testing.T) {
-	moves := []admin.Move{{Topic: "a", From: []int32{1}, To: []int32{2, 3}, Bytes: 50 << 20}, {Topic: "b", From: []int32{1}, To: []int32{2}, Bytes: 100 << 20}}
-	c := newReassignProgress(moves)
-	now := time.Unix(1700000000, 0)
-	left := []admin.Moving{{Topic: "b", Bytes: 100 << 20, Copied: 0}, {Topic: "foreign"}}
-	if left = c.own(left); len(left) != 1 {
-		t.Fatalf("remaining reassignments: %+v", left)
-	}
-	if line := c.line(left, nil, now); line != "[##########..........] 1 of 2 partitions reassigned, 100.0 MiB of 200.0 MiB" {
-		t.Error(line)
-	}
-	if line := newReassignProgress(moves).line(nil, moves[1:], now); line != "[##########..........] 1 of 2 partitions reassigned, 100.0 MiB of 200.0 MiB" {
-		t.Errorf("with one reassignment not started: %s", line)
-	}
-	left[0].Copied = 50 << 20
-	if line := c.line(left, nil,
-		now.Add(5*time.Second)); line != "[###############.....] 1 of 2 partitions reassigned, 150.0 MiB of 200.0 MiB, 10.0 MiB/s, 5s left" {
-		t.Error(line)
-	}
-	unknown := newReassignProgress([]admin.Move{{Topic: "a", From: []int32{1}, To: []int32{2}, Bytes: -1}})
-	if line := unknown.line([]admin.Moving{{Topic: "a", Bytes: -1, Copied: -1}}, nil, now); line != "[....................] 0 of 1 partition reassigned" {
-		t.Error(line)
-	}
 }

@@ -7,12 +7,17 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/advice"
+	"kvorum/cmd/kvorum/internal/compat/java"
+	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
 )
 
+// Resolved values stay hidden for the life of the process, so each of these tests uses a value that no other test uses.
+
 func TestConsoleToolsHideResolvedValuesInErrors(t *testing.T) {
-	t.Setenv("WORD", "hunter2")
-	t.Cleanup(resolvers.Clear)
+	t.Setenv("WORD", "console-tool-secret")
 	file := filepath.Join(t.TempDir(), "client.properties")
 	text := "config.providers=env\nconfig.providers.env.class=" + config.EnvironmentProvider + "\n"
 	brokers := kvorumtest.StartCluster(t, 1)
@@ -23,7 +28,7 @@ func TestConsoleToolsHideResolvedValuesInErrors(t *testing.T) {
 			}
 			r := kvorum(t, "compat", "kafka-console-"+tool, "--bootstrap-server", brokers.Bootstrap, "--topic", "a", "--command-config", file,
 				"--command-property", argument)
-			if !strings.Contains(r.stderr, "[hidden]") || strings.Contains(r.stdout+r.stderr, "hunter2") {
+			if !strings.Contains(r.stderr, "[hidden]") || strings.Contains(r.stdout+r.stderr, "console-tool-secret") {
 				t.Errorf("%s with %s: got %+v", tool, argument, r)
 			}
 		}
@@ -32,16 +37,15 @@ func TestConsoleToolsHideResolvedValuesInErrors(t *testing.T) {
 
 // Compat tools print most errors themselves, in the format of Apache Kafka's tools.
 func TestErrorFormatsHideResolvedValues(t *testing.T) {
-	t.Setenv("WORD", "hunter2")
-	t.Cleanup(resolvers.Clear)
-	_, err := resolvedProperties("", map[string]string{
+	t.Setenv("WORD", "error-format-secret")
+	_, err := configfile.ResolvedProperties("", map[string]string{
 		"config.providers": "env", "config.providers.env.class": config.EnvironmentProvider, "ssl.truststore.location": "${env:WORD}",
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = os.ReadFile("hunter2")
-	for i, text := range []string{withAdvice(err), javaError(err, nil), serverText(err, nil), string(preformat("%v", err))} {
+	_, err = os.ReadFile("error-format-secret")
+	for i, text := range []string{advice.Message(err), java.Exception(err, nil), java.Message(err, nil), string(output.Preformat("%v", err))} {
 		if !strings.HasPrefix(text, "open [hidden]:") {
 			t.Errorf("format %d: got %q", i, text)
 		}

@@ -9,6 +9,8 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestRestore checks that restore creates the missing items of a backup, and that a second run creates nothing. The backup contains Apache Kafka
@@ -25,7 +27,7 @@ func TestRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := (&admin.Backup{ClusterID: someCluster}).Write(dir, state); err != nil {
+	if err := (&admin.Backup{ClusterID: clitest.ClusterID}).Write(dir, state); err != nil {
 		t.Fatal(err)
 	}
 	broker := kvorumtest.Start(t)
@@ -64,7 +66,7 @@ func TestRestore(t *testing.T) {
 	if err := os.Truncate(filepath.Join(dir, checkpoint), 3000); err != nil {
 		t.Fatal(err)
 	}
-	if r := kvorum(t, "quorum", "restore", dir, "-b", broker); r.code != exitError ||
+	if r := kvorum(t, "quorum", "restore", dir, "-b", broker); r.code != exit.Failure ||
 		!strings.Contains(r.stderr, "is unreadable or does not match the backup's checksum") {
 		t.Errorf("a corrupt backup: %+v", r)
 	}
@@ -86,7 +88,7 @@ func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
 		t.Errorf("the backup counts %d users for %d credentials, want 1 for 2", b.Users, credentials)
 	}
 	for _, args := range [][]string{{before, after}, {before, filepath.Join(after, b.File)}, {before}} {
-		if r := kvorum(t, append([]string{"metadata", "diff", "-b", broker}, args...)...); r.code != exitOK || !strings.Contains(r.stdout, "+ /topics/orders") {
+		if r := kvorum(t, append([]string{"metadata", "diff", "-b", broker}, args...)...); r.code != exit.OK || !strings.Contains(r.stdout, "+ /topics/orders") {
 			t.Errorf("diff %v: %+v", args, r)
 		}
 	}
@@ -101,7 +103,7 @@ func TestRestoreComparesConfigsByValue(t *testing.T) {
 		"--add-config", "share.renew.acknowledge.enable=FALSE")
 	done(t, "cluster", "config", "set", "log.cleaner.min.cleanable.ratio=0.10", "-b", broker)
 	done(t, "quorum", "backup", dir, "-b", broker)
-	if r := kvorum(t, "quorum", "restore", dir, "--dry-run", "-b", broker); r.code != exitOK || strings.Contains(r.stdout, " different") {
+	if r := kvorum(t, "quorum", "restore", dir, "--dry-run", "-b", broker); r.code != exit.OK || strings.Contains(r.stdout, " different") {
 		t.Errorf("the cluster differs from its own backup: %+v", r)
 	}
 	done(t, "topic", "alter-config", "orders", "--set", "min.cleanable.dirty.ratio=0.2", "-b", broker)

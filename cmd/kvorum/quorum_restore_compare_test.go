@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/metadatalog/image"
 )
 
@@ -23,7 +24,7 @@ func TestRestoreReportsChangedResources(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := (&admin.Backup{ClusterID: someCluster}).Write(dir, backup); err != nil {
+	if err := (&admin.Backup{ClusterID: clitest.ClusterID}).Write(dir, backup); err != nil {
 		t.Fatal(err)
 	}
 	// The cluster has one topic of the backup, with the same partitions and configs but another replication factor.

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/config"
 )
 
@@ -111,7 +112,7 @@ func TestReleasedMetricsExist(t *testing.T) {
 		{"topic", "produce", "orders", "-b", broker},
 		{"topic", "consume", "orders", "-b", broker, "-g", "readers", "-n", "1"},
 	} {
-		if r := kvorumReads(t, "hello\n", args...); r.code != exitOK {
+		if r := kvorumReads(t, "hello\n", args...); r.code != exit.OK {
 			t.Fatalf("%v: %+v", args, r)
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/metadatalog/nodedir"
 )
 
@@ -14,7 +16,7 @@ import (
 func TestSecretsAreNotWorldReadable(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, line := range []string{"tls init", "tls issue --node 1@127.0.0.1", "tls issue --client anna", "storage format --secure node-1"} {
-		if r := kvorum(t, strings.Fields(line)...); r.code != exitOK {
+		if r := kvorum(t, strings.Fields(line)...); r.code != exit.OK {
 			t.Fatalf("%s: %+v", line, r)
 		}
 	}
@@ -36,14 +38,14 @@ func TestSecretsAreNotWorldReadable(t *testing.T) {
 func TestConvertedConfigKeepsItsModeUnlessItGainsPasswords(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("KAFKA_OPTS", "")
-	write(t, "in", "broker.id=1\nzookeeper.connect=zk:2181\n")
-	write(t, "jaas", `KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b"; };`)
+	clitest.WriteFile(t, "in", "broker.id=1\nzookeeper.connect=zk:2181\n")
+	clitest.WriteFile(t, "jaas", `KafkaServer { org.apache.kafka.common.security.plain.PlainLoginModule required user_a="b"; };`)
 	if err := os.Chmod("in", 0o644); err != nil {
 		t.Fatal(err)
 	}
 	for options, want := range map[string]fs.FileMode{"apache-kraft": 0o644, "kvorum": 0o644, "kvorum --jaas-file jaas": 0o640} {
 		r := kvorum(t, strings.Fields("migrate broker-config in --controllers c:9093 --out out --overwrite --to "+options)...)
-		if info, err := os.Stat("out"); r.code != exitOK || err != nil || info.Mode() != want || strings.Contains(r.stderr, "note:") != (want == 0o640) {
+		if info, err := os.Stat("out"); r.code != exit.OK || err != nil || info.Mode() != want || strings.Contains(r.stderr, "note:") != (want == 0o640) {
 			t.Errorf("%s: want mode %v, got %v, %v: %+v", options, want, info, err, r)
 		}
 	}

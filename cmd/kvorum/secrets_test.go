@@ -25,6 +25,9 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 
 	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testcert"
 	"kvorum/node"
 )
@@ -95,10 +98,10 @@ func TestSecretsAreNotLeaked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, at("broker.p12"), string(keys))
-	write(t, at("ca.pem"), string(authority.PEM()))
+	clitest.WriteFile(t, at("broker.p12"), string(keys))
+	clitest.WriteFile(t, at("ca.pem"), string(authority.PEM()))
 	ops := p.secret("the PLAIN password")
-	write(t, at("server.properties"), strings.Join([]string{
+	clitest.WriteFile(t, at("server.properties"), strings.Join([]string{
 		"process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=127.0.0.1:0",
 		"listeners=CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER",
 		"listener.security.protocol.map=CLIENTS:SASL_SSL,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -110,9 +113,9 @@ func TestSecretsAreNotLeaked(t *testing.T) {
 		"kvorum.audit.file=" + at("audit.jsonl"), "kvorum.audit.events=management,authentication,produce,consume", "log.dirs=" + at("data"),
 		"offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1",
 	}, "\n"))
-	write(t, at("client.properties"), "security.protocol=SASL_SSL\nssl.truststore.location="+at("ca.pem")+
+	clitest.WriteFile(t, at("client.properties"), "security.protocol=SASL_SSL\nssl.truststore.location="+at("ca.pem")+
 		"\nsasl.mechanism=PLAIN\nsasl.jaas.config=PlainLoginModule required username=ops password="+ops+";\n")
-	p.runCommand(exitOK, "storage", "format", "-t", someCluster, "-c", at("server.properties"), "--standalone",
+	p.runCommand(exit.OK, "storage", "format", "-t", clitest.ClusterID, "-c", at("server.properties"), "--standalone",
 		"--add-scram", "SCRAM-SHA-256=[name=first,password="+p.secret("the initial user's password")+"]")
 
 	p.withRunningNode(at("server.properties"), func(broker string) {
@@ -122,35 +125,35 @@ func TestSecretsAreNotLeaked(t *testing.T) {
 		alter := func(code int, kind, name, config string) {
 			p.runCommand(code, as("compat", "kafka-configs", "--alter", "--entity-type", kind, "--entity-name", name, "--add-config", config)...)
 		}
-		alter(exitOK, "users", "orders", "SCRAM-SHA-512=[iterations=4096,password="+p.secret("a user's password")+"]")
-		alter(exitError, "users", "orders", "SCRAM-SHA-512=[iterations=1,password="+p.secret("a rejected password")+"]")
+		alter(exit.OK, "users", "orders", "SCRAM-SHA-512=[iterations=4096,password="+p.secret("a user's password")+"]")
+		alter(exit.Failure, "users", "orders", "SCRAM-SHA-512=[iterations=1,password="+p.secret("a rejected password")+"]")
 		const users = "listener.name.clients.plain.sasl.jaas.config="
-		alter(exitError, "brokers", "1", users+"[PlainLoginModule required user_x="+p.secret("a rejected JAAS credential")+"]")
-		alter(exitOK, "brokers", "1", users+"[PlainLoginModule required user_ops="+ops+" user_x="+p.secret("an accepted JAAS credential")+";]")
-		alter(exitOK, "brokers", "1", "listener.name.clients.ssl.keystore.password="+store)
-		alter(exitError, "brokers", "1", "ssl.keystore.password="+p.secret("a rejected keystore password"))
-		p.runCommand(exitOK, as("compat", "kafka-configs", "--describe", "--all", "--entity-type", "brokers", "--entity-name", "1")...)
-		p.runCommand(exitOK, as("compat", "kafka-configs", "--describe", "--entity-type", "users")...)
-		p.runCommand(exitOK, as("compat", "kafka-topics", "--create", "--topic", "orders")...)
+		alter(exit.Failure, "brokers", "1", users+"[PlainLoginModule required user_x="+p.secret("a rejected JAAS credential")+"]")
+		alter(exit.OK, "brokers", "1", users+"[PlainLoginModule required user_ops="+ops+" user_x="+p.secret("an accepted JAAS credential")+";]")
+		alter(exit.OK, "brokers", "1", "listener.name.clients.ssl.keystore.password="+store)
+		alter(exit.Failure, "brokers", "1", "ssl.keystore.password="+p.secret("a rejected keystore password"))
+		p.runCommand(exit.OK, as("compat", "kafka-configs", "--describe", "--all", "--entity-type", "brokers", "--entity-name", "1")...)
+		p.runCommand(exit.OK, as("compat", "kafka-configs", "--describe", "--entity-type", "users")...)
+		p.runCommand(exit.OK, as("compat", "kafka-topics", "--create", "--topic", "orders")...)
 		p.token(broker, kgo.DialTLSConfig(&tls.Config{RootCAs: authority.Pool()}), kgo.SASL(saslplain.Auth{User: "ops", Pass: ops}.AsMechanism()))
 		t.Setenv("KVORUM_TEST_PASSWORD", p.secret("a wrong password"))
-		p.runCommand(exitError, "topic", "list", "-b", broker, "-X", "tls.ca="+at("ca.pem"), "-X", "sasl.mechanism=PLAIN",
+		p.runCommand(exit.Failure, "topic", "list", "-b", broker, "-X", "tls.ca="+at("ca.pem"), "-X", "sasl.mechanism=PLAIN",
 			"-X", "user=ops", "-X", "pass=env:KVORUM_TEST_PASSWORD")
 	})
 
 	p.addStoredCredentials(at("data"))
-	p.runCommand(exitOK, "metadata", "dump", at("data"))
-	p.runCommand(exitOK, "metadata", "dump", at("data"), "-o", "json")
-	p.runCommand(exitOK, "metadata", "cat", at("data"))
-	p.runCommand(exitOK, "metadata", "tree", at("data"))
-	p.runCommand(exitOK, "metadata", "export", at("data"), "--to", at("exported"), "--node-id", "1")
+	p.runCommand(exit.OK, "metadata", "dump", at("data"))
+	p.runCommand(exit.OK, "metadata", "dump", at("data"), "-o", "json")
+	p.runCommand(exit.OK, "metadata", "cat", at("data"))
+	p.runCommand(exit.OK, "metadata", "tree", at("data"))
+	p.runCommand(exit.OK, "metadata", "export", at("data"), "--to", at("exported"), "--node-id", "1")
 	p.dumpAll(at("exported"))
 	for _, line := range []string{
 		"ssl.keystore.pasword=%s", "sasl.jaas.config=PlainLoginModule required user_a=%s;", "delegation.token.secret.key %s\nnode.id=x",
 		"listener.name.clients.plain.sasl.jaas.config=PlainLoginModule required user_a=a%s b;",
 	} {
-		write(t, at("wrong.properties"), "process.roles=broker\nnode.id=2\n"+fmt.Sprintf(line, p.secret("a secret in an invalid line")))
-		p.runCommand(exitError, "server", "--config", at("wrong.properties"))
+		clitest.WriteFile(t, at("wrong.properties"), "process.roles=broker\nnode.id=2\n"+fmt.Sprintf(line, p.secret("a secret in an invalid line")))
+		p.runCommand(exit.Failure, "server", "--config", at("wrong.properties"))
 	}
 	audit, err := os.ReadFile(at("audit.jsonl"))
 	if err != nil || !strings.Contains(string(audit), `"status_code":"failed"`) {
@@ -163,7 +166,7 @@ func TestSecretsAreNotLeaked(t *testing.T) {
 // withRunningNode runs a node with debug logging, calls do, and then collects the responses of the node's HTTP endpoints.
 func (p *leakCheck) withRunningNode(config string, do func(broker string)) {
 	p.t.Helper()
-	cfg, err := readNode(config)
+	cfg, err := configfile.ReadNode(config)
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -248,7 +251,7 @@ func (p *leakCheck) dumpAll(dir string) {
 	dumped := 0
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if ext := filepath.Ext(path); err == nil && (ext == ".log" || ext == ".checkpoint") {
-			p.runCommand(exitOK, "metadata", "dump", path)
+			p.runCommand(exit.OK, "metadata", "dump", path)
 			dumped++
 		}
 		return err

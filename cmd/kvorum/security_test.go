@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testcert"
 )
 
@@ -17,7 +19,7 @@ func TestCommandsOverTLS(t *testing.T) {
 	authority, dir := testcert.New(t, "authority"), t.TempDir()
 	file := func(name string, content []byte) string {
 		path := filepath.Join(dir, name)
-		write(t, path, string(content))
+		clitest.WriteFile(t, path, string(content))
 		return path
 	}
 	trusted := file("ca.pem", authority.PEM())
@@ -54,10 +56,10 @@ func TestCommandsOverTLS(t *testing.T) {
 	} {
 		r := kvorum(t, c.words...)
 		if c.fails != "" {
-			if r.code == exitOK || !strings.Contains(r.stderr, c.fails) {
+			if r.code == exit.OK || !strings.Contains(r.stderr, c.fails) {
 				t.Errorf("%s: got %+v, want an error with %q", strings.Join(c.words, " "), r, c.fails)
 			}
-		} else if r.code != exitOK || !strings.Contains(r.stdout, c.want) {
+		} else if r.code != exit.OK || !strings.Contains(r.stdout, c.want) {
 			t.Errorf("%s: got %+v, want %q", strings.Join(c.words, " "), r, c.want)
 		}
 	}
@@ -78,7 +80,7 @@ func TestCommandsAuthenticateWithSASL(t *testing.T) {
 		return []string{"-b", broker, "-X", "user=" + user, "-X", "pass=env:PASSWORD", "-X", "sasl.mechanism=" + mechanism}
 	}
 	file := filepath.Join(t.TempDir(), "client.properties")
-	write(t, file, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required username=ops password=secret;\n")
+	clitest.WriteFile(t, file, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required username=ops password=secret;\n")
 	for _, c := range []struct {
 		words []string
 		fails bool
@@ -93,63 +95,13 @@ func TestCommandsAuthenticateWithSASL(t *testing.T) {
 		{append([]string{"topic", "list"}, as("Ops", "plain")...), true},
 		{[]string{"topic", "list", "-b", broker}, true},
 	} {
-		if r := kvorum(t, c.words...); (r.code != exitOK) != c.fails || strings.Contains(r.stderr, "=secret") {
+		if r := kvorum(t, c.words...); (r.code != exit.OK) != c.fails || strings.Contains(r.stderr, "=secret") {
 			t.Errorf("%s: %+v", strings.Join(c.words, " "), r)
 		}
 	}
 	want := "authentication failed at " + broker + " (Authentication failed: Invalid username or password): check the username"
 	if r := kvorum(t, append([]string{"topic", "list"}, as("unknown", "plain")...)...); !strings.Contains(r.stderr, want) {
 		t.Errorf("an unknown user: got %+v, want %q", r, want)
-	}
-}
-
-// TestSecurityOptions checks the conversion of -X options to Apache Kafka client properties.
-func TestSecurityOptions(t *testing.T) {
-	password := filepath.Join(t.TempDir(), "password")
-	write(t, password, "from a \"file\"\n")
-	t.Setenv("KVORUM_TEST_PASSWORD", "from a variable")
-	for _, c := range []struct {
-		options string // separated by spaces
-		before  string // security.protocol in the file
-		want    string // security.protocol, sasl.mechanism and the password, or an error
-	}{
-		{"tls.enabled=true", "", "SSL"},
-		{"tls.enabled=false", "SSL", "PLAINTEXT"},
-		{"tls.enabled=yes", "", "tls.enabled must be true or false"},
-		{"tls.ca=ca.pem", "SASL_PLAINTEXT", "SASL_SSL"},
-		{"tls.cert=c.pem", "", "must be used together"},
-		{"user=a pass=literal", "SASL_SSL ", "SASL_SSL SCRAM-SHA-256 password=\"literal\""}, // trailing space in the file
-		{"user=a pass=env:KVORUM_TEST_PASSWORD", "TLS", "invalid security.protocol=TLS: must be"},
-		{"user=a pass=file:" + password, "", `SASL_PLAINTEXT SCRAM-SHA-256 password="from a \"file\""`},
-		{"user=a pass=env:KVORUM_TEST_PASSWORD sasl.mechanism=plain", "SSL", `SASL_SSL PLAIN password="from a variable"`},
-		{"user=a pass=env:KVORUM_TEST_GONE", "", "environment variable is not set"},
-		{"pass=literal", "", "requires -X user"},
-		{"user=a pass=literal", "", `SASL_PLAINTEXT SCRAM-SHA-256 password="literal"`},
-	} {
-		o, p := securityOptions{}, map[string]string{"security.protocol": c.before}
-		for _, option := range strings.Fields(c.options) {
-			key, value, _ := strings.Cut(option, "=")
-			o[key] = value
-		}
-		var output strings.Builder
-		cmd := topicCommand()
-		cmd.SetErr(&output)
-		err := o.into(cmd, p)
-		_, secret, _ := strings.Cut(strings.TrimSuffix(p["sasl.jaas.config"], ";"), " password=")
-		got := strings.TrimSpace(p["security.protocol"] + " " + p["sasl.mechanism"])
-		if secret != "" {
-			got += " password=" + secret
-		}
-		if err != nil {
-			got = err.Error()
-		}
-		if !strings.Contains(got, c.want) {
-			t.Errorf("%s over %q: got %s, want %s", c.options, c.before, got, c.want)
-		}
-		warned := strings.Contains(output.String(), "process list")
-		if warned != strings.Contains(c.want, "literal") || strings.Contains(output.String(), "literal") {
-			t.Errorf("%s: unexpected warning output %q", c.options, output.String())
-		}
 	}
 }
 
@@ -160,29 +112,8 @@ func TestEmptyOptions(t *testing.T) {
 		{"topic list --command-config=", "--command-config must not be empty"},
 		{"compat kafka-topics --bootstrap-server 127.0.0.1:0 --list --command-config=", "--command-config must not be empty"},
 	} {
-		if r := kvorum(t, strings.Fields(c.words)...); r.code == exitOK || !strings.Contains(r.stderr, c.want) {
+		if r := kvorum(t, strings.Fields(c.words)...); r.code == exit.OK || !strings.Contains(r.stderr, c.want) {
 			t.Errorf("%s: got %+v, want %q", c.words, r, c.want)
-		}
-	}
-}
-
-// TestCompletionUsesTheCommandsSecurity checks that completion uses the same security as the command being typed. It must not send plaintext or prompt for a
-// password.
-func TestCompletionUsesTheCommandsSecurity(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "client.properties")
-	write(t, file, "security.protocol=SSL\n")
-	words := []string{"-b", "127.0.0.1:0", "--command-config", file}
-	for _, needsPassword := range []bool{false, true} {
-		if needsPassword {
-			words = append(words, "-X", "user=ops")
-		}
-		cmd := topicCommand()
-		if err := cmd.ParseFlags(words); err != nil {
-			t.Fatal(err)
-		}
-		a, err := completionAccess(cmd)
-		if needsPassword != (err != nil) || !needsPassword && a.Security.TLS("broker") == nil {
-			t.Errorf("%v: got access %+v, %v", words, a, err)
 		}
 	}
 }

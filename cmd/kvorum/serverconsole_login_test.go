@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testcert"
 	"kvorum/internal/testoauth"
 )
@@ -80,7 +82,7 @@ func tokensAt(t *testing.T, address, keys, trusted string) int {
 	t.Helper()
 	r := kvorum(t, "token", "list", "-o", "json", "-b", address, "-X", "tls.ca="+trusted, "-X", "tls.cert="+keys, "-X", "tls.key="+keys)
 	var tokens []struct{ Owner string }
-	if err := json.Unmarshal([]byte(r.stdout), &tokens); err != nil || r.code != exitOK {
+	if err := json.Unmarshal([]byte(r.stdout), &tokens); err != nil || r.code != exit.OK {
 		t.Fatalf("%+v: %v", r, err)
 	}
 	return len(tokens)
@@ -91,8 +93,8 @@ func tokensAt(t *testing.T, address, keys, trusted string) int {
 func TestConsoleWithoutPasswords(t *testing.T) {
 	authority, provider, dir := testcert.New(t, "people"), testoauth.New(t, time.Hour), t.TempDir()
 	keys, trusted := filepath.Join(dir, "node.pem"), filepath.Join(dir, "ca.pem")
-	write(t, keys, string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "node"}, time.Hour))))
-	write(t, trusted, string(authority.PEM()))
+	clitest.WriteFile(t, keys, string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "node"}, time.Hour))))
+	clitest.WriteFile(t, trusted, string(authority.PEM()))
 	node := runConsole(t, "listeners=INSIDE://127.0.0.1:0,CLIENTS://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "inter.broker.listener.name=INSIDE",
 		"listener.security.protocol.map=INSIDE:SSL,CLIENTS:SASL_SSL,CONTROLLER:SSL", "ssl.keystore.location="+keys, "ssl.truststore.location="+trusted,
 		"ssl.client.auth=required", "listener.name.metrics.ssl.client.auth=requested", "kvorum.metrics.security.protocol=SSL",

@@ -11,6 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/server"
 	"kvorum/node"
 )
 
@@ -19,15 +23,15 @@ func runConsole(t *testing.T, lines ...string) node.Serving {
 	t.Helper()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "server.properties")
-	write(t, file, strings.Join(append([]string{
+	clitest.WriteFile(t, file, strings.Join(append([]string{
 		"process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=127.0.0.1:0", "controller.listener.names=CONTROLLER",
 		"kvorum.metrics.listener=127.0.0.1:0", "kvorum.console.enable=true", "log.dirs=" + filepath.ToSlash(filepath.Join(dir, "data")),
 	}, lines...), "\n"))
-	if r := kvorum(t, "storage", "format", "-t", someCluster, "-c", file, "--standalone", "--add-scram", "SCRAM-SHA-512=[name=boss,password=boss]",
-		"--add-scram", "SCRAM-SHA-512=[name=anna,password=anna]"); r.code != exitOK {
+	if r := kvorum(t, "storage", "format", "-t", clitest.ClusterID, "-c", file, "--standalone", "--add-scram", "SCRAM-SHA-512=[name=boss,password=boss]",
+		"--add-scram", "SCRAM-SHA-512=[name=anna,password=anna]"); r.code != exit.OK {
 		t.Fatalf("format: %+v", r)
 	}
-	cfg, err := readNode(file)
+	cfg, err := configfile.ReadNode(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +39,7 @@ func runConsole(t *testing.T, lines ...string) node.Serving {
 	serving, ended := make(chan node.Serving, 1), make(chan error, 1)
 	go func() {
 		ended <- node.Run(ctx, cfg, node.Options{
-			Logger: slog.New(slog.DiscardHandler), ShutdownTimeout: time.Second, Ready: func(s node.Serving) { serving <- s }, Console: nodeConsole,
+			Logger: slog.New(slog.DiscardHandler), ShutdownTimeout: time.Second, Ready: func(s node.Serving) { serving <- s }, Console: server.NewConsole,
 		})
 	}()
 	var at node.Serving

@@ -4,6 +4,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 func TestFormatAcceptsSharedOptionsAndRejectsWhatCannotStart(t *testing.T) {
@@ -46,9 +49,9 @@ func TestFormatAcceptsSharedOptionsAndRejectsWhatCannotStart(t *testing.T) {
 		{keys + "${env:KEYSTORE} config.providers=env config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider",
 			"-s", true, "cannot start until"},
 	} {
-		file, dir := properties(t, strings.Fields(c.configs)...)
-		r := kvorum(t, append([]string{"storage", "format", "-t", someCluster, "-c", file}, strings.Fields(c.options)...)...)
-		if _, err := os.Stat(dir); (err == nil) != c.formats || (r.code == exitOK) != c.formats || !strings.Contains(r.stderr, c.message) ||
+		file, dir := clitest.ControllerConfig(t, strings.Fields(c.configs)...)
+		r := kvorum(t, append([]string{"storage", "format", "-t", clitest.ClusterID, "-c", file}, strings.Fields(c.options)...)...)
+		if _, err := os.Stat(dir); (err == nil) != c.formats || (r.code == exit.OK) != c.formats || !strings.Contains(r.stderr, c.message) ||
 			strings.Contains(r.stderr, "resolved-value") {
 			t.Errorf("%s with %s: %+v, directory: %v", c.options, c.configs, r, err)
 		}
@@ -59,7 +62,7 @@ func TestSecureFormatRejectsWhatCannotStart(t *testing.T) {
 	t.Chdir(t.TempDir())
 	runTLS(t, "init")
 	runTLS(t, "issue", "--node", "1@127.0.0.1", "--broker", "2@127.0.0.1")
-	write(t, "node-2/ca.pem", "truncated")
+	clitest.WriteFile(t, "node-2/ca.pem", "truncated")
 	for port, want := range map[string]string{"9091": "node 2 would fail to start", "0": "invalid --first-port", "65530": "invalid --first-port"} {
 		r := kvorum(t, "storage", "format", "--secure", "node-1,node-2", "--first-port", port)
 		if _, err := os.Stat("node-1/data"); err == nil || !strings.Contains(r.stderr, want) || strings.Contains(r.stderr, "warning") {

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -22,34 +25,34 @@ func TestSecureNodes(t *testing.T) {
 	for _, name := range []string{"node-1", "node-2", "node-3", "node-4"} {
 		places = append(places, filepath.Join(dir, name))
 	}
-	words := []string{"storage", "format", "-t", someCluster, "--secure", strings.Join(places, ",")}
-	if r := kvorum(t, append(words, "--dry-run")...); r.code != exitOK || strings.Count(r.stdout, "listener.security.protocol.map=") != 4 {
+	words := []string{"storage", "format", "-t", clitest.ClusterID, "--secure", strings.Join(places, ",")}
+	if r := kvorum(t, append(words, "--dry-run")...); r.code != exit.OK || strings.Count(r.stdout, "listener.security.protocol.map=") != 4 {
 		t.Errorf("dry run: %+v", r)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "admin.properties")); !os.IsNotExist(err) {
 		t.Errorf("the dry run wrote a file: %v", err)
 	}
 	t.Setenv("ORDERS", "from a variable")
-	if r := kvorum(t, append(words, "--add-scram", "SCRAM-SHA-256=[name=orders,password=env:ORDERS]")...); r.code != exitOK ||
+	if r := kvorum(t, append(words, "--add-scram", "SCRAM-SHA-256=[name=orders,password=env:ORDERS]")...); r.code != exit.OK ||
 		!strings.Contains(r.stdout, "kvorum server --config server.properties") {
 		t.Fatalf("format: %+v", r)
 	}
 	for i, place := range places {
 		t.Chdir(place) // the paths in the file are relative
-		node, err := readNode("server.properties")
+		node, err := configfile.ReadNode("server.properties")
 		if err != nil {
 			t.Errorf("node %d: %v", i+1, err)
 			continue
 		}
 		meta, err := nodedir.ReadMeta(node.MetadataLogDir)
-		if err != nil || meta.ClusterID != someCluster || meta.NodeID != node.ID || node.ID != kafka.NodeID(i+1) || len(node.WithoutEffect) > 0 {
+		if err != nil || meta.ClusterID != clitest.ClusterID || meta.NodeID != node.ID || node.ID != kafka.NodeID(i+1) || len(node.WithoutEffect) > 0 {
 			t.Errorf("node %d: %+v, %v; configs without effect: %q", i+1, meta, err, node.WithoutEffect)
 		}
 		if node.Controller {
 			checkQuorum(t, node.MetadataLogDir)
 		}
 	}
-	if r := kvorum(t, words...); r.code != exitError || !strings.Contains(r.stderr, "is already formatted") {
+	if r := kvorum(t, words...); r.code != exit.Failure || !strings.Contains(r.stderr, "is already formatted") {
 		t.Errorf("again: %+v", r)
 	}
 }
@@ -63,7 +66,7 @@ func TestSecureReplicationDefaults(t *testing.T) {
 	for i, want := range []int{0, 0, 3} {
 		nodes = append(nodes, filepath.Join(dir, fmt.Sprint("node-", i+1)))
 		r := kvorum(t, "storage", "format", "--secure", strings.Join(nodes, ","), "--dry-run")
-		if got := strings.Count(r.stdout, "\ndefault.replication.factor=3\nmin.insync.replicas=2\n"); r.code != exitOK || got != want {
+		if got := strings.Count(r.stdout, "\ndefault.replication.factor=3\nmin.insync.replicas=2\n"); r.code != exit.OK || got != want {
 			t.Errorf("%d of %d nodes have the replication defaults, want %d: %+v", got, len(nodes), want, r)
 		}
 	}

@@ -11,6 +11,9 @@ import (
 	kafkago "github.com/segmentio/kafka-go"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/profiles"
 )
 
 // TestCommandsPrintAsRecorded runs the commands of each file in testdata/stories against a separate node and compares their output. The first line of
@@ -20,17 +23,17 @@ import (
 func TestCommandsPrintAsRecorded(t *testing.T) {
 	datadriven.Walk(t, filepath.Join("testdata", "stories"), func(t *testing.T, path string) {
 		t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-		t.Setenv(profileVariable, "")
+		t.Setenv(profiles.Variable, "")
 		data, files := filepath.Join(t.TempDir(), "data"), t.TempDir()
 		broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(data)), retainsDeleted)
 		in := strings.NewReplacer("BROKER", broker, "DATA", data, "FILES", files)
 		out := strings.NewReplacer(broker, "BROKER", data, "DATA", files, "FILES")
-		if r := kvorum(t, "profile", "create", "story", "--brokers", broker); r.code != exitOK {
+		if r := kvorum(t, "profile", "create", "story", "--brokers", broker); r.code != exit.OK {
 			t.Fatalf("profile: %+v", r)
 		}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if d.Cmd == "file" { // writes the input to FILES/NAME
-				write(t, filepath.Join(files, d.CmdArgs[0].Key), d.Input)
+				clitest.WriteFile(t, filepath.Join(files, d.CmdArgs[0].Key), d.Input)
 				return ""
 			}
 			if d.Cmd == "batch" {
@@ -46,7 +49,7 @@ func TestCommandsPrintAsRecorded(t *testing.T) {
 			if r.stderr != "" {
 				text += "stderr: " + r.stderr
 			}
-			if r.code != exitOK {
+			if r.code != exit.OK {
 				text += fmt.Sprintf("exit %d\n", r.code)
 			}
 			if strings.Contains(text, data) || strings.Contains(text, files) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/testcert"
 )
 
@@ -25,7 +26,7 @@ func TestPrincipalOfEachStoreFormat(t *testing.T) {
 		"keys.pem --rules RULE:^OU=(.*)$/$1/":      "",
 		"keys-keytool.p12":                         "",
 	} {
-		if r := kvorum(t, strings.Fields("tls principal ../../security/stores/testdata/"+words)...); r.stdout != want || (r.code == exitOK) != (want != "") {
+		if r := kvorum(t, strings.Fields("tls principal ../../security/stores/testdata/"+words)...); r.stdout != want || (r.code == exit.OK) != (want != "") {
 			t.Errorf("%s: got %+v, want %q", words, r, want)
 		}
 	}

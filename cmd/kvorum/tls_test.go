@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	tlscmd "kvorum/cmd/kvorum/internal/cmd/tls"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/security/stores"
 )
 
@@ -49,7 +51,7 @@ func TestCertificatesOfACluster(t *testing.T) {
 	}
 	before := readAll(t, file("node-1/listener.pem"))
 	for _, words := range [][]string{{"init"}, {"issue", "--node", "5@h,1@10.0.0.1"}} {
-		if r := kvorum(t, append(append([]string{"tls"}, words...), "--dir", dir)...); r.code != exitError || !strings.Contains(r.stderr, "was not overwritten") {
+		if r := kvorum(t, append(append([]string{"tls"}, words...), "--dir", dir)...); r.code != exit.Failure || !strings.Contains(r.stderr, "was not overwritten") {
 			t.Errorf("%v again: %+v", words, r)
 		}
 	}
@@ -68,10 +70,10 @@ func TestCertificatesOfACluster(t *testing.T) {
 }
 
 // runTLS runs a `kvorum tls` command and returns the files that it reports.
-func runTLS(t *testing.T, words ...string) (created []tlsFile) {
+func runTLS(t *testing.T, words ...string) (created []tlscmd.File) {
 	t.Helper()
 	r := kvorum(t, append(append([]string{"tls"}, words...), "-o", "json")...)
-	if err := json.Unmarshal([]byte(r.stdout), &created); err != nil || r.code != exitOK {
+	if err := json.Unmarshal([]byte(r.stdout), &created); err != nil || r.code != exit.OK {
 		t.Fatalf("tls %v: %+v, %v", words, r, err)
 	}
 	return created
@@ -117,7 +119,7 @@ func TestTLSRejectsInvalidRequests(t *testing.T) {
 		if !strings.Contains(words, "--dir") {
 			args = append(args, "--dir", dir)
 		}
-		if r := kvorum(t, args...); r.code != exitError || !strings.Contains(r.stderr, want) {
+		if r := kvorum(t, args...); r.code != exit.Failure || !strings.Contains(r.stderr, want) {
 			t.Errorf("%s: got %+v, want %q", words, r, want)
 		}
 	}

@@ -7,7 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestTokenCommands checks that a token authenticates as its owner until it expires, and that only the create command prints its password.
@@ -27,7 +30,10 @@ func TestTokenCommands(t *testing.T) {
 	}
 	asOps := func(words string) cmdResult { return as("ops", words) }
 	r := asOps("token create --renewer User:other -o json")
-	var created createdToken
+	var created struct {
+		admin.Token
+		Password string
+	}
 	if err := json.Unmarshal([]byte(r.stdout), &created); err != nil || created.Owner != "User:ops" || len(created.Password) != 88 {
 		t.Fatalf("create: %+v, %v", r, err)
 	}
@@ -35,15 +41,15 @@ func TestTokenCommands(t *testing.T) {
 		t.Errorf("list: %+v", r)
 	}
 	file := filepath.Join(t.TempDir(), "token.properties")
-	write(t, file, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"+
+	clitest.WriteFile(t, file, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-256\n"+
 		"sasl.jaas.config=M required username=\"%s\" password=\"%s\" tokenauth=true;\n", created.ID, created.Password))
-	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code != exitOK {
+	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code != exit.OK {
 		t.Errorf("authenticate with the token: %+v", r)
 	}
-	if r := kvorum(t, "token", "list", "-b", broker, "--command-config", file); r.code != exitError || !strings.Contains(r.stderr, "not with a token") {
+	if r := kvorum(t, "token", "list", "-b", broker, "--command-config", file); r.code != exit.Failure || !strings.Contains(r.stderr, "not with a token") {
 		t.Errorf("list tokens while authenticated with a token: %+v", r)
 	}
-	if r := as("guest", "token expire "+created.ID); r.code != exitError || !strings.Contains(r.stderr, "only the token's owner and renewers may do this") {
+	if r := as("guest", "token expire "+created.ID); r.code != exit.Failure || !strings.Contains(r.stderr, "only the token's owner and renewers may do this") {
 		t.Errorf("expire another user's token: %+v", r)
 	}
 	for _, c := range []struct {
@@ -51,16 +57,16 @@ func TestTokenCommands(t *testing.T) {
 		code  int
 		want  string
 	}{
-		{"token renew " + created.ID + " --by 1h", exitOK, created.ID + ": expires 20"},
-		{"token expire " + created.ID, exitOK, created.ID + ": expires 20"},
-		{"token expire " + created.ID, exitError, "token not found, or you are not authorized to describe it: list the tokens with `kvorum token list`"},
-		{"token create --owner orders", exitError, "use User:orders"},
+		{"token renew " + created.ID + " --by 1h", exit.OK, created.ID + ": expires 20"},
+		{"token expire " + created.ID, exit.OK, created.ID + ": expires 20"},
+		{"token expire " + created.ID, exit.Failure, "token not found, or you are not authorized to describe it: list the tokens with `kvorum token list`"},
+		{"token create --owner orders", exit.Failure, "use User:orders"},
 	} {
 		if r := asOps(c.words); r.code != c.code || !strings.Contains(r.stdout+r.stderr, c.want) {
 			t.Errorf("%s: got %+v, want exit status %d and %q", c.words, r, c.code, c.want)
 		}
 	}
-	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code == exitOK {
+	if r := kvorum(t, "topic", "list", "-b", broker, "--command-config", file); r.code == exit.OK {
 		t.Errorf("authenticate with an expired token: %+v", r)
 	}
 }

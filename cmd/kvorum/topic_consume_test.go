@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestRecordsOfAShareGroup checks that a record printed by one member is not delivered again, and that the records it did not print go to the next
@@ -14,16 +15,16 @@ func TestRecordsOfAShareGroup(t *testing.T) {
 	do := func(words string) string {
 		t.Helper()
 		r := kvorum(t, append(strings.Fields(words), "-b", broker)...)
-		if r.code != exitOK {
+		if r.code != exit.OK {
 			t.Fatalf("kvorum %s: %+v", words, r)
 		}
 		return r.stdout
 	}
 	if r := kvorum(t, "compat", "kafka-configs", "--bootstrap-server", broker, "--alter", "--entity-type", "groups", "--entity-name", "workers",
-		"--add-config", "share.auto.offset.reset=earliest"); r.code != exitOK {
+		"--add-config", "share.auto.offset.reset=earliest"); r.code != exit.OK {
 		t.Fatalf("configure the group: %+v", r)
 	}
-	if r := kvorumReads(t, "one\ntwo\nthree\n", "topic", "produce", "jobs", "-b", broker); r.code != exitOK {
+	if r := kvorumReads(t, "one\ntwo\nthree\n", "topic", "produce", "jobs", "-b", broker); r.code != exit.OK {
 		t.Fatalf("produce: %+v", r)
 	}
 	for _, want := range []string{"one\n", "two\n", "three\n"} {
@@ -31,7 +32,7 @@ func TestRecordsOfAShareGroup(t *testing.T) {
 			t.Errorf("the group received %q, want %q", got, want)
 		}
 	}
-	if r := kvorum(t, "topic", "consume", "jobs", "--share", "-b", broker); r.code != exitError || !strings.Contains(r.stderr, "--group") {
+	if r := kvorum(t, "topic", "consume", "jobs", "--share", "-b", broker); r.code != exit.Failure || !strings.Contains(r.stderr, "--group") {
 		t.Errorf("a share group without a name: %+v", r)
 	}
 }

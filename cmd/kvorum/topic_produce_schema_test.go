@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 const orderSchema = `{"type":"record","name":"Order","fields":[{"name":"id","type":"int"},{"name":"by","type":["null","string"],"default":null}]}`
@@ -27,31 +28,31 @@ func TestProduceBySchema(t *testing.T) {
 		code         int
 		stdout, want string // substrings of stdout and stderr
 	}{
-		{"--schema topic", good, exitError, "", "--schema requires a schema registry"},
-		{"--schema topic --registry URL", good, exitError, "", "subject orders-value: Subject 'orders-value' not found"},
-		{"--schema @FILE --registry URL", good, exitError, "", "is not registered under orders-value: use --register to register it"},
-		{"--schema @FILE --registry URL --register --dry-run", good, exitOK,
+		{"--schema topic", good, exit.Failure, "", "--schema requires a schema registry"},
+		{"--schema topic --registry URL", good, exit.Failure, "", "subject orders-value: Subject 'orders-value' not found"},
+		{"--schema @FILE --registry URL", good, exit.Failure, "", "is not registered under orders-value: use --register to register it"},
+		{"--schema @FILE --registry URL --register --dry-run", good, exit.OK,
 			`Would produce to orders: key null, value {"id":1,"by":null} (7 bytes, encoded with new schema for subject orders-value)`, ""},
 		// A record that does not match must register neither the key schema nor the value schema.
-		{`--schema @FILE --schema-key @FILE --key {"id":1} --registry URL --register`, "{\"id\":\"4\"}\n", exitError, "", "line 1: value: id: expected an int"},
-		{`--schema-key topic --key {"id":1} --registry URL`, good, exitError, "", "subject orders-key: Subject 'orders-key' not found"},
-		{"--schema topic --registry URL --tombstone", good, exitError, "", "subject orders-value: Subject 'orders-value' not found"},
-		{"--schema @FILE --registry URL --register", good, exitOK, "at offset 1", ""},
-		{"--schema topic --registry URL --dry-run", bad, exitError, `value {"id":3,"by":null} (7 bytes, encoded with schema 1 (orders-value, version 1))`,
+		{`--schema @FILE --schema-key @FILE --key {"id":1} --registry URL --register`, "{\"id\":\"4\"}\n", exit.Failure, "", "line 1: value: id: expected an int"},
+		{`--schema-key topic --key {"id":1} --registry URL`, good, exit.Failure, "", "subject orders-key: Subject 'orders-key' not found"},
+		{"--schema topic --registry URL --tombstone", good, exit.Failure, "", "subject orders-value: Subject 'orders-value' not found"},
+		{"--schema @FILE --registry URL --register", good, exit.OK, "at offset 1", ""},
+		{"--schema topic --registry URL --dry-run", bad, exit.Failure, `value {"id":3,"by":null} (7 bytes, encoded with schema 1 (orders-value, version 1))`,
 			"line 2: value: id: expected an int, got \"4\"\nline 3: value: bye: Order has no such field\nkvorum: 2 of 3 records do not match the schema"},
-		{"--schema 1 --registry URL --key 7", bad, exitError, "at offset 2", "line 2: value: id: expected an int"},
-		{"--schema-id 1 --registry URL --dry-run -o %v{hex}", "{\"id\":1}\n", exitOK, "00000000010200", ""},
-		{"--schema 1 --registry URL --dry-run -f %v{json}\\n", "{\"id\":\n1}\n{\"id\":\"2\"}\n", exitError,
+		{"--schema 1 --registry URL --key 7", bad, exit.Failure, "at offset 2", "line 2: value: id: expected an int"},
+		{"--schema-id 1 --registry URL --dry-run -o %v{hex}", "{\"id\":1}\n", exit.OK, "00000000010200", ""},
+		{"--schema 1 --registry URL --dry-run -f %v{json}\\n", "{\"id\":\n1}\n{\"id\":\"2\"}\n", exit.Failure,
 			`{"id":1,"by":null}`, "record 2: value: id: expected an int"},
-		{"--schema FILE --registry URL", good, exitError, "", "for the file"},
-		{"--schema-key topic --registry URL", good, exitError, "", "--schema-key requires keys"},
-		{"--schema 0 --registry URL", good, exitError, "", "--schema: invalid schema ID 0"},
-		{"--register", good, exitError, "", "--register requires a schema file"},
-		{"--schema-type Order", good, exitError, "", "--schema-type requires --schema"},
-		{"--dry-run", "plain\n", exitOK, "Would produce to orders: key null, value plain (5 bytes)", ""},
+		{"--schema FILE --registry URL", good, exit.Failure, "", "for the file"},
+		{"--schema-key topic --registry URL", good, exit.Failure, "", "--schema-key requires keys"},
+		{"--schema 0 --registry URL", good, exit.Failure, "", "--schema: invalid schema ID 0"},
+		{"--register", good, exit.Failure, "", "--register requires a schema file"},
+		{"--schema-type Order", good, exit.Failure, "", "--schema-type requires --schema"},
+		{"--dry-run", "plain\n", exit.OK, "Would produce to orders: key null, value plain (5 bytes)", ""},
 	} {
 		if c.words == "--schema topic" {
-			if r := kvorum(t, "topic", "create", "orders", "-b", broker); r.code != exitOK {
+			if r := kvorum(t, "topic", "create", "orders", "-b", broker); r.code != exit.OK {
 				t.Fatal(r)
 			}
 		}
@@ -66,7 +67,7 @@ func TestProduceBySchema(t *testing.T) {
 		t.Errorf("got %+v, want %q", r, want)
 	}
 	r = kvorumReads(t, "{}\n", "topic", "produce", "none", "--dry-run", "-b", broker)
-	if r.code != exitError || !strings.Contains(r.stderr, "topic none does not exist") {
+	if r.code != exit.Failure || !strings.Contains(r.stderr, "topic none does not exist") {
 		t.Errorf("a dry run for a missing topic: %+v", r)
 	}
 }
@@ -77,7 +78,7 @@ func TestProducePreservesBinaryValues(t *testing.T) {
 	for _, c := range []struct{ format, input string }{
 		{`%v\n`, "\xff\xfe\xff\xff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\xfea\x00\r\x00\n\x00"},
 	} {
-		if r := kvorumReads(t, c.input, "topic", "produce", "bytes", "-f", c.format, "-b", broker); r.code != exitOK {
+		if r := kvorumReads(t, c.input, "topic", "produce", "bytes", "-f", c.format, "-b", broker); r.code != exit.OK {
 			t.Errorf("%s: %+v", c.format, r)
 		}
 	}

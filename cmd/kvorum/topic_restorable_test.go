@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // retainsDeleted makes a broker retain deleted topics no matter how full the test machine's disk is.
@@ -20,7 +22,7 @@ func TestDeleteReportsWhetherTopicIsRestorable(t *testing.T) {
 	} {
 		broker := kvorumtest.Start(t, option, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 2}))
 		file := filepath.Join(t.TempDir(), "topics.yaml")
-		write(t, file, "owns: {topics: orders}\n")
+		clitest.WriteFile(t, file, "owns: {topics: orders}\n")
 		if r := kvorum(t, "apply", "--prune", "--dry-run", "-f", file, "-b", broker); !strings.Contains(r.stdout, want) {
 			t.Errorf("apply: %+v, want %q", r, want)
 		}
@@ -29,13 +31,13 @@ func TestDeleteReportsWhetherTopicIsRestorable(t *testing.T) {
 			t.Errorf("before the confirmation: %+v, want %q", r, want)
 		}
 		for _, dryRun := range []string{"--dry-run=true", "--dry-run=false"} {
-			if r := kvorum(t, "topic", "delete", "orders", dryRun, "-b", broker); r.code != exitOK || !strings.Contains(r.stderr, "orders "+want) {
+			if r := kvorum(t, "topic", "delete", "orders", dryRun, "-b", broker); r.code != exit.OK || !strings.Contains(r.stderr, "orders "+want) {
 				t.Errorf("%s: %+v, want %q", dryRun, r, want)
 			}
 		}
 		if strings.HasPrefix(want, "can be") {
 			done(t, "topic", "create", "orders", "-b", broker)
-			if r := kvorum(t, "topic", "restore", "orders", "--replace", "-b", broker); r.code != exitOK || !strings.Contains(r.stderr, "orders "+want) {
+			if r := kvorum(t, "topic", "restore", "orders", "--replace", "-b", broker); r.code != exit.OK || !strings.Contains(r.stderr, "orders "+want) {
 				t.Errorf("restore --replace: %+v, want %q", r, want)
 			}
 		}

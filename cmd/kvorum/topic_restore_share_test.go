@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestRestoredTopicKeepsShareGroupPositions checks that a share group receives exactly the records that it had not acknowledged before the topic was
@@ -16,13 +17,13 @@ func TestRestoredTopicKeepsShareGroupPositions(t *testing.T) {
 	do := func(input, words string) string {
 		t.Helper()
 		r := kvorumReads(t, input, append(strings.Fields(words), "-b", broker)...)
-		if r.code != exitOK {
+		if r.code != exit.OK {
 			t.Fatalf("kvorum %s: %+v", words, r)
 		}
 		return r.stdout
 	}
 	if r := kvorum(t, "compat", "kafka-configs", "--bootstrap-server", broker, "--alter", "--entity-type", "groups", "--entity-name", "workers",
-		"--add-config", "share.auto.offset.reset=earliest"); r.code != exitOK {
+		"--add-config", "share.auto.offset.reset=earliest"); r.code != exit.OK {
 		t.Fatalf("configure the group: %+v", r)
 	}
 	name := "jobs"

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // TestRestoreDeletedTopic checks that a topic is restored with its records, configs and committed offsets, even after another topic has been
@@ -15,7 +16,7 @@ func TestRestoreDeletedTopic(t *testing.T) {
 	do := func(want string, words string) string {
 		t.Helper()
 		r := kvorum(t, append(strings.Fields(words), "-b", broker)...)
-		if r.code != exitOK || !strings.Contains(r.stdout, want) {
+		if r.code != exit.OK || !strings.Contains(r.stdout, want) {
 			t.Fatalf("kvorum %s: got %+v, want %q", words, r, want)
 		}
 		return r.stdout
@@ -23,7 +24,7 @@ func TestRestoreDeletedTopic(t *testing.T) {
 	do("created", "topic create orders --partitions 2 -c retention.ms=123456789")
 	for _, value := range []string{"one", "two", "three"} {
 		r := kvorumReads(t, value+"\n", "topic", "produce", "orders", "-p", "1", "-b", broker)
-		if r.code != exitOK {
+		if r.code != exit.OK {
 			t.Fatalf("produce: %+v", r)
 		}
 	}
@@ -42,7 +43,7 @@ func TestRestoreDeletedTopic(t *testing.T) {
 		t.Errorf("records %q", text)
 	}
 	do("123456789", "topic describe orders")
-	if r := kvorum(t, "topic", "restore", "orders", "-b", broker); r.code != exitError || !strings.Contains(r.stderr, "topic deleted") {
+	if r := kvorum(t, "topic", "restore", "orders", "-b", broker); r.code != exit.Failure || !strings.Contains(r.stderr, "topic deleted") {
 		t.Errorf("restored twice: %+v", r)
 	}
 	if text := do("readers", "group describe readers -o json"); text != committed {
@@ -51,7 +52,7 @@ func TestRestoreDeletedTopic(t *testing.T) {
 
 	do("deleted", "topic delete orders")
 	do("created", "topic create orders")
-	if r := kvorum(t, "topic", "restore", "orders", "-b", broker); r.code != exitError || !strings.Contains(r.stderr, "--replace") {
+	if r := kvorum(t, "topic", "restore", "orders", "-b", broker); r.code != exit.Failure || !strings.Contains(r.stderr, "--replace") {
 		t.Errorf("restore while the name is in use: %+v", r)
 	}
 	do("old: restored", "topic restore orders --as old")

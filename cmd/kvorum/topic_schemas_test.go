@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/server"
 	"kvorum/node"
 )
 
@@ -31,7 +33,7 @@ func TestConsumeBySchema(t *testing.T) {
 		t.Fatal(err)
 	}
 	input := "\x00\x00\x00\x01\x02\x0e\n\x00\x00\x00\x01\x02\x10\n\x00\x00\x00\x01\x03\x0e\nplain\n"
-	if r := kvorumReads(t, input, "topic", "produce", "orders", "--allow-auto-topic-creation", "-b", broker); r.code != exitOK {
+	if r := kvorumReads(t, input, "topic", "produce", "orders", "--allow-auto-topic-creation", "-b", broker); r.code != exit.OK {
 		t.Fatal(r)
 	}
 	for _, c := range []struct{ words, stdout, stderr string }{
@@ -43,14 +45,14 @@ func TestConsumeBySchema(t *testing.T) {
 		{"-f %o\\n --registry " + registry.URL + "/v1 --command-config " + config, "0\n1\n2\n3\n", "schema 258: Schema not found"},
 	} {
 		r := kvorum(t, append(strings.Fields("topic consume orders -o :end -b "+broker), strings.Fields(c.words)...)...)
-		if r.code != exitOK || !strings.Contains(r.stdout, c.stdout) || !strings.Contains(r.stderr, c.stderr) {
+		if r.code != exit.OK || !strings.Contains(r.stdout, c.stdout) || !strings.Contains(r.stderr, c.stderr) {
 			t.Errorf("%s: got %+v, want %q and %q", c.words, r, c.stdout, c.stderr)
 		}
 	}
-	if r := kvorum(t, "topic", "consume", "orders", "-b", broker, "--registry", "ftp://registry"); r.code != exitError || !strings.Contains(r.stderr, "http") {
+	if r := kvorum(t, "topic", "consume", "orders", "-b", broker, "--registry", "ftp://registry"); r.code != exit.Failure || !strings.Contains(r.stderr, "http") {
 		t.Errorf("an invalid registry URL: %+v", r)
 	}
-	pages, err := nodeConsole(&node.ConsoleAccess{Brokers: func() []string { return []string{broker} }, Registry: config})
+	pages, err := server.NewConsole(&node.ConsoleAccess{Brokers: func() []string { return []string{broker} }, Registry: config})
 	if err != nil {
 		t.Fatal(err)
 	}

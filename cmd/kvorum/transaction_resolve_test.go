@@ -14,6 +14,7 @@ import (
 	"kvorum/admin"
 	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -68,7 +69,7 @@ func TestUnknownTransaction(t *testing.T) {
 		t.Errorf("find-hanging printed %q", output)
 	}
 	begin(t, brokers.Bootstrap, "pay", "a", 0).Close()
-	if r := kvorum(t, "transaction", "resolve", "pay", "--abort", "-b", brokers.Bootstrap); r.code != exitError ||
+	if r := kvorum(t, "transaction", "resolve", "pay", "--abort", "-b", brokers.Bootstrap); r.code != exit.Failure ||
 		!strings.Contains(r.stderr, "its state is Ongoing, not Unknown") {
 		t.Errorf("resolve a transaction whose state is known: %+v", r)
 	}

@@ -12,6 +12,7 @@ import (
 	"kvorum/admin"
 	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
 )
 
@@ -29,16 +30,6 @@ func begin(t *testing.T, broker, id, topic string, ago time.Duration) *kgo.Clien
 		t.Fatal(err)
 	}
 	return client
-}
-
-// mustRun runs a command that must succeed, and returns its standard output.
-func mustRun(t *testing.T, broker, words string) string {
-	t.Helper()
-	r := kvorum(t, append(strings.Fields(words), "-b", broker)...)
-	if r.code != exitOK || r.stderr != "" {
-		t.Fatalf("kvorum %s: %+v", words, r)
-	}
-	return r.stdout
 }
 
 func TestTransactionCommands(t *testing.T) {
@@ -68,7 +59,7 @@ func TestTransactionCommands(t *testing.T) {
 		"find-hanging --topic a":                     "Topic\tPartition\tProducerId\tProducerEpoch\tCoordinatorEpoch\tStartOffset\tLastTimestamp\tDuration(min)\t\n",
 	} {
 		r := kvorum(t, append([]string{"compat", "kafka-transactions", "--bootstrap-server", broker}, strings.Fields(words)...)...)
-		if r.code != exitOK || !strings.HasPrefix(r.stdout, want) {
+		if r.code != exit.OK || !strings.HasPrefix(r.stdout, want) {
 			t.Errorf("kafka-transactions %s: %+v", words, r)
 		}
 	}
@@ -89,7 +80,7 @@ func TestTransactionCommands(t *testing.T) {
 		"transaction abort --topic a --partition 0 --start-offset 7": "no hanging transaction starts at offset 7 of a-0: " +
 			"list hanging transactions with `kvorum transaction find-hanging`",
 	} {
-		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code != exitError || !strings.HasPrefix(r.stderr, "kvorum: "+want) {
+		if r := kvorum(t, append(strings.Fields(words), "-b", broker)...); r.code != exit.Failure || !strings.HasPrefix(r.stderr, "kvorum: "+want) {
 			t.Errorf("kvorum %s: %+v", words, r)
 		}
 	}

@@ -1,84 +1,29 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"kvorum/cmd/kvorum/internal/clitest"
+	"kvorum/cmd/kvorum/internal/exit"
 )
-
-const (
-	someCluster  = "4L6g3nShT-eMCtK--X86sw"
-	otherCluster = "jqPON8XWRBCl5gNCld2bOw"
-)
-
-// cmdResult is the exit status and output of a command.
-type cmdResult struct {
-	code           int
-	stdout, stderr string
-}
-
-// kvorum runs a command in this process.
-func kvorum(t *testing.T, args ...string) cmdResult {
-	t.Helper()
-	return kvorumReads(t, "", args...)
-}
-
-// kvorumReads runs a command in this process with the given standard input. It interrupts a command that hangs.
-func kvorumReads(t *testing.T, stdin string, args ...string) cmdResult {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
-	defer cancel()
-	var stdout, stderr bytes.Buffer
-	code := run(ctx, args, strings.NewReader(stdin), &stdout, &stderr)
-	return cmdResult{code, stdout.String(), stderr.String()}
-}
-
-// properties writes a server.properties file for controller 1 with its own directory, followed by the given lines.
-func properties(t *testing.T, lines ...string) (file, dir string) {
-	t.Helper()
-	base := t.TempDir()
-	file, dir = filepath.Join(base, "server.properties"), filepath.Join(base, "data")
-	text := "process.roles=controller\nnode.id=1\nlisteners=CONTROLLER://127.0.0.1:19091\ncontroller.listener.names=CONTROLLER\n" +
-		"controller.quorum.bootstrap.servers=127.0.0.1:19091\nlog.dirs=" + filepath.ToSlash(dir) + "\n" + strings.Join(lines, "\n")
-	write(t, file, text)
-	return file, dir
-}
-
-func write(t *testing.T, path, text string) {
-	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// formatted is like properties, but also formats the directory.
-func formatted(t *testing.T) (file, dir string) {
-	t.Helper()
-	file, dir = properties(t)
-	if r := kvorum(t, "storage", "format", "-t", someCluster, "-c", file, "--standalone"); r.code != 0 {
-		t.Fatalf("format: %+v", r)
-	}
-	return file, dir
-}
 
 // TestWrongCommandLinesAreExplained checks that each invalid command line exits with status 1 and an error that describes the problem.
 func TestWrongCommandLinesAreExplained(t *testing.T) {
-	fresh, _ := properties(t)
-	typo, _ := properties(t, "log.dir.s=x")
+	fresh, _ := clitest.ControllerConfig(t)
+	typo, _ := clitest.ControllerConfig(t, "log.dir.s=x")
 	done, dir := formatted(t)
 	otherNode := filepath.Join(t.TempDir(), "server.properties")
 	text, err := os.ReadFile(done)
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, otherNode, strings.Replace(string(text), "node.id=1", "node.id=2", 1))
+	clitest.WriteFile(t, otherNode, strings.Replace(string(text), "node.id=1", "node.id=2", 1))
 	format := func(more ...string) []string {
-		return append([]string{"storage", "format", "-t", someCluster, "-c", fresh}, more...)
+		return append([]string{"storage", "format", "-t", clitest.ClusterID, "-c", fresh}, more...)
 	}
 	for _, c := range []struct {
 		name string
@@ -126,26 +71,26 @@ func TestWrongCommandLinesAreExplained(t *testing.T) {
 		{"no cluster id", []string{"storage", "format", "-c", fresh, "--standalone"}, "cluster-id"},
 		{"bad cluster id", []string{"storage", "format", "-t", " mine", "-c", fresh, "--standalone"}, `invalid cluster ID " mine": it must be 1 to 64 bytes long`},
 		{"no controllers", format(), "standalone"},
-		{"two kinds of controllers", format("--standalone", "--initial-controllers", "1@h:1:"+otherCluster), "standalone"},
+		{"two kinds of controllers", format("--standalone", "--initial-controllers", "1@h:1:"+clitest.OtherClusterID), "standalone"},
 		{"invalid controllers", format("--initial-controllers", "one"), "one"},
-		{"not among the controllers", format("--initial-controllers", "2@h:1:"+otherCluster), "node.id 1 is not among the initial controllers"},
+		{"not among the controllers", format("--initial-controllers", "2@h:1:"+clitest.OtherClusterID), "node.id 1 is not among the initial controllers"},
 		{"invalid release", format("--standalone", "--release-version", "nonsense"), "nonsense"},
 		{"release too old", format("--standalone", "--release-version", "2.8"), "2.8"},
 		{"invalid feature", format("--standalone", "--feature", "group.version"), `invalid --feature "group.version": expected NAME=LEVEL`},
 		{"release twice", format("--standalone", "--release-version", "4.3", "--feature", "metadata.version=7"),
 			"--feature metadata.version=... cannot be used together"},
 		{"invalid SCRAM credential", format("--standalone", "--add-scram", "SCRAM-SHA-1=[name=a,password=env:PATH]"), "--add-scram"},
-		{"already formatted", []string{"storage", "format", "-t", someCluster, "-c", done, "--standalone"}, "is already formatted: use --ignore-formatted"},
-		{"different cluster", []string{"storage", "format", "-t", otherCluster, "-c", done, "--standalone", "--ignore-formatted"},
-			"is formatted for node 1 of cluster " + someCluster},
-		{"wrong node to format", []string{"storage", "format", "-t", someCluster, "-c", otherNode, "--standalone", "--ignore-formatted"},
+		{"already formatted", []string{"storage", "format", "-t", clitest.ClusterID, "-c", done, "--standalone"}, "is already formatted: use --ignore-formatted"},
+		{"different cluster", []string{"storage", "format", "-t", clitest.OtherClusterID, "-c", done, "--standalone", "--ignore-formatted"},
+			"is formatted for node 1 of cluster " + clitest.ClusterID},
+		{"wrong node to format", []string{"storage", "format", "-t", clitest.ClusterID, "-c", otherNode, "--standalone", "--ignore-formatted"},
 			"is formatted for node 1"},
 		{"no metadata", []string{"metadata", "dump", t.TempDir()}, "contains no metadata log"},
 		{"offsets", []string{"metadata", "dump", dir, "--from", "5", "--to", "4"}, "--to must not be less than --from"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := kvorum(t, c.args...)
-			if r.code != exitError || !strings.Contains(r.stderr, c.want) || !strings.HasPrefix(r.stderr, "kvorum: ") {
+			if r.code != exit.Failure || !strings.Contains(r.stderr, c.want) || !strings.HasPrefix(r.stderr, "kvorum: ") {
 				t.Errorf("kvorum %s: got exit status %d, want 1; got stderr %q, want it to contain %q", strings.Join(c.args, " "), r.code, r.stderr, c.want)
 			}
 		})
@@ -169,13 +114,13 @@ func TestUnhealthy(t *testing.T) {
 	defer other.Close()
 	at := other.Addr().String()
 	r := kvorum(t, "quorum", "status", "--bootstrap-controller", at, "--timeout", "1s")
-	if r.code != exitUnhealthy || !strings.Contains(r.stderr, "no controller is reachable at "+at) ||
+	if r.code != exit.Unhealthy || !strings.Contains(r.stderr, "no controller is reachable at "+at) ||
 		!strings.Contains(r.stderr, "check the addresses (--bootstrap-controller) and that ") ||
 		!strings.HasSuffix(r.stderr, ": run `kvorum cluster health` for details\n") {
 		t.Errorf("no controller: %+v", r)
 	}
-	file, _ := properties(t)
-	if r := kvorum(t, "storage", "info", "-c", file); r.code != exitUnhealthy || !strings.Contains(r.stdout, "not formatted") {
+	file, _ := clitest.ControllerConfig(t)
+	if r := kvorum(t, "storage", "info", "-c", file); r.code != exit.Unhealthy || !strings.Contains(r.stdout, "not formatted") {
 		t.Errorf("not formatted: %+v", r)
 	}
 }

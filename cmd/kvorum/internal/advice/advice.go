@@ -1,0 +1,169 @@
+// Package advice turns the steps that package admin recommends into kvorum command lines, and adds them to errors and health findings.
+package advice
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"kvorum/admin"
+	"kvorum/admin/declared"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/redact"
+	"kvorum/internal/printable"
+)
+
+// commands maps each step that package admin recommends to the command or flag that performs it.
+var commands = map[admin.Step]string{
+	admin.NameBrokers:          "use --brokers HOST:PORT",
+	admin.NameControllers:      "use --bootstrap-controller HOST:PORT",
+	admin.CorrectControllers:   "(--bootstrap-controller)",
+	admin.ConfigureControllers: "use --bootstrap-controller HOST:PORT, or create the profile with --controllers HOST:PORT",
+	admin.NameInitialVoters:    "list them with --initial-controllers",
+	admin.NameTopics:           "(--topics)",
+	admin.NameZooKeeperExport:  "use --export, or correct --zookeeper",
+	admin.CorrectSources:       "correct --zookeeper or --metadata",
+	admin.AskControllers:       "use --bootstrap-controller HOST:PORT",
+	admin.UseNodeSettings: "run the command on a node with -c server.properties, or use --bootstrap-controller with credentials for the controllers, " +
+		"or create the profile with --controller-config",
+	admin.MakeClusterID: "generate one with `kvorum storage random-uuid`",
+	admin.KeepFormatted: "use --ignore-formatted to skip it",
+	admin.FormatEmpty:   "format without --import",
+	admin.TakePending:   "use --take-pending",
+	admin.SendLarger:    "raise the limit with --max-message-bytes",
+	admin.WaitLonger:    "check `kvorum cluster health`, or increase --timeout",
+	admin.NameCluster:   "use --cluster-id",
+	admin.NameLost:      "(--lost)",
+
+	admin.ListBrokers:      "list the brokers with `kvorum cluster brokers`",
+	admin.ListGroups:       "list the groups with `kvorum group list`",
+	admin.ListTopics:       "list the topics with `kvorum topic list`",
+	admin.ListUsers:        "list the users with `kvorum user list`",
+	admin.ListTokens:       "list the tokens with `kvorum token list`",
+	admin.ListTransactions: "list the transactions with `kvorum transaction list`",
+	admin.FindHanging:      "list hanging transactions with `kvorum transaction find-hanging`",
+	admin.ListPartitions:   "list the topics with `kvorum topic list` and their partitions with `kvorum topic describe TOPIC`",
+	admin.ListMetadata:     "`kvorum metadata tree PATH` lists the paths in a metadata log on disk",
+	admin.ShowHealth:       "run `kvorum cluster health` for details",
+	admin.ShowQuorum:       "`kvorum quorum status` shows each controller",
+	admin.ShowControllers:  "`kvorum quorum status -c server.properties`, run on any node, shows the state of each controller",
+	admin.ShowMoves:        "check progress with `kvorum partitions status`",
+	admin.ShowRebalances:   "`kvorum group describe GROUP` shows the reason for each rebalance",
+	admin.VerifyStorage:    "`kvorum storage verify DIR` on its broker lists the corrupt records",
+
+	admin.CreateTopic:       "create it with `kvorum topic create TOPIC`, or use --allow-auto-topic-creation",
+	admin.TrimTopics:        "`kvorum topic trim TOPIC --offset OFFSET` deletes records",
+	admin.MovePartitions:    "`kvorum partitions balance --by bytes` evens out disk usage",
+	admin.EndMoves:          "(`kvorum partitions wait`, `kvorum partitions cancel`)",
+	admin.Rebalance:         "`kvorum partitions balance`",
+	admin.EndThrottle:       "`kvorum partitions throttle off`",
+	admin.RollMigrationBack: "`kvorum migrate rollback`",
+	admin.AddController:     "format it with `kvorum storage format --no-initial-controllers`",
+	admin.ListDeleted:       "list the restorable topics with `kvorum topic deleted`",
+	admin.AcceptLoss:        "use --accept-loss",
+	admin.EndTransactions:   "use --transactions commit or --transactions abort",
+	admin.TakeName:          "use --as to choose another name, or --replace to delete the existing topic",
+	admin.MakeUser:          "`kvorum user create NAME` creates the user with a new password",
+	admin.GiveUpRecovery:    "`kvorum quorum recover abort DIR` aborts a recovery",
+
+	admin.ResolveTransactions: "`kvorum transaction list --states Unknown` lists them, and `kvorum transaction resolve ID --commit` or --abort ends one",
+}
+
+// Command returns the command or flag that performs the recommended step.
+func Command(a admin.Advice) string {
+	switch a.Step {
+	case admin.ShowReplicas:
+		return fmt.Sprintf("`kvorum topic describe %s` shows the replicas", cmp.Or(a.Topic, "TOPIC"))
+	case admin.ElectUnclean:
+		return fmt.Sprintf("`kvorum partitions elect --unclean --topics %s`", cmp.Or(a.Topic, "TOPIC"))
+	case admin.RaiseMinISR:
+		if a.Topic == "" {
+			return "`kvorum cluster config set min.insync.replicas=2`"
+		}
+		return fmt.Sprintf("`kvorum topic alter-config %s --set min.insync.replicas=2`", a.Topic)
+	case admin.EmptyBroker:
+		return fmt.Sprintf("`kvorum partitions balance --without %d`", a.Broker)
+	case admin.Replicate:
+		return fmt.Sprintf("`kvorum partitions balance --topics %s --replicas %d`", a.Topic, a.Replicas)
+	case admin.Unregister:
+		return fmt.Sprintf("`kvorum cluster unregister --broker %d`", a.Broker)
+	case admin.RenewCertificate:
+		return fmt.Sprintf("`kvorum tls renew node-%d`, if the certificate was created with `kvorum tls issue`", a.Broker)
+	case admin.LeadElsewhere:
+		return fmt.Sprintf("`kvorum cluster maintenance start --broker %d` moves leadership to other brokers", a.Broker)
+	case admin.ReadAfterDamage:
+		return fmt.Sprintf("skip them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify DIR` on broker %d lists the corrupt records",
+			a.Topic, a.Partition, a.Offset, a.Broker)
+	}
+	return commands[a.Step]
+}
+
+// Message returns the message of err, with the recommended command or flag inserted after each wrapped error that carries advice. It escapes
+// control characters, except for the newlines between joined errors, and hides the values of config providers.
+func Message(err error) string { return redact.Text(insertAdvice(err)) }
+
+func insertAdvice(err error) string {
+	text, rest := "", err.Error()
+	var parts []error
+	switch wrapping := err.(type) {
+	case interface{ Unwrap() error }:
+		parts = []error{wrapping.Unwrap()}
+	case interface{ Unwrap() []error }:
+		parts = wrapping.Unwrap()
+	case declared.FileErrors:
+		escaped := slices.Clone(wrapping)
+		for i, m := range escaped {
+			escaped[i].File, escaped[i].Text = printable.Escape(m.File), printable.Escape(m.Text)
+		}
+		return escaped.Error()
+	}
+	for _, part := range parts {
+		if part == nil {
+			continue
+		}
+		if before, after, ok := strings.Cut(rest, part.Error()); ok { // otherwise err does not include the wrapped message
+			if before != "\n" || text == "" {
+				before = printable.Escape(before)
+			}
+			text, rest = text+before+insertAdvice(part), after
+		}
+	}
+	text += printable.Escape(rest)
+	if advising, ok := err.(admin.Advising); ok {
+		text = appendAdvice(text, Command(advising.Advice()))
+	}
+	return text
+}
+
+// appendAdvice appends a recommended command to an error message.
+func appendAdvice(text, command string) string {
+	if strings.HasSuffix(text, "?") || strings.HasSuffix(text, ".") || strings.HasPrefix(command, "(") {
+		return text + " " + command
+	}
+	return text + ": " + command
+}
+
+// AddCommands appends the recommended commands to the remedy of each finding.
+func AddCommands(findings []admin.Finding) {
+	for i := range findings {
+		f := &findings[i]
+		var how []string
+		for _, a := range f.Advice {
+			how = append(how, Command(a))
+		}
+		if len(how) > 0 {
+			f.Remedy += " (" + strings.Join(how, ", ") + ")"
+		}
+	}
+}
+
+// Unhealthy converts err to an error that makes the process exit with exit.Unhealthy.
+func Unhealthy(err error) error {
+	var lines []error
+	for line := range strings.SplitSeq(Message(err), "\n") {
+		lines = append(lines, exit.UnhealthyError(line))
+	}
+	return errors.Join(lines...)
+}

@@ -1,0 +1,50 @@
+package advice
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+type advice struct {
+	text  string
+	inner error
+	step  admin.Step
+}
+
+func (a *advice) Error() string { return a.text }
+
+func (a *advice) Unwrap() error { return a.inner }
+
+func (a *advice) Advice() admin.Advice { return admin.Advice{Step: a.step} }
+
+// TestAdviceFollowsItsError checks that advice follows the error that it belongs to, even in the middle of a message.
+func TestAdviceFollowsItsError(t *testing.T) {
+	none := &advice{"broker 7 not found", nil, admin.ListBrokers}
+	const shown = "broker 7 not found: list the brokers with `kvorum cluster brokers`"
+	for want, err := range map[string]error{
+		"plain":                                  errors.New("plain"),
+		shown:                                    none,
+		"alter: " + shown + "; try again":        fmt.Errorf("alter: %w; try again", none),
+		shown + "\n" + shown:                     errors.Join(none, none),
+		"other message (--topics)":               &advice{"other message", none, admin.NameTopics},
+		"is it running? " + "use --take-pending": &advice{"is it running?", nil, admin.TakePending},
+		"a: " + shown + ": run `kvorum cluster health` for details": &advice{"a: broker 7 not found", none, admin.ShowHealth},
+	} {
+		if got := Message(err); got != want {
+			t.Errorf("got  %q\nwant %q", got, want)
+		}
+	}
+}
+
+func TestOnlyJoinedErrorsStartNewLines(t *testing.T) {
+	err := fmt.Errorf("group %s: %w", "a\nb", output.MultilineError("c\nd", "e"))
+	for _, err := range []error{err, Unhealthy(err)} {
+		if got, want := Message(err), `group a\nb: c\nd`+"\ne"; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

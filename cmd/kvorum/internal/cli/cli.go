@@ -1,0 +1,36 @@
+// Package cli holds the conventions that all commands share on top of cobra: common flags, argument parsing, prompts and usage errors.
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"kvorum/cmd/kvorum/internal/exit"
+)
+
+// NeedSubcommand prints the help of a command group that was run without a subcommand.
+func NeedSubcommand(cmd *cobra.Command, _ []string) error {
+	if err := cmd.Help(); err != nil {
+		return err
+	}
+	return exit.UsageError("missing subcommand")
+}
+
+// AddDryRun adds the --dry-run flag.
+func AddDryRun(cmd *cobra.Command, dryRun *bool) {
+	cmd.Flags().BoolVar(dryRun, "dry-run", false, "show what would be done without changing anything")
+}
+
+// Must panics on an error that only a programming error can cause.
+func Must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+// AddVersionFlag adds --version, which prints line and needs no other flag.
+func AddVersionFlag(cmd *cobra.Command, line string) {
+	cmd.Version = line
+	cmd.SetVersionTemplate("{{.Version}}\n")
+	// Cobra would define the flag only when the command runs, but the compat tools look up their flags before that.
+	cmd.Flags().BoolP("version", "v", false, "version for "+cmd.Name())
+}

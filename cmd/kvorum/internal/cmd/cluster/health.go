@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"context"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/advice"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "health", Short: "Check the health of controllers, brokers and partitions, and suggest fixes", Args: cobra.NoArgs,
+		Long: "Check the health of the cluster and suggest a fix for each problem. The command checks:\n\n" +
+			"  - that a controller is active, and how far the other controllers lag\n" +
+			"  - that each broker responds, and its disk usage\n" +
+			"  - for offline, under-min-ISR, at-min-ISR and under-replicated partitions\n" +
+			"  - for problems that only a kvorum node itself can detect, such as a lost log\n\n" +
+			"For offline partitions, it lists the replicas that the leader election is waiting for. Partitions\n" +
+			"that are not led by their preferred replica are counted, but are not a problem.\n\n" +
+			"It warns about overdue transactions, which block read_committed consumers, and about consumer groups\n" +
+			"in a rebalance loop. It also warns 30 days before a TLS certificate expires. If the profile has the\n" +
+			"nodes' kvorum.metrics.listener addresses, this covers all listeners and the Raft port. Otherwise it\n" +
+			"covers only the certificates presented to this command.\n\n" +
+			"While all brokers are running, it also warns, without affecting the exit status, about topics with\n" +
+			"replication factor 1 in a multi-broker cluster, min.insync.replicas=1 with three or more replicas,\n" +
+			"and brokers without partitions.\n\n" +
+			"Exits with status 2 if the cluster is not healthy.",
+		Example: "  kvorum cluster health\n  kvorum cluster health -o json\n  kvorum cluster health || send-alert",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				h, err := c.Health(ctx)
+				if err != nil {
+					return err
+				}
+				addresses, err := flags.ProfileMetrics(cmd)
+				if err != nil {
+					return err
+				}
+				h.AddNodes(c.Nodes(ctx, addresses, nodeQueryTimeout))
+				for _, findings := range [][]admin.Finding{h.Findings, h.Warnings} {
+					advice.AddCommands(findings)
+					for i := range findings {
+						findings[i].Remedy = flags.AddToAdvice(cmd, findings[i].Remedy)
+					}
+				}
+				if !out.IsTable() {
+					err = out.Print(cmd, h, nil)
+				} else {
+					showHealth(cmd, flags, h)
+				}
+				if err == nil && !h.Healthy {
+					err = exit.UnhealthyError("the cluster is not healthy")
+				}
+				return err
+			})
+		},
+	}
+	out.Add(cmd)
+	return cmd
+}
+
+func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health) {
+	w := cmd.OutOrStdout()
+	state, brokers := "healthy", "brokers"
+	if !h.Healthy {
+		state, brokers = "not healthy", "available brokers"
+	}
+	output.Fprintf(w, "%s: %s, %s %s\n", state, output.Count(h.Partitions, "partition"), brokers, output.IDs(h.Brokers))
+	for _, f := range h.Findings {
+		output.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f), f.Meaning, f.Remedy)
+		if len(f.Partitions) > 0 {
+			output.Fprintf(w, "  %s\n", output.AbbreviateList(f.Partitions))
+		}
+		showReport(w, &f)
+	}
+	for _, f := range h.Warnings {
+		output.Fprintf(w, "\nwarning: %s: %s\n  action: %s\n", f.Problem, f.Meaning, f.Remedy)
+		if f.Kind != "" && len(f.Partitions) > 0 {
+			output.Fprintf(w, "  %s\n", output.AbbreviateList(f.Partitions))
+		}
+		showReport(w, &f)
+	}
+	if h.NotPreferred > 0 {
+		remedy := "resolve the problems above first"
+		if h.Healthy {
+			remedy = flags.AddToAdvice(cmd, "run a preferred leader election with `kvorum partitions elect`")
+		}
+		output.Fprintf(w, "\n%s not led by the preferred replica: %s\n", output.CountWithVerb(h.NotPreferred, "partition"), remedy)
+	}
+}
+
+// showReport prints the origin of a finding that nodes reported themselves.
+func showReport(w io.Writer, f *admin.Finding) {
+	if f.OmittedPartitions > 0 {
+		output.Fprintf(w, "  %s did not fit in the report\n", output.Count(f.OmittedPartitions, "more partition"))
+	}
+	if len(f.ReportedBy) > 0 {
+		output.Fprintf(w, "  reported by node %s\n", output.IDs(f.ReportedBy))
+	}
+}
+
+func headline(f *admin.Finding) string {
+	if f.Of == admin.OfPartitions {
+		return output.CountWithVerb(len(f.Partitions), "partition") + " " + f.Problem
+	}
+	return f.Problem
+}

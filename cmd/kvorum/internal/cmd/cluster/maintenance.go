@@ -1,0 +1,228 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/config"
+	"kvorum/internal/clock"
+)
+
+func maintenanceCommand(flags *connect.BrokerFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "maintenance", Short: "Drain leadership from a broker for maintenance or a rolling restart", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
+		Long: "Drain partition leadership from a broker for maintenance or a rolling restart, and restore it\n" +
+			"afterwards.\n\n" +
+			"Maintenance mode moves the broker to the end of the replica list of each of its partitions and\n" +
+			"elects other leaders. No data is copied. The broker keeps replicating as a follower and can be\n" +
+			"stopped and restarted. It does not lead a partition as long as another replica is in sync.\n\n" +
+			"The replica order is the only record of maintenance mode. A topic created during maintenance can\n" +
+			"have the broker as its preferred leader; the status command reports this, and running start again\n" +
+			"corrects it. `kvorum partitions balance` also assigns leadership to the broker again.",
+	}
+	cmd.AddCommand(maintenanceChange(flags, true), maintenanceChange(flags, false), maintenanceStatus(flags))
+	return cmd
+}
+
+// addLocalBrokerFlag is like addRequiredBrokerFlag, but the flag defaults to the ID of the local node. This is for commands in a broker's
+// container, where the ID cannot always be substituted into the command line.
+func addLocalBrokerFlag(cmd *cobra.Command, broker *int32) {
+	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID (default: the node.id of --as-node, or $"+nodeVariable+")")
+	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { // Cobra checks the required flags after this hook.
+		if cmd.Flags().Changed("broker") || !cmd.Flags().Changed(connect.AsNodeFlag) {
+			return nil
+		}
+		cfg, err := connect.LocalNode(cmd)
+		if err != nil {
+			return err
+		}
+		return cmd.Flags().Set("broker", strconv.Itoa(int(cfg.ID)))
+	}
+	id, err := strconv.ParseInt(os.Getenv(nodeVariable), 10, 32)
+	if err != nil {
+		cli.Must(cmd.MarkFlagRequired("broker"))
+		return
+	}
+	*broker = int32(id)
+}
+
+// nodeVariable is the environment variable that holds a container's node ID.
+var nodeVariable = config.Variable("node.id")
+
+// addRequiredBrokerFlag adds the required --broker flag to cmd.
+func addRequiredBrokerFlag(cmd *cobra.Command, broker *int32) {
+	cmd.Flags().Int32Var(broker, "broker", -1, "broker ID")
+	cli.Must(cmd.MarkFlagRequired("broker"))
+}
+
+func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
+	var broker int32
+	var dryRun, whenHealthy bool
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "start", Short: "Move partition leadership off a broker", Args: cobra.NoArgs,
+		Long: "Move partition leadership off a broker. The command moves the broker to the end of each replica\n" +
+			"list, runs a preferred leader election, and waits until the broker leads no partition that another\n" +
+			"replica could lead.\n\n" +
+			"Exits with status 2 if the broker still leads partitions, or if stopping it would make partitions go\n" +
+			"offline or reject acks=all writes. The output lists those partitions. The broker then stays in\n" +
+			"maintenance mode until you run `kvorum cluster maintenance stop`.\n\n" +
+			"With --dry-run, the command lists the same partitions but exits with status 0.",
+		Example: "  kvorum cluster maintenance start --broker 3 --dry-run\n  kvorum cluster maintenance start --broker 3 && systemctl restart kvorum",
+	}
+	if !start {
+		cmd.Use, cmd.Short = "stop", "Restore a broker's share of partition leadership"
+		cmd.Long = "Make the broker the preferred leader for its share of partitions again, and elect it for those where\n" +
+			"it is in the ISR. For the other partitions, auto.leader.rebalance.enable or\n" +
+			"`kvorum partitions elect` moves leadership later.\n\n" +
+			"With --when-healthy, the command first runs the checks of `kvorum cluster health`. If they find a\n" +
+			"problem, it changes nothing and exits with status 2. In a rolling restart, repeat the command until\n" +
+			"it succeeds before you restart the next broker."
+		cmd.Example = "  kvorum cluster maintenance stop --broker 3 --dry-run\n  kvorum cluster maintenance stop --broker 3\n" +
+			"  kvorum cluster maintenance stop --broker 3 --when-healthy"
+		cmd.Flags().BoolVar(&whenHealthy, "when-healthy", false, "change nothing unless the cluster is healthy")
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+			if whenHealthy {
+				if err := healthy(ctx, c); err != nil {
+					return err
+				}
+			}
+			m, err := c.Maintenance(ctx, broker, start)
+			if err != nil {
+				return err
+			}
+			if !dryRun {
+				if m, err = executeMaintenance(ctx, cmd, c, m, start, flags.Timeout); err != nil {
+					return err
+				}
+			}
+			if m.Live, err = c.Answers(ctx, broker); err != nil {
+				return err
+			}
+			return showMaintenance(cmd, &out, m, start && !dryRun, dryRun)
+		})
+	}
+	addLocalBrokerFlag(cmd, &broker)
+	cli.AddDryRun(cmd, &dryRun)
+	out.Add(cmd)
+	return cmd
+}
+
+// healthy returns an error that lists the cluster's problems, or nil if the cluster is healthy.
+func healthy(ctx context.Context, c *admin.Cluster) error {
+	h, err := c.Health(ctx)
+	if err != nil || h.Healthy {
+		return err
+	}
+	var wrong []string
+	for i := range h.Findings {
+		wrong = append(wrong, headline(&h.Findings[i]))
+	}
+	return exit.UnhealthyError("no changes made because the cluster is not healthy: " + strings.Join(wrong, "; ") + " (run `kvorum cluster health` for details)")
+}
+
+func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
+	var broker int32
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "status", Short: "Check whether a broker can be stopped safely", Args: cobra.NoArgs,
+		Long: "Check whether a broker can be stopped safely.\n\n" +
+			"Exits with status 2 if the broker is the leader or preferred leader of a partition, or if stopping\n" +
+			"it would make partitions go offline or reject acks=all writes.",
+		Example: "  kvorum cluster maintenance status --broker 3\n  kvorum cluster maintenance status --broker 3 -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				m, err := c.Maintenance(ctx, broker, true)
+				if err != nil {
+					return err
+				}
+				if m.Live, err = c.Answers(ctx, broker); err != nil {
+					return err
+				}
+				return showMaintenance(cmd, &out, m, true, true)
+			})
+		},
+	}
+	addLocalBrokerFlag(cmd, &broker)
+	out.Add(cmd)
+	return cmd
+}
+
+// pollInterval is the interval between polls. Polling is necessary because the broker that responds may not have applied the change yet.
+const pollInterval = 100 * time.Millisecond
+
+// executeMaintenance reorders replicas and elects leaders until nothing is left to do or maxWait has elapsed. The result describes any remaining work.
+func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admin.Maintenance, start bool, maxWait time.Duration) (*admin.Maintenance,
+	error) {
+	p := output.NewProgress(cmd)
+	defer p.End()
+	created := m.Reordered
+	err := c.Reorder(ctx, m, func(done int) {
+		p.Update("%s %d of %d partitions reordered", output.ProgressBar(done, len(created)), done, len(created))
+	})
+	if err != nil {
+		return nil, err
+	}
+	for deadline := time.Now().Add(maxWait); ; {
+		held, failed := c.ElectFor(ctx, m.Broker, !start)
+		if m, err = c.Maintenance(ctx, m.Broker, start); err != nil {
+			return nil, err
+		}
+		done := held == 0 && failed == nil && len(m.Reordered) == 0 && (!start || m.Leads <= len(m.Alone))
+		if done || time.Now().After(deadline) {
+			m.Reordered = created
+			return m, failed
+		}
+		p.Update("%d leaders to move, broker %d leads %d partitions", held, m.Broker, m.Leads)
+		if !clock.Sleep(ctx, pollInterval) {
+			return nil, fmt.Errorf("%d leaders have not been moved: %w", held, ctx.Err())
+		}
+	}
+}
+
+// showMaintenance prints m. If check is true, it returns an exit.UnhealthyError if the broker cannot be stopped safely. planned is true if the reordering
+// has not been executed.
+func showMaintenance(cmd *cobra.Command, out *output.Printer, m *admin.Maintenance, check, planned bool) error {
+	heading := "REORDERED"
+	if planned {
+		heading = "TO REORDER"
+	}
+	rows := [][]string{{"BROKER", "LIVE", "REPLICAS", "LEADER OF", "PREFERRED LEADER OF", "OFFLINE IF STOPPED", "UNDER MIN ISR IF STOPPED", heading}}
+	rows = append(rows, []string{strconv.Itoa(int(m.Broker)), strconv.FormatBool(m.Live), strconv.Itoa(m.Replicas),
+		strconv.Itoa(m.Leads), strconv.Itoa(m.Preferred), output.OrDash(output.AbbreviateList(m.Alone)), output.OrDash(output.AbbreviateList(m.Short)),
+		strconv.Itoa(len(m.Reordered))})
+	if err := out.Print(cmd, m, rows); err != nil {
+		return err
+	}
+	switch {
+	case !check:
+		return nil
+	case len(m.Alone) > 0 && !m.Live:
+		return exit.UnhealthyError(fmt.Sprintf("broker %d is not responding, and %s offline without it: start the broker (run `kvorum cluster health` for details)",
+			m.Broker, output.CountWithVerb(len(m.Alone), "partition")))
+	case len(m.Alone) > 0:
+		return exit.UnhealthyError(fmt.Sprintf("%s would be offline without broker %d: add replicas (`kvorum partitions balance --topics TOPIC --replicas 3`), or "+
+			"wait until another replica is in sync", output.Count(len(m.Alone), "partition"), m.Broker))
+	case !m.Off():
+		return exit.UnhealthyError(fmt.Sprintf("broker %d leads %s and is the preferred leader of %d: move leadership with `kvorum cluster maintenance start`",
+			m.Broker, output.Count(m.Leads, "partition"), m.Preferred))
+	case len(m.Short) > 0:
+		return exit.UnhealthyError(fmt.Sprintf("%s would reject acks=all writes without broker %d: wait until the other replicas are in sync "+
+			"(`kvorum cluster health`). If they are, raise the replication factor above min.insync.replicas (`kvorum partitions balance --topics TOPIC --replicas N`)",
+			output.Count(len(m.Short), "partition"), m.Broker))
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package partitions
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+func setAsideCommand(flags *connect.BrokerFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "set-aside", Short: "List, export and delete records that replicas set aside before truncation", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
+		Long: "List, export and delete set-aside records. Before a replica truncates records that may have been\n" +
+			"committed, it copies them to a file.\n\n" +
+			"Copies of records that are known to have been committed remain until you delete them, and\n" +
+			"`kvorum cluster health` reports them. Other copies expire. See docs/operate/set-aside-records.md.",
+	}
+	cmd.AddCommand(setAsideList(flags), setAsideExport(flags), setAsideDelete(flags))
+	return cmd
+}
+
+// withSetAside connects to the cluster and lists its set-aside records.
+func withSetAside(cmd *cobra.Command, f *connect.BrokerFlags, run func(context.Context, *admin.Cluster, admin.SetAsideList) error) error {
+	return f.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+		list, err := c.ListSetAside(ctx)
+		if err != nil {
+			return err
+		}
+		return run(ctx, c, list)
+	})
+}
+
+func setAsideRows(copies []admin.SetAside) [][]string {
+	rows := [][]string{{"ID", "BROKER", "PARTITION", "OFFSETS", "COMMITTED", "SIZE", "SET ASIDE AT"}}
+	for _, a := range copies {
+		committed := "unknown"
+		if a.Committed {
+			committed = "yes"
+		}
+		offsets := fmt.Sprintf("%d-%d", a.StartOffset, a.EndOffset-1)
+		if a.EndOffset <= a.StartOffset {
+			offsets = "unreadable"
+		}
+		rows = append(rows, []string{
+			a.ID, fmt.Sprint(a.Broker), a.TopicPartition().String(), offsets, committed, output.Bytes(a.Bytes), output.Time(time.UnixMilli(a.CreatedMs)),
+		})
+	}
+	return rows
+}
+
+func setAsideList(flags *connect.BrokerFlags) *cobra.Command {
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "list [TOPIC...]", Short: "List the set-aside records of all brokers",
+		Long: "List the set-aside records of all brokers, one row per copy. Brokers that set aside the same records\n" +
+			"show the same ID. COMMITTED is yes if some of the records were below the replica's high watermark.\n\n" +
+			"Exits with status 1 if a broker does not respond, because the list may be incomplete.",
+		Example: "  kvorum partitions set-aside list\n  kvorum partitions set-aside list orders -o json",
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			return withSetAside(cmd, flags, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
+				copies := slices.DeleteFunc(list.Copies, func(a admin.SetAside) bool { return len(topics) > 0 && !slices.Contains(topics, a.Topic) })
+				return errors.Join(out.PrintOr(cmd, "No set-aside records found.", copies, setAsideRows(copies)), list.Incomplete)
+			})
+		},
+	}
+	out.Add(cmd)
+	return cmd
+}
+
+func setAsideExport(flags *connect.BrokerFlags) *cobra.Command {
+	var layout string
+	var segment bool
+	cmd := &cobra.Command{
+		Use: "export ID", Short: "Print set-aside records", Args: cobra.ExactArgs(1),
+		Long: "Print the records of a set-aside copy in the formats of `kvorum topic consume`, including records of\n" +
+			"aborted and open transactions. Requires READ on the topic.\n\n" + output.RecordFormatHelp,
+		Example: "  kvorum partitions set-aside export 5f0c2a9e71b3d846 > records.jsonl\n" +
+			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 -f '%o %k %v\\n'\n" +
+			"  kvorum partitions set-aside export 5f0c2a9e71b3d846 --segment > 00000000000000000000.log",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			format, err := output.RecordFormatter(cmd.OutOrStdout(), "--format", layout)
+			if err != nil {
+				return err
+			}
+			return withSetAside(cmd, flags, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+				copies, err := list.WithID(args[0])
+				if err != nil {
+					return err
+				}
+				if segment {
+					return c.CopySetAside(ctx, copies[0], cmd.OutOrStdout())
+				}
+				w := bufio.NewWriter(cmd.OutOrStdout())
+				var line []byte
+				err = c.ExportSetAside(ctx, copies[0], func(p *kgo.FetchPartition, r *kgo.Record) (err error) {
+					if line, err = format(line[:0], p, r); err == nil {
+						_, err = w.Write(line)
+					}
+					return err
+				})
+				return errors.Join(err, w.Flush())
+			})
+		},
+	}
+	cmd.Flags().StringVarP(&layout, "format", "f", output.JSON, "record format; json prints one object per line")
+	cmd.Flags().BoolVar(&segment, "segment", false, "write the raw record batches as a log segment, for kafka-dump-log.sh")
+	cmd.MarkFlagsMutuallyExclusive("format", "segment")
+	return cmd
+}
+
+type setAsideDeleteFlags struct {
+	dryRun, yes bool
+	out         output.Printer
+}
+
+func setAsideDelete(flags *connect.BrokerFlags) *cobra.Command {
+	var f setAsideDeleteFlags
+	cmd := &cobra.Command{
+		Use: "delete ID...", Short: "Permanently delete set-aside records", Args: cobra.MinimumNArgs(1),
+		Long: "Permanently delete the set-aside copies with these IDs from every broker, and list them. They may be\n" +
+			"the only remaining copies of acknowledged records, so export them first. Requires DELETE on the\n" +
+			"topic.",
+		Example: "  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --dry-run\n  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --yes",
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return withSetAside(cmd, flags, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+				return f.run(ctx, cmd, c, list, ids)
+			})
+		},
+	}
+	cli.AddDryRun(cmd, &f.dryRun)
+	cli.AddYes(cmd, &f.yes)
+	f.out.Add(cmd)
+	return cmd
+}
+
+func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, list admin.SetAsideList, ids []string) error {
+	var copies []admin.SetAside
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		found, err := list.WithID(id)
+		if err != nil {
+			return err
+		}
+		copies = append(copies, found...)
+	}
+	if f.dryRun {
+		output.Fprintln(cmd.ErrOrStderr(), "Dry run: these copies would be deleted.")
+		return errors.Join(f.out.Print(cmd, copies, setAsideRows(copies)), list.Incomplete)
+	}
+	if !f.yes {
+		if err := errors.Join(output.WriteTable(cmd.ErrOrStderr(), setAsideRows(copies)), cli.Confirm(cmd, "Permanently delete these records?")); err != nil {
+			return err
+		}
+	}
+	failures := list.Incomplete
+	copies = slices.DeleteFunc(copies, func(a admin.SetAside) bool {
+		err := c.DeleteSetAside(ctx, a)
+		failures = errors.Join(failures, err)
+		return err != nil
+	})
+	return errors.Join(f.out.PrintOr(cmd, "Nothing was deleted.", copies, setAsideRows(copies)), failures)
+}

@@ -1,0 +1,182 @@
+package partitions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// addTopics adds the --topics flag, which filters reassignments by topic.
+func addTopics(cmd *cobra.Command, topics *[]string) {
+	cmd.Flags().StringSliceVar(topics, "topics", nil, "only the reassignments of these comma-separated topics")
+}
+
+func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var topics []string
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "status", Short: "Show the reassignments in progress", Args: cobra.NoArgs,
+		Long: "Show the partition reassignments in progress, including those started by other tools, and how much\n" +
+			"data has been copied. The output also lists the topics with a replication throttle.",
+		Example: "  kvorum partitions status\n  kvorum partitions status --topics orders -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				moving, err := c.MovesOf(ctx, topics)
+				if err != nil {
+					return err
+				}
+				if err := showMoving(cmd, &out, moving); err != nil || !out.IsTable() {
+					return err
+				}
+				throttled, err := c.Throttled(ctx)
+				if err == nil && len(throttled) > 0 {
+					output.Fprintf(cmd.OutOrStdout(), "\nreplicas of %s are throttled: change the rate with `kvorum partitions throttle`, or remove it with off\n",
+						output.AbbreviateList(throttled))
+				}
+				return err
+			})
+		},
+	}
+	addTopics(cmd, &topics)
+	out.Add(cmd)
+	return cmd
+}
+
+func showMoving(cmd *cobra.Command, out *output.Printer, moving []admin.Moving) error {
+	rows := [][]string{{"PARTITION", "FROM", "TO", "CAUGHT UP", "COPIED", "TOTAL"}}
+	for _, m := range moving {
+		move := m.Move()
+		rows = append(rows, []string{output.PartitionName(m.Topic, m.Partition), output.IDs(move.From), output.IDs(move.To), output.IDs(m.CaughtUp),
+			output.Bytes(m.Copied), output.Bytes(m.Bytes)})
+	}
+	return out.PrintOr(cmd, "no reassignments in progress", moving, rows)
+}
+
+func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var topics []string
+	cmd := &cobra.Command{
+		Use: "wait", Short: "Wait for reassignments to complete and remove their throttle", Args: cobra.NoArgs,
+		Long: "Wait for all reassignments in progress to complete, including those started by other tools, and then\n" +
+			"remove their throttle. The command shows the progress while it waits.\n\n" +
+			"Exits with status 1 if a reassignment was canceled.",
+		Example: "  kvorum partitions wait\n  kvorum partitions wait --topics orders && echo done",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				moving, err := c.MovesOf(ctx, topics)
+				if err != nil {
+					return err
+				}
+				if len(moving) == 0 {
+					output.Fprintln(cmd.OutOrStdout(), "no reassignments in progress")
+					return c.Unthrottle(ctx, topics)
+				}
+				w := Waiter{Cluster: c, Moves: movesOf(moving), Topics: topics}
+				return w.Wait(ctx, cmd, true)
+			})
+		},
+	}
+	addTopics(cmd, &topics)
+	return cmd
+}
+
+func movesOf(moving []admin.Moving) []admin.Move {
+	var moves []admin.Move
+	for _, m := range moving {
+		moves = append(moves, m.Move())
+	}
+	return moves
+}
+
+func throttleCommand(flags *connect.BrokerFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "throttle RATE|off", Short: "Change or remove the replication throttle", Args: cobra.ExactArgs(1),
+		Long: "Set the replication throttle for the reassignments in progress. RATE is the maximum number of bytes\n" +
+			"per second that each broker sends and receives.\n\n" +
+			"Specify off to remove all replication throttles, including those left over from earlier\n" +
+			"reassignments.",
+		Example: "  kvorum partitions throttle 50MB\n  kvorum partitions throttle off",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			off := args[0] == "off"
+			var rate cli.ByteRate
+			if err := rate.Set(args[0]); err != nil && !off {
+				return exit.UsageError(fmt.Sprintf("%q: %v, or off", args[0], err))
+			}
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if off {
+					return throttleOff(ctx, cmd, c)
+				}
+				return throttleMoves(ctx, cmd, c, rate)
+			})
+		},
+	}
+	return cmd
+}
+
+func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster) error {
+	if err := c.UnthrottleAll(ctx); err != nil {
+		return err
+	}
+	output.Fprintln(cmd.OutOrStdout(), "all replication throttles removed")
+	return nil
+}
+
+func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, rate cli.ByteRate) error {
+	moving, err := c.Moves(ctx)
+	if err != nil {
+		return err
+	}
+	if len(moving) == 0 {
+		return errors.New("no reassignments in progress to throttle: start a throttled one with `kvorum partitions move --throttle`")
+	}
+	if err := c.Throttle(ctx, movesOf(moving), int64(rate)); err != nil {
+		return err
+	}
+	output.Fprintf(cmd.OutOrStdout(), "throttled to %[2]s/s per broker for the reassignment of %[1]s\n", output.PartitionCount(len(moving)),
+		output.Bytes(int64(rate)))
+	return nil
+}
+
+func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var topics []string
+	var dryRun bool
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "cancel", Short: "Cancel the reassignments in progress", Args: cobra.NoArgs,
+		Long: "Cancel the reassignments in progress and remove their throttle. The partitions revert to their\n" +
+			"original replicas, and the data copied so far is deleted.",
+		Example: "  kvorum partitions cancel --dry-run\n  kvorum partitions cancel --topics orders",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				moving, err := c.MovesOf(ctx, topics)
+				if err != nil {
+					return err
+				}
+				if !dryRun && len(moving) > 0 {
+					if err := c.CancelMoves(ctx, moving); err != nil {
+						return err
+					}
+					if err := c.Unthrottle(ctx, topics); err != nil {
+						return fmt.Errorf("the reassignments were canceled, but their throttle was not removed: %w; remove it with `kvorum partitions throttle off`", err)
+					}
+				}
+				if err := showMoving(cmd, &out, moving); err != nil || len(moving) == 0 || !out.IsTable() {
+					return err
+				}
+				output.Fprintln(cmd.OutOrStdout())
+				return output.ReportResult(cmd, dryRun, "cancel the reassignment", "reassignment canceled", []string{output.PartitionCount(len(moving))})
+			})
+		},
+	}
+	addTopics(cmd, &topics)
+	cli.AddDryRun(cmd, &dryRun)
+	out.Add(cmd)
+	return cmd
+}

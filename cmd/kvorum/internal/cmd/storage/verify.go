@@ -1,0 +1,56 @@
+package storage
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+func verifyCommand() *cobra.Command {
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "verify DIR", Short: "Check partition logs, indexes and checkpoints for corruption", Args: cobra.ExactArgs(1),
+		Long: "Check every record, index and checkpoint in a log directory, or in one partition's directory, for\n" +
+			"corruption. The command changes nothing.\n\n" +
+			"If a broker is running on the directory, the data that it is still writing is not checked: the index\n" +
+			"and the last batches of each active segment.\n\n" +
+			"Exits with status 2 if it finds a problem.",
+		Example: "  kvorum storage verify /var/lib/kvorum/data\n  kvorum storage verify /var/lib/kvorum/data/orders-0 -o json",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			p := output.NewProgress(cmd)
+			v, err := admin.Verify(cmd.Context(), args[0], func(v *admin.Verification, of int) {
+				p.Update("%d of %d partitions, %s, %d problems", v.Partitions, of, output.Bytes(v.Bytes), len(v.Findings))
+			})
+			p.End()
+			if err != nil {
+				return err
+			}
+			rows := [][]string{{"FILE", "POSITION", "OFFSET", "PROBLEM"}}
+			for _, f := range v.Findings {
+				rows = append(rows, []string{f.File, output.Decimal(f.Position), output.NumberOrDash(f.Offset), f.Problem})
+			}
+			if err := out.PrintTables(cmd, v, rows); err != nil {
+				return err
+			}
+			if out.IsTable() {
+				output.Fprintf(cmd.OutOrStdout(), "%d partitions, %d segments, %d batches, %d records, %s: %d problems\n",
+					v.Partitions, v.Segments, v.Batches, v.Records, output.Bytes(v.Bytes), len(v.Findings))
+			}
+			if out.IsTable() && v.Running {
+				output.Fprintln(cmd.OutOrStdout(), "a broker is running on this directory: data that it is still writing was not checked")
+			}
+			if len(v.Findings) > 0 {
+				return exit.UnhealthyError(fmt.Sprintf("%d problems in %s: a broker truncates a corrupt log tail automatically at startup; for corruption elsewhere, stop "+
+					"the broker and delete the partition's directory, so that it is replicated again from another replica",
+					len(v.Findings), args[0]))
+			}
+			return nil
+		},
+	}
+	out.Add(cmd)
+	return cmd
+}

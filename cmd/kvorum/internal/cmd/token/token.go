@@ -1,0 +1,136 @@
+// Package token implements `kvorum token`, which manages delegation tokens.
+package token
+
+import (
+	"context"
+	"encoding/base64"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// Command returns the `kvorum token` command.
+func Command() *cobra.Command {
+	var flags connect.BrokerFlags
+	cmd := &cobra.Command{
+		Use: "token", Short: "Manage delegation tokens", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
+		Long: "Manage delegation tokens. A client that authenticates with a token acts as the token's owner, for a\n" +
+			"limited time. It uses SASL/SCRAM with the token ID as the user name.\n\n" +
+			"The cluster must have delegation.token.secret.key set, and these commands must authenticate with a\n" +
+			"password or a certificate.",
+	}
+	flags.Add(cmd)
+	cmd.AddCommand(createCommand(&flags), listCommand(&flags), renewCommand(&flags), expireCommand(&flags))
+	return cmd
+}
+
+// createdToken is a new token and its password, which only the create command prints.
+type createdToken struct {
+	admin.Token
+	Password string `json:"password"`
+}
+
+func createCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var n admin.NewToken
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "create", Short: "Create a delegation token and print its password", Args: cobra.NoArgs,
+		Long: "Create a delegation token and print its password. The password is shown only once.\n\n" +
+			"To authenticate with the token, set sasl.mechanism to SCRAM-SHA-256 or SCRAM-SHA-512, and:\n\n" +
+			"  sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \\\n" +
+			"    username=\"ID\" password=\"PASSWORD\" tokenauth=true;",
+		Example: "  kvorum token create\n  kvorum token create --owner User:orders --renewer User:scheduler --life 48h -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			for _, p := range append([]string{n.Owner}, n.Renewers...) {
+				if err := cli.CheckPrincipal(p); err != nil {
+					return err
+				}
+			}
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				t, err := c.CreateToken(ctx, n)
+				if err != nil {
+					return err
+				}
+				created := createdToken{t, base64.StdEncoding.EncodeToString(t.HMAC)}
+				err = out.Print(cmd, created, [][]string{
+					{"token", t.ID}, {"password", created.Password}, {"owner", t.Owner}, {"expires", output.Time(t.Expires)}, {"renewable until", output.Time(t.Ends)},
+				})
+				return connect.AwaitBrokers(ctx, cmd, c, err)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&n.Owner, "owner", "", "principal that the token acts as (default: the caller)")
+	cmd.Flags().StringArrayVar(&n.Renewers, "renewer", nil, "principal other than the owner that can renew and expire the token (repeatable)")
+	cmd.Flags().DurationVar(&n.Life, "life", 0, "maximum lifetime, including renewals (default: delegation.token.max.lifetime.ms)")
+	out.Add(cmd)
+	return cmd
+}
+
+func listCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var owners []string
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "list", Short: "List delegation tokens, without their passwords", Args: cobra.NoArgs,
+		Example: "  kvorum token list\n  kvorum token list --owner User:orders -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				tokens, err := c.Tokens(ctx, owners...)
+				if err != nil {
+					return err
+				}
+				rows := [][]string{{"TOKEN", "OWNER", "RENEWERS", "EXPIRES", "RENEWABLE UNTIL"}}
+				for _, t := range tokens {
+					rows = append(rows, []string{t.ID, t.Owner, output.OrDash(strings.Join(t.Renewers, " ")), output.Time(t.Expires), output.Time(t.Ends)})
+				}
+				return out.PrintOr(cmd, "no tokens found that this principal can describe", tokens, rows)
+			})
+		},
+	}
+	cmd.Flags().StringArrayVar(&owners, "owner", nil, "list only tokens owned by this principal (repeatable)")
+	out.Add(cmd)
+	return cmd
+}
+
+func renewCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var by time.Duration
+	cmd := &cobra.Command{
+		Use: "renew TOKEN", Short: "Renew a delegation token", Args: cobra.ExactArgs(1),
+		Example: "  kvorum token renew xVhSAnuJTFmOaWmhcTWeDw\n  kvorum token renew xVhSAnuJTFmOaWmhcTWeDw --by 12h",
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				until, err := c.RenewToken(ctx, ids[0], by)
+				if err != nil {
+					return err
+				}
+				return output.ReportResult(cmd, false, "", "expires "+output.Time(until), ids)
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&by, "by", 0, "renewal period, from now (default: delegation.token.expiry.time.ms)")
+	return cmd
+}
+
+func expireCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var after time.Duration
+	cmd := &cobra.Command{
+		Use: "expire TOKEN", Short: "Expire a delegation token, immediately or after a delay", Args: cobra.ExactArgs(1),
+		Example: "  kvorum token expire xVhSAnuJTFmOaWmhcTWeDw\n  kvorum token expire xVhSAnuJTFmOaWmhcTWeDw --after 10m",
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				until, err := c.ExpireToken(ctx, ids[0], after)
+				if err != nil {
+					return err
+				}
+				return connect.AwaitBrokers(ctx, cmd, c, output.ReportResult(cmd, false, "", "expires "+output.Time(until), ids))
+			})
+		},
+	}
+	cmd.Flags().DurationVar(&after, "after", 0, "delay before the token expires (default: immediately)")
+	return cmd
+}

@@ -1,0 +1,82 @@
+package topic
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// patternHelp describes topic name patterns. The flag name is the same as in rpk.
+const patternHelp = "In TOPIC, * matches any characters and ? matches one character. Quote patterns such as 'orders-*' so\n" +
+	"that the shell does not expand them. With --regex, each TOPIC is a regular expression that must\n" +
+	"match the whole name. Patterns do not match internal topics."
+
+func addRegex(cmd *cobra.Command, regex *bool) {
+	cmd.Flags().BoolVarP(regex, "regex", "r", false, "treat topic names as regular expressions that must match the whole name")
+}
+
+// expandTopics expands the arguments to topic names, and returns Failures for those that match no topic. If no argument is a pattern, it returns them
+// unchecked, because the request that uses them reports unknown topics. several is true if there was a pattern.
+func expandTopics(ctx context.Context, t *admin.Topics, args []string, regex bool) (names []string, several bool, failed error) {
+	parsed, err := admin.ParseTopicNames(args, regex)
+	if err != nil {
+		return nil, false, exit.UsageError(err.Error())
+	}
+	if !parsed.Patterns() {
+		return args, false, nil
+	}
+	topics, failed := t.Find(ctx, parsed)
+	for i := range topics {
+		names = append(names, topics[i].Name)
+	}
+	return names, true, failed
+}
+
+// confirmDelete lists the topics that the patterns matched and asks for confirmation.
+func confirmDelete(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string) error {
+	topics, err := t.Describe(ctx, names)
+	if err != nil {
+		return err
+	}
+	t.Offsets(ctx, topics)
+	if err := output.WriteTable(cmd.ErrOrStderr(), sizesOf(topics)); err != nil {
+		return err
+	}
+	question := "delete this topic?"
+	if len(topics) > 1 {
+		question = fmt.Sprintf("delete these %d topics?", len(topics))
+	}
+	return cli.Confirm(cmd, question)
+}
+
+// sizesOf returns a table of topic sizes. The record counts are upper bounds, because compaction leaves gaps in the offsets.
+func sizesOf(topics []admin.Topic) [][]string {
+	rows := [][]string{{"TOPIC", "PARTITIONS", "RECORDS"}}
+	for _, topic := range topics {
+		var records int64
+		for _, p := range topic.Partitions {
+			if p.Start == nil || p.End == nil {
+				records = -1
+				break
+			}
+			records += *p.End - *p.Start
+		}
+		rows = append(rows, []string{topic.Name, strconv.Itoa(len(topic.Partitions)), output.NumberOrDash(records)})
+	}
+	return rows
+}
+
+// offset formats an offset that a broker reported, or returns a dash if n is nil.
+func offset(n *int64) string {
+	if n == nil {
+		return "-"
+	}
+	return output.Decimal(*n)
+}

@@ -1,0 +1,156 @@
+package topic
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+func deletedCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "deleted", Short: "List deleted topics that can be restored", Args: cobra.NoArgs,
+		Long: "List the deleted topics whose records the brokers still retain. Brokers retain a deleted topic for\n" +
+			"kvorum.topic.restore.window.ms (one day by default), as long as\n" +
+			"kvorum.topic.restore.min.free.percent of their disk is free.",
+		Example: "  kvorum topic deleted",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			access, err := flags.Access(cmd)
+			if err != nil {
+				return err
+			}
+			topics, err := access.DeletedTopics(cmd.Context())
+			if err != nil {
+				return err
+			}
+			rows := [][]string{{"TOPIC", "ID", "PARTITIONS", "SIZE", "EXPIRES IN", ""}}
+			for _, t := range topics {
+				rows = append(rows, deletedRow(t))
+			}
+			return out.Print(cmd, topics, rows)
+		},
+	}
+	out.Add(cmd)
+	return cmd
+}
+
+func deletedRow(t *admin.DeletedTopic) []string {
+	var notes []string
+	if len(t.Incomplete) > 0 {
+		notes = append(notes, fmt.Sprintf("records may be missing in %d partitions", len(t.Incomplete)))
+	}
+	if len(t.Transactions) > 0 {
+		notes = append(notes, fmt.Sprintf("transactions were open in %d partitions", len(t.Transactions)))
+	}
+	left := (time.Duration(t.LeftMs) * time.Millisecond).Round(time.Second)
+	return []string{t.Name, t.ID.String(), fmt.Sprint(t.Partitions), output.Bytes(t.Bytes), left.String(), strings.Join(notes, ", ")}
+}
+
+func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var how admin.Restoration
+	var transactions string
+	cmd := &cobra.Command{
+		Use: "restore TOPIC|ID", Short: "Restore a deleted topic and its records", Args: cobra.ExactArgs(1),
+		Long: "Restore a deleted topic with its topic ID, configs, records and committed consumer offsets.\n" +
+			"`kvorum topic deleted` lists the topics that can be restored.\n\n" +
+			"If another topic now has the same name, use --as to restore under a different name, or --replace to\n" +
+			"delete the existing topic in the same atomic step. With --replace, the command first reports whether\n" +
+			"the replaced topic can itself be restored.",
+		Example: "  kvorum topic restore orders --dry-run\n  kvorum topic restore orders\n  kvorum topic restore orders --replace\n" +
+			"  kvorum topic restore orders --as orders-old",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			how.Transactions = admin.TransactionEnd(transactions)
+			switch how.Transactions {
+			case "", admin.CommitOpen, admin.AbortOpen:
+			default:
+				return exit.UsageError(fmt.Sprintf("invalid --transactions %q: must be commit or abort", transactions))
+			}
+			access, err := flags.Access(cmd)
+			if err != nil {
+				return err
+			}
+			if how.Replace {
+				if err := reportReplaced(cmd, flags, access, args[0], how); err != nil {
+					return fmt.Errorf("restore topic %s: %w", args[0], err)
+				}
+			}
+			t, err := access.RestoreTopic(cmd.Context(), args[0], how)
+			if err != nil {
+				return fmt.Errorf("restore topic %s: %w", args[0], err)
+			}
+			return output.ReportResult(cmd, how.DryRun, "restore", "restored", []string{cmp.Or(how.As, t.Name)})
+		},
+	}
+	cmd.Flags().StringVar(&how.As, "as", "", "restore the topic under this name")
+	cmd.Flags().BoolVar(&how.Replace, "replace", false, "delete the existing topic with the same name")
+	cmd.Flags().BoolVar(&how.AcceptLoss, "accept-loss", false, "if no in-sync replica remains, restore from the longest log, which may lack records")
+	cmd.Flags().StringVar(&transactions, "transactions", "", "how to end the transactions that were open at deletion: commit or abort")
+	cli.AddDryRun(cmd, &how.DryRun)
+	return cmd
+}
+
+// reportReplaced reports whether the topic that --replace deletes can be restored. A dry run finds its name, because the
+// argument may be a topic ID.
+func reportReplaced(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, nameOrID string, how admin.Restoration) error {
+	how.DryRun = true
+	deleted, err := access.RestoreTopic(cmd.Context(), nameOrID, how)
+	if err != nil {
+		return err
+	}
+	return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
+		reportRestorable(ctx, cmd, t, []string{cmp.Or(how.As, deleted.Name)})
+		return nil
+	})
+}
+
+// reportRestorable reports whether topics that are about to be deleted can be restored afterwards. Topics with the same
+// forecast share a line.
+func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string) {
+	var distinct []admin.RestoreForecast
+	topics, forecasts := map[admin.RestoreForecast][]string{}, t.ForecastRestore(ctx, names)
+	for _, name := range names {
+		if f, exists := forecasts[name]; exists {
+			if topics[f] == nil {
+				distinct = append(distinct, f)
+			}
+			topics[f] = append(topics[f], name)
+		}
+	}
+	for _, f := range distinct {
+		if list := strings.Join(topics[f], ", "); f.Restorable == admin.FullyRestorable {
+			output.Fprintf(cmd.ErrOrStderr(), "note: %s %s: `kvorum topic restore` restores a topic, `kvorum topic purge` frees its disk space\n", list, f)
+		} else {
+			output.Fprintf(cmd.ErrOrStderr(), "warning: %s %s\n", list, f)
+		}
+	}
+}
+
+func purgeCommand(flags *connect.BrokerFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "purge TOPIC|ID", Short: "Permanently remove the retained data of a deleted topic", Args: cobra.ExactArgs(1),
+		Long:    "Permanently remove the retained data of a deleted topic to free its disk space. This cannot be undone.",
+		Example: "  kvorum topic purge orders",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			access, err := flags.Access(cmd)
+			if err != nil {
+				return err
+			}
+			t, err := access.PurgeTopic(cmd.Context(), args[0])
+			if err != nil {
+				return fmt.Errorf("purge topic %s: %w", args[0], err)
+			}
+			return output.ReportResult(cmd, false, "purge", "purged", []string{t.Name})
+		},
+	}
+	return cmd
+}

@@ -1,0 +1,66 @@
+package topic
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var before string
+	var partitions []int32
+	var dryRun bool
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "trim TOPIC --offset OFFSET", Short: "Delete a topic's records before an offset", Args: cobra.ExactArgs(1),
+		Long: "Delete a topic's records before OFFSET, using the DeleteRecords API. This cannot be undone. OFFSET\n" +
+			"is an absolute offset N, end, -N to keep the last N records, or @TIMESTAMP.\n\n" +
+			"Disk space is freed when an entire segment lies before the offset.",
+		Example: "  kvorum topic trim orders --offset 1000 --partitions 0 --dry-run\n" +
+			"  kvorum topic trim orders --offset @2026-01-31\n" +
+			"  kvorum topic trim orders --offset @-24h -o json\n" +
+			"  kvorum topic trim orders --offset end",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			at, err := admin.ParseOffsetAt(before, time.Now())
+			if err != nil {
+				return exit.UsageError("--offset: " + err.Error())
+			}
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				plan, err := c.PlanTrim(ctx, names[0], partitions, at)
+				if err != nil {
+					return err
+				}
+				removed := "DELETED"
+				failed := admin.Failures{}
+				if dryRun {
+					removed = "WOULD DELETE"
+				} else if err = c.Trim(ctx, plan); err != nil && !errors.As(err, &failed) {
+					return err
+				}
+				plan = slices.DeleteFunc(plan, func(t admin.Trimmed) bool { return failed[output.PartitionName(t.Topic, t.Partition)] != nil })
+				rows := [][]string{{"TOPIC", "PARTITION", "START", "NEW START", "END", removed}}
+				for _, t := range plan {
+					rows = append(rows, []string{t.Topic, strconv.Itoa(int(t.Partition)), output.Decimal(t.Start), output.Decimal(t.NewStart),
+						output.Decimal(t.End), output.Decimal(t.NewStart - t.Start)})
+				}
+				return errors.Join(out.Print(cmd, plan, rows), err)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&before, "offset", "", "first offset to keep: N, end, -N or @TIMESTAMP")
+	cmd.Flags().Int32SliceVarP(&partitions, "partitions", "p", nil, "comma-separated partitions (default: all)")
+	cli.Must(cmd.MarkFlagRequired("offset"))
+	cli.AddDryRun(cmd, &dryRun)
+	out.Add(cmd)
+	return cmd
+}

@@ -1,0 +1,237 @@
+// Package user implements `kvorum user`, which manages SCRAM credentials.
+package user
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/connect"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// Command returns the `kvorum user` command.
+func Command() *cobra.Command {
+	var flags connect.BrokerFlags
+	cmd := &cobra.Command{
+		Use: "user", Short: "Manage SASL/SCRAM users", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
+		Long: "Manage SASL/SCRAM users, whose credentials are stored in the cluster metadata. A user's principal is\n" +
+			"User:NAME. Grant it permissions with `kvorum acl`.",
+	}
+	flags.Add(cmd)
+	cmd.AddCommand(createCommand(&flags), listCommand(&flags), passwordCommand(&flags), deleteCommand(&flags))
+	return cmd
+}
+
+// newPassword holds the flags for setting a password.
+type newPassword struct {
+	password   string
+	generate   bool
+	mechanisms []string
+	iterations int32
+}
+
+func (n *newPassword) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&n.password, "password", "", "password source, as file:PATH or env:NAME (default: prompt for it)")
+	flags.BoolVar(&n.generate, "generate", false, "generate a random password and print it once")
+	flags.Int32Var(&n.iterations, "iterations", 0, "SCRAM iteration count, from 4096 to 16384; higher values resist brute force better (default 4096)")
+	cmd.MarkFlagsMutuallyExclusive("password", "generate")
+}
+
+// read generates the password, reads it from its source, or prompts for it.
+func (n *newPassword) read(cmd *cobra.Command, user string) (string, error) {
+	switch {
+	case n.generate:
+		return rand.Text(), nil
+	case cmd.Flags().Changed("password") && n.password == "":
+		return "", exit.UsageError("--password must not be empty") // probably an unset shell variable
+	case n.password != "":
+		return cli.ReadSecret(cmd.ErrOrStderr(), "--password", n.password)
+	}
+	first, err := cli.PromptSecret(cmd.ErrOrStderr(), "--password", "new password for "+user)
+	if err != nil {
+		return "", err
+	}
+	again, err := cli.PromptSecret(cmd.ErrOrStderr(), "--password", "confirm password")
+	if err == nil && first != again {
+		err = errors.New("passwords do not match: no changes made")
+	}
+	return first, err
+}
+
+// set sets the user's password and prints the result.
+func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, user, password, done string) error {
+	if err := c.SetPassword(ctx, user, password, n.mechanisms, n.iterations); err != nil {
+		return err
+	}
+	if err := output.ReportResult(cmd, false, "", done, []string{user}); err != nil {
+		return err
+	}
+	if n.generate {
+		output.Fprintf(cmd.OutOrStdout(), "password: %s\n", password)
+	}
+	return connect.AwaitBrokers(ctx, cmd, c, nil)
+}
+
+// Mechanisms lists the supported SCRAM mechanisms.
+var Mechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
+
+func createCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var n newPassword
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use: "create USER", Short: "Create a SCRAM user", Args: cobra.ExactArgs(1),
+		Example: "  kvorum user create orders                                # prompts for the password\n" +
+			"  kvorum user create orders --generate\n" +
+			"  kvorum user create orders --password=file:orders.password --mechanism SCRAM-SHA-512",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			user := names[0]
+			if name, ok := strings.CutPrefix(user, "User:"); ok {
+				return exit.UsageError(fmt.Sprintf("%s is the principal of user %s: specify only the user name, %s", user, name, name))
+			}
+			password := ""
+			if !dryRun {
+				var err error
+				if password, err = n.read(cmd, user); err != nil {
+					return err
+				}
+			}
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				users, err := c.Users(ctx, user)
+				if err != nil {
+					return err
+				}
+				if len(users) > 0 {
+					return fmt.Errorf("user %s already exists: change the password with `kvorum user password`", user)
+				}
+				if dryRun {
+					return output.ReportResult(cmd, true, "create", "", names)
+				}
+				return n.set(ctx, cmd, c, user, password, "created")
+			})
+		},
+	}
+	n.add(cmd)
+	cmd.Flags().StringSliceVar(&n.mechanisms, "mechanism", Mechanisms, "SCRAM mechanisms to create credentials for")
+	cli.AddDryRun(cmd, &dryRun)
+	return cmd
+}
+
+func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var n newPassword
+	cmd := &cobra.Command{
+		Use: "password USER", Short: "Change a user's password", Args: cobra.ExactArgs(1),
+		Long: "Change a user's password. Existing connections stay open until they close or must reauthenticate\n" +
+			"(connections.max.reauth.ms).",
+		Example: "  kvorum user password orders\n  kvorum user password orders --password=env:PASSWORD",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			password, err := n.read(cmd, names[0])
+			if err != nil {
+				return err
+			}
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				users, err := c.Users(ctx, names[0])
+				if err != nil {
+					return err
+				}
+				if len(users) == 0 {
+					return fmt.Errorf("user %s not found: create it with `kvorum user create`", names[0])
+				}
+				for _, cred := range users[0].Credentials {
+					n.mechanisms = append(n.mechanisms, cred.Mechanism)
+				}
+				return n.set(ctx, cmd, c, names[0], password, "password changed")
+			})
+		},
+	}
+	n.add(cmd)
+	return cmd
+}
+
+func listCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var out output.Printer
+	cmd := &cobra.Command{
+		Use: "list", Short: "List SCRAM users", Args: cobra.NoArgs,
+		Example: "  kvorum user list\n  kvorum user list -o json",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				users, err := c.Users(ctx)
+				if err != nil {
+					return err
+				}
+				rows := [][]string{{"USER", "MECHANISM", "ITERATIONS"}}
+				for _, u := range users {
+					for _, cred := range u.Credentials {
+						rows = append(rows, []string{u.Name, cred.Mechanism, output.Decimal(int64(cred.Iterations))})
+					}
+				}
+				return out.PrintOr(cmd, "no users found", users, rows)
+			})
+		},
+	}
+	out.Add(cmd)
+	return cmd
+}
+
+func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use: "delete USER...", Short: "Delete SCRAM users", Args: cobra.MinimumNArgs(1),
+		Long: "Delete SCRAM users. A deleted user can no longer authenticate, but its existing connections stay\n" +
+			"open until they close or must reauthenticate (connections.max.reauth.ms). To revoke access for those\n" +
+			"connections too, use `kvorum acl delete`.",
+		Example: "  kvorum user delete orders --dry-run\n  kvorum user delete orders",
+		RunE: func(cmd *cobra.Command, names []string) error {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				failed := admin.Failures{}
+				for _, name := range names {
+					if err := deleteUser(ctx, c, name, dryRun); err != nil {
+						failed[name] = err
+					}
+				}
+				var err error
+				if len(failed) > 0 {
+					err = failed
+				}
+				if err = output.ReportEach(cmd, dryRun, "delete", "deleted", names, err); dryRun || len(failed) == len(names) {
+					return err
+				}
+				warnOfLeftoverACLs(ctx, cmd, c, names)
+				return connect.AwaitBrokers(ctx, cmd, c, err)
+			})
+		},
+	}
+	cli.AddDryRun(cmd, &dryRun)
+	return cmd
+}
+
+func deleteUser(ctx context.Context, c *admin.Cluster, name string, dryRun bool) error {
+	if !dryRun {
+		return c.DeleteUser(ctx, name)
+	}
+	users, err := c.Users(ctx, name)
+	if err == nil && len(users) == 0 {
+		err = fmt.Errorf("user %s not found: list the users with `kvorum user list`", name)
+	}
+	return err
+}
+
+// warnOfLeftoverACLs points out the remaining ACLs of deleted users, which would apply to a new user with the same name.
+func warnOfLeftoverACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string) {
+	for _, name := range names {
+		principal := "User:" + name
+		entries, err := c.ACLs(ctx, admin.ACL{Principal: principal}) // fails if the cluster has no authorizer
+		if err == nil && len(entries) > 0 {
+			output.Fprintf(cmd.ErrOrStderr(), "note: ACLs for %s still exist: delete them with `kvorum acl delete --allow %s --deny %s`\n",
+				principal, output.ShellQuote(principal), output.ShellQuote(principal))
+		}
+	}
+}

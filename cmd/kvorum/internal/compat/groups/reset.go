@@ -1,0 +1,345 @@
+package groups
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/cmd/kvorum/internal/cmd/group"
+	"kvorum/cmd/kvorum/internal/compat/java"
+	"kvorum/cmd/kvorum/internal/compat/tool"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/printable"
+)
+
+// offsetsReset holds the options of --reset-offsets and --delete-offsets in kafka-consumer-groups.sh (OffsetsUtils).
+type offsetsReset struct {
+	reset, remove                      bool
+	topics                             []string
+	allTopics, dryRun, execute, export bool
+	toEarliest, toLatest, toCurrent    bool
+	toOffset, shiftBy                  int64
+	toDatetime, byDuration, fromFile   string
+}
+
+// resetScenarios lists the options that select the new offsets.
+var resetScenarios = []string{"to-earliest", "to-latest", "to-current", "to-offset", "shift-by", "to-datetime", "by-duration", "from-file"}
+
+func (r *offsetsReset) add(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringArrayVar(&r.topics, "topic", nil, "TOPIC or TOPIC:PARTITION,PARTITION (repeatable)")
+	f.BoolVar(&r.allTopics, "all-topics", false, "all topics for which the group has committed offsets")
+	r.addScenarios(cmd)
+	cmd.MarkFlagsMutuallyExclusive("topic", "all-topics")
+}
+
+// addScenarios adds the options that select the new offsets and whether to commit them.
+func (r *offsetsReset) addScenarios(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&r.dryRun, "dry-run", false, "show the new offsets without committing them")
+	f.BoolVar(&r.execute, "execute", false, "commit the new offsets")
+	f.BoolVar(&r.export, "export", false, "print the new offsets as CSV for --from-file")
+	f.BoolVar(&r.toEarliest, "to-earliest", false, "reset to the earliest offset")
+	f.BoolVar(&r.toLatest, "to-latest", false, "reset to the latest offset")
+	f.BoolVar(&r.toCurrent, "to-current", false, "reset to the current committed offset")
+	f.Int64Var(&r.toOffset, "to-offset", 0, "reset to this offset")
+	f.Int64Var(&r.shiftBy, "shift-by", 0, "shift offsets by this many records; negative values rewind")
+	f.StringVar(&r.toDatetime, "to-datetime", "", "reset to the first record at or after this time (YYYY-MM-DDThh:mm:ss.sss)")
+	f.StringVar(&r.byDuration, "by-duration", "", "reset to the first record within this duration before now (PnDTnHnMnS)")
+	f.StringVar(&r.fromFile, "from-file", "", "reset to the offsets in a CSV file of TOPIC,PARTITION,OFFSET, or GROUP,TOPIC,PARTITION,OFFSET for several groups")
+	cmd.MarkFlagsMutuallyExclusive(resetScenarios...)
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "execute")
+}
+
+// runReset prints the new offsets of the groups, and commits them with --execute. Like the Apache Kafka tool, it prints an error such as a missing
+// topic and exits with status 0.
+func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
+	if !slices.ContainsFunc(resetScenarios, cmd.Flags().Changed) {
+		return exit.UsageError("--reset-offsets wants one of --" + strings.Join(resetScenarios, ", --"))
+	}
+	if !t.reset.allTopics && len(t.reset.topics) == 0 && t.reset.fromFile == "" {
+		return exit.UsageError("One of the reset scopes should be defined: --all-topics, --topic.")
+	}
+	if !t.reset.dryRun && !t.reset.execute {
+		output.Fprintln(cmd.ErrOrStderr(), "WARN: No action will be performed as the --execute option is missing.")
+	}
+	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
+	for _, group := range slices.Sorted(slices.Values(t.groups)) {
+		offsets, err := t.resetGroup(ctx, cmd, group)
+		if err != nil {
+			output.Fprintf(t.Out, "\nError: Executing consumer group command failed due to %s\n", java.Message(err, nil))
+			output.Fprintln(cmd.ErrOrStderr(), java.Exception(err, nil))
+			return nil
+		}
+		for _, o := range offsets.Sorted() {
+			rows = append(rows, []string{group, o.Topic, strconv.Itoa(int(o.Partition)), output.Decimal(o.At)})
+		}
+	}
+	return t.printNewOffsets(rows)
+}
+
+// printNewOffsets prints the new offsets as a table or, with --export, as CSV for --from-file.
+func (t *groupsTool) printNewOffsets(rows [][]string) error {
+	if !t.reset.export {
+		output.Fprintln(t.Out)
+		return output.WriteTable(t.Out, rows)
+	}
+	for _, row := range rows[1:] {
+		line := strings.Join(row[1:], ",")
+		if len(t.groups) != 1 {
+			line = csvField(row[0]) + "," + line
+		}
+		if output.IsTerminal(t.Out) { // In a file, an escaped group ID would name another group.
+			line = printable.Escape(line)
+		}
+		output.Fprintln(t.Out, output.Preformatted(line))
+	}
+	return nil
+}
+
+// csvField quotes text if group.ReadOffsets would otherwise split, trim or skip it. A csv.Writer does not quote a comment marker or a trailing space.
+func csvField(text string) string {
+	if strings.ContainsAny(text, ",\"\r\n") || strings.HasPrefix(text, "#") || strings.TrimSpace(text) != text {
+		return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+	}
+	return text
+}
+
+func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group string) (kadm.Offsets, error) {
+	described, err := t.described(ctx, []string{group})
+	if err != nil {
+		return nil, err
+	}
+	for _, g := range described {
+		if g.Error() == nil && g.State != "Empty" && g.State != "Dead" {
+			output.Fprintf(t.Out, "\nError: Assignments can only be reset if the group '%s' is inactive, but the current state is %s.\n", group, g.State)
+			return nil, nil
+		}
+	}
+	committed, err := t.Admin.FetchOffsets(ctx, group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, err
+	}
+	offsets, err := t.newOffsets(ctx, cmd, group, committed)
+	if err == nil && t.reset.execute && len(offsets) > 0 {
+		err = t.Admin.CommitAllOffsets(ctx, group, offsets)
+	}
+	return offsets, err
+}
+
+// newOffsets returns the group's new offsets, clamped to the range of the log.
+func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID string, committed kadm.OffsetResponses) (kadm.Offsets, error) {
+	places := resetTargets{committed: committed}
+	var err error
+	if t.reset.fromFile != "" {
+		if places.listed, err = group.ReadOffsets(t.reset.fromFile, groupID); err != nil {
+			return nil, err
+		}
+	}
+	partitions, err := t.resetPartitions(ctx, committed, places.listed)
+	if err != nil || len(partitions) == 0 {
+		return nil, err
+	}
+	if places.start, err = t.ListOffsets(ctx, partitions, tool.OffsetTimes["earliest"]); err != nil {
+		return nil, err
+	}
+	if places.end, err = t.ListOffsets(ctx, partitions, tool.OffsetTimes["latest"]); err != nil {
+		return nil, err
+	}
+	if places.timed, err = t.resetTimes(ctx, partitions); err != nil {
+		return nil, err
+	}
+	var offsets kadm.Offsets
+	for _, p := range partitions {
+		at, err := t.newOffset(cmd, &places, p.Topic, p.Partition)
+		if err != nil {
+			return nil, err
+		}
+		offsets.AddOffset(p.Topic, p.Partition, at, -1)
+	}
+	return offsets, nil
+}
+
+// resetTargets holds the offsets that a reset can choose from. listed (--from-file) and timed (--to-datetime, --by-duration) are nil unless requested.
+type resetTargets struct {
+	committed                 kadm.OffsetResponses
+	start, end, listed, timed map[string]map[int32]int64
+}
+
+func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetTargets, topic string, partition int32) (int64, error) {
+	first, last := places.start[topic][partition], places.end[topic][partition]
+	now, has := places.committed.Lookup(topic, partition)
+	at := last // for --to-latest, and for --to-current without a committed offset
+	switch {
+	case t.reset.toEarliest:
+		at = first
+	case cmd.Flags().Changed("to-offset"):
+		at = t.reset.toOffset
+	case cmd.Flags().Changed("shift-by"):
+		if !has {
+			return 0, exit.UsageError(fmt.Sprintf("Cannot shift offset for partition %s since there is no current committed offset",
+				output.PartitionName(topic, partition)))
+		}
+		at = now.At + t.reset.shiftBy
+	case places.listed != nil:
+		at = places.listed[topic][partition]
+	case t.reset.toCurrent && has:
+		return now.At, nil // not clamped
+	case places.timed != nil:
+		if at = places.timed[topic][partition]; at < 0 {
+			output.Fprintf(t.Out, "\nWarn: Partition %d from topic %s is empty. Falling back to latest known offset.\n", partition, topic)
+			at = last
+		}
+	}
+	return max(first, min(at, last)), nil
+}
+
+// resetPartitions returns the partitions to reset. All of them must exist.
+func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetResponses, listed map[string]map[int32]int64) ([]kadm.PartitionDetail, error) {
+	wanted := t.reset.topics
+	for topic, partitions := range listed {
+		for p := range partitions {
+			wanted = append(wanted, fmt.Sprintf("%s:%d", topic, p))
+		}
+	}
+	if t.reset.allTopics {
+		committed.Each(func(o kadm.OffsetResponse) { wanted = append(wanted, fmt.Sprintf("%s:%d", o.Topic, o.Partition)) })
+	}
+	if len(wanted) == 0 {
+		return nil, nil
+	}
+	topics, err := t.Admin.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var found []kadm.PartitionDetail
+	for _, item := range wanted {
+		name, ids, err := partitionsIn(item, topics)
+		if err != nil {
+			return nil, err
+		}
+		if !topics.Has(name) {
+			return nil, kerr.UnknownTopicOrPartition
+		}
+		for _, id := range ids {
+			p, ok := topics[name].Partitions[id]
+			if !ok {
+				//lint:ignore ST1005 the message matches Apache Kafka's
+				return nil, fmt.Errorf("The partitions \"%s-%d\" do not exist", name, id)
+			}
+			found = append(found, p)
+		}
+	}
+	slices.SortFunc(found, func(a, b kadm.PartitionDetail) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return found, nil
+}
+
+// partitionsIn parses TOPIC:PARTITION,PARTITION, or TOPIC for all partitions of the topic.
+func partitionsIn(word string, topics kadm.TopicDetails) (topic string, ids []int32, err error) {
+	topic, list, some := strings.Cut(word, ":")
+	if !some {
+		return topic, topics[topic].Partitions.Numbers(), nil
+	}
+	for text := range strings.SplitSeq(list, ",") {
+		id, err := strconv.ParseInt(text, 10, 32)
+		if err != nil {
+			return "", nil, exit.UsageError(fmt.Sprintf("Invalid partition '%s' specified in topic arg '%s'", text, word))
+		}
+		ids = append(ids, int32(id))
+	}
+	return topic, ids, nil
+}
+
+// isoDuration matches the commonly used subset of the java.time.Duration syntax.
+var isoDuration = regexp.MustCompile(`^(?i)P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
+
+// resetTimes returns the offsets at the requested time, with -1 for a partition that has no later record. It returns nil if no time is requested.
+func (t *groupsTool) resetTimes(ctx context.Context, partitions []kadm.PartitionDetail) (map[string]map[int32]int64, error) {
+	var at time.Time
+	switch {
+	case t.reset.byDuration != "":
+		m := isoDuration.FindStringSubmatch(t.reset.byDuration)
+		if m == nil {
+			return nil, exit.UsageError("--by-duration " + t.reset.byDuration + " is not PnDTnHnMnS")
+		}
+		seconds := 0.0
+		for i, unit := range []float64{24 * 3600, 3600, 60, 1} {
+			n, _ := strconv.ParseFloat("0"+m[i+1], 64)
+			seconds += n * unit
+		}
+		at = time.Now().Add(-time.Duration(seconds * float64(time.Second)))
+	case t.reset.toDatetime != "":
+		var err error
+		for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04:05Z07:00", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07"} {
+			if at, err = time.Parse(layout, t.reset.toDatetime); err == nil {
+				break
+			}
+		}
+		if err != nil {
+			return nil, exit.UsageError("--to-datetime " + t.reset.toDatetime + " is not YYYY-MM-DDThh:mm:ss.sss")
+		}
+	default:
+		return nil, nil
+	}
+	return t.ListOffsets(ctx, partitions, at.UnixMilli())
+}
+
+// runDeleteOffsets deletes one group's committed offsets for the given topics.
+func (t *groupsTool) runDeleteOffsets(ctx context.Context) error {
+	if len(t.groups) != 1 || len(t.reset.topics) == 0 {
+		return exit.UsageError("--delete-offsets wants one --group, and --topic")
+	}
+	topics, err := t.Admin.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return err
+	}
+	var set kadm.TopicsSet
+	rows := [][]string{{"TOPIC", "PARTITION", "STATUS"}}
+	for _, word := range t.reset.topics {
+		name, ids, err := partitionsIn(word, topics)
+		if err != nil {
+			return err
+		}
+		if len(ids) == 0 {
+			rows = append(rows, []string{name, "-", "Error: " + java.Exception(kerr.UnknownTopicOrPartition, nil)})
+			continue
+		}
+		set.Add(name, ids...)
+	}
+	responses, failed := t.Admin.DeleteOffsets(ctx, t.groups[0], set)
+	rejected := failed != nil
+	for _, topic := range set.Sorted() {
+		for _, p := range topic.Partitions {
+			err, status := failed, "Successful"
+			if err == nil {
+				err, _ = responses.Lookup(topic.Topic, p)
+			}
+			if err != nil {
+				status, rejected = "Error: "+java.Exception(err, nil), true
+			}
+			rows = append(rows, []string{topic.Topic, strconv.Itoa(int(p)), status})
+		}
+	}
+	switch {
+	case failed != nil:
+		output.Fprintf(t.Out, "\nError: %s\n\n", java.Message(failed, nil))
+	case rejected:
+		output.Fprintf(t.Out, "\nError: Encountered some partition-level error, see the follow-up details.\n\n")
+	default:
+		output.Fprintf(t.Out, "Request succeeded for deleting offsets from group %s.\n\n", t.groups[0])
+	}
+	return output.WriteTable(t.Out, rows)
+}

@@ -1,0 +1,34 @@
+package configs
+
+import (
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// ChangeTable returns a table of old and new config values.
+func ChangeTable(changes []admin.ConfigChange) [][]string {
+	rows := [][]string{{"KEY", "OLD", "NEW"}}
+	value := func(v *string) string {
+		switch {
+		case v == nil:
+			return "-"
+		case *v == "":
+			return `""`
+		}
+		return *v
+	}
+	for _, c := range changes {
+		rows = append(rows, []string{c.Key, value(c.Old), value(c.New)})
+	}
+	return rows
+}
+
+// ReportChanges is like output.ReportResult for the configs of one resource. A dry run also prints the old and new values.
+func ReportChanges(cmd *cobra.Command, dryRun bool, name string, changes []admin.ConfigChange) error {
+	if err := output.ReportResult(cmd, dryRun, "alter", "altered", []string{name}); err != nil || !dryRun {
+		return err
+	}
+	return output.WriteTable(cmd.OutOrStdout(), ChangeTable(changes))
+}

@@ -1,0 +1,126 @@
+package connect
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/configfile"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/config/external"
+	"kvorum/internal/kafka"
+	"kvorum/security/login"
+)
+
+// securityNames lists the -X keys for connecting to a secured cluster. The names are the same as in rpk.
+var securityNames = []string{"tls.enabled", "tls.ca", "tls.cert", "tls.key", "sasl.mechanism", "user", "pass"}
+
+// SecurityOptions maps keys from securityNames to their values.
+type SecurityOptions map[string]string
+
+// Settings returns the security settings from a client properties file, overridden by the -X options.
+func (o SecurityOptions) Settings(cmd *cobra.Command, file string) (*login.Settings, error) {
+	properties, err := configfile.ClientProperties(file)
+	if err != nil {
+		return nil, err
+	}
+	return o.over(cmd, properties, file)
+}
+
+// over is like Settings, for properties that have already been read from file.
+func (o SecurityOptions) over(cmd *cobra.Command, properties map[string]string, file string) (*login.Settings, error) {
+	if len(o) == 0 {
+		return Security(properties, file)
+	}
+	merged := maps.Clone(properties)
+	if merged == nil {
+		merged = map[string]string{}
+	}
+	if err := o.into(cmd, merged); err != nil {
+		return nil, err
+	}
+	return Security(merged, "-X")
+}
+
+// Security converts client properties to security settings. from names their source in errors.
+func Security(properties map[string]string, from string) (*login.Settings, error) {
+	properties, err := external.WithClientJAAS(properties, configfile.JavaOptions())
+	if err != nil {
+		return nil, err
+	}
+	settings, err := login.FromProperties(properties)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", from, err)
+	}
+	return settings, nil
+}
+
+// into writes the options to p as Apache Kafka client properties.
+func (o SecurityOptions) into(cmd *cobra.Command, p map[string]string) error {
+	protocol, err := login.Protocol(p)
+	if err != nil {
+		return err // falling back to another protocol could be less secure
+	}
+	withTLS := protocol == kafka.SSL || protocol == kafka.SASLSSL
+	withLogin := protocol == kafka.SASLPlaintext || protocol == kafka.SASLSSL
+	if enabled, set := o["tls.enabled"]; set {
+		if withTLS = strings.EqualFold(enabled, "true"); !withTLS && !strings.EqualFold(enabled, "false") {
+			return exit.UsageError("-X tls.enabled must be true or false")
+		}
+	} else if o["tls.ca"]+o["tls.cert"]+o["tls.key"] != "" {
+		withTLS = true
+	}
+	if ca := o["tls.ca"]; ca != "" {
+		delete(p, "ssl.truststore.certificates")
+		p["ssl.truststore.location"] = ca
+	}
+	if (o["tls.cert"] == "") != (o["tls.key"] == "") {
+		return exit.UsageError("-X tls.cert and -X tls.key must be used together")
+	}
+	if o["tls.cert"] != "" {
+		certificate, err := os.ReadFile(o["tls.cert"])
+		key, keyErr := os.ReadFile(o["tls.key"])
+		if err := errors.Join(err, keyErr); err != nil {
+			return err
+		}
+		delete(p, "ssl.keystore.location")
+		p["ssl.keystore.certificate.chain"], p["ssl.keystore.key"] = string(certificate), string(key)
+	}
+	if o["user"]+o["pass"]+o["sasl.mechanism"] != "" {
+		withLogin = true
+		if err := o.login(cmd, p); err != nil {
+			return err
+		}
+	}
+	p["security.protocol"] = map[[2]bool]string{
+		{false, false}: "PLAINTEXT", {true, false}: "SSL", {false, true}: "SASL_PLAINTEXT", {true, true}: "SASL_SSL",
+	}[[2]bool{withTLS, withLogin}]
+	return nil
+}
+
+// login writes the SASL mechanism, user name and password to p as Apache Kafka client properties.
+func (o SecurityOptions) login(cmd *cobra.Command, p map[string]string) error {
+	if o["sasl.mechanism"] != "" {
+		p["sasl.mechanism"] = strings.ToUpper(o["sasl.mechanism"])
+	} else if p["sasl.mechanism"] == "" {
+		p["sasl.mechanism"] = "SCRAM-SHA-256" // rpk's default
+	}
+	if o["user"] == "" {
+		if o["pass"] != "" {
+			return exit.UsageError("-X pass requires -X user")
+		}
+		return nil // the user name and password come from the file
+	}
+	password, err := cli.ReadSecret(cmd.ErrOrStderr(), "-X pass", o["pass"])
+	if err != nil {
+		return err
+	}
+	quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`).Replace
+	p["sasl.jaas.config"] = fmt.Sprintf(`login required username="%s" password="%s";`, quote(o["user"]), quote(password))
+	return nil
+}

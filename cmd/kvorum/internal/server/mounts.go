@@ -1,0 +1,57 @@
+package server
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// notMounted returns the mount point in /etc/fstab that contains dir, if nothing is mounted there. It returns "" if the mount point is mounted or if
+// that cannot be determined.
+func notMounted(dir string) string {
+	wanted, err := os.ReadFile("/etc/fstab")
+	if err != nil {
+		return ""
+	}
+	mounted, err := os.ReadFile("/proc/self/mounts")
+	if err != nil {
+		return ""
+	}
+	dir, err = filepath.Abs(dir)
+	if err != nil {
+		return ""
+	}
+	place := mountPoint(resolveSymlinks(dir), string(wanted))
+	if place == "" || place == "/" || mountPoint(place, string(mounted)) == place {
+		return ""
+	}
+	return place
+}
+
+// resolveSymlinks resolves symbolic links in the longest prefix of path that exists.
+func resolveSymlinks(path string) string {
+	for prefix := path; ; prefix = filepath.Dir(prefix) {
+		if real, err := filepath.EvalSymlinks(prefix); err == nil || prefix == filepath.Dir(prefix) {
+			return filepath.Join(real, strings.TrimPrefix(path, prefix))
+		}
+	}
+}
+
+// mountPoint returns the innermost mount point that contains dir, or "" if there is none. table is in /etc/fstab format.
+func mountPoint(dir, table string) (inner string) {
+	for line := range strings.Lines(table) {
+		fields := strings.Fields(line)
+		if len(fields) < 3 || strings.HasPrefix(fields[0], "#") || !strings.HasPrefix(fields[1], "/") {
+			continue
+		}
+		place := filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
+		if within(dir, place) && len(place) > len(inner) {
+			inner = place
+		}
+	}
+	return inner
+}
+
+func within(dir, place string) bool {
+	return place == "/" || dir == place || strings.HasPrefix(dir, place+"/")
+}
