@@ -161,9 +161,3 @@ func without(all []*authFrame, g *authFrame) []*authFrame {
 	}
 	return all
 }
-
-func (l *authPool) inUse() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.used
-}

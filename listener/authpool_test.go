@@ -81,3 +81,9 @@ func TestAuthPoolKeepsSlowClientsWithoutContention(t *testing.T) {
 		}
 	})
 }
+
+func (l *authPool) inUse() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.used
+}

@@ -55,11 +55,6 @@ func NewBudget(bytes int64) *Budget {
 	return &Budget{frames: newPool(bytes/2, smallFrame), decoded: newPool(bytes/2, smallCost), preAuth: authPool{from: map[netip.Addr]int64{}}}
 }
 
-// InUse returns the bytes held by frames and by decoded requests.
-func (b *Budget) InUse() (frames, decoded int64) {
-	return b.frames.used.Load() + b.preAuth.inUse(), b.decoded.used.Load()
-}
-
 // acquire blocks until memory is available for a frame of the given size from c.
 func (b *Budget) acquire(ctx context.Context, c *conn, bytes int64) (lease, error) {
 	switch {

@@ -61,3 +61,8 @@ func TestBudgetReservesSmallRequests(t *testing.T) {
 	}()
 	NewBudget(MinBudget - 1)
 }
+
+// InUse returns the bytes held by frames and by decoded requests.
+func (b *Budget) InUse() (frames, decoded int64) {
+	return b.frames.used.Load() + b.preAuth.inUse(), b.decoded.used.Load()
+}

@@ -217,3 +217,10 @@ func TestPipelinedRequestsHaveGlobalLimit(t *testing.T) {
 		}
 	})
 }
+
+// Connections returns the number of open connections.
+func (l *Listener) Connections() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.conns)
+}

@@ -221,13 +221,6 @@ func New(ctx context.Context, cfg Config) (*Listener, error) {
 // Addr returns the bound address.
 func (l *Listener) Addr() net.Addr { return l.sock.Addr() }
 
-// Connections returns the number of open connections.
-func (l *Listener) Connections() int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return len(l.conns)
-}
-
 // Serve starts accepting connections and returns immediately. It must be called at most once. ctx is the parent of every request's context. Canceling
 // it does not stop the listener; Close does.
 func (l *Listener) Serve(ctx context.Context) {

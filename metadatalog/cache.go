@@ -12,7 +12,7 @@ import (
 const chunkBytes = 64 << 10
 
 // cache holds the log's latest batches in memory, so that readers at the tail (every caught-up broker) need no Pebble read and no copy. Cached bytes
-// are never modified or moved, so a reader's slice stays valid after truncation and eviction. The cache is guarded by the Store's mutex.
+// are never modified or moved, so a reader's slice stays valid after a reset and after eviction. The cache is guarded by the Store's mutex.
 type cache struct {
 	limit  int // in bytes; the oldest chunks are evicted while size exceeds it
 	size   int

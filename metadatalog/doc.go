@@ -8,7 +8,7 @@
 // # Durability
 //
 // Each write is atomic, and after a crash the store holds a prefix of the writes: a later write never survives unless all earlier ones do. Append
-// does not fsync unless asked to; Sync returns once all previous writes are on disk. TruncateTo, Reset and Restore are durable when they return.
+// does not fsync unless asked to; Sync returns once all previous writes are on disk. Reset and Restore are durable when they return.
 // TrimTo need not be, because it is harmless if the trimmed batches reappear.
 //
 // The format is described in docs/internals/formats/metadata-store.md.

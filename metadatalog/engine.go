@@ -24,7 +24,7 @@ const (
 	blockCacheBytes = 4 << 20
 	memTableBytes   = 4 << 20
 	maxOpenFiles    = 64
-	// flushTrimAfter is the longest that space freed by a trim or truncation waits for the next flush.
+	// flushTrimAfter is the longest that space freed by a trim or a reset waits for the next flush.
 	flushTrimAfter = 10 * time.Second
 )
 

@@ -8,7 +8,7 @@ import (
 )
 
 // The first byte of a key selects the table. Batches are keyed by their last offset, so the batch that contains an offset is the first key at or
-// above that offset. TruncateTo then deletes a single range from its argument upward, and TrimTo a single range below its argument.
+// above that offset. TrimTo then deletes a single range below its argument.
 const (
 	tableBatch   = 'b' // last offset (8 bytes, big-endian) → batch
 	tableEpoch   = 'e' // epoch (4 bytes, big-endian) → start offset (8 bytes)

@@ -82,10 +82,6 @@ func (o *oracle) read(from kafka.Offset) []byte {
 	return out
 }
 
-func (o *oracle) truncate(end kafka.Offset) {
-	o.batches = slices.DeleteFunc(o.batches, func(b batch.View) bool { return b.LastOffset() >= end })
-}
-
 func (o *oracle) trim(start kafka.Offset) {
 	for _, b := range o.batches {
 		if b.LastOffset() < start {
@@ -148,10 +144,6 @@ func (w *harness) step(t *rapid.T) {
 			w.oracle.batches = append(w.oracle.batches, v)
 		}
 		w.oracle.set(a.AppliedIndex, a.Private)
-	case 6:
-		end := kafka.Offset(rapid.Int64Range(int64(w.oracle.start), int64(w.oracle.end())+2).Draw(t, "truncate"))
-		w.try(t, w.store.TruncateTo(end))
-		w.oracle.truncate(end)
 	case 7:
 		start := w.oracle.boundary(t)
 		w.try(t, w.store.TrimTo(start))
@@ -330,4 +322,11 @@ func checkPrefix(t *rapid.T, fs vfs.FS, log []byte, synced uint64) {
 	if uint64(batches) != applied {
 		t.Fatalf("%d batches do not match applied index %d", batches, applied)
 	}
+}
+
+// Epochs returns the start offset of each epoch, oldest first. The first entry starts at the log start offset.
+func (s *Store) Epochs() []kafka.EpochStart {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return append([]kafka.EpochStart(nil), s.engine.state.epochs...)
 }

@@ -37,7 +37,7 @@ func (s *Store) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
 	return readBatches(opened(e.engine), from, end, maxBytes)
 }
 
-// readBatches reads batches below end from a database or a Pebble snapshot. The log may have been truncated since the caller checked, so it relies
+// readBatches reads batches below end from a database or a Pebble snapshot. The log may have been reset since the caller checked, so it relies
 // only on what it finds. It ignores offsets from end on, because an in-progress write is visible in the database before it is on disk.
 func readBatches(db pebble.Reader, from, end kafka.Offset, maxBytes int) ([]byte, error) {
 	var lo, hi [9]byte

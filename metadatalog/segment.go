@@ -54,58 +54,6 @@ func (v *View) nextBatches(at, to kafka.Offset, maxBytes int) ([]byte, kafka.Off
 	return data[:size], next, nil
 }
 
-// ExportSegment writes the batches that start in [from, to) to w in the format of a Kafka .log segment, verifying each checksum. from and to must be
-// within the view, and from must be the base offset of a batch.
-func (v *View) ExportSegment(w io.Writer, from, to kafka.Offset) error {
-	if from < v.state.start || to > v.state.end || from > to {
-		return fmt.Errorf("export offsets %d to %d: %w: the view has offsets %d to %d", from, to, ErrOffsetOutOfRange, v.state.start, v.state.end)
-	}
-	for at := from; at < to; {
-		b, next, err := v.nextBatches(at, to, exportChunk)
-		if err == nil && batch.View(b).BaseOffset() != at {
-			err = fmt.Errorf("%w that starts at offset %d", ErrNotBoundary, batch.View(b).BaseOffset())
-		}
-		if err == nil {
-			_, err = w.Write(b)
-		}
-		if err != nil {
-			return fmt.Errorf("export offset %d: %w", at, err)
-		}
-		at = next
-	}
-	return nil
-}
-
-// importChunk is the number of batch bytes per write during an import.
-const importChunk = 4 << 20
-
-// ImportSegment appends the batches of a Kafka .log segment. Call it once per segment, in order. If the log does not start at offset 0, call Reset on
-// the empty store first. Every batch is validated as in Append, and the import is durable when ImportSegment returns.
-//
-// If the segment ends in the middle of a batch or in zeros (log.preallocate), or its last batch has a bad checksum, ImportSegment returns a
-// *TornError after durably storing the earlier batches. A bad batch followed by more data is corruption rather than a torn tail, and results in
-// batch.ErrCorrupt with the batch's offset.
-func (s *Store) ImportSegment(r io.Reader) error {
-	in := &segmentReader{in: bufio.NewReaderSize(r, 64<<10), end: s.EndOffset()}
-	var pending bytes.Buffer
-	for {
-		err := in.next(&pending)
-		if err == nil && pending.Len() < importChunk {
-			continue
-		}
-		if aerr := s.Append(Append{Batches: pending.Bytes(), Sync: err != nil}); aerr != nil {
-			return fmt.Errorf("import segment: %w", aerr)
-		}
-		pending.Reset()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("import segment: %w", err)
-		}
-	}
-}
-
 // Batches iterates over the batches of a .log segment or a .checkpoint file and verifies their checksums. A batch is valid only until the next
 // iteration. Iteration stops after the first error, which is a *TornError if the file ends in the middle of a batch or in zeros, and batch.ErrCorrupt
 // for other corruption. Only one batch, of at most batch.MaxMetadataSize, is in memory at a time. Batches does not check that offsets are contiguous.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,10 +34,23 @@ func goldenLog(t testing.TB, name string) []byte {
 	return data
 }
 
+// appendSegment appends the batches of a segment file, up to the first error.
+func appendSegment(s *Store, r io.Reader) error {
+	for b, err := range Batches(r) {
+		if err == nil {
+			err = s.Append(Append{Batches: b})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func imported(t testing.TB, fs vfs.FS, data []byte) *Store {
 	t.Helper()
 	s := open(t, fs, "/store")
-	must(t, s.ImportSegment(bytes.NewReader(data)))
+	must(t, appendSegment(s, bytes.NewReader(data)))
 	return s
 }
 
@@ -57,7 +71,7 @@ func TestGoldenRoundTrip(t *testing.T) {
 			s, err := Open(filepath.Join(t.TempDir(), "store"), Options{})
 			must(t, err)
 			defer s.Close()
-			must(t, s.ImportSegment(bytes.NewReader(data)))
+			must(t, appendSegment(s, bytes.NewReader(data)))
 			exportDir(t, s, dir, 0)
 			checkEpochs(t, s, filepath.Join("testdata/golden", name, epochsFile))
 			for _, file := range []string{firstLog, firstIndex, firstTime, topicIDFile} {
@@ -134,7 +148,7 @@ func TestSegmentsInOrder(t *testing.T) {
 			t.Errorf("%s has %d bytes", name, info.Size())
 		}
 		total += int(info.Size())
-		must(t, again.ImportSegment(f))
+		must(t, appendSegment(again, f))
 		must(t, f.Close())
 	}
 	if segments < 5 || total != len(data) {
@@ -145,7 +159,7 @@ func TestSegmentsInOrder(t *testing.T) {
 	}
 }
 
-func TestImportContinuesAfterSnapshot(t *testing.T) {
+func TestExportStartsAfterSnapshot(t *testing.T) {
 	data := goldenLog(t, "4.3.1-main")
 	var at kafka.EpochOffset
 	var tail []byte
@@ -159,22 +173,18 @@ func TestImportContinuesAfterSnapshot(t *testing.T) {
 	}
 	s := open(t, vfs.NewMem(), "/store")
 	must(t, s.Reset(at, 0, nil))
-	must(t, s.ImportSegment(bytes.NewReader(tail)))
-	v, err := s.View()
+	must(t, appendSegment(s, bytes.NewReader(tail)))
+	exportDir(t, s, "/out", 0)
+	f, err := s.opts.FS.Open(fmt.Sprintf("/out/%020d.log", at.Offset))
 	must(t, err)
-	defer v.Close()
-	var out bytes.Buffer
-	must(t, v.ExportSegment(&out, at.Offset, v.EndOffset()))
-	if !bytes.Equal(out.Bytes(), tail) {
-		t.Fatal("exported bytes differ")
-	}
-	if err := v.ExportSegment(&out, at.Offset-1, v.EndOffset()); !errors.Is(err, ErrOffsetOutOfRange) {
-		t.Fatalf("export below the start: %v", err)
+	defer f.Close()
+	if got, err := io.ReadAll(f); err != nil || !bytes.Equal(got, tail) {
+		t.Fatalf("exported bytes differ: %v", err)
 	}
 }
 
-// TestImportTorn checks that a truncated or corrupt tail is reported as torn, but corruption in the middle is not.
-func TestImportTorn(t *testing.T) {
+// TestTornTail checks that a truncated or corrupt tail is reported as torn, but corruption in the middle is not.
+func TestTornTail(t *testing.T) {
 	data := goldenLog(t, "3.9.2-old")
 	var lastStart int
 	var last batch.View
@@ -200,7 +210,7 @@ func TestImportTorn(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := open(t, vfs.NewMem(), "/store")
-			err := s.ImportSegment(bytes.NewReader(tc.data))
+			err := appendSegment(s, bytes.NewReader(tc.data))
 			var torn *TornError
 			if !errors.As(err, &torn) || torn.Offset != tc.offset || torn.Position != int64(tc.position) {
 				t.Fatalf("got %v, want a torn tail at offset %d, byte %d", err, tc.offset, tc.position)
@@ -216,12 +226,12 @@ func TestImportTorn(t *testing.T) {
 		"huge length, then more":    append(bytes.Clone(data), append(hugeHeader(), 1)...),
 	} {
 		var torn *TornError
-		err := open(t, vfs.NewMem(), "/store").ImportSegment(bytes.NewReader(bad))
+		err := appendSegment(open(t, vfs.NewMem(), "/store"), bytes.NewReader(bad))
 		if err == nil || errors.As(err, &torn) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if err := imported(t, vfs.NewMem(), data).ImportSegment(bytes.NewReader(data)); !errors.Is(err, ErrNotContiguous) {
+	if err := appendSegment(imported(t, vfs.NewMem(), data), bytes.NewReader(data)); !errors.Is(err, ErrNotContiguous) {
 		t.Errorf("the same segment twice: %v", err)
 	}
 }
@@ -245,7 +255,7 @@ func TestExportDirRejectsExistingDirectory(t *testing.T) {
 	}
 }
 
-func FuzzImportSegment(f *testing.F) {
+func FuzzSegmentReader(f *testing.F) {
 	data := goldenLog(f, "3.9.2-old")
 	f.Add(data[:3000])
 	f.Add(append(someBatch(0, 1, 2), make([]byte, 100)...))
@@ -261,66 +271,4 @@ func FuzzImportSegment(f *testing.F) {
 			t.Fatalf("read %d bytes that are not a prefix of the segment", dst.Len())
 		}
 	})
-}
-
-// TestImportDir round-trips a trimmed log through a directory with several segments, and then corrupts the directory.
-func TestImportDir(t *testing.T) {
-	fs := vfs.NewMem()
-	s := imported(t, fs, goldenLog(t, "4.3.1-main"))
-	start := s.Epochs()[1].Start
-	must(t, s.TrimTo(start))
-	exportDir(t, s, "/out", 3000)
-	bases, err := segmentBases(fs, "/out")
-	must(t, err)
-	if len(bases) < 4 || bases[0] != start {
-		t.Fatalf("segments %v, log start %d", bases, start)
-	}
-	importAgain := func() (*Store, *TornError, error) {
-		again := open(t, vfs.NewMem(), "/store")
-		torn, err := again.ImportDir(fs, "/out")
-		return again, torn, err
-	}
-	again, torn, err := importAgain()
-	if err != nil || torn != nil {
-		t.Fatal(torn, err)
-	}
-	wantEnds(t, again, s.LogStart(), s.EndOffset(), s.LastEpoch())
-	if !slices.Equal(again.Epochs(), s.Epochs()) || again.LogBytes() != s.LogBytes() {
-		t.Fatalf("epochs %v, want %v", again.Epochs(), s.Epochs())
-	}
-	if _, err := again.ImportDir(fs, "/out"); err == nil {
-		t.Fatal("imported into a store that is not empty")
-	}
-	last := "/out/" + segmentName(bases[len(bases)-1])
-	truncateFile(t, fs, last, 1)
-	if again, torn, err = importAgain(); err != nil || torn == nil || again.EndOffset() >= s.EndOffset() {
-		t.Fatalf("torn last segment: %v, %v, end %d", torn, err, again.EndOffset())
-	}
-	must(t, fs.Remove("/out/"+segmentName(bases[2])))
-	if _, _, err = importAgain(); !errors.Is(err, ErrNotContiguous) {
-		t.Fatalf("missing segment: %v", err)
-	}
-	truncateFile(t, fs, "/out/"+segmentName(bases[1]), 1)
-	var tear *TornError
-	if _, torn, err = importAgain(); torn != nil && err == nil || !errors.As(err, &tear) {
-		t.Fatalf("torn segment in the middle: %v, %v", torn, err)
-	}
-	must(t, fs.MkdirAll("/empty", 0o755))
-	if _, err := open(t, vfs.NewMem(), "/store").ImportDir(fs, "/empty"); err == nil {
-		t.Fatal("imported an empty directory")
-	}
-}
-
-// truncateFile removes the last n bytes of a file.
-func truncateFile(t *testing.T, fs vfs.FS, path string, n int) {
-	t.Helper()
-	f, err := fs.Open(path)
-	must(t, err)
-	var b bytes.Buffer
-	_, err = b.ReadFrom(f)
-	must(t, errors.Join(err, f.Close()))
-	out, err := fs.Create(path, vfs.WriteCategoryUnspecified)
-	must(t, err)
-	_, err = out.Write(b.Bytes()[:b.Len()-n])
-	must(t, errors.Join(err, out.Close()))
 }

@@ -169,14 +169,6 @@ func (s *state) setPrivate(private map[string][]byte) {
 	}
 }
 
-// truncated updates s after all batches from end on were removed. bytes is their total size.
-func (s *state) truncated(end kafka.Offset, bytes int64) {
-	s.bytes -= bytes
-	keep := sort.Search(len(s.epochs), func(i int) bool { return s.epochs[i].Start >= end })
-	s.epochs = slices.Clone(s.epochs[:keep])
-	s.end = end
-}
-
 // trimmed updates s after all batches before start were removed. bytes is their total size.
 func (s *state) trimmed(start kafka.Offset, bytes int64) {
 	s.bytes -= bytes

@@ -172,13 +172,6 @@ func (s *Store) EpochEnd(e kafka.LeaderEpoch) kafka.EpochOffset {
 	return s.engine.state.endOfEpoch(e)
 }
 
-// Epochs returns the start offset of each epoch, oldest first. The first entry starts at the log start offset.
-func (s *Store) Epochs() []kafka.EpochStart {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return append([]kafka.EpochStart(nil), s.engine.state.epochs...)
-}
-
 // WaitChanged returns a channel that is closed when EndOffset next changes or the store closes. Get the channel before reading EndOffset, or a change
 // in between will be missed. All waiters share one channel, so the cost of a change does not depend on their number.
 func (s *Store) WaitChanged() <-chan struct{} {

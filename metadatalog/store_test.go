@@ -168,12 +168,6 @@ func TestEpochEnd(t *testing.T) {
 		}, ends{1: at(3, 2), 2: at(3, 2), 4: at(3, 2), 5: at(4, 5)}},
 		{"fully trimmed", func(t *testing.T, s *Store) { fill(t, s, 2, 3); must(t, s.TrimTo(3)) },
 			ends{1: at(3, 2), 2: at(3, 2), 3: at(3, 2)}},
-		{"truncated", func(t *testing.T, s *Store) {
-			fill(t, s, 2, 3)
-			fill(t, s, 5, 2, 2)
-			must(t, s.TruncateTo(3))
-			fill(t, s, 7, 1)
-		}, ends{2: at(3, 2), 5: at(3, 2), 7: at(4, 7)}},
 		{"reset", func(t *testing.T, s *Store) {
 			fill(t, s, 2, 3)
 			must(t, s.Reset(at(100, 8), 3, nil))
@@ -199,13 +193,9 @@ func TestEpochEnd(t *testing.T) {
 	}
 }
 
-func TestTruncateTrimBounds(t *testing.T) {
+func TestTrimBounds(t *testing.T) {
 	s := open(t, vfs.NewMem(), "/store")
-	fill(t, s, 1, 3, 3, 3)
-	must(t, s.TruncateTo(9))
-	must(t, s.TruncateTo(50))
-	wantEnds(t, s, 0, 9, 1)
-	must(t, s.TruncateTo(7)) // in the middle of batch 6-8
+	fill(t, s, 1, 3, 3)
 	wantEnds(t, s, 0, 6, 1)
 	if err := s.TrimTo(4); !errors.Is(err, ErrNotBoundary) {
 		t.Fatalf("trim in the middle of a batch: %v", err)
@@ -216,17 +206,8 @@ func TestTruncateTrimBounds(t *testing.T) {
 	must(t, s.TrimTo(3))
 	must(t, s.TrimTo(1))
 	wantEnds(t, s, 3, 6, 1)
-	if err := s.TruncateTo(2); !errors.Is(err, ErrOffsetOutOfRange) {
-		t.Fatalf("truncate below the start: %v", err)
-	}
 	if _, err := s.Read(2, 10); !errors.Is(err, ErrOffsetOutOfRange) {
 		t.Fatalf("read below the start: %v", err)
-	}
-	must(t, s.TruncateTo(3))
-	wantEnds(t, s, 3, 3, 1)
-	fill(t, s, 1, 2)
-	if b, err := s.Read(3, 1); err != nil || !bytes.Equal(b, someBatch(3, 1, 2)) {
-		t.Fatalf("read after truncation: %v", err)
 	}
 }
 
@@ -242,9 +223,9 @@ func TestWaitChanged(t *testing.T) {
 		t.Fatal("not woken by an append")
 	}
 	c := s.WaitChanged()
-	must(t, s.TruncateTo(0))
+	must(t, s.Reset(kafka.EpochOffset{}, 2, nil))
 	if !isClosed(c) {
-		t.Fatal("not woken by a truncation")
+		t.Fatal("not woken by a reset")
 	}
 	c = s.WaitChanged()
 	must(t, s.Close())
@@ -272,7 +253,7 @@ func TestTailReadsAreSharedAndDoNotAllocate(t *testing.T) {
 	}); n != 0 {
 		t.Fatalf("%v allocations per tail read", n)
 	}
-	must(t, s.TruncateTo(2))
+	must(t, s.Reset(kafka.EpochOffset{Offset: 2, Epoch: 1}, 0, nil))
 	fill(t, s, 2, 5, 5)
 	if !bytes.Equal(first, before) {
 		t.Fatal("a reader's bytes changed")

@@ -55,21 +55,6 @@ func (v *View) LogStart() kafka.Offset { return v.state.start }
 // EndOffset returns the view's log end offset.
 func (v *View) EndOffset() kafka.Offset { return v.state.end }
 
-// LastEpoch is like Store.LastEpoch.
-func (v *View) LastEpoch() kafka.LeaderEpoch { return v.state.lastEpoch() }
-
-// AppliedIndex is like Store.AppliedIndex.
-func (v *View) AppliedIndex() uint64 { return v.state.applied }
-
-// Epochs is like Store.Epochs.
-func (v *View) Epochs() []kafka.EpochStart { return slices.Clone(v.state.epochs) }
-
-// Private is like Store.Private.
-func (v *View) Private(key string) ([]byte, bool) {
-	value, ok := v.state.private[key]
-	return value, ok
-}
-
 // Read is like Store.Read.
 func (v *View) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
 	if from < v.state.start || from > v.state.end {

@@ -79,31 +79,6 @@ func (s *Store) Sync() error {
 	})
 }
 
-// TruncateTo removes every batch that contains an offset at or above end. EndOffset becomes end, or the base offset of the batch that contained end.
-// TruncateTo does nothing if end is at or above EndOffset, and returns ErrOffsetOutOfRange if end is below LogStart. The truncation is durable when
-// it returns.
-func (s *Store) TruncateTo(end kafka.Offset) error {
-	return s.write("truncate", func(e *engine) (func(), error) {
-		if end >= e.state.end {
-			return func() {}, nil
-		}
-		if end < e.state.start {
-			return nil, fmt.Errorf("truncate the metadata log to offset %d: %w: the log starts at %d", end, ErrOffsetOutOfRange, e.state.start)
-		}
-		base, err := e.batchBase(end)
-		if err != nil {
-			return nil, fmt.Errorf("truncate the metadata log to offset %d: %w", end, err)
-		}
-		removed, err := e.rangeBytes(base, math.MaxInt64)
-		if err != nil {
-			return nil, fmt.Errorf("truncate the metadata log to offset %d: %w", end, err)
-		}
-		next := e.state.clone()
-		next.truncated(base, removed)
-		return s.replace(e, base, math.MaxInt64, next, Append{}, true)
-	})
-}
-
 // TrimTo removes every batch before start. A snapshot must cover the removed batches. TrimTo does nothing if the log already starts at or after
 // start. It returns ErrOffsetOutOfRange if start is above EndOffset, and ErrNotBoundary if start is in the middle of a batch, because snapshots end
 // on batch boundaries. The trim is durable after the next Sync.

@@ -118,17 +118,6 @@ func (a *API) Rule(kind ListenerSet) Rule {
 // flexible reports whether a version has tagged fields (KIP-482).
 func (a *API) flexible(version int16) bool { return version >= a.firstFlexible }
 
-// Amplification returns the maximum number of bytes that decoding may allocate per byte of a request, ignoring unknown tags. It ranges from 20 to 131
-// depending on the API, and is reached by a frame that consists only of the smallest elements. Use it to size memory budgets. Checked.Cost is the
-// bound for a specific frame, and is about 3 times the frame size for typical requests.
-func (a *API) Amplification() int {
-	worst := 1
-	for _, s := range a.shapes {
-		worst = max(worst, s.amplification(a.structSize))
-	}
-	return worst
-}
-
 func (s shape) amplification(structSize int) int {
 	worst := 1
 	for i := range s {

@@ -139,3 +139,14 @@ func TestShapesAgreeWithKmsg(t *testing.T) {
 		}
 	}
 }
+
+// Amplification returns the maximum number of bytes that decoding may allocate per byte of a request, ignoring unknown tags. It ranges from 20 to 131
+// depending on the API, and is reached by a frame that consists only of the smallest elements. Checked.Cost is the
+// bound for a specific frame, and is about 3 times the frame size for typical requests.
+func (a *API) Amplification() int {
+	worst := 1
+	for _, s := range a.shapes {
+		worst = max(worst, s.amplification(a.structSize))
+	}
+	return worst
+}

@@ -104,9 +104,6 @@ func (s *Reader) end(v batch.View) {
 	}
 }
 
-// Batch returns the current data batch. It is valid until the next call to NextBatch.
-func (s *Reader) Batch() batch.View { return s.view }
-
 // Next advances to the next record, crossing batch boundaries as needed.
 func (s *Reader) Next() bool {
 	for {

@@ -369,3 +369,9 @@ func FuzzParseName(f *testing.F) {
 		}
 	})
 }
+
+// Batch returns the current data batch. It is valid until the next call to NextBatch.
+func (s *Reader) Batch() batch.View { return s.view }
+
+// SetTimestamp sets the timestamp of the batches that are written from now on.
+func (w *Writer) SetTimestamp(ms int64) { w.timestamp = ms }

@@ -60,9 +60,6 @@ func CreateFile(fsys vfs.FS, path string, epoch kafka.LeaderEpoch, h Header, tim
 	return w, nil
 }
 
-// SetTimestamp sets the timestamp of the batches that are written from now on.
-func (w *Writer) SetTimestamp(ms int64) { w.timestamp = ms }
-
 // Append adds one record, given its encoded value. It copies the value.
 func (w *Writer) Append(value []byte) error {
 	if w.err != nil {

@@ -313,3 +313,10 @@ func TestFullDiskErrorHasMessage(t *testing.T) {
 		}
 	}
 }
+
+// len returns the number of sessions.
+func (s *sessions) len() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.byID)
+}

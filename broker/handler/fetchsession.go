@@ -371,10 +371,3 @@ func (s *sessions) touch(e *session, size int, nowMs int64) bool {
 	s.partitions += e.counted()
 	return true
 }
-
-// len returns the number of sessions.
-func (s *sessions) len() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return len(s.byID)
-}

@@ -172,13 +172,3 @@ func (p *Partition) wakeAll() {
 	p.fetches.all()
 	p.commits.all()
 }
-
-// ISR returns the ISR from the image if this broker is the leader, and otherwise nil. The caller must not modify it.
-func (p *Partition) ISR() []kafka.BrokerID {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.leader == nil {
-		return nil
-	}
-	return p.leader.ISR()
-}

@@ -185,3 +185,13 @@ func TestRestartedLeaderWithholdsLatestOffset(t *testing.T) {
 		t.Fatalf("got latest offset %d, %v; want 3", got.Offset, err)
 	}
 }
+
+// ISR returns the ISR from the image if this broker is the leader, and otherwise nil. The caller must not modify it.
+func (p *Partition) ISR() []kafka.BrokerID {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader == nil {
+		return nil
+	}
+	return p.leader.ISR()
+}

@@ -65,9 +65,6 @@ func (b *Builder) SetProducer(id kafka.ProducerID, epoch int16, sequence int32, 
 // SetControl marks the batch as a control batch.
 func (b *Builder) SetControl() { b.attributes |= attrControl }
 
-// SetLogAppendTime sets the batch's timestamp type to LogAppendTime.
-func (b *Builder) SetLogAppendTime() { b.attributes |= attrLogAppendTime }
-
 // Count returns the number of records added since Reset.
 func (b *Builder) Count() int { return b.count }
 

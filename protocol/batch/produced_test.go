@@ -191,7 +191,7 @@ func TestValidateRejectsInvalidBatches(t *testing.T) {
 	producer.SetProducer(5, 0, -1, false)
 	producer.Add(testNow, nil, nil)
 	stamped := NewBuilder(Compression{})
-	stamped.SetLogAppendTime()
+	stamped.attributes |= attrLogAppendTime
 	stamped.Add(-1, nil, nil)
 	flip := func(b []byte) []byte { b = bytes.Clone(b); b[len(b)-1] ^= 1; return b }
 	one := []byte{14, 0, 0, 0, 1, 2, 7, 0} // a record with a null key and a one-byte value

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 )
 
@@ -34,7 +35,7 @@ func (e *episode) describeScram() (Decision, []int16, func()) {
 	if e.chance(2) {
 		req.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: oneOf(e, "alice", "nobody")}}
 	}
-	res := DescribeUserScramCredentials(e.in, req)
+	res := describe.UserScramCredentials(e.in.Image, req)
 	codes := []int16{res.ErrorCode}
 	for _, r := range res.Results {
 		codes = append(codes, r.ErrorCode)

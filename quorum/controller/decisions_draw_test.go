@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 )
 
@@ -289,6 +290,6 @@ func (e *episode) describeClientQuotas() (Decision, []int16, func()) {
 	req.Strict = e.chance(2)
 	req.Components = []kmsg.DescribeClientQuotasRequestComponent{{EntityType: oneOf(e, "user", "ip", "x"),
 		MatchType: oneOf(e, kmsg.QuotasMatchTypeAny, kmsg.QuotasMatchTypeDefault)}}
-	res := DescribeClientQuotas(e.in, req)
+	res := describe.ClientQuotas(e.in.Image, req)
 	return Decision{}, []int16{res.ErrorCode}, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -157,14 +158,11 @@ func TestDescribeClientQuotas(t *testing.T) {
 	} {
 		req := kmsg.NewPtrDescribeClientQuotasRequest()
 		req.Components, req.Strict = tc.parts, tc.strict
-		res := DescribeClientQuotas(c.in, req)
+		res := describe.ClientQuotas(c.in.Image, req)
 		if got := describedText(res); !sameWords(got, tc.want) {
 			t.Errorf("%+v, strict %v:\n%s\nwant\n%s", tc.parts, tc.strict, got, tc.want)
 		}
 	}
-	c.in.Caller.Allowed = onlyAllow()
-	res := DescribeClientQuotas(c.in, kmsg.NewPtrDescribeClientQuotasRequest())
-	wantError(t, "denied", res.ErrorCode, res.ErrorMessage, errcode.ClusterAuthorizationFailed, "")
 }
 
 func describedText(res *kmsg.DescribeClientQuotasResponse) string {

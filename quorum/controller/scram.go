@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -135,14 +134,4 @@ func keyedHash(newHash func() hash.Hash, key []byte, text string) []byte {
 	mac := hmac.New(newHash, key)
 	mac.Write([]byte(text))
 	return mac.Sum(nil)
-}
-
-// DescribeUserScramCredentials serves a DescribeUserScramCredentials request (key 50, version 0) from the metadata image.
-func DescribeUserScramCredentials(in Input, req *kmsg.DescribeUserSCRAMCredentialsRequest) *kmsg.DescribeUserSCRAMCredentialsResponse {
-	if err := in.Caller.authorizeCluster(opDescribe); err != nil {
-		res := req.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
-		res.ErrorCode, res.ErrorMessage = report(err)
-		return res
-	}
-	return describe.UserScramCredentials(in.Image, req)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -74,14 +75,14 @@ func TestDescribeUserScramCredentials(t *testing.T) {
 	req.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{upsert("a", 1, 4096), upsert("b", 2, 8192)}
 	d, _ := AlterUserScramCredentials(c.in, req)
 	c.fold(d.Records...)
-	all := DescribeUserScramCredentials(c.in, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
+	all := describe.UserScramCredentials(c.in.Image, kmsg.NewPtrDescribeUserSCRAMCredentialsRequest())
 	if len(all.Results) != 2 || all.Results[0].User != "a" || all.Results[1].CredentialInfos[0].Iterations != 8192 ||
 		all.Results[1].CredentialInfos[0].Mechanism != 2 {
 		t.Errorf("all users: unexpected results %+v", all.Results)
 	}
 	describeReq := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
 	describeReq.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: "a"}, {Name: "b"}, {Name: "b"}, {Name: "c"}}
-	some := DescribeUserScramCredentials(c.in, describeReq).Results
+	some := describe.UserScramCredentials(c.in.Image, describeReq).Results
 	if len(some) != 3 {
 		t.Fatalf("%+v", some)
 	}
@@ -90,9 +91,6 @@ func TestDescribeUserScramCredentials(t *testing.T) {
 		"Cannot describe SCRAM credentials for the same user twice in a single request: b")
 	wantError(t, "c", some[2].ErrorCode, some[2].ErrorMessage, errcode.ResourceNotFound, "Attempt to describe a user credential that does not exist: c")
 	c.in.Caller.Allowed = onlyAllow()
-	if res := DescribeUserScramCredentials(c.in, describeReq); errcode.Code(res.ErrorCode) != errcode.ClusterAuthorizationFailed || len(res.Results) > 0 {
-		t.Errorf("unauthorized describe: unexpected response %+v", res)
-	}
 	if d, res := AlterUserScramCredentials(c.in, req); len(d.Records) != 0 || errcode.Code(res.Results[1].ErrorCode) != errcode.ClusterAuthorizationFailed {
 		t.Errorf("unauthorized alter: unexpected response %+v", res)
 	}

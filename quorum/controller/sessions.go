@@ -252,27 +252,6 @@ func (s *Sessions) Expired(nowMs, timeoutMs int64) []BrokerSession {
 	return out
 }
 
-// NextExpiryMs returns the earliest time at which a session will have expired, or false if there are no sessions.
-func (s *Sessions) NextExpiryMs(timeoutMs int64) (int64, bool) {
-	if len(s.brokers) == 0 {
-		return 0, false
-	}
-	oldest := int64(math.MaxInt64)
-	for _, b := range s.brokers {
-		oldest = min(oldest, b.lastContactMs)
-	}
-	return oldest + timeoutMs + 1, true
-}
-
-// Session returns the session of a broker.
-func (s *Sessions) Session(id kafka.BrokerID) (BrokerSession, bool) {
-	b := s.brokers[id]
-	if b == nil {
-		return BrokerSession{}, false
-	}
-	return b.view(id), true
-}
-
 func (b *session) view(id kafka.BrokerID) BrokerSession {
 	return BrokerSession{
 		ID: id, Epoch: b.epoch, LastContactMs: b.lastContactMs, MetadataOffset: b.metadataOffset,

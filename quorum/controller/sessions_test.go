@@ -24,12 +24,6 @@ func TestSessionsExpireOldestFirst(t *testing.T) {
 	if len(ids) != 3 || ids[0] != 2 || ids[1] != 1 || ids[2] != 3 {
 		t.Errorf("got expiry order %v, want [2 1 3]", ids)
 	}
-	if at, ok := s.NextExpiryMs(100); !ok || at != 191 || len(s.Expired(at, 100)) != 1 {
-		t.Errorf("NextExpiryMs = %d, %v, want 191, true", at, ok)
-	}
-	if _, ok := NewSessions().NextExpiryMs(100); ok {
-		t.Error("NextExpiryMs returned a time without any sessions")
-	}
 }
 
 func TestSessionsBelongToABrokerEpoch(t *testing.T) {
@@ -133,4 +127,13 @@ func recordsNamed(d Decision, name string) (out []record.Record) {
 		}
 	}
 	return out
+}
+
+// Session returns the session of a broker.
+func (s *Sessions) Session(id kafka.BrokerID) (BrokerSession, bool) {
+	b := s.brokers[id]
+	if b == nil {
+		return BrokerSession{}, false
+	}
+	return b.view(id), true
 }

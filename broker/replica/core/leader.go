@@ -159,9 +159,6 @@ func (l *Leader) Epoch() kafka.LeaderEpoch { return l.epoch }
 // EpochStart returns the log end offset at which the leader epoch started.
 func (l *Leader) EpochStart() kafka.Offset { return l.epochStart }
 
-// PartitionEpoch returns the partition epoch in the image.
-func (l *Leader) PartitionEpoch() kafka.PartitionEpoch { return l.partitionEpoch }
-
 // HighWatermark returns the offset below which every record is committed.
 func (l *Leader) HighWatermark() kafka.Offset { return l.highWatermark }
 
@@ -184,10 +181,6 @@ func (l *Leader) AtMinISR() bool { return len(l.isr) == l.minISR }
 // UnderReplicated reports whether the ISR is smaller than the number of replicas. It excludes the replicas that a reassignment is adding, because a
 // reassignment is not a failure (Partition.isUnderReplicated in Apache Kafka).
 func (l *Leader) UnderReplicated() bool { return len(l.isr) < l.replicas-l.adding }
-
-// Settled reports whether the high watermark has reached the start of the leader epoch. Until then, the leader must not return the latest offset to a
-// client (KIP-207).
-func (l *Leader) Settled() bool { return EndKnown(l.epochStart, l.highWatermark) }
 
 // Idle reports whether a follower is in sync and has every record, and all records are committed. Until the next Appended or ImageChanged, another
 // fetch at the same offset then changes nothing except the follower's last caught-up time.

@@ -287,3 +287,7 @@ func TestOnlyCaughtUpISRMembersAreIdle(t *testing.T) {
 		t.Error("a follower that lacks a record is idle")
 	}
 }
+
+// Settled reports whether the high watermark has reached the start of the leader epoch. Until then, the leader must not return the latest offset to a
+// client (KIP-207).
+func (l *Leader) Settled() bool { return EndKnown(l.epochStart, l.highWatermark) }

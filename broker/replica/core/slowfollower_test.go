@@ -172,3 +172,6 @@ func TestRecoveredFollowerRejoinsWhenTheOnlyRemoteFollowerIsStuck(t *testing.T) 
 	l.write(4, 1, 1)
 	l.wantISR(t, 1, 4, 2)
 }
+
+// PartitionEpoch returns the partition epoch in the image.
+func (l *Leader) PartitionEpoch() kafka.PartitionEpoch { return l.partitionEpoch }
