@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// shorten deletes the records before an offset, as Dirs does on a disk that is low on space.
+// shorten deletes the records before an offset, as package logdirs does on a disk that is low on space.
 func (x *crashSim) shorten(to kafka.Offset) {
 	x.t.Helper()
 	if _, err := x.l.DeleteRecordsTo(to); err != nil {

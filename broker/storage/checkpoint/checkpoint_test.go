@@ -165,7 +165,7 @@ func TestWritesAreDurable(t *testing.T) {
 		epochs := &Epochs{}
 		epochs.Assign(kafka.LeaderEpoch(i), i)
 		offsets := Offsets{{Topic: "a", Partition: 1}: i}
-		if err := errors.Join(WriteOffsets(mem, HighWatermark, offsets), WriteEpochs(mem, "", epochs), WriteTopicID(mem, "", id),
+		if err := errors.Join(vfsync.Replace(mem, HighWatermark, offsets.Append(nil)), WriteEpochs(mem, "", epochs), WriteTopicID(mem, "", id),
 			SyncTopicID(mem, ""), vfsync.SyncDir(mem, "")); err != nil {
 			t.Fatal(err)
 		}
@@ -309,11 +309,6 @@ func TestEpochEnd(t *testing.T) {
 	for at, want := range map[kafka.Offset]kafka.LeaderEpoch{9: -1, 10: 2, 19: 2, 20: 4, 1000: 7} {
 		if got := e.ForOffset(at); got != want {
 			t.Errorf("offset %d: got epoch %d, want %d", at, got, want)
-		}
-	}
-	for epoch, want := range map[kafka.LeaderEpoch]kafka.LeaderEpoch{1: -1, 2: -1, 3: 2, 7: 4, 9: 7} {
-		if got, _ := e.Previous(epoch); got.Epoch != want {
-			t.Errorf("epoch before %d: got %d, want %d", epoch, got.Epoch, want)
 		}
 	}
 }

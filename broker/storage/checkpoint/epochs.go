@@ -96,22 +96,6 @@ func (e *Epochs) Latest() (kafka.EpochStart, bool) {
 	return e.starts[len(e.starts)-1], true
 }
 
-// Earliest returns the first epoch of the log.
-func (e *Epochs) Earliest() (kafka.EpochStart, bool) {
-	if len(e.starts) == 0 {
-		return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
-	}
-	return e.starts[0], true
-}
-
-// Previous returns the highest epoch below epoch.
-func (e *Epochs) Previous(epoch kafka.LeaderEpoch) (kafka.EpochStart, bool) {
-	if i := e.above(epoch - 1); i > 0 {
-		return e.starts[i-1], true
-	}
-	return kafka.EpochStart{Epoch: kafka.NoEpoch, Start: kafka.NoOffset}, false
-}
-
 // ForOffset returns the epoch of the record at offset, or NoEpoch if offset precedes the first known epoch.
 func (e *Epochs) ForOffset(offset kafka.Offset) kafka.LeaderEpoch {
 	for i := len(e.starts) - 1; i >= 0; i-- {

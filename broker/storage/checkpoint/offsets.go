@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -34,14 +33,6 @@ func ReadOffsets(fs vfs.FS, path string) (Offsets, error) {
 		return nil, err
 	}
 	return ParseOffsets(path, data)
-}
-
-// WriteOffsets replaces an offset checkpoint durably.
-func WriteOffsets(fs vfs.FS, path string, offsets Offsets) error {
-	if err := vfs.Replace(fs, path, offsets.Append(nil)); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return nil
 }
 
 // ParseOffsets parses the content of an offset checkpoint (OffsetCheckpointFile), which has one "topic partition offset" entry per line. path is used

@@ -3,7 +3,6 @@ package logdirs
 import (
 	"errors"
 	"io/fs"
-	"slices"
 
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -105,14 +104,3 @@ func (d *Dirs) SizeOf() (open int, bytes int64) {
 
 // OverFileLimit reports whether the number of open log files exceeds OpenFiles because all of them are in use.
 func (d *Dirs) OverFileLimit() bool { return d.files.OverLimit() }
-
-// Offline returns the IDs of the failed directories, in the order of log.dirs. It omits directories whose ID could not be read.
-func (d *Dirs) Offline() []kafka.DirectoryID {
-	var ids []kafka.DirectoryID
-	for _, dir := range d.dirs {
-		if dir.failure.Load() != nil && !dir.ID.IsZero() && !slices.Contains(ids, dir.ID) {
-			ids = append(ids, dir.ID)
-		}
-	}
-	return ids
-}

@@ -483,18 +483,6 @@ func (d *Dirs) Online() []kafka.DirectoryID {
 	return ids
 }
 
-// PreviousEpoch returns the broker epoch of the previous registration if all directories were shut down cleanly in that epoch, and NoBrokerEpoch
-// otherwise. The broker reports it to the controllers as proof that it has lost no data (KIP-966).
-func (d *Dirs) PreviousEpoch() kafka.BrokerEpoch {
-	epoch := d.dirs[0].epoch
-	for _, dir := range d.dirs {
-		if !dir.clean || dir.epoch != epoch {
-			return kafka.NoBrokerEpoch
-		}
-	}
-	return epoch
-}
-
 // StartupState describes the state of a log directory at startup.
 type StartupState struct {
 	Directory

@@ -205,7 +205,7 @@ func TestCleanShutdown(t *testing.T) {
 	}
 	for range 2 { // The second startup follows a run that opened no log.
 		d = mustOpenDirs(t, o)
-		if got := d.PreviousEpoch(); got != 42 {
+		if got := cleanEpoch(d); got != 42 {
 			t.Errorf("previous broker epoch: got %d, want 42", got)
 		}
 		for _, e := range d.list(nil) {
@@ -313,8 +313,8 @@ func TestOneDirectoryCannotBeRead(t *testing.T) {
 		d := mustOpenDirs(t, o)
 		stop := runDirs(d)
 		synctest.Wait()
-		if !slices.Equal(reported, []kafka.DirectoryID{{7}}) || !slices.Equal(d.Offline(), reported) || len(d.Online()) != 1 {
-			t.Errorf("reported as failed %v, offline %v, online %v", reported, d.Offline(), d.Online())
+		if !slices.Equal(reported, []kafka.DirectoryID{{7}}) || !slices.Equal(offlineIDs(d), reported) || len(d.Online()) != 1 {
+			t.Errorf("reported as failed %v, offline %v, online %v", reported, offlineIDs(d), d.Online())
 		}
 		for _, where := range []kafka.DirectoryID{kafka.DirectoryMigrating, {9}} {
 			if _, err := d.Create(part("t", 0), topicA, storage.NewLogConfig(config.Layers{}, nil), where); errcode.CodeOf(err) != errcode.KafkaStorageError {
@@ -381,7 +381,7 @@ func TestCheckpoints(t *testing.T) {
 		o.FS = mem.CrashClone(pebblevfs.CrashCloneCfg{})
 		crashed := mustOpenDirs(t, o)
 		c := mustGet(t, crashed, part("t", 0))
-		if c.LogStart() != 3 || c.LogEnd() < 8 || c.HighWatermark() != 7 || crashed.PreviousEpoch() != kafka.NoBrokerEpoch {
+		if c.LogStart() != 3 || c.LogEnd() < 8 || c.HighWatermark() != 7 || cleanEpoch(crashed) != kafka.NoBrokerEpoch {
 			t.Errorf("after a crash: start %d, end %d, high watermark %d", c.LogStart(), c.LogEnd(), c.HighWatermark())
 		}
 		if err := errors.Join(crashed.Close(1), d.Close(1)); err != nil {

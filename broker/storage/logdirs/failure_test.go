@@ -108,8 +108,8 @@ func TestFailedDisk(t *testing.T) {
 			t.Fatalf("append to a failed disk: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		synctest.Wait()
-		if want := []kafka.DirectoryID{o.Directories[0].ID}; !slices.Equal(failed, want) || !slices.Equal(d.Offline(), want) {
-			t.Fatalf("failed: %v, offline: %v", failed, d.Offline())
+		if want := []kafka.DirectoryID{o.Directories[0].ID}; !slices.Equal(failed, want) || !slices.Equal(offlineIDs(d), want) {
+			t.Fatalf("failed: %v, offline: %v", failed, offlineIDs(d))
 		}
 		if onA2.Err() == nil || onB.Err() != nil {
 			t.Errorf("got error %v for the other log in /a and %v for the log in /b, want only the first offline", onA2.Err(), onB.Err())

@@ -195,3 +195,23 @@ func keyedOffsets(t *testing.T, l *storage.Log) (offsets []kafka.Offset) {
 	}
 	return offsets
 }
+
+// cleanEpoch returns the broker epoch in which all directories were shut down cleanly, or NoBrokerEpoch.
+func cleanEpoch(d *Dirs) kafka.BrokerEpoch {
+	states := d.StartupStates()
+	for _, s := range states {
+		if !s.Clean || s.Epoch != states[0].Epoch {
+			return kafka.NoBrokerEpoch
+		}
+	}
+	return states[0].Epoch
+}
+
+func offlineIDs(d *Dirs) (ids []kafka.DirectoryID) {
+	for _, s := range d.StartupStates() {
+		if s.Err != nil {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}

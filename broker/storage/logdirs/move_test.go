@@ -175,7 +175,7 @@ func TestMoveSurvivesRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	d = mustOpenDirs(t, o)
-	if d.PreviousEpoch() != 7 {
+	if cleanEpoch(d) != 7 {
 		t.Fatal("shutdown was not clean")
 	}
 	if at, ok := d.FutureIn(p); !ok || at.ID != dirB {

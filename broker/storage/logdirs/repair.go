@@ -118,7 +118,7 @@ func (d *Dirs) FinishRepair(p kafka.TopicPartition) (*storage.Log, error) {
 	})
 }
 
-// UnreadableTail returns the records of a log that cannot be opened that its repair copy lacks (see storage.UnreadableTail).
+// UnreadableTail returns the records that a repair copy lacks, from the log that cannot be opened (see storage.UnreadableTail).
 func (d *Dirs) UnreadableTail(replacement *storage.Log) (storage.Tail, error) {
 	p := replacement.Partition()
 	d.mu.RLock()

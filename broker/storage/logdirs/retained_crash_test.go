@@ -80,7 +80,7 @@ func TestUnopenedRestoredLogs(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = mustOpenDirs(t, o)
-		if got := d.PreviousEpoch(); got != 7 {
+		if got := cleanEpoch(d); got != 7 {
 			t.Errorf("synced %t: shutdown was not clean: got epoch %d, want 7", synced, got)
 		}
 		if got := storagetest.ReadAll(t, mustGet(t, d, part("t", 0)), 1<<20); !bytes.Equal(got, written) {

@@ -61,7 +61,7 @@ func TestGuards(t *testing.T) {
 			t.Errorf("late batch with guard %d: got %v, want INVALID_TXN_STATE", old, code)
 		}
 	}
-	if _, open := s.FirstUndecided(); open {
+	if len(s.open) > 0 {
 		t.Error("a hanging transaction is open")
 	}
 }

@@ -227,7 +227,7 @@ func TestTransactionsAndTheLastStableOffset(t *testing.T) {
 	must(t, s, Client, data{id: 2, offset: 1, transactional: true, at: 6}.view())
 	must(t, s, Client, data{id: 1, offset: 2, seq: 1, transactional: true, at: 7}.view())
 	unstable(0)
-	if got := s.OldestTransactionMs(); got != 7 {
+	if got := s.producers[s.open[0].producer].TimestampMs; got != 7 {
 		t.Errorf("oldest transaction wrote at %d, want 7", got)
 	}
 	if _, _, err := feed(s, Client, data{id: 1, offset: 3, seq: 2}.view(), 0); errcode.CodeOf(err) != errcode.InvalidTxnState {
@@ -238,7 +238,7 @@ func TestTransactionsAndTheLastStableOffset(t *testing.T) {
 		t.Fatalf("completed %+v, want %+v", done, want)
 	}
 	unstable(0) // Its marker is not below the high watermark.
-	if o, _ := s.FirstUndecided(); o != 1 {
+	if o := s.open[0].first; o != 1 {
 		t.Errorf("first undecided offset is %d, want 1", o)
 	}
 	s.HighWatermark(3)
@@ -298,7 +298,7 @@ func TestProducersExpireOutsideOfTransactions(t *testing.T) {
 	if _, ok := s.Get(9); !ok || s.Expire(5000) != 1 || s.Len() != 1 {
 		t.Error("an entry with an old timestamp must be loaded, and removed by the next expiry check")
 	}
-	if o, ok := s.FirstUndecided(); !ok || o != 1 {
+	if o := s.open[0].first; o != 1 {
 		t.Errorf("after a load the first undecided offset is %d", o)
 	}
 }

@@ -124,7 +124,7 @@ func FuzzParseSnapshot(f *testing.F) {
 				must(t, s, Replication, end{id: e.ID, offset: s.End()}.view())
 			}
 		}
-		if _, ok := s.FirstUndecided(); ok {
+		if len(s.open) > 0 {
 			t.Fatal("a transaction stays open after its marker")
 		}
 	})

@@ -112,27 +112,6 @@ func (s *State) FirstUnstable() (kafka.Offset, bool) {
 	return min(s.open[0].first, s.unreplicated[0].first), true
 }
 
-// FirstUndecided returns the first offset of the oldest open transaction, regardless of the high watermark, or false if none is open. Compaction must
-// not go beyond that offset.
-func (s *State) FirstUndecided() (kafka.Offset, bool) {
-	if len(s.open) == 0 {
-		return kafka.NoOffset, false
-	}
-	return s.open[0].first, true
-}
-
-// OldestTransactionMs returns the time of the last write by the producer of the oldest open transaction, or -1 if there is none. A transaction is
-// late if that time is long ago.
-func (s *State) OldestTransactionMs() int64 {
-	if len(s.open) == 0 {
-		return -1
-	}
-	if e := s.producers[s.open[0].producer]; e != nil {
-		return e.TimestampMs
-	}
-	return -1
-}
-
 // HighWatermark marks the transactions whose markers are below hw as stable.
 func (s *State) HighWatermark(hw kafka.Offset) {
 	if len(s.unreplicated) > 0 {

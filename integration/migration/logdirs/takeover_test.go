@@ -60,7 +60,7 @@ func TestApacheAndBack(t *testing.T) {
 	ours := read(t, dirs)
 	compact(t, dirs)
 	recreate(t, dirs, "bare")
-	if err := dirs.Close(dirs.PreviousEpoch()); err != nil {
+	if err := dirs.Close(dirs.StartupStates()[0].Epoch); err != nil {
 		t.Fatal(err)
 	}
 	dump(ctx, t, driver, node.DataDir())
