@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"kvorum/internal/clock"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/transport"
 )
 
 const (
@@ -33,9 +35,9 @@ func (h *Host) awaitApplied(ctx context.Context, voters []Replica) {
 func (h *Host) awaitAppliedBy(ctx context.Context, voter Replica, voters []Replica) {
 	for {
 		once, cancel := context.WithTimeout(ctx, exchangeTimeout)
-		e, err := h.net.sendExchange(once, voter.NodeID, exchange{self: h.self})
+		e, err := h.transport.Exchange(once, voter.NodeID, membership.Exchange{Self: h.self})
 		cancel()
-		if err == nil && slices.Equal(e.members, voters) || isDialError(err) {
+		if err == nil && slices.Equal(e.Members, voters) || transport.IsDialError(err) {
 			return // a voter that is down learns of the change when it returns
 		}
 		if !clock.Sleep(ctx, appliedEvery) {

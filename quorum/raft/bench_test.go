@@ -17,6 +17,7 @@ func benchCluster(b *testing.B, n int) *testCluster {
 	for _, n := range c.nodes {
 		n.cfg.Timing = Timing{}
 	}
+	c.giveDisks()
 	c.start()
 	return c
 }

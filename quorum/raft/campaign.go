@@ -3,8 +3,10 @@ package raft
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/internal/clock"
@@ -27,7 +29,7 @@ const (
 // fixed at startup, and more voters may be added later.
 func (h *Host) campaignAlone(ctx context.Context) {
 	for start := time.Now(); h.alone() && h.leads.now.Load().Leader == kafka.NoNode && time.Since(start) < campaignTimeout; {
-		h.deliver([]raftpb.Message{{Type: raftpb.TimeoutNow}})
+		h.injector.Campaign()
 		if !clock.Sleep(ctx, campaignInterval) {
 			return
 		}
@@ -76,20 +78,31 @@ func (h *Host) campaignFirst(ctx context.Context) {
 		}
 	}
 	for undecided() {
-		h.deliver([]raftpb.Message{{Type: raftpb.TimeoutNow}})
+		h.injector.Campaign()
 		if !clock.Sleep(ctx, campaignInterval) {
 			return
 		}
 	}
 }
 
+// queueTimeoutNow queues the TimeoutNow message of a received batch, if it has one, for redelivery.
+func (h *Host) queueTimeoutNow(batch raftpb.MessageBatch) {
+	if i := slices.IndexFunc(batch.Requests, func(m raftpb.Message) bool { return m.Type == raftpb.TimeoutNow }); i >= 0 {
+		batch.Requests = slices.Clone(batch.Requests[i : i+1])
+		select {
+		case h.timeoutNow <- batch:
+		default: // the previous TimeoutNow is still queued for redelivery
+		}
+	}
+}
+
 // redeliverTimeoutNow repeats a leader's TimeoutNow to the local Raft node. The leader sends it only once, and Raft ignores it while it has unapplied
 // entries. The leader would then accept no proposals for an entire election timeout.
-func (h *Host) redeliverTimeoutNow(ctx context.Context) {
+func (h *Host) redeliverTimeoutNow(ctx context.Context, deliver raftio.MessageHandler) {
 	for {
 		select {
 		case call := <-h.timeoutNow:
-			h.redeliver(ctx, call)
+			h.redeliver(ctx, call, deliver)
 		case <-ctx.Done():
 			return
 		}
@@ -97,13 +110,13 @@ func (h *Host) redeliverTimeoutNow(ctx context.Context) {
 }
 
 // redeliver repeats the message until the leader's term ends. It stops well before the leader aborts the transfer and resumes leading.
-func (h *Host) redeliver(ctx context.Context, call raftpb.MessageBatch) {
+func (h *Host) redeliver(ctx context.Context, call raftpb.MessageBatch, deliver raftio.MessageHandler) {
 	by, limit := call.Requests[0], time.Duration(h.cfg.Timing.Election)*h.cfg.Timing.RTT/2
 	for start := time.Now(); time.Since(start) < limit && clock.Sleep(ctx, campaignInterval); {
 		if l := h.leads.now.Load(); l.Term != by.Term || l.Leader != h.nodeOf(ReplicaID(by.From)) {
 			return
 		}
-		h.factory.created.messages(call)
+		deliver(call)
 	}
 }
 
@@ -111,19 +124,9 @@ func (h *Host) redeliver(ctx context.Context, call raftpb.MessageBatch) {
 func (h *Host) majorityRuns(ctx context.Context, members []Replica) bool {
 	running := 1
 	for _, r := range members {
-		if r != h.self && h.runs(ctx, r) {
+		if r != h.self && h.transport.Probe(ctx, r) == nil {
 			running++
 		}
 	}
 	return 2*running > len(members)
-}
-
-// runs reports whether another replica accepts Raft messages.
-func (h *Host) runs(ctx context.Context, r Replica) bool {
-	conn, err := h.net.dial(ctx, r.NodeID, r.ID(), purposeMessages)
-	if err != nil {
-		return false
-	}
-	conn.Close()
-	return true
 }

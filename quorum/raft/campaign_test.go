@@ -43,7 +43,7 @@ func TestTimeoutNowIsRedelivered(t *testing.T) {
 	h.members.Store(&members)
 	h.leads.now.Store(&Leadership{Term: 7, Leader: 2})
 	deliveries, done := 0, make(chan struct{})
-	h.factory = &transportFactory{created: &transport{timeoutNow: h.timeoutNow, messages: func(batch raftpb.MessageBatch) {
+	deliver := func(batch raftpb.MessageBatch) {
 		if m := batch.Requests[0]; m.Type != raftpb.TimeoutNow || m.Term != 7 || m.From != uint64(members[1].ID()) {
 			t.Errorf("Raft received %+v", m)
 		}
@@ -51,13 +51,13 @@ func TestTimeoutNowIsRedelivered(t *testing.T) {
 			h.leads.now.Store(&Leadership{Term: 8, Leader: kafka.NoNode})
 			close(done)
 		}
-	}}}
-	h.factory.created.dispatch(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: raftpb.TimeoutNow, Term: 7, From: uint64(members[1].ID())}}})
+	}
+	h.queueTimeoutNow(raftpb.MessageBatch{Requests: []raftpb.Message{{Type: raftpb.TimeoutNow, Term: 7, From: uint64(members[1].ID())}}})
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		h.redeliverTimeoutNow(ctx)
+		h.redeliverTimeoutNow(ctx, deliver)
 	}()
 	select {
 	case <-done:

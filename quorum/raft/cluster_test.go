@@ -2,6 +2,7 @@ package raft
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,12 +38,11 @@ type testCluster struct {
 }
 
 type testNode struct {
-	t                testing.TB
-	cfg              Config
-	store            *metadatalog.Store
-	host             *Host
-	handshakeTimeout time.Duration // overrides helloTimeout
-	stall            time.Duration // overrides writeTimeout
+	t           testing.TB
+	cfg         Config
+	store       *metadatalog.Store
+	host        *Host
+	unsupported error // overrides the result of unstable.Check
 	// starting holds the host from before Start is called.
 	starting atomic.Pointer[Host]
 }
@@ -149,13 +149,8 @@ func (n *testNode) start() (err error) {
 	if err != nil {
 		return err
 	}
+	host.unsupported = cmp.Or(n.unsupported, host.unsupported)
 	n.starting.Store(host)
-	if n.handshakeTimeout > 0 {
-		host.net.handshakeTimeout = n.handshakeTimeout
-	}
-	if n.stall > 0 {
-		host.net.stall = n.stall
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*testTimeout)
 	defer cancel()
 	if err = host.Start(ctx); err == nil {
@@ -178,8 +173,8 @@ func waitForMissing(t *testing.T, n *testNode, words ...string) {
 	t.Helper()
 	deadline := time.Now().Add(testTimeout)
 	for {
-		if h := n.starting.Load(); h != nil {
-			report := describeMissing(h.Missing())
+		if h := n.starting.Load(); h != nil && h.boot.Load() != nil {
+			report := h.boot.Load().Missing()
 			for _, w := range words {
 				if strings.Contains(report, w) {
 					return

@@ -11,19 +11,15 @@ import (
 
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/transport"
 )
 
-// MaxControllers limits the number of members in a quorum. Each commit waits for a majority, so more than 7 brings no benefit. The limit also bounds
-// every member list that a peer can send.
-const MaxControllers = 15
+// MaxControllers limits the number of members in a quorum.
+const MaxControllers = membership.MaxControllers
 
 // Peer is a controller in the configured quorum, which may be this controller.
-type Peer struct {
-	NodeID      kafka.NodeID
-	DirectoryID kafka.DirectoryID
-	// RaftAddress is the host:port to dial. It is resolved on each dial and may change across restarts.
-	RaftAddress string
-}
+type Peer = membership.Peer
 
 // Timing configures Raft's logical clock. It must be the same on all controllers in a quorum.
 type Timing struct {
@@ -83,6 +79,9 @@ type Config struct {
 	Disk *diskspace.Disk
 	// Logger is required. The logger of the first Host in a process also receives dragonboat's log output.
 	Logger *slog.Logger
+
+	// stallTimeout overrides the transport's default in tests.
+	stallTimeout time.Duration
 }
 
 // Defaults for the length of the Raft log. An idle controller appends 2 records per second, so the log is compacted about every 34 minutes.
@@ -184,13 +183,13 @@ func (c *Config) validateSecurity() error {
 	if c.TLS != nil {
 		return validateTLS(c.TLS)
 	}
-	if !loopback(c.ListenAddress) {
+	if !transport.Loopback(c.ListenAddress) {
 		return fmt.Errorf("raft: listen address %s is not loopback: any process that can reach this port could vote and write to the metadata log; configure "+
 			"certificates for mutual TLS",
 			c.ListenAddress)
 	}
 	for _, p := range c.Peers {
-		if !loopback(p.RaftAddress) {
+		if !transport.Loopback(p.RaftAddress) {
 			return fmt.Errorf("raft: address %s of node %d is not loopback; configure certificates for mutual TLS", p.RaftAddress, p.NodeID)
 		}
 	}
@@ -209,20 +208,6 @@ func validateTLS(t *tls.Config) error {
 		return errors.New("raft: TLS has no certificate")
 	}
 	return nil
-}
-
-// loopback reports whether an address is local to this machine. It does not use DNS, because a name that resolves to loopback now may resolve
-// elsewhere later.
-func loopback(address string) bool {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil {
-		return false
-	}
-	if host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback()
 }
 
 // peer returns the configured controller with the given node ID.

@@ -71,24 +71,6 @@ func (f *eligibility) mayReceive(t raftpb.MessageType) bool {
 	return t != raftpb.TimeoutNow || !f.low.Load() && !f.stalled.Load() && !f.behind.Load()
 }
 
-// filter returns batch with only the messages for which keep returns true. It does not modify the caller's message slice.
-func filter(batch raftpb.MessageBatch, keep func(*raftpb.Message) bool) raftpb.MessageBatch {
-	for i := range batch.Requests {
-		if keep(&batch.Requests[i]) {
-			continue
-		}
-		kept := append([]raftpb.Message(nil), batch.Requests[:i]...)
-		for _, m := range batch.Requests[i+1:] {
-			if keep(&m) {
-				kept = append(kept, m)
-			}
-		}
-		batch.Requests = kept
-		break
-	}
-	return batch
-}
-
 // watchDisk gives up leadership while this replica cannot write, or while it is low on disk space and another controller has more.
 func (h *Host) watchDisk(ctx context.Context) {
 	var next time.Time // time of the next transfer attempt
@@ -135,7 +117,7 @@ func (c *Config) retryOnFullDisk(write func() error) error {
 
 // writeMembership persists this replica's membership file.
 func (h *Host) writeMembership() error {
-	return h.cfg.retryOnFullDisk(func() error { return h.file.write(h.cfg.Dir) })
+	return h.cfg.retryOnFullDisk(func() error { return h.file.Write(h.cfg.Dir) })
 }
 
 // Behind implements Quorum. If all remaining controllers were behind, the first one to catch up starts an election.

@@ -180,16 +180,9 @@ func TestEligibilityFiltersMessages(t *testing.T) {
 		f.behind.Store(x.behind)
 		f.sawLeader.Store(x.sawLeader)
 		f.leaderless.Store(x.leaderless)
-		batch := raftpb.MessageBatch{}
 		for m, want := range x.allowed {
-			if got := f.maySend(m, now); got != want {
+			if got := (handler{&Host{elig: f}}).MaySend(&raftpb.Message{Type: m}, now); got != want {
 				t.Errorf("%s: maySend(%v) = %t", name, m, got)
-			}
-			batch.Requests = append(batch.Requests, raftpb.Message{Type: m})
-		}
-		for _, m := range filter(batch, func(m *raftpb.Message) bool { return f.maySend(m.Type, now) }).Requests {
-			if !x.allowed[m.Type] {
-				t.Errorf("%s: %v was not filtered out", name, m.Type)
 			}
 		}
 		if f.mayReceive(raftpb.TimeoutNow) == (x.low || x.stalled || x.behind) || !f.mayReceive(raftpb.Heartbeat) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"github.com/lni/dragonboat/v4"
@@ -59,7 +60,7 @@ func (c *divergenceCheck) contradiction(m *raftpb.Message) string {
 		if theirs.Index > committed {
 			break
 		}
-		ours, err := c.log.Entries(theirs.Index, theirs.Index+1, maxMessageFrame)
+		ours, err := c.log.Entries(theirs.Index, theirs.Index+1, math.MaxUint64)
 		if err == nil && len(ours) == 1 && (ours[0].Term != theirs.Term || !bytes.Equal(ours[0].Cmd, theirs.Cmd)) {
 			return fmt.Sprintf("the leader of term %d has a different entry at the committed index %d", m.Term, theirs.Index)
 		}
@@ -110,7 +111,7 @@ func (h *Host) limitCommits(messages []raftpb.Message) {
 // noteDivergence persists the detected divergence, because a later leader may send nothing that reveals it. It runs on the watch goroutine.
 func (h *Host) noteDivergence(why string) {
 	h.file.Diverged = why
-	if err := h.file.write(h.cfg.Dir); err != nil {
+	if err := h.file.Write(h.cfg.Dir); err != nil {
 		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err)
 	}
 	select {

@@ -1,17 +1,21 @@
-// Package raft replicates the metadata log among the controllers. It is the only package that depends on dragonboat.
+// Package raft replicates the metadata log among the controllers. It is the adapter for dragonboat, which no package outside this directory uses.
 //
 // It sits between the controller's event loop and the metadata store. The loop proposes conditional appends and leadership claims through Log. Raft
 // orders the commands and persists them on a majority of controllers. machine.go applies each command to every controller's metadatalog store, which
 // yields identical offsets, batch boundaries and epochs everywhere. Brokers then fetch from the store.
 //
-// The files, in the order in which startup uses them:
+// Three internal packages support it:
 //
-//   - config.go, identity.go: replica identity. A Raft replica is one formatted instance of one directory, never just a node ID.
-//   - network.go, hello.go, frame.go: connections between controllers. Both ends are identified before any Raft message is read. route.go reconnects
-//     after a peer restarts.
-//   - bootstrap.go, membership.go: how the initial controllers agree on their identities before Raft starts, and how a wiped controller is rejected.
-//   - host.go, hostname.go: running dragonboat, and the checks before it starts.
-//   - members.go, replace.go, join.go, reconfig.go, reset.go: the membership and changes to it. addresses.go tracks the peers' addresses.
+//   - membership: replica identity, the membership file, and how the initial controllers agree on the first membership.
+//   - transport: connections between controllers.
+//   - unstable: everything that depends on dragonboat's implementation instead of its public API.
+//
+// The files of this package:
+//
+//   - config.go, host.go, handler.go: running dragonboat, the checks before it starts, and the filters on its traffic.
+//   - members.go, replace.go, join.go, reconfig.go: committing membership changes through Raft.
+//   - directory.go, stopped.go: the directory of a controller that is not running.
+//   - disk.go, storagewatch.go: a full disk and deleted files.
 //   - campaign.go, handover.go, leaderloss.go: elections that skip the election timeout, at startup, on clean shutdown and after a leader crash.
 //     ticker.go drives Raft's logical clock.
 //   - restored.go, votegate.go, divergence.go: protection from a voter that was restored from an old copy.

@@ -1,13 +1,12 @@
 package raft
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 const (
@@ -67,7 +66,7 @@ func (h *Host) HandOver(ctx context.Context) {
 // the leader is stopping too, a new leader, possibly this controller, must be elected first. If no other controller is reachable, awaitCommits does
 // not wait.
 func (h *Host) awaitCommits(ctx context.Context) {
-	log, err := h.node.GetLogReader(ShardID)
+	log, err := h.node.GetLogReader(membership.ShardID)
 	if err != nil {
 		return // Raft has already stopped
 	}
@@ -83,7 +82,7 @@ func (h *Host) awaitCommits(ctx context.Context) {
 func (h *Host) awaitLogCommitted(ctx context.Context, t Timing) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Duration(t.Heartbeat)*t.RTT)
 	defer cancel()
-	log, err := h.node.GetLogReader(ShardID)
+	log, err := h.node.GetLogReader(membership.ShardID)
 	if err != nil {
 		return // Raft has already stopped
 	}
@@ -103,22 +102,8 @@ func (h *Host) successorActive() bool {
 // successors returns the other reachable controllers, longest log first. Ties go to the controller that has been connected the longest. A controller
 // that has just started may still be replaying its log, and no controller would be active during the replay.
 func (h *Host) successors() (nodes []kafka.NodeID) {
-	type successor struct {
-		node       kafka.NodeID
-		matchIndex uint64
-		since      time.Time
-	}
-	var next []successor
-	for _, r := range *h.members.Load() {
-		if l := h.factory.created.peerConn(r.ID()); l != nil && l.up() {
-			next = append(next, successor{r.NodeID, l.matchIndex.Load(), l.began})
-		}
-	}
-	slices.SortStableFunc(next, func(a, b successor) int {
-		return cmp.Or(cmp.Compare(b.matchIndex, a.matchIndex), a.since.Compare(b.since))
-	})
-	for _, s := range next {
-		nodes = append(nodes, s.node)
+	for _, p := range h.transport.Connected(*h.members.Load()...) {
+		nodes = append(nodes, p.NodeID)
 	}
 	return nodes
 }

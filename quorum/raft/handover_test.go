@@ -2,14 +2,11 @@ package raft
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftpb"
-
-	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // claiming proposes a claim whenever a controller other than except becomes the leader, as its event loop would.
@@ -79,8 +76,8 @@ func TestHandOverTriesNextSuccessor(t *testing.T) {
 	end := logEnd(t, from)
 	for _, n := range c.nodes {
 		until(t, "the leader knows that the followers have its log", func() bool {
-			l := from.host.factory.created.peerConn(n.cfg.replica().ID())
-			return n == from || l != nil && l.matchIndex.Load() >= end
+			peers := from.host.transport.Connected(n.cfg.replica())
+			return n == from || len(peers) > 0 && peers[0].MatchIndex >= end
 		})
 	}
 	first := from.host.successors()[0]
@@ -109,28 +106,6 @@ func TestHandOverWithoutSuccessor(t *testing.T) {
 		if last.host.proposer.suspended.Load() {
 			t.Errorf("the last of %d controllers attempted a transfer", size)
 		}
-	}
-}
-
-// Successors are ordered by log length and then by connection age. Stopped controllers are excluded.
-func TestSuccessorOrder(t *testing.T) {
-	reached := &transport{}
-	var members []Replica
-	for i, end := range []uint64{80, 90, 80, 100} {
-		r := Replica{NodeID: kafka.NodeID(i + 1), DirectoryID: testDirectory(i + 1), Instance: 1}
-		l := &peerConn{ended: make(chan struct{}), began: time.Unix(int64(1000-i), 0)}
-		l.note([]raftpb.Message{{Type: raftpb.ReplicateResp, LogIndex: end}, {Type: raftpb.ReplicateResp, LogIndex: 200, Reject: true}})
-		if r.NodeID == 4 {
-			close(l.ended)
-		}
-		reached.peerConns.Store(r.ID(), l)
-		members = append(members, r)
-	}
-	members = append(members, Replica{NodeID: 5, DirectoryID: testDirectory(5), Instance: 1}) // the local replica
-	h := &Host{factory: &transportFactory{created: reached}}
-	h.members.Store(&members)
-	if got := h.successors(); !slices.Equal(got, []kafka.NodeID{2, 3, 1}) {
-		t.Errorf("got successors %v", got)
 	}
 }
 
@@ -164,7 +139,7 @@ func TestStoppedFollowersKnowTheLastChange(t *testing.T) {
 
 // logEnd returns the last index of a controller's Raft log.
 func logEnd(t *testing.T, n *testNode) uint64 {
-	log, err := n.host.node.GetLogReader(ShardID)
+	log, err := n.host.node.GetLogReader(membership.ShardID)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,6 +19,9 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/transport"
+	"kvorum/quorum/raft/internal/unstable"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -37,18 +39,17 @@ const (
 // Host is one controller's replica of the metadata log. Create it with New, call Start once, and then Close. It implements Log between Start and
 // Close.
 type Host struct {
-	cfg     Config
-	self    Replica
-	id      ReplicaID
-	store   *metadatalog.Store
-	net     *network
-	factory *transportFactory
-	elig    *eligibility
+	cfg       Config
+	self      Replica
+	id        ReplicaID
+	store     *metadatalog.Store
+	transport *transport.Transport
+	elig      *eligibility
 
 	// members is the applied membership. It is nil until the initial membership is settled.
 	members atomic.Pointer[[]Replica]
-	boot    atomic.Pointer[bootstrapper] // used while the first startup waits for peers
-	file    *membership                  // owned by Start, then by watch
+	boot    atomic.Pointer[membership.Bootstrapper] // used while the first startup waits for peers
+	file    *membership.File                        // owned by Start, then by watch
 
 	machine            *machine
 	leads              *leadership
@@ -66,7 +67,7 @@ type Host struct {
 	contradicted chan string
 	diverged     chan error
 	// addresses resolves peer addresses. memberList is the full membership, which only the leader knows.
-	addresses  *addresses
+	addresses  *transport.Addresses
 	memberList atomic.Pointer[memberList]
 	// hasOtherVoters is set before another replica becomes a voter.
 	hasOtherVoters atomic.Bool
@@ -77,10 +78,12 @@ type Host struct {
 	handlers  atomic.Pointer[memberHandlers]
 	replacing sync.Mutex
 
+	// unsupported is the result of unstable.Check. If it is an error, injector is nil, and dragonboat runs with its own ticks and its default database.
+	unsupported error
+	injector    *unstable.Injector
+
 	stop context.CancelFunc
 	wait sync.WaitGroup
-	// unwatch stops Raft log writes from retrying on a full disk. It is nil if the disk is not monitored.
-	unwatch func()
 }
 
 var _ Log = (*Host)(nil)
@@ -92,28 +95,26 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 		return nil, err
 	}
 	cfg.Peers = slices.Clone(cfg.Peers)
-	routeLogs(cfg.Logger)
+	unstable.RouteLogs(cfg.Logger)
 	h := &Host{
 		cfg: cfg, self: cfg.replica(), id: cfg.replica().ID(), store: store,
 		membersChanged: make(chan struct{}, 1), removal: make(chan struct{}, 1), removalRecorded: make(chan struct{}), leaderDisconnected: make(chan struct{}, 1),
 		timeoutNow: make(chan raftpb.MessageBatch, 1), storageLost: make(chan struct{}),
 		contradicted: make(chan string, 1), diverged: make(chan error, 1),
-		addresses: newAddresses(cfg.addressOf, cfg.TLS != nil),
+		addresses: transport.NewAddresses(cfg.addressOf, cfg.TLS != nil), unsupported: unstable.Check(),
 	}
-	h.addresses.setLogged(cfg.Logged)
-	h.net = &network{
-		cluster: cfg.ClusterID, self: h.self, id: h.id, tls: cfg.TLS, renewed: cfg.Renewed, logger: cfg.Logger, handshakeTimeout: helloTimeout, stall: writeTimeout,
-		resolve: h.addresses.of, found: h.addresses.found, missed: h.addresses.missed, onAdvertised: h.addresses.setAdvertised,
-		address: h.ownAddress(), bootID: newBootID(),
-		isRemoved: h.wasRemoved, handleExchange: h.handleExchange, lost: h.lost,
-	}
+	h.addresses.SetLogged(cfg.Logged)
+	own, _ := cfg.peer(cfg.NodeID)
+	h.transport = transport.New(transport.Config{
+		ClusterID: cfg.ClusterID, Self: h.self, Address: own.RaftAddress, Addresses: h.addresses, TLS: cfg.TLS, Renewed: cfg.Renewed,
+		Heartbeat: time.Duration(cfg.Timing.Heartbeat) * cfg.Timing.RTT, StallTimeout: cfg.stallTimeout, Logger: cfg.Logger,
+	}, handler{h})
 	h.elig = &eligibility{}
 	h.leads = newLeadership(h.id, h.nodeOf, h.elig)
-	h.factory = &transportFactory{net: h.net, elig: h.elig, leads: h.leads, timeoutNow: h.timeoutNow, onRemoved: func() { wake(h.removal) }}
 	return h, nil
 }
 
-// Start joins the quorum. On the very first startup it waits for the other controllers until ctx is done (see Missing). Later startups do not wait.
+// Start joins the quorum. On the very first startup it waits for the other controllers until ctx is done. Later startups do not wait.
 // Start returns once the replica is running, which may be before a leader is elected. If it returns an error, the host is closed.
 func (h *Host) Start(ctx context.Context) (err error) {
 	defer func() {
@@ -121,20 +122,20 @@ func (h *Host) Start(ctx context.Context) (err error) {
 			h.Close()
 		}
 	}()
-	if h.file, err = readMembership(h.cfg.Dir, h.cfg.ClusterID, h.self); err != nil {
+	if h.file, err = membership.Read(h.cfg.Dir, h.cfg.ClusterID, h.self); err != nil {
 		return err
 	}
 	if err := h.checkFiles(); err != nil {
 		return err
 	}
 	if h.file != nil && h.file.Removed {
-		return fmt.Errorf("raft: %w, so it can no longer use %s", errRemoved, h.cfg.Dir)
+		return fmt.Errorf("raft: %w, so it can no longer use %s", transport.ErrRemoved, h.cfg.Dir)
 	}
 	if h.file != nil && h.file.Diverged != "" {
 		return h.divergedError()
 	}
 	if h.file != nil {
-		h.publishMembers(h.file.replicas())
+		h.publishMembers(h.file.Replicas())
 	}
 	if err := h.listen(); err != nil {
 		return err
@@ -148,10 +149,10 @@ func (h *Host) Start(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := h.checkDuplicate(ctx); err != nil {
+	if err := h.transport.CheckDuplicate(ctx, *h.members.Load()); err != nil {
 		return err
 	}
-	if h.machine, err = newMachine(h.store, h.cfg.Dir, h.file.origin().Base); err != nil {
+	if h.machine, err = newMachine(h.store, h.cfg.Dir, h.file.Origin().Base); err != nil {
 		return err
 	}
 	h.machine.needsCopy = h.file.Join && h.file.OriginOffset > 0 && h.store.AppliedIndex() == 0
@@ -160,23 +161,20 @@ func (h *Host) Start(ctx context.Context) (err error) {
 
 func (h *Host) listen() error {
 	if h.file == nil {
-		h.boot.Store(&bootstrapper{
-			net: h.net, logger: h.cfg.Logger, every: exchangeInterval, report: reportEvery,
-			a: newAgreement(h.self, h.cfg.Peers, h.origin()),
-		})
+		h.boot.Store(membership.NewBootstrapper(h.cfg.ClusterID, h.self, h.cfg.Peers, h.origin(), h.transport.Exchange, h.cfg.Logger))
 	}
-	return h.net.listen(h.cfg.ListenAddress)
+	return h.transport.Listen(h.cfg.ListenAddress)
 }
 
 // origin returns the state of this directory before the first startup.
-func (h *Host) origin() origin {
+func (h *Host) origin() membership.Origin {
 	end := kafka.EpochOffset{Offset: h.store.EndOffset(), Epoch: h.store.LastEpoch()}
-	return origin{End: end, Base: max(h.cfg.EpochBase, end.Epoch)}
+	return membership.Origin{End: end, Base: max(h.cfg.EpochBase, end.Epoch)}
 }
 
 // checkFiles rejects a directory that is missing required files. A replica that has lost its log could vote for two leaders in the same term.
 func (h *Host) checkFiles() error {
-	_, err := os.Stat(filepath.Join(h.cfg.raftDir(), flagFile))
+	_, err := os.Stat(filepath.Join(h.cfg.raftDir(), unstable.FlagFile))
 	hasRaft := err == nil
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("raft: check for raft files: %w", err)
@@ -185,15 +183,15 @@ func (h *Host) checkFiles() error {
 	switch applied := h.store.AppliedIndex(); {
 	case h.file == nil && (hasRaft || applied > 0):
 		return fmt.Errorf("raft: %s contains a raft log or applied commands (raft log: %t, applied index: %d), but %s is missing: %s",
-			h.cfg.Dir, hasRaft, applied, membershipFile, lost)
+			h.cfg.Dir, hasRaft, applied, membership.FileName, lost)
 	case h.file == nil:
 		return nil
 	case h.file.Started && !hasRaft:
 		return fmt.Errorf("raft: %s records that this controller has voted, but the raft log in %s is missing: %s",
-			membershipFile, h.cfg.raftDir(), lost)
+			membership.FileName, h.cfg.raftDir(), lost)
 	case !h.file.Started && applied > 0:
 		return fmt.Errorf("raft: the store has applied raft index %d, but %s records that this controller has never started: %s",
-			applied, membershipFile, lost)
+			applied, membership.FileName, lost)
 	case applied == 0 && h.store.EndOffset() != h.file.OriginOffset && !h.file.Join:
 		return fmt.Errorf("raft: the store ends at offset %d, but the quorum started at offset %d: %s",
 			h.store.EndOffset(), h.file.OriginOffset, lost)
@@ -203,68 +201,17 @@ func (h *Host) checkFiles() error {
 
 // bootstrap agrees on the initial membership and persists it.
 func (h *Host) bootstrap(ctx context.Context) error {
-	b := h.boot.Load()
-	s, err := b.run(ctx)
+	file, err := h.boot.Load().Run(ctx)
 	if err != nil {
 		return err
 	}
-	h.file = firstMembership(h.cfg.ClusterID, h.self, *s)
+	h.file = file
 	if err := h.writeMembership(); err != nil {
 		return fmt.Errorf("raft: write the initial membership: %w", err)
 	}
-	h.publishMembers(s.members)
+	h.publishMembers(file.Replicas())
 	h.formed = true
-	h.cfg.Logger.Info("raft: quorum formed", "members", fmt.Sprint(s.members))
-	return nil
-}
-
-// handleExchange responds to an exchange from another controller. It is safe for concurrent use.
-func (h *Host) handleExchange(request exchange) exchange {
-	if h.members.Load() == nil {
-		return h.boot.Load().localView()
-	}
-	e := exchange{self: h.self, settled: true, members: *h.members.Load(), origin: h.file.origin()}
-	if request.observe {
-		h.addresses.setAdvertised(request.self.NodeID, request.why)
-		if e.why = h.leaderRedirect(request.self); e.why != "" {
-			e.observe = true
-			return e
-		}
-	}
-	if request.replace || request.observe {
-		e.why = h.handleMemberRequest(request)
-	}
-	return e
-}
-
-// memberHandlers are the membership changes that the leader performs at another controller's request.
-type memberHandlers struct{ replace, observe func(Replica) error }
-
-// handleMemberRequest performs a replace or observe request. It returns the reason if the request fails.
-func (h *Host) handleMemberRequest(request exchange) (why string) {
-	do := h.handlers.Load()
-	if do == nil {
-		return "this controller is starting or stopping"
-	}
-	if request.observe {
-		if err := do.observe(request.self); err != nil {
-			h.cfg.Logger.Debug("raft: rejected a request to join as an observer", "controller", request.self.String(), "error", err)
-			return err.Error()
-		}
-		return ""
-	}
-	if err := do.replace(request.self); err != nil {
-		h.cfg.Logger.Warn("raft: failed to replace a controller", "by", request.self.String(), "error", err)
-		return err.Error()
-	}
-	return ""
-}
-
-// Missing returns the controllers that the first startup is waiting for, and nil at any other time. It is safe for concurrent use.
-func (h *Host) Missing() []Missing {
-	if b := h.boot.Load(); b != nil && h.members.Load() == nil {
-		return b.missing()
-	}
+	h.cfg.Logger.Info("raft: quorum formed", "members", fmt.Sprint(file.Replicas()))
 	return nil
 }
 
@@ -274,15 +221,17 @@ func (h *Host) run() (err error) {
 	if err != nil {
 		return fmt.Errorf("raft: %w", err)
 	}
-	if err := h.cfg.retryOnFullDisk(func() error { return adoptHostname(h.cfg.raftDir(), hostname) }); err != nil {
+	if err := h.cfg.retryOnFullDisk(func() error { return unstable.AdoptHostname(h.cfg.raftDir(), hostname) }); err != nil {
 		return err
 	}
-	if h.cfg.Disk != nil {
-		h.unwatch = defaultRetryFS.watch(h.cfg.raftDir(), h.cfg.Disk.WaitToRetry)
+	if h.unsupported != nil {
+		h.cfg.Logger.Warn("raft: unsupported dragonboat version, elections are slower and a full disk stops this controller", "error", h.unsupported)
+	} else {
+		unstable.ShrinkEntrySlices()
 	}
 	defer func() { // dragonboat reports corruption by panicking
 		if r := recover(); r != nil {
-			err = fmt.Errorf("raft: the raft log in %s cannot be used: %v", h.cfg.raftDir(), r)
+			err = fmt.Errorf("raft: the raft log in %s cannot be used: %s", h.cfg.raftDir(), unstable.PanicMessage(r))
 		}
 	}()
 	if h.node, err = dragonboat.NewNodeHost(h.nodeConfig()); err != nil {
@@ -292,29 +241,34 @@ func (h *Host) run() (err error) {
 		return fmt.Errorf("raft: the raft log in %s cannot be used: dragonboat failed to open it; check the server log for the reason",
 			h.cfg.raftDir())
 	}
-	known := h.node.HasNodeInfo(ShardID, uint64(h.id))
+	known := h.node.HasNodeInfo(membership.ShardID, uint64(h.id))
 	if h.file.Started && !known {
 		return fmt.Errorf("raft: %s records that this controller has voted, but the raft log in %s has no state for it: this disk has lost data; run `kvorum "+
 			"storage replace-controller`",
-			membershipFile, h.cfg.raftDir())
+			membership.FileName, h.cfg.raftDir())
 	}
 	var first map[uint64]dragonboat.Target
 	if !known && !h.file.Join {
 		first = map[uint64]dragonboat.Target{}
-		for _, r := range h.file.replicas() {
-			first[uint64(r.ID())] = r.address()
+		for _, r := range h.file.Replicas() {
+			first[uint64(r.ID())] = r.Address()
 		}
 	}
 	create := func(uint64, uint64) statemachine.IOnDiskStateMachine { return h.machine }
 	if err := h.node.StartOnDiskReplica(first, h.file.Join && !known, create, h.replicaConfig()); err != nil {
 		return fmt.Errorf("raft: start the replica: %w", err)
 	}
-	log, err := h.node.GetLogReader(ShardID)
+	log, err := h.node.GetLogReader(membership.ShardID)
 	if err != nil {
 		return fmt.Errorf("raft: read the raft log: %w", err)
 	}
 	if err := h.checkLog(log); err != nil {
 		return err
+	}
+	if h.unsupported == nil {
+		if h.injector, err = unstable.NewInjector(h.node, h.id, h.transport.Deliver); err != nil {
+			return fmt.Errorf("raft: start the replica: %w", err)
+		}
 	}
 	h.divergence = newDivergenceCheck(log, h.machine, h.nodeOf)
 	h.checkRestored()
@@ -330,10 +284,10 @@ func (h *Host) run() (err error) {
 
 // serve connects the network and the state machine to Raft, and starts the goroutines that Close stops.
 func (h *Host) serve() {
-	h.factory.created.open(h)
+	h.transport.Open()
 	ctx, stop := context.WithCancel(context.Background())
 	h.stop = stop
-	session := h.node.GetNoOPSession(ShardID)
+	session := h.node.GetNoOPSession(membership.ShardID)
 	h.proposer = newProposer(h.store, h.leads, func(cmd []byte) (*dragonboat.RequestState, error) {
 		return h.node.Propose(session, cmd, proposeTimeout)
 	})
@@ -352,11 +306,13 @@ func (h *Host) serve() {
 		h.wait.Go(func() { h.watchDisk(ctx) })
 	}
 	close(h.machine.ready)
-	h.wait.Go(func() { h.runTicker(ctx) })
-	h.wait.Go(func() { h.watchLeader(ctx) })
-	h.wait.Go(func() { h.redeliverTimeoutNow(ctx) })
-	h.wait.Go(func() { h.campaignAlone(ctx) })
-	h.wait.Go(func() { h.campaignFirst(ctx) })
+	h.wait.Go(func() { h.redeliverTimeoutNow(ctx, h.transport.Deliver) })
+	if h.injector != nil {
+		h.wait.Go(func() { h.runTicker(ctx) })
+		h.wait.Go(func() { h.watchLeader(ctx) })
+		h.wait.Go(func() { h.campaignAlone(ctx) })
+		h.wait.Go(func() { h.campaignFirst(ctx) })
+	}
 	h.handlers.Store(&memberHandlers{
 		replace: func(by Replica) error { return h.replace(ctx, by) },
 		observe: func(by Replica) error { return h.observe(ctx, by) },
@@ -375,7 +331,7 @@ func (h *Host) checkLog(log dragonboat.ReadonlyLogReader) error {
 		return fmt.Errorf("raft: the raft log ends at index %d, but the store has applied index %d: the raft log was truncated and has lost entries that this "+
 			"controller acknowledged; run `kvorum storage replace-controller`",
 			last, applied)
-	case applied < snapshot.OnDiskIndex && (snapshot.Dummy || h.isShrunk(snapshot.Index)), applied+1 < first && snapshot.Index == 0:
+	case applied < snapshot.OnDiskIndex && (snapshot.Dummy || unstable.IsShrunk(h.cfg.raftDir(), snapshot.Index)), applied+1 < first && snapshot.Index == 0:
 		return fmt.Errorf("raft: the store has applied raft index %d, but the raft log was compacted up to index %d: the store in %s was lost or restored from "+
 			"an old copy; run `kvorum storage replace-controller`",
 			applied, max(snapshot.OnDiskIndex, first-1), h.cfg.Dir)
@@ -383,44 +339,38 @@ func (h *Host) checkLog(log dragonboat.ReadonlyLogReader) error {
 	return nil
 }
 
-// shrunkSnapshotSize is larger than a snapshot file without a store and smaller than any snapshot file with one. A file without a store has a
-// 1024-byte header, an empty session table and checksums.
-const shrunkSnapshotSize = 1100
-
-// isShrunk reports whether a Raft snapshot that carried another controller's store no longer contains it. Dragonboat shrinks the file once the store
-// has been restored from it.
-func (h *Host) isShrunk(index uint64) (is bool) {
-	name := fmt.Sprintf("snapshot-%016X.gbsnap", index)
-	err := filepath.WalkDir(h.cfg.raftDir(), func(_ string, e fs.DirEntry, err error) error {
-		if err != nil || e.Name() != name {
-			return err
-		}
-		info, err := e.Info()
-		is = err == nil && info.Size() < shrunkSnapshotSize
-		return err
-	})
-	return err == nil && is
-}
-
 // DragonboatFS is the file system for dragonboat's log. Nil selects the operating system's. Only the build that simulates page cache loss (cmd/kvorum
 // with the planted tag) sets it, before anything starts.
 var DragonboatFS dbconfig.IFS
 
+// ticksPerBeat returns the number of Raft ticks per dragonboat tick. runTicker supplies the others, if it can run.
+func (h *Host) ticksPerBeat() uint64 {
+	if h.unsupported != nil {
+		return 1
+	}
+	return h.cfg.Timing.perBeat()
+}
+
 func (h *Host) nodeConfig() dbconfig.NodeHostConfig {
 	logs := dbconfig.GetTinyMemLogDBConfig()
 	logs.Shards = 1
+	var database dbconfig.LogDBFactory
+	if h.cfg.Disk != nil && h.unsupported == nil {
+		database = unstable.LogDB(h.cfg.Disk.WaitToRetry)
+	}
 	return dbconfig.NodeHostConfig{
 		NodeHostDir:         h.cfg.raftDir(),
-		RTTMillisecond:      uint64(h.cfg.Timing.beat() / time.Millisecond),
-		RaftAddress:         h.self.address(),
+		RTTMillisecond:      h.ticksPerBeat() * uint64(h.cfg.Timing.RTT/time.Millisecond),
+		RaftAddress:         h.self.Address(),
 		EnableMetrics:       true,
 		RaftEventListener:   h.leads,
 		SystemEventListener: &events{membersChanged: h.membersChanged, removal: h.removal},
 		MaxSendQueueSize:    maxQueueBytes,
 		MaxReceiveQueueSize: maxQueueBytes,
 		Expert: dbconfig.ExpertConfig{
-			TransportFactory: h.factory,
+			TransportFactory: h.transport.Factory(),
 			LogDB:            logs,
+			LogDBFactory:     database,
 			FS:               DragonboatFS,
 			Engine:           dbconfig.EngineConfig{ExecShards: workers, CommitShards: workers, ApplyShards: workers, SnapshotShards: workers, CloseShards: workers},
 		},
@@ -430,9 +380,9 @@ func (h *Host) nodeConfig() dbconfig.NodeHostConfig {
 func (h *Host) replicaConfig() dbconfig.Config {
 	t := h.cfg.Timing
 	return dbconfig.Config{
-		ShardID: ShardID, ReplicaID: uint64(h.id),
+		ShardID: membership.ShardID, ReplicaID: uint64(h.id),
 		CheckQuorum: true, PreVote: true, IsNonVoting: h.file.Observer,
-		ElectionRTT: t.Election, HeartbeatRTT: max(1, t.Heartbeat/t.perBeat()),
+		ElectionRTT: t.Election, HeartbeatRTT: max(1, t.Heartbeat/h.ticksPerBeat()),
 		SnapshotEntries: h.cfg.SnapshotEntries, CompactionOverhead: h.cfg.CompactionOverhead,
 		OrderedConfigChange: true,
 		MaxInMemLogSize:     maxInMemLog,
@@ -452,10 +402,7 @@ func (h *Host) Close() {
 		h.node = nil
 	}
 	h.replacing.Unlock()
-	if h.unwatch != nil {
-		h.unwatch()
-	}
-	h.net.close()
+	h.transport.Close()
 }
 
 // State returns the committed state.
@@ -484,11 +431,6 @@ func (h *Host) Claim(term uint64, batch, batchIfEmpty []byte, done func(Outcome,
 		Kind: rules.Claim, Term: term, Node: h.self.NodeID, Directory: h.self.DirectoryID,
 		Batches: batch, BatchIfEmpty: batchIfEmpty,
 	}, done)
-}
-
-// RaiseBase proposes a higher State.Base. done behaves as in Log.Append.
-func (h *Host) RaiseBase(base kafka.LeaderEpoch, done func(Outcome, error)) {
-	h.propose(rules.Command{Kind: rules.RaiseBase, Epoch: base}, done)
 }
 
 func (h *Host) propose(c rules.Command, done func(Outcome, error)) {

@@ -4,14 +4,14 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/lni/dragonboat/v4"
-	dragonboatvfs "github.com/lni/vfs"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/unstable"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -75,7 +75,7 @@ func TestFailover(t *testing.T) {
 	late := (&rules.Command{Kind: rules.Append, Epoch: claim.Epoch, Base: end, Batches: data(end, claim.Epoch, 10)}).Encode(nil)
 	var r dragonboat.RequestResult
 	for range 5 { // an election, which can happen on a busy machine, drops the proposal
-		request, err := first.host.node.Propose(first.host.node.GetNoOPSession(ShardID), late, 5*time.Second)
+		request, err := first.host.node.Propose(first.host.node.GetNoOPSession(membership.ShardID), late, 5*time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,9 +94,7 @@ func TestFailover(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	for _, n := range c.nodes {
-		if err := n.host.ReadBarrier(ctx); err != nil {
-			t.Error(err)
-		}
+		until(t, "all committed entries are applied", func() bool { return n.host.caughtUp(ctx) })
 		if s := n.host.State(); s.Epoch < next.Epoch || s.Epoch == next.Epoch && s.Leader != second.cfg.NodeID {
 			t.Errorf("node %d has state %+v", n.cfg.NodeID, s)
 		}
@@ -220,27 +218,27 @@ func TestStartRejectsWrongDirectories(t *testing.T) {
 				t.Fatal(err)
 			}
 		}, []string{"was truncated", "replace-controller"}},
-		{"membership lost", func(n *testNode) { files(n, membershipFile) }, []string{membershipFile, "missing"}},
-		{"raft log and membership lost", func(n *testNode) { files(n, membershipFile, "raft") }, []string{membershipFile, "missing"}},
+		{"membership lost", func(n *testNode) { files(n, membership.FileName) }, []string{membership.FileName, "missing"}},
+		{"raft log and membership lost", func(n *testNode) { files(n, membership.FileName, "raft") }, []string{membership.FileName, "missing"}},
 		{"another node's directory", func(n *testNode) { n.cfg.NodeID, n.cfg.Peers[0].NodeID = 9, 9 }, []string{"node 9", "node 1", "another controller's"}},
 		{"different instance", func(n *testNode) { n.cfg.Instance = 77 }, []string{"reformatted in place"}},
 		{"another cluster's directory", func(n *testNode) { n.cfg.ClusterID = "other" }, []string{"another cluster's", `"other"`}},
 		{"newer membership file", func(n *testNode) {
-			path := filepath.Join(n.cfg.Dir, membershipFile)
+			path := filepath.Join(n.cfg.Dir, membership.FileName)
 			if err := os.WriteFile(path, []byte(`{"version": 2}`), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}, []string{"format version 2", "newer binary"}},
 		{"corrupt membership file", func(n *testNode) {
-			if err := os.WriteFile(filepath.Join(n.cfg.Dir, membershipFile), []byte(`{"ver`), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(n.cfg.Dir, membership.FileName), []byte(`{"ver`), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}, []string{"corrupt"}},
 		{"corrupt flag file", func(n *testNode) {
-			if err := os.WriteFile(filepath.Join(n.cfg.Dir, "raft", flagFile), []byte("12345678901234"), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(n.cfg.Dir, "raft", unstable.FlagFile), []byte("12345678901234"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, []string{flagFile, "corrupt"}},
+		}, []string{unstable.FlagFile, "corrupt"}},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -251,21 +249,5 @@ func TestStartRejectsWrongDirectories(t *testing.T) {
 			test.spoil(n)
 			n.refused(test.words...)
 		})
-	}
-}
-
-// noFS is a file system type that dragonboat does not support. Dragonboat panics on it, and swallows the panic while opening its log.
-type noFS struct{ dragonboatvfs.FS }
-
-// TestDragonboatOpenFailure checks that a Raft log that dragonboat fails to open produces a descriptive error instead of a nil host.
-func TestDragonboatOpenFailure(t *testing.T) {
-	c := startCluster(t, 1)
-	c.lead()
-	c.nodes[0].stop()
-	DragonboatFS = noFS{dragonboatvfs.Default}
-	defer func() { DragonboatFS = nil }()
-	err := c.nodes[0].start()
-	if err == nil || !strings.Contains(err.Error(), "dragonboat failed to open") {
-		t.Errorf("got startup error %v", err)
 	}
 }

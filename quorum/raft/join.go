@@ -11,9 +11,13 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/transport"
 )
 
 const (
+	// reportEvery is the interval between log messages about the controllers that this one is waiting for.
+	reportEvery = 5 * time.Second
 	// exchangeTimeout limits one exchange with a controller.
 	exchangeTimeout = time.Second
 	// announceInterval is how long a controller goes without Raft messages before it announces its address to the others. With the configured timings, a
@@ -21,34 +25,26 @@ const (
 	announceInterval = time.Second
 )
 
-// ownAddress returns this replica's advertised Raft address, or "" if the configuration has none.
-func (h *Host) ownAddress() string {
-	if p, ok := h.cfg.peer(h.self.NodeID); ok && dialable(p.RaftAddress) && len(p.RaftAddress) <= maxAddress {
-		return p.RaftAddress
-	}
-	return ""
-}
-
 // requestObserve asks a node to add this replica as an observer. For an existing member, the request only advertises this replica's address.
-func (h *Host) requestObserve(ctx context.Context, node kafka.NodeID) (exchange, error) {
+func (h *Host) requestObserve(ctx context.Context, node kafka.NodeID) (membership.Exchange, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	return h.net.sendExchange(ctx, node, exchange{self: h.self, observe: true, why: h.ownAddress()})
+	return h.transport.Exchange(ctx, node, membership.Exchange{Self: h.self, Observe: true, Why: h.transport.Advertised()})
 }
 
 // requestObserveAtLeader is like requestObserve, but follows a redirect to the leader.
-func (h *Host) requestObserveAtLeader(ctx context.Context, node kafka.NodeID) (exchange, error) {
+func (h *Host) requestObserveAtLeader(ctx context.Context, node kafka.NodeID) (membership.Exchange, error) {
 	e, err := h.requestObserve(ctx, node)
-	if err != nil || !e.observe {
+	if err != nil || !e.Observe {
 		return e, err
 	}
-	text, address, _ := strings.Cut(e.why, "@")
+	text, address, _ := strings.Cut(e.Why, "@")
 	leader, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || leader < 0 {
-		return e, fmt.Errorf("invalid leader redirect %q", e.why)
+		return e, fmt.Errorf("invalid leader redirect %q", e.Why)
 	}
-	h.addresses.setAdvertised(kafka.NodeID(leader), address)
-	if e, err = h.requestObserve(ctx, kafka.NodeID(leader)); err == nil && e.observe {
+	h.addresses.SetAdvertised(kafka.NodeID(leader), address)
+	if e, err = h.requestObserve(ctx, kafka.NodeID(leader)); err == nil && e.Observe {
 		err = errors.New("there is no leader yet")
 	}
 	return e, err
@@ -60,7 +56,7 @@ func (h *Host) leaderRedirect(by Replica) string {
 	if l.Self || l.Leader == kafka.NoNode || slices.Contains(*h.members.Load(), by) {
 		return ""
 	}
-	address, ok := h.addresses.of(l.Leader)
+	address, ok := h.addresses.Of(l.Leader)
 	if !ok {
 		return ""
 	}
@@ -77,35 +73,35 @@ func (h *Host) join(ctx context.Context) error {
 				continue
 			}
 			e, err := h.requestObserveAtLeader(ctx, p.NodeID)
-			replaces := h.cfg.ReplacesLost && slices.ContainsFunc(e.members, func(r Replica) bool { return r.NodeID == h.self.NodeID })
+			replaces := h.cfg.ReplacesLost && slices.ContainsFunc(e.Members, func(r Replica) bool { return r.NodeID == h.self.NodeID })
 			switch {
-			case err == nil && !e.settled:
+			case err == nil && !e.Settled:
 				err = errors.New("its quorum has not formed yet")
 			case err == nil && replaces:
 				if e, err = h.requestReplacement(ctx); err == nil {
-					h.cfg.Logger.Info("raft: this controller replaced its lost directory in the quorum", "voters", fmt.Sprint(e.members))
+					h.cfg.Logger.Info("raft: this controller replaced its lost directory in the quorum", "voters", fmt.Sprint(e.Members))
 					return h.completeReplacement(ctx, e)
 				}
-			case err == nil && e.why != "":
-				err = errors.New(e.why)
+			case err == nil && e.Why != "":
+				err = errors.New(e.Why)
 			case err == nil:
-				h.file = newMembership(h.cfg.ClusterID, h.self, e.members, e.origin)
+				h.file = membership.NewFile(h.cfg.ClusterID, h.self, e.Members, e.Origin)
 				h.file.Join, h.file.Observer = true, true
 				if err := h.writeMembership(); err != nil {
 					return fmt.Errorf("raft: write the membership: %w", err)
 				}
-				h.publishMembers(e.members)
-				h.cfg.Logger.Info("raft: joined the quorum as an observer", "voters", fmt.Sprint(e.members))
+				h.publishMembers(e.Members)
+				h.cfg.Logger.Info("raft: joined the quorum as an observer", "voters", fmt.Sprint(e.Members))
 				return nil
 			}
-			b.refused(p.NodeID, err)
+			b.RecordFailure(p.NodeID, err)
 		}
 		if time.Now().After(report) {
 			report = time.Now().Add(reportEvery)
-			h.cfg.Logger.Info("raft: waiting for a quorum to join", "missing", describeMissing(b.missing()))
+			h.cfg.Logger.Info("raft: waiting for a quorum to join", "missing", b.Missing())
 		}
 		if !clock.Sleep(ctx, replaceEvery) {
-			return fmt.Errorf("raft: stopped while waiting to join the quorum: %s", describeMissing(b.missing()))
+			return fmt.Errorf("raft: stopped while waiting to join the quorum: %s", b.Missing())
 		}
 	}
 }
@@ -121,7 +117,7 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 			return nil
 		}
 		if r.removed[by.ID()] {
-			return errRemoved
+			return transport.ErrRemoved
 		}
 		for _, v := range r.voting {
 			if v.NodeID == by.NodeID || v.DirectoryID == by.DirectoryID {
@@ -147,11 +143,11 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 		if len(r.voting)+len(r.observers) >= MaxControllers {
 			return fmt.Errorf("the quorum already has the maximum of %d members", MaxControllers)
 		}
-		if err := h.node.SyncRequestAddNonVoting(ctx, ShardID, uint64(by.ID()), by.address(), r.change); err != nil {
+		if err := h.node.SyncRequestAddNonVoting(ctx, membership.ShardID, uint64(by.ID()), by.Address(), r.change); err != nil {
 			return fmt.Errorf("add %v as an observer: %w", by, err)
 		}
 		r.observers = append(r.observers, by)
-		sortReplicas(r.observers)
+		membership.Sort(r.observers)
 		h.cfg.Logger.Info("raft: added a controller as an observer", "controller", by.String())
 		return nil
 	})
@@ -162,13 +158,13 @@ func (h *Host) observe(ctx context.Context, by Replica) error {
 // loop.
 func (h *Host) announce(ctx context.Context) {
 	for clock.Sleep(ctx, announceInterval) {
-		lastContact := time.Unix(0, h.factory.created.lastContact.Load())
+		lastContact := h.transport.LastContact()
 		if h.leads.now.Load().Self || time.Since(lastContact) < announceInterval {
 			continue
 		}
 		for _, node := range h.others() {
 			// Failed requests are retried in the next round.
-			if e, err := h.requestObserve(ctx, node); err == nil && e.why == errRemoved.Error() {
+			if e, err := h.requestObserve(ctx, node); err == nil && e.Why == transport.ErrRemoved.Error() {
 				wake(h.removal)
 			}
 		}

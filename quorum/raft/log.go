@@ -5,6 +5,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
+	"kvorum/quorum/raft/internal/membership"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -55,6 +56,12 @@ type Leadership struct {
 	// Self is true if this replica is the leader.
 	Self bool
 }
+
+// Replica identifies a Raft replica by node, directory and format instance.
+type Replica = membership.Replica
+
+// ReplicaID is dragonboat's identifier for a replica.
+type ReplicaID = membership.ReplicaID
 
 // Member is one replica in the quorum.
 type Member struct {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/lni/dragonboat/v4/statemachine"
@@ -109,7 +110,7 @@ func TestMachine(t *testing.T) {
 		t.Errorf("command with a newer version: got %v, %v", out, err)
 	}
 	higher := rules.Command{Kind: rules.RaiseLevel, Level: rules.Level + 1}
-	if _, err := m.Update([]statemachine.Entry{{Index: 501, Cmd: higher.Encode(nil)}}); err == nil || !contains(err.Error(), "newer binary") {
+	if _, err := m.Update([]statemachine.Entry{{Index: 501, Cmd: higher.Encode(nil)}}); err == nil || !strings.Contains(err.Error(), "newer binary") {
 		t.Errorf("a higher level: %v", err)
 	}
 	// A new machine on the same store loads the same state.
@@ -122,7 +123,7 @@ func TestMachine(t *testing.T) {
 	if err := m.store.Append(metadatalog.Append{Private: map[string][]byte{stateKey: newer.Encode(nil)}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := newMachine(m.store, dir, 0); err == nil || !contains(err.Error(), "newer binary") {
+	if _, err := newMachine(m.store, dir, 0); err == nil || !strings.Contains(err.Error(), "newer binary") {
 		t.Errorf("store at a higher level: got %v", err)
 	}
 }
@@ -233,12 +234,12 @@ func TestBadCopies(t *testing.T) {
 	}
 	newer := bytes.Clone(whole)
 	newer[5]++
-	if err := to.RecoverFromSnapshot(bytes.NewReader(newer), nil); err == nil || !contains(err.Error(), "newer binary") {
+	if err := to.RecoverFromSnapshot(bytes.NewReader(newer), nil); err == nil || !strings.Contains(err.Error(), "newer binary") {
 		t.Error(err)
 	}
 	outside := bytes.Replace(whole, []byte("00000000000000000001-0"), []byte("../000000000000000001-0"), 1)
 	outside[6]++
-	if err := to.RecoverFromSnapshot(bytes.NewReader(outside), nil); err == nil || !contains(err.Error(), "invalid checkpoint name") {
+	if err := to.RecoverFromSnapshot(bytes.NewReader(outside), nil); err == nil || !strings.Contains(err.Error(), "invalid checkpoint name") {
 		t.Error(err)
 	}
 	stopped := make(chan struct{})

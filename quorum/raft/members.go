@@ -2,7 +2,6 @@ package raft
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,8 +9,8 @@ import (
 	"github.com/lni/dragonboat/v4"
 	"github.com/lni/dragonboat/v4/raftio"
 
-	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // Members returns the voters in the membership that this replica has applied.
@@ -26,12 +25,12 @@ func (h *Host) Members() []Member {
 // member returns a replica with its Raft address.
 func (h *Host) member(r Replica) Member {
 	m := Member{Replica: r}
-	m.RaftAddress, _ = h.addresses.of(r.NodeID)
+	m.RaftAddress, _ = h.addresses.Of(r.NodeID)
 	return m
 }
 
 func (h *Host) publishMembers(members []Replica) {
-	sortReplicas(members)
+	membership.Sort(members)
 	h.members.Store(&members)
 	wake(h.leads.tickState.wakeup)
 }
@@ -67,7 +66,7 @@ func (h *Host) watch(ctx context.Context) {
 			h.cfg.Logger.Error("raft: failed to read the membership", "error", err)
 			continue
 		}
-		if len(members) > 0 && (h.file.isAtOrBefore(members, change) || follows && h.file.Change == 0) {
+		if len(members) > 0 && (h.file.IsAtOrBefore(members, change) || follows && h.file.Change == 0) {
 			h.publishMembers(members)
 			h.persistMembers(members, change)
 		}
@@ -81,8 +80,8 @@ func (h *Host) persistMembers(members []Replica, change uint64) {
 		return
 	}
 	next := *h.file
-	next.Members, next.Change = newMembership(h.cfg.ClusterID, h.self, members, h.file.origin()).Members, change
-	if err := next.write(h.cfg.Dir); err != nil {
+	next.Members, next.Change = membership.NewFile(h.cfg.ClusterID, h.self, members, h.file.Origin()).Members, change
+	if err := next.Write(h.cfg.Dir); err != nil {
 		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err)
 		return
 	}
@@ -99,8 +98,8 @@ func (h *Host) recordRemoval() {
 		return
 	}
 	next := *h.file
-	next.Removed, next.Others = true, h.addresses.others(h.self.NodeID, *h.members.Load())
-	if err := next.write(h.cfg.Dir); err != nil {
+	next.Removed, next.Others = true, h.addresses.Others(h.self.NodeID, *h.members.Load())
+	if err := next.Write(h.cfg.Dir); err != nil {
 		h.cfg.Logger.Error("raft: failed to write the membership file", "error", err) // the replica is notified again after a restart
 	}
 	h.file.Removed = true
@@ -119,7 +118,7 @@ func (h *Host) appliedMembers() (members []Replica, change uint64, follows bool,
 	for _, shard := range info.ShardInfoList { // there is only one shard
 		change, follows = shard.ConfigChangeIndex, shard.IsNonVoting
 		for _, address := range shard.Replicas {
-			r, err := parseAddress(address)
+			r, err := membership.ParseAddress(address)
 			if err != nil {
 				return nil, 0, false, err
 			}
@@ -134,48 +133,13 @@ func (h *Host) TransferLeadership(node kafka.NodeID) error {
 	for _, r := range *h.members.Load() {
 		if r.NodeID == node {
 			h.leads.tickState.fullRateFor(2 * time.Duration(h.cfg.Timing.Election) * h.cfg.Timing.RTT) // Raft needs ticks to abort a failed transfer
-			if err := h.node.RequestLeaderTransfer(ShardID, uint64(r.ID())); err != nil {
+			if err := h.node.RequestLeaderTransfer(membership.ShardID, uint64(r.ID())); err != nil {
 				return fmt.Errorf("raft: transfer leadership to node %d: %w", node, err)
 			}
 			return nil
 		}
 	}
 	return fmt.Errorf("raft: node %d is not a controller", node)
-}
-
-// ReadBarrier waits until everything committed before the call has been applied locally. It queries the leader, and retries while there is no leader
-// until ctx is done.
-func (h *Host) ReadBarrier(ctx context.Context) error {
-	for {
-		done, err := h.readIndex(ctx)
-		if done || err != nil {
-			return err
-		}
-		if !clock.Sleep(ctx, retryAfter) {
-			return fmt.Errorf("raft: read barrier: %w", ctx.Err())
-		}
-	}
-}
-
-func (h *Host) readIndex(ctx context.Context) (bool, error) {
-	request, err := h.node.ReadIndex(ShardID, proposeTimeout)
-	if errors.Is(err, dragonboat.ErrClosed) || errors.Is(err, dragonboat.ErrShardClosed) || errors.Is(err, dragonboat.ErrShardNotFound) {
-		return false, fmt.Errorf("raft: read barrier: %w", ErrClosed)
-	}
-	if err != nil {
-		return false, nil // busy or not ready
-	}
-	select {
-	case r := <-request.ResultC():
-		if r.Terminated() {
-			return false, fmt.Errorf("raft: read barrier: %w", ErrClosed)
-		}
-		done := r.Completed()
-		request.Release()
-		return done, nil
-	case <-ctx.Done():
-		return false, fmt.Errorf("raft: read barrier: %w", ctx.Err())
-	}
 }
 
 // events receives dragonboat's system events. Only membership events are used.

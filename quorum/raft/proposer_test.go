@@ -8,6 +8,7 @@ import (
 	"github.com/lni/dragonboat/v4"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -51,7 +52,7 @@ func TestCommittedAfterTimeout(t *testing.T) {
 	c := startCluster(t, 1)
 	n, claim := c.lead()
 	p, stop := proposerOn(t, n, func(attempt int, cmd []byte) (*dragonboat.RequestState, error) {
-		request, err := n.host.node.Propose(n.host.node.GetNoOPSession(ShardID), cmd, proposeTimeout)
+		request, err := n.host.node.Propose(n.host.node.GetNoOPSession(membership.ShardID), cmd, proposeTimeout)
 		if err != nil || attempt > 2 {
 			return request, err
 		}
@@ -83,7 +84,7 @@ func TestRejectedAfterTimeout(t *testing.T) {
 			}
 			return timedOut(), nil
 		}
-		return n.host.node.Propose(n.host.node.GetNoOPSession(ShardID), cmd, proposeTimeout)
+		return n.host.node.Propose(n.host.node.GetNoOPSession(membership.ShardID), cmd, proposeTimeout)
 	})
 	defer stop()
 	outcomes := make(chan proposalResult, 1)
@@ -104,7 +105,7 @@ func TestBusyAndLost(t *testing.T) {
 		case attempt == 4 || attempt == 7: // these attempts are lost
 			return timedOut(), nil
 		}
-		return n.host.node.Propose(n.host.node.GetNoOPSession(ShardID), cmd, proposeTimeout)
+		return n.host.node.Propose(n.host.node.GetNoOPSession(membership.ShardID), cmd, proposeTimeout)
 	})
 	defer stop()
 	const count = 20

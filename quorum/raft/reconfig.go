@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/transport"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -61,7 +62,7 @@ type memberList struct {
 
 // readMemberList reads the committed membership from the quorum. ctx must have a deadline.
 func (h *Host) readMemberList(ctx context.Context) (*memberList, error) {
-	m, err := h.node.SyncGetShardMembership(ctx, ShardID)
+	m, err := h.node.SyncGetShardMembership(ctx, membership.ShardID)
 	if err != nil {
 		return nil, fmt.Errorf("read the membership: %w", err)
 	}
@@ -79,13 +80,13 @@ func (h *Host) readMemberList(ctx context.Context) (*memberList, error) {
 func replicasAt(addresses map[uint64]string) ([]Replica, error) {
 	var all []Replica
 	for _, address := range addresses {
-		r, err := parseAddress(address)
+		r, err := membership.ParseAddress(address)
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, r)
 	}
-	sortReplicas(all)
+	membership.Sort(all)
 	return all, nil
 }
 
@@ -135,7 +136,10 @@ func (h *Host) wasRemoved(id ReplicaID) bool {
 func (h *Host) Changes() bool { return h.State().Level >= rules.ChangingQuorum }
 
 // SetAddresses implements Quorum.
-func (h *Host) SetAddresses(addresses map[kafka.NodeID]string) { h.addresses.setLogged(addresses) }
+func (h *Host) SetAddresses(addresses map[kafka.NodeID]string) { h.addresses.SetLogged(addresses) }
+
+// SetBrokerNodes implements Quorum.
+func (h *Host) SetBrokerNodes(nodes map[kafka.NodeID]bool) { h.transport.SetBrokerNodes(nodes) }
 
 // Begin implements Quorum. It detects older binaries because they do not respond to the observe request. An unreachable controller does not block the
 // change, because it may be permanently lost. If it returns with an older binary, it reports that it needs a newer one and stops.
@@ -147,7 +151,7 @@ func (h *Host) Begin(ctx context.Context, except kafka.NodeID) error {
 		if m == h.self || m.NodeID == except {
 			continue
 		}
-		if _, err := h.requestObserve(ctx, m.NodeID); err != nil && !isDialError(err) {
+		if _, err := h.requestObserve(ctx, m.NodeID); err != nil && !transport.IsDialError(err) {
 			return fmt.Errorf("controller %d did not respond: before the first quorum change, all running controllers must be on a release that supports quorum "+
 				"changes: %w", m.NodeID, err)
 		}
@@ -166,12 +170,6 @@ func (h *Host) Begin(ctx context.Context, except kafka.NodeID) error {
 	case <-ctx.Done():
 		return fmt.Errorf("raise the quorum level: %w", ctx.Err())
 	}
-}
-
-// isDialError reports whether err is a failure to establish a connection.
-func isDialError(err error) bool {
-	var failed *net.OpError
-	return errors.As(err, &failed) && failed.Op == "dial"
 }
 
 // changeMembers runs one membership change on the leader. Changes are serialized.
@@ -226,7 +224,7 @@ func (h *Host) Promote(ctx context.Context, node kafka.NodeID, directory kafka.D
 		if err := h.syncBeforeAddingVoter(); err != nil {
 			return err
 		}
-		if err := h.node.SyncRequestAddReplica(ctx, ShardID, uint64(x.ID()), x.address(), r.change); err != nil {
+		if err := h.node.SyncRequestAddReplica(ctx, membership.ShardID, uint64(x.ID()), x.Address(), r.change); err != nil {
 			return fmt.Errorf("promote %v to voter: %w", x, err)
 		}
 		r.voting, r.observers = voting, slices.Delete(r.observers, i, i+1)
@@ -252,7 +250,7 @@ func (h *Host) Remove(ctx context.Context, node kafka.NodeID, directory kafka.Di
 		if x == h.self || from == &r.voting && !h.reachesMajority(rest) {
 			return fmt.Errorf("cannot remove %v now: a majority of the remaining voters would not be reachable", x)
 		}
-		if err := h.node.SyncRequestDeleteReplica(ctx, ShardID, uint64(x.ID()), r.change); err != nil {
+		if err := h.node.SyncRequestDeleteReplica(ctx, membership.ShardID, uint64(x.ID()), r.change); err != nil {
 			return fmt.Errorf("remove %v: %w", x, err)
 		}
 		*from, r.removed[x.ID()] = rest, true
@@ -270,7 +268,7 @@ func indexOf(replicas []Replica, node kafka.NodeID, directory kafka.DirectoryID)
 func (h *Host) reachesMajority(voting []Replica) bool {
 	n := 0
 	for _, r := range voting {
-		if l := h.factory.created.peerConn(r.ID()); r == h.self || l != nil && l.up() {
+		if r == h.self || len(h.transport.Connected(r)) > 0 {
 			n++
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // joining prepares a controller that was formatted without initial controllers and knows the addresses of the others.
@@ -69,8 +70,7 @@ func (c *testCluster) remove(gone *testNode) (*testNode, proposalResult) {
 
 // reaches reports whether the leader n has a connection to another controller.
 func (n *testNode) reaches(other *testNode) bool {
-	l := n.host.factory.created.peerConn(other.cfg.replica().ID())
-	return l != nil && l.up()
+	return len(n.host.transport.Connected(other.cfg.replica())) > 0
 }
 
 // grown returns a quorum that has grown from one voter to three.
@@ -309,7 +309,7 @@ func TestLateChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := second.cfg.replica()
-	if err := leader.host.node.SyncRequestAddReplica(ctx, ShardID, uint64(x.ID()), x.address(), before.change); err == nil {
+	if err := leader.host.node.SyncRequestAddReplica(ctx, membership.ShardID, uint64(x.ID()), x.Address(), before.change); err == nil {
 		t.Error("a stale promotion was accepted")
 	}
 	if now, err := leader.host.readMemberList(ctx); err != nil || len(now.voting) != 1 || len(now.observers) != 2 {

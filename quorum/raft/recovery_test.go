@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // rename rearranges a stopped controller's Raft files as if they had been written on a host with a different name.
@@ -169,7 +170,7 @@ func diskUse(t testing.TB, dir string) (total int64) {
 // awaitCompaction waits until the first and last index of the Raft log satisfy rule. Compaction happens shortly after a snapshot.
 func (n *testNode) awaitCompaction(rule func(first, last uint64) bool) {
 	n.t.Helper()
-	log, err := n.host.node.GetLogReader(ShardID)
+	log, err := n.host.node.GetLogReader(membership.ShardID)
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/metadatalog"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/transport"
 )
 
 // Replacing a controller that has lost its disk.
@@ -23,7 +25,7 @@ import (
 
 const (
 	// replaceTimeout limits the leader's work so that it fits within the connection deadline of an exchange.
-	replaceTimeout = helloTimeout - time.Second
+	replaceTimeout = transport.HandshakeTimeout - time.Second
 	// replaceEvery is the delay between rounds of requests.
 	replaceEvery = 200 * time.Millisecond
 )
@@ -39,7 +41,7 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 	if err != nil {
 		return err
 	}
-	if h.file, err = readMembership(cfg.Dir, cfg.ClusterID, h.self); err != nil {
+	if h.file, err = membership.Read(cfg.Dir, cfg.ClusterID, h.self); err != nil {
 		return err
 	}
 	if h.file != nil {
@@ -67,37 +69,37 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 }
 
 // completeReplacement persists the membership in which this replica has replaced the lost one, and waits until the other voters have applied it.
-func (h *Host) completeReplacement(ctx context.Context, e exchange) error {
-	h.file = newMembership(h.cfg.ClusterID, h.self, e.members, e.origin)
+func (h *Host) completeReplacement(ctx context.Context, e membership.Exchange) error {
+	h.file = membership.NewFile(h.cfg.ClusterID, h.self, e.Members, e.Origin)
 	h.file.Join = true
 	if err := h.writeMembership(); err != nil {
 		return fmt.Errorf("raft: write the membership: %w", err)
 	}
-	h.publishMembers(e.members)
-	h.awaitApplied(ctx, e.members)
+	h.publishMembers(e.Members)
+	h.awaitApplied(ctx, e.Members)
 	return nil
 }
 
 // requestReplacement sends a replace request to each peer in turn, until one responds that this replica is a member.
-func (h *Host) requestReplacement(ctx context.Context) (exchange, error) {
+func (h *Host) requestReplacement(ctx context.Context) (membership.Exchange, error) {
 	var why error
 	for _, p := range h.cfg.Peers {
 		if p.NodeID == h.self.NodeID {
 			continue
 		}
-		e, err := h.net.sendExchange(ctx, p.NodeID, exchange{self: h.self, replace: true})
+		e, err := h.transport.Exchange(ctx, p.NodeID, membership.Exchange{Self: h.self, Replace: true})
 		switch {
-		case err == nil && e.settled && slices.Contains(e.members, h.self):
+		case err == nil && e.Settled && slices.Contains(e.Members, h.self):
 			return e, nil
 		case err == nil:
-			err = fmt.Errorf("node %d: %q", p.NodeID, e.why)
+			err = fmt.Errorf("node %d: %q", p.NodeID, e.Why)
 		}
 		why = errors.Join(why, err)
 	}
 	if why == nil {
 		why = errors.New("no other controller is configured")
 	}
-	return exchange{}, why
+	return membership.Exchange{}, why
 }
 
 // replace performs a replacement on the leader. Each step is conditional on the membership that was read, and replace returns immediately if nothing
@@ -144,7 +146,7 @@ func (h *Host) replace(ctx context.Context, by Replica) error {
 	if err := h.syncBeforeAddingVoter(); err != nil {
 		return err
 	}
-	if err := h.node.SyncRequestAddReplica(ctx, ShardID, uint64(by.ID()), by.address(), change); err != nil {
+	if err := h.node.SyncRequestAddReplica(ctx, membership.ShardID, uint64(by.ID()), by.Address(), change); err != nil {
 		return fmt.Errorf("add %v: %w", by, err)
 	}
 	h.publishMembers(append(slices.Clone(members), by))
@@ -154,12 +156,10 @@ func (h *Host) replace(ctx context.Context, by Replica) error {
 
 // removeLost removes a replica from the membership. It fails if the replica is running, which indicates an operator error.
 func (h *Host) removeLost(ctx context.Context, r Replica, change uint64) error {
-	conn, err := h.net.dial(ctx, r.NodeID, r.ID(), purposeMessages)
-	if err == nil {
-		conn.Close()
+	if h.transport.Probe(ctx, r) == nil {
 		return fmt.Errorf("%v is running and cannot be replaced", r)
 	}
-	if err := h.node.SyncRequestDeleteReplica(ctx, ShardID, uint64(r.ID()), change); err != nil {
+	if err := h.node.SyncRequestDeleteReplica(ctx, membership.ShardID, uint64(r.ID()), change); err != nil {
 		return fmt.Errorf("remove %v: %w", r, err)
 	}
 	return nil
@@ -182,7 +182,7 @@ func (h *Host) compactImported(ctx context.Context) error {
 	if h.file.OriginOffset == 0 {
 		return nil
 	}
-	log, err := h.node.GetLogReader(ShardID)
+	log, err := h.node.GetLogReader(membership.ShardID)
 	if err != nil {
 		return err
 	}
@@ -192,7 +192,7 @@ func (h *Host) compactImported(ctx context.Context) error {
 			return nil
 		}
 		once, cancel := context.WithTimeout(ctx, replaceTimeout)
-		_, err := h.node.SyncRequestSnapshot(once, ShardID, dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: 1})
+		_, err := h.node.SyncRequestSnapshot(once, membership.ShardID, dragonboat.SnapshotOption{OverrideCompactionOverhead: true, CompactionIndex: 1})
 		cancel()
 		if !clock.Sleep(ctx, replaceEvery) {
 			return fmt.Errorf("compact the raft log: %w", errors.Join(context.Cause(ctx), err))

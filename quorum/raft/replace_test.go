@@ -2,10 +2,12 @@ package raft
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // reformat gives a stopped controller a new, empty directory.
@@ -57,7 +59,7 @@ func TestReplace(t *testing.T) {
 			if err := Replace(ctx, lost.cfg, lost.store); err != nil {
 				t.Fatal(err)
 			}
-			if err := Replace(ctx, lost.cfg, lost.store); err == nil || !contains(err.Error(), "already") {
+			if err := Replace(ctx, lost.cfg, lost.store); err == nil || !strings.Contains(err.Error(), "already") {
 				t.Errorf("second replacement: got %v", err)
 			}
 			if err := lost.start(); err != nil {
@@ -125,7 +127,7 @@ func TestReplaceAfterAnImportUnderAnotherLeader(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the other controller did not become leader")
 		}
-		_ = leader.host.node.RequestLeaderTransfer(ShardID, uint64(next.host.id)) // fails while a transfer is in progress
+		_ = leader.host.node.RequestLeaderTransfer(membership.ShardID, uint64(next.host.id)) // fails while a transfer is in progress
 	}
 	if err := lost.start(); err != nil {
 		t.Fatal(err)
@@ -152,11 +154,11 @@ func TestReplaceRejected(t *testing.T) {
 	}
 	err := error(nil)
 	for _, within := range []time.Duration{1500 * time.Millisecond, 20 * time.Second} { // retry with a longer timeout on a busy machine
-		if err = try(within); err == nil || contains(err.Error(), "is running and cannot be replaced") {
+		if err = try(within); err == nil || strings.Contains(err.Error(), "is running and cannot be replaced") {
 			break
 		}
 	}
-	if err == nil || !contains(err.Error(), "is running and cannot be replaced") {
+	if err == nil || !strings.Contains(err.Error(), "is running and cannot be replaced") {
 		t.Errorf("replacing a running controller: got %v", err)
 	}
 	c.write(leader, claim, 1, 10)
@@ -170,22 +172,5 @@ func TestReplaceRejected(t *testing.T) {
 	}
 	if err := try(1500 * time.Millisecond); err == nil {
 		t.Error("a controller was replaced without a majority")
-	}
-}
-
-// The configured controller list may predate a replacement, so a settled peer's report of its own directory takes precedence.
-func TestSettledPeerOverridesConfiguredDirectory(t *testing.T) {
-	t.Parallel()
-	peers := []Peer{{NodeID: 1, DirectoryID: testDirectory(1)}, {NodeID: 2, DirectoryID: testDirectory(2)}}
-	one, replaced := Replica{1, testDirectory(1), 11}, Replica{2, testDirectory(9), 22}
-	a := newAgreement(one, peers, origin{})
-	a.recordResponse(peers[1], exchange{self: replaced, settled: true, members: []Replica{one, replaced}}, nil)
-	if s, err := a.settle(); s == nil || err != nil || len(s.members) != 2 {
-		t.Errorf("member: got %v, %v", s, err)
-	}
-	a = newAgreement(one, peers, origin{})
-	a.recordResponse(peers[1], exchange{self: replaced, settled: true, members: []Replica{{1, testDirectory(1), 10}, replaced}}, nil)
-	if s, err := a.settle(); s != nil || err == nil || !contains(err.Error(), "replace-controller") {
-		t.Errorf("non-member: got %v, %v", s, err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // A replica that was restored from a copy may have forgotten entries that it acknowledged. Its vote could then elect a
@@ -112,8 +113,17 @@ func (h *Host) caughtUp(ctx context.Context) bool {
 	if h.leads.now.Load().Leader == kafka.NoNode {
 		return false
 	}
-	done, _ := h.readIndex(ctx) // It fails only while the host closes.
-	return done
+	request, err := h.node.ReadIndex(membership.ShardID, proposeTimeout)
+	if err != nil {
+		return false // dragonboat is busy, not ready or closed
+	}
+	select {
+	case r := <-request.ResultC():
+		request.Release()
+		return r.Completed()
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // AwaitedVoters returns the voters that must be running before a replica that was restored from a copy can vote. The result is empty for any other

@@ -3,6 +3,7 @@ package raft
 import (
 	"bytes"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -165,7 +166,7 @@ func TestContradiction(t *testing.T) {
 	c.write(n, claim, 3, 100)
 	until(t, "the applied index is published", func() bool { return n.host.machine.applied.Load() == n.store.AppliedIndex() })
 	applied := n.store.AppliedIndex()
-	stored, err := n.host.divergence.log.Entries(applied, applied+1, maxMessageFrame)
+	stored, err := n.host.divergence.log.Entries(applied, applied+1, math.MaxUint64)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -199,9 +200,7 @@ func TestContradiction(t *testing.T) {
 func TestContradictionOfAnEmptyEntry(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, 1).nodes[0]
-	if err := n.host.ReadBarrier(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	until(t, "all committed entries are applied", func() bool { return n.host.caughtUp(t.Context()) })
 	_, last := n.host.divergence.log.GetRange()
 	n.stop()
 	n.mustStart()
@@ -246,13 +245,6 @@ func TestVoteGate(t *testing.T) {
 			t.Errorf("step %d: %v from node %d: got passes = %t", i, step.kind, step.from, got)
 		}
 	}
-}
-
-// hostOf returns a minimal host with the given voters. The host is the first voter.
-func hostOf(voters ...Replica) *Host {
-	h := &Host{self: voters[0]}
-	h.members.Store(&voters)
-	return h
 }
 
 func TestSingleVoterAnnouncesOnlySavedCommits(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/unstable"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -57,7 +59,7 @@ var errNoCopy = errors.New("this controller has not received a metadata snapshot
 
 // catchUp applies the Raft log entries that the store lacks.
 func (s *Stopped) catchUp(dir string, pending bool) error {
-	file, path, err := loadMembership(dir)
+	file, path, err := membership.Load(dir)
 	switch {
 	case err != nil:
 		return err
@@ -68,24 +70,24 @@ func (s *Stopped) catchUp(dir string, pending bool) error {
 	case file == nil || !file.Started:
 		return nil // the directory has only its initial contents
 	}
-	if err := file.check(path, file.ClusterID, Replica(file.Self)); err != nil {
+	if err := file.Check(path, file.ClusterID, Replica(file.Self)); err != nil {
 		return err
 	}
-	log, err := openStoppedLog(filepath.Join(dir, raftFiles), Replica(file.Self).ID())
+	log, err := unstable.OpenStoppedLog(filepath.Join(dir, raftFiles), Replica(file.Self).ID())
 	if err != nil {
 		return err
 	}
-	defer log.close()
-	known := log.state.Commit
+	defer log.Close()
+	known := log.State.Commit
 	if len(file.Members) == 1 || pending {
-		known = log.last
+		known = log.Last
 	}
 	applied := s.Store.AppliedIndex()
-	if applied < log.snapshot.OnDiskIndex || file.Join && applied == 0 && (file.OriginOffset > 0 || known == 0) {
+	if applied < log.Snapshot.OnDiskIndex || file.Join && applied == 0 && (file.OriginOffset > 0 || known == 0) {
 		return errNoCopy
 	}
 	// The store has everything up to the snapshot. Below that index, the Raft log may still contain entries that the quorum has overwritten.
-	applied = max(applied, log.snapshot.Index)
+	applied = max(applied, log.Snapshot.Index)
 	if known > applied {
 		if err := s.apply(dir, file, log, applied, known); err != nil {
 			return err
@@ -95,12 +97,12 @@ func (s *Stopped) catchUp(dir string, pending bool) error {
 }
 
 // checkPending sets Epoch, and returns an error if the Raft log has changes after the given index, up to which Store is complete.
-func (s *Stopped) checkPending(file *membership, log *stoppedLog, after uint64) error {
+func (s *Stopped) checkPending(file *membership.File, log *unstable.StoppedLog, after uint64) error {
 	state, err := storedState(s.Store, file.OriginBase)
 	if err != nil {
 		return err
 	}
-	s.Epoch = max(s.Store.LastEpoch(), state.Base+kafka.LeaderEpoch(log.state.Term))
+	s.Epoch = max(s.Store.LastEpoch(), state.Base+kafka.LeaderEpoch(log.State.Term))
 	changes, err := s.changes(log, after)
 	if err == nil && changes > 0 {
 		err = fmt.Errorf("%w (%d)", ErrPending, changes)
@@ -109,7 +111,7 @@ func (s *Stopped) checkPending(file *membership, log *stoppedLog, after uint64) 
 }
 
 // apply applies the commands with indexes in (after, last] to an in-memory overlay of the store.
-func (s *Stopped) apply(dir string, file *membership, log *stoppedLog, after, last uint64) error {
+func (s *Stopped) apply(dir string, file *membership.File, log *unstable.StoppedLog, after, last uint64) error {
 	store, err := metadatalog.Open(filepath.Join(dir, nodedir.StoreDir), metadatalog.Options{FS: vfs.Overlay(vfs.Default)})
 	if err != nil {
 		return err
@@ -121,12 +123,12 @@ func (s *Stopped) apply(dir string, file *membership, log *stoppedLog, after, la
 	return nil
 }
 
-func applyLog(store *metadatalog.Store, dir string, file *membership, log *stoppedLog, after, last uint64) error {
-	m, err := newMachine(store, dir, file.origin().Base)
+func applyLog(store *metadatalog.Store, dir string, file *membership.File, log *unstable.StoppedLog, after, last uint64) error {
+	m, err := newMachine(store, dir, file.Origin().Base)
 	if err != nil {
 		return err
 	}
-	for e, err := range log.entries(after+1, last) {
+	for e, err := range log.Entries(after+1, last) {
 		if err != nil {
 			return err
 		}
@@ -141,8 +143,8 @@ func applyLog(store *metadatalog.Store, dir string, file *membership, log *stopp
 }
 
 // changes counts the records in the Raft log after the given index that could still be appended to the store, excluding no-op records.
-func (s *Stopped) changes(log *stoppedLog, after uint64) (n int, err error) {
-	for e, err := range log.entries(after+1, log.last) {
+func (s *Stopped) changes(log *unstable.StoppedLog, after uint64) (n int, err error) {
+	for e, err := range log.Entries(after+1, log.Last) {
 		if err != nil {
 			return n, err
 		}

@@ -2,7 +2,6 @@ package raft
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"io/fs"
 	"os"
@@ -12,10 +11,13 @@ import (
 
 	"github.com/cockroachdb/pebble"
 	"github.com/lni/dragonboat/v4/raftpb"
+	dragonboatvfs "github.com/lni/vfs"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/unstable"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -207,33 +209,33 @@ func TestStoppedIgnoresOverwrittenEntries(t *testing.T) {
 	_, claim = c.write(leader, claim, 5, 100)
 	leader.stop()
 	dir := leader.killed(t)
-	log, err := openStoppedLog(filepath.Join(dir, raftFiles), leader.cfg.replica().ID())
+	log, err := unstable.OpenStoppedLog(filepath.Join(dir, raftFiles), leader.cfg.replica().ID())
 	if err != nil {
 		t.Fatal(err)
 	}
-	path, err := findLog(filepath.Join(dir, raftFiles))
-	if err := errors.Join(err, log.close()); err != nil {
+	if err := log.Close(); err != nil {
 		t.Fatal(err)
 	}
-	old := log.last + 1
+	old, id := log.Last+1, uint64(leader.cfg.replica().ID())
 	change := rules.Command{Kind: rules.Append, Epoch: claim.Epoch, Base: claim.End, Batches: data(claim.End, claim.Epoch, 100)}
-	entry := raftpb.Entry{Type: raftpb.EncodedEntry, Index: old, Term: log.state.Term, Cmd: change.Encode([]byte{0})}
-	log.state.Commit = old
-	db, err := pebble.Open(path, &pebble.Options{Logger: quiet{}})
+	entry := raftpb.Entry{Type: raftpb.EncodedEntry, Index: old, Term: log.State.Term, Cmd: change.Encode([]byte{0})}
+	log.State.Commit = old
+	cfg := leader.starting.Load().nodeConfig()
+	cfg.Expert.FS = dragonboatvfs.Default
+	db, err := unstable.LogDB(func() {}).Create(cfg, nil, []string{filepath.Dir(logDBOf(t, dir))}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for key, value := range map[string]interface{ Marshal() ([]byte, error) }{
-		string(log.key(keyEntry, old)):    &entry,
-		string(log.key(keyState)):         &log.state,
-		string(log.key(keySnapshot, old)): &raftpb.Snapshot{Index: old, OnDiskIndex: old, Term: log.state.Term + 1},
+	for _, update := range []raftpb.Update{
+		{EntriesToSave: []raftpb.Entry{entry}},
+		{State: log.State, Snapshot: raftpb.Snapshot{Index: old, OnDiskIndex: old, Term: log.State.Term + 1}},
 	} {
-		b, err := value.Marshal()
-		if err := errors.Join(err, db.Set([]byte(key), b, pebble.Sync)); err != nil {
+		update.ShardID, update.ReplicaID = membership.ShardID, id
+		if err := db.SaveRaftState([]raftpb.Update{update}, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := errors.Join(db.Set(log.key(keyLastIndex), binary.BigEndian.AppendUint64(nil, old), pebble.Sync), db.Close()); err != nil {
+	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
 	for _, pending := range []bool{false, true} {
@@ -259,9 +261,9 @@ func TestStoppedBeforeFirstSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	self := Replica{NodeID: 1, DirectoryID: kafka.DirectoryID{15: 200}}
-	file := newMembership("cluster", self, []Replica{self}, origin{})
+	file := membership.NewFile("cluster", self, []Replica{self}, membership.Origin{})
 	file.Join = true
-	if err := file.write(dir); err != nil {
+	if err := file.Write(dir); err != nil {
 		t.Fatal(err)
 	}
 	s, err := OpenStopped(dir, false)
@@ -271,5 +273,32 @@ func TestStoppedBeforeFirstSnapshot(t *testing.T) {
 	defer s.Close()
 	if !errors.Is(s.Doubt, errNoCopy) {
 		t.Errorf("doubt: %v", s.Doubt)
+	}
+}
+
+// logDBOf returns the path of the Raft log database in a metadata log directory.
+func logDBOf(t *testing.T, dir string) string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dir, raftFiles, "*", "*", "logdb-0"))
+	if err != nil || len(paths) != 1 {
+		t.Fatalf("got Raft logs %v, %v", paths, err)
+	}
+	return paths[0]
+}
+
+// A database without the expected keys must not be mistaken for a Raft log that has nothing to add to the store.
+func TestStoppedDoubtsUnknownKeyLayout(t *testing.T) {
+	t.Parallel()
+	n, claim := startCluster(t, 1).lead()
+	n.stop()
+	db, err := pebble.Open(logDBOf(t, n.cfg.Dir), &pebble.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(db.DeleteRange([]byte{0}, []byte{0xff}, nil), db.Set([]byte("state"), []byte("another layout"), nil), db.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if end, doubt := readStopped(t, n.cfg.Dir, false); end != claim.End || !errors.Is(doubt, pebble.ErrNotFound) {
+		t.Errorf("the log ends at %d, want %d; doubt: %v", end, claim.End, doubt)
 	}
 }

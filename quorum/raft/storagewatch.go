@@ -11,6 +11,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/quorum/raft/internal/unstable"
 )
 
 // Writes and fsyncs to an open file still succeed after the file has been deleted. Without this check, Raft would keep voting and acknowledging
@@ -29,7 +30,7 @@ type pinnedFile struct {
 
 // pinStorage opens the directories of the replica and one file that is never rewritten while it runs.
 func (h *Host) pinStorage() (pinned []pinnedFile) {
-	for _, path := range []string{h.cfg.Dir, filepath.Join(h.cfg.Dir, nodedir.StoreDir), h.cfg.raftDir(), filepath.Join(h.cfg.raftDir(), flagFile)} {
+	for _, path := range []string{h.cfg.Dir, filepath.Join(h.cfg.Dir, nodedir.StoreDir), h.cfg.raftDir(), filepath.Join(h.cfg.raftDir(), unstable.FlagFile)} {
 		file, err := os.Open(path)
 		if err != nil {
 			h.cfg.Logger.Debug("raft: not watching for deletion", "path", path, "error", err)

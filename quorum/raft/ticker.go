@@ -6,14 +6,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lni/dragonboat/v4/raftio"
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/internal/kafka"
 )
 
 // Raft measures elections, heartbeats and all other timeouts in ticks. Dragonboat delivers ticks continuously, even if nothing needs to be timed, and
-// each tick wakes several threads. At 100 ticks per second, an idle controller would use a few percent of a CPU core. Dragonboat's own ticks, called
+// each tick wakes several threads. At 100 ticks per second, an idle controller would use about twice the CPU time. Dragonboat's own ticks, called
 // beats here, are therefore configured to be one heartbeat interval apart. That is sufficient while all replicas are in contact, because each message
 // from the leader resets a follower's election timer.
 //
@@ -26,9 +25,6 @@ const maxBeat = 250 * time.Millisecond
 
 // perBeat returns the number of ticks that one beat represents: one heartbeat interval, capped at maxBeat.
 func (t Timing) perBeat() uint64 { return min(t.Heartbeat, max(1, uint64(maxBeat/t.RTT))) }
-
-// beat returns the interval between dragonboat's own ticks.
-func (t Timing) beat() time.Duration { return time.Duration(t.perBeat()) * t.RTT }
 
 // silenceThreshold returns how long peers may be silent before Raft receives the missing ticks. It is longer than the heartbeat interval and shorter
 // than any election timeout.
@@ -44,7 +40,7 @@ type contact struct {
 type tickState struct {
 	wakeup chan struct{} // capacity 1; makes the ticker reevaluate immediately
 
-	mu       sync.Mutex // suspended briefly, never during I/O
+	mu       sync.Mutex // held briefly, never during I/O
 	contacts map[ReplicaID]contact
 	until    time.Time // Raft receives ticks at the full rate until this time
 	// leaderLost is the term whose leader's process has exited. The ticker clears it.
@@ -257,10 +253,6 @@ func (p *pacer) silenceLeft(now time.Time, o tickInput) time.Duration {
 
 // runTicker delivers ticks to Raft until ctx is done.
 func (h *Host) runTicker(ctx context.Context) {
-	count, runs := beatsOf(h.node)
-	if !runs {
-		return
-	}
 	pace := pacer{Timing: h.cfg.Timing}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -274,18 +266,8 @@ func (h *Host) runTicker(ctx context.Context) {
 		now := time.Now()
 		ticks, rest := pace.next(now, h.sample(now))
 		if ticks > 0 {
-			tick := raftpb.Message{Type: raftpb.LocalTick, Hint: count.latest()}
-			h.deliver(slices.Repeat([]raftpb.Message{tick}, int(ticks)))
+			h.injector.Tick(ticks)
 		}
 		timer.Reset(rest)
 	}
-}
-
-// deliver passes messages to Raft as if this replica had sent them to itself.
-func (h *Host) deliver(messages []raftpb.Message) {
-	for i := range messages {
-		messages[i].ShardID, messages[i].From, messages[i].To = ShardID, uint64(h.id), uint64(h.id)
-	}
-	cfg := h.node.NodeHostConfig()
-	h.factory.created.messages(raftpb.MessageBatch{BinVer: raftio.TransportBinVersion, DeploymentId: cfg.GetDeploymentID(), Requests: messages})
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/unstable"
 )
 
 // pacedRaft simulates Raft's logical clock, which consists of dragonboat's beats and a pacer's ticks.
@@ -133,12 +135,16 @@ func TestTicksCarryTheNumberOfTheBeats(t *testing.T) {
 	hints := make(chan uint64, 1)
 	h := &Host{cfg: lone.cfg, node: lone.node, leads: newLeadership(lone.id, nil, &eligibility{})}
 	h.leads.now.Store(&Leadership{Leader: kafka.NoNode})
-	h.factory = &transportFactory{created: &transport{messages: func(b raftpb.MessageBatch) {
+	var err error
+	h.injector, err = unstable.NewInjector(lone.node, lone.id, func(b raftpb.MessageBatch) {
 		select {
 		case hints <- b.Requests[0].Hint:
 		default:
 		}
-	}}}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	ctx, stop := context.WithCancel(t.Context())
 	h.wait.Go(func() { h.runTicker(ctx) })
 	hint := <-hints
@@ -153,7 +159,7 @@ func TestTicksCarryTheNumberOfTheBeats(t *testing.T) {
 func beatOfRequests(t *testing.T, h *Host) uint64 {
 	t.Helper()
 	const beats = 100
-	request, err := h.node.ReadIndex(ShardID, beats*h.cfg.Timing.beat())
+	request, err := h.node.ReadIndex(membership.ShardID, beats*h.cfg.Timing.beat())
 	if err != nil {
 		return 0
 	}
@@ -305,7 +311,7 @@ func TestFastFailoverAfterLeaderExit(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatal("the controller did not become leader after TimeoutNow")
 		}
-		first.deliver([]raftpb.Message{{Type: raftpb.TimeoutNow}})
+		first.injector.Campaign()
 	}
 	n, claim := c.lead()
 	c.write(n, claim, 3, 100)
@@ -332,3 +338,6 @@ func TestFastFailoverAfterLeaderExit(t *testing.T) {
 	<-ended
 	c.write(next, claim, 3, 100)
 }
+
+// beat returns the interval between dragonboat's own ticks.
+func (t Timing) beat() time.Duration { return time.Duration(t.perBeat()) * t.RTT }

@@ -1,0 +1,82 @@
+package raft
+
+import (
+	"slices"
+	"time"
+
+	"github.com/lni/dragonboat/v4/raftpb"
+
+	"kvorum/quorum/raft/internal/membership"
+)
+
+// handler implements transport.Handler for a Host. All traffic between this replica and its peers passes through it.
+type handler struct{ h *Host }
+
+func (x handler) Exchange(request membership.Exchange) membership.Exchange {
+	return x.h.handleExchange(request)
+}
+
+func (x handler) IsRemoved(peer ReplicaID) bool      { return x.h.wasRemoved(peer) }
+func (x handler) RemovalReported()                   { wake(x.h.removal) }
+func (x handler) Disconnected(peer ReplicaID)        { x.h.lost(peer) }
+func (x handler) Withdrawn() bool                    { return x.h.elig.lost.Load() }
+func (x handler) Outgoing(messages []raftpb.Message) { x.h.limitCommits(messages) }
+
+func (x handler) MaySend(m *raftpb.Message, now time.Time) bool {
+	return x.h.elig.maySend(m.Type, now) && x.h.elig.gate.Load().passes(m)
+}
+
+func (x handler) Incoming(sender ReplicaID, batch raftpb.MessageBatch, now time.Time) raftpb.MessageBatch {
+	h := x.h
+	if !h.checkDivergence(batch.Requests) {
+		return raftpb.MessageBatch{}
+	}
+	h.leads.recordHeartbeats(batch.Requests)
+	h.leads.tickState.recordMessages(sender, batch.Requests, now)
+	gate := h.elig.gate.Load()
+	batch.Requests = slices.DeleteFunc(batch.Requests, func(m raftpb.Message) bool { return !h.elig.mayReceive(m.Type) || !gate.passes(&m) })
+	h.queueTimeoutNow(batch)
+	return batch
+}
+
+// handleExchange responds to an exchange from another controller. It is safe for concurrent use.
+func (h *Host) handleExchange(request membership.Exchange) membership.Exchange {
+	if h.members.Load() == nil {
+		return h.boot.Load().LocalView()
+	}
+	e := membership.Exchange{Self: h.self, Settled: true, Members: *h.members.Load(), Origin: h.file.Origin()}
+	if request.Observe {
+		h.addresses.SetAdvertised(request.Self.NodeID, request.Why)
+		if e.Why = h.leaderRedirect(request.Self); e.Why != "" {
+			e.Observe = true
+			return e
+		}
+	}
+	if request.Replace || request.Observe {
+		e.Why = h.handleMemberRequest(request)
+	}
+	return e
+}
+
+// memberHandlers are the membership changes that the leader performs at another controller's request.
+type memberHandlers struct{ replace, observe func(Replica) error }
+
+// handleMemberRequest performs a replace or observe request. It returns the reason if the request fails.
+func (h *Host) handleMemberRequest(request membership.Exchange) (why string) {
+	do := h.handlers.Load()
+	if do == nil {
+		return "this controller is starting or stopping"
+	}
+	if request.Observe {
+		if err := do.observe(request.Self); err != nil {
+			h.cfg.Logger.Debug("raft: rejected a request to join as an observer", "controller", request.Self.String(), "error", err)
+			return err.Error()
+		}
+		return ""
+	}
+	if err := do.replace(request.Self); err != nil {
+		h.cfg.Logger.Warn("raft: failed to replace a controller", "by", request.Self.String(), "error", err)
+		return err.Error()
+	}
+	return ""
+}

@@ -1,0 +1,105 @@
+package unstable
+
+import (
+	"os"
+	"path/filepath"
+	_ "unsafe" // go:linkname
+
+	pebblevfs "github.com/cockroachdb/pebble/vfs"
+	"github.com/lni/dragonboat/v4/config"
+	"github.com/lni/dragonboat/v4/raftio"
+	dragonboatvfs "github.com/lni/vfs"
+
+	"kvorum/internal/vfs"
+)
+
+// LogDB returns a factory for dragonboat's standard Raft log database whose writes block while the disk is full. wait is called as in
+// vfs.RetryNoSpace. Check must have succeeded.
+//
+// The public way to wrap the file system is ExpertConfig.FS, which must be an ErrorFS. That puts dragonboat in a test mode in which it discards the
+// panics of its Raft goroutine, so a failed fsync would leave the controller hanging instead of stopping it. The factory passes the ErrorFS to the
+// database alone.
+func LogDB(wait func()) config.LogDBFactory { return logDBFactory{wait} }
+
+// The linker checks the name of this function, and TestSourceMatchesAssumptions checks its signature.
+//
+//go:linkname newDefaultLogDB github.com/lni/dragonboat/v4/internal/logdb.NewDefaultLogDB
+func newDefaultLogDB(cfg config.NodeHostConfig, callback config.LogDBCallback, dirs, walDirs []string) (raftio.ILogDB, error)
+
+type logDBFactory struct{ wait func() }
+
+// Name returns the name of dragonboat's default factory, which is recorded in the directory.
+func (logDBFactory) Name() string { return "sharded-pebble" }
+
+func (f logDBFactory) Create(cfg config.NodeHostConfig, callback config.LogDBCallback, dirs, walDirs []string) (raftio.ILogDB, error) {
+	memtable := int(cfg.Expert.LogDB.KVWriteBufferSize)
+	cfg.Expert.FS = dragonboatvfs.Wrap(retryFS{FS: cfg.Expert.FS, wait: f.wait, walSize: memtable + memtable/10}, noFaults{})
+	return newDefaultLogDB(cfg, callback, dirs, walDirs)
+}
+
+// noFaults disables the fault injection of an ErrorFS.
+type noFaults struct{}
+
+func (noFaults) MaybeError(dragonboatvfs.Op) error { return nil }
+
+// retryFS is vfs.WithNoSpaceRetry for dragonboat's file system interface.
+type retryFS struct {
+	dragonboatvfs.FS
+	wait    func()
+	walSize int // the number of bytes that Pebble would preallocate for a WAL file
+}
+
+func (r retryFS) Create(name string) (dragonboatvfs.File, error) {
+	return r.open(name, func() (dragonboatvfs.File, error) { return r.FS.Create(name) })
+}
+
+func (r retryFS) ReuseForWrite(from, to string) (dragonboatvfs.File, error) {
+	return r.open(to, func() (dragonboatvfs.File, error) { return r.FS.ReuseForWrite(from, to) })
+}
+
+func (r retryFS) Link(from, to string) error {
+	return vfs.RetryNoSpace(r.wait, func() error { return r.FS.Link(from, to) })
+}
+
+func (r retryFS) Rename(from, to string) error {
+	return vfs.RetryNoSpace(r.wait, func() error { return r.FS.Rename(from, to) })
+}
+
+func (r retryFS) MkdirAll(dir string, mode os.FileMode) error {
+	return vfs.RetryNoSpace(r.wait, func() error { return r.FS.MkdirAll(dir, mode) })
+}
+
+func (r retryFS) open(name string, open func() (dragonboatvfs.File, error)) (f dragonboatvfs.File, err error) {
+	err = vfs.RetryNoSpace(r.wait, func() (err error) {
+		f, err = open()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	file := retryFile{File: f, writer: f, wait: r.wait}
+	if filepath.Ext(name) == ".log" {
+		// An ErrorFS hides the file descriptor, which Pebble needs to preallocate its WAL and to use fdatasync. Both reduce the commit latency.
+		file.writer = pebblevfs.NewSyncingFile(f, pebblevfs.SyncingFileOptions{PreallocateSize: r.walSize})
+	}
+	return file, nil
+}
+
+type retryFile struct {
+	dragonboatvfs.File
+	writer pebblevfs.File // File, or an unbuffered wrapper around it
+	wait   func()
+}
+
+// Write writes b. After a partial write to a full disk, it resumes with the remaining bytes.
+func (f retryFile) Write(b []byte) (n int, err error) {
+	err = vfs.RetryNoSpace(f.wait, func() error {
+		written, err := f.writer.Write(b[n:])
+		n += written
+		return err
+	})
+	return n, err
+}
+
+// Sync is never retried, because the data that it failed to write may be lost.
+func (f retryFile) Sync() error { return f.writer.Sync() }
