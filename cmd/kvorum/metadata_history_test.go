@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
@@ -49,17 +50,17 @@ func TestMetadataHistory(t *testing.T) {
 	// With snapshots present, a backup through the broker has to fetch one.
 	do("quorum", "backup", filepath.Join(t.TempDir(), "backup"), "-b", broker)
 	compared := 0
-	err := admin.Access{Brokers: []string{at}, Timeout: time.Minute}.History(t.Context(), func(m *admin.Metadata) error {
+	err := admin.Access{Brokers: []string{at}, Timeout: time.Minute}.History(t.Context(), func(m *metadata.Log) error {
 		for _, path := range saved() {
 			var end int64
 			if _, err := fmt.Sscanf(filepath.Base(path), "%d-", &end); err != nil {
 				return err
 			}
-			file, err := admin.OpenMetadata(path)
+			file, err := metadata.Open(path)
 			if err != nil {
 				return err
 			}
-			published, err := file.StateAt(admin.EndOfLog)
+			published, err := file.StateAt(metadata.EndOfLog)
 			if err != nil {
 				return err
 			}
@@ -67,7 +68,7 @@ func TestMetadataHistory(t *testing.T) {
 			if err != nil {
 				return fmt.Errorf("the state at %d: %w", end-1, err)
 			}
-			if err := admin.Diff(state, published, "/", func(d admin.Difference) error { return fmt.Errorf("at %d: %+v", end-1, d) }); err != nil {
+			if err := metadata.Diff(state, published, "/", func(d metadata.Difference) error { return fmt.Errorf("at %d: %+v", end-1, d) }); err != nil {
 				return err
 			}
 			compared++
@@ -81,7 +82,7 @@ func TestMetadataHistory(t *testing.T) {
 		t.Fatalf("compared %d states: %v", compared, err)
 	}
 
-	var changes []admin.Change
+	var changes []metadata.Change
 	if err := json.Unmarshal([]byte(do("metadata", "blame", "/topics/topic-1", "--bootstrap-controller", at, "-o", "json")), &changes); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -17,17 +17,17 @@ import (
 // metadata.
 func TestRestore(t *testing.T) {
 	const checkpoint = "00000000000000000267-0000000001.checkpoint"
-	m, err := admin.OpenMetadata(filepath.Join("../../metadatalog/image/testdata/golden/4.3.1-main", checkpoint))
+	m, err := metadata.Open(filepath.Join("../../metadatalog/image/testdata/golden/4.3.1-main", checkpoint))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close() // opened read-only
-	state, err := m.StateAt(admin.EndOfLog)
+	state, err := m.StateAt(metadata.EndOfLog)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := (&admin.Backup{ClusterID: clitest.ClusterID}).Write(dir, state); err != nil {
+	if err := (&metadata.Backup{ClusterID: clitest.ClusterID}).Write(dir, state); err != nil {
 		t.Fatal(err)
 	}
 	broker := kvorumtest.Start(t)
@@ -80,7 +80,7 @@ func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
 	t.Setenv("PASSWORD", "secret")
 	done(t, "user", "create", "alice", "--password=env:PASSWORD", "-b", broker)
 	done(t, "quorum", "backup", after, "-b", broker)
-	b, state, err := admin.ReadBackup(after)
+	b, state, err := metadata.ReadBackup(after)
 	if err != nil {
 		t.Fatal(err)
 	}

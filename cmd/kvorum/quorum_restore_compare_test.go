@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/metadatalog/image"
@@ -14,17 +15,17 @@ import (
 
 // TestRestoreReportsChangedResources checks that a resource is reported as the same only while it matches the backup.
 func TestRestoreReportsChangedResources(t *testing.T) {
-	m, err := admin.OpenMetadata("../../metadatalog/image/testdata/golden/4.3.1-main/00000000000000000267-0000000001.checkpoint")
+	m, err := metadata.Open("../../metadatalog/image/testdata/golden/4.3.1-main/00000000000000000267-0000000001.checkpoint")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close() // opened read-only
-	backup, err := m.StateAt(admin.EndOfLog)
+	backup, err := m.StateAt(metadata.EndOfLog)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	if err := (&admin.Backup{ClusterID: clitest.ClusterID}).Write(dir, backup); err != nil {
+	if err := (&metadata.Backup{ClusterID: clitest.ClusterID}).Write(dir, backup); err != nil {
 		t.Fatal(err)
 	}
 	// The cluster has one topic of the backup, with the same partitions and configs but another replication factor.

@@ -24,7 +24,7 @@ import (
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -224,12 +224,12 @@ func (p *leakCheck) token(broker string, o ...kgo.Opt) {
 // addStoredCredentials adds the stored SCRAM credentials to the secrets, because further credentials can be derived from them.
 func (p *leakCheck) addStoredCredentials(data string) {
 	p.t.Helper()
-	m, err := admin.OpenMetadata(data)
+	m, err := metadata.Open(data)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	defer m.Close()
-	state, err := m.StateAt(admin.EndOfLog)
+	state, err := m.StateAt(metadata.EndOfLog)
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -40,18 +40,18 @@ func ReadSettings(path string, overrides []string) (s Settings, err error) {
 		}
 		s.Overrides = s.Overrides.With(config.Properties{property})
 	}
-	variables, unread := withStores(os.Environ(), secretsDir)
-	var mistakes error
-	s.Environment, mistakes = config.ReadEnvironment(variables)
-	wrong := errors.Join(mistakes, unread)
+	variables, storesErr := withStores(os.Environ(), secretsDir)
+	var envErr error
+	s.Environment, envErr = config.ReadEnvironment(variables)
+	invalid := errors.Join(envErr, storesErr)
 	if s.File = path; path == "" {
-		s.File = imageFile("/", wrong == nil && !identified(s.Environment.Properties) && !identified(s.Overrides))
+		s.File = imageFile("/", invalid == nil && !identified(s.Environment.Properties) && !identified(s.Overrides))
 	}
-	if s.File == "" && wrong != nil {
-		return s, wrong
+	if s.File == "" && invalid != nil {
+		return s, invalid
 	}
-	s.Environment.IgnoreErrors(mistakes)
-	s.Environment.IgnoreErrors(unread)
+	s.Environment.IgnoreErrors(envErr)
+	s.Environment.IgnoreErrors(storesErr)
 	if s.File == "" && len(s.Environment.Properties) == 0 && len(s.Overrides) == 0 {
 		return s, exit.UsageError("no node configuration found: specify server.properties with --config, or set environment variables such " +
 			"as KAFKA_NODE_ID; `kvorum " +

@@ -150,7 +150,7 @@ func (f *BrokerFlags) Access(cmd *cobra.Command) (admin.Access, error) {
 		return admin.Access{}, err
 	}
 	access := admin.Access{Brokers: strings.Split(cmp.Or(a.Brokers, DefaultBrokers), ","), Timeout: a.timeout}
-	if access.Security, err = a.Security.over(cmd, properties, file); err == nil && f.Registry != nil {
+	if access.Security, err = a.Security.fromProperties(cmd, properties, file); err == nil && f.Registry != nil {
 		access.Schemas, err = registry(*f.Registry, properties)
 	}
 	return access, err
@@ -241,8 +241,8 @@ func CompletionAccess(cmd *cobra.Command) (admin.Access, error) {
 			f.Brokers = given
 		}
 	}
-	settled, err := f.Resolve(cmd)
-	if err == nil && settled.Security["user"] != "" && settled.Security["pass"] == "" {
+	options, err := f.Resolve(cmd)
+	if err == nil && options.Security["user"] != "" && options.Security["pass"] == "" {
 		err = errors.New("cannot prompt for a password during completion")
 	}
 	if err != nil {

@@ -58,18 +58,18 @@ func (f *ControllerFlags) Access(cmd *cobra.Command) (admin.Access, error) {
 	if cmd.Flags().Changed(AsNodeFlag) {
 		return f.localNodeAccess(cmd, localControllerListener)
 	}
-	w, err := f.Routes(cmd, "")
-	return w.Controllers, err
+	r, err := f.Routes(cmd, "")
+	return r.Controllers, err
 }
 
 // RoutesFor is like Routes, for a command that sends requests with the API key and may use FallbackControllers. Commands that change the quorum must not
 // use it.
 func (f *ControllerFlags) RoutesFor(cmd *cobra.Command, key protocol.Key, controllerConfig string) (Routes, error) {
-	w, err := f.Routes(cmd, controllerConfig)
-	if err != nil || !w.brokersOnlyProfile {
-		return w, err
+	r, err := f.Routes(cmd, controllerConfig)
+	if err != nil || !r.brokersOnlyProfile {
+		return r, err
 	}
-	controllers, clusterID, declined := w.Controllers.Fallback(cmd.Context(), key, FallbackControllers)
+	controllers, clusterID, declined := r.Controllers.Fallback(cmd.Context(), key, FallbackControllers)
 	switch {
 	case declined != nil:
 		output.Fprintln(cmd.ErrOrStderr(), "kvorum:", output.Preformatted(advice.Message(declined)))
@@ -77,8 +77,8 @@ func (f *ControllerFlags) RoutesFor(cmd *cobra.Command, key protocol.Key, contro
 		output.Fprintf(cmd.ErrOrStderr(), "kvorum: the controllers cannot be reached through the brokers; using the controller at %s (cluster %s)\n",
 			strings.Join(controllers.Brokers, ","), clusterID)
 	}
-	w.Controllers = controllers
-	return w, nil
+	r.Controllers = controllers
+	return r, nil
 }
 
 // Routes describes how to reach the controllers and brokers of one cluster.
@@ -96,35 +96,35 @@ type Routes struct {
 // Routes resolves how to reach the nodes of a cluster. It uses the addresses from --bootstrap-controller, --config or --brokers, or else the profile's
 // controllers, or else the profile's brokers. As with brokers, a profile's credentials apply only to its own nodes. Credentials from flags apply to
 // all nodes, unless the controllers have their own properties file.
-func (f *ControllerFlags) Routes(cmd *cobra.Command, controllerConfig string) (w Routes, err error) {
+func (f *ControllerFlags) Routes(cmd *cobra.Command, controllerConfig string) (r Routes, err error) {
 	a, err := f.Resolve(cmd)
 	if err == nil {
 		err = CheckCommandConfig(cmd, f.CommandConfig)
 	}
 	if err != nil {
-		return w, err
+		return r, err
 	}
 	var p profiles.Profile
 	brokers, named := cmp.Or(f.Brokers, a.Brokers), cmd.Flags().Changed("bootstrap-controller")
 	onNode := cmd.Flags().Changed("config")
 	if !named && !onNode && brokers == "" || a.Profile != "" {
 		if p, err = profiles.Load(a.Profile); err != nil {
-			return w, err
+			return r, err
 		}
 	}
-	w.Controllers = admin.Access{Brokers: strings.Split(f.Bootstrap, ","), Timeout: a.timeout}
+	r.Controllers = admin.Access{Brokers: strings.Split(f.Bootstrap, ","), Timeout: a.timeout}
 	toControllers, toBrokers := cmp.Or(f.CommandConfig, p.ControllerConfig), cmp.Or(f.CommandConfig, p.CommandConfig)
 	if controllerConfig != "" {
-		w.Controllers.Security, err = SecurityOptions{}.Settings(cmd, controllerConfig)
+		r.Controllers.Security, err = SecurityOptions{}.Settings(cmd, controllerConfig)
 	} else {
-		w.Controllers.Security, err = a.Security.Settings(cmd, toControllers)
+		r.Controllers.Security, err = a.Security.Settings(cmd, toControllers)
 	}
 	if err != nil {
-		return w, err
+		return r, err
 	}
-	shared := w.Controllers.Security
-	w.Bootstrap = cmp.Or(brokers, strings.Join(p.Brokers, ","))
-	w.BrokerSecurity = sync.OnceValues(func() (*login.Settings, error) { // prompts for a password only once
+	shared := r.Controllers.Security
+	r.Bootstrap = cmp.Or(brokers, strings.Join(p.Brokers, ","))
+	r.BrokerSecurity = sync.OnceValues(func() (*login.Settings, error) { // prompts for a password only once
 		if controllerConfig == "" && toBrokers == toControllers {
 			return shared, nil
 		}
@@ -132,30 +132,30 @@ func (f *ControllerFlags) Routes(cmd *cobra.Command, controllerConfig string) (w
 	})
 	switch {
 	case onNode:
-		err = f.asNode(&w.Controllers, named, controllerConfig+toControllers != "" || len(a.Security) > 0)
+		err = f.asNode(&r.Controllers, named, controllerConfig+toControllers != "" || len(a.Security) > 0)
 	case named:
 	case brokers != "":
-		err = w.throughBrokers(strings.Split(brokers, ","), p.Controllers)
+		err = r.throughBrokers(strings.Split(brokers, ","), p.Controllers)
 	case len(p.Controllers) > 0:
-		w.Controllers.Brokers = p.Controllers
+		r.Controllers.Brokers = p.Controllers
 		// Without settings of their own, the controllers either accept plaintext or are secured like the brokers.
-		if controllerConfig+toControllers == "" && toBrokers != "" && w.Controllers.RejectsClient(cmd.Context()) {
-			w.Controllers.Security, err = w.BrokerSecurity()
+		if controllerConfig+toControllers == "" && toBrokers != "" && r.Controllers.RejectsClient(cmd.Context()) {
+			r.Controllers.Security, err = r.BrokerSecurity()
 		}
 	case len(p.Brokers) > 0:
-		w.brokersOnlyProfile = true
-		err = w.throughBrokers(p.Brokers, nil)
+		r.brokersOnlyProfile = true
+		err = r.throughBrokers(p.Brokers, nil)
 	}
-	return w, err
+	return r, err
 }
 
 // throughBrokers routes the requests for the controllers through brokers. The addresses in fallback are used if the
 // brokers know no controllers, as during a migration from ZooKeeper.
-func (w *Routes) throughBrokers(brokers, fallback []string) error {
-	security, err := w.BrokerSecurity()
-	w.Controllers = admin.Access{
-		Brokers: brokers, Timeout: w.Controllers.Timeout, Security: security,
-		ThroughBrokers: true, Controllers: fallback, ControllerSecurity: w.Controllers.Security,
+func (r *Routes) throughBrokers(brokers, fallback []string) error {
+	security, err := r.BrokerSecurity()
+	r.Controllers = admin.Access{
+		Brokers: brokers, Timeout: r.Controllers.Timeout, Security: security,
+		ThroughBrokers: true, Controllers: fallback, ControllerSecurity: r.Controllers.Security,
 	}
 	return err
 }

@@ -29,11 +29,11 @@ func (o SecurityOptions) Settings(cmd *cobra.Command, file string) (*login.Setti
 	if err != nil {
 		return nil, err
 	}
-	return o.over(cmd, properties, file)
+	return o.fromProperties(cmd, properties, file)
 }
 
-// over is like Settings, for properties that have already been read from file.
-func (o SecurityOptions) over(cmd *cobra.Command, properties map[string]string, file string) (*login.Settings, error) {
+// fromProperties is like Settings, for properties that have already been read from file.
+func (o SecurityOptions) fromProperties(cmd *cobra.Command, properties map[string]string, file string) (*login.Settings, error) {
 	if len(o) == 0 {
 		return Security(properties, file)
 	}
@@ -41,7 +41,7 @@ func (o SecurityOptions) over(cmd *cobra.Command, properties map[string]string, 
 	if merged == nil {
 		merged = map[string]string{}
 	}
-	if err := o.into(cmd, merged); err != nil {
+	if err := o.applyTo(cmd, merged); err != nil {
 		return nil, err
 	}
 	return Security(merged, "-X")
@@ -60,8 +60,8 @@ func Security(properties map[string]string, from string) (*login.Settings, error
 	return settings, nil
 }
 
-// into writes the options to p as Apache Kafka client properties.
-func (o SecurityOptions) into(cmd *cobra.Command, p map[string]string) error {
+// applyTo writes the options to p as Apache Kafka client properties.
+func (o SecurityOptions) applyTo(cmd *cobra.Command, p map[string]string) error {
 	protocol, err := login.Protocol(p)
 	if err != nil {
 		return err // falling back to another protocol could be less secure

@@ -42,7 +42,7 @@ func TestSecurityOptions(t *testing.T) {
 		cmd := &cobra.Command{}
 		new(BrokerFlags).Add(cmd)
 		cmd.SetErr(&output)
-		err := o.into(cmd, p)
+		err := o.applyTo(cmd, p)
 		_, secret, _ := strings.Cut(strings.TrimSuffix(p["sasl.jaas.config"], ";"), " password=")
 		got := strings.TrimSpace(p["security.protocol"] + " " + p["sasl.mechanism"])
 		if secret != "" {

@@ -10,19 +10,19 @@ import (
 )
 
 // Count formats a number with its noun, such as "1 partition" or "2 partitions".
-func Count(n int, thing string) string {
+func Count(n int, noun string) string {
 	if n != 1 {
-		thing += "s"
+		noun += "s"
 	}
-	return Decimal(int64(n)) + " " + thing
+	return Decimal(int64(n)) + " " + noun
 }
 
 // CountWithVerb is like Count with a verb, such as "1 partition is" or "2 partitions are".
-func CountWithVerb(n int, thing string) string {
+func CountWithVerb(n int, noun string) string {
 	if n == 1 {
-		return Count(n, thing) + " is"
+		return Count(n, noun) + " is"
 	}
-	return Count(n, thing) + " are"
+	return Count(n, noun) + " are"
 }
 
 // Decimal formats n in base 10.

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/printable"
 )
@@ -55,10 +54,10 @@ func (o *Printer) Print(cmd *cobra.Command, value any, rows [][]string) error {
 	return o.Check()
 }
 
-// PrintOr is like Print, but prints the message nothing instead of an empty table.
-func (o *Printer) PrintOr(cmd *cobra.Command, nothing string, value any, rows [][]string) error {
+// PrintOr is like Print, but prints the message empty if the table has no rows.
+func (o *Printer) PrintOr(cmd *cobra.Command, empty string, value any, rows [][]string) error {
 	if o.IsTable() && len(rows) < 2 {
-		_, err := Fprintln(cmd.OutOrStdout(), nothing)
+		_, err := Fprintln(cmd.OutOrStdout(), empty)
 		return err
 	}
 	return o.Print(cmd, value, rows)
@@ -153,20 +152,4 @@ func (o *Printer) Check() error {
 		return nil
 	}
 	return exit.UsageError(fmt.Sprintf("invalid --output %q: must be table, json or yaml", o.Format))
-}
-
-// PrintLeaf writes one value as a line of text, a JSON line or a YAML list item.
-func (o *Printer) PrintLeaf(w io.Writer, path, value string) error {
-	var err error
-	switch o.Format {
-	case "table":
-		_, err = Fprintf(w, "%s = %s\n", path, value)
-	case "json":
-		_, err = Fprintf(w, "{\"path\":%s,\"value\":%s}\n", admin.JSONText(path), admin.JSONText(value))
-	case "yaml":
-		_, err = Fprintf(w, "- path: %s\n  value: %s\n", admin.JSONText(path), admin.JSONText(value))
-	default:
-		err = o.Check()
-	}
-	return err
 }

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -27,7 +27,7 @@ func TestEscapedJSONAndYAMLDecodeToTheSameValue(t *testing.T) {
 		if err != nil || !maps.Equal(fromJSON, want) || !maps.Equal(fromYAML, want) {
 			t.Errorf("%q: decoded %q and %q: %v", name, fromJSON, fromYAML, err)
 		}
-		clitest.CheckEscaped(t, "an encoder", asJSON.String()+asYAML.String()+admin.JSONText(name))
+		clitest.CheckEscaped(t, "an encoder", asJSON.String()+asYAML.String()+metadata.JSONText(name))
 	}
 }
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/cmd/kvorum/internal/cli"
-	"kvorum/cmd/kvorum/internal/cmd/storage"
+	storagecmd "kvorum/cmd/kvorum/internal/cmd/storage"
 	"kvorum/cmd/kvorum/internal/cmd/version"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
@@ -147,11 +147,11 @@ func (f *devFlags) format(cfg *config.Node) error {
 	if err != nil {
 		return err
 	}
-	format := &admin.Format{
+	format := &storage.Format{
 		ClusterID: id.String(), NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, Controller: true,
 		Voters: []nodedir.Voter{{ID: cfg.ID, Host: loopback, Port: f.controllerPort, Listener: cfg.Listeners[0].Name}},
 	}
-	if format.Bootstrap, err = storage.BootstrapRecords(f.release, false); err != nil {
+	if format.Bootstrap, err = storagecmd.BootstrapRecords(f.release, false); err != nil {
 		return err
 	}
 	_, err = format.Run()

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
-	"kvorum/admin"
-	"kvorum/cmd/kvorum/internal/cmd/storage"
+	"kvorum/admin/storage"
+	storagecmd "kvorum/cmd/kvorum/internal/cmd/storage"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/config"
 	"kvorum/metadatalog/nodedir"
@@ -20,9 +20,9 @@ import (
 // imageClusterID is the default CLUSTER_ID of both the Apache Kafka and the kvorum container image.
 const imageClusterID = "5L6g3nShT-eMCtK--X86sw"
 
-// formatFirst formats the directories of a new node for the cluster in CLUSTER_ID. It also completes the formatting if the first start was
+// formatOnFirstStart formats the directories of a new node for the cluster in CLUSTER_ID. It also completes the formatting if the first start was
 // interrupted.
-func formatFirst(s *configfile.Settings, logger *slog.Logger) error {
+func formatOnFirstStart(s *configfile.Settings, logger *slog.Logger) error {
 	fresh, err := unformattedDirs(s, logger)
 	if err != nil || len(fresh) == 0 {
 		return err
@@ -84,21 +84,21 @@ func unformattedDirs(s *configfile.Settings, logger *slog.Logger) (fresh []strin
 func formatDirs(s *configfile.Settings, fresh []string, logger *slog.Logger) error {
 	cfg, clusterID := s.Node, s.Environment.ClusterID
 	for _, dir := range fresh {
-		if place := notMounted(dir); place != "" {
+		if mount := notMounted(dir); mount != "" {
 			return fmt.Errorf("%s is not formatted, and the mount point %s in /etc/fstab is not mounted: mount it, or run `kvorum storage format` to use the "+
-				"underlying file system", dir, place)
+				"underlying file system", dir, mount)
 		}
 	}
-	format := &admin.Format{
+	format := &storage.Format{
 		ClusterID: clusterID, NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, Controller: cfg.Controller,
 		IgnoreFormatted: true,
 	}
 	if cfg.Controller {
 		var err error
-		if format.Bootstrap, err = storage.BootstrapRecords("", cfg.Migration != nil); err != nil {
+		if format.Bootstrap, err = storagecmd.BootstrapRecords("", cfg.Migration != nil); err != nil {
 			return err
 		}
-		if format.Voters, err = storage.InitialVoters(cfg, clusterID); err != nil {
+		if format.Voters, err = storagecmd.InitialVoters(cfg, clusterID); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ func TestFirstStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.File = "" // as if the node were configured only by variables
-		return formatFirst(&s, discard())
+		return formatOnFirstStart(&s, discard())
 	}
 	file, dir := clitest.ControllerConfig(t)
 	if err := first(t, file, ""); err == nil || !strings.Contains(err.Error(), "or set CLUSTER_ID") {
@@ -65,7 +65,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return formatFirst(&s, discard())
+		return formatOnFirstStart(&s, discard())
 	}
 	clitest.WriteFile(t, base+"/b", "a file in the way")
 	if err := start(); err == nil || !strings.Contains(err.Error(), base+"/b") {
@@ -117,7 +117,7 @@ func TestUnrelatedVariablesWithAConfigFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Environment.ClusterID = clitest.ClusterID
-	if err := formatFirst(&s, discard()); err != nil {
+	if err := formatOnFirstStart(&s, discard()); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("CLUSTER_ID", "production-7")
@@ -129,7 +129,7 @@ func TestUnrelatedVariablesWithAConfigFile(t *testing.T) {
 	var log strings.Builder
 	logger := slog.New(slog.NewTextHandler(&log, nil))
 	logSettings(&s, logger)
-	if err := formatFirst(&s, logger); err != nil {
+	if err := formatOnFirstStart(&s, logger); err != nil {
 		t.Errorf("the node does not start on its directory %s: %v", dir, err)
 	}
 	for _, want := range []string{"did you mean KAFKA_NODE_ID?", "KAFKA_LOG_RETENTION_MS", "variable=production-7"} {

@@ -21,11 +21,11 @@ func notMounted(dir string) string {
 	if err != nil {
 		return ""
 	}
-	place := mountPoint(resolveSymlinks(dir), string(wanted))
-	if place == "" || place == "/" || mountPoint(place, string(mounted)) == place {
+	mount := mountPoint(resolveSymlinks(dir), string(wanted))
+	if mount == "" || mount == "/" || mountPoint(mount, string(mounted)) == mount {
 		return ""
 	}
-	return place
+	return mount
 }
 
 // resolveSymlinks resolves symbolic links in the longest prefix of path that exists.
@@ -44,14 +44,14 @@ func mountPoint(dir, table string) (inner string) {
 		if len(fields) < 3 || strings.HasPrefix(fields[0], "#") || !strings.HasPrefix(fields[1], "/") {
 			continue
 		}
-		place := filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
-		if within(dir, place) && len(place) > len(inner) {
-			inner = place
+		mount := filepath.Clean(strings.ReplaceAll(fields[1], `\040`, " "))
+		if within(dir, mount) && len(mount) > len(inner) {
+			inner = mount
 		}
 	}
 	return inner
 }
 
-func within(dir, place string) bool {
-	return place == "/" || dir == place || strings.HasPrefix(dir, place+"/")
+func within(dir, mount string) bool {
+	return mount == "/" || dir == mount || strings.HasPrefix(dir, mount+"/")
 }

@@ -68,7 +68,7 @@ func (f *serverFlags) run(cmd *cobra.Command) error {
 	defer login.SetLogger(nil)
 	version.Current().Log(logger)
 	logSettings(&s, logger)
-	if err := formatFirst(&s, logger); err != nil {
+	if err := formatOnFirstStart(&s, logger); err != nil {
 		return withDirectoryHint(&s, err)
 	}
 	return s.Node.Resolver.RedactError(withDirectoryHint(&s, node.Run(cmd.Context(), s.Node, node.Options{

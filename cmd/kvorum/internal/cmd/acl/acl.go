@@ -118,7 +118,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"included: for example, an ACL on 'topic:*' applies to topic:orders.",
 		Example: "  kvorum acl list\n  kvorum acl list topic:orders\n  kvorum acl list --principal User:billing -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			like, err := aclListFilters(args, principal, host, operation)
+			like, err := listFilters(args, principal, host, operation)
 			if err != nil {
 				return err
 			}

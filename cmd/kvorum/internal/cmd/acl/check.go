@@ -16,7 +16,7 @@ import (
 )
 
 func checkCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var w aclOperationFlags
+	var w operationFlags
 	var host string
 	var out output.Printer
 	cmd := &cobra.Command{

@@ -16,7 +16,7 @@ import (
 // aclFlags holds the flags that, together with the resource arguments, select ACLs.
 type aclFlags struct {
 	allow, deny, hosts []string
-	aclOperationFlags
+	operationFlags
 }
 
 func (w *aclFlags) add(cmd *cobra.Command) {
@@ -24,16 +24,16 @@ func (w *aclFlags) add(cmd *cobra.Command) {
 	flags.StringArrayVar(&w.allow, "allow", nil, "principal to allow, such as User:orders (repeatable)")
 	flags.StringArrayVar(&w.deny, "deny", nil, "principal to deny, which overrides any ACL that allows it (repeatable)")
 	flags.StringArrayVar(&w.hosts, "host", nil, "client IP address, or CIDR range if metadata.version is 4.4-IV1 or later (repeatable; default: all)")
-	w.aclOperationFlags.add(cmd)
+	w.operationFlags.add(cmd)
 }
 
-// aclOperationFlags holds the flags that select operations.
-type aclOperationFlags struct {
+// operationFlags holds the flags that select operations.
+type operationFlags struct {
 	operations       []string
 	produce, consume bool
 }
 
-func (w *aclOperationFlags) add(cmd *cobra.Command) {
+func (w *operationFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringSliceVar(&w.operations, "operation", nil, "operations: read, write, create, delete, alter, describe, describe-configs, alter-configs, "+
 		"cluster-action, idempotent-write, create-tokens, describe-tokens, all")
@@ -54,7 +54,7 @@ var roles = []struct {
 }
 
 // on parses the resource arguments and returns one ACL, without a principal, for each resource and operation.
-func (w *aclOperationFlags) on(args []string) ([]admin.ACL, error) {
+func (w *operationFlags) on(args []string) ([]admin.ACL, error) {
 	operations, err := aclOperations(w.operations)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (w *aclOperationFlags) on(args []string) ([]admin.ACL, error) {
 	return targets, nil
 }
 
-func (w *aclOperationFlags) given() bool { return w.produce || w.consume || len(w.operations) > 0 }
+func (w *operationFlags) given() bool { return w.produce || w.consume || len(w.operations) > 0 }
 
 func aclOperations(names []string) ([]kmsg.ACLOperation, error) {
 	var found []kmsg.ACLOperation
@@ -193,8 +193,8 @@ func (w *aclFlags) combined(args, hosts []string) ([]admin.ACL, error) {
 	return entries, nil
 }
 
-// aclListFilters returns the filters for `acl list`, which match all ACLs that apply to each resource.
-func aclListFilters(args []string, principal, host string, operations []string) ([]admin.ACL, error) {
+// listFilters returns the filters for `acl list`, which match all ACLs that apply to each resource.
+func listFilters(args []string, principal, host string, operations []string) ([]admin.ACL, error) {
 	if err := cli.CheckPrincipal(principal); err != nil {
 		return nil, err
 	}

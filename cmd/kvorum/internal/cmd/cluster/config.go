@@ -20,7 +20,7 @@ const anyBroker = -1
 
 func configCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{Use: "config", Short: "View and change dynamic broker configs", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
-	cmd.AddCommand(configDescribe(flags), configSet(flags), configDelete(flags), configEdit(flags))
+	cmd.AddCommand(configDescribeCommand(flags), configSetCommand(flags), configDeleteCommand(flags), configEditCommand(flags))
 	return cmd
 }
 
@@ -28,7 +28,7 @@ func addBroker(cmd *cobra.Command, broker *int32) {
 	cmd.Flags().Int32Var(broker, "broker", anyBroker, "broker ID (default: the cluster-wide config for all brokers)")
 }
 
-func configDescribe(flags *connect.BrokerFlags) *cobra.Command {
+func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var broker int32
 	var all bool
 	var out output.Printer
@@ -64,7 +64,7 @@ func configDescribe(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func configSet(flags *connect.BrokerFlags) *cobra.Command {
+func configSetCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun, anyKey bool
 	cmd := &cobra.Command{
@@ -87,7 +87,7 @@ func configSet(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func configDelete(flags *connect.BrokerFlags) *cobra.Command {
+func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun bool
 	cmd := &cobra.Command{

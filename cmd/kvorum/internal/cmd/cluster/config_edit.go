@@ -22,7 +22,7 @@ import (
 	"kvorum/internal/textfile"
 )
 
-func configEdit(flags *connect.BrokerFlags) *cobra.Command {
+func configEditCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var broker int32
 	var dryRun, anyKey, yes bool
 	cmd := &cobra.Command{

@@ -29,10 +29,10 @@ func Command() *cobra.Command {
 	var flags connect.BrokerFlags
 	var controllerConfig string
 	var readOnly bool
-	var entry consoleLogin
+	var entry loginFlags
 	var controllerAddresses []string
 	var schemaRegistry, publicURL string
-	var port consolePort
+	var port portFlags
 	cmd := &cobra.Command{
 		Use: "console", Short: "Start the web console", Args: cobra.NoArgs,
 		Long: "Start a web console for any Kafka cluster. By default it listens on the loopback interface, and it\n" +
@@ -74,7 +74,7 @@ func Command() *cobra.Command {
 			if len(entry.mechanisms) > 0 && !cmd.Flags().Changed("read-only") {
 				readOnly = false
 			}
-			return serveConsole(cmd, console.Options{
+			return serve(cmd, console.Options{
 				Access: access, ControllerSecurity: controllers, Controllers: controllerAddresses, Login: entry.mechanisms, OAuth: provider,
 				AllowChanges: !readOnly, Remedies: advice.AddCommands, PublicURL: public, SeparateControllerConfig: controllers != access.Security,
 			}, &port)
@@ -93,7 +93,7 @@ func Command() *cobra.Command {
 	return cmd
 }
 
-func serveConsole(cmd *cobra.Command, options console.Options, port *consolePort) error {
+func serve(cmd *cobra.Command, options console.Options, port *portFlags) error {
 	if len(options.Login) == 0 {
 		c, err := admin.Connect(cmd.Context(), options.Access) // fail at startup, not on the first page load
 		if err != nil {

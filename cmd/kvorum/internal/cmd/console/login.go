@@ -14,14 +14,14 @@ import (
 	"kvorum/security/oidc"
 )
 
-// consoleLogin holds the user authentication flags of `kvorum console`.
-type consoleLogin struct {
+// loginFlags holds the user authentication flags of `kvorum console`.
+type loginFlags struct {
 	mechanisms []string
 	parameters []string
 	provider   oidc.Settings
 }
 
-func (l *consoleLogin) add(cmd *cobra.Command) {
+func (l *loginFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&l.mechanisms, "login", nil, "require users to log in with their Kafka credentials, and apply their ACLs; `MECHANISMS` is a "+
 		"comma-separated list of "+strings.Join(login.Passwords, ", ")+", OAUTHBEARER")
@@ -35,7 +35,7 @@ func (l *consoleLogin) add(cmd *cobra.Command) {
 }
 
 // resolve validates the flags and returns the OIDC provider, or nil if none is configured.
-func (l *consoleLogin) resolve(cmd *cobra.Command) (*oidc.Provider, error) {
+func (l *loginFlags) resolve(cmd *cobra.Command) (*oidc.Provider, error) {
 	known := append(slices.Clone(login.Passwords), config.OAuthBearer)
 	for _, m := range l.mechanisms {
 		if !slices.Contains(known, m) {

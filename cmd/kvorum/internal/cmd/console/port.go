@@ -20,8 +20,8 @@ import (
 
 const loopback = "127.0.0.1"
 
-// consolePort is the listener of `kvorum console`. It binds to loopback, and serves HTTPS if a certificate is configured.
-type consolePort struct {
+// portFlags is the listener of `kvorum console`. It binds to loopback, and serves HTTPS if a certificate is configured.
+type portFlags struct {
 	port             uint16
 	certificate, key string // file paths
 
@@ -29,7 +29,7 @@ type consolePort struct {
 	last *tls.Certificate
 }
 
-func (p *consolePort) add(cmd *cobra.Command) {
+func (p *portFlags) add(cmd *cobra.Command) {
 	cmd.Flags().Uint16Var(&p.port, "port", 8080, "port to listen on at 127.0.0.1; 0 picks a free port")
 	cmd.Flags().StringVar(&p.certificate, "tls-cert", "",
 		"serve HTTPS with the certificate in `FILE`, which must also contain the private key unless --tls-key is set")
@@ -37,7 +37,7 @@ func (p *consolePort) add(cmd *cobra.Command) {
 }
 
 // resolve validates the flags and loads the certificate.
-func (p *consolePort) resolve(cmd *cobra.Command) error {
+func (p *portFlags) resolve(cmd *cobra.Command) error {
 	for _, name := range []string{"tls-cert", "tls-key"} {
 		if cmd.Flags().Changed(name) && p.certificate == "" {
 			return exit.UsageError("--" + name + " requires a certificate file in --tls-cert")
@@ -53,7 +53,7 @@ func (p *consolePort) resolve(cmd *cobra.Command) error {
 }
 
 // listen binds the port and returns the URL to open in a browser.
-func (p *consolePort) listen(ctx context.Context) (net.Listener, string, error) {
+func (p *portFlags) listen(ctx context.Context) (net.Listener, string, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(loopback, strconv.Itoa(int(p.port))))
 	if err != nil {
 		return nil, "", fmt.Errorf("%w; choose another port with --port", err)
@@ -66,7 +66,7 @@ func (p *consolePort) listen(ctx context.Context) (net.Listener, string, error) 
 	return tls.NewListener(l, secured), "https://" + net.JoinHostPort(p.host(), port) + "/", nil
 }
 
-func (p *consolePort) read() (*tls.Certificate, error) {
+func (p *portFlags) read() (*tls.Certificate, error) {
 	chain, err := os.ReadFile(p.certificate)
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (p *consolePort) read() (*tls.Certificate, error) {
 
 // shown returns the certificate to present. It rereads the files to pick up a renewed certificate, and falls back to the last one that loaded
 // successfully.
-func (p *consolePort) shown() *tls.Certificate {
+func (p *portFlags) shown() *tls.Certificate {
 	if now, err := p.read(); err == nil {
 		return now
 	}
@@ -103,7 +103,7 @@ func (p *consolePort) shown() *tls.Certificate {
 }
 
 // host returns the loopback host name that the certificate is valid for.
-func (p *consolePort) host() string {
+func (p *portFlags) host() string {
 	leaf, err := x509.ParseCertificate(p.shown().Certificate[0])
 	if err == nil && leaf.VerifyHostname(loopback) != nil && leaf.VerifyHostname("localhost") == nil {
 		return "localhost"

@@ -16,8 +16,8 @@ import (
 	"kvorum/cmd/kvorum/internal/output"
 )
 
-// groupCloneFlags holds the flags of `kvorum group clone`.
-type groupCloneFlags struct {
+// cloneFlags holds the flags of `kvorum group clone`.
+type cloneFlags struct {
 	to     connect.TargetFlags
 	topics []string
 	dryRun bool
@@ -25,7 +25,7 @@ type groupCloneFlags struct {
 }
 
 func cloneCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var f groupCloneFlags
+	var f cloneFlags
 	cmd := &cobra.Command{
 		Use: "clone GROUP [COPY]", Short: "Copy a group's committed offsets to another group or cluster", Args: cobra.RangeArgs(1, 2),
 		Long: "Copy the committed offsets of GROUP to the group COPY, which must have no members. In another\n" +
@@ -54,7 +54,7 @@ func cloneCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // copies parses --topics. It returns nil for all topics.
-func (f *groupCloneFlags) copies() (map[string]string, error) {
+func (f *cloneFlags) copies() (map[string]string, error) {
 	if f.topics == nil {
 		return nil, nil
 	}
@@ -75,7 +75,7 @@ func (f *groupCloneFlags) copies() (map[string]string, error) {
 	return copies, nil
 }
 
-func (f *groupCloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to *admin.Cluster, names []string, topics map[string]string) error {
+func (f *cloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to *admin.Cluster, names []string, topics map[string]string) error {
 	name := names[len(names)-1]
 	plan, missing := from.PlanGroupClone(ctx, names[0], to, name, topics)
 	if len(plan) == 0 {

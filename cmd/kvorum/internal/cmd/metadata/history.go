@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -32,7 +32,7 @@ func (f *historyFlags) add(cmd *cobra.Command) {
 }
 
 // read calls do with the metadata and a buffered writer.
-func (f *historyFlags) read(cmd *cobra.Command, do func(m *admin.Metadata, w io.Writer) error) error {
+func (f *historyFlags) read(cmd *cobra.Command, do func(m *metadata.Log, w io.Writer) error) error {
 	if f.path != "" {
 		return withMetadata(cmd, f.path, do)
 	}
@@ -40,14 +40,14 @@ func (f *historyFlags) read(cmd *cobra.Command, do func(m *admin.Metadata, w io.
 	if err != nil {
 		return err
 	}
-	return w.Controllers.History(cmd.Context(), func(m *admin.Metadata) error {
+	return w.Controllers.History(cmd.Context(), func(m *metadata.Log) error {
 		out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
 		return errors.Join(do(m, out), out.Flush())
 	})
 }
 
 // stateWhen returns the state at an offset or a time. If clock skew makes the time match several offsets, it prints a warning and uses the last one.
-func stateWhen(cmd *cobra.Command, m *admin.Metadata, when string) (*admin.State, error) {
+func stateWhen(cmd *cobra.Command, m *metadata.Log, when string) (*metadata.State, error) {
 	places, err := m.When(when, time.Now())
 	if err != nil {
 		return nil, err
@@ -78,7 +78,7 @@ func atCommand() *cobra.Command {
 		Long:    "Print the metadata values at or below a node of the metadata tree, as of an offset or a time.\n\n" + historyHelp,
 		Example: "  kvorum metadata at @-1h /configs/topic/orders\n  kvorum metadata at 4711 / --path /var/lib/kvorum/controller",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return from.read(cmd, func(m *admin.Metadata, w io.Writer) error {
+			return from.read(cmd, func(m *metadata.Log, w io.Writer) error {
 				state, err := stateWhen(cmd, m, args[0])
 				if err != nil {
 					return err
@@ -88,7 +88,7 @@ func atCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return node.Leaves(path, func(path, value string) error { return out.PrintLeaf(w, path, value) })
+				return node.Leaves(path, func(path, value string) error { return printLeaf(w, &out, path, value) })
 			})
 		},
 	}
@@ -112,7 +112,7 @@ func diffCommand() *cobra.Command {
 			}
 			places := []string{args[0], "now"}
 			copy(places, args)
-			diff := func(m *admin.Metadata, w io.Writer) error {
+			diff := func(m *metadata.Log, w io.Writer) error {
 				before, err := stateOfArg(cmd, m, places[0])
 				if err != nil {
 					return err
@@ -121,7 +121,7 @@ func diffCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return admin.Diff(before, after, nodeOf(args, 2), func(d admin.Difference) error { return writeDifference(w, format, d) })
+				return metadata.Diff(before, after, nodeOf(args, 2), func(d metadata.Difference) error { return writeDifference(w, format, d) })
 			}
 			if isSaved(places[0]) && isSaved(places[1]) {
 				return diff(nil, cmd.OutOrStdout())
@@ -145,25 +145,25 @@ func isSaved(place string) bool {
 }
 
 // stateOfArg returns the state in a checkpoint file or a backup directory, or else the state of m at an offset or a time.
-func stateOfArg(cmd *cobra.Command, m *admin.Metadata, place string) (*admin.State, error) {
+func stateOfArg(cmd *cobra.Command, m *metadata.Log, place string) (*metadata.State, error) {
 	switch {
 	case !isSaved(place):
 		return stateWhen(cmd, m, place)
 	case !strings.HasSuffix(place, ".checkpoint"):
-		_, state, err := admin.ReadBackup(place)
+		_, state, err := metadata.ReadBackup(place)
 		return state, err
 	}
-	checkpoint, err := admin.OpenMetadata(place)
+	checkpoint, err := metadata.Open(place)
 	if err != nil {
 		return nil, err
 	}
-	state, err := checkpoint.StateAt(admin.EndOfLog)
+	state, err := checkpoint.StateAt(metadata.EndOfLog)
 	return state, errors.Join(err, checkpoint.Close())
 }
 
-func writeDifference(w io.Writer, format string, d admin.Difference) error {
+func writeDifference(w io.Writer, format string, d metadata.Difference) error {
 	if format == "json" {
-		_, err := output.Fprintf(w, "{\"path\":%s,\"before\":%s,\"after\":%s}\n", admin.JSONText(d.Path), valueJSON(d.Before), valueJSON(d.After))
+		_, err := output.Fprintf(w, "{\"path\":%s,\"before\":%s,\"after\":%s}\n", metadata.JSONText(d.Path), valueJSON(d.Before), valueJSON(d.After))
 		return err
 	}
 	var err error
@@ -181,7 +181,7 @@ func valueJSON(value *string) string {
 	if value == nil {
 		return "null"
 	}
-	return admin.JSONText(*value)
+	return metadata.JSONText(*value)
 }
 
 func blameCommand() *cobra.Command {
@@ -201,13 +201,13 @@ func blameCommand() *cobra.Command {
 		Example: "  kvorum metadata blame /topics/orders\n  kvorum metadata blame /acls --path /var/lib/kvorum/controller\n" +
 			"  kvorum metadata blame /configs/topic/orders --audit audit.jsonl,other/audit.jsonl",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			authors, err := admin.ReadAuthors(audits)
+			authors, err := metadata.ReadAuthors(audits)
 			if err != nil {
 				return err
 			}
-			changes := []admin.Change{}
-			if err := from.read(cmd, func(m *admin.Metadata, _ io.Writer) error {
-				return m.Changes(args[0], all, func(c admin.Change) error {
+			changes := []metadata.Change{}
+			if err := from.read(cmd, func(m *metadata.Log, _ io.Writer) error {
+				return m.Changes(args[0], all, func(c metadata.Change) error {
 					if c.Author == nil {
 						c.Author = authors.Of(&c)
 					}
@@ -219,7 +219,7 @@ func blameCommand() *cobra.Command {
 			}
 			if len(changes) == 0 {
 				output.Fprintf(cmd.ErrOrStderr(), "kvorum: the available history has no changes to %q; list the paths with `kvorum metadata tree`\n", args[0])
-			} else if !slices.ContainsFunc(changes, func(c admin.Change) bool { return c.Author != nil }) {
+			} else if !slices.ContainsFunc(changes, func(c metadata.Change) bool { return c.Author != nil }) {
 				output.Fprintln(cmd.ErrOrStderr(), "kvorum: no principal is recorded for these changes: kvorum controllers record it if "+
 					"kvorum.metadata.authors.enable=true; for earlier changes, try the audit files (--audit)")
 			}

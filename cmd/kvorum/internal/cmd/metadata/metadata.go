@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -34,8 +34,8 @@ func Command() *cobra.Command {
 }
 
 // withMetadata opens path and calls f with a buffered writer for the command's output.
-func withMetadata(cmd *cobra.Command, path string, f func(m *admin.Metadata, w io.Writer) error) (err error) {
-	m, err := admin.OpenMetadata(path)
+func withMetadata(cmd *cobra.Command, path string, f func(m *metadata.Log, w io.Writer) error) (err error) {
+	m, err := metadata.Open(path)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func dumpCommand() *cobra.Command {
 			"  kvorum metadata dump 00000000000000000000.log --from 120 --to 130\n" +
 			"  kvorum metadata dump /var/lib/kvorum/controller -o json | jq 'select(.type==\"TOPIC_RECORD\")'",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			formats := map[string]admin.DumpFormat{"text": admin.DumpText, "json": admin.DumpJSON}
+			formats := map[string]metadata.DumpFormat{"text": metadata.DumpText, "json": metadata.DumpJSON}
 			as, ok := formats[format]
 			if !ok {
 				return exit.UsageError(fmt.Sprintf("invalid --output %q: must be text or json", format))
@@ -64,14 +64,14 @@ func dumpCommand() *cobra.Command {
 			if from < 0 || to < from {
 				return exit.UsageError("invalid offset range: --from must not be negative, and --to must not be less than --from")
 			}
-			return withMetadata(cmd, args[0], func(m *admin.Metadata, w io.Writer) error {
+			return withMetadata(cmd, args[0], func(m *metadata.Log, w io.Writer) error {
 				return m.Dump(w, as, kafka.Offset(from), kafka.Offset(to))
 			})
 		},
 	}
 	cmd.Flags().StringVarP(&format, "output", "o", "text", "output format: text, or json for one object per line")
 	cmd.Flags().Int64Var(&from, "from", 0, "first offset to print")
-	cmd.Flags().Int64Var(&to, "to", int64(admin.EndOfLog), "stop before this offset (default: the end of the log)")
+	cmd.Flags().Int64Var(&to, "to", int64(metadata.EndOfLog), "stop before this offset (default: the end of the log)")
 	cli.Must(cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp)))
 	return cmd
 }
@@ -84,14 +84,14 @@ func (f *stateFlags) add(cmd *cobra.Command) {
 }
 
 // node folds the metadata log up to the selected offset and looks up a path in the metadata tree.
-func (f *stateFlags) node(cmd *cobra.Command, m *admin.Metadata, args []string) (admin.Node, string, error) {
-	at := admin.EndOfLog
+func (f *stateFlags) node(cmd *cobra.Command, m *metadata.Log, args []string) (metadata.Node, string, error) {
+	at := metadata.EndOfLog
 	if f.at >= 0 {
 		at = kafka.Offset(f.at)
 	}
 	state, err := m.StateAt(at)
 	if err != nil {
-		return admin.Node{}, "", err
+		return metadata.Node{}, "", err
 	}
 	for _, d := range state.Damaged {
 		output.Fprintln(cmd.ErrOrStderr(), "kvorum: skipped a corrupt checkpoint:", d)
@@ -113,12 +113,12 @@ func catCommand() *cobra.Command {
 		Example: "  kvorum metadata cat /var/lib/kvorum/controller /topics/orders\n" +
 			"  kvorum metadata cat 00000000000000000413-0000000001.checkpoint /configs --at 412",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withMetadata(cmd, args[0], func(m *admin.Metadata, w io.Writer) error {
+			return withMetadata(cmd, args[0], func(m *metadata.Log, w io.Writer) error {
 				node, path, err := flags.node(cmd, m, args)
 				if err != nil {
 					return err
 				}
-				return node.Leaves(path, func(path, value string) error { return out.PrintLeaf(w, path, value) })
+				return node.Leaves(path, func(path, value string) error { return printLeaf(w, &out, path, value) })
 			})
 		},
 	}
@@ -135,7 +135,7 @@ func treeCommand() *cobra.Command {
 		Example: "  kvorum metadata tree /var/lib/kvorum/controller --depth 2\n" +
 			"  kvorum metadata tree /var/lib/kvorum/controller /topics/orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return withMetadata(cmd, args[0], func(m *admin.Metadata, w io.Writer) error {
+			return withMetadata(cmd, args[0], func(m *metadata.Log, w io.Writer) error {
 				node, _, err := flags.node(cmd, m, args)
 				if err != nil {
 					return err
@@ -150,7 +150,7 @@ func treeCommand() *cobra.Command {
 }
 
 func exportCommand() *cobra.Command {
-	var e admin.Export
+	var e metadata.Export
 	var node int32
 	var out output.Printer
 	cmd := &cobra.Command{
@@ -188,4 +188,20 @@ func exportCommand() *cobra.Command {
 	cli.Must(cmd.MarkFlagRequired("to"))
 	cli.Must(cmd.MarkFlagRequired("node-id"))
 	return cmd
+}
+
+// printLeaf writes one value as a line of text, a JSON line or a YAML list item.
+func printLeaf(w io.Writer, o *output.Printer, path, value string) error {
+	var err error
+	switch o.Format {
+	case output.Table:
+		_, err = output.Fprintf(w, "%s = %s\n", path, value)
+	case output.JSON:
+		_, err = output.Fprintf(w, "{\"path\":%s,\"value\":%s}\n", metadata.JSONText(path), metadata.JSONText(value))
+	case output.YAML:
+		_, err = output.Fprintf(w, "- path: %s\n  value: %s\n", metadata.JSONText(path), metadata.JSONText(value))
+	default:
+		err = o.Check()
+	}
+	return err
 }

@@ -3,7 +3,7 @@ package migrate
 import (
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -51,12 +51,12 @@ func restoreCommand() *cobra.Command {
 	return cmd
 }
 
-func (f *migrateFlags) restore(cmd *cobra.Command, path, export string, execute bool) (*admin.ZooKeeperRestore, error) {
+func (f *migrateFlags) restore(cmd *cobra.Command, path, export string, execute bool) (*migrate.ZooKeeperRestore, error) {
 	defer f.watch(cmd)()
 	return f.Restore(cmd.Context(), path, export, execute)
 }
 
-func printRestore(cmd *cobra.Command, r *admin.ZooKeeperRestore, executed bool) {
+func printRestore(cmd *cobra.Command, r *migrate.ZooKeeperRestore, executed bool) {
 	w := cmd.OutOrStdout()
 	from := "ZooKeeper"
 	if r.FromExport {

@@ -25,7 +25,7 @@ func setAsideCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Copies of records that are known to have been committed remain until you delete them, and\n" +
 			"`kvorum cluster health` reports them. Other copies expire. See docs/operate/set-aside-records.md.",
 	}
-	cmd.AddCommand(setAsideList(flags), setAsideExport(flags), setAsideDelete(flags))
+	cmd.AddCommand(setAsideListCommand(flags), setAsideExportCommand(flags), setAsideDeleteCommand(flags))
 	return cmd
 }
 
@@ -58,7 +58,7 @@ func setAsideRows(copies []admin.SetAside) [][]string {
 	return rows
 }
 
-func setAsideList(flags *connect.BrokerFlags) *cobra.Command {
+func setAsideListCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "list [TOPIC...]", Short: "List the set-aside records of all brokers",
@@ -77,7 +77,7 @@ func setAsideList(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func setAsideExport(flags *connect.BrokerFlags) *cobra.Command {
+func setAsideExportCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var layout string
 	var segment bool
 	cmd := &cobra.Command{
@@ -123,7 +123,7 @@ type setAsideDeleteFlags struct {
 	out         output.Printer
 }
 
-func setAsideDelete(flags *connect.BrokerFlags) *cobra.Command {
+func setAsideDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var f setAsideDeleteFlags
 	cmd := &cobra.Command{
 		Use: "delete ID...", Short: "Permanently delete set-aside records", Args: cobra.MinimumNArgs(1),

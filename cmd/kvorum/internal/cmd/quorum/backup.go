@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -85,7 +86,7 @@ func restoreCommand() *cobra.Command {
 				}
 				chosen = append(chosen, admin.RestoredKind(kind))
 			}
-			_, state, err := admin.ReadBackup(args[0])
+			_, state, err := metadata.ReadBackup(args[0])
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -99,7 +100,7 @@ func recoverShowCommand(from *connect.BrokerFlags) *cobra.Command {
 	return recoveryStates(from, &cobra.Command{
 		Use: "show", Short: "Show each broker's metadata offset and the recovery it takes part in", Args: cobra.NoArgs,
 		Example: "  kvorum quorum recover show --brokers host1:9092",
-	}, func(ctx context.Context, access admin.Access, _ []string) ([]admin.RecoveryState, error) {
+	}, func(ctx context.Context, access admin.Access, _ []string) ([]metadata.RecoveryState, error) {
 		return access.RecoveryStates(ctx)
 	})
 }
@@ -112,10 +113,10 @@ func recoverAbortCommand(from *connect.BrokerFlags) *cobra.Command {
 			"Specify the directory that was passed to execute, or the recovery ID from\n" +
 			"`kvorum quorum recover show`.",
 		Example: "  kvorum quorum recover abort /tmp/new --brokers host1:9092",
-	}, func(ctx context.Context, access admin.Access, args []string) ([]admin.RecoveryState, error) {
+	}, func(ctx context.Context, access admin.Access, args []string) ([]metadata.RecoveryState, error) {
 		id, err := kafka.ParseUUID(args[0])
 		if err != nil {
-			if id, err = admin.BegunRecovery(args[0]); err != nil {
+			if id, err = metadata.BegunRecovery(args[0]); err != nil {
 				return nil, err
 			}
 		}
@@ -125,7 +126,7 @@ func recoverAbortCommand(from *connect.BrokerFlags) *cobra.Command {
 
 // recoveryStates sets up cmd to query every broker and print its recovery state.
 func recoveryStates(from *connect.BrokerFlags, cmd *cobra.Command,
-	query func(context.Context, admin.Access, []string) ([]admin.RecoveryState, error)) *cobra.Command {
+	query func(context.Context, admin.Access, []string) ([]metadata.RecoveryState, error)) *cobra.Command {
 	var out output.Printer
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		access, err := from.Access(cmd)
@@ -154,7 +155,7 @@ func recoveryStates(from *connect.BrokerFlags, cmd *cobra.Command,
 	return cmd
 }
 
-func recoveryCopies(p *admin.RecoveryPlan) [][]string {
+func recoveryCopies(p *metadata.RecoveryPlan) [][]string {
 	rows := [][]string{{"COPY", "LOG END", "EPOCH", "LAST CHANGE", ""}}
 	for _, c := range p.Copies {
 		taken := ""
@@ -167,7 +168,7 @@ func recoveryCopies(p *admin.RecoveryPlan) [][]string {
 	return rows
 }
 
-func recoveryBrokers(p *admin.RecoveryPlan) [][]string {
+func recoveryBrokers(p *metadata.RecoveryPlan) [][]string {
 	rows := [][]string{{"BROKER", "METADATA OFFSET", "STATE"}}
 	for _, b := range p.Brokers {
 		state := "responding"
@@ -184,7 +185,7 @@ func recoveryBrokers(p *admin.RecoveryPlan) [][]string {
 	return rows
 }
 
-func recoveryRows(p *admin.RecoveryPlan) [][]string {
+func recoveryRows(p *metadata.RecoveryPlan) [][]string {
 	var controllers []string
 	for _, c := range p.Controllers {
 		controllers = append(controllers, fmt.Sprintf("%d@%s", c.ID, kafka.HostPort(c.Host, c.Port)))
@@ -240,7 +241,7 @@ func someOf(names []string) string {
 }
 
 // recoveryLost returns one row for each metadata item that is lost because a later copy is not used.
-func recoveryLost(p *admin.RecoveryPlan) [][]string {
+func recoveryLost(p *metadata.RecoveryPlan) [][]string {
 	if len(p.Lost) == 0 {
 		return nil
 	}

@@ -34,13 +34,13 @@ func Command() *cobra.Command {
 	return cmd
 }
 
-// quotaEntityFlags holds the flags that select a quota entity.
-type quotaEntityFlags struct {
+// entityFlags holds the flags that select a quota entity.
+type entityFlags struct {
 	admin.QuotaEntity
 	defaults []string
 }
 
-func (q *quotaEntityFlags) add(cmd *cobra.Command) {
+func (q *entityFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&q.User, "user", "", "user name, without the User: prefix")
 	flags.StringVar(&q.ClientID, "client", "", "client ID (client.id)")
@@ -49,7 +49,7 @@ func (q *quotaEntityFlags) add(cmd *cobra.Command) {
 }
 
 // resolve applies --default and validates the entity.
-func (q *quotaEntityFlags) resolve() error {
+func (q *entityFlags) resolve() error {
 	fields := map[string]*string{"user": &q.User, "client": &q.ClientID, "ip": &q.IP}
 	for _, name := range q.defaults {
 		field := fields[name]
@@ -68,7 +68,7 @@ func (q *quotaEntityFlags) resolve() error {
 }
 
 // requireEntity is like resolve, but requires an entity. Commands that change a quota use it.
-func (q *quotaEntityFlags) requireEntity() error {
+func (q *entityFlags) requireEntity() error {
 	if err := q.resolve(); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func readLimits(args []string) (map[string]float64, error) {
 }
 
 func setCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var of quotaEntityFlags
+	var of entityFlags
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "set LIMIT=VALUE...", Short: "Set limits of a quota", Args: cobra.MinimumNArgs(1),
@@ -171,7 +171,7 @@ func setCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func listCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var of quotaEntityFlags
+	var of entityFlags
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "list", Short: "List quotas", Args: cobra.NoArgs,
@@ -201,7 +201,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var of quotaEntityFlags
+	var of entityFlags
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "delete [LIMIT]...", Short: "Delete some or all limits of a quota",

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/kafka"
@@ -22,7 +22,7 @@ func (f *formatFlags) runImport(cmd *cobra.Command, out *output.Printer) error {
 	if len(node.Listeners) == 0 {
 		return fmt.Errorf("%s: no controller listener is configured", f.configFile)
 	}
-	i := &admin.Import{
+	i := &metadata.Import{
 		Sources: f.imports, ClusterID: f.clusterID,
 		NodeID: node.ID, LogDirs: node.LogDirs, MetadataLogDir: node.MetadataLogDir,
 		StaticVoters: node.Voters, Listener: node.Listeners[0].Name,
@@ -46,7 +46,7 @@ func (f *formatFlags) runImport(cmd *cobra.Command, out *output.Printer) error {
 }
 
 // importRows returns a table of the import's sources and its result.
-func importRows(p *admin.ImportPlan, target string, dryRun bool) [][]string {
+func importRows(p *metadata.ImportPlan, target string, dryRun bool) [][]string {
 	rows := [][]string{{"SOURCE", "NODE", "LOG", "LAST EPOCH", "HIGHEST EPOCH", ""}}
 	for _, s := range p.Sources {
 		taken := ""

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -63,7 +63,7 @@ func locateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			l := admin.Locate{LogDirs: logDirs, Topic: topic, Partition: kafka.PartitionID(partition), Offset: kafka.Offset(offset)}
+			l := storage.Locate{LogDirs: logDirs, Topic: topic, Partition: kafka.PartitionID(partition), Offset: kafka.Offset(offset)}
 			if id != "" {
 				if l.TopicID, err = kafka.ParseUUID(id); err != nil {
 					return exit.UsageError("--topic-id: " + err.Error())
@@ -90,7 +90,7 @@ func locateCommand() *cobra.Command {
 }
 
 // locationRows returns one row for each step of the lookup.
-func locationRows(w *admin.Location) [][]string {
+func locationRows(w *storage.Location) [][]string {
 	entry := "no earlier entry: scanning from the start of the segment"
 	if w.IndexOffset >= 0 {
 		entry = fmt.Sprintf("offset %d is at position %d", w.IndexOffset, w.IndexPosition)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -73,7 +73,7 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), f.timeout)
 	defer cancel()
-	replace := &admin.Replace{
+	replace := &storage.Replace{
 		NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, ListenerName: cfg.Listeners[0].Name,
 		Bootstrap: f.bootstrap, Timeout: min(connect.ControllerTimeout, f.timeout),
 	}
@@ -102,7 +102,7 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	return out.Print(cmd, plan, replaceRows(plan))
 }
 
-func replaceRows(plan *admin.ReplacePlan) [][]string {
+func replaceRows(plan *storage.ReplacePlan) [][]string {
 	result, id := "would be replaced", plan.NewDirectoryID.String()
 	switch {
 	case plan.Replaced:

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/cmd/kvorum/internal/cmd/tls"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -81,7 +81,7 @@ func (f *formatFlags) runSecure(cmd *cobra.Command, out *output.Printer) error {
 		return err
 	}
 	files := []tls.File{tls.SecretFile(filepath.Join(filepath.Dir(c.nodes[0].dir), firstUser+".properties"), "the cluster administrator", c.login(password))}
-	var formats []*admin.Format
+	var formats []*storage.Format
 	for _, n := range c.nodes {
 		files = append(files, tls.SecretFile(filepath.Join(n.dir, "server.properties"), n.destination(), c.properties(&n)))
 		format := c.format(&n, bootstrap)
@@ -212,9 +212,9 @@ func readSecureNode(dir string) (n secureNode, err error) {
 }
 
 // format returns the format operation for a node's log directory, which is copied to the node's machine with the other files.
-func (c *secureCluster) format(n *secureNode, bootstrap []record.Message) *admin.Format {
+func (c *secureCluster) format(n *secureNode, bootstrap []record.Message) *storage.Format {
 	data := filepath.Join(n.dir, "data")
-	format := &admin.Format{ClusterID: c.id, NodeID: n.id, LogDirs: []string{data}, MetadataLogDir: data, Controller: n.controller}
+	format := &storage.Format{ClusterID: c.id, NodeID: n.id, LogDirs: []string{data}, MetadataLogDir: data, Controller: n.controller}
 	if !n.controller {
 		return format
 	}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
@@ -190,13 +190,13 @@ func withPassword(cmd *cobra.Command, text string) (string, error) {
 }
 
 // format builds the format operation from server.properties and the flags.
-func (f *formatFlags) format(cfg *config.Node) (*admin.Format, error) {
+func (f *formatFlags) format(cfg *config.Node) (*storage.Format, error) {
 	// One script often formats every node, so these options are validated even on a node that ignores them.
 	bootstrap, err := f.bootstrap(cfg.Migration != nil)
 	if err != nil {
 		return nil, err
 	}
-	format := &admin.Format{
+	format := &storage.Format{
 		ClusterID: f.clusterID, NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir,
 		Controller: cfg.Controller, IgnoreFormatted: f.ignoreFormatted,
 	}
@@ -257,7 +257,7 @@ func (f *formatFlags) checkBroker() (err error) {
 }
 
 // noteIgnoredOptions names the options that have no effect because the node is not an initial controller.
-func noteIgnoredOptions(cmd *cobra.Command, format *admin.Format) {
+func noteIgnoredOptions(cmd *cobra.Command, format *storage.Format) {
 	given := slices.DeleteFunc([]string{"initial-controllers", "release-version", "feature", "add-scram"},
 		func(flag string) bool { return !cmd.Flags().Changed(flag) })
 	if len(given) > 0 && len(format.Voters) == 0 {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -22,7 +22,7 @@ func verifyCommand() *cobra.Command {
 		Example: "  kvorum storage verify /var/lib/kvorum/data\n  kvorum storage verify /var/lib/kvorum/data/orders-0 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p := output.NewProgress(cmd)
-			v, err := admin.Verify(cmd.Context(), args[0], func(v *admin.Verification, of int) {
+			v, err := storage.Verify(cmd.Context(), args[0], func(v *storage.Verification, of int) {
 				p.Update("%d of %d partitions, %s, %d problems", v.Partitions, of, output.Bytes(v.Bytes), len(v.Findings))
 			})
 			p.End()
