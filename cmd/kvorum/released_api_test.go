@@ -1,21 +1,27 @@
 package main
 
 import (
+	"cmp"
 	"go/ast"
 	"go/parser"
 	"go/printer"
 	"go/token"
+	"go/types"
 	"path"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+
+	"kvorum/internal/testrepo"
 )
 
-// TestReleasedGoAPIIsUnchanged checks that the public packages still have every exported name of earlier releases, with the same type.
+// TestReleasedGoAPIIsUnchanged checks that the public packages still have every exported name of earlier releases, with the same type. Unlike
+// internal/apicheck, it also compares struct tags, which define the JSON output of the commands.
 func TestReleasedGoAPIIsUnchanged(t *testing.T) {
 	for _, dir := range []string{"admin", "broker/kvorumtest"} {
-		released(t, path.Base(dir)+".txt", 0, func() []string { return exported(t, filepath.Join("..", "..", dir)) })
+		released(t, path.Base(dir)+".txt", 0, func() []string { return exported(t, "kvorum/"+dir) })
 	}
 }
 
@@ -23,15 +29,38 @@ func TestReleasedGoAPIIsUnchanged(t *testing.T) {
 type api struct {
 	set   *token.FileSet
 	lines []string
+	// aliases maps the target of each type alias in the public package, as PATH.NAME, to the name of the alias.
+	aliases map[string]string
+	// from is the import path of the package that is being read for those targets. It is empty for the public package itself.
+	from string
 }
 
-func exported(t *testing.T, dir string) []string {
+// exported lists the API of a package. It lists a type alias as if the package declared the type and its methods.
+func exported(t *testing.T, pkg string) []string {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	a := &api{set: token.NewFileSet(), aliases: map[string]string{}}
+	a.read(t, pkg)
+	sources := map[string]bool{}
+	for target := range a.aliases {
+		sources[strings.TrimSuffix(target, path.Ext(target))] = true
+	}
+	for a.from = range sources {
+		a.read(t, a.from)
+	}
+	return a.lines
+}
+
+// public reports whether the public package exports a type of the package that is being read.
+func (a *api) public(name string) bool {
+	return ast.IsExported(name) && (a.from == "" || a.aliases[a.from+"."+name] != "")
+}
+
+func (a *api) read(t *testing.T, pkg string) {
+	t.Helper()
+	files, err := filepath.Glob(testrepo.Path(strings.TrimPrefix(pkg, "kvorum/"), "*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &api{set: token.NewFileSet()}
 	for _, name := range files {
 		if strings.HasSuffix(name, "_test.go") {
 			continue
@@ -45,7 +74,6 @@ func exported(t *testing.T, dir string) []string {
 			a.declaration(d)
 		}
 	}
-	return a.lines
 }
 
 // nameByPath replaces package names with import paths, because each file can choose its own name for an import.
@@ -72,17 +100,21 @@ func nameByPath(file *ast.File) {
 func (a *api) declaration(d ast.Decl) {
 	switch d := d.(type) {
 	case *ast.FuncDecl:
-		of := ""
+		of, public := "", a.from == ""
 		if d.Recv != nil {
-			of = a.text(d.Recv.List[0].Type)
+			receiver := d.Recv.List[0].Type
+			of, public = a.text(receiver), a.public(strings.TrimPrefix(types.ExprString(receiver), "*"))
 		}
-		if d.Name.IsExported() && (of == "" || ast.IsExported(strings.TrimPrefix(of, "*"))) {
+		if d.Name.IsExported() && public {
 			a.lines = append(a.lines, strings.TrimSpace(of+" func "+d.Name.Name+a.types(d.Type.Params)+" "+a.types(d.Type.Results)))
 		}
 	case *ast.GenDecl:
 		for _, spec := range d.Specs {
 			switch spec := spec.(type) {
 			case *ast.ValueSpec:
+				if a.from != "" {
+					continue
+				}
 				for _, name := range spec.Names {
 					line := d.Tok.String() + " " + name.Name
 					if spec.Type != nil {
@@ -98,25 +130,30 @@ func (a *api) declaration(d ast.Decl) {
 }
 
 func (a *api) typeSpec(spec *ast.TypeSpec) {
+	if !a.public(spec.Name.Name) {
+		return
+	}
+	typeName := a.text(spec.Name)
+	if target := types.ExprString(spec.Type); a.from == "" && spec.Assign.IsValid() && strings.HasPrefix(target, "kvorum/admin/") {
+		a.aliases[target] = typeName
+		return
+	}
 	fields, ok := spec.Type.(*ast.StructType)
 	if !ok {
-		a.add(spec.Name, "type "+spec.Name.Name+" "+a.text(spec.Type))
+		a.add(spec.Name, "type "+typeName+" "+a.text(spec.Type))
 		return
 	}
-	a.add(spec.Name, "type "+spec.Name.Name+" struct")
-	if !spec.Name.IsExported() {
-		return
-	}
+	a.add(spec.Name, "type "+typeName+" struct")
 	for _, f := range fields.Fields.List {
 		is := a.text(f.Type)
 		if f.Tag != nil {
 			is += " " + f.Tag.Value // the field's name in JSON output
 		}
 		for _, name := range f.Names {
-			a.add(name, spec.Name.Name+"."+name.Name+" "+is)
+			a.add(name, typeName+"."+name.Name+" "+is)
 		}
 		if f.Names == nil {
-			a.add(spec.Name, spec.Name.Name+" embeds "+is)
+			a.add(spec.Name, typeName+" embeds "+is)
 		}
 	}
 }
@@ -141,8 +178,13 @@ func (a *api) types(list *ast.FieldList) string {
 	return "(" + strings.Join(all, ", ") + ")"
 }
 
+var qualifiedName = regexp.MustCompile(`\w[\w/.-]*`)
+
+// text formats a type with the names that it has in the public package.
 func (a *api) text(n ast.Node) string {
 	var b strings.Builder
 	_ = printer.Fprint(&b, a.set, n) // writing to a strings.Builder cannot fail
-	return strings.Join(strings.Fields(b.String()), " ")
+	return qualifiedName.ReplaceAllStringFunc(strings.Join(strings.Fields(b.String()), " "), func(name string) string {
+		return cmp.Or(a.aliases[name], a.aliases[a.from+"."+name], name)
+	})
 }
