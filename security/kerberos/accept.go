@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -8,7 +9,13 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/crypto/cryptobyte"
+	"github.com/jcmturner/gokrb5/v8/iana"
+	"github.com/jcmturner/gokrb5/v8/iana/asnAppTag"
+	"github.com/jcmturner/gokrb5/v8/iana/flags"
+	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
+	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
+	"github.com/jcmturner/gokrb5/v8/messages"
+	"github.com/jcmturner/gokrb5/v8/types"
 )
 
 // Skew is the maximum clock skew between a client and a service.
@@ -25,23 +32,29 @@ type Acceptor struct {
 
 // ticket is the decrypted part of a service ticket, which describes the client (EncTicketPart).
 type ticket struct {
-	flags        uint32
-	key          Key // session key
+	invalid      bool // the ticket is postdated, and the KDC has not validated it
+	key          Key  // session key
 	client       Name
 	starts, ends time.Time
 }
 
 func (t *ticket) read(text []byte) bool {
-	s := cryptobyte.String(text)
-	return message(3, must(0, bits(&t.flags)), must(1, key(&t.key)), must(2, generalString(&t.client.Realm)), must(3, parts(&t.client)),
-		must(4, anything), must(5, kerberosTime(&t.starts)), may(6, kerberosTime(&t.starts)), must(7, kerberosTime(&t.ends)))(&s)
+	var part messages.EncTicketPart
+	if !decode(&part, text) || len(part.Flags.Bytes) < 4 || len(part.CName.NameString) == 0 {
+		return false
+	}
+	key, ok := keyOf(part.Key)
+	*t = ticket{
+		invalid: types.IsFlagSet(&part.Flags, flags.Invalid), key: key, client: Name{part.CName.NameString, part.CRealm},
+		starts: cmp.Or(part.StartTime, part.AuthTime), ends: part.EndTime,
+	}
+	return ok
 }
 
 // valid returns an error if the ticket is not valid at now.
 func (t *ticket) valid(now time.Time) error {
-	const invalid = 1 << (31 - 7)
 	switch {
-	case t.flags&invalid != 0 || t.starts.Sub(now) > Skew:
+	case t.invalid || t.starts.Sub(now) > Skew:
 		return fmt.Errorf("the ticket of %s is not valid until %s; this machine's time is %s", t.client, formatTime(t.starts), formatTime(now))
 	case now.Sub(t.ends) > Skew:
 		return fmt.Errorf("the ticket of %s expired on %s; this machine's time is %s", t.client, formatTime(t.ends), formatTime(now))
@@ -53,20 +66,15 @@ func formatTime(t time.Time) string { return t.UTC().Format(time.DateTime) }
 
 // authenticator proves that the client knows the ticket's session key (Authenticator).
 type authenticator struct {
-	client   Name
-	sumType  int32
-	sum      []byte // GSS-API checksum with the client's context flags (RFC 4121, 4.1.1)
-	at       time.Time
-	micros   int64
-	key      Key
-	sequence int64
+	types.Authenticator
+	key Key // the client's subkey, or else the session key
 }
 
-func (p *authenticator) read(text []byte) bool {
-	s := cryptobyte.String(text)
-	return message(2, must(0, exactly(5)), must(1, generalString(&p.client.Realm)), must(2, parts(&p.client)),
-		may(3, record(must(0, number(&p.sumType)), must(1, octets(&p.sum)))), must(4, number(&p.micros)), must(5, kerberosTime(&p.at)),
-		may(6, key(&p.key)), may(7, number(&p.sequence)))(&s)
+func (p *authenticator) read(text []byte, session Key) (ok bool) {
+	if decode(&p.Authenticator, text) && p.AVNO == iana.PVNO {
+		p.key, ok = session.orSubkey(p.SubKey)
+	}
+	return ok
 }
 
 // The GSS-API checksum is not a real checksum. It holds a length, 16 bytes of channel bindings, and flags.
@@ -78,10 +86,10 @@ const (
 
 // mutual reports whether the client requests mutual authentication.
 func (p *authenticator) mutual() (bool, error) {
-	if p.sumType != gssChecksum || len(p.sum) < flagsAt+4 {
+	if p.Cksum.CksumType != gssChecksum || len(p.Cksum.Checksum) < flagsAt+4 {
 		return false, errors.New("the client's authenticator has no GSS-API context flags")
 	}
-	return binary.LittleEndian.Uint32(p.sum[flagsAt:])&flagMutual != 0, nil
+	return binary.LittleEndian.Uint32(p.Cksum.Checksum[flagsAt:])&flagMutual != 0, nil
 }
 
 // Accept validates a client's initial token (AP-REQ). The response is nil unless the client requests mutual authentication.
@@ -94,20 +102,17 @@ func (a *Acceptor) Accept(token []byte, now time.Time) (response []byte, c *Cont
 		return nil, nil, err
 	}
 	mutual, err := p.mutual()
-	switch apart := now.Sub(p.at).Abs(); {
+	switch apart := now.Sub(p.CTime).Abs(); {
 	case err != nil:
 		return nil, nil, err
-	case !p.client.Equal(t.client):
+	case !t.client.Equal(Name{p.CName.NameString, p.CRealm}):
 		return nil, nil, fmt.Errorf("the ticket belongs to %s, but the authenticator names another principal", t.client)
 	case apart > Skew:
 		return nil, nil, fmt.Errorf("clock skew between this machine and %s is %s; synchronize both clocks with NTP", t.client, apart.Round(time.Second))
 	case !mutual && !a.First(shown):
 		return nil, nil, fmt.Errorf("replay detected: the authenticator of %s has already been used", t.client)
 	}
-	c = &Context{Client: t.client, Expires: t.ends, key: t.key, accepted: true, next: p.sequence}
-	if p.key.value != nil {
-		c.key = p.key
-	}
+	c = &Context{Client: t.client, Expires: t.ends, key: p.key, accepted: true, next: p.SeqNumber}
 	if mutual { // a fresh acceptor subkey prevents a replay of the client's messages
 		response = c.confirm(t, p, a.Random)
 	}
@@ -116,37 +121,36 @@ func (a *Acceptor) Accept(token []byte, now time.Time) (response []byte, c *Cont
 
 // decodeAPReq decrypts the client's ticket and authenticator. It also returns the encrypted authenticator for the replay check.
 func (a *Acceptor) decodeAPReq(token []byte) (t *ticket, p *authenticator, shown []byte, err error) {
-	var service Name
-	var given, proven sealed
-	s, ok := unframed(apReqTokenID, token)
-	if !ok || !message(14, must(0, exactly(5)), must(1, exactly(14)), must(2, anything),
-		must(3, message(1, must(0, exactly(5)), must(1, generalString(&service.Realm)), must(2, parts(&service)), must(3, given.reader()))),
-		must(4, proven.reader()))(&s) {
+	var request messages.APReq
+	der, ok := unframed(apReqTokenID, token)
+	if !ok || !decode(&request, der) || request.PVNO != iana.PVNO || request.Ticket.TktVNO != iana.PVNO {
 		return nil, nil, nil, errors.New("the client's first token is not a Kerberos AP-REQ")
 	}
-	text, ok := a.open(&given)
+	// request.Ticket.DecryptedEncPart must never be used: gokrb5 fills it from plaintext that a client appends to the ticket.
+	service, given := Name{request.Ticket.SName.NameString, request.Ticket.Realm}, request.Ticket.EncPart
+	text, ok := a.open(given)
 	if !ok {
 		return nil, nil, nil, fmt.Errorf("the client's ticket is for %.200q with key version %d (%s), but the keytab has %s: %s",
-			service.String(), given.version, EType(given.etype), a.Keys, a.Keys.missingKeyAdvice(service, given.version))
+			service.String(), given.KVNO, EType(given.EType), a.Keys, a.Keys.missingKeyAdvice(service, int64(given.KVNO)))
 	}
 	t, p = &ticket{}, &authenticator{}
 	if !t.read(text) {
 		return nil, nil, nil, errors.New("the client's ticket is malformed or has a non-AES session key")
 	}
-	text, err = proven.open(t.key, usageAPReqAuthenticator)
-	if err == nil && !p.read(text) {
+	text, err = t.key.unseal(keyusage.AP_REQ_AUTHENTICATOR, request.EncryptedAuthenticator)
+	if err == nil && !p.read(text, t.key) {
 		err = errors.New("malformed, or has a non-AES subkey")
 	}
 	if err != nil {
 		return nil, nil, nil, fmt.Errorf("invalid authenticator for the ticket of %s: %w", t.client, err)
 	}
-	return t, p, proven.text, nil
+	return t, p, request.EncryptedAuthenticator.Cipher, nil
 }
 
 // open tries every key on the ticket, because the key version in the ticket may differ from the one in the keytab.
-func (a *Acceptor) open(given *sealed) ([]byte, bool) {
+func (a *Acceptor) open(given types.EncryptedData) ([]byte, bool) {
 	for _, e := range a.Keys {
-		if text, err := given.open(e.Key, usageTicket); err == nil {
+		if text, err := e.Key.unseal(keyusage.KDC_REP_TICKET, given); err == nil {
 			return text, true
 		}
 	}
@@ -166,9 +170,9 @@ func (t Keytab) missingKeyAdvice(service Name, version int64) string {
 
 // confirm returns the AP-REP, which proves that the service decrypted the ticket and establishes a new subkey.
 func (c *Context) confirm(t *ticket, p *authenticator, random io.Reader) []byte {
-	c.key = Key{c.key.etype, randomBytes(random, suites[c.key.etype].key)}
+	c.key = Key{c.key.etype, randomBytes(random, len(c.key.value))}
 	c.subkey, c.next = true, randomNumber(random)
-	text := encode(putMessage(27, at(0, putTime(p.at)), at(1, putNumber(p.micros)), at(2, putKey(c.key)), at(3, putNumber(c.next))))
-	return framed(apRepTokenID, encode(putMessage(15, at(0, putNumber(5)), at(1, putNumber(15)),
-		at(2, putSealed(t.key, usageAPRep, text, random)))))
+	text := encode(asnAppTag.EncAPRepPart, messages.EncAPRepPart{CTime: p.CTime.UTC(), Cusec: p.Cusec, Subkey: c.key.wire(), SequenceNumber: c.next})
+	reply := messages.APRep{PVNO: iana.PVNO, MsgType: msgtype.KRB_AP_REP, EncPart: t.key.seal(keyusage.AP_REP_ENCPART, text, random)}
+	return framed(apRepTokenID, encode(asnAppTag.APREP, reply))
 }

@@ -18,7 +18,7 @@ import (
 
 const realm = "TEST.REALM"
 
-// gokrb5Peer uses gokrb5 as an independent KDC and as the client "orders", which has a ticket for the service.
+// gokrb5Peer uses gokrb5 as the KDC and as the client "orders", which has a ticket for the service.
 type gokrb5Peer struct {
 	*testing.T
 	keytab  *keytab.Keytab
@@ -91,20 +91,20 @@ func (o *gokrb5Peer) exchangeWrapTokens(c *Context, key types.EncryptionKey, fla
 	if ok, err := payload.Verify(key, keyusage.GSSAPI_ACCEPTOR_SEAL); !ok || string(payload.Payload) != "offer" {
 		o.Errorf("service token: got %q, %v", payload.Payload, err)
 	}
-	response := gssapi.WrapToken{Flags: flags, EC: uint16(suites[c.key.etype].sum), Payload: []byte("choice")}
+	response := gssapi.WrapToken{Flags: flags, EC: uint16(c.key.checksumSize()), Payload: []byte("choice")}
 	o.must(response.SetCheckSum(key, keyusage.GSSAPI_INITIATOR_SEAL))
 	token, err := response.Marshal()
 	o.must(err)
 	if text, err := c.Check(token); err != nil || string(text) != "choice" {
 		o.Errorf("client token: got %q, %v", text, err)
 	}
-	rotated := append(bytes.Clone(token[:headerLength]), token[len(token)-5:]...)
-	rotated = append(rotated, token[headerLength:len(token)-5]...)
+	rotated := append(bytes.Clone(token[:gssapi.HdrLen]), token[len(token)-5:]...)
+	rotated = append(rotated, token[gssapi.HdrLen:len(token)-5]...)
 	binary.BigEndian.PutUint16(rotated[6:], 5)
 	if text, err := c.Check(rotated); err != nil || string(text) != "choice" {
 		o.Errorf("rotated client token: got %q, %v", text, err)
 	}
-	token[headerLength] ^= 1
+	token[gssapi.HdrLen] ^= 1
 	if _, err := c.Check(token); err == nil {
 		o.Error("a modified token was accepted")
 	}
@@ -204,8 +204,8 @@ func FuzzAccept(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	mine := &Ticket{Client: Name{[]string{"a"}, realm}, key: key, text: encode(putMessage(1, at(0, putNumber(5)), at(1, putText(realm)),
-		at(2, putParts(3, Name{Parts: []string{"b"}})), at(3, putSealed(key, usageTicket, []byte("x"), rand.Reader))))}
+	given := messages.Ticket{TktVNO: 5, Realm: realm, SName: types.NewPrincipalName(3, "b"), EncPart: key.seal(keyusage.KDC_REP_TICKET, []byte("x"), rand.Reader)}
+	mine := &Ticket{Client: Name{[]string{"a"}, realm}, key: key, text: must(given.Marshal())}
 	token, _ := mine.Open(time.Now(), rand.Reader)
 	f.Add(token)
 	a := &Acceptor{Keys: Keytab{{EType: 18, Key: key}}, First: func([]byte) bool { return true }, Random: rand.Reader}

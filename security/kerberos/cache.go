@@ -9,6 +9,8 @@ import (
 )
 
 // ParseCache parses a credential cache file, as written by kinit, and returns its TGT. Errors never contain key material.
+//
+// gokrb5's parser allocates up to 64 GiB for a corrupt count, and a guard against that would have to parse the whole file.
 func ParseCache(file []byte) (*Ticket, error) {
 	s := cryptobyte.String(file)
 	var format uint16

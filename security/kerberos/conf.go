@@ -15,6 +15,8 @@ type Config struct {
 
 // ParseConfig parses a krb5.conf whose includes have already been expanded. As in MIT Kerberos, the first of several values wins and unknown settings
 // are ignored.
+//
+// gokrb5's parser rejects or misreads valid files; see TestConfigReadsFilesThatGokrb5Cannot.
 func ParseConfig(text string) Config {
 	c := Config{kdcs: map[string][]string{}, domains: map[string]string{}}
 	section, dns := "", ""

@@ -2,14 +2,15 @@ package kerberos
 
 import (
 	"bytes"
-	"crypto/hmac"
+	"encoding/asn1"
 	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
 
-	"golang.org/x/crypto/cryptobyte"
-	"golang.org/x/crypto/cryptobyte/asn1"
+	"github.com/jcmturner/gokrb5/v8/asn1tools"
+	"github.com/jcmturner/gokrb5/v8/gssapi"
+	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 )
 
 // Context is an established GSS-API security context. It holds the key with which the client and the service sign their messages.
@@ -24,45 +25,31 @@ type Context struct {
 	next     int64 // sequence number of the next message
 }
 
-// These constants describe a Wrap token (RFC 4121, 4.2.6.2), which consists of a header, the payload and a checksum.
+// These are the flags of a Wrap token (RFC 4121, 4.2.2).
 const (
-	headerLength = 16
-
 	flagSentByAcceptor = 1
 	flagAcceptorSubkey = 4
-	wrapTokenID        = 0x0504
-	wrapFiller         = 0xff
 )
 
-// header returns the token header for one side. Its length fields are zero, because they are not signed.
-func (c *Context) header(accepted bool, number int64) []byte {
-	flags := byte(0)
-	if accepted {
-		flags |= flagSentByAcceptor
-	}
+// direction returns the flags and the key usage of the Wrap tokens that one side sends.
+func (c *Context) direction(fromAcceptor bool) (flags byte, usage uint32) {
 	if c.subkey {
-		flags |= flagAcceptorSubkey
+		flags = flagAcceptorSubkey
 	}
-	out := append(binary.BigEndian.AppendUint16(nil, wrapTokenID), flags, wrapFiller, 0, 0, 0, 0)
-	return binary.BigEndian.AppendUint64(out, uint64(number))
-}
-
-// signature returns the checksum of a message from one side.
-func (c *Context) signature(accepted bool, text, header []byte) []byte {
-	u := usageInitiatorSeal
-	if accepted {
-		u = usageAcceptorSeal
+	if fromAcceptor {
+		return flags | flagSentByAcceptor, keyusage.GSSAPI_ACCEPTOR_SEAL
 	}
-	return c.key.sign(u, toSign, slices.Concat(text, header))
+	return flags, keyusage.GSSAPI_INITIATOR_SEAL
 }
 
 // Sign wraps text with integrity protection but without encryption (GSS_Wrap without confidentiality).
 func (c *Context) Sign(text []byte) []byte {
-	header := c.header(c.accepted, c.next)
+	flags, usage := c.direction(c.accepted)
+	wrap := &gssapi.WrapToken{Flags: flags, EC: uint16(c.key.checksumSize()), SndSeqNum: uint64(c.next)}
+	wrap.Payload = append([]byte{}, text...) // gokrb5 rejects a nil payload.
 	c.next++
-	sum := c.signature(c.accepted, text, header)
-	binary.BigEndian.PutUint16(header[4:], uint16(len(sum)))
-	return slices.Concat(header, text, sum)
+	wrap = must(wrap, wrap.SetCheckSum(c.key.wire(), usage))
+	return must(wrap.Marshal())
 }
 
 var errSignature = errors.New("the peer's message has an invalid signature")
@@ -70,22 +57,19 @@ var errSignature = errors.New("the peer's message has an invalid signature")
 // Check verifies a Wrap token from the peer and returns its payload. It ignores sequence numbers, because each side sends only one such token and
 // some clients do not set them.
 func (c *Context) Check(token []byte) (text []byte, err error) {
-	length := suites[c.key.etype].sum
-	if len(token) < headerLength+length {
+	flags, usage := c.direction(!c.accepted)
+	var wrap gssapi.WrapToken
+	if wrap.Unmarshal(token, !c.accepted) != nil || wrap.Flags != flags || int(wrap.EC) != c.key.checksumSize() {
 		return nil, errSignature
 	}
-	number := int64(binary.BigEndian.Uint64(token[8:]))
-	header, body := c.header(!c.accepted, number), token[headerLength:]
-	if !bytes.Equal(token[:4], header[:4]) || int(binary.BigEndian.Uint16(token[4:])) != length {
-		return nil, errSignature
-	}
-	rotation := int(binary.BigEndian.Uint16(token[6:])) % len(body) // Windows rotates the checksum to the front
+	body := token[gssapi.HdrLen:]
+	rotation := int(wrap.RRC) % len(body) // Windows rotates the checksum to the front, and gokrb5 does not undo that.
 	body = slices.Concat(body[rotation:], body[:rotation])
-	text = body[:len(body)-length]
-	if !hmac.Equal(body[len(text):], c.signature(!c.accepted, text, header)) {
+	wrap.Payload, wrap.CheckSum = body[:len(wrap.Payload)], body[len(wrap.Payload):]
+	if ok, _ := wrap.Verify(c.key.wire(), usage); !ok { // The error would reveal the correct checksum.
 		return nil, errSignature
 	}
-	return text, nil
+	return wrap.Payload, nil
 }
 
 // Context establishment tokens have a GSS-API frame with the Kerberos OID and one of these token IDs.
@@ -95,19 +79,19 @@ const (
 	errorTokenID = 0x0300
 )
 
-var mechanism = []byte{0x2a, 0x86, 0x48, 0x86, 0xf7, 0x12, 0x01, 0x02, 0x02}
-
-func framed(kind uint16, text []byte) []byte {
-	return encode(put(application(0), put(asn1.OBJECT_IDENTIFIER, putRaw(mechanism)),
-		putRaw(binary.BigEndian.AppendUint16(nil, kind)), putRaw(text)))
+func framePrefix(tokenID uint16) []byte {
+	return binary.BigEndian.AppendUint16(must(asn1.Marshal(asn1.ObjectIdentifier(gssapi.OIDKRB5.OID()))), tokenID)
 }
 
-// unframed returns the contents of a framed token if it has the given token ID.
-func unframed(kind uint16, token []byte) (inside cryptobyte.String, ok bool) {
-	var named cryptobyte.String
-	var is uint16
-	s := cryptobyte.String(token)
-	ok = s.ReadASN1(&inside, application(0)) && inside.ReadASN1(&named, asn1.OBJECT_IDENTIFIER) && bytes.Equal(named, mechanism) &&
-		inside.ReadUint16(&is) && is == kind
-	return inside, ok
+func framed(tokenID uint16, message []byte) []byte {
+	return asn1tools.AddASNAppTag(append(framePrefix(tokenID), message...), 0)
+}
+
+// unframed returns the message in a framed token if the token has the given ID.
+func unframed(tokenID uint16, token []byte) (message []byte, ok bool) {
+	var frame asn1.RawValue
+	if _, err := asn1.UnmarshalWithParams(token, &frame, "application,tag:0"); err != nil || !frame.IsCompound {
+		return nil, false
+	}
+	return bytes.CutPrefix(frame.Bytes, framePrefix(tokenID))
 }

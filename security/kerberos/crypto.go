@@ -2,17 +2,16 @@ package kerberos
 
 import (
 	"crypto/aes"
-	"crypto/cipher"
-	"crypto/hmac"
-	"crypto/sha1"
-	"crypto/sha256"
-	"crypto/sha512"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
-	"slices"
+
+	"github.com/jcmturner/gokrb5/v8/crypto"
+	"github.com/jcmturner/gokrb5/v8/crypto/common"
+	"github.com/jcmturner/gokrb5/v8/crypto/etype"
+	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
+	"github.com/jcmturner/gokrb5/v8/types"
 
 	"kvorum/internal/invariant"
 )
@@ -21,24 +20,10 @@ import (
 type EType int32
 
 // etypes lists the supported encryption types in the order of preference sent to the KDC.
-var etypes = []EType{18, 17, 20, 19}
+var etypes = []int32{18, 17, 20, 19}
 
-// suite holds the parameters of an encryption type.
-type suite struct {
-	key     int // key length in bytes
-	check   int // checksum key length in bytes
-	sum     int // checksum length in bytes
-	sumType int32
-	hash    func() hash.Hash
-	sha2    bool // RFC 8009 if true, otherwise RFC 3962
-}
-
-var suites = map[EType]suite{
-	17: {key: 16, check: 16, sum: 12, sumType: 15, hash: sha1.New},
-	18: {key: 32, check: 32, sum: 12, sumType: 16, hash: sha1.New},
-	19: {key: 16, check: 16, sum: 16, sumType: 19, hash: sha256.New, sha2: true},
-	20: {key: 32, check: 24, sum: 24, sumType: 20, hash: sha512.New384, sha2: true},
-}
+// keySizes holds the key length in bytes of each supported encryption type. gokrb5 reports the wrong length for type 20.
+var keySizes = map[EType]int{17: 16, 18: 32, 19: 16, 20: 32}
 
 var etypeNames = map[EType]string{
 	1: "des-cbc-crc", 3: "des-cbc-md5", 16: "des3-cbc-sha1", 23: "arcfour-hmac",
@@ -61,12 +46,12 @@ type Key struct {
 
 // NewKey returns a Key, or an error if the encryption type is not AES or the length is wrong.
 func NewKey(e EType, value []byte) (Key, error) {
-	s, known := suites[e]
+	size, known := keySizes[e]
 	switch {
 	case !known:
 		return Key{}, fmt.Errorf("unsupported encryption type %s: only AES is supported", e)
-	case len(value) != s.key:
-		return Key{}, fmt.Errorf("%s key must be %d bytes, got %d", e, s.key, len(value))
+	case len(value) != size:
+		return Key{}, fmt.Errorf("%s key must be %d bytes, got %d", e, size, len(value))
 	}
 	return Key{e, value}, nil
 }
@@ -74,123 +59,61 @@ func NewKey(e EType, value []byte) (Key, error) {
 // String omits the key material, so that printing a value that contains a Key is safe.
 func (k Key) String() string { return "redacted key of type " + k.etype.String() }
 
-// usage is a key usage number. Each usage derives its own keys (RFC 4120, 7.5.1; RFC 4121, 2).
-type usage uint32
-
-const (
-	usageTimestamp           usage = 1
-	usageTicket              usage = 2
-	usageASRep               usage = 3
-	usageTGSReqChecksum      usage = 6
-	usageTGSReqAuthenticator usage = 7
-	usageTGSRep              usage = 8
-	usageAPReqAuthenticator  usage = 11
-	usageAPRep               usage = 12
-	usageAcceptorSeal        usage = 22
-	usageInitiatorSeal       usage = 24
-)
-
-// purpose is the last byte of the key derivation constant.
-type purpose byte
-
-const (
-	toEncrypt purpose = 0xaa
-	toProtect purpose = 0x55 // integrity of encrypted data
-	toSign    purpose = 0x99
-)
-
-// derive returns the derived key for one usage and purpose.
-func (k Key) derive(u usage, p purpose) []byte {
-	s := suites[k.etype]
-	size, constant := s.check, append(binary.BigEndian.AppendUint32(nil, uint32(u)), byte(p))
-	if p == toEncrypt {
-		size = s.key
-	}
-	if s.sha2 {
-		mac := hmac.New(s.hash, k.value)
-		mac.Write(slices.Concat([]byte{0, 0, 0, 1}, constant, []byte{0}, binary.BigEndian.AppendUint32(nil, uint32(8*size))))
-		return mac.Sum(nil)[:size]
-	}
-	var out []byte
-	block := blocks(k.value)
-	for next := nfold(constant, aes.BlockSize); len(out) < size; {
-		block.Encrypt(next, next)
-		out = append(out, next...)
-	}
-	return out[:size]
+// keyOf converts a key from a gokrb5 message, and reports whether it is a valid AES key.
+func keyOf(wire types.EncryptionKey) (Key, bool) {
+	k, err := NewKey(EType(wire.KeyType), wire.KeyValue)
+	return k, err == nil
 }
 
-func blocks(key []byte) cipher.Block {
-	block, err := aes.NewCipher(key)
+// orSubkey returns the optional subkey of a message, or k if the message has none. It reports whether the result is a valid AES key.
+func (k Key) orSubkey(subkey types.EncryptionKey) (Key, bool) {
+	if subkey.KeyValue == nil {
+		return k, true
+	}
+	return keyOf(subkey)
+}
+
+func (k Key) wire() types.EncryptionKey {
+	return types.EncryptionKey{KeyType: int32(k.etype), KeyValue: k.value}
+}
+
+func (k Key) cipher() etype.EType { return must(crypto.GetEtype(int32(k.etype))) }
+
+func (k Key) checksumSize() int { return k.cipher().GetHMACBitLength() / 8 }
+
+// sign returns the checksum of text. Each key usage number derives its own keys (RFC 4120, 7.5.1).
+func (k Key) sign(usage uint32, text []byte) types.Checksum {
+	return types.Checksum{CksumType: k.cipher().GetHashID(), Checksum: must(k.cipher().GetChecksumHash(k.value, text, usage))}
+}
+
+// seal encrypts text and appends an integrity checksum. It combines the same steps as gokrb5's EncryptMessage, which does not let the caller supply
+// the randomness.
+func (k Key) seal(usage uint32, text []byte, random io.Reader) types.EncryptedData {
+	cipher, plain := k.cipher(), append(randomBytes(random, aes.BlockSize), text...)
+	_, encrypted, err := cipher.EncryptData(must(cipher.DeriveKey(k.value, common.GetUsageKe(usage))), plain)
 	invariant.Check(err == nil, "invalid AES key: %v", err)
-	return block
-}
-
-// nfold stretches or shrinks text to size bytes (n-fold in RFC 3961, 5.1). It concatenates copies of text, each rotated right by 13 more bits, splits
-// them into pieces of that size, and adds the pieces with end-around carry.
-func nfold(text []byte, size int) []byte {
-	sums := make([]int, size)
-	for at := 0; at == 0 || at%len(text) != 0 || at%size != 0; at++ {
-		sums[at%size] += int(rotatedByte(text, 13*(at/len(text)), at%len(text)))
+	covered := plain
+	if cipher.GetETypeID() >= etypeID.AES128_CTS_HMAC_SHA256_128 { // RFC 8009 authenticates the IV and the ciphertext instead.
+		covered = append(make([]byte, aes.BlockSize), encrypted...)
 	}
-	carry := 0
-	for again := true; again; again = carry > 0 {
-		for i, sum := range slices.Backward(sums) {
-			carry += sum
-			sums[i], carry = carry&0xff, carry>>8
-		}
-	}
-	out := make([]byte, size)
-	for i, sum := range sums {
-		out[i] = byte(sum)
-	}
-	return out
-}
-
-// rotatedByte returns the byte at index at after rotating text right by the given number of bits.
-func rotatedByte(text []byte, bits, at int) byte {
-	totalBits := 8 * len(text)
-	from := ((8*at-bits)%totalBits + totalBits) % totalBits
-	return text[from/8]<<(from%8) | text[(from/8+1)%len(text)]>>(8-from%8)
-}
-
-// sign returns the checksum of text.
-func (k Key) sign(u usage, p purpose, text []byte) []byte {
-	s := suites[k.etype]
-	mac := hmac.New(s.hash, k.derive(u, p))
-	mac.Write(text)
-	return mac.Sum(nil)[:s.sum]
-}
-
-// integrityInput returns the data that the checksum of an encrypted message covers. This is the ciphertext for RFC 8009 and the plaintext for RFC
-// 3962.
-func (k Key) integrityInput(plain, encrypted []byte) []byte {
-	if suites[k.etype].sha2 {
-		return append(make([]byte, aes.BlockSize), encrypted...)
-	}
-	return plain
-}
-
-// seal encrypts text and appends an integrity checksum.
-func (k Key) seal(u usage, text []byte, random io.Reader) []byte {
-	plain := append(randomBytes(random, aes.BlockSize), text...)
-	encrypted := encrypt(k.derive(u, toEncrypt), plain)
-	return append(encrypted, k.sign(u, toProtect, k.integrityInput(plain, encrypted))...)
+	return types.EncryptedData{EType: int32(k.etype), Cipher: append(encrypted, must(common.GetIntegrityHash(covered, k.value, usage, cipher))...)}
 }
 
 var errSealed = errors.New("integrity check failed: wrong key or modified data")
 
 // unseal verifies and decrypts the output of seal.
-func (k Key) unseal(u usage, sealed []byte) ([]byte, error) {
-	end := len(sealed) - suites[k.etype].sum
-	if end < aes.BlockSize {
+func (k Key) unseal(usage uint32, sealed types.EncryptedData) ([]byte, error) {
+	if EType(sealed.EType) != k.etype {
+		return nil, fmt.Errorf("encryption type is %s, expected %s", EType(sealed.EType), k.etype)
+	}
+	if k.value == nil || len(sealed.Cipher) < aes.BlockSize+k.checksumSize() { // gokrb5 panics on a short ciphertext.
 		return nil, errSealed
 	}
-	plain := decrypt(k.derive(u, toEncrypt), sealed[:end])
-	if !hmac.Equal(sealed[end:], k.sign(u, toProtect, k.integrityInput(plain, sealed[:end]))) {
+	plain, err := k.cipher().DecryptMessage(k.value, sealed.Cipher, usage)
+	if err != nil {
 		return nil, errSealed
 	}
-	return plain[aes.BlockSize:], nil
+	return plain, nil
 }
 
 // randomBytes returns size random bytes.
@@ -204,43 +127,4 @@ func randomBytes(random io.Reader, size int) []byte {
 // randomNumber returns a 30-bit random number, because some implementations treat the high bits as a sign.
 func randomNumber(random io.Reader) int64 {
 	return int64(binary.BigEndian.Uint32(randomBytes(random, 4)) >> 2)
-}
-
-// encrypt applies AES-CBC with ciphertext stealing (RFC 3962, 5). It swaps the last two blocks so that the result can be truncated to the length of
-// text, which must be at least one block.
-func encrypt(key, text []byte) []byte {
-	out := padToBlock(text)
-	cipher.NewCBCEncrypter(blocks(key), make([]byte, aes.BlockSize)).CryptBlocks(out, out)
-	swapLast(out)
-	return out[:len(text)]
-}
-
-// decrypt reverses encrypt. It recovers the truncated bytes from the last block, where the plaintext was padded with zeros.
-func decrypt(key, encrypted []byte) []byte {
-	out, block := padToBlock(encrypted), blocks(key)
-	if missing := len(out) - len(encrypted); missing > 0 {
-		last := make([]byte, aes.BlockSize)
-		block.Decrypt(last, out[len(out)-2*aes.BlockSize:len(out)-aes.BlockSize])
-		copy(out[len(encrypted):], last[aes.BlockSize-missing:])
-	}
-	swapLast(out)
-	cipher.NewCBCDecrypter(block, make([]byte, aes.BlockSize)).CryptBlocks(out, out)
-	return out[:len(encrypted)]
-}
-
-// padToBlock returns a copy of text that is padded with zeros to a whole number of blocks.
-func padToBlock(text []byte) []byte {
-	out := make([]byte, (len(text)+aes.BlockSize-1)/aes.BlockSize*aes.BlockSize)
-	copy(out, text)
-	return out
-}
-
-func swapLast(text []byte) {
-	if len(text) < 2*aes.BlockSize {
-		return
-	}
-	end := text[len(text)-2*aes.BlockSize:]
-	last := slices.Clone(end[aes.BlockSize:])
-	copy(end[aes.BlockSize:], end[:aes.BlockSize])
-	copy(end, last)
 }

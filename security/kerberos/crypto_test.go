@@ -4,6 +4,10 @@ import (
 	"bytes"
 	"encoding/hex"
 	"testing"
+
+	"github.com/jcmturner/gokrb5/v8/crypto"
+	"github.com/jcmturner/gokrb5/v8/crypto/rfc3961"
+	"github.com/jcmturner/gokrb5/v8/types"
 )
 
 func unhex(t *testing.T, text string) []byte {
@@ -26,7 +30,7 @@ func TestNFold(t *testing.T) {
 		{"Q", "518a54a215a8452a518a54a215a8452a518a54a215"},
 		{"ba", "fb25d531ae8974499f52fd92ea9857c4ba24cf297e"},
 	} {
-		if got := hex.EncodeToString(nfold([]byte(c.text), len(c.want)/2)); got != c.want {
+		if got := hex.EncodeToString(rfc3961.Nfold([]byte(c.text), 4*len(c.want))); got != c.want {
 			t.Errorf("nfold(%q) = %s, want %s", c.text, got, c.want)
 		}
 	}
@@ -34,7 +38,7 @@ func TestNFold(t *testing.T) {
 
 // TestCiphertextStealing uses the test vectors in RFC 3962, appendix B.
 func TestCiphertextStealing(t *testing.T) {
-	key := []byte("chicken teriyaki")
+	key, cipher := []byte("chicken teriyaki"), crypto.Aes128CtsHmacSha96{}
 	const payload = "I would like the General Gau's Chicken, please, and wonton soup."
 	for length, want := range map[int]string{
 		17: "c6353568f2bf8cb4d8a580362da7ff7f97",
@@ -45,11 +49,11 @@ func TestCiphertextStealing(t *testing.T) {
 		64: "97687268d6ecccc0c07b25e25ecfe58439312523a78662d5be7fcbcc98ebf5a84807efe836ee89a526730dbc2f7bc8409dad8bbb96c4cdc03bc103e1a194bbd8",
 	} {
 		plain := []byte(payload[:length])
-		encrypted := encrypt(key, plain)
-		if got := hex.EncodeToString(encrypted); got != want {
+		_, encrypted, err := cipher.EncryptData(key, plain)
+		if got := hex.EncodeToString(encrypted); err != nil || got != want {
 			t.Errorf("encrypt %d bytes: got %s, want %s", length, got, want)
 		}
-		if got := decrypt(key, encrypted); !bytes.Equal(got, plain) {
+		if got := must(cipher.DecryptData(key, encrypted)); !bytes.Equal(got, plain) {
 			t.Errorf("decrypt %d bytes: got %q", length, got)
 		}
 	}
@@ -78,16 +82,16 @@ func TestSeal(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		sealed := key.seal(2, unhex(t, c.plain), bytes.NewReader(unhex(t, c.random)))
+		sealed := key.seal(2, unhex(t, c.plain), bytes.NewReader(unhex(t, c.random))).Cipher
 		if got := hex.EncodeToString(sealed); got != c.want {
 			t.Errorf("%s: seal(%q) = %s, want %s", c.etype, c.plain, got, c.want)
 		}
-		if got, err := key.unseal(2, sealed); err != nil || hex.EncodeToString(got) != c.plain {
+		if got, err := key.unseal(2, types.EncryptedData{EType: int32(c.etype), Cipher: sealed}); err != nil || hex.EncodeToString(got) != c.plain {
 			t.Errorf("%s: %q round-tripped to %x (%v)", c.etype, c.plain, got, err)
 		}
 		changed := append([]byte{sealed[0] ^ 1}, sealed[1:]...)
 		for name, corrupt := range map[string][]byte{"changed": changed, "cut": sealed[:len(sealed)-1], "short": sealed[:5], "empty": {}} {
-			if _, err := key.unseal(2, corrupt); err == nil {
+			if _, err := key.unseal(2, types.EncryptedData{EType: int32(c.etype), Cipher: corrupt}); err == nil {
 				t.Errorf("%s: %s ciphertext was accepted", c.etype, name)
 			}
 		}
@@ -105,7 +109,7 @@ func TestSign(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := hex.EncodeToString(key.sign(2, toSign, payload)); got != c[1] {
+		if got := hex.EncodeToString(key.sign(2, payload).Checksum); got != c[1] {
 			t.Errorf("%s: got checksum %s, want %s", etype, got, c[1])
 		}
 	}

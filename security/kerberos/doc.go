@@ -6,8 +6,9 @@
 // service ticket (Ticket.RequestTicket) and presents that ticket to the service (Ticket.Open). The service decrypts the ticket with its own key
 // (Acceptor.Accept). Both sides then share a session key that signs their messages (Context).
 //
-// The tests use gokrb5 as the peer. It is not used as the server, because it does not support mutual authentication, which the Java and MIT clients
-// require, and because it trusts the realm that the client states.
+// gokrb5 provides the ciphers, the message encodings and the keytab format. Its acceptor is not used, because it does not support mutual
+// authentication, which the Java and MIT clients require, and because it trusts the realm that the client states.
+// docs/internals/design/0019-security-libraries.md describes the boundary.
 //
 //kvorum:pure
 package kerberos

@@ -7,7 +7,15 @@ import (
 	"io"
 	"time"
 
-	"golang.org/x/crypto/cryptobyte"
+	"github.com/jcmturner/gofork/encoding/asn1"
+	"github.com/jcmturner/gokrb5/v8/iana"
+	"github.com/jcmturner/gokrb5/v8/iana/asnAppTag"
+	"github.com/jcmturner/gokrb5/v8/iana/flags"
+	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
+	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
+	"github.com/jcmturner/gokrb5/v8/iana/nametype"
+	"github.com/jcmturner/gokrb5/v8/messages"
+	"github.com/jcmturner/gokrb5/v8/types"
 )
 
 // Ticket is a client's credential for a service. It is valid until Expires.
@@ -19,12 +27,26 @@ type Ticket struct {
 	text []byte // encoded ticket, which only the service can decrypt
 }
 
+// opaqueAPReq is messages.APReq with a ticket that is already encoded.
+type opaqueAPReq struct {
+	PVNO          int            `asn1:"explicit,tag:0"`
+	MsgType       int            `asn1:"explicit,tag:1"`
+	Options       asn1.BitString `asn1:"explicit,tag:2"`
+	Ticket        asn1.RawValue
+	Authenticator types.EncryptedData `asn1:"explicit,tag:4"`
+}
+
 // apReq returns an AP-REQ with the ticket and a new authenticator that carries the checksum sum.
-func (t *Ticket) apReq(u usage, options uint32, sumType int32, sum []byte, now time.Time, random io.Reader) []byte {
-	authenticator := encode(putMessage(2, at(0, putNumber(5)), at(1, putText(t.Client.Realm)), at(2, putParts(1, t.Client)),
-		at(3, putRecord(at(0, putNumber(int64(sumType))), at(1, putOctets(sum)))), at(4, putNumber(micros(now))), at(5, putTime(now))))
-	return encode(putMessage(14, at(0, putNumber(5)), at(1, putNumber(14)), at(2, putBits(options)), at(3, putRaw(t.text)),
-		at(4, putSealed(t.key, u, authenticator, random))))
+func (t *Ticket) apReq(usage uint32, options asn1.BitString, sum types.Checksum, now time.Time, random io.Reader) []byte {
+	proof := types.Authenticator{
+		AVNO: iana.PVNO, CRealm: t.Client.Realm, CName: types.PrincipalName{NameType: nametype.KRB_NT_PRINCIPAL, NameString: t.Client.Parts},
+		Cksum: sum, Cusec: micros(now), CTime: now.UTC(),
+	}
+	return encode(asnAppTag.APREQ, opaqueAPReq{
+		PVNO: iana.PVNO, MsgType: msgtype.KRB_AP_REQ, Options: options,
+		Ticket:        asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: 3, IsCompound: true, Bytes: t.text},
+		Authenticator: t.key.seal(usage, must(proof.Marshal()), random),
+	})
 }
 
 // PendingContext is a security context that is waiting for the service's AP-REP.
@@ -35,11 +57,11 @@ type PendingContext struct {
 
 // Open starts mutual authentication with the ticket's service and returns the initial token.
 func (t *Ticket) Open(now time.Time, random io.Reader) (token []byte, o *PendingContext) {
-	const mutualRequired = 1 << (31 - 2)
 	const flagIntegrity, flagConfidentiality = 32, 16 // the Java client requests both and uses neither
 	sum := append(binary.LittleEndian.AppendUint32(nil, 16), make([]byte, 16)...)
 	sum = binary.LittleEndian.AppendUint32(sum, flagMutual|flagIntegrity|flagConfidentiality)
-	return framed(apReqTokenID, t.apReq(usageAPReqAuthenticator, mutualRequired, gssChecksum, sum, now, random)), &PendingContext{t, now}
+	request := t.apReq(keyusage.AP_REQ_AUTHENTICATOR, flagSet(flags.APOptionMutualRequired), types.Checksum{CksumType: gssChecksum, Checksum: sum}, now, random)
+	return framed(apReqTokenID, request), &PendingContext{t, now}
 }
 
 // Confirm verifies the service's AP-REP and returns the established context.
@@ -49,26 +71,20 @@ func (o *PendingContext) Confirm(token []byte) (*Context, error) {
 			return nil, fmt.Errorf("%s rejected the ticket: %w", o.ticket.Service, err)
 		}
 	}
-	var response sealed
+	var response messages.APRep
 	s, ok := unframed(apRepTokenID, token)
-	if !ok || !message(15, must(0, exactly(5)), must(1, exactly(15)), must(2, response.reader()))(&s) {
+	if !ok || !decode(&response, s) || response.PVNO != iana.PVNO {
 		return nil, errors.New("server response is not a Kerberos AP-REP")
 	}
-	text, err := response.open(o.ticket.key, usageAPRep)
+	text, err := o.ticket.key.unseal(keyusage.AP_REP_ENCPART, response.EncPart)
 	if err != nil {
 		return nil, fmt.Errorf("server failed to authenticate as %s: decrypt AP-REP: %w", o.ticket.Service, err)
 	}
-	var then time.Time
-	var part int64
-	c := &Context{Client: o.ticket.Client, Expires: o.ticket.Expires, key: o.ticket.key}
-	subkey := Key{}
-	s = cryptobyte.String(text)
-	if !message(27, must(0, kerberosTime(&then)), must(1, number(&part)), may(2, key(&subkey)))(&s) ||
-		then.Unix() != o.at.Unix() || part != micros(o.at) {
+	var part messages.EncAPRepPart
+	decoded := decode(&part, text)
+	key, ok := o.ticket.key.orSubkey(part.Subkey)
+	if !decoded || !ok || part.CTime.Unix() != o.at.Unix() || part.Cusec != micros(o.at) {
 		return nil, fmt.Errorf("server failed to authenticate as %s: AP-REP does not match the request", o.ticket.Service)
 	}
-	if subkey.value != nil {
-		c.key, c.subkey = subkey, true
-	}
-	return c, nil
+	return &Context{Client: o.ticket.Client, Expires: o.ticket.Expires, key: key, subkey: part.Subkey.KeyValue != nil}, nil
 }

@@ -6,7 +6,15 @@ import (
 	"io"
 	"time"
 
-	"golang.org/x/crypto/cryptobyte"
+	"github.com/jcmturner/gofork/encoding/asn1"
+	"github.com/jcmturner/gokrb5/v8/iana"
+	"github.com/jcmturner/gokrb5/v8/iana/flags"
+	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
+	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
+	"github.com/jcmturner/gokrb5/v8/iana/nametype"
+	"github.com/jcmturner/gokrb5/v8/iana/patype"
+	"github.com/jcmturner/gokrb5/v8/messages"
+	"github.com/jcmturner/gokrb5/v8/types"
 )
 
 // KDCRequest is a request to a KDC, together with the state needed to decrypt the reply.
@@ -15,30 +23,20 @@ type KDCRequest struct {
 	Text  []byte
 	Realm string
 
-	kind  uint8 // message type of the request; the reply's is one higher
-	nonce int64
+	kind  int // message type: an AS-REQ requests a TGT, and a TGS-REQ uses a TGT to request another ticket
+	nonce int
 	key   Key // decrypts the reply
-	usage usage
+	usage uint32
 }
-
-// These are the message types of AS-REQ, which requests a TGT, and TGS-REQ, which uses a TGT to request another ticket.
-const (
-	asReq  = 10
-	tgsReq = 12
-)
-
-// These are the pre-authentication data types PA-ENC-TIMESTAMP and PA-TGS-REQ.
-const (
-	paEncTimestamp = 2
-	paTGSReq       = 1
-)
 
 // RequestTGT returns an AS-REQ for the client's TGT. k is the client's long-term key.
 func (k Key) RequestTGT(client Name, now time.Time, random io.Reader) *KDCRequest {
-	q := &KDCRequest{Realm: client.Realm, kind: asReq, nonce: randomNumber(random), key: k, usage: usageASRep}
-	stamp := encode(putRecord(at(0, putTime(now)), at(1, putNumber(micros(now)))))
-	body := q.body(0, at(1, putParts(1, client)), TGSName(client.Realm), k.etype)
-	q.write(paEncTimestamp, encode(putSealed(k, usageTimestamp, stamp, random)), body)
+	q := &KDCRequest{Realm: client.Realm, kind: msgtype.KRB_AS_REQ, nonce: int(randomNumber(random)), key: k, usage: keyusage.AS_REP_ENCPART}
+	request := messages.ASReq{KDCReqFields: q.fields(flagSet(), TGSName(client.Realm), int32(k.etype))}
+	request.ReqBody.CName = types.PrincipalName{NameType: nametype.KRB_NT_PRINCIPAL, NameString: client.Parts}
+	stamp := k.seal(keyusage.AS_REQ_PA_ENC_TIMESTAMP, must(asn1.Marshal(types.PAEncTSEnc{PATimestamp: now.UTC(), PAUSec: micros(now)})), random)
+	request.PAData = types.PADataSequence{{PADataType: patype.PA_ENC_TIMESTAMP, PADataValue: must(stamp.Marshal())}}
+	q.Text = must(request.Marshal())
 	return q
 }
 
@@ -56,68 +54,54 @@ func (t *Ticket) TGTRealm() string {
 // RequestTicket returns a TGS-REQ that uses the TGT t to request a ticket for service. If the service is in another realm, the reply may be a referral TGT for
 // that realm.
 func (t *Ticket) RequestTicket(service []string, now time.Time, random io.Reader) *KDCRequest {
-	const canonicalize = 1 << (31 - 15)
-	q := &KDCRequest{Realm: t.TGTRealm(), kind: tgsReq, nonce: randomNumber(random), key: t.key, usage: usageTGSRep}
-	body := q.body(canonicalize, nil, service, etypes...)
-	sum := t.key.sign(usageTGSReqChecksum, toSign, body)
-	q.write(paTGSReq, t.apReq(usageTGSReqAuthenticator, 0, suites[t.key.etype].sumType, sum, now, random), body)
+	q := &KDCRequest{Realm: t.TGTRealm(), kind: msgtype.KRB_TGS_REQ, nonce: int(randomNumber(random)), key: t.key, usage: keyusage.TGS_REP_ENCPART_SESSION_KEY}
+	request := messages.TGSReq{KDCReqFields: q.fields(flagSet(flags.Canonicalize), service, etypes...)}
+	sum := t.key.sign(keyusage.TGS_REQ_PA_TGS_REQ_AP_REQ_AUTHENTICATOR_CHKSUM, must(request.ReqBody.Marshal()))
+	proof := t.apReq(keyusage.TGS_REQ_PA_TGS_REQ_AP_REQ_AUTHENTICATOR, flagSet(), sum, now, random)
+	request.PAData = types.PADataSequence{{PADataType: patype.PA_TGS_REQ, PADataValue: proof}}
+	q.Text = must(request.Marshal())
 	return q
 }
 
-// body encodes a KDC-REQ-BODY that accepts the given encryption types for the session key. The end time 1970 requests the longest lifetime that the
-// KDC allows.
-func (q *KDCRequest) body(options uint32, client writer, service []string, by ...EType) []byte {
-	kinds := make([]writer, len(by))
-	for i, e := range by {
-		kinds[i] = putNumber(int64(e))
-	}
-	kind := int64(3)
+// fields returns a request that accepts the given encryption types for the session key. The end time 1970 requests the longest lifetime that the KDC
+// allows.
+func (q *KDCRequest) fields(options asn1.BitString, service []string, accepted ...int32) messages.KDCReqFields {
+	name := types.PrincipalName{NameType: nametype.KRB_NT_SRV_HST, NameString: service}
 	if service[0] == "krbtgt" {
-		kind = 2
+		name.NameType = nametype.KRB_NT_SRV_INST
 	}
-	return encode(putRecord(at(0, putBits(options)), client, at(2, putText(q.Realm)), at(3, putParts(kind, Name{Parts: service})),
-		at(5, putTime(time.Unix(0, 0))), at(7, putNumber(q.nonce)), at(8, putRecord(kinds...))))
-}
-
-func (q *KDCRequest) write(kind int64, paData, body []byte) {
-	q.Text = encode(putMessage(q.kind, at(1, putNumber(5)), at(2, putNumber(int64(q.kind))),
-		at(3, putRecord(putRecord(at(1, putNumber(kind)), at(2, putOctets(paData))))), at(4, putRaw(body))))
+	return messages.KDCReqFields{PVNO: iana.PVNO, MsgType: q.kind, ReqBody: messages.KDCReqBody{
+		KDCOptions: options, Realm: q.Realm, SName: name, Till: time.Unix(0, 0).UTC(), Nonce: q.nonce, EType: accepted,
+	}}
 }
 
 // ParseReply decodes the KDC's reply. If the KDC rejected the request, the error is a *KRBError.
 func (q *KDCRequest) ParseReply(response []byte) (*Ticket, error) {
-	s := cryptobyte.String(response)
-	if err := parseKRBError(s); err != nil {
+	if err := parseKRBError(response); err != nil {
 		return nil, err
 	}
-	t, secret, kind := &Ticket{}, sealed{}, q.kind+1
-	given := func(s *cryptobyte.String) bool { t.text = *s; return true }
-	if !message(kind, must(0, exactly(5)), must(1, exactly(int64(kind))), may(2, anything), must(3, generalString(&t.Client.Realm)),
-		must(4, parts(&t.Client)), must(5, given), must(6, secret.reader()))(&s) {
+	var reply messages.ASRep
+	ok := q.kind == msgtype.KRB_AS_REQ && decode(&reply, response) || q.kind == msgtype.KRB_TGS_REQ && decode((*messages.TGSRep)(&reply), response)
+	encoded, err := reply.Ticket.Marshal()
+	if !ok || err != nil || reply.PVNO != iana.PVNO || len(reply.CName.NameString) == 0 {
 		return nil, errors.New("malformed KDC reply")
 	}
-	text, err := secret.open(q.key, q.usage)
-	if err != nil && q.kind == asReq { // the KDC replies to any AS-REQ, but only the correct client key decrypts the reply
+	text, err := q.key.unseal(q.usage, reply.EncPart)
+	if err != nil && q.kind == msgtype.KRB_AS_REQ { // the KDC replies to any AS-REQ, but only the correct client key decrypts the reply
 		return nil, &KRBError{Code: WrongKey}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("decrypt KDC reply: %w", err)
 	}
-	if !q.read(t, text) {
+	var part messages.EncKDCRepPart
+	decoded := decode(&part, text)
+	key, ok := keyOf(part.Key)
+	if !decoded || !ok || part.Nonce != q.nonce || len(part.SName.NameString) == 0 {
 		return nil, errors.New("KDC reply is malformed, does not match the request, or has a non-AES session key")
 	}
-	return t, nil
-}
-
-// read parses the decrypted part of a KDC reply and checks its nonce.
-func (q *KDCRequest) read(t *Ticket, text []byte) bool {
-	s, kind, nonce := cryptobyte.String(text), uint8(25), int64(0)
-	if s.PeekASN1Tag(application(26)) { // some KDCs use the TGS-REP tag for both kinds of reply
-		kind = 26
-	}
-	return message(kind, must(0, key(&t.key)), must(1, anything), must(2, number(&nonce)), may(3, anything), must(4, anything),
-		must(5, anything), may(6, anything), must(7, kerberosTime(&t.Expires)), may(8, anything), must(9, generalString(&t.Service.Realm)),
-		must(10, parts(&t.Service)))(&s) && nonce == q.nonce
+	return &Ticket{
+		Client: Name{reply.CName.NameString, reply.CRealm}, Service: Name{part.SName.NameString, part.SRealm}, Expires: part.EndTime, key: key, text: encoded,
+	}, nil
 }
 
 // KRBError is an error from a KDC or a service (KRB-ERROR).
@@ -159,12 +143,11 @@ func (r *KRBError) Error() string {
 	return text + ")"
 }
 
-// parseKRBError returns the error in s if s is a KRB-ERROR message, and nil otherwise.
-func parseKRBError(s cryptobyte.String) error {
-	r := &KRBError{}
-	if !message(30, must(0, exactly(5)), must(1, exactly(30)), may(2, anything), may(3, anything), must(4, anything), must(5, anything),
-		must(6, number(&r.Code)), may(7, anything), may(8, anything), must(9, anything), must(10, anything), may(11, generalString(&r.Text)))(&s) {
+// parseKRBError returns the error in a KRB-ERROR message, and nil for any other input.
+func parseKRBError(der []byte) error {
+	var message messages.KRBError
+	if !decode(&message, der) || message.PVNO != iana.PVNO {
 		return nil
 	}
-	return r
+	return &KRBError{Code: message.ErrorCode, Text: message.EText}
 }

@@ -1,11 +1,14 @@
 package kerberos
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/jcmturner/gokrb5/v8/keytab"
 
 	"golang.org/x/crypto/cryptobyte"
 )
@@ -23,68 +26,36 @@ type Entry struct {
 
 // ParseKeytab parses a keytab file, as written by ktutil, kadmin or ktpass. Errors never contain key material.
 func ParseKeytab(file []byte) (Keytab, error) {
-	s := cryptobyte.String(file)
-	var format uint16
-	if !s.ReadUint16(&format) || format != 0x0502 {
+	entries, ok := bytes.CutPrefix(file, []byte{5, 2})
+	if !ok {
 		return nil, errors.New("not a version 2 keytab")
 	}
+	var parsed keytab.Keytab
+	if !complete(entries) || len(entries) > 0 && !decode(&parsed, file) { // gokrb5 rejects a keytab without entries.
+		return nil, errTruncatedKeytab
+	}
 	var out Keytab
-	for !s.Empty() {
-		var length uint32
-		var text []byte
-		if !s.ReadUint32(&length) {
+	for _, e := range parsed.Entries {
+		if len(e.Principal.Components) != int(e.Principal.NumComponents) { // gokrb5 ignores errors in the principal.
 			return nil, errTruncatedKeytab
 		}
-		if length == 0 { // the file may have padding after its entries
-			break
-		}
-		if hole := -int32(length); hole > 0 {
-			if !s.Skip(int(hole)) {
-				return nil, errTruncatedKeytab
-			}
-			continue
-		}
-		if !s.ReadBytes(&text, int(length)) {
-			return nil, errTruncatedKeytab
-		}
-		entry, ok := parseEntry(text)
-		if !ok {
-			return nil, errTruncatedKeytab
-		}
-		out = append(out, entry)
+		key, _ := keyOf(e.Key) // Unsupported keys may appear alongside usable ones.
+		out = append(out, Entry{Name{e.Principal.Components, e.Principal.Realm}, e.KVNO, EType(uint16(e.Key.KeyType)), key})
 	}
 	return out, nil
 }
 
 var errTruncatedKeytab = errors.New("truncated keytab")
 
-func parseEntry(text []byte) (Entry, bool) {
-	s := cryptobyte.String(text)
-	var parts, etype uint16
-	var short uint8
-	var realm, value cryptobyte.String
-	var e Entry
-	if !s.ReadUint16(&parts) || !s.ReadUint16LengthPrefixed(&realm) {
-		return e, false
-	}
-	e.Name.Realm = string(realm)
-	for range parts {
-		var part cryptobyte.String
-		if !s.ReadUint16LengthPrefixed(&part) {
-			return e, false
+// complete reports whether the file ends after an entry, a hole (negative length) or padding (length 0). gokrb5 silently drops the remaining entries
+// after a corrupt length.
+func complete(entries cryptobyte.String) bool {
+	for length := uint32(1); length != 0 && !entries.Empty(); {
+		if !entries.ReadUint32(&length) || !entries.Skip(int(min(length, -length))) {
+			return false
 		}
-		e.Name.Parts = append(e.Name.Parts, string(part))
 	}
-	const kindAndTime = 4 + 4
-	if !s.Skip(kindAndTime) || !s.ReadUint8(&short) || !s.ReadUint16(&etype) || !s.ReadUint16LengthPrefixed(&value) {
-		return e, false
-	}
-	if !s.ReadUint32(&e.Version) || e.Version == 0 { // recent files append a 32-bit version, because it can exceed 255
-		e.Version = uint32(short)
-	}
-	e.EType = EType(etype)
-	e.Key, _ = NewKey(e.EType, value) // unsupported keys may appear alongside usable ones
-	return e, true
+	return true
 }
 
 // Of returns the usable keys of a principal, latest version first. If there are none, the error lists the keytab's entries.
