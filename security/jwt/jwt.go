@@ -48,11 +48,21 @@ func supportsAlgorithm(key *jose.JSONWebKey, algorithm jose.SignatureAlgorithm) 
 	return false
 }
 
-// Check validates a token and returns its subject and expiry time. As in Apache Kafka, a key without a key ID matches any key ID in the token.
+// Check validates a token and returns its subject and expiry time.
 func (keys Keys) Check(token string, rules *config.OAuth, now time.Time) (subject string, ends time.Time, err error) {
+	payload, err := keys.VerifySignature(token)
+	if err != nil {
+		return "", ends, err
+	}
+	return validateClaims(payload, rules, now)
+}
+
+// VerifySignature returns the payload of a correctly signed token. The caller must validate the claims. As in Apache Kafka, a key without a key ID
+// matches any key ID in the token.
+func (keys Keys) VerifySignature(token string) ([]byte, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
-		return "", ends, fmt.Errorf("not a signed JWT: %w", err)
+		return nil, fmt.Errorf("not a signed JWT: %w", err)
 	}
 	header, tried := &signed.Signatures[0].Protected, false
 	for i := range keys {
@@ -61,14 +71,14 @@ func (keys Keys) Check(token string, rules *config.OAuth, now time.Time) (subjec
 			continue
 		}
 		if payload, err := signed.Verify(key.Key); err == nil {
-			return validateClaims(payload, rules, now)
+			return payload, nil
 		}
 		tried = true
 	}
 	if !tried {
-		return "", ends, fmt.Errorf("%w (kid %.100q, alg %s)", ErrUnknownKey, header.KeyID, header.Algorithm)
+		return nil, fmt.Errorf("%w (kid %.100q, alg %s)", ErrUnknownKey, header.KeyID, header.Algorithm)
 	}
-	return "", ends, errors.New("signature verification failed")
+	return nil, errors.New("signature verification failed")
 }
 
 // Unsigned is like Check for an unsigned token.

@@ -172,7 +172,7 @@ func (c *credentials) request(ctx context.Context) (token string, life time.Dura
 	if c.scope != "" {
 		form.Set("scope", c.scope)
 	}
-	g, err := c.provider.Grant(ctx, c.address, form, func(r *http.Request) { r.SetBasicAuth(c.id, c.secret) })
+	g, err := c.provider.grant(ctx, c.address, form, func(r *http.Request) { r.SetBasicAuth(c.id, c.secret) })
 	if err != nil {
 		return "", 0, err
 	}

@@ -3,8 +3,6 @@ package oidc
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,7 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/config"
+	gooidc "github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+
 	"kvorum/security/jwt"
 	"kvorum/security/login"
 )
@@ -29,73 +29,81 @@ type Secrets struct {
 
 // AuthorizationURL returns the authorization URL to send the browser to. back is the redirect URI, which must be registered with the provider.
 func (p *Provider) AuthorizationURL(ctx context.Context, back string, s Secrets) (string, error) {
-	m, err := p.getMetadata(ctx, false)
+	c, err := p.config(ctx, back)
 	if err != nil {
 		return "", err
 	}
-	at, err := url.Parse(m.Authorization)
+	at, err := url.Parse(c.Endpoint.AuthURL)
 	if err != nil {
 		return "", err
 	}
-	scopes := strings.Fields(p.settings.Scope)
-	if !slices.Contains(scopes, "openid") {
-		scopes = append([]string{"openid"}, scopes...)
+	// x/oauth2 can neither repeat a parameter nor override one in the endpoint's URL, so its query is merged with the other parameters.
+	c.Endpoint.AuthURL = ""
+	standard, err := url.Parse(c.AuthCodeURL(s.State, gooidc.Nonce(s.Nonce), oauth2.S256ChallengeOption(s.Verifier)))
+	if err != nil {
+		return "", err
 	}
-	challenge := sha256.Sum256([]byte(s.Verifier))
 	q := at.Query()
 	maps.Copy(q, p.settings.Parameters)
-	for name, value := range map[string]string{
-		"response_type": "code", "client_id": p.settings.Client, "redirect_uri": back, "scope": strings.Join(scopes, " "),
-		"state": s.State, "nonce": s.Nonce, "code_challenge": base64.RawURLEncoding.EncodeToString(challenge[:]), "code_challenge_method": "S256",
-	} {
-		q.Set(name, value)
-	}
+	maps.Copy(q, standard.Query())
 	at.RawQuery = q.Encode()
 	return at.String(), nil
 }
 
-// Exchange exchanges the authorization code for tokens, and returns them with the user's name.
-func (p *Provider) Exchange(ctx context.Context, back, code string, s Secrets) (g *login.Grant, user string, err error) {
-	g, err = p.grant(ctx, url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {back}, "code_verifier": {s.Verifier}})
-	if err != nil {
-		return nil, "", err
-	}
-	user, err = p.verifyIDToken(ctx, g.ID, s.Nonce)
-	return g, user, err
-}
-
-// Refresh exchanges a refresh token for a new access token and the next refresh token.
-func (p *Provider) Refresh(ctx context.Context, refresh string) (*login.Grant, error) {
-	g, err := p.grant(ctx, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {refresh}})
-	if err != nil {
-		return nil, err
-	}
-	g.Refresh = cmp.Or(g.Refresh, refresh)
-	return g, nil
-}
-
-func (p *Provider) grant(ctx context.Context, form url.Values) (*login.Grant, error) {
+func (p *Provider) config(ctx context.Context, back string) (*oauth2.Config, error) {
 	m, err := p.getMetadata(ctx, false)
 	if err != nil {
 		return nil, err
 	}
-	client, err := p.newClient(m.Token)
+	scopes := strings.Fields(p.settings.Scope)
+	if !slices.Contains(scopes, gooidc.ScopeOpenID) {
+		scopes = slices.Insert(scopes, 0, gooidc.ScopeOpenID)
+	}
+	return &oauth2.Config{ClientID: p.settings.Client, ClientSecret: p.settings.Secret, Endpoint: m.endpoint, RedirectURL: back, Scopes: scopes}, nil
+}
+
+// Exchange exchanges the authorization code for tokens, and returns them with the user's name.
+func (p *Provider) Exchange(ctx context.Context, back, code string, s Secrets) (g *login.Grant, user string, err error) {
+	c, err := p.config(ctx, back)
+	if err != nil {
+		return nil, "", err
+	}
+	token, err := c.Exchange(p.withTransport(ctx), code, oauth2.VerifierOption(s.Verifier))
+	if err != nil {
+		return nil, "", tokenError(c, err)
+	}
+	id, _ := token.Extra("id_token").(string)
+	user, err = p.verifyIDToken(ctx, id, s.Nonce)
+	return grantOf(token), user, err
+}
+
+// Refresh exchanges a refresh token for a new access token and the next refresh token.
+func (p *Provider) Refresh(ctx context.Context, refresh string) (*login.Grant, error) {
+	c, err := p.config(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	s := &p.settings
-	inForm := len(m.Secrets) > 0 && !slices.Contains(m.Secrets, "client_secret_basic")
-	if s.Secret == "" || inForm {
-		form.Set("client_id", s.Client)
+	token, err := c.TokenSource(p.withTransport(ctx), &oauth2.Token{RefreshToken: refresh}).Token()
+	if err != nil {
+		return nil, tokenError(c, err)
 	}
-	if s.Secret != "" && inForm {
-		form.Set("client_secret", s.Secret)
+	return grantOf(token), nil
+}
+
+func grantOf(t *oauth2.Token) *login.Grant {
+	return &login.Grant{Access: t.AccessToken, Refresh: t.RefreshToken, Life: min(time.Duration(t.ExpiresIn)*time.Second, login.MaxTokenLifetime)}
+}
+
+// tokenError classifies an error from x/oauth2 as permanent or retriable. It drops the library's message, which can quote the whole response.
+func tokenError(c *oauth2.Config, err error) error {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return failed.Err
 	}
-	return client.Grant(ctx, m.Token, form, func(r *http.Request) {
-		if s.Secret != "" && !inForm {
-			r.SetBasicAuth(url.QueryEscape(s.Client), url.QueryEscape(s.Secret)) // RFC 6749, 2.3.1
-		}
-	})
+	endpoint, _ := url.Parse(c.Endpoint.TokenURL) // Discovery has validated the URL.
+	if rejected, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		return login.TokenError(endpoint, rejected.Response.StatusCode, rejected.ErrorCode, rejected.ErrorDescription)
+	}
+	return login.TokenError(endpoint, http.StatusOK, "", "")
 }
 
 // clockSkew is the allowed skew from the provider's clock. It matches the default of Kafka brokers.
@@ -106,31 +114,48 @@ func (p *Provider) verifyIDToken(ctx context.Context, token, nonce string) (stri
 	if token == "" {
 		return "", errors.New("provider returned no id_token, so the user cannot be identified")
 	}
-	rules := &config.OAuth{Issuer: p.settings.Issuer, Audience: []string{p.settings.Client}, ClockSkew: clockSkew, Subject: "sub"}
-	m, err := p.getMetadata(ctx, false)
-	if err != nil {
-		return "", err
+	now := time.Now()
+	id, err := gooidc.NewVerifier(p.settings.Issuer, keySet{p}, &gooidc.Config{
+		ClientID: p.settings.Client, SupportedSigningAlgs: algorithms, Now: func() time.Time { return now.Add(-clockSkew) },
+	}).Verify(ctx, token)
+	var claims struct {
+		NotBefore json.Number `json:"nbf"`
+		Name      string      `json:"preferred_username"`
+		Mail      string      `json:"email"`
 	}
-	subject, _, err := m.keys.Check(token, rules, time.Now())
+	if err == nil {
+		err = id.Claims(&claims)
+	}
+	switch notBefore, _ := claims.NotBefore.Float64(); {
+	case err != nil:
+	case id.IssuedAt.Unix() < 0 || strings.TrimSpace(id.Subject) == "":
+		err = errors.New("missing issue time (iat) or subject (sub)")
+	case notBefore > float64(now.Add(clockSkew).Unix()): // go-oidc allows five minutes.
+		err = errors.New("not valid yet (nbf)")
+	case id.Nonce != nonce:
+		return "", errors.New("id_token belongs to another login attempt (nonce mismatch); log in again")
+	default:
+		return cmp.Or(claims.Name, claims.Mail, strings.TrimSpace(id.Subject)), nil
+	}
+	return "", fmt.Errorf("invalid id_token (expected issuer %s and audience %s): %.400s", p.settings.Issuer, p.settings.Client, err)
+}
+
+// algorithms lists the accepted signature algorithms. The default of go-oidc is RS256 only.
+var algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
+
+// keySet verifies signatures with the same JWKS rules as the brokers. The key set of go-oidc accepts short RSA keys and never expires its cache.
+type keySet struct{ provider *Provider }
+
+// VerifySignature implements gooidc.KeySet.
+func (k keySet) VerifySignature(ctx context.Context, token string) (payload []byte, err error) {
+	m, err := k.provider.getMetadata(ctx, false)
+	if err == nil {
+		payload, err = m.keys.VerifySignature(token)
+	}
 	if errors.Is(err, jwt.ErrUnknownKey) {
-		if m, err = p.getMetadata(ctx, true); err == nil {
-			subject, _, err = m.keys.Check(token, rules, time.Now())
+		if m, err = k.provider.getMetadata(ctx, true); err == nil {
+			payload, err = m.keys.VerifySignature(token)
 		}
 	}
-	if err != nil {
-		return "", fmt.Errorf("invalid id_token (expected issuer %s and audience %s): %w", p.settings.Issuer, p.settings.Client, err)
-	}
-	var claims struct {
-		Nonce string `json:"nonce"`
-		Name  string `json:"preferred_username"`
-		Mail  string `json:"email"`
-	}
-	payload, err := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[1]) // Check has verified that there are three parts
-	if err == nil {
-		err = json.Unmarshal(payload, &claims)
-	}
-	if err != nil || claims.Nonce != nonce {
-		return "", errors.New("id_token belongs to another login attempt (nonce mismatch); log in again")
-	}
-	return cmp.Or(claims.Name, claims.Mail, subject), nil
+	return payload, err
 }

@@ -1,18 +1,23 @@
 // Package oidc logs users in through an OpenID Connect provider, with the authorization code flow and PKCE. The browser visits the provider and
 // returns with a code, which is exchanged for tokens. The brokers decide what those tokens are authorized to do.
+//
+// go-oidc and x/oauth2 implement the protocol. This package adds caching, limits on every request, and the checks that they leave to the caller.
 package oidc
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	gooidc "github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
 
 	"kvorum/security/jwt"
 	"kvorum/security/login"
@@ -43,13 +48,11 @@ type Provider struct {
 
 // metadata is the provider's discovery document (OpenID Connect Discovery, 3).
 type metadata struct {
-	Issuer        string   `json:"issuer"`
-	Authorization string   `json:"authorization_endpoint"`
-	Token         string   `json:"token_endpoint"`
-	Keys          string   `json:"jwks_uri"`
-	Secrets       []string `json:"token_endpoint_auth_methods_supported"`
+	Keys        string   `json:"jwks_uri"`
+	AuthMethods []string `json:"token_endpoint_auth_methods_supported"`
 
-	keys jwt.Keys
+	endpoint oauth2.Endpoint
+	keys     jwt.Keys
 }
 
 const (
@@ -68,7 +71,7 @@ func New(s Settings) (*Provider, error) {
 		return nil, err
 	}
 	p := &Provider{settings: s}
-	_, err := p.newClient(s.Issuer)
+	_, err := newClient(s.Issuer, s.Trusted)
 	return p, err
 }
 
@@ -93,31 +96,6 @@ func checkURL(address string) error {
 	return nil
 }
 
-func (p *Provider) newClient(address string) (*login.Provider, error) {
-	options := map[string]string{}
-	if p.settings.Trusted != "" {
-		options["ssl.truststore.location"] = p.settings.Trusted
-	}
-	return login.NewProvider(address, options)
-}
-
-// read returns the body of a GET request to the provider.
-func (p *Provider) read(ctx context.Context, address string) ([]byte, error) {
-	client, err := p.newClient(address)
-	if err != nil {
-		return nil, err
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
-	if err != nil {
-		return nil, err
-	}
-	status, text, err := client.Do(req)
-	if err == nil && status != http.StatusOK {
-		err = fmt.Errorf("%s returned HTTP status %d", req.URL.Redacted(), status)
-	}
-	return text, err
-}
-
 // getMetadata returns the provider's metadata, and refreshes it if it has expired or force is true. If the refresh fails, it returns the cached
 // metadata.
 func (p *Provider) getMetadata(ctx context.Context, force bool) (*metadata, error) {
@@ -140,21 +118,34 @@ func (p *Provider) getMetadata(ctx context.Context, force bool) (*metadata, erro
 
 func (p *Provider) discover(ctx context.Context) (*metadata, error) {
 	address := strings.TrimSuffix(p.settings.Issuer, "/") + "/.well-known/openid-configuration"
-	text, err := p.read(ctx, address)
+	m := &metadata{}
+	found, err := gooidc.NewProvider(p.withTransport(ctx), p.settings.Issuer)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return nil, failed.Err
+	}
+	if mismatch, ok := errors.AsType[*gooidc.IssuerMismatchError](err); ok {
+		return nil, fmt.Errorf("%s reports the issuer %.200q; configure that as the issuer", address, mismatch.Discovered)
+	}
+	if err == nil {
+		m.endpoint, err = found.Endpoint(), found.Claims(m)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document: %w", address, err)
+	}
+	if err := errors.Join(checkURL(m.endpoint.AuthURL), checkURL(m.endpoint.TokenURL), checkURL(m.Keys)); err != nil {
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	// Without an explicit style, x/oauth2 repeats a failed request, which would use a code or refresh token twice.
+	m.endpoint.AuthStyle = oauth2.AuthStyleInHeader
+	if p.settings.Secret == "" || len(m.AuthMethods) > 0 && !slices.Contains(m.AuthMethods, "client_secret_basic") {
+		m.endpoint.AuthStyle = oauth2.AuthStyleInParams
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.Keys, nil)
 	if err != nil {
 		return nil, err
 	}
-	m := &metadata{}
-	if err := json.Unmarshal(text, m); err != nil {
-		return nil, fmt.Errorf("%s is not a valid OpenID Connect discovery document: %w", address, err)
-	}
-	if m.Issuer != p.settings.Issuer {
-		return nil, fmt.Errorf("%s reports the issuer %.200q; configure that as the issuer", address, m.Issuer)
-	}
-	if err := errors.Join(checkURL(m.Authorization), checkURL(m.Token), checkURL(m.Keys)); err != nil {
-		return nil, fmt.Errorf("%s: %w", address, err)
-	}
-	if text, err = p.read(ctx, m.Keys); err == nil {
+	_, text, err := transport{p.settings.Trusted}.do(req)
+	if err == nil {
 		var skipped []error
 		m.keys, skipped, err = jwt.ParseKeys(text)
 		login.WarnSkipped("the OIDC provider's JWKS", skipped)
