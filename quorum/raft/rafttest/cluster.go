@@ -100,15 +100,6 @@ func (c *Cluster) Release() {
 	})
 }
 
-// Held returns the number of held proposals.
-func (c *Cluster) Held() (n int) {
-	c.locked(func() { n = len(c.held) })
-	return n
-}
-
-// DropHeld discards the held proposals, which then never commit.
-func (c *Cluster) DropHeld() { c.locked(func() { c.held = nil }) }
-
 // Pause stops a node from applying commands until Resume is called.
 func (c *Cluster) Pause(id kafka.NodeID) { c.locked(func() { c.logs[id].paused = true }) }
 

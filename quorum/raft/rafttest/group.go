@@ -19,9 +19,6 @@ type Proposal struct {
 	settled bool
 }
 
-// Placed reports whether the proposal is in the log.
-func (p *Proposal) Placed() bool { return len(p.placed) > 0 }
-
 // placement is one command in the log.
 type placement struct {
 	outcome raft.Outcome
