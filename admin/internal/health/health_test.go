@@ -53,7 +53,8 @@ func TestOfflineAdvice(t *testing.T) {
 	}{
 		{what: "the ISR", replicas: []int32{1, 2, 3}, isr: []int32{2}, awaited: []int32{2}, elect: true,
 			remedy: "start broker 2. Only if broker 2 cannot return, elect a reachable replica, which may be behind or empty"},
-		{what: "the ELR", replicas: []int32{1, 2, 3}, outage: outage{eligible: map[topicpart.Key][]int32{{"orders", 0}: {1}}}, awaited: []int32{1}, elect: true,
+		{what: "the ELR", replicas: []int32{1, 2, 3}, outage: outage{eligible: map[topicpart.Key][]int32{{Topic: "orders", Partition: 0}: {1}}},
+			awaited: []int32{1}, elect: true,
 			remedy: "start broker 1."},
 		{what: "no eligible replica is known", replicas: []int32{1, 2, 3}, awaited: []int32{1, 2}, elect: true,
 			remedy: "start broker 1, 2."},

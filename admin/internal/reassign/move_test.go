@@ -34,7 +34,7 @@ func TestParsePlan(t *testing.T) {
 // TestPlanValidAfterSupersededMoveCompletes checks that a plan stays valid if the reassignment that it supersedes completes first.
 func TestPlanValidAfterSupersededMoveCompletes(t *testing.T) {
 	m := Move{Topic: "a", From: []int32{1, 2}, To: []int32{2, 1}, Replaces: []int32{3, 1}}
-	now := &replicaState{replicas: map[topicpart.Key][]int32{{"a", 0}: {3, 1}}}
+	now := &replicaState{replicas: map[topicpart.Key][]int32{{Topic: "a", Partition: 0}: {3, 1}}}
 	if err := now.compare([]Move{m}, nil); err != nil {
 		t.Error(err)
 	}
@@ -47,7 +47,7 @@ func TestPlanValidAfterSupersededMoveCompletes(t *testing.T) {
 // TestPlanValidWithStaleBrokerMetadata checks that a plan stays valid if a broker has not yet seen one of its reassignments complete.
 func TestPlanValidWithStaleBrokerMetadata(t *testing.T) {
 	m := Move{Topic: "a", From: []int32{1, 2}, To: []int32{2, 3}}
-	now := &replicaState{replicas: map[topicpart.Key][]int32{{"a", 0}: {2, 3, 1}}}
+	now := &replicaState{replicas: map[topicpart.Key][]int32{{Topic: "a", Partition: 0}: {2, 3, 1}}}
 	if err := now.compare(nil, []Move{m}); err != nil {
 		t.Error(err)
 	}

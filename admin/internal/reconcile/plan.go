@@ -156,7 +156,7 @@ func declaredACLs(ctx context.Context, c *conn.Cluster, state *declared.State) e
 
 // DeclaredACL converts an ACL from a plan.
 func DeclaredACL(a declared.ACL) security.ACL {
-	return security.ACL{security.ACLResource(a.Resource), a.Principal, a.Host, a.Operation, a.Permission}
+	return security.ACL{ACLResource: security.ACLResource(a.Resource), Principal: a.Principal, Host: a.Host, Operation: a.Operation, Permission: a.Permission}
 }
 
 func declaredQuotas(ctx context.Context, c *conn.Cluster, state *declared.State) error {

@@ -155,8 +155,8 @@ func (r *restoration) acls(ctx context.Context) error {
 	current, unlisted := security.ACLs(ctx, r.cluster, security.ACL{}) // fails if the cluster has no authorizer
 	for a := range r.from.ACLs() {
 		entry := security.ACL{
-			security.ACLResource{kmsg.ACLResourceType(a.ResourceType), a.ResourceName, kmsg.ACLResourcePatternType(a.PatternType)},
-			a.Principal, a.Host, kmsg.ACLOperation(a.Operation), kmsg.ACLPermissionType(a.PermissionType),
+			ACLResource: security.ACLResource{Type: kmsg.ACLResourceType(a.ResourceType), Name: a.ResourceName, Pattern: kmsg.ACLResourcePatternType(a.PatternType)},
+			Principal:   a.Principal, Host: a.Host, Operation: kmsg.ACLOperation(a.Operation), Permission: kmsg.ACLPermissionType(a.PermissionType),
 		}
 		r.note(ACLs, entry.String(), slices.Contains(current, entry), comparison{state: RestoredSame}, func() error {
 			if r.dryRun || unlisted != nil {
@@ -174,7 +174,7 @@ func (r *restoration) quotas(ctx context.Context) error {
 		return err
 	}
 	for q := range r.from.ClientQuotas() {
-		entity, limits := security.QuotaEntity{quotaPart(q.Entity.User), quotaPart(q.Entity.ClientID), quotaPart(q.Entity.IP)}, q.Values()
+		entity, limits := security.QuotaEntity{User: quotaPart(q.Entity.User), ClientID: quotaPart(q.Entity.ClientID), IP: quotaPart(q.Entity.IP)}, q.Values()
 		i := slices.IndexFunc(current, func(q security.Quota) bool { return q.QuotaEntity == entity })
 		r.note(Quotas, entity.String(), i >= 0, sameIf(i >= 0 && maps.Equal(current[i].Limits, limits)), func() error {
 			return security.AlterQuota(ctx, r.cluster, entity, limits, nil, r.dryRun)

@@ -26,7 +26,7 @@ func TestForecastNeedsOneRetainedReplicaOfEveryPartition(t *testing.T) {
 		disabled: kvorum("0", "20", 50), full: kvorum("86400000", "20", 15), diskUnknown: kvorum("86400000", "20"), exhausted: kvorum("86400000", "0", 0),
 	}
 	two := kvorum("86400000", "20", 15, 50)
-	two.dirOf = map[topicpart.Key]int{{"t", 0}: 1, {"t", 1}: 0}
+	two.dirOf = map[topicpart.Key]int{{Topic: "t", Partition: 0}: 1, {Topic: "t", Partition: 1}: 0}
 	brokers[twoDisks] = two
 	for _, c := range []struct {
 		isrs [][]int32
