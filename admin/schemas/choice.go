@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 // topicSubject selects the subject that serializers use by default: TOPIC-value or TOPIC-key.

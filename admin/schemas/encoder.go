@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"kvorum/admin/schemas/jsonschema"
-	"kvorum/admin/schemas/protobuf"
+	"kvorum/admin/schemas/internal/jsonschema"
+	"kvorum/admin/schemas/internal/protobuf"
 )
 
 // Encoder serializes JSON to keys or values with one schema. It uses the default wire format of Confluent's serializers: a zero byte, the schema ID,

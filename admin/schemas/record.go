@@ -8,7 +8,7 @@ import (
 	"errors"
 	"strconv"
 
-	"kvorum/admin/schemas/protobuf"
+	"kvorum/admin/schemas/internal/protobuf"
 )
 
 // The record headers in which newer serializers put the schema ID, instead of prefixing the key or value with it.

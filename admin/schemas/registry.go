@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"kvorum/admin/schemas/avro"
-	"kvorum/admin/schemas/protobuf"
+	"kvorum/admin/schemas/internal/avro"
+	"kvorum/admin/schemas/internal/protobuf"
 )
 
 const (

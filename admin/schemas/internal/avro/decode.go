@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/admin/schemas/jsontext"
+	"kvorum/admin/schemas/internal/jsontext"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"kvorum/admin/schemas/jsontext"
+	"kvorum/admin/schemas/internal/jsontext"
 )
 
 // maxDepth limits the nesting of messages, as in Google's libraries.

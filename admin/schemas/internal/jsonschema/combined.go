@@ -3,7 +3,7 @@ package jsonschema
 import (
 	"encoding/json"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 // combined applies allOf, anyOf, oneOf and not.

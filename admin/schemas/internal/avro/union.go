@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 // typeName returns the name that identifies a union branch in Avro's JSON encoding.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin/schemas/jsontext"
+	"kvorum/admin/schemas/internal/jsontext"
 )
 
 func file(t testing.TB, name string) string {

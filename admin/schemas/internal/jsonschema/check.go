@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 const (

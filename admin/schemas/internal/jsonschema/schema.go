@@ -16,7 +16,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 // Schema is a parsed JSON Schema.

@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"strings"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 // kind is an Avro type.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 func (n *node) sized(length int, minimum, maximum, what string) error {

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"strings"
 
-	"kvorum/admin/schemas/jsontext"
-	"kvorum/admin/schemas/jsonvalue"
+	"kvorum/admin/schemas/internal/jsontext"
+	"kvorum/admin/schemas/internal/jsonvalue"
 )
 
 // typeMember is the JSON member that holds the type URL of a google.protobuf.Any.
