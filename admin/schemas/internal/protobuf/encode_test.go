@@ -178,10 +178,11 @@ func TestEditionsAreNotEncoded(t *testing.T) {
 
 // FuzzEncode checks that encoding never panics and that its output can be decoded.
 func FuzzEncode(f *testing.F) {
-	f.Add(file(f, "order.proto")+file(f, "customer.proto"), file(f, "order.json"))
+	customer := file(f, "customer.proto")
+	f.Add(file(f, "order.proto"), file(f, "order.json"))
 	f.Add(thingProto, `{"any":{"a":[1,null,"b"]},"by":{"true":-1},"mask":"aB","loose":[1],"kind":"FEW","took":"-0.5s"}`)
 	f.Fuzz(func(t *testing.T, schema, value string) {
-		s, err := Parse(schema)
+		s, err := Parse(schema, customer)
 		if err != nil {
 			return
 		}

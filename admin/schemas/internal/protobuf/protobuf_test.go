@@ -102,17 +102,17 @@ func TestIndexes(t *testing.T) {
 
 func TestBadFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"message A { B b = 1; }":                       "type B, used in A, is not defined",
+		"message A { B b = 1; }":                       `"A.b" cannot resolve type`,
 		"message A { string s = 0; }":                  "number",
 		"message A { string s = 1 }":                   "line 1",
-		"message A { string s = 1; int32 i = 1; }":     "fields s and i of A both have the number 1",
+		"message A { string s = 1; int32 i = 1; }":     `"A" has conflicting fields: "i" with "s"`,
 		"message A {\n string s = 1;":                  "line 2",
-		"message A { map<float, string> m = 1; }":      "map key type",
-		"/* message A {}":                              "unterminated",
-		`syntax = "proto3`:                             "unterminated",
-		"hello!":                                       `"hello"`,
+		"message A { map<float, string> m = 1; }":      `column 17: syntax error: unexpected "float"`,
+		"/* message A {}":                              "comment never terminates",
+		`syntax = "proto3`:                             "column 10: unexpected EOF",
+		"hello!":                                       "line 1, column 1: syntax error",
 		"aGVsbG8=":                                     "parse the .proto file",
-		"option a }; message A {}":                     `"}"`,
+		"option a }; message A {}":                     "unexpected '}'",
 		strings.Repeat("message A {", 100_000):         "deep",
 		"message A " + strings.Repeat("{ oneof a ", 9): "line 1",
 	} {
@@ -153,11 +153,12 @@ func TestBadMessages(t *testing.T) {
 
 // FuzzJSON checks that decoding never panics and produces valid JSON.
 func FuzzJSON(f *testing.F) {
-	f.Add(file(f, "order.proto")+file(f, "customer.proto"), unhex(f, file(f, "order.hex")))
+	customer := file(f, "customer.proto")
+	f.Add(file(f, "order.proto"), unhex(f, file(f, "order.hex")))
 	f.Add(file(f, "old.base64"), unhex(f, "08051b08031c1b1c20012002a00607"))
 	f.Add(file(f, "old.proto"), unhex(f, "08051b08031c1b1c20012002a00607"))
 	f.Fuzz(func(t *testing.T, text string, data []byte) {
-		s, err := Parse(text)
+		s, err := Parse(text, customer)
 		if err != nil {
 			return
 		}

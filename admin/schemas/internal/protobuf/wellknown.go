@@ -3,44 +3,25 @@ package protobuf
 import (
 	"fmt"
 	"slices"
-	"strings"
 
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/apipb"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/emptypb"
+	"google.golang.org/protobuf/types/known/fieldmaskpb"
 	"google.golang.org/protobuf/types/known/sourcecontextpb"
+	"google.golang.org/protobuf/types/known/structpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 	"google.golang.org/protobuf/types/known/typepb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// wellKnownTypes defines the types that registries treat as built in: Google's well-known and common types, and Confluent's types.
-const wellKnownTypes = `
-syntax = "proto3";
-message google { message protobuf {
-	message Any { string type_url = 1; bytes value = 2; }
-	message Duration { int64 seconds = 1; int32 nanos = 2; }
-	message Timestamp { int64 seconds = 1; int32 nanos = 2; }
-	message Empty {}
-	message FieldMask { repeated string paths = 1; }
-	message DoubleValue { double value = 1; }
-	message FloatValue { float value = 1; }
-	message Int64Value { int64 value = 1; }
-	message UInt64Value { uint64 value = 1; }
-	message Int32Value { int32 value = 1; }
-	message UInt32Value { uint32 value = 1; }
-	message BoolValue { bool value = 1; }
-	message StringValue { string value = 1; }
-	message BytesValue { bytes value = 1; }
-	enum NullValue { NULL_VALUE = 0; }
-	message Struct { map<string, Value> fields = 1; }
-	message ListValue { repeated Value values = 1; }
-	message Value { oneof kind {
-		NullValue null_value = 1; double number_value = 2; string string_value = 3; bool bool_value = 4;
-		Struct struct_value = 5; ListValue list_value = 6;
-	} }
-}
-message type {
+// Registries treat Google's common types and Confluent's types as built in.
+const (
+	googleTypes = `syntax = "proto3"; package google.type;
 	enum DayOfWeek { DAY_OF_WEEK_UNSPECIFIED = 0; MONDAY = 1; TUESDAY = 2; WEDNESDAY = 3; THURSDAY = 4; FRIDAY = 5; SATURDAY = 6; SUNDAY = 7; }
 	message Date { int32 year = 1; int32 month = 2; int32 day = 3; }
 	message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }
@@ -72,33 +53,32 @@ message type {
 		string administrative_area = 6; string locality = 7; string sublocality = 8; repeated string address_lines = 9;
 		repeated string recipients = 10; string organization = 11;
 	}
-	message Quaternion { double x = 1; double y = 2; double z = 3; double w = 4; }
-} }
-message confluent {
+	message Quaternion { double x = 1; double y = 2; double z = 3; double w = 4; }`
+	confluentMeta = `syntax = "proto3"; package confluent;
 	message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }
-	message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }
-	message type {
-		message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }
-		message Variant { bytes metadata = 1; bytes value = 2; }
-	}
-}
-`
+	message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }`
+	confluentTypes = `syntax = "proto3"; package confluent.type;
+	message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }
+	message Variant { bytes metadata = 1; bytes value = 2; }`
+)
 
-// addReflectionTypes adds the built-in types that describe Protobuf itself, such as FileDescriptorSet. They are large and rarely used, so they are
-// added only if a field refers to an undefined type in their package.
-func (p *parser) addReflectionTypes() error {
-	if !slices.ContainsFunc(p.unresolved, func(f *field) bool { return strings.Contains(f.typeName, "google.protobuf.") && p.resolve(f) != nil }) {
-		return nil
+// addWellKnownTypes adds the package google.protobuf. It replaces definitions in the schema, because the special JSON forms depend on the fields.
+func (l *linker) addWellKnownTypes() error {
+	err := l.addCompiled(anypb.File_google_protobuf_any_proto, durationpb.File_google_protobuf_duration_proto, emptypb.File_google_protobuf_empty_proto,
+		fieldmaskpb.File_google_protobuf_field_mask_proto, structpb.File_google_protobuf_struct_proto,
+		timestamppb.File_google_protobuf_timestamp_proto, wrapperspb.File_google_protobuf_wrappers_proto)
+	undefined := func(name protoreflect.FullName) bool { return l.schema.byName[name] == nil && l.enums[name] == nil }
+	if err != nil || !slices.ContainsFunc(l.googleNames, undefined) {
+		return err
 	}
-	for _, file := range []protoreflect.FileDescriptor{
-		descriptorpb.File_google_protobuf_descriptor_proto, apipb.File_google_protobuf_api_proto, typepb.File_google_protobuf_type_proto,
-		sourcecontextpb.File_google_protobuf_source_context_proto,
-	} {
-		data, err := proto.Marshal(protodesc.ToFileDescriptorProto(file))
-		if err == nil {
-			_, err = p.compiled(data)
-		}
-		if err != nil {
+	// The types that describe Protobuf itself are large and rarely used.
+	return l.addCompiled(descriptorpb.File_google_protobuf_descriptor_proto, apipb.File_google_protobuf_api_proto,
+		typepb.File_google_protobuf_type_proto, sourcecontextpb.File_google_protobuf_source_context_proto)
+}
+
+func (l *linker) addCompiled(files ...protoreflect.FileDescriptor) error {
+	for _, file := range files {
+		if _, err := l.addFile(protodesc.ToFileDescriptorProto(file), false); err != nil {
 			return fmt.Errorf("load %s: %w", file.Path(), err)
 		}
 	}
@@ -116,7 +96,7 @@ const (
 )
 
 // wrapperTypes lists the messages whose JSON form is the value of their only field.
-var wrapperTypes = map[string]bool{
+var wrapperTypes = map[protoreflect.FullName]bool{
 	"google.protobuf.DoubleValue": true, "google.protobuf.FloatValue": true, "google.protobuf.Int64Value": true,
 	"google.protobuf.UInt64Value": true, "google.protobuf.Int32Value": true, "google.protobuf.UInt32Value": true,
 	"google.protobuf.BoolValue": true, "google.protobuf.StringValue": true, "google.protobuf.BytesValue": true,
