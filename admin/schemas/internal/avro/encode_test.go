@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -167,7 +168,7 @@ func TestEncodeBounds(t *testing.T) {
 }
 
 // drawSchema generates a random schema and a matching value, in the form that the JSON method produces.
-func drawSchema(t *rapid.T, depth int) (schema, value any) {
+func drawSchema(t *rapid.T, depth int, records *int) (schema, value any) {
 	maxKind := 8
 	if depth > 0 {
 		maxKind = 12
@@ -194,18 +195,22 @@ func drawSchema(t *rapid.T, depth int) (schema, value any) {
 		logical := rapid.SampledFrom([]string{"timestamp-millis", "timestamp-micros", "local-timestamp-millis"}).Draw(t, "logical")
 		return map[string]any{"type": "long", "logicalType": logical}, rapid.Int64Range(-1<<50, 1<<50).Draw(t, "time")
 	case 9:
-		of, value := drawSchema(t, depth-1)
+		of, value := drawSchema(t, depth-1, records)
 		return map[string]any{"type": "array", "items": of}, []any{value, value}
 	case 10:
-		of, value := drawSchema(t, depth-1)
+		of, value := drawSchema(t, depth-1, records)
 		return map[string]any{"type": "map", "values": of}, map[string]any{rapid.String().Draw(t, "key"): value}
 	case 11:
-		of, value := drawSchema(t, depth-1)
+		of, value := drawSchema(t, depth-1, records)
+		if _, union := of.([]any); union { // Avro forbids a union directly inside a union.
+			return of, value
+		}
 		return []any{"null", of}, value
 	}
-	a, valueA := drawSchema(t, depth-1)
-	b, valueB := drawSchema(t, depth-1)
-	name := "R" + rapid.StringMatching("[a-z]{12}").Draw(t, "name")
+	a, valueA := drawSchema(t, depth-1, records)
+	b, valueB := drawSchema(t, depth-1, records)
+	*records++
+	name := "R" + strconv.Itoa(*records)
 	return map[string]any{"type": "record", "name": name, "fields": []any{map[string]any{"name": "a", "type": a}, map[string]any{"name": "b", "type": b}}},
 		map[string]any{"a": valueA, "b": valueB}
 }
@@ -213,7 +218,7 @@ func drawSchema(t *rapid.T, depth int) (schema, value any) {
 // TestRoundTrip checks that a value of any schema can be encoded, and that decoding and encoding it again gives the same bytes.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		schema, value := drawSchema(t, 3)
+		schema, value := drawSchema(t, 3, new(int))
 		schemaText, err := json.Marshal(schema)
 		if err != nil {
 			t.Fatal(err)
@@ -229,6 +234,9 @@ func TestRoundTrip(t *testing.T) {
 		first, err := s.Encode(valueText)
 		if err != nil {
 			t.Fatalf("value %s, schema %s: %v", valueText, schemaText, err)
+		}
+		if s.kind != kindBytes { // Top-level bytes have no length prefix.
+			compareWithLibrary(t, string(schemaText), first)
 		}
 		text, err := s.JSON(first)
 		if err != nil {
