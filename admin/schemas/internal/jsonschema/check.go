@@ -1,11 +1,12 @@
 package jsonschema
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
-	"unicode/utf8"
+	"reflect"
+	"time"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"kvorum/admin/schemas/internal/jsonvalue"
 )
@@ -15,243 +16,128 @@ const (
 	maxDepth = 2000
 	// Validating a value evaluates at most maxTries subschemas, plus triesPerByte for each byte of JSON.
 	maxTries, triesPerByte = 1 << 20, 20
+	// timeout limits compilation and validation if the individual steps are slow.
+	timeout = 10 * time.Second
+	// maxFailures limits the failures that are retained for the parts of one value.
+	maxFailures = 1000
+	// A successful evaluation is cached if it took more than minCachedTries.
+	minCachedTries = 32
 )
 
 var (
-	errDeep  = errors.New("the schema or the value is nested too deeply")
-	errTries = errors.New("the schema has too many alternatives to evaluate")
+	errDeep    = errors.New("the schema or the value is nested too deeply")
+	errTries   = errors.New("the schema has too many alternatives to evaluate")
+	errTimeout = fmt.Errorf("evaluating the schema takes more than %v", timeout)
 )
 
+// abort is the panic value that stops the library. An ordinary error would only fail one alternative.
+type abort struct{ err error }
+
+// validation is the state of one call to Check.
+type validation struct {
+	deadline time.Time
+	left     int // remaining budget of subschemas to evaluate
+	frame    frame
+	// valid caches successes. The library continues after a keyword fails, so it descends into a value once for each branch of a oneOf.
+	valid map[evaluation]bool
+}
+
+// frame describes the evaluation of the current subschema.
+type frame struct {
+	depth    int // nesting of subschemas
+	level    int // nesting of the value
+	failures int
+}
+
+type evaluation struct {
+	guard *guard
+	value uintptr
+}
+
 // Check validates JSON text against the schema. An error includes the path of the invalid value and the reason.
-func (s *Schema) Check(text []byte) error {
+func (s *Schema) Check(text []byte) (err error) {
 	v, err := jsonvalue.Parse(text)
 	if err != nil {
 		return err
 	}
-	c := &checker{Schema: s, left: maxTries + triesPerByte*len(text)}
-	return c.check(s.root, v, nil, maxDepth)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.run = validation{deadline: time.Now().Add(s.timeout), left: maxTries + triesPerByte*len(text), valid: map[evaluation]bool{}}
+	defer func() {
+		switch p := recover().(type) {
+		case nil:
+		case abort:
+			err = p.err
+		default:
+			panic(p)
+		}
+	}()
+	return new(guard).explain(s.root.Validate(clampNumbers(v)), v)
 }
 
-type checker struct {
-	*Schema
-	left int // remaining budget of subschemas to evaluate
-}
-
-// seen records the properties and items of a value that a subschema has evaluated. unevaluatedProperties and unevaluatedItems apply to the rest. It
-// is nil if neither keyword needs it.
-type seen struct {
-	names map[string]bool
-	items map[int]bool
-}
-
-func (s *seen) name(name string) {
-	if s != nil {
-		s.names[name] = true
+func (r *validation) checkDeadline() {
+	if time.Until(r.deadline) < 0 {
+		panic(abort{errTimeout})
 	}
 }
 
-func (s *seen) item(i int) {
-	if s != nil {
-		s.items[i] = true
-	}
+// guard evaluates one subschema within the limits. It reduces the library's tree of errors, which can grow exponentially, to one error.
+type guard struct {
+	schema   *Schema
+	inner    jsonschema.Schema
+	keywords map[string]any
+	unique   bool  // the uniqueItems keyword
+	unusable error // set if the subschema refers to a missing document
 }
 
-func (s *seen) fresh() *seen {
-	if s == nil {
-		return nil
+// wrap moves the keywords of s into the guard, and makes the guard the only keyword of s. The unexported fields remain, for dynamic references.
+func (g *guard) wrap(s *jsonschema.Schema) {
+	g.inner = *s
+	for _, field := range reflect.ValueOf(s).Elem().Fields() {
+		if field.CanSet() {
+			field.SetZero()
+		}
 	}
-	return newSeen()
+	s.DraftVersion, s.Location, s.RecursiveAnchor, s.DynamicAnchor = g.inner.DraftVersion, g.inner.Location, g.inner.RecursiveAnchor, g.inner.DynamicAnchor
+	s.Extensions = []jsonschema.SchemaExt{g}
 }
 
-func newSeen() *seen { return &seen{map[string]bool{}, map[int]bool{}} }
-
-func (s *seen) add(other *seen) {
-	if s == nil || other == nil {
+// Validate implements jsonschema.SchemaExt.
+func (g *guard) Validate(ctx *jsonschema.ValidatorContext, v any) {
+	run, path := &g.schema.run, ctx.ValueLocation()
+	run.checkDeadline()
+	switch run.left--; {
+	case run.left < 0:
+		panic(abort{errTries})
+	case run.frame.depth >= maxDepth:
+		panic(abort{errDeep})
+	case g.unusable != nil:
+		panic(abort{g.unusable})
+	}
+	parent, before, key := run.frame, run.left, evaluation{g, identity(v)}
+	// If the parent evaluates the same value, it also needs the evaluated properties, which the cache does not hold.
+	nested := len(path) > parent.level
+	cacheable := nested && key.value != 0 && !g.schema.dynamic
+	if cacheable && run.valid[key] {
 		return
 	}
-	for name := range other.names {
-		s.names[name] = true
+	run.frame = frame{depth: parent.depth + 1, level: len(path)}
+	err := g.explain(ctx.Validate(&g.inner, v, nil), v)
+	run.frame = parent
+	if items, ok := v.([]any); ok && g.unique && err == nil {
+		err = checkUnique(items)
 	}
-	for i := range other.items {
-		s.items[i] = true
-	}
-}
-
-// node is the state for validating a value against one schema object.
-type node struct {
-	*checker
-	keywords map[string]any
-	base     string
-	depth    int
-	seen     *seen
-}
-
-func (c *checker) check(at location, v any, all *seen, depth int) error {
-	if c.left--; c.left < 0 {
-		return errTries
-	}
-	if depth == 0 {
-		return errDeep
-	}
-	if allowed, ok := at.node.(bool); ok && !allowed {
-		return jsonvalue.Errorf("the schema allows no value here")
-	}
-	keywords, ok := at.node.(map[string]any)
-	if !ok {
-		return nil
-	}
-	n := &node{checker: c, keywords: keywords, base: c.within(keywords, at.base), depth: depth, seen: all.fresh()}
-	if keywords["unevaluatedProperties"] != nil || keywords["unevaluatedItems"] != nil {
-		n.seen = newSeen()
-	}
-	if ref, ok := keywords["$ref"].(string); ok && c.refIgnoresSiblings {
-		return n.ref(ref, v)
-	}
-	if err := n.all(v); err != nil {
-		return err
-	}
-	all.add(n.seen)
-	return nil
-}
-
-// all applies each keyword.
-func (n *node) all(v any) (err error) {
-	for _, apply := range []func(any) error{n.kind, n.value, n.refs, n.combined, n.conditional} {
-		if err := apply(v); err != nil {
-			return err
+	switch {
+	case err == nil:
+		if cacheable && before-run.left > minCachedTries {
+			run.valid[key] = true
 		}
+	case !nested:
+		ctx.AddErr(&jsonschema.ValidationError{ErrorKind: &failure{err: err}})
+	case parent.failures < maxFailures:
+		run.frame.failures++
+		ctx.AddErr(&jsonschema.ValidationError{ErrorKind: &failure{err: err, nested: true, step: path[len(path)-1]}})
+	default:
+		ctx.AddErr(omitted)
 	}
-	switch v := v.(type) {
-	case json.Number:
-		return n.number(v)
-	case string:
-		return n.text(v)
-	case []any:
-		return n.list(v)
-	case map[string]any:
-		return n.object(v)
-	}
-	return nil
-}
-
-// sub validates a value, or a part of it, against a subschema.
-func (n *node) sub(schema, v any, of *seen) error {
-	return n.check(location{schema, n.base}, v, of, n.depth-1)
-}
-
-func hasType(v any, kind string) bool {
-	switch v := v.(type) {
-	case nil:
-		return kind == "null"
-	case bool:
-		return kind == "boolean"
-	case string:
-		return kind == "string"
-	case []any:
-		return kind == "array"
-	case map[string]any:
-		return kind == "object"
-	case json.Number:
-		return kind == "number" || kind == "integer" && parseDecimal(v).isInteger()
-	}
-	return false
-}
-
-func (n *node) kind(v any) error {
-	kinds, _ := n.keywords["type"].([]any)
-	if one, ok := n.keywords["type"].(string); ok {
-		kinds = []any{one}
-	}
-	var names []string
-	for _, kind := range kinds {
-		name, _ := kind.(string)
-		if hasType(v, name) {
-			return nil
-		}
-		names = append(names, name)
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return jsonvalue.Mismatch(v, "type "+strings.Join(names, " or "))
-}
-
-func (n *node) value(v any) error {
-	if want, ok := n.keywords["const"]; ok && canonical(want) != canonical(v) {
-		return jsonvalue.Mismatch(v, jsonvalue.Brief(want))
-	}
-	allowed, ok := n.keywords["enum"].([]any)
-	if !ok {
-		return nil
-	}
-	var names []string
-	text := canonical(v)
-	for _, want := range allowed {
-		if canonical(want) == text {
-			return nil
-		}
-		names = append(names, jsonvalue.Brief(want))
-	}
-	return jsonvalue.Mismatch(v, jsonvalue.OneOf(names))
-}
-
-// refs follows references. A dynamic reference is resolved statically, to the first schema with that anchor. Referring schemas cannot override it.
-func (n *node) refs(v any) error {
-	for _, key := range []string{"$ref", "$dynamicRef", "$recursiveRef"} {
-		if ref, ok := n.keywords[key].(string); ok {
-			if err := n.ref(ref, v); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (n *node) ref(to string, v any) error {
-	at, err := n.follow(to, n.base)
-	if err != nil {
-		return err
-	}
-	return n.check(at, v, n.seen, n.depth-1)
-}
-
-func (n *node) text(v string) error {
-	length := utf8.RuneCountInString(v)
-	if minimum := count(n.keywords["minLength"]); length < minimum {
-		return jsonvalue.Mismatch(v, fmt.Sprintf("at least %d characters", minimum))
-	}
-	if maximum := count(n.keywords["maxLength"]); maximum >= 0 && length > maximum {
-		return jsonvalue.Mismatch(v, fmt.Sprintf("at most %d characters", maximum))
-	}
-	pattern, ok := n.keywords["pattern"].(string)
-	if !ok {
-		return nil
-	}
-	if found, err := n.matches(pattern, v); err != nil || found {
-		return err
-	}
-	return jsonvalue.Mismatch(v, "a string matching "+pattern)
-}
-
-func (n *node) number(v json.Number) error {
-	value := parseDecimal(v)
-	for _, limit := range []struct {
-		key, exclusive, wanted string
-		sign                   int
-	}{{"minimum", "exclusiveMinimum", "at least", -1}, {"maximum", "exclusiveMaximum", "at most", 1}} {
-		isExclusive, _ := n.keywords[limit.exclusive].(bool) // draft 4
-		if at, ok := n.keywords[limit.key].(json.Number); ok {
-			if c := value.compare(parseDecimal(at)); c == limit.sign || c == 0 && isExclusive {
-				return jsonvalue.Mismatch(v, limit.wanted+" "+string(at))
-			}
-		}
-		if at, ok := n.keywords[limit.exclusive].(json.Number); ok && value.compare(parseDecimal(at)) != -limit.sign {
-			return jsonvalue.Mismatch(v, limit.wanted+" "+string(at)+" (exclusive)")
-		}
-	}
-	of, ok := n.keywords["multipleOf"].(json.Number)
-	if ok && !value.multipleOf(parseDecimal(of)) {
-		return jsonvalue.Mismatch(v, "a multiple of "+string(of))
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestCheck(t *testing.T) {
@@ -49,6 +50,16 @@ func TestCheck(t *testing.T) {
 		{`{` + draft2020 + `"allOf":[{"properties":{"a":true}}],"unevaluatedProperties":false}`, `{"a":1,"b":2}`, "b: the schema does not allow this property"},
 		{`{` + draft2020 + `"prefixItems":[true],"unevaluatedItems":false}`, `[1,2]`, "[1]: the schema allows no value"},
 		{`{"$ref":"other.json"}`, `1`, "other.json cannot be resolved"},
+		{`{"properties":{"a":{"$ref":"other.json#/b"},"b":{"pattern":"(?=a)"}}}`, `{}`, ""},
+		{`{"not":{"$ref":"other.json"}}`, `1`, "cannot be resolved"},
+		{`{"$id":"http://elsewhere/a","items":{"$ref":"customer.json"}}`, `[{}]`, "[0].name: missing"},
+		{`{"format":"email","required":true,"description":null,"enum":["a","a"],"maxLength":18446744073709551615}`, `"a"`, ""},
+		{`{"$schema":"http://json-schema.org/draft-04/schema#","minimum":0,"exclusiveMinimum":1}`, `1`, "at least 1 (exclusive)"},
+		{`{` + draft2020 + `"items":[{"$id":"a"},{"$id":"a","type":"null"}]}`, `[1,2]`, "[1]: expected type null"},
+		{`{"additionalProperties":false}`, `{"d":1,"c":1,"a":1,"b":1}`, "a: the schema does not"},
+		{`{"items":false}`, "[" + strings.Repeat("1,", 2*maxFailures) + "1]", "[0]: the schema allows no"},
+		{`{"maximum":1e999999999,"minimum":0}`, `-1e-999999999`, "at least 0"},
+		{`{"type":"integer","minimum":1}`, strings.Repeat("7", 100_000), ""},
 		{`{"type":"object"}`, `{"a":`, "unexpected end of input"},
 	} {
 		s, err := Parse(c.schema, others)
@@ -74,6 +85,7 @@ func TestRecursiveSchemaTerminates(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		s.timeout = time.Hour // The result must not depend on the speed of the machine.
 		if err := s.Check([]byte(strings.Repeat(`{"a":`, 40) + "1" + strings.Repeat("}", 40))); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", schema, err, want)
 		}

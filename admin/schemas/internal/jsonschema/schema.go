@@ -1,232 +1,157 @@
-// Package jsonschema validates values against JSON Schema, drafts 4 to 2020-12. It treats schemas and values as untrusted: validation time is bounded
-// by their size. As in the later drafts, it does not validate formats such as email, or the encoded content of strings.
+// Package jsonschema validates records against JSON Schema, drafts 4 to 2020-12, for package schemas. As in the later drafts, it does not validate
+// formats such as email, or the encoded content of strings.
 //
-// The existing library (santhosh-tekuri/jsonschema) evaluates every alternative without a limit and cannot be canceled. The console must not hang on
-// input from one of its users.
+// santhosh-tekuri/jsonschema evaluates the keywords. It has no limits and cannot be canceled, and schemas and values are untrusted. This package
+// therefore checks documents before the library compiles them (document.go), and puts a guard around each compiled subschema (check.go). The library
+// has no loader, so it never opens a URL or file that a schema names.
 package jsonschema
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
+	"time"
 
-	"kvorum/admin/schemas/internal/jsonvalue"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 )
 
-// Schema is a parsed JSON Schema.
+// Schema is a parsed JSON Schema. It is safe for concurrent use.
 type Schema struct {
-	root location
-	// locations holds the subschemas that have their own URI or an anchor (URI#name).
-	locations map[string]location
-	patterns  map[string]pattern
-	// refIgnoresSiblings is set if the other keywords next to a $ref are ignored, as in drafts before 2019-09.
-	refIgnoresSiblings bool
-	// idKey is the keyword that holds a schema's ID.
-	idKey string
-}
+	root    *jsonschema.Schema
+	dynamic bool // whether a reference depends on the path by which validation reaches it
+	timeout time.Duration
 
-// location is a subschema and the base URI that its ID is relative to.
-type location struct {
-	node any
-	base string
-}
-
-type pattern struct {
-	*regexp.Regexp
-	err error
+	// mu serializes validations, because the library passes no state to the guards.
+	mu  sync.Mutex
+	run validation
 }
 
 // defaultBase is the URI of a schema that has no ID.
 const defaultBase = "schema:///"
 
+// compiler holds the state of Parse.
+type compiler struct {
+	schema   *Schema
+	deadline time.Time
+	draft    *jsonschema.Draft // the draft of the main schema, which is the default for references
+	// resources holds the documents, and the subschemas that have an ID, by URI.
+	resources map[string]any
+	ids       map[string]bool  // IDs in the current document
+	literals  map[uintptr]bool // objects inside enum and const, which are not prepared for use as schemas
+	size      int              // number of subschemas
+	guards    map[*jsonschema.Schema]*guard
+
+	pointerBytes int // total length of the JSON pointers
+	tooLarge     bool
+}
+
 // Parse parses a schema. references holds the schemas that it refers to, by reference name.
 func Parse(text string, references map[string]string) (*Schema, error) {
-	s := &Schema{locations: map[string]location{}, patterns: map[string]pattern{}}
-	node, err := jsonvalue.Parse([]byte(text))
-	if err != nil {
+	c := &compiler{
+		schema: &Schema{timeout: timeout}, deadline: time.Now().Add(timeout),
+		draft:     jsonschema.Draft7, // as in Confluent's serializers
+		resources: map[string]any{}, literals: map[uintptr]bool{}, guards: map[*jsonschema.Schema]*guard{},
+	}
+	if err := c.addDocument(text, defaultBase); err != nil {
 		return nil, fmt.Errorf("parse the JSON schema: %w", err)
 	}
-	switch node.(type) {
-	case map[string]any, bool:
-	default:
-		return nil, fmt.Errorf("%s is not a JSON schema", jsonvalue.Brief(node))
-	}
-	s.draft(node)
+	c.draft = draftOf(c.resources[defaultBase], c.draft)
 	for _, name := range slices.Sorted(maps.Keys(references)) {
-		other, err := jsonvalue.Parse([]byte(references[name]))
-		if err != nil {
+		if err := c.addDocument(references[name], strings.TrimSuffix(resolve(defaultBase, name), "#")); err != nil {
 			return nil, fmt.Errorf("parse the JSON schema %s: %w", name, err)
 		}
-		s.add(other, resolved(defaultBase, name), 0)
 	}
-	s.add(node, defaultBase, 0)
-	s.root = s.locations[defaultBase]
-	return s, nil
+	if err := c.compile(); err != nil {
+		return nil, fmt.Errorf("invalid JSON schema: %w", describeSchemaError(err))
+	}
+	return c.schema, nil
 }
 
-// draft detects the schema's draft. The default is draft 7, as with Confluent's serializers.
-func (s *Schema) draft(node any) {
-	object, _ := node.(map[string]any)
-	uri, _ := object["$schema"].(string)
-	s.refIgnoresSiblings = !strings.Contains(uri, "2019-09") && !strings.Contains(uri, "2020-12")
-	s.idKey = "$id"
-	if strings.Contains(uri, "draft-04") {
-		s.idKey = "id"
+func (c *compiler) compile() (err error) {
+	library := jsonschema.NewCompiler()
+	library.UseLoader(nil) // The default loader reads files.
+	library.UseRegexpEngine(c.schema.compilePattern)
+	library.AssertVocabs()
+	library.RegisterVocabulary(&jsonschema.Vocabulary{
+		URL: "urn:kvorum:guard", Compile: c.addGuard, Subschemas: []jsonschema.SchemaPath{{jsonschema.Prop("$defs"), jsonschema.AllProp{}}},
+	})
+	for uri, document := range c.resources {
+		// This fails only if the URI is invalid or belongs to a built-in metaschema. A reference to it then fails or uses the metaschema.
+		_ = library.AddResource(uri, document)
 	}
+	if c.schema.root, err = library.Compile(defaultBase); err != nil {
+		return err
+	}
+	for s, g := range c.guards {
+		g.wrap(s)
+	}
+	return nil
 }
 
-// named lists the keywords whose keys are user-defined names. values lists the keywords that contain data rather than schemas.
-var (
-	named = map[string]bool{"properties": true, "patternProperties": true, "$defs": true, "definitions": true, "dependentSchemas": true,
-		"dependencies": true}
-	values = map[string]bool{"enum": true, "const": true, "default": true, "examples": true}
-)
-
-// add indexes a schema and all its subschemas. Go's JSON decoder has already limited the nesting depth.
-func (s *Schema) add(node any, base string, depth int) {
-	if depth == 0 {
-		s.locations[base] = location{node, base}
+// addGuard is called by the library after it has compiled the keywords of a subschema.
+func (c *compiler) addGuard(ctx *jsonschema.CompilerContext, keywords map[string]any) (_ jsonschema.SchemaExt, err error) {
+	s := ctx.Enqueue(nil)
+	if time.Now().After(c.deadline) {
+		return nil, errTimeout
 	}
-	switch v := node.(type) {
-	case []any:
-		for _, item := range v {
-			s.add(item, base, depth+1)
-		}
-	case map[string]any:
-		at := location{v, base}
-		base = s.within(v, base)
-		s.note(v, at, base)
-		for key, inner := range v {
-			members, _ := inner.(map[string]any)
-			switch {
-			case named[key]:
-				for name, member := range members {
-					if key == "patternProperties" {
-						s.compile(name)
-					}
-					s.add(member, base, depth+1)
-				}
-			case !values[key]:
-				s.add(inner, base, depth+1)
-			}
-		}
+	if c.literals[identity(keywords)] {
+		return nil, fmt.Errorf("the reference to %s points to a value instead of a schema", s.Location)
 	}
-}
-
-// note records a schema's ID and anchors, and compiles its pattern. base is the schema's own URI.
-func (s *Schema) note(v map[string]any, at location, base string) {
-	if id, ok := v[s.idKey].(string); ok {
-		if name, isAnchor := strings.CutPrefix(id, "#"); isAnchor {
-			s.locations[base+"#"+name] = at
-		} else if !s.refIgnoresSiblings || v["$ref"] == nil {
-			s.locations[base] = at
+	if s.MultipleOf != nil && s.MultipleOf.Sign() == 0 { // The library does not check every subschema against the metaschema.
+		return nil, errors.New("multipleOf must not be 0")
+	}
+	g := &guard{schema: c.schema, keywords: keywords, unique: s.UniqueItems}
+	c.guards[s], s.Format, s.UniqueItems = g, nil, false
+	c.schema.dynamic = c.schema.dynamic || s.DynamicRef != nil || s.RecursiveRef != nil
+	if values, ok := keywords[enumKeyword].(enumValues); ok && s.Enum != nil {
+		s.Enum.Values = values
+	}
+	ref, ok := keywords[refKeyword].(reference)
+	if !ok {
+		return nil, nil
+	}
+	if s.DraftVersion < 2019 { // These drafts ignore the keywords next to $ref, but the library applies const.
+		s.Const = nil
+	}
+	// The second URI finds a reference by name, regardless of the base URI.
+	for _, uri := range []string{ref.uri, resolve(defaultBase, ref.text)} {
+		s.Ref, err = ctx.EnqueueRef(uri)
+		if _, missing := errors.AsType[*jsonschema.LoadURLError](err); !missing {
+			return nil, err
 		}
 	}
-	for _, key := range []string{"$anchor", "$dynamicAnchor"} {
-		if name, ok := v[key].(string); ok {
-			s.locations[base+"#"+name] = at
-		}
-	}
-	if text, ok := v["pattern"].(string); ok {
-		s.compile(text)
-	}
+	g.unusable = fmt.Errorf("schema reference %s cannot be resolved", ref.text)
+	return nil, nil
 }
 
-// within returns the base URI for references inside a schema.
-func (s *Schema) within(v map[string]any, base string) string {
-	id, _ := v[s.idKey].(string)
-	if id == "" || id[0] == '#' || s.refIgnoresSiblings && v["$ref"] != nil {
-		return base
-	}
-	return strings.TrimSuffix(resolved(base, id), "#")
+// unicodeEscape matches the \uXXXX escapes of JavaScript regular expressions.
+var unicodeEscape = regexp.MustCompile(`\\u([0-9a-fA-F]{4})`)
+
+// pattern is a regular expression that is compiled on first use. If Go does not support it, only the values that it applies to fail.
+type pattern struct {
+	text     string
+	compiled func() (*regexp.Regexp, error)
+	run      *validation
 }
 
-func resolved(base, to string) string {
-	from, err := url.Parse(base)
+func (s *Schema) compilePattern(text string) (jsonschema.Regexp, error) {
+	compile := func() (*regexp.Regexp, error) { return regexp.Compile(unicodeEscape.ReplaceAllString(text, `\x{$1}`)) }
+	return &pattern{text, sync.OnceValues(compile), &s.run}, nil
+}
+
+// String returns the pattern as the schema specifies it.
+func (p *pattern) String() string { return p.text }
+
+// MatchString reports whether text contains a match.
+func (p *pattern) MatchString(text string) bool {
+	p.run.checkDeadline()
+	re, err := p.compiled()
 	if err != nil {
-		return to
+		panic(abort{fmt.Errorf("unsupported pattern %q in the schema: %w", p.text, err)})
 	}
-	uri, err := from.Parse(to)
-	if err != nil {
-		return to
-	}
-	return uri.String()
-}
-
-// unicode matches the \uXXXX escapes of JavaScript regular expressions.
-var unicode = regexp.MustCompile(`\\u([0-9a-fA-F]{4})`)
-
-func (s *Schema) compile(text string) {
-	re, err := regexp.Compile(unicode.ReplaceAllString(text, `\x{$1}`))
-	s.patterns[text] = pattern{re, err}
-}
-
-// matches reports whether one of the schema's patterns matches text.
-func (s *Schema) matches(pattern, text string) (bool, error) {
-	p, ok := s.patterns[pattern]
-	if !ok || p.err != nil {
-		return false, fmt.Errorf("unsupported pattern %q in the schema: %w", pattern, p.err)
-	}
-	return p.MatchString(text), nil
-}
-
-var errUnresolved = errors.New("cannot be resolved")
-
-// follow resolves a $ref to a schema.
-func (s *Schema) follow(ref, base string) (location, error) {
-	uri, fragment, _ := strings.Cut(resolved(base, ref), "#")
-	at, ok := s.locations[uri]
-	if name, _, _ := strings.Cut(ref, "#"); !ok && name != "" { // Fall back to the reference name, regardless of the base URI.
-		at, ok = s.locations[resolved(defaultBase, name)]
-	}
-	if named, exists := s.locations[uri+"#"+fragment]; exists && fragment != "" {
-		return named, nil
-	}
-	if !ok || fragment != "" && fragment[0] != '/' {
-		return at, fmt.Errorf("schema reference %s %w", ref, errUnresolved)
-	}
-	pointer, err := url.PathUnescape(fragment)
-	if err != nil {
-		return at, err
-	}
-	for i, step := range strings.Split(pointer, "/") {
-		if i == 0 {
-			continue
-		}
-		step = strings.NewReplacer("~1", "/", "~0", "~").Replace(step)
-		if at, ok = s.step(at, step); !ok {
-			return at, fmt.Errorf("schema reference %s %w", ref, errUnresolved)
-		}
-	}
-	return at, nil
-}
-
-func (s *Schema) step(at location, to string) (location, bool) {
-	var inner any
-	switch v := at.node.(type) {
-	case map[string]any:
-		inner, at.base = v[to], s.within(v, at.base)
-	case []any:
-		if i, err := strconv.Atoi(to); err == nil && i >= 0 && i < len(v) {
-			inner = v[i]
-		}
-	}
-	at.node = inner
-	return at, inner != nil
-}
-
-// count returns a keyword's non-negative integer value, or -1 if it is absent or invalid.
-func count(v any) int {
-	number, _ := v.(json.Number)
-	n, ok := jsonvalue.Int(number, 32)
-	if !ok || n < 0 {
-		return -1
-	}
-	return int(n)
+	return re.MatchString(text)
 }
