@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -15,6 +14,7 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testseeds"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -48,7 +48,7 @@ func TestConcurrent(t *testing.T) {
 		return nil
 	})
 	for i := range 2000 {
-		a, err := l.AppendLeader(storagetest.Records(1+rand.IntN(5), 100, testNow), 0, AppendOptions{NowMs: testNow})
+		a, err := l.AppendLeader(storagetest.Records(1+testseeds.Shared.IntN(5), 100, testNow), 0, AppendOptions{NowMs: testNow})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -187,6 +188,7 @@ func TestCorruptTxnIndexIsRebuilt(t *testing.T) {
 // TestHugeBatch checks that the largest batch that a producer may send supports timestamp lookups and passes Verify. A batch that decompresses to
 // more than the limit fails only the operations that read its records.
 func TestHugeBatch(t *testing.T) {
+	testtier.Sequential(t)
 	for name, c := range map[string]struct {
 		batch []byte
 		code  errcode.Code

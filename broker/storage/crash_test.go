@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
@@ -209,6 +210,7 @@ func (x *crashSim) truncate(to kafka.Offset) {
 
 // TestCrashImages runs a log through its life cycle and recovers it from every image that a crash could leave.
 func TestCrashImages(t *testing.T) {
+	testtier.Sequential(t)
 	x := newCrashSim(t)
 	x.open(false)
 	for i := range int32(6) {

@@ -14,12 +14,14 @@ import (
 
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
 )
 
 // mountExt4 mounts a dedicated ext4 file system, because space is preallocated only on ext4.
 func mountExt4(t *testing.T, size int64) string {
 	t.Helper()
+	testtier.Default(t)
 	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()
 	if err := os.WriteFile(image, nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/protocol/batch"
 )
 
@@ -36,6 +37,7 @@ func (x *crashSim) shorten(to kafka.Offset) {
 
 // TestCrashWhileASegmentIsShortened checks that every crash image contains the records to keep, and that an aborted transaction stays indexed.
 func TestCrashWhileASegmentIsShortened(t *testing.T) {
+	testtier.Sequential(t)
 	x := newCrashSim(t)
 	x.o.Config.SegmentBytes = 1 << 20
 	x.open(false)

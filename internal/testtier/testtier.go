@@ -16,7 +16,8 @@ import (
 	"testing"
 )
 
-// Default declares a test that starts processes or changes the machine's networks or mounts. The short tier skips it.
+// Default declares a test that runs a cluster as separate processes, kills processes, or changes the machine's networks or mounts.
+// The short tier skips it.
 func Default(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

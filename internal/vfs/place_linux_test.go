@@ -7,11 +7,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"kvorum/internal/testtier"
 )
 
 // TestMountNamespaces runs the test binary in a series of new mount namespaces, like a container that restarts. The kernel reuses the number of a
 // destroyed namespace, but each namespace must still get a distinct name.
 func TestMountNamespaces(t *testing.T) {
+	testtier.Default(t)
 	if os.Getenv("KVORUM_TEST_NAMESPACE") != "" {
 		p, err := PlaceOf(Default, ".")
 		fmt.Println("namespace", p.Namespace, err)

@@ -15,6 +15,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testtier"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
@@ -22,6 +23,7 @@ import (
 // mountSmall mounts a real file system of limited size.
 func mountSmall(t *testing.T, options string) string {
 	t.Helper()
+	testtier.Default(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
 		t.Skipf("skipped: cannot mount a file system of limited size: %v", err)
