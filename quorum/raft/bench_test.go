@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"errors"
 	"fmt"
 	"sort"
 	"sync/atomic"
@@ -11,11 +12,11 @@ import (
 	"kvorum/quorum/raft/rules"
 )
 
-// benchCluster starts controllers with the default timing.
-func benchCluster(b *testing.B, n int) *testCluster {
+// benchCluster starts a quorum with the server's default timing. If unsupported is an error, the quorum does not use dragonboat's internals.
+func benchCluster(b *testing.B, n int, unsupported error) *testCluster {
 	c := newCluster(b, n)
 	for _, n := range c.nodes {
-		n.cfg.Timing = Timing{}
+		n.cfg.Timing, n.unsupported = Timing{RTT: 10 * time.Millisecond, Election: 30, Heartbeat: 10}, unsupported
 	}
 	c.giveDisks()
 	c.start()
@@ -27,7 +28,7 @@ func BenchmarkAppend(b *testing.B) {
 	for _, controllers := range []int{1, 3} {
 		for _, open := range []int{1, 64} {
 			b.Run(fmt.Sprintf("controllers=%d/open=%d", controllers, open), func(b *testing.B) {
-				c := benchCluster(b, controllers)
+				c := benchCluster(b, controllers, nil)
 				leader, claim := c.lead()
 				leading := *leader.host.leads.now.Load()
 				var failed atomic.Bool
@@ -57,7 +58,11 @@ func BenchmarkAppend(b *testing.B) {
 // BenchmarkFailover stops the leader of three controllers and waits for the next leader's claim. The leader shuts down without transferring
 // leadership, so the others must detect the failure as they would after a crash.
 func BenchmarkFailover(b *testing.B) {
-	c := benchCluster(b, 3)
+	b.Run("default", func(b *testing.B) { benchFailover(b, benchCluster(b, 3, nil)) })
+	b.Run("fallback", func(b *testing.B) { benchFailover(b, benchCluster(b, 3, errors.New("another version"))) })
+}
+
+func benchFailover(b *testing.B, c *testCluster) {
 	leader, _ := c.lead()
 	var took []time.Duration
 	b.ResetTimer()

@@ -18,12 +18,7 @@ func BenchmarkCPU(b *testing.B) {
 		unsupported error
 	}{{"idle", 500 * time.Millisecond, nil}, {"fallback", 500 * time.Millisecond, errors.New("another version")}, {"busy", 0, nil}} {
 		b.Run(test.name, func(b *testing.B) {
-			c := newCluster(b, 3)
-			for _, n := range c.nodes {
-				n.cfg.Timing, n.unsupported = Timing{RTT: 10 * time.Millisecond, Election: 30, Heartbeat: 10}, test.unsupported
-			}
-			c.giveDisks()
-			c.start()
+			c := benchCluster(b, 3, test.unsupported)
 			leader, claim := c.lead()
 			before := cpuTime(b)
 			for b.Loop() {

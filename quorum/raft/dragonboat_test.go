@@ -3,6 +3,7 @@ package raft
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -44,16 +45,20 @@ func TestPebbleDefaultFSIsNotReplaced(t *testing.T) {
 	}
 }
 
-// With an unsupported dragonboat, the quorum uses the same files and the configured timeouts, and survives the loss of its leader.
+// With an unsupported dragonboat, the quorum logs a warning, uses the same files and the configured timeouts, and survives the loss of its leader.
 func TestQuorumRunsWithoutDragonboatInternals(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	c.giveDisks()
 	for _, unsupported := range []error{nil, errors.New("another version"), nil} {
+		logs := &logRecorder{Handler: testLogger(t).Handler()}
 		for _, n := range c.nodes {
-			n.unsupported = unsupported
+			n.unsupported, n.cfg.Logger = unsupported, slog.New(logs)
 		}
 		c.start()
+		if got := strings.Join(logs.of("unsupported dragonboat version"), "\n"); strings.Contains(got, "error=") != (unsupported != nil) {
+			t.Errorf("the check returned %v, and the controllers logged %q", unsupported, got)
+		}
 		leader, _ := c.lead()
 		if h := leader.host; unsupported != nil {
 			cfg, timing := h.node.NodeHostConfig(), h.cfg.Timing

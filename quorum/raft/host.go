@@ -226,8 +226,6 @@ func (h *Host) run() (err error) {
 	}
 	if h.unsupported != nil {
 		h.cfg.Logger.Warn("raft: unsupported dragonboat version, elections are slower and a full disk stops this controller", "error", h.unsupported)
-	} else {
-		unstable.ShrinkEntrySlices()
 	}
 	defer func() { // dragonboat reports corruption by panicking
 		if r := recover(); r != nil {

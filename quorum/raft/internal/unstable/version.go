@@ -19,7 +19,7 @@ const (
 	verifiedVersion = "v4.0.0-20250723143628-076c7f6497dc"
 )
 
-// Check returns an error if NewInjector, LogDB and ShrinkEntrySlices must not be used with the dragonboat in this program. That can happen despite go.mod,
+// Check returns an error if NewInjector and LogDB must not be used with the dragonboat in this program. That can happen despite go.mod,
 // because a module that imports kvorum can select a different version.
 func Check() error {
 	// Test binaries do not list their dependencies, so only the counters can be checked there.
