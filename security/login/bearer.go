@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +19,7 @@ import (
 
 	"kvorum/config/jaas"
 	"kvorum/internal/clock"
+	"kvorum/internal/textfile"
 )
 
 // tokenSource returns an access token.
@@ -88,8 +88,8 @@ func newTokenSource(p, options map[string]string) (tokenSource, error) {
 	address := p[endpointKey]
 	if file := FileOf(address); file != "" {
 		return func(context.Context) (string, error) {
-			text, err := os.ReadFile(file)
-			return strings.TrimSpace(string(text)), err
+			text, err := textfile.ReadProperties(file)
+			return strings.TrimSpace(text), err
 		}, nil
 	}
 	if address == "" && options[unsecuredClaimPrefix+"sub"] != "" {

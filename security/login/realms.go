@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"kvorum/config/jaas"
+	"kvorum/internal/textfile"
 	"kvorum/security/kerberos"
 )
 
@@ -42,11 +43,11 @@ func include(text *strings.Builder, file string, depth int) error {
 	if depth > maxIncludes {
 		return fmt.Errorf("%s: includes are nested too deeply", file)
 	}
-	content, err := os.ReadFile(file)
+	content, err := textfile.ReadProperties(file) // Comments may be in any encoding.
 	if err != nil {
 		return err
 	}
-	for line := range strings.Lines(string(content)) {
+	for line := range strings.Lines(strings.ReplaceAll(content, "\r", "\n")) {
 		names := []string{}
 		switch words := strings.Fields(line); {
 		case len(words) == 2 && words[0] == "include":
