@@ -1,12 +1,14 @@
 package stores
 
 import (
+	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"errors"
+	"strings"
 	"testing"
 
 	"software.sslmate.com/src/go-pkcs12"
@@ -49,5 +51,37 @@ func TestCrossSignedCAsAppearOnceInAChain(t *testing.T) {
 	}
 	if trusted, err := new(Parser).Trusted(store, "secret"); err != nil || subjectNames(trusted) != "leaf" {
 		t.Errorf("trusted %q, %v", subjectNames(trusted), err)
+	}
+}
+
+func TestPKCS12IterationCountsAreLimited(t *testing.T) {
+	pairs, err := new(Parser).Keys(read(t, "keys.pem"), "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Both counts have three bytes, so one can replace the other without changing any length.
+	usual, excessive := []byte{asn1.TagInteger, 3, 0, 0x80, 0}, []byte{asn1.TagInteger, 3, 0x7f, 0xff, 0xff}
+	for name, encoder := range map[string]*pkcs12.Encoder{"3DES": pkcs12.LegacyDES, "PBES2": pkcs12.Modern2023, "PBMAC1": pkcs12.Modern2026} {
+		store, err := encoder.WithIterations(0x8000).Encode(pairs[0].PrivateKey, pairs[0].Leaf, nil, "secret")
+		if err != nil {
+			t.Fatal(err)
+		}
+		at := -1
+		for _, part := range []string{"certificates", "key", "MAC"} {
+			next := bytes.Index(store[at+1:], usual)
+			if next < 0 {
+				t.Fatalf("%s: found no iteration count for the %s", name, part)
+			}
+			at += 1 + next
+			changed := bytes.Clone(store)
+			copy(changed[at:], excessive)
+			_, keysErr := new(Parser).Keys(changed, "secret", "")
+			_, trustedErr := new(Parser).Trusted(changed, "secret")
+			for _, err := range []error{keysErr, trustedErr} {
+				if err == nil || !strings.Contains(err.Error(), "iteration count 8388607 exceeds") {
+					t.Errorf("%s, %s: got %v", name, part, err)
+				}
+			}
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +17,9 @@ import (
 
 // pkcs12Keys returns the key pairs in a PKCS#12 store.
 func (p *Parser) pkcs12Keys(content []byte, storePassword, keyPassword string) (pairs []tls.Certificate, err error) {
+	if err := checkIterations(asn1.RawValue{Bytes: content}, kdfDepth); err != nil {
+		return nil, err
+	}
 	key, first, rest, err := pkcs12.DecodeChain(content, storePassword)
 	if err == nil {
 		return one(pair(key, append([]*x509.Certificate{first}, rest...)))
@@ -60,6 +64,9 @@ func bagPair(b *bag, certificates []*x509.Certificate, storePassword, keyPasswor
 
 // pkcs12Trusted returns the certificates that are marked as trusted, and the leaf certificates of the keys.
 func (p *Parser) pkcs12Trusted(content []byte, password string) ([]*x509.Certificate, error) {
+	if err := checkIterations(asn1.RawValue{Bytes: content}, kdfDepth); err != nil {
+		return nil, err
+	}
 	trusted, err := pkcs12.DecodeTrustStore(content, password)
 	if err == nil {
 		return trusted, nil
@@ -87,6 +94,35 @@ func (p *Parser) pkcs12Trusted(content []byte, password string) ([]*x509.Certifi
 		return nil, errors.New("no certificate is marked as trusted; import the certificates with keytool -importcert, or use PEM")
 	}
 	return trusted, nil
+}
+
+// kdfDepth is the ASN.1 nesting depth of the deepest key derivation parameters in a store, which are the PBKDF2 parameters of a key. The extensions of
+// a certificate, which can contain anything, are deeper.
+const kdfDepth = 16
+
+// checkIterations guards go-pkcs12, which accepts any iteration count. The MAC and all encryption schemes store the count as an integer that directly
+// follows the salt. Malformed values are left for the parser to report. A key inside an encrypted safe is not checked, but keytool and OpenSSL do not
+// put keys there.
+func checkIterations(parent asn1.RawValue, depth int) error {
+	for rest, afterSalt := parent.Bytes, false; len(rest) > 0; {
+		var value asn1.RawValue
+		var err error
+		if rest, err = asn1.Unmarshal(rest, &value); err != nil {
+			break
+		}
+		var count int64
+		if afterSalt && unmarshalPKCS12(value.FullBytes, &count) == nil && count > maxIterations {
+			return fmt.Errorf("iteration count %d exceeds the limit of %d; export the store with fewer iterations", count, maxIterations)
+		}
+		isOctets := value.Tag == asn1.TagOctetString
+		if depth > 0 && (value.IsCompound || isOctets && parent.Class == asn1.ClassContextSpecific) { // Tagged octets hold nested DER.
+			if err := checkIterations(value, depth-1); err != nil {
+				return err
+			}
+		}
+		afterSalt = isOctets
+	}
+	return nil
 }
 
 // verifiedBags returns the bags of a store that go-pkcs12 rejected with libraryErr. If the store has a MAC, the MAC must match.

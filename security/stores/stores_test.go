@@ -139,7 +139,7 @@ func TestTruncatedStores(t *testing.T) {
 	}
 }
 
-// FuzzTrusted skips PKCS#12, because the file specifies its own iteration count and can take arbitrarily long to parse.
+// FuzzTrusted skips PKCS#12, because the file specifies its own iteration count and can take seconds to parse.
 func FuzzTrusted(f *testing.F) {
 	for _, name := range []string{"ca.pem", "keys-ca-first.pem", "trust.jks", "keys.jks"} {
 		f.Add(read(f, name))
