@@ -32,6 +32,14 @@ var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 }
 
+// Algorithms returns the names of the signature algorithms that VerifySignature accepts.
+func Algorithms() (names []string) {
+	for _, algorithm := range algorithms {
+		names = append(names, string(algorithm))
+	}
+	return names
+}
+
 // supportsAlgorithm reports whether key can be used with algorithm.
 func supportsAlgorithm(key *jose.JSONWebKey, algorithm jose.SignatureAlgorithm) bool {
 	if key.Algorithm != "" && key.Algorithm != string(algorithm) {

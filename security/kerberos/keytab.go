@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/jcmturner/gokrb5/v8/keytab"
-
 	"golang.org/x/crypto/cryptobyte"
 )
 

@@ -116,7 +116,7 @@ func (p *Provider) verifyIDToken(ctx context.Context, token, nonce string) (stri
 	}
 	now := time.Now()
 	id, err := gooidc.NewVerifier(p.settings.Issuer, keySet{p}, &gooidc.Config{
-		ClientID: p.settings.Client, SupportedSigningAlgs: algorithms, Now: func() time.Time { return now.Add(-clockSkew) },
+		ClientID: p.settings.Client, SupportedSigningAlgs: jwt.Algorithms(), Now: func() time.Time { return now.Add(-clockSkew) },
 	}).Verify(ctx, token)
 	var claims struct {
 		NotBefore json.Number `json:"nbf"`
@@ -139,9 +139,6 @@ func (p *Provider) verifyIDToken(ctx context.Context, token, nonce string) (stri
 	}
 	return "", fmt.Errorf("invalid id_token (expected issuer %s and audience %s): %.400s", p.settings.Issuer, p.settings.Client, err)
 }
-
-// algorithms lists the accepted signature algorithms. The default of go-oidc is RS256 only.
-var algorithms = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
 
 // keySet verifies signatures with the same JWKS rules as the brokers. The key set of go-oidc accepts short RSA keys and never expires its cache.
 type keySet struct{ provider *Provider }
