@@ -49,6 +49,15 @@ var confined = map[string][]string{
 	"github.com/spf13/cobra":            {"cmd"},
 	"github.com/go-zookeeper/zk":        {"migration/zk"},
 	"github.com/jcmturner/gokrb5/v8":    {"internal/testkdc", "security/kerberos"},
+	"github.com/cockroachdb/pebble/vfs": {"quorum/raft/internal/unstable"},
+
+	// These libraries lack limits or checks, which the listed packages add.
+	"github.com/bufbuild/protocompile":      {"admin/schemas"},
+	"github.com/coreos/go-oidc/v3":          {"security/oidc"},
+	"github.com/santhosh-tekuri/jsonschema": {"admin/schemas"},
+	"github.com/twmb/avro":                  {"admin/schemas"},
+	"github.com/youmark/pkcs8":              {"security/stores"},
+	"software.sslmate.com/src/go-pkcs12":    {"security/stores"},
 }
 
 // layerOf returns the entry of layers that contains a package, and the index of its layer. The index is -1 if there is no such entry.
