@@ -240,7 +240,7 @@ func (s *segment) seal() error {
 	return errors.Join(s.releaseReserved(), s.offsets.Flush(), s.times.Flush())
 }
 
-// CloseIfIdle closes the segment's idle files until their next use.
+// closeIfIdle closes the segment's idle files until their next use.
 func (s *segment) closeIfIdle() error {
 	return errors.Join(s.log.CloseIfIdle(), s.offsets.File().CloseIfIdle(), s.times.File().CloseIfIdle(), s.aborted.File().CloseIfIdle())
 }

@@ -60,7 +60,7 @@ func (d *Dirs) applyRetention(ctx context.Context) {
 	}
 }
 
-// DeleteOldSegments applies retention to a log.
+// deleteOld applies retention to a log.
 func (d *Dirs) deleteOld(e *logEntry, l *storage.Log) {
 	paths, err := l.DeleteOldSegments(d.wallMs())
 	if err != nil || len(paths) == 0 {
