@@ -68,6 +68,13 @@ func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	return &Cluster{conn: c, moves: &reassign.Client{Cluster: c}}, nil
 }
 
+// NewCluster returns a Cluster that sends its requests with a client from a.Open, for callers that also send their own requests. Close closes the
+// client. If no controller is active, the client's requests wait for one until a.Timeout, whereas a Cluster from Connect fails early.
+func NewCluster(client *kgo.Client, a Access) *Cluster {
+	c := conn.Wrap(client, a.internal())
+	return &Cluster{conn: c, moves: &reassign.Client{Cluster: c}}
+}
+
 // Open returns a franz-go client and the address of its seed broker, which is the first of a.Brokers to respond. Brokers that hang or are down do not
 // delay it.
 func (a Access) Open(ctx context.Context, more ...kgo.Opt) (*kgo.Client, string, error) {

@@ -2,12 +2,14 @@ package admin_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
@@ -49,6 +51,32 @@ func TestWildcardThrottlesArePreserved(t *testing.T) {
 	}
 	want("all throttles removed", standing...)
 	wantProblems(ctx, t, c)
+}
+
+// TestReplacedThrottlesCanBeRestored checks that ReplaceThrottles writes the same values as Apache Kafka's tool, even for a move that copies no data.
+func TestReplacedThrottlesCanBeRestored(t *testing.T) {
+	ctx, _, c := twoTopics(t, 1, 2)
+	const leaders, followers, rate = "a leader.replication.throttled.replicas=", "a follower.replication.throttled.replicas=",
+		"1 leader.replication.throttled.rate="
+	want := func(when string, err error, want ...string) {
+		t.Helper()
+		if err != nil {
+			t.Fatalf("%s: %v", when, err)
+		}
+		wantThrottles(ctx, t, c, when, want...)
+	}
+	moves := []admin.Move{{Topic: "a", From: []int32{1, 2}, To: []int32{1, 3}}, {Topic: "a", Partition: 1, From: []int32{1, 2}, To: []int32{2, 1}}}
+	restore := c.SaveThrottles(ctx, []string{"a"})
+	want("set", c.ReplaceThrottles(ctx, moves, 1000), leaders+"0:1,0:2,1:1,1:2", followers+"0:3", rate+"1000")
+	want("replaced", c.ReplaceThrottles(ctx, moves[1:], 2000), leaders+"1:1,1:2", rate+"2000")
+	want("restored", restore(ctx))
+	want("set again", c.ReplaceThrottles(ctx, moves[1:], 2000), leaders+"1:1,1:2", rate+"2000")
+	want("cleared", c.ClearThrottles(ctx, []string{"a"}))
+
+	err := c.ClearThrottles(ctx, []string{"missing"})
+	if !errors.Is(err, kerr.UnknownTopicOrPartition) || admin.BrokerMessage(err) != "The topic 'missing' does not exist." {
+		t.Errorf("missing topic: got %v with broker message %q", err, admin.BrokerMessage(err))
+	}
 }
 
 // wantThrottles waits until the throttles match want. Brokers apply config changes asynchronously.

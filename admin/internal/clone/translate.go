@@ -6,9 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/offsets"
@@ -142,33 +140,15 @@ func offsetsAt(ctx context.Context, c *conn.Cluster, times map[string]map[int32]
 	if err != nil {
 		return nil, err
 	}
-	req := kmsg.NewPtrListOffsetsRequest()
-	for topic, partitions := range times {
-		reqTopic := kmsg.NewListOffsetsRequestTopic()
-		reqTopic.Topic = topic
-		for p, at := range partitions {
-			one := kmsg.NewListOffsetsRequestTopicPartition()
-			one.Partition, one.Timestamp = p, at
-			reqTopic.Partitions = append(reqTopic.Partitions, one)
-		}
-		req.Topics = append(req.Topics, reqTopic)
-	}
-	ctx, cancel := c.Within(ctx)
-	defer cancel()
-	resp, err := req.RequestWith(ctx, c.Client)
+	found, err := offsets.ListAt(ctx, c, times)
 	if err != nil {
 		return nil, fmt.Errorf("list offsets by timestamp: %w", err)
 	}
-	found := map[string]map[int32]int64{}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return nil, fmt.Errorf("list the offset by timestamp in %s: %w", topicpart.Name(t.Topic, p.Partition), err)
+	for topic, partitions := range found {
+		for p, offset := range partitions {
+			if offset < 0 {
+				partitions[p] = b.End[topic][p].Offset
 			}
-			if p.Offset < 0 {
-				p.Offset = b.End[t.Topic][p.Partition].Offset
-			}
-			topicpart.Put(found, t.Topic, p.Partition, p.Offset)
 		}
 	}
 	return found, nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
@@ -63,30 +64,41 @@ func ConfigFrom(f kadm.Config) BrokerConfig {
 // AlterBrokerConfigs sets and removes configs of a broker, or cluster-wide defaults if broker is negative. If dryRun is set, it only validates the
 // change.
 func AlterBrokerConfigs(ctx context.Context, c *conn.Cluster, broker int32, set map[string]string, remove []string, dryRun bool) error {
-	var changes []kadm.AlterConfig
-	for _, key := range slices.Sorted(maps.Keys(set)) {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: kadm.StringPtr(set[key])})
-	}
-	for _, key := range remove {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
+	name := ""
+	if broker >= 0 {
+		name = strconv.Itoa(int(broker))
 	}
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	alter := c.Admin.AlterBrokerConfigs
-	if dryRun {
-		alter = c.Admin.ValidateAlterBrokerConfigs
+	err := AlterConfigs(ctx, c, kmsg.ConfigResourceTypeBroker, name, set, remove, dryRun)
+	if err == nil {
+		return nil
 	}
-	responses, err := alter(ctx, changes, oneBroker(broker)...)
-	if err != nil {
-		return fmt.Errorf("alter the configs of %s: %w", nameOf(broker), orNoBroker(ctx, c, broker, err))
+	if !errors.As(err, new(*kerr.Error)) {
+		err = orNoBroker(ctx, c, broker, err)
 	}
-	var all []error
-	for _, a := range responses {
-		if a.Err != nil {
-			all = append(all, fmt.Errorf("alter the configs of %s: %w", nameOf(broker), failure.WithMessage(a.Err, a.ErrMessage)))
-		}
+	return fmt.Errorf("alter the configs of %s: %w", nameOf(broker), err)
+}
+
+// AlterConfigs sets and removes configs of any resource, such as a group or a client metrics subscription. A broker's name is its ID, or "" for the
+// cluster-wide defaults. If dryRun is set, AlterConfigs only validates the change.
+func AlterConfigs(ctx context.Context, c *conn.Cluster, kind kmsg.ConfigResourceType, name string, set map[string]string, remove []string, dryRun bool) error {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kind, ResourceName: name}
+	for _, key := range slices.Sorted(maps.Keys(set)) {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: new(set[key])})
 	}
-	return errors.Join(all...)
+	for _, key := range remove {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
+	}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly, req.Resources = dryRun, append(req.Resources, resource)
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err != nil || len(resp.Resources) == 0 {
+		return err
+	}
+	return failure.WithMessage(kerr.ErrorForCode(resp.Resources[0].ErrorCode), conn.OrEmpty(resp.Resources[0].ErrorMessage))
 }
 
 func oneBroker(id int32) []int32 {

@@ -61,9 +61,20 @@ func Connect(ctx context.Context, a Access) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.Access.Brokers, c.Client, c.Admin = []string{address}, client, kadm.NewClient(client)
-	c.Admin.SetTimeoutMillis(int32(min(a.Timeout.Milliseconds(), 1<<31-1)))
+	c.use(client, address)
 	return c, nil
+}
+
+// Wrap returns a Cluster that uses an existing client. The client has no ForwardedTracker hook, so Within never cancels its requests early.
+func Wrap(client *kgo.Client, a Access) *Cluster {
+	c := &Cluster{Access: a.WithDialer()}
+	c.use(client, client.OptValue(kgo.SeedBrokers).([]string)[0])
+	return c
+}
+
+func (c *Cluster) use(client *kgo.Client, address string) {
+	c.Access.Brokers, c.Client, c.Admin = []string{address}, client, kadm.NewClient(client)
+	c.Admin.SetTimeoutMillis(int32(min(c.Access.Timeout.Milliseconds(), 1<<31-1)))
 }
 
 // Open returns a franz-go client and the address of its seed broker, which is the first of a.Brokers to respond. Brokers that hang or are down do not

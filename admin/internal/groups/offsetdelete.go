@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/advice"
 	"kvorum/admin/internal/conn"
@@ -73,7 +72,7 @@ func DeleteOffsets(ctx context.Context, c *conn.Cluster, group string, plan []Se
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	if is, err := describeNewer(ctx, c, group); err == nil && is.Type == shareType {
-		return deleteShareOffsets(ctx, c, group, plan)
+		return deletePlannedShares(ctx, c, group, plan)
 	}
 	var set kadm.TopicsSet
 	for _, s := range plan {
@@ -99,39 +98,29 @@ func deleteOffsetError(group string, s Seek, err error) error {
 	return fmt.Errorf("%s-%d: %w", s.Topic, s.Partition, err)
 }
 
-func deleteShareOffsets(ctx context.Context, c *conn.Cluster, group string, plan []Seek) error {
+func deletePlannedShares(ctx context.Context, c *conn.Cluster, group string, plan []Seek) error {
 	all, err := committedShares(ctx, c, group)
 	if err != nil {
 		return err
 	}
-	req := kmsg.NewPtrDeleteShareGroupOffsetsRequest()
-	req.GroupID = group
 	planned := map[string]int{}
 	for _, s := range plan {
-		if planned[s.Topic]++; planned[s.Topic] == 1 {
-			req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: s.Topic})
-		}
+		planned[s.Topic]++
 	}
 	for topic, n := range planned {
 		if n < len(all[topic]) {
 			return fmt.Errorf("group %s is a share group, so its offsets can be deleted only for all of topic %s: do not specify partitions", group, topic)
 		}
 	}
-	resp, err := req.RequestWith(ctx, c.Client)
-	if err == nil {
-		err = kerr.ErrorForCode(resp.ErrorCode)
-	}
-	if err != nil {
+	err = DeleteShareOffsets(ctx, c, group, slices.Sorted(maps.Keys(planned))...)
+	byTopic, ok := errors.AsType[failure.Failures](err)
+	if !ok {
 		return groupError("delete offsets of", group, err)
 	}
 	failed := failure.Failures{}
-	for _, t := range resp.Topics {
-		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
-			for _, s := range plan {
-				if s.Topic == t.Topic {
-					failed[topicpart.Name(s.Topic, s.Partition)] = deleteOffsetError(group, s, err)
-				}
-			}
+	for _, s := range plan {
+		if err := byTopic[s.Topic]; err != nil {
+			failed[topicpart.Name(s.Topic, s.Partition)] = deleteOffsetError(group, s, err)
 		}
 	}
 	return failed.Err()

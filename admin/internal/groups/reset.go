@@ -193,8 +193,15 @@ func ResetOffsets(ctx context.Context, c *conn.Cluster, group string, plan []See
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	if is, err := describeNewer(ctx, c, group); err == nil && is.Type == shareType {
-		return seekShares(ctx, c, group, plan)
+		return groupError("set the offsets of", group, AlterShareOffsets(ctx, c, group, plan))
 	}
+	return CommitOffsets(ctx, c, group, plan)
+}
+
+// CommitOffsets commits the New offsets of a plan for a classic, consumer or streams group, whatever its current offsets are.
+func CommitOffsets(ctx context.Context, c *conn.Cluster, group string, plan []Seek) error {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
 	var offsets kadm.Offsets
 	for _, s := range plan {
 		offsets.AddOffset(s.Topic, s.Partition, s.New, -1)

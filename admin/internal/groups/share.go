@@ -1,15 +1,20 @@
 package groups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/failure"
 	"kvorum/admin/internal/topicpart"
 )
 
@@ -53,71 +58,87 @@ func (a assigned) share(m Member, topic string, partitions []int32) {
 	}
 }
 
-// shareOffsets returns the offsets of the partitions that a share group has started to consume.
-func shareOffsets(ctx context.Context, c *conn.Cluster, group string) ([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, error) {
+// ShareOffset is a share group's position in one partition.
+type ShareOffset struct {
+	Topic       string
+	Partition   int32
+	StartOffset int64 // the first unfinished record, or -1 if unknown
+	LeaderEpoch int32
+	Lag         int64 // -1 if unknown
+	Err         error // the error for this partition, if any
+}
+
+// ShareOffsets returns the offsets of the partitions that a share group has started to consume.
+func ShareOffsets(ctx context.Context, c *conn.Cluster, group string) ([]ShareOffset, error) {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
 	resp, err := req.RequestWith(ctx, c.Client)
 	if err != nil {
 		return nil, err
 	}
-	for _, g := range resp.Groups {
-		return g.Topics, kerr.ErrorForCode(g.ErrorCode)
+	if len(resp.Groups) == 0 {
+		return nil, errors.New("the response contains no group")
 	}
-	return nil, errors.New("the response contains no group")
+	var found []ShareOffset
+	for _, t := range resp.Groups[0].Topics {
+		for _, p := range t.Partitions {
+			found = append(found, ShareOffset{t.Topic, p.Partition, p.StartOffset, p.LeaderEpoch, p.Lag, kerr.ErrorForCode(p.ErrorCode)})
+		}
+	}
+	return found, kerr.ErrorForCode(resp.Groups[0].ErrorCode)
 }
 
 // addShareOffsets adds a share group's offsets and lag. The committed offset is the share-partition start offset, which is the first unfinished
 // record.
 func addShareOffsets(ctx context.Context, c *conn.Cluster, g *Group, reads assigned) error {
-	topics, err := shareOffsets(ctx, c, g.Name)
-	if err != nil || len(topics) == 0 {
+	all, err := ShareOffsets(ctx, c, g.Name)
+	if err != nil || len(all) == 0 {
 		return err
 	}
-	names := make([]string, len(topics))
-	for i, t := range topics {
-		names[i] = t.Topic
+	var set kadm.TopicsSet
+	for _, p := range all {
+		set.Add(p.Topic, p.Partition)
 	}
-	logs, err := reached(ctx, c, names...)
+	logs, err := reached(ctx, c, set.Topics()...)
 	if err != nil {
 		return err
 	}
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			o := Offset{Topic: t.Topic, Partition: p.Partition, Committed: p.StartOffset, Start: -1, End: -1}
-			o.setBounds(logs)
-			if o.Lag = p.Lag; p.ErrorCode != 0 {
-				o.Error = kerr.ErrorForCode(p.ErrorCode).Error()
-			}
-			if m, ok := reads[t.Topic][p.Partition]; ok {
-				o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
-			}
-			g.TotalLag += max(o.Lag, 0)
-			g.Offsets = append(g.Offsets, o)
+	for _, p := range all {
+		o := Offset{Topic: p.Topic, Partition: p.Partition, Committed: p.StartOffset, Start: -1, End: -1}
+		o.setBounds(logs)
+		if o.Lag = p.Lag; p.Err != nil {
+			o.Error = p.Err.Error()
 		}
+		if m, ok := reads[p.Topic][p.Partition]; ok {
+			o.Member, o.ClientID, o.Host = m.ID, m.ClientID, m.Host
+		}
+		g.TotalLag += max(o.Lag, 0)
+		g.Offsets = append(g.Offsets, o)
 	}
 	return nil
 }
 
 // committedShares returns a share group's start offsets in the same form as the committed offsets of other groups.
 func committedShares(ctx context.Context, c *conn.Cluster, group string) (map[string]map[int32]int64, error) {
-	topics, err := shareOffsets(ctx, c, group)
+	all, err := ShareOffsets(ctx, c, group)
 	found := map[string]map[int32]int64{}
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			if p.StartOffset >= 0 {
-				topicpart.Put(found, t.Topic, p.Partition, p.StartOffset)
-			}
+	for _, p := range all {
+		if p.StartOffset >= 0 {
+			topicpart.Put(found, p.Topic, p.Partition, p.StartOffset)
 		}
 	}
 	return found, err
 }
 
-// seekShares resets the start offsets of a share group.
-func seekShares(ctx context.Context, c *conn.Cluster, group string, plan []Seek) error {
+// AlterShareOffsets resets the start offsets of a share group.
+func AlterShareOffsets(ctx context.Context, c *conn.Cluster, group string, plan []Seek) error {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
 	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
 	req.GroupID = group
-	for _, s := range plan {
+	for _, s := range slices.SortedFunc(slices.Values(plan), func(a, b Seek) int { return strings.Compare(a.Topic, b.Topic) }) {
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != s.Topic {
 			req.Topics = append(req.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: s.Topic})
 		}
@@ -129,14 +150,36 @@ func seekShares(ctx context.Context, c *conn.Cluster, group string, plan []Seek)
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
 	if err != nil {
-		return groupError("set the offsets of", group, err)
+		return err
 	}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-				return fmt.Errorf("set the offset of group %s in %s-%d: %w", group, t.Topic, p.Partition, err)
+				return fmt.Errorf("%s-%d: %w", t.Topic, p.Partition, err)
 			}
 		}
 	}
 	return nil
+}
+
+// DeleteShareOffsets deletes a share group's offsets for whole topics. If only some deletions fail, the error is Failures, keyed by topic.
+func DeleteShareOffsets(ctx context.Context, c *conn.Cluster, group string, topics ...string) error {
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	req := kmsg.NewPtrDeleteShareGroupOffsetsRequest()
+	req.GroupID = group
+	for _, topic := range topics {
+		req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
+	}
+	resp, err := req.RequestWith(ctx, c.Client)
+	if err != nil {
+		return err
+	}
+	failed := failure.Failures{}
+	for _, t := range resp.Topics {
+		if err := failure.FromCode(t.ErrorCode, conn.OrEmpty(t.ErrorMessage)); err != nil {
+			failed[t.Topic] = err
+		}
+	}
+	return cmp.Or(failure.FromCode(resp.ErrorCode, conn.OrEmpty(resp.ErrorMessage)), failed.Err())
 }

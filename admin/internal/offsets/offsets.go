@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
@@ -54,6 +55,46 @@ func listOffsetsWithRetry(
 	}
 }
 
+// List is like ListAt, with one timestamp for all partitions.
+func List(ctx context.Context, c *conn.Cluster, partitions kadm.TopicsSet, timestamp int64) (map[string]map[int32]int64, error) {
+	timestamps := map[string]map[int32]int64{}
+	partitions.Each(func(topic string, p int32) { topicpart.Put(timestamps, topic, p, timestamp) })
+	return ListAt(ctx, c, timestamps)
+}
+
+// ListAt returns each partition's first offset at or after its timestamp, or -1 if there is no such record. It does not use kadm, which queries only
+// whole topics and replaces -1 with the end offset.
+func ListAt(ctx context.Context, c *conn.Cluster, timestamps map[string]map[int32]int64) (map[string]map[int32]int64, error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	for _, name := range slices.Sorted(maps.Keys(timestamps)) {
+		topic := kmsg.ListOffsetsRequestTopic{Topic: name}
+		for _, p := range slices.Sorted(maps.Keys(timestamps[name])) {
+			one := kmsg.NewListOffsetsRequestTopicPartition()
+			one.Partition, one.Timestamp = p, timestamps[name][p]
+			topic.Partitions = append(topic.Partitions, one)
+		}
+		req.Topics = append(req.Topics, topic)
+	}
+	ctx, cancel := c.Within(ctx)
+	defer cancel()
+	return conn.Retry(ctx, func() (map[string]map[int32]int64, error) {
+		resp, err := req.RequestWith(ctx, c.Client)
+		if err != nil {
+			return nil, err
+		}
+		found := map[string]map[int32]int64{}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+					return nil, fmt.Errorf("%s: %w", topicpart.Name(t.Topic, p.Partition), err)
+				}
+				topicpart.Put(found, t.Topic, p.Partition, p.Offset)
+			}
+		}
+		return found, nil
+	}, kerr.OffsetNotAvailable)
+}
+
 // Partitions returns the sorted partitions of a topic.
 func (b Bounds) Partitions(topic string) []int32 { return slices.Sorted(maps.Keys(b.Start[topic])) }
 
@@ -79,16 +120,10 @@ func NoPartition(topic string, partition int32, has int) error {
 
 // Resolve converts a position to an offset for every partition, clamped to the bounds.
 func Resolve(ctx context.Context, c *conn.Cluster, b Bounds, at Position) (map[string]map[int32]int64, error) {
-	var timed kadm.ListedOffsets
+	var timed map[string]map[int32]int64
 	if at.from == fromTime {
-		ctx, cancel := c.Within(ctx)
-		defer cancel()
 		var err error
-		// A timestamp after the last record resolves to the end offset.
-		timed, err = listOffsetsWithRetry(ctx, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
-			return c.Admin.ListOffsetsAfterMilli(ctx, at.n, topics...)
-		}, slices.Sorted(maps.Keys(b.Start))...)
-		if err != nil {
+		if timed, err = List(ctx, c, b.Start.Offsets().TopicsSet(), at.n); err != nil {
 			return nil, fmt.Errorf("list the offsets at timestamp %d: %w", at.n, err)
 		}
 	}
@@ -104,7 +139,9 @@ func Resolve(ctx context.Context, c *conn.Cluster, b Bounds, at Position) (map[s
 		case fromZero:
 			offset = at.n
 		case fromTime:
-			offset = timed[s.Topic][s.Partition].Offset
+			if offset = timed[s.Topic][s.Partition]; offset < 0 {
+				offset = end // the timestamp is after the last record
+			}
 		}
 		topicpart.Put(found, s.Topic, s.Partition, max(first, min(offset, end)))
 	})

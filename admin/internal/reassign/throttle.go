@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,6 +24,7 @@ const (
 	FollowerReplicas = "follower.replication.throttled.replicas"
 	leaderRate       = "leader.replication.throttled.rate"
 	followerRate     = "follower.replication.throttled.rate"
+	logDirRate       = "replica.alter.log.dirs.io.max.bytes.per.second"
 	allReplicas      = "*"
 )
 
@@ -83,14 +85,15 @@ func byTopic(moving []Moving) map[string]map[int32]bool {
 	return found
 }
 
-// sides returns the sending and receiving replicas of moves, by topic and config name, and their brokers. A move that copies no data contributes
-// none.
+// sides is like allSides, but omits the moves that copy no data.
 func sides(moves []Move) (lists map[string]map[string][]listed, brokers map[int32]bool) {
+	return allSides(slices.DeleteFunc(slices.Clone(moves), func(m Move) bool { return len(m.New()) == 0 }))
+}
+
+// allSides returns the sending and receiving replicas of moves, by topic and config name, and their brokers.
+func allSides(moves []Move) (lists map[string]map[string][]listed, brokers map[int32]bool) {
 	lists, brokers = map[string]map[string][]listed{}, map[int32]bool{}
 	for _, m := range moves {
-		if len(m.New()) == 0 {
-			continue
-		}
 		if lists[m.Topic] == nil {
 			lists[m.Topic] = map[string][]listed{}
 		}
@@ -177,18 +180,26 @@ func (c *Client) UnthrottleAll(ctx context.Context) error {
 
 // alterTopic changes the configs of a topic. It ignores a topic that has been deleted.
 func alterTopic(ctx context.Context, c *conn.Cluster, topic string, changes []kadm.AlterConfig) error {
-	if len(changes) == 0 {
+	if err := alterTopics(ctx, c, changes, topic); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return err
+	}
+	return nil
+}
+
+// alterTopics applies the same config changes to all topics, and returns the first error.
+func alterTopics(ctx context.Context, c *conn.Cluster, changes []kadm.AlterConfig, topics ...string) error {
+	if len(changes) == 0 || len(topics) == 0 {
 		return nil
 	}
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	responses, err := c.Admin.AlterTopicConfigs(ctx, changes, topic)
+	responses, err := c.Admin.AlterTopicConfigs(ctx, changes, topics...)
 	if err != nil {
-		return fmt.Errorf("alter the configs of topic %s: %w", topic, err)
+		return fmt.Errorf("alter the configs of topic %s: %w", strings.Join(topics, ", "), err)
 	}
 	for _, a := range responses {
-		if a.Err != nil && !errors.Is(a.Err, kerr.UnknownTopicOrPartition) {
-			return fmt.Errorf("alter the configs of topic %s: %w", topic, failure.WithMessage(a.Err, a.ErrMessage))
+		if a.Err != nil {
+			return fmt.Errorf("alter the configs of topic %s: %w", a.Name, failure.WithMessage(a.Err, a.ErrMessage))
 		}
 	}
 	return nil

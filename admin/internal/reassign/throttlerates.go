@@ -107,15 +107,24 @@ func (c *Client) restoreRates(ctx context.Context) error {
 // dropRates removes the rates of all live brokers.
 func (c *Client) dropRates(ctx context.Context) error {
 	c.rates.forget()
+	return alterLiveRates(ctx, c.Cluster, everyBroker, map[string]*string{leaderRate: nil, followerRate: nil})
+}
+
+func everyBroker(int32) bool { return true }
+
+// alterLiveRates applies the same changes to the selected brokers. It skips dead brokers, which must not prevent moving replicas off them.
+func alterLiveRates(ctx context.Context, c *conn.Cluster, selected func(int32) bool, changes map[string]*string) error {
 	m, err := c.Metadata(ctx)
 	if err != nil {
 		return err
 	}
 	wanted := map[int32]map[string]*string{}
 	for _, b := range m.Brokers.NodeIDs() {
-		wanted[b] = map[string]*string{leaderRate: nil, followerRate: nil}
+		if selected(b) {
+			wanted[b] = changes
+		}
 	}
-	return alterRates(ctx, c.Cluster, wanted)
+	return alterRates(ctx, c, wanted)
 }
 
 // describeRates calls each with the throttle rates of the brokers and their sources. It skips brokers that do not respond quickly.

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
 	"kvorum/config"
@@ -39,7 +40,7 @@ func (r *restoration) otherConfigs(ctx context.Context) error {
 			value, _ := c.Get(key)
 			now, set := current[key]
 			r.note(Configs, kind.name+" "+c.Resource.Name+" "+key, set, sameIf(config.SameValue(kind.scope, key, now, value)), func() error {
-				return setConfig(ctx, r.cluster, c.Resource, key, value, r.dryRun)
+				return cluster.AlterConfigs(ctx, r.cluster, kmsg.ConfigResourceType(c.Resource.Type), c.Resource.Name, map[string]string{key: value}, nil, r.dryRun)
 			})
 		}
 	}
@@ -69,24 +70,4 @@ func setConfigs(ctx context.Context, c *conn.Cluster, of image.Resource, source 
 		}
 	}
 	return values, nil
-}
-
-func setConfig(ctx context.Context, c *conn.Cluster, of image.Resource, key, value string, dryRun bool) error {
-	req, one := kmsg.NewPtrIncrementalAlterConfigsRequest(), kmsg.NewIncrementalAlterConfigsRequestResource()
-	f := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	f.Name, f.Value = key, &value
-	one.ResourceType, one.ResourceName, one.Configs = kmsg.ConfigResourceType(of.Type), of.Name, append(one.Configs, f)
-	req.ValidateOnly, req.Resources = dryRun, append(req.Resources, one)
-	ctx, cancel := c.Within(ctx)
-	defer cancel()
-	resp, err := req.RequestWith(ctx, c.Client)
-	if err != nil {
-		return err
-	}
-	for _, r := range resp.Resources {
-		if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
-			return failure.WithMessage(err, conn.OrEmpty(r.ErrorMessage))
-		}
-	}
-	return nil
 }

@@ -138,7 +138,8 @@ func orNull(name string) *string {
 // aclError wraps err with the operation that failed and explains SECURITY_DISABLED.
 func aclError(what string, err error) error {
 	if errors.Is(err, kerr.SecurityDisabled) {
-		err = failure.WithMessage(err, "the cluster has no authorizer, so all operations are allowed: set authorizer.class.name in server.properties on every node")
+		err = failure.FromBroker(kerr.SecurityDisabled,
+			"the cluster has no authorizer, so all operations are allowed: set authorizer.class.name in server.properties on every node", err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

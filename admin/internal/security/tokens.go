@@ -118,11 +118,14 @@ func changeToken(ctx context.Context, c *conn.Cluster, verb, id string, by time.
 func tokenError(what string, err error) error {
 	switch {
 	case errors.Is(err, kerr.DelegationTokenAuthDisabled):
-		err = failure.WithMessage(err, "delegation tokens are disabled: set delegation.token.secret.key to the same value on all nodes")
+		err = failure.FromBroker(kerr.DelegationTokenAuthDisabled,
+			"delegation tokens are disabled: set delegation.token.secret.key to the same value on all nodes", err)
 	case errors.Is(err, kerr.DelegationTokenRequestNotAllowed):
-		err = failure.WithMessage(err, "this request requires authentication with a password or a certificate, not with a token")
+		err = failure.FromBroker(kerr.DelegationTokenRequestNotAllowed,
+			"this request requires authentication with a password or a certificate, not with a token", err)
 	case errors.Is(err, kerr.DelegationTokenOwnerMismatch):
-		err = failure.WithMessage(err, "only the token's owner and renewers may do this, not even super users: authenticate as the owner or a renewer")
+		err = failure.FromBroker(kerr.DelegationTokenOwnerMismatch,
+			"only the token's owner and renewers may do this, not even super users: authenticate as the owner or a renewer", err)
 	}
 	return fmt.Errorf("%s: %w", what, err)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/advice"
+	"kvorum/admin/internal/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/failure"
 )
@@ -85,28 +85,8 @@ func (t *Client) AddPartitions(ctx context.Context, name string, total int32, dr
 
 // AlterConfigs sets and removes configs of a topic. If dryRun is set, it only validates the change.
 func (t *Client) AlterConfigs(ctx context.Context, name string, set map[string]string, remove []string, dryRun bool) error {
-	var changes []kadm.AlterConfig
-	for _, key := range slices.Sorted(maps.Keys(set)) {
-		value := set[key]
-		changes = append(changes, kadm.AlterConfig{Op: kadm.SetConfig, Name: key, Value: &value})
-	}
-	for _, key := range remove {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: key})
-	}
-	alter := t.Cluster.Admin.AlterTopicConfigs // kafka-go sends an empty value as null
-	if dryRun {
-		alter = t.Cluster.Admin.ValidateAlterTopicConfigs
-	}
-	within, cancel := t.Cluster.Within(ctx)
-	defer cancel()
-	responses, err := alter(within, changes, name)
-	if err != nil {
-		return fmt.Errorf("alter configs of topic %s: %w", name, err)
-	}
-	for _, r := range responses {
-		if r.Err != nil {
-			return fmt.Errorf("alter configs of topic %s: %w", name, refusedTopic(name, failure.WithMessage(r.Err, r.ErrMessage)))
-		}
+	if err := cluster.AlterConfigs(ctx, t.Cluster, kmsg.ConfigResourceTypeTopic, name, set, remove, dryRun); err != nil {
+		return fmt.Errorf("alter configs of topic %s: %w", name, refusedTopic(name, err))
 	}
 	return nil
 }

@@ -67,7 +67,8 @@ func Describe(ctx context.Context, c *conn.Cluster, ids ...string) ([]Transactio
 	for _, t := range described.Sorted() {
 		switch {
 		case errors.Is(t.Err, kerr.TransactionalIDNotFound):
-			failed[t.TxnID] = advice.Errorf(advice.ListTransactions, "describe transactional ID %s: transactional ID not found", t.TxnID)
+			failed[t.TxnID] = advice.Errorf(advice.ListTransactions, "describe transactional ID %s: %w", t.TxnID,
+				failure.FromBroker(kerr.TransactionalIDNotFound, "transactional ID not found", t.Err))
 		case t.Err != nil:
 			failed[t.TxnID] = fmt.Errorf("describe transactional ID %s: %w", t.TxnID, t.Err)
 		default:

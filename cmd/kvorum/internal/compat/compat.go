@@ -21,8 +21,8 @@ import (
 )
 
 // Command groups reimplementations of the Apache Kafka command-line tools, for existing scripts. Each tool accepts the same options and prints
-// the same output as in Kafka 4.3. The tools send requests directly with franz-go, because their output needs response fields that kvorum's own
-// commands do not use.
+// the same output as in Kafka 4.3. A tool parses its options, calls package admin and prints the result. It uses franz-go directly only if
+// admin has no method with the same effect, or if the output needs response fields or error codes that admin does not return.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "compat", Short: "Run drop-in replacements for the Apache Kafka command-line tools", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,

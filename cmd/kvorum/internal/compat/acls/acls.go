@@ -23,7 +23,7 @@ import (
 	"kvorum/internal/printable"
 )
 
-// aclsTool implements kafka-acls.sh (AclCommand). compat_acls_options.go converts its options to ACLs.
+// aclsTool implements kafka-acls.sh (AclCommand). options.go converts its options to ACLs.
 type aclsTool struct {
 	tool.Base
 	add, remove, list, force bool
@@ -61,12 +61,11 @@ func (t *aclsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	}
 	err := do(ctx)
 	var argument java.IllegalArgument
-	var errorFromCode *java.ResponseError
 	switch {
 	case errors.As(err, &argument):
 		output.Fprintf(t.Out, "Error while executing ACL command: %s\njava.lang.IllegalArgumentException: %s\n", argument, argument)
-	case errors.As(err, &errorFromCode):
-		text := java.Exception(errorFromCode.Err, errorFromCode.Message)
+	case errors.As(err, new(*kerr.Error)):
+		text := java.ResponseException(err)
 		output.Fprintf(t.Out, "Error while executing ACL command: %s\njava.util.concurrent.ExecutionException: %s\nCaused by: %s\n", text, text, text)
 	default:
 		return err
@@ -86,7 +85,7 @@ func (t *aclsTool) runAdd(ctx context.Context) error {
 		return exit.UsageError("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
 	}
 	for _, r := range wanted {
-		existing, err := t.describe(ctx, r.ACLResource)
+		existing, err := t.Cluster.ACLs(ctx, admin.ACL{ACLResource: r.ACLResource})
 		if err != nil {
 			return err
 		}
@@ -101,7 +100,7 @@ func (t *aclsTool) runAdd(ctx context.Context) error {
 			continue
 		}
 		output.Fprintf(t.Out, "Adding ACLs for resource `%s`: \n %s\n\n", javaPattern(r.ACLResource), javaACLs(fresh))
-		if err := t.create(ctx, fresh); err != nil {
+		if err := t.Cluster.CreateACLs(ctx, fresh); err != nil {
 			return err
 		}
 	}
@@ -127,7 +126,10 @@ func (t *aclsTool) runRemove(ctx context.Context, stdin io.Reader) error {
 				continue
 			}
 		}
-		if err := t.delete(ctx, r.entries); err != nil {
+		if r.Name == "" {
+			continue // No resource has that name, but as a filter it would match every name.
+		}
+		if _, err := t.Cluster.DeleteACLs(ctx, r.entries); err != nil {
 			return err
 		}
 	}
@@ -141,7 +143,7 @@ func (t *aclsTool) runList(ctx context.Context) error {
 	}
 	var found []admin.ACL
 	for _, f := range filters {
-		entries, err := t.describe(ctx, f)
+		entries, err := t.Cluster.ACLs(ctx, admin.ACL{ACLResource: f})
 		if err != nil {
 			return err
 		}
@@ -185,50 +187,4 @@ func javaACLs(entries []admin.ACL) output.Preformatted {
 		lines[i] = "\t" + printable.Escape(javaACL(a))
 	}
 	return output.Preformatted(strings.Join(lines, "\n"))
-}
-
-// describe returns the ACLs of a resource, or all ACLs if r is the zero value.
-func (t *aclsTool) describe(ctx context.Context, r admin.ACLResource) ([]admin.ACL, error) {
-	resp, err := admin.DescribeACLsRequest(admin.ACL{ACLResource: r}).RequestWith(ctx, t.Client)
-	if err != nil {
-		return nil, err
-	}
-	return admin.DescribedACLs(resp), errorFromCode(resp.ErrorCode, resp.ErrorMessage)
-}
-
-func (t *aclsTool) create(ctx context.Context, entries []admin.ACL) error {
-	resp, err := admin.CreateACLsRequest(entries).RequestWith(ctx, t.Client)
-	if err != nil {
-		return err
-	}
-	for _, r := range resp.Results {
-		if err := errorFromCode(r.ErrorCode, r.ErrorMessage); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// delete removes ACLs. An ACL without a principal matches all ACLs of its resource. ACLs with an empty resource name are skipped: no resource has
-// that name, and the request would treat it as matching every name.
-func (t *aclsTool) delete(ctx context.Context, entries []admin.ACL) error {
-	entries = slices.DeleteFunc(entries, func(a admin.ACL) bool { return a.Name == "" })
-	resp, err := admin.DeleteACLsRequest(entries).RequestWith(ctx, t.Client)
-	if err != nil {
-		return err
-	}
-	for _, r := range resp.Results {
-		if err := errorFromCode(r.ErrorCode, r.ErrorMessage); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// errorFromCode converts the error code and message of a response to an error. It returns nil if the code is zero.
-func errorFromCode(code int16, message *string) error {
-	if err := kerr.ErrorForCode(code); err != nil {
-		return &java.ResponseError{Err: err, Message: message}
-	}
-	return nil
 }

@@ -3,6 +3,7 @@ package configs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -12,8 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/configfile"
@@ -21,7 +24,7 @@ import (
 	"kvorum/cmd/kvorum/internal/output"
 )
 
-// configsTool implements kafka-configs.sh (ConfigCommand). compat_quotas.go handles users, clients and IP addresses.
+// configsTool implements kafka-configs.sh (ConfigCommand). quotas.go handles users, clients and IP addresses.
 type configsTool struct {
 	tool.Base
 	alter, describe, entityDefault, all bool
@@ -262,33 +265,34 @@ func (t *configsTool) runAlter(ctx context.Context, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var responses kadm.AlterConfigsResponses
-	what := "topic " + t.entityName
-	if resource, ok := otherResources[t.entityType]; ok {
-		what = strings.TrimSuffix(t.entityType, "s") + " " + t.entityName
-		responses, err = t.alterOther(ctx, resource, changes)
-	} else if t.entityType == "topics" {
-		responses, err = t.Admin.AlterTopicConfigs(ctx, changes, t.entityName)
-	} else {
-		ids, errID := tool.ParseBroker(t.entityName)
-		if errID != nil {
-			return errID
+	kind, name := otherResources[t.entityType].kind, t.entityName
+	switch t.entityType {
+	case "topics":
+		kind = kmsg.ConfigResourceTypeTopic
+	case "brokers":
+		ids, err := tool.ParseBroker(name)
+		if err != nil {
+			return err
 		}
-		what = "broker " + t.entityName
-		responses, err = t.Admin.AlterBrokerConfigs(ctx, changes, ids...)
+		kind, name = kmsg.ConfigResourceTypeBroker, java.JoinIDs(ids)
 	}
-	if err != nil {
+	set, remove := map[string]string{}, []string{}
+	for _, c := range changes {
+		if c.Op == kadm.DeleteConfig {
+			remove = append(remove, c.Name)
+		} else {
+			set[c.Name] = *c.Value
+		}
+	}
+	if err := t.Cluster.AlterConfigs(ctx, kind, name, set, remove, false); errors.As(err, new(*kerr.Error)) {
+		return configsFailed(stderr, err, admin.BrokerMessage(err))
+	} else if err != nil {
 		return err
-	}
-	for _, a := range responses {
-		if a.Err != nil {
-			return configsFailed(stderr, a.Err, a.ErrMessage)
-		}
 	}
 	if t.entityType == "brokers" && t.entityName == "" {
 		output.Fprintln(t.Out, "Completed updating default config for brokers in the cluster.")
 	} else {
-		output.Fprintf(t.Out, "Completed updating config for %s.\n", what)
+		output.Fprintf(t.Out, "Completed updating config for %s %s.\n", strings.TrimSuffix(t.entityType, "s"), t.entityName)
 	}
 	return nil
 }

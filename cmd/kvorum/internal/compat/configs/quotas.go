@@ -31,7 +31,8 @@ var quotaEntities = []struct {
 
 var clientQuotas = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"}
 
-// runQuotas describes or alters the quotas of users, clients and IP addresses, and the SCRAM credentials of users.
+// runQuotas describes or alters the quotas of users, clients and IP addresses, and the SCRAM credentials of users. It cannot use the quota
+// methods of admin, which match entities loosely and read the name "<default>" as the default entity.
 func (t *configsTool) runQuotas(ctx context.Context, stderr io.Writer) error {
 	if t.describe {
 		return t.describeQuotas(ctx)
@@ -342,29 +343,4 @@ func (t *configsTool) describeOther(ctx context.Context, r otherResource, name s
 		all = append(all, configs)
 	}
 	return all, nil
-}
-
-func (t *configsTool) alterOther(ctx context.Context, r otherResource, changes []kadm.AlterConfig) (kadm.AlterConfigsResponses, error) {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	one := kmsg.NewIncrementalAlterConfigsRequestResource()
-	one.ResourceType, one.ResourceName = r.kind, t.entityName
-	for _, c := range changes {
-		config := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-		config.Name, config.Value = c.Name, c.Value
-		if c.Op == kadm.DeleteConfig {
-			config.Op = kmsg.IncrementalAlterConfigOpDelete
-		}
-		one.Configs = append(one.Configs, config)
-	}
-	req.Resources = append(req.Resources, one)
-	resp, err := req.RequestWith(ctx, t.Client)
-	if err != nil {
-		return nil, err
-	}
-	var responses kadm.AlterConfigsResponses
-	for _, a := range resp.Resources {
-		responses = append(responses,
-			kadm.AlterConfigsResponse{Name: a.ResourceName, Err: kerr.ErrorForCode(a.ErrorCode), ErrMessage: java.OrEmpty(a.ErrorMessage)})
-	}
-	return responses, nil
 }

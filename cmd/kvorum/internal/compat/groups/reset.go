@@ -1,7 +1,6 @@
 package groups
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/cmd/group"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -74,7 +74,7 @@ func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 	if !t.reset.dryRun && !t.reset.execute {
 		output.Fprintln(cmd.ErrOrStderr(), "WARN: No action will be performed as the --execute option is missing.")
 	}
-	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
+	var rows [][]string
 	for _, group := range slices.Sorted(slices.Values(t.groups)) {
 		offsets, err := t.resetGroup(ctx, cmd, group)
 		if err != nil {
@@ -82,20 +82,25 @@ func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 			output.Fprintln(cmd.ErrOrStderr(), java.Exception(err, nil))
 			return nil
 		}
-		for _, o := range offsets.Sorted() {
-			rows = append(rows, []string{group, o.Topic, strconv.Itoa(int(o.Partition)), output.Decimal(o.At)})
-		}
+		rows = append(rows, newOffsetRows(group, offsets)...)
 	}
 	return t.printNewOffsets(rows)
+}
+
+func newOffsetRows(group string, plan []admin.Seek) (rows [][]string) {
+	for _, s := range plan {
+		rows = append(rows, []string{group, s.Topic, strconv.Itoa(int(s.Partition)), output.Decimal(s.New)})
+	}
+	return rows
 }
 
 // printNewOffsets prints the new offsets as a table or, with --export, as CSV for --from-file.
 func (t *groupsTool) printNewOffsets(rows [][]string) error {
 	if !t.reset.export {
 		output.Fprintln(t.Out)
-		return output.WriteTable(t.Out, rows)
+		return output.WriteTable(t.Out, append([][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}, rows...))
 	}
-	for _, row := range rows[1:] {
+	for _, row := range rows {
 		line := strings.Join(row[1:], ",")
 		if len(t.groups) != 1 {
 			line = csvField(row[0]) + "," + line
@@ -116,7 +121,7 @@ func csvField(text string) string {
 	return text
 }
 
-func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group string) (kadm.Offsets, error) {
+func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group string) ([]admin.Seek, error) {
 	described, err := t.described(ctx, []string{group})
 	if err != nil {
 		return nil, err
@@ -133,13 +138,14 @@ func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group s
 	}
 	offsets, err := t.newOffsets(ctx, cmd, group, committed)
 	if err == nil && t.reset.execute && len(offsets) > 0 {
-		err = t.Admin.CommitAllOffsets(ctx, group, offsets)
+		err = t.Cluster.CommitOffsets(ctx, group, offsets)
 	}
 	return offsets, err
 }
 
-// newOffsets returns the group's new offsets, clamped to the range of the log.
-func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID string, committed kadm.OffsetResponses) (kadm.Offsets, error) {
+// newOffsets returns the group's new offsets, clamped to the range of the log. It cannot use admin's PlanSeek, which queries whole topics, cannot
+// shift offsets, and does not clamp the offsets from a file.
+func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID string, committed kadm.OffsetResponses) ([]admin.Seek, error) {
 	places := resetTargets{committed: committed}
 	var err error
 	if t.reset.fromFile != "" {
@@ -151,24 +157,26 @@ func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID
 	if err != nil || len(partitions) == 0 {
 		return nil, err
 	}
-	if places.start, err = t.ListOffsets(ctx, partitions, tool.OffsetTimes["earliest"]); err != nil {
+	if places.start, err = t.Cluster.ListOffsets(ctx, partitions, tool.OffsetTimes["earliest"]); err != nil {
 		return nil, err
 	}
-	if places.end, err = t.ListOffsets(ctx, partitions, tool.OffsetTimes["latest"]); err != nil {
+	if places.end, err = t.Cluster.ListOffsets(ctx, partitions, tool.OffsetTimes["latest"]); err != nil {
 		return nil, err
 	}
 	if places.timed, err = t.resetTimes(ctx, partitions); err != nil {
 		return nil, err
 	}
-	var offsets kadm.Offsets
-	for _, p := range partitions {
-		at, err := t.newOffset(cmd, &places, p.Topic, p.Partition)
-		if err != nil {
-			return nil, err
+	var plan []admin.Seek
+	for _, topic := range partitions.Sorted() {
+		for _, p := range topic.Partitions {
+			at, err := t.newOffset(cmd, &places, topic.Topic, p)
+			if err != nil {
+				return nil, err
+			}
+			plan = append(plan, admin.Seek{Topic: topic.Topic, Partition: p, New: at})
 		}
-		offsets.AddOffset(p.Topic, p.Partition, at, -1)
 	}
-	return offsets, nil
+	return plan, nil
 }
 
 // resetTargets holds the offsets that a reset can choose from. listed (--from-file) and timed (--to-datetime, --by-duration) are nil unless requested.
@@ -206,7 +214,7 @@ func (t *groupsTool) newOffset(cmd *cobra.Command, places *resetTargets, topic s
 }
 
 // resetPartitions returns the partitions to reset. All of them must exist.
-func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetResponses, listed map[string]map[int32]int64) ([]kadm.PartitionDetail, error) {
+func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetResponses, listed map[string]map[int32]int64) (kadm.TopicsSet, error) {
 	wanted := t.reset.topics
 	for topic, partitions := range listed {
 		for p := range partitions {
@@ -223,7 +231,7 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 	if err != nil {
 		return nil, err
 	}
-	var found []kadm.PartitionDetail
+	var found kadm.TopicsSet
 	for _, item := range wanted {
 		name, ids, err := partitionsIn(item, topics)
 		if err != nil {
@@ -233,17 +241,13 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 			return nil, kerr.UnknownTopicOrPartition
 		}
 		for _, id := range ids {
-			p, ok := topics[name].Partitions[id]
-			if !ok {
+			if _, ok := topics[name].Partitions[id]; !ok {
 				//lint:ignore ST1005 the message matches Apache Kafka's
 				return nil, fmt.Errorf("The partitions \"%s-%d\" do not exist", name, id)
 			}
-			found = append(found, p)
+			found.Add(name, id)
 		}
 	}
-	slices.SortFunc(found, func(a, b kadm.PartitionDetail) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
 	return found, nil
 }
 
@@ -267,7 +271,7 @@ func partitionsIn(word string, topics kadm.TopicDetails) (topic string, ids []in
 var isoDuration = regexp.MustCompile(`^(?i)P(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
 
 // resetTimes returns the offsets at the requested time, with -1 for a partition that has no later record. It returns nil if no time is requested.
-func (t *groupsTool) resetTimes(ctx context.Context, partitions []kadm.PartitionDetail) (map[string]map[int32]int64, error) {
+func (t *groupsTool) resetTimes(ctx context.Context, partitions kadm.TopicsSet) (map[string]map[int32]int64, error) {
 	var at time.Time
 	switch {
 	case t.reset.byDuration != "":
@@ -294,7 +298,7 @@ func (t *groupsTool) resetTimes(ctx context.Context, partitions []kadm.Partition
 	default:
 		return nil, nil
 	}
-	return t.ListOffsets(ctx, partitions, at.UnixMilli())
+	return t.Cluster.ListOffsets(ctx, partitions, at.UnixMilli())
 }
 
 // runDeleteOffsets deletes one group's committed offsets for the given topics.

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -143,7 +144,7 @@ func (t *shareGroupsTool) runDescribe(ctx context.Context, cmd *cobra.Command) e
 			t.warnIfEmpty(cmd, g)
 			rows = t.stateRows(g, at[g.GroupID])
 		default:
-			offsets, err := t.offsetsOf(ctx, g.GroupID)
+			offsets, err := t.Cluster.ShareOffsets(ctx, g.GroupID)
 			if err != nil {
 				return err
 			}
@@ -205,43 +206,24 @@ func (t *shareGroupsTool) memberRows(g *kmsg.ShareGroupDescribeResponseGroup) []
 	return rows
 }
 
-// offsetsOf returns a group's offsets. A group that does not exist has none.
-func (t *shareGroupsTool) offsetsOf(ctx context.Context, group string) ([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, error) {
-	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	req.Groups = []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: group}}
-	response, err := req.RequestWith(ctx, t.Client)
-	if err != nil {
-		return nil, err
-	}
-	for _, g := range response.Groups {
-		slices.SortFunc(g.Topics, func(a, b kmsg.DescribeShareGroupOffsetsResponseGroupTopic) int {
-			return strings.Compare(a.Topic, b.Topic)
-		})
-		return g.Topics, kerr.ErrorForCode(g.ErrorCode)
-	}
-	return nil, errors.New("the answer has no group")
-}
-
-func (t *shareGroupsTool) offsetRows(group string, topics []kmsg.DescribeShareGroupOffsetsResponseGroupTopic) [][]string {
+func (t *shareGroupsTool) offsetRows(group string, offsets []admin.ShareOffset) [][]string {
 	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "START-OFFSET", "LAG"}}
 	if t.verbose {
 		rows[0] = slices.Insert(rows[0], 3, "LEADER-EPOCH")
 	}
-	for _, topic := range topics {
-		slices.SortFunc(topic.Partitions, func(a, b kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) int {
-			return cmp.Compare(a.Partition, b.Partition)
-		})
-		for _, p := range topic.Partitions {
-			row := []string{group, topic.Topic, strconv.Itoa(int(p.Partition)), output.NumberOrDash(p.StartOffset), output.NumberOrDash(p.Lag)}
-			if t.verbose {
-				epoch := strconv.Itoa(int(p.LeaderEpoch))
-				if p.StartOffset < 0 {
-					epoch = "-"
-				}
-				row = slices.Insert(row, 3, epoch)
+	slices.SortFunc(offsets, func(a, b admin.ShareOffset) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	for _, p := range offsets {
+		row := []string{group, p.Topic, strconv.Itoa(int(p.Partition)), output.NumberOrDash(p.StartOffset), output.NumberOrDash(p.Lag)}
+		if t.verbose {
+			epoch := strconv.Itoa(int(p.LeaderEpoch))
+			if p.StartOffset < 0 {
+				epoch = "-"
 			}
-			rows = append(rows, row)
+			row = slices.Insert(row, 3, epoch)
 		}
+		rows = append(rows, row)
 	}
 	return rows
 }
@@ -306,52 +288,23 @@ func (t *shareGroupsTool) runReset(ctx context.Context, cmd *cobra.Command) erro
 	if len(described) > 0 && described[0].GroupState != "Empty" {
 		return fmt.Errorf("Share group '%s' is not empty.", group) //lint:ignore ST1005 the message matches Apache Kafka's
 	}
-	topics, err := t.offsetsOf(ctx, group)
+	current, err := t.Cluster.ShareOffsets(ctx, group)
 	if err != nil {
 		return err
 	}
 	committed := kadm.OffsetResponses{}
-	for _, topic := range topics {
-		for _, p := range topic.Partitions {
-			committed.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic.Topic, Partition: p.Partition, At: p.StartOffset}})
-		}
+	for _, p := range current {
+		committed.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: p.StartOffset}})
 	}
 	t.reset.allTopics = len(t.reset.topics) == 0 && t.reset.fromFile == ""
 	offsets, err := t.newOffsets(ctx, cmd, group, committed)
 	if err == nil && t.reset.execute && len(offsets) > 0 {
-		err = t.alter(ctx, group, offsets)
+		err = t.Cluster.AlterShareOffsets(ctx, group, offsets)
 	}
 	if err != nil {
 		return err
 	}
-	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
-	for _, o := range offsets.Sorted() {
-		rows = append(rows, []string{group, o.Topic, strconv.Itoa(int(o.Partition)), output.Decimal(o.At)})
-	}
-	return t.printNewOffsets(rows)
-}
-
-func (t *shareGroupsTool) alter(ctx context.Context, group string, offsets kadm.Offsets) error {
-	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
-	req.GroupID = group
-	for topic, partitions := range offsets {
-		r := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: topic}
-		for p, o := range partitions {
-			r.Partitions = append(r.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: p, StartOffset: o.At})
-		}
-		req.Topics = append(req.Topics, r)
-	}
-	response, err := req.RequestWith(ctx, t.Client)
-	if err != nil {
-		return err
-	}
-	err = kerr.ErrorForCode(response.ErrorCode)
-	for _, topic := range response.Topics {
-		for _, p := range topic.Partitions {
-			err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
-		}
-	}
-	return err
+	return t.printNewOffsets(newOffsetRows(group, offsets))
 }
 
 // runDeleteOffsets deletes a group's offsets for the given topics.
@@ -359,33 +312,24 @@ func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 	if len(t.groups) != 1 || len(t.reset.topics) == 0 {
 		return exit.UsageError("--delete-offsets wants one --group, and --topic")
 	}
-	req := kmsg.NewPtrDeleteShareGroupOffsetsRequest()
-	req.GroupID = t.groups[0]
-	for _, topic := range t.reset.topics {
-		req.Topics = append(req.Topics, kmsg.DeleteShareGroupOffsetsRequestTopic{Topic: topic})
-	}
-	response, err := req.RequestWith(ctx, t.Client)
-	if err != nil {
-		return err
-	}
-	whole := kerr.ErrorForCode(response.ErrorCode)
-	if whole != nil {
-		output.Fprintf(t.Out, "\nError: %s\n", java.Message(whole, response.ErrorMessage))
-	}
-	status := map[string]string{}
-	for _, topic := range t.reset.topics {
-		if status[topic] = "Successful"; whole != nil {
-			status[topic] = "Error: " + java.Message(whole, response.ErrorMessage)
+	err := t.Cluster.DeleteShareOffsets(ctx, t.groups[0], t.reset.topics...)
+	failed, byTopic := errors.AsType[admin.Failures](err)
+	if err != nil && !byTopic {
+		if !errors.As(err, new(*kerr.Error)) {
+			return err
 		}
-	}
-	for _, topic := range response.Topics {
-		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-			status[topic.Topic] = "Error: " + java.Message(err, topic.ErrorMessage)
-		}
+		output.Fprintf(t.Out, "\nError: %s\n", java.Message(err, new(admin.BrokerMessage(err))))
 	}
 	rows := [][]string{{"TOPIC", "STATUS"}}
-	for _, topic := range slices.Sorted(maps.Keys(status)) {
-		rows = append(rows, []string{topic, status[topic]})
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(t.reset.topics))) {
+		if byTopic {
+			err = failed[topic]
+		}
+		status := "Successful"
+		if err != nil {
+			status = "Error: " + java.Message(err, new(admin.BrokerMessage(err)))
+		}
+		rows = append(rows, []string{topic, status})
 	}
 	output.Fprintln(t.Out)
 	return output.WriteTable(t.Out, rows)

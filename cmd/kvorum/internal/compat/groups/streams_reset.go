@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -24,20 +24,18 @@ func (t *streamsGroupsTool) runReset(ctx context.Context, cmd *cobra.Command) er
 	if !t.reset.allTopics && len(t.reset.topics) == 0 && t.reset.fromFile == "" {
 		return exit.UsageError("One of the reset scopes should be defined: --all-input-topics, --input-topic.")
 	}
-	rows := [][]string{{"GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"}}
+	var rows [][]string
 	for _, name := range t.groups {
 		offsets, err := t.resetGroup(ctx, cmd, name)
 		if err != nil {
 			return err
 		}
-		for _, o := range offsets.Sorted() {
-			rows = append(rows, []string{name, o.Topic, strconv.Itoa(int(o.Partition)), output.Decimal(o.At)})
-		}
+		rows = append(rows, newOffsetRows(name, offsets)...)
 	}
 	return t.printNewOffsets(rows)
 }
 
-func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, name string) (kadm.Offsets, error) {
+func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, name string) ([]admin.Seek, error) {
 	g, err := t.describedGroup(ctx, name)
 	if err != nil {
 		return nil, err
@@ -60,7 +58,7 @@ func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, 
 	if err != nil || !t.reset.execute || len(offsets) == 0 {
 		return offsets, err
 	}
-	if err := t.Admin.CommitAllOffsets(ctx, name, offsets); err != nil {
+	if err := t.Cluster.CommitOffsets(ctx, name, offsets); err != nil {
 		return nil, err
 	}
 	internal := t.internal

@@ -61,11 +61,11 @@ func (t *offsetsTool) run(ctx context.Context, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	var chosen []kadm.PartitionDetail
+	var chosen kadm.TopicsSet
 	for _, d := range topics.Sorted() {
 		for _, p := range d.Partitions.Sorted() {
 			if !(t.excludeInternal && d.IsInternal) && wanted(p.Topic, p.Partition) {
-				chosen = append(chosen, p)
+				chosen.Add(p.Topic, p.Partition)
 			}
 		}
 	}
@@ -73,15 +73,15 @@ func (t *offsetsTool) run(ctx context.Context, cmd *cobra.Command) error {
 		output.Fprintln(cmd.ErrOrStderr(), "Error occurred: Could not match any topic-partitions with the specified filters")
 		return exit.SilentError{}
 	}
-	found, err := t.ListOffsets(ctx, chosen, at)
+	found, err := t.Cluster.ListOffsets(ctx, chosen, at)
 	if err != nil {
 		return err
 	}
-	for _, p := range chosen {
-		if offset, ok := found[p.Topic][p.Partition]; ok && offset >= 0 {
-			output.Fprintf(t.Out, "%s:%d:%d\n", p.Topic, p.Partition, offset)
+	chosen.Sorted().Each(func(topic string, p int32) {
+		if offset, ok := found[topic][p]; ok && offset >= 0 {
+			output.Fprintf(t.Out, "%s:%d:%d\n", topic, p, offset)
 		}
-	}
+	})
 	return nil
 }
 

@@ -119,7 +119,7 @@ func executionFailed(cause string) error {
 }
 
 func (t *reassignTool) runList(ctx context.Context) error {
-	moving, err := admin.ListMoves(ctx, t.Client)
+	moving, err := t.Cluster.Moves(ctx)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}
@@ -226,7 +226,7 @@ func (t *reassignTool) runExecute(ctx context.Context, plan *reassignment) error
 	if err := plan.check(); err != nil {
 		return err
 	}
-	moving, err := admin.ListMoves(ctx, t.Client)
+	moving, err := t.Cluster.Moves(ctx)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}
@@ -254,21 +254,32 @@ func (t *reassignTool) runExecute(ctx context.Context, plan *reassignment) error
 
 // begin sets the throttles for a plan and starts its reassignments. If no reassignment starts, it restores the previous throttles.
 func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []admin.Moving, now []placedPartition) error {
-	before := t.saveThrottles(ctx, plan)
+	start := func() error {
+		if errs := t.reassign(ctx, plan.partitions, false); len(errs) > 0 {
+			return output.MultilineError("Error reassigning partition(s):", errs...)
+		}
+		return nil
+	}
+	if t.throttle < 0 && t.dirThrottle < 0 {
+		return start()
+	}
+	restore := t.Cluster.SaveThrottles(ctx, plan.topics())
 	err := t.setThrottles(ctx, plan, moving, now)
 	if err == nil {
-		if errs := t.reassign(ctx, plan.partitions, false); len(errs) > 0 {
-			err = output.MultilineError("Error reassigning partition(s):", errs...)
+		err = start()
+	}
+	if err != nil {
+		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
+		defer cancel()
+		if moving, failed := t.Cluster.Moves(cleanup); failed == nil && len(moving) == 0 {
+			_ = restore(cleanup) // The first error is the more useful one.
 		}
-	}
-	if err == nil || t.throttle < 0 && t.dirThrottle < 0 {
-		return err
-	}
-	if moving, failed := admin.ListMoves(ctx, t.Client); failed == nil && len(moving) == 0 {
-		t.restoreThrottles(ctx, before)
 	}
 	return err
 }
+
+// restoreTimeout limits the time to restore throttles. It is separate because an unreachable broker may have used up the tool's timeout.
+const restoreTimeout = 10 * time.Second
 
 func plural(n int) string {
 	if n == 1 {
@@ -292,7 +303,7 @@ func (t *reassignTool) allKnown(ctx context.Context, plan *reassignment) error {
 }
 
 func (t *reassignTool) runVerify(ctx context.Context, plan *reassignment) error {
-	moving, err := admin.ListMoves(ctx, t.Client)
+	moving, err := t.Cluster.Moves(ctx)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}
@@ -322,7 +333,7 @@ func (t *reassignTool) runVerify(ctx context.Context, plan *reassignment) error 
 }
 
 func (t *reassignTool) runCancel(ctx context.Context, plan *reassignment) error {
-	moving, err := admin.ListMoves(ctx, t.Client)
+	moving, err := t.Cluster.Moves(ctx)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"kvorum/admin"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -90,9 +90,7 @@ func (t *tokensTool) run(ctx context.Context, cmd *cobra.Command) error {
 	switch {
 	case t.create:
 		do = t.runCreate
-	case t.renew:
-		do = func(ctx context.Context) error { return t.runChange(ctx, cmd) }
-	case t.expire:
+	case t.renew, t.expire:
 		do = func(ctx context.Context) error { return t.runChange(ctx, cmd) }
 	}
 	err := do(ctx)
@@ -114,20 +112,20 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 		return err
 	}
 	output.Fprintf(t.Out, "Calling create token operation with renewers :%s , max-life-time-period :%d\n", principalList(renewers), t.life)
-	req := kadm.CreateDelegationToken{Renewers: renewers, MaxLifetime: time.Duration(t.life) * time.Millisecond}
+	req := admin.NewToken{Renewers: renewers, Life: time.Duration(t.life) * time.Millisecond}
 	if len(owners) > 0 {
-		req.Owner = &owners[0]
+		req.Owner = owners[0]
 	}
-	created, err := t.Admin.CreateDelegationToken(ctx, req)
+	created, err := t.Cluster.CreateToken(ctx, req)
 	if err != nil {
 		return err
 	}
-	output.Fprintf(t.Out, "Created delegation token with tokenId : %s\n", created.TokenID)
+	output.Fprintf(t.Out, "Created delegation token with tokenId : %s\n", created.ID)
 	t.print(created)
 	return nil
 }
 
-// runChange renews or expires a token.
+// runChange renews or expires a token by its HMAC. The methods of admin take a token ID, and require permission to describe the token.
 func (t *tokensTool) runChange(ctx context.Context, cmd *cobra.Command) error {
 	hmac, err := cli.ReadSecret(cmd.ErrOrStderr(), "--hmac", t.hmac)
 	if err != nil {
@@ -160,7 +158,7 @@ func (t *tokensTool) runDescribe(ctx context.Context) error {
 	} else {
 		output.Fprintf(t.Out, "Calling describe token operation for owners: %s\n", principalList(owners))
 	}
-	found, err := t.Admin.DescribeDelegationTokens(ctx, owners...)
+	found, err := t.Cluster.Tokens(ctx, owners...)
 	if err != nil {
 		return err
 	}
@@ -172,37 +170,28 @@ func (t *tokensTool) runDescribe(ctx context.Context) error {
 	return nil
 }
 
-func (t *tokensTool) print(tokens ...kadm.DelegationToken) {
+func (t *tokensTool) print(tokens ...admin.Token) {
 	const row = "\n%-15s %-30s %-15s %-15s %-25s %-15s %-15s %-15s\n"
 	output.Fprintf(t.Out, row, "TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")
 	for _, d := range tokens {
-		output.Fprintf(t.Out, row, d.TokenID, base64.StdEncoding.EncodeToString(d.HMAC), javaPrincipal(d.Owner), javaPrincipal(d.TokenRequesterPrincipal),
-			principalList(d.Renewers), javaMinute(d.IssueTimestamp), javaMinute(d.ExpiryTimestamp), javaMinute(d.MaxTimestamp))
+		output.Fprintf(t.Out, row, d.ID, base64.StdEncoding.EncodeToString(d.HMAC), d.Owner, d.Requester,
+			principalList(d.Renewers), javaMinute(d.Issued), javaMinute(d.Expires), javaMinute(d.Ends))
 	}
 }
 
 // javaMinute formats a time as the Apache Kafka tool does: in the local time zone, to the minute.
 func javaMinute(t time.Time) string { return t.Local().Format("2006-01-02T15:04") }
 
-func javaPrincipal(p kadm.Principal) string { return p.Type + ":" + p.Name }
+func principalList(all []string) string { return "[" + strings.Join(all, ", ") + "]" }
 
-func principalList(all []kadm.Principal) string {
-	names := make([]string, len(all))
-	for i, p := range all {
-		names[i] = javaPrincipal(p)
-	}
-	return "[" + strings.Join(names, ", ") + "]"
-}
-
-func javaPrincipals(all []string) ([]kadm.Principal, error) {
-	var found []kadm.Principal
+func javaPrincipals(all []string) ([]string, error) {
+	var found []string
 	for _, text := range all {
 		text = strings.TrimSpace(text)
 		if err := java.CheckPrincipal(text); err != nil {
 			return nil, err
 		}
-		kind, name, _ := strings.Cut(text, ":")
-		found = append(found, kadm.Principal{Type: kind, Name: name})
+		found = append(found, text)
 	}
 	return found, nil
 }

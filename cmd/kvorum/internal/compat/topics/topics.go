@@ -259,7 +259,7 @@ func (t *topicsTool) runDescribe(ctx context.Context) error {
 		slices.Sort(own[c.Name])
 	}
 	t.moving = map[string]admin.Moving{}
-	moving, _ := admin.ListMoves(ctx, t.Client) // like the Apache Kafka tool, continue if reassignments cannot be listed
+	moving, _ := t.Cluster.Moves(ctx) // like the Apache Kafka tool, continue if reassignments cannot be listed
 	for _, m := range moving {
 		t.moving[output.PartitionName(m.Topic, m.Partition)] = m
 	}
@@ -304,12 +304,7 @@ func (t *topicsTool) partition(topic string, p kmsg.DescribeTopicPartitionsRespo
 	if p.LeaderID >= 0 {
 		leader = strconv.Itoa(int(p.LeaderID))
 	}
-	list := func(ids []int32) string {
-		if len(ids) == 0 {
-			return ""
-		}
-		return strings.ReplaceAll(strings.Trim(fmt.Sprint(ids), "[]"), " ", ",")
-	}
+	list := java.JoinIDs
 	var changing output.Preformatted
 	if m, ok := t.moving[output.PartitionName(topic, p.Partition)]; ok {
 		changing = output.Preformat("\tAdding Replicas: %s\tRemoving Replicas: %s", list(m.Adding), list(m.Removing))

@@ -103,29 +103,22 @@ func (t *transactionsTool) list(ctx context.Context, cmd *cobra.Command) error {
 }
 
 func (t *transactionsTool) describe(ctx context.Context, cmd *cobra.Command) error {
-	described, err := t.Admin.DescribeTransactions(ctx, t.id)
-	d := described[t.id]
-	if err == nil {
-		err = d.Err
+	described, err := t.Cluster.DescribeTransactions(ctx, t.id)
+	if err == nil && len(described) == 0 {
+		err = kerr.TransactionalIDNotFound
 	}
 	if err != nil {
 		return toolFailed(cmd, "Failed to describe transaction state of transactional-id `"+t.id+"`", err)
 	}
-	began, lasts := "None", "None"
-	if d.StartTimestamp >= 0 {
-		began, lasts = output.Decimal(d.StartTimestamp), output.Decimal(time.Now().UnixMilli()-d.StartTimestamp)
-	}
-	var partitions []string
-	for _, topic := range d.Topics.Sorted() {
-		for _, p := range topic.Partitions {
-			partitions = append(partitions, output.PartitionName(topic.Topic, p))
-		}
+	d, began, lasts := described[0], "None", "None"
+	if d.StartedMs >= 0 {
+		began, lasts = output.Decimal(d.StartedMs), output.Decimal(time.Now().UnixMilli()-d.StartedMs)
 	}
 	return java.WriteTable(t.Out, [][]string{
 		{"CoordinatorId", "TransactionalId", "ProducerId", "ProducerEpoch", "TransactionState", "TransactionTimeoutMs",
 			"CurrentTransactionStartTimeMs", "TransactionDurationMs", "TopicPartitions"},
 		{strconv.Itoa(int(d.Coordinator)), t.id, output.Decimal(d.ProducerID), strconv.Itoa(int(d.ProducerEpoch)), d.State,
-			strconv.Itoa(int(d.TimeoutMillis)), began, lasts, strings.Join(partitions, ",")},
+			strconv.Itoa(int(d.TimeoutMs)), began, lasts, strings.Join(d.Partitions, ",")},
 	})
 }
 
@@ -198,9 +191,10 @@ func (t *transactionsTool) abort(ctx context.Context, cmd *cobra.Command) error 
 		return toolError(cmd, "Missing required argument --coordinator-epoch")
 	}
 	hangs := admin.HangingTransaction{
-		Topic: t.topic, Partition: t.partition, ProducerID: t.producer, ProducerEpoch: int16(t.producerEpoch), CoordinatorEpoch: t.coordinatorEpoch,
+		Topic: t.topic, Partition: t.partition, StartOffset: t.start,
+		ProducerID: t.producer, ProducerEpoch: int16(t.producerEpoch), CoordinatorEpoch: t.coordinatorEpoch,
 	}
-	if err := admin.Mark(ctx, t.Admin, hangs.Abort()); err != nil {
+	if err := t.Cluster.AbortHanging(ctx, hangs); err != nil {
 		return toolFailed(cmd, fmt.Sprintf("Failed to abort transaction AbortTransactionSpec(topicPartition=%s, producerId=%d, producerEpoch=%d, "+
 			"coordinatorEpoch=%d)", partition, t.producer, t.producerEpoch, max(0, t.coordinatorEpoch)), err)
 	}
@@ -217,12 +211,7 @@ func (t *transactionsTool) findHanging(ctx context.Context, cmd *cobra.Command) 
 	case t.partition >= 0:
 		return toolError(cmd, "The --partition argument requires --topic to be provided")
 	}
-	c, err := admin.Connect(ctx, t.Access)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	found, err := c.HangingTransactions(ctx, topics...)
+	found, err := t.Cluster.HangingTransactions(ctx, topics...)
 	if err != nil {
 		return err
 	}
