@@ -168,6 +168,7 @@ func TestCompatGroupsOfAllKinds(t *testing.T) {
 	check("kafka-groups --list", `GROUP TYPE PROTOCOL enricher Streams streams old Classic`)
 	check("kafka-groups --list --consumer", `GROUP TYPE PROTOCOL old Classic`)
 	check("kafka-groups --list --group-type streams", `GROUP TYPE PROTOCOL enricher Streams streams`)
+	check("kafka-consumer-groups --group old --reset-offsets --to-earliest --execute --topic orders --topic orders:0", `Error: Executing .*`)
 	check("kafka-streams-groups --list", `enricher`)
 	check(of+"--describe --state --verbose", `GROUP COORDINATOR \(ID\) ASSIGNOR STATE GROUP-EPOCH .* enricher \S+ \(1\) sticky Stable (\d+) (\d+) 1`)
 	check(of+"--describe --members", `GROUP MEMBER PROCESS CLIENT-ID ASSIGNMENTS enricher m1 p1 \S+ ACTIVE: 0:\[0,1\];`)

@@ -165,9 +165,9 @@ func groupError(verb, group string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, kerr.GroupIDNotFound):
-		return advice.Errorf(advice.ListGroups, "%s group %s: group not found", verb, group)
+		return advice.Errorf(advice.ListGroups, "%s group %s: %w", verb, group, failure.FromBroker(kerr.GroupIDNotFound, "group not found", err))
 	case errors.Is(err, kerr.NonEmptyGroup):
-		return fmt.Errorf("%s group %s: the group has active members: stop them first", verb, group)
+		return fmt.Errorf("%s group %s: %w", verb, group, failure.FromBroker(kerr.NonEmptyGroup, "the group has active members: stop them first", err))
 	}
 	return fmt.Errorf("%s group %s: %w", verb, group, err)
 }

@@ -3,6 +3,7 @@ package groups
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin"
 	"kvorum/broker/coordinator/group/core/consumer"
 	"kvorum/cmd/kvorum/internal/cmd/group"
 	"kvorum/cmd/kvorum/internal/compat/java"
@@ -193,16 +195,17 @@ func (t *groupsTool) listed(ctx context.Context, states []string) ([]kmsg.ListGr
 }
 
 func (t *groupsTool) runDelete(ctx context.Context) error {
-	responses, err := t.Admin.DeleteGroups(ctx, t.groups...)
-	if err != nil {
+	err := t.Cluster.DeleteGroups(ctx, t.groups...)
+	rejected, byGroup := errors.AsType[admin.Failures](err)
+	if err != nil && !byGroup {
 		return err
 	}
 	var deleted, failed []string
-	for _, r := range responses.Sorted() {
-		if r.Err != nil {
-			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", r.Group, java.Exception(r.Err, nil)))
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(t.groups))) {
+		if err := rejected[name]; err != nil {
+			failed = append(failed, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", name, java.Exception(err, nil)))
 		} else {
-			deleted = append(deleted, "'"+r.Group+"'")
+			deleted = append(deleted, "'"+name+"'")
 		}
 	}
 	switch {

@@ -245,6 +245,9 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 				//lint:ignore ST1005 the message matches Apache Kafka's
 				return nil, fmt.Errorf("The partitions \"%s-%d\" do not exist", name, id)
 			}
+			if found.Lookup(name, id) {
+				return nil, kerr.InvalidRequest // The Apache Kafka tool also rejects a partition that is selected twice.
+			}
 			found.Add(name, id)
 		}
 	}

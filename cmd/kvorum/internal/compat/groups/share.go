@@ -245,16 +245,16 @@ func (t *shareGroupsTool) runDelete(ctx context.Context) error {
 			wanted = append(wanted, name)
 		}
 	}
-	if len(wanted) > 0 {
-		responses, err := t.Admin.DeleteGroups(ctx, wanted...)
-		if err != nil {
-			return err
-		}
-		for _, r := range responses.Sorted() {
-			if deleted[r.Group] = "'" + r.Group + "'"; r.Err != nil {
-				delete(deleted, r.Group)
-				failed[r.Group] = java.Exception(r.Err, nil)
-			}
+	err = t.Cluster.DeleteGroups(ctx, wanted...)
+	rejected, byGroup := errors.AsType[admin.Failures](err)
+	if err != nil && !byGroup {
+		return err
+	}
+	for _, name := range wanted {
+		if err := rejected[name]; err != nil {
+			failed[name] = java.Exception(err, nil)
+		} else {
+			deleted[name] = "'" + name + "'"
 		}
 	}
 	names := strings.Join(slices.Sorted(maps.Values(deleted)), ", ")

@@ -168,12 +168,5 @@ func (t *streamsGroupsTool) deleteGroup(ctx context.Context, all []kmsg.ListGrou
 		}
 		internal = t.internalTopics(g)
 	}
-	responses, err := t.Admin.DeleteGroups(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	if err := responses[name].Err; err != nil {
-		return nil, err
-	}
-	return internal, nil
+	return internal, t.Cluster.DeleteGroups(ctx, name)
 }
