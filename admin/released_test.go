@@ -15,8 +15,6 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
-
-	//lint:ignore SA1019 Released programs import this path.
 	codes "kvorum/protocol/errors"
 )
 
